@@ -32,6 +32,12 @@ export const limits = {
   documentDepth: 32,
   /** Named changes that a document remembers, so that a repeat counts once. */
   documentOperations: 256,
+  /** Removed counts whose amounts a document remembers, at 12 bytes each. They matter only after a long partition. */
+  documentCuts: 32,
+  /** Entries of each list in a document's bookkeeping. Real ones have dozens; the lists are searched linearly. */
+  documentEntries: 4_096,
+  /** Changes that share one write. Each is applied in the same turn. */
+  changesInWrite: 64,
   /** Content type, encoding and meta of one version together. */
   attributesBytes: 8 * KiB,
   /** A context token of 250 actors stays under 8 KiB; the request head can hold several. */

@@ -31,6 +31,7 @@ export {
   type ClockEntry,
   checkContext,
   checkObject,
+  clockOf,
   compareMetadata,
   compareObjects,
   coversContext,
@@ -50,6 +51,7 @@ export {
   FINGERPRINT_BYTES,
   fingerprintBytes,
   hasConflict,
+  highestCounter,
   isExtended,
   joinObjects,
   liveCount,
@@ -75,6 +77,7 @@ export {
   visibleObject,
   WITH_FINGERPRINTS,
   withoutExpired,
+  withSiblings,
   writtenContext,
   writtenContextBound,
 } from './object.js'

@@ -85,6 +85,37 @@ export function entryContains(entry: ClockEntry | undefined, counter: number): b
   )
 }
 
+/** The highest counter of an actor in a clock; 0 if it has none. */
+export function highestCounter(clock: Uint8Array, actor: Uint8Array): number {
+  const entry = decodeClock(clock).find((other) => actor.every((byte, at) => byte === other.actor[at]))
+  return entry?.beyond.at(-1)?.last ?? entry?.contiguous ?? 0
+}
+
+/** The clock of exactly these dots. They must be sorted and distinct, like those of an object's siblings. */
+export function clockOf(dots: readonly Dot[]): Uint8Array {
+  const entries: { actor: Uint8Array; spans: { first: number; last: number }[] }[] = []
+  for (const { actor, counter } of dots) {
+    // The first span is the contiguous part, which may be empty.
+    if (Buffer.compare(entries.at(-1)?.actor ?? NOTHING, actor) !== 0)
+      entries.push({ actor, spans: [{ first: 1, last: 0 }] })
+    const { spans } = entries.at(-1)!
+    if (spans.at(-1)!.last === counter - 1) spans.at(-1)!.last = counter
+    else spans.push({ first: counter, last: counter })
+  }
+  const out = [CLOCK_VERSION]
+  pushVarint(out, entries.length)
+  for (const { actor, spans } of entries) {
+    out.push(...actor)
+    pushVarint(out, spans[0]!.last)
+    pushVarint(out, spans.length - 1)
+    for (const [at, { first, last }] of spans.slice(1).entries()) {
+      pushVarint(out, first - spans[at]!.last - 2)
+      pushVarint(out, last - first)
+    }
+  }
+  return Uint8Array.from(out)
+}
+
 /** 0 for a canonical clock or empty bytes, else CODES.BAD_CONTEXT. */
 export function checkContext(bytes: Uint8Array): number {
   return outcome(binding.checkContext(bytes))
@@ -282,6 +313,20 @@ export function decodeObject(bytes: Uint8Array): DecodedObject {
   if (bytes[1]! & OBJECT_EXTENSIONS) reader.sized()
   if (reader.left > 0) reader.fail('Something follows the object')
   return { clock, siblings }
+}
+
+/** The object with only some of its siblings. Like `visibleObject`, it is for answers and must never be merged. */
+export function withSiblings(object: Uint8Array, isKept: (sibling: Sibling) => boolean): Uint8Array {
+  const reader = skipHead(new Reader(object, 'bad-object'))
+  const head = object.subarray(0, reader.at)
+  const kept: Uint8Array[] = []
+  for (let left = countOf(reader); left > 0; left--) {
+    const from = reader.at
+    if (isKept(readSibling(reader.within(reader.varint())))) kept.push(object.subarray(from, reader.at))
+  }
+  const count: number[] = []
+  pushVarint(count, kept.length)
+  return Buffer.concat([head, Uint8Array.from(count), ...kept, object.subarray(reader.at)])
 }
 
 /** The clock within an object, not copied: a context that covers all of it. */

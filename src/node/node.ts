@@ -93,13 +93,6 @@ const NO_WATCHES: Failure = {
   message: 'Watches work once every member is upgraded, and one still runs an older build.',
 }
 
-const NO_DOCUMENTS: Failure = {
-  status: 'error',
-  code: 'BAD_PARAM',
-  message:
-    'Documents work once every member is upgraded, and one still runs an older build; nothing was written.',
-}
-
 const NO_PLAIN_WRITE: Failure = {
   status: 'error',
   code: 'BAD_KEY',
@@ -237,8 +230,11 @@ export class RotundaNode implements Database {
     running.requests.coordinator.write(request, this.#timed(running, done))
   }
 
-  changeDocument(_request: DocumentRequest, done: (outcome: Written | Failure) => void): void {
-    done(NO_DOCUMENTS)
+  changeDocument(request: DocumentRequest, done: (outcome: Written | Failure) => void): void {
+    const running = this.#serving()
+    if (running === undefined) return done(this.#notReady)
+    if (request.operation !== undefined && running.mayReadBacklog()) return done(WAS_PAUSED)
+    running.requests.coordinator.changeDocument(request, this.#timed(running, done))
   }
 
   atomic(request: AtomicRequest, done: (outcome: AtomicDone | Failure) => void): void {

@@ -87,6 +87,8 @@ export interface NodeOptions {
   readonly expiryAsksAll?: boolean
   /** How many version vector entries without a surviving version are tolerated. Default `limits.unusedEntries`. */
   readonly unusedEntries?: number
+  /** How many named changes a document remembers. Default `limits.documentOperations`. */
+  readonly documentOperations?: number
   /** Delay before a version vector with more of them is pruned. Default `limits.pruneAfterMs`. */
   readonly pruneAfterMs?: number
   /** How long all members must be up before fingerprints are pruned. Default `limits.prunableAfterMs`. */
@@ -163,6 +165,7 @@ export type RunningOptions = Pick<
   | 'inlineObjectBytes'
   | 'steadyMs'
   | 'unusedEntries'
+  | 'documentOperations'
   | 'pruneAfterMs'
   | 'prunableAfterMs'
   | 'speaks'

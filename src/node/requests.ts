@@ -36,7 +36,7 @@ export interface WriteRequest {
   readonly bucket: Uint8Array
   readonly key: Uint8Array
   /** With `returnObject` the outcome of a touch has an object only if a version was live. */
-  readonly kind: WriteKind
+  readonly kind: Exclude<WriteKind, 'change'>
   /** Clock bytes of the verified context; undefined = blind. A delete without one removes what a quorum read sees now. */
   readonly context: Uint8Array | undefined
   /** Empty for a delete. */

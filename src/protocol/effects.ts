@@ -23,7 +23,23 @@ export interface Placement {
 }
 
 /** The fields of a write that the kernel stores. Only the key queue sets `incomplete`, when it overwrites an unreadable row. */
-export type WriteFields = Write
+export interface WriteFields extends Write {
+  /** With it, the write that is applied depends on the row. */
+  readonly deriver?: Deriver
+}
+
+export interface DerivedWrite {
+  readonly write: WriteFields
+  readonly context: Uint8Array
+}
+
+export interface Deriver {
+  /**
+   * Called once, in the key's queue, with its newest object (empty if there is none) and the actor that will mint the dot.
+   * Returns CODES.ALREADY if the object has the write, or another negative code to refuse. It must not throw.
+   */
+  derive(object: Uint8Array, actor: Uint8Array): DerivedWrite | number
+}
 
 export type Input =
   /** The local row. `known` is false where a row may exist that cannot be trusted; `counts` says whether it may count towards R. */

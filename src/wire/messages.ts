@@ -224,8 +224,9 @@ export interface ForwardReadDone {
  * - `replace` is a put whose context is what its coordinator reads (forwarded from wire version 4 on).
  * - `delete` adds a tombstone. Without a context it covers what its coordinator reads.
  * - `touch` raises the expiry of live versions, and adds none (forwarded from wire version 9 on).
+ * - `change` changes a document; its value is in protocol/documents/order.ts (from wire version 12 on).
  */
-export type WriteKind = 'put' | 'replace' | 'delete' | 'touch'
+export type WriteKind = 'put' | 'replace' | 'delete' | 'touch' | 'change'
 
 export interface ForwardWrite {
   readonly type: 'forwardWrite'
@@ -259,6 +260,8 @@ export interface ForwardWriteDone {
         readonly known: boolean
         readonly object: Uint8Array
         readonly fastest: string
+        /** Only in the answer to a change, if the document expires. */
+        readonly expiryMs?: number
       }
 }
 export interface Ping {
@@ -513,9 +516,16 @@ function decodeForwardReadDone(id: number, body: ByteReader): ForwardReadDone {
   }
 }
 
-const KIND_FLAGS: Readonly<Record<WriteKind, number>> = { put: 0, delete: 1, replace: 16, touch: 64 }
+const KIND_FLAGS: Readonly<Record<WriteKind, number>> = {
+  put: 0,
+  delete: 1,
+  replace: 16,
+  touch: 64,
+  change: 128,
+}
 
 function kindIn(flags: number, blind: boolean): WriteKind {
+  if ((flags & KIND_FLAGS.change) !== 0) return 'change'
   if ((flags & KIND_FLAGS.touch) !== 0) return 'touch'
   if ((flags & KIND_FLAGS.delete) !== 0) return 'delete'
   return blind && (flags & KIND_FLAGS.replace) !== 0 ? 'replace' : 'put'
@@ -546,7 +556,6 @@ function decodeForwardWrite(id: number, body: ByteReader): ForwardWrite {
   const leftMs = body.u32()
   const w = body.u8()
   const flags = body.u8()
-  if (flags > 127) throw new WireError('an unknown flag is set')
   const expiryMs = (flags & 32) === 0 ? 0 : readExpiryMs(body)
   const blind = (flags & 2) !== 0
   const kind = kindIn(flags, blind)
@@ -570,22 +579,28 @@ function decodeForwardWrite(id: number, body: ByteReader): ForwardWrite {
   return expiryMs === 0 ? write : { ...write, expiryMs }
 }
 
+const HAS_EXPIRY = 2
+
 function encodeForwardWriteDone(writer: ByteWriter, { outcome }: ForwardWriteDone): void {
   if (outcome.status === 'error') return writeFailure(writer, outcome)
-  writer.u8(outcome.known ? 1 : 0)
+  writer.u8(Number(outcome.known) | (outcome.expiryMs === undefined ? 0 : HAS_EXPIRY))
+  if (outcome.expiryMs !== undefined) writer.u53(outcome.expiryMs)
   writer.text(outcome.fastest)
   writer.bytes(outcome.context)
   writer.raw(outcome.object)
 }
 
 function decodeForwardWriteDone(id: number, body: ByteReader): ForwardWriteDone {
-  const known = body.u8()
-  if (known === 255) return { type: 'forwardWriteDone', id, outcome: readFailure(body) }
+  const flags = body.u8()
+  if (flags === 255) return { type: 'forwardWriteDone', id, outcome: readFailure(body) }
+  const expiryMs = (flags & HAS_EXPIRY) === 0 ? undefined : readExpiryMs(body)
   const fastest = body.text(64)
   const context = body.bytes()
+  const known = asFlag(flags & ~HAS_EXPIRY)
+  const outcome = { status: 'ok', known, fastest, context, object: readRest(body) } as const
   return {
     type: 'forwardWriteDone',
     id,
-    outcome: { status: 'ok', known: asFlag(known), fastest, context, object: readRest(body) },
+    outcome: expiryMs === undefined ? outcome : { ...outcome, expiryMs },
   }
 }

@@ -72,6 +72,7 @@ import { decodeRegister, encodeAccepted } from '../../src/protocol/atomic/regist
 import { mergeTokens, revoked, TokenSet } from '../../src/protocol/membership/tokens.js'
 import type { AtomicKey } from '../../src/server/atomic.js'
 import { encodePage } from '../../src/wire/backup-rows.js'
+import { DocumentReplica } from './document-replica.js'
 import { ALONE, REFUSED } from './members.js'
 
 const NO_ROW = new Uint8Array(0)
@@ -112,7 +113,15 @@ export class MemoryDatabase implements Database {
   readonly restores: RestoreRequest[] = []
   readonly plans: PlanRequest[] = []
   /** Requests that reached the database. */
-  readonly seen: (GetRequest | WriteRequest | ListRequest | AtomicKey | ExplainRequest | BucketRequest)[] = []
+  readonly seen: (
+    | GetRequest
+    | WriteRequest
+    | DocumentRequest
+    | ListRequest
+    | AtomicKey
+    | ExplainRequest
+    | BucketRequest
+  )[] = []
   readonly #waiting: (() => void)[] = []
 
   constructor(incarnation: Uint8Array = Uint8Array.of(1, 2, 3, 4, 5, 6, 7, 8)) {
@@ -154,8 +163,8 @@ export class MemoryDatabase implements Database {
     this.#answer(request, request.w, done, () => this.#write(request))
   }
 
-  changeDocument(_request: DocumentRequest, done: Done<Written>): void {
-    done(failure('NOT_READY'))
+  changeDocument(request: DocumentRequest, done: Done<Written>): void {
+    this.#answer(request, request.w, done, () => this.#change(request))
   }
 
   atomic(request: AtomicRequest, done: Done<AtomicDone>): void {
@@ -392,6 +401,21 @@ export class MemoryDatabase implements Database {
     })
     if (isChanged) this.merge(bucket, key, encodeAccepted(ballot, state))
     return { status: 'ok', ...(verdicts[0] as AtomicResult) }
+  }
+
+  #change(request: DocumentRequest): Written | Failure {
+    const replica = new DocumentReplica(`write ${++this.#operations}`)
+    replica.merge(rowObject(this.#row(request.bucket, request.key)))
+    const [refusal] = replica.write([request], { nowMs: request.wallMs })
+    if (refusal !== undefined) return refusal
+    const { object } = replica
+    this.merge(request.bucket, request.key, object)
+    return {
+      status: 'ok',
+      context: objectClock(object),
+      object: request.returnObject ? object : undefined,
+      fastest: NODE_ID,
+    }
   }
 
   #kernelWrite(request: WriteRequest): Write {

@@ -130,6 +130,7 @@ export const message = fc.oneof(
         fc.constant({ kind: 'replace', blind: true }),
         record({ expiryMs }),
         record({ expiryMs, kind: fc.constant('touch') }),
+        record({ expiryMs, kind: fc.constant('change') }),
       )
       .map((more) => ({ ...write, ...more })),
   ),

@@ -46,6 +46,7 @@ import {
   type SupportedVersions,
   WIRE_OF_CORE_ADDRESSES,
   WIRE_OF_DELTA_GOSSIP,
+  WIRE_OF_DOCUMENTS,
   WIRE_OF_EXPIRY,
 } from '../../wire/versions.js'
 import type { StartFailure } from '../options.js'
@@ -590,6 +591,10 @@ export class VersionNegotiation {
 
   get inUse(): VersionsInUse {
     return this.#inUse
+  }
+
+  get hasDocuments(): boolean {
+    return this.#inUse.wire >= WIRE_OF_DOCUMENTS
   }
 
   /** True if all members hide and remove expired values. */

@@ -5,7 +5,7 @@
  */
 
 import { limits } from '../../common/limits.js'
-import { fingerprintBytes, makeRowKey, visibleObject } from '../../kernel/index.js'
+import { fingerprintBytes, makeRowKey } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Random } from '../../ports/random.js'
 import { ExplainMachine, type ReplicaAnswer } from '../../protocol/coordinator/explain.js'
@@ -32,6 +32,8 @@ import {
   WriteMachine,
   type WritePlan,
 } from '../../protocol/coordinator/write.js'
+import { decodeOrder, encodeOrder } from '../../protocol/documents/order.js'
+import { visibleVersions } from '../../protocol/documents/versions.js'
 import type { DurableBy, Placement, StateMachine } from '../../protocol/effects.js'
 import { LatencyEstimate } from '../../protocol/liveness/failure-detector.js'
 import {
@@ -41,13 +43,27 @@ import {
   resolvesNewest,
 } from '../../protocol/membership/membership.js'
 import type { ForwardRead, ForwardWrite, ForwardWriteDone, Message } from '../../wire/messages.js'
-import { WIRE_OF_EXPIRY, WIRE_OF_FINGERPRINTS, WIRE_OF_REPLACING } from '../../wire/versions.js'
+import {
+  WIRE_OF_DOCUMENTS,
+  WIRE_OF_EXPIRY,
+  WIRE_OF_FINGERPRINTS,
+  WIRE_OF_REPLACING,
+} from '../../wire/versions.js'
 import type { MembershipService, StartupMembers } from '../membership/membership-service.js'
 import type { Peers } from '../membership/peers.js'
 import type { Replica } from '../replica/replica.js'
-import type { Failure, Found, GetRequest, QuorumChoice, WriteRequest, Written } from '../requests.js'
+import type {
+  DocumentRequest,
+  Failure,
+  Found,
+  GetRequest,
+  QuorumChoice,
+  WriteRequest,
+  Written,
+} from '../requests.js'
 import type { Durability, StorageGuard } from '../storage/index.js'
 import type { Admission } from './admission.js'
+import { ChangeWriter } from './change-writer.js'
 import type { Conversations } from './conversations.js'
 import { LargeWriteQueue } from './large-write-queue.js'
 import type { PrunableFingerprints } from './prunable-fingerprints.js'
@@ -65,6 +81,8 @@ export interface CoordinatorDeps {
   readonly replica: Replica
   readonly admission: Admission
   readonly durability: Durability
+  /** How many named changes a document remembers. */
+  readonly documentOperations: number
   /** Services that are created after the coordinator. */
   readonly node: {
     readonly membershipService: MembershipService
@@ -132,6 +150,7 @@ export class Coordinator {
   /** When this node began to refuse forwarded writes, and when it last refused one. Undefined while it accepts them. */
   #refusingForwards: { readonly sinceMs: number; lastMs: number } | undefined
   readonly #largeWrites: LargeWriteQueue
+  readonly #changes: ChangeWriter
   readonly #replicaSelector: ReadReplicaSelector
 
   constructor(deps: CoordinatorDeps) {
@@ -146,6 +165,11 @@ export class Coordinator {
       holdsHintsFor,
     })
     this.#largeWrites = new LargeWriteQueue(() => deps.clock.monotonicMs())
+    this.#changes = new ChangeWriter(deps, {
+      replicaSelector: this.#replicaSelector,
+      durableBy: () => this.#durableBy,
+      flushOnAnswer: (done) => this.#flushOnAnswer(done),
+    })
   }
 
   /**
@@ -223,6 +247,40 @@ export class Coordinator {
     )
   }
 
+  changeDocument(request: DocumentRequest, done: WriteDone): void {
+    const { change, wallMs, expiryMs, maxValueBytes, operation = NOTHING } = request
+    const { membership } = this.#deps
+    if (!this.#deps.node.membershipService.versions.hasDocuments) return done(NO_DOCUMENTS)
+    const set = propertiesOf(membership, request.bucket)
+    const rowKey = makeRowKey(request.bucket, request.key)
+    const order = { change, operation, wallMs, expiryMs, maxValueBytes }
+    this.#write(
+      {
+        rowKey,
+        kind: 'change',
+        tombstone: false,
+        incomplete: false,
+        wallMs,
+        expiryMs: expiryMs ?? 0,
+        operation,
+        operationIsClients: false,
+        attributes: NOTHING,
+        value: encodeOrder(order),
+        prunable: undefined,
+        context: undefined,
+        w: request.w ?? clampQuorum(set?.w, membership.ring.n) ?? 'quorum',
+        sloppy: request.sloppy ?? set?.sloppy ?? true,
+        returnObject: request.returnObject,
+        // Changes that meet at one owner share a write, and leave no versions to join.
+        preferred: this.placement(rowKey).owners[0] ?? '',
+        deadlineMs: request.deadlineMs,
+        forwarded: false,
+        order,
+      },
+      (outcome) => done(asVisible(outcome, wallMs, set?.newest === true)),
+    )
+  }
+
   forwardedRead(from: string, { id, leftMs, r, strict, rowKey }: ForwardRead): void {
     const deadlineMs = this.#deadline(from, leftMs)
     const order = { rowKey, r: choiceOf(r), sloppy: !strict, deadlineMs, forwarded: true }
@@ -248,6 +306,7 @@ export class Coordinator {
 
   forwardedWrite(from: string, message: ForwardWrite): void {
     const { id, leftMs, w } = message
+    const order = message.kind === 'change' ? decodeOrder(message) : undefined
     const forward = this.takeForward(from, id, leftMs)
     if (forward === undefined) return
     if (forward.status === 'error')
@@ -273,7 +332,7 @@ export class Coordinator {
       deadlineMs: forward.deadlineMs,
       forwarded: true,
     }
-    this.#write(write, (outcome) => {
+    this.#write(order === undefined ? write : { ...write, order }, (outcome) => {
       forward.ended()
       const remote =
         outcome.status === 'error'
@@ -284,6 +343,7 @@ export class Coordinator {
               known: outcome.object !== undefined,
               object: outcome.object ?? NOTHING,
               fastest: outcome.fastest,
+              ...(outcome.expiryMs === undefined ? undefined : { expiryMs: outcome.expiryMs }),
             } as const)
       this.#deps.reply(from, { type: 'forwardWriteDone', id, outcome: remote })
     })
@@ -389,6 +449,7 @@ export class Coordinator {
   /** Resumes or times out the writes that wait for a join, and those in the large write queue. */
   resumeDeferred(nowMs: number): void {
     this.#largeWrites.tick()
+    this.#changes.tick()
     if (this.#deferred.length === 0) return
     const held = this.#deferred
     this.#deferred = []
@@ -416,7 +477,10 @@ export class Coordinator {
   }
 
   get #isFull(): boolean {
-    return this.#deps.conversations.unanswered + this.#deferred.length >= limits.requestsInFlight
+    return (
+      this.#deps.conversations.unanswered + this.#deferred.length + this.#changes.waiting >=
+      limits.requestsInFlight
+    )
   }
 
   /** Forwarded requests are limited like those of clients. Another owner may have capacity. */
@@ -469,6 +533,8 @@ export class Coordinator {
   #forwardWrite(write: CoordinatedWrite, w: number, placement: Placement, done: WriteDone): void {
     // An owner may have gone back to an older build before gossip has told so.
     if (write.expiryMs && !this.#allSpeak(placement.owners, WIRE_OF_EXPIRY)) return done(NO_EXPIRY)
+    if (write.kind === 'change' && !this.#allSpeak(placement.owners, WIRE_OF_DOCUMENTS))
+      return done(NO_DOCUMENTS)
     if (write.kind === 'replace' && !this.#understandReplacing(placement.owners))
       return this.#replaceRead(write, done)
     const isMine = placement.owners.includes(this.#deps.membership.self)
@@ -521,7 +587,8 @@ export class Coordinator {
   }
 
   #coordinate(write: CoordinatedWrite, needed: number, placement: Placement, done: WriteDone): void {
-    const { rowKey, w, value, deadlineMs } = write
+    const { rowKey, w, value, deadlineMs, order } = write
+    if (order !== undefined) return this.#changes.take({ write, order, done })
     const bytes = value.length
     if (bytes <= limits.largeValueBytes) return this.#begin(write, needed, placement, done)
     this.#largeWrites.take({
@@ -578,6 +645,8 @@ export class Coordinator {
         return new DeleteMachine(write, plan, this.#firstRead(write, plan, write.context === undefined))
       case 'touch':
         return new TouchMachine(write, plan, this.#firstRead(write, plan, true))
+      case 'change':
+        throw new RangeError('changes of documents have a queue of their own')
     }
   }
 
@@ -602,10 +671,10 @@ export class Coordinator {
 
   /**
    * Gives a write an operation id before it is forwarded, unless it has one. A duplicated frame is then still one
-   * write.
+   * write. A change gets none, since it would take the place of a client's name in the document.
    */
   #withOperationId(write: CoordinatedWrite): CoordinatedWrite {
-    if (write.operation.length > 0) return write
+    if (write.operation.length > 0 || write.kind === 'change') return write
     const operation = Buffer.concat([UNNAMED, this.#deps.random.bytes(OPERATION_BYTES)])
     return { ...write, operation, operationIsClients: true }
   }
@@ -650,7 +719,7 @@ function asVisible<Outcome extends Found>(
   newest: boolean,
 ): Outcome | Failure {
   if (outcome.status === 'error' || outcome.object === undefined) return outcome
-  const object = visibleObject(outcome.object, wallMs, newest)
+  const object = visibleVersions(outcome.object, wallMs, newest)
   return object === outcome.object ? outcome : { ...outcome, object }
 }
 
@@ -743,6 +812,13 @@ export const NO_EXPIRY: Failure = {
   code: 'BAD_PARAM',
   message:
     'Expiry and resolve: newest work once every member is upgraded, and one still runs an older build; nothing was written.',
+}
+
+const NO_DOCUMENTS: Failure = {
+  status: 'error',
+  code: 'BAD_PARAM',
+  message:
+    'Documents work once every member is upgraded, and one still runs an older build; nothing was written.',
 }
 
 const ASKS_ALL_MASK = 15

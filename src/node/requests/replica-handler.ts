@@ -5,18 +5,17 @@
 
 import { limits } from '../../common/limits.js'
 import {
-  hasConflict,
   liveCount,
   makeRowKey,
   metadataOf,
   objectDigest,
   rowObject,
   versionDigest,
-  visibleObject,
 } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import { type Governor, REFILL_PAGE_UNITS } from '../../protocol/background/governor.js'
+import { showsConflict, visibleVersions } from '../../protocol/documents/versions.js'
 import type { LocalFault } from '../../protocol/effects.js'
 import { isNodeId } from '../../protocol/hints/record.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
@@ -345,8 +344,8 @@ function summary(
   if (!known || object === undefined) return { live: false, digest: NOTHING }
   const digest = new Uint8Array(16)
   versionDigest(object, digest)
-  const visible = visibleObject(object, wallMs, newest)
-  return { live: liveCount(visible) > 0, conflict: hasConflict(visible), digest }
+  const visible = visibleVersions(object, wallMs, newest)
+  return { live: liveCount(visible) > 0, conflict: showsConflict(visible), digest }
 }
 
 export function statusOf(fault: LocalFault | 'refused'): ReplicaStatus {

@@ -165,6 +165,7 @@ export class RequestPath {
       reply,
       steadyMs,
       durability: options.durability,
+      documentOperations: options.documentOperations ?? limits.documentOperations,
     })
   }
 

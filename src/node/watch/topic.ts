@@ -7,12 +7,14 @@
  *
  * A feed begins at the member's present position. A watcher that needs what came before asks for a replay.
  */
+
 import { empty } from '../../common/fifo.js'
 import { limits } from '../../common/limits.js'
-import { earliestExpiryMs, liveCount, makeRowKey, splitRowKey, visibleObject } from '../../kernel/index.js'
+import { earliestExpiryMs, liveCount, makeRowKey, splitRowKey } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import { isAtomicBucket } from '../../protocol/atomic/key-space.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
+import { visibleVersions } from '../../protocol/documents/versions.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
 import { factsOf, removed } from '../../protocol/membership/state.js'
 import { type ChangedKey, type ChangedKeyEffect, ChangedKeys } from '../../protocol/watch/changed-keys.js'
@@ -404,7 +406,7 @@ export class Topic {
    */
   #changeOf(name: string, rowKey: Uint8Array, stored: Uint8Array | undefined, isDue: boolean): Change {
     const wallMs = this.#deps.clock.wallMs()
-    const object = this.#isAtomic ? stored : stored && visibleObject(stored, wallMs, this.#rules.newest)
+    const object = this.#isAtomic ? stored : stored && visibleVersions(stored, wallMs, this.#rules.newest)
     const expiryMs = object === undefined ? 0 : earliestExpiryMs(object)
     const needsTimer =
       expiryMs > 0 &&

@@ -219,8 +219,9 @@ function found(message: Message): Found | Written | AtomicAnswer {
     return { status: 'ok', object: known ? object : undefined, fastest }
   }
   if (message.type === 'forwardWriteDone' && message.outcome.status === 'ok') {
-    const { context, known, object, fastest } = message.outcome
-    return { status: 'ok', context, object: known ? object : undefined, fastest }
+    const { context, known, object, fastest, expiryMs } = message.outcome
+    const written = { status: 'ok', context, object: known ? object : undefined, fastest } as const
+    return expiryMs === undefined ? written : { ...written, expiryMs }
   }
   throw new RangeError('not an answer to a forwarded request')
 }

@@ -5,10 +5,12 @@
  *
  * The result is exact as long as R owners of every key answer. Otherwise it is QUORUM_UNMET.
  */
+
 import type { Failure } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
-import { hasConflict, liveCount } from '../../kernel/index.js'
+import { liveCount } from '../../kernel/index.js'
 import { type KeyPage, ReplicaStatus } from '../../wire/messages.js'
+import { showsConflict } from '../documents/versions.js'
 import type { Effect, Input, Placement } from '../effects.js'
 import { type Found, TOO_FEW_TO_READ } from './read.js'
 
@@ -112,7 +114,7 @@ export class ListMachine {
     if (outcome.status === 'error') return this.#finish(out, outcome)
     const { object } = outcome
     const isListed =
-      object !== undefined && (this.#task.conflicts ? hasConflict(object) : liveCount(object) > 0)
+      object !== undefined && (this.#task.conflicts ? showsConflict(object) : liveCount(object) > 0)
     this.#reading.set(text(key), isListed)
     this.#readNext(1, out)
     this.#conclude(out)

@@ -30,6 +30,9 @@ export interface FirstRead {
   readonly readChoice?: QuorumChoice
   /** The bucket has `resolve: newest`. */
   readonly newest?: boolean
+  /** As in `ReadRequest`. */
+  readonly skipped?: readonly string[]
+  readonly lateAfterMs?: number
 }
 
 type Effects = Effect<Written | Failure>[]
@@ -59,6 +62,10 @@ export abstract class ReadThenWriteMachine implements StateMachine<Written | Fai
   /** Decides what to write; undefined means nothing. `object` is undefined if no replica asked knows the key. */
   protected abstract task(object: Uint8Array | undefined): WriteTask | undefined
 
+  protected get ownersRead(): number {
+    return this.#reading?.ownersRead ?? 0
+  }
+
   get lateMs(): number {
     return (this.#readOpen ? this.#reading?.lateMs : undefined) ?? Number.POSITIVE_INFINITY
   }
@@ -68,7 +75,7 @@ export abstract class ReadThenWriteMachine implements StateMachine<Written | Fai
   }
 
   start(nowMs: number, out: Effects): void {
-    const { r: needed, readChoice: choice } = this.firstRead
+    const { r: needed, readChoice: choice, skipped = [], lateAfterMs = 0 } = this.firstRead
     const { id, self } = this.#plan
     const { rowKey, sloppy, deadlineMs } = this.write
     this.#reading = new ReadMachine({
@@ -80,6 +87,8 @@ export abstract class ReadThenWriteMachine implements StateMachine<Written | Fai
       sloppy,
       placement: this.#placement,
       deadlineMs,
+      skipped,
+      lateAfterMs,
     })
     this.#relay(nowMs, out, (own) => this.#reading?.start(nowMs, own))
   }

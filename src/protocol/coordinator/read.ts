@@ -104,6 +104,11 @@ export class ReadMachine implements StateMachine<Found | Failure> {
     return this.#lateMs
   }
 
+  /** The owners whose answers count so far. */
+  get ownersRead(): number {
+    return this.#tally.got
+  }
+
   get heldBytes(): number {
     return this.#merged?.length ?? 0
   }

@@ -35,6 +35,7 @@ import {
   type ReplicaWritten,
   type WriteKind,
 } from '../../wire/messages.js'
+import type { ChangeOrder } from '../documents/order.js'
 import type {
   DurableBy,
   Effect,
@@ -52,6 +53,8 @@ export interface Written {
   readonly context: Uint8Array
   readonly object: Uint8Array | undefined
   readonly fastest: string
+  /** The expiry of a changed document, if it has one. */
+  readonly expiryMs?: number
 }
 
 export type WriteTask =
@@ -86,6 +89,8 @@ export interface CoordinatedWrite extends WriteFields {
   readonly forwarded: boolean
   /** Set when the write begins, since it may wait in a queue first. */
   prunable: WriteFields['prunable']
+  /** Only a change has it. */
+  readonly order?: ChangeOrder
 }
 
 /** The coordinator's decisions when a write begins. */

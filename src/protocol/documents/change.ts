@@ -83,8 +83,7 @@ class ChangeCheck {
 
   #each(container: object, check: (value: unknown) => void): void {
     const { documentDepth, changeFields } = limits
-    if (this.#path.length >= documentDepth)
-      throw tooLarge(`A document is at most ${documentDepth} levels deep`, { limit: documentDepth })
+    if (this.#path.length >= documentDepth) throw tooDeep()
     const names = Object.keys(container)
     this.#fields += names.length
     if (this.#fields > changeFields)
@@ -116,6 +115,11 @@ function malformed(sentence: string): RotundaError {
   return new RotundaError('BAD_PARAM', `${sentence}; nothing was written.`)
 }
 
-function tooLarge(sentence: string, numbers: Record<string, number>): RotundaError {
+export function tooDeep(): RotundaError {
+  const limit = limits.documentDepth
+  return tooLarge(`A document is at most ${limit} levels deep`, { limit })
+}
+
+export function tooLarge(sentence: string, numbers: Record<string, number>): RotundaError {
   return new RotundaError('TOO_LARGE', `${sentence}; nothing was written.`, numbers)
 }

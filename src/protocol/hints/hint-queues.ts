@@ -26,6 +26,7 @@ import {
 } from '../../kernel/index.js'
 import type { Expiry } from '../../wire/tombstone-gc.js'
 import type { LocalFault, WriteFields } from '../effects.js'
+import { writeFor } from '../replica/derived-write.js'
 import { type ActorSource, type KeyQueueEntry, KeyQueueTable } from '../replica/key-queues.js'
 import { isOnlyVersionExpired } from './expiry.js'
 import type { FallbackRecord } from './record.js'
@@ -247,8 +248,11 @@ export class HintQueues {
   }
 
   #write(queue: HintQueue, operation: HintWrite, out: HintEffect[]): void {
-    const { write, context, targets } = operation
+    const { targets } = operation
     const { row } = queue.record
+    const planned = writeFor(operation, row, this.#actors.next)
+    if (typeof planned === 'number') return this.#notWritten(queue, operation, planned, out)
+    const { write, context } = planned
     const bytes = Buffer.allocUnsafe(applyWriteBound(row, context, write))
     const code = applyWrite(row, this.#actors.next, context, write, SIBLING_LIMITS, bytes)
     if (code > 0) {
@@ -259,6 +263,12 @@ export class HintQueues {
       out.push({ kind: 'applied', operation, code, object: rowObject(made), actor })
       return
     }
+    this.#notWritten(queue, operation, code, out)
+  }
+
+  #notWritten(queue: HintQueue, operation: HintWrite, code: number, out: HintEffect[]): void {
+    const { targets } = operation
+    const { row } = queue.record
     const object = code === CODES.ALREADY || code === CODES.TOO_MANY_SIBLINGS ? rowObject(row) : NOTHING
     out.push({ kind: 'applied', operation, code, object, actor: undefined })
     if (code === CODES.ALREADY) this.#change(queue, row, targets, operation)

@@ -31,6 +31,7 @@ import {
 } from '../../kernel/index.js'
 import type { Expiry } from '../../wire/messages.js'
 import type { LocalFault, WriteFields } from '../effects.js'
+import { writeFor } from './derived-write.js'
 
 interface KeyWrite {
   readonly kind: 'write'
@@ -309,7 +310,9 @@ export class KeyQueues {
 
   #write(queue: KeyQueue, operation: KeyWrite, out: KeyEffect[]): void {
     const row = queue.row ?? NOTHING
-    const { write, context } = operation
+    const planned = writeFor(operation, row, this.#actors.next)
+    if (typeof planned === 'number') return this.#notWritten(queue, operation, planned, out)
+    const { write, context } = planned
     const buffer = this.#memory.take(queue.rowKey, applyWriteBound(row, context, write))
     const fields = queue.unreadable ? { ...write, incomplete: true } : write
     const code = applyWrite(row, this.#actors.next, context, fields, SIBLING_LIMITS, buffer)
@@ -321,6 +324,11 @@ export class KeyQueues {
       out.push({ kind: 'applied', operation, code, object: rowObject(made), actor })
       return
     }
+    this.#notWritten(queue, operation, code, out)
+  }
+
+  #notWritten(queue: KeyQueue, operation: KeyWrite, code: number, out: KeyEffect[]): void {
+    const row = queue.row ?? NOTHING
     const object = code === CODES.ALREADY || code === CODES.TOO_MANY_SIBLINGS ? rowObject(row) : NOTHING
     out.push({ kind: 'applied', operation, code, object, actor: undefined })
     if (code === CODES.ALREADY) this.#unchanged(queue, operation, out)

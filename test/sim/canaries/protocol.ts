@@ -204,9 +204,9 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/protocol/replica/key-queues.js',
-        find: 'const { write, context } = operation;',
+        find: 'const { write, context } = planned;',
         replace:
-          'const { write } = operation; const context = operation.context.length > 0 ? operation.context : Uint8Array.from([1, 1, ...Array(14).fill(9), 1, 0]);',
+          'const { write } = planned; const context = planned.context.length > 0 ? planned.context : Uint8Array.from([1, 1, ...Array(14).fill(9), 1, 0]);',
       },
     ],
   },

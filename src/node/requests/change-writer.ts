@@ -1,0 +1,105 @@
+/** Coordinates the changes of documents: one state machine for the changes that the queue has gathered. */
+import { readContext, splitRowKey } from '../../kernel/index.js'
+import type { Clock } from '../../ports/clock.js'
+import { quorum, quorumOf } from '../../protocol/coordinator/quorum.js'
+import type { Written } from '../../protocol/coordinator/write.js'
+import { ChangeMachine } from '../../protocol/documents/change-machine.js'
+import { hashOf } from '../../protocol/documents/document.js'
+import { DocumentWrite } from '../../protocol/documents/document-write.js'
+import { showsConflict } from '../../protocol/documents/versions.js'
+import type { DurableBy, Failure, Placement } from '../../protocol/effects.js'
+import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
+import { ChangeQueue, type Ended, type QueuedChange } from './change-queue.js'
+import type { Conversations } from './conversations.js'
+import type { PrunableFingerprints } from './prunable-fingerprints.js'
+
+type WriteDone = (outcome: Written | Failure) => void
+
+interface ChangeWriterDeps {
+  readonly clock: Clock
+  readonly membership: Membership
+  readonly conversations: Conversations
+  readonly documentOperations: number
+  readonly node: { readonly prunable: PrunableFingerprints }
+}
+
+/** What changes share with the coordinator's other requests. */
+interface Coordination {
+  readonly replicaSelector: {
+    readonly lateAfterMs: number
+    of(id: number, placement: Placement, needed: number, nowMs: number): readonly string[]
+  }
+  durableBy(): DurableBy
+  flushOnAnswer(done: WriteDone): WriteDone
+}
+
+export class ChangeWriter extends ChangeQueue {
+  readonly #deps: ChangeWriterDeps
+  readonly #coordination: Coordination
+
+  constructor(deps: ChangeWriterDeps, coordination: Coordination) {
+    super(deps.clock)
+    this.#deps = deps
+    this.#coordination = coordination
+  }
+
+  /** It reads a majority if it can. With a lower W it goes on without one, so that a node that is cut off can write. */
+  protected override begin(changes: readonly QueuedChange[], ended: Ended, readsMajority = true): void {
+    const { conversations, membership, clock } = this.#deps
+    const { replicaSelector, durableBy, flushOnAnswer } = this.#coordination
+    const deadlineMs = Math.max(...changes.map(({ write }) => write.deadlineMs))
+    const write = { ...changes[0]!.write, deadlineMs, returnObject: true }
+    const placement = membership.ring.placementOf(write.rowKey)
+    const needed = quorumOf(write.w, placement.owners.length)
+    const majority = quorum(placement.owners.length)
+    const [id, nowMs] = [conversations.nextId(), clock.monotonicMs()]
+    const firstRead = readsMajority
+      ? ({
+          r: majority,
+          readChoice: 'quorum',
+          skipped: replicaSelector.of(id, placement, majority, nowMs),
+          lateAfterMs: replicaSelector.lateAfterMs,
+        } as const)
+      : { r: needed }
+    const document = this.#documentWrite(write.rowKey, changes)
+    const plan = { id, self: membership.self, placement, needed, durableBy: durableBy() }
+    const machine = new ChangeMachine(write, plan, firstRead, document)
+    const answer = flushOnAnswer((outcome) => {
+      if (outcome.status === 'ok') return ended(writtenFor(outcome, document))
+      if (machine.hasRead) return ended(({ order }) => document.refusals.get(order) ?? outcome)
+      if (readsMajority && needed < majority && outcome.code === 'QUORUM_UNMET')
+        return this.begin(changes, ended, false)
+      ended(() => ({ ...outcome, message: NOT_READ, begun: false }))
+    })
+    conversations.begin(machine, nowMs, answer)
+  }
+
+  #documentWrite(rowKey: Uint8Array, changes: readonly QueuedChange[]): DocumentWrite {
+    const { membership, clock, node, documentOperations } = this.#deps
+    const bucket = propertiesOf(membership, splitRowKey(rowKey).bucket)
+    const nowMs = clock.wallMs()
+    const wanted = () => changes.filter(({ done }) => done !== undefined).map(({ order }) => order)
+    return new DocumentWrite(wanted, {
+      node: hashOf(Buffer.from(membership.self)),
+      nowMs,
+      newest: bucket?.newest === true,
+      ttlMs: bucket?.ttlMs,
+      keptNames: documentOperations,
+      prunable: node.prunable.at(nowMs),
+    })
+  }
+}
+
+const NOT_READ = 'A change reads the document first, and too few nodes answered; nothing was written.'
+
+function writtenFor(
+  shared: Written,
+  { refusals, expiryMs }: DocumentWrite,
+): (change: QueuedChange) => Written | Failure {
+  const object = shared.object!
+  // A repeat has no dot, so the state machine's context would leave the document out.
+  const context = showsConflict(object) ? shared.context : readContext(object)
+  const written = expiryMs === 0 ? { ...shared, context } : { ...shared, context, expiryMs }
+  return ({ order, write }) =>
+    refusals.get(order) ?? (write.returnObject ? written : { ...written, object: undefined })
+}

@@ -1,0 +1,46 @@
+/**
+ * Writes the changes of a document. It reads first, or a removal through a replica that has missed a field would remove
+ * nothing, and a repeat would not be recognised. What it has read is merged into the local row. The key queue then derives
+ * the new version from its newest row, which may have moved on since the read.
+ */
+import type { Failure } from '../../common/errors.js'
+import { quorum } from '../coordinator/quorum.js'
+import { type FirstRead, ReadThenWriteMachine } from '../coordinator/read-then-write.js'
+import type { CoordinatedWrite, WritePlan, WriteTask, Written } from '../coordinator/write.js'
+import type { Effect, Input } from '../effects.js'
+import type { DocumentWrite } from './document-write.js'
+
+const NOTHING = new Uint8Array(0)
+
+export class ChangeMachine extends ReadThenWriteMachine {
+  /** False as long as nothing can have been written. */
+  hasRead = false
+  readonly #document: DocumentWrite
+  readonly #majority: number
+
+  constructor(write: CoordinatedWrite, plan: WritePlan, firstRead: FirstRead, document: DocumentWrite) {
+    super(write, plan, firstRead)
+    this.#document = document
+    this.#majority = quorum(plan.placement.owners.length)
+  }
+
+  override step(input: Input, nowMs: number, out: Effect<Written | Failure>[]): void {
+    // Thrown here, a bug ends this conversation and is logged. In the key queue it would end the process.
+    if (this.#document.bug !== undefined) throw this.#document.bug
+    super.step(input, nowMs, out)
+  }
+
+  protected override task(object: Uint8Array | undefined): WriteTask {
+    this.hasRead = true
+    this.#document.isInformed = this.ownersRead >= this.#majority
+    // Storage reserves room by the value, and the new one is about as large as the old object.
+    const write = {
+      ...this.write,
+      value: object ?? this.write.value,
+      operation: NOTHING,
+      deriver: this.#document,
+    }
+    const task = { kind: 'write', write, context: NOTHING } as const
+    return object === undefined ? task : { ...task, base: object }
+  }
+}

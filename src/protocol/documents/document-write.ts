@@ -1,0 +1,229 @@
+/**
+ * One write of a document: the changes that have gathered, applied to the coordinator's newest row. Each change is applied
+ * whole, recognised as a repeat, or refused, whatever happens to the others.
+ */
+import { type Failure, RotundaError } from '../../common/errors.js'
+import { limits } from '../../common/limits.js'
+import {
+  CODES,
+  clockOf,
+  decodeAttributes,
+  decodeObject,
+  highestCounter,
+  KernelError,
+  type Prunable,
+  type Sibling,
+} from '../../kernel/index.js'
+import type { DerivedWrite, Deriver } from '../effects.js'
+import { applyChange } from './apply.js'
+import { tooLarge } from './change.js'
+import { type Document, EMPTY_DOCUMENT, hashOf } from './document.js'
+import { type Encoded, encodeDocument } from './format.js'
+import { fieldsOfPut, isJsonObject } from './json-text.js'
+import { knowsName, nameOf, withoutOldNames } from './names.js'
+import type { ChangeOrder } from './order.js'
+import { beginWrite } from './terms.js'
+import { withTotals } from './totals.js'
+import {
+  documentAttributes,
+  isDocument,
+  joinVersions,
+  lastExpiryMs,
+  newestOf,
+  versionsWith,
+} from './versions.js'
+
+export interface DocumentRules {
+  /** The hash of this node's id. */
+  readonly node: number
+  /** Wall time, by which versions have expired. */
+  readonly nowMs: number
+  /** The bucket's `resolve: newest` and time to live. */
+  readonly newest: boolean
+  readonly ttlMs: number | undefined
+  /** How many names the document remembers. */
+  readonly keptNames: number
+  readonly prunable: Prunable | undefined
+}
+
+/** Increments go into totals after so many changes, since that reads every counter with recent ones. */
+const SWEEP_CHANGES = 16
+/** Room for what a write usually adds. */
+const GROWTH_BYTES = 512
+const NOTHING = new Uint8Array(0)
+
+/** What a write starts from. */
+interface Base {
+  readonly document: Document
+  /** The siblings that it was made of. */
+  readonly versions: readonly Sibling[]
+}
+
+export class DocumentWrite implements Deriver {
+  /** The orders that were refused. The others share the outcome of the write. */
+  readonly refusals = new Map<ChangeOrder, Failure>()
+  /** The document's expiry after the write; 0: never. */
+  expiryMs = 0
+  /** Set it when a majority of the owners has been read. */
+  isInformed = false
+  /** What `derive` has caught and did not expect. */
+  bug: unknown
+  readonly #orders: () => readonly ChangeOrder[]
+  readonly #rules: DocumentRules
+
+  /** `orders` gives those that are still wanted when the row is at hand. */
+  constructor(orders: () => readonly ChangeOrder[], rules: DocumentRules) {
+    this.#orders = orders
+    this.#rules = rules
+  }
+
+  derive(object: Uint8Array, actor: Uint8Array): DerivedWrite | number {
+    const orders = this.#orders()
+    try {
+      return this.#derive(orders, object, actor)
+    } catch (error) {
+      if (error instanceof KernelError || error instanceof RotundaError) {
+        const failure = error instanceof KernelError ? NO_JSON_OBJECT : failureOf(error)
+        for (const order of orders) this.refusals.set(order, failure)
+      } else this.bug = error
+      return CODES.BAD_WRITE
+    }
+  }
+
+  #derive(orders: readonly ChangeOrder[], object: Uint8Array, actor: Uint8Array): DerivedWrite | number {
+    const { node, nowMs, newest, prunable } = this.#rules
+    const { clock, siblings } = object.length === 0 ? { clock: NOTHING, siblings: [] } : decodeObject(object)
+    const live = liveIn(siblings, nowMs, newest)
+    const base = baseOf(live)
+    const counter = highestCounter(clock, actor)
+    const [lastMark, mark] = [markOf(actor, counter), markOf(actor, counter + 1)]
+    const begun = beginWrite(base.document, { node, lastMark, mark, isInformed: this.isInformed })
+    const expectedBytes = (base.versions[0]?.value.length ?? 0) + GROWTH_BYTES
+    let { applied, encoded } = this.#apply(orders, begun, expectedBytes, false)
+    if (applied.some(({ maxValueBytes }) => encoded.value.length > maxValueBytes))
+      ({ applied, encoded } = this.#apply(orders, begun, expectedBytes, true))
+    this.expiryMs = this.#expiryAfter(applied, base.versions)
+    if (applied.length === 0) return this.refusals.size < orders.length ? CODES.ALREADY : CODES.BAD_WRITE
+    const beside = newest ? [] : live.filter((sibling) => !base.versions.includes(sibling))
+    const replaced = siblings.filter((sibling) => !beside.includes(sibling))
+    return {
+      context: beside.length === 0 ? clock : clockOf(replaced.map(({ dot }) => dot)),
+      write: {
+        tombstone: false,
+        incomplete: false,
+        wallMs: siblings.reduce((latest, { wallMs }) => Math.max(latest, wallMs + Number(newest)), nowMs),
+        expiryMs: this.expiryMs,
+        // With a name the kernel would take this version for a copy of another attempt, and drop its other changes.
+        operation: NOTHING,
+        operationIsClients: false,
+        attributes: documentAttributes(newestOf(base.versions)),
+        value: encoded.value,
+        prunable,
+      },
+    }
+  }
+
+  /** With `isNearLimit` the document is encoded after each change, to find those that make it too large. */
+  #apply(
+    orders: readonly ChangeOrder[],
+    begun: ReturnType<typeof beginWrite>,
+    expectedBytes: number,
+    isNearLimit: boolean,
+  ): { applied: ChangeOrder[]; encoded: Encoded } {
+    const applied: ChangeOrder[] = []
+    let { document } = begun
+    let encoded = isNearLimit ? this.#encode(document, expectedBytes) : undefined
+    this.refusals.clear()
+    for (const order of orders) {
+      const { change, operation, wallMs } = order
+      const name = operation.length === 0 ? undefined : nameOf(operation)
+      if (name !== undefined && knowsName(document, name)) continue
+      try {
+        const changed = applyChange(document, begun.term, { change, name, wallMs })
+        encoded &&= checkedSize(this.#encode(changed, expectedBytes), encoded, order.maxValueBytes)
+        document = changed
+        applied.push(order)
+      } catch (error) {
+        this.refusals.set(order, failureOf(error))
+      }
+    }
+    return { applied, encoded: encoded ?? this.#encode(document, expectedBytes) }
+  }
+
+  #encode(changed: Document, expectedBytes: number): Encoded {
+    const { keptNames } = this.#rules
+    const document = withoutOldNames(changed, keptNames)
+    const { writers, terms, names } = document
+    const limit = limits.documentEntries
+    if (Math.max(writers.length, terms.length, names.length) > limit)
+      throw tooLarge('The bookkeeping of the document is full: put its JSON again', { limit })
+    const isDue = document.unswept >= Math.min(SWEEP_CHANGES, keptNames)
+    return encodeDocument(isDue ? withTotals(document, keptNames) : document, expectedBytes)
+  }
+
+  #expiryAfter(applied: readonly ChangeOrder[], versions: readonly Sibling[]): number {
+    const { ttlMs, nowMs } = this.#rules
+    const named = applied.findLast(({ expiryMs }) => expiryMs !== undefined)?.expiryMs
+    if (named !== undefined) return named
+    if (versions.length > 0) return lastExpiryMs(versions) ?? 0
+    return ttlMs === undefined ? 0 : nowMs + ttlMs
+  }
+}
+
+/** The values that readers are shown, and with `newest` also the older ones behind the newest. */
+function liveIn(siblings: readonly Sibling[], nowMs: number, newest: boolean): readonly Sibling[] {
+  const values = siblings.filter(({ tombstone }) => !tombstone)
+  const live = values.filter(({ expiryMs }) => expiryMs === undefined || expiryMs > nowMs)
+  const last = newest ? newestOf(values) : undefined
+  if (last === undefined) return live
+  if (!live.includes(last)) return []
+  return isDocument(last) ? versionsWith(last, live) : [last]
+}
+
+/**
+ * The newest document, or else the newest JSON object that was put, with its copies. A put beside a document is never
+ * joined with it: it may hold the same counts as plain numbers.
+ */
+function baseOf(live: readonly Sibling[]): Base {
+  if (live.length === 0) return { document: EMPTY_DOCUMENT, versions: [] }
+  const version = newestOf(live.filter(isDocument))
+  if (version !== undefined) {
+    const versions = versionsWith(version, live)
+    return { document: joinVersions(versions), versions }
+  }
+  const isPlain = ({ attributes }: Sibling) => decodeAttributes(attributes).contentEncoding === ''
+  const put = newestOf(live.filter((sibling) => isPlain(sibling) && isJsonObject(sibling.value)))
+  if (put === undefined) throw new RotundaError(NO_JSON_OBJECT.code, NO_JSON_OBJECT.message)
+  return {
+    document: { ...EMPTY_DOCUMENT, origin: hashOf(put.value), root: fieldsOfPut(put.value) },
+    versions: live.filter(({ value }) => Buffer.compare(value, put.value) === 0),
+  }
+}
+
+/** A join can pass the limit. A change that adds nothing to the fields is always taken, so that it can shrink again. */
+function checkedSize(after: Encoded, before: Encoded, limitBytes: number): Encoded {
+  const gotBytes = after.value.length
+  if (gotBytes <= limitBytes || after.fieldBytes <= before.fieldBytes) return after
+  const sentence = `The document would have ${gotBytes} bytes with its bookkeeping, and a value has at most ${limitBytes}`
+  throw tooLarge(sentence, { limitBytes, gotBytes })
+}
+
+function markOf(actor: Uint8Array, counter: number): number {
+  const dot = Buffer.allocUnsafe(actor.length + 8)
+  dot.set(actor)
+  dot.writeDoubleBE(counter, actor.length)
+  return hashOf(dot)
+}
+
+const NO_JSON_OBJECT: Failure = {
+  status: 'error',
+  code: 'WRONG_TYPE',
+  message: 'The value of this key is no JSON object, so it cannot be changed; nothing was written.',
+}
+
+/** Throws all but a RotundaError again. */
+function failureOf(error: unknown): Failure {
+  if (!(error instanceof RotundaError)) throw error
+  const { code, message, numbers } = error
+  return { status: 'error', code, message, numbers }
+}

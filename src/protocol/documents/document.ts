@@ -1,0 +1,143 @@
+/**
+ * A document is a JSON object whose concurrent versions can be joined (docs/correctness.md#documents).
+ *
+ * Its fields form a tree. Each field holds *cells*, and each cell has the dot of the change that made it:
+ *
+ *     items ─ milk    total 4 (A1 to A7)   increment 1 (A9)   increment 2 (B3)        shown: 7
+ *     labels          present (A2), with the member "gift": present (A2)              shown: ["gift"]
+ *     note            value "ring twice" (B1)   value "leave it" (A8)                 shown: the later one
+ *
+ * The document also knows which dots it has seen. A cell that it has seen and does not hold was removed, so a removal
+ * leaves nothing behind.
+ *
+ * These dots are the document's own. The version vector of its object cannot serve: several changes share one write,
+ * and pruning drops entries that cells still need.
+ */
+import { digestOf } from '../../kernel/index.js'
+import { type Cell, EMPTY_FIELD, type Field, ORIGIN } from './fields.js'
+
+/**
+ * A node that has changed the document. It has one total for each counter, however often it restarts. Ids and marks are
+ * hashes of 48 bits.
+ */
+export interface Writer {
+  readonly id: number
+  readonly node: number
+  /** Stands for the kernel's dot of its latest write. */
+  readonly mark: number
+  /** Its changes up to this number count as seen, though their terms are no longer listed. */
+  readonly floor: number
+  /** Its latest named change whose name was forgotten. */
+  readonly forgotten: number
+}
+
+/**
+ * An unbroken series of a writer's changes. A node that cannot prove that the document has its latest write starts a new
+ * term, so no dot is used twice. The numbers go on from term to term.
+ */
+export interface Term {
+  readonly id: number
+  readonly writer: number
+  /** Its changes up to this number were seen. */
+  readonly seen: number
+  /** Every later change of the writer builds on the changes up to this number. Only these may go into totals. */
+  readonly settled: number
+}
+
+/** The names of consecutive changes of one term. */
+export interface NameBlock {
+  readonly term: number
+  /** The number of the first change. */
+  readonly from: number
+  /** `NAME_BYTES` for each change. Zeros stand for a repeat that was taken back. */
+  readonly names: Uint8Array
+  /** The `time` of the first and of the last change. */
+  readonly firstTime: number
+  readonly lastTime: number
+}
+
+/** What a removal took from a writer's count. It corrects a total that another version has made of these increments. */
+export interface Cut {
+  /** See `pathTo`. */
+  readonly path: number
+  readonly writer: number
+  /** The numbers of the first and the last increment. */
+  readonly first: number
+  readonly last: number
+  readonly amount: number
+}
+
+export interface Document {
+  /** The hash of the JSON that was put before the first change, or 0. Only versions of one origin are joined. */
+  readonly origin: number
+  /** Orders named changes. It follows the wall clock in steps of 1/256 ms, and rises with each of them. */
+  readonly time: number
+  /** Changes since increments were last added to totals. */
+  readonly unswept: number
+  readonly writers: readonly Writer[]
+  readonly terms: readonly Term[]
+  readonly names: readonly NameBlock[]
+  /** Oldest first. */
+  readonly cuts: readonly Cut[]
+  readonly root: Field
+}
+
+export const EMPTY_DOCUMENT: Document = {
+  origin: 0,
+  time: 0,
+  unswept: 0,
+  writers: [],
+  terms: [],
+  names: [],
+  cuts: [],
+  root: EMPTY_FIELD,
+}
+
+/** Names one change. */
+export type ChangeDot = Pick<Cell, 'term' | 'number'>
+
+export const HASH_BYTES = 6
+
+/** A hash of 48 bits that is never 0. */
+export function hashOf(bytes: Uint8Array): number {
+  return digestOf(bytes).reduce((hash, byte, at) => (at < HASH_BYTES ? hash * 256 + byte : hash), 0) || 1
+}
+
+export const ROOT_PATH = 0x811c9dc5
+
+/** The hash of a field's path (FNV-1a, 32 bits), from its parent's. */
+export function pathTo(parent: number, name: string): number {
+  let hash = Math.imul(parent, 0x01000193)
+  for (let at = 0; at < name.length; at++) hash = Math.imul(hash ^ name.charCodeAt(at), 0x01000193)
+  return hash >>> 0
+}
+
+export function termOf({ terms }: Document, id: number): Term | undefined {
+  return terms.find((term) => term.id === id)
+}
+
+export function writerOf({ writers }: Document, id: number): Writer | undefined {
+  return writers.find((writer) => writer.id === id)
+}
+
+/** The highest number among the writer's changes. */
+export function latestOf(document: Document, writer: number): number {
+  let latest = writerOf(document, writer)?.floor ?? 0
+  for (const term of document.terms) if (term.writer === writer) latest = Math.max(latest, term.seen)
+  return latest
+}
+
+/** True if the document has seen the change. `writer` is that of the dot's term. */
+export function hasSeen(document: Document, { term, number }: ChangeDot, writer: number): boolean {
+  if (term === ORIGIN) return true
+  return number <= (termOf(document, term)?.seen ?? 0) || number <= (writerOf(document, writer)?.floor ?? 0)
+}
+
+/** The list with one entry changed. */
+export function updated<Entry extends { readonly id: number }>(
+  list: readonly Entry[],
+  id: number,
+  fields: Partial<Entry>,
+): Entry[] {
+  return list.map((entry) => (entry.id === id ? { ...entry, ...fields } : entry))
+}

@@ -1,0 +1,116 @@
+/** A document as the value of a version (docs/storage-format.md#document). */
+import { limits } from '../../common/limits.js'
+import { Reader } from '../../kernel/index.js'
+import type { Cut, Document, NameBlock, Term, Writer } from './document.js'
+import { ORIGIN, readField, Target, writeField } from './fields.js'
+import { NAME_BYTES } from './names.js'
+import { Output, readAmount } from './output.js'
+
+const VERSION = 1
+/** Numbers of changes and times stay far below this, so adding to them is exact. */
+const MAX_NUMBER = 2 ** 52
+
+export interface Encoded {
+  readonly value: Uint8Array
+  /** The part of it that holds the fields. */
+  readonly fieldBytes: number
+}
+
+/** `expectedBytes` saves growing the buffer. Throws KernelError if the document was decoded from malformed bytes. */
+export function encodeDocument(document: Document, expectedBytes = 1024): Encoded {
+  const { writers, terms, names, cuts, time } = document
+  const out = new Output(expectedBytes)
+  const target = new Target(out, [ORIGIN, ...terms.map(({ id }) => id)])
+  const writerAt = (writer: number) => out.varint(writers.findIndex(({ id }) => id === writer))
+  out.varint(VERSION)
+  out.u48(document.origin)
+  out.varint(time)
+  out.varint(document.unswept)
+  out.varint(writers.length)
+  for (const { id, node, mark, floor, forgotten } of writers) {
+    for (const hash of [id, node, mark]) out.u48(hash)
+    out.varint(floor)
+    out.varint(forgotten)
+  }
+  out.varint(terms.length)
+  for (const { id, writer, seen, settled } of terms) {
+    out.u48(id)
+    writerAt(writer)
+    out.varint(seen)
+    out.varint(seen - settled)
+  }
+  out.varint(names.length)
+  for (const block of names) {
+    out.varint(target.positionOf(block.term) - 1)
+    out.varint(block.from)
+    out.varint(time - block.lastTime)
+    out.varint(block.lastTime - block.firstTime)
+    out.varint(block.names.length / NAME_BYTES)
+    out.raw(block.names)
+  }
+  out.varint(cuts.length)
+  for (const { path, writer, first, last, amount } of cuts) {
+    out.varint(path)
+    writerAt(writer)
+    out.varint(last)
+    out.varint(last - first)
+    out.amount(amount)
+  }
+  const fieldsAt = out.length
+  writeField(document.root, target)
+  return { value: out.written, fieldBytes: out.length - fieldsAt }
+}
+
+/** The origin of the document in these bytes; undefined if they do not begin like one. */
+export function originOf(value: Uint8Array): number | undefined {
+  return value[0] === VERSION && value.length > 6 ? new Reader(value, 'bad-object', 1).u48() : undefined
+}
+
+/** Throws KernelError for malformed bytes. Those of the fields are found only when they are used (see fields.ts). */
+export function decodeDocument(value: Uint8Array): Document {
+  const bytes = Buffer.from(value.buffer, value.byteOffset, value.length)
+  const reader = new Reader(bytes, 'bad-object')
+  const upTo = (most: number) => {
+    const number = reader.varint()
+    return number <= most ? number : reader.fail('A number is too high')
+  }
+  const list = <Entry>(most: number, read: () => Entry) => {
+    const entries: Entry[] = []
+    for (let left = upTo(most); left > 0; left--) entries.push(read())
+    return entries
+  }
+  const idIn = (entries: readonly { id: number }[]) => entries[upTo(entries.length - 1)]!.id
+  if (reader.byte() !== VERSION) reader.fail('Unknown version of a document')
+  const origin = reader.u48()
+  const time = upTo(MAX_NUMBER)
+  const unswept = upTo(MAX_NUMBER)
+  const writers = list(limits.documentEntries, (): Writer => {
+    const [id, node, mark] = [reader.u48(), reader.u48(), reader.u48()]
+    return { id, node, mark, floor: upTo(MAX_NUMBER), forgotten: upTo(MAX_NUMBER) }
+  })
+  const terms = list(limits.documentEntries, (): Term => {
+    const [id, writer, seen] = [reader.u48(), idIn(writers), upTo(MAX_NUMBER)]
+    return { id, writer, seen, settled: seen - upTo(seen) }
+  })
+  const names = list(limits.documentEntries, (): NameBlock => {
+    const [term, from, lastTime] = [idIn(terms), upTo(MAX_NUMBER), time - upTo(time)]
+    const firstTime = lastTime - upTo(lastTime)
+    return { term, from, names: reader.take(reader.varint() * NAME_BYTES), firstTime, lastTime }
+  })
+  const cuts = list(limits.documentEntries, (): Cut => {
+    const [path, writer, last] = [reader.varint(), idIn(writers), upTo(MAX_NUMBER)]
+    return { path, writer, first: last - upTo(last), last, amount: readAmount(reader) }
+  })
+  const ids = [ORIGIN, ...terms.map(({ id }) => id)]
+  if (new Set(ids).size < ids.length) reader.fail('A term is listed twice')
+  return {
+    origin,
+    time,
+    unswept,
+    writers,
+    terms,
+    names,
+    cuts,
+    root: readField({ bytes, terms: ids }, reader, 0),
+  }
+}

@@ -1,0 +1,120 @@
+/**
+ * The join of two versions of a document. It is the equation of objects, one level down:
+ *
+ *     seen  = a.seen ∪ b.seen
+ *     cells = (a ∩ b)  ∪  { c of a : c.dot ∉ b.seen }  ∪  { c of b : c.dot ∉ a.seen }
+ *
+ * So it is commutative, associative and idempotent. An increment that went into a total is still held (totals.ts).
+ */
+import {
+  type Cut,
+  type Document,
+  hasSeen,
+  latestOf,
+  pathTo,
+  ROOT_PATH,
+  type Term,
+  termOf,
+  type Writer,
+} from './document.js'
+import { byDot, type Cell, type Field, type Fields, ORIGIN } from './fields.js'
+import { joinCopies, joinNames } from './names.js'
+import { Count, countsByWriter, isCount } from './totals.js'
+
+/** Both must have the same origin. The result may hold several attempts of a change; see `withoutRepeats`. */
+export function joinDocuments(a: Document, b: Document): Document {
+  const cuts = [...a.cuts, ...b.cuts.filter((cut) => !a.cuts.some((other) => isSameCut(cut, other)))]
+  return {
+    origin: a.origin,
+    time: Math.max(a.time, b.time),
+    unswept: Math.max(a.unswept, b.unswept),
+    writers: union(a.writers, b.writers, (x, y) => joinWriters(a, x, b, y)),
+    terms: union(a.terms, b.terms, joinTerms),
+    names: joinNames(a, b),
+    cuts,
+    root: new FieldJoin(a, b, cuts).field(a.root, b.root, ROOT_PATH),
+  }
+}
+
+/** The entries of `a` keep their places, so that its bytes can be copied. */
+function union<Entry extends { readonly id: number }>(
+  a: readonly Entry[],
+  b: readonly Entry[],
+  join: (x: Entry, y: Entry) => Entry,
+): Entry[] {
+  const entries = new Map(a.map((entry) => [entry.id, entry]))
+  for (const entry of b) {
+    const known = entries.get(entry.id)
+    entries.set(entry.id, known === undefined ? entry : join(known, entry))
+  }
+  return [...entries.values()]
+}
+
+function joinWriters(a: Document, x: Writer, b: Document, y: Writer): Writer {
+  const order = latestOf(a, x.id) - latestOf(b, y.id) || x.mark - y.mark
+  return {
+    ...(order < 0 ? y : x),
+    floor: Math.max(x.floor, y.floor),
+    forgotten: Math.max(x.forgotten, y.forgotten),
+  }
+}
+
+function joinTerms(x: Term, y: Term): Term {
+  return { ...x, seen: Math.max(x.seen, y.seen), settled: Math.max(x.settled, y.settled) }
+}
+
+function isSameCut(x: Cut, y: Cut): boolean {
+  return x.path === y.path && x.writer === y.writer && x.first === y.first && x.last === y.last
+}
+
+class FieldJoin {
+  readonly #a: Document
+  readonly #b: Document
+  readonly #cuts: readonly Cut[]
+
+  constructor(a: Document, b: Document, cuts: readonly Cut[]) {
+    this.#a = a
+    this.#b = b
+    this.#cuts = cuts
+  }
+
+  field(a: Field, b: Field, path: number): Field {
+    return {
+      cells: [...this.#cells(a.cells, b.cells), ...this.#counts(a.cells, b.cells, path)].sort(byDot),
+      members: this.#fields(a.members, b.members, path),
+      fields: this.#fields(a.fields, b.fields, path),
+    }
+  }
+
+  #fields(a: Fields, b: Fields, path: number): Fields {
+    if (a === b) return a
+    const names = [...a.differences(b)]
+    return a.with(names.map((name) => [name, this.field(a.get(name), b.get(name), pathTo(path, name))]))
+  }
+
+  /** All but counts. */
+  #cells(a: readonly Cell[], b: readonly Cell[]): Cell[] {
+    const copyIn = (cells: readonly Cell[], cell: Cell) => cells.find((other) => byDot(cell, other) === 0)
+    const cells = b.filter((cell) => !isCount(cell) && isUnseen(cell, this.#b, this.#a) && !copyIn(a, cell))
+    for (const cell of a) {
+      if (isCount(cell)) continue
+      const copy = copyIn(b, cell)
+      if (copy !== undefined) cells.push(joinCopies(cell, copy))
+      else if (isUnseen(cell, this.#a, this.#b)) cells.push(cell)
+    }
+    return cells
+  }
+
+  #counts(a: readonly Cell[], b: readonly Cell[], path: number): Cell[] {
+    const [mine, theirs] = [countsByWriter(this.#a, a), countsByWriter(this.#b, b)]
+    return [...new Set([...mine.keys(), ...theirs.keys()])].flatMap((writer) => {
+      const cuts = this.#cuts.filter((cut) => cut.path === path && cut.writer === writer)
+      const count = new Count(this.#a, writer, mine.get(writer))
+      return count.join(new Count(this.#b, writer, theirs.get(writer)), cuts)
+    })
+  }
+}
+
+function isUnseen(cell: Cell, own: Document, other: Document): boolean {
+  return cell.term !== ORIGIN && !hasSeen(other, cell, termOf(own, cell.term)!.writer)
+}

@@ -1,0 +1,123 @@
+/**
+ * JSON as a document stores it: text with one character for each byte of UTF-8. What was put keeps its spelling, so a
+ * change of one field does not round a number of 64 bits in another.
+ */
+import { limits } from '../../common/limits.js'
+import { KernelError } from '../../kernel/index.js'
+import { isObject, type Json, tooDeep } from './change.js'
+import { CELL, type Field, fieldOf, NO_FIELDS, newCell, ORIGIN } from './fields.js'
+
+const NOT_ASCII = /[\u0080-\uffff]/
+
+export function textOf(json: Json): string {
+  const text = JSON.stringify(json)
+  return NOT_ASCII.test(text) ? Buffer.from(text).toString('latin1') : text
+}
+
+export function nameText(name: string): string {
+  return textOf(name).slice(1, -1)
+}
+
+/** Equal members have equal text: the fields of objects are sorted. */
+export function memberText(member: Json): string {
+  if (Array.isArray(member)) return `[${member.map(memberText).join(',')}]`
+  if (!isObject(member)) return textOf(member)
+  const names = Object.keys(member).sort()
+  return `{${names.map((name) => `${textOf(name)}:${memberText(member[name]!)}`).join(',')}}`
+}
+
+/** The text that an element of an array has as a member. Throws KernelError if it is no JSON. */
+export function asMember(element: string): string {
+  return element.startsWith('"') && !element.includes('\\') ? element : memberText(parsed(element))
+}
+
+/** The texts of an array's elements. */
+export function elementsOf(array: string): string[] {
+  const elements: string[] = []
+  for (let at = 1; at < array.length - 1; at++) {
+    const end = endOfValue(array, at, 0)
+    elements.push(array.slice(at, end))
+    at = end
+  }
+  return elements
+}
+
+export function arrayOf(elements: readonly string[]): string {
+  return `[${elements.join(',')}]`
+}
+
+const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+
+export function isJsonObject(bytes: Uint8Array): boolean {
+  try {
+    return isObject(JSON.parse(utf8.decode(bytes)))
+  } catch {
+    return false
+  }
+}
+
+/** The fields of a JSON object that was put, as cells of the origin. Throws RotundaError if it is too deep. */
+export function fieldsOfPut(bytes: Uint8Array): Field {
+  const text = withoutSpaces(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1'))
+  const dot = { term: ORIGIN, number: 0 }
+  let at = 0
+  const read = (depth: number): Field => {
+    if (text[at] !== '{') {
+      const start = at
+      at = endOfValue(text, at, depth)
+      return fieldOf(newCell(CELL.VALUE, dot, 0, text.slice(start, at)))
+    }
+    if (depth >= limits.documentDepth) throw tooDeep()
+    const entries: [string, Field][] = []
+    if (text[at + 1] === '}') at++
+    while (text[at++] !== '}') {
+      const start = at
+      at = endOfString(text, at) + 1
+      entries.push([asMember(text.slice(start, at - 1)).slice(1, -1), read(depth + 1)])
+    }
+    return { cells: [newCell(CELL.OBJECT, dot)], members: NO_FIELDS, fields: NO_FIELDS.with(entries) }
+  }
+  return read(0)
+}
+
+function withoutSpaces(text: string): string {
+  const pieces: string[] = []
+  let from = 0
+  for (let at = 0; at < text.length; at++) {
+    if (text[at] === '"') at = endOfString(text, at) - 1
+    else if (text[at]! <= ' ') {
+      if (from < at) pieces.push(text.slice(from, at))
+      from = at + 1
+    }
+  }
+  return pieces.join('') + text.slice(from)
+}
+
+/** Where the comma or the closing bracket after a value is. `depth` levels lie above the value. */
+function endOfValue(text: string, start: number, depth: number): number {
+  let open = 0
+  for (let at = start; at < text.length; at++) {
+    const char = text[at]
+    if (char === '"') at = endOfString(text, at) - 1
+    else if (char === '[' || char === '{') open++
+    else if (char === ']' || char === '}') open--
+    if (open < 0 || (open === 0 && char === ',')) return at
+    if (depth + open > limits.documentDepth) throw tooDeep()
+  }
+  return text.length
+}
+
+/** The place after the closing quote. */
+function endOfString(text: string, start: number): number {
+  let at = start + 1
+  while (at < text.length && text[at] !== '"') at += text[at] === '\\' ? 2 : 1
+  return at + 1
+}
+
+function parsed(text: string): Json {
+  try {
+    return JSON.parse(Buffer.from(text, 'latin1').toString())
+  } catch {
+    throw new KernelError('bad-object', 'A value in a document is no JSON.')
+  }
+}

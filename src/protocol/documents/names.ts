@@ -1,0 +1,154 @@
+/**
+ * The names of recent changes, by which a repeated change counts once.
+ *
+ * A node that knows the name does not apply the change again. One that does not know it makes a second attempt, with
+ * another dot. When both attempts meet in a join, they have made the same cells in the same fields:
+ *
+ *     both cells are there       one stays
+ *     one is missing             none stays: a writer saw this change, and then removed or replaced what it made
+ */
+import {
+  type ChangeDot,
+  type Document,
+  HASH_BYTES,
+  hashOf,
+  hasSeen,
+  type NameBlock,
+  termOf,
+  updated,
+  writerOf,
+} from './document.js'
+import { CELL, type Cell, mapCells } from './fields.js'
+import { arrayOf, elementsOf } from './json-text.js'
+
+/** A new change is mistaken for one of 256 others once in 10^12 times. */
+export const NAME_BYTES = HASH_BYTES
+/** Names are forgotten a block at a time. */
+const BLOCK_NAMES = 16
+const TIME_STEPS_IN_MS = 256
+
+export function nameOf(operation: Uint8Array): Buffer {
+  const name = Buffer.allocUnsafe(NAME_BYTES)
+  name.writeUIntBE(hashOf(operation), 0, NAME_BYTES)
+  return name
+}
+
+export function knowsName(document: Document, name: Uint8Array): boolean {
+  for (const { names } of document.names) {
+    for (let at = 0; at < names.length; at += NAME_BYTES)
+      if (names[at] === name[0] && name.every((byte, index) => byte === names[at + index])) return true
+  }
+  return false
+}
+
+/** True if the change may still meet another attempt of it. */
+export function isRemembered({ names }: Document, { term, number }: ChangeDot): boolean {
+  return names.some((block) => block.term === term && block.from <= number && number <= lastIn(block))
+}
+
+function lastIn({ from, names }: NameBlock): number {
+  return from + names.length / NAME_BYTES - 1
+}
+
+export function withName(document: Document, dot: ChangeDot, name: Uint8Array, wallMs: number): Document {
+  const { term, number } = dot
+  const time = Math.max(document.time + 1, Math.floor(wallMs) * TIME_STEPS_IN_MS)
+  const open = document.names.find(
+    (block) => block.term === term && lastIn(block) === number - 1 && number - block.from < BLOCK_NAMES,
+  )
+  const block =
+    open === undefined
+      ? { term, from: number, names: name, firstTime: time, lastTime: time }
+      : { ...open, names: Buffer.concat([open.names, name]), lastTime: time }
+  return { ...document, time, names: [...document.names.filter((other) => other !== open), block] }
+}
+
+/** Forgets the blocks after which at least `kept` named changes came. */
+export function withoutOldNames(document: Document, kept: number): Document {
+  let { writers, names } = document
+  for (let [oldest, ...rest] = names; oldest !== undefined; [oldest, ...rest] = rest) {
+    const { lastTime } = oldest
+    const later = (block: NameBlock) =>
+      block.firstTime > lastTime ? block.names.length / NAME_BYTES : Number(block.lastTime > lastTime)
+    if (rest.reduce((sum, block) => sum + later(block), 0) < kept) break
+    const writer = writerOf({ ...document, writers }, termOf(document, oldest.term)!.writer)!
+    writers = updated(writers, writer.id, { forgotten: Math.max(writer.forgotten, lastIn(oldest)) })
+    names = rest
+  }
+  return { ...document, writers, names }
+}
+
+/** The blocks of both, oldest first, without those that one has seen whole and forgotten. */
+export function joinNames(a: Document, b: Document): NameBlock[] {
+  const twinIn = ({ names }: Document, { term, from }: NameBlock) =>
+    names.find((block) => block.term === term && block.from === from)
+  const isNew = (block: NameBlock, own: Document, other: Document) =>
+    !hasSeen(other, { term: block.term, number: lastIn(block) }, termOf(own, block.term)!.writer)
+  const blocks = b.names.filter((block) => twinIn(a, block) === undefined && isNew(block, b, a))
+  for (const block of a.names) {
+    const twin = twinIn(b, block)
+    if (twin !== undefined) blocks.push(joinBlocks(block, twin))
+    else if (isNew(block, a, b)) blocks.push(block)
+  }
+  return blocks.sort((x, y) => x.lastTime - y.lastTime || x.term - y.term || x.from - y.from)
+}
+
+/** The longer block, with the zeros of both. */
+function joinBlocks(a: NameBlock, b: NameBlock): NameBlock {
+  if (Buffer.compare(a.names, b.names) === 0) return a
+  const [short, long] = a.names.length < b.names.length ? [a, b] : [b, a]
+  return { ...long, names: long.names.map((byte, at) => byte & (short.names[at] ?? 0xff)) }
+}
+
+/** Leaves one attempt of each change. Only a join can bring several together. */
+export function withoutRepeats(document: Document): Document {
+  const attemptsOf = repeatedChanges(document)
+  if (attemptsOf.size === 0) return document
+  const attempts = (dot: ChangeDot) => attemptsOf.get(`${dot.term} ${dot.number}`)
+  const once = (cell: Cell, cells: readonly Cell[]): Cell[] => {
+    const dots = cell.kind === CELL.TOTAL ? undefined : attempts(cell)
+    if (dots === undefined) return [cell]
+    const copies = cells.filter((other) => other.kind === cell.kind && attempts(other) === dots)
+    return copies.length === dots.length && cell === copies[0] ? [copies.reduce(joinCopies)] : []
+  }
+  const names = document.names.map((block) => ({
+    ...block,
+    names: block.names.map((byte, at) => {
+      const dot = { term: block.term, number: block.from + Math.floor(at / NAME_BYTES) }
+      const first = attempts(dot)?.[0] ?? dot
+      return first.term === dot.term && first.number === dot.number ? byte : 0
+    }),
+  }))
+  const root = mapCells(document.root, (cells) => cells.flatMap((cell) => once(cell, cells)))
+  return { ...document, names, root }
+}
+
+/** For each dot of a change with several attempts: the dots of all, in order. Every node keeps the first. */
+function repeatedChanges(document: Document): Map<string, ChangeDot[]> {
+  const firsts = new Map<number, ChangeDot>()
+  const repeated = new Map<number, ChangeDot[]>()
+  for (const { term, from, names } of document.names) {
+    for (let at = 0; at < names.length; at += NAME_BYTES) {
+      let name = 0
+      for (let index = at; index < at + NAME_BYTES; index++) name = name * 256 + names[index]!
+      if (name === 0) continue
+      const dot = { term, number: from + at / NAME_BYTES }
+      const first = firsts.get(name)
+      if (first === undefined) firsts.set(name, dot)
+      else repeated.set(name, [...(repeated.get(name) ?? [first]), dot])
+    }
+  }
+  const attemptsOf = new Map<string, ChangeDot[]>()
+  for (const dots of repeated.values()) {
+    dots.sort((a, b) => a.term - b.term || a.number - b.number)
+    for (const { term, number } of dots) attemptsOf.set(`${term} ${number}`, dots)
+  }
+  return attemptsOf
+}
+
+/** Two copies of a cell differ only if it is an array from which members were removed. What one lacks is gone. */
+export function joinCopies(a: Cell, b: Cell): Cell {
+  if (a.text === b.text || !a.text.startsWith('[')) return a
+  const left = new Set(elementsOf(b.text))
+  return { ...a, text: arrayOf(elementsOf(a.text).filter((element) => left.has(element))) }
+}

@@ -1,0 +1,93 @@
+/** Writes the numbers and texts of the document format. The kernel's `Reader` reads them. */
+import type { Reader } from '../../kernel/index.js'
+
+const MAX_VARINT_BYTES = 8
+
+export class Output {
+  #bytes: Buffer
+  length = 0
+
+  constructor(expectedBytes: number) {
+    this.#bytes = Buffer.allocUnsafe(expectedBytes)
+  }
+
+  /** Not copied. */
+  get written(): Buffer {
+    return this.#bytes.subarray(0, this.length)
+  }
+
+  varint(number: number): void {
+    this.#reserve(MAX_VARINT_BYTES)
+    this.length = this.#varintAt(this.length, number)
+  }
+
+  u48(number: number): void {
+    this.#reserve(6)
+    this.length = this.#bytes.writeUIntBE(number, this.length, 6)
+  }
+
+  /** A small whole number is twice its zigzag form. Any other is 1 and a double. */
+  amount(number: number): void {
+    if (Number.isInteger(number) && Math.abs(number) < 2 ** 50) {
+      this.varint(number < 0 ? -4 * number - 2 : 4 * number)
+      return
+    }
+    this.varint(1)
+    this.#reserve(8)
+    this.length = this.#bytes.writeDoubleBE(number, this.length)
+  }
+
+  raw(bytes: Uint8Array): void {
+    this.#reserve(bytes.length)
+    this.#bytes.set(bytes, this.length)
+    this.length += bytes.length
+  }
+
+  /** A length, and one byte for each character. */
+  text(text: string): void {
+    this.varint(text.length)
+    this.#reserve(text.length)
+    this.length += this.#bytes.write(text, this.length, 'latin1')
+  }
+
+  /** Leaves room for a number that is known later, and returns its place for `fill`. */
+  gap(): number {
+    this.varint(0)
+    return this.length - 1
+  }
+
+  /** Moves what follows the gap if the number needs more than one byte. */
+  fill(gap: number, number: number): void {
+    let more = 0
+    for (let rest = number; rest >= 0x80; rest = Math.floor(rest / 0x80)) more++
+    if (more > 0) {
+      this.#reserve(more)
+      this.#bytes.copyWithin(gap + 1 + more, gap + 1, this.length)
+      this.length += more
+    }
+    this.#varintAt(gap, number)
+  }
+
+  #varintAt(start: number, number: number): number {
+    let at = start
+    let rest = number
+    for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) this.#bytes[at++] = (rest % 0x80) | 0x80
+    this.#bytes[at] = rest
+    return at + 1
+  }
+
+  #reserve(bytes: number): void {
+    if (this.length + bytes <= this.#bytes.length) return
+    const larger = Buffer.allocUnsafe(2 * (this.length + bytes))
+    larger.set(this.written)
+    this.#bytes = larger
+  }
+}
+
+/** The inverse of `Output.amount`. */
+export function readAmount(reader: Reader): number {
+  const coded = reader.varint()
+  if (coded % 2 === 0) return coded % 4 === 0 ? coded / 4 : -(coded + 2) / 4
+  const number = Buffer.from(reader.take(8)).readDoubleBE()
+  return coded === 1 && Number.isFinite(number) ? number : reader.fail('An amount is no number')
+}

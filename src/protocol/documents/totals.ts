@@ -1,0 +1,170 @@
+/**
+ * Keeps counters small. Each increment is a cell of its own at first, so a removal takes exactly what its writer had
+ * seen, and a repeat can be taken back. Later it goes into the total of its writer:
+ *
+ *     increment 2 (A3)  increment 1 (A5)  increment 1 (A9)      becomes      total 3 (A3 to A5)  increment 1 (A9)
+ *
+ * This is no change, and has no dot. Any node may do it at any time, because a writer's settled changes form one line:
+ * of two totals the later one includes the other. A join never adds totals, so nothing can count twice.
+ *
+ * Another version may have removed the counter when it had seen only the start of a total. It then holds a *cut*, which
+ * says how much that start was.
+ */
+import { type Cut, type Document, hasSeen, latestOf, pathTo, termOf, writerOf } from './document.js'
+import { byDot, CELL, type Cell, type Field, newCell } from './fields.js'
+import { isRemembered } from './names.js'
+
+export function isCount({ kind }: Cell): boolean {
+  return kind === CELL.INCREMENT || kind === CELL.TOTAL
+}
+
+export function sumOf(cells: readonly Cell[]): number {
+  return cells.reduce((sum, cell) => (isCount(cell) ? sum + cell.amount : sum), 0)
+}
+
+/** The increments and totals among the cells, by writer. */
+export function countsByWriter(document: Document, cells: readonly Cell[]): Map<number, Cell[]> {
+  const counts = new Map<number, Cell[]>()
+  let term: number | undefined
+  let own: Cell[] = []
+  for (const cell of cells) {
+    if (!isCount(cell)) continue
+    if (cell.term !== term) {
+      const { writer } = termOf(document, cell.term)!
+      term = cell.term
+      own = counts.get(writer) ?? []
+      counts.set(writer, own)
+    }
+    own.push(cell)
+  }
+  return counts
+}
+
+function firstOf(cells: readonly Cell[]): number {
+  const start = (cell: Cell) => (cell.kind === CELL.TOTAL ? cell.first : cell.number)
+  return cells.reduce((first, cell) => Math.min(first, start(cell)), Number.POSITIVE_INFINITY)
+}
+
+function lastOf(cells: readonly Cell[]): Cell {
+  return cells.reduce((last, cell) => (cell.number > last.number ? cell : last))
+}
+
+/** Adds the increments to totals whose names are forgotten, or after which their writer has made `kept` changes. */
+export function withTotals(document: Document, kept: number): Document {
+  const sweep = (field: Field): Field => {
+    let { cells, fields } = field
+    for (const [writer, counts] of countsByWriter(document, cells)) {
+      const oldUpTo = Math.max(writerOf(document, writer)!.forgotten, latestOf(document, writer) - kept)
+      const old = counts.filter(
+        (cell) => cell.kind === CELL.TOTAL || (cell.number <= oldUpTo && mayBeInTotal(document, cell)),
+      )
+      if (old.every(({ kind }) => kind === CELL.TOTAL)) continue
+      const total = { ...newCell(CELL.TOTAL, lastOf(old), sumOf(old)), first: firstOf(old) }
+      const gone = new Set(old)
+      cells = [...cells.filter((cell) => !gone.has(cell)), total].sort(byDot)
+    }
+    if (!fields.isEmpty) fields = fields.with(fields.counting().map(([name, inner]) => [name, sweep(inner)]))
+    return { cells, members: field.members, fields }
+  }
+  return { ...document, unswept: 0, root: sweep(document.root) }
+}
+
+function mayBeInTotal(document: Document, increment: Cell): boolean {
+  const settled = termOf(document, increment.term)?.settled ?? increment.number
+  return increment.number <= settled && !isRemembered(document, increment)
+}
+
+/** The cuts for removing a field and all below it. */
+export function* cutsOf(document: Document, field: Field, path: number): Generator<Cut> {
+  for (const [writer, counts] of countsByWriter(document, field.cells))
+    yield { path, writer, first: firstOf(counts), last: lastOf(counts).number, amount: sumOf(counts) }
+  if (field.fields.isEmpty) return
+  for (const [name, inner] of field.fields.entries()) yield* cutsOf(document, inner, pathTo(path, name))
+}
+
+/** One writer's part of a counter in one version. */
+export class Count {
+  readonly #document: Document
+  readonly #writer: number
+  readonly #total: Cell | undefined
+  readonly #increments: readonly Cell[]
+
+  constructor(document: Document, writer: number, cells: readonly Cell[] = []) {
+    this.#document = document
+    this.#writer = writer
+    this.#total = cells.find(({ kind }) => kind === CELL.TOTAL)
+    this.#increments = cells.filter(({ kind }) => kind === CELL.INCREMENT)
+  }
+
+  /** The cells of the joined count. `cuts` are those of this counter and writer. */
+  join(other: Count, cuts: readonly Cut[]): Cell[] {
+    const [mine, theirs] = [this.#totalBeside(other, cuts), other.#totalBeside(this, cuts)]
+    const isMine = theirs === undefined || (mine !== undefined && byReach(mine, theirs) >= 0)
+    const total = isMine ? mine : theirs
+    const cells = total === undefined ? [] : [total]
+    const stays = (increment: Cell, lacking: Count, hasItsTotal: boolean) =>
+      !lacking.#hasSeen(increment) || (!hasItsTotal && lacking.#isInTotal(increment))
+    const [a, b] = [this.#increments, other.#increments]
+    for (let left = 0, right = 0; left < a.length || right < b.length; ) {
+      const order = left === a.length ? 1 : right === b.length ? -1 : byDot(a[left]!, b[right]!)
+      if (order === 0 || (order < 0 && stays(a[left]!, other, !isMine))) cells.push(a[left]!)
+      if (order > 0 && stays(b[right]!, this, isMine && mine !== undefined)) cells.push(b[right]!)
+      if (order <= 0) left++
+      if (order >= 0) right++
+    }
+    return cells
+  }
+
+  #hasSeen(cell: Cell): boolean {
+    return hasSeen(this.#document, cell, this.#writer)
+  }
+
+  /** For an increment that this version has seen, and does not hold as a cell. */
+  #isInTotal(increment: Cell): boolean {
+    const total = this.#total
+    if (total === undefined || increment.number < total.first || increment.number > total.number) return false
+    return mayBeInTotal(this.#document, increment)
+  }
+
+  /** This total, without what the other version has removed. */
+  #totalBeside(other: Count, cuts: readonly Cut[]): Cell | undefined {
+    const total = this.#total
+    if (total === undefined || other.#holds(total.first)) return total
+    // What is left of it is in the other version's own cells.
+    if (other.#hasSeen(total)) return undefined
+    const from = Math.min(total.first, firstOf(this.#increments))
+    const removed = removedFrom(
+      from,
+      cuts.filter(({ last }) => last < total.number),
+    )
+    if (removed === undefined) return total
+    const outside = this.#increments.filter((cell) => cell.number <= removed.last && other.#hasSeen(cell))
+    const amount = total.amount - removed.amount + sumOf(outside)
+    return { ...total, amount, first: Math.max(total.first, removed.last + 1) }
+  }
+
+  #holds(number: number): boolean {
+    if (this.#total !== undefined && this.#total.first <= number && number <= this.#total.number) return true
+    return this.#increments.some((cell) => cell.number === number)
+  }
+}
+
+/**
+ * What the cuts of one count have removed from the increment `from` on; undefined if they do not tell. Each cut begins
+ * where an earlier one has ended, and concurrent ones overlap. So this compares the sums up to their ends.
+ */
+function removedFrom(from: number, cuts: readonly Cut[]): Pick<Cut, 'last' | 'amount'> | undefined {
+  const ends: { last: number; sum: number }[] = []
+  const endBefore = (number: number) => ends.findLast(({ last }) => last < number) ?? { last: 0, sum: 0 }
+  const sorted = cuts.toSorted((x, y) => x.last - y.last || x.first - y.first)
+  for (const { first, last, amount } of sorted) ends.push({ last, sum: endBefore(first).sum + amount })
+  const [start, end] = [endBefore(from), ends.at(-1)]
+  if (end === undefined || end === start) return undefined
+  const isStartUnknown = sorted.some(({ first, last }) => start.last < first && first < from && from <= last)
+  return isStartUnknown ? undefined : { last: end.last, amount: end.sum - start.sum }
+}
+
+/** Orders totals by how far they reach. The rest only makes the choice the same on every node. */
+function byReach(a: Cell, b: Cell): number {
+  return a.number - b.number || a.term - b.term || a.first - b.first || a.amount - b.amount
+}

@@ -1,0 +1,395 @@
+/** What changes do to a document: alone, at the same moment, repeated, and beside puts, deletes and expiry. */
+import test from 'ava'
+import { limits } from '../../src/common/limits.js'
+import { clockOf, decodeClock, decodeObject } from '../../src/kernel/index.js'
+import { checkChange, type JsonObject } from '../../src/protocol/documents/change.js'
+import { decodeDocument } from '../../src/protocol/documents/format.js'
+import {
+  DOCUMENT_TYPE,
+  showDocuments,
+  showsConflict,
+  visibleVersions,
+} from '../../src/protocol/documents/versions.js'
+import { DocumentReplica, exchange, START_MS } from '../model/document-replica.js'
+
+/** Two replicas that share a first change. */
+function pair(first = {}, rules = {}) {
+  const [a, b] = [new DocumentReplica('a', rules), new DocumentReplica('b', rules)]
+  a.change(first)
+  exchange(a, b)
+  b.nowMs += 1_000
+  const joined = () => {
+    exchange(a, b)
+    return a.json
+  }
+  return { a, b, joined }
+}
+
+/** RFC 7396, appendix A: original, patch, result. */
+const RFC_EXAMPLES = [
+  [{ a: 'b' }, { a: 'c' }, { a: 'c' }],
+  [{ a: 'b' }, { b: 'c' }, { a: 'b', b: 'c' }],
+  [{ a: 'b' }, { a: null }, {}],
+  [{ a: 'b', b: 'c' }, { a: null }, { b: 'c' }],
+  [{ a: ['b'] }, { a: 'c' }, { a: 'c' }],
+  [{ a: 'c' }, { a: ['b'] }, { a: ['b'] }],
+  [{ a: { b: 'c' } }, { a: { b: 'd', c: null } }, { a: { b: 'd' } }],
+  [{ a: [{ b: 'c' }] }, { a: [1] }, { a: [1] }],
+  [
+    ['a', 'b'],
+    ['c', 'd'],
+    ['c', 'd'],
+  ],
+  [{ a: 'b' }, ['c'], ['c']],
+  [{ a: 'foo' }, null, null],
+  [{ a: 'foo' }, 'bar', 'bar'],
+  [{ e: null }, { a: 1 }, { e: null, a: 1 }],
+  [[1, 2], { a: 'b', c: null }, { a: 'b' }],
+  [{}, { a: { bb: { ccc: null } } }, { a: { bb: {} } }],
+] as const
+
+test('the examples of RFC 7396 give its results', (t) => {
+  const isObject = (json: unknown) => json?.constructor === Object
+  for (const [original, patch, result] of RFC_EXAMPLES) {
+    const inField = new DocumentReplica('a')
+    inField.put(JSON.stringify({ field: original }))
+    inField.change({ set: { field: patch } })
+    t.deepEqual(inField.json, result === null ? {} : { field: result })
+    if (!isObject(original) || !isObject(patch)) continue
+    const whole = new DocumentReplica('a')
+    whole.put(JSON.stringify(original))
+    whole.change(checkChange({ set: patch }))
+    t.deepEqual(whole.json, result)
+  }
+})
+
+test('any text is a plain field name', (t) => {
+  const json = '{"":1,"\\"\\\\":2,"\\ud800":3,"__proto__":{"n":4},"a.b":5,"constructor":6,"größe 🛒":7}'
+  const replica = new DocumentReplica('a')
+  replica.put(json.replace('ö', '\\u00f6'))
+  replica.change(checkChange(JSON.parse(`{"increment":${json}}`)))
+  t.deepEqual(replica.texts, [json.replace(/(?<=:)\d/g, (digit) => `${2 * Number(digit)}`)])
+})
+
+test('operators apply in the order set, increment, remove, add', (t) => {
+  const { a } = pair({ set: { n: 7, tags: ['x'] } })
+  a.change({
+    add: { tags: ['y'] },
+    remove: { tags: ['y', 'z'] },
+    increment: { n: 0.5 },
+    set: { n: 1, tags: ['z', 'w'] },
+  })
+  t.deepEqual(a.json, { n: 1.5, tags: ['w', 'y'] })
+})
+
+test('a set keeps the order of an array that was set, and each added member once', (t) => {
+  const { a } = pair({ set: { tags: ['z', 'z', { b: 1, a: 2 }] } })
+  a.change({ add: { tags: [10, 'b', 9, 'a', 'z', 'a', { a: 2, b: 1 }] } })
+  t.deepEqual(a.json, { tags: ['z', 'z', { a: 2, b: 1 }, 9, 10, 'a', 'b'] })
+  a.change({ remove: { tags: [10, 9, 'a', 'b', 'z', { a: 2, b: 1 }], absent: { tags: [1] } } })
+  t.deepEqual(a.json, { tags: [] })
+})
+
+test('a change that does not fit a field is refused whole, and names the field', (t) => {
+  const { a } = pair({ set: { cart: { 'a.b': 'text', n: 1 } } })
+  const before = a.row
+  t.like(a.change({ set: { other: 1 }, increment: { cart: { n: 1, 'a.b': 1 } } }), {
+    code: 'WRONG_TYPE',
+    message: 'The field cart["a.b"] is a text, and increment needs a number there; nothing was written.',
+  })
+  t.regex(a.change({ add: { cart: { n: [1] } } })!.message!, /cart\.n is a number, and add needs an array/)
+  t.regex(a.change({ increment: { cart: { n: { deep: 1 } } } })!.message!, /needs an object/)
+  t.regex(a.change({ increment: { cart: { n: Number.MAX_SAFE_INTEGER } } })!.message!, /2\^53/)
+  t.is(a.row, before)
+})
+
+test('changes that share a write are refused one by one', (t) => {
+  const { a } = pair({ set: { note: 'text' } })
+  const once = { change: { increment: { n: 1 } }, operation: Buffer.from('op') }
+  const large = { change: { set: { large: 'x'.repeat(2_000) } }, maxValueBytes: 1_000 }
+  const refusals = a.write([
+    once,
+    { change: { increment: { n: 10, note: 1 } } },
+    large,
+    once,
+    { change: { increment: { n: 100 } } },
+  ])
+  t.deepEqual(
+    refusals.map((refusal) => refusal?.code),
+    [undefined, 'WRONG_TYPE', 'TOO_LARGE', undefined, undefined],
+  )
+  t.deepEqual(a.json, { n: 101, note: 'text' })
+  t.is(a.versions[0]!.dot.counter, 2)
+})
+
+test('a document that a join took beyond the limit can shrink', (t) => {
+  const { a, b, joined } = pair()
+  a.change({ set: { a: 'x'.repeat(900), small: 1 } })
+  b.change({ set: { b: 'x'.repeat(900) } })
+  joined()
+  const change = (set: JsonObject) => a.write([{ change: { set }, maxValueBytes: 1_200 }])[0]?.code
+  t.is(change({ more: 1 }), 'TOO_LARGE')
+  t.is(change({ small: null }), undefined)
+})
+
+test('concurrent changes: counts add up, the later value stays, an add beats a remove', (t) => {
+  const { a, b, joined } = pair({ set: { n: 10, list: ['x', 'y', 'z'] }, add: { tags: ['kept', 'gone'] } })
+  a.change({
+    increment: { n: 1 },
+    set: { note: 'earlier', a: 1 },
+    remove: { tags: ['kept', 'gone'], list: ['x'] },
+  })
+  b.change({
+    increment: { n: 2 },
+    set: { note: 'later', b: 1 },
+    add: { tags: ['kept'] },
+    remove: { list: ['z'] },
+  })
+  t.deepEqual(joined(), { n: 13, note: 'later', a: 1, b: 1, tags: ['kept'], list: ['y'] })
+  t.is(a.versions.length, 2)
+  t.false(showsConflict(a.object))
+})
+
+test('of concurrent types an object is shown before a set, and a set before a value', (t) => {
+  const { a, b, joined } = pair()
+  a.change({ set: { p: {} }, add: { q: [1] }, increment: { r: 1, s: 1 } })
+  b.change({ add: { p: [1] }, set: { q: 'text', r: 'text', s: 5 } })
+  t.deepEqual(joined(), { p: {}, q: [1], r: 'text', s: 6 })
+})
+
+test('a value from a slow clock is later than those that it replaced', (t) => {
+  const { a, b, joined } = pair()
+  b.change({ set: { note: 'concurrent' } })
+  a.nowMs += 5_000
+  a.change({ set: { note: 'first' } })
+  a.nowMs -= 60_000
+  a.change({ set: { note: 'second' } })
+  t.deepEqual(joined(), { note: 'second' })
+})
+
+for (const later of [1, 1_000]) {
+  test(`removing a counter takes what its writer had seen, beside ${later} concurrent increments`, (t) => {
+    const { a, b, joined } = pair({ increment: { items: { milk: 5, eggs: 2 }, n: 7 } })
+    b.change({ set: { items: null, n: 0 } })
+    for (let count = 0; count < later; count++)
+      a.change({ increment: { items: { milk: 1 }, n: 1 } }, `op ${count}`)
+    t.deepEqual(joined(), { items: { milk: later }, n: later })
+  })
+}
+
+test('a repeat counts once after 255 named changes, however many unnamed ones came too', (t) => {
+  const { a, b, joined } = pair()
+  for (let count = 0; count < 300; count++) a.change({}, `before ${count}`)
+  a.change({ increment: { n: 1 } }, 'op')
+  for (let count = 0; count < 1_000; count++)
+    a.change({ increment: { m: 1 } }, count < 255 ? `after ${count}` : undefined)
+  b.change({ increment: { n: 1 } }, 'op')
+  t.deepEqual(joined(), { n: 1, m: 1_000 })
+  const before = a.row
+  t.is(a.change({ increment: { n: 1 } }, 'op'), undefined)
+  t.is(a.row, before)
+})
+
+test('a name from the quiet side of a partition outlasts the many older ones of the other', (t) => {
+  const { a, b, joined } = pair()
+  for (let count = 0; count < 600; count++) a.change({}, `busy ${count}`)
+  b.change({ increment: { n: 1 } }, 'op')
+  joined()
+  a.change({}, 'next')
+  a.change({ increment: { n: 1 } }, 'op')
+  t.deepEqual(a.json, { n: 1 })
+})
+
+test('a lost attempt does not bring back what was removed after its repeat', (t) => {
+  const { a, b, joined } = pair()
+  const change = { increment: { items: { milk: 1 } }, add: { tags: ['gift'] }, set: { note: 'text' } }
+  a.change(change, 'op')
+  b.change(change, 'op')
+  b.change({ set: { items: null, note: null }, remove: { tags: ['gift'] } })
+  t.deepEqual(joined(), { tags: [] })
+})
+
+test('a write that its node lost in a crash counts once when it turns up', (t) => {
+  const { a, b, joined } = pair({ increment: { n: 1 } })
+  const onDisk = a.row
+  a.change({ increment: { n: 10_000 } })
+  b.merge(a.object)
+  a.row = onDisk
+  a.restart()
+  for (let count = 0; count < 600; count++) for (const side of [a, b]) side.change({ increment: { n: 1 } })
+  t.deepEqual(joined(), { n: 11_201 })
+})
+
+test('a node that restarts without a majority takes over no totals', (t) => {
+  const { a, b, joined } = pair({ increment: { n: 1 } })
+  const oldCopy = a.row
+  for (let count = 0; count < 600; count++) a.change({ increment: { n: 1 } })
+  exchange(a, b)
+  a.row = oldCopy
+  a.restart()
+  for (let count = 0; count < 400; count++)
+    a.write([{ change: { increment: { n: 1 } } }], { isInformed: false })
+  t.deepEqual(joined(), { n: 1_001 })
+})
+
+test('a document stays small through restarts and removals', (t) => {
+  const { a, b, joined } = pair()
+  for (let count = 0; count < 6_000; count++) {
+    const side = count % 3 === 0 ? a : b
+    if (count % 40 === 0) side.restart()
+    const set = { [`item ${count}`]: 1, [`item ${count - 1}`]: null }
+    side.change({ increment: { [`n${count % 5}`]: 1 }, set }, `op ${count}`)
+    exchange(a, b)
+  }
+  t.deepEqual(joined(), { n0: 1_200, n1: 1_200, n2: 1_200, n3: 1_200, n4: 1_200, 'item 5999': 1 })
+  const { value } = a.versions[0]!
+  t.is(decodeDocument(value).writers.length, 2)
+  t.true(value.length <= 2 * a.texts[0]!.length + 4_096, `${value.length} bytes`)
+})
+
+test('a removal holds after the version vector was pruned', (t) => {
+  const { a, b, joined } = pair({ set: { old: 1 }, increment: { n: 1 } })
+  b.change({ increment: { n: 1 } })
+  joined()
+  for (const side of [a, b]) side.prune()
+  t.is(decodeClock(decodeObject(a.object).clock).length, 1)
+  a.change({ increment: { n: 1 } })
+  b.change({ set: { old: null } })
+  t.deepEqual(joined(), { n: 3 })
+})
+
+test('a JSON object that was put keeps its spelling and its expiry, and can be changed on both sides', (t) => {
+  const [a, b] = [new DocumentReplica('a'), new DocumentReplica('b')]
+  const expiryMs = START_MS + 60_000
+  a.put(' { "id" : 12345678901234567890, "n": 5, "gone": [ "a ]", 1.0 ], "list": [ "a ]", 1.0 ] }\n', {
+    expiryMs,
+  })
+  exchange(a, b)
+  a.change({ increment: { n: 1 }, set: { gone: null } })
+  b.change({ increment: { n: 1 }, add: { list: [1] } })
+  exchange(a, b)
+  t.deepEqual(a.texts, ['{"id":12345678901234567890,"list":["a ]",1.0],"n":7}'])
+  t.is(showDocuments(a.versions)[0]!.expiryMs, expiryMs)
+})
+
+test('a value that is no JSON object, or too deep, cannot be changed', (t) => {
+  const codeAfter = (value: string, options = {}) => {
+    const replica = new DocumentReplica('a')
+    replica.put(value, options)
+    return replica.change({ set: { a: 1 } })?.code
+  }
+  for (const value of ['', 'text', '[1]', 'null', '{"a":']) t.is(codeAfter(value), 'WRONG_TYPE')
+  t.is(codeAfter('\x01 no document', { contentType: DOCUMENT_TYPE }), 'WRONG_TYPE')
+  const nested = (levels: number) => `${'{"b":'.repeat(levels - 1)}[]${'}'.repeat(levels - 1)}`
+  t.is(codeAfter(nested(limits.documentDepth)), undefined)
+  t.is(codeAfter(nested(limits.documentDepth + 1)), 'TOO_LARGE')
+  t.is(codeAfter(nested(100_000)), 'TOO_LARGE')
+})
+
+test('a put beside a document stays a conflict, even if both are changed', (t) => {
+  const { a, b } = pair({ increment: { n: 5 } })
+  a.change({ increment: { n: 1 } })
+  b.put('{"n":5}')
+  a.merge(b.object)
+  a.change({ increment: { n: 1 } })
+  t.deepEqual(a.texts.sort(), ['{"n":5}', '{"n":7}'])
+  b.change({ increment: { n: 10 } })
+  exchange(a, b)
+  t.deepEqual(a.texts.sort(), ['{"n":15}', '{"n":7}'])
+  t.true(showsConflict(a.object))
+})
+
+test('a change after a delete starts anew, and one at the same moment keeps the document', (t) => {
+  const { a, b, joined } = pair({ increment: { old: 1 } })
+  a.delete()
+  a.change({ increment: { n: 1 } })
+  t.deepEqual(a.json, { n: 1 })
+  b.change({ increment: { n: 1 } })
+  t.deepEqual(joined(), { old: 1, n: 2 })
+})
+
+test('a change keeps the expiry unless it names one, and an expired document starts anew', (t) => {
+  const replica = new DocumentReplica('a', { ttlMs: 1_000 })
+  const expiryAfter = (expiryMs?: number) => {
+    replica.write([{ change: { increment: { n: 1 } }, expiryMs }])
+    return replica.versions[0]!.expiryMs
+  }
+  t.is(expiryAfter(), START_MS + 1_000)
+  t.is(expiryAfter(), START_MS + 1_000)
+  t.is(expiryAfter(0), undefined)
+  t.is(expiryAfter(), undefined)
+  t.is(expiryAfter(START_MS + 500), START_MS + 500)
+  replica.nowMs = START_MS + 500
+  t.is(expiryAfter(), START_MS + 1_500)
+  t.deepEqual(replica.json, { n: 1 })
+})
+
+test('with resolve: newest all versions of a document count, and an older put goes', (t) => {
+  const { a, b, joined } = pair({}, { newest: true })
+  const c = new DocumentReplica('c')
+  c.nowMs--
+  c.put('older')
+  for (const side of [a, b]) side.change({ increment: { n: 1 } })
+  a.merge(b.object)
+  a.merge(c.object)
+  const { siblings } = decodeObject(visibleVersions(a.object, a.nowMs, true))
+  t.deepEqual(
+    showDocuments(siblings).map(({ value }) => Buffer.from(value).toString()),
+    ['{"n":2}'],
+  )
+  a.change({ increment: { n: 1 } })
+  t.deepEqual(joined(), { n: 3 })
+})
+
+test('clockOf holds exactly its dots', (t) => {
+  const [x, y] = [new Uint8Array(14).fill(1), new Uint8Array(14).fill(2)]
+  const dots = [...[1, 2, 4, 300, 301].map((counter) => ({ actor: x, counter })), { actor: y, counter: 2 }]
+  t.deepEqual(decodeClock(clockOf(dots)), [
+    {
+      actor: x,
+      contiguous: 2,
+      beyond: [
+        { first: 4, last: 4 },
+        { first: 300, last: 301 },
+      ],
+    },
+    { actor: y, contiguous: 0, beyond: [{ first: 2, last: 2 }] },
+  ])
+})
+
+test('changes are checked against their shape and the limits', (t) => {
+  const codeOf = (json: unknown) => {
+    try {
+      return void checkChange(json)
+    } catch (error) {
+      return (error as { code: string }).code
+    }
+  }
+  const wrong = [
+    null,
+    [],
+    { merge: {} },
+    { set: [] },
+    { increment: { n: '1' } },
+    { increment: { n: 2 ** 53 } },
+  ]
+  for (const json of [
+    ...wrong,
+    { add: { tags: 'x' } },
+    { set: { n: Number.NaN } },
+    { set: { b: Buffer.alloc(1) } },
+  ])
+    t.is(codeOf(json), 'BAD_PARAM')
+  const nested = (levels: number): unknown => (levels === 0 ? 1 : { a: nested(levels - 1) })
+  const members = (count: number) => ({ add: { tags: Array(count).fill(1) } })
+  const text = (bytes: number) => ({ set: { a: 'x'.repeat(bytes - '{"set":{"a":""}}'.length) } })
+  const { documentDepth, changeFields, changeBytes } = limits
+  for (const [beyond, code] of [
+    [0, undefined],
+    [1, 'TOO_LARGE'],
+  ] as const) {
+    t.is(codeOf({ set: nested(documentDepth + beyond) }), code)
+    t.is(codeOf(members(changeFields - 1 + beyond)), code)
+    t.is(codeOf(text(changeBytes + beyond)), code)
+  }
+})
