@@ -70,6 +70,12 @@ groups:
         labels: { severity: page }
         annotations:
           summary: 'the removal of a member left {{ $value }} partitions without any copy: restore a backup'
+      - alert: RotundaAtomicKeysUnavailable
+        expr: max(rotunda_atomic_unserved_partitions) > 0
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: 'the atomic keys of {{ $value }} partitions cannot be served'
       - alert: RotundaMemberKeepsStarting
         expr: max by (member) (rotunda_member_crashes) >= 3 or max by (member) (rotunda_member_restarts) >= 6
         labels: { severity: page }

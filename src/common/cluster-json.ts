@@ -175,6 +175,24 @@ export interface ConditionJson {
   readonly restarts?: readonly RestartsJson[] | null
   /** Losses of data that no operator has acknowledged. */
   readonly losses?: readonly LossJson[] | null
+  /** Null if the cluster does not use atomic keys. */
+  readonly atomic?: AtomicKeysJson | null
+}
+
+export interface AtomicKeysJson {
+  /** Every new version is above this number. Backups record it. */
+  readonly floor: number
+  /** Partitions whose atomic keys this node cannot serve, and the number of all. */
+  readonly unserved: number
+  readonly of: number
+  /** The owners that those partitions lack, and all members that never vote. */
+  readonly blockers: readonly AtomicBlocker[]
+}
+
+export interface AtomicBlocker {
+  readonly name: string
+  /** `os`: its durability. `older`: its build. `removed`: its partitions are still being copied. */
+  readonly reason: 'away' | 'refilling' | 'os' | 'older' | 'removed'
 }
 
 export type RequestKind = 'read' | 'write'

@@ -1,5 +1,6 @@
 /** All checks of `rotunda doctor` and the dashboard. Findings of equal urgency appear in the order of this table. */
 
+import { atomicKeys } from './atomic-keys.js'
 import { antiEntropy, hints, tombstoneGc } from './background.js'
 import {
   addresses,
@@ -56,6 +57,7 @@ const CHECKS: Readonly<Record<string, readonly Check[]>> = {
   restarts: [restartLoops],
   disks: [freeSpace, disk],
   requests: [unansweredRequests, failingClients],
+  'atomic keys': [atomicKeys],
   'lost data': [lostData],
   memory: [memory],
   'processor cores': [processor],

@@ -180,6 +180,8 @@ export interface RestoreRequest {
   readonly mark: HistoryMark | undefined
   /** Also restore values that may have been deleted since. */
   readonly allowReaped: boolean
+  /** The floor of atomic keys in the backup's cluster. It is not passed on to another member. */
+  readonly atomicFloor?: number | undefined
   readonly deadlineMs: number
 }
 

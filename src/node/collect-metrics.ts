@@ -121,6 +121,7 @@ function healthMeasurements(running: RunningNode, out: Map<Series, number>): voi
   }
   const lost = losses.open.reduce((sum, { partitions }) => sum + partitions, 0)
   out.set('lost_partitions', lost)
+  out.set('atomic_unserved_partitions', running.atomicAvailability.report?.unserved ?? 0)
 }
 
 function sliceMeasurements({ slices }: StorageGuard, out: Map<Series, number>): void {

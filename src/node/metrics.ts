@@ -115,6 +115,7 @@ export const METRICS = {
   member_unresponsive: '1 while a member answers probes, but few of the requests that this node sends it',
   member_restarts: 'Restarts of a member in the last hour, as far as this node has seen',
   member_crashes: 'Restarts of a member in the last hour that followed no clean stop',
+  atomic_unserved_partitions: 'Partitions whose atomic keys this node cannot serve now',
   lost_partitions: 'Partitions that removals left without any copy, until an operator acknowledges the loss',
   atomic_rounds_total: 'Atomic keys: rounds run here, each for all requests that waited for one key',
   atomic_collisions_total: 'Atomic keys: attempts that the ballot of another coordinator ended',

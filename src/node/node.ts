@@ -6,7 +6,7 @@ import { keyHash, makeRowKey } from '../kernel/index.js'
 import type { Channel, Hello, NetworkSink } from '../ports/network.js'
 import { isAtomicBucket } from '../protocol/atomic/key-space.js'
 import { TokenSet } from '../protocol/membership/tokens.js'
-import { speaksOf } from '../protocol/membership/versions.js'
+import { admittedVersions, speaksOf } from '../protocol/membership/versions.js'
 import { announced, SPEAKS, WIRE_OF_WATCHES } from '../wire/versions.js'
 import type {
   BucketRequest,
@@ -537,7 +537,8 @@ export class RotundaNode implements Database {
     if (this.#running === undefined) return this.#hello
     const { membership, identity } = this.#running
     const { boot, incarnation } = membership.own
-    const hello = { ...this.#hello, boot, incarnation, ...announced(speaksOf(membership.own)) }
+    const speaks = admittedVersions(membership.state, speaksOf(membership.own))
+    const hello = { ...this.#hello, boot, incarnation, ...announced(speaks) }
     return peerId === undefined ? hello : { ...hello, ...identity.introduce(peerId, theirs) }
   }
 

@@ -17,6 +17,7 @@ import { Electorates } from './atomic/electorates.js'
 import { Backups } from './backup/backups.js'
 import type { Condition } from './cluster-view.js'
 import { ExpiryBacklog } from './expiry/expiry-backlog.js'
+import { AtomicAvailability } from './health/atomic-availability.js'
 import { ClientOutcomes } from './health/client-outcomes.js'
 import { ReplicaAnswers } from './health/replica-answers.js'
 import { Restarts } from './health/restarts.js'
@@ -87,6 +88,7 @@ export class RunningNode implements NodeServices {
   readonly clientOutcomes: ClientOutcomes
   readonly replicaAnswers = new ReplicaAnswers(this.peers)
   readonly restarts: Restarts
+  readonly atomicAvailability: AtomicAvailability
   readonly losses: LossRegister
   readonly #peerMonitor: PeerMonitor
   readonly #ports: NodePorts
@@ -204,6 +206,7 @@ export class RunningNode implements NodeServices {
       durability: options.durability,
       holdsWrites: () => membershipService.holdsWrites,
       suspect: (rowKey) => this.rebuilder.suspect(rowKey),
+      refusedForUpgrade: () => this.atomicAvailability.refused(),
     })
     this.atomicKeys = atomicKeys
     this.clientOutcomes = new ClientOutcomes(clock)
@@ -212,6 +215,8 @@ export class RunningNode implements NodeServices {
       outbox.post(to, 'control', message)
       wake()
     }
+    const { durability } = options
+    this.atomicAvailability = new AtomicAvailability({ clock, membership, peers, durability, wireWith, send })
     this.losses = new LossRegister({ log, guard, membership, peers, send, wireWith })
     if (options.keepsIncidents) {
       this.restarts.recordStart(started.report)
@@ -358,6 +363,7 @@ export class RunningNode implements NodeServices {
       this.clientOutcomes,
       this.replicaAnswers,
       this.restarts,
+      this.atomicAvailability,
       this.losses,
       memberProxy,
       this.identity,

@@ -284,5 +284,6 @@ export function conditionOf(deps: ConditionDeps): Condition {
     unanswered: running.replicaAnswers.unanswered,
     restarts: running.restarts.recent,
     losses: running.losses.open,
+    atomic: running.atomicAvailability.report,
   }
 }

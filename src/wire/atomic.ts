@@ -1,4 +1,4 @@
-/** Messages for atomic keys (types 130 to 135, wire version 12), and their codecs. */
+/** Messages for atomic keys (types 130 to 135 and 140, wire version 12), and their codecs. */
 import { LAST_TIME_MS } from '../common/iso-time.js'
 import { limits } from '../common/limits.js'
 import type { AtomicOperation, AtomicResult, AtomicValue } from './atomic-operation.js'
@@ -84,6 +84,12 @@ export interface AdoptionAnswer {
   readonly floor: number
 }
 
+/** The sender runs with durability `os`. Only diagnostics use it. */
+export interface NeverVotes {
+  readonly type: 'neverVotes'
+  readonly id: number
+}
+
 export type AtomicMessage =
   | AtomicAsk
   | AtomicVote
@@ -91,6 +97,7 @@ export type AtomicMessage =
   | ForwardAtomicDone
   | AdoptionAsk
   | AdoptionAnswer
+  | NeverVotes
 
 /** The orders are the wire's: append only. */
 const PHASES = ['read', 'prepare', 'accept'] as const
@@ -115,6 +122,7 @@ export function encodeAtomic(writer: ByteWriter, message: AtomicMessage): void {
       if (message.outcome.status === 'error') return writeFailure(writer, message.outcome)
       return writeResult(writer, message.outcome)
     case 'adoptionAsk':
+    case 'neverVotes':
       return
     case 'adoptionAnswer':
       writer.u53(message.boot)
@@ -143,6 +151,7 @@ export function decodeAtomic(type: AtomicMessage['type'], id: number, body: Byte
     case 'forwardAtomicDone':
       return { type, id, outcome: readOutcome(body) }
     case 'adoptionAsk':
+    case 'neverVotes':
       return { type, id }
     case 'adoptionAnswer':
       return { type, id, boot: body.u53(), revision: body.u53(), floor: body.u53() }

@@ -131,6 +131,7 @@ const CODECS: readonly Codec[] = [
     forwardAtomicDone: 133,
     adoptionAsk: 134,
     adoptionAnswer: 135,
+    neverVotes: 140,
   }),
 ].flat()
 

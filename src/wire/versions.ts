@@ -36,7 +36,7 @@ export interface SupportedVersions {
  *   Expired values are removed from hints too, and while a member is away (message 100). Cluster-wide.
  *   Losses of data by removals are told (message 110). Pairwise.
  *   Watches go on after a crash (messages 115 and 116), and notices of expiry say what is left of a row. Pairwise.
- * - 12: atomic keys (messages 130 to 135). Cluster-wide.
+ * - 12: atomic keys (messages 130 to 135 and 140). Cluster-wide.
  *   Changes of documents. Cluster-wide.
  *   A node that replaces the last copy of a partition is warned first. Pairwise.
  */

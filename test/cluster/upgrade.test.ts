@@ -6,9 +6,10 @@ import { createInterface } from 'node:readline'
 import { isDeepStrictEqual } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
 import { VERSION } from '../../src/common/version.js'
-import { SPEAKS } from '../../src/wire/versions.js'
+import { SPEAKS, WIRE_OF_ATOMIC_KEYS } from '../../src/wire/versions.js'
 import { buildRelease, launcherOf } from '../releases/build.js'
-import { FIRST, isInHistory, notRun, PREVIOUS, type Release } from '../releases/table.js'
+import { FIRST, isInHistory, notRun, PREVIOUS, RELEASES, type Release } from '../releases/table.js'
+import { atomicKey } from './atomic.js'
 import { BUILD_VARIABLE } from './builds.js'
 import { TestCluster } from './cluster.js'
 import { http, kv } from './http.js'
@@ -23,6 +24,7 @@ interface Cluster {
 }
 
 const WIRE = SPEAKS.wire.max
+const BEFORE_ATOMIC_KEYS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_ATOMIC_KEYS)!
 const PLANTER = new URL('./plant-build.js', import.meta.url).href
 
 /** A release, or the name of a patched build in builds.ts. */
@@ -30,7 +32,8 @@ type Build = Release | string
 
 test.before('build the releases', async (t) => {
   t.timeout(30 * 60_000)
-  for (const release of [PREVIOUS, FIRST].filter(isInHistory)) await buildRelease(release)
+  for (const release of [...new Set([PREVIOUS, FIRST, BEFORE_ATOMIC_KEYS])].filter(isInHistory))
+    await buildRelease(release)
 })
 
 /** Declares a test that runs a release. Where the history lacks that, it is skipped and its title says why. */
@@ -285,6 +288,58 @@ testWith(PREVIOUS, 'the doctor and the metrics show an unfinished upgrade', asyn
   // The alert RotundaVersionsMixed counts the values of this label.
   t.deepEqual(labels, [VERSION, PREVIOUS.version])
 })
+
+testWith(
+  BEFORE_ATOMIC_KEYS,
+  'atomic keys wait for the last upgrade, and their first write ends the way back',
+  async (t) => {
+    const prepared = await TestCluster.prepare(t, { nodes: 2 })
+    const mixed = new MixedCluster(t, prepared)
+    mixed.nodes[1] = as(mixed.nodes[1]!, BEFORE_ATOMIC_KEYS)
+    await mixed.start()
+    const n1 = mixed.nodes[0]!
+    const key = atomicKey(n1, 'k')
+    const message = /^503 .*"NOT_READY","message":"Atomic keys work once every member is upgraded[^."]*\."/
+    await t.throwsAsync(key.create('v'), { message })
+    await t.throwsAsync(key.get(), { message })
+    t.regex(await doctor(n1), /^now +The atomic keys of .*all keys.*: n2 runs an older build\n +Upgrade n2/m)
+
+    await mixed.exchange(1)
+    await mixed.untilInUse(WIRE, 1)
+    const version = await key.create('v')
+    t.is((await http('PUT', kv(n1.url, 'b', 'plain'), { body: 'v' })).status, 204)
+    const backup = join(prepared.directory, 'backup')
+    t.is((await rotunda(['backup', backup, '--url', n1.url])).code, 0)
+
+    const n2 = mixed.nodes[1]!
+    await n2.stop()
+    const old = (more: Partial<TestNode['setup']>) => {
+      const node = as(new TestNode({ ...n2.setup, ...more }), BEFORE_ATOMIC_KEYS)
+      node.launch()
+      t.teardown(() => node.kill())
+      return node
+    }
+    const refusalOf = async (node: TestNode) => {
+      t.deepEqual(await node.ended(), { code: 1, signal: null })
+      return node.lines.filter((line) => line.startsWith('rotunda: ')).join()
+    }
+    t.regex(await refusalOf(old({})), /holds data, but not who it belongs to/)
+    t.regex(await refusalOf(old({ directory: join(prepared.directory, 'empty') })), /n2 is too old for n1/)
+
+    const alone = old({ name: 'alone', directory: join(prepared.directory, 'alone'), flags: n1.setup.flags })
+    await alone.untilReady()
+    const restored = await rotunda(['restore', backup, '--url', alone.url, '--json'])
+    t.like(JSON.parse(restored.stdout.toString()), { keys: 2, written: 1, unsupported: 1 })
+    t.like(restored, { code: 1 })
+    t.regex(restored.stderr, /^rotunda: 1 atomic key was left out, because a member runs an older build/)
+    await alone.kill()
+
+    n2.launch()
+    await mixed.untilWhole()
+    t.deepEqual(await atomicKey(n2, 'k').get(), { value: 'v', version })
+    t.deepEqual(mixed.faults, [])
+  },
+)
 
 testWith(FIRST, 'the doctor names a member that cannot report its health', async (t) => {
   const mixed = new MixedCluster(t, await TestCluster.prepare(t, { nodes: 2 }))

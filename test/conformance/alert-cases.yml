@@ -48,7 +48,15 @@ tests:
       - { series: 'rotunda_member_unresponsive{instance="a",member="n3"}', values: 1x6 stale _ 1x12 }
       - { series: 'rotunda_lost_partitions{instance="a"}', values: 26x20 }
       - { series: 'rotunda_lost_partitions{instance="b"}', values: 26x20 }
+      - { series: 'rotunda_atomic_unserved_partitions{instance="a"}', values: 0 77x20 }
+      - { series: 'rotunda_atomic_unserved_partitions{instance="b"}', values: 0x21 }
     alert_rule_test:
+      - { eval_time: 2m, alertname: RotundaAtomicKeysUnavailable }
+      - eval_time: 3m
+        alertname: RotundaAtomicKeysUnavailable
+        exp_alerts:
+          - exp_labels: { severity: page }
+            exp_annotations: { summary: the atomic keys of 77 partitions cannot be served }
       - eval_time: 1m
         alertname: RotundaMemberKeepsStarting
         exp_alerts:

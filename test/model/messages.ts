@@ -319,6 +319,7 @@ export const message = fc.oneof(
   of('forwardAtomic', { leftMs: u32, rowKey, operation: atomicOperation }),
   of('forwardAtomicDone', { outcome: fc.oneof(failure, atomicResult) }),
   of('adoptionAsk', {}),
+  of('neverVotes', {}),
   of('adoptionAnswer', { boot: fc.maxSafeNat(), revision: fc.maxSafeNat(), floor: fc.maxSafeNat() }),
   of('watchGap', { ring, member: fc.string({ maxLength: 32 }) }),
   of('watchGapAnswer', {

@@ -1,7 +1,7 @@
 /** Each check of `rotunda doctor`, at its thresholds. */
 import { readdirSync, readFileSync } from 'node:fs'
 import test from 'ava'
-import type { ClientsJson, ConditionJson, MemberJson } from '../../src/common/cluster-json.js'
+import type { AtomicBlocker, ClientsJson, ConditionJson, MemberJson } from '../../src/common/cluster-json.js'
 import { exposure } from '../../src/config/node-config.js'
 import { antiEntropy, hints, tombstoneGc } from '../../src/diagnostics/background.js'
 import { findingsOf } from '../../src/diagnostics/checks.js'
@@ -86,6 +86,26 @@ const problems = (found: readonly { readonly problem: string }[]) => found.map((
 
 test('where all is well nothing is found', (t) => {
   t.deepEqual(findingsOf(survey(well('n1'), well('n2'), well('n3'))), [])
+})
+
+test('atomic keys without a majority are urgent, and a member that never votes is reported before that', (t) => {
+  const at = (name: string, unserved: number, blockers: Record<string, AtomicBlocker['reason']>) => {
+    const named = Object.entries(blockers).map(([name, reason]) => ({ name, reason }))
+    return well(name, { atomic: { floor: 2, unserved, of: 256, blockers: named } })
+  }
+  t.deepEqual(findingsOf(survey(at('n1', 0, {}), well('n2', { atomic: null }))), [])
+  t.like(findingsOf(survey(at('n1', 0, { n3: 'os' }))), [{ urgency: 'soon', members: ['n3'] }])
+  const blockers = { n3: 'away', 'n3/2': 'away', n4: 'refilling', n5: 'removed', n6: 'removed' } as const
+  t.deepEqual(findingsOf(survey(at('n1', 0, {}), at('n2', 64, blockers))), [
+    {
+      urgency: 'now',
+      members: ['n3', 'n4', 'n5', 'n6'],
+      problem:
+        'The atomic keys of 64 of 256 partitions (about 25 % of the keys) cannot be served at n2: n3 is away; n4 is being refilled; n5 and n6 were removed and their partitions are still moving',
+      remedy:
+        'Bring n3 back, or wait for the refill of n4, which needs the other owners, or wait for the rebalancing ("rotunda status" shows its progress)',
+    },
+  ])
 })
 
 const failing = (requests: number, failed: number, more: Partial<ClientsJson> = {}): ClientsJson => ({

@@ -1,10 +1,12 @@
 /** Which rows a restore simply merges, for which it reads the owners first, and which it holds back. */
 import test from 'ava'
-import { objectClock, rowObject } from '../../src/kernel/index.js'
+import { makeRowKey, objectClock, rowObject } from '../../src/kernel/index.js'
 import type { Restored } from '../../src/node/administration.js'
 import { Restorer, type RestorerDeps } from '../../src/node/backup/restorer.js'
 import type { Failure, Found } from '../../src/node/requests.js'
 import { Slices } from '../../src/node/slices.js'
+import { atomicBucket } from '../../src/protocol/atomic/key-space.js'
+import { encodeAccepted } from '../../src/protocol/atomic/register.js'
 import type { RestoreRowMachine, RowRestored } from '../../src/protocol/backup/restore-row.js'
 import type { Effect } from '../../src/protocol/effects.js'
 import { GcHistory } from '../../src/protocol/tombstone-gc/history.js'
@@ -25,6 +27,7 @@ function world() {
     outcomes: [] as RowRestored[],
     unitsLeft: Number.POSITIVE_INFINITY,
     nowMs: 0,
+    floorIsRaised: true as boolean | Failure,
   }
   const timers: (() => void)[] = []
   const clock = { monotonicMs: () => state.nowMs, wallMs: () => 0 }
@@ -52,15 +55,16 @@ function world() {
     },
     governor: { take: () => state.unitsLeft-- > 0 },
     history: () => state.history,
+    atomicKeys: { advanceFloor: () => state.floorIsRaised },
   }
   const restorer = new Restorer(deps as unknown as RestorerDeps)
   const restored = (
     object: Uint8Array,
-    options: { allowReaped?: boolean; rounds?: number; times?: number } = {},
+    options: { allowReaped?: boolean; rounds?: number; times?: number; rowKey?: Uint8Array } = {},
   ) => {
     let outcome: Restored | Failure | undefined
-    const { allowReaped = false, rounds = 0, times = 1 } = options
-    const rows = Array.from({ length: times }, () => ({ rowKey: KEY, object }))
+    const { allowReaped = false, rounds = 0, times = 1, rowKey = KEY } = options
+    const rows = Array.from({ length: times }, () => ({ rowKey, object }))
     const mark = { history: NAME, rounds }
     restorer.begin({ rows, mark, allowReaped, deadlineMs: 1_000 }, (found) => {
       outcome = found
@@ -166,6 +170,45 @@ test('rows wait for the rate limit, and fail when time is up', (t) => {
   state.nowMs = 2_000
   timers.shift()!()
   t.like(outcome()!, { written: 4, failed: 1 })
+})
+
+const ATOMIC = { rowKey: makeRowKey(atomicBucket(Buffer.from('b')), Buffer.from('k')) }
+const register = (version: number, value: Uint8Array | undefined) =>
+  encodeAccepted(version, {
+    version,
+    value,
+    attributes: NOTHING,
+    expiryMs: 0,
+    wallMs: 1,
+    names: [],
+    horizon: 0,
+  })
+
+test('an atomic key that may have been collected does not get its value back', (t) => {
+  const { state, history, restored } = world()
+  history.recordRound([ATOMIC.rowKey])
+  t.like(restored(register(5, NOTHING), ATOMIC)()!, { held: 1 })
+  for (const later of [register(9, undefined), register(9, NOTHING)]) {
+    state.held = later
+    t.like(restored(register(5, NOTHING), ATOMIC)()!, { known: 1 })
+  }
+  t.deepEqual(state.written, [])
+})
+
+test('atomic keys wait for the record of their first use, and give their place back if that fails', (t) => {
+  const { state, timers, restored } = world()
+  state.floorIsRaised = { status: 'error', code: 'NOT_READY' }
+  for (let batch = 0; batch < 9; batch++)
+    t.like(restored(register(5, NOTHING), ATOMIC)()!, { code: 'NOT_READY' })
+  state.floorIsRaised = false
+  const [first, second] = [1, 2].map(() => restored(register(5, NOTHING), ATOMIC))
+  t.deepEqual(state.written, [])
+  state.floorIsRaised = true
+  timers.shift()!()
+  t.like(first!()!, { written: 1 })
+  state.nowMs = 2_000
+  timers.shift()!()
+  t.like(second!()!, { code: 'TIMEOUT' })
 })
 
 test('more batches than fit are refused at once', (t) => {

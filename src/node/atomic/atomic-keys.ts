@@ -38,6 +38,7 @@ export interface AtomicKeysDeps extends VoterDeps, FirstUseDeps {
   readonly conversations: Conversations
   readonly coordinator: Pick<Coordinator, 'takeForward'>
   readonly startupMembers: { readonly isTooSmall: boolean }
+  refusedForUpgrade(): void
   wireInUse(): number
   wireWith(peer: string): number
 }
@@ -115,6 +116,15 @@ export class AtomicKeys implements Service {
     this.#take(rowKey, { kind: 'get' }, deadlineMs, false, done)
   }
 
+  /** For restores. Records the first use and raises the floor. Call it until it returns true or a failure. */
+  advanceFloor(wanted: number): boolean | Failure {
+    const { wireInUse, electorates, raiseFloor } = this.#deps
+    if (wireInUse() < WIRE_OF_ATOMIC_KEYS) return NOT_UPGRADED
+    if (electorates.floor < IN_USE) return advanceFirstUse(this.#deps) ?? false
+    raiseFloor(wanted)
+    return electorates.floor >= wanted
+  }
+
   adopted(): void {
     this.#releaseHeld()
   }
@@ -143,7 +153,10 @@ export class AtomicKeys implements Service {
   ): void {
     const { wireInUse, electorates, membership } = this.#deps
     const { holders } = electorates.of(rowKey)
-    if (wireInUse() < WIRE_OF_ATOMIC_KEYS || holders.some(this.#isOlder)) return done(NOT_UPGRADED)
+    if (wireInUse() < WIRE_OF_ATOMIC_KEYS || holders.some(this.#isOlder)) {
+      this.#deps.refusedForUpgrade()
+      return done(NOT_UPGRADED)
+    }
     if (this.#unanswered >= limits.requestsInFlight) return done({ ...OVERLOADED, begun: false })
     this.#unanswered++
     const mayPropose = leads || this.#ownersAhead(rowKey).length === 0

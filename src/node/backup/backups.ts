@@ -68,6 +68,7 @@ export class Backups implements Pick<Database, 'copy' | 'restore' | 'view'> {
       conversations,
       coordinator,
       history,
+      atomicKeys: running.atomicKeys,
     })
   }
 

@@ -6,18 +6,23 @@
  * Checking the GC history (src/protocol/tombstone-gc/history.ts) is enough because the write starts in the same turn:
  * it takes the key out of every round that this member has not yet confirmed. If the owners were read, their object is
  * merged into the write, so versions that they had removed stay removed.
+ *
+ * Rows of atomic keys merge by their ballots, like any other copy of them. They wait until the cluster has recorded
+ * that it uses such keys.
  */
 
 import { limits } from '../../common/limits.js'
 import { decodeObject, joinObjects, liveCount } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
+import { isAtomicRowKey } from '../../protocol/atomic/key-space.js'
 import type { Governor } from '../../protocol/background/governor.js'
-import { RestoreRowMachine, type RowRestored } from '../../protocol/backup/restore-row.js'
+import { RestoreRowMachine } from '../../protocol/backup/restore-row.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import type { GcHistory } from '../../protocol/tombstone-gc/history.js'
 import type { CopiedRow } from '../../wire/backup-rows.js'
 import type { Restored, RestoreRequest } from '../administration.js'
+import type { AtomicKeys } from '../atomic/atomic-keys.js'
 import type { Conversations } from '../requests/conversations.js'
 import type { Coordinator } from '../requests/coordinator.js'
 import type { Failure } from '../requests.js'
@@ -25,6 +30,11 @@ import type { StorageGuard } from '../storage/index.js'
 
 const RETRY_MS = 25
 const OVERLOADED: Failure = { status: 'error', code: 'OVERLOADED' }
+const FLOOR_TIMEOUT: Failure = {
+  status: 'error',
+  code: 'TIMEOUT',
+  message: 'The members did not record the use of atomic keys in time; no row was written.',
+}
 
 export interface RestorerDeps {
   readonly clock: Clock
@@ -34,6 +44,7 @@ export interface RestorerDeps {
   readonly conversations: Conversations
   readonly coordinator: Coordinator
   readonly governor: Pick<Governor, 'take'>
+  readonly atomicKeys: Pick<AtomicKeys, 'advanceFloor'>
   history(): GcHistory | undefined
 }
 
@@ -62,7 +73,23 @@ export class Restorer {
     if (this.#batches >= limits.restoresAtOnce) return done(OVERLOADED)
     this.#batches++
     const counts = { written: 0, known: 0, held: 0, failed: 0 }
-    this.#advance({ request, done, counts, next: 0, open: 0, waits: false })
+    const batch = { request, done, counts, next: 0, open: 0, waits: false }
+    const { atomicFloor, rows } = request
+    if (atomicFloor !== undefined || rows.some(({ rowKey }) => isAtomicRowKey(rowKey)))
+      this.#awaitFloor(batch)
+    else this.#advance(batch)
+  }
+
+  #awaitFloor(batch: Batch): void {
+    const { atomicKeys, clock, scheduler } = this.#deps
+    const { atomicFloor = 0, deadlineMs } = batch.request
+    const outcome = clock.monotonicMs() < deadlineMs ? atomicKeys.advanceFloor(atomicFloor) : FLOOR_TIMEOUT
+    if (outcome === true) this.#advance(batch)
+    else if (outcome === false) scheduler.after(RETRY_MS, () => this.#awaitFloor(batch))
+    else {
+      this.#batches--
+      batch.done(outcome)
+    }
   }
 
   /** Starts as many rows as the rate limit allows, a slice at a time. Rows not started by the deadline count as failed. */
@@ -122,7 +149,9 @@ export class Restorer {
 
   #readFirst(row: CopiedRow, request: RestoreRequest, done: (outcome: RowOutcome) => void): void {
     const { deadlineMs } = request
-    const order = { rowKey: row.rowKey, r: undefined, sloppy: true, deadlineMs, forwarded: false }
+    // Fallbacks hold no atomic keys.
+    const sloppy = !isAtomicRowKey(row.rowKey)
+    const order = { rowKey: row.rowKey, r: undefined, sloppy, deadlineMs, forwarded: false }
     this.#deps.coordinator.read(order, (outcome) => {
       if (outcome.status === 'error') done('failed')
       else {

@@ -18,6 +18,9 @@ export const IN_USE = 2
 /** Ballots follow the clock up to here, the year 2112. A clock that is far ahead leaves 2^52 versions. */
 const CLOCK_CAP = 2 ** 52
 
+/** A restore takes no higher ballot or floor, so that it cannot use up the versions. */
+export const HIGHEST_RESTORED = 1.5 * CLOCK_CAP
+
 const ENTRY = Buffer.from(atomicBucket(Buffer.from('floor'))).toString('latin1')
 
 export function floorOf({ buckets }: ClusterState): number {

@@ -4,6 +4,7 @@ import { limits } from '../../common/limits.js'
 import { objectDigest } from '../../kernel/index.js'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 import { FIRST, sameRanges, type VersionRange } from '../../wire/versions.js'
+import { usesAtomicKeys } from '../atomic/floor.js'
 import { decodeBuckets, encodeBuckets } from './buckets.js'
 import { decodeChange, encodeChange, isPartitionCount, readId } from './change-codec.js'
 import { decodeMoves, encodeMoves } from './moves-codec.js'
@@ -13,10 +14,14 @@ import { changeOrder, partitionsIn } from './state.js'
 /**
  * Format 2 added buckets, 3 moves and the links between changes, 4 the members' supported versions. A state is written
  * in the lowest format from 2 on that can hold it, so that equal states have equal bytes.
+ *
+ * Format 5 has the fields of 4, and marks a cluster that uses atomic keys. Earlier builds would prune their promises,
+ * and cannot start on a directory that has it.
  */
-const VERSION = 4
+const VERSION = 5
 const WITH_MOVES = 3
 const WITH_SPEAKS = 4
+const WITH_ATOMIC_KEYS = 5
 const TEXT_BYTES = 1024
 const INCARNATION = /^[0-9a-f]{16}$/
 
@@ -51,7 +56,9 @@ function encoded(state: ClusterState): Uint8Array {
   return writer.take()
 }
 
-function versionOf({ facts, moves, changes }: ClusterState): number {
+function versionOf(state: ClusterState): number {
+  const { facts, moves, changes } = state
+  if (usesAtomicKeys(state)) return WITH_ATOMIC_KEYS
   if (facts.some(({ speaks }) => speaks !== undefined)) return WITH_SPEAKS
   const isOld = changes.every(
     ({ after, amount, seen }) => after === undefined && amount === undefined && seen === undefined,

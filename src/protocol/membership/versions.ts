@@ -11,7 +11,8 @@
  *    its minimum. Builds that cannot read v can no longer start there.
  * 2. Rows are written in v once every present member has done so.
  */
-import { FIRST, type SupportedVersions, sameRanges } from '../../wire/versions.js'
+import { FIRST, type SupportedVersions, sameRanges, WIRE_OF_ATOMIC_KEYS } from '../../wire/versions.js'
+import { usesAtomicKeys } from '../atomic/floor.js'
 import type { ClusterState, MemberFacts } from './state.js'
 import { isAwaited, presentMembers } from './state.js'
 
@@ -29,6 +30,13 @@ export function asFacts(speaks: SupportedVersions, recorded: number): Pick<Membe
   const { wire, storage } = speaks
   const told = { wire, storage: { min: Math.max(storage.min, recorded), max: storage.max } }
   return sameRanges(told, FIRST) ? {} : { speaks: told }
+}
+
+/** The versions for a handshake. A cluster that uses atomic keys admits no build that would prune their promises. */
+export function admittedVersions(state: ClusterState, own: SupportedVersions): SupportedVersions {
+  const { min, max } = own.wire
+  if (!usesAtomicKeys(state) || max < WIRE_OF_ATOMIC_KEYS) return own
+  return { ...own, wire: { min: Math.max(min, WIRE_OF_ATOMIC_KEYS), max } }
 }
 
 /** Leaves out reserved places, whose nodes negotiate versions when they join. */

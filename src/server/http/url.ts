@@ -369,9 +369,10 @@ export function quoted(text: string): string {
   return JSON.stringify(text.length > 40 ? `${text.slice(0, 40)}…` : text)
 }
 
-/** A decimal number without sign or leading zeros, within bounds of at most nine digits; undefined for anything else. */
+/** A decimal number without sign or leading zeros, within bounds that are safe integers; undefined for anything else. */
 function numberWithin(text: string, least: number, most: number): number | undefined {
-  if (text.length === 0 || text.length > 9 || (text.length > 1 && text.charCodeAt(0) === 48)) return undefined
+  if (text.length === 0 || text.length > 16 || (text.length > 1 && text.charCodeAt(0) === 48))
+    return undefined
   let value = 0
   for (let at = 0; at < text.length; at++) {
     const digit = text.charCodeAt(at) - 48

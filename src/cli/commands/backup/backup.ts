@@ -123,7 +123,12 @@ async function copyRanges(
   } finally {
     bar.stop()
   }
-  const manifest = manifests.end(begun, ends, [...source.absent])
+  // Read the floor last: it must cover the keys that were collected during the backup.
+  await members.ring()
+  const { atomicFloor } = members
+  const manifest = manifests.end({ ...begun, ...(atomicFloor > 0 && { atomicFloor }) }, ends, [
+    ...source.absent,
+  ])
   await manifests.syncDirectory(directory)
   await manifests.save(directory, manifest)
   const partial = (await readdir(directory)).filter((name) => name.endsWith(PARTIAL))

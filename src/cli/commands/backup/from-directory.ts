@@ -8,6 +8,7 @@ import { coreName } from '../../../common/core-names.js'
 import { Fault, UsageError } from '../../../config/errors.js'
 import type { Invocation } from '../../../config/settings.js'
 import { type Engine, EngineError } from '../../../ports/engine.js'
+import { floorOf } from '../../../protocol/atomic/floor.js'
 import { digestText, Ring } from '../../../protocol/membership/ring.js'
 import { factsOf, presentMembers } from '../../../protocol/membership/state.js'
 import { runOf } from '../../../protocol/tombstone-gc/history.js'
@@ -127,12 +128,14 @@ function clusterOf(stores: readonly StoredRows[]): manifests.BegunManifest {
     return { id, name, reapHistory: null, ...(isKnownToAll && { run }) }
   })
   const ring = new Ring(state)
+  const atomicFloor = Math.max(...stores.map((store) => (store.state ? floorOf(store.state) : 0)))
   return {
     cluster: state.birth.clusterId,
     n: ring.n,
     q: ring.partitions,
     ring: digestText(ring.digest),
     members,
+    ...(atomicFloor > 0 && { atomicFloor }),
   }
 }
 

@@ -49,9 +49,11 @@ export interface Manifest {
   /** SHA-256 of all range hashes. Equal for two backups of the same rows. */
   readonly content: string
   readonly ranges: readonly RangeSummary[]
+  /** No atomic key that the cluster has forgotten had a higher version. Absent if it has never used any. */
+  readonly atomicFloor?: number
 }
 
-export type BegunManifest = Pick<Manifest, 'cluster' | 'n' | 'q' | 'ring' | 'members'>
+export type BegunManifest = Pick<Manifest, 'cluster' | 'n' | 'q' | 'ring' | 'members' | 'atomicFloor'>
 
 export function begin(found: BegunManifest): Manifest {
   const backup = randomBytes(16).toString('hex')

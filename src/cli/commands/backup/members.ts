@@ -5,6 +5,7 @@ import { Agent as SecureAgent } from 'node:https'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClusterJson, RingJson } from '../../../common/cluster-json.js'
 import { Fault } from '../../../config/errors.js'
+import { WIRE_OF_ATOMIC_KEYS } from '../../../wire/versions.js'
 import { ask, type HttpRequest, type HttpResponse, json, refusal } from '../../remote/http.js'
 import { type KnownMember, MemberRoutes, type Route } from '../../remote/member-routes.js'
 
@@ -59,6 +60,16 @@ export class Members {
 
   get settings(): Pick<ClusterJson, 'n' | 'q' | 'ringDigest'> {
     return this.#cluster
+  }
+
+  /** As of the last look at the cluster. 0 if it has never used atomic keys. */
+  get atomicFloor(): number {
+    return this.#cluster.condition?.atomic?.floor ?? 0
+  }
+
+  /** False if a member runs a build without them. */
+  get supportsAtomicKeys(): boolean {
+    return (this.#cluster.versions?.wire ?? 1) >= WIRE_OF_ATOMIC_KEYS
   }
 
   get all(): readonly Member[] {

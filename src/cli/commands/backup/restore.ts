@@ -9,9 +9,11 @@ import { readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Fault } from '../../../config/errors.js'
 import type { Invocation } from '../../../config/settings.js'
+import { isAtomicRowKey } from '../../../protocol/atomic/key-space.js'
 import type { HistoryMark } from '../../../protocol/tombstone-gc/history.js'
+import { decodeRows, encodeRows } from '../../../wire/backup-rows.js'
 import { forEachConcurrently } from '../../concurrency.js'
-import { json } from '../../remote/http.js'
+import { ask, json } from '../../remote/http.js'
 import { printError, printJson, printLine } from '../../terminal.js'
 import * as manifests from './manifest.js'
 import { type Manifest, replaceFile } from './manifest.js'
@@ -38,6 +40,8 @@ interface Report {
   readonly known: number
   /** Left out: they may have been deleted since. */
   readonly held: number
+  /** Atomic keys that were left out, because a member runs a build without them. */
+  readonly unsupported: number
   /** Ranges that an earlier run had done. */
   readonly skipped: number
   /** A member could tell what may have been deleted since. */
@@ -52,7 +56,7 @@ interface Restore {
   readonly target: RestoreTarget
   readonly progress: RestoreProgress
   readonly bar: ProgressBar
-  readonly counts: { keys: number; written: number; known: number; held: number }
+  readonly counts: { keys: number; written: number; known: number; held: number; unsupported: number }
   readonly damaged: DamagedFile[]
 }
 
@@ -64,11 +68,12 @@ export async function restore({ settings, operands }: Invocation): Promise<numbe
   try {
     const of = { backup: manifest.backup, cluster: members.clusterId, allowReaped }
     const target = await RestoreTarget.find(members, manifest, allowReaped)
+    if (manifest.atomicFloor !== undefined) await target.raiseFloor(manifest.atomicFloor)
     const progress = await RestoreProgress.load(directory, of)
     const skipped = progress.size
     if (skipped > 0) printError(`continuing where it stopped: ${skipped} of ${RANGES} ranges are done`)
     const bar = new ProgressBar('Restore', RANGES)
-    const counts = { keys: 0, written: 0, known: 0, held: 0 }
+    const counts = { keys: 0, written: 0, known: 0, held: 0, unsupported: 0 }
     const work = { directory, manifest, salvage, target, progress, bar, counts, damaged: [] }
     try {
       await forEachConcurrently(Array(RANGES).keys(), CONCURRENCY, (range) => restoreRange(work, range))
@@ -112,9 +117,11 @@ async function restoreRange(work: Restore, range: number): Promise<void> {
     damaged.push({ name: rangeName(range), damage, intact: verdict.intact, restored })
     if (!restored) return bar.step()
   }
-  let held = 0
+  let [held, unsupported] = [0, 0]
   await readRangeFile(path, async (block) => {
-    const outcome = await target.send(block)
+    const supported = target.supportedOf(block)
+    const outcome = await target.send(supported)
+    unsupported += block.count - supported.count
     counts.keys += block.count
     counts.written += outcome.written
     counts.known += outcome.known
@@ -122,7 +129,9 @@ async function restoreRange(work: Restore, range: number): Promise<void> {
     bar.read(block.count, block.rows.length)
   })
   counts.held += held
-  await progress.done(range, held)
+  counts.unsupported += unsupported
+  // A later run must come back for those.
+  if (unsupported === 0) await progress.done(range, held)
   bar.step()
 }
 
@@ -141,7 +150,7 @@ function contradictions(
 
 /** Prints the report. Returns exit code 1 if part of the backup was not restored. */
 async function told(report: Report, json: boolean): Promise<number> {
-  const { keys, written, known, held, canTell, damaged } = report
+  const { keys, written, known, held, unsupported, canTell, damaged } = report
   if (json) await printJson(report)
   else
     await printLine(
@@ -154,7 +163,11 @@ async function told(report: Report, json: boolean): Promise<number> {
     printError(`${name} is damaged (${damage.join('; ')}): ${what}`)
   }
   if (held > 0) printError(heldText(held, canTell))
-  return held > 0 || damaged.length > 0 ? 1 : 0
+  if (unsupported > 0)
+    printError(
+      `${count(unsupported)} atomic ${unsupported === 1 ? 'key was' : 'keys were'} left out, because a member runs an older build: upgrade all members, and restore again`,
+    )
+  return held > 0 || unsupported > 0 || damaged.length > 0 ? 1 : 0
 }
 
 function heldText(held: number, canTell: boolean): string {
@@ -177,6 +190,8 @@ interface Outcome {
   readonly held: number
   readonly failed: number
 }
+
+type Rows = Pick<Block, 'count' | 'rows'>
 
 interface Route {
   readonly member: Member
@@ -221,8 +236,30 @@ class RestoreTarget {
     return new RestoreTarget(members, able.length > 0 ? able : here, able.length > 0, allowReaped)
   }
 
+  /** Keeps the versions of atomic keys growing, also of those that the backup's cluster had forgotten. */
+  async raiseFloor(floor: number): Promise<void> {
+    const { url, supportsAtomicKeys } = this.#members
+    if (!supportsAtomicKeys) return
+    const answer = await ask(url, {
+      method: 'POST',
+      path: '/v1/cluster/restore',
+      query: { floor: String(floor), timeout: String(BATCH_MS) },
+      headers: { 'Content-Type': 'application/octet-stream' },
+      body: new Uint8Array(0),
+      timeoutMs: BATCH_MS,
+    })
+    json<Outcome>(answer, url, ['written'])
+  }
+
+  /** An older build would take atomic keys for plain ones. */
+  supportedOf(block: Rows): Rows {
+    if (this.#members.supportsAtomicKeys) return block
+    const plain = decodeRows(block.rows).filter(({ rowKey }) => !isAtomicRowKey(rowKey))
+    return { count: plain.length, rows: encodeRows(plain) }
+  }
+
   /** Resolves once each row has reached a quorum or was skipped. Otherwise throws Fault. */
-  async send({ count, rows }: Block): Promise<Outcome> {
+  async send({ count, rows }: Rows): Promise<Outcome> {
     let last: Outcome | undefined
     for (let tries = 0; tries < TRIES; tries++) {
       const { member, mark } = this.#routes[this.#turn++ % this.#routes.length]!

@@ -5,14 +5,17 @@
  */
 import { RotundaError } from '../../../common/errors.js'
 import { limits } from '../../../common/limits.js'
-import { checkObject, makeRowKey, splitRowKey } from '../../../kernel/index.js'
+import { checkObject, KernelError, makeRowKey, splitRowKey } from '../../../kernel/index.js'
 import type { CopiedRange, Restored } from '../../../node/administration.js'
+import { HIGHEST_RESTORED } from '../../../protocol/atomic/floor.js'
+import { isAtomicRowKey } from '../../../protocol/atomic/key-space.js'
+import { decodeRegister } from '../../../protocol/atomic/register.js'
 import { type CopiedRow, decodeRows, ROW_KEY_BYTES } from '../../../wire/backup-rows.js'
 import { WireError } from '../../../wire/bytes.js'
 import { sendBuffered } from '../exchange.js'
 import { defineRoute, inJson, MEMBER_HEADER, memberHeader, sendJson } from '../route.js'
 import { COUNT, fits, NamedSchema, object, project } from '../schema.js'
-import { badParameter, MEMBER, type Parameter, rawText, TIMEOUT, word } from '../url.js'
+import { badParameter, MEMBER, number, type Parameter, rawText, TIMEOUT, word } from '../url.js'
 import { HISTORY } from './cluster.js'
 
 const OK = 200
@@ -122,6 +125,12 @@ export const restoreRows = defineRoute({
     history: MARK,
     rounds: rawText('The number of rounds in that history when the backup started.', COUNT),
     reaped: word('Also restore values that may have been deleted since the backup.', ['allow']),
+    floor: number(
+      'New versions of atomic keys will be above this number, `condition.atomic.floor` of the backup’s cluster. Not with `member`.',
+      1,
+      HIGHEST_RESTORED,
+      undefined,
+    ),
     timeout: TIMEOUT,
   },
   body: { what: 'A batch of rows', maxBytes: limits.restoredBytes, content: ROWS, read: rowsIn },
@@ -135,8 +144,17 @@ export const restoreRows = defineRoute({
   },
   errors: ['NOT_PASSED_ON'],
   work({ exchange, query, body: rows, sinceMs }) {
-    const { member, history: mark, reaped, timeout } = query
-    const request = { member, rows, mark, allowReaped: reaped === 'allow', deadlineMs: sinceMs + timeout }
+    const { member, history: mark, reaped, floor: atomicFloor, timeout } = query
+    if (atomicFloor !== undefined && member !== undefined)
+      throw badParameter('The parameter floor is for the whole cluster, and is not given with member')
+    const request = {
+      member,
+      rows,
+      mark,
+      atomicFloor,
+      allowReaped: reaped === 'allow',
+      deadlineMs: sinceMs + timeout,
+    }
     exchange.ask<Restored>(
       (done) => exchange.server.database.restore(request, done),
       (restored) => sendJson(exchange, project(RESTORED, restored), memberHeader(exchange, member)),
@@ -171,6 +189,17 @@ function checkRow({ rowKey, object }: CopiedRow): void {
     throw new WireError('a row key is not that of its bucket and key')
   if (object.length < OBJECT_AT_LEAST || checkObject(object) !== 0)
     throw new WireError('an object is damaged')
+  if (isAtomicRowKey(rowKey) && !isRegister(object))
+    throw new WireError('the object of an atomic key has another form, or too high a version')
+}
+
+function isRegister(object: Uint8Array): boolean {
+  try {
+    return decodeRegister(object).promised <= HIGHEST_RESTORED
+  } catch (error) {
+    if (!(error instanceof KernelError)) throw error
+    return false
+  }
 }
 
 const NO_KEY = { bucket: new Uint8Array(0), key: new Uint8Array(0) }

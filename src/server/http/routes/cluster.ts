@@ -4,6 +4,8 @@
  */
 
 import type {
+  AtomicBlocker,
+  AtomicKeysJson,
   ClientsJson,
   ClusterJson,
   ConditionJson,
@@ -117,6 +119,29 @@ const LOSS = object<keyof LossJson>({
   atMs: described(COUNT, 'The time of the removal, in milliseconds since 1970.'),
 })
 
+const ATOMIC_BLOCKER = object<keyof AtomicBlocker>({
+  name: TEXT,
+  reason: {
+    enum: ['away', 'refilling', 'os', 'older', 'removed'],
+    description:
+      '`os`: its durability. `older`: its build. `removed`: its partitions are still being copied.',
+  },
+})
+
+const ATOMIC_KEYS = {
+  ...object<keyof AtomicKeysJson>({
+    floor: described(COUNT, 'Every new version is above this number.'),
+    unserved: described(COUNT, 'Partitions whose atomic keys it cannot serve now.'),
+    of: described(COUNT, 'The number of all partitions.'),
+    blockers: listOf(
+      ATOMIC_BLOCKER,
+      'The owners that those partitions lack, and all members that never vote.',
+    ),
+  }),
+  type: ['object', 'null'],
+  description: 'Null: the cluster does not use atomic keys.',
+}
+
 /** Null in the view of a member whose build does not report it. */
 function listOrNull(items: Json, description: string): Json {
   return { ...listOf(items, description), type: ['array', 'null'] }
@@ -165,6 +190,7 @@ const CONDITION = new NamedSchema(
     unanswered: listOrNull(UNANSWERED, 'Members that answer its probes, but few of its requests.'),
     restarts: listOrNull(RESTARTS, 'Members that have restarted in the last hour, as far as it has seen.'),
     losses: listOrNull(LOSS, 'Losses of data that have not been acknowledged.'),
+    atomic: ATOMIC_KEYS,
   }),
 )
 
