@@ -5,7 +5,7 @@ import { pathToFileURL } from 'node:url'
 import * as ownClient from '../../src/client/node.js'
 import { Cluster } from '../harness/cluster.js'
 import { hostsFrom } from './programs.js'
-import type { Peer, PeerClient, PeerPlan } from './system.js'
+import type { Peer, PeerClient, PeerPlan, Registers } from './system.js'
 
 const BUCKET = 'bench'
 
@@ -39,9 +39,26 @@ export async function startRotunda(
           contexts.set(key, context)
         },
         get: async (key, ofOne) => (await bucket.get(key, ofOne ? { r: 'one' } : {})).value,
+        registers: build === undefined ? registersOf(db) : undefined,
         close: () => db.close(),
       }
     },
+  }
+}
+
+function registersOf(db: Awaited<ReturnType<typeof ownClient.connect>>): Registers {
+  const keys = db.atomic<Uint8Array>(BUCKET, { codec: 'bytes' })
+  const counters = db.atomic<number>(BUCKET)
+  const versionOf = (result: { readonly written: boolean; readonly version?: number | undefined }) =>
+    result.written ? result.version : undefined
+  return {
+    async read(key) {
+      const { value, version } = await keys.get(key)
+      return value === undefined ? undefined : { value, version: version! }
+    },
+    create: async (key, value) => versionOf(await keys.create(key, value)),
+    replace: async (key, value, version) => versionOf(await keys.replace(key, value, { version })),
+    increment: async (key) => (await counters.increment(key, 1)).value,
   }
 }
 
