@@ -26,6 +26,7 @@ jobs:
           - { name: fresh seeds, command: 'npm run sim -- --minutes 100 --processes "$(nproc)"' }
           - { name: all canaries, command: 'npm run sim -- --canaries --check --processes "$(nproc)" | sed "s/^stale canary/::warning::&/"' }
           - { name: chaos, command: 'npm run chaos -- --minutes 30 --seed $DAY' }
+          - { name: histories of atomic keys, command: 'npm run linearizability -- --minutes 20 --nodes 5 --seed $DAY' }
           - { name: a million keys through a backup, command: 'npm run backup-round-trip -- --keys 1000000' }
           - { name: test runners and bundlers, command: 'npm run hosts' }
           - { name: known flaws, command: 'cargo install cargo-deny@0.19.0 --locked && bash .ci/run supply' }

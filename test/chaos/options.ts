@@ -41,10 +41,10 @@ const FLAGS = {
   help: { type: 'boolean', default: false },
 } as const
 
-/** Throws UsageError. */
-export function optionsFrom(args: readonly string[]): Options {
+/** `script`: the name of the npm script. Throws UsageError. */
+export function optionsFrom(args: readonly string[], script = 'chaos'): Options {
   const { values } = parse(args)
-  if (values.help) throw new UsageError(USAGE)
+  if (values.help) throw new UsageError(USAGE.replace('chaos', script))
   const { minutes, seconds } = values
   if (minutes !== undefined && seconds !== undefined) throw new UsageError('--minutes or --seconds, not both')
   const durationMs =

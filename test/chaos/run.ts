@@ -54,7 +54,12 @@ async function trouble(
   const meter = new Meter(cluster)
   const metering = new AbortController()
   const watching = meter.watch(metering.signal)
-  const struck = await strike(parts, host, options)
+  const prng = new Prng(`chaos ${options.seed}`)
+  const struck = await strikeFor(parts, host, options, (over) =>
+    Array.from({ length: options.clients }, (_, index) =>
+      new Client(`c${index + 1}`, parts, prng.split(`client ${index + 1}`)).work(over),
+    ),
+  )
   const ending = new Ending(parts)
   await ending.run()
   metering.abort()
@@ -92,11 +97,12 @@ async function trouble(
   return !judge.violations.any
 }
 
-/** Runs the clients and both fault schedules to their end. Resolves with the faults that ran. */
-async function strike(
-  parts: { cluster: ChaosCluster; history: History; writes: Writes; keys: Keys },
+/** Runs the clients of `work` and both fault schedules to their end. Resolves with the faults that ran. */
+export async function strikeFor(
+  parts: { cluster: ChaosCluster; history: History },
   host: HostCapabilities,
-  { seed, durationMs, nodes, clients, only }: Options,
+  { seed, durationMs, nodes, only }: Options,
+  work: (over: AbortSignal) => Promise<void>[],
 ): Promise<Nemeses['struck']> {
   const over = new AbortController()
   const nemeses = new Nemeses(parts.cluster, parts.history, over.signal)
@@ -114,10 +120,7 @@ async function strike(
     NETWORK_FAULTS.filter((fault) => faults.includes(fault)),
     course,
   )
-  const prng = new Prng(`chaos ${seed}`)
-  const working = Array.from({ length: clients }, (_, index) =>
-    new Client(`c${index + 1}`, parts, prng.split(`client ${index + 1}`)).work(over.signal),
-  )
+  const working = work(over.signal)
   const striking = [nemeses.nodeLane(onNodes), nemeses.networkLane(onNetwork)]
   await showTime(durationMs)
   over.abort()

@@ -25,8 +25,13 @@ function crates(): string[] {
     .flatMap((section) => [...section.matchAll(/^([\w-]+)\s*=(?!.*\bpath\s*=)/gm)].map(([, name]) => name!))
 }
 
+function goModules(): string[] {
+  const manifest = readFileSync(path.join(ROOT, 'test', 'linearizability', 'porcupine', 'go.mod'), 'utf8')
+  return [...manifest.matchAll(/^require (\S+) v/gm)].map(([, name]) => name!)
+}
+
 test('docs/dependencies.md has a line for each direct dependency, and for nothing else', (t) => {
-  const direct = [...new Set([...npmPackages(), ...crates()])].sort()
+  const direct = [...new Set([...npmPackages(), ...crates(), ...goModules()])].sort()
   t.true(direct.includes('fastify') && direct.includes('blake3') && !direct.includes('rotunda-kernel'))
   t.deepEqual(explained().sort(), direct)
 })
