@@ -59,7 +59,8 @@ export class Deadline {
     let stopListening: (() => void) | undefined
     if (!signal?.aborted)
       await new Promise<void>((end) => {
-        timer = this.#platform.later(Math.max(0, Math.ceil(Math.min(ms, this.leftMs))), end)
+        // A timer may fire a millisecond early.
+        timer = this.#platform.later(Math.max(0, Math.ceil(Math.min(ms, this.leftMs + 1))), end)
         stopListening = onAbort(signal, end)
         onStart?.(end)
       })

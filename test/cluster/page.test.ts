@@ -264,3 +264,42 @@ inChromium(
     await untilText(first, 'h1', /^All is well/)
   },
 )
+
+inChromium('an atomic key is found, edited under its version, and deleted (needs Chromium)', async (t) => {
+  const { nodes } = await TestCluster.start(t, { nodes: 1, flags: ['--engine', 'memory'] })
+  const node = nodes[0]!
+  const path = '/v1/atomic/hits/alice'
+  const { headers } = await node.request('POST', `${path}?increment=41&ttl=3600`)
+  await node.request('PUT', '/v1/kv/hits/alice', { body: 'plain' })
+  const browser = await Browser.start(CHROMIUM!, (end) => t.teardown(end))
+  const page = await browser.open(node.url)
+  await press(page, 'hits (atomic)')
+  await press(page, 'alice')
+  await untilText(
+    page,
+    '#keys',
+    new RegExp(
+      `atomic key hits/alice[\\s\\S]*A\\s+2 B\\w*, version ${JSON.parse(`${headers.etag}`)}, expires`,
+    ),
+  )
+  t.is(await page.run('location.hash'), '#hits/alice?atomic')
+
+  await press(page, 'Edit')
+  await type(page, 'textarea', '7')
+  await node.request('POST', `${path}?increment=1`)
+  await untilText(page, '#keys', /has changed since you began[\s\S]*42/)
+  t.notRegex(await page.run("document.querySelector('#keys').innerText"), /Write anyway/)
+  await press(page, 'Continue from')
+  await press(page, 'Write')
+  await untilText(page, '#keys', /Written at/)
+  const edited = await node.request('GET', path)
+  t.deepEqual([`${edited.body}`, edited.headers['rotunda-expires']], ['7', headers['rotunda-expires']])
+
+  await untilText(page, '.version pre', /^7$/)
+  await press(page, 'Delete the key')
+  await press(page, 'Delete it')
+  await untilText(page, '#keys', /holds nothing any more/)
+  await page.run("document.querySelector('#look-up-atomic').click()")
+  await press(page, 'Look up')
+  await untilText(page, '#keys', /has one value[\s\S]*plain/)
+})

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import test from 'ava'
 import { transform } from 'esbuild'
+import { open } from '../../src/client/node.js'
 import { startTestCluster } from '../../src/testing/index.js'
 import { cleanEnvironment, LAUNCHER, rotunda } from '../cluster/run.js'
 import { rejection } from '../conformance/client-world.js'
@@ -13,8 +14,11 @@ import { ROOT } from '../house/repository.js'
 const PAGE = readFileSync(join(ROOT, 'docs/atomic.md'), 'utf8')
 
 const cluster = await startTestCluster()
-test.after.always(() => cluster.stop())
-const nodes = (['n1', 'n2', 'n3'] as const).map((name) => cluster.node(name))
+const nodes = cluster.urls.map((url) => open(url, { direct: false, timeoutMs: 60_000 }))
+test.after.always(async () => {
+  await Promise.all(nodes.map((db) => db.close()))
+  await cluster.stop()
+})
 
 function blockAfter(heading: string, language: string): string {
   return new RegExp(`# ${heading}\\n.*?\`\`\`${language}\\n(.*?)\`\`\``, 's').exec(PAGE)![1]!
@@ -28,8 +32,16 @@ async function recipe(heading: string, names: string) {
   return nodes.map(make) as Record<string, (...given: unknown[]) => Promise<unknown>>[]
 }
 
-function atOnce<Process, Result>(processes: Process[], each: number, call: (process: Process, index: number) => Promise<Result>) {
-  return Promise.all(Array.from({ length: each * processes.length }, (_, index) => call(processes[index % processes.length]!, index)))
+function atOnce<Process, Result>(
+  processes: Process[],
+  each: number,
+  call: (process: Process, index: number) => Promise<Result>,
+) {
+  return Promise.all(
+    Array.from({ length: each * processes.length }, (_, index) =>
+      call(processes[index % processes.length]!, index),
+    ),
+  )
 }
 
 test.serial('a name has one owner, who may ask again', async (t) => {
@@ -62,7 +74,9 @@ test.serial('a request pays once, and its repeat gets the receipt', async (t) =>
 test.serial('reports are built one at a time, and a holder that lost its lock is fenced off', async (t) => {
   const processes = await recipe('A lock with its fencing token', 'publishReport')
   const latest = () => cluster.atomic<{ report: number }>('reports').get('latest')
-  await atOnce(processes, 2, ({ publishReport }) => publishReport!(async () => ((await latest()).value?.report ?? 0) + 1))
+  await atOnce(processes, 2, ({ publishReport }) =>
+    publishReport!(async () => ((await latest()).value?.report ?? 0) + 1),
+  )
   t.like(await latest(), { value: { report: 6 } })
   const overtaken = processes[0]!.publishReport!(async () => {
     await cluster.atomic('locks').delete('report')
@@ -81,29 +95,43 @@ async function shell(script: string): Promise<string> {
 }
 
 onPosix('the requests with curl and the commands do what the page says', async (t) => {
-  const requests = [...blockAfter('HTTP', 'console').matchAll(/^\$ (.*)$/gm)].map(([, line]) => line).join('\n')
+  const requests = [...blockAfter('HTTP', 'console').matchAll(/^\$ (.*)$/gm)]
+    .map(([, line]) => line)
+    .join('\n')
   const answers = await shell(requests.replace(/localhost:740(\d)/g, (_, index) => cluster.urls[index]!))
-  t.regex(answers, /^\{"error":\{"code":"CONDITION_FAILED","message":"[^"]*","version":\d+,"value":"NDcxMQ==",.*\}\}1$/)
+  t.regex(
+    answers,
+    /^\{"error":\{"code":"CONDITION_FAILED","message":"[^"]*","version":\d+,"value":"NDcxMQ==",.*\}\}1$/,
+  )
   const shown = await shell(blockAfter('Command line and page', 'sh'))
   t.regex(shown, /^2\nhits\/10\.0\.0\.7 is in partition.*\nA {2}version \d+, 1 B/s)
   t.false((await cluster.atomic('jobs').get('report')).found)
 })
 
-test.serial('the command line reads, replaces, lists and watches, and tells a failed condition by its exit code', async (t) => {
-  const run = async (line: string, signalWhen?: (stdout: string) => 'SIGINT' | false) => {
-    const { code, stdout, stderr } = await rotunda(line.split(' '), { env: { ROTUNDA_URL: cluster.urls[1]! }, ...(signalWhen && { signalWhen }) })
-    return { code, stdout: stdout.toString(), stderr }
-  }
-  const { version: first } = await cluster.atomic('cli').set('k', 1)
-  const version = Number((await run(`atomic replace cli k ${first} two`)).stdout)
-  t.like(JSON.parse((await run('atomic get cli k --json')).stdout), { version, value: 'dHdv' })
-  const stderr = `rotunda: CONDITION_FAILED: the atomic key cli/k is there, with the version ${version}; nothing was written\n`
-  t.deepEqual(await run(`atomic delete cli k ${first}`), { code: 1, stdout: '', stderr })
-  t.like(await run('atomic get cli other'), { code: 1, stderr: 'rotunda: nothing is stored at the atomic key cli/other\n' })
-  t.like(await run('list cli --atomic'), { stdout: 'k\n' })
-  const watched = await run('watch cli --atomic', (shown) => shown.includes('ready') && 'SIGINT')
-  t.is(watched.stdout, `restart\nvalue    k  two  (version ${version})\nready\n`)
-})
+test.serial(
+  'the command line reads, replaces, lists and watches, and tells a failed condition by its exit code',
+  async (t) => {
+    const run = async (line: string, signalWhen?: (stdout: string) => 'SIGINT' | false) => {
+      const { code, stdout, stderr } = await rotunda(line.split(' '), {
+        env: { ROTUNDA_URL: cluster.urls[1]! },
+        ...(signalWhen && { signalWhen }),
+      })
+      return { code, stdout: stdout.toString(), stderr }
+    }
+    const { version: first } = await cluster.atomic('cli').set('k', 1)
+    const version = Number((await run(`atomic replace cli k ${first} two`)).stdout)
+    t.like(JSON.parse((await run('atomic get cli k --json')).stdout), { version, value: 'dHdv' })
+    const stderr = `rotunda: CONDITION_FAILED: the atomic key cli/k is there, with the version ${version}; nothing was written\n`
+    t.deepEqual(await run(`atomic delete cli k ${first}`), { code: 1, stdout: '', stderr })
+    t.like(await run('atomic get cli other'), {
+      code: 1,
+      stderr: 'rotunda: nothing is stored at the atomic key cli/other\n',
+    })
+    t.like(await run('list cli --atomic'), { stdout: 'k\n' })
+    const watched = await run('watch cli --atomic', (shown) => shown.includes('ready') && 'SIGINT')
+    t.is(watched.stdout, `restart\nvalue    k  two  (version ${version})\nready\n`)
+  },
+)
 
 test.serial('one node may be away; a node without a majority refuses, and takes plain writes', async (t) => {
   cluster.cut('n3')

@@ -4,7 +4,6 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import test from 'ava'
 import { transform } from 'esbuild'
-import { maximum } from '../../src/client/node.js'
 import { startTestCluster } from '../../src/testing/index.js'
 import { ROOT, repositorySources } from '../house/repository.js'
 import { application, runNode } from './application.js'
@@ -31,7 +30,7 @@ test('every merge that a page prints is tested here', (t) => {
   const pages = repositorySources().filter(({ path }) => path.endsWith('.md'))
   t.deepEqual(
     pages.flatMap(({ path, text }) => mergesIn(text).map(() => path)).sort(),
-    [...CART_PAGES, 'docs/client.md', 'docs/client.md', 'docs/redis.md'].sort(),
+    [...CART_PAGES, 'docs/client.md', 'docs/client.md'].sort(),
   )
 })
 
@@ -116,16 +115,6 @@ test('docs/client.md: the hooks for React have stable snapshots, and follow a ch
     assert.deepEqual(render(), [{ on: true }, true, [['shop/a', { on: true }]]])
     await db.close()`
   t.deepEqual(await runNode(application(t, { 'hooks.mjs': program }), 'hooks.mjs'), { ending: 0, output: '' })
-})
-
-test('docs/redis.md: the counter counts every increment of two processes, also after a conflict', async (t) => {
-  const program = `export default (db, maximum) => {\n${mergesIn(page('docs/redis.md'))[0]}\nreturn { self, increment, total } }`
-  const folder = application(t, { 'counter.mjs': program })
-  const { default: counter } = await import(pathToFileURL(join(folder, 'counter.mjs')).href)
-  const [one, other] = [counter(cluster.node('n1'), maximum), counter(cluster.node('n2'), maximum)]
-  await cluster.conflict('views', `home ${one.self}`, [10, 9])
-  await Promise.all([one, other, one, other].map(({ increment }) => increment('home')))
-  t.is(await other.total('home'), 14)
 })
 
 test('the test cluster finds the bug that its page shows, and the printed fix mends it', async (t) => {

@@ -211,6 +211,56 @@ const GUARANTEES: readonly Guarantee[] = [
       ],
     },
   },
+  {
+    words: '(atomic.md) is linearizable',
+    simulated: [],
+    tests: {
+      'cluster/atomic-rounds.test.ts': ['a create has one winner, whichever nodes are asked'],
+      'unit/atomic-round.test.ts': ['a refusal waits until a majority has accepted the state behind it'],
+    },
+  },
+  {
+    words: 'Without a majority of its owners, a key is refused',
+    simulated: [],
+    tests: {
+      'cluster/atomic-rounds.test.ts': [
+        'keys without a majority are refused at once, and nothing is written',
+      ],
+    },
+  },
+  {
+    words: 'Versions only grow',
+    simulated: [],
+    tests: {
+      'cluster/atomic-rounds.test.ts': [
+        'versions go on growing after tombstone GC, although the clocks went back',
+      ],
+    },
+  },
+  {
+    words: 'An expired value stays gone',
+    simulated: [],
+    tests: { 'cluster/atomic-rounds.test.ts': ['an expired value stays gone when the clocks go back'] },
+  },
+  {
+    words: 'A write counts once or says that it does not know',
+    simulated: [],
+    tests: {
+      'conformance/client-atomic-faults.test.ts': [
+        'a write whose answer was lost is repeated, and counts once',
+        'an increment is repeated only while it cannot have begun',
+      ],
+    },
+  },
+  {
+    words: 'aborts before its lease can have ended',
+    simulated: [],
+    tests: {
+      'conformance/client-atomic-faults.test.ts': [
+        'a lock that cannot be renewed aborts before its lease ends',
+      ],
+    },
+  },
 ]
 
 const read = (path: string): string => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8')

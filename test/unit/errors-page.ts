@@ -14,7 +14,7 @@ Errors over HTTP are \`application/json\`:
 Decide by \`code\`. The \`message\` is for people and may change. Some errors have further fields, such as \`needed\`, \`got\` and \`n\`, or \`limitBytes\` and \`gotBytes\`. With \`INTERNAL\`, look for the header \`Rotunda-Request-Id\` in the node's log.
 
 - **Again**: the same request may succeed later. With \`OVERLOADED\` and \`NOT_READY\`, wait for the seconds in \`Retry-After\`.
-- **Written**: a write may have happened in spite of the error. [Repeat it with the same \`Rotunda-Operation\`](http.md#retrying-a-write), or read before you decide.
+- **Written**: a write may have happened in spite of the error. [Repeat it with the same \`Rotunda-Operation\`](http.md#retrying-a-write), or read before you decide. A failed write of an [atomic key](atomic.md#http) says more exactly, in \`written\`.
 
 | status | code | again | written | meaning |
 | --- | --- | --- | --- | --- |

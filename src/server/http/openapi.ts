@@ -7,7 +7,7 @@ import { limits } from '../../common/limits.js'
 import type { Permission } from '../access.js'
 import type { Route } from './route.js'
 import type { RouteAt } from './routes/index.js'
-import { BASE64URL, COUNT, type Json, NamedSchema, object, TEXT } from './schema.js'
+import { BASE64URL, COUNT, FLAG, type Json, NamedSchema, object, TEXT, TIME } from './schema.js'
 import { isAtomicPath } from './url.js'
 
 const DESCRIPTION = `A key-value store that takes every write and shows conflicts instead of losing them.
@@ -144,10 +144,26 @@ const ALWAYS: readonly ErrorCode[] = [
   'NOT_READY',
 ]
 
-const WRITTEN = {
-  ...TEXT,
-  enum: ['no', 'maybe'],
-  description: 'With a write of an atomic key that the cluster could not finish: may it still take effect?',
+const OF_ATOMIC_WRITES = {
+  written: {
+    ...TEXT,
+    enum: ['no', 'maybe'],
+    description: 'With a write of an atomic key that the cluster could not finish: may it still take effect?',
+  },
+  version: {
+    ...COUNT,
+    description: 'With CONDITION_FAILED: the present version, unless the key is missing.',
+  },
+  expiresAt: { ...TIME, description: 'When that version expires.' },
+  value: {
+    ...TEXT,
+    contentEncoding: 'base64',
+    description: 'Its value, if the caller may read it. contentType and meta come with it.',
+  },
+  forgotten: {
+    ...FLAG,
+    description: 'The key no longer knows whether an earlier attempt of this operation succeeded.',
+  },
 }
 
 const ERROR = new NamedSchema(
@@ -155,7 +171,7 @@ const ERROR = new NamedSchema(
   object(
     {
       error: {
-        ...object({ code: { enum: Object.keys(ERRORS) }, message: TEXT }, { written: WRITTEN }),
+        ...object({ code: { enum: Object.keys(ERRORS) }, message: TEXT }, OF_ATOMIC_WRITES),
         description: 'Numbers that explain the error come with the code, such as needed, got, n, limitBytes.',
         additionalProperties: true,
       },

@@ -44,6 +44,8 @@ const REQUESTS = [
     w: 2,
   },
   { id: 2, op: 'get', bucket64: 'Yg', key64: '_w', r: 'quorum', timeout: 100, values: false },
+  { id: 20, op: 'atomic.replace', bucket: 'b', key: 'k', value: 'MQ==', version: 10, operation: 'o', ttl: 1 },
+  { id: 21, op: 'atomic.increment', bucket: 'b', key: 'k', increment: -2 },
   { id: 3, op: 'list', bucket: 'b', prefix: 'p', limit: 10, cursor: 'x' },
 ]
 const WORDS = [
@@ -159,6 +161,8 @@ const targets: Target = {
       'http://localhost:1/v1/explain/%C3%A9/%2F',
       '/v1/buckets/b',
       '/v1/kv/b',
+      '/v1/atomic/b/k?increment=-1&ttl=60',
+      '/v1/atomic64/Yg/_w',
     ].map((text) => Buffer.from(text)),
   words: [
     '%',

@@ -15,7 +15,7 @@ import {
   withExpires,
 } from '../representation.js'
 import { defineRoute, inJson, ofOperation, sendJson } from '../route.js'
-import { COUNT, FLAG, NamedSchema, object, TEXT, TIME } from '../schema.js'
+import { TEXT } from '../schema.js'
 import type { HeaderList } from '../types.js'
 import { badParameter, EXPIRES_AT, INCREMENT, TIMEOUT, TTL } from '../url.js'
 import {
@@ -82,31 +82,7 @@ const ETAG = { description: 'The version in double quotes. It grows with every w
 const VERSIONED = { ETag: ETAG, 'Rotunda-Expires': EXPIRES }
 const IF_MATCH = { description: 'The version that the key must have, as its ETag.', schema: TEXT }
 
-const REFUSED = {
-  412: {
-    headers: VERSIONED,
-    schema: new NamedSchema(
-      'Refusal',
-      object({
-        error: object(
-          {},
-          {
-            version: { ...COUNT, description: 'The present version; absent if the key is missing.' },
-            expiresAt: TIME,
-            value: { ...TEXT, contentEncoding: 'base64', description: 'Only if the caller may read it.' },
-            contentType: TEXT,
-            contentEncoding: TEXT,
-            meta: { type: 'object', additionalProperties: TEXT },
-            forgotten: {
-              ...FLAG,
-              description: 'The key no longer knows whether an earlier attempt of this operation succeeded.',
-            },
-          },
-        ),
-      }),
-    ),
-  },
-}
+const REFUSED = { 412: { headers: VERSIONED } }
 
 const WRITE_ERRORS = ['CONDITION_FAILED', 'CONDITION_REQUIRED', 'QUORUM_UNMET', 'STORAGE_FULL'] as const
 
