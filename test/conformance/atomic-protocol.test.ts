@@ -295,6 +295,13 @@ test('scopes apply by bucket name, and a token that may only write sees no value
   t.is((await server.get(KEY, as('reader'))).text, 'secret')
   t.is((await server.get('/v1/atomic/locks/job', as('reader'))).status, 403)
   t.deepEqual((await server.get('/v1/buckets?atomic=true', as('reader'))).json.buckets, ['names'])
+
+  // A watch checks its scope again before each event.
+  const events = [{ type: 'restart' }]
+  server.database.watch = () => ({ status: 'ok', next: () => events.shift(), close() {} }) as never
+  const reading = await socketOf(t, server, as('reader'))
+  t.like(await reading.ask({ op: 'watch', bucket: 'names', atomic: true }), { status: 'restart' })
+  t.like(await reading.ask({ op: 'watch', bucket: 'locks', atomic: true }), { code: 'FORBIDDEN' })
 })
 
 test('an allowed page may send conditions and read the version', async (t) => {

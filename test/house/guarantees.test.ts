@@ -213,7 +213,7 @@ const GUARANTEES: readonly Guarantee[] = [
   },
   {
     words: '(atomic.md) is linearizable',
-    simulated: [],
+    simulated: ['atomic'],
     tests: {
       'cluster/atomic-rounds.test.ts': ['a create has one winner, whichever nodes are asked'],
       'unit/atomic-round.test.ts': ['a refusal waits until a majority has accepted the state behind it'],
@@ -230,7 +230,7 @@ const GUARANTEES: readonly Guarantee[] = [
   },
   {
     words: 'Versions only grow',
-    simulated: [],
+    simulated: ['atomic'],
     tests: {
       'cluster/atomic-rounds.test.ts': [
         'versions go on growing after tombstone GC, although the clocks went back',
@@ -239,7 +239,7 @@ const GUARANTEES: readonly Guarantee[] = [
   },
   {
     words: 'An expired value stays gone',
-    simulated: [],
+    simulated: ['atomic'],
     tests: { 'cluster/atomic-rounds.test.ts': ['an expired value stays gone when the clocks go back'] },
   },
   {
