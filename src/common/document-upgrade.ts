@@ -3,9 +3,9 @@
 export const DOCUMENTS_NEED_UPGRADE =
   'Documents work once every member is upgraded, and one still runs an older build; nothing was written.'
 
-/** Earlier releases know no such op, and take any PATCH for a touch. */
+/** Earlier releases know no such op, and take any PATCH for a touch, which has no body, no `return` and no `ttl=none`. */
 const OLDER_REFUSAL =
-  /^No op is called "change"|^A touch needs|^PATCH takes no body|this request takes ttl, w, timeout\b/
+  /^No op is called "change"|^A touch needs|^PATCH takes no body|this request takes ttl, w, timeout\b|\(ten years\)(?!, or )/
 
 /** True if this is how a node without documents refuses a change. */
 export function isUnknownChange({

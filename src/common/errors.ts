@@ -78,9 +78,9 @@ export const ERRORS = {
   REPEAT_TOO_LATE: {
     status: 409,
     retry: false,
-    mayBeWritten: true,
+    mayBeWritten: false,
     sentence:
-      'The document has had too many changes since the first attempt to tell whether that was applied; this repeat was not.',
+      'This repeat was not applied, but the first attempt may have been: the document has changed too much since then to tell.',
   },
   LENGTH_REQUIRED: {
     status: 411,

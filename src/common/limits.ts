@@ -32,6 +32,11 @@ export const limits = {
   documentDepth: 32,
   /** Named changes that a document remembers, so that a repeat counts once. */
   documentOperations: 256,
+  /**
+   * Added to the age of a repeated change, for its way to the node and for the difference of the nodes' clocks. More
+   * would refuse repeats at busy documents that could be applied.
+   */
+  repeatClockMarginMs: 250,
   /** Removed counts whose amounts a document remembers, at 12 bytes each. They matter only after a long partition. */
   documentCuts: 32,
   /** Entries of each list in a document's bookkeeping. Real ones have dozens; the lists are searched linearly. */

@@ -31,6 +31,7 @@ export interface Asked {
   readonly operation?: Uint8Array | undefined
   readonly expiryMs?: number | undefined
   readonly maxValueBytes?: number
+  readonly ageMs?: number | undefined
 }
 
 export class DocumentReplica {
@@ -108,7 +109,8 @@ export class DocumentReplica {
       ...more,
     }
     const orders = asked.map(
-      ({ change, operation = NOTHING, expiryMs, maxValueBytes = limits.valueBytes }) => ({
+      ({ change, operation = NOTHING, expiryMs, maxValueBytes = limits.valueBytes, ageMs }) => ({
+        ageMs,
         change,
         operation,
         wallMs: rules.nowMs,

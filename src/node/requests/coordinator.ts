@@ -4,6 +4,7 @@
  * replicas to ask. Requests that other nodes forward here take the same path.
  */
 
+import { DOCUMENTS_NEED_UPGRADE } from '../../common/document-upgrade.js'
 import { limits } from '../../common/limits.js'
 import { fingerprintBytes, makeRowKey } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
@@ -248,12 +249,12 @@ export class Coordinator {
   }
 
   changeDocument(request: DocumentRequest, done: WriteDone): void {
-    const { change, wallMs, expiryMs, maxValueBytes, operation = NOTHING } = request
+    const { change, wallMs, expiryMs, maxValueBytes, ageMs, operation = NOTHING } = request
     const { membership } = this.#deps
     if (!this.#deps.node.membershipService.versions.hasDocuments) return done(NO_DOCUMENTS)
     const set = propertiesOf(membership, request.bucket)
     const rowKey = makeRowKey(request.bucket, request.key)
-    const order = { change, operation, wallMs, expiryMs, maxValueBytes }
+    const order = { change, operation, wallMs, expiryMs, maxValueBytes, ageMs }
     this.#write(
       {
         rowKey,
@@ -817,8 +818,7 @@ export const NO_EXPIRY: Failure = {
 const NO_DOCUMENTS: Failure = {
   status: 'error',
   code: 'BAD_PARAM',
-  message:
-    'Documents work once every member is upgraded, and one still runs an older build; nothing was written.',
+  message: DOCUMENTS_NEED_UPGRADE,
 }
 
 const ASKS_ALL_MASK = 15

@@ -20,7 +20,7 @@ import { tooLarge } from './change.js'
 import { type Document, EMPTY_DOCUMENT, hashOf } from './document.js'
 import { type Encoded, encodeDocument } from './format.js'
 import { fieldsOfPut, isJsonObject } from './json-text.js'
-import { knowsName, nameOf, withoutOldNames } from './names.js'
+import { hasNameBefore, knowsName, mayHaveForgotten, nameOf, withoutOldNames } from './names.js'
 import type { ChangeOrder } from './order.js'
 import { beginWrite } from './terms.js'
 import { withTotals } from './totals.js'
@@ -99,9 +99,12 @@ export class DocumentWrite implements Deriver {
     const [lastMark, mark] = [markOf(actor, counter), markOf(actor, counter + 1)]
     const begun = beginWrite(base.document, { node, lastMark, mark, isInformed: this.isInformed })
     const expectedBytes = (base.versions[0]?.value.length ?? 0) + GROWTH_BYTES
-    let { applied, encoded } = this.#apply(orders, begun, expectedBytes, false)
+    const late = orders.filter((order) => isTooLate(order, base, this.#rules.keptNames))
+    const timely = late.length === 0 ? orders : orders.filter((order) => !late.includes(order))
+    let { applied, encoded } = this.#apply(timely, begun, expectedBytes, false)
     if (applied.some(({ maxValueBytes }) => encoded.value.length > maxValueBytes))
-      ({ applied, encoded } = this.#apply(orders, begun, expectedBytes, true))
+      ({ applied, encoded } = this.#apply(timely, begun, expectedBytes, true))
+    for (const order of late) this.refusals.set(order, REPEAT_TOO_LATE)
     this.expiryMs = this.#expiryAfter(applied, base.versions)
     if (applied.length === 0) return this.refusals.size < orders.length ? CODES.ALREADY : CODES.BAD_WRITE
     const beside = newest ? [] : live.filter((sibling) => !base.versions.includes(sibling))
@@ -199,6 +202,22 @@ function baseOf(live: readonly Sibling[]): Base {
     versions: live.filter(({ value }) => Buffer.compare(value, put.value) === 0),
   }
 }
+
+/** True for a repeat whose first attempt may be part of `base`, although its name is not. */
+function isTooLate(
+  { ageMs, wallMs, operation }: ChangeOrder,
+  { document, versions }: Base,
+  keptNames: number,
+): boolean {
+  if (ageMs === undefined || knowsName(document, nameOf(operation))) return false
+  const sinceMs = wallMs - ageMs - limits.repeatClockMarginMs
+  if (mayHaveForgotten(document, sinceMs, keptNames)) return true
+  // A put drops all names, and may keep the counts that its writer had read.
+  const isOlder = versions.some((version) => version.wallMs < sinceMs) || hasNameBefore(document, sinceMs)
+  return document.origin !== 0 && !isOlder
+}
+
+const REPEAT_TOO_LATE: Failure = { status: 'error', code: 'REPEAT_TOO_LATE' }
 
 /** A join can pass the limit. A change that adds nothing to the fields is always taken, so that it can shrink again. */
 function checkedSize(after: Encoded, before: Encoded, limitBytes: number): Encoded {

@@ -63,14 +63,29 @@ export function withName(document: Document, dot: ChangeDot, name: Uint8Array, w
   return { ...document, time, names: [...document.names.filter((other) => other !== open), block] }
 }
 
+/** At least so many of these changes came after `time`. */
+function namesAfter(blocks: readonly NameBlock[], time: number): number {
+  const later = ({ firstTime, lastTime, names }: NameBlock) =>
+    firstTime > time ? names.length / NAME_BYTES : Number(lastTime > time)
+  return blocks.reduce((sum, block) => sum + later(block), 0)
+}
+
+/** True if the name of a change from `wallMs` or later may have been forgotten. It mirrors `withoutOldNames`. */
+export function mayHaveForgotten({ writers, names }: Document, wallMs: number, kept: number): boolean {
+  return (
+    writers.some(({ forgotten }) => forgotten > 0) && namesAfter(names, wallMs * TIME_STEPS_IN_MS) >= kept
+  )
+}
+
+export function hasNameBefore({ names }: Document, wallMs: number): boolean {
+  return names.some(({ firstTime }) => firstTime < wallMs * TIME_STEPS_IN_MS)
+}
+
 /** Forgets the blocks after which at least `kept` named changes came. */
 export function withoutOldNames(document: Document, kept: number): Document {
   let { writers, names } = document
   for (let [oldest, ...rest] = names; oldest !== undefined; [oldest, ...rest] = rest) {
-    const { lastTime } = oldest
-    const later = (block: NameBlock) =>
-      block.firstTime > lastTime ? block.names.length / NAME_BYTES : Number(block.lastTime > lastTime)
-    if (rest.reduce((sum, block) => sum + later(block), 0) < kept) break
+    if (namesAfter(rest, oldest.lastTime) < kept) break
     const writer = writerOf({ ...document, writers }, termOf(document, oldest.term)!.writer)!
     writers = updated(writers, writer.id, { forgotten: Math.max(writer.forgotten, lastIn(oldest)) })
     names = rest

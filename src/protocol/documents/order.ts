@@ -1,6 +1,6 @@
 /**
  * What a client asks of a document, and the value of the forwarded write that carries it to an owner:
- * `[1 if it keeps the expiry, else 0][limit of a value, u32][the change as JSON]`.
+ * `[flags, u8][limit of a value, u32][age in ms, u32, if flagged][the change as JSON]`.
  */
 import { RotundaError } from '../../common/errors.js'
 import { ByteReader, ByteWriter, readRest, WireError } from '../../wire/bytes.js'
@@ -15,13 +15,21 @@ export interface ChangeOrder {
   /** In wall milliseconds; 0: never. Undefined keeps the document's. */
   readonly expiryMs: number | undefined
   readonly maxValueBytes: number
+  /** Set on a repeat: how long before `wallMs` the client first sent it. */
+  readonly ageMs?: number | undefined
 }
 
-export function encodeOrder({ change, expiryMs, maxValueBytes }: ChangeOrder): Uint8Array {
+const KEEPS_EXPIRY = 1
+const HAS_AGE = 2
+/** 49 days. An older repeat is judged as one of this age. */
+const MAX_AGE_MS = 2 ** 32 - 1
+
+export function encodeOrder({ change, expiryMs, maxValueBytes, ageMs }: ChangeOrder): Uint8Array {
   const json = Buffer.from(JSON.stringify(change))
-  const writer = new ByteWriter(5 + json.length)
-  writer.u8(Number(expiryMs === undefined))
+  const writer = new ByteWriter(9 + json.length)
+  writer.u8((expiryMs === undefined ? KEEPS_EXPIRY : 0) | (ageMs === undefined ? 0 : HAS_AGE))
   writer.u32(maxValueBytes)
+  if (ageMs !== undefined) writer.u32(Math.min(ageMs, MAX_AGE_MS))
   writer.raw(json)
   return writer.written()
 }
@@ -32,8 +40,10 @@ export function decodeOrder(
 ): ChangeOrder {
   const { operation, wallMs } = write
   const body = new ByteReader(write.value)
-  const expiryMs = body.u8() === 1 ? undefined : (write.expiryMs ?? 0)
+  const flags = body.u8()
+  const expiryMs = flags & KEEPS_EXPIRY ? undefined : (write.expiryMs ?? 0)
   const maxValueBytes = body.u32()
+  const age = flags & HAS_AGE ? { ageMs: body.u32() } : undefined
   try {
     return {
       change: checkChange(JSON.parse(readRest(body).toString())),
@@ -41,6 +51,7 @@ export function decodeOrder(
       wallMs,
       expiryMs,
       maxValueBytes,
+      ...age,
     }
   } catch (error) {
     if (error instanceof SyntaxError || error instanceof RotundaError)
