@@ -93,7 +93,10 @@ function canJoin(operator: string, earlier: unknown, later: unknown): boolean {
   if (operator === 'set') return true
   if (operator !== 'increment') return Array.isArray(earlier) && Array.isArray(later)
   // Sums of fractions depend on their order.
-  return [earlier, later, (earlier as number) + (later as number)].every(Number.isSafeInteger)
+  return (
+    [earlier, later].every(Number.isSafeInteger) &&
+    Number.isSafeInteger((earlier as number) + (later as number))
+  )
 }
 
 /** Follows `canJoin`. Changes `earlier` in place. */

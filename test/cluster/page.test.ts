@@ -215,6 +215,11 @@ inChromium('keys change on screen without polling, and an edit survives that (ne
   await write('PUT', 'fish', '?ttl=2')
   await untilText(page, '#keys', /fish/)
   await untilText(page, '#keys', /holds nothing any more/)
+  for (const count of [1, 2]) {
+    const change = { headers: { 'content-type': 'application/json' }, body: '{"increment":{"milk":1}}' }
+    await node.request('PATCH', path, change)
+    await untilText(page, '#keys', new RegExp(`has one value[^]*application/json[^]*"milk": ${count}`))
+  }
 
   const tick = async () => {
     const time = "document.querySelector('.time').innerText"

@@ -3,11 +3,14 @@ import { once } from 'node:events'
 import { get } from 'node:http'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
+import { pathToFileURL } from 'node:url'
 import { isDeepStrictEqual } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
+import { connect } from '../../src/client/node.js'
+import { DOCUMENTS_NEED_UPGRADE } from '../../src/common/document-upgrade.js'
 import { VERSION } from '../../src/common/version.js'
 import { SPEAKS, WIRE_OF_ATOMIC_KEYS } from '../../src/wire/versions.js'
-import { buildRelease, launcherOf } from '../releases/build.js'
+import { buildRelease, checkoutOf, launcherOf } from '../releases/build.js'
 import { FIRST, isInHistory, notRun, PREVIOUS, RELEASES, type Release } from '../releases/table.js'
 import { atomicKey } from './atomic.js'
 import { BUILD_VARIABLE } from './builds.js'
@@ -269,6 +272,62 @@ testWith(
     for (const [number, key] of deleted.entries())
       t.is((await http('DELETE', kv(through(number), 'b', key))).status, 204)
     await untilSeen([])
+    t.deepEqual(mixed.faults, [])
+  },
+)
+
+testWith(
+  PREVIOUS,
+  'changes are refused until the last node is upgraded; then its client reads the JSON',
+  async (t) => {
+    const mixed = new MixedCluster(t, await TestCluster.prepare(t, { nodes: 2 }))
+    mixed.nodes[1] = as(mixed.nodes[1]!, PREVIOUS)
+    await mixed.start()
+    const milk = { increment: { items: { milk: 1 } } }
+    for (const { url } of mixed.nodes) {
+      for (const transport of ['websocket', 'http'] as const) {
+        await using db = await connect(url, { transport, direct: false })
+        // An old node must not take the one with a ttl for a touch.
+        for (const options of [
+          {},
+          { ttlMs: 60_000 },
+          { ttlMs: Number.POSITIVE_INFINITY },
+          { return: true },
+        ]) {
+          const error = await db
+            .documents('carts')
+            .change('k', milk, options)
+            .catch((error) => error)
+          t.like(error, { code: 'BAD_PARAM', message: DOCUMENTS_NEED_UPGRADE, isIndeterminate: false })
+        }
+      }
+      const { code, stderr } = await rotunda(['change', 'carts', 'k', JSON.stringify(milk), '--url', url])
+      t.deepEqual([code, stderr], [1, `rotunda: ${DOCUMENTS_NEED_UPGRADE}\n`])
+      t.is((await http('GET', kv(url, 'carts', 'k', '?r=all'))).status, 404)
+    }
+    t.false(
+      (await mixed.nodes[0]!.json<{ features: string[] }>('/v1/cluster')).features.includes('documents'),
+    )
+
+    await mixed.exchange(1)
+    await mixed.untilInUse(WIRE, 1)
+    const urls = mixed.nodes.map(({ url }) => url)
+    await using db = await connect(urls)
+    const entry = pathToFileURL(join(checkoutOf(PREVIOUS), 'dist', 'src', 'client', 'node.js'))
+    const released = (await import(entry.href)) as { connect: typeof connect }
+    for (const transport of ['websocket', 'http'] as const) {
+      await using old = await released.connect(urls, { transport })
+      const carts = old.bucket<object>('carts')
+      await db.documents('carts').change(transport, milk)
+      t.deepEqual((await carts.get(transport)).value, { items: { milk: 1 } })
+      await carts.update(transport, (cart) => ({ ...cart, note: 'old' }))
+      await db.documents('carts').change(transport, milk)
+      for await (const event of carts.watch({ key: transport })) {
+        if (event.type !== 'change') continue
+        t.deepEqual(event.value, { items: { milk: 2 }, note: 'old' })
+        break
+      }
+    }
     t.deepEqual(mixed.faults, [])
   },
 )

@@ -339,6 +339,21 @@ test('put with its answer reads: over HTTP too', async (t) => {
   t.true((await put('?return=body', 'admin')).status < 400)
 })
 
+test('a change of a document needs write, and with its answer read too', async (t) => {
+  const server = await TestServer.during(t, { requireAuth: true }, database())
+  const isForbidden = async (query: string, name: string) => {
+    const headers = { ...bearer(tokenOf(name)), 'content-type': 'application/json' }
+    return (
+      (await server.send('PATCH', `/v1/kv/shop-cart/k${query}`, { headers, body: '{"set":{}}' })).status ===
+      403
+    )
+  }
+  t.true(await isForbidden('', 'read'))
+  t.false(await isForbidden('', 'write'))
+  t.true(await isForbidden('?return=body', 'write'))
+  t.false(await isForbidden('?return=body', 'admin'))
+})
+
 test('the client library shows its token to every node, and another one when that is revoked, without a failed call', async (t) => {
   const all = database()
   const servers = await Promise.all([1, 2, 3].map(() => TestServer.during(t, { requireAuth: true }, all)))

@@ -1,0 +1,343 @@
+/** Documents through the client library, over each transport, on one real node. */
+import test from 'ava'
+import { Client } from '../../src/client/client.js'
+import { MAX_CHANGE_BYTES } from '../../src/client/documents.js'
+import { type Change, type Documents, open, type RotundaError } from '../../src/client/node.js'
+import { nodePlatform } from '../../src/client/node-platform.js'
+import type { Fields, Reply } from '../../src/client/target.js'
+import { limits } from '../../src/common/limits.js'
+import { LocalTargets } from '../../src/embedded/local-targets.js'
+import { all, openedOn, rejection, until } from './client-world.js'
+import { db, HOUR_MS, hoursLeft, newBucket, node } from './expiry-world.js'
+
+interface Cart {
+  items: Record<string, number>
+  labels: string[]
+  note?: string
+  address?: { street: string; floor: number }
+}
+
+const MILK = { increment: { items: { milk: 1 } } }
+const byHttp = open(node.url, { transport: 'http', timeoutMs: 60_000 })
+
+const times = <T>(length: number, make: (index: number) => T): T[] =>
+  Array.from({ length }, (_, index) => make(index))
+const outcomes = (calls: Promise<unknown>[]): Promise<string[]> =>
+  Promise.all(
+    calls.map((call) =>
+      call.then(
+        () => 'ok',
+        (error) => error.code ?? error.message,
+      ),
+    ),
+  )
+
+/** The node's answer to a request, also if that is an error. */
+function askNode(fields: Fields): Promise<Reply> {
+  return db.call(fields, fields.op !== 'get', db.deadline({})).catch((error: RotundaError) => {
+    const { code, message, isIndeterminate } = error
+    return { status: 'error', code, message, written: isIndeterminate ? 'maybe' : 'no' }
+  })
+}
+
+/** Documents of a client whose requests pass through `relay`. `sent` lists its changes. */
+async function relayed(relay: (fields: Fields, count: number) => Promise<Reply> = askNode) {
+  const sent: Fields[] = []
+  const targets = new LocalTargets((fields, answer) => {
+    if (fields.op === 'change') sent.push(fields)
+    void relay(fields, sent.length).then(answer)
+  })
+  const name = await newBucket()
+  return { sent, name, documents: new Client(nodePlatform, targets, { timeoutMs: 60_000 }).documents(name) }
+}
+
+const LOST: Reply = { status: 'error', code: 'TIMEOUT', message: 'lost', written: 'maybe' }
+
+for (const [way, client] of Object.entries({ websocket: db, http: byHttp, embedded: node })) {
+  const opened = async (properties?: object) => client.documents<Cart>(await newBucket(properties))
+
+  test.serial(`${way}: changes create a cart and build on it`, async (t) => {
+    const carts = await opened()
+    await carts.change('alice', { ...MILK, add: { labels: ['gift', 'urgent'] }, set: { note: 'knock' } })
+    const read = await carts.change(
+      'alice',
+      { ...MILK, remove: { labels: ['urgent'] }, set: { note: null } },
+      { return: true },
+    )
+    t.deepEqual(read.value, { items: { milk: 2 }, labels: ['gift'] })
+    const { value, etag } = await carts.get('alice')
+    t.deepEqual([value, etag], [read.value, read.etag])
+  })
+
+  test.serial(`${way}: a refused change names its field, and leaves no part behind`, async (t) => {
+    const carts = await opened()
+    await carts.change('k', { set: { note: 'knock' } })
+    const error = await rejection(
+      carts.change('k', { add: { labels: ['a'] }, increment: { note: 1 as never } }),
+    )
+    t.like(error, { code: 'WRONG_TYPE', isIndeterminate: false, isRetryable: false })
+    t.regex(error.message, /\bnote\b/)
+    t.regex(error.stack!, /client-documents\.test/)
+    t.deepEqual<unknown, unknown>((await carts.get('k')).value, { note: 'knock' })
+  })
+
+  test.serial(`${way}: a change keeps the expiry unless it names one`, async (t) => {
+    const carts = await opened({ ttlSeconds: 7_200 })
+    const left = []
+    for (const ttlMs of [undefined, 5 * HOUR_MS, undefined, HOUR_MS, Number.POSITIVE_INFINITY, undefined]) {
+      await carts.change('k', MILK, { ttlMs })
+      left.push(hoursLeft((await carts.get('k')).expiresAt))
+    }
+    t.deepEqual(left, [2, 5, 5, 1, undefined, undefined])
+  })
+
+  test.serial(`${way}: listings, watches and mirrors show the JSON`, async (t) => {
+    const carts = await opened()
+    await carts.change('k', MILK)
+    t.deepEqual<unknown, unknown>(await all(carts.entries()), [['k', { items: { milk: 1 } }]])
+    t.like((await carts.versions('k')).versions, [{ contentType: 'application/json' }])
+    await using mirror = await carts.mirror()
+    t.is(mirror.get('k')?.items.milk, 1)
+    for (const count of [2, 3]) {
+      await carts.change('k', MILK)
+      await until(() => mirror.get('k')?.items.milk === count)
+    }
+  })
+
+  test.serial(`${way}: names that JavaScript or paths treat specially are plain fields`, async (t) => {
+    const documents = client.documents(await newBucket())
+    const text = (count: number) => `{"__proto__":{"a.b":${count}},"constructor":${count},"toJSON":${count}}`
+    await Promise.all(times(4, () => documents.change('k', { increment: JSON.parse(text(1)) })))
+    t.deepEqual((await documents.get('k')).value, JSON.parse(text(4)))
+  })
+
+  test.serial(`${way}: a change beyond the limit fails at once`, async (t) => {
+    const carts = await opened()
+    const calls = [carts.change('k', { set: { note: 'x'.repeat(8_000_000) } }), carts.change('k', MILK)]
+    t.deepEqual(await outcomes(calls), ['TOO_LARGE', 'ok'])
+  })
+}
+
+test('the client knows the limit of a change', (t) => {
+  t.is(MAX_CHANGE_BYTES, limits.changeBytes)
+})
+
+test.serial('a thousand parallel changes all count, in two writes', async (t) => {
+  const { documents, sent } = await relayed()
+  await Promise.all(
+    times(1_000, (at) =>
+      documents.change('k', { increment: { n: 1 }, add: { seen: [at % 3] }, set: { at } }),
+    ),
+  )
+  t.deepEqual((await documents.get('k')).value, { n: 1_000, seen: [0, 1, 2], at: 999 })
+  t.is(sent.length, 2)
+})
+
+test.serial('a refused change fails alone, and the others count once', async (t) => {
+  const { documents, sent } = await relayed()
+  const deep = times(40, () => 0).reduce((inner: object) => ({ inner }), {})
+  const refused: Record<number, [Change<Record<string, unknown>>, string]> = {
+    50: [{ increment: { n: 1, text: 1 } }, 'WRONG_TYPE'],
+    120: [{ increment: { n: 1, m: 'one' as never } }, 'BAD_PARAM'],
+    121: [{ increment: { n: 1 }, set: { deep } }, 'TOO_LARGE'],
+  }
+  await documents.change('k', { set: { text: 'a' } })
+  const calls = times(200, (at) => documents.change('k', refused[at]?.[0] ?? { increment: { n: 1 } }))
+  t.deepEqual(
+    await outcomes(calls),
+    times(200, (at) => refused[at]?.[1] ?? 'ok'),
+  )
+  t.deepEqual((await documents.get('k')).value, { n: 197, text: 'a' })
+  t.true(sent.length < 60, `${sent.length} writes`)
+})
+
+test.serial('changes with other options share no write', async (t) => {
+  const { documents, sent } = await relayed()
+  const options = [
+    {},
+    {},
+    {},
+    { w: 1 },
+    { ttlMs: HOUR_MS },
+    { return: true },
+    { return: true, timeoutMs: 600_000 },
+  ]
+  await Promise.all(options.map((one) => documents.change('k', MILK, one)))
+  t.deepEqual(
+    sent.map(({ value }) => JSON.parse(Buffer.from(value as Uint8Array).toString()).increment.items.milk),
+    [1, 2, 1, 1, 1, 1],
+  )
+})
+
+test.serial('changes, sets, updates, deletes and reads of a key keep the order of their calls', async (t) => {
+  const documents = node.documents<{ n: number }>(await newBucket())
+  const orders = times(5 ** 4, (number) => number.toString(5).padStart(4, '0'))
+  const check = async (key: string): Promise<void> => {
+    let n: number | undefined
+    const calls = [...key].map((kind, at) => {
+      n = [(n ?? 0) + 1, 10 * at, (n ?? 1) * 2, undefined, n][Number(kind)]
+      const wanted = n
+      if (kind === '0') return documents.change(key, { increment: { n: 1 } })
+      if (kind === '1') return documents.set(key, { n: 10 * at })
+      if (kind === '2') return documents.update(key, (old = { n: 1 }) => ({ n: old.n * 2 }))
+      if (kind === '3') return documents.delete(key)
+      return documents.get(key).then(({ value }) => t.is(value?.n, wanted, key))
+    })
+    await Promise.all(calls)
+    t.is((await documents.get(key)).value?.n, n, key)
+  }
+  await Promise.all(orders.filter((order) => order.includes('0')).map(check))
+})
+
+test.serial('a change is sent as it was when it was called, and not after its abort', async (t) => {
+  const { documents } = await relayed()
+  const aborter = new AbortController()
+  const change = { increment: { n: 1 } }
+  const calls = [1, 10, 100].map((n) => {
+    change.increment.n = n
+    return documents.change('k', change, n === 10 ? { signal: aborter.signal } : {})
+  })
+  aborter.abort(new Error('aborted'))
+  t.deepEqual(await outcomes(calls), ['ok', 'aborted', 'ok'])
+  t.deepEqual((await documents.get('k')).value, { n: 101 })
+})
+
+/** The first attempt is applied and its answer lost. Before the repeat, another client makes `between` changes. */
+async function repeatedAfter(between: number) {
+  const { documents, name, sent } = await relayed(async (fields, count) => {
+    const reply = await askNode(fields)
+    if (fields.op !== 'change' || count > 1) return reply
+    for (let left = between; left > 0; left--) await node.documents(name).change('k', { increment: { n: 1 } })
+    return LOST
+  })
+  const error = await documents.change('k', { increment: { n: 1_000 } }).catch((error: RotundaError) => error)
+  return { error, sent, n: (await documents.get('k')).value?.n }
+}
+
+test.serial('a change whose answer is lost is repeated, and counts once after 255 others', async (t) => {
+  const { error, sent, n } = await repeatedAfter(limits.documentOperations - 1)
+  t.deepEqual([error, n], [undefined, 1_255])
+  t.deepEqual(
+    sent.map(({ age }) => typeof age),
+    ['undefined', 'number'],
+  )
+})
+
+test.serial(
+  'a repeat that the document can no longer recognise is indeterminate, and does not count twice',
+  async (t) => {
+    const { error, n } = await repeatedAfter(600)
+    t.like(error, { code: 'REPEAT_TOO_LATE', isIndeterminate: true, isRetryable: false })
+    t.is(n, 1_600)
+  },
+)
+
+test.serial('a repeat after another client has put what it read is indeterminate', async (t) => {
+  const { documents, name } = await relayed(async (fields, count) => {
+    const reply = await askNode(fields)
+    if (fields.op !== 'change' || count > 1) return reply
+    await node.documents(name).update('k', (read) => ({ ...read, note: 'a' }))
+    return LOST
+  })
+  t.like(await rejection(documents.change('k', MILK)), { code: 'REPEAT_TOO_LATE', isIndeterminate: true })
+  t.deepEqual((await documents.get('k')).value, { items: { milk: 1 }, note: 'a' })
+})
+
+test.serial('a shared write that may have happened is not sent again in parts', async (t) => {
+  const refusal = { status: 'error', code: 'WRONG_TYPE', message: 'refused', written: 'no' }
+  const { documents, sent } = await relayed(
+    async (fields, count) => [await askNode(fields), LOST][count - 1] ?? refusal,
+  )
+  const [, ...shared] = times(3, () => documents.change('k', MILK))
+  for (const error of await Promise.all(shared.map(rejection))) t.true(error.isIndeterminate)
+  t.is(sent.length, 3)
+})
+
+test.serial('by HTTP, a repeat has the same name, and an age', async (t) => {
+  const urls: string[] = []
+  const fetch: typeof nodePlatform.fetch = async (url, init) => {
+    const response = await nodePlatform.fetch(url, init)
+    if (urls.push(String(url)) === 1) throw new Error('lost')
+    return response
+  }
+  const carts = openedOn(t, { fetch }, node.url, { transport: 'http' }).documents<Cart>(await newBucket())
+  t.is((await carts.change('k', MILK, { return: true })).value?.items.milk, 1)
+  t.deepEqual(
+    urls.map((url) => /\bage=\d+/.test(url)),
+    [false, true],
+  )
+})
+
+test.serial('a document that the node leaves out of its answer is read', async (t) => {
+  let refusesReads = false
+  const { documents } = await relayed(async (fields) =>
+    refusesReads && fields.op === 'get'
+      ? { status: 'error', code: 'FORBIDDEN', message: 'no reads' }
+      : askNode({ ...fields, return: undefined }),
+  )
+  t.deepEqual((await documents.change('k', MILK, { return: true })).value, { items: { milk: 1 } })
+  refusesReads = true
+  t.like(await rejection(documents.change('k', MILK, { return: true })), {
+    message: 'no reads',
+    isIndeterminate: true,
+  })
+})
+
+test.serial('what is no change is refused before anything is sent', async (t) => {
+  const { documents, sent } = await relayed()
+  for (const change of [undefined, [], () => {}, { inc: { n: 1 } }, { set: 5 }, { add: ['a'] }])
+    await t.throwsAsync(documents.change('k', change as never), { name: 'TypeError', code: 'BAD_PARAM' })
+  await t.throwsAsync(documents.change('k', { set: { at: new Date() } }), {
+    code: 'CODEC',
+    message: /set\.at/,
+  })
+  await t.throwsAsync(documents.change('k', { increment: { n: Number.NaN } }), { code: 'CODEC' })
+  await t.throwsAsync(documents.change('k', MILK, { ttl: 5 } as never), { message: /ttlMs/ })
+  t.throws(() => db.documents('b', { codec: 'text' } as never), { message: /documents are JSON/ })
+  t.deepEqual(sent, [])
+})
+
+test('the types allow increment on numbers only, and add and remove on arrays only', (t) => {
+  const allowed: Change<Cart>[] = [
+    { increment: { items: { milk: 1 }, address: { floor: -1 } }, add: { labels: ['gift'] } },
+    {
+      set: { note: null, items: { milk: null }, address: { street: 'Elm' }, labels: [] },
+      remove: { labels: ['a'] },
+    },
+  ]
+  const refused: Change<Cart>[] = [
+    // @ts-expect-error: a text
+    { increment: { note: 1 } },
+    // @ts-expect-error: a text within an optional object
+    { increment: { address: { street: 1 } } },
+    // @ts-expect-error: an array
+    { increment: { labels: 1 } },
+    // @ts-expect-error: an object
+    { increment: { items: 1 } },
+    // @ts-expect-error: an amount that is no number
+    { increment: { items: { milk: '1' } } },
+    // @ts-expect-error: a number
+    { add: { items: { milk: [1] } } },
+    // @ts-expect-error: a text
+    { remove: { note: ['a'] } },
+    // @ts-expect-error: an object
+    { add: { address: ['a'] } },
+    // @ts-expect-error: a member of another type
+    { add: { labels: [1] } },
+    // @ts-expect-error: a member without its array
+    { add: { labels: 'gift' } },
+    // @ts-expect-error: a value of another type
+    { set: { note: 1 } },
+    // @ts-expect-error: no such field
+    { set: { nte: 'a' } },
+  ]
+  const untyped: Change<Record<string, unknown>>[] = [
+    { increment: { a: { b: 1 } }, add: { c: { d: [{}] } }, set: { e: [null] } },
+    // @ts-expect-error: an amount that is no number
+    { increment: { a: { b: 'c' } } },
+  ]
+  const note = async (carts: Documents<Cart>): Promise<string | undefined> =>
+    (await carts.change('k', allowed[0]!, { return: true })).value?.note
+  // The compiler is the test: it fails on an expected error that is missing.
+  t.truthy([refused, untyped, note])
+})
