@@ -36,7 +36,6 @@ async function startNodes(names) {
 
 function fileOf(path) {
   if (path === '/') return new URL('index.html', page)
-  if (path === '/cart.js') return new URL('cart.js', import.meta.url)
   const [, folder, file] = /^\/(page|rotunda)\/((?:[\w-]+\/)*[\w-]+\.\w+)$/.exec(path) ?? []
   return file && new URL(file, folder === 'page' ? page : library)
 }

@@ -66,17 +66,18 @@ async function refuseStrangers(port: number): Promise<void> {
   assert.equal(await isPortFree('127.0.0.1', port + 1), false)
 }
 
-/** Two writes with one context are siblings for certain, which two clicks are only by luck. */
-async function writeSiblings(port: number): Promise<void> {
-  const db = await connect(`http://127.0.0.1:${port + 1}`)
-  const items = db.bucket<object>('items')
-  const item = (text: string, textAt: number, done: boolean, doneAt: number) => ({
-    text: { value: text, at: textAt },
-    done: { value: done, at: doneAt },
-  })
-  await items.put('z', item('tea', 1, true, 2), { context: null })
-  await items.put('z', item('green tea', 3, false, 1), { context: null })
-  await db.close()
+/** A program renames an item through one node, and at the same moment ticks it through another. */
+async function editAtOnce(port: number): Promise<void> {
+  const clients = await Promise.all(
+    [1, 2].map((node) => connect(`http://127.0.0.1:${port + node}`, { direct: false })),
+  )
+  const [one, other] = clients.map((db) => db.documents('items'))
+  await one!.change('z', { set: { text: 'tea', done: false } })
+  await Promise.all([
+    one!.change('z', { set: { text: 'green tea' } }),
+    other!.change('z', { set: { done: true } }),
+  ])
+  await Promise.all(clients.map((db) => db.close()))
 }
 
 async function useInTwoBrowsers(t: TestContext, port: number): Promise<void> {
@@ -123,7 +124,7 @@ async function useInTwoBrowsers(t: TestContext, port: number): Promise<void> {
   await click(ben, '#items button')
   await see([anna], '+soy milk', ...others.slice(1))
   await enter(anna)
-  await writeSiblings(port)
+  await editAtOnce(port)
   await see(both, '+soy milk', ...others.slice(1), '+green tea')
 
   await ben.send('Page.navigate', { url: 'about:blank' })

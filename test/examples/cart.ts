@@ -1,29 +1,17 @@
 /** The cart in examples/cart: by its page in two tabs where there is a browser, and by two clients anywhere. */
 import assert from 'node:assert/strict'
-import { join } from 'node:path'
 import { test } from 'node:test'
-import { pathToFileURL } from 'node:url'
-import type { BucketOptions } from '../../src/client/bucket.js'
 import { connect } from '../../src/client/node.js'
 import { freePorts } from '../cluster/free-ports.js'
 import { until } from '../cluster/until.js'
 import { Browser, browserName, type Page } from '../model/browser.js'
-import { ROOT, started } from './started.js'
+import { started } from './started.js'
 
 interface Cart {
-  readonly in: readonly string[]
-  readonly out: readonly string[]
+  readonly items?: Record<string, number>
 }
 
-interface Model {
-  readonly carts: BucketOptions<Cart>
-  readonly empty: Cart
-  putIn(cart: Cart, product: string): Cart
-  takeOut(cart: Cart, pieces: readonly string[]): Cart
-  piecesOf(cart: Cart, product: string): string[]
-}
-
-const ALONE = { r: 'one', w: 'one' } as const
+const ALONE = { w: 'one' } as const
 
 async function startCart(t: Parameters<typeof started>[0]): Promise<string> {
   const [port] = await freePorts(1)
@@ -38,15 +26,13 @@ async function line(url: string, isCut: boolean): Promise<{ nodes: { url: string
 
 test('a cart of two nodes that cannot see each other', { timeout: 60_000 }, async (t) => {
   const url = await startCart(t)
-  const model = pathToFileURL(join(ROOT, 'examples', 'cart', 'cart.js')).href
-  const { carts, empty, putIn, takeOut, piecesOf } = (await import(model)) as Model
   const { nodes } = await line(url, false)
   const clients = await Promise.all(nodes.map((node) => connect(node.url, { direct: false })))
   t.after(() => Promise.all(clients.map((client) => client.close())))
-  const [anna, ben] = clients.map((client) => client.bucket<Cart>('carts', carts))
+  const [anna, ben] = clients.map((client) => client.documents<Cart>('carts'))
   const seenBy = async (one: typeof anna): Promise<number[]> => {
-    const { value = empty } = await one!.get('ours', { r: 'one' })
-    return ['milk', 'bread', 'olives'].map((product) => piecesOf(value, product).length)
+    const { value } = await one!.get('ours', { r: 'one' })
+    return ['milk', 'bread', 'olives'].map((product) => value?.items?.[product] ?? 0)
   }
   const bothSee = (wanted: number[]): Promise<void> =>
     until(`both see ${wanted}`, async () =>
@@ -54,13 +40,13 @@ test('a cart of two nodes that cannot see each other', { timeout: 60_000 }, asyn
     )
 
   for (const product of ['milk', 'bread'])
-    await anna!.update('ours', (cart = empty) => putIn(cart, product), ALONE)
+    await anna!.change('ours', { increment: { items: { [product]: 1 } } }, ALONE)
   await bothSee([1, 1, 0])
   await line(url, true)
-  await ben!.update('ours', (cart = empty) => takeOut(cart, piecesOf(cart, 'milk')), ALONE)
-  await ben!.update('ours', (cart = empty) => takeOut(cart, piecesOf(cart, 'bread')), ALONE)
-  await ben!.update('ours', (cart = empty) => putIn(cart, 'olives'), ALONE)
-  await anna!.update('ours', (cart = empty) => putIn(cart, 'bread'), ALONE)
+  await ben!.change('ours', { set: { items: { milk: null } } }, ALONE)
+  await ben!.change('ours', { set: { items: { bread: null } } }, ALONE)
+  await ben!.change('ours', { increment: { items: { olives: 1 } } }, ALONE)
+  await anna!.change('ours', { increment: { items: { bread: 1 } } }, ALONE)
   assert.deepEqual(
     [await seenBy(anna), await seenBy(ben)],
     [
@@ -104,7 +90,7 @@ test('its page, in two tabs', { timeout: 60_000 }, async (t) => {
   await press(ben, 'Take milk out')
   await press(ben, 'Put lemons in')
   await press(anna, 'Put bread in')
-  await see('120000', '010001')
+  await see('120000', '000001')
   await pressLine()
-  await see('110001', '110001')
+  await see('100001', '100001')
 })

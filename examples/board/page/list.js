@@ -1,5 +1,4 @@
-/** The list: one key for each item. Rows are changed in place, so the focus and a text being typed stay. */
-import { edited, merge, newItem } from './item.js'
+/** The list: one document `{ text, done }` for each item. Rows are changed in place, so the focus and a text being typed stay. */
 
 /** The page may be opened while its nodes are down. */
 const PATIENCE_MS = 3_600_000
@@ -29,18 +28,16 @@ class Row {
   #isGone = false
   /** The text field holds something that is not saved yet. */
   #isDraft = false
-  #writes = 0
 
   constructor(bucket, key) {
     const edit = async (field, value) => {
-      const mine = edited(this.#item, field, value)
-      this.#writes++
-      // If somebody has removed the item meanwhile, the edit brings it back.
-      const isSaved = await saved(bucket.update(key, (item = mine) => merge([item, mine])))
-      this.#writes--
-      if (isSaved) this.#item = merge([this.#item, mine])
+      const before = this.#item
+      // If the item was removed meanwhile, the edit brings it back.
+      const set = { ...(this.#isGone && before), [field]: value }
+      const isSaved = await saved(bucket.change(key, { set }))
       if (isSaved && this.#text.value === value) this.#isDraft = false
-      this.#draw()
+      // Otherwise the mirror has still to show the edit.
+      if (!isSaved || this.#item !== before) this.#draw()
     }
     this.element.dataset.key = key
     this.element.querySelector('button').onclick = async () => {
@@ -53,18 +50,17 @@ class Row {
     this.#text.onkeydown = ({ key, isComposing }) => key === 'Enter' && !isComposing && this.#text.blur()
   }
 
-  /** Takes the state that the mirror shows. The merge keeps own edits that it has not shown yet. */
+  /** Takes the state that the mirror shows. */
   show(item) {
     this.#isGone = !item
-    if (item) this.#item = merge([this.#item ?? item, item])
+    if (item) this.#item = item
     this.#draw()
   }
 
   #draw() {
-    if (this.#writes > 0) return
-    this.#done.checked = this.#item.done.value
+    this.#done.checked = this.#item.done
     if (this.#isDraft) return
-    this.#text.value = this.#item.text.value
+    this.#text.value = this.#item.text
     if (!this.#isGone || !this.element.isConnected) return
     this.element.remove()
     rows.delete(this.element.dataset.key)
@@ -72,23 +68,25 @@ class Row {
 }
 
 export async function shoppingList(db) {
-  const bucket = db.bucket('items', { merge })
+  const bucket = db.documents('items')
   form.onsubmit = async (event) => {
     event.preventDefault()
     const text = form.text.value.trim()
     form.reset()
     // Keys begin with the time, which gives the list its order.
     const key = `${Date.now()}-${crypto.randomUUID()}`
-    if (text && !(await saved(bucket.set(key, newItem(text))))) form.text.value ||= text
+    if (text && !(await saved(bucket.change(key, { set: { text, done: false } })))) form.text.value ||= text
   }
   const items = await bucket.mirror({ timeoutMs: PATIENCE_MS })
   const draw = (key) => {
-    if (items.has(key) && !rows.has(key)) {
+    // A tick that comes just after a removal makes a document without a text.
+    const item = items.get(key)?.text === undefined ? undefined : items.get(key)
+    if (item && !rows.has(key)) {
       rows.set(key, new Row(bucket, key))
       const next = [...list.children].find(({ dataset }) => dataset.key > key)
       list.insertBefore(rows.get(key).element, next ?? null)
     }
-    rows.get(key)?.show(items.get(key))
+    rows.get(key)?.show(item)
   }
   items.subscribe(draw)
   for (const key of items.keys()) draw(key)

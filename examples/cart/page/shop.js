@@ -21,9 +21,7 @@ function tell(text) {
 function show({ isCut }, shoppers) {
   line.classList.toggle('cut', isCut)
   button.textContent = isCut ? 'Join the line' : 'Cut the line'
-  const [first, ...others] = shoppers.map(({ cart }) =>
-    JSON.stringify([cart.in.toSorted(), cart.out.toSorted()]),
-  )
+  const [first, ...others] = shoppers.map(({ items }) => String(Object.entries(items).sort()))
   if (isCut) tell('Neither node hears of the other. Put things in and take things out on both sides.')
   else if (others.every((other) => other === first))
     tell('The nodes hear of each other, and the cart is one.')

@@ -1,22 +1,19 @@
 /** The cart as one person sees it, through a client and a node of their own. */
 import { open } from 'rotunda/client'
-import { carts, empty, piecesOf, putIn, takeOut } from '/cart.js'
 
 const PRODUCTS = ['bread', 'milk', 'cheese', 'tomatoes', 'olives', 'lemons']
-/** One node is enough for a read and for a write: so one that is cut off goes on serving. */
-const ALONE = { r: 'one', w: 'one' }
 
 const copyOf = (template) => document.querySelector(template).content.firstElementChild.cloneNode(true)
 
 export class Shopper {
-  cart = empty
-  #bucket
+  /** The count of each product in the cart. */
+  items = {}
+  #carts
   #section = copyOf('#shopper')
   #rows = new Map()
-  #last = Promise.resolve()
 
   constructor(name, node) {
-    this.#bucket = open(node.url, { timeoutMs: 2_000 }).bucket('carts', carts)
+    this.#carts = open(node.url, { timeoutMs: 2_000 }).documents('carts')
     const section = this.#section
     section.dataset.node = node.name
     section.ariaLabel = `What ${name} sees`
@@ -25,7 +22,7 @@ export class Shopper {
     section.querySelector('.at').textContent = `at ${node.name}`
     section.querySelector('a').href = `?shopper=${name.toLowerCase()}`
     section.querySelector('a').ariaLabel = `${name} in a tab of its own`
-    section.querySelector('footer button').onclick = () => this.#change((cart) => takeOut(cart, cart.in))
+    section.querySelector('footer button').onclick = () => this.#change({ set: { items: null } })
     for (const product of PRODUCTS) section.querySelector('ul').append(this.#row(product))
     document.querySelector('main').append(section)
   }
@@ -34,48 +31,36 @@ export class Shopper {
     const row = copyOf('#product')
     row.querySelector('use').setAttribute('href', `/page/products.svg#${product}`)
     row.querySelector('.name').textContent = product
-    const [less, more] = row.querySelectorAll('button')
-    less.ariaLabel = `Take ${product} out`
+    const [out, more] = row.querySelectorAll('button')
+    out.ariaLabel = `Take ${product} out`
     more.ariaLabel = `Put ${product} in`
-    less.onclick = () => this.#change((cart) => takeOut(cart, piecesOf(cart, product).slice(-1)))
-    more.onclick = () => this.#change((cart) => putIn(cart, product))
+    out.onclick = () => this.#change({ set: { items: { [product]: null } } })
+    more.onclick = () => this.#change({ increment: { items: { [product]: 1 } } })
     row.onanimationend = () => row.classList.remove('news')
     this.#rows.set(product, row)
     return row
   }
 
+  /** One node is enough for a write and for a read, so one that is cut off goes on serving. */
   #change(change) {
-    return this.#inTurn(async () => {
-      const { value } = await this.#bucket.update('ours', (cart = empty) => change(cart), ALONE)
-      this.#show(value)
-    })
+    return this.#show(this.#carts.change('ours', change, { w: 'one', return: true }))
   }
 
-  look() {
-    return this.#inTurn(async () => {
-      const { value = empty } = await this.#bucket.get('ours', { r: 'one' })
-      for (const product of this.#show(value)) this.#rows.get(product).classList.add('news')
-    })
+  async look() {
+    for (const row of await this.#show(this.#carts.get('ours', { r: 'one' }))) row.classList.add('news')
   }
 
-  /** Runs actions in order, so that each click builds on the one before. */
-  #inTurn(work) {
-    this.#last = this.#last.then(work).then(
-      () => this.#section.classList.remove('away'),
-      () => this.#section.classList.add('away'),
-    )
-    return this.#last
-  }
-
-  /** Returns the products whose count has changed. */
-  #show(cart) {
-    this.cart = cart
+  /** Shows the result of a call. Resolves with the rows whose count has changed. */
+  async #show(call) {
+    const read = await call.catch(() => undefined)
+    this.#section.classList.toggle('away', read === undefined)
+    if (read !== undefined) this.items = read.value?.items ?? {}
     const changed = []
     let total = 0
     for (const [product, row] of this.#rows) {
-      const count = piecesOf(cart, product).length
+      const count = this.items[product] ?? 0
       const shown = row.querySelector('.count')
-      if (shown.textContent !== '' && shown.textContent !== String(count)) changed.push(product)
+      if (shown.textContent !== '' && shown.textContent !== String(count)) changed.push(row)
       shown.textContent = count
       row.classList.toggle('none', count === 0)
       row.querySelector('button').ariaDisabled = count === 0
