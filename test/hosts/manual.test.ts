@@ -19,7 +19,7 @@ test.after.always(() => cluster.stop())
 
 const CART_PAGES = [
   'README.md',
-  'docs/client.md',
+  'docs/documents.md',
   'native/packaging/README.md',
   'native/packaging/client-readme.md',
 ]
@@ -28,39 +28,45 @@ const mergesIn = (text: string): string[] => blocks(text, 'ts|js').filter((code)
 
 test('every merge that a page prints is tested here', (t) => {
   const pages = repositorySources().filter(({ path }) => path.endsWith('.md'))
-  t.deepEqual(
-    pages.flatMap(({ path, text }) => mergesIn(text).map(() => path)).sort(),
-    [...CART_PAGES, 'docs/client.md', 'docs/client.md'].sort(),
-  )
+  t.deepEqual(pages.flatMap(({ path, text }) => mergesIn(text).map(() => path)).sort(), [
+    'docs/client.md',
+    'docs/client.md',
+    'docs/client.md',
+  ])
 })
 
 for (const path of CART_PAGES) {
-  test.serial(`${path}: the merge keeps concurrent additions and removals`, async (t) => {
-    const printed = mergesIn(page(path))[0]!
-      .replace('rotunda-client', 'rotunda/client')
-      .replace(/connect\(.*\)/, `connect(${JSON.stringify(cluster.urls)})`)
-      .replace('await db.close()', '')
-    const program = `const console = { log() {} }\n${printed}\nexport { db, carts, add, remove, lines }`
+  test.serial(`${path}: the cart holds what its comment says`, async (t) => {
+    const printed = blocks(page(path), 'ts').find((code) => code.includes('db.documents<Cart>'))!
+    const program = `import assert from 'node:assert/strict'
+      import { connect } from 'rotunda/client'
+      const db = await connect(${JSON.stringify(cluster.urls)})
+      await db.bucket('shop').delete('alice')
+      ${printed.slice(printed.indexOf('type Cart')).replace(/console\.log\((.*)\) +\/\/ (.*)/, 'assert.deepEqual($1, $2); process.exit(7)')}`
     const folder = application(t, { 'cart.mjs': (await transform(program, { loader: 'ts' })).code })
-    const { db, carts, add, remove, lines } = await import(pathToFileURL(join(folder, 'cart.mjs')).href)
-    t.teardown(() => db.close())
-
-    const before = add('milk')()
-    const removed = remove(lines(before)[0].id)(before)
-    const cases = [
-      { versions: [add('bread')(before), add('eggs')(before)], items: ['bread', 'eggs', 'milk'] },
-      { versions: [add('milk')(before), add('milk')(before)], items: ['milk', 'milk', 'milk'] },
-      { versions: [removed, add('bread')(before)], items: ['bread'] },
-      { versions: [add('bread')(before), removed], items: ['bread'] },
-      { versions: [removed, add('milk')(removed)], items: ['milk'] },
-    ]
-    for (const { versions, items } of cases) {
-      await cluster.conflict(carts, 'bob', versions)
-      const merged: { item: string }[] = lines((await carts.get('bob')).value)
-      t.deepEqual(merged.map(({ item }) => item).sort(), items)
-    }
+    t.deepEqual(await runNode(folder, 'cart.mjs'), { ending: 7, output: '' })
   })
 }
+
+test.serial('docs/client.md: the merge of the first program keeps concurrent visits', async (t) => {
+  const printed = mergesIn(page('docs/client.md'))[0]!
+    .replace(/connect\(.*\)/, `connect(${JSON.stringify(cluster.urls)})`)
+    .replace('await db.close()', '')
+  const program = `const console = { log() {} }\n${printed}\nexport { db, profiles, visit }`
+  const folder = application(t, { 'visits.mjs': (await transform(program, { loader: 'ts' })).code })
+  const { db, profiles, visit } = await import(pathToFileURL(join(folder, 'visits.mjs')).href)
+  t.teardown(() => db.close())
+  const before = visit('/a')()
+  const later = { ...visit('/c')(before), seenAt: before.seenAt + 60_000 }
+  await cluster.conflict(profiles, 'bob', [later, visit('/b')(before)])
+  t.deepEqual((await profiles.get('bob')).value, { pages: ['/a', '/b', '/c'], seenAt: later.seenAt })
+})
+
+test.serial('docs/test-cluster.md: the cart keeps the changes of both sides of a cut', async (t) => {
+  const program = blocks(page('docs/test-cluster.md'), 'js').find((code) => code.includes('.documents('))!
+  const { ending, output } = await runNode(application(t, { 'cut.mjs': program }), 'cut.mjs')
+  t.is(ending, 0, output)
+})
 
 test('README.md: the first program sets, gets and watches a value until it expires', async (t) => {
   const printed = blocks(page('README.md'), 'ts|js')[0]!.replace(
