@@ -1,375 +1,92 @@
-/** `rotunda/express-session`: sessions of Express and Fastify applications, which outlive any one node: `session({ store: new RotundaStore(db), … })`. */
+/** `rotunda/express-session`: sessions of Express applications, which outlive any one node: `session({ store: new RotundaStore(db), … })`. */
 import { type SessionData, Store } from 'express-session'
 import type { Client } from '../client/client.js'
-import type { Merge } from '../client/merges.js'
-import type { Expiring } from './expiring.js'
-import { type LiveSession, SessionRecords, type StoredSession } from './session-records.js'
+import { answer, type Callback } from './callbacks.js'
+import { type SessionOptions, Sessions } from './sessions.js'
 
-export interface RotundaStoreOptions {
-  /** Default `sessions`. Logouts are noted in a second bucket, whose name has `-logouts` appended. */
-  readonly bucket?: string
-  /** How long a session lives whose cookie ends with the browser. Default: a day. */
-  readonly ttlMs?: number
-  /** A request extends its session only if the expiry moves by at least this much. Default: a tenth of the session's life, at most a minute. */
-  readonly touchAfterMs?: number
-  /** Merges concurrent saves of a session. Default: the last save wins. */
-  readonly merge?: Merge<Expiring<SessionData>>
-}
+export interface RotundaStoreOptions extends SessionOptions<SessionData> {}
 
-/** The stored session that a session object was made from. */
-interface Origin extends Omit<LiveSession, 'data'> {
-  readonly id: string
-  readonly lifeMs: number
-}
-
-/** A save, or a touch that has to write. */
-interface Change {
-  readonly isSave: boolean
-  readonly data: SessionData
-  readonly expiryMs: number
-  /** Absent for a new session. */
-  readonly origin: Origin | undefined
-  /** True if it may begin a session under the id of a destroyed one. */
-  readonly mayReuseId: boolean
-}
-
-/** Changes of one session that are written together, or its logout. Resolves with the revision that was written. */
-interface Batch {
-  /** Further changes can join these until the write begins. */
-  gathering: Change[] | undefined
-  readonly written: Promise<number>
-}
-
-type Callback<Result> = (error: unknown, result?: Result) => void
 type Done = (error?: unknown) => void
 type ListedSession = SessionData & { id: string }
 
-const MINUTE_MS = 60 * 1_000
-const DAY_MS = 24 * 60 * MINUTE_MS
-/** The middleware computes `originalMaxAge` from the clock each time, so it drifts by less than this without being changed. */
-const DRIFT_MS = 100
-/** A handler sees at least this much of `cookie.maxAge` left: its request is about to extend the session. */
-const LEAST_MAX_AGE_MS = 1_000
-
-/** Gives the result to `done`, or returns it as a promise if there is no callback. */
-function answer<Result>(
-  work: Promise<Result>,
-  done: Callback<Result> | undefined,
-): Promise<Result> | undefined {
-  // This also handles the rejection for a caller that neither awaits nor gives a callback.
-  work.then(
-    (result) => done?.(null, result),
-    (error: unknown) => done?.(error),
-  )
-  return done ? undefined : work
-}
-
-/**
- * @fastify/session copies what `get` gave it into an object of its own, so a session that was loaded looks like a new one.
- * Its ids are random: under a destroyed id, it is a request that was under way.
- */
-function isFastifySession(id: string, session: SessionData): boolean {
-  return 'save' in session && 'sessionId' in session && session.sessionId === id
-}
-
-function milliseconds(name: string, given: number): number {
-  // Settings from the environment are text.
-  const ms = Number(given)
-  if (Number.isFinite(ms) && ms >= 0) return ms
-  throw new TypeError(`${name} must be a number of milliseconds, not ${given}`)
-}
-
-/** A touch leaves the stored cookie as it was saved. This gives it the session's present expiry. */
-function withPresentExpiry({ data, expiryMs }: StoredSession): SessionData {
-  if (!data.cookie?.expires || !Number.isFinite(expiryMs)) return data
-  const savedMs = new Date(data.cookie.expires).getTime()
-  const leastMs = Date.now() + Math.min(data.cookie.originalMaxAge ?? LEAST_MAX_AGE_MS, LEAST_MAX_AGE_MS)
-  const expiresMs = Math.max(Math.abs(expiryMs - savedMs) < DRIFT_MS ? savedMs : expiryMs, leastMs)
-  // Text, as JSON has it: the middleware makes the Date.
-  return {
-    ...data,
-    cookie: { ...data.cookie, expires: new Date(expiresMs).toISOString() as unknown as Date },
-  }
-}
-
 /** Each method takes a callback, or returns a promise without one. */
 export class RotundaStore extends Store {
-  readonly #records: SessionRecords
-  readonly #ttlMs: number
-  readonly #touchAfterMs: number | undefined
-  readonly #merge: RotundaStoreOptions['merge']
-  /** By session object, and by its cookie, which copies of the object share. */
-  readonly #origins = new WeakMap<object, Origin>()
-  /** The last batch of each session that is being written. It holds one change for each request that waits. */
-  readonly #batches = new Map<string, Batch>()
+  readonly #sessions: Sessions<SessionData>
 
-  constructor(
-    db: Pick<Client, 'bucket'>,
-    { bucket = 'sessions', ttlMs = DAY_MS, touchAfterMs, merge }: RotundaStoreOptions = {},
-  ) {
+  constructor(db: Pick<Client, 'bucket'>, options: RotundaStoreOptions = {}) {
     super()
-    this.#ttlMs = milliseconds('ttlMs', ttlMs)
-    this.#touchAfterMs = touchAfterMs === undefined ? undefined : milliseconds('touchAfterMs', touchAfterMs)
-    this.#merge = merge
-    this.#records = new SessionRecords(db, bucket, merge)
+    this.#sessions = new Sessions(db, options)
   }
 
   /** Waits for this store's earlier saves of the session: the middleware sends a redirect before it has saved. */
   override get(id: string): Promise<SessionData | null>
   override get(id: string, done: Callback<SessionData | null>): void
   override get(id: string, done?: Callback<SessionData | null>): unknown {
-    return answer(this.#get(id), done)
+    return answer(this.#sessions.get(id), done)
   }
 
   /** Does nothing if the session was read from this store and has since been destroyed or has expired. */
   override set(id: string, session: SessionData): Promise<void>
   override set(id: string, session: SessionData, done: Done | undefined): void
   override set(id: string, session: SessionData, done?: Done): unknown {
-    return answer(this.#set(id, session), done)
+    return answer(this.#sessions.set(id, session), done)
   }
 
   /** Requests that are under way cannot bring the session back, in this process or another. */
   override destroy(id: string): Promise<void>
   override destroy(id: string, done: Done | undefined): void
   override destroy(id: string, done?: Done): unknown {
-    return answer(this.#destroy(id), done)
+    return answer(this.#sessions.destroy(id), done)
   }
 
   /** Extends a live session. What other requests have changed meanwhile stays. */
   override touch(id: string, session: SessionData): Promise<void>
   override touch(id: string, session: SessionData, done: Done | undefined): void
   override touch(id: string, session: SessionData, done?: Done): unknown {
-    return answer(this.#touch(id, session), done)
+    return answer(this.#sessions.touch(id, session), done)
   }
 
   /** All live sessions, each with its `id`. */
   override all(): Promise<ListedSession[]>
   override all(done: Callback<ListedSession[]>): void
   override all(done?: Callback<ListedSession[]>): unknown {
-    return answer(
-      this.#map((session, id) => ({ ...session, id })),
-      done,
-    )
+    return answer(this.#sessions.all(), done)
   }
 
   /** The ids of the live sessions. It reads them all. */
   ids(): Promise<string[]>
   ids(done: Callback<string[]>): void
   ids(done?: Callback<string[]>): unknown {
-    return answer(
-      this.#map((_, id) => id),
-      done,
-    )
+    return answer(this.#sessions.ids(), done)
   }
 
   /** The number of live sessions. It reads them all. */
   override length(): Promise<number>
   override length(done: Callback<number>): void
   override length(done?: Callback<number>): unknown {
-    let length = 0
-    return answer(
-      this.#forEach(() => length++).then(() => length),
-      done,
-    )
+    return answer(this.#sessions.length(), done)
   }
 
   /** Destroys every session. */
   override clear(): Promise<void>
   override clear(done: Done | undefined): void
   override clear(done?: Done): unknown {
-    return answer(this.#clear(), done)
+    return answer(this.#sessions.clear(), done)
   }
 
   /** Removes expired sessions that an older store wrote, or that were written to a cluster without expiry. Resolves with their number. */
   purge(): Promise<number> {
-    return this.#records.purge()
+    return this.#sessions.purge()
   }
 
   /** The middleware makes `req.session` here, from what `get` gave it. */
   override createSession(
     ...[request, data]: Parameters<Store['createSession']>
   ): ReturnType<Store['createSession']> {
-    const origin = this.#origins.get(data) ?? this.#origins.get(data.cookie)
+    // The base class replaces the cookie, by which a copy of the loaded session is known.
+    this.#sessions.adopt(data, data)
     const session = super.createSession(request, data)
-    if (origin !== undefined) this.#remember(session, origin)
+    this.#sessions.adopt(session, data)
     return session
-  }
-
-  async #get(id: string): Promise<SessionData | null> {
-    // A save that fails is reported to its own caller.
-    await this.#batches.get(id)?.written.catch(() => {})
-    const { session } = await this.#records.read(id)
-    if (session === undefined) return null
-    const data = withPresentExpiry(session)
-    this.#remember(data, this.#originFrom(id, session))
-    return data
-  }
-
-  async #set(id: string, session: SessionData): Promise<void> {
-    const expiryMs = this.#endOf(session)
-    const revision = await this.#enqueue(id, session, true)
-    // A request may save again after a logout. A plain object that a program sets again is a new session.
-    if ('save' in session)
-      this.#remember(session, this.#originFrom(id, { data: session, revision, expiryMs, isTouchable: false }))
-  }
-
-  async #touch(id: string, session: SessionData): Promise<void> {
-    let origin = this.#originOf(id, session)
-    if (origin === undefined) {
-      const { session: stored } = await this.#records.read(id)
-      if (stored === undefined) return
-      origin = this.#originFrom(id, stored)
-    }
-    const rewrite = async () => void (await this.#enqueue(id, session, false))
-    const expiryMs = this.#endOf(session)
-    const ttlMs = expiryMs - Date.now()
-    const lifeMs = this.#lifeOf(session)
-    // The handler has lowered `cookie.maxAge`, and the cluster's touch shortens nothing.
-    if (ttlMs <= 0 || lifeMs < origin.lifeMs - DRIFT_MS) return await rewrite()
-    // An expiry far beyond the new one may come from a clock that is ahead of ours, and is no reason to skip.
-    if (Math.abs(expiryMs - origin.expiryMs) < (this.#touchAfterMs ?? Math.min(lifeMs / 10, MINUTE_MS)))
-      return
-    await (origin.isTouchable ? this.#records.touch(id, ttlMs, rewrite) : rewrite())
-  }
-
-  async #destroy(id: string): Promise<void> {
-    const logOut = async (): Promise<number> => {
-      // An unreadable session does not stop a logout.
-      const stored = (await this.#records.read(id).catch(() => undefined))?.session
-      await this.#records.destroy(
-        id,
-        stored === undefined ? this.#ttlMs : Math.max(0, this.#lifeOf(stored.data)),
-      )
-      return 0
-    }
-    await this.#addBatch(id, undefined, logOut)
-  }
-
-  /** The stored ids in pages, with those of the sessions that this store is saving now. */
-  async *#ids(): AsyncGenerator<string[]> {
-    await Promise.allSettled([...this.#batches.values()].map(({ written }) => written))
-    yield* this.#records.ids()
-  }
-
-  /** Not the cluster's `clear`: its deletes would lose against concurrent saves. */
-  async #clear(): Promise<void> {
-    for await (const ids of this.#ids()) await Promise.all(ids.map((id) => this.#destroy(id)))
-  }
-
-  async #forEach(visit: (session: SessionData, id: string) => void): Promise<void> {
-    for await (const ids of this.#ids()) {
-      const sessions = await Promise.all(ids.map((id) => this.#get(id)))
-      for (const [index, session] of sessions.entries()) if (session !== null) visit(session, ids[index]!)
-    }
-  }
-
-  async #map<Item>(itemOf: (session: SessionData, id: string) => Item): Promise<Item[]> {
-    const items: Item[] = []
-    await this.#forEach((session, id) => items.push(itemOf(session, id)))
-    return items
-  }
-
-  /** One write of a session at a time, for all changes that have gathered: parallel requests make no siblings. */
-  #enqueue(id: string, session: SessionData, isSave: boolean): Promise<number> {
-    // The cookie has methods. The middleware rebuilds it from its JSON form.
-    const data = JSON.parse(JSON.stringify(session))
-    const origin = this.#originOf(id, session)
-    const mayReuseId = !isFastifySession(id, session)
-    const change = { isSave, data, expiryMs: this.#endOf(session), origin, mayReuseId }
-    const last = this.#batches.get(id)
-    if (last?.gathering === undefined) {
-      const changes = [change]
-      return this.#addBatch(id, changes, () => this.#write(id, changes))
-    }
-    last.gathering.push(change)
-    return last.written
-  }
-
-  /** Runs `write` after the session's earlier batches, whether they fail or not. */
-  #addBatch(id: string, gathering: Change[] | undefined, write: () => Promise<number>): Promise<number> {
-    const written = Promise.allSettled([this.#batches.get(id)?.written])
-      .then(() => {
-        batch.gathering = undefined
-        return write()
-      })
-      .finally(() => {
-        if (this.#batches.get(id) === batch) this.#batches.delete(id)
-      })
-    const batch: Batch = { gathering, written }
-    this.#batches.set(id, batch)
-    return written
-  }
-
-  async #write(id: string, changes: readonly Change[]): Promise<number> {
-    const mayBeNew = changes.some(({ origin }) => origin === undefined)
-    const read = await (mayBeNew ? this.#records.read(id) : this.#records.readForChange(id))
-    const stored = read.session
-    const saves = changes.filter(
-      ({ isSave, origin, mayReuseId }) =>
-        isSave &&
-        (stored !== undefined || (origin === undefined && (mayReuseId || read.logout === undefined))),
-    )
-    const next = saves.length > 0 ? this.#saved(saves, stored) : stored && this.#touched(changes, stored)
-    if (next === undefined) return 0
-    await this.#records.write(id, next, read)
-    return next.revision
-  }
-
-  #saved(saves: readonly Change[], stored: StoredSession | undefined): StoredSession {
-    const { data, expiryMs } = saves.at(-1)!
-    const revision = (stored?.revision ?? 0) + 1
-    const isUnseen =
-      stored !== undefined && saves.every(({ origin }) => origin && origin.revision !== stored.revision)
-    const concurrent = isUnseen ? [stored, ...saves] : saves
-    if (this.#merge === undefined || concurrent.length === 1) return { data, expiryMs, revision }
-    // These would be siblings if other processes had saved them, so the application's merge gets them as such, in order.
-    const values = concurrent.map((one) => ({ value: one.data, until: one.expiryMs }))
-    const firstMs = Date.now() - values.length
-    const versions = values.map((value, index) => ({
-      value,
-      contentType: 'application/json',
-      meta: {},
-      writtenAt: new Date(firstMs + index),
-    }))
-    return { data: this.#merge(values, versions).value, expiryMs, revision }
-  }
-
-  /** The stored data with a new expiry. It comes sooner only if a handler has shortened the cookie's life. */
-  #touched(touches: readonly Change[], stored: StoredSession): StoredSession {
-    const shortened = touches.findLast(
-      ({ data, origin }) => this.#lifeOf(data) < (origin?.lifeMs ?? this.#lifeOf(stored.data)) - DRIFT_MS,
-    )
-    if (shortened === undefined)
-      return { ...stored, expiryMs: Math.max(stored.expiryMs, touches.at(-1)!.expiryMs) }
-    return {
-      ...stored,
-      data: { ...stored.data, cookie: shortened.data.cookie },
-      expiryMs: shortened.expiryMs,
-    }
-  }
-
-  #originFrom(id: string, { data, ...stored }: LiveSession): Origin {
-    return { ...stored, id, lifeMs: this.#lifeOf(data) }
-  }
-
-  #remember(session: SessionData, origin: Origin): void {
-    this.#origins.set(session, origin)
-    if (session.cookie) this.#origins.set(session.cookie, origin)
-  }
-
-  #originOf(id: string, session: SessionData): Origin | undefined {
-    const origin = this.#origins.get(session) ?? this.#origins.get(session.cookie)
-    // Passport copies the cookie of the old session into a regenerated one.
-    return origin?.id === id ? origin : undefined
-  }
-
-  #endOf({ cookie }: SessionData): number {
-    return cookie?.expires ? new Date(cookie.expires).getTime() : Date.now() + this.#ttlMs
-  }
-
-  /** How long the session lives after each request. */
-  #lifeOf(session: SessionData): number {
-    if (!session.cookie?.expires) return this.#ttlMs
-    return session.cookie.originalMaxAge ?? this.#endOf(session) - Date.now()
   }
 }

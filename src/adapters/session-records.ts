@@ -10,12 +10,19 @@
  * With quorums one of the two sees the other's write, and the session is removed. Every read checks the mark too, which covers the moment in between and
  * a process that dies there. The mark has its own key so that no save can replace it: not one by an older store, nor one in a bucket with `resolve: newest`.
  */
-import type { SessionData } from 'express-session'
 import type { Bucket } from '../client/bucket.js'
 import type { Client } from '../client/client.js'
 import type { Version } from '../client/errors.js'
 import { type Merge, newest } from '../client/merges.js'
 import { type Expiring, ExpirySupport, pagesOf, purge } from './expiring.js'
+
+/** What the stores need of a session. */
+export interface SessionData {
+  readonly cookie: {
+    readonly expires?: Date | null | undefined
+    readonly originalMaxAge: number | null
+  }
+}
 
 /** Older stores know `value` and `until` only. Their touch changes `until` and keeps the other fields. */
 interface SessionRecord extends Expiring<SessionData> {
