@@ -1,4 +1,4 @@
-/** The store for express-session, on clusters with and without expiry. Races are played in a fixed order. */
+/** The stores for express-session and @fastify/session, on clusters with and without expiry. Races are played in a fixed order. */
 import { createServer, type IncomingMessage } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -6,6 +6,7 @@ import { promisify } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
 import session, { type SessionData } from 'express-session'
 import { RotundaStore, type RotundaStoreOptions } from '../../src/adapters/express-session.js'
+import { RotundaStore as FastifyStore } from '../../src/adapters/fastify-session.js'
 import type { Client } from '../../src/client/client.js'
 import { db, HOUR_MS, hoursLeft, newBucket, withoutExpiry } from './expiry-world.js'
 
@@ -20,7 +21,7 @@ function sessionFor(ms: number, ...cart: string[]): SessionData {
 }
 
 /** The store of one process. `hooks` run between its read and its write of a session, and after that write. */
-function storeOn(client: Client, options: RotundaStoreOptions) {
+function storeOn(Store: typeof RotundaStore, client: Client, options: RotundaStoreOptions) {
   const hooks: { beforePut?: () => Promise<unknown>; afterPut?: () => Promise<unknown> } = {}
   const bucket: Client['bucket'] = (name, bucketOptions) => {
     const hooked = client.bucket(name, bucketOptions)
@@ -33,7 +34,7 @@ function storeOn(client: Client, options: RotundaStoreOptions) {
     }
     return hooked
   }
-  const store = new RotundaStore({ bucket }, options)
+  const store = new Store({ bucket }, options)
   return {
     store,
     hooks,
@@ -45,9 +46,17 @@ function storeOn(client: Client, options: RotundaStoreOptions) {
 }
 
 /** Two processes, and the session `s`, which has an hour to live. */
-async function opened(client: Client, options: RotundaStoreOptions = {}, properties?: object) {
+async function opened(
+  Store: typeof RotundaStore,
+  client: Client,
+  options: RotundaStoreOptions = {},
+  properties?: object,
+) {
   const bucket = await newBucket(properties)
-  const [a, b] = [storeOn(client, { bucket, ...options }), storeOn(client, { bucket, ...options })]
+  const [a, b] = [
+    storeOn(Store, client, { bucket, ...options }),
+    storeOn(Store, client, { bucket, ...options }),
+  ]
   await a.set('s', sessionFor(HOUR_MS))
   return { a, b, raw: db.bucket<{ value: SessionData; until: number }>(bucket) }
 }
@@ -78,7 +87,13 @@ async function application(t: ExecutionContext, store: RotundaStore, during: (it
   }
 }
 
-for (const [cluster, client] of Object.entries({ 'with expiry': db, 'without expiry': withoutExpiry })) {
+const CLUSTERS = Object.entries({ 'with expiry': db, 'without expiry': withoutExpiry })
+const STORES = Object.entries({
+  express: RotundaStore,
+  fastify: FastifyStore as unknown as typeof RotundaStore,
+})
+
+for (const [cluster, client] of CLUSTERS) {
   test(`${cluster}: a request that changes the session does not undo a logout`, async (t) => {
     const bucket = await newBucket()
     const during = (item: string): unknown => item === 'slow' && browse('/logout')
@@ -89,124 +104,131 @@ for (const [cluster, client] of Object.entries({ 'with expiry': db, 'without exp
     t.is(await browse('/'), 'null')
     t.true((await db.bucket(bucket).keys().next()).done)
   })
+}
 
-  for (const resolve of ['siblings', 'newest'])
-    test(`${cluster}, resolve ${resolve}: a logout in the middle of a save holds`, async (t) => {
-      const { a, b, raw } = await opened(client, {}, { resolve })
-      a.hooks.beforePut = () => b.destroy('s')
-      await a.set('s', { ...(await a.get('s'))!, cart: ['milk'] })
+for (const [name, Store] of STORES)
+  for (const [cluster, client] of CLUSTERS) {
+    for (const resolve of ['siblings', 'newest'])
+      test(`${name}, ${cluster}, resolve ${resolve}: a logout in the middle of a save holds`, async (t) => {
+        const { a, b, raw } = await opened(Store, client, {}, { resolve })
+        a.hooks.beforePut = () => b.destroy('s')
+        await a.set('s', { ...(await a.get('s'))!, cart: ['milk'] })
+        t.false((await raw.get('s')).found)
+      })
+
+    test(`${name}, ${cluster}: a logout holds if the saving process dies after its write`, async (t) => {
+      const { a, b, raw } = await opened(Store, client)
+      a.hooks.beforePut = () => promisify(b.store.clear.bind(b.store))()
+      a.hooks.afterPut = () => Promise.reject(new Error('died'))
+      await t.throwsAsync(a.set('s', (await a.get('s'))!), { message: 'died' })
+      t.true((await raw.get('s')).found)
+      t.is(await b.get('s'), null)
       t.false((await raw.get('s')).found)
     })
 
-  test(`${cluster}: a logout holds if the saving process dies after its write`, async (t) => {
-    const { a, b, raw } = await opened(client)
-    a.hooks.beforePut = () => promisify(b.store.clear.bind(b.store))()
-    a.hooks.afterPut = () => Promise.reject(new Error('died'))
-    await t.throwsAsync(a.set('s', (await a.get('s'))!), { message: 'died' })
-    t.true((await raw.get('s')).found)
-    t.is(await b.get('s'), null)
-    t.false((await raw.get('s')).found)
+    test(`${name}, ${cluster}: a new session may take the id of a destroyed one`, async (t) => {
+      const { a, b } = await opened(Store, client)
+      await a.destroy('s')
+      await b.set('s', sessionFor(HOUR_MS, 'new'))
+      t.deepEqual((await a.get('s'))?.cart, ['new'])
+    })
+
+    test(`${name}, ${cluster}: a touch moves the expiry of session and cookie, and revives nothing`, async (t) => {
+      const { a } = await opened(Store, client)
+      await a.touch('s', sessionFor(3 * HOUR_MS, 'not saved'))
+      const touched = (await a.get('s'))!
+      t.deepEqual([hoursLeft(touched.cookie.expires), touched.cart], [3, []])
+      await a.touch('s', sessionFor(50))
+      await sleep(60)
+      await a.touch('s', sessionFor(HOUR_MS))
+      await a.set('s', touched)
+      t.is(await a.get('s'), null)
+    })
+
+    test(`${name}, ${cluster}: 300 parallel saves and touches leave one version`, async (t) => {
+      const { a, raw } = await opened(Store, client)
+      await Promise.all(
+        Array.from({ length: 300 }, (_, n) =>
+          (n % 2 ? a.set : a.touch)('s', sessionFor(2 * HOUR_MS, `${n}`)),
+        ),
+      )
+      t.deepEqual(
+        (await raw.versions('s')).versions.map(({ value }) => value.value.cart),
+        [['299']],
+      )
+    })
+  }
+
+for (const [name, Store] of STORES) {
+  test(`${name}: without expiry, a touch loses against a concurrent save`, async (t) => {
+    const { a, b } = await opened(Store, withoutExpiry)
+    a.hooks.beforePut = () => b.set('s', sessionFor(HOUR_MS, 'milk')).then(() => sleep(3))
+    await a.touch('s', sessionFor(2 * HOUR_MS))
+    t.deepEqual((await b.get('s'))?.cart, ['milk'])
   })
 
-  test(`${cluster}: a new session may take the id of a destroyed one`, async (t) => {
-    const { a, b } = await opened(client)
-    await a.destroy('s')
-    await b.set('s', sessionFor(HOUR_MS, 'new'))
-    t.deepEqual((await a.get('s'))?.cart, ['new'])
+  test(`${name}: a touch does not write the session, and is left out below touchAfterMs`, async (t) => {
+    const { a, raw } = await opened(Store, db, { touchAfterMs: 2 * HOUR_MS })
+    const before = await raw.get('s')
+    await a.touch('s', sessionFor(2 * HOUR_MS))
+    t.deepEqual(await raw.get('s'), before)
+    await a.touch('s', sessionFor(4 * HOUR_MS))
+    const after = await raw.get('s')
+    t.deepEqual([after.value, hoursLeft(after.expiresAt)], [before.value, 4])
+    t.true(after.value!.until > after.expiresAt!.getTime(), 'older stores take it as live')
   })
 
-  test(`${cluster}: a touch moves the expiry of session and cookie, and revives nothing`, async (t) => {
-    const { a } = await opened(client)
-    await a.touch('s', sessionFor(3 * HOUR_MS, 'not saved'))
-    const touched = (await a.get('s'))!
-    t.deepEqual([hoursLeft(touched.cookie.expires), touched.cart], [3, []])
-    await a.touch('s', sessionFor(50))
-    await sleep(60)
-    await a.touch('s', sessionFor(HOUR_MS))
-    await a.set('s', touched)
-    t.is(await a.get('s'), null)
-  })
-
-  test(`${cluster}: 300 parallel saves and touches leave one version`, async (t) => {
-    const { a, raw } = await opened(client)
-    await Promise.all(
-      Array.from({ length: 300 }, (_, n) => (n % 2 ? a.set : a.touch)('s', sessionFor(2 * HOUR_MS, `${n}`))),
-    )
+  test(`${name}: sessions of older stores are listed and purged, and get the cluster's expiry when touched`, async (t) => {
+    const { a, raw } = await opened(Store, db)
+    const value = JSON.parse(JSON.stringify({ cookie: { originalMaxAge: HOUR_MS, expires: new Date(1) } }))
+    await raw.set('live', { value, until: Date.now() + HOUR_MS })
+    await raw.set('over', { value, until: 1 })
+    const all = await promisify(a.store.all.bind(a.store))()
     t.deepEqual(
-      (await raw.versions('s')).versions.map(({ value }) => value.value.cart),
-      [['299']],
+      all!.map(({ id, cookie }) => `${id} ${hoursLeft(cookie.expires)}`),
+      ['live 1', 's 1'],
     )
+    t.is(await promisify(a.store.length.bind(a.store))(), 2)
+    t.is(await a.store.purge(), 1)
+    await a.touch('live', sessionFor(2 * HOUR_MS))
+    t.is(hoursLeft((await raw.get('live')).expiresAt), 2)
+  })
+
+  test(`${name}: the application's merge gets saves that did not see each other`, async (t) => {
+    const { a } = await opened(Store, db, {
+      merge: (all) => ({
+        ...all[0]!,
+        value: { ...all[0]!.value, cart: all.flatMap(({ value }) => value.cart!) },
+      }),
+    })
+    const read = (await a.get('s'))!
+    await Promise.all(['milk', 'eggs'].map((item) => a.set('s', { ...read, cart: [item] })))
+    await a.set('s', { ...read, cart: ['tea'] })
+    t.deepEqual((await a.get('s'))?.cart, ['milk', 'eggs', 'tea'])
+  })
+
+  test(`${name}: loads, saves and logouts of one store keep their order, awaited or not`, async (t) => {
+    const store = new Store(db, { bucket: await newBucket() })
+    const [, saved, , ended, , again, ids] = await Promise.all([
+      store.set('s', sessionFor(HOUR_MS, 'milk')),
+      store.get('s'),
+      store.destroy('s'),
+      store.get('s'),
+      store.set('s', sessionFor(HOUR_MS, 'tea')),
+      store.get('s'),
+      store.ids(),
+    ])
+    t.deepEqual([saved?.cart, ended, again?.cart, ids], [['milk'], null, ['tea'], ['s']])
+  })
+
+  test(`${name}: without a callback, methods return promises that need no handler`, async (t) => {
+    const { a, raw } = await opened(Store, db)
+    await raw.set('over', { value: { cookie: { originalMaxAge: 1 } }, until: 1 })
+    t.deepEqual([await a.store.ids(), await a.store.length(), (await a.store.all())[0]?.id], [['s'], 1, 's'])
+    t.deepEqual(await promisify(a.store.ids.bind(a.store))(), ['s'])
+    await a.store.clear()
+    t.is(await a.store.get('s'), null)
+    void a.store.destroy('')
+    await t.throwsAsync(a.store.get(''), { code: 'BAD_KEY' })
   })
 }
-
-test('without expiry, a touch loses against a concurrent save', async (t) => {
-  const { a, b } = await opened(withoutExpiry)
-  a.hooks.beforePut = () => b.set('s', sessionFor(HOUR_MS, 'milk')).then(() => sleep(3))
-  await a.touch('s', sessionFor(2 * HOUR_MS))
-  t.deepEqual((await b.get('s'))?.cart, ['milk'])
-})
-
-test('a touch does not write the session, and is left out below touchAfterMs', async (t) => {
-  const { a, raw } = await opened(db, { touchAfterMs: 2 * HOUR_MS })
-  const before = await raw.get('s')
-  await a.touch('s', sessionFor(2 * HOUR_MS))
-  t.deepEqual(await raw.get('s'), before)
-  await a.touch('s', sessionFor(4 * HOUR_MS))
-  const after = await raw.get('s')
-  t.deepEqual([after.value, hoursLeft(after.expiresAt)], [before.value, 4])
-  t.true(after.value!.until > after.expiresAt!.getTime(), 'older stores take it as live')
-})
-
-test("sessions of older stores are listed and purged, and get the cluster's expiry when touched", async (t) => {
-  const { a, raw } = await opened(db)
-  const value = JSON.parse(JSON.stringify({ cookie: { originalMaxAge: HOUR_MS, expires: new Date(1) } }))
-  await raw.set('live', { value, until: Date.now() + HOUR_MS })
-  await raw.set('over', { value, until: 1 })
-  const all = await promisify(a.store.all.bind(a.store))()
-  t.deepEqual(
-    all!.map(({ id, cookie }) => `${id} ${hoursLeft(cookie.expires)}`),
-    ['live 1', 's 1'],
-  )
-  t.is(await promisify(a.store.length.bind(a.store))(), 2)
-  t.is(await a.store.purge(), 1)
-  await a.touch('live', sessionFor(2 * HOUR_MS))
-  t.is(hoursLeft((await raw.get('live')).expiresAt), 2)
-})
-
-test("the application's merge gets saves that did not see each other", async (t) => {
-  const { a } = await opened(db, {
-    merge: (all) => ({
-      ...all[0]!,
-      value: { ...all[0]!.value, cart: all.flatMap(({ value }) => value.cart!) },
-    }),
-  })
-  const read = (await a.get('s'))!
-  await Promise.all(['milk', 'eggs'].map((item) => a.set('s', { ...read, cart: [item] })))
-  await a.set('s', { ...read, cart: ['tea'] })
-  t.deepEqual((await a.get('s'))?.cart, ['milk', 'eggs', 'tea'])
-})
-
-test('loads, saves and logouts of one store keep their order, awaited or not', async (t) => {
-  const store = new RotundaStore(db, { bucket: await newBucket() })
-  const [, saved, , ended, , again, ids] = await Promise.all([
-    store.set('s', sessionFor(HOUR_MS, 'milk')),
-    store.get('s'),
-    store.destroy('s'),
-    store.get('s'),
-    store.set('s', sessionFor(HOUR_MS, 'tea')),
-    store.get('s'),
-    store.ids(),
-  ])
-  t.deepEqual([saved?.cart, ended, again?.cart, ids], [['milk'], null, ['tea'], ['s']])
-})
-
-test('without a callback, methods return promises that need no handler', async (t) => {
-  const { a, raw } = await opened(db)
-  await raw.set('over', { value: { cookie: { originalMaxAge: 1 } }, until: 1 })
-  t.deepEqual([await a.store.ids(), await a.store.length(), (await a.store.all())[0]?.id], [['s'], 1, 's'])
-  t.deepEqual(await promisify(a.store.ids.bind(a.store))(), ['s'])
-  await a.store.clear()
-  t.is(await a.store.get('s'), null)
-  void a.store.destroy('')
-  await t.throwsAsync(a.store.get(''), { code: 'BAD_KEY' })
-})

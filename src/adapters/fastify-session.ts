@@ -1,0 +1,95 @@
+/** `rotunda/fastify-session`: sessions of Fastify applications: `app.register(fastifySession, { store: new RotundaStore(db), … })`. */
+import type { Client } from '../client/client.js'
+import { answer, type Callback, eitherStyle } from './callbacks.js'
+import type { SessionData } from './session-records.js'
+import { type SessionOptions, Sessions } from './sessions.js'
+
+export interface RotundaStoreOptions<Data = SessionData> extends SessionOptions<Data> {}
+
+/** The text of a session, without the times that each request moves. */
+function contentOf(session: SessionData): string {
+  const cookie = {
+    ...JSON.parse(JSON.stringify(session.cookie ?? {})),
+    expires: undefined,
+    originalExpires: undefined,
+  }
+  return JSON.stringify({ ...session, cookie })
+}
+
+/** Each method takes a callback, or returns a promise without one. `Data` is the application's `Session` of Fastify. */
+export class RotundaStore<Data extends SessionData = SessionData> {
+  readonly #sessions: Sessions<Data>
+  /** For each session object of the plugin, its content when it was loaded or last saved. */
+  readonly #contents = new WeakMap<object, { readonly id: string; readonly text: string }>()
+
+  constructor(db: Pick<Client, 'bucket'>, options: RotundaStoreOptions<Data> = {}) {
+    this.#sessions = new Sessions(db, options)
+  }
+
+  /** Waits for this store's earlier saves of the session. */
+  get(id: string): Promise<Data | null>
+  get(id: string, done: Callback<Data | null>): void
+  get(id: string, done?: Callback<Data | null>): unknown {
+    if (done === undefined) return answer(this.#sessions.get(id), undefined)
+    return answer(this.#sessions.get(id), (error, loaded) =>
+      loaded ? this.#lend(id, loaded, done) : done(error, loaded),
+    )
+  }
+
+  /**
+   * Does nothing if the session was read from this store and has since been destroyed or has expired.
+   * A session that has not changed is only extended.
+   */
+  readonly set = eitherStyle((id: string, session: Data) => this.#set(id, session))
+  /** Requests that are under way cannot bring the session back, in this process or another. */
+  readonly destroy = eitherStyle((id: string) => this.#sessions.destroy(id))
+  /** Extends a live session. What other requests have changed meanwhile stays. */
+  readonly touch = eitherStyle((id: string, session: Data) => this.#sessions.touch(id, session))
+  /** All live sessions, each with its `id`. */
+  readonly all = eitherStyle(() => this.#sessions.all())
+  /** The ids of the live sessions. It reads them all. */
+  readonly ids = eitherStyle(() => this.#sessions.ids())
+  /** The number of live sessions. It reads them all. */
+  readonly length = eitherStyle(() => this.#sessions.length())
+  /** Destroys every session. */
+  readonly clear = eitherStyle(() => this.#sessions.clear())
+
+  /** Removes expired sessions that an older store wrote, or that were written to a cluster without expiry. Resolves with their number. */
+  purge(): Promise<number> {
+    return this.#sessions.purge()
+  }
+
+  /**
+   * The plugin copies the fields of `loaded` into an object of its own, and never tells the store which one that is.
+   * It serializes the object at once, though, to notice changes later. So a `toJSON` that is copied with the fields
+   * gets to see it, and then removes itself.
+   */
+  #lend(id: string, loaded: Data, done: Callback<Data>): void {
+    const text = contentOf(loaded)
+    const adopt = (copy: Data): void => {
+      this.#sessions.adopt(copy, loaded)
+      this.#contents.set(copy, { id, text })
+    }
+    function toJSON(this: Data): Data {
+      Reflect.deleteProperty(this, 'toJSON')
+      adopt(this)
+      return this
+    }
+    try {
+      done(null, Object.assign(loaded, { toJSON }))
+    } finally {
+      Reflect.deleteProperty(loaded, 'toJSON')
+    }
+  }
+
+  /** With `rolling` the plugin saves after every request. As a write, a slow request would undo the changes of a quicker one. */
+  async #set(id: string, session: Data): Promise<void> {
+    if (!('save' in session)) return await this.#sessions.set(id, session)
+    const text = contentOf(session)
+    const before = this.#contents.get(session)
+    if (before?.id === id && before.text === text) return await this.#sessions.touch(id, session)
+    this.#contents.delete(session)
+    await this.#sessions.set(id, session)
+    this.#contents.set(session, { id, text })
+  }
+}
