@@ -14,8 +14,8 @@
 import type { Bucket, Read } from '../client/bucket.js'
 import type { Client } from '../client/client.js'
 import { newest } from '../client/merges.js'
-import { limits } from '../common/limits.js'
 import { type Expiring, ExpirySupport, isExpired, purge } from './expiring.js'
+import { storedKey } from './keys.js'
 
 export interface KeyvRotundaOptions {
   /** Default `keyv`. */
@@ -58,20 +58,6 @@ const MAX_LISTENERS = 100
 const AT_ONCE = 100
 const YEAR_MS = 365 * 24 * 60 * 60 * 1_000
 const METHODS = 'get getMany has hasMany set setMany delete deleteMany clear iterator disconnect'.split(' ')
-
-const encoder = new TextEncoder()
-
-/** A key that is too long keeps its beginning, and so its namespace, and ends in its SHA-256. */
-async function storedKey(key: string): Promise<string> {
-  // A UTF-16 unit takes at most three bytes.
-  if (key.length * 3 <= limits.keyBytes) return key
-  const bytes = encoder.encode(key)
-  if (bytes.length <= limits.keyBytes) return key
-  const digest = new Uint8Array(await crypto.subtle.digest('SHA-256', bytes))
-  const suffix = `#${Array.from(digest, (byte) => byte.toString(16).padStart(2, '0')).join('')}`
-  const { read } = encoder.encodeInto(key, new Uint8Array(limits.keyBytes - suffix.length))
-  return key.slice(0, read) + suffix
-}
 
 /** Keyv passes on whatever it was given. Text counts as its number; 0 and anything that is no number mean that none was given. */
 function ttlMsOf(ttl: unknown): number | undefined {

@@ -1,0 +1,64 @@
+/**
+ * `rotunda/express-rate-limit`: one exact limit for all replicas: `rateLimit({ store: new RotundaStore(db), … })`.
+ * Without a majority the calls reject, and the middleware's `passOnStoreError` decides.
+ */
+import type { Client } from '../client/client.js'
+import { type Count, Counters, type RateLimitOptions } from './counters.js'
+
+export interface RotundaStoreOptions extends RateLimitOptions {
+  /** Limiters with the same prefix share their counters. Default: the limiter's limit and window, as in `5/60000:`. */
+  readonly prefix?: string
+}
+
+export interface ClientRateLimitInfo {
+  totalHits: number
+  resetTime: Date
+}
+
+function infoOf({ hits, resetAt }: Count): ClientRateLimitInfo {
+  return { totalHits: hits, resetTime: resetAt }
+}
+
+export class RotundaStore {
+  /** The middleware reads these two to tell a request that is counted twice. */
+  readonly localKeys = false
+  prefix: string
+  readonly #counters: Counters
+  readonly #hasPrefix: boolean
+  #windowMs = 60_000
+
+  constructor(db: Pick<Client, 'atomic'>, options: RotundaStoreOptions = {}) {
+    this.#counters = new Counters(db, options)
+    this.#hasPrefix = options.prefix !== undefined
+    this.prefix = options.prefix ?? ''
+  }
+
+  /** The middleware calls this with its options. */
+  init({ windowMs, limit }: { readonly windowMs: number; readonly limit?: unknown }): void {
+    this.#windowMs = windowMs
+    if (!this.#hasPrefix) this.prefix = `${typeof limit === 'function' ? '' : limit}/${windowMs}:`
+  }
+
+  async increment(key: string): Promise<ClientRateLimitInfo> {
+    return infoOf(await this.#counters.hit(this.prefix + key, this.#windowMs))
+  }
+
+  async get(key: string): Promise<ClientRateLimitInfo | undefined> {
+    const count = await this.#counters.read(this.prefix + key)
+    return count && infoOf(count)
+  }
+
+  /** Never goes below 0. */
+  async decrement(key: string): Promise<void> {
+    await this.#counters.refund(this.prefix + key)
+  }
+
+  resetKey(key: string): Promise<void> {
+    return this.#counters.reset(this.prefix + key)
+  }
+
+  /** Resets every key with this store's prefix. */
+  resetAll(): Promise<void> {
+    return this.#counters.resetAll(this.prefix)
+  }
+}
