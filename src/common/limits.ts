@@ -509,6 +509,14 @@ export const limits = {
   restartsCounted: 100,
   /** Acknowledgements of lost data that wait for the local disk. */
   lossAcknowledgements: 64,
+  /** An entry of the Next.js cache is stored in parts of this size, so that 32 siblings of one fit into a key. */
+  nextPartBytes: MiB / 4,
+  /** A larger entry is not cached: each request would move it between the cluster and the application. */
+  nextEntryBytes: 32 * MiB,
+  /** Entries that a Next.js process keeps for when the cluster is away. Next.js's own cache has 50 MB. */
+  nextCopiesBytes: 64 * MiB,
+  /** Revalidated tags that wait for the cluster, and recent ones that a process keeps beside its mirror. */
+  nextTags: 10_000,
   /** Log output buffered for a stalled reader. More is dropped, so that logging never blocks. */
   outputChars: MiB,
   /**

@@ -1,0 +1,66 @@
+/** The entries of `'use cache'`, as `cacheHandlers` of Next.js 16 store them. Next.js puts the build, or a hash of the function's code, into their keys. */
+import { boundedTtlMs } from './durations.js'
+import type { Entries } from './next-entries.js'
+import type { Stamp, Tags } from './next-tags.js'
+
+export interface UseCacheEntry {
+  value: ReadableStream<Uint8Array>
+  tags: string[]
+  /** When its function began, in milliseconds since 1970. The others are seconds from then. */
+  timestamp: number
+  stale: number
+  revalidate: number
+  expire: number
+}
+
+type Stored = Omit<UseCacheEntry, 'value'> & { body: Uint8Array<ArrayBuffer>; stamp: Stamp }
+
+export class UseCache {
+  readonly #entries: Entries
+  readonly #tags: Tags
+  readonly #ttlMs: number
+  /** Next.js demands that a read waits for a write whose value is still being made. */
+  readonly #writes = new Map<string, Promise<unknown>>()
+
+  constructor(entries: Entries, tags: Tags, ttlMs: number) {
+    this.#entries = entries
+    this.#tags = tags
+    this.#ttlMs = ttlMs
+  }
+
+  async get(key: string, softTags: readonly string[] = []): Promise<UseCacheEntry | undefined> {
+    await this.#writes.get(key)
+    const stored = await this.#entries.get(`use/${key}`)
+    if (!stored) return undefined
+    const { body, stamp, ...entry } = stored as Stored
+    const freshness = await this.#tags.freshness(stamp, softTags)
+    if (freshness === 'expired') return undefined
+    const revalidate = freshness === 'stale' ? -1 : entry.revalidate
+    return { ...entry, revalidate, value: new Response(body).body! }
+  }
+
+  async set(key: string, pending: Promise<UseCacheEntry>): Promise<void> {
+    const write = this.#write(key, pending)
+    const settled = Promise.allSettled([write])
+    this.#writes.set(key, settled)
+    await settled
+    if (this.#writes.get(key) === settled) this.#writes.delete(key)
+    await write
+  }
+
+  async #write(key: string, pending: Promise<UseCacheEntry>): Promise<void> {
+    let made: UseCacheEntry
+    let body: Uint8Array
+    try {
+      made = await pending
+      body = new Uint8Array(await new Response(made.value).arrayBuffer())
+    } catch {
+      // The function has failed, which Next.js reports. Half of a value is not cached.
+      return
+    }
+    if (made.expire <= 0) return
+    const stamp = await this.#tags.stamp(made.tags, made.timestamp)
+    const ttlMs = boundedTtlMs(Math.min(made.expire * 1_000, this.#ttlMs))
+    await this.#entries.set(`use/${key}`, { ...made, value: undefined, body, stamp }, ttlMs)
+  }
+}
