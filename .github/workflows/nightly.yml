@@ -29,6 +29,7 @@ jobs:
           - { name: histories of atomic keys, command: 'npm run linearizability -- --minutes 20 --nodes 5 --seed $DAY' }
           - { name: a million keys through a backup, command: 'npm run backup-round-trip -- --keys 1000000' }
           - { name: test runners and bundlers, command: 'npm run hosts' }
+          - { name: frameworks, command: 'npm run frameworks' }
           - { name: known flaws, command: 'cargo install cargo-deny@0.19.0 --locked && bash .ci/run supply' }
     steps:
       - uses: actions/checkout@34e114876b0b11c390a56381ad16ebd13914f8d5 # v4.3.1

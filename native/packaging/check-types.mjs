@@ -6,19 +6,43 @@ import { npmScript } from './npm.mjs'
 
 const TOOLS = ['publint@0.3.25', '@arethetypeswrong/cli@0.18.5']
 /** What a program has beside the package. */
-const LIBRARIES = ['@types/node@20', '@types/express-session@1', 'keyv@5', 'keyv6@npm:keyv@6']
+const LIBRARIES = [
+  '@types/node@20',
+  '@types/express-session@1',
+  'keyv@5',
+  'keyv6@npm:keyv@6',
+  'fastify@5',
+  '@fastify/cookie@11',
+  '@fastify/session@11',
+  '@fastify/rate-limit@11',
+  'express-rate-limit@8',
+]
 
-const PROGRAM = `import session from 'express-session'
+const PROGRAM = `import fastifyRateLimit from '@fastify/rate-limit'
+import fastifySession from '@fastify/session'
+import { rateLimit } from 'express-rate-limit'
+import session from 'express-session'
+import fastify from 'fastify'
 import { Keyv } from 'keyv'
 import { Keyv as Keyv6 } from 'keyv6'
 import { startNode } from 'rotunda'
+import { rotundaStorage } from 'rotunda/better-auth'
 import { open } from 'rotunda/client'
+import { RotundaStore as LimitStore } from 'rotunda/express-rate-limit'
 import { RotundaStore } from 'rotunda/express-session'
+import { rotundaStore } from 'rotunda/fastify-rate-limit'
+import { RotundaStore as FastifyStore } from 'rotunda/fastify-session'
 import { KeyvRotunda } from 'rotunda/keyv'
+import { createCacheHandler } from 'rotunda/next'
 import { startTestCluster } from 'rotunda/testing'
+import { rotundaDriver } from 'rotunda/unstorage'
 const db = open('http://127.0.0.1:7400')
 export const caches = [new Keyv(new KeyvRotunda(db)), new Keyv6(new KeyvRotunda(db))]
 export const sessions = session({ store: new RotundaStore(db), secret: 's' })
+export const limiter = rateLimit({ store: new LimitStore(db) })
+fastify().register(fastifyRateLimit, { store: rotundaStore(db) })
+fastify().register(fastifySession, { store: new FastifyStore(db), secret: 's' })
+export const others = [rotundaStorage(db), rotundaDriver(db), createCacheHandler(() => db)]
 export const url: Promise<string> = startNode({ name: 'a' }).then((node) => node.url)
 export const stopped = startTestCluster().then((cluster) => cluster.stop())
 `

@@ -1,5 +1,5 @@
 /**
- * Runs the tests in this folder, which use the stores through other libraries, over a node in the same process.
+ * Runs the tests in this folder, which use the stores through other libraries. Heavy frameworks are in test/frameworks.
  * Their packages are fetched for this run alone: Keyv's suite needs a test runner of its own, and two versions of Keyv are needed.
  */
 import { spawnSync } from 'node:child_process'
@@ -14,6 +14,11 @@ const PACKAGES = [
   'fastify@5',
   '@fastify/cookie@11',
   '@fastify/session@11',
+  '@fastify/rate-limit@11',
+  'express@5',
+  'express-rate-limit@8',
+  'rate-limiter-flexible@11',
+  'unstorage@1',
   'vitest@4',
 ]
 
@@ -22,6 +27,7 @@ const run = (command) => spawnSync(command, { cwd: folder, shell: true, stdio: '
 try {
   writeFileSync(path.join(folder, 'package.json'), '{"type":"module","private":true}')
   cpSync(import.meta.dirname, folder, { recursive: true })
+  cpSync(path.join(import.meta.dirname, '..', '..', 'docs', 'stores.md'), path.join(folder, 'stores.md'))
   const install = `npm install --ignore-scripts --no-audit --no-fund --loglevel=error ${PACKAGES.join(' ')}`
   process.exitCode = run(install) ?? 1
   if (process.exitCode === 0) {
@@ -30,7 +36,7 @@ try {
       path.join(folder, 'node_modules', 'rotunda'),
       'junction',
     )
-    process.exitCode = run('npx vitest run --no-isolate --no-file-parallelism') ?? 1
+    process.exitCode = run('npx vitest run --no-isolate --no-file-parallelism --test-timeout=60000') ?? 1
   }
 } finally {
   rmSync(folder, { recursive: true, force: true, maxRetries: 5 })

@@ -1,6 +1,9 @@
 import { startNode } from 'rotunda'
 import { afterAll } from 'vitest'
 
+/** For `vi.waitFor`. */
+export const PATIENT = { timeout: 30_000 }
+
 /** A node for the tests of one file. */
 export async function startedNode() {
   const node = await startNode({

@@ -137,12 +137,14 @@ test('a page whose render began before a revalidation is outdated', async (t) =>
 
 test('a revalidation by a replica whose clock is behind outdates a page', async (t) => {
   const bucket = await newBucket()
-  const tags = new Tags(new Line(unreliable, bucket, (error) => t.fail(`${error}`)), 24 * HOUR_MS)
+  const tagsOfProcess = () =>
+    new Tags(new Line(unreliable, bucket, (error) => t.fail(`${error}`)), 24 * HOUR_MS)
+  const tags = tagsOfProcess()
   const ahead = { revalidatedMs: nowMs() + HOUR_MS, expiredMs: 0, staleUntilMs: 0 }
   await db.bucket(bucket).set('tag/prices', ahead)
   const stamp = await tags.stamp(['prices', 'other'], nowMs() + 2 * HOUR_MS)
   t.is(await tags.freshness(stamp, []), 'fresh')
-  await new Tags(new Line(unreliable, bucket, (error) => t.fail(`${error}`)), 24 * HOUR_MS).revalidate(['prices'], 0)
+  await tagsOfProcess().revalidate(['prices'], 0)
   t.is(await tags.freshness(stamp, []), 'expired')
 })
 

@@ -11,6 +11,12 @@ const ENTRIES = [
   'src/dashboard/main.ts',
   'src/adapters/keyv.ts',
   'src/adapters/express-session.ts',
+  'src/adapters/fastify-session.ts',
+  'src/adapters/unstorage.ts',
+  'src/adapters/next.ts',
+  'src/adapters/express-rate-limit.ts',
+  'src/adapters/fastify-rate-limit.ts',
+  'src/adapters/better-auth.ts',
 ]
 
 /** Every file under src/ is reached from an entry; what only tests reach is dead. */

@@ -2,7 +2,7 @@ import type { Finding, Source } from '../repository.js'
 
 const CODE = /\.([cm]?ts|[cm]?js|rs)$/
 
-const KEBAB = /^[a-z0-9]+(-[a-z0-9]+)*(\.(test|bench|d))?\.([cm]?ts|[cm]?js)$/
+const KEBAB = /^[a-z0-9]+(-[a-z0-9]+)*(\.(test|bench|d|config))?\.([cm]?ts|[cm]?js)$/
 const SNAKE = /^[a-z0-9]+(_[a-z0-9]+)*\.rs$/
 /** Last words that say nothing about what a file holds. */
 const EMPTY_WORDS = /(^|[-_])(helpers?|utils?|data|info|misc|common)\./

@@ -1,0 +1,4 @@
+import { open } from 'rotunda/client'
+import { createCacheHandler } from 'rotunda/next'
+
+export default createCacheHandler(() => open(process.env.ROTUNDA_URL.split(',')))

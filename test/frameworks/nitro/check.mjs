@@ -1,0 +1,33 @@
+/** Two replicas of a Nitro server, whose configuration names the driver. It is built without a cluster. */
+import assert from 'node:assert/strict'
+import { execSync } from 'node:child_process'
+import { after, test } from 'node:test'
+import { startTestCluster } from 'rotunda/testing'
+import { startReplicas, until } from './replicas.mjs'
+
+execSync('npx nitropack build', { stdio: ['ignore', 'ignore', 'inherit'] })
+const cluster = await startTestCluster()
+const [a, b] = await startReplicas(after, '.output/server/index.mjs', cluster, ['a', 'b'])
+after(() => cluster.stop())
+
+const price = async (url) => (await fetch(`${url}/price`)).text()
+
+test('a cached handler runs at one replica, and its entry expires', async () => {
+  const first = await price(a)
+  const stored = cluster.bucket('unstorage')
+  const key = async () => (await stored.keys({ prefix: 'cache:' }).next()).value
+  await until('the entry is written', key)
+  assert.equal(await price(b), first)
+  assert.equal(Math.round(((await stored.get(await key())).expiresAt - Date.now()) / 3_600_000), 1)
+})
+
+test('raw bytes reach the other replica without one node', async () => {
+  await cluster.stop('n1')
+  await fetch(`${a}/note`, { method: 'PUT', body: Uint8Array.of(0, 255) })
+  assert.deepEqual([...new Uint8Array(await (await fetch(`${b}/note`)).arrayBuffer())], [0, 255])
+})
+
+test('without the cluster, the handler runs', async () => {
+  await cluster.stop('n2', 'n3')
+  assert.match(await price(b), /^b /)
+})
