@@ -48,8 +48,8 @@ export interface DocumentRules {
 
 /** Increments go into totals after so many changes, since that reads every counter with recent ones. */
 const SWEEP_CHANGES = 16
-/** Room for what a write usually adds. */
-const GROWTH_BYTES = 512
+/** The kernel copies a derived value at once, so all writes share this. A buffer for each would cost full collections. */
+const SHARED_BUFFER = Buffer.allocUnsafeSlow(256 * 1024)
 const NOTHING = new Uint8Array(0)
 
 /** What a write starts from. */
@@ -98,12 +98,11 @@ export class DocumentWrite implements Deriver {
     const counter = highestCounter(clock, actor)
     const [lastMark, mark] = [markOf(actor, counter), markOf(actor, counter + 1)]
     const begun = beginWrite(base.document, { node, lastMark, mark, isInformed: this.isInformed })
-    const expectedBytes = (base.versions[0]?.value.length ?? 0) + GROWTH_BYTES
     const late = orders.filter((order) => isTooLate(order, base, this.#rules.keptNames))
     const timely = late.length === 0 ? orders : orders.filter((order) => !late.includes(order))
-    let { applied, encoded } = this.#apply(timely, begun, expectedBytes, false)
+    let { applied, encoded } = this.#apply(timely, begun, false)
     if (applied.some(({ maxValueBytes }) => encoded.value.length > maxValueBytes))
-      ({ applied, encoded } = this.#apply(timely, begun, expectedBytes, true))
+      ({ applied, encoded } = this.#apply(timely, begun, true))
     for (const order of late) this.refusals.set(order, REPEAT_TOO_LATE)
     this.expiryMs = this.#expiryAfter(applied, base.versions)
     if (applied.length === 0) return this.refusals.size < orders.length ? CODES.ALREADY : CODES.BAD_WRITE
@@ -130,12 +129,11 @@ export class DocumentWrite implements Deriver {
   #apply(
     orders: readonly ChangeOrder[],
     begun: ReturnType<typeof beginWrite>,
-    expectedBytes: number,
     isNearLimit: boolean,
   ): { applied: ChangeOrder[]; encoded: Encoded } {
     const applied: ChangeOrder[] = []
     let { document } = begun
-    let encoded = isNearLimit ? this.#encode(document, expectedBytes) : undefined
+    let encoded = isNearLimit ? this.#encode(document) : undefined
     this.refusals.clear()
     for (const order of orders) {
       const { change, operation, wallMs } = order
@@ -143,17 +141,17 @@ export class DocumentWrite implements Deriver {
       if (name !== undefined && knowsName(document, name)) continue
       try {
         const changed = applyChange(document, begun.term, { change, name, wallMs })
-        encoded &&= checkedSize(this.#encode(changed, expectedBytes), encoded, order.maxValueBytes)
+        encoded &&= checkedSize(this.#encode(changed), encoded, order.maxValueBytes)
         document = changed
         applied.push(order)
       } catch (error) {
         this.refusals.set(order, failureOf(error))
       }
     }
-    return { applied, encoded: encoded ?? this.#encode(document, expectedBytes) }
+    return { applied, encoded: encoded ?? this.#encode(document, SHARED_BUFFER) }
   }
 
-  #encode(changed: Document, expectedBytes: number): Encoded {
+  #encode(changed: Document, buffer?: Buffer): Encoded {
     const { keptNames } = this.#rules
     const document = withoutOldNames(changed, keptNames)
     const { writers, terms, names } = document
@@ -161,7 +159,7 @@ export class DocumentWrite implements Deriver {
     if (Math.max(writers.length, terms.length, names.length) > limit)
       throw tooLarge('The bookkeeping of the document is full: put its JSON again', { limit })
     const isDue = document.unswept >= Math.min(SWEEP_CHANGES, keptNames)
-    return encodeDocument(isDue ? withTotals(document, keptNames) : document, expectedBytes)
+    return encodeDocument(isDue ? withTotals(document, keptNames) : document, buffer)
   }
 
   #expiryAfter(applied: readonly ChangeOrder[], versions: readonly Sibling[]): number {

@@ -13,7 +13,7 @@
  * These dots are the document's own. The version vector of its object cannot serve: several changes share one write,
  * and pruning drops entries that cells still need.
  */
-import { digestOf } from '../../kernel/index.js'
+import { DIGEST_BYTES, objectDigest } from '../../kernel/index.js'
 import { type Cell, EMPTY_FIELD, type Field, ORIGIN } from './fields.js'
 
 /**
@@ -98,9 +98,12 @@ export type ChangeDot = Pick<Cell, 'term' | 'number'>
 
 export const HASH_BYTES = 6
 
+const digest = Buffer.alloc(DIGEST_BYTES)
+
 /** A hash of 48 bits that is never 0. */
 export function hashOf(bytes: Uint8Array): number {
-  return digestOf(bytes).reduce((hash, byte, at) => (at < HASH_BYTES ? hash * 256 + byte : hash), 0) || 1
+  objectDigest(bytes, digest)
+  return digest.readUIntBE(0, HASH_BYTES) || 1
 }
 
 export const ROOT_PATH = 0x811c9dc5

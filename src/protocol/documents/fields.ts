@@ -156,7 +156,8 @@ class Entries {
 
   /** The index of the name or, if it is missing, −1 − the index that it would get. */
   find(name: string): number {
-    let [low, high] = [0, this.length]
+    let low = 0
+    let high = this.length
     while (low < high) {
       const middle = (low + high) >>> 1
       const order = this.#compare(middle, name)
@@ -203,14 +204,23 @@ class Entries {
   #scanned(): number[] {
     if (this.#offsets !== undefined) return this.#offsets
     const reader = this.#reader
+    const { bytes } = this.source
+    const end = this.#end
     const offsets = [this.#start]
-    reader.at = this.#start
-    while (reader.left > 0) {
-      reader.skip(reader.varint())
-      const head = reader.varint()
+    for (let at = this.#start; at < end; offsets.push(at)) {
+      // Most lengths have one byte. Every change scans them, so they are read in place.
+      const nameBytes = bytes[at]!
+      let head = bytes[at + 1 + nameBytes] ?? 0x80
+      if ((nameBytes | head) < 0x80) at += 2 + nameBytes
+      else {
+        reader.at = at
+        reader.skip(reader.varint())
+        head = reader.varint()
+        at = reader.at
+      }
       if (head % 2 === 1) this.#counting.push(offsets.length - 1)
-      reader.skip(Math.floor(head / 2))
-      offsets.push(reader.at)
+      at += Math.floor(head / 2)
+      if (at > end) reader.fail('A field is longer than its object')
     }
     this.#offsets = offsets
     return offsets
@@ -369,7 +379,9 @@ function readCell({ bytes }: Source, reader: Reader, tag: number, term: number, 
   if (!Number.isSafeInteger(2 * number) || (term === ORIGIN && tag > CELL.VALUE))
     reader.fail('A dot is out of range')
   const kind = tag === INCREMENT_BY_ONE ? CELL.INCREMENT : (tag as Cell['kind'])
-  let [text, amount, first] = ['', 0, 0]
+  let text = ''
+  let amount = 0
+  let first = 0
   if (tag === INCREMENT_BY_ONE) amount = 1
   else if (kind === CELL.INCREMENT || kind === CELL.TOTAL) amount = readAmount(reader)
   else if (kind === CELL.VALUE) {
@@ -389,10 +401,16 @@ function readCell({ bytes }: Source, reader: Reader, tag: number, term: number, 
 export function writeField({ cells, members, fields }: Field, target: Target): boolean {
   const { out } = target
   let counts = false
-  let [term, position, previous] = [ORIGIN, 0, 0]
+  let term = ORIGIN
+  let position = 0
+  let previous = 0
   for (const cell of cells) {
     const { kind, amount } = cell
-    if (cell.term !== term) [term, position, previous] = [cell.term, target.positionOf(cell.term), 0]
+    if (cell.term !== term) {
+      term = cell.term
+      position = target.positionOf(term)
+      previous = 0
+    }
     const tag = kind === CELL.INCREMENT && amount === 1 ? INCREMENT_BY_ONE : kind
     out.varint(position * TAGS + tag)
     if (term !== ORIGIN) out.varint(cell.number - previous)

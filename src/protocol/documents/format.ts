@@ -16,10 +16,10 @@ export interface Encoded {
   readonly fieldBytes: number
 }
 
-/** `expectedBytes` saves growing the buffer. Throws KernelError if the document was decoded from malformed bytes. */
-export function encodeDocument(document: Document, expectedBytes = 1024): Encoded {
+/** The value lies in `buffer` if it fits. Throws KernelError if the document was decoded from malformed bytes. */
+export function encodeDocument(document: Document, buffer: Buffer = Buffer.allocUnsafe(1024)): Encoded {
   const { writers, terms, names, cuts, time } = document
-  const out = new Output(expectedBytes)
+  const out = new Output(buffer)
   const target = new Target(out, [ORIGIN, ...terms.map(({ id }) => id)])
   const writerAt = (writer: number) => out.varint(writers.findIndex(({ id }) => id === writer))
   out.varint(VERSION)

@@ -35,8 +35,11 @@ export function nameOf(operation: Uint8Array): Buffer {
 
 export function knowsName(document: Document, name: Uint8Array): boolean {
   for (const { names } of document.names) {
-    for (let at = 0; at < names.length; at += NAME_BYTES)
-      if (names[at] === name[0] && name.every((byte, index) => byte === names[at + index])) return true
+    for (let at = 0; at < names.length; at += NAME_BYTES) {
+      let same = 0
+      while (same < NAME_BYTES && names[at + same] === name[same]) same++
+      if (same === NAME_BYTES) return true
+    }
   }
   return false
 }
@@ -84,13 +87,13 @@ export function hasNameBefore({ names }: Document, wallMs: number): boolean {
 /** Forgets the blocks after which at least `kept` named changes came. */
 export function withoutOldNames(document: Document, kept: number): Document {
   let { writers, names } = document
-  for (let [oldest, ...rest] = names; oldest !== undefined; [oldest, ...rest] = rest) {
-    if (namesAfter(rest, oldest.lastTime) < kept) break
+  while (names.length > 0 && namesAfter(names, names[0]!.lastTime) >= kept) {
+    const oldest = names[0]!
     const writer = writerOf({ ...document, writers }, termOf(document, oldest.term)!.writer)!
     writers = updated(writers, writer.id, { forgotten: Math.max(writer.forgotten, lastIn(oldest)) })
-    names = rest
+    names = names.slice(1)
   }
-  return { ...document, writers, names }
+  return names === document.names ? document : { ...document, writers, names }
 }
 
 /** The blocks of both, oldest first, without those that one has seen whole and forgotten. */

@@ -7,8 +7,9 @@ export class Output {
   #bytes: Buffer
   length = 0
 
-  constructor(expectedBytes: number) {
-    this.#bytes = Buffer.allocUnsafe(expectedBytes)
+  /** A larger buffer takes its place if need be. */
+  constructor(buffer: Buffer) {
+    this.#bytes = buffer
   }
 
   /** Not copied. */

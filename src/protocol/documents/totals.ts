@@ -51,20 +51,31 @@ function lastOf(cells: readonly Cell[]): Cell {
 
 /** Adds the increments to totals whose names are forgotten, or after which their writer has made `kept` changes. */
 export function withTotals(document: Document, kept: number): Document {
+  const oldUpTo = new Map(
+    document.terms.map(({ id, writer }) => [
+      id,
+      Math.max(writerOf(document, writer)!.forgotten, latestOf(document, writer) - kept),
+    ]),
+  )
+  const isOld = (increment: Cell) =>
+    increment.number <= oldUpTo.get(increment.term)! && mayBeInTotal(document, increment)
   const sweep = (field: Field): Field => {
-    let { cells, fields } = field
-    for (const [writer, counts] of countsByWriter(document, cells)) {
-      const oldUpTo = Math.max(writerOf(document, writer)!.forgotten, latestOf(document, writer) - kept)
-      const old = counts.filter(
-        (cell) => cell.kind === CELL.TOTAL || (cell.number <= oldUpTo && mayBeInTotal(document, cell)),
-      )
+    let { cells } = field
+    const hasOld = cells.some((cell) => cell.kind === CELL.INCREMENT && isOld(cell))
+    for (const counts of hasOld ? countsByWriter(document, cells).values() : []) {
+      const old = counts.filter((cell) => cell.kind === CELL.TOTAL || isOld(cell))
       if (old.every(({ kind }) => kind === CELL.TOTAL)) continue
       const total = { ...newCell(CELL.TOTAL, lastOf(old), sumOf(old)), first: firstOf(old) }
       const gone = new Set(old)
       cells = [...cells.filter((cell) => !gone.has(cell)), total].sort(byDot)
     }
-    if (!fields.isEmpty) fields = fields.with(fields.counting().map(([name, inner]) => [name, sweep(inner)]))
-    return { cells, members: field.members, fields }
+    const edits: [string, Field][] = []
+    for (const [name, inner] of field.fields.isEmpty ? [] : field.fields.counting()) {
+      const swept = sweep(inner)
+      if (swept !== inner) edits.push([name, swept])
+    }
+    if (edits.length === 0 && cells === field.cells) return field
+    return { cells, members: field.members, fields: field.fields.with(edits) }
   }
   return { ...document, unswept: 0, root: sweep(document.root) }
 }

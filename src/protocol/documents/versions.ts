@@ -42,7 +42,7 @@ export function documentAttributes(replaced: Sibling | undefined): Uint8Array {
 }
 
 export function isDocument({ attributes, value }: Sibling): boolean {
-  if (attributes[1] !== STORED[1] || STORED.some((byte, at) => byte !== attributes[at])) return false
+  for (let at = 0; at < STORED.length; at++) if (attributes[at] !== STORED[at]) return false
   return originOf(value) !== undefined
 }
 
