@@ -177,6 +177,18 @@ for (const later of [1, 1_000]) {
   })
 }
 
+test('two removals that saw different parts of a count take no more than both had seen', (t) => {
+  const { a, b, joined } = pair({ increment: { n: 1 } }, { keptNames: 1 })
+  const c = new DocumentReplica('c', { keptNames: 1 })
+  a.change({ increment: { n: 10 } })
+  c.merge(a.object)
+  for (const side of [b, c]) side.change({ set: { n: null } })
+  a.merge(b.object)
+  for (let count = 0; count < 5; count++) a.change({ increment: { n: 100 } })
+  a.merge(c.object)
+  t.deepEqual(joined(), { n: 500 })
+})
+
 test('a repeat counts once after 255 named changes, however many unnamed ones came too', (t) => {
   const { a, b, joined } = pair()
   for (let count = 0; count < 300; count++) a.change({}, `before ${count}`)

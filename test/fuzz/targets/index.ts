@@ -1,5 +1,6 @@
 /** All that is fuzzed in TypeScript. */
 import type { Target } from '../target.js'
+import { DOCUMENTS } from './documents.js'
 import { FILES } from './files.js'
 import { MEMBERSHIP } from './membership.js'
 import { OBJECTS } from './objects.js'
@@ -16,4 +17,5 @@ export const TARGETS: readonly Target[] = [
   ...REQUESTED,
   ...FILES,
   ...WATCHES,
+  ...DOCUMENTS,
 ]
