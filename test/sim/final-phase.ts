@@ -17,6 +17,7 @@ import type { Prng } from './prng.js'
 import { readFully } from './read-fully.js'
 import type { AtomicScenario } from './scenarios/atomic.js'
 import type { BackupScenario } from './scenarios/backups.js'
+import type { DocumentScenario } from './scenarios/documents.js'
 import type { ExpiryScenario } from './scenarios/expiry.js'
 import { removeNamesakes } from './scenarios/join-leave.js'
 import type { WatchScenario } from './scenarios/watches.js'
@@ -59,6 +60,7 @@ export class FinalPhase {
     sessions: ExpiryScenario | undefined,
     watches: WatchScenario | undefined,
     atomic: AtomicScenario | undefined,
+    documents: DocumentScenario | undefined,
   ): void {
     this.#heal(watches === undefined)
     const steps = [
@@ -69,6 +71,7 @@ export class FinalPhase {
       () => this.#awaitHintReplay(),
       () => sessions?.finish(this.#runUntil) ?? true,
       () => atomic?.finish(this.#runUntil) ?? true,
+      () => documents?.finish(this.#runUntil) ?? true,
       () => this.#awaitAntiEntropy(),
       () => this.#readUntilConverged(),
       () => this.#awaitTombstoneGc(),
@@ -321,8 +324,9 @@ export class FinalPhase {
       if (!violations.any) for (const fault of faults()) violations.add('A4', fault)
       return false
     }
-    // Seeds with atomic keys skip the quiet time, to stay cheap.
-    if (!world.hosts.every(hasNoDamage) || world.config.atomicClients > 0) return true
+    // Seeds with atomic keys or documents skip the quiet time, to stay cheap.
+    if (!world.hosts.every(hasNoDamage) || world.config.atomicClients + world.config.documentClients > 0)
+      return true
     // An exchange that started before the replicas agreed may still send rows.
     const exchanging = (): number => sumOf(this.#measured('exchanges_in_flight').values())
     this.#within(TREES_MS, () => exchanging() === 0)

@@ -36,6 +36,7 @@ export function makeNode(config: Config): NodeMaker {
       gcEveryMs: config.gcEveryMs,
       gcAfterMs: config.gcAfterMs,
       unusedEntries: config.unusedEntries,
+      documentOperations: config.documentOperations,
       pruneAfterMs: config.gcAfterMs,
       ...(config.sessions ? { expiryGraceMs: EXPIRY_GRACE_MS, expiryAsksAll: !config.leavesOut } : {}),
       ...(config.atomicClients > 0 ? { expiryGraceMs: EXPIRY_GRACE_MS, atomicRestMs: config.gcAfterMs } : {}),

@@ -27,6 +27,7 @@ export const KINDS: readonly Kind[] = [
   { name: 'expiry-gc', from: 12_000_001 },
   { name: 'identity', from: 13_000_001 },
   { name: 'atomic', from: 14_000_001 },
+  { name: 'documents', from: 15_000_001 },
 ]
 
 /** The last so many kinds get half of the seeds: their code has been tried the least. */

@@ -31,6 +31,7 @@ import { BackupScenario } from './scenarios/backups.js'
 import { CloneScenario } from './scenarios/clones.js'
 import { CoresScenario } from './scenarios/cores.js'
 import { DeadNodeScenario } from './scenarios/dead-node.js'
+import { DocumentScenario } from './scenarios/documents.js'
 import { ExpiryScenario } from './scenarios/expiry.js'
 import { JoinLeaveScenario } from './scenarios/join-leave.js'
 import { MinorityRemovalScenario } from './scenarios/minority-removal.js'
@@ -77,6 +78,7 @@ export class Simulation {
   readonly #watches: WatchScenario | undefined
   readonly #clones: CloneScenario | undefined
   readonly #atomic: AtomicScenario | undefined
+  readonly #documents: DocumentScenario | undefined
 
   constructor(config: Config, make: NodeMaker, keepTranscript = false) {
     this.#config = config
@@ -120,6 +122,8 @@ export class Simulation {
       : undefined
     this.#clones =
       config.clones === 'none' ? undefined : new CloneScenario(this.#deps, this.#prng.split('clones'), make)
+    this.#documents =
+      config.documentClients > 0 ? new DocumentScenario(this.#deps, this.#prng.split('documents')) : undefined
     this.#atomic =
       config.atomicClients > 0 ? new AtomicScenario(this.#deps, this.#prng.split('atomic')) : undefined
     this.#watches =
@@ -135,7 +139,7 @@ export class Simulation {
     if (this.#form() && this.#safety() && outlasts())
       new FinalPhase(this.#deps, this.#prng.split('ending'), this.#backupScenario, (untilMs, done) =>
         this.#runUntil(untilMs, done),
-      ).run(this.#sessions, this.#watches, this.#atomic)
+      ).run(this.#sessions, this.#watches, this.#atomic, this.#documents)
     this.#atomic?.judge()
     if (!this.#violations.any) this.#bounds.atRest()
     checkDistinctHosts(this.#world.hosts, this.#violations)
@@ -190,7 +194,7 @@ export class Simulation {
     const remover = this.#config.removesMinority
       ? new MinorityRemovalScenario(this.#deps, this.#prng.split('remover'))
       : undefined
-    const lasting = [sessions, this.#watches, this.#clones, this.#atomic, remover].filter(
+    const lasting = [sessions, this.#watches, this.#clones, this.#atomic, this.#documents, remover].filter(
       (scenario) => scenario !== undefined,
     )
     const others = [
@@ -329,9 +333,13 @@ function describe(config: Config): string {
     config.watchers === 0
       ? ''
       : `, ${config.watchers} watchers (logs of ${config.changeLogBytes} bytes, queues of ${config.watchQueueKeys} keys)`
+  const documents =
+    config.documentClients === 0
+      ? ''
+      : `, ${config.documentClients} clients of documents that keep ${config.documentOperations} names`
   const atomic =
     config.atomicClients === 0
       ? ''
       : `, ${config.atomicClients} clients of atomic keys on clocks ${config.clocksApartMs} ms apart`
-  return `${nodes} nodes${moves}${further}, N=${n}${replicationFactors}, ${q}, ${durability}, ${trees}${taken}${config.clones === 'none' ? '' : `, clones (${config.clones})`}${sessions}${watchers}${atomic}; ${clients} clients, ${writes} writes on ${keys} keys; faults: ${faults}${mode}`
+  return `${nodes} nodes${moves}${further}, N=${n}${replicationFactors}, ${q}, ${durability}, ${trees}${taken}${config.clones === 'none' ? '' : `, clones (${config.clones})`}${sessions}${watchers}${atomic}${documents}; ${clients} clients, ${writes} writes on ${keys} keys; faults: ${faults}${mode}`
 }

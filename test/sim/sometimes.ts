@@ -10,6 +10,8 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'puts that replace': 'a put looked for itself what to replace',
   'unasked repeats': 'a put without a name was sent again',
   'insistent repeats': 'a put that was not acknowledged was sent again until it was',
+  'changes repeated': 'a change of a document was sent again',
+  'documents joined': 'a reader was shown the join of several versions of a document',
   'write TIMEOUT': 'a write was left indeterminate',
   'write QUORUM_UNMET': 'a write found too few replicas',
   'write STORAGE_FULL': 'a full disk refused a write',

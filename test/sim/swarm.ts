@@ -164,6 +164,11 @@ export interface Config {
   readonly roundFaults: number
   /** Two members are cut off, and the others are asked to remove them. */
   readonly removesMinority: boolean
+  /** Clients of documents, and their requests in all. They use `keys`, `thinkMs`, `retries` and `deletes`. */
+  readonly documentClients: number
+  readonly documentRequests: number
+  /** The names that a document keeps. With few, increments go into totals as they do after hundreds of changes. */
+  readonly documentOperations: number
 }
 
 /** Think time in seeds with minute-long pauses. Faster clients would finish before the pause ends. */
@@ -244,7 +249,12 @@ export function configure(seed: number, overrides: ConfigOverrides = {}): Config
     hearsMembers: false,
     clones: 'none',
     ...NO_ATOMIC_KEYS,
+    documentClients: 0,
+    documentRequests: 0,
+    documentOperations: limits.documentOperations,
   }
+  if (seed >= DOCUMENTS_FROM && seed < DOCUMENTS_FROM + 1_000_000)
+    return apply(documentsOf(config), overrides)
   if (seed >= ATOMIC_FROM && seed < ATOMIC_FROM + 1_000_000) return apply(atomicOf(config), overrides)
   return apply({ ...config, ...watchersOf(config), ...absenceOf(config), ...clonesOf(config) }, overrides)
 }
@@ -509,6 +519,67 @@ function clonesOf({ seed, faults, nodes, n, sessions }: Config): Partial<Config>
     unbudgeted: false,
     death: false,
     islands: false,
+  }
+}
+
+/** Only their own million of seeds has documents. */
+const DOCUMENTS_FROM = 15_000_000
+
+/**
+ * Small clusters without plain writes, so that the seeds are cheap. In half of them documents keep few names. Those have
+ * no repeats, deletes or lost writes, which are promised to be exact only within the names that are kept.
+ */
+function documentsOf(drawn: Config): Config {
+  const prng = new Prng(`seed ${drawn.seed}`).split('documents')
+  const nodes = prng.pick([1, 2, 3, 3, 3, 3, 3, 4, 4, 5, 5])
+  const n = Math.min(nodes, prng.pick([2, 3, 3, 3, 3]))
+  const keepsAll = prng.chance(0.5)
+  const mayLose = keepsAll && n === 3 && prng.chance(0.3)
+  const usual = prng.pick(['kill', 'power-cut', 'partition-single', 'partition-halves'] as const)
+  const faults = [
+    ...drawFaults(prng, nodes, n),
+    nodes > 1 ? usual : 'kill',
+    ...(mayLose ? [prng.pick(DISASTERS)] : []),
+  ] as const
+  return {
+    ...drawn,
+    nodes,
+    n,
+    partitions: prng.pick([1, 8]),
+    faults: new Set(
+      faults.filter((fault) => !RARE.includes(fault) && (mayLose || !DISASTERS.includes(fault))),
+    ),
+    calmMs: prng.pick([400, 1_000]),
+    durability: keepsAll && !mayLose && nodes > 1 && prng.chance(0.3) ? 'buffered' : 'fsync',
+    unsynced: false,
+    unbudgeted: false,
+    roughStart: false,
+    clients: 0,
+    writes: 0,
+    keys: prng.pick([1, 1, 2]),
+    thinkMs: prng.pick([5, 50, 200]),
+    weakWrites: !mayLose && prng.chance(0.6),
+    retries: keepsAll ? prng.pick([0.5, 0.9]) : 0,
+    deletes: keepsAll && prng.chance(0.2) ? 0.02 : 0,
+    largeValues: false,
+    exchangeEveryMs: prng.pick([500, 2_000, 5_000]),
+    gcEveryMs: prng.pick([100, 400]),
+    gcAfterMs: prng.pick([0, 100]),
+    unusedEntries: prng.pick([0, 0, 1]),
+    changes: prng.pick([0, 0, 0, 1]),
+    copies: [],
+    cores: 0,
+    splits: 0,
+    death: false,
+    islands: false,
+    backups: 0,
+    sessions: false,
+    clocksApartMs: prng.pick([0, 200, 3_600_000]),
+    hearsMembers: true,
+    mixed: false,
+    documentClients: prng.whole(2, 6),
+    documentRequests: prng.pick([60, 120, 200]),
+    documentOperations: keepsAll ? limits.documentOperations : prng.pick([2, 8]),
   }
 }
 

@@ -2,6 +2,7 @@
 
 import type { StartFailure } from '../../src/node/options.js'
 import { isAtomic } from './check/atomic-check.js'
+import { isDocumentRow } from './check/document-check.js'
 import { isExpiring } from './check/expiry-check.js'
 import { HintCheck, type HintDisk } from './check/hint-check.js'
 import { type RowBook, rowNameOf } from './check/row-book.js'
@@ -416,7 +417,7 @@ function watchDisk(host: SimHost, book: RowBook, hints: HintCheck, world: World)
       for (const [index, change] of changes.entries()) {
         const row = within.has(change.key) ? within.get(change.key) : before[index]
         within.set(change.key, change.value)
-        if (isQuiet(change.key)) continue
+        if (isQuiet(change.key) || isDocumentRow(change.key)) continue
         if (isExpiring(change.key)) {
           world.onExpiringRow(host, change.key, row, change.value)
           continue

@@ -8,6 +8,7 @@ import { ANTI_ENTROPY_CANARIES } from './anti-entropy.js'
 import { ATOMIC_CANARIES } from './atomic.js'
 import { BUFFERED_CANARIES } from './buffered.js'
 import type { Canary } from './canary.js'
+import { DOCUMENT_CANARIES } from './documents.js'
 import { EXPIRY_CANARIES } from './expiry.js'
 import { HINT_CANARIES } from './hints.js'
 import { HISTORY_CANARIES } from './histories.js'
@@ -33,6 +34,7 @@ export const CANARIES: readonly Canary[] = [
   ...WATCH_CANARIES,
   ...IDENTITY_CANARIES,
   ...ATOMIC_CANARIES,
+  ...DOCUMENT_CANARIES,
 ]
 
 export function canaryNamed(name: string): Canary {

@@ -19,6 +19,7 @@ export const INVARIANTS = {
   watch: 'a watcher does not know the newest state of a key, or got events out of order',
   identity: 'a member gave way to its clone, a clone went on, or two clusters with one id went unreported',
   atomic: 'the answers about an atomic key are not linearizable, or its versions do not grow',
+  documents: 'a document does not show exactly the changes that it holds, or has lost one',
   listing: 'a listing does not show exactly the live keys',
   crash: 'a node crashed or gave up',
 } as const

@@ -1,0 +1,97 @@
+/** Bugs in documents: the obvious ways that are wrong. */
+import type { ConfigOverrides } from '../swarm.js'
+import type { Canary, Patch } from './canary.js'
+
+const at = (name: string) => `src/protocol/documents/${name}.js`
+
+/** Three nodes that are often cut off and go on writing. */
+const APART: ConfigOverrides = {
+  nodes: 3,
+  n: 3,
+  keys: 1,
+  only: ['partition-single', 'reset'],
+  calmMs: 400,
+  durability: 'fsync',
+  changes: 0,
+  deletes: 0,
+  weakWrites: true,
+  sloppiness: 0,
+  thinkMs: 100,
+  retries: 0,
+  documentClients: 5,
+  documentRequests: 200,
+  documentOperations: 256,
+}
+const REPEATS: ConfigOverrides = { ...APART, retries: 0.9 }
+/** Increments go into totals at once. */
+const TOTALS: ConfigOverrides = { ...APART, documentOperations: 2 }
+
+function canary(name: string, description: string, focus: ConfigOverrides, ...patches: Patch[]): Canary {
+  return { name, description, breaks: ['documents'], patches, focus, rare: true, from: 15_000_001 }
+}
+
+export const DOCUMENT_CANARIES: readonly Canary[] = [
+  canary(
+    'change-without-read',
+    'A change is applied to what its coordinator holds, so a removal misses what other replicas have acknowledged.',
+    { ...APART, hintBytes: 0, exchangeEveryMs: 5_000 },
+    {
+      file: 'src/node/requests/change-writer.js',
+      find: 'readsMajority = true',
+      replace: 'readsMajority = false',
+    },
+    { file: 'src/node/requests/change-writer.js', find: ': { r: needed };', replace: ': { r: 1 };' },
+  ),
+  canary(
+    'stamp-is-bare-clock',
+    'A value is stamped with the wall time, also below the value that it replaces.',
+    { ...APART, clocksApartMs: 3_600_000 },
+    { file: at('apply'), find: 'cells.reduce(above, this.#wallMs)', replace: 'this.#wallMs' },
+  ),
+  canary(
+    'greater-total-stays',
+    'Of two totals of a writer the greater stays, as in a counter that only grows.',
+    TOTALS,
+    {
+      file: at('totals'),
+      find: 'return a.number - b.number || a.term',
+      replace: 'return a.amount - b.amount || a.term',
+    },
+  ),
+  canary(
+    'removed-total-comes-back',
+    "A removed count comes back whole when its writer has added to it meanwhile, as in Riak's maps.",
+    TOTALS,
+    { file: at('totals'), find: 'if (removed === undefined)', replace: 'if (true)' },
+  ),
+  canary(
+    'repeat-applied-again',
+    'A coordinator applies a change although the document knows its name.',
+    REPEATS,
+    { file: at('document-write'), find: 'knowsName(document, name))', replace: 'false)' },
+  ),
+  canary(
+    'repeat-not-taken-back',
+    'Two attempts of a change that did not see each other both count.',
+    REPEATS,
+    { file: at('versions'), find: 'withoutRepeats(joined)', replace: 'joined' },
+  ),
+  canary(
+    'document-version-named',
+    'A version carries the name of its change, so the kernel takes it for a copy of another attempt.',
+    REPEATS,
+    { file: at('document-write'), find: 'operation: NOTHING,', replace: 'operation: applied[0].operation,' },
+  ),
+  canary(
+    'term-survives-crash',
+    'A node goes on in its term after a crash, and gives the dot of a lost write to another change.',
+    { ...APART, only: ['power-cut', 'slow-sync', 'partition-bridge'], thinkMs: 20, documentRequests: 400 },
+    { file: at('terms'), find: 'writer.mark === lastMark', replace: 'true' },
+  ),
+  canary(
+    'counts-folded-by-any-node',
+    'A node takes over the counts of another, which may still add to them.',
+    TOTALS,
+    { file: at('terms'), find: 'writer.node === node', replace: 'true' },
+  ),
+]

@@ -1,0 +1,323 @@
+/** Clients that change documents through any node: they count, add, remove, set, repeat, and now and then delete. */
+import { ERRORS } from '../../../src/common/errors.js'
+import { limits } from '../../../src/common/limits.js'
+import type { Failure, Found, Written } from '../../../src/node/requests.js'
+import type { Change } from '../../../src/protocol/documents/change.js'
+import { versionsOf } from '../../../src/server/values.js'
+import { Caller, type ClientWorld } from '../caller.js'
+import {
+  DOCUMENTS,
+  DocumentCheck,
+  isDocumentRow,
+  type SentChange,
+  type Shown,
+} from '../check/document-check.js'
+import { rowNameOf } from '../check/row-book.js'
+import type { RunUntil } from '../final-phase.js'
+import type { SimHost } from '../host.js'
+import { readObject, readRow } from '../object-reader.js'
+import type { Prng } from '../prng.js'
+import { DISASTERS } from '../swarm.js'
+
+const BUCKET = Buffer.from(DOCUMENTS)
+const NOTHING = new Uint8Array(0)
+const TIMEOUTS_MS = [100, 1_000, 3_000]
+const ATTEMPTS = 4
+/** So that a document's cuts suffice, with five writers. */
+const DROPS = Math.floor(limits.documentCuts / 5)
+const PATIENCE_MS = 120_000
+const KINDS = [
+  'count',
+  'count',
+  'count',
+  'count',
+  'count',
+  'count',
+  'add',
+  'add',
+  'remove',
+  'note',
+  'note',
+] as const
+
+interface Quorum {
+  readonly w: 'quorum' | 1
+  readonly sloppy: boolean
+}
+
+const STRICT: Quorum = { w: 'quorum', sloppy: false }
+
+export class DocumentScenario {
+  readonly #deps: ClientWorld
+  readonly #prng: Prng
+  readonly #caller: Caller
+  readonly #documents: DocumentCheck[]
+  #left: number
+  /** All clients rest until then, so that version vectors are pruned. */
+  #restUntilMs = 0
+
+  constructor(deps: ClientWorld, prng: Prng) {
+    const { config } = deps.world
+    const isSound = config.durability === 'fsync' && !DISASTERS.some((fault) => config.faults.has(fault))
+    this.#deps = deps
+    this.#prng = prng
+    this.#caller = new Caller(deps, prng.split('ways'))
+    this.#left = config.documentRequests
+    this.#documents = Array.from(
+      { length: config.keys },
+      (_, at) => new DocumentCheck(`d${at}`, deps.violations, isSound),
+    )
+  }
+
+  get isDone(): boolean {
+    return this.#left <= 0
+  }
+
+  start(): void {
+    const { hosts, config } = this.#deps.world
+    for (const { clock } of hosts) clock.jump(this.#prng.pick([0, 0.5, 1]) * config.clocksApartMs)
+    for (let client = 0; client < config.documentClients; client++) this.#goOn()
+  }
+
+  stop(): void {
+    this.#left = 0
+  }
+
+  /** After the faults: replicas agree without a read, and hold all that was acknowledged. Then each document is deleted, collected and begun anew. */
+  finish(runUntil: RunUntil): boolean {
+    const { world, violations } = this.#deps
+    const until = (what: string, holds: () => boolean) => {
+      if (!runUntil(world.timeline.nowMs + PATIENCE_MS, holds) && !violations.any)
+        violations.add('documents', what)
+      return !violations.any
+    }
+    const insist = (what: string, send: (done: (isOk: boolean) => void) => void) => {
+      let isDone = false
+      const attempt = () =>
+        send((isOk) => {
+          if (isOk) isDone = true
+          else world.timeline.after(300, 'final request', attempt)
+        })
+      attempt()
+      return until(`after the faults ${what} fails`, () => isDone)
+    }
+    return this.#documents.every((document) => {
+      const { key } = document
+      const agree = () => new Set(this.#objectsOf(key)).size <= 1
+      const read = (done: (isOk: boolean) => void) => this.#read(document, 'all', done)
+      if (!until(`the replicas of ${key} still differ`, agree) || !insist('a read', read)) return false
+      if (world.config.gcEveryMs === 0 || world.hosts.some(({ disk }) => disk.damaged.size > 0)) return true
+      if (!insist('a delete', (done) => this.#delete(document, done))) return false
+      if (!until(`rows of ${key} stay after its delete`, () => this.#objectsOf(key).length === 0))
+        return false
+      const anew = new DocumentCheck(key, violations, true)
+      const change = this.#begin(anew, 'count', STRICT)
+      return (
+        insist('a change', (done) => this.#attempt(anew, change, STRICT, true, done)) &&
+        insist('a read', (done) => this.#read(anew, 'all', done))
+      )
+    })
+  }
+
+  #objectsOf(key: string): string[] {
+    return this.#deps.world.hosts.flatMap(({ disk }) => {
+      const name = disk.keys().find((other) => isDocumentRow(other) && rowNameOf(other)?.key === key)
+      if (name === undefined || disk.damaged.has(name)) return []
+      return [Buffer.from(readRow(disk.get(name)!).objectBytes).toString('latin1')]
+    })
+  }
+
+  #goOn(): void {
+    const { timeline, config } = this.#deps.world
+    const prng = this.#prng
+    if (prng.chance(0.01)) this.#restUntilMs = timeline.nowMs + 1_500
+    const restMs = Math.max(0, this.#restUntilMs - timeline.nowMs)
+    timeline.after(restMs + prng.exponential(config.thinkMs), 'document client', () => {
+      if (this.#left-- <= 0) return
+      const document = prng.pick(this.#documents)
+      if (prng.chance(0.15)) this.#read(document, 'quorum', () => this.#goOn())
+      else if (prng.chance(config.deletes)) this.#delete(document, () => this.#goOn())
+      else this.#change(document)
+    })
+  }
+
+  /** A named change is repeated after a failure, and sometimes after a success, as if the answer had been lost. */
+  #change(document: DocumentCheck): void {
+    const { world, counters } = this.#deps
+    const { config } = world
+    const prng = this.#prng
+    const mayDrop = document.changes.filter(({ kind }) => kind === 'drop').length < DROPS
+    const kind = mayDrop && prng.chance(0.05) ? 'drop' : prng.pick(KINDS)
+    const quorum: Quorum = {
+      w: config.weakWrites && prng.chance(0.5) ? 1 : 'quorum',
+      sloppy: prng.chance(config.sloppiness),
+    }
+    const change = this.#begin(document, kind, quorum)
+    const isNamed = prng.chance(0.7)
+    const attempt = () =>
+      this.#attempt(document, change, quorum, isNamed, (isOk) => {
+        const mayRepeat = isNamed && kind !== 'note' && change.attempts < ATTEMPTS && !this.isDone
+        if (!mayRepeat || !prng.chance(isOk ? config.retries / 4 : config.retries)) return this.#goOn()
+        counters.count('changes repeated')
+        attempt()
+      })
+    attempt()
+  }
+
+  #begin({ changes }: DocumentCheck, kind: SentChange['kind'], { w, sloppy }: Quorum): SentChange {
+    const change: SentChange = {
+      id: changes.length,
+      kind,
+      target: kind === 'note' ? '' : this.#prng.pick(['x', 'y']),
+      amount: kind === 'count' ? this.#prng.pick([1, 1, 7, 1_000, -3]) : 0,
+      begunMs: this.#deps.world.timeline.nowMs,
+      isStrict: w === 'quorum' && !sloppy,
+      attempts: 0,
+      refusals: 0,
+      ackedMs: Number.POSITIVE_INFINITY,
+      wallMs: 0,
+      answerLog: undefined,
+    }
+    changes.push(change)
+    return change
+  }
+
+  #attempt(
+    document: DocumentCheck,
+    change: SentChange,
+    quorum: Quorum,
+    isNamed: boolean,
+    done: (isOk: boolean) => void,
+  ): void {
+    const { world, counters } = this.#deps
+    const operation = isNamed ? Buffer.from(`change-${change.id}`) : undefined
+    const fields = {
+      ...quorum,
+      change: operatorsOf(change),
+      operation,
+      returnObject: true,
+      maxValueBytes: limits.valueBytes,
+    }
+    const what = `change ${change.id} (${change.kind} ${change.target})`
+    change.attempts++
+    this.#ask<Written>(
+      what,
+      ({ node, clock }, deadlineMs, answer) => {
+        change.wallMs = clock.wallMs()
+        node?.changeDocument({ ...fields, ...nameOf(document), wallMs: change.wallMs, deadlineMs }, answer)
+      },
+      (outcome) => {
+        if (outcome?.status === 'error' && (outcome.begun === false || !ERRORS[outcome.code].mayBeWritten))
+          change.refusals++
+        if (outcome?.status !== 'ok') return done(false)
+        counters.count('changes acknowledged')
+        const shown = this.#shown(document, outcome, `the answer to ${what}`)
+        change.answerLog = new Set(shown.log)
+        change.ackedMs = Math.min(change.ackedMs, world.timeline.nowMs)
+        if (change.isStrict) document.isFresh(shown, change.begunMs, `the answer to ${what}`)
+        done(true)
+      },
+    )
+  }
+
+  #read(document: DocumentCheck, r: 'quorum' | 'all', done: (isOk: boolean) => void): void {
+    const begunMs = this.#deps.world.timeline.nowMs
+    const what = `a read at r=${r}`
+    this.#ask<Found>(
+      what,
+      ({ node }, deadlineMs, answer) =>
+        node?.get({ ...nameOf(document), r, sloppy: false, deadlineMs }, answer),
+      (outcome) => {
+        if (outcome?.status !== 'ok') return done(false)
+        const shown = this.#shown(document, outcome, what)
+        if (r === 'all') document.isComplete(shown, what)
+        else document.isFresh(shown, begunMs, what)
+        done(true)
+      },
+    )
+  }
+
+  #delete(document: DocumentCheck, done: (isOk: boolean) => void): void {
+    const empty = {
+      value: NOTHING,
+      attributes: NOTHING,
+      context: undefined,
+      operation: undefined,
+      preferred: '',
+    }
+    const fields = { ...empty, ...nameOf(document), kind: 'delete', w: 'all', returnObject: false } as const
+    const acknowledged = document.deleting()
+    this.#ask<Written>(
+      'a delete',
+      ({ node, clock }, deadlineMs, answer) =>
+        node?.write({ ...fields, wallMs: clock.wallMs(), deadlineMs }, answer),
+      (outcome) => {
+        if (outcome?.status === 'ok') acknowledged(this.#deps.world.timeline.nowMs)
+        done(outcome?.status === 'ok')
+      },
+    )
+  }
+
+  /** Through any node. The outcome is undefined if no answer came. */
+  #ask<Outcome extends { status: 'ok' }>(
+    what: string,
+    send: (host: SimHost, deadlineMs: number, answer: (outcome: Outcome | Failure) => void) => void,
+    ended: (outcome: Outcome | Failure | undefined) => void,
+  ): void {
+    const { hosts, timeline } = this.#deps.world
+    const host = this.#prng.pick(hosts)
+    const end = (outcome?: Outcome | Failure) => {
+      timeline.trace.detail(
+        timeline.nowMs,
+        () => `${what} at ${host.name}: ${outcome?.status === 'error' ? outcome.code : outcome?.status}`,
+      )
+      ended(outcome)
+    }
+    this.#caller.ask<Outcome>(
+      {
+        host,
+        what: `${what} at ${host.name}`,
+        timeoutMs: this.#prng.pick(TIMEOUTS_MS),
+        answered: end,
+        silence: end,
+      },
+      (deadlineMs, answer) => send(host, deadlineMs, answer),
+    )
+  }
+
+  /** What the server would answer, checked. */
+  #shown(document: DocumentCheck, { object }: Found, where: string): Shown {
+    const { live } = versionsOf(object)
+    if (live.length > 1)
+      this.#deps.violations.add('documents', `${where} shows ${live.length} values of ${document.key}`)
+    const shown: Shown =
+      live[0] === undefined ? { log: [] } : JSON.parse(Buffer.from(live[0].value).toString())
+    if (object !== undefined && readObject(object).siblings.length > 1)
+      this.#deps.counters.count('documents joined')
+    document.shown(shown, where)
+    return shown
+  }
+}
+
+function nameOf({ key }: DocumentCheck): { bucket: Uint8Array; key: Uint8Array } {
+  return { bucket: BUCKET, key: Buffer.from(key) }
+}
+
+function operatorsOf({ id, kind, target, amount }: SentChange): Change {
+  const log = [id]
+  switch (kind) {
+    case 'count':
+      return {
+        increment: { total: amount, items: { [target]: { count: amount } } },
+        add: { log, items: { [target]: { by: log } } },
+      }
+    case 'drop':
+      return { set: { items: { [target]: null } }, add: { log } }
+    case 'add':
+      return { add: { log, tags: [target] } }
+    case 'remove':
+      return { remove: { tags: [target] }, add: { log } }
+    case 'note':
+      return { set: { note: id }, add: { log } }
+  }
+}
