@@ -15,6 +15,8 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
   absence: ['expiry/absence', 'what expired keys leave on the disks while a member is away'],
   expiry: ['expiry/main', 'a million values that expire within a minute'],
   watch: ['watch/main', 'what watches cost, and how fast they are'],
+  documents: ['documents/cost', 'a change of a document, beside a put of it'],
+  bookkeeping: ['documents/size', 'the size of documents after a million changes and a hundred kills'],
   start: ['start', 'the time to the first put, and the cost of idle nodes'],
   'full-node': ['full-node/main', 'the same for one node with millions of keys'],
   footprint: ['footprint', 'bytes on the disk for each value'],
