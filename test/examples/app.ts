@@ -1,8 +1,9 @@
 /** The shop in examples/app, with two replicas, while a node is killed. */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { freePorts } from '../cluster/free-ports.js'
 import { until } from '../cluster/until.js'
+import { Browser, browserName } from '../model/browser.js'
 import { started } from './started.js'
 
 const NODE = /^ *(n\d) +http:\S+ +pid (\d+)$/
@@ -24,6 +25,28 @@ function browser(port: number) {
     return response
   }
   return { ask, shop: async () => (await (await ask('GET', '/shop')).json()) as Shop }
+}
+
+/** Signs in and adds an item by the page. Resolves with the number of attempts to sign in that it has used. */
+async function shopByPage(t: TestContext, port: number, password: string): Promise<number> {
+  const name = browserName()
+  if (name === undefined) {
+    console.log('not run: the page of the shop, for there is no browser')
+    return 0
+  }
+  const page = await (await Browser.start(name, (end) => t.after(end))).open(`http://127.0.0.1:${port}/`)
+  const see = (text: string) =>
+    until(`the page shows ${text}`, async () =>
+      (await page.run<string>('document.body?.innerText ?? ""')).includes(text),
+    )
+  await see('Please sign in.')
+  await page.run(`document.querySelector('[name=name]').value = 'bob'
+    document.querySelector('[name=password]').value = '${password}'
+    document.querySelector('form button').click()`)
+  await see('0 × bread')
+  await page.run("document.querySelector('table button').click()")
+  await see('1 × bread')
+  return 1
 }
 
 async function statuses(count: number, ask: () => Promise<Response>): Promise<number[]> {
@@ -55,6 +78,8 @@ test('the shop keeps its promises at two replicas, while a node is killed', {
     await until('both are online', async () => `${(await bob.shop()).online}` === 'alice,bob')
   await until('the report is written', () => linesWith('writes the report') > 0)
 
+  const attemptsLeft = 5 - (await shopByPage(t, port, password))
+
   const nodes = lines.flatMap((line) => NODE.exec(line)?.[2] ?? [])
   assert.equal(nodes.length, 3, lines.join('\n'))
   const clicks = statuses(20, () => alice.ask('POST', '/cart/milk'))
@@ -65,7 +90,7 @@ test('the shop keeps its promises at two replicas, while a node is killed', {
   const answers = await guesses
   const passed = answers.filter((status) => status === 401).length
   // A hit that was on its way to the dying node may count twice.
-  assert.ok(passed <= 5, `${passed} guesses have passed`)
+  assert.ok(passed <= attemptsLeft, `${passed} guesses have passed`)
   assert.deepEqual(answers.slice(passed), Array(30 - passed).fill(429))
 
   await alice.ask('DELETE', '/cart/tea')
