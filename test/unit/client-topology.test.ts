@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto'
 import test from 'ava'
 import { type Member, Topology } from '../../src/client/topology.js'
+import { atomicBucket } from '../../src/protocol/atomic/key-space.js'
 
 const members = Array.from({ length: 256 }, (_, index) => ({ id: String(index) }) as Member)
 const topology = new Topology({ ringDigest: '', members, partitions: members.map((_, index) => [index]) })
@@ -20,6 +21,11 @@ test('a name has the same partition as text and as bytes', (t) => {
       t.is(topology.ownersOf(bucket, key)[0], owner)
       t.is(topology.ownersOf(Buffer.from(bucket), Buffer.from(key))[0], owner)
     }
+})
+
+test('an atomic key is placed by the stored name of its bucket', (t) => {
+  for (const key of ['a', 'b', 'c'])
+    t.is(topology.ownersOf('košík', key, true), topology.ownersOf(atomicBucket(Buffer.from('košík')), key))
 })
 
 test('a name that is too long goes to some node', (t) => {
