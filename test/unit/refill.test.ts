@@ -99,3 +99,19 @@ test('who owns alone has nobody to ask', (t) => {
   t.true(refill([['a'], ['b']]).isComplete)
   t.true(isCovered(['a'], 'a', { sound: new Set(), exchanged: new Set() }))
 })
+
+test('a removed owner is not waited for, but all others are', (t) => {
+  const without = (owners: string[][], removed: string[]) =>
+    new TreeRefill('a', { owners }, sharedPartitions(owners, 'a'), removed)
+  const isUp = (peer: string) => peer !== 'b'
+  const three = without([['a', 'b', 'c']], ['b'])
+  three.ended(three.next(0, isUp)!, OUTCOME, 0)
+  t.true(three.isComplete)
+  const five = without([['a', 'b', 'c', 'd', 'e']], ['b'])
+  for (let heard = 0; heard < 3; heard++) {
+    t.false(five.isComplete)
+    five.ended(five.next(0, isUp)!, OUTCOME, 0)
+  }
+  t.true(five.isComplete)
+  t.true(without([['a', 'b']], ['b']).isComplete)
+})

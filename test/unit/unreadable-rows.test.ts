@@ -47,7 +47,7 @@ class Node {
           })
         },
       },
-      membership: { self: 'me', ring: ring as never },
+      membership: { self: 'me', state: { changes: [] } as never, ring: ring as never },
       conversations: {
         nextId: () => 7,
         begin: (machine, _nowMs, done) => {

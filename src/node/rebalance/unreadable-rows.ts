@@ -15,6 +15,7 @@ import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'
 import type { Membership } from '../../protocol/membership/membership.js'
+import { removed } from '../../protocol/membership/state.js'
 import { type Recovered, RecoverRowMachine } from '../../protocol/replica/recover-row.js'
 import type { Conversations } from '../requests/conversations.js'
 import type { ScanPage, StorageGuard } from '../storage/index.js'
@@ -29,7 +30,7 @@ interface UnreadableRowsDeps {
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly log: Pick<Log, 'warn'>
   readonly guard: Pick<StorageGuard, 'state' | 'scan'>
-  readonly membership: Pick<Membership, 'ring' | 'self'>
+  readonly membership: Pick<Membership, 'ring' | 'self' | 'state'>
   readonly conversations: Pick<Conversations, 'nextId' | 'begin'>
   readonly trees: Pick<Trees, 'shape' | 'isReady' | 'unreadableMarkOf' | 'clearUnreadableMark'>
 }
@@ -103,7 +104,7 @@ export class UnreadableRows {
       const placement = membership.ring.placementOf(key)
       const [id, untilMs] = [conversations.nextId(), nowMs + ROW_MS]
       const machine = new RecoverRowMachine(id, membership.self, key, placement, untilMs, 'everybody')
-      conversations.begin(machine, nowMs, (outcome) => {
+      conversations.begin(machine.withoutMembers(removed(membership.state)), nowMs, (outcome) => {
         if (outcome === 'nowhere') check.nowhere++
         else isCertain = false
         if (--left === 0) done(isCertain)

@@ -14,6 +14,7 @@ import { type Governor, REFILL_PAGE_UNITS } from '../../protocol/background/gove
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import type { Effect, Input, IoEffect } from '../../protocol/effects.js'
 import type { Membership } from '../../protocol/membership/membership.js'
+import { removed } from '../../protocol/membership/state.js'
 import type { RebuildEffect, RebuildProgress } from '../../protocol/replica/rebuild.js'
 import { BY_TREES, decodeProgress, isByTrees, Rebuild } from '../../protocol/replica/rebuild.js'
 import { RecoverRowMachine } from '../../protocol/replica/recover-row.js'
@@ -107,16 +108,23 @@ export class Rebuilder implements Service {
   #begin(progress: Uint8Array | undefined): void {
     const { membership, conversations, log, mayCompare } = this.#deps
     const { ring, self } = membership
+    const gone = removed(membership.state)
     // Each partition held here is refilled from the owners that serve its reads.
     const mine = ring.owners.filter((_, partition) => ring.holders[partition]!.includes(self))
     const resumed = progress !== undefined
     this.#rebuild = undefined
     this.#refill = undefined
     if (this.#byTrees && mayCompare()) {
-      this.#refill = new TreeRefill(self, ring, sharedPartitions(ring.holders, self))
+      this.#refill = new TreeRefill(self, ring, sharedPartitions(ring.holders, self), gone)
       this.#saveProgress(BY_TREES)
     } else
-      this.#rebuild = new Rebuild(conversations.nextId(), self, mine, readProgress(progress), ring.digest)
+      this.#rebuild = new Rebuild(
+        conversations.nextId(),
+        self,
+        mine,
+        readProgress(progress),
+        ring.digest,
+      ).withoutMembers(gone)
     const by = this.#refill === undefined ? 'scans' : 'trees'
     log.info('rebuild-begun', { partitions: mine.length, by, resumed })
   }
@@ -220,7 +228,7 @@ export class Rebuilder implements Service {
         placement,
         nowMs + ROW_DEADLINE_MS,
         asked,
-      )
+      ).withoutMembers(removed(membership.state))
       conversations.begin(machine, nowMs, (outcome) => {
         this.#recovering--
         if (outcome === 'later' || typeof outcome !== 'string') return
@@ -241,7 +249,8 @@ export class Rebuilder implements Service {
     if (membership.own.revision === damagedAt) revise()
     const others = membership.ring.ownersOf(rowKey).filter((owner) => owner !== membership.self)
     const sources = others.filter((owner) => peers.isUp(owner) && adoptions.mayRefillFrom(owner))
-    return sources.length >= Math.min(others.length, quorum(others.length)) ? sources : undefined
+    const remaining = others.filter((owner) => !removed(membership.state).includes(owner))
+    return sources.length >= Math.min(remaining.length, quorum(others.length)) ? sources : undefined
   }
 
   /**

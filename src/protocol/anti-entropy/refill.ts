@@ -5,7 +5,7 @@
  * The replica does not count towards R until each partition has been exchanged with a majority of the other owners, at
  * least one of which has any acknowledged write. An exchange is doubtful if the peer may lack rows itself or could not
  * read one. Doubtful exchanges count only once all other owners have had one, so that the refill ends even if all are
- * doubtful.
+ * doubtful. A removed member counts as a doubtful exchange, because its partitions move only after the refill.
  */
 import { quorum } from '../coordinator/quorum.js'
 import type { ExchangeOutcome } from './exchange.js'
@@ -47,19 +47,20 @@ export class TreeRefill {
 
   /**
    * `owners` serve the reads of each partition and `holders` store it. `shared`: the partitions shared with each other
-   * holder, ascending.
+   * holder, ascending. `removed`: members that will never answer.
    */
   constructor(
     self: string,
     { owners, holders = owners }: Lists,
     shared: ReadonlyMap<string, readonly number[]>,
+    removed: readonly string[] = [],
   ) {
     this.#self = self
     this.#owners = owners
     this.#sound = owners.map(() => new Set())
-    this.#exchanged = owners.map(() => new Set())
+    this.#exchanged = owners.map(() => new Set(removed))
     holders.forEach((list, partition) => {
-      const others = owners[partition]!.filter((owner) => owner !== self)
+      const others = owners[partition]!.filter((owner) => owner !== self && !removed.includes(owner))
       if (list.includes(self) && others.length > 0) this.#left.add(partition)
     })
     this.#chunks = [...shared].flatMap(([peer, partitions]) =>

@@ -76,6 +76,12 @@ export class Rebuild {
     this.#cursor = progress?.cursor ?? START
   }
 
+  /** These members will never answer. They count like incomplete ones that were scanned. */
+  withoutMembers(removed: readonly string[]): this {
+    for (const member of removed) this.#scanned.add(member)
+    return this
+  }
+
   /** Call often; `peers` are those connected. */
   tick(nowMs: number, peers: readonly string[], out: RebuildEffect[]): void {
     if (this.#finished || this.#merging > 0 || nowMs < this.#waitingUntilMs) return

@@ -32,6 +32,7 @@ export class RecoverRowMachine implements StateMachine<Recovered> {
   #merged: Uint8Array | undefined
   #heard = 0
   #open: number
+  #remaining: number
 
   constructor(
     id: number,
@@ -48,6 +49,13 @@ export class RecoverRowMachine implements StateMachine<Recovered> {
     this.rowKey = rowKey
     this.#placement = placement
     this.#open = this.#others.length
+    this.#remaining = this.#open
+  }
+
+  /** These members will never answer, so all others are enough. */
+  withoutMembers(removed: readonly string[]): this {
+    this.#remaining = this.#others.filter((other) => !removed.includes(other)).length
+    return this
   }
 
   get #others(): readonly string[] {
@@ -114,7 +122,7 @@ export class RecoverRowMachine implements StateMachine<Recovered> {
   #finish(out: Effects): void {
     const others = this.#others.length
     const enough = this.#asked === 'everybody' ? others : quorum(others)
-    const complete = others === 0 || this.#heard >= enough
+    const complete = this.#heard >= Math.min(enough, this.#remaining)
     if (complete && this.#merged !== undefined) {
       out.push({
         kind: 'merge',
