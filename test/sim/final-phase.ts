@@ -120,11 +120,11 @@ export class FinalPhase {
     }
   }
 
-  /** A removed node learns of it only by dialling a member. If all have moved, the operator must give it an address. */
+  /** A node that was removed or has left must dial a member to end. If all have moved, the operator must give it an address. */
   #redirectStranded(): void {
     const { world } = this.#deps
     for (const host of world.up()) {
-      if (world.deadHosts.goneSinceMs(host) === undefined) continue
+      if (world.deadHosts.goneSinceMs(host) === undefined && !world.leaving.has(host)) continue
       const others = world.hosts.filter((other) => other !== host).map(({ identity }) => identity.peerAddress)
       const known = [...host.seeds, ...host.node!.cluster().members.map(({ peerAddress }) => peerAddress)]
       if (known.some((address) => others.includes(address))) continue
@@ -421,7 +421,11 @@ export class FinalPhase {
   }
 
   #judge(): void {
-    for (const key of this.#deps.ledger.keys.keys()) this.#final.key(key, this.#rows(key))
+    const keys = [...this.#deps.ledger.keys.keys()]
+    // In short seeds the cleanup after the last move may still run.
+    const isClean = (key: string) => this.#rows(key).every(({ owner, row }) => owner || row === undefined)
+    if (!keys.every(isClean)) this.#within(SERVE_MS, () => keys.every(isClean))
+    for (const key of keys) this.#final.key(key, this.#rows(key))
   }
 
   #rows(key: string): FinalRow[] {

@@ -681,7 +681,9 @@ function apply(config: Config, overrides: ConfigOverrides): Config {
   // A window holds at least one of the largest frames, as the real one does.
   const dataWindowBytes = config.largeValues ? 16 * 1024 * 1024 : config.dataWindowBytes
   // Tombstone GC needs messages in order, as over TCP. The harsh network reorders them.
-  const gcEveryMs = faults.has('harsh-network') ? 0 : config.gcEveryMs
+  // Known limit: a disk that rolls back behind a GC round may bring back a deleted atomic key (docs/atomic.md).
+  const undoesGc = faults.has('lost-tail') && (fields.atomicClients ?? config.atomicClients) > 0
+  const gcEveryMs = faults.has('harsh-network') || undoesGc ? 0 : config.gcEveryMs
   // Known limit: a disk that rolls back behind a GC round may bring back versions that others have pruned
   // (docs/correctness.md).
   const unusedEntries = faults.has('lost-tail') ? NEVER_PRUNE : config.unusedEntries

@@ -125,6 +125,15 @@ test('a refusal says when the key has forgotten whether the write happened', (t)
   t.like(collected.at(7, [replace]).verdicts, [{ result: 'refused', forgotten: true }])
 })
 
+test('a tombstone from below the floor does not prove that no later write happened', (t) => {
+  const key = new Key()
+  key.at(5, [put(ABSENT, 'a')])
+  key.at(6, [{ kind: 'delete', expects: 5, name: undefined }])
+  key.floor = 20
+  key.at(21, [put(ABSENT, 'b')])
+  t.like(key.at(22, [put(10, 'c')]).verdicts, [{ result: 'refused', forgotten: true }])
+})
+
 test("a coordinator's own proposal counts once, or is said to be unknown", (t) => {
   const key = new Key()
   const proposal = { ballot: 5, result: key.at(5, [add(1)]).verdicts[0] } as Proposal

@@ -56,6 +56,7 @@ export class Voter {
     const fault = replica.refusal(() => !ask.addsValue || liveCount(object) === 0)
     if (fault !== undefined) return this.#decline(from, ask, statusOf(fault))
     const vote: PendingVote = {
+      isPromise: phase === 'prepare',
       before: undefined,
       done: (failed) => {
         if (failed === undefined) this.#vote(from, ask, vote.before!)

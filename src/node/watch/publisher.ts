@@ -142,7 +142,7 @@ export class Publisher implements Service {
     for (const commit of commits) {
       const { rowKey, row, expiryMs } = commit
       if (row === undefined) continue
-      if (!this.#isFilling(commit)) this.#changed(rowKey, row)
+      if (!this.#isFilling(commit) && !isOnlyPromised(commit)) this.#changed(rowKey, row)
       this.#expiry?.committed(rowKey, row, expiryMs)
     }
     this.#flush()
@@ -451,4 +451,11 @@ function sizeOf({ range }: Subscription): number {
 /** With an allowance for the message itself. */
 function bytesOf(notices: readonly ChangeNotice[]): number {
   return notices.reduce((sum, { rowKey, bytes }) => sum + rowKey.length + bytes.length, 64)
+}
+
+/** A watch that read an atomic key at each promise would outbid the write that asked for it. */
+function isOnlyPromised({ operations }: KeyCommit): boolean {
+  for (const operation of operations)
+    if (operation.kind !== 'merge' || !operation.vote?.isPromise) return false
+  return operations.length > 0
 }

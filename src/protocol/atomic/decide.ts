@@ -97,9 +97,13 @@ export function decide(register: Register, candidates: readonly Candidate[], mom
   return { state, verdicts, writers, isChanged: state !== stored }
 }
 
-/** A key without a state may have had any write up to the floor, or up to the ballot of a removed value. */
+/**
+ * A key without a state may have had any write up to the floor, or up to the ballot of a removed value. So may one
+ * with a tombstone from below the floor: a restore can have brought it back after later ones were collected.
+ */
 function stateOf({ state, accepted }: Register, { floor, wallMs }: Moment): RegisterState {
-  if (state !== undefined) return state
+  if (state !== undefined)
+    return state.value === undefined && accepted <= floor ? { ...state, horizon: floor } : state
   const horizon = Math.max(accepted, floor)
   return { version: accepted, value: undefined, attributes: NOTHING, expiryMs: 0, wallMs, names: [], horizon }
 }
@@ -147,7 +151,8 @@ function successor(
   { ballot: version, wallMs }: Moment,
 ): RegisterState {
   const names = [...before.names, { id: id ?? UNNAMED, version }]
-  const horizon = names.length > limits.atomicNames ? names.shift()!.version : before.horizon
+  const dropped = names.length > limits.atomicNames ? names.shift()!.version : 0
+  const horizon = Math.max(before.horizon, dropped)
   return { version, value, attributes, expiryMs, wallMs, names, horizon }
 }
 

@@ -64,6 +64,8 @@ interface RowBefore {
 }
 
 export interface PendingVote {
+  /** It only promises a ballot, so the key's state stays as it is. */
+  readonly isPromise: boolean
   /** The queue sets it when it applies the merge. */
   before: RowBefore | undefined
   done(fault: LocalFault | 'refused' | undefined): void
