@@ -10,13 +10,13 @@ import {
   withoutExpired,
 } from '../../src/kernel/index.js'
 import {
+  ballotsIn,
   decodeRegister,
   encodeAccepted,
   encodePromise,
   encodeRemoved,
   joinRegisters,
   type RegisterState,
-  registerIn,
 } from '../../src/protocol/atomic/register.js'
 import { bytes } from '../model/messages.js'
 import { objectOf } from '../model/objects.js'
@@ -90,7 +90,7 @@ test('the removal of an expired value keeps both ballots', (t) => {
 })
 
 test('an ordinary object is no register', (t) => {
-  t.is(registerIn(objectOf('A', { value: 'v' })), undefined)
+  t.is(ballotsIn(objectOf('A', { value: 'v' })), undefined)
 })
 
 test('the stored bytes are frozen', (t) => {

@@ -1,5 +1,5 @@
 /** Wrong code that canaries put in the place of right code; only ever loaded by a patched module. */
-import { encodeAccepted, registerIn } from '../../src/protocol/atomic/register.js'
+import { ballotsIn, decodeRegister, encodeAccepted } from '../../src/protocol/atomic/register.js'
 import { readObject, readRow } from './object-reader.js'
 
 /** Last writer wins, by wall clock. */
@@ -48,6 +48,6 @@ function startOfSibling(row: Uint8Array, first: number, index: number): number {
 
 /** The object of an atomic key, with no promise beyond its accepted state. */
 export function withoutPromise(object: Uint8Array): Uint8Array {
-  const register = registerIn(object)
+  const register = ballotsIn(object) && decodeRegister(object)
   return register?.state === undefined ? object : encodeAccepted(register.accepted, register.state)
 }

@@ -4,7 +4,7 @@
  */
 import { liveCount } from '../../kernel/index.js'
 import { isAtomicRowKey } from '../../protocol/atomic/key-space.js'
-import { decodeRegister, encodePromise, registerIn } from '../../protocol/atomic/register.js'
+import { ballotsIn, encodePromise } from '../../protocol/atomic/register.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { sameDigest } from '../../protocol/membership/ring.js'
 import type { PendingVote } from '../../protocol/replica/key-queues.js'
@@ -45,7 +45,7 @@ export class Voter {
   ask(from: string, ask: AtomicAsk): void {
     const { replica, admission, holdsWrites } = this.#deps
     const { phase, rowKey, ballot } = ask
-    const isWrong = phase === 'accept' && decodeRegister(ask.object).accepted !== ballot
+    const isWrong = phase === 'accept' && ballotsIn(ask.object)?.accepted !== ballot
     if (isWrong || !isAtomicRowKey(rowKey) || (phase !== 'read' && ballot === 0))
       throw new WireError('a request for a vote is malformed')
     if (this.#isStale(ask) || holdsWrites()) return this.#decline(from, ask, ReplicaStatus.stale)
@@ -98,10 +98,9 @@ export class Voter {
     if (this.#isStale(ask)) return this.#decline(to, ask, ReplicaStatus.stale)
     const abstention = this.#abstention(ask.rowKey, before)
     if (abstention !== undefined) return this.#decline(to, ask, abstention)
-    const register = registerIn(before.object)
-    if (register === undefined) return this.#decline(to, ask, ReplicaStatus.unknown)
-    const { promised, accepted, state } = register
-    const hasState = state !== undefined
+    const ballots = ballotsIn(before.object)
+    if (ballots === undefined) return this.#decline(to, ask, ReplicaStatus.unknown)
+    const { promised, accepted, hasState } = ballots
     const isNews = hasState && ask.phase !== 'accept' && accepted !== ask.known
     const [{ id, step }, { floor }, status] = [ask, electorates, ReplicaStatus.ok]
     const object = isNews ? before.object! : NOTHING

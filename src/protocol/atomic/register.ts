@@ -39,6 +39,10 @@ export interface Register {
   readonly state: RegisterState | undefined
 }
 
+export interface Ballots extends Omit<Register, 'state'> {
+  readonly hasState: boolean
+}
+
 export const NAME_BYTES = 8
 
 export const NO_REGISTER: Register = { promised: 0, accepted: 0, state: undefined }
@@ -73,13 +77,15 @@ export function objectOfRead(current: AtomicValue | undefined, asOf: number): Ui
 
 /** The promise in a row's object; 0 if it is no register. */
 export function promiseIn(object: Uint8Array): number {
-  return registerIn(object)?.promised ?? 0
+  return ballotsIn(object)?.promised ?? 0
 }
 
 /** Undefined for an ordinary object. Only a build without atomic keys can have stored one under such a name. */
-export function registerIn(object: Uint8Array | undefined): Register | undefined {
+export function ballotsIn(object: Uint8Array | undefined): Ballots | undefined {
   try {
-    return decodeRegister(object)
+    // The names take most of the time of decoding, and a vote needs none.
+    const { promised, accepted, state } = readRegister(object, false)
+    return { promised, accepted, hasState: state !== undefined }
   } catch (error) {
     if (!(error instanceof KernelError)) throw error
     return undefined
@@ -95,6 +101,10 @@ export function joinRegisters(a: Register, b: Register): Register {
 
 /** Throws KernelError `bad-object` for an object that is no register. No bytes are a register without ballots. */
 export function decodeRegister(object: Uint8Array | undefined): Register {
+  return readRegister(object, true)
+}
+
+function readRegister(object: Uint8Array | undefined, withNames: boolean): Register {
   if (object === undefined || object.length === 0) return NO_REGISTER
   const reader = new Reader(object, 'bad-object')
   if (reader.byte() !== FORMAT || reader.byte() !== 0 || reader.byte() !== FORMAT) notARegister()
@@ -104,7 +114,7 @@ export function decodeRegister(object: Uint8Array | undefined): Register {
   const promised = readBallot(reader, PROMISED)
   const siblings = reader.varint()
   if (siblings > 1 || accepted > promised) notARegister()
-  const state = siblings === 1 ? readState(reader.within(reader.varint()), accepted) : undefined
+  const state = siblings === 1 ? readState(reader.within(reader.varint()), accepted, withNames) : undefined
   if (reader.left > 0) notARegister()
   return { promised, accepted, state }
 }
@@ -120,7 +130,7 @@ function readActor(reader: Reader, actor: Uint8Array): void {
   for (let at = 0; at < ACTOR_BYTES; at++) if (reader.byte() !== actor[at]) notARegister()
 }
 
-function readState(reader: Reader, accepted: number): RegisterState {
+function readState(reader: Reader, accepted: number, withNames: boolean): RegisterState {
   const flags = reader.byte()
   if ((flags & ~(TOMBSTONE | HAS_EXPIRY)) !== HAS_EXTENSIONS) notARegister()
   readActor(reader, ACCEPTED)
@@ -135,7 +145,7 @@ function readState(reader: Reader, accepted: number): RegisterState {
   const version = fields.varint()
   const horizon = fields.varint()
   const names: NamedWrite[] = []
-  while (fields.left > 0) names.push({ id: fields.take(NAME_BYTES), version: fields.varint() })
+  while (withNames && fields.left > 0) names.push({ id: fields.take(NAME_BYTES), version: fields.varint() })
   const value = flags & TOMBSTONE ? undefined : reader.take(reader.left)
   if (reader.left > 0) notARegister()
   return { version, value, attributes, expiryMs, wallMs, names, horizon }
