@@ -12,7 +12,7 @@ interface Load {
   readonly inFlight: number
   readonly keys: number
   readonly valueBytes: number
-  /** The clients that increment one key, each over a connection of its own. */
+  /** The clients that increment one key, each with connections of its own. */
   readonly counters: number
 }
 
@@ -33,11 +33,11 @@ export class Contender {
     this.#versions = new Float64Array(load.keys)
   }
 
-  /** Connects, and creates the keys. */
+  /** Connects, and creates the keys. Each client knows all nodes, and picks one as it does by default. */
   static async start(peer: Peer, load: Load): Promise<Contender> {
     const clients: PeerClient[] = []
     while (clients.length < Math.max(CONNECTIONS, load.counters))
-      clients.push(await peer.connect(clients.length))
+      clients.push(await peer.connect(clients.length, true))
     const contender = new Contender(peer, clients, load)
     await contender.#workers(load.inFlight, CONNECTIONS, async (number, registers) => {
       for (let key = number; key < load.keys; key += load.inFlight)

@@ -21,7 +21,7 @@ const given = options({
     undefined,
     'the folder of another build of Rotunda, whose plain puts and gets are measured too',
   ),
-  inFlight: option.whole(128, `requests in flight, over ${CONNECTIONS} connections`),
+  inFlight: option.whole(128, `requests in flight, from ${CONNECTIONS} clients`),
   counters: option.whole(64, 'clients that increment one key'),
   keys: option.whole(10_000, 'keys'),
   valueBytes: option.valueBytes(),
@@ -38,6 +38,7 @@ if (given.keys < given.inFlight)
 /** For a frozen node to catch up. */
 const RECOVER_MS = 5_000
 const PLAIN = ['get', 'put'] as const
+const plainLoad = { ...given, toAll: true }
 
 interface Line {
   readonly system: string
@@ -63,11 +64,11 @@ async function measureLoads(): Promise<object[]> {
     const contender = await Contender.start(peer, given)
     for (const row of given.only) lines.push({ system, row, run: (ms) => contender.run(row, ms) })
     running.push(contender)
-    if (system === 'rotunda') await addPlain(system, await Subject.start(peer, given))
+    if (system === 'rotunda') await addPlain(system, await Subject.start(peer, plainLoad))
     else running.push(peer)
   }
   const other = given.build && (await startSystem('rotunda', { build: given.build }))
-  if (other) await addPlain('other build', await Subject.start(other, given))
+  if (other) await addPlain('other build', await Subject.start(other, plainLoad))
 
   const settledMs = performance.now() + 1_000 * given.settle
   do for (const { run } of lines) await run(1_000 * given.seconds)
