@@ -66,10 +66,10 @@ async function rowsOf(kib: number, operations: number) {
     put: row('put', async (key) =>
       contexts.set(key, (await values.put(key, bytes, { context: contexts.get(key) ?? null })).context),
     ),
+    replace: row('replacing put', (key) => values.set(`${key}-replaced`, bytes)),
     change: row('change', (key) =>
       documents.change(key, { increment: { [counters[(changes++ * 7) % counters.length]!]: 1 } }),
     ),
-    get: row('get of a document', (key) => documents.get(key)),
     async check() {
       let sum = 0
       for (const key of workers) {
@@ -96,7 +96,7 @@ const [small, large] = [
   await rowsOf(10, given.operations),
   await rowsOf(100, Math.ceil(given.operations / 5)),
 ]
-const rows = [small.put, small.change, large.put, large.change, small.get]
+const rows = [small.put, small.replace, small.change, large.change]
 // The warm-up also fills the documents' lists of names.
 for (const row of [...rows, small.put, small.put, small.change, small.change, small.change]) await window(row)
 for (let round = 0; round < given.rounds; round++) for (const row of rows) row.costsUs.push(await window(row))

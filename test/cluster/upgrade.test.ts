@@ -328,6 +328,21 @@ testWith(
         break
       }
     }
+
+    // After going back the document is opaque to the old node. It stays whole, with the names of its changes.
+    const headers = { 'content-type': 'application/json', 'rotunda-operation': 'once' }
+    const change = () => http('PATCH', kv(urls[0]!, 'carts', 'k'), { headers, body: JSON.stringify(milk) })
+    const read = (index: number) => http('GET', kv(urls[index]!, 'carts', 'k'))
+    t.is((await change()).status, 204)
+    await mixed.exchange(1, PREVIOUS)
+    await mixed.untilInUse(PREVIOUS.wire, 1)
+    t.is((await read(1)).headers['content-type'], 'application/vnd.rotunda.document')
+    t.is(`${(await read(0)).body}`, '{"items":{"milk":1}}')
+    t.is((await change()).status, 400)
+    await mixed.exchange(1)
+    await mixed.untilInUse(WIRE, 1)
+    t.is((await change()).status, 204)
+    t.is(`${(await read(1)).body}`, '{"items":{"milk":1}}')
     t.deepEqual(mixed.faults, [])
   },
 )
