@@ -81,6 +81,8 @@ export interface NodeOptions {
   readonly gcAfterMs?: number
   /** The same for atomic keys. Default `limits.atomicRestMs`. */
   readonly atomicRestMs?: number
+  /** Never forwards a request for an atomic key. That is safe, and makes rounds collide. Default: false. */
+  readonly atomicAllLead?: boolean
   /** An expired value stays on the disks this long; default `limits.expiryGraceMs`. */
   readonly expiryGraceMs?: number
   /** Expired values wait for every member and every hint, as they do below wire version 11. */
@@ -160,6 +162,7 @@ export type RunningOptions = Pick<
   | 'gcEveryMs'
   | 'gcAfterMs'
   | 'atomicRestMs'
+  | 'atomicAllLead'
   | 'expiryGraceMs'
   | 'expiryAsksAll'
   | 'inlineObjectBytes'

@@ -204,6 +204,7 @@ export class RunningNode implements NodeServices {
       admission: requests.admission,
       startupMembers: this.startupMembers,
       durability: options.durability,
+      allLead: options.atomicAllLead === true,
       holdsWrites: () => membershipService.holdsWrites,
       suspect: (rowKey) => this.rebuilder.suspect(rowKey),
       refusedForUpgrade: () => this.atomicAvailability.refused(),

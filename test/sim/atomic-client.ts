@@ -35,6 +35,8 @@ interface Write {
 
 export class AtomicClient {
   readonly name: string
+  /** If set, it asks only this node, and with the longest timeout. */
+  host: SimHost | undefined
   readonly #deps: ClientWorld
   readonly #prng: Prng
   readonly #check: AtomicCheck
@@ -57,9 +59,9 @@ export class AtomicClient {
     return this.#known.get(key)
   }
 
-  get(key: string, done: (isAnswered: boolean) => void, host = this.#anyHost()): void {
+  get(key: string, done: (isAnswered: boolean) => void): void {
     const start = this.#check.step()
-    this.#send(host, key, { kind: 'get' }, (outcome, words) => {
+    this.#send(this.#anyHost(), key, { kind: 'get' }, (outcome, words) => {
       if (outcome?.status !== 'ok' || outcome.result !== 'read') return done(false)
       const action = { kind: 'read', found: this.#learn(key, outcome.current) } as const
       this.#check.history(key).read({ words, action, start, answer: this.#check.answered() })
@@ -153,6 +155,7 @@ export class AtomicClient {
 
   #anyHost(): SimHost {
     const { world } = this.#deps
+    if (this.host !== undefined) return this.host
     const up = world.up()
     return this.#prng.pick(up.length > 0 && this.#prng.chance(0.9) ? up : world.hosts)
   }
@@ -187,7 +190,7 @@ export class AtomicClient {
         this.#checkExpiry(what, outcome.current, earliestWallMs)
       end(isLost ? undefined : outcome)
     }
-    const timeoutMs = this.#prng.pick(TIMEOUTS_MS)
+    const timeoutMs = this.host === undefined ? this.#prng.pick(TIMEOUTS_MS) : Math.max(...TIMEOUTS_MS)
     const request = { bucket: Buffer.from(ATOMIC_BUCKET), key: Buffer.from(key), operation }
     this.#caller.ask<AtomicDone>(
       { host, what, timeoutMs, answered, silence: () => end(undefined) },

@@ -66,6 +66,8 @@ export class SimDisk {
   ioErrors = 0
   /** Added to every operation. */
   slowMs = 0
+  /** Added to the next write. Later ones wait behind it, and reads do not. */
+  nextWriteStallMs = 0
   /** Added to every sync. */
   slowSyncMs = 0
   /** A read returns the state at the time of the call, but completes up to this much later while writes go on. */

@@ -255,7 +255,9 @@ export class SimEngine implements Engine {
   /** Batches reach the log in the order of the calls. */
   #inOrder(run: () => void): void {
     const now = this.#process.timeline.nowMs
-    const dueMs = now + 0.01 + this.#prng.exponential(WRITE_MS) + this.#disk.slowMs
+    const dueMs =
+      now + 0.01 + this.#prng.exponential(WRITE_MS) + this.#disk.slowMs + this.#disk.nextWriteStallMs
+    this.#disk.nextWriteStallMs = 0
     this.#lastWriteMs = Math.max(this.#lastWriteMs + 1e-6, dueMs)
     this.#at(this.#lastWriteMs - now, 'write', run)
   }

@@ -31,6 +31,10 @@ export class Fabric {
   readonly #dark = new Set<string>()
   /** Counts only those that were detected. */
   damagedFrames = 0
+  /** If set, it gets every frame, and sends it or parts of it (message-filter.ts). */
+  intercept:
+    | ((frame: Uint8Array, from: string, to: string, send: (frame: Uint8Array) => void) => void)
+    | undefined
 
   constructor(timeline: Timeline, prng: Prng, sizes: FabricSizes) {
     this.timeline = timeline

@@ -126,7 +126,12 @@ export class SimNetwork implements Network {
     const windowBytes = channel === 'data' ? dataWindowBytes : controlWindowBytes
     // The real window is never smaller than the largest frame; here it may be, and then takes it when it is empty.
     if (pipe.unreadBytes > 0 && pipe.unreadBytes + frame.length > windowBytes) return 'full'
-    pipe.send(frame, inOrder)
+    const { intercept } = this.fabric
+    if (intercept === undefined) pipe.send(frame, inOrder)
+    else
+      intercept(frame, this.address, connection.otherEnd(end).network.address, (part) =>
+        pipe.send(part, inOrder),
+      )
     return 'sent'
   }
 

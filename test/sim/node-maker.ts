@@ -40,6 +40,7 @@ export function makeNode(config: Config): NodeMaker {
       pruneAfterMs: config.gcAfterMs,
       ...(config.sessions ? { expiryGraceMs: EXPIRY_GRACE_MS, expiryAsksAll: !config.leavesOut } : {}),
       ...(config.atomicClients > 0 ? { expiryGraceMs: EXPIRY_GRACE_MS, atomicRestMs: config.gcAfterMs } : {}),
+      ...(config.allLead ? { atomicAllLead: true } : {}),
       resumesChangeLog: config.watchers + config.atomicWatchers > 0,
       changeLogBytes: config.changeLogBytes,
       watchQueueKeys: config.watchQueueKeys,

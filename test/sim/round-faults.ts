@@ -3,6 +3,7 @@
  * milliseconds, so the faults of the nemesis seldom meet one.
  */
 import type { SimHost } from './host.js'
+import { filterMessages } from './message-filter.js'
 import type { Prng } from './prng.js'
 import type { World } from './world.js'
 
@@ -15,6 +16,8 @@ type Way = readonly [from: SimHost, to: SimHost]
 export class RoundFaults {
   readonly #world: World
   readonly #prng: Prng
+  /** Whether the requests of a phase get into trouble, by coordinator, round and step. */
+  readonly #phases = new Map<string, boolean>()
   #isOn = false
 
   constructor(world: World, prng: Prng) {
@@ -23,11 +26,19 @@ export class RoundFaults {
   }
 
   start(): void {
+    const { config, fabric } = this.#world
     this.#isOn = true
+    if (config.troubledPhases > 0)
+      filterMessages(
+        fabric,
+        (message, from, _, send) =>
+          message.type === 'atomicAsk' && this.#takes(`${from} ${message.id} ${message.step}`, send),
+      )
   }
 
   stop(): void {
     this.#isOn = false
+    filterMessages(this.#world.fabric, undefined)
   }
 
   /** Called when the host writes the row of an atomic key. */
@@ -37,6 +48,16 @@ export class RoundFaults {
     this.#later(this.#prng.pick([0, this.#prng.exponential(AFTER_MS)]), () => {
       if (this.#isOn && host.state === 'up') fault()
     })
+  }
+
+  /** Most requests of a troubled phase are lost. Without tombstone GC, which needs them in order, some come late. */
+  #takes(phase: string, send: () => void): boolean {
+    const { troubledPhases, gcEveryMs } = this.#world.config
+    const isTroubled = this.#phases.get(phase) ?? this.#prng.chance(troubledPhases)
+    this.#phases.set(phase, isTroubled)
+    if (!isTroubled || this.#prng.chance(0.3)) return false
+    if (gcEveryMs === 0 && this.#prng.chance(0.8)) this.#later(this.#prng.pick(LENGTHS_MS), send)
+    return true
   }
 
   /** Processes and disks fail only in ways that the seed has. */
@@ -55,6 +76,7 @@ export class RoundFaults {
       () => this.#stallDisk(this.#prng.pick(hosts)),
       ...(config.faults.has('kill') ? [() => this.#crash(host, 'is killed')] : []),
       ...(config.faults.has('power-cut') ? [() => this.#crash(host, 'loses power')] : []),
+      ...(config.faults.has('blackout') ? [() => this.#blackout()] : []),
       ...(mayLose ? [() => this.#crash(host, 'loses its database')] : []),
     ]
   }
@@ -84,6 +106,10 @@ export class RoundFaults {
     this.#later(this.#prng.pick([5, 20]), () => {
       disk.slowMs = 0
     })
+  }
+
+  #blackout(): void {
+    for (const host of this.#world.up()) this.#crash(host, 'loses power')
   }
 
   #crash(host: SimHost, how: 'is killed' | 'loses power' | 'loses its database'): void {

@@ -45,6 +45,17 @@ export const FAULTS = [
 
 export type Fault = (typeof FAULTS)[number]
 
+const ATOMIC_RACES = [
+  'late-accept',
+  'late-commit',
+  'half-refilled',
+  'lost-promise',
+  'cutover',
+  'overtaken-accept',
+] as const
+
+export type AtomicRace = (typeof ATOMIC_RACES)[number]
+
 export interface Config {
   readonly seed: number
   readonly nodes: number
@@ -162,6 +173,12 @@ export interface Config {
   readonly atomicWatchers: number
   /** The chance of a short fault when a node writes the row of an atomic key. */
   readonly roundFaults: number
+  /** Share of the phases of rounds whose requests are lost or late. */
+  readonly troubledPhases: number
+  /** Each node runs the rounds for the requests that it gets, so that rounds collide all the time. */
+  readonly allLead: boolean
+  /** A script takes the place of the clients of atomic keys. */
+  readonly atomicRace: AtomicRace | 'none'
   /** Two members are cut off, and the others are asked to remove them. */
   readonly removesMinority: boolean
   /** Clients of documents, and their requests in all. They use `keys`, `thinkMs`, `retries` and `deletes`. */
@@ -255,7 +272,8 @@ export function configure(seed: number, overrides: ConfigOverrides = {}): Config
   }
   if (seed >= DOCUMENTS_FROM && seed < DOCUMENTS_FROM + 1_000_000)
     return apply(documentsOf(config), overrides)
-  if (seed >= ATOMIC_FROM && seed < ATOMIC_FROM + 1_000_000) return apply(atomicOf(config), overrides)
+  if (seed >= ATOMIC_FROM && seed < ATOMIC_FROM + 1_000_000)
+    return apply(atomicOf(config), { ...raceOf(seed), ...overrides })
   return apply({ ...config, ...watchersOf(config), ...absenceOf(config), ...clonesOf(config) }, overrides)
 }
 
@@ -593,7 +611,38 @@ const NO_ATOMIC_KEYS = {
   atomicThinkMs: 0,
   atomicWatchers: 0,
   roundFaults: 0,
+  troubledPhases: 0,
+  allLead: false,
+  atomicRace: 'none',
   removesMinority: false,
+} as const
+
+/** No plain writes, no changes of the cluster, and no faults but those that a seed adds for atomic keys. */
+export const ONLY_ATOMIC_KEYS: ConfigOverrides = {
+  ...NO_ATOMIC_KEYS,
+  atomicClients: 1,
+  only: [],
+  durability: 'fsync',
+  clients: 0,
+  writes: 0,
+  changes: 0,
+  copies: [],
+  cores: 0,
+  splits: 0,
+  islands: false,
+  backups: 0,
+}
+
+/** The cluster that the script of this race needs (scenarios/atomic-races.ts). */
+export function clusterFor(atomicRace: AtomicRace): ConfigOverrides {
+  const n = atomicRace === 'lost-promise' ? 5 : 3
+  const quiet = { clocksApartMs: 0, exchangeEveryMs: 30_000, gcEveryMs: 0, linkMs: 1 }
+  return { ...ONLY_ATOMIC_KEYS, ...quiet, nodes: 5, n, allLead: true, atomicRace }
+}
+
+/** One seed in fifty is a race. */
+function raceOf(seed: number): ConfigOverrides {
+  return seed % 50 === 0 ? clusterFor(ATOMIC_RACES[(seed / 50) % ATOMIC_RACES.length]!) : {}
 }
 
 /**
@@ -630,7 +679,7 @@ function atomicOf(drawn: Config): Config {
     weakWrites: false,
     largeValues: false,
     exchangeEveryMs: prng.pick([500, 2_000, 2_000, 5_000]),
-    gcEveryMs: prng.pick([100, 400]),
+    gcEveryMs: prng.pick([0, 100, 100, 400]),
     changes: moves ? prng.pick([0, 1, 1, 2]) : 0,
     copies: moves ? prng.shuffled(others).slice(0, prng.pick([0, 0, 1, 2])) : [],
     cores: moves ? prng.pick([0, 0, 0, 1]) : 0,
@@ -648,6 +697,8 @@ function atomicOf(drawn: Config): Config {
     atomicThinkMs: removesMinority ? PATIENT_MS : prng.pick([1, 10, 100]),
     atomicWatchers: prng.pick([0, 0, 1, 2]),
     roundFaults: prng.pick([0, 0.01, 0.03, 0.1]),
+    troubledPhases: prng.pick([0, 0, 0.1, 0.3]),
+    allLead: prng.chance(0.5),
     removesMinority,
   }
 }

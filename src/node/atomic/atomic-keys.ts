@@ -39,6 +39,8 @@ export interface AtomicKeysDeps extends VoterDeps, FirstUseDeps {
   readonly coordinator: Pick<Coordinator, 'takeForward'>
   readonly startupMembers: { readonly isTooSmall: boolean }
   refusedForUpgrade(): void
+  /** See `NodeOptions.atomicAllLead`. */
+  readonly allLead: boolean
   wireInUse(): number
   wireWith(peer: string): number
 }
@@ -159,7 +161,7 @@ export class AtomicKeys implements Service {
     }
     if (this.#unanswered >= limits.requestsInFlight) return done({ ...OVERLOADED, begun: false })
     this.#unanswered++
-    const mayPropose = leads || this.#ownersAhead(rowKey).length === 0
+    const mayPropose = leads || this.#deps.allLead || this.#ownersAhead(rowKey).length === 0
     const request = { rowKey, operation, id: idOf(operation), proposals: NONE, deadlineMs, mayPropose, done }
     const mayBeRead = operation.kind !== 'increment' && holders.includes(membership.self)
     if (mayPropose || mayBeRead) this.#enqueue(request)

@@ -1,5 +1,5 @@
-/** Bugs in the rounds of atomic keys. The comment at each focus says what has to happen. */
-import type { ConfigOverrides } from '../swarm.js'
+/** Bugs in the rounds of atomic keys. */
+import { type ConfigOverrides, clusterFor, ONLY_ATOMIC_KEYS } from '../swarm.js'
 import type { Canary, Patch } from './canary.js'
 
 const ROUND = 'src/protocol/atomic/round.js'
@@ -7,33 +7,20 @@ const DECIDE = 'src/protocol/atomic/decide.js'
 const ELECTORATE = 'src/protocol/atomic/electorate.js'
 const VOTER = 'src/node/atomic/voter.js'
 
-/** Three nodes and one hot key, with faults only in the middle of rounds. */
+/** Three nodes that all lead one hot key. */
 const HOT: ConfigOverrides = {
+  ...ONLY_ATOMIC_KEYS,
   nodes: 3,
   n: 3,
-  only: [],
-  durability: 'fsync',
-  clients: 0,
-  writes: 0,
-  changes: 0,
-  copies: [],
-  cores: 0,
-  splits: 0,
-  islands: false,
-  backups: 0,
+  allLead: true,
   calmMs: 400,
   atomicClients: 6,
   atomicKeys: 1,
   atomicRequests: 300,
   atomicThinkMs: 10,
-  atomicWatchers: 0,
-  roundFaults: 0.1,
-  removesMinority: false,
 }
 
-/** Several nodes take themselves for the first reachable owner. */
-const RIVALS: ConfigOverrides = { ...HOT, only: ['partition-bridge', 'partition-ring', 'kill'] }
-const LOSSES: ConfigOverrides = { ...HOT, only: ['wipe', 'partition-bridge'], calmMs: 1_000 }
+const RIVALS: ConfigOverrides = { ...HOT, troubledPhases: 0.3, gcEveryMs: 0 }
 
 function canary(name: string, description: string, focus: ConfigOverrides, ...patches: Patch[]): Canary {
   return { name, description, breaks: ['atomic', 'A7'], patches, focus, rare: true, from: 14_000_001 }
@@ -57,7 +44,7 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
   canary(
     'unsettled-read',
     'A read trusts a majority with one accepted ballot, and ignores their promises.',
-    RIVALS,
+    clusterFor('overtaken-accept'),
     patch(ROUND, 'return promised === accepted;', 'return true;'),
     patch(ROUND, 'one.promised !== other.promised || ', ''),
   ),
@@ -80,7 +67,7 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
   canary(
     'local-promise',
     'Transfers, refills and repair carry the accepted state, and not the promise.',
-    LOSSES,
+    clusterFor('lost-promise'),
     patch(
       'src/protocol/replica/key-queues.js',
       'const incoming = object ?? operation.object;',
@@ -95,7 +82,7 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
   canary(
     'one-list',
     'A read of a moving partition counts in only one list of owners.',
-    { ...RIVALS, nodes: 4, n: 1, changes: 0, copies: [3, 2], partitions: 8 },
+    clusterFor('cutover'),
     patch(
       ROUND,
       'return shortList(this.#outlook.electorate, counts) === undefined;',
@@ -105,32 +92,32 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
   canary(
     'early-vote',
     'An owner votes while it is refilled.',
-    LOSSES,
+    clusterFor('half-refilled'),
     patch(VOTER, 'membership.own.incomplete || ', ''),
     patch(ELECTORATE, 'facts[at]?.incomplete !== false', 'false'),
   ),
   canary(
     'unsynced',
     'An owner in a buffered mode votes before its row is on the disk.',
-    { ...HOT, durability: 'buffered', only: ['kill', 'power-cut', 'blackout'] },
+    { ...HOT, durability: 'memory', only: ['blackout'], roundFaults: 0.03 },
     patch(VOTER, 'durable: true,', 'durable: false,'),
   ),
   canary(
     'no-boots',
     'Requests for votes do not name the boots and revisions of the owners.',
-    LOSSES,
+    clusterFor('late-accept'),
     patch(ELECTORATE, 'for (const one of facts) {', 'for (const one of []) {'),
   ),
   canary(
     'early-refill',
     'An owner is refilled from peers that do not know of its loss yet.',
-    LOSSES,
+    clusterFor('late-commit'),
     patch('src/node/atomic/adoptions.js', 'mayRefillFrom(peer) {', 'mayRefillFrom(peer) { return true;'),
   ),
   canary(
     'no-floor',
     'Tombstone GC drops the row of an atomic key whose promise is above the floor.',
-    { ...HOT, only: ['kill'], clocksApartMs: 3_600_000, gcAfterMs: 0, calmMs: 1_000 },
+    { ...HOT, clocksApartMs: 3_600_000, gcEveryMs: 100, gcAfterMs: 0, calmMs: 1_500, atomicKeys: 3 },
     patch('src/protocol/atomic/floor.js', ' && promiseIn(object) <= floorOf(state)', ''),
   ),
   canary(
@@ -142,19 +129,19 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
   canary(
     'no-names',
     'The repeat of a write is not recognised by its name.',
-    HOT,
+    RIVALS,
     patch(DECIDE, 'const named = id && ', 'const named = undefined && '),
   ),
   canary(
     'no-horizon',
     'A write whose name is forgotten counts as refused.',
-    { ...HOT, roundFaults: 0 },
+    HOT,
     patch(DECIDE, 'expects !== ABSENT && state.horizon > expects', 'false'),
   ),
   canary(
     'remove-two',
     'A majority of the owners of a key is removed while it is only cut off.',
-    { ...HOT, nodes: 5, removesMinority: true, roundFaults: 0, atomicKeys: 3, atomicThinkMs: 600 },
+    { ...HOT, nodes: 5, removesMinority: true, atomicKeys: 3, atomicThinkMs: 600 },
     patch('src/protocol/atomic/removals.js', 'if (!usesAtomicKeys(state))', 'if (true)'),
   ),
 ]

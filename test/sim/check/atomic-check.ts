@@ -1,4 +1,5 @@
 /** The histories of all atomic keys, and their rows: a ballot stands for one state, and no replica goes back. */
+import { createHash } from 'node:crypto'
 import { readRow } from '../object-reader.js'
 import type { World } from '../world.js'
 import { AtomicHistory } from './atomic-history.js'
@@ -28,11 +29,12 @@ export function readAtomicRow(row: Uint8Array): AtomicRow {
   const { clock, siblings } = readRow(row).object
   const ballotOf = (name: string) => clock.highest(clock.actors.find((actor) => actor.startsWith(name)) ?? '')
   const [sibling] = siblings
-  const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex')
+  const digest = (bytes: Uint8Array) => createHash('md5').update(bytes).digest('hex').slice(0, 12)
   return {
     promised: ballotOf(PROMISED),
     accepted: ballotOf(ACCEPTED),
-    state: sibling && `'${Buffer.from(sibling.value)}' ${sibling.expiryMs ?? 0} ${hex(sibling.extensions)}`,
+    state:
+      sibling && `'${Buffer.from(sibling.value)}' ${sibling.expiryMs ?? 0} ${digest(sibling.extensions)}`,
     isLive: sibling?.tombstone === false,
   }
 }

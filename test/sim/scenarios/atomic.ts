@@ -12,6 +12,7 @@ import type { RunUntil } from '../final-phase.js'
 import type { SimHost } from '../host.js'
 import type { Prng } from '../prng.js'
 import { RoundFaults } from '../round-faults.js'
+import { AtomicRaceScenario } from './atomic-races.js'
 import { ScenarioScheduler } from './scheduler.js'
 
 const TTLS_MS = [20, 100, 400, 2_000]
@@ -44,6 +45,7 @@ export class AtomicScenario {
   readonly #watchers: AtomicWatcher[] = []
   /** Makes the requests after the faults. */
   readonly #last: AtomicClient
+  #race: AtomicRaceScenario | undefined
   #hot: readonly Key[]
   #resting: readonly Key[]
   #left: number
@@ -72,13 +74,18 @@ export class AtomicScenario {
   }
 
   get isDone(): boolean {
+    if (this.#race !== undefined) return this.#race.isDone
     return this.#left <= 0 || this.#deps.world.timeline.nowMs > this.#untilMs
   }
 
   start(): void {
     const prng = this.#prng
-    const { atomicClients, atomicWatchers, clocksApartMs } = this.#deps.world.config
+    const { atomicClients, atomicWatchers, atomicRace, clocksApartMs } = this.#deps.world.config
     this.#setClocks(clocksApartMs)
+    if (atomicRace !== 'none') {
+      this.#race = new AtomicRaceScenario(this.#deps, prng.split('race'), this.#check)
+      return this.#race.start(atomicRace)
+    }
     this.#untilMs = this.#deps.world.timeline.nowMs + LONGEST_MS
     this.#faults.start()
     const habits: Habits = {
@@ -113,9 +120,7 @@ export class AtomicScenario {
     if (lasting === undefined) return true
     const isServed =
       this.#awaitWatchers(runUntil) &&
-      world.hosts.every((host) =>
-        this.#serves(runUntil, `a get at ${host.name}`, (done) => this.#last.get(lasting, done, host)),
-      ) &&
+      world.hosts.every((host) => this.#servesAt(runUntil, host, lasting)) &&
       this.#serves(runUntil, `a put of ${lasting}`, (done) => this.#put(this.#last, lasting, 0, done)) &&
       others.every((key) => this.#serves(runUntil, `a write of ${key}`, (done) => this.#end(key, done)))
     if (!isServed) return false
@@ -191,6 +196,13 @@ export class AtomicScenario {
   #end(key: string, done: (isWritten: boolean) => void): void {
     if (this.#last.known(key) !== undefined && this.#prng.chance(0.5)) this.#last.delete(key, done)
     else this.#put(this.#last, key, TTLS_MS[0]!, done)
+  }
+
+  #servesAt(runUntil: RunUntil, host: SimHost, key: string): boolean {
+    this.#last.host = host
+    const isServed = this.#serves(runUntil, `a get at ${host.name}`, (done) => this.#last.get(key, done))
+    this.#last.host = undefined
+    return isServed
   }
 
   /** Makes the request until it succeeds. */
