@@ -142,3 +142,9 @@ test("a coordinator's own proposal counts once, or is said to be unknown", (t) =
   key.churn(10)
   t.deepEqual(key.at(99, [add(1)], [proposal]).verdicts, ['unknown'])
 })
+
+test('increments wait if the floor has passed the ballot', (t) => {
+  const key = Object.assign(new Key(), { floor: 7 })
+  key.at(5, [add(1)])
+  t.deepEqual(results(key.at(6, [add(1), add(1), add(1)])), ['later', 'later', 'later'])
+})

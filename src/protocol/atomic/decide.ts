@@ -174,7 +174,9 @@ function count(
   if (start === undefined)
     return { state, results: increments.map(() => ({ result: 'uncountable', why: 'no-integer' })) }
   let sum = start
-  const sums = increments.slice(0, moment.ballot - Math.max(state.version, moment.floor)).map(({ by }) => {
+  // A voter outside the majority may have told of a floor above the ballot.
+  const room = Math.max(0, moment.ballot - Math.max(state.version, moment.floor))
+  const sums = increments.slice(0, room).map(({ by }) => {
     if (!Number.isSafeInteger(sum + by)) return undefined
     sum += by
     return sum
