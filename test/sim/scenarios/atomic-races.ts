@@ -99,6 +99,8 @@ export class AtomicRaceScenario {
     this.#held.length = 0
     this.#release()
     yield* this.#refill(b)
+    // B is let in again only once the others have given up on A.
+    yield PATIENCE_MS
     yield* this.#get(c)
   }
 
