@@ -53,6 +53,20 @@ test('a repeat is refused after a put since its first attempt, but not after an 
   }
 })
 
+test('a repeat does not bring back a document that was deleted since its first attempt', (t) => {
+  const [since, earlier] = [new DocumentReplica('a'), new DocumentReplica('b')]
+  t.deepEqual(
+    repeated(since, true, () => since.delete()),
+    ['REPEAT_TOO_LATE', undefined, undefined],
+  )
+  change(earlier, 1)
+  earlier.delete()
+  t.deepEqual(
+    repeated(earlier, false, () => {}),
+    [undefined, undefined, 1],
+  )
+})
+
 test('the age reaches the owner to which a change is forwarded', (t) => {
   const order = { ...LATE, wallMs: 1, expiryMs: undefined, maxValueBytes: limits.valueBytes }
   const ages = [undefined, 0, 1_234, Number.MAX_SAFE_INTEGER].map(

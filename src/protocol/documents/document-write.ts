@@ -98,7 +98,7 @@ export class DocumentWrite implements Deriver {
     const counter = highestCounter(clock, actor)
     const [lastMark, mark] = [markOf(actor, counter), markOf(actor, counter + 1)]
     const begun = beginWrite(base.document, { node, lastMark, mark, isInformed: this.isInformed })
-    const late = orders.filter((order) => isTooLate(order, base, this.#rules.keptNames))
+    const late = orders.filter((order) => isTooLate(order, base, siblings, this.#rules.keptNames))
     const timely = late.length === 0 ? orders : orders.filter((order) => !late.includes(order))
     let { applied, encoded } = this.#apply(timely, begun, false)
     if (applied.some(({ maxValueBytes }) => encoded.value.length > maxValueBytes))
@@ -201,15 +201,18 @@ function baseOf(live: readonly Sibling[]): Base {
   }
 }
 
-/** True for a repeat whose first attempt may be part of `base`, although its name is not. */
+/** True for a repeat whose first attempt may be part of `base`, or deleted, although its name is not there. */
 function isTooLate(
   { ageMs, wallMs, operation }: ChangeOrder,
   { document, versions }: Base,
+  siblings: readonly Sibling[],
   keptNames: number,
 ): boolean {
   if (ageMs === undefined || knowsName(document, nameOf(operation))) return false
   const sinceMs = wallMs - ageMs - limits.repeatClockMarginMs
   if (mayHaveForgotten(document, sinceMs, keptNames)) return true
+  // A delete drops all names too. The repeat would bring back what it removed.
+  if (siblings.some((sibling) => sibling.tombstone && sibling.wallMs >= sinceMs)) return true
   // A put drops all names, and may keep the counts that its writer had read.
   const isOlder = versions.some((version) => version.wallMs < sinceMs) || hasNameBefore(document, sinceMs)
   return document.origin !== 0 && !isOlder
