@@ -90,6 +90,21 @@ test('a set keeps the order of an array that was set, and each added member once
   t.deepEqual(a.json, { tags: [] })
 })
 
+test('removals that share a write match elements in any spelling, and a refused one takes none', (t) => {
+  const replica = new DocumentReplica('a')
+  replica.put('{"list":[1,1.0,-0,-7,20,2e1,{"b":1,"a":2},30,4.0],"text":"a"}')
+  const refusals = replica.write([
+    { change: { remove: { list: [1, 0] } } },
+    { change: { remove: { list: [30], text: [1] } } },
+    { change: { remove: { list: [20, -7, { a: 2, b: 1 }] } } },
+  ])
+  t.deepEqual(
+    refusals.map((refusal) => refusal?.code),
+    [undefined, 'WRONG_TYPE', undefined],
+  )
+  t.deepEqual(replica.texts, ['{"list":[30,4.0],"text":"a"}'])
+})
+
 test('a change that does not fit a field is refused whole, and names the field', (t) => {
   const { a } = pair({ set: { cart: { 'a.b': 'text', n: 1 } } })
   const before = a.row

@@ -144,11 +144,7 @@ class Edit {
   /** An array that was set loses the members under its own dot, since the rest of it is no new value. */
   remove(field: Field, members: readonly Json[]): Field {
     const gone = new Set(members.map(memberText))
-    const cells = field.cells.map((cell) =>
-      cell.text.startsWith('[')
-        ? { ...cell, text: arrayOf(elementsOf(cell.text).filter((element) => !gone.has(asMember(element)))) }
-        : cell,
-    )
+    const cells = field.cells.map((cell) => (cell.text.startsWith('[') ? withoutMembers(cell, gone) : cell))
     return this.#withMembers({ ...field, cells }, [...gone], EMPTY_FIELD)
   }
 
@@ -176,6 +172,19 @@ const TYPE_NAMES: Readonly<Record<Exclude<FieldType, 'missing' | 'null'>, string
   number: 'a number',
   text: 'a text',
   boolean: 'a boolean',
+}
+
+/** The changes of one write pass their cells on. So a long array is parsed once, and not for each removal. */
+const parsedArrays = new WeakMap<Cell, readonly { element: string; member: string }[]>()
+
+function withoutMembers(array: Cell, gone: ReadonlySet<string>): Cell {
+  const parsed =
+    parsedArrays.get(array) ??
+    elementsOf(array.text).map((element) => ({ element, member: asMember(element) }))
+  const left = parsed.filter(({ member }) => !gone.has(member))
+  const cell = { ...array, text: arrayOf(left.map(({ element }) => element)) }
+  parsedArrays.set(cell, left)
+  return cell
 }
 
 function withCell(field: Field, cell: Cell): Field {

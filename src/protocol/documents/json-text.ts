@@ -8,6 +8,7 @@ import { isObject, type Json, tooDeep } from './change.js'
 import { CELL, type Field, fieldOf, NO_FIELDS, newCell, ORIGIN } from './fields.js'
 
 const NOT_ASCII = /[\u0080-\uffff]/
+const EXACT_INTEGER = /^-?[1-9]\d{0,14}$/
 
 export function textOf(json: Json): string {
   const text = JSON.stringify(json)
@@ -28,7 +29,8 @@ export function memberText(member: Json): string {
 
 /** The text that an element of an array has as a member. Throws KernelError if it is no JSON. */
 export function asMember(element: string): string {
-  return element.startsWith('"') && !element.includes('\\') ? element : memberText(parsed(element))
+  const isCanonical = element.startsWith('"') ? !element.includes('\\') : EXACT_INTEGER.test(element)
+  return isCanonical ? element : memberText(parsed(element))
 }
 
 /** The texts of an array's elements. */
