@@ -1,6 +1,7 @@
 import test from 'ava'
 import { limits } from '../../src/common/limits.js'
 import {
+  decodeObject,
   makeRowKey,
   objectClock,
   objectDigest,
@@ -11,6 +12,7 @@ import {
   siblingCount,
   unusedEntries,
 } from '../../src/kernel/index.js'
+import { showDocuments, visibleVersions } from '../../src/protocol/documents/versions.js'
 import {
   ActorSource,
   type KeyEffect,
@@ -18,6 +20,7 @@ import {
   KeyQueues,
   type RowMemory,
 } from '../../src/protocol/replica/key-queues.js'
+import { DocumentReplica, START_MS } from '../model/document-replica.js'
 import { objectOf, putRow, valuesOf } from '../model/objects.js'
 
 const NOTHING = new Uint8Array(0)
@@ -362,4 +365,39 @@ test('an owner that lost its row takes what is left of an object whose clock was
   const [made] = rowsOf(queues)
   t.deepEqual(valuesOf(rowObject(made!.row)), ['v20'])
   t.is(unusedEntries(rowObject(made!.row)), 0)
+})
+
+/** A replica whose only change adds `n` to a count. An expiry of 0 is never. */
+function counted(n: number, expiryMs: number, nowMs = START_MS): DocumentReplica {
+  const replica = new DocumentReplica(`counts ${n}`)
+  replica.nowMs = nowMs
+  replica.write([{ change: { increment: { n } }, expiryMs }])
+  return replica
+}
+
+/** The values and expiries that a reader is shown at `nowMs`, after a merge of the two. */
+function shownAfterMerge(stored: DocumentReplica, incoming: DocumentReplica, nowMs: number) {
+  const queues = newQueues()
+  queues.submit(KEY, merge(1, incoming.object), () => stored.row, [])
+  const { siblings } = decodeObject(visibleVersions(rowObject(rowsOf(queues)[0]!.row), nowMs, false))
+  return showDocuments(siblings).map(({ value, expiryMs }) => [Buffer.from(value).toString(), expiryMs])
+}
+
+const [EARLY_MS, LATE_MS] = [START_MS + 1_000, START_MS + 2_000]
+
+test('a document keeps the changes of a concurrent version with an earlier expiry', (t) => {
+  for (const lastMs of [LATE_MS, undefined]) {
+    const [short, long] = [counted(1, EARLY_MS), counted(10, lastMs ?? 0)]
+    t.deepEqual(shownAfterMerge(short, long, EARLY_MS), [['{"n":11}', lastMs]])
+    t.deepEqual(shownAfterMerge(long, short, EARLY_MS), [['{"n":11}', lastMs]])
+    t.is(shownAfterMerge(long, short, LATE_MS).length, lastMs === undefined ? 1 : 0)
+  }
+})
+
+test('a document extends neither a version that expired before it was written, nor a put', (t) => {
+  const anew = counted(10, LATE_MS, EARLY_MS)
+  t.deepEqual(shownAfterMerge(anew, counted(1, EARLY_MS), EARLY_MS), [['{"n":10}', LATE_MS]])
+  const put = new DocumentReplica('put')
+  put.put('{}', { expiryMs: EARLY_MS })
+  t.deepEqual(shownAfterMerge(counted(10, LATE_MS, START_MS + 1), put, EARLY_MS), [['{"n":10}', LATE_MS]])
 })

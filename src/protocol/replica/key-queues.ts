@@ -30,6 +30,7 @@ import {
   withoutExpired,
 } from '../../kernel/index.js'
 import type { Expiry } from '../../wire/messages.js'
+import { shareExpiry } from '../documents/shared-expiry.js'
 import type { LocalFault, WriteFields } from '../effects.js'
 import { writeFor } from './derived-write.js'
 
@@ -350,6 +351,7 @@ export class KeyQueues {
     const buffer = this.#memory.take(queue.rowKey, mergeBound(row, incoming))
     const length = mergeRow(row, incoming, queue.unreadable, buffer)
     const made = this.#memory.fit(queue.rowKey, buffer, Math.max(0, length))
+    if (length > 0) shareExpiry(rowObject(made))
     if (length < 0) this.#finish(operation, 'refused', out)
     else if (length > 0) this.#changed(queue, completed(made, operation), operation, out)
     else if (operation.completes === true && (rowFlags(row) & INCOMPLETE) !== 0) {
