@@ -23,6 +23,11 @@ export const MAX_ATOMIC_VALUE_BYTES = 64 * 1024
 const FIRST_PAUSE_MS = 4
 const MAX_PAUSE_MS = 100
 
+/** The longest pause after so many refusals, the last of which showed `state`. With 0 the next attempt follows at once. */
+export type Backoff = (refusals: number, state: AtomicReply) => number
+
+const SHORT_BACKOFF: Backoff = (refusals) => Math.min(FIRST_PAUSE_MS * 2 ** (refusals / 2), MAX_PAUSE_MS)
+
 export function isWritten({ status }: Reply): boolean {
   return status === 'written'
 }
@@ -75,6 +80,7 @@ export class AtomicKey {
     deadline: Deadline,
     attempt: (state: AtomicReply) => Promise<AtomicReply> | undefined,
     read = () => this.read(deadline),
+    backoff = SHORT_BACKOFF,
   ): Promise<AtomicReply> {
     let state = first
     for (let refusals = 1; ; refusals++) {
@@ -82,10 +88,9 @@ export class AtomicKey {
       if (reply === undefined || isWritten(reply)) return reply ?? state
       state = reply
       // A refusal shows the newest state, but a pause outdates it.
-      if (refusals % 2 === 1) continue
-      await deadline.pause(
-        this.caller.platform.random() * Math.min(FIRST_PAUSE_MS * 2 ** (refusals / 2), MAX_PAUSE_MS),
-      )
+      const pauseMs = refusals % 2 === 1 ? 0 : backoff(refusals, state)
+      if (pauseMs === 0) continue
+      await deadline.pause(this.caller.platform.random() * pauseMs)
       if (deadline.leftMs <= 0)
         throw timedOut(
           `other writes of this key came first for ${deadline.timeoutMs} ms; nothing was written`,

@@ -45,6 +45,8 @@ const RENEW_SHARE = 1 / 3
 /** Long leases are renewed at least this often, so that a lock that was deleted by hand is noticed. */
 const MAX_RENEW_MS = 60_000
 const RETRY_MS = 100
+/** Waiters that refuse each other pause up to this long. A crowd of them would otherwise starve the holder's writes. */
+const MAX_YIELD_MS = 2_000
 
 /** Undefined if the key is missing, or holds another program's value. */
 function queueIn({ value }: AtomicReply): Queue | undefined {
@@ -198,7 +200,14 @@ class Claim {
     deadline: Deadline,
     attempt: (state: AtomicReply) => Promise<AtomicReply> | undefined,
   ): Promise<void> {
-    this.#state = await this.#key.untilWritten(this.#state, deadline, attempt)
+    // The holder never pauses: all others wait for its renewal or release.
+    this.#state = await this.#key.untilWritten(
+      this.#state,
+      deadline,
+      attempt,
+      undefined,
+      (refusals, state) => (this.#isHolder(state) ? 0 : Math.min(4 * 2 ** refusals, MAX_YIELD_MS)),
+    )
   }
 
   get #ageMs(): number {

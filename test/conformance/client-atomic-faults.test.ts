@@ -226,6 +226,31 @@ test('a lock whose answer came after its lease is renewed before it is granted',
   await lock.release()
 })
 
+test('waiters that are refused pause ever longer, and the holder never does', async (t) => {
+  const clock = manualClock()
+  let refusals = 0
+  const crowded: Line = async ({ op }, pass) => {
+    if (op === 'atomic.get' || refusals === 0) return pass()
+    refusals--
+    // Another client's write comes first, and leaves the holder as it is.
+    await direct.update('job', (queue) => queue!)
+    return pass()
+  }
+  const { keys, direct } = await behind(t, crowded, { ...clock, random: () => 0.5 })
+  const held = await keys.lock('job')
+  refusals = 20
+  // The clock stands still, so a pause would not end.
+  await held.release()
+  t.deepEqual([refusals, (await direct.get('job')).found], [0, false])
+
+  await direct.lock('job', { ttlMs: 600_000 })
+  refusals = 1_000
+  const late = rejection(keys.lock('job', { timeoutMs: 5_000 }))
+  await clock.passUntil(() => clock.monotonicMs() > 5_000)
+  t.like(await late, { code: 'TIMEOUT' })
+  t.true(1_000 - refusals <= 20, `${1_000 - refusals} writes`)
+})
+
 test('many waiters of one client ask as one, and find their turn without a watch', async (t) => {
   const { db, keys, sent, direct } = await behind(t, (_, pass) => pass())
   const held = await direct.lock('job')
