@@ -132,3 +132,18 @@ test('forward: an unanswered offer goes to the next owner; a write that was sent
   t.is(given.lateMs, Number.POSITIVE_INFINITY)
   t.deepEqual(step(given, { kind: 'late' }), [])
 })
+
+test('forward: an atomic request that its owner sheds goes to no second owner', (t) => {
+  const operation = { kind: 'increment', by: 1, ttlMs: 0 } as const
+  const after = (code: string) => {
+    const machine = new ForwardMachine(1, { type: 'forwardAtomic', rowKey: KEY, operation }, TWO, 3, 100)
+    begin(machine)
+    const no = { status: 'error', begun: false, code, message: '', numbers: [] } as const
+    const message = { type: 'forwardAtomicDone', id: 1, outcome: no } as const
+    return step(machine, { kind: 'answer', from: 'b', message })
+  }
+  const shed = after('OVERLOADED')
+  t.deepEqual(sent(shed), [])
+  t.like(outcome(shed), { code: 'OVERLOADED', begun: false })
+  t.deepEqual(sent(after('NOT_READY')), ['c:forwardAtomic'])
+})

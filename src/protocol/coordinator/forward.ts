@@ -181,7 +181,10 @@ export class ForwardMachine<Body extends ForwardBody>
   }
 
   #failed(from: string, failure: RemoteFailure, nowMs: number, out: Effects<Body>): void {
-    if (!failure.begun && (this.#asked.size > 1 || this.#targets.length > 0)) this.#tryNext(from, nowMs, out)
+    // A busy owner still leads its atomic key. The rounds of a second one would collide with its own until they time out.
+    const isLeading = this.#body.type === 'forwardAtomic' && failure.code === 'OVERLOADED'
+    const hasOther = this.#asked.size > 1 || (this.#targets.length > 0 && !isLeading)
+    if (!failure.begun && hasOther) this.#tryNext(from, nowMs, out)
     else if (!failure.begun && failure.code === 'NOT_READY')
       this.#finish(out, { status: 'unreached', failure: localFailure(failure) })
     else this.#finish(out, failure.begun ? localFailure(failure) : this.#notBegun(localFailure(failure)))
