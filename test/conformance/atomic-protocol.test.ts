@@ -112,6 +112,7 @@ test('a request that is wrong is refused before it reaches the database', async 
     ['CONDITION_REQUIRED', 'DELETE', ''],
     ['BAD_PARAM', 'GET', '?r=1'],
     ['BAD_PARAM', 'GET', '', match],
+    ['BAD_PARAM', 'GET', '', { 'rotunda-context': 'x' }],
     ...['?w=1', '?replace=true', '?ttl=0', '?ttl=1&expiresAt=2099-01-31T12:00:00Z'].map(
       (query): (typeof cases)[0] => ['BAD_PARAM', 'PUT', query, CREATE],
     ),

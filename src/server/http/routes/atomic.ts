@@ -102,6 +102,8 @@ export const getAtomic = defineRoute({
   errors: ['NOT_FOUND', 'QUORUM_UNMET'],
   work({ exchange, bucket, key, query, sinceMs }) {
     refuseReadConditions(exchange)
+    if (exchange.request.fields['rotunda-context'] !== undefined)
+      refuseHeader('Rotunda-Context', 'is not taken with an atomic key, which has a version instead.')
     exchange.carryOut('atomic.get', { bucket, key, deadlineMs: sinceMs + query.timeout }, ({ current }) => {
       if (current === undefined) return exchange.fail('NOT_FOUND')
       const headers = [...versionHeaders(current), ...VALUE_HEADERS]
