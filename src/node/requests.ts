@@ -6,9 +6,9 @@
 
 import type { RequestKind } from '../common/cluster-json.js'
 import type { ErrorCode, Failure } from '../common/errors.js'
-import type { AtomicOperation, AtomicResult } from '../protocol/atomic/operation.js'
 import type { QuorumChoice } from '../protocol/coordinator/quorum.js'
 import type { Change } from '../protocol/documents/change.js'
+import type { AtomicOperation, AtomicResult } from '../wire/atomic-operation.js'
 import type { BucketRange, KeyRange, WriteKind } from '../wire/messages.js'
 import type { Administration } from './administration.js'
 

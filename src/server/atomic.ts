@@ -2,7 +2,7 @@
 import { type Failure, RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import type { AtomicDone, AtomicRequest } from '../node/requests.js'
-import type { AtomicOperation, AtomicResult, AtomicValue } from '../protocol/atomic/operation.js'
+import type { AtomicOperation, AtomicResult, AtomicValue } from '../wire/atomic-operation.js'
 import type { Caller } from './access.js'
 import { attributeFields } from './attribute-fields.js'
 import type { Start } from './buckets.js'

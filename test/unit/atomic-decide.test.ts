@@ -3,8 +3,8 @@ import test from 'ava'
 import { limits } from '../../src/common/limits.js'
 import { encodeAttributes } from '../../src/kernel/index.js'
 import { type Decision, decide, idOf, type Proposal } from '../../src/protocol/atomic/decide.js'
-import { ABSENT, type AtomicOperation } from '../../src/protocol/atomic/operation.js'
 import { NO_REGISTER, type Register } from '../../src/protocol/atomic/register.js'
+import { ABSENT, type AtomicOperation } from '../../src/wire/atomic-operation.js'
 import { NOTHING } from './state-machines.js'
 
 const GET: AtomicOperation = { kind: 'get' }

@@ -1,9 +1,9 @@
 /** The round of an atomic key, with scripted votes. The simulator plays it against real owners. */
 import test from 'ava'
-import { ABSENT, type AtomicOperation } from '../../src/protocol/atomic/operation.js'
 import { encodeAccepted } from '../../src/protocol/atomic/register.js'
 import { AtomicRound, type RoundRequest } from '../../src/protocol/atomic/round.js'
 import type { Effect, Input } from '../../src/protocol/effects.js'
+import { ABSENT, type AtomicOperation } from '../../src/wire/atomic-operation.js'
 import { type AtomicAsk, type AtomicVote, ReplicaStatus } from '../../src/wire/messages.js'
 import { KEY, NOTHING, outcome } from './state-machines.js'
 

@@ -10,7 +10,6 @@ import type { Random } from '../../ports/random.js'
 import { idOf } from '../../protocol/atomic/decide.js'
 import { clockBallot, IN_USE } from '../../protocol/atomic/floor.js'
 import { atomicBucket, isAtomicRowKey } from '../../protocol/atomic/key-space.js'
-import type { AtomicOperation } from '../../protocol/atomic/operation.js'
 import {
   AtomicRound,
   type Outlook,
@@ -20,6 +19,7 @@ import {
 } from '../../protocol/atomic/round.js'
 import { ForwardMachine, remoteFailure } from '../../protocol/coordinator/forward.js'
 import type { ForwardAtomic, ForwardAtomicDone } from '../../wire/atomic.js'
+import type { AtomicOperation } from '../../wire/atomic-operation.js'
 import { WireError } from '../../wire/bytes.js'
 import { WIRE_OF_ATOMIC_KEYS } from '../../wire/versions.js'
 import type { Peers } from '../membership/peers.js'

@@ -4,8 +4,8 @@
  */
 import { limits } from '../../common/limits.js'
 import { decodeAttributes, digestOf, encodeAttributes } from '../../kernel/index.js'
+import { ABSENT, type AtomicOperation, type AtomicResult } from '../../wire/atomic-operation.js'
 import { ByteWriter } from '../../wire/bytes.js'
-import { ABSENT, type AtomicOperation, type AtomicResult } from './operation.js'
 import { NAME_BYTES, type Register, type RegisterState, valueIn } from './register.js'
 
 /** A write that was sent for acceptance at this ballot. If the key names the ballot, this is its result. */

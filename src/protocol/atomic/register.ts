@@ -8,7 +8,7 @@
  * carry both without knowing of them.
  */
 import { ACTOR_BYTES, KernelError, Reader } from '../../kernel/index.js'
-import type { AtomicValue } from './operation.js'
+import type { AtomicValue } from '../../wire/atomic-operation.js'
 
 /** A write that a client named, with the version that it got. `id` has `NAME_BYTES`. */
 export interface NamedWrite {

@@ -1,5 +1,5 @@
 /** The operations of rotunda.v1 for atomic keys. */
-import { ABSENT } from '../../protocol/atomic/operation.js'
+import { ABSENT } from '../../wire/atomic-operation.js'
 import {
   type AtomicKey,
   type AtomicWritten,

@@ -1,7 +1,7 @@
 /** The routes of one atomic key. Its version is its entity tag, and every write names one as its condition. */
 import { RotundaError } from '../../../common/errors.js'
 import { limits } from '../../../common/limits.js'
-import { ABSENT, type AtomicValue } from '../../../protocol/atomic/operation.js'
+import { ABSENT, type AtomicValue } from '../../../wire/atomic-operation.js'
 import { type AtomicWritten, atomicExpiry, atomicValueBytes } from '../../atomic.js'
 import { attributesOf } from '../../values.js'
 import { withBase64 } from '../../websocket/formats.js'
