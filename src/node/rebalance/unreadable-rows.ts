@@ -1,8 +1,9 @@
 /**
- * Handles unreadable rows in moving partitions. If no other replica has such a row, it would block the move until its
- * key is written again.
+ * Handles unreadable rows while partitions move. If no other replica has such a row, it would block the move until its
+ * key is written again. That holds in a partition that stays, too: an exchange covers several, and is doubtful as a
+ * whole.
  *
- * A moving partition whose tree is marked as having unreadable rows is scanned page by page. All current and pending
+ * A partition whose tree is marked as having unreadable rows is scanned page by page. All current and pending
  * owners are asked for each such row:
  *
  *     one has it          ──▶ the row is rewritten here, and the tree is rebuilt
@@ -74,7 +75,7 @@ export class UnreadableRows {
     const { membership, trees } = this.#deps
     const { ring, self } = membership
     if (ring.partitions !== trees.shape.partitions) return undefined
-    const open = [...ring.moving.keys()].filter(
+    const open = [...ring.holders.keys()].filter(
       (one) =>
         trees.isReady(one) && trees.unreadableMarkOf(one) !== undefined && ring.holders[one]!.includes(self),
     )

@@ -261,7 +261,7 @@ export class Rebuilder implements Service {
     const { membership, trees } = this.#deps
     const partition = membership.ring.partitionOf(rowKey)
     const isTold = trees.isReady(partition) && !trees.hasUnreadableRows(partition)
-    if (membership.ring.moving.has(partition) && isTold) trees.invalidate(rowKey)
+    if (membership.ring.moving.size > 0 && isTold) trees.invalidate(rowKey)
   }
 }
 

@@ -250,7 +250,12 @@ export class Replica {
         this.#trees.committed(rowKey, before, row)
         this.tombstones.committed(rowKey, row, before)
       }
-    else if (fault.indeterminate) for (const { rowKey } of commits) this.#trees.invalidate(rowKey)
+    else if (fault.indeterminate)
+      for (const { rowKey } of commits) {
+        // The scan that builds the tree again finds the tombstone, if it is still there.
+        this.#trees.invalidate(rowKey)
+        this.tombstones.forget(rowKey)
+      }
     if (fault === undefined || fault.indeterminate)
       for (const commit of commits) if (commit.type === 'row' && commit.isNew) this.onAppeared(commit.rowKey)
     for (const { expiryMs } of commits) if (expiryMs > 0) this.expiryIndex.added(expiryMs)
