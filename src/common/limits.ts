@@ -71,6 +71,8 @@ export const limits = {
   bulkConcurrency: 64,
   /** Keys that one step of a clear lists and deletes. A clear that is stopped still finishes its step. */
   clearStepKeys: 500,
+  /** A delete reads its row. Beyond `heldRowBytes` rows would be dropped and read again, and pile up as garbage. */
+  clearBytesAtOnce: 16 * MiB,
   /** Repeats of a failed step within one HTTP request; the pauses add up to six seconds, in which a dead member is noticed. */
   clearRetries: 6,
   /** How often a clear over HTTP sends its count. */

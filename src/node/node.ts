@@ -200,6 +200,10 @@ export class RotundaNode implements Database {
     return this.#running?.requests.admission.limit ?? limits.requestsInFlight
   }
 
+  get largestRowBytes(): number {
+    return this.#guard.largest.bytes
+  }
+
   admits(inProgress: number): boolean {
     return this.#running?.requests.admission.admits(inProgress) ?? true
   }

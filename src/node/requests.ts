@@ -180,6 +180,8 @@ export interface DataRequests {
   readonly nodeId: string
   /** The current concurrency limit for client requests. */
   readonly requestLimit: number
+  /** The largest row that this node has read or written since its start. */
+  readonly largestRowBytes: number
   /**
    * True if another request may start beside `inProgress` unanswered ones. Call it once for each request, before any
    * other work.

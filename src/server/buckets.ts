@@ -96,7 +96,9 @@ export async function clearStep(server: ServerState, step: ClearStep): Promise<C
   const listing = { bucket, prefix, after, limit: limits.clearStepKeys, deadlineMs, precedesWrites: true }
   const page = await call<Listed>((done) => server.database.list(listing, done))
   if (page.status === 'error') return page
-  const outcomes = await inBatches(server, page.keys, deadlineMs, (key) => remove(server, step, key))
+  const fitting = Math.ceil(limits.clearBytesAtOnce / server.database.largestRowBytes)
+  const atOnce = Math.min(limits.bulkConcurrency, fitting)
+  const outcomes = await inBatches(server, page.keys, deadlineMs, (key) => remove(server, step, key), atOnce)
   const deleted = outcomes.filter(({ status }) => status === 'ok').length
   if (deleted === page.keys.length) return { status: 'ok', deleted, next: page.next }
   if (deleted === 0) return outcomes[0] as Failure

@@ -130,6 +130,7 @@ export class MemoryDatabase implements Database {
 
   /** Requests that may be in progress. */
   requestLimit: number = limits.requestsInFlight
+  readonly largestRowBytes = 1
   /** Refusals so far. */
   shed = 0
 
