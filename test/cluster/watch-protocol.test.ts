@@ -301,10 +301,13 @@ test.serial(
     }
     await told.until('ready')
     await writeAll(4)
-    // Enough for the first change, which has used up the window, and for each key twice.
-    told.socket.send({ id: 7, op: 'credit', bytes: 257 * (2 * keys.length + 1) })
-    await until('it has all keys', () => told.story.filter((one) => one.endsWith('=4')).length >= keys.length)
-    t.true(told.story.length <= 2 + QUEUE_KEYS + keys.length)
+    // Too little for all four rounds. A key may come from the backlog, from the logs, and from a late replica.
+    told.socket.send({ id: 7, op: 'credit', bytes: 257 * 3 * keys.length })
+    await until(
+      'it has all keys',
+      () => told.states.filter((one) => one.endsWith('=4')).length === keys.length,
+    )
+    t.is(told.story.lastIndexOf('restart'), 0)
     await writeAll(14)
     told.socket.send({ id: 7, op: 'credit', bytes: 1e9 })
     await told.until('ready', 2)
