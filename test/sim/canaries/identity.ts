@@ -30,6 +30,22 @@ function canary(
   }
 }
 
+const STAGING = canary(
+  'staging-meets-production',
+  'A node links with a peer that knows a start of it from another directory.',
+  '#isForeign(known) {',
+  '#isForeign(known) { return false;',
+  { clones: 'staging', calmMs: 400, only: ['kill'] },
+)
+
+const GAP = canary(
+  'copy-calls-through-a-gap',
+  'A node admits a caller that knows a start which is missing from its record.',
+  '#isUnrecorded({ boot, session }) {',
+  '#isUnrecorded({ boot, session }) { return false;',
+  { clones: 'staging', nodes: 2, calmMs: 400, only: ['blackout', 'full-disk'] },
+)
+
 export const IDENTITY_CANARIES: readonly Canary[] = [
   canary(
     'clone-takes-the-link',
@@ -38,20 +54,9 @@ export const IDENTITY_CANARIES: readonly Canary[] = [
     'if (false)',
     { clones: 'beside' },
   ),
-  canary(
-    'staging-meets-production',
-    'A node links with a peer that knows a start of it from another directory.',
-    '#isForeign(known) {',
-    '#isForeign(known) { return false;',
-    { clones: 'staging', calmMs: 400, only: ['kill'] },
-  ),
-  canary(
-    'copy-calls-through-a-gap',
-    'A node admits a caller that knows a start which is missing from its record.',
-    '#isUnrecorded({ boot, session }) {',
-    '#isUnrecorded({ boot, session }) { return false;',
-    { clones: 'staging', nodes: 2, calmMs: 400, only: ['blackout', 'full-disk'] },
-  ),
+  // A start from another directory is also missing from the record, so both checks have to go.
+  { ...STAGING, patches: [...STAGING.patches, ...GAP.patches] },
+  GAP,
   canary(
     'higher-count-wins',
     'A node with a majority gives way when it hears of a later start.',
