@@ -30,7 +30,7 @@ function database(): MemoryDatabase {
  * audited.
  */
 function changesCluster(method: string, path: string): boolean {
-  if (path.startsWith('/v1/kv') || path.startsWith('/health')) return false
+  if (/^\/(v1\/kv|v1\/atomic|health)/.test(path)) return false
   const isChange = !['GET', 'HEAD', 'OPTIONS'].includes(method)
   return isChange || path === '/v1/cluster/backup' || path === '/v1/tokens'
 }
