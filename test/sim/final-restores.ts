@@ -4,7 +4,7 @@ import type { ClientWorld } from './caller.js'
 import type { GcHistoryCheck } from './check/gc-history-check.js'
 import { hasSeen, readObject } from './object-reader.js'
 import type { Prng } from './prng.js'
-import { countRows, restore } from './scenarios/backups.js'
+import { countRows, isMember, restore } from './scenarios/backups.js'
 
 const AGAIN_MS = 300
 
@@ -28,7 +28,7 @@ export class FinalRestores {
   }
 
   begin(backups: readonly Backup[]): void {
-    for (const host of this.#deps.world.hosts) this.#histories.judge(host)
+    for (const host of this.#deps.world.hosts) if (isMember(host)) this.#histories.judge(host)
     for (const backup of backups) {
       this.#left += 1
       // Each row through another member, one after the other.

@@ -131,9 +131,7 @@ export class BackupScenario {
   #restore(backup: Backup): void {
     const host = this.#prng.pick(this.#world.hosts)
     if (host.state !== 'up' || host.isStopped) return
-    // A node that has left may still run. It refuses the restore.
-    const { self, members = [] } = host.node?.cluster() ?? {}
-    if (members.some(({ id, status }) => id === self && status !== 'removed')) this.histories.judge(host)
+    if (isMember(host)) this.histories.judge(host)
     this.#scheduler.tell(`backup ${backup.number} is brought back through ${host.name}`)
     restore(this.#world, host, backup, backup.rows, (outcome) => {
       if (outcome?.status !== 'ok') return
@@ -224,4 +222,10 @@ function enter<T>(
   answered: (outcome: T | Failure) => void,
 ): void {
   asked.process?.enter(what, () => ask(asked, member, asked.clock.monotonicMs() + PATIENCE_MS, answered))
+}
+
+/** A node that has left may still run. It refuses restores, so its GC history does not matter. */
+export function isMember({ node }: SimHost): boolean {
+  const { self, members = [] } = node?.cluster() ?? {}
+  return members.some(({ id, status }) => id === self && status !== 'removed')
 }
