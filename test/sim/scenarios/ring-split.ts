@@ -78,6 +78,7 @@ export class RingSplitScenario {
     const { config, timeline } = this.#world
     const there = this.#world.up()
     if (tries === 0 || there.length < 2) return
+    if (this.#world.isSpared) return this.#scheduler.later(AGAIN_MS, () => this.#partWith(tries))
     const apart = this.#prng.pick(there)
     this.#scheduler.tell(`${apart.name} is cut off until it has split the ring`)
     this.#world.cutOff([apart], true)
