@@ -140,7 +140,10 @@ export class FinalPhase {
     if (!violations.any) removeNamesakes(world)
     this.#switchOffForgotten()
     this.#redirectStranded()
-    if (this.#within(WHOLE_MS - UNAIDED_MS, () => world.isWhole())) return true
+    if (this.#within(UNAIDED_MS, () => world.isWhole())) return true
+    // A machine may only now have taken one of the places that have its name.
+    if (!violations.any) removeNamesakes(world)
+    if (this.#within(WHOLE_MS - 2 * UNAIDED_MS, () => world.isWhole())) return true
     if (!violations.any)
       violations.add('A4', `${WHOLE_MS} ms after all faults ended ${world.whyNotHealthy()}`)
     return false
