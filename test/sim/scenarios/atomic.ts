@@ -200,7 +200,10 @@ export class AtomicScenario {
 
   #servesAt(runUntil: RunUntil, host: SimHost, key: string): boolean {
     this.#last.host = host
-    const isServed = this.#serves(runUntil, `a get at ${host.name}`, (done) => this.#last.get(key, done))
+    const isServed = this.#serves(runUntil, `a get at ${host.name}`, (done) =>
+      // A removal that waited for a fenced disk may end the host only now.
+      this.#deps.world.hosts.includes(host) ? this.#last.get(key, done) : done(true),
+    )
     this.#last.host = undefined
     return isServed
   }
