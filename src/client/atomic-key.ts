@@ -23,7 +23,7 @@ export const MAX_ATOMIC_VALUE_BYTES = 64 * 1024
 const FIRST_PAUSE_MS = 4
 const MAX_PAUSE_MS = 100
 
-/** The longest pause after so many refusals, the last of which showed `state`. With 0 the next attempt follows at once. */
+/** The longest backoff in ms before a refused write is retried; 0: none. `state` is the key in the last refusal. */
 export type Backoff = (refusals: number, state: AtomicReply) => number
 
 const SHORT_BACKOFF: Backoff = (refusals) => Math.min(FIRST_PAUSE_MS * 2 ** (refusals / 2), MAX_PAUSE_MS)
@@ -47,7 +47,7 @@ export class AtomicKey {
     return this.#ask('atomic.get', {}, deadline)
   }
 
-  /** Replaces `version`, or creates the key if there is none. `content`: value, content type and expiry. */
+  /** A conditional write: a replace of `version`, or without one a create. `content` has value, content type and expiry. */
   async write(version: number | undefined, content: Fields, deadline: Deadline): Promise<AtomicReply> {
     const gotBytes = (content.value as Uint8Array | undefined)?.length ?? 0
     // Sent over WebSocket, a very large one would close the connection with all its other calls.

@@ -34,7 +34,7 @@ export interface AtomicValue {
 export type AtomicResult =
   /** Of a get. `asOf` is for watches: no write up to this version is newer than the answer, and all later ones are. */
   | { readonly result: 'read'; readonly current: AtomicValue | undefined; readonly asOf?: number }
-  /** Of a put or delete, also of its repeat. `expiryMs` is 0 if there is none, or if the value was replaced since. */
+  /** The put or delete succeeded, now or in an earlier attempt. `expiryMs` is 0 if there is none, or if the value was replaced since. */
   | { readonly result: 'written'; readonly version: number; readonly expiryMs: number }
   /** The condition failed. `forgotten`: the key no longer knows whether an earlier attempt of this write succeeded. */
   | { readonly result: 'refused'; readonly current: AtomicValue | undefined; readonly forgotten: boolean }

@@ -134,15 +134,14 @@ export class AtomicKeys implements Service {
   /** With an infinite time, it answers all requests. */
   tick(nowMs: number): void {
     if (this.#unanswered === 0) return
-    const isOpen = (request: Waiting) => {
-      if (nowMs >= request.deadlineMs) this.#fail(request, TIMEOUT)
-      return request.done !== undefined
+    const expire = (requests: readonly Waiting[]) => {
+      for (const request of requests) if (nowMs >= request.deadlineMs) this.#fail(request, TIMEOUT)
     }
     for (const queue of [...this.#queues.values()]) {
-      for (const request of [...queue.running, ...queue.waiting]) isOpen(request)
+      expire([...queue.running, ...queue.waiting])
       queue.waiting = queue.waiting.filter(({ done }) => done !== undefined)
     }
-    for (const request of [...this.#held]) isOpen(request)
+    expire([...this.#held])
     this.#releaseHeld()
   }
 

@@ -1,6 +1,6 @@
 /**
  * One write of a document: the changes that have gathered, applied to the coordinator's newest row. Each change is applied
- * whole, recognised as a repeat, or refused, whatever happens to the others.
+ * whole, recognised as a repeat, or refused, independently of the others.
  */
 import { type Failure, RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
@@ -46,7 +46,7 @@ export interface DocumentRules {
   readonly prunable: Prunable | undefined
 }
 
-/** Increments go into totals after so many changes, since that reads every counter with recent ones. */
+/** Changes between two sweeps of old increments into totals. A sweep reads every counter with recent increments. */
 const SWEEP_CHANGES = 16
 /** The kernel copies a derived value at once, so all writes share this. A buffer for each would cost full collections. */
 const SHARED_BUFFER = Buffer.allocUnsafeSlow(256 * 1024)

@@ -66,7 +66,7 @@ export function withName(document: Document, dot: ChangeDot, name: Uint8Array, w
   return { ...document, time, names: [...document.names.filter((other) => other !== open), block] }
 }
 
-/** At least so many of these changes came after `time`. */
+/** A lower bound for the number of named changes in these blocks that came after `time`. */
 function namesAfter(blocks: readonly NameBlock[], time: number): number {
   const later = ({ firstTime, lastTime, names }: NameBlock) =>
     firstTime > time ? names.length / NAME_BYTES : Number(lastTime > time)
