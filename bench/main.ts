@@ -6,6 +6,7 @@ import { runBenchmark } from './harness/run.js'
 const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: string]>> = {
   http: ['http/main', 'puts and gets over HTTP, beside the floor (the default)'],
   peers: ['peers/main', 'puts and gets by WebSocket, beside NATS, etcd or another build'],
+  requests: ['peers/requests', 'the cost of a request at full load and at 300 a second, beside NATS'],
   atomic: ['atomic/main', 'atomic keys, beside the conditional writes of NATS and etcd'],
   tails: ['tails/main', 'the slowest requests with a slow, returning or dead node'],
   background: ['background/main', 'what handoff, repair and rebalancing cost the clients'],

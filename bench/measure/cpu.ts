@@ -1,6 +1,6 @@
 /**
- * CPU time of other processes, as the kernel accounts for it (/proc/<pid>/stat, proc(5): fields 14 and 15), children included:
- * a launcher that starts the real server is counted with it. Linux only; elsewhere the figures are NaN and the tables show a dash.
+ * CPU time of other processes, as the kernel accounts for it (proc(5): `stat` and `schedstat`), children included: a launcher
+ * that starts the real server is counted with it. Linux only; elsewhere the figures are NaN and the tables show a dash.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 
@@ -31,18 +31,41 @@ export function cpuTime(pids: readonly number[]): CpuTime {
   let totalUs = 0
   let mainUs = 0
   for (const pid of pids) {
-    const line = statOf(`${pid}`)
-    const mainLine = statOf(`${pid}/task/${pid}`)
-    if (line === undefined || mainLine === undefined) continue
-    totalUs += TICK_US * ticksOfStat(line)
-    mainUs += TICK_US * ticksOfStat(mainLine)
+    totalUs += usOf(`${pid}`, threadsOf(pid))
+    mainUs += usOf(`${pid}/task/${pid}`, [`${pid}/task/${pid}`])
   }
   return { totalUs, mainUs }
 }
 
-function statOf(path: string): string | undefined {
+/** Both are lower bounds: ticks are rounded down, and the nanoseconds of a thread go when it ends. */
+function usOf(path: string, threads: readonly string[]): number {
+  const line = procFile(`${path}/stat`)
+  const exactNs = threads.reduce((sum, thread) => sum + schedstatOf(thread).runNs, 0)
+  return line === undefined ? 0 : Math.max(TICK_US * ticksOfStat(line), exactNs / 1_000)
+}
+
+/** How often the running threads of these processes were given a processor. */
+export function contextSwitches(pids: readonly number[]): number {
+  if (process.platform !== 'linux') return Number.NaN
+  return pids.flatMap(threadsOf).reduce((sum, thread) => sum + schedstatOf(thread).switches, 0)
+}
+
+function schedstatOf(thread: string): { readonly runNs: number; readonly switches: number } {
+  const [runNs = 0, , switches = 0] = procFile(`${thread}/schedstat`)?.split(' ').map(Number) ?? []
+  return { runNs, switches }
+}
+
+function threadsOf(pid: number): string[] {
   try {
-    return readFileSync(`/proc/${path}/stat`, 'latin1')
+    return readdirSync(`/proc/${pid}/task`).map((task) => `${pid}/task/${task}`)
+  } catch {
+    return []
+  }
+}
+
+function procFile(path: string): string | undefined {
+  try {
+    return readFileSync(`/proc/${path}`, 'latin1')
   } catch {
     return undefined
   }
@@ -66,12 +89,7 @@ function statusKiB(pid: number, field: string): number {
 }
 
 function childrenOf(pid: number): number[] {
-  try {
-    const tasks = readdirSync(`/proc/${pid}/task`)
-    return tasks.flatMap((task) =>
-      readFileSync(`/proc/${pid}/task/${task}/children`, 'latin1').split(' ').filter(Boolean).map(Number),
-    )
-  } catch {
-    return []
-  }
+  return threadsOf(pid).flatMap(
+    (thread) => procFile(`${thread}/children`)?.split(' ').filter(Boolean).map(Number) ?? [],
+  )
 }

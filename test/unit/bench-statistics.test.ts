@@ -1,5 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
+import { countInReport } from '../../bench/measure/counts.js'
 import { ticksOfStat } from '../../bench/measure/cpu.js'
 import { type AllocationNode, asCpuProfile, functionTimes, ownerTimes } from '../../bench/measure/profile.js'
 import { median, ratioOfMedians, spread } from '../../bench/measure/statistics.js'
@@ -58,6 +59,13 @@ test('median, spread and ratio of rounds', (t) => {
 test('processor time is found behind a process name that looks like more fields', (t) => {
   const line = '4242 (a) S (b c) S 1 4242 4242 0 -1 4194304 100 0 0 0 321 45 7 8 20 0 11 0 123456 1 2'
   t.is(ticksOfStat(line), 366)
+})
+
+test('an event that perf cannot count is not reported as 0', (t) => {
+  const report = '29;;raw_syscalls:sys_enter;1774898;100.00;;\n<not supported>;;instructions;0;100.00;;\n'
+  t.is(countInReport(report, 'raw_syscalls:sys_enter'), 29)
+  t.is(countInReport(report, 'instructions'), Number.NaN)
+  t.is(countInReport('Access to performance monitoring is limited.', 'instructions'), Number.NaN)
 })
 
 test('a profile gives each function its own time and, once even where it recurs, that of what it calls', (t) => {
