@@ -142,40 +142,100 @@ class Oracle {
   }
 }
 
+interface Count {
+  readonly field: string
+  /** Null removes the field. */
+  readonly amount: number | null
+}
+
+type Step = { readonly at: number } & (
+  | { readonly change: Count; readonly isNamed: boolean }
+  | { readonly hears: number }
+  | { readonly restarts: true }
+  | { readonly repeats: true }
+)
+
+/** Throws as soon as a replica shows something else than the oracle. */
+function play(steps: readonly Step[], keptNames: number): void {
+  const replicas = ['a', 'b', 'c'].map((node) => new DocumentReplica(node, { keptNames }))
+  const seen = replicas.map(() => new Set<number>())
+  const oracle = new Oracle()
+  const check = (at: number) =>
+    assert.deepEqual({ counts: {}, tags: [], ...(replicas[at]!.json as object) }, oracle.show(seen[at]!))
+  for (const [id, step] of steps.entries()) {
+    const own = replicas[step.at]!
+    own.nowMs = START_MS + id
+    if ('restarts' in step) own.restart()
+    if ('hears' in step) {
+      own.merge(replicas[step.hears]!.object)
+      for (const other of seen[step.hears]!) seen[step.at]!.add(other)
+    }
+    if ('change' in step) {
+      const { field, amount } = step.change
+      const change =
+        amount === null
+          ? { set: { counts: { [field]: null } }, remove: { tags: [field] } }
+          : { increment: { counts: { [field]: amount } }, add: { tags: [field] } }
+      own.change(change, step.isNamed ? `op ${id}` : undefined)
+      oracle.record(id, field, amount, seen[step.at]!)
+      seen[step.at]!.add(id)
+    }
+    check(step.at)
+  }
+  exchange(...replicas)
+  for (const other of seen) for (const id of other) seen[0]!.add(id)
+  check(0)
+}
+
 // With few names, increments go into totals at once, as they do in a long partition.
-for (const keptNames of [1, 4, 256]) {
+for (const keptNames of [1, 2, 4, 256]) {
   test(`counters and sets show exactly what no removal had seen, with ${keptNames} names kept`, (t) => {
     const made = fc.record({ field: name, amount: fc.option(fc.integer({ min: -2, max: 9 }), { freq: 8 }) })
-    const property = fc.property(history(made, 120), (steps) => {
-      const replicas = ['a', 'b', 'c'].map((node) => new DocumentReplica(node, { keptNames }))
-      const seen = replicas.map(() => new Set<number>())
-      const oracle = new Oracle()
-      const check = (at: number) =>
-        assert.deepEqual({ counts: {}, tags: [], ...(replicas[at]!.json as object) }, oracle.show(seen[at]!))
-      for (const [id, step] of steps.entries()) {
-        const own = replicas[step.at]!
-        own.nowMs = START_MS + id
-        if ('restarts' in step) own.restart()
-        if ('hears' in step) {
-          own.merge(replicas[step.hears]!.object)
-          for (const other of seen[step.hears]!) seen[step.at]!.add(other)
-        }
-        if ('change' in step) {
-          const { field, amount } = step.change
-          const change =
-            amount === null
-              ? { set: { counts: { [field]: null } }, remove: { tags: [field] } }
-              : { increment: { counts: { [field]: amount } }, add: { tags: [field] } }
-          own.change(change, step.isNamed ? `op ${id}` : undefined)
-          oracle.record(id, field, amount, seen[step.at]!)
-          seen[step.at]!.add(id)
-        }
-        check(step.at)
-      }
-      exchange(...replicas)
-      for (const other of seen) for (const id of other) seen[0]!.add(id)
-      check(0)
-    })
+    const property = fc.property(history(made, 120), (steps) => play(steps, keptNames))
     t.notThrows(() => fc.assert(property, RUNS))
   })
 }
+
+const named = (at: number, field: string, amount: number | null) => ({
+  at,
+  change: { field, amount },
+  isNamed: true,
+})
+const unnamed = (at: number, field: string, amount: number | null) => ({
+  ...named(at, field, amount),
+  isNamed: false,
+})
+const times = (count: number, step: Step) => Array<Step>(count).fill(step)
+
+// Replica 1 forgets a block of names. Replica 0 adds a name to that block, so the next join brings all of it back.
+for (const keptNames of [1, 256]) {
+  test(`an increment stays in its total when its forgotten name comes back, with ${keptNames} names kept`, (t) => {
+    const enough = keptNames === 1 ? 1 : keptNames + 32
+    const steps = [
+      named(0, 'a', 1),
+      named(0, 'a', 0),
+      { at: 1, hears: 0 },
+      ...times(enough, named(1, 'a', 0)),
+      named(0, 'a', 0),
+      { at: 1, hears: 0 },
+      ...times(enough + 1, unnamed(0, 'a', 0)),
+      unnamed(1, 'a', 0),
+    ]
+    t.notThrows(() => play(steps, keptNames))
+  })
+}
+
+test('an increment stays in its total when removals bring its forgotten name back', (t) => {
+  const steps = [
+    named(1, 'b', -1),
+    named(1, 'a', null),
+    { at: 0, hears: 1 },
+    named(0, 'a', null),
+    named(1, 'a', null),
+    { at: 0, hears: 1 },
+    unnamed(1, 'b', 0),
+    unnamed(0, 'a', null),
+    unnamed(1, 'a', null),
+  ]
+  t.notThrows(() => play(steps, 1))
+})

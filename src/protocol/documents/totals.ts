@@ -80,9 +80,15 @@ export function withTotals(document: Document, kept: number): Document {
   return { ...document, unswept: 0, root: sweep(document.root) }
 }
 
+/**
+ * Once true, this must stay true, because a join tells by it what a total holds. So a forgotten name counts as forgotten
+ * even if it is back: a join takes a block of names whole when its writer has added to it meanwhile.
+ */
 function mayBeInTotal(document: Document, increment: Cell): boolean {
-  const settled = termOf(document, increment.term)?.settled ?? increment.number
-  return increment.number <= settled && !isRemembered(document, increment)
+  const term = termOf(document, increment.term)
+  if (term === undefined) return true
+  if (increment.number > term.settled) return false
+  return increment.number <= writerOf(document, term.writer)!.forgotten || !isRemembered(document, increment)
 }
 
 /** The cuts for removing a field and all below it. */
