@@ -204,6 +204,27 @@ test('two removals that saw different parts of a count take no more than both ha
   t.deepEqual(joined(), { n: 500 })
 })
 
+test('a removal takes no increments that it had not seen, although an earlier cut was dropped', (t) => {
+  const { a, b, joined } = pair({ increment: { n: 1 } }, { keptNames: 1 })
+  const c = new DocumentReplica('c', { keptNames: 1 })
+  b.change({ set: { n: null } })
+  a.change({ increment: { n: 1_000 } })
+  exchange(a, b, c)
+  c.change({ set: { n: null } })
+  a.change({ increment: { n: 1 } })
+  b.merge(a.object)
+  b.change({ set: { n: null } })
+  const others = Array.from({ length: limits.documentCuts }, (_, at) => `other ${at}`)
+  const all = <Value>(value: Value) => Object.fromEntries(others.map((name) => [name, value]))
+  a.merge(c.object)
+  c.change({ increment: all(1) })
+  a.merge(c.object)
+  a.change({ set: all(null) })
+  for (let count = 0; count < 5; count++) a.change({ increment: { n: 10 } })
+  // Exact would be 50. Without the cut of the 1,000 the count comes back whole, rather than lose them twice.
+  t.deepEqual(joined(), { n: 51 })
+})
+
 test('a repeat counts once after 255 named changes, however many unnamed ones came too', (t) => {
   const { a, b, joined } = pair()
   for (let count = 0; count < 300; count++) a.change({}, `before ${count}`)

@@ -239,3 +239,27 @@ test('an increment stays in its total when removals bring its forgotten name bac
   ]
   t.notThrows(() => play(steps, 1))
 })
+
+// Replica 1 cuts the start off a total, and cannot know where the rest begins. Replica 0 sums that rest up from its cells.
+test('a removal holds although its total began between two increments', (t) => {
+  const steps = [
+    unnamed(2, 'a', 0),
+    unnamed(2, 'b', 8),
+    { at: 0, hears: 2 },
+    named(2, 'a', 1),
+    named(1, 'a', -2),
+    unnamed(2, 'b', 9),
+    named(0, 'a', null),
+    { at: 1, hears: 2 },
+    unnamed(1, 'b', 9),
+    { at: 1, hears: 0 },
+    { at: 0, hears: 2 },
+    unnamed(1, 'a', null),
+    unnamed(0, 'a', 8),
+    named(2, 'a', 3),
+    unnamed(2, 'a', -2),
+    { at: 0, hears: 2 },
+    named(0, 'b', null),
+  ]
+  t.notThrows(() => play(steps, 1))
+})

@@ -32,7 +32,7 @@ export function joinDocuments(a: Document, b: Document): Document {
     terms: union(a.terms, b.terms, joinTerms),
     names: joinNames(a, b),
     cuts,
-    root: new FieldJoin(a, b, cuts).field(a.root, b.root, ROOT_PATH),
+    root: new FieldJoin(a, b).field(a.root, b.root, ROOT_PATH),
   }
 }
 
@@ -70,12 +70,10 @@ function isSameCut(x: Cut, y: Cut): boolean {
 class FieldJoin {
   readonly #a: Document
   readonly #b: Document
-  readonly #cuts: readonly Cut[]
 
-  constructor(a: Document, b: Document, cuts: readonly Cut[]) {
+  constructor(a: Document, b: Document) {
     this.#a = a
     this.#b = b
-    this.#cuts = cuts
   }
 
   field(a: Field, b: Field, path: number): Field {
@@ -108,9 +106,8 @@ class FieldJoin {
   #counts(a: readonly Cell[], b: readonly Cell[], path: number): Cell[] {
     const [mine, theirs] = [countsByWriter(this.#a, a), countsByWriter(this.#b, b)]
     return [...new Set([...mine.keys(), ...theirs.keys()])].flatMap((writer) => {
-      const cuts = this.#cuts.filter((cut) => cut.path === path && cut.writer === writer)
-      const count = new Count(this.#a, writer, mine.get(writer))
-      return count.join(new Count(this.#b, writer, theirs.get(writer)), cuts)
+      const count = new Count(this.#a, writer, path, mine.get(writer))
+      return count.join(new Count(this.#b, writer, path, theirs.get(writer)))
     })
   }
 }

@@ -103,19 +103,21 @@ export function* cutsOf(document: Document, field: Field, path: number): Generat
 export class Count {
   readonly #document: Document
   readonly #writer: number
+  readonly #path: number
   readonly #total: Cell | undefined
   readonly #increments: readonly Cell[]
 
-  constructor(document: Document, writer: number, cells: readonly Cell[] = []) {
+  constructor(document: Document, writer: number, path: number, cells: readonly Cell[] = []) {
     this.#document = document
     this.#writer = writer
+    this.#path = path
     this.#total = cells.find(({ kind }) => kind === CELL.TOTAL)
     this.#increments = cells.filter(({ kind }) => kind === CELL.INCREMENT)
   }
 
-  /** The cells of the joined count. `cuts` are those of this counter and writer. */
-  join(other: Count, cuts: readonly Cut[]): Cell[] {
-    const [mine, theirs] = [this.#totalBeside(other, cuts), other.#totalBeside(this, cuts)]
+  /** The cells of the joined count. */
+  join(other: Count): Cell[] {
+    const [mine, theirs] = [this.#totalBeside(other), other.#totalBeside(this)]
     const isMine = theirs === undefined || (mine !== undefined && byReach(mine, theirs) >= 0)
     const total = isMine ? mine : theirs
     const cells = total === undefined ? [] : [total]
@@ -144,20 +146,23 @@ export class Count {
   }
 
   /** This total, without what the other version has removed. */
-  #totalBeside(other: Count, cuts: readonly Cut[]): Cell | undefined {
+  #totalBeside(other: Count): Cell | undefined {
     const total = this.#total
     if (total === undefined || other.#holds(total.first)) return total
     // What is left of it is in the other version's own cells.
     if (other.#hasSeen(total)) return undefined
     const from = Math.min(total.first, firstOf(this.#increments))
-    const removed = removedFrom(
-      from,
-      cuts.filter(({ last }) => last < total.number),
-    )
+    const removed = removedFrom(from, this.#cutsBefore(total), other.#cutsBefore(total))
     if (removed === undefined) return total
     const outside = this.#increments.filter((cell) => cell.number <= removed.last && other.#hasSeen(cell))
     const amount = total.amount - removed.amount + sumOf(outside)
     return { ...total, amount, first: Math.max(total.first, removed.last + 1) }
+  }
+
+  #cutsBefore({ number }: Cell): Cut[] {
+    return this.#document.cuts.filter(
+      ({ path, writer, last }) => path === this.#path && writer === this.#writer && last < number,
+    )
   }
 
   #holds(number: number): boolean {
@@ -169,15 +174,25 @@ export class Count {
 /**
  * What the cuts of one count have removed from the increment `from` on; undefined if they do not tell. Each cut begins
  * where an earlier one has ended, and concurrent ones overlap. So this compares the sums up to their ends.
+ *
+ * A cut that begins before `from` may include increments that the `own` version has removed, under a cut that it has
+ * dropped since. But cuts are dropped oldest first: if it still has the one just before, there were no such increments.
  */
-function removedFrom(from: number, cuts: readonly Cut[]): Pick<Cut, 'last' | 'amount'> | undefined {
+function removedFrom(
+  from: number,
+  own: readonly Cut[],
+  others: readonly Cut[],
+): Pick<Cut, 'last' | 'amount'> | undefined {
   const ends: { last: number; sum: number }[] = []
   const endBefore = (number: number) => ends.findLast(({ last }) => last < number) ?? { last: 0, sum: 0 }
-  const sorted = cuts.toSorted((x, y) => x.last - y.last || x.first - y.first)
+  const sorted = [...own, ...others].sort(
+    (x, y) => x.last - y.last || x.first - y.first || x.amount - y.amount,
+  )
   for (const { first, last, amount } of sorted) ends.push({ last, sum: endBefore(first).sum + amount })
   const [start, end] = [endBefore(from), ends.at(-1)]
   if (end === undefined || end === start) return undefined
-  const isStartUnknown = sorted.some(({ first, last }) => start.last < first && first < from && from <= last)
+  const known = own.some(({ last }) => last === start.last) ? start.last + 1 : start.last
+  const isStartUnknown = sorted.some(({ first, last }) => known < first && first < from && from <= last)
   return isStartUnknown ? undefined : { last: end.last, amount: end.sum - start.sum }
 }
 
