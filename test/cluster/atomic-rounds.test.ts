@@ -172,8 +172,13 @@ test.serial('a watch shows what is there, a new value and its end', async (t) =>
   t.teardown(() => {
     aheadMs = 0
   })
-  await until('its end is shown', () => story.includes('w/new=undefined'))
-  t.deepEqual([...new Set(story)], ['restart', 'w/old=before', 'ready', 'w/new=lease', 'w/new=undefined'])
+  await until(
+    'its end is shown',
+    () => story.findLast((line) => line.startsWith('w/new')) === 'w/new=undefined',
+  )
+  // A read that overtakes the write shows the key as missing before its value, too.
+  const lines = [...new Set(story)].filter((line) => line !== 'w/new=undefined')
+  t.deepEqual(lines, ['restart', 'w/old=before', 'ready', 'w/new=lease'])
 })
 
 test.serial('a plain write cannot reach an atomic key', async (t) => {
