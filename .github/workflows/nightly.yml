@@ -24,6 +24,7 @@ jobs:
       matrix:
         include:
           - { name: fresh seeds, command: 'npm run sim -- --minutes 100 --processes "$(nproc)"' }
+          - { name: properties with a fresh seed, command: 'PROPERTY_SEED=$DAY npm test' }
           - { name: all canaries, command: 'npm run sim -- --canaries --check --processes "$(nproc)" | sed "s/^stale canary/::warning::&/"' }
           - { name: chaos, command: 'npm run chaos -- --minutes 30 --seed $DAY' }
           - { name: histories of atomic keys, command: 'npm run linearizability -- --minutes 20 --nodes 5 --seed $DAY' }

@@ -21,7 +21,7 @@ import {
 import { bytes } from '../model/messages.js'
 import { objectOf } from '../model/objects.js'
 
-const SEEDED = { seed: 1, numRuns: 500 }
+const RUNS = { numRuns: 500 }
 const ballot = fc.oneof(fc.integer({ min: 1, max: 6 }), fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }))
 const u48 = fc.integer({ min: 0, max: 2 ** 48 - 1 })
 const plain = { noNullPrototype: true }
@@ -61,7 +61,7 @@ test('an accepted state is a canonical object, and reads back', (t) => {
       t.is(checkObject(object), 0)
       t.deepEqual(decodeRegister(object), { promised: at, accepted: at, state: given })
     }),
-    SEEDED,
+    RUNS,
   )
 })
 
@@ -70,7 +70,7 @@ test("the kernel's merge keeps the highest promise and the newest state", (t) =>
     fc.property(row, row, (a, b) => {
       t.deepEqual(decodeRegister(joinObjects(a, b)), joinRegisters(decodeRegister(a), decodeRegister(b)))
     }),
-    SEEDED,
+    RUNS,
   )
 })
 

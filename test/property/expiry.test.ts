@@ -24,7 +24,7 @@ import { ExpiryClock } from '../../src/protocol/tombstone-gc/expiry-clock.js'
 import { objectOf, putRow, valuesOf } from '../model/objects.js'
 
 const NOTHING = new Uint8Array(0)
-const SEEDED = { seed: 1, numRuns: 300 }
+const RUNS = { numRuns: 300 }
 const time = fc.integer({ min: 1, max: 20 }).map((step) => step * 200)
 const objects = fc
   .array(fc.record({ wallMs: time, expiryMs: fc.oneof(time, time, fc.constant(0)), name: fc.nat(64) }), {
@@ -78,7 +78,7 @@ test('a touch raises live ends only, wins every merge but with a delete, and sho
         [],
       )
     }),
-    SEEDED,
+    RUNS,
   )
 })
 
@@ -91,7 +91,7 @@ test('removing ended values changes nothing that readers see from then on, and n
       t.deepEqual(shown(left), shown(object))
       t.deepEqual(join(object, left), left)
     }),
-    SEEDED,
+    RUNS,
   )
 })
 

@@ -8,7 +8,7 @@ import { nameOfRange, nameOfRow, RangeIndex } from '../../src/protocol/watch/ran
 import { ByteReader, ByteWriter } from '../../src/wire/bytes.js'
 import type { KeyRange, LogPosition } from '../../src/wire/messages.js'
 
-const SEEDED = { seed: 32, numRuns: 300 }
+const RUNS = { numRuns: 300 }
 const text = (maxLength: number, minLength = 1) =>
   fc
     .string({ unit: fc.constantFrom('a', 'b', '\u00ff'), minLength, maxLength })
@@ -75,7 +75,7 @@ test('a replay gives exactly the keys changed since, or is refused; also across 
         if (names !== undefined) t.deepEqual([...names].sort(), [...wanted].sort())
       },
     ),
-    SEEDED,
+    RUNS,
   )
   t.true(outcomes.given > 50 && outcomes.refused > 50, JSON.stringify(outcomes))
 })
@@ -122,7 +122,7 @@ test('the index finds exactly the ranges that contain a key', (t) => {
       )
       t.deepEqual(found.map((item) => all.indexOf(item)).sort(), wanted.sort())
     }),
-    SEEDED,
+    RUNS,
   )
 })
 
@@ -147,6 +147,6 @@ test('a cursor keeps its positions, and is refused if it is cut short or names a
       t.is(decodeProgress(bytes, members.slice(1)), undefined)
       t.is(decodeProgress(bytes.subarray(0, bytes.length - 1 - (scannedTo?.length ?? 0)), members), undefined)
     }),
-    SEEDED,
+    RUNS,
   )
 })
