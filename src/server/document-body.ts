@@ -28,10 +28,15 @@ function mergePatchIn(bytes: Uint8Array): Change {
   return checkChange({ set })
 }
 
+/** It drops a byte-order mark, as RFC 8259 allows. */
+const utf8 = new TextDecoder()
+
 function jsonIn(bytes: Uint8Array): unknown {
+  // JSON begins with ASCII, so these have a 0 in the first character, with or without a mark before it.
+  if (bytes.subarray(0, 4).includes(0)) refuse('The change seems to be UTF-16 or UTF-32, and must be UTF-8')
   if (!isUtf8(bytes)) refuse('The change is not UTF-8')
   try {
-    return JSON.parse(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8'))
+    return JSON.parse(utf8.decode(bytes))
   } catch {
     return refuse('The change is not valid JSON')
   }

@@ -1,4 +1,5 @@
 /** Documents through the command line: change, get, export and import, backup and restore. */
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { startTestCluster, type TestCluster } from '../../src/testing/index.js'
@@ -29,6 +30,24 @@ test.serial('change counts once under its name, and says why it is refused', asy
   const { value, expiresAt } = await cluster.documents('b').get('k')
   t.deepEqual(value, { n: 1, note: 'a' })
   t.is(Math.round((expiresAt!.getTime() - Date.now()) / 3_600_000), 1)
+})
+
+test.serial('change reads files and standard input as Windows saves them', async (t) => {
+  await using cluster = await startTestCluster()
+  const file = join(application(t), 'change.json')
+  const text = '{"increment":{"größe":1}}\r\n'
+  const change = (input: Buffer, ...args: string[]) =>
+    rotunda(['change', 'b', 'k', ...args, '--url', cluster.urls[0]!], { input, timeoutMs: 110_000 })
+  for (const encoding of ['utf8', 'utf16le'] as const) {
+    const bytes = Buffer.from(`\ufeff${text}`, encoding)
+    writeFileSync(file, bytes)
+    t.like(await change(bytes), { code: 0 })
+    t.like(await change(Buffer.alloc(0), '--file', file), { code: 0 })
+  }
+  const unmarked = await change(Buffer.from(text, 'utf16le'))
+  t.is(unmarked.code, 2)
+  t.regex(unmarked.stderr, /standard input is in UTF-16 without a byte-order mark/)
+  t.deepEqual((await cluster.documents('b').get('k')).value, { größe: 4 })
 })
 
 test.serial(

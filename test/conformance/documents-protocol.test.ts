@@ -62,6 +62,23 @@ test.serial('a JSON object that was put can be changed, and a put replaces a doc
   t.deepEqual(await read(), [1])
 })
 
+test.serial(
+  'a byte-order mark is dropped before a change, a merge patch and JSON that was put',
+  async (t) => {
+    const { url, patch, read } = await newKey()
+    await http('PUT', url, { body: '\ufeff {"n":5}', headers: { 'Content-Type': 'application/json' } })
+    t.is((await patch(`\ufeff${ONE}`)).status, 204)
+    t.is((await patch('\ufeff{"note":"\ufeff"}', '', MERGE_PATCH)).status, 204)
+    t.deepEqual(await read(), { n: 6, note: '\ufeff' })
+  },
+)
+
+test.serial('the properties of a bucket may begin with a byte-order mark too', async (t) => {
+  const url = `${node.url}/v1/buckets/${await newBucket()}`
+  await http('PUT', url, { body: '\ufeff{"ttlSeconds":77}' })
+  t.regex(await (await fetch(url)).text(), /"ttlSeconds":77/)
+})
+
 test.serial('a change that is repeated under its name counts once', async (t) => {
   const { patch, read } = await newKey()
   for (const [name, query] of [['a'], ['b'], ['a'], ['a', '?age=5']])
@@ -75,6 +92,10 @@ test.serial('a malformed change is refused with its reason, and writes nothing',
     [[ONE, '', { 'Content-Type': 'application/x-www-form-urlencoded' }], /Content-Type application\/json/],
     [['{"increment":'], /not valid JSON/],
     [[Buffer.from([0x22, 0xff, 0x22])], /not UTF-8/],
+    [[Buffer.from(ONE, 'utf16le')], /UTF-16/],
+    [[Buffer.from(`\ufeff${ONE}`, 'utf16le')], /UTF-16/],
+    [[Buffer.from(`\ufeff${ONE}`, 'utf16le').swap16()], /UTF-16/],
+    [['\ufeff'], /not valid JSON/],
     [['{"note":"a"}'], /not note/],
     [['{"increment":{"n":1e999}}'], /number/],
     [['[1]', '', MERGE_PATCH], /merge patch/],

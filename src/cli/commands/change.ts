@@ -1,6 +1,7 @@
 import { DOCUMENTS_NEED_UPGRADE, isUnknownChange } from '../../common/document-upgrade.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
+import { decodeText, TextFileError } from '../../io/text-file.js'
 import { ask, errorBody } from '../remote/http.js'
 import { kvPath, reportWrite, shownKey } from '../remote/keys.js'
 import { valueBytes } from './put.js'
@@ -23,9 +24,17 @@ export async function change({ settings, operands }: Invocation): Promise<number
   return 0
 }
 
-/** Throws UsageError for empty input, which the node would take for a touch. */
+/** In UTF-8. Throws UsageError for input that is no text, and for empty input, which the node would take for a touch. */
 async function changeBytes(argument: string | undefined, file: string | undefined): Promise<Buffer> {
-  const bytes = await valueBytes(argument, file, 'change')
-  if (bytes.length > 0) return bytes
+  const text = textOf(await valueBytes(argument, file, 'change'), file ?? 'standard input')
+  if (text.length > 0) return Buffer.from(text)
   throw new UsageError(`change needs JSON, such as '{"increment": {"items": {"milk": 1}}}'`)
+}
+
+function textOf(bytes: Buffer, source: string): string {
+  try {
+    return decodeText(bytes)
+  } catch (error) {
+    throw error instanceof TextFileError ? new UsageError(`${source} ${error.message}`) : error
+  }
 }

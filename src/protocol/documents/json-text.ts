@@ -48,7 +48,7 @@ export function arrayOf(elements: readonly string[]): string {
   return `[${elements.join(',')}]`
 }
 
-const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+const utf8 = new TextDecoder('utf-8', { fatal: true })
 
 export function isJsonObject(bytes: Uint8Array): boolean {
   try {
@@ -62,7 +62,8 @@ export function isJsonObject(bytes: Uint8Array): boolean {
 export function fieldsOfPut(bytes: Uint8Array): Field {
   const text = withoutSpaces(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1'))
   const dot = { term: ORIGIN, number: 0 }
-  let at = 0
+  // A byte-order mark may come first.
+  let at = text.indexOf('{')
   const read = (depth: number): Field => {
     if (text[at] !== '{') {
       const start = at

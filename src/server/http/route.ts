@@ -226,7 +226,7 @@ export function jsonBody<Known extends Fields>(body: JsonBody<Known>): Body<Fiel
 function objectIn(bytes: Uint8Array, example: Json): Record<string, unknown> {
   let content: unknown
   try {
-    content = isUtf8(bytes) ? JSON.parse(Buffer.from(bytes).toString('utf8')) : undefined
+    content = isUtf8(bytes) ? JSON.parse(new TextDecoder().decode(bytes)) : undefined
   } catch {
     content = undefined
   }
