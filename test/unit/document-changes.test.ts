@@ -2,7 +2,7 @@
 import test from 'ava'
 import { limits } from '../../src/common/limits.js'
 import { clockOf, decodeClock, decodeObject } from '../../src/kernel/index.js'
-import { checkChange, type JsonObject } from '../../src/protocol/documents/change.js'
+import { type Change, checkChange, type JsonObject } from '../../src/protocol/documents/change.js'
 import { decodeDocument } from '../../src/protocol/documents/format.js'
 import {
   DOCUMENT_TYPE,
@@ -147,6 +147,38 @@ test('a document that a join took beyond the limit can shrink', (t) => {
   t.is(change({ small: null }), undefined)
 })
 
+const counters = <Value>(count: number, value: Value) =>
+  Object.fromEntries(Array.from({ length: count }, (_, at) => [`n${at}`, value]))
+
+test('a document that is full of increments says what to do, and each way makes room', (t) => {
+  const repairs: ((replica: DocumentReplica, change: (change: Change) => unknown) => unknown)[] = [
+    (_, change) => change({ set: counters(10, null) }),
+    (replica, change) => change({ set: replica.json as JsonObject }),
+    (replica) => replica.put(replica.texts[0]!),
+  ]
+  for (const repair of repairs) {
+    const replica = new DocumentReplica('a')
+    const change = (change: Change) =>
+      replica.write([{ change, operation: Buffer.from(`${replica.nowMs}`), maxValueBytes: 20_000 }])[0]
+    const all = { increment: counters(100, 0.5) }
+    const refusal = Array.from({ length: 30 }, () => change(all)).at(-1)
+    t.regex(refusal!.message!, /Remove fields, or set counters to their values/)
+    t.is(repair(replica, change), undefined)
+    t.is(change(all), undefined)
+  }
+})
+
+test('a full document takes a removal, although the totals that are due take more room than it frees', (t) => {
+  const replica = new DocumentReplica('a')
+  replica.change({ increment: counters(500, 1) })
+  const limit = replica.versions[0]!.value.length
+  for (let at = 0; at < 300; at++)
+    t.deepEqual(
+      replica.write([{ change: { set: at < 250 ? {} : { [`n${at}`]: null } }, maxValueBytes: limit }]),
+      [undefined],
+    )
+})
+
 test('concurrent changes: counts add up, the later value stays, an add beats a remove', (t) => {
   const { a, b, joined } = pair({ set: { n: 10, list: ['x', 'y', 'z'] }, add: { tags: ['kept', 'gone'] } })
   a.change({
@@ -214,12 +246,10 @@ test('a removal takes no increments that it had not seen, although an earlier cu
   a.change({ increment: { n: 1 } })
   b.merge(a.object)
   b.change({ set: { n: null } })
-  const others = Array.from({ length: limits.documentCuts }, (_, at) => `other ${at}`)
-  const all = <Value>(value: Value) => Object.fromEntries(others.map((name) => [name, value]))
   a.merge(c.object)
-  c.change({ increment: all(1) })
+  c.change({ increment: counters(limits.documentCuts, 1) })
   a.merge(c.object)
-  a.change({ set: all(null) })
+  a.change({ set: counters(limits.documentCuts, null) })
   for (let count = 0; count < 5; count++) a.change({ increment: { n: 10 } })
   // Exact would be 50. Without the cut of the 1,000 the count comes back whole, rather than lose them twice.
   t.deepEqual(joined(), { n: 51 })

@@ -133,7 +133,7 @@ export class DocumentWrite implements Deriver {
   ): { applied: ChangeOrder[]; encoded: Encoded } {
     const applied: ChangeOrder[] = []
     let { document } = begun
-    let encoded = isNearLimit ? this.#encode(document) : undefined
+    let encoded: Encoded | undefined
     this.refusals.clear()
     for (const order of orders) {
       const { change, operation, wallMs } = order
@@ -141,7 +141,7 @@ export class DocumentWrite implements Deriver {
       if (name !== undefined && knowsName(document, name)) continue
       try {
         const changed = applyChange(document, begun.term, { change, name, wallMs })
-        encoded &&= checkedSize(this.#encode(changed), encoded, order.maxValueBytes)
+        if (isNearLimit) encoded = this.#encodeWithin(order.maxValueBytes, changed, document)
         document = changed
         applied.push(order)
       } catch (error) {
@@ -160,6 +160,19 @@ export class DocumentWrite implements Deriver {
       throw tooLarge('The bookkeeping of the document is full: put its JSON again', { limit })
     const isDue = document.unswept >= Math.min(SWEEP_CHANGES, keptNames)
     return encodeDocument(isDue ? withTotals(document, keptNames) : document, buffer)
+  }
+
+  /**
+   * A join can pass the limit. A change that adds nothing to the fields is always taken, so that they can shrink again.
+   * They are compared without a sweep, because a total is larger than a single increment.
+   */
+  #encodeWithin(limitBytes: number, changed: Document, before: Document): Encoded {
+    const encoded = this.#encode(changed)
+    const gotBytes = encoded.value.length
+    const fieldBytes = (document: Document) => encodeDocument(document, SHARED_BUFFER).fieldBytes
+    if (gotBytes <= limitBytes || fieldBytes(changed) <= fieldBytes(before)) return encoded
+    const sentence = `The document would have ${gotBytes} bytes with its bookkeeping, and a value has at most ${limitBytes}. Remove fields, or set counters to their values, which drops the record of their increments`
+    throw tooLarge(sentence, { limitBytes, gotBytes })
   }
 
   #expiryAfter(applied: readonly ChangeOrder[], versions: readonly Sibling[]): number {
@@ -219,14 +232,6 @@ function isTooLate(
 }
 
 const REPEAT_TOO_LATE: Failure = { status: 'error', code: 'REPEAT_TOO_LATE' }
-
-/** A join can pass the limit. A change that adds nothing to the fields is always taken, so that it can shrink again. */
-function checkedSize(after: Encoded, before: Encoded, limitBytes: number): Encoded {
-  const gotBytes = after.value.length
-  if (gotBytes <= limitBytes || after.fieldBytes <= before.fieldBytes) return after
-  const sentence = `The document would have ${gotBytes} bytes with its bookkeeping, and a value has at most ${limitBytes}`
-  throw tooLarge(sentence, { limitBytes, gotBytes })
-}
 
 function markOf(actor: Uint8Array, counter: number): number {
   const dot = Buffer.allocUnsafe(actor.length + 8)
