@@ -355,14 +355,14 @@ export class MsgpackWriter {
   /** Members that are undefined are left out. */
   #members(object: Readonly<Record<string, unknown>>): void {
     const names = Object.keys(object)
+    const values = Object.values(object)
     let count = 0
-    for (const name of names) if (object[name] !== undefined) count++
+    for (const value of values) if (value !== undefined) count++
     this.mapHead(count)
-    for (const name of names) {
-      const value = object[name]
-      if (value === undefined) continue
-      this.#text(name)
-      this.write(value)
+    for (let at = 0; at < values.length; at++) {
+      if (values[at] === undefined) continue
+      this.#text(names[at]!)
+      this.write(values[at])
     }
   }
 

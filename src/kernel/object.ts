@@ -203,6 +203,8 @@ export function compareMetadata(object: Uint8Array, metadata: Uint8Array): numbe
 /** The first byte of a context that has fingerprints before its clock. */
 export const WITH_FINGERPRINTS = 2
 export const FINGERPRINT_BYTES = 8
+/** The most fingerprints in a context. The core has the same constant. */
+const MAX_NAMED = 24
 
 /**
  * The context that covers a whole object: its clock, and the fingerprints of named versions
@@ -210,7 +212,7 @@ export const FINGERPRINT_BYTES = 8
  */
 export function readContext(object: Uint8Array): Uint8Array {
   if (!isExtended(object)) return objectClock(object)
-  const out = Buffer.allocUnsafe(object.length)
+  const out = Buffer.allocUnsafe(2 + MAX_NAMED * FINGERPRINT_BYTES + pastClock(object, 0).at)
   return out.subarray(0, Math.max(0, outcome(binding.readContext(object, out))))
 }
 

@@ -86,22 +86,30 @@ function clockAtOf(purpose: Purpose, payload: Uint8Array): number {
   return clockAt <= MAX_FINGERPRINT_BYTES && clockAt < payload.length ? clockAt : 0
 }
 
-/** Packs the hint and the fingerprints into one text hint. */
-function withFingerprints(hint: Buffer, fingerprints: Uint8Array): Buffer {
-  const isId = hint[0] === NODE_ID_HINT
-  const id = isId ? hint.subarray(1) : hint.subarray(0, 0)
-  const length = 2 + id.length + fingerprints.length
-  return Buffer.concat([Buffer.of(length, FINGERPRINTS, isId ? 1 : 0), id, fingerprints])
+/** Up to this many bytes a loop is cheaper than a view and a call of `set`. */
+const FEW_BYTES = 96
+
+/** Puts `bytes`, or their part `from` … `to`, into `target`; returns where they end. */
+function copyInto(target: Uint8Array, at: number, bytes: Uint8Array, from = 0, to = bytes.length): number {
+  if (to - from > FEW_BYTES) target.set(bytes.subarray(from, to), at)
+  else for (let index = from; index < to; index++) target[at + index - from] = bytes[index]!
+  return at + to - from
 }
 
-/** Up to this many bytes a loop is cheaper than a call of `set`. */
-const FEW_BYTES = 32
-
-/** Puts `bytes` into `target`; returns where they end. */
-function copyInto(target: Uint8Array, at: number, bytes: Uint8Array): number {
-  if (bytes.length > FEW_BYTES) target.set(bytes, at)
-  else for (let index = 0; index < bytes.length; index++) target[at + index] = bytes[index]!
-  return at + bytes.length
+/** Packs the hint and the fingerprints, which `context` has before `clockAt`, into one text hint. Returns where it ends. */
+function writeNamed(
+  target: Uint8Array,
+  at: number,
+  hint: Buffer,
+  context: Uint8Array,
+  clockAt: number,
+): number {
+  const isId = hint[0] === NODE_ID_HINT
+  target[at + 1] = FINGERPRINTS
+  target[at + 2] = isId ? 1 : 0
+  const end = copyInto(target, isId ? copyInto(target, at + 3, hint, 1) : at + 3, context, 2, clockAt)
+  target[at] = end - at - 1
+  return end
 }
 
 /** Makes and opens tokens with the cluster's secrets: the first signs, all verify. */
@@ -137,10 +145,10 @@ export class TokenSealer {
     const scratch = this.#scratch
     scratch[start] = VERSION
     const clockAt = clockAtOf(purpose, payload)
-    const head =
-      clockAt === 0 ? this.#hint(hint) : withFingerprints(this.#hint(hint), payload.subarray(2, clockAt))
-    const payloadAt = copyInto(scratch, start + 1 + KEY_ID_BYTES, head)
-    const end = copyInto(scratch, payloadAt, clockAt === 0 ? payload : payload.subarray(clockAt))
+    const [hintAt, head] = [start + 1 + KEY_ID_BYTES, this.#hint(hint)]
+    const payloadAt =
+      clockAt === 0 ? copyInto(scratch, hintAt, head) : writeNamed(scratch, hintAt, head, payload, clockAt)
+    const end = copyInto(scratch, payloadAt, payload, clockAt)
     const textAt = end + TOKEN_MAC_BYTES
     return scratch.toString('latin1', textAt, textAt + sealToken(this.#keys, scratch, start, end))
   }
@@ -204,7 +212,7 @@ export class TokenSealer {
     const payload = Buffer.allocUnsafe(2 + end - namedAt)
     payload[0] = WITH_FINGERPRINTS
     payload[1] = count
-    scratch.copy(payload, 2, namedAt, end)
+    copyInto(payload, 2, scratch, namedAt, end)
     return { hint: scratch.toString('hex', idAt, namedAt), payload }
   }
 
@@ -218,7 +226,7 @@ export class TokenSealer {
       tag === NO_HINT ? '' : scratch.toString(tag === NODE_ID_HINT ? 'hex' : 'utf8', hintAt, payloadAt)
     // Use Node's buffer pool. A small standalone array would have to be moved off V8's heap at the first native call.
     const payload = Buffer.allocUnsafe(end - payloadAt)
-    scratch.copy(payload, 0, payloadAt, end)
+    copyInto(payload, 0, scratch, payloadAt, end)
     return { hint, payload }
   }
 }

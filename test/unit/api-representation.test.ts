@@ -15,7 +15,8 @@ import {
   versionHeaders,
   versionsJson,
 } from '../../src/server/http/representation.js'
-import { asHeader, asText, httpDate } from '../../src/server/http/request.js'
+import { asHeader, asText } from '../../src/server/http/request.js'
+import { httpDate, isoTime } from '../../src/server/time-text.js'
 import { versionsOf } from '../../src/server/values.js'
 
 const NOTHING = new Uint8Array(0)
@@ -199,8 +200,10 @@ test('a date is what JavaScript makes of it, whichever was written before', (t) 
   const times = fc.array(fc.integer({ min: 0, max: 2 ** 48 - 1 }), { minLength: 1 })
   fc.assert(
     fc.property(times, fc.integer({ min: 0, max: 200_000_000 }), (wallMs, later) => {
-      for (const ms of wallMs.flatMap((at) => [at, at + later]))
+      for (const ms of wallMs.flatMap((at) => [at, at + later])) {
         t.is(httpDate(ms), new Date(ms).toUTCString())
+        t.is(isoTime(ms), new Date(ms).toISOString())
+      }
     }),
   )
 })

@@ -20,7 +20,14 @@
  * for a row that cannot be trusted.
  */
 import type { Failure } from '../../common/errors.js'
-import { checkObject, compareMetadata, digestOf, joinObjects, RELATION } from '../../kernel/index.js'
+import {
+  checkObject,
+  compareMetadata,
+  DIGEST_BYTES,
+  joinObjects,
+  objectDigest,
+  RELATION,
+} from '../../kernel/index.js'
 import { type ReplicaRow, ReplicaStatus } from '../../wire/messages.js'
 import type { Effect, Input, Placement, StateMachine } from '../effects.js'
 import { type QuorumChoice, QuorumTally, quorumOf } from './quorum.js'
@@ -166,7 +173,7 @@ export class ReadMachine implements StateMachine<Found | Failure> {
   #local(row: Input & { kind: 'row' }, nowMs: number, out: Effects): void {
     this.#lateMs = Number.POSITIVE_INFINITY
     if (row.object === undefined) this.#digest = row.known ? ABSENT : UNLIKE_ANY
-    else this.#digest = digestOf(row.object)
+    else this.#digest = pooledDigestOf(row.object)
     if (this.#answers.length === 0) this.#merged = row.object
     else if (row.object !== undefined) this.#merge(row.object)
     else if (this.#merged !== undefined) this.#agreed = false
@@ -361,6 +368,13 @@ export class ReadMachine implements StateMachine<Found | Failure> {
       }
     }
   }
+}
+
+/** Unlike `digestOf`, it takes memory from Node's pool. V8 would move a small array off its heap for the native call. */
+function pooledDigestOf(object: Uint8Array): Uint8Array {
+  const digest = Buffer.allocUnsafe(DIGEST_BYTES)
+  objectDigest(object, digest)
+  return digest
 }
 
 /** Replaces the default message of QUORUM_UNMET, which is about writes. */

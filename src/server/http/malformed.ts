@@ -5,8 +5,8 @@
 import { ERRORS, type ErrorCode, RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import type { ServerState } from '../state.js'
+import { httpDate } from '../time-text.js'
 import { errorJson } from './exchange.js'
-import { httpDate } from './request.js'
 import type { ClientSocket } from './types.js'
 
 interface Refusal {

@@ -13,10 +13,11 @@ import {
   type Sibling,
   versionDigest,
 } from '../../kernel/index.js'
+import { httpDate } from '../time-text.js'
 import { attributesOf, expiresAt, type Version, type Versions, versionsOf } from '../values.js'
 import { type ListFormat, negotiateListFormat } from './accept.js'
 import { type BodyPart, type Exchange, StreamedBody, sendBuffered } from './exchange.js'
-import { asHeader, asText, httpDate } from './request.js'
+import { asHeader, asText } from './request.js'
 import {
   BASE64URL,
   BYTES,

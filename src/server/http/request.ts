@@ -313,26 +313,4 @@ export function asText(header: string): string {
   return isUtf8(bytes) ? bytes.toString('utf8') : header
 }
 
-const DAY_MS = 86_400_000
-let lastDay = Number.NaN
-/** `Wed, 23 Dec 2026 `, as toUTCString begins on any moment of that day. */
-let lastDayText = ''
-
-/**
- * Formats a date (RFC 9110, section 5.6.7). The day is cached: V8's formatting is 1% of a get, and the day rarely
- * differs from the last.
- */
-export function httpDate(wallMs: number): string {
-  const day = Math.floor(wallMs / DAY_MS)
-  if (day !== lastDay) {
-    lastDayText = new Date(wallMs).toUTCString().slice(0, -'00:00:00 GMT'.length)
-    lastDay = day
-  }
-  const seconds = Math.floor((wallMs - day * DAY_MS) / 1000)
-  const minutes = Math.floor(seconds / 60)
-  return `${lastDayText}${TWO_DIGITS[Math.floor(minutes / 60)]}:${TWO_DIGITS[minutes % 60]}:${TWO_DIGITS[seconds % 60]} GMT`
-}
-
-const TWO_DIGITS = Array.from({ length: 60 }, (_, number) => String(number).padStart(2, '0'))
-
 export const META_PREFIX = 'rotunda-meta-'

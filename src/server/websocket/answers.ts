@@ -6,6 +6,7 @@ import type { Sibling } from '../../kernel/index.js'
 import { attributeFields } from '../attribute-fields.js'
 import { digestText } from '../http/representation.js'
 import type { ServerState } from '../state.js'
+import { isoTime } from '../time-text.js'
 import { expiresAt, versionsOf } from '../values.js'
 
 /** Undefined fields are left out when it is encoded. */
@@ -58,21 +59,6 @@ function versionOf(sibling: Sibling): Record<string, unknown> {
     writtenAt: isoTime(sibling.wallMs),
     expiresAt: expiresAt(sibling.expiryMs),
   }
-}
-
-let lastWallMs = Number.NaN
-let lastTime = ''
-
-/**
- * Caches the last result, because values that are read together were often written together, and keys are read
- * repeatedly.
- */
-function isoTime(wallMs: number): string {
-  if (wallMs !== lastWallMs) {
-    lastTime = new Date(wallMs).toISOString()
-    lastWallMs = wallMs
-  }
-  return lastTime
 }
 
 /** Text where the key is UTF-8. */

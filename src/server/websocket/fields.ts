@@ -23,9 +23,25 @@ function refuse(name: string, wanted: string, code: ErrorCode = 'BAD_PARAM'): ne
   throw new RotundaError(code, `The field ${name} takes ${wanted}.`)
 }
 
+/** Up to this many characters a loop beats the two native calls of `Buffer.from`. */
+const SHORT_TEXT = 48
+
+function shortAscii(text: string): Uint8Array | undefined {
+  if (text.length > SHORT_TEXT) return undefined
+  const bytes = Buffer.allocUnsafe(text.length)
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at)
+    if (code > 127) return undefined
+    bytes[at] = code
+  }
+  return bytes
+}
+
 /** Text is taken as UTF-8. Undefined where the field is absent. */
 function bytesOf(value: unknown, name: string, code: ErrorCode): Uint8Array | undefined {
   if (typeof value === 'string') {
+    const ascii = shortAscii(value)
+    if (ascii !== undefined) return ascii
     if (!value.isWellFormed()) refuse(name, 'text without halves of surrogate pairs', code)
     return Buffer.from(value, 'utf8')
   }

@@ -22,6 +22,8 @@ const TOO_MUCH = 1009
 const TOO_MANY_REQUESTS = `a frame holds at most ${limits.socketFrameRequests} requests`
 const TOO_MANY_VALUES = `a frame holds at most ${limits.socketFrameValues} values`
 const COMMA = 44
+/** Holds several answers. Each new buffer costs a copy of the frame so far. */
+const WRITER_BYTES = 16 * 1024
 
 /** A message that the server pushes: `hello`, or a changed topology. */
 export type Message = Readonly<Record<string, unknown>>
@@ -40,9 +42,12 @@ export interface Format {
 /** Node's own conversions, several times as fast as those that browsers have too. */
 export const NODE_TEXTS: Texts = {
   read(bytes, from, to) {
-    const buffer = Buffer.from(bytes.buffer, bytes.byteOffset + from, to - from)
-    if (!isUtf8(buffer)) throw new MsgpackError('a text that is not UTF-8')
-    return buffer.toString('utf8')
+    const buffer = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+    const text = buffer.toString('utf8', from, to)
+    // Bad bytes become this character, but a text may also hold it.
+    if (text.includes('\ufffd') && !isUtf8(buffer.subarray(from, to)))
+      throw new MsgpackError('a text that is not UTF-8')
+    return text
   },
   write: (text, target, at) => (target as Buffer).write(text, at, 'utf8'),
 }
@@ -51,7 +56,9 @@ export const NODE_TEXTS: Texts = {
 export class BinaryFormat implements Format {
   readonly protocol = 'rotunda.v1'
   readonly isBinary = true
-  readonly #writer = new MsgpackWriter(NODE_TEXTS, [], (bytes) => Buffer.allocUnsafe(bytes))
+  readonly #writer = new MsgpackWriter(NODE_TEXTS, [], (bytes) =>
+    Buffer.allocUnsafe(Math.max(bytes, WRITER_BYTES)),
+  )
 
   requests(frame: Buffer, isBinary: boolean): unknown[] {
     if (!isBinary) throw new BadFrame(WRONG_KIND, 'rotunda.v1 takes binary frames of MessagePack')
