@@ -333,6 +333,17 @@ export const limits = {
   bufferBytes: 32 * MiB,
   bufferMs: 20,
   bufferBatchBytes: 2 * MiB,
+  /**
+   * An owner that a write's quorum does not need waits this long for another write to share a sync with, and then as
+   * long for a frame that takes its answer along. Both together stay below what makes a peer look late.
+   */
+  gatherMs: 20,
+  /** The most writes that wait so, their largest value, and the most reads that wait for one of them. */
+  gatheredWrites: 16,
+  gatheredValueBytes: 16 * KiB,
+  gatheredReaders: 16,
+  /** With more requests or writes in progress, a node is under load: they share syncs and frames without waiting. */
+  fewRequests: 2,
   /** Keys queued for a lookup. Further ones are reported as temporarily unreadable. */
   storageQueueReads: 262_144,
   /** If a batch takes longer, the disk counts as stalled and no new writes are accepted until it finishes. */

@@ -10,6 +10,13 @@ export { performance } from 'node:perf_hooks'
 
 export const { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate, clearImmediate } = timers
 
+const RESOLVED = Promise.resolve()
+
+/** Runs `run` once the current event is handled, before any other. `nextTick` and `queueMicrotask` may be faked. */
+export function afterEvent(run: () => void): void {
+  void RESOLVED.then(run)
+}
+
 export function sleep(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms))
 }

@@ -1,6 +1,6 @@
 /** The real clock and scheduler. */
 import { performance } from 'node:perf_hooks'
-import { clearTimeout, setImmediate, setTimeout } from '../common/real-timers.js'
+import { afterEvent, clearTimeout, setImmediate, setTimeout } from '../common/real-timers.js'
 import type { Clock } from '../ports/clock.js'
 import type { Scheduler } from '../ports/scheduler.js'
 
@@ -14,8 +14,9 @@ const LONGEST_DELAY_MS = 2 ** 31 - 1
 
 /** The event loop's own turns and timers. */
 export const eventLoopScheduler: Scheduler = {
-  afterTurn(run) {
-    setImmediate(run)
+  afterTurn(run, isAlone = false) {
+    if (isAlone) afterEvent(run)
+    else setImmediate(run)
   },
   after(delayMs, run) {
     const timer = setTimeout(run, Math.min(Math.max(delayMs, 0), LONGEST_DELAY_MS))

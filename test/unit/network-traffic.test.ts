@@ -1,5 +1,4 @@
-/** How the WebSocket network treats traffic: who waits for whom, how much is written at once, what is counted. */
-import { connect as connectTcp, createServer, type Server, type Socket } from 'node:net'
+/** How the WebSocket network treats traffic: who waits for whom, and what is counted. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
 import {
@@ -63,31 +62,6 @@ test.serial('a large frame does not wait for ever behind small ones', async (t) 
       after > 500 && behind > after / 2,
       `${behind} of the ${after} frames sent after it arrived after it`,
     )
-  })
-})
-
-test.serial('the frames of one turn leave in one write for each socket', async (t) => {
-  await pair(t, async (world, a, b) => {
-    const chunks: number[] = []
-    const target = networkOf(world, b)
-    const wiretap: Server = createServer((near) => {
-      const far: Socket = connectTcp(Number(target.address.split(':')[1]), '127.0.0.1')
-      near.on('data', (bytes) => chunks.push(bytes.length))
-      near.on('error', () => {}).pipe(far)
-      far.on('error', () => {}).pipe(near)
-    })
-    await new Promise<void>((resolve) => wiretap.listen(0, '127.0.0.1', resolve))
-    a.setPeers([{ id: b.id, address: `127.0.0.1:${(wiretap.address() as { port: number }).port}` }])
-    await eventually(() => a.isUp(b) && b.isUp(a), 'up')
-    await sleep(50)
-    chunks.length = 0
-    for (let i = 0; i < 100; i++) {
-      a.send(b, 'data', [u32(i), Buffer.alloc(100)])
-      a.send(b, 'control', [u32(i)])
-    }
-    await eventually(() => b.count('frame') === 200, 'all frames')
-    t.true(chunks.length <= 3, `200 frames came in ${chunks.length} chunks`)
-    wiretap.close()
   })
 })
 

@@ -34,8 +34,7 @@ export interface ConnectionOptions {
  * detects a silent or stalled peer.
  *
  * Pieces go to the socket until it holds `peerSocketBytes`. The rest waits in the SendQueue, where small frames can
- * still pass large ones. The socket is corked from the first piece of a turn until the turn's JavaScript is over, so
- * that all its frames leave in one system call.
+ * still pass large ones. A small frame is written at once, since its sender has gathered the messages of a turn.
  */
 export class Connection {
   onFrame: (bytes: Uint8Array) => void = () => {}
@@ -46,7 +45,6 @@ export class Connection {
   readonly #frameBytes: number
   readonly #queue: SendQueue
   readonly #reassembly: Reassembly
-  #corked = false
   /** A caller saw `isCongested` and waits for `onDrain`. */
   #isAwaited = false
   /** For each piece given to the socket and not taken yet, in order: the slab it was cut from, if any. */
@@ -131,27 +129,19 @@ export class Connection {
   }
 
   #write(piece: Uint8Array, slab: Slab | undefined): void {
-    if (!this.#corked) {
-      this.#corked = true
-      this.socket.raw.cork()
-      process.nextTick(uncork, this)
-    }
     this.#slabs.push(slab)
     this.socket.send(piece, this.#written)
   }
 
-  /** Called by `uncork` only. */
-  uncork(): void {
-    this.#corked = false
-    this.socket.raw.uncork()
-  }
-
   #pump(): void {
-    while (this.socket.raw.writableLength < limits.peerSocketBytes) {
+    const { raw } = this.socket
+    raw.cork()
+    while (raw.writableLength < limits.peerSocketBytes) {
       const piece = this.#queue.next()
-      if (piece === undefined) return
+      if (piece === undefined) break
       this.#write(piece, undefined)
     }
+    raw.uncork()
   }
 
   /** The callback of all writes: counts the piece, releases its slab and sends more. */
@@ -180,10 +170,6 @@ export class Connection {
     this.#options.counters.bytesIn += frame.length
     this.onFrame(frame)
   }
-}
-
-function uncork(connection: Connection): void {
-  connection.uncork()
 }
 
 /** What a waiting frame costs beside its content; counted, so that a window full of tiny frames is bounded too. */

@@ -188,10 +188,13 @@ export class CommitQueue {
     this.#flushWanted = true
     if (this.#flight !== undefined || this.#flushDue) return
     this.#flushDue = true
-    this.#deps.turn.after(() => {
-      this.#flushDue = false
-      this.#flush()
-    })
+    const isAlone = this.#queue.length === 1 && this.#queue[0]!.operations.length <= limits.fewRequests
+    this.#deps.turn.after(this.#flushNow, isAlone)
+  }
+
+  readonly #flushNow = (): void => {
+    this.#flushDue = false
+    this.#flush()
   }
 
   /** Calls `run` when the batch in flight has committed or failed, at once if there is none. */

@@ -491,13 +491,14 @@ class TurnQueue implements Turn {
     this.#scheduler = scheduler
   }
 
-  after(run: () => void): void {
-    if (this.#due.push(run) > 1) return
-    this.#scheduler.afterTurn(() => {
-      const due = this.#due
-      this.#due = []
-      for (const next of due) next()
-    })
+  after(run: () => void, isAlone = false): void {
+    if (this.#due.push(run) === 1) this.#scheduler.afterTurn(this.#runDue, isAlone)
+  }
+
+  readonly #runDue = (): void => {
+    const due = this.#due
+    this.#due = []
+    for (const next of due) next()
   }
 }
 

@@ -271,5 +271,6 @@ export interface GuardStats {
 
 /** Defers work until after the current turn of the event loop, in call order. */
 export interface Turn {
-  after(run: () => void): void
+  /** `isAlone`: see `Scheduler.afterTurn`. */
+  after(run: () => void, isAlone?: boolean): void
 }

@@ -5,7 +5,7 @@
 import type { WebSocket } from 'ws'
 import { Fifo } from '../../common/fifo.js'
 import { limits } from '../../common/limits.js'
-import { setImmediate } from '../../common/real-timers.js'
+import { afterEvent, setImmediate } from '../../common/real-timers.js'
 import type { Caller } from '../access.js'
 import type { ServerState } from '../state.js'
 import { type Answer, errorAnswer, valueBytesOf } from './answers.js'
@@ -301,12 +301,16 @@ export class ClientConnection {
       this.#flush()
     else if (!this.#flushIsDue) {
       this.#flushIsDue = true
-      setImmediate(() => {
-        this.#flushIsDue = false
-        if (this.#added > 0) this.#flush()
-        this.#closeWhenIdle()
-      })
+      // After the last pending answer, no other can share the frame.
+      if (!isOfWatch && this.#pending.size === 0) afterEvent(this.#flushDue)
+      else setImmediate(this.#flushDue)
     }
+  }
+
+  readonly #flushDue = (): void => {
+    this.#flushIsDue = false
+    if (this.#added > 0) this.#flush()
+    this.#closeWhenIdle()
   }
 
   /** Sends one message as fragments, so that large values are not copied. */
