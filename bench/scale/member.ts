@@ -59,7 +59,13 @@ export class Member {
     this.#membersById = membersById
     this.membership = new Membership(state, factsOf(state, id)!)
     const network = mesh.join(id, (from, _, frame) => this.#frame(from, frame))
-    this.#outbox = new Outbox({ network, unsent: () => {}, isOpen: () => true, wake: () => {} })
+    this.#outbox = new Outbox({
+      network,
+      scheduler: this.#scheduler(),
+      unsent: () => {},
+      isOpen: () => true,
+      wake: () => {},
+    })
     const { membership, peers, counts } = this
     const clock = { monotonicMs: () => timeline.nowMs, wallMs: () => 1 + Math.floor(timeline.nowMs) }
     const tell = (to: string, message: Message) => this.#tell(to, message)

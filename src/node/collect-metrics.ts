@@ -87,6 +87,8 @@ export function measurements(
   out.set('read_repairs_sent_total', counts.repairsSent)
   out.set('requests_forwarded_total', counts.forwarded)
   out.set('reads_sparing_total', counts.sparing)
+  out.set('writes_sparing_total', counts.writesSparing)
+  out.set('writes_hurried_total', counts.writesHurried)
   out.set('large_writes_waiting', coordinator.largeWritesWaiting)
   out.set('peer_messages_waiting', outbox.messagesWaiting)
   out.set('peer_messages_held_total', outbox.messagesHeld)

@@ -68,6 +68,8 @@ export const METRICS = {
   read_repairs_sent_total: 'Read repair: writes sent to outdated replicas',
   requests_forwarded_total: 'Requests forwarded to an owner of their key',
   reads_sparing_total: 'Reads that asked only as many replicas as R needs',
+  writes_sparing_total: 'Writes that let an owner beyond W share a sync with a later write',
+  writes_hurried_total: 'Such writes that were late, and waited for that owner after all',
   large_writes_waiting: 'Writes of large values that wait for their turn',
   peer_messages_waiting: 'Messages that wait because the connection to a member is full',
   peer_messages_held_total: 'Messages that had to wait because the connection to a member was full',
@@ -147,6 +149,8 @@ export function newCounts() {
     probes: 0,
     coordinatedAsFallback: 0,
     sparing: 0,
+    writesSparing: 0,
+    writesHurried: 0,
   }
 }
 

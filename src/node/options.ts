@@ -122,6 +122,8 @@ export interface NodeOptions {
   readonly inlineObjectBytes?: number
   /** An owner that has been up this long is no more likely to be behind than others. Default `limits.steadyMs`. */
   readonly steadyMs?: number
+  /** False in recorded seeds of the simulator: every owner stores a write at once (requests/spare-owners.ts). */
+  readonly sparesOwners?: boolean
   /** Capacity for hints. Default `limits.hintBytes`. */
   readonly hintBytes?: number
   /** Memory for the keys of tombstones that are known; default `limits.tombstoneBytes`. */
@@ -167,6 +169,7 @@ export type RunningOptions = Pick<
   | 'expiryAsksAll'
   | 'inlineObjectBytes'
   | 'steadyMs'
+  | 'sparesOwners'
   | 'unusedEntries'
   | 'documentOperations'
   | 'pruneAfterMs'

@@ -161,6 +161,8 @@ export interface StateMachine<Outcome = unknown> {
   readonly lateMs?: number
   /** Size of the value that it holds; absent if negligible. */
   readonly heldBytes?: number
+  /** Read when it answers: what it still waits for is expected to take a while. */
+  readonly isPatient?: boolean
   start(nowMs: number, out: Effect<Outcome>[]): void
   step(input: Input, nowMs: number, out: Effect<Outcome>[]): void
   /** Called at the deadline. It must answer, if it has not, and close. */

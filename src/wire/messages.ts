@@ -61,6 +61,7 @@ const CODECS: readonly Codec[] = [
     forwardOffer: 15,
     forwardAccept: 16,
     hintedWrite: 17,
+    replicaHurry: 18,
   }),
   family(encodeScan, decodeScan, {
     rangeRead: 9,
@@ -172,6 +173,13 @@ export interface ReplicaWrite {
   readonly object: Uint8Array
   /** Answer only when the write is on disk, whatever the durability mode. */
   readonly durable: boolean
+  /** The quorum can do without this owner, so it may take its time (from wire version 12 on). Never with `durable`. */
+  readonly spare?: boolean
+}
+/** The sender waits for the answers to its `spare` writes after all. It gets no answer of its own. */
+export interface ReplicaHurry {
+  readonly type: 'replicaHurry'
+  readonly id: number
 }
 export interface ReplicaWritten {
   readonly type: 'replicaWritten'
@@ -296,6 +304,7 @@ export interface HintedWrite {
 type RequestMessage =
   | ReplicaWrite
   | ReplicaWritten
+  | ReplicaHurry
   | ReplicaRead
   | ReplicaRow
   | ForwardRead
@@ -357,6 +366,7 @@ function encodeRequest(writer: ByteWriter, message: RequestMessage): void {
     case 'pong':
     case 'forwardOffer':
     case 'forwardAccept':
+    case 'replicaHurry':
       return
     case 'hintedWrite':
       return encodeHintedWrite(writer, message)
@@ -388,15 +398,7 @@ export function decodeBatch(frame: Uint8Array, take: (message: Message) => void)
 function decodeRequest(type: RequestMessage['type'], id: number, body: ByteReader): RequestMessage {
   switch (type) {
     case 'replicaWrite':
-      return {
-        type,
-        id,
-        durable: asFlag(body.u8()),
-        leftMs: body.u32(),
-        ring: readDigest64(body),
-        rowKey: readRowKey(body, body.u16()),
-        object: readRest(body),
-      }
+      return decodeReplicaWrite(id, body)
     case 'replicaWritten':
       return { type, id, status: readStatus(body), state: readRest(body) }
     case 'replicaRead':
@@ -422,6 +424,7 @@ function decodeRequest(type: RequestMessage['type'], id: number, body: ByteReade
     case 'pong':
     case 'forwardOffer':
     case 'forwardAccept':
+    case 'replicaHurry':
       return { type, id }
     case 'hintedWrite':
       return decodeHintedWrite(id, body)
@@ -434,8 +437,25 @@ function readDigest(body: ByteReader): Buffer {
   return digest
 }
 
+/** The first byte of a `replicaWrite`, beside 0 and 1 for `durable`. */
+const SPARE = 2
+
+function decodeReplicaWrite(id: number, body: ByteReader): ReplicaWrite {
+  const mode = body.u8()
+  return {
+    type: 'replicaWrite',
+    id,
+    durable: mode !== SPARE && asFlag(mode),
+    spare: mode === SPARE,
+    leftMs: body.u32(),
+    ring: readDigest64(body),
+    rowKey: readRowKey(body, body.u16()),
+    object: readRest(body),
+  }
+}
+
 function encodeReplicaWrite(writer: ByteWriter, message: ReplicaWrite): void {
-  writer.u8(message.durable ? 1 : 0)
+  writer.u8(message.durable ? 1 : message.spare === true ? SPARE : 0)
   writer.u32(message.leftMs)
   writeDigest64(writer, message.ring)
   writeShortBytes(writer, message.rowKey)

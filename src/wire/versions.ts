@@ -39,6 +39,7 @@ export interface SupportedVersions {
  * - 12: atomic keys (messages 130 to 135 and 140). Cluster-wide.
  *   Changes of documents. Cluster-wide.
  *   A node that replaces the last copy of a partition is warned first. Pairwise.
+ *   A write tells an owner that its quorum can do without it (message 18). Pairwise.
  */
 export const SPEAKS: SupportedVersions = { wire: { min: 1, max: 12 }, storage: { min: 1, max: 1 } }
 
@@ -101,6 +102,9 @@ export const WIRE_OF_ATOMIC_KEYS = 12
 
 /** From this wire version on members change documents, and show their versions joined. */
 export const WIRE_OF_DOCUMENTS = 12
+
+/** From this wire version on a `replicaWrite` can be `spare`. */
+export const WIRE_OF_SPARE_OWNERS = 12
 
 /** Assumed for a member that has announced no versions. */
 export const FIRST: SupportedVersions = { wire: { min: 1, max: 1 }, storage: { min: 1, max: 1 } }

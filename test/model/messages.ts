@@ -93,7 +93,23 @@ function of<const T extends string, R>(type: T, rest: { [K in keyof R]: fc.Arbit
 }
 
 export const message = fc.oneof(
-  of('replicaWrite', { leftMs: u32, ring, rowKey, object: bytes(200), durable: fc.boolean() }),
+  of('replicaWrite', {
+    leftMs: u32,
+    ring,
+    rowKey,
+    object: bytes(200),
+    durable: fc.boolean(),
+    spare: fc.constant(false),
+  }),
+  of('replicaWrite', {
+    leftMs: u32,
+    ring,
+    rowKey,
+    object: bytes(200),
+    durable: fc.constant(false),
+    spare: fc.constant(true),
+  }),
+  of('replicaHurry', {}),
   of('replicaWritten', { status, state: bytes(50) }),
   of('replicaRead', { leftMs: u32, ring, rowKey, digest: fc.oneof(bytes(16, 16), fc.constant(NOTHING)) }),
   of('replicaRow', {

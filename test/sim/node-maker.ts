@@ -32,6 +32,7 @@ export function makeNode(config: Config): NodeMaker {
       hintBytes: config.hintBytes,
       inlineObjectBytes,
       steadyMs: config.steadyMs,
+      sparesOwners: config.sparesOwners,
       exchangeEveryMs: config.exchangeEveryMs,
       gcEveryMs: config.gcEveryMs,
       gcAfterMs: config.gcAfterMs,
@@ -48,6 +49,7 @@ export function makeNode(config: Config): NodeMaker {
       watchPageBytes: config.watchPageBytes,
       speaks:
         config.sessions ||
+        config.sparesOwners ||
         isPresent ||
         config.insists + config.cores + config.watchers > 0 ||
         (config.mixed && builds.chance(0.6))

@@ -28,6 +28,7 @@ export const KINDS: readonly Kind[] = [
   { name: 'identity', from: 13_000_001 },
   { name: 'atomic', from: 14_000_001 },
   { name: 'documents', from: 15_000_001 },
+  { name: 'spare-owners', from: 16_000_001 },
 ]
 
 /** The last so many kinds get half of the seeds: their code has been tried the least. */

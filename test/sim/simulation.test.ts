@@ -49,6 +49,23 @@ test('a failing seed is kept as it was played', (t) => {
   }
 })
 
+test('writes that follow each other share syncs on their spare owners', (t) => {
+  const calm = {
+    only: [],
+    nodes: 3,
+    n: 3,
+    clients: 1,
+    writes: 200,
+    changes: 0,
+    splits: 0,
+    backups: 0,
+  } as const
+  const [sparing, plain] = [true, false].map((sparesOwners) => runSeed(16_000_009, { ...calm, sparesOwners }))
+  t.deepEqual(sparing!.violations, [])
+  const commitsOf = ({ counts }: NonNullable<typeof plain>) => new Map(counts).get('storage_commits_total')!
+  t.true(commitsOf(sparing!) < 0.95 * commitsOf(plain!))
+})
+
 test('the same seed gives the same trace, another one another', (t) => {
   for (const seed of [3, 11, 21]) t.is(runSeed(seed).traceHash, runSeed(seed, {}, true).traceHash)
   t.not(runSeed(3).traceHash, runSeed(4).traceHash)

@@ -80,6 +80,7 @@ export function neverHappened(counts: ReadonlyMap<string, number>): readonly str
     ...EXPECTED,
     ...(counts.has('watch event ready') && OF_WATCHERS),
     ...(counts.has('atomic read') && OF_ATOMIC_KEYS),
+    ...(counts.get('writes_sparing_total') && { writes_hurried_total: 'a late write hurried a spare owner' }),
   }
   return Object.entries(expected).flatMap(([name, words]) => (counts.get(name) ? [] : [words]))
 }

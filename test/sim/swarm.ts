@@ -186,6 +186,8 @@ export interface Config {
   readonly documentRequests: number
   /** The names that a document keeps. With few, increments go into totals as they do after hundreds of changes. */
   readonly documentOperations: number
+  /** Owners beyond W may gather writes. All nodes then run the present build. */
+  readonly sparesOwners: boolean
 }
 
 /** Think time in seeds with minute-long pauses. Faster clients would finish before the pause ends. */
@@ -211,6 +213,7 @@ export type ConfigOverrides = Partial<Omit<Config, 'seed' | 'faults'>> & {
 }
 
 export function configure(seed: number, overrides: ConfigOverrides = {}): Config {
+  if (seed >= SPARE_OWNERS_FROM && seed < SPARE_OWNERS_FROM + 1_000_000) return spareOwnersOf(seed, overrides)
   const prng = new Prng(`seed ${seed}`).split('swarm')
   const nodes = prng.pick([1, 2, 3, 3, 3, 3, 3, 4, 5, 5, 6, 7, 9])
   const n = prng.pick([1, 2, 3, 3, 3, 3, 3, 4, 5])
@@ -269,6 +272,7 @@ export function configure(seed: number, overrides: ConfigOverrides = {}): Config
     documentClients: 0,
     documentRequests: 0,
     documentOperations: limits.documentOperations,
+    sparesOwners: false,
   }
   if (seed >= DOCUMENTS_FROM && seed < DOCUMENTS_FROM + 1_000_000)
     return apply(documentsOf(config), overrides)
@@ -538,6 +542,33 @@ function clonesOf({ seed, faults, nodes, n, sessions }: Config): Partial<Config>
     death: false,
     islands: false,
   }
+}
+
+/** Only their own million of seeds has spare owners. */
+const SPARE_OWNERS_FROM = 16_000_000
+
+/** A seed of an older kind in a small cluster, with a few clients that write often enough for writes to be gathered. */
+function spareOwnersOf(seed: number, overrides: ConfigOverrides): Config {
+  const prng = new Prng(`seed ${seed}`).split('spare owners')
+  const older = prng.pick([0, 0, 0, 0, FURTHER_FROM, BACKUPS_FROM]) + (seed - SPARE_OWNERS_FROM)
+  const nodes = prng.pick([3, 3, 3, 4])
+  const drawn = configure(older, {
+    without: RARE,
+    nodes,
+    n: prng.pick([3, 3, nodes]),
+    partitions: 8,
+    durability: 'fsync',
+    roughStart: false,
+    largeValues: false,
+    mixed: false,
+    clients: prng.whole(1, 4),
+    thinkMs: prng.pick([1, 5]),
+    linkMs: prng.pick([0.2, 0.2, 1]),
+    calmMs: prng.pick([100, 200, 400]),
+    steadyMs: prng.pick([0, 1_000]),
+    sparesOwners: true,
+  })
+  return apply({ ...drawn, seed }, overrides)
 }
 
 /** Only their own million of seeds has documents. */

@@ -21,6 +21,7 @@ function scene() {
     dropped: [] as string[],
     unsent: [] as number[],
     closed: new Set<number>(),
+    timers: new Set<() => void>(),
   }
   const network = {
     send: (_: string, channel: string, parts: readonly Uint8Array[], inOrder = false) => {
@@ -36,6 +37,13 @@ function scene() {
   }
   const outbox = new Outbox({
     network: network as unknown as Network,
+    scheduler: {
+      afterTurn: () => {},
+      after: (_ms, run) => {
+        world.timers.add(run)
+        return () => world.timers.delete(run)
+      },
+    },
     unsent: (conversation) => world.unsent.push(conversation),
     isOpen: (conversation) => !world.closed.has(conversation),
     wake: () => {},
@@ -296,4 +304,21 @@ test('a held message rides on the next frame, and leaves by itself only when it 
   hold(4)
   t.false(outbox.release(false))
   t.deepEqual(left(), ['watchDropped:4'])
+})
+
+test('an answer that can wait leaves with the next frame, when it is hurried, or after its time', (t) => {
+  const { world, outbox, post, left } = scene()
+  outbox.postSoon('peer', written(1))
+  t.deepEqual(left(), [])
+  post(written(2))
+  t.deepEqual(left(), ['replicaWritten:1', 'replicaWritten:2'])
+  t.is(world.timers.size, 0)
+  outbox.postSoon('peer', written(3))
+  outbox.hurry('peer')
+  t.deepEqual(left(), ['replicaWritten:3'])
+  outbox.postSoon('peer', written(4))
+  outbox.postSoon('peer', written(5))
+  t.is(world.timers.size, 1)
+  for (const run of world.timers) run()
+  t.deepEqual(left(), ['replicaWritten:4', 'replicaWritten:5'])
 })

@@ -21,6 +21,7 @@ interface Entry {
   answered: boolean
   /** Size of the value that it holds for the stragglers. */
   answeredBytes: number
+  isPatient: boolean
 }
 
 const LATE: Input = { kind: 'late' }
@@ -44,6 +45,7 @@ export class Conversations {
   /** Open conversations whose callback has run. */
   #answered = 0
   #answeredBytes = 0
+  #patient = 0
 
   /**
    * `firstId` is random, so that replies meant for an earlier run of this node match nothing. `bug` gets what a state
@@ -70,6 +72,11 @@ export class Conversations {
     return this.#entries.size - this.#answered
   }
 
+  /** True if one of them may soon be late. */
+  get isBusy(): boolean {
+    return this.#entries.size > this.#patient
+  }
+
   has(id: number): boolean {
     return this.#entries.get(id) !== undefined
   }
@@ -89,7 +96,7 @@ export class Conversations {
     done: (outcome: Outcome | typeof BUG) => void,
   ): void {
     this.#begun(machine.rowKey)
-    const entry: Entry = { machine, done, answered: false, answeredBytes: 0 }
+    const entry: Entry = { machine, done, answered: false, answeredBytes: 0, isPatient: false }
     this.#entries.set(machine.id, entry)
     try {
       entry.machine.start(nowMs, this.#effects)
@@ -196,6 +203,8 @@ export class Conversations {
     this.#answered++
     entry.answeredBytes = entry.machine.heldBytes ?? 0
     this.#answeredBytes += entry.answeredBytes
+    entry.isPatient = entry.machine.isPatient === true
+    if (entry.isPatient) this.#patient++
     entry.done(outcome)
     this.#releaseRows(id)
     // Close early to bound memory. Later repair makes up for the read repairs and spare hints that are skipped.
@@ -208,6 +217,7 @@ export class Conversations {
     if (entry?.answered === true) {
       this.#answered--
       this.#answeredBytes -= entry.answeredBytes
+      if (entry.isPatient) this.#patient--
     }
     this.#entries.delete(id)
     this.#releaseRows(id)

@@ -9,6 +9,7 @@ import { limits } from '../../common/limits.js'
 import { fingerprintBytes, makeRowKey } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Random } from '../../ports/random.js'
+import type { Scheduler } from '../../ports/scheduler.js'
 import { ExplainMachine, type ReplicaAnswer } from '../../protocol/coordinator/explain.js'
 import {
   type ForwardAnswer,
@@ -52,6 +53,7 @@ import {
 } from '../../wire/versions.js'
 import type { MembershipService, StartupMembers } from '../membership/membership-service.js'
 import type { Peers } from '../membership/peers.js'
+import type { Counts } from '../metrics.js'
 import type { Replica } from '../replica/replica.js'
 import type {
   DocumentRequest,
@@ -68,16 +70,19 @@ import { ChangeWriter } from './change-writer.js'
 import type { Conversations } from './conversations.js'
 import { LargeWriteQueue } from './large-write-queue.js'
 import type { PrunableFingerprints } from './prunable-fingerprints.js'
+import { type Spared, SpareOwners } from './spare-owners.js'
 
 export interface CoordinatorDeps {
   readonly clock: Clock
+  readonly scheduler: Scheduler
   readonly random: Random
   readonly membership: Membership
   readonly peers: Peers
   readonly conversations: Conversations
-  readonly counts: { coordinatedAsFallback: number; sparing: number }
+  readonly counts: Pick<Counts, 'coordinatedAsFallback' | 'sparing' | 'writesSparing' | 'writesHurried'>
   /** See ReadReplicaSelectorDeps. */
   readonly steadyMs: number
+  readonly sparesOwners: boolean
   readonly guard: StorageGuard
   readonly replica: Replica
   readonly admission: Admission
@@ -153,6 +158,7 @@ export class Coordinator {
   readonly #largeWrites: LargeWriteQueue
   readonly #changes: ChangeWriter
   readonly #replicaSelector: ReadReplicaSelector
+  readonly #spareOwners: SpareOwners
 
   constructor(deps: CoordinatorDeps) {
     this.#deps = deps
@@ -165,6 +171,8 @@ export class Coordinator {
       counts,
       holdsHintsFor,
     })
+    const wireWith = (peer: string) => deps.node.membershipService.versions.wireWith(peer)
+    this.#spareOwners = new SpareOwners({ ...deps, self: membership.self, wireWith })
     this.#largeWrites = new LargeWriteQueue(() => deps.clock.monotonicMs())
     this.#changes = new ChangeWriter(deps, {
       replicaSelector: this.#replicaSelector,
@@ -612,14 +620,37 @@ export class Coordinator {
     const { conversations, membership, clock } = this.#deps
     write.prunable = this.#deps.node.prunable.at(write.wallMs)
     const id = conversations.nextId()
-    const plan: WritePlan = { id, self: membership.self, placement, needed, durableBy: this.#durableBy }
+    const nowMs = clock.monotonicMs()
+    const spared = this.#spared(write, needed, placement, nowMs)
+    const plan: WritePlan = {
+      id,
+      self: membership.self,
+      placement,
+      needed,
+      durableBy: this.#durableBy,
+      spared,
+    }
     const machine = this.#machineFor(write, plan, attempt)
     const answer = this.#flushOnAnswer(done)
-    conversations.begin(machine, clock.monotonicMs(), (outcome) => {
+    conversations.begin(machine, nowMs, (outcome) => {
+      spared?.answered()
       if (outcome !== FULL_OF_EXPIRED || attempt === ROOM_ATTEMPTS) return answer(outcome)
       const now = this.placement(write.rowKey)
       this.#begin(write, quorumOf(write.w, now.owners.length), now, done, attempt + 1)
     })
+  }
+
+  /** Under load, and in the buffered modes, writes share syncs anyway. */
+  #spared(
+    { value }: CoordinatedWrite,
+    needed: number,
+    placement: Placement,
+    nowMs: number,
+  ): Spared | undefined {
+    if (!this.#deps.sparesOwners) return undefined
+    const isLight = this.#deps.conversations.unanswered < limits.fewRequests
+    if (!isLight || this.#durableBy !== 'self' || value.length > limits.gatheredValueBytes) return undefined
+    return this.#spareOwners.of(placement, needed, nowMs)
   }
 
   /**

@@ -10,6 +10,7 @@
 import { Fifo } from '../../common/fifo.js'
 import { limits } from '../../common/limits.js'
 import type { Channel, Network, SendResult } from '../../ports/network.js'
+import type { Scheduler } from '../../ports/scheduler.js'
 import { remoteFailure } from '../../protocol/coordinator/forward.js'
 import { atomicValueBytes } from '../../wire/atomic.js'
 import { ByteWriter } from '../../wire/bytes.js'
@@ -31,10 +32,13 @@ interface Bundle {
   waiting: boolean
   /** A frame has left since the last `release`. */
   wasSent: boolean
+  /** Set while the frame holds only messages that can wait; see `postSoon`. */
+  cancelTimer: (() => void) | undefined
 }
 
 export interface OutboxDeps {
   readonly network: Network
+  readonly scheduler: Scheduler
   /** Called for each conversation whose message could not be sent, but never from within `post`. */
   unsent(conversation: number, peer: string): void
   /** True if the conversation still runs, so its messages are still worth sending. */
@@ -115,6 +119,22 @@ export class Outbox {
     const bundle = this.#bundles.data.get(peer) ?? this.#newBundle(peer, 'data')
     this.#held.add(bundle)
     this.#append(bundle, message, 0)
+  }
+
+  /** Adds a message without a value to the next frame for the peer, and causes one after `limits.gatherMs` at most. */
+  postSoon(peer: string, message: Message): void {
+    const bundle = this.#bundles.data.get(peer) ?? this.#newBundle(peer, 'data')
+    if (!bundle.waiting)
+      bundle.cancelTimer ??= this.#deps.scheduler.after(limits.gatherMs, () => this.hurry(peer))
+    this.#append(bundle, message, 0)
+  }
+
+  /** Sends at the end of this turn what `postSoon` has kept for the peer. */
+  hurry(peer: string): void {
+    const bundle = this.#bundles.data.get(peer)
+    if (bundle?.cancelTimer === undefined) return
+    this.#schedule(bundle)
+    this.#deps.wake()
   }
 
   /**
@@ -257,6 +277,7 @@ export class Outbox {
       inOrder: false,
       waiting: false,
       wasSent: false,
+      cancelTimer: undefined,
     }
     this.#bundles[channel].set(peer, bundle)
     return bundle
@@ -270,6 +291,8 @@ export class Outbox {
     bundle.waiting = false
     bundle.inOrder = false
     bundle.wasSent = true
+    bundle.cancelTimer?.()
+    bundle.cancelTimer = undefined
     if (conversations.length > 0) bundle.conversations = []
     if (result !== 'sent') this.#sendFailed(bundle, result, conversations)
     else if (channel === 'data' && !this.#queues.has(peer) && network.isCongested(peer))

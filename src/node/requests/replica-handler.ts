@@ -36,6 +36,7 @@ import type { StreamThrottle } from '../rebalance/stream-throttle.js'
 import { type LocalRow, type Replica, readEach } from '../replica/replica.js'
 import type { IndexPage, ScanPage, StorageGuard } from '../storage/index.js'
 import type { Admission } from './admission.js'
+import { GatheredWrites } from './gathered-writes.js'
 import type { Outbox } from './outbox.js'
 
 const NOTHING = new Uint8Array(0)
@@ -56,13 +57,14 @@ export interface ReplicaHandlerDeps {
   /** Rows that were read and not yet sent. */
   readonly reads: InFlightTracker
   readonly throttle: StreamThrottle
-  readonly outbox: Pick<Outbox, 'isCongested' | 'answerLater'>
+  readonly outbox: Pick<Outbox, 'isCongested' | 'answerLater' | 'postSoon' | 'hurry'>
   /** For a larger object only the metadata is sent, if the coordinator has a copy to compare it with. */
   readonly inlineObjectBytes: number
   reply(to: string, message: Message): void
 }
 
 export class ReplicaHandler {
+  readonly gathered: GatheredWrites
   readonly #deps: ReplicaHandlerDeps
   readonly #digest = new Uint8Array(16)
   /** Peers with a range read in progress. Each gets one at a time, so that bulk work cannot crowd out requests. */
@@ -74,6 +76,7 @@ export class ReplicaHandler {
   constructor(deps: ReplicaHandlerDeps) {
     this.#deps = deps
     this.#deferred = new DeferredRequests(deps)
+    this.gathered = new GatheredWrites(deps.scheduler, (from, message) => this.#store(from, message))
     this.#latency = new PeerLatencySampler(deps.clock, (tookMs) => deps.governor.served(tookMs))
   }
 
@@ -84,15 +87,28 @@ export class ReplicaHandler {
 
   stop(): void {
     this.#deferred.stop()
+    this.gathered.stop()
+  }
+
+  write(from: string, message: ReplicaWrite): void {
+    const mayWait =
+      message.spare === true && message.id !== 0 && message.object.length <= limits.gatheredValueBytes
+    if (!mayWait || !this.gathered.hold(from, message)) this.#store(from, message)
+  }
+
+  /** The peer waits for the answers to its spare writes. */
+  hurry(from: string): void {
+    this.gathered.hurry(from)
+    this.#deps.outbox.hurry(from)
   }
 
   /** Stores the object; `stored` replies once it is durable. `sinceMs` is the arrival time of a deferred request. */
-  write(from: string, message: ReplicaWrite, sinceMs?: number): void {
+  #store(from: string, message: ReplicaWrite, sinceMs?: number): void {
     const { membership } = this.#deps
     const { id, ring, rowKey, object, durable } = message
     const placement = membership.ring.placementOf(rowKey)
     if (!sameDigest(ring, placement.ring)) {
-      if (this.#deferred.holds(message, sinceMs, (since) => this.write(from, message, since))) return
+      if (this.#deferred.holds(message, sinceMs, (since) => this.#store(from, message, since))) return
       this.#replyWritten(from, id, ReplicaStatus.stale, membership.encoded)
       return
     }
@@ -147,10 +163,16 @@ export class ReplicaHandler {
     this.#replyWritten(to, id, fault === undefined ? held : statusOf(fault), NOTHING)
   }
 
-  read(from: string, message: ReplicaRead, sinceMs?: number): void {
+  read(from: string, message: ReplicaRead): void {
+    const { gathered } = this
+    if (gathered.isEmpty || !gathered.delays(message.rowKey, () => this.#read(from, message)))
+      this.#read(from, message)
+  }
+
+  #read(from: string, message: ReplicaRead, sinceMs?: number): void {
     const { id, ring, rowKey, leftMs } = message
     if (!this.#isCurrent(ring, rowKey)) {
-      if (this.#deferred.holds(message, sinceMs, (since) => this.read(from, message, since))) return
+      if (this.#deferred.holds(message, sinceMs, (since) => this.#read(from, message, since))) return
       this.#refuseRead(from, id, ReplicaStatus.stale, this.#deps.membership.encoded)
       return
     }
@@ -289,7 +311,11 @@ export class ReplicaHandler {
   }
 
   #replyWritten(to: string, id: number, status: ReplicaStatus, state: Uint8Array): void {
-    if (id !== 0) this.#deps.reply(to, { type: 'replicaWritten', id, status, state })
+    if (id === 0) return
+    const answer = { type: 'replicaWritten', id, status, state } as const
+    const mayWait = !this.gathered.isEmpty && this.gathered.answered(to, id)
+    if (mayWait && status === ReplicaStatus.ok) this.#deps.outbox.postSoon(to, answer)
+    else this.#deps.reply(to, answer)
   }
 
   #refuseRange(to: string, id: number, status: ReplicaStatus): void {

@@ -108,6 +108,7 @@ export class RequestPath {
   /** The frame being read holds an answer. */
   #answered = false
   #woken = false
+  #isFlushing = false
   #stopped = false
 
   constructor(
@@ -125,6 +126,7 @@ export class RequestPath {
     const { perform, reply, wake } = this
     this.outbox = new Outbox({
       network,
+      scheduler,
       unsent: (id, to) => this.#route(id, { kind: 'unsent', to }),
       isOpen: (id) => this.conversations.has(id) || node.services.owns(id),
       wake,
@@ -153,6 +155,7 @@ export class RequestPath {
     })
     this.coordinator = new Coordinator({
       clock,
+      scheduler,
       random,
       guard,
       membership,
@@ -164,6 +167,7 @@ export class RequestPath {
       node,
       reply,
       steadyMs,
+      sparesOwners: options.sparesOwners ?? true,
       durability: options.durability,
       documentOperations: options.documentOperations ?? limits.documentOperations,
     })
@@ -196,7 +200,7 @@ export class RequestPath {
   }
 
   get isIdle(): boolean {
-    return this.conversations.unanswered === 0 && this.replica.isIdle
+    return this.conversations.unanswered === 0 && this.replica.isIdle && this.#replicaHandler.gathered.isEmpty
   }
 
   stop(): void {
@@ -215,16 +219,32 @@ export class RequestPath {
     this.wake()
   }
 
-  /** Schedules a flush at the end of this turn. */
+  /** Schedules a flush at the end of this turn. Under light load it need not wait for the turn's other inputs. */
   readonly wake = (): void => {
     if (this.#woken || this.#stopped) return
     this.#woken = true
-    this.#ports.scheduler.afterTurn(() => {
-      this.#woken = false
-      if (this.#stopped) return
-      this.replica.flush()
+    this.#ports.scheduler.afterTurn(this.#flush, !this.#isFlushing && this.#isLight)
+  }
+
+  get #isLight(): boolean {
+    return (
+      this.conversations.unanswered <= limits.fewRequests && this.replica.operations <= limits.fewRequests
+    )
+  }
+
+  readonly #flush = (): void => {
+    const { gathered } = this.#replicaHandler
+    if (!gathered.isEmpty && this.replica.operations > 0 && !this.#stopped) {
+      // Peers get on with their part meanwhile.
       this.outbox.flush()
-    })
+      gathered.release()
+    }
+    this.#woken = false
+    if (this.#stopped) return
+    this.#isFlushing = true
+    this.replica.flush()
+    this.outbox.flush()
+    this.#isFlushing = false
   }
 
   /** The requests in flight as a service, so that they get events in the services' order. */
@@ -234,7 +254,7 @@ export class RequestPath {
     const { membership } = this.#node
     return {
       get isBusy() {
-        return conversations.size > 0
+        return conversations.isBusy
       },
       away: (input) => {
         // The outbox goes first: an unsent message has certainly not been acted on.
@@ -292,6 +312,9 @@ export class RequestPath {
       case 'replicaWrite':
         replicaHandler.write(from, message)
         return
+      case 'replicaHurry':
+        replicaHandler.hurry(from)
+        return
       case 'replicaRead':
         replicaHandler.read(from, message)
         return
@@ -320,6 +343,8 @@ export class RequestPath {
         replicaHandler.list(from, message)
         return
       default:
+        // Some of these confirm all that came before them.
+        if (channel === 'data') replicaHandler.gathered.release()
         if (!this.#acknowledged(from, message, channel)) this.#dispatchToService(from, message)
     }
   }
@@ -403,6 +428,12 @@ export class RequestPath {
   }
 
   #read(effect: Effect & { kind: 'read' }): void {
+    const { gathered } = this.#replicaHandler
+    if (gathered.isEmpty || !gathered.delays(effect.rowKey, () => this.#readNow(effect)))
+      this.#readNow(effect)
+  }
+
+  #readNow(effect: Effect & { kind: 'read' }): void {
     const { conversation, rowKey } = effect
     this.replica.read(rowKey, ({ object, known, incomplete }) => {
       const bytes = object?.length ?? 0

@@ -101,6 +101,8 @@ export interface WritePlan {
   /** W as a number of nodes under `placement`. */
   readonly needed: number
   readonly durableBy: DurableBy
+  /** The owners that may take their time, as of when the write is sent. */
+  readonly spared?: { readonly owners: readonly string[] } | undefined
 }
 
 /** The refusal of a key at its limit of siblings, if some of them have expired. See `MakeRoomMachine`. */
@@ -108,6 +110,7 @@ export const FULL_OF_EXPIRED: Failure = { status: 'error', code: 'TOO_MANY_SIBLI
 
 const NO_ACTOR = new Uint8Array(14)
 const NOTHING = new Uint8Array(0)
+const NO_NODES: readonly string[] = []
 
 type Effects = Effect<Written | Failure>[]
 
@@ -130,6 +133,7 @@ export class WriteMachine implements StateMachine<Written | Failure> {
   #writtenHere = false
   readonly #durable: DurableCopy
   readonly #sloppy: boolean
+  readonly #spared: WritePlan['spared']
   #full = 0
   #answered = false
   #closed = false
@@ -146,6 +150,7 @@ export class WriteMachine implements StateMachine<Written | Failure> {
     this.#returnObject = write.returnObject
     this.deadlineMs = write.deadlineMs
     this.#sloppy = sloppy
+    this.#spared = plan.spared
     this.#choice = write.w
     this.#tally = new QuorumTally(placement.owners, needed, sloppy)
     if (placement.others !== undefined) this.#tally.requireAlsoIn(placement.others, this.#choice)
@@ -158,6 +163,10 @@ export class WriteMachine implements StateMachine<Written | Failure> {
 
   get heldBytes(): number {
     return this.#object?.length ?? 0
+  }
+
+  get isPatient(): boolean {
+    return (this.#spared?.owners.length ?? 0) > 0
   }
 
   start(nowMs: number, out: Effects): void {
@@ -254,14 +263,18 @@ export class WriteMachine implements StateMachine<Written | Failure> {
 
   /** Sends the object to each owner that has not answered, or to a fallback if the owner has failed. */
   #replicate(nowMs: number, out: Effects): void {
-    const message = this.#replica(nowMs, false)
     const isOpen = (owner: string) => owner !== this.#self && this.#tally.isOpen(owner)
     const asked = this.#durable.isOpen ? this.#durable.ask(this.#placement.owners.filter(isOpen)) : undefined
-    for (const owner of this.#holders) {
+    const spare = this.#spared?.owners ?? NO_NODES
+    // Those that the client waits for come first.
+    const inOrder =
+      spare.length === 0
+        ? this.#holders
+        : this.#holders.toSorted((a, b) => +spare.includes(a) - +spare.includes(b))
+    for (const owner of inOrder) {
       if (owner === this.#self) continue
       if (!this.#tally.isOpen(owner)) this.#askFallback(owner, nowMs, out)
-      else if (owner !== asked) out.push({ kind: 'send', conversation: this.id, to: owner, message })
-      else out.push({ kind: 'send', conversation: this.id, to: owner, message: this.#replica(nowMs, true) })
+      else this.#send(owner, owner === asked, nowMs, out)
     }
   }
 
@@ -275,23 +288,23 @@ export class WriteMachine implements StateMachine<Written | Failure> {
     const { id: conversation, rowKey } = this
     if (to === this.#self)
       out.push({ kind: 'merge', conversation, rowKey, object: this.#object, durable: true })
-    else if (to !== undefined) {
-      out.push({ kind: 'send', conversation, to, message: this.#replica(nowMs, true) })
-    }
+    else if (to !== undefined) this.#send(to, true, nowMs, out)
   }
 
-  #replica(nowMs: number, durable: boolean): ReplicaWrite {
+  #send(to: string, durable: boolean, nowMs: number, out: Effects): void {
     const { id, rowKey } = this
     const { ring } = this.#placement
-    return {
+    const message: ReplicaWrite = {
       type: 'replicaWrite',
       id,
       durable,
+      spare: !durable && this.#spared?.owners.includes(to) === true,
       leftMs: this.#leftMs(nowMs),
       ring,
       rowKey,
       object: this.#object!,
     }
+    out.push({ kind: 'send', conversation: id, to, message })
   }
 
   #hinted(nowMs: number, target: string): HintedWrite {

@@ -162,12 +162,14 @@ const MAX_LATE_MS = 400
 
 /** An exponentially weighted mean and deviation of latencies. */
 export class LatencyEstimate {
-  #meanMs = FIRST_MEAN_MS
-  #varianceMs2 = FIRST_MEAN_MS * FIRST_MEAN_MS
+  #meanMs: number
+  #varianceMs2: number
   readonly #leastLateMs: number
 
   /** `leastLateMs`: the lower bound of `lateAfterMs`. */
-  constructor(leastLateMs: number) {
+  constructor(leastLateMs: number, firstMeanMs = FIRST_MEAN_MS) {
+    this.#meanMs = firstMeanMs
+    this.#varianceMs2 = firstMeanMs * firstMeanMs
     this.#leastLateMs = leastLateMs
   }
 

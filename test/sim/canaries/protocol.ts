@@ -56,6 +56,20 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     ],
   },
   {
+    name: 'gathered-write-acked',
+    description: 'A spare owner says "written" while it still waits for a sync to share.',
+    breaks: ['A6'],
+    from: 16_000_001,
+    patches: [
+      {
+        file: 'src/node/requests/replica-handler.js',
+        find: 'if (!mayWait || !this.gathered.hold(from, message))',
+        replace:
+          'if (mayWait) this.#replyWritten(from, message.id, 0, NOTHING);\n        if (!mayWait || !this.gathered.hold(from, message))',
+      },
+    ],
+  },
+  {
     name: 'shows-pending-rows',
     description: 'A read shows what is not on the disk yet; the crash after it takes it back.',
     breaks: ['A6', 'A12'],

@@ -1,0 +1,101 @@
+/**
+ * Picks the owners that a write's quorum can do without. They get the write at once like the others, but may store it
+ * together with their next one (gathered-writes.ts). Under light load that saves one sync in three.
+ *
+ *     coordinator   write ── sync ───┬─ answer to the client
+ *     owner         write ── sync ───┘
+ *     spare owner   write · · · · · · · · · · · · another write ── one sync
+ *
+ * A write that takes longer than usual hurries its spare owners, and none is spare for a while after it. So a slow
+ * owner delays few writes, and those by a few milliseconds.
+ */
+import { limits } from '../../common/limits.js'
+import type { Clock } from '../../ports/clock.js'
+import type { Scheduler } from '../../ports/scheduler.js'
+import type { Placement } from '../../protocol/effects.js'
+import { LatencyEstimate } from '../../protocol/liveness/failure-detector.js'
+import type { Message } from '../../wire/messages.js'
+import { WIRE_OF_SPARE_OWNERS } from '../../wire/versions.js'
+import type { Peers } from '../membership/peers.js'
+
+/** Timers are no more exact than this. */
+const LEAST_LATE_MS = 3
+const PAUSE_MS = 100
+
+interface SpareOwnersDeps {
+  readonly clock: Clock
+  readonly scheduler: Scheduler
+  readonly self: string
+  readonly peers: Pick<Peers, 'isUp' | 'near' | 'noteWrite'>
+  readonly counts: { writesSparing: number; writesHurried: number }
+  wireWith(peer: string): number
+  reply(to: string, message: Message): void
+}
+
+/** The spare owners of one write. */
+export interface Spared {
+  /** Empty once the write is late. */
+  owners: readonly string[]
+  /** Call it when the write is answered. */
+  answered(): void
+}
+
+const NO_NODES: readonly string[] = []
+const NO_TIMER = () => {}
+
+export class SpareOwners {
+  readonly #deps: SpareOwnersDeps
+  /** Of the writes that were not hurried, so that a slow owner does not become usual. */
+  readonly #usual = new LatencyEstimate(LEAST_LATE_MS, LEAST_LATE_MS)
+  #pausedUntilMs = Number.NEGATIVE_INFINITY
+  #turn = 0
+
+  constructor(deps: SpareOwnersDeps) {
+    this.#deps = deps
+  }
+
+  /** For a write that begins now and needs `needed` owners. */
+  of(placement: Placement, needed: number, nowMs: number): Spared {
+    const { clock, scheduler, counts } = this.#deps
+    const owners = this.#pick(placement, needed, nowMs)
+    let isLate = false
+    const late = () => {
+      isLate = true
+      spared.owners = NO_NODES
+      this.#hurry(owners)
+    }
+    const cancel = owners.length === 0 ? NO_TIMER : scheduler.after(this.#usual.lateAfterMs, late)
+    if (owners.length > 0) counts.writesSparing++
+    const answered = () => {
+      cancel()
+      if (!isLate) this.#usual.took(clock.monotonicMs() - nowMs)
+    }
+    const spared = { owners, answered }
+    return spared
+  }
+
+  /** Distant owners first, and near ones in turn. None unless all are up, and have had a write from here just before. */
+  #pick({ owners, others }: Placement, needed: number, nowMs: number): readonly string[] {
+    const { self, peers, wireWith } = this.#deps
+    const spare = owners.length - needed
+    if (spare <= 0 || (others?.length ?? 0) > 0 || !owners.includes(self)) return NO_NODES
+    const rest = owners.filter((owner) => owner !== self)
+    let isFit = nowMs >= this.#pausedUntilMs && this.#usual.lateAfterMs < limits.gatherMs
+    for (const owner of rest) {
+      const isFrequent = peers.noteWrite(owner, nowMs) < limits.gatherMs
+      isFit &&= isFrequent && peers.isUp(owner) && wireWith(owner) >= WIRE_OF_SPARE_OWNERS
+    }
+    if (!isFit) return NO_NODES
+    const near = peers.near(rest)
+    const from = this.#turn++ % near.length
+    const far = rest.filter((owner) => !near.includes(owner))
+    return far.concat(near.slice(from), near.slice(0, from)).slice(0, spare)
+  }
+
+  #hurry(owners: readonly string[]): void {
+    const { clock, counts, reply } = this.#deps
+    counts.writesHurried++
+    this.#pausedUntilMs = clock.monotonicMs() + PAUSE_MS
+    for (const owner of owners) reply(owner, { type: 'replicaHurry', id: 0 })
+  }
+}
