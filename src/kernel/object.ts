@@ -476,11 +476,13 @@ export function objectDigest(object: Uint8Array, out: Uint8Array): void {
   outcome(binding.objectDigest(object, out))
 }
 
+/** V8 moves a small array off its heap when an addon sees it, which costs more than a digest. */
+const LAST_DIGEST = new Uint8Array(DIGEST_BYTES)
+
 /** The object's digest in a new buffer. */
 export function digestOf(object: Uint8Array): Uint8Array {
-  const digest = new Uint8Array(DIGEST_BYTES)
-  objectDigest(object, digest)
-  return digest
+  objectDigest(object, LAST_DIGEST)
+  return LAST_DIGEST.slice()
 }
 
 /** The 16-byte digest of clock and surviving dots, into `out`; its length or CODES.BAD_OBJECT. */

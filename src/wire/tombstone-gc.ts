@@ -19,7 +19,7 @@ export interface GcKey {
   /** The row stays, and only its expired values go. */
   readonly expiry?: Expiry | undefined
   /** With `expiry`, in a `removalAsk`. */
-  readonly removal?: Removal
+  readonly removal?: Removal | undefined
   /** The key only ever had one version, which has expired. No backup can bring it back, so the history of tombstone GC leaves it out. */
   readonly skipsHistory?: boolean
 }
@@ -196,14 +196,17 @@ function writeRemoval(writer: ByteWriter, key: GcKey): void {
 }
 
 function readRemoval(body: ByteReader): GcKey {
-  const key = withKind(body, { rowKey: readRowKey(body, body.u16()), digest: body.raw(DIGEST_BYTES) })
-  if (key.expiry === undefined) throw new WireError('a key of a removal has no expiry')
+  const { rowKey, digest, expiry } = withKind(body, {
+    rowKey: readRowKey(body, body.u16()),
+    digest: body.raw(DIGEST_BYTES),
+  })
+  if (expiry === undefined) throw new WireError('a key of a removal has no expiry')
   const left = body.raw(body.u32())
   if (left.length > 0 && checkObject(left) !== 0) throw new WireError('a removal leaves a malformed object')
   const versions = []
   for (let count = body.u32(); count > 0; count--)
     versions.push({ dot: { actor: body.raw(ACTOR_BYTES), counter: body.u53() }, expiryMs: body.u53() })
-  return { ...key, removal: { left, versions } }
+  return { rowKey, digest, expiry, removal: { left, versions } }
 }
 
 function writeKind(writer: ByteWriter, { expiry, skipsHistory }: GcKey): void {

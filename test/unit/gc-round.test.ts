@@ -145,6 +145,37 @@ test('whatever touches a key spoils it for the rounds that watch it, and for no 
   t.is(gcWatchList.cleanOf('a', 8), undefined)
 })
 
+test('a key of two rounds stays watched for the one that goes on', (t) => {
+  const gcWatchList = new GcWatchList()
+  const keys = [candidate('k1', []), candidate('k2', [])]
+  gcWatchList.begin('a', 7, STATE, keys, 0)
+  gcWatchList.begin('b', 9, STATE, keys, 0)
+  gcWatchList.touched(key('k1'))
+  t.deepEqual(keysIn(gcWatchList.cleanOf('a', 7)!.clean, 2), [1])
+  t.deepEqual(keysIn(gcWatchList.cleanOf('b', 9)!.clean, 2), [1])
+  gcWatchList.end('a')
+  gcWatchList.touched(key('k2'))
+  t.deepEqual(keysIn(gcWatchList.cleanOf('b', 9)!.clean, 2), [])
+})
+
+test('a key that is collected again is known from then on, and many others push it out', (t) => {
+  const gcWatchList = new GcWatchList()
+  const object = objectOf('x', { value: 'v' })
+  const digest = new Uint8Array(16)
+  objectDigest(object, digest)
+  const collect = (name: string, nowMs: number) => {
+    gcWatchList.begin('a', 7, STATE, [{ rowKey: key(name), digest }], nowMs)
+    gcWatchList.collect('a', 7, allKeys(1), nowMs)
+  }
+  collect('again', 0)
+  collect('again', 20_000)
+  gcWatchList.tick(30_000)
+  t.true(gcWatchList.isCollected(key('again'), object))
+  for (let index = 0; index < 16_384; index++) collect(`k${index}`, 30_000)
+  t.false(gcWatchList.isCollected(key('again'), object))
+  t.true(gcWatchList.isCollected(key('k0'), object))
+})
+
 test('what was agreed to go is known for a while, that very state only', (t) => {
   const gcWatchList = new GcWatchList()
   const object = objectOf('x', { value: 'v' })

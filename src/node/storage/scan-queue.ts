@@ -66,6 +66,7 @@ interface Waiting {
 /** The limit per page. Later listings rewrite the rest. */
 const INDEX_ROWS_HEALED = 64
 
+const NOTHING = new Uint8Array(0)
 const FAILED = { next: undefined, damaged: true, failed: true } as const
 
 export class ScanQueue {
@@ -146,13 +147,14 @@ export class ScanQueue {
     }
     this.#enqueue(range, (result) => {
       if (result === undefined) done({ records: [], ...FAILED })
-      else done(this.#recordPage(range, result))
+      else done(this.#recordPage(range, result, asked.keysOnly === true))
     })
   }
 
-  #recordPage(range: Bounds, result: ScanResult): RecordPage {
+  #recordPage(range: Bounds, result: ScanResult, keysOnly: boolean): RecordPage {
     const { lastCommit } = this.#deps.commits
     const records = result.rows.map(({ key, value }) => {
+      if (keysOnly) return { key: engineToRowKey(key), value: NOTHING }
       const payload = openPayload(key, value)
       const durable = payload !== 'damaged' && payload.commit <= lastCommit
       return { key: engineToRowKey(key), value: durable ? payload.value : ('unreadable' as const) }

@@ -214,6 +214,8 @@ export interface RecordRange {
   /** Where to stop, excluded; absent = the end of the space. */
   readonly to?: Uint8Array
   readonly maxRows: number
+  /** Values are neither verified nor shown, so the keys may be damaged or uncommitted. */
+  readonly keysOnly?: boolean
 }
 
 export interface RecordPage extends Page {

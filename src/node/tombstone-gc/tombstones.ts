@@ -20,6 +20,7 @@ import {
 import { type Scanned, startOfRange } from '../../protocol/anti-entropy/trees.js'
 import { isAtomicRowKey } from '../../protocol/atomic/key-space.js'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
+import { keyText } from '../storage/format.js'
 import type { OpenReport, RowRead, StorageGuard } from '../storage/index.js'
 
 const RETRY_MS = 1_000
@@ -130,7 +131,7 @@ export class Tombstones {
 
   /** A row was committed in place of `before`; undefined: dropped. */
   committed(rowKey: Uint8Array, row: Uint8Array | undefined, before?: Uint8Array | 'unreadable'): void {
-    this.#since?.add(textOf(rowKey))
+    this.#since?.add(keyText(rowKey))
     // Without any such row, which is the usual case, neither needs another look.
     if (this.count > 0 && before !== 'unreadable') this.addedBytes -= bytesWithoutValue(rowKey, before)
     this.#saw(rowKey, row)
@@ -139,7 +140,7 @@ export class Tombstones {
 
   /** Removes a row that a read has shown to be no candidate. */
   forget(rowKey: Uint8Array): void {
-    this.#forget(textOf(rowKey))
+    this.#forget(keyText(rowKey))
   }
 
   /** True if `due` is part way through the entries. Its next call continues there. */
@@ -233,7 +234,7 @@ export class Tombstones {
       if (failed || this.#guard.state !== 'open') return
       this.#guard.slices.run('reaping', () => {
         for (const { rowKey, row } of rows) {
-          if (row === 'unreadable' || since.has(textOf(rowKey))) continue
+          if (row === 'unreadable' || since.has(keyText(rowKey))) continue
           this.#saw(rowKey, row, this.#hasOverflowed && !isMine(rowKey) ? SHARE_OF_OTHERS : 1)
         }
       })
@@ -257,9 +258,9 @@ export class Tombstones {
   #saw(rowKey: Uint8Array, row: Uint8Array | undefined, share = 1): void {
     const isLive = row !== undefined && isLiveRow(row)
     if (row === undefined || (isLive && (!this.#needsPruning(row) || isAtomicRowKey(rowKey)))) {
-      if (this.#found.size > 0) this.#forget(textOf(rowKey))
+      if (this.#found.size > 0) this.#forget(keyText(rowKey))
     } else if (this.#hasCapacity(share)) {
-      const text = textOf(rowKey)
+      const text = keyText(rowKey)
       this.#forget(text)
       if (isLive) this.#live++
       this.#bytes += ENTRY_BYTES + text.length
@@ -270,7 +271,7 @@ export class Tombstones {
 
   /** Leaves a candidate to a later scan. */
   #defer(rowKey: Uint8Array): void {
-    this.#forget(textOf(rowKey))
+    this.#forget(keyText(rowKey))
     this.#unseen.defer(rowKey)
     this.#hasOverflowed = true
   }
@@ -281,8 +282,11 @@ export class Tombstones {
   }
 
   #forget(text: string): void {
-    if (this.#found.get(text)?.isLive === true) this.#live--
-    if (this.#found.delete(text)) this.#bytes -= ENTRY_BYTES + text.length
+    const tombstone = this.#found.get(text)
+    if (tombstone === undefined) return
+    this.#found.delete(text)
+    if (tombstone.isLive) this.#live--
+    this.#bytes -= ENTRY_BYTES + text.length
   }
 
   /** True if the table is below this share of its limits. */
@@ -293,10 +297,6 @@ export class Tombstones {
 
 function bytesWithoutValue(rowKey: Uint8Array, row: Uint8Array | undefined): number {
   return row === undefined || isLiveRow(row) ? 0 : row.length + 2 * rowKey.length + STORED_BYTES
-}
-
-function textOf(rowKey: Uint8Array): string {
-  return Buffer.from(rowKey.buffer, rowKey.byteOffset, rowKey.length).toString('latin1')
 }
 
 /**

@@ -28,14 +28,15 @@ const NOTHING = new Uint8Array(0)
 export function removalOf(object: Uint8Array, { expiryMs, newest }: Expiry): Removal {
   const left = withoutExpired(object, expiryMs, newest)
   if (left.length > limits.inlineObjectBytes && liveCount(left) > 0) return { left: NOTHING, versions: [] }
-  const kept = new Set(decodeObject(left).siblings.map(({ dot }) => nameOf(dot)))
+  const kept =
+    siblingCount(left) === 0 ? undefined : new Set(decodeObject(left).siblings.map(({ dot }) => nameOf(dot)))
   // Copies, since views would keep the values in memory for the whole round.
   const versions = decodeObject(object).siblings.flatMap(({ dot, expiryMs }) =>
-    expiryMs === undefined || kept.has(nameOf(dot))
+    expiryMs === undefined || kept?.has(nameOf(dot))
       ? []
-      : [{ dot: { actor: Uint8Array.from(dot.actor), counter: dot.counter }, expiryMs }],
+      : [{ dot: { actor: new Uint8Array(dot.actor), counter: dot.counter }, expiryMs }],
   )
-  return { left: Uint8Array.from(left), versions }
+  return { left: new Uint8Array(left), versions }
 }
 
 /** True if the hinted object has no write that the owners lack, and no touch of a version that is to go. */

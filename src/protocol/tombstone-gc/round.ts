@@ -293,5 +293,7 @@ export function bothKeys(one: KeySet, other: KeySet): KeySet {
 
 /** The indexes in the set, ascending. */
 export function keysIn(keys: KeySet, count: number): number[] {
-  return Array.from({ length: count }, (_, index) => index).filter((index) => hasKey(keys, index))
+  const indexes: number[] = []
+  for (let index = 0; index < count; index++) if (hasKey(keys, index)) indexes.push(index)
+  return indexes
 }

@@ -3,8 +3,10 @@
  * of its round. The state of a collected key is remembered for a while, so that a replica that has dropped the row
  * does not get it back from one that has not yet.
  */
+import { Fifo } from '../../common/fifo.js'
 import { digestOf } from '../../kernel/index.js'
 import type { GcKey } from '../../wire/messages.js'
+import { type KeyQueueEntry, KeyQueueTable } from '../replica/key-queues.js'
 import { allKeys, bothKeys, type KeySet, keysIn, removeKey } from './round.js'
 
 /** An unfinished round is forgotten after this time. */
@@ -22,10 +24,17 @@ interface Round {
   readonly state: Uint8Array
   readonly keys: readonly GcKey[]
   readonly untilMs: number
+  /** The entry of each key. */
+  readonly watched: Watched[]
   clean: KeySet
 }
 
-interface Collected {
+interface Watched extends KeyQueueEntry<Watched> {
+  /** The rounds that watch the key, with its index in them. Nearly always one. */
+  watchers: readonly { readonly round: Round; readonly index: number }[]
+}
+
+interface Collected extends KeyQueueEntry<Collected> {
   readonly digest: Uint8Array
   readonly untilMs: number
 }
@@ -33,27 +42,40 @@ interface Collected {
 export class GcWatchList {
   /** One round per coordinator. */
   readonly #rounds = new Map<string, Round>()
-  /** The rounds that watch each key, with its index in them. */
-  readonly #watched = new Map<string, { readonly round: Round; readonly index: number }[]>()
-  readonly #collected = new Map<string, Collected>()
+  /** No maps: keys come and go by the thousand, and every write looks its key up. */
+  readonly #watched = new KeyQueueTable<Watched>()
+  readonly #collected = new KeyQueueTable<Collected>()
+  /** Oldest first. It also has states that later ones have replaced. */
+  readonly #collectedInOrder = new Fifo<Collected>()
 
   /** Watches these keys from now on, in place of those of the round before. */
   begin(coordinator: string, id: number, state: Uint8Array, keys: readonly GcKey[], nowMs: number): void {
     this.end(coordinator)
-    const round = { id, state, keys, untilMs: nowMs + ROUND_MS, clean: allKeys(keys.length) }
+    const round: Round = {
+      id,
+      state,
+      keys,
+      untilMs: nowMs + ROUND_MS,
+      watched: [],
+      clean: allKeys(keys.length),
+    }
     this.#rounds.set(coordinator, round)
     keys.forEach(({ rowKey }, index) => {
-      const name = nameOf(rowKey)
-      const watchers = this.#watched.get(name) ?? []
-      watchers.push({ round, index })
-      this.#watched.set(name, watchers)
+      let watched = this.#watched.get(rowKey)
+      if (watched === undefined) {
+        watched = { rowKey, watchers: [{ round, index }], held: false, next: undefined }
+        this.#watched.add(watched)
+      } else watched.watchers = [...watched.watchers, { round, index }]
+      round.watched.push(watched)
     })
   }
 
   /** Takes a changed or mismatching key out of its rounds. Cheap if nothing is watched. */
   touched(rowKey: Uint8Array): void {
     if (this.#watched.size === 0) return
-    for (const { round, index } of this.#watched.get(nameOf(rowKey)) ?? []) removeKey(round.clean, index)
+    const watched = this.#watched.get(rowKey)
+    if (watched === undefined) return
+    for (const { round, index } of watched.watchers) removeKey(round.clean, index)
   }
 
   /** The round's untouched keys and its membership digest; undefined for an unknown round. */
@@ -79,12 +101,8 @@ export class GcWatchList {
     if (round === undefined) return undefined
     return keysIn(asked, round.keys.length).map((index) => {
       const key = round.keys[index]!
-      // Its clock stays, and keeps the expired versions from coming back.
-      if (key.expiry !== undefined) return { index, key }
-      const name = nameOf(key.rowKey)
-      this.#collected.delete(name)
-      this.#collected.set(name, { digest: key.digest, untilMs: nowMs + COLLECTED_MS })
-      if (this.#collected.size > COLLECTED_KEYS) this.#collected.delete(this.#collected.keys().next().value!)
+      // The clock of a row with expired values stays, and keeps them from coming back.
+      if (key.expiry === undefined) this.#remember(key, nowMs)
       return { index, key }
     })
   }
@@ -92,7 +110,7 @@ export class GcWatchList {
   /** True if exactly this state of the key was recently collected. */
   isCollected(rowKey: Uint8Array, object: Uint8Array): boolean {
     if (this.#collected.size === 0) return false
-    const collected = this.#collected.get(nameOf(rowKey))
+    const collected = this.#collected.get(rowKey)
     if (collected === undefined) return false
     return Buffer.compare(digestOf(object), collected.digest) === 0
   }
@@ -101,28 +119,30 @@ export class GcWatchList {
     const round = this.#rounds.get(coordinator)
     if (round === undefined) return
     this.#rounds.delete(coordinator)
-    for (const { rowKey } of round.keys) {
-      const name = nameOf(rowKey)
-      const watchers = this.#watched.get(name)?.filter((watcher) => watcher.round !== round) ?? []
-      if (watchers.length === 0) this.#watched.delete(name)
-      else this.#watched.set(name, watchers)
+    for (const watched of round.watched) {
+      watched.watchers = watched.watchers.filter((watcher) => watcher.round !== round)
+      if (watched.watchers.length === 0) this.#watched.delete(watched)
     }
   }
 
   tick(nowMs: number): void {
     for (const [coordinator, { untilMs }] of this.#rounds) if (untilMs <= nowMs) this.end(coordinator)
-    for (const [name, { untilMs }] of this.#collected) {
-      if (untilMs > nowMs) break
-      this.#collected.delete(name)
-    }
+    const inOrder = this.#collectedInOrder
+    while (inOrder.length > 0 && inOrder.peek()!.untilMs <= nowMs) this.#collected.delete(inOrder.shift()!)
+  }
+
+  #remember({ rowKey, digest }: GcKey, nowMs: number): void {
+    const before = this.#collected.get(rowKey)
+    if (before !== undefined) this.#collected.delete(before)
+    const collected = { rowKey, digest, untilMs: nowMs + COLLECTED_MS, held: false, next: undefined }
+    this.#collected.add(collected)
+    this.#collectedInOrder.push(collected)
+    if (this.#collectedInOrder.length > COLLECTED_KEYS)
+      this.#collected.delete(this.#collectedInOrder.shift()!)
   }
 
   #roundOf(coordinator: string, id: number): Round | undefined {
     const round = this.#rounds.get(coordinator)
     return round?.id === id ? round : undefined
   }
-}
-
-function nameOf(rowKey: Uint8Array): string {
-  return Buffer.from(rowKey.buffer, rowKey.byteOffset, rowKey.length).toString('latin1')
 }
