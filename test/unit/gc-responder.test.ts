@@ -23,7 +23,7 @@ const TOMBSTONE: LocalRow = { object: GONE, known: true, incomplete: false }
 /** A member that owns the key and holds the proposed tombstone. Tests can change any part of it. */
 function member() {
   const said: GcMessage[] = []
-  const dropped: { rowKey: Uint8Array; ticket: number }[] = []
+  const dropped: { rowKey: Uint8Array; ticket: number; mayWait: boolean }[] = []
   const flushes: ((complete: boolean) => void)[] = []
   const writes: { records: Written; done: (fault?: StorageFault) => void }[] = []
   const gcWatchList = new GcWatchList()
@@ -69,11 +69,13 @@ function member() {
       isBusy: () => world.busy,
       isDurable: () => world.durable,
       readMany: (_: unknown, done: (rows: LocalRow[]) => void) => done([world.row]),
-      submit: (rowKey: Uint8Array, { ticket }: { ticket: number }) => dropped.push({ rowKey, ticket }),
+      submit: (rowKey: Uint8Array, { ticket, mayWait }: { ticket: number; mayWait: boolean }) =>
+        dropped.push({ rowKey, ticket, mayWait }),
     },
     reads,
     history: () => world.history,
     now: () => 0,
+    batchKeys: () => 2,
     pastMs: () => 0,
     isRemembered: () => false,
     reply: (_: string, message: GcMessage) => said.push(message),
@@ -183,12 +185,34 @@ test('it drops nothing in a round that it does not know, and says what has gone 
   world.state = 'open'
   answers.drop('a', { type: 'gcDrop', id: 7, clean: Uint8Array.of(1) })
   const before = said.length
+  t.like(dropped, [{ mayWait: false }])
   t.is(dropped.length, 1)
   answers.dropFinished(dropped[0]!.ticket, true)
   answers.dropFinished(dropped[0]!.ticket, true)
   t.is(said.length, before + 1)
   const last = said.at(-1)
   t.deepEqual(last?.type === 'gcDropped' && keysIn(last.clean, 1), [0])
+})
+
+test('a large round is dropped batch by batch, and answered after the last', (t) => {
+  const { answers, said, dropped, flushed } = member()
+  const keys = ['0', '1', '2', '3', '4'].map((name) => ({
+    rowKey: makeRowKey(Buffer.from('b'), Buffer.from(name)),
+    digest: digestOf(GONE),
+  }))
+  answers.ask('a', { type: 'gcAsk', id: 7, state: STATE, keys })
+  flushed()
+  answers.drop('a', { type: 'gcDrop', id: 7, clean: Uint8Array.of(0b11111) })
+  const submitted = keys.map((_, index) => {
+    const count = dropped.length
+    t.is(said.at(-1)?.type, 'gcAnswer')
+    answers.dropFinished(dropped[index]!.ticket, index !== 2)
+    return count
+  })
+  t.deepEqual(submitted, [2, 2, 4, 4, 5])
+  t.true(dropped.every(({ rowKey, mayWait }, index) => mayWait && rowKey === keys[index]!.rowKey))
+  const last = said.at(-1)
+  t.deepEqual(last?.type === 'gcDropped' && keysIn(last.clean, 5), [0, 1, 3, 4])
 })
 
 test('more keys than a round has are refused', (t) => {

@@ -382,3 +382,23 @@ function makeAdmitted(world: World): string[] {
 function holds(row: unknown, value: string): boolean {
   return row instanceof Uint8Array && Buffer.from(row).toString('latin1').includes(value)
 }
+
+test('a write that may wait goes with the next one, or alone a moment later', (t) => {
+  const world = opened()
+  const { stats } = world.guard
+  const before = stats.commits
+  let acknowledged = 0
+  const drop = () => {
+    world.guard.write([{ type: 'drop', rowKey: rowKeyOf('gone') }], () => acknowledged++, true, true)
+    world.timeline.advance(limits.bufferMs - 1)
+  }
+  drop()
+  t.deepEqual([acknowledged, stats.commits - before], [0, 0])
+  world.put('k', 'value')
+  world.timeline.run()
+  t.deepEqual([acknowledged, stats.commits - before], [1, 1])
+  drop()
+  t.is(acknowledged, 1)
+  world.timeline.advance(1)
+  t.deepEqual([acknowledged, stats.commits - before], [2, 2])
+})

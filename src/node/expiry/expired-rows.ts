@@ -18,6 +18,7 @@ import { removalOf } from '../../protocol/hints/expiry.js'
 import { type Membership, resolvesNewest } from '../../protocol/membership/membership.js'
 import { ExpiryClock } from '../../protocol/tombstone-gc/expiry-clock.js'
 import type { GcCandidate } from '../../protocol/tombstone-gc/round.js'
+import { Urgency } from '../../protocol/tombstone-gc/urgency.js'
 import { type LocalRow, type Replica, readEach } from '../replica/replica.js'
 import { indexedExpiryMs } from '../storage/format.js'
 import type { StorageGuard } from '../storage/index.js'
@@ -39,11 +40,6 @@ export interface ExpiredRowsDeps {
 const REWIND_EVERY = 12
 /** Entries of the index that cost as much to read as a client's request. */
 const ENTRIES_PER_UNIT = 64
-/** Each such lag adds the background rate limit once more, up to `MAX_URGENCY` times. */
-const LAG_PER_URGENCY_MS = 5_000
-const MAX_URGENCY = 12
-/** Urgency outlasts the lag by this long, for the empty rows that are left to tombstone GC. */
-const URGENCY_LASTS_MS = 60_000
 
 /** The size of a removed version in a `removalAsk`. */
 const VERSION_BYTES = 30
@@ -51,10 +47,9 @@ const VERSION_BYTES = 30
 export class ExpiredRows {
   readonly #deps: ExpiredRowsDeps
   readonly #clock: ExpiryClock
+  readonly #urgency = new Urgency()
   #nextMs = 0
   #rewindMs = 0
-  #urgency = 1
-  #urgentUntilMs = 0
   /** Any owner may propose entries that end by this time: the first owner has had its turn. */
   #anyOwnerUntilMs = 0
   /** How far the cursor had come at the last rewind. */
@@ -89,8 +84,13 @@ export class ExpiredRows {
 
   /** True if `find` may find something. Call it at every tick. */
   isDue(nowMs: number): boolean {
-    const { expiryIndex } = this.#deps.replica
+    const { guard, membership, replica } = this.#deps
+    const { expiryIndex } = replica
     const pastMs = this.pastMs()
+    if (expiryIndex.isUsed) {
+      const added = expiryIndex.newEntries / membership.ring.n
+      this.#urgency.tick(nowMs, { lagMs: this.lagMs, added, isFull: guard.refusal(false) === 'full' })
+    }
     return (
       nowMs >= this.#nextMs && pastMs >= 0 && (expiryIndex.nextExpiryMs <= pastMs || this.#rewinds(nowMs))
     )
@@ -104,10 +104,10 @@ export class ExpiredRows {
     without: readonly string[] | undefined,
     done: (keys: readonly GcCandidate[]) => void,
   ): void {
-    const { replica, membership, governor } = this.#deps
+    const { replica, membership } = this.#deps
     const pastMs = this.pastMs()
     replica.expiryIndex.read(pastMs, Math.ceil(maxKeys) * membership.ring.n, (due) => {
-      governor.spend('reaping', (1 + due.length / ENTRIES_PER_UNIT) / this.urgency())
+      this.spend(1 + due.length / ENTRIES_PER_UNIT)
       const { doubtedBeforeMs } = this.#clock
       if (due.length > 0 && due[0]!.expiryMs < doubtedBeforeMs) {
         replica.expiryIndex.skip(doubtedBeforeMs)
@@ -122,10 +122,10 @@ export class ExpiredRows {
         {
           kind: 'reaping',
           each: (row, index) => {
-            const key = this.#candidate(mine[index]!, row, pastMs)
+            const key = this.#candidate(mine[index]!, row, pastMs, without !== undefined)
             if (key === undefined) return true
-            const removal = without && removalOf(row.object!, key.expiry!)
-            keys.push(removal === undefined ? key : { ...key, removal })
+            keys.push(key)
+            const { removal } = key
             if (removal !== undefined) bytes += removal.left.length + removal.versions.length * VERSION_BYTES
             if (bytes < limits.gcKeyBytes) return true
             this.#last = mine[index]
@@ -148,18 +148,24 @@ export class ExpiredRows {
     else this.pause()
   }
 
-  /**
-   * How many times the background rate limit rounds may use. At its lowest the limit removes some 240 values a second on
-   * three nodes, and the disks would fill if clients wrote more.
-   */
-  urgency(): number {
-    const nowMs = this.#deps.clock.monotonicMs()
-    const wanted = Math.min(MAX_URGENCY, 1 + Math.floor(this.lagMs / LAG_PER_URGENCY_MS))
-    if (wanted >= this.#urgency || nowMs >= this.#urgentUntilMs) {
-      this.#urgency = wanted
-      this.#urgentUntilMs = nowMs + URGENCY_LASTS_MS
-    }
-    return this.#urgency
+  /** True if removal lags, and runs faster than the governor would let it. */
+  get isUrgent(): boolean {
+    return this.#urgency.value > 1 && this.rateLimit > this.#deps.governor.rateLimit
+  }
+
+  /** Units a second for all rounds: the governor's limit, or more while removal lags. */
+  get rateLimit(): number {
+    return Math.max(this.#deps.governor.rateLimit, this.#urgency.value * limits.background.least)
+  }
+
+  /** Pays for work at `rateLimit`. */
+  spend(units: number): void {
+    const { governor } = this.#deps
+    // The governor's limit is 0 during a probe.
+    governor.spend(
+      'reaping',
+      (units * Math.max(governor.rateLimit, limits.background.least)) / this.rateLimit,
+    )
   }
 
   /** Backs off while a member is missing. The first entry is still read, so that `lagMs` tells how long it has waited. */
@@ -206,6 +212,7 @@ export class ExpiredRows {
     entry: ExpiryEntry,
     { object, known, incomplete }: LocalRow,
     pastMs: number,
+    hasRemoval: boolean,
   ): GcCandidate | undefined {
     const { replica, membership } = this.#deps
     const { rowKey } = entry
@@ -222,6 +229,7 @@ export class ExpiredRows {
     for (const { expiryMs = 0 } of decodeObject(object).siblings)
       if (expiryMs <= pastMs) lastExpiryMs = Math.max(lastExpiryMs, expiryMs)
     const expiry = { expiryMs: lastExpiryMs, newest: resolvesNewest(membership, rowKey) }
-    return { rowKey, isLive: true, digest: digestOf(object), owners, expiry }
+    const removal = hasRemoval ? removalOf(object, expiry) : undefined
+    return { rowKey, isLive: true, digest: digestOf(object), owners, expiry, removal }
   }
 }

@@ -20,6 +20,8 @@ const NOTHING = new Uint8Array(0)
 const NEVER = Number.POSITIVE_INFINITY
 
 export class ExpiryIndex {
+  /** How many rows have got an expiry since the start. A touch or another write only moves an entry. */
+  newEntries = 0
   readonly #guard: StorageGuard
   /** Entries before this key have been passed. */
   #cursor: Uint8Array = NOTHING
@@ -43,8 +45,9 @@ export class ExpiryIndex {
     return this.#isUsed
   }
 
-  /** An entry was written, or may have been. */
-  added(expiryMs: number): void {
+  /** An entry was written, or may have been. `isNew`: its row had none. */
+  added(expiryMs: number, isNew = false): void {
+    if (isNew) this.newEntries++
     this.#nextExpiryMs = Math.min(this.#nextExpiryMs, indexedExpiryMs(expiryMs))
     this.#rewindsLeft = 2
     this.#isUsed = true
@@ -53,13 +56,17 @@ export class ExpiryIndex {
   /** Reads up to `maxRows` entries from the cursor on, and gives those that end by `untilMs`. The cursor stays. */
   read(untilMs: number, maxRows: number, done: (due: readonly ExpiryEntry[]) => void): void {
     this.#nextExpiryMs = NEVER
-    this.#guard.scanRecords('expiry', { from: this.#cursor, maxRows }, ({ records, failed }) => {
-      const entries = records.map(({ key }) => ({ key, ...splitExpiryKey(key) }))
-      if (failed) this.#rewindsLeft = 2
-      if (entries.length > 0) this.#isUsed = true
-      this.#nextExpiryMs = Math.min(this.#nextExpiryMs, entries[0]?.expiryMs ?? NEVER)
-      done(failed ? [] : entries.filter(({ expiryMs }) => expiryMs <= untilMs))
-    })
+    this.#guard.scanRecords(
+      'expiry',
+      { from: this.#cursor, maxRows, keysOnly: true },
+      ({ records, failed }) => {
+        const entries = records.map(({ key }) => entryOf(key))
+        if (failed) this.#rewindsLeft = 2
+        if (entries.length > 0) this.#isUsed = true
+        this.#nextExpiryMs = Math.min(this.#nextExpiryMs, entries[0]?.expiryMs ?? NEVER)
+        done(failed ? [] : entries.filter(({ expiryMs }) => expiryMs <= untilMs))
+      },
+    )
   }
 
   /** Moves the cursor behind this entry. */
@@ -107,4 +114,9 @@ export class ExpiryIndex {
     this.added(expiryMs)
     return { type: 'record', space: 'expiry', key: expiryKey(expiryMs, rowKey), value: NOTHING }
   }
+}
+
+function entryOf(key: Uint8Array): ExpiryEntry {
+  const { expiryMs, rowKey } = splitExpiryKey(key)
+  return { key, expiryMs, rowKey }
 }

@@ -240,7 +240,7 @@ export class Replica {
 
   #write(commits: readonly KeyCommit[]): void {
     this.#hasRows = true
-    this.#guard.write(commits, (fault) => this.#committed(commits, fault), true)
+    this.#guard.write(commits, (fault) => this.#committed(commits, fault), true, commits.every(mayWait))
   }
 
   #committed(commits: readonly KeyCommit[], fault: StorageFault | undefined): void {
@@ -258,7 +258,8 @@ export class Replica {
       }
     if (fault === undefined || fault.indeterminate)
       for (const commit of commits) if (commit.type === 'row' && commit.isNew) this.onAppeared(commit.rowKey)
-    for (const { expiryMs } of commits) if (expiryMs > 0) this.expiryIndex.added(expiryMs)
+    for (const { expiryMs, expiryBeforeMs } of commits)
+      if (expiryMs > 0) this.expiryIndex.added(expiryMs, expiryBeforeMs === 0)
     if (fault === undefined) this.onCommitted(commits)
     for (const commit of commits) this.#queues.committed(commit, reason, this.#effects)
     for (const { queue } of commits) this.#heldRows.release(queue)
@@ -313,6 +314,10 @@ export class Replica {
  */
 export function needsDisk(operation: KeyOperation): boolean {
   return operation.kind === 'drop' || (operation.kind === 'merge' && operation.durable === true)
+}
+
+function mayWait({ operations }: KeyCommit): boolean {
+  return operations.every((operation) => operation.kind === 'drop' && operation.mayWait === true)
 }
 
 /** Merges hinted data into the row. If that data is unreadable, the result is not `known`. */

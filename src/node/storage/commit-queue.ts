@@ -9,8 +9,8 @@
  *     a b c  ──▶  [a b c]──────sync──▶ acknowledge a b c
  *       d e f g             (wait)     [d e f g]──────sync──▶ …
  *
- * Writes that are already acknowledged (durability `buffered`) may stay queued for a few milliseconds, until there are
- * many of them or a write arrives that needs the disk.
+ * Writes that are already acknowledged (durability `buffered`), and those of background work that is in no hurry, may
+ * stay queued for a few milliseconds, until there are many of them or a write arrives that needs the disk.
  */
 
 import { limits } from '../../common/limits.js'
@@ -151,9 +151,14 @@ export class CommitQueue {
   }
 
   /** A buffered write is already acknowledged, so it may wait for others to join its batch. */
-  add(operations: readonly WriteOperation[], done: QueuedWrite['done'], isBuffered = false): void {
+  add(
+    operations: readonly WriteOperation[],
+    done: QueuedWrite['done'],
+    isBuffered = false,
+    mayWait = isBuffered,
+  ): void {
     this.#push({ operations, bytes: bytesOf(operations), isBuffered, done })
-    if (isBuffered && this.#deps.stats.queuedBytes < limits.bufferBatchBytes) this.#pause()
+    if (mayWait && this.#deps.stats.queuedBytes < limits.bufferBatchBytes) this.#pause()
     else this.flushSoon()
   }
 

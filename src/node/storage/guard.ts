@@ -264,17 +264,19 @@ export class StorageGuard {
 
   /**
    * Writes `operations` atomically. Success means durable in the configured mode. `admitted` says that `refusal` was
-   * checked in this turn. Then only a fence or a close refuses the write, not a full disk or queue.
+   * checked in this turn. Then only a fence or a close refuses the write, not a full disk or queue. With `mayWait`
+   * it starts no batch for `limits.bufferMs`, and goes with the next write that does.
    */
   write(
     operations: readonly WriteOperation[],
     done: (fault: StorageFault | undefined) => void,
     admitted = false,
+    mayWait = false,
   ): void {
     const refusal = admitted ? this.#writeGate() : this.#refusal(operations.some(holdsData))
     countRefusal(this.stats, refusal)
     if (refusal !== undefined) this.#turn.after(() => done(fault(refusal)))
-    else if (this.#buffer?.take(operations) !== true) this.#commits.add(operations, done)
+    else if (this.#buffer?.take(operations) !== true) this.#commits.add(operations, done, false, mayWait)
     else {
       this.#commits.add(operations, ALREADY_ACKNOWLEDGED, true)
       this.#turn.after(() => done(undefined))

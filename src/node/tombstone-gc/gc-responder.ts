@@ -42,6 +42,8 @@ export interface GcResponderDeps {
   /** The record of keys that this node has confirmed; undefined if it keeps none. */
   history(): GcHistory | undefined
   now(): number
+  /** The most rows to drop in one commit. */
+  batchKeys(): number
   /** Values that end at this wall time or before may be removed, by this node's clock. */
   pastMs(): number
   reply(to: string, message: GcMessage): void
@@ -52,7 +54,12 @@ export interface GcResponderDeps {
 interface Dropping {
   readonly coordinator: string
   readonly id: number
+  readonly asked: readonly { readonly index: number; readonly key: GcKey }[]
   readonly gone: Uint8Array
+  readonly batchKeys: number
+  /** How many of `asked` have been submitted. */
+  submitted: number
+  /** What the present batch still waits for. */
   left: number
 }
 
@@ -129,26 +136,16 @@ export class GcResponder {
       this.#deps.reply(from, { type: 'gcDropped', id, status, clean: NOTHING })
       return
     }
-    const dropping = { coordinator: from, id, gone: noKeys(limits.gcKeys), left: asked.length }
-    if (asked.length === 0) this.#dropped(dropping)
-    const ticketFor = (index: number) => {
-      this.#dropping.set(++this.#ticket, { dropping, index })
-      return this.#ticket
-    }
-    const submit = (which: number) => {
-      const { index, key } = asked[which]!
-      const { rowKey, digest, expiry, removal } = key
-      // Only a hint that is as it was when it agreed. The drop of the row would count as a change, so this comes first.
-      const untouched = removal && replica.gcWatchList.cleanOf(from, id)?.clean
-      if (expiry && untouched && hasKey(untouched, index) && replica.hints.count.hints > 0) {
-        dropping.left++
-        replica.hints.submit(rowKey, { kind: 'expire', ticket: ticketFor(index), expiry, left: removal.left })
-      }
-      const ticket = ticketFor(index)
-      if (removal !== undefined && !this.#owns(rowKey)) this.dropFinished(ticket, false)
-      else replica.submit(rowKey, { kind: 'drop', digest, ticket, expiry })
-    }
-    guard.slices.each('reaping', asked.length, submit, () => {})
+    const batchKeys = this.#deps.batchKeys()
+    this.#dropBatch({
+      coordinator: from,
+      id,
+      asked,
+      gone: noKeys(limits.gcKeys),
+      batchKeys,
+      submitted: 0,
+      left: 0,
+    })
   }
 
   /** `gone`: the row is durably dropped or was absent. False if it no longer matches the agreed state. */
@@ -156,14 +153,62 @@ export class GcResponder {
     const found = this.#dropping.get(ticket)
     if (found === undefined) return
     this.#dropping.delete(ticket)
-    const { dropping, index } = found
-    if (gone) addKey(dropping.gone, index)
-    dropping.left--
-    if (dropping.left === 0) this.#dropped(dropping)
+    if (gone) addKey(found.dropping.gone, found.index)
+    this.#oneLess(found.dropping)
   }
 
-  #dropped({ coordinator, id, gone }: Dropping): void {
-    this.#deps.reply(coordinator, { type: 'gcDropped', id, status: ReplicaStatus.ok, clean: gone })
+  /**
+   * Submits the next drops, or answers if all are done. A large round goes in batches, each with a commit that clients
+   * cause anyway. So their writes never wait behind more than one batch.
+   */
+  #dropBatch(dropping: Dropping): void {
+    const { coordinator, id, asked, gone, batchKeys, submitted } = dropping
+    const batch = asked.slice(submitted, submitted + batchKeys)
+    if (batch.length === 0) {
+      this.#deps.reply(coordinator, { type: 'gcDropped', id, status: ReplicaStatus.ok, clean: gone })
+      return
+    }
+    dropping.submitted += batch.length
+    // The batch also waits for its last slice, since a drop may finish at once.
+    dropping.left = 1
+    this.#deps.guard.slices.each(
+      'reaping',
+      batch.length,
+      (at) => this.#submit(dropping, batch[at]!.index, batch[at]!.key),
+      () => this.#oneLess(dropping),
+    )
+  }
+
+  #submit(dropping: Dropping, index: number, { rowKey, digest, expiry, removal }: GcKey): void {
+    const { replica } = this.#deps
+    // Only a hint that is as it was when it agreed. The drop of the row would count as a change, so this comes first.
+    if (expiry && removal && replica.hints.count.hints > 0 && this.#isUntouched(dropping, index)) {
+      const ticket = this.#ticketFor(dropping, index)
+      replica.hints.submit(rowKey, { kind: 'expire', ticket, expiry, left: removal.left })
+    }
+    if (removal !== undefined && !this.#owns(rowKey)) return
+    const mayWait = dropping.asked.length > dropping.batchKeys
+    replica.submit(rowKey, {
+      kind: 'drop',
+      digest,
+      ticket: this.#ticketFor(dropping, index),
+      expiry,
+      mayWait,
+    })
+  }
+
+  #isUntouched({ coordinator, id }: Dropping, index: number): boolean {
+    return hasKey(this.#deps.replica.gcWatchList.cleanOf(coordinator, id)?.clean ?? NOTHING, index)
+  }
+
+  #ticketFor(dropping: Dropping, index: number): number {
+    dropping.left++
+    this.#dropping.set(++this.#ticket, { dropping, index })
+    return this.#ticket
+  }
+
+  #oneLess(dropping: Dropping): void {
+    if (--dropping.left === 0) this.#dropBatch(dropping)
   }
 
   #owns(rowKey: Uint8Array): boolean {

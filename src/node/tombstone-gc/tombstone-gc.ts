@@ -41,14 +41,17 @@ const SCAN_UNITS = 8
 /** A round costs reads on every member and drops on the owners. For scale, a put is one write on each owner. */
 const READS_PER_UNIT = 8
 const DROPS_PER_UNIT = 2
-/** Keys per round at the lowest rate limit. Reading more at once would slow clients. */
+/** Keys in a batch of drops at the lowest rate limit. More at once would slow clients. */
 const MIN_KEYS = 32
-/** One round may use this share of a second's rate limit. */
-const SHARE_OF_RATE_LIMIT = 1 / 8
+/** Batches in a round, and the share of a second's rate limit that one of them may use. */
+const NORMAL_ROUND = { batches: 1, share: 1 / 8 }
+/** While removal lags, many small batches share the two dozen messages of a round. */
+const URGENT_ROUND = { batches: 8, share: 1 / 16 }
 /** A member that has stopped a round for expired values is left out for this many intervals: a minute by default. */
 const LEFT_OUT_FOR = 12
 
-export interface TombstoneGcDeps extends Omit<GcResponderDeps, 'flush' | 'now' | 'pastMs' | 'history'> {
+export interface TombstoneGcDeps
+  extends Omit<GcResponderDeps, 'batchKeys' | 'flush' | 'now' | 'pastMs' | 'history'> {
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
@@ -140,6 +143,7 @@ export class TombstoneGc implements Service {
       reply,
       isRemembered: deps.isRemembered,
       now: () => clock.monotonicMs(),
+      batchKeys: () => this.#sizes.batchKeys,
       pastMs: () => this.expiredRows.agreedMs(),
       history: () => this.#history,
       flush: (without, done) => this.#flushAll({ without, done }),
@@ -255,7 +259,7 @@ export class TombstoneGc implements Service {
     if (this.#stoppedBy.length > 0) return
     if (this.#raisesFloor()) return
     const ages = { afterMs, pruneAfterMs, atomicRestMs }
-    const due = replica.tombstones.due({ ...ages, maxKeys: this.#keysPerRound }, this.#isMine)
+    const due = replica.tombstones.due({ ...ages, maxKeys: this.#sizes.roundKeys }, this.#isMine)
     if (due.length === 0) {
       if (replica.tombstones.isWalking) this.#nextMs = 0
       return
@@ -300,19 +304,17 @@ export class TombstoneGc implements Service {
     if (leftOut === undefined) return this.expiredRows.blocked()
     const without = hasRemovals() ? leftOut.map(({ member }) => member) : undefined
     this.#readingCandidates = true
-    this.expiredRows.find(this.#keysPerRound, without, (keys) => {
+    this.expiredRows.find(this.#sizes.roundKeys, without, (keys) => {
       this.#readingCandidates = false
       if (keys.length > 0) this.#startRound(keys, without)
     })
   }
 
-  #spend(units: number): void {
-    this.#deps.governor.spend('reaping', units / this.expiredRows.urgency())
-  }
-
-  get #keysPerRound(): number {
-    const rateLimit = this.#deps.governor.rateLimit * this.expiredRows.urgency()
-    return Math.min(limits.gcKeys, Math.max(MIN_KEYS, rateLimit * SHARE_OF_RATE_LIMIT))
+  get #sizes(): { readonly batchKeys: number; readonly roundKeys: number } {
+    const { isUrgent, rateLimit } = this.expiredRows
+    const { batches, share } = isUrgent ? URGENT_ROUND : NORMAL_ROUND
+    const batchKeys = Math.ceil(Math.max(MIN_KEYS, rateLimit * share))
+    return { batchKeys, roundKeys: Math.min(limits.gcKeys, batches * batchKeys) }
   }
 
   /** Members that are down or rebuilding, and would stop any round. */
@@ -353,7 +355,7 @@ export class TombstoneGc implements Service {
     const round = new GcRound({ id, self, members, without, state, keys, deadlineMs })
     this.#round = round
     this.counts.rounds++
-    this.#spend(1 + keys.length / READS_PER_UNIT)
+    this.expiredRows.spend(1 + keys.length / READS_PER_UNIT)
     this.#run((out) => round.start(out))
   }
 
@@ -384,7 +386,7 @@ export class TombstoneGc implements Service {
       .map(({ member, reason }) => ({ member, reason: reasonOf(reason) }))
     if (blockers.length > 0) this.#blockers.set(blockers, clock.monotonicMs())
     this.counts.expired += collected.length
-    this.#spend(collected.length / DROPS_PER_UNIT)
+    this.expiredRows.spend(collected.length / DROPS_PER_UNIT)
     if (stoppedBy.length > 0) this.#reportStopped(stoppedBy)
     this.expiredRows.finished(stoppedBy.length === 0)
     // Without all members tombstone GC cannot catch up, so there is nothing to wait for.
@@ -399,7 +401,7 @@ export class TombstoneGc implements Service {
     this.#stoppedBy = stoppedBy.map(({ member, reason }) => ({ member, reason: reasonOf(reason) }))
     this.counts.collected += collected.length - pruned
     this.counts.pruned += pruned
-    this.#spend(collected.length / DROPS_PER_UNIT)
+    this.expiredRows.spend(collected.length / DROPS_PER_UNIT)
     if (stoppedBy.length > 0) this.#reportStopped(stoppedBy)
     else if (collected.length > 0) {
       log.debug('reaped', { keys: collected.length })

@@ -86,6 +86,8 @@ interface KeyDrop {
   readonly isElsewhere?: boolean
   /** Drop only these expired values. Their dots stay in the version vector. */
   readonly expiry?: Expiry | undefined
+  /** Its commit may wait a moment for a client's, and share that sync. `Replica` handles this. */
+  readonly mayWait?: boolean
 }
 
 export type KeyOperation = KeyWrite | KeyMerge | KeyDrop

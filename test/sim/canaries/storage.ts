@@ -101,8 +101,8 @@ export const STORAGE_CANARIES: readonly Canary[] = [
       },
       {
         file: 'src/node/replica/replica.js',
-        find: 'this.#committed(commits, fault), true);',
-        replace: 'this.#committed(commits, fault), false);',
+        find: 'this.#committed(commits, fault), true,',
+        replace: 'this.#committed(commits, fault), false,',
       },
     ],
   },
