@@ -20,6 +20,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
   bookkeeping: ['documents/size', 'the size of documents after a million changes and a hundred kills'],
   start: ['start', 'the time to the first put, and the cost of idle nodes'],
   'full-node': ['full-node/main', 'the same for one node with millions of keys'],
+  restart: ['restart/main', "the first puts after a start, and clients' p99 during a rolling restart"],
   footprint: ['footprint', 'bytes on the disk for each value'],
   engines: ['engines/main', 'the storage engines, without a node'],
   sizes: ['sizes/main', 'a put in one large cluster and in several small ones'],

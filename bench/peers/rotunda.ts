@@ -14,7 +14,7 @@ export async function startRotunda(
   transport: 'websocket' | 'http',
   { directory, ports, told, nodes = 3, build }: PeerPlan,
   moreArguments: readonly string[] = [],
-): Promise<Peer> {
+): Promise<Peer & { readonly cluster: Cluster }> {
   const cluster = await Cluster.start({ build, directory, nodes, ports, told, moreArguments })
   const { connect }: typeof ownClient =
     build === undefined
@@ -24,7 +24,11 @@ export async function startRotunda(
   const contexts = new Map<string, string>()
   return {
     name,
-    pids: cluster.pids,
+    cluster,
+    // A restart changes them.
+    get pids() {
+      return cluster.pids
+    },
     stop: () => cluster.stop(),
     pidsOf: (number) => cluster.pidsOf(number),
     leader: async () => undefined,

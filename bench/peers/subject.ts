@@ -81,8 +81,13 @@ export class Subject {
     })
   }
 
-  /** `mixed` is half puts and half gets. */
-  async run(row: Row | 'mixed', ms: number, rate = this.#options.rate): Promise<Window> {
+  /** `mixed` is half puts and half gets. `answered` gets the start and end of each latency. */
+  async run(
+    row: Row | 'mixed',
+    ms: number,
+    rate = this.#options.rate,
+    answered?: (sinceMs: number, untilMs: number) => void,
+  ): Promise<Window> {
     const { inFlight, insists } = this.#options
     const seen = { puts: new Histogram(), gets: new Histogram(), failed: 0, stale: 0 }
     const before = cpuTime(this.peer.pids).totalUs
@@ -104,6 +109,7 @@ export class Subject {
             await sleep(AGAIN_MS)
           }
         seen[isPut ? 'puts' : 'gets'].record((performance.now() - sinceMs) * 1_000)
+        answered?.(sinceMs, performance.now())
       }
     })
     const seconds = (performance.now() - pace.startMs) / 1_000
