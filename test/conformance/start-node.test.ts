@@ -1,7 +1,9 @@
 /** A node inside the process of a program. */
 import { mkdtemp, rm } from 'node:fs/promises'
+import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { cachedDataVersionTag } from 'node:v8'
 import test, { type ExecutionContext } from 'ava'
 import { connect } from '../../src/client/node.js'
 import { type NodeSettings, startNode } from '../../src/index.js'
@@ -32,6 +34,20 @@ test('three nodes in one process are a cluster, with and without a network', asy
   t.is((await db.bucket<number>('b').get('k')).value, 1)
   await db.bucket<number>('b').set('k', 2)
   t.is((await a.bucket<number>('b').get('k')).value, 2)
+})
+
+/** It changes with V8's flags. */
+const V8_TAG = cachedDataVersionTag()
+
+test("a node leaves V8's flags alone, and loads no schema compiler", async (t) => {
+  await started(t, { name: 'a', ...IN_MEMORY })
+  t.is(cachedDataVersionTag(), V8_TAG)
+  const loaded = Object.keys(createRequire(import.meta.url).cache)
+  t.true(loaded.some((file) => file.endsWith('fastify.js')))
+  t.deepEqual(
+    loaded.filter((file) => /(ajv|stringify)-compiler/.test(file)),
+    [],
+  )
 })
 
 test('who has just joined finds what was there before', async (t) => {

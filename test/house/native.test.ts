@@ -190,6 +190,21 @@ onProc('the command sizes the thread pool before Node uses it, and leaves an ope
   t.is(ownThreads - askedThreads, ownSize - 2)
 })
 
+/** V8 accepts a code cache only under the tag that it was made with, and its flags are part of that. */
+const WATCH_FLAGS = `import { cachedDataVersionTag } from 'node:v8'
+import { setTimeout as sleep } from 'node:timers/promises'
+const atLoad = cachedDataVersionTag()
+while (cachedDataVersionTag() === atLoad && performance.now() < 60_000) await sleep(50)
+console.log(cachedDataVersionTag() === atLoad ? 'no flag was set' : atLoad)
+`
+
+test('the command loads its code with the default V8 flags, and sets its own later without a word', (t) => {
+  const folder = emptyCheckout()
+  mkdirSync(path.join(folder, 'dist', 'src'), { recursive: true })
+  writeFileSync(path.join(folder, 'dist', 'src', 'main.js'), WATCH_FLAGS)
+  t.deepEqual(node(folder, ['native/rotunda.cjs']), node(folder, ['-p', 'v8.cachedDataVersionTag()']))
+})
+
 test('the command is what package.json says, and can be run', (t) => {
   const manifest = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8')) as {
     bin: { rotunda: string }

@@ -113,6 +113,11 @@ function rewriteUrl(request: HttpRequest): string {
   return methodsOf(path) === undefined ? NO_ROUTE : path
 }
 
+/** No route has a schema. Without compilers of our own, Fastify would load its two: a hundred files at every start. */
+function noSchemaCompiler(): never {
+  throw new Error('a route has a schema, and Fastify has no compiler for it')
+}
+
 function configured(server: ServerState): FastifyInstance {
   const { bounds } = server
   return fastify({
@@ -121,6 +126,9 @@ function configured(server: ServerState): FastifyInstance {
     requestIdHeader: false,
     genReqId: () => '',
     forceCloseConnections: false,
+    schemaController: {
+      compilersFactory: { buildValidator: noSchemaCompiler, buildSerializer: noSchemaCompiler },
+    },
     rewriteUrl: (request) => rewriteUrl(request as HttpRequest),
     keepAliveTimeout: bounds.keepAliveMs,
     requestTimeout: bounds.requestTimeoutMs,
