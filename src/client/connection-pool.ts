@@ -179,6 +179,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
       endpoint.connections = endpoint.connections.filter((other) => other !== connection)
     const isReplaced = endpoint?.connections.some((other) => other.isUsable)
     if (endpoint !== undefined && !isReplaced) this.#backOff(endpoint, reason)
+    if (connection.wasOpen && this.open.length === 0) this.#endLongBackoffs()
     if (this.#topologySource === connection) {
       const [other] = this.open
       this.#topologySource = other && this.#askTopology(other)
@@ -195,6 +196,14 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     endpoint.lastError = lastError
     endpoint.failures++
     endpoint.notBeforeMs = Math.max(endpoint.notBeforeMs, untilMs)
+  }
+
+  /**
+   * In a rolling restart, the other nodes are back by the time the last connection closes. The first backoff stays, or
+   * two nodes that drop each new connection would be dialled in turns without a pause.
+   */
+  #endLongBackoffs(): void {
+    for (const endpoint of this.#endpoints) if (endpoint.failures > 1) endpoint.notBeforeMs = 0
   }
 
   capacityChanged(): void {

@@ -6,9 +6,10 @@ import { getEventListeners, once } from 'node:events'
 import test from 'ava'
 import { type ClientEvent, connect, open } from '../../src/client/node.js'
 import { nodePlatform } from '../../src/client/node-platform.js'
+import { type Platform, refusedSocket } from '../../src/client/platform.js'
 import { TcpProxy } from '../model/tcp-proxy.js'
 import { TestServer } from '../model/test-server.js'
-import { connected, opened, openedOn, rejection, until, urlOf } from './client-world.js'
+import { connected, manualClock, opened, openedOn, rejection, until, urlOf } from './client-world.js'
 
 /** The URL of a closed port. */
 async function nobody(): Promise<string> {
@@ -213,6 +214,37 @@ test.serial('a node that falls silent without closing is noticed, and its calls 
   silent.thaw()
   other.cut()
   t.is((await bucket.get('k7')).value, 7)
+})
+
+test.serial('a client that loses its last connection dials a restarted node without a pause', async (t) => {
+  const server = await TestServer.during(t)
+  const [first, last] = [await TcpProxy.to(server.port), await TcpProxy.to(server.port)]
+  t.teardown(() => Promise.all([first.close(), last.close()]))
+  let isFirstDown = true
+  let dials = 0
+  const openSocket: Platform['openSocket'] = (url, protocol) => {
+    const isFirst = new URL(url).port === String(first.port)
+    if (isFirst) dials++
+    return isFirst && isFirstDown ? refusedSocket('it restarts') : nodePlatform.openSocket(url, protocol)
+  }
+  const clock = manualClock()
+  const lost: string[] = []
+  const db = openedOn(t, { ...clock, openSocket }, [first.url, last.url], {
+    direct: false,
+    onEvent: (event) => event.type === 'disconnected' && lost.push(event.address),
+  })
+  const bucket = db.bucket<number>('b')
+  await bucket.set('k', 1)
+  while (dials < 4) {
+    clock.pass(100)
+    await bucket.get('k')
+  }
+  // The clock stands from here on, so no backoff ends.
+  isFirstDown = false
+  await last.close()
+  await until(() => lost.includes(last.url))
+  t.is((await bucket.get('k')).value, 1)
+  t.is(dials, 5)
 })
 
 test.serial('URLs that were given are never forgotten, and their names are looked up afresh', async (t) => {
