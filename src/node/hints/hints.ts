@@ -79,6 +79,8 @@ export class Hints {
   #isRetired = false
   #draining = false
   #generation = 0
+  /** A damaged record does not tell which hints it had, so they may still be counted after they are gone. */
+  #mayCountTooMany = false
   /** True if the system record `hints` is set. A start without it skips the scan for hints. */
   #marked = false
 
@@ -181,6 +183,8 @@ export class Hints {
     const to = afterPrefix(start)
     const range = { from: from ?? start, maxRows: PAGE_ROWS, ...(to === undefined ? {} : { to }) }
     this.#deps.guard.scanRecords('hint', range, (page) => {
+      const hasNone = from === undefined && !page.failed && page.records.length === 0
+      if (hasNone && this.#mayCountTooMany && this.count.hintsFor(target) > 0) this.#recount()
       done(
         entries(page).map(({ rowKey, bytes }) => ({ rowKey, bytes })),
         page.next,
@@ -225,8 +229,15 @@ export class Hints {
    * Updates the counters. A running load may or may not have seen this commit, so it starts over. That terminates,
    * because no new hints are accepted meanwhile.
    */
-  #counted({ rowKey, before, record }: HintCommit): void {
-    if (!this.#loading) return this.count.replace(rowKey, before, record)
+  #counted({ rowKey, before, record, gone }: HintCommit): void {
+    if (this.#loading) return this.#recount()
+    this.count.replace(rowKey, before, record)
+    this.#mayCountTooMany ||= gone.some((target) => !before.targets.includes(target))
+  }
+
+  #recount(): void {
+    this.#loading = true
+    this.#mayCountTooMany = false
     this.#generation++
     this.count.clear()
     this.#load(START, this.#generation)
@@ -263,6 +274,7 @@ export class Hints {
   /** The contents of a damaged record are lost here. Repair spreads them from other nodes. */
   #reportDamaged(): void {
     this.count.damaged++
+    this.#mayCountTooMany = true
     this.#deps.log.error('hint-damaged', { total: this.count.damaged })
   }
 
