@@ -11,7 +11,7 @@ import { inTurns, median } from '../measure/statistics.js'
 import { type Row, Subject, type Window } from './subject.js'
 import { SYSTEMS, startSystem } from './systems.js'
 
-const ROWS = ['put', 'get', 'put-few', 'get-few', 'get-one-few'] as const
+const ROWS = ['put-few', 'get-few', 'get-one-few', 'put', 'get'] as const
 const IN_FLIGHT = 128
 const KEYS = 10_000
 
@@ -21,16 +21,17 @@ const given = options({
   build: option.build,
   only: option.someOf(ROWS, ROWS, 'rows'),
   rate: option.whole(300, 'requests a second in the rows with few'),
-  seconds: option.seconds(1),
+  seconds: option.seconds(0.5),
   rounds: option.rounds(20),
   // See `settle` of peers/main.ts.
-  settle: option.real(90, 'seconds of load before the first window: a young cluster is slower'),
+  settle: option.real(60, 'seconds of load before the first window: a young cluster is slower'),
+  cold: option.flag('no warm-up of the rows with few, as after a start'),
   valueBytes: option.valueBytes(),
 })
 const { rounds, seconds } = given
 /** Before each window. It also lets the system that ran before finish its work. */
 const LEAD_IN_MS = 200
-const WARM_UP_MS = 1_000 * Math.min(5, given.settle / 3)
+const WARM_UP_MS = 1_000 * Math.min(20, given.settle / 3)
 
 const load = { inFlight: IN_FLIGHT, valueBytes: given.valueBytes, keys: KEYS }
 const subjects: Subject[] = []
@@ -43,7 +44,8 @@ if (given.build !== undefined) {
   subjects.push(await Subject.start({ ...peer!, name: 'other-build' }, load))
 }
 const settledMs = performance.now() + 1_000 * given.settle
-for (const subject of subjects) await subject.fill(KEYS)
+const onAll = (run: (subject: Subject) => Promise<unknown>) => Promise.all(subjects.map(run))
+await onAll((subject) => subject.fill(KEYS))
 
 const costOf = ({ serverUs, operations }: Window) => serverUs / operations
 const rateOf = ({ operations, seconds }: Window) => operations / seconds
@@ -52,8 +54,9 @@ const p50Of = ({ latencies }: Window) => latencies.quantile(0.5)
 async function measure(name: (typeof ROWS)[number]): Promise<void> {
   const row = name.replace(/-few$/, '') as Row
   const rate = row === name ? undefined : given.rate
-  do for (const subject of subjects) await subject.run(row, WARM_UP_MS)
-  while (performance.now() < settledMs)
+  await onAll((subject) => subject.run(row, Math.max(0, settledMs - performance.now()), rate))
+  if (rate === undefined) await onAll((subject) => subject.run(row, WARM_UP_MS))
+  else if (!given.cold) await onAll((subject) => subject.runAlone(row, WARM_UP_MS))
   const window = async (subject: Subject) => {
     await subject.run(row, LEAD_IN_MS, rate)
     return subject.run(row, 1_000 * seconds, rate)

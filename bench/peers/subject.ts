@@ -120,6 +120,17 @@ export class Subject {
     return { ...seen, operations: latencies.total, seconds, serverUs, latencies }
   }
 
+  /** One request at a time, without pauses. V8 compiles the code for light load sooner than at a low rate. */
+  async runAlone(row: Row, ms: number): Promise<void> {
+    const { inFlight } = this.#options
+    const endMs = performance.now() + ms
+    for (let key = 0; performance.now() < endMs; key = (key + 1) % this.#keys) {
+      const client = this.#clients[(key % inFlight) % this.#clients.length]!
+      if (row === 'put') await this.#put(key, client)
+      else await this.#get(key, client, row === 'get-one')
+    }
+  }
+
   /** A client of a dead node may never close, so that is not waited for long. */
   async stop(): Promise<void> {
     await Promise.race([Promise.all(this.#clients.map((client) => client.close())), sleep(2_000)])
