@@ -29,12 +29,19 @@ test('after work, the first idle look collects and the second gives back; then n
 })
 
 test('what the start has left is given back, however little it has worked', (t) => {
-  t.deepEqual(looks(300, 0, 0), ['collect', 'release', ''])
+  t.deepEqual(looks(300, 0, 0, 0), ['', 'collect', 'release', ''])
 })
 
 test('a process that is busy is left alone, also between the two', (t) => {
   t.deepEqual(looks(9_000, 9_000, 600), ['', '', ''])
   t.deepEqual(looks(3_000, 100, 9_000, 100, 100), ['', 'collect', '', 'collect', 'release'])
+})
+
+test('a node that serves a few requests is never collected, and gives back once after a heavy load', (t) => {
+  const few = new Array<number>(60).fill(300)
+  t.deepEqual(looks(...few).filter(Boolean), [])
+  t.deepEqual(looks(9_000, ...few).filter(Boolean), ['release'])
+  t.deepEqual(looks(...few, 50, 50).slice(-2), ['collect', 'release'])
 })
 
 test('what little an idle node does adds up to one more time in minutes', (t) => {
