@@ -114,7 +114,8 @@ export const frameScenarios: Record<string, Scenario> = {
       taken++
       if (taken * bytes > 4 * limits.peerDataWindowBytes) break
     }
-    t.true(taken * bytes <= limits.peerDataWindowBytes, `${taken * bytes} bytes were taken`)
+    // The operating system takes a few MiB before the window begins to fill.
+    t.true(taken * bytes <= 1.5 * limits.peerDataWindowBytes, `${taken * bytes} bytes were taken`)
     t.is(a.send(b, 'data', [u32(taken), Buffer.alloc(bytes)]), 'full')
     t.is(a.send(b, 'control', [u32(0)]), 'sent', 'the other channel has a window of its own')
     world.thaw(a.id, b.id)
