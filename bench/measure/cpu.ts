@@ -2,7 +2,7 @@
  * CPU time of other processes, as the kernel accounts for it (proc(5): `stat` and `schedstat`), children included: a launcher
  * that starts the real server is counted with it. Linux only; elsewhere the figures are NaN and the tables show a dash.
  */
-import { readdirSync, readFileSync } from 'node:fs'
+import { closeSync, openSync, readdirSync, readFileSync, readSync } from 'node:fs'
 
 /** Linux gives these times in hundredths of a second on every platform that Node runs on. */
 const TICK_US = 10_000
@@ -63,11 +63,21 @@ function threadsOf(pid: number): string[] {
   }
 }
 
+/**
+ * `readFileSync` takes 128 KiB for each of these files. V8 would then collect the load's process fully every few
+ * windows, and that pause would count as latency.
+ */
+const PROC_BYTES = Buffer.alloc(4_096)
+
 function procFile(path: string): string | undefined {
+  let file: number | undefined
   try {
-    return readFileSync(`/proc/${path}`, 'latin1')
+    file = openSync(`/proc/${path}`, 'r')
+    return PROC_BYTES.toString('latin1', 0, readSync(file, PROC_BYTES))
   } catch {
     return undefined
+  } finally {
+    if (file !== undefined) closeSync(file)
   }
 }
 
