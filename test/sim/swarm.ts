@@ -576,7 +576,7 @@ const DOCUMENTS_FROM = 15_000_000
 
 /**
  * Small clusters without plain writes, so that the seeds are cheap. In half of them documents keep few names. Those have
- * no repeats, deletes or lost writes, which are promised to be exact only within the names that are kept.
+ * no deletes, lost writes or repeats after a failure, which are promised to be exact only within the names that are kept.
  */
 function documentsOf(drawn: Config): Config {
   const prng = new Prng(`seed ${drawn.seed}`).split('documents')

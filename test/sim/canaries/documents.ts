@@ -77,6 +77,16 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     { file: at('versions'), find: 'withoutRepeats(joined)', replace: 'joined' },
   ),
   canary(
+    'late-repeat-applied',
+    "A repeat is applied although its document may have forgotten the first attempt's name.",
+    { ...TOTALS, clocksApartMs: 0 },
+    {
+      file: at('document-write'),
+      find: 'mayHaveForgotten(document, sinceMs, keptNames))',
+      replace: 'false)',
+    },
+  ),
+  canary(
     'document-version-named',
     'A version carries the name of its change, so the kernel takes it for a copy of another attempt.',
     REPEATS,

@@ -52,6 +52,8 @@ export class DocumentScenario {
   readonly #prng: Prng
   readonly #caller: Caller
   readonly #documents: DocumentCheck[]
+  /** Documents forget names soon, and the clocks are good enough for a node to tell from a repeat's age. */
+  readonly #repeatsLate: boolean
   #left: number
   /** All clients rest until then, so that version vectors are pruned. */
   #restUntilMs = 0
@@ -62,6 +64,12 @@ export class DocumentScenario {
     this.#deps = deps
     this.#prng = prng
     this.#caller = new Caller(deps, prng.split('ways'))
+    this.#repeatsLate =
+      isSound &&
+      config.documentOperations < limits.documentOperations &&
+      config.clocksApartMs < limits.repeatClockMarginMs &&
+      !config.faults.has('clock-jump') &&
+      !config.faults.has('clock-drift')
     this.#left = config.documentRequests
     this.#documents = Array.from(
       { length: config.keys },
@@ -75,7 +83,11 @@ export class DocumentScenario {
 
   start(): void {
     const { hosts, config } = this.#deps.world
-    for (const { clock } of hosts) clock.jump(this.#prng.pick([0, 0.5, 1]) * config.clocksApartMs)
+    const commonMs = hosts[0]!.clock.wallMs()
+    for (const { clock } of hosts) {
+      if (this.#repeatsLate) clock.jump(commonMs - clock.wallMs())
+      clock.jump(this.#prng.pick([0, 0.5, 1]) * config.clocksApartMs)
+    }
     for (let client = 0; client < config.documentClients; client++) this.#goOn()
   }
 
@@ -141,7 +153,10 @@ export class DocumentScenario {
     })
   }
 
-  /** A named change is repeated after a failure, and sometimes after a success, as if the answer had been lost. */
+  /**
+   * A named change is repeated after a failure, and sometimes after a success, as if the answer had been lost. Where
+   * documents keep few names, only what a strict quorum has acknowledged is repeated: every repeat then reads it.
+   */
   #change(document: DocumentCheck): void {
     const { world, counters } = this.#deps
     const { config } = world
@@ -157,6 +172,8 @@ export class DocumentScenario {
     const attempt = () =>
       this.#attempt(document, change, quorum, isNamed, (isOk) => {
         const mayRepeat = isNamed && kind !== 'note' && change.attempts < ATTEMPTS && !this.isDone
+        if (mayRepeat && isOk && change.isStrict && this.#repeatsLate && prng.chance(0.3))
+          return world.timeline.after(prng.exponential(2 * config.thinkMs), 'late repeat', attempt)
         if (!mayRepeat || !prng.chance(isOk ? config.retries / 4 : config.retries)) return this.#goOn()
         counters.count('changes repeated')
         attempt()
@@ -199,16 +216,21 @@ export class DocumentScenario {
       maxValueBytes: limits.valueBytes,
     }
     const what = `change ${change.id} (${change.kind} ${change.target})`
+    const hasAge = this.#repeatsLate && isNamed && change.attempts > 0
     change.attempts++
     this.#ask<Written>(
       what,
       ({ node, clock }, deadlineMs, answer) => {
         change.wallMs = clock.wallMs()
-        node?.changeDocument({ ...fields, ...nameOf(document), wallMs: change.wallMs, deadlineMs }, answer)
+        const ageMs = hasAge ? Math.ceil(world.timeline.nowMs - change.begunMs) : undefined
+        const times = { wallMs: change.wallMs, ageMs, deadlineMs }
+        node?.changeDocument({ ...fields, ...nameOf(document), ...times }, answer)
       },
       (outcome) => {
         if (outcome?.status === 'error' && (outcome.begun === false || !ERRORS[outcome.code].mayBeWritten))
           change.refusals++
+        if (outcome?.status === 'error' && outcome.code === 'REPEAT_TOO_LATE')
+          counters.count('repeats too late')
         if (outcome?.status !== 'ok') return done(false)
         counters.count('changes acknowledged')
         const shown = this.#shown(document, outcome, `the answer to ${what}`)
