@@ -61,7 +61,7 @@ export class ChangeWriter extends ChangeQueue {
           lateAfterMs: replicaSelector.lateAfterMs,
         } as const)
       : { r: needed }
-    const document = this.#documentWrite(write.rowKey, changes)
+    const document = this.#documentWrite(write.rowKey, placement, changes)
     const plan = { id, self: membership.self, placement, needed, durableBy: durableBy() }
     const machine = new ChangeMachine(write, plan, firstRead, document)
     const answer = flushOnAnswer((outcome) => {
@@ -74,13 +74,13 @@ export class ChangeWriter extends ChangeQueue {
     conversations.begin(machine, nowMs, answer)
   }
 
-  #documentWrite(rowKey: Uint8Array, changes: readonly QueuedChange[]): DocumentWrite {
+  #documentWrite(rowKey: Uint8Array, placement: Placement, changes: readonly QueuedChange[]): DocumentWrite {
     const { membership, clock, node, documentOperations } = this.#deps
     const bucket = propertiesOf(membership, splitRowKey(rowKey).bucket)
     const nowMs = clock.wallMs()
     const wanted = () => changes.filter(({ done }) => done !== undefined).map(({ order }) => order)
     return new DocumentWrite(wanted, {
-      node: hashOf(Buffer.from(membership.self)),
+      node: authorOf(membership.self, placement),
       nowMs,
       newest: bucket?.newest === true,
       ttlMs: bucket?.ttlMs,
@@ -88,6 +88,14 @@ export class ChangeWriter extends ChangeQueue {
       prunable: node.prunable.at(nowMs),
     })
   }
+}
+
+/**
+ * A node's changes as a fallback are in its hints, which no read of the owners sees. If it became an owner and took over
+ * their totals, two series of changes would have the same numbers, and a join would drop one.
+ */
+function authorOf(self: string, { holders, owners }: Placement): number {
+  return hashOf(Buffer.from((holders ?? owners).includes(self) ? self : `${self} as a fallback`))
 }
 
 const NOT_READ = 'A change reads the document first, and too few nodes answered; nothing was written.'

@@ -34,7 +34,7 @@ import {
 } from './versions.js'
 
 export interface DocumentRules {
-  /** The hash of this node's id. */
+  /** The hash of this node's id. As a fallback it has another. */
   readonly node: number
   /** Wall time, by which versions have expired. */
   readonly nowMs: number
