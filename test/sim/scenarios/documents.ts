@@ -119,7 +119,8 @@ export class DocumentScenario {
       const read = (done: (isOk: boolean) => void) => this.#read(document, 'all', done)
       if (!until(`the replicas of ${key} still differ`, agree) || !insist('a read', read)) return false
       if (world.config.gcEveryMs === 0 || world.hosts.some(({ disk }) => disk.damaged.size > 0)) return true
-      if (!insist('a delete', (done) => this.#delete(document, done))) return false
+      // Through a fallback that still suspects the owners, a sloppy delete would find nothing to remove.
+      if (!insist('a delete', (done) => this.#delete(document, false, done))) return false
       if (!until(`rows of ${key} stay after its delete`, () => this.#objectsOf(key).length === 0))
         return false
       const anew = new DocumentCheck(key, violations, true)
@@ -148,7 +149,7 @@ export class DocumentScenario {
       if (this.#left-- <= 0) return
       const document = prng.pick(this.#documents)
       if (prng.chance(0.15)) this.#read(document, 'quorum', () => this.#goOn())
-      else if (prng.chance(config.deletes)) this.#delete(document, () => this.#goOn())
+      else if (prng.chance(config.deletes)) this.#delete(document, true, () => this.#goOn())
       else this.#change(document)
     })
   }
@@ -259,7 +260,7 @@ export class DocumentScenario {
     )
   }
 
-  #delete(document: DocumentCheck, done: (isOk: boolean) => void): void {
+  #delete(document: DocumentCheck, sloppy: boolean, done: (isOk: boolean) => void): void {
     const empty = {
       value: NOTHING,
       attributes: NOTHING,
@@ -272,7 +273,7 @@ export class DocumentScenario {
     this.#ask<Written>(
       'a delete',
       ({ node, clock }, deadlineMs, answer) =>
-        node?.write({ ...fields, wallMs: clock.wallMs(), deadlineMs }, answer),
+        node?.write({ ...fields, sloppy, wallMs: clock.wallMs(), deadlineMs }, answer),
       (outcome) => {
         if (outcome?.status === 'ok') acknowledged(this.#deps.world.timeline.nowMs)
         done(outcome?.status === 'ok')
