@@ -17,10 +17,12 @@ import {
   clusterAct,
   type MemberFacts,
   mergeStates,
+  movesOf,
   nextChange,
   withBucket,
   withChange,
   withFacts,
+  withMoves,
 } from '../../src/protocol/membership/state.js'
 import { decodeState, encodeState } from '../../src/protocol/membership/state-codec.js'
 import { WireError } from '../../src/wire/bytes.js'
@@ -232,6 +234,24 @@ test('a later life of this node is noticed in news, too; and one that knows none
   restarted.converge()
   t.true(again.confirmed)
 })
+
+for (const hasDeltas of [true, false])
+  test(`a node that has left waits until a member that stays knows it (${hasDeltas ? 'deltas' : 'whole states'})`, (t) => {
+    const afterLeaving = (...numbers: number[]) =>
+      withMoves(clusterOf(3), { ...movesOf(clusterOf(3)), left: numbers.map(idOf) })
+    const mayExit = (...states: ClusterState[]) => {
+      const talk = new GossipPair(...states)
+      const [one, other] = talk.nodes as [Membership, Membership]
+      for (const node of talk.nodes) node.supportsDeltas = () => hasDeltas
+      for (const [from, to] of [[one, other] as const, [other, one] as const]) {
+        talk.run(from, (out) => from.greet(to.self, out))
+        talk.converge()
+      }
+      return talk.nodes.map((node) => node.isKnownToHaveLeft)
+    }
+    t.deepEqual(mayExit(afterLeaving(1), afterLeaving()), [true, false])
+    t.deepEqual(mayExit(afterLeaving(1), afterLeaving(2)), [false, false])
+  })
 
 test('news survive their encoding; any other bytes are a typed error', (t) => {
   const base = clusterOf(6)

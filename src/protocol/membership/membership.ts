@@ -134,10 +134,10 @@ export class Membership {
 
   /** This node has recorded that it left. */
   get hasLeft(): boolean {
-    return hasLeft(this.#adopted, this.self)
+    return this.#adopted.moves?.left.includes(this.self) === true
   }
 
-  /** True once a peer has saved that this node left. That peer will tell the others. */
+  /** True once a peer that has not left itself has saved that this node left. That peer will tell the others. */
   get isKnownToHaveLeft(): boolean {
     return this.#isKnownToHaveLeft
   }
@@ -210,7 +210,7 @@ export class Membership {
   message(from: string, message: Message, out: MembershipEffect[]): void {
     if (message.type === 'gossipDigest') {
       const same = Buffer.compare(message.digest, this.#digest) === 0
-      if (same) this.#peerKnowsNothingLater(this.#adopted, out)
+      if (same) this.#peerKnowsNothingLater(from, this.#adopted, out)
       else if (this.supportsDeltas(from)) this.#ask(from, out)
       else out.push({ kind: 'tell', to: from, message: this.#stateMessage(false) })
     } else if (message.type === 'gossipState') this.learn(from, message.state, message.final, out)
@@ -235,7 +235,7 @@ export class Membership {
     if (message.summary.length === 0 && this.#rumours.has(message.news)) return
     const news = decodeDelta(message.news)
     if (this.#isOvertaken(from, news.facts, out)) return
-    if (news.ring?.moves.left.includes(this.self) === true) this.#isKnownToHaveLeft = true
+    this.#peerKnowsLeft(from, news.ring?.moves.left)
     const heard = applyDelta(this.#adopted, news)
     this.offer(heard.state, out)
     if (!heard.lacks) this.#rumours.add(message.news)
@@ -248,7 +248,7 @@ export class Membership {
     const own = factsOf(this.#adopted, this.self)
     // The peer either has the same facts about this node, or has just sent its own.
     const mine = summaryOf(this.#adopted)
-    if (this.hasLeft && sameDigest(mine.moves, theirs.moves)) this.#isKnownToHaveLeft = true
+    if (sameDigest(mine.moves, theirs.moves)) this.#peerKnowsLeft(peer, this.#adopted.moves?.left)
     if (own !== undefined && !mine.mayLack(theirs, own)) this.confirm(out)
     const known = this.#next ?? this.#writing ?? this.#adopted
     const news = deltaFor(this.#adopted, theirs, known)
@@ -262,7 +262,7 @@ export class Membership {
     if (theirs.birth.clusterId !== this.#adopted.birth.clusterId)
       throw new WireError('the state of another cluster')
     if (this.#isOvertaken(from, theirs.facts, out)) return false
-    this.#peerKnowsNothingLater(theirs, out)
+    this.#peerKnowsNothingLater(from, theirs, out)
     const news = !heard.isKnown && this.offer(theirs, out)
     heard.isKnown = true
     if (!final && !news && this.#theyLack(heard))
@@ -297,9 +297,14 @@ export class Membership {
     return true
   }
 
-  #peerKnowsNothingLater(theirs: ClusterState, out: MembershipEffect[]): void {
-    if (hasLeft(theirs, this.self)) this.#isKnownToHaveLeft = true
+  #peerKnowsNothingLater(peer: string, theirs: ClusterState, out: MembershipEffect[]): void {
+    this.#peerKnowsLeft(peer, theirs.moves?.left)
     if (factsOf(theirs, this.self) !== undefined) this.confirm(out)
+  }
+
+  /** Two nodes that have both left must not exit on each other's word: no member that stays may have heard of it. */
+  #peerKnowsLeft(peer: string, left: readonly string[] | undefined): void {
+    if (left?.includes(this.self) && !left.includes(peer)) this.#isKnownToHaveLeft = true
   }
 
   #stateMessage(final: boolean): Message {
@@ -332,10 +337,6 @@ export function clampQuorum(choice: QuorumChoice | undefined, n: number): Quorum
 
 export function bucketText({ buffer, byteOffset, length }: Uint8Array): string {
   return Buffer.from(buffer, byteOffset, length).toString('latin1')
-}
-
-function hasLeft(state: ClusterState, member: string): boolean {
-  return state.moves?.left.includes(member) === true
 }
 
 function deltaMessage(news: GossipDelta): GossipNews {
