@@ -25,11 +25,11 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
   engines: ['engines/main', 'the storage engines, without a node'],
   sizes: ['sizes/main', 'a put in one large cluster and in several small ones'],
   'two-sites': ['two-sites', 'latencies with nodes in two sites'],
-  scale: ['scale/main', 'gossip and failure detection by cluster size; rewrites docs/scale.md'],
+  scale: ['scale/main', 'gossip and failure detection by cluster size; rewrites docs/internals/scale.md'],
   membership: ['membership/main', 'a change of membership in a large cluster'],
   entropy: ['anti-entropy/main', 'finding a few differing keys among many'],
   kernel: ['kernel/main', 'single calls of the native core'],
-  paper: ['paper/main', "the Dynamo paper's figures; rewrites docs/paper"],
+  paper: ['paper/main', "the Dynamo paper's figures; rewrites docs/internals/paper"],
   tour: ['tour/main', 'the pictures of the README; needs chromium'],
 }
 

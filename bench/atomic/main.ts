@@ -1,6 +1,6 @@
 /**
  * Atomic keys beside Rotunda's plain puts and gets, the conditional writes of NATS KV, and etcd's transactions. All
- * rows take turns within one run. docs/performance.md says how to read it.
+ * rows take turns within one run. docs/internals/benchmarks.md says how to read it.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Histogram } from '../../src/cli/commands/bench/histogram.js'

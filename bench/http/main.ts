@@ -1,6 +1,6 @@
 /**
  * Puts and gets over HTTP on three real nodes (or more), beside a floor of as many bare processes, in turns, with the
- * servers' processor time for an operation. docs/performance.md says how to read it.
+ * servers' processor time for an operation. docs/internals/benchmarks.md says how to read it.
  */
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'

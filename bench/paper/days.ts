@@ -1,6 +1,6 @@
 /**
  * The runs for figures 4 and 5: one day for each disk and durability. Each takes some minutes and can run alone. The
- * results are kept in docs/paper/days.ndjson, the source of the tables and pictures.
+ * results are kept in docs/internals/paper/days.ndjson, the source of the tables and pictures.
  */
 import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'

@@ -19,7 +19,7 @@ const TOKENS = 40
 const OUR_PARTITIONS = 256
 
 export interface Day {
-  /** Keys that the service has. Not in the paper: see docs/paper/README.md. */
+  /** Keys that the service has. Not in the paper: see docs/internals/paper/README.md. */
   readonly keys: number
   /** Requests in a window in which every key is active. */
   readonly requests: number

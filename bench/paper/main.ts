@@ -1,6 +1,6 @@
 /**
  * Reproduces the Dynamo paper's evaluation. `npm run paper [-- fig4|fig6|fig8|table2]` writes the tables and pictures
- * of docs/paper; `-- busy-fsync` and the like rerun one day of fig4. Figures 6 and 8 are deterministic simulations.
+ * of docs/internals/paper; `-- busy-fsync` and the like rerun one day of fig4. Figures 6 and 8 are deterministic simulations.
  * The others are measured on real nodes.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -25,7 +25,7 @@ import {
   withTable,
 } from './pictures.js'
 
-const FOLDER = new URL('../../../docs/paper/', import.meta.url)
+const FOLDER = new URL('../../../docs/internals/paper/', import.meta.url)
 const PAGE = new URL('README.md', FOLDER)
 
 function write(name: string, text: string): void {

@@ -1,4 +1,4 @@
-/** Generates the tables and pictures of docs/paper. */
+/** Generates the tables and pictures of docs/internals/paper. */
 import { type Axis, type Curve, chart } from './chart.js'
 import { type Hour, TIMES } from './day.js'
 import {

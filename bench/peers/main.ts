@@ -1,6 +1,6 @@
 /**
  * Many requests in flight over few connections, each system through its own client, in turns within one run.
- * docs/performance.md says how to read it.
+ * docs/internals/benchmarks.md says how to read it.
  */
 import { writeFileSync } from 'node:fs'
 import * as option from '../harness/options.js'

@@ -1,5 +1,5 @@
 /**
- * The cost for each member by cluster size. `npm run scale` writes the table and picture of docs/scale.md, and prints
+ * The cost for each member by cluster size. `npm run scale` writes the table and picture of docs/internals/scale.md, and prints
  * the CPU time, which they omit. `npm run scale -- 30 100` only measures those sizes.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -9,7 +9,7 @@ import { withTable } from '../paper/pictures.js'
 import { SIZES, scalePicture, scaleTable } from './report.js'
 import { type Measured, measure } from './run.js'
 
-const DOCS = new URL('../../../docs/', import.meta.url)
+const DOCS = new URL('../../../docs/internals/', import.meta.url)
 const PAGE = new URL('scale.md', DOCS)
 
 function measured(size: number): Measured {

@@ -8,7 +8,7 @@ import type { Channel, Network, SendResult } from '../../src/ports/network.js'
 import type { Prng } from '../../test/sim/prng.js'
 import type { Timeline } from '../../test/sim/timeline.js'
 
-/** Header of a piece and of the WebSocket message that carries it (docs/protocol.md). TCP and IP are not counted. */
+/** Header of a piece and of the WebSocket message that carries it (docs/internals/protocol.md). TCP and IP are not counted. */
 const HEADER_BYTES = 12 + 8
 const LEAST_MS = 0.2
 const MEAN_MS = 0.3

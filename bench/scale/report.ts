@@ -1,8 +1,8 @@
-/** Generates the table and picture of docs/scale.md. */
+/** Generates the table and picture of docs/internals/scale.md. */
 import { type Axis, chart, type Panel } from '../paper/chart.js'
 import type { Measured } from './run.js'
 
-/** A thousand members take much memory and time (docs/scale.md). */
+/** A thousand members take much memory and time (docs/internals/scale.md). */
 export const SIZES = [10, 30, 100, 300, 1_000] as const
 
 export function grouped(value: number, digits = 0): string {

@@ -1,6 +1,6 @@
 /**
  * The operations of clients. Both transports of the server, the client, the metrics and the OpenAPI document are made
- * from this table, and the compiler names what a new entry still lacks (docs/architecture.md).
+ * from this table, and the compiler names what a new entry still lacks (docs/internals/architecture.md).
  */
 
 export interface OperationEntry {

@@ -1,6 +1,6 @@
 /**
  * The encoding of rows in GET /v1/cluster/backup, POST /v1/cluster/restore and the blocks of backup files
- * (docs/storage-format.md). Decoders throw only WireError.
+ * (docs/internals/storage-format.md). Decoders throw only WireError.
  *
  *     rows    each: u16 length, row key, u32 length, object bytes
  *     page    u8 version, u8 flags (1 = incomplete), 8 bytes of the ring's digest,

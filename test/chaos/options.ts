@@ -12,7 +12,7 @@ export const USAGE = `Usage: npm run chaos -- [--minutes 1 | --seconds 60] [--se
   --seed    decides what is done to whom, when and for how long
   --engines the nodes take them in turn: ${ENGINES.join(', ')}
   --only    faults: ${FAULTS.join(', ')}
-  --canary  gives every node a known bug of the simulator's (docs/testing.md), which is to be found
+  --canary  gives every node a known bug of the simulator's (docs/internals/testing.md), which is to be found
   --keep    keeps history, logs and disks also when all is well`
 
 export interface Options {

@@ -1,4 +1,4 @@
-/** `npm run fuzz`: feeds malformed input to the decoders (docs/testing.md). */
+/** `npm run fuzz`: feeds malformed input to the decoders (docs/internals/testing.md). */
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'

@@ -5,7 +5,7 @@ import { ROOT, repositorySources } from './repository.js'
 
 /** The names in the first column of the page's tables. */
 function explained(): string[] {
-  const rows = readFileSync(path.join(ROOT, 'docs', 'dependencies.md'), 'utf8')
+  const rows = readFileSync(path.join(ROOT, 'docs', 'internals', 'dependencies.md'), 'utf8')
     .split('\n')
     .filter((line) => /^\| `[^|]+\|[^|]+\|[^|]+\|[^|]+\|$/.test(line))
   return rows.flatMap((row) => [...row.split('|')[1]!.matchAll(/`([^`]+)`/g)].map(([, name]) => name!))
@@ -30,7 +30,7 @@ function goModules(): string[] {
   return [...manifest.matchAll(/^require (\S+) v/gm)].map(([, name]) => name!)
 }
 
-test('docs/dependencies.md has a line for each direct dependency, and for nothing else', (t) => {
+test('docs/internals/dependencies.md has a line for each direct dependency, and for nothing else', (t) => {
   const direct = [...new Set([...npmPackages(), ...crates(), ...goModules()])].sort()
   t.true(direct.includes('fastify') && direct.includes('blake3') && !direct.includes('rotunda-kernel'))
   t.deepEqual(explained().sort(), direct)

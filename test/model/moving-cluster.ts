@@ -1,5 +1,5 @@
 /**
- * A model of rebalancing and splits (docs/correctness.md), small enough to play thousands of histories a second.
+ * A model of rebalancing and splits (docs/internals/correctness.md), small enough to play thousands of histories a second.
  * States, owner lists and transfer steps are the real code. Rows are write numbers, messages are single steps in any
  * order, and each node may have a different state.
  *

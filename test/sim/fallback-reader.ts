@@ -1,4 +1,4 @@
-/** An independent reader of fallback records and hints, written from docs/storage-format.md. */
+/** An independent reader of fallback records and hints, written from docs/internals/storage-format.md. */
 import { UnreadableBytes } from './object-reader.js'
 
 const FALLBACK_TAG = 'f'

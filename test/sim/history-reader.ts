@@ -1,4 +1,4 @@
-/** An independent reader of a member's GC history on disk, written from docs/storage-format.md. */
+/** An independent reader of a member's GC history on disk, written from docs/internals/storage-format.md. */
 import { UnreadableBytes } from './object-reader.js'
 
 /** The database key of the record. */

@@ -95,7 +95,7 @@ export class KeyLedger {
 
   /**
    * A disk lost the end of its log or is an old copy. If part of the key was collected, superseded values may return
-   * undetected (docs/correctness.md).
+   * undetected (docs/internals/correctness.md).
    */
   diskWentBack(): void {
     for (const entry of this.writes) entry.mayComeBack = true

@@ -767,7 +767,7 @@ function apply(config: Config, overrides: ConfigOverrides): Config {
   const undoesGc = faults.has('lost-tail') && (fields.atomicClients ?? config.atomicClients) > 0
   const gcEveryMs = faults.has('harsh-network') || undoesGc ? 0 : config.gcEveryMs
   // Known limit: a disk that rolls back behind a GC round may bring back versions that others have pruned
-  // (docs/correctness.md).
+  // (docs/internals/correctness.md).
   const unusedEntries = faults.has('lost-tail') ? NEVER_PRUNE : config.unusedEntries
   const thinkMs = faults.has('long-pause') ? PATIENT_MS : config.thinkMs
   const all = { ...config, faults, dataWindowBytes, gcEveryMs, unusedEntries, thinkMs, ...fields }

@@ -1,4 +1,4 @@
-/** The stored bytes of documents are frozen (docs/storage-format.md#document). */
+/** The stored bytes of documents are frozen (docs/internals/storage-format.md#document). */
 import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { decodeDocument, encodeDocument } from '../../src/protocol/documents/format.js'

@@ -1,4 +1,4 @@
-/** Inputs that the fuzzer has found (docs/testing.md), each of which once broke a promise of its decoder. */
+/** Inputs that the fuzzer has found (docs/internals/testing.md), each of which once broke a promise of its decoder. */
 import test from 'ava'
 import { runMeasured } from '../fuzz/fuzzer.js'
 import { TARGETS } from '../fuzz/targets/index.js'

@@ -35,7 +35,7 @@ import {
 } from '../../bench/paper/pictures.js'
 import { randomTokens, seeded, tokensOverPartitions } from '../../bench/paper/strategies.js'
 
-const FOLDER = new URL('../../../docs/paper/', import.meta.url)
+const FOLDER = new URL('../../../docs/internals/paper/', import.meta.url)
 const PAGE = readFileSync(new URL('README.md', FOLDER), 'utf8')
 const NAMES = Object.keys(STRATEGIES) as Strategy[]
 const SMALL = SIZES[1]!

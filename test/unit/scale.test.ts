@@ -1,5 +1,5 @@
 /**
- * Keeps docs/scale.md current: the smallest sizes are measured again, and the largest are checked against the page's
+ * Keeps docs/internals/scale.md current: the smallest sizes are measured again, and the largest are checked against the page's
  * claims.
  */
 import { readFileSync } from 'node:fs'
@@ -7,7 +7,7 @@ import test from 'ava'
 import { cells, grouped, HEAD, SIZES } from '../../bench/scale/report.js'
 import { measure } from '../../bench/scale/run.js'
 
-const PAGE = readFileSync(new URL('../../../docs/scale.md', import.meta.url), 'utf8')
+const PAGE = readFileSync(new URL('../../../docs/internals/scale.md', import.meta.url), 'utf8')
 
 function rowOf(size: number): string[] {
   const line = PAGE.split('\n').find((one) => one.startsWith(`| ${grouped(size)} |`))

@@ -4,7 +4,7 @@
 //! around an object ([`row`]), checksums and digests ([`digest`]), sealed tokens ([`token`]), which nodes own which
 //! partition ([`placement`]), hash trees over rows ([`merkle`]). Bytes come in as slices, results go out into a buffer
 //! of the caller's; every decoder is total: any input gives a value or a [`Fault`], and lengths are checked before
-//! memory is taken. The formats are described byte by byte in `docs/storage-format.md`.
+//! memory is taken. The formats are described byte by byte in `docs/internals/storage-format.md`.
 #![forbid(unsafe_code)]
 
 pub mod bytes;

@@ -1,4 +1,4 @@
-//! Batches as they lie in a segment: `docs/storage-format.md` has the bytes.
+//! Batches as they lie in a segment: `docs/internals/storage-format.md` has the bytes.
 
 use crate::fault::{Fault, Kind};
 use crc32c::{crc32c, crc32c_append};

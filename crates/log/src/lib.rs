@@ -12,7 +12,7 @@
 //! - A deleted key stays in the index while a segment still has an older value of it, which a start would bring back otherwise ([`index::Entry::stale`]).
 //! - After a failed write or sync nothing is written until the log has been opened again.
 //!
-//! The bytes are described in `docs/storage-format.md`. No call knows JavaScript; all of them may block.
+//! The bytes are described in `docs/internals/storage-format.md`. No call knows JavaScript; all of them may block.
 #![forbid(unsafe_code)]
 
 pub mod batch;

@@ -2,7 +2,7 @@
  * TLS 1.3 between nodes, without configuration. Each process generates a self-signed certificate, which is not
  * verified and serves only to encrypt. The peer handshake then authenticates, with keys derived from the connection's
  * channel binding (`bindingOf`). A man in the middle has two different bindings, so it cannot relay a proof (RFC 5056,
- * RFC 9266; docs/protocol.md).
+ * RFC 9266; docs/internals/protocol.md).
  */
 import { generateKeyPairSync, sign } from 'node:crypto'
 import type { Socket } from 'node:net'

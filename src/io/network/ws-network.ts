@@ -7,7 +7,7 @@
  *
  * `PeerServer` accepts connections, and `Dialler` dials and redials. `InboundHandshake` and `DialAttempt` authenticate
  * the two sides. `Links` decides which link of two nodes stays, and `Connection` moves frames. This file joins them
- * and calls the sink. docs/protocol.md describes the protocol.
+ * and calls the sink. docs/internals/protocol.md describes the protocol.
  */
 
 import type { Socket } from 'node:net'

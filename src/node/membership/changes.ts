@@ -4,7 +4,7 @@
  *
  * Changes go one at a time: while partitions move, this node refuses further ones. Removing or replacing a dead member
  * is the exception, because the move may be waiting for it. Concurrent changes on different members are safe
- * (docs/correctness.md).
+ * (docs/internals/correctness.md).
  *
  * A removal or replacement is put to a vote first (removal-vote.ts), unless the operator forces it. The vote also
  * keeps a majority of the owners of atomic keys (protocol/atomic/removals.ts).

@@ -1,6 +1,6 @@
 /**
  * The watches that this node serves. Start here: `begin` makes a watcher (watcher.ts) on the topic of its range
- * (topic.ts), which subscribes to the members (publisher.ts). docs/architecture.md follows a change through them.
+ * (topic.ts), which subscribes to the members (publisher.ts). docs/internals/architecture.md follows a change through them.
  *
  * Ticks go only to the topics and watchers that wait for something, so a quiet watch takes no processor time.
  */

@@ -1,5 +1,5 @@
 /**
- * The row of an atomic key, a *register*: an ordinary object with two fixed actors (docs/storage-format.md).
+ * The row of an atomic key, a *register*: an ordinary object with two fixed actors (docs/internals/storage-format.md).
  *
  *   clock   = { ACCEPTED: 1…a, PROMISED: 1…p }
  *   sibling = the state that was accepted at ballot a, under the dot (ACCEPTED, a)

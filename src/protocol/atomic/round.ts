@@ -1,5 +1,5 @@
 /**
- * A round of CASPaxos for the requests that wait for one atomic key (docs/correctness.md).
+ * A round of CASPaxos for the requests that wait for one atomic key (docs/internals/correctness.md).
  *
  *     look ──▶ read ──▶ answers             if no request writes, and a majority has one settled row
  *       │        │

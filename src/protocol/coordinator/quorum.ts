@@ -41,7 +41,7 @@ const NONE: readonly never[] = []
  * With `sloppy`, fallbacks count too, but only once the owners cannot form a quorum themselves. Until then the quorum
  * consists of owners, so it overlaps every other such quorum.
  *
- * A moving partition has several owner lists, and a write needs a quorum in each (docs/correctness.md). A node counts
+ * A moving partition has several owner lists, and a write needs a quorum in each (docs/internals/correctness.md). A node counts
  * in every list that it belongs to. A fallback counts where its owner would.
  */
 export class QuorumTally {

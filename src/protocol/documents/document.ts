@@ -1,5 +1,5 @@
 /**
- * A document is a JSON object whose concurrent versions can be joined (docs/correctness.md#documents).
+ * A document is a JSON object whose concurrent versions can be joined (docs/internals/correctness.md#documents).
  *
  * Its fields form a tree. Each field holds *cells*, and each cell has the dot of the change that made it:
  *

@@ -1,5 +1,5 @@
 /**
- * The tree of a document's fields, and its bytes (docs/storage-format.md#document).
+ * The tree of a document's fields, and its bytes (docs/internals/storage-format.md#document).
  *
  * A change touches a few fields of a document that may have thousands. So fields stay bytes until they are asked for,
  * and the others are copied as they are. Malformed bytes therefore show late: every function here may throw KernelError.

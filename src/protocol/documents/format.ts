@@ -1,4 +1,4 @@
-/** A document as the value of a version (docs/storage-format.md#document). */
+/** A document as the value of a version (docs/internals/storage-format.md#document). */
 import { limits } from '../../common/limits.js'
 import { Reader } from '../../kernel/index.js'
 import type { Cut, Document, NameBlock, Term, Writer } from './document.js'

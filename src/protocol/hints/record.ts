@@ -1,5 +1,5 @@
 /**
- * The disk format of hints (docs/storage-format.md):
+ * The disk format of hints (docs/internals/storage-format.md):
  *
  *   a fallback's record, one for each key    u8 version, u64 number, u8 targets, 16 bytes each, row (may be empty)
  *   a hint, one for each key and target      u8 version, u8 flags (1: the record holds a row), u32 bytes

@@ -1,5 +1,5 @@
 /**
- * The progress of rebalancing (docs/correctness.md, Rebalancing). It is a grow-only set of records, merged like the
+ * The progress of rebalancing (docs/internals/correctness.md, Rebalancing). It is a grow-only set of records, merged like the
  * rest of the membership state.
  *
  * Each partition has *current* owners. A membership change makes a new table, which may give it *pending* owners:

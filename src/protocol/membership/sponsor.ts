@@ -7,7 +7,7 @@
  * gossiping it.
  *
  * In a cluster with data, no member is asked and no write is held back. The sponsor records the join, and the new node
- * receives its partitions before it serves reads (docs/correctness.md).
+ * receives its partitions before it serves reads (docs/internals/correctness.md).
  *
  * A known name with an empty directory is a member that lost its disk, provided that no member still reaches the old
  * process. It gets its old identity, continues the boot count, and is marked incomplete until it is rebuilt from the

@@ -1,6 +1,6 @@
 /**
  * The wire and storage versions that the cluster uses, as one node sees it (see wire/versions.ts and
- * docs/protocol.md).
+ * docs/internals/protocol.md).
  *
  * The wire version is the highest that all present members support. Members that are down count too, because they may
  * return at any time. A peer never gets a version above the one in its handshake.

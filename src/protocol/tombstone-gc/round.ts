@@ -15,7 +15,7 @@
  *
  * The first answers are not enough, because they come at different times: one member's message may reach another that
  * has already answered. The flush ensures that such messages arrive before the second question, and a member then
- * withdraws any key touched since its check. docs/correctness.md has the whole argument.
+ * withdraws any key touched since its check. docs/internals/correctness.md has the whole argument.
  *
  * A round for expired values may leave one member out (attendance.ts), and its last step also goes to members that
  * may hold hints (hints/expiry.ts).

@@ -1,5 +1,5 @@
 /**
- * Plans this node's partition transfers to new owners (paper 4.9; docs/correctness.md).
+ * Plans this node's partition transfers to new owners (paper 4.9; docs/internals/correctness.md).
  *
  * Each older owner compares hash trees with every new owner and sends the missing rows. An exchange that starts after
  * this node adopted the new table covers every row that it accepted before. Coordinators send later writes to both

@@ -1,5 +1,5 @@
 /**
- * Checks members' GC histories (docs/correctness.md) against the rows that were really collected. As soon as the first
+ * Checks members' GC histories (docs/internals/correctness.md) against the rows that were really collected. As soon as the first
  * disk collects a value of a backup, every history must report that, whatever has happened to its member: a restore
  * may go through any of them. Collected values must not reappear on any disk.
  */

@@ -59,7 +59,7 @@ export const readBackupPage = defineRoute({
   admits: true,
   answers: {
     200: {
-      description: 'A page, in the form that docs/storage-format.md describes.',
+      description: 'A page, in the form that docs/internals/storage-format.md describes.',
       headers: MEMBER_HEADER,
       content: ROWS,
     },
