@@ -40,8 +40,9 @@ export interface SupportedVersions {
  *   Changes of documents. Cluster-wide.
  *   A node that replaces the last copy of a partition is warned first. Pairwise.
  *   A write tells an owner that its quorum can do without it (message 18). Pairwise.
+ * - 13: that of 0.3.0.
  */
-export const SPEAKS: SupportedVersions = { wire: { min: 1, max: 12 }, storage: { min: 1, max: 1 } }
+export const SPEAKS: SupportedVersions = { wire: { min: 1, max: 13 }, storage: { min: 1, max: 1 } }
 
 export const WIRE_OF_DELTA_GOSSIP = 2
 

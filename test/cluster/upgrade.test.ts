@@ -9,7 +9,7 @@ import test, { type ExecutionContext } from 'ava'
 import { connect } from '../../src/client/node.js'
 import { DOCUMENTS_NEED_UPGRADE } from '../../src/common/document-upgrade.js'
 import { VERSION } from '../../src/common/version.js'
-import { SPEAKS, WIRE_OF_ATOMIC_KEYS } from '../../src/wire/versions.js'
+import { SPEAKS, WIRE_OF_ATOMIC_KEYS, WIRE_OF_DOCUMENTS } from '../../src/wire/versions.js'
 import { buildRelease, checkoutOf, launcherOf } from '../releases/build.js'
 import { FIRST, isInHistory, notRun, PREVIOUS, RELEASES, type Release } from '../releases/table.js'
 import { atomicKey } from './atomic.js'
@@ -28,6 +28,7 @@ interface Cluster {
 
 const WIRE = SPEAKS.wire.max
 const BEFORE_ATOMIC_KEYS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_ATOMIC_KEYS)!
+const BEFORE_DOCUMENTS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_DOCUMENTS)!
 const PLANTER = new URL('./plant-build.js', import.meta.url).href
 
 /** A release, or the name of a patched build in builds.ts. */
@@ -35,7 +36,9 @@ type Build = Release | string
 
 test.before('build the releases', async (t) => {
   t.timeout(30 * 60_000)
-  for (const release of [...new Set([PREVIOUS, FIRST, BEFORE_ATOMIC_KEYS])].filter(isInHistory))
+  for (const release of [...new Set([PREVIOUS, FIRST, BEFORE_ATOMIC_KEYS, BEFORE_DOCUMENTS])].filter(
+    isInHistory,
+  ))
     await buildRelease(release)
 })
 
@@ -277,11 +280,11 @@ testWith(
 )
 
 testWith(
-  PREVIOUS,
+  BEFORE_DOCUMENTS,
   'changes are refused until the last node is upgraded; then its client reads the JSON',
   async (t) => {
     const mixed = new MixedCluster(t, await TestCluster.prepare(t, { nodes: 2 }))
-    mixed.nodes[1] = as(mixed.nodes[1]!, PREVIOUS)
+    mixed.nodes[1] = as(mixed.nodes[1]!, BEFORE_DOCUMENTS)
     await mixed.start()
     const milk = { increment: { items: { milk: 1 } } }
     for (const { url } of mixed.nodes) {
@@ -313,7 +316,7 @@ testWith(
     await mixed.untilInUse(WIRE, 1)
     const urls = mixed.nodes.map(({ url }) => url)
     await using db = await connect(urls)
-    const entry = pathToFileURL(join(checkoutOf(PREVIOUS), 'dist', 'src', 'client', 'node.js'))
+    const entry = pathToFileURL(join(checkoutOf(BEFORE_DOCUMENTS), 'dist', 'src', 'client', 'node.js'))
     const released = (await import(entry.href)) as { connect: typeof connect }
     for (const transport of ['websocket', 'http'] as const) {
       await using old = await released.connect(urls, { transport })
@@ -334,8 +337,8 @@ testWith(
     const change = () => http('PATCH', kv(urls[0]!, 'carts', 'k'), { headers, body: JSON.stringify(milk) })
     const read = (index: number) => http('GET', kv(urls[index]!, 'carts', 'k'))
     t.is((await change()).status, 204)
-    await mixed.exchange(1, PREVIOUS)
-    await mixed.untilInUse(PREVIOUS.wire, 1)
+    await mixed.exchange(1, BEFORE_DOCUMENTS)
+    await mixed.untilInUse(BEFORE_DOCUMENTS.wire, 1)
     t.is((await read(1)).headers['content-type'], 'application/vnd.rotunda.document')
     t.is(`${(await read(0)).body}`, '{"items":{"milk":1}}')
     t.is((await change()).status, 400)
@@ -447,7 +450,7 @@ test.serial(
     const cluster = await TestCluster.start(t)
     const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
     const sentence =
-      /n4 \(Rotunda [^ ]+\) speaks wire version 13 to 14 and n1 \(Rotunda [^ ]+\) 1 to 12: n4 is too new for n1/
+      /n4 \(Rotunda [^ ]+\) speaks wire version 98 to 99 and n1 \(Rotunda [^ ]+\) 1 to 13: n4 is too new for n1/
     const n4 = as(
       new TestNode({
         ...{ name: 'n4', port: n3.setup.port, peerPort: n3.setup.peerPort },
@@ -463,7 +466,7 @@ test.serial(
     t.deepEqual(await n4.ended(), { code: 1, signal: null })
     t.true(n4.lines.some((line) => line.startsWith('rotunda: ') && sentence.test(line)))
     const backwards =
-      /n1 \(Rotunda [^ ]+\) speaks wire version 1 to 12 and n4 \(Rotunda [^ ]+\) 13 to 14: n1 is too old for n4/
+      /n1 \(Rotunda [^ ]+\) speaks wire version 1 to 13 and n4 \(Rotunda [^ ]+\) 98 to 99: n1 is too old for n4/
     t.true(n1.lines.some((line) => line.includes('"peer-refused"') && backwards.test(line)))
     t.like((await n1.json<Cluster>('/v1/cluster')).refused, [{ name: 'n4', why: 'no-common-version' }])
     t.regex(

@@ -4,7 +4,7 @@ import path from 'node:path'
 import test from 'ava'
 import { VERSION } from '../../src/common/version.js'
 import { SPEAKS } from '../../src/wire/versions.js'
-import { isInHistory, notRun, RELEASES, ROOT, releasedFile } from '../releases/table.js'
+import { dayOf, isInHistory, notRun, RELEASES, ROOT, releasedFile } from '../releases/table.js'
 
 const read = (file: string) => readFileSync(path.join(ROOT, file), 'utf8')
 
@@ -32,6 +32,9 @@ for (const release of RELEASES.filter((one) => one !== RELEASES.at(-1) || isInHi
     const [, wire, storage] = ranges.exec(releasedFile(release, 'src/wire/versions.ts') ?? '') ?? []
     const { version } = JSON.parse(releasedFile(release, 'package.json')!)
     t.like(release, { version, wire: Number(wire), storage: Number(storage) })
+    const commit = release.ref.startsWith('v') ? '' : `, commit ${release.ref}`
+    const heading = `## [${version}]${commit} - ${dayOf(release)}`
+    t.true(read('CHANGELOG.md').split('\n').includes(heading), `CHANGELOG.md lacks the line "${heading}"`)
   })
 }
 

@@ -38,6 +38,11 @@ export function releasedFile({ ref }: Release, file: string): string | undefined
   return status === 0 ? stdout : undefined
 }
 
+/** The day of a release's last commit, as in 2026-12-01. */
+export function dayOf({ ref }: Release): string {
+  return spawnSync('git', ['log', '-1', '--format=%cs', ref], { cwd: ROOT, encoding: 'utf8' }).stdout.trim()
+}
+
 export function isInHistory(release: Release): boolean {
   return releasedFile(release, 'package.json') !== undefined
 }
