@@ -1,23 +1,23 @@
 /**
- * One HTTP request and its response: pipelining, admission, reading the body, and sending. Exactly one response is
- * sent, with one `writeHead`. Exceptions in database callbacks are caught here, so a bug in a route becomes a 500 and
- * never reaches the node's code.
+ * One HTTP request and its response. Exactly one response is sent, with one `writeHead`. Exceptions in database
+ * callbacks are caught here, so a bug in a route becomes a 500 and never reaches the node's code.
  */
 
 import type { ServerResponse } from 'node:http'
 import { ERRORS, type ErrorCode, type ErrorNumbers, type Failure, RotundaError } from '../../common/errors.js'
-import { limits } from '../../common/limits.js'
 import type { RequestName } from '../../common/operations.js'
-import { clearTimeout, setImmediate, setTimeout } from '../../common/real-timers.js'
-import { isBytes } from '../../common/realms.js'
+import { clearTimeout, setTimeout } from '../../common/real-timers.js'
 import type { Caller } from '../access.js'
 import { type Arguments, HANDLERS, type Results } from '../handlers.js'
 import type { Operation } from '../request-metrics.js'
 import type { ServerState } from '../state.js'
 import type { AuditEntry } from './audit.js'
+import type { BodyReader } from './body-reader.js'
 import { addCorsHeaders, varyBy } from './cors.js'
 import { errorEventText, eventHeaders, openingText } from './event-text.js'
-import type { BodySink, HttpRequest } from './request.js'
+import type { Pipeline, PipelinedRequest } from './pipeline.js'
+import type { HttpRequest } from './request.js'
+import { StreamedBody } from './streamed-body.js'
 import type { ClientSocket, HeaderList, SocketExchange } from './types.js'
 import { classify, type Target } from './url.js'
 
@@ -312,183 +312,6 @@ export class Exchange implements PipelinedRequest, SocketExchange {
   }
 }
 
-// HTTP pipelining. A request begins when the earlier ones on its connection are answered. Only reads run concurrently
-// (RFC 9112, section 9.3.2).
-
-export interface PipelinedRequest {
-  readonly isRead: boolean
-  begin(pipeline: Pipeline): void
-}
-
-export class Pipeline {
-  #reads = 0
-  #others = 0
-  #waiting: PipelinedRequest[] = []
-
-  /** Begins the request or queues it. False if the queue is full. */
-  take(request: PipelinedRequest): boolean {
-    if (this.#waiting.length === 0 && this.#mayBegin(request.isRead)) {
-      this.#count(request.isRead, 1)
-      request.begin(this)
-      return true
-    }
-    if (this.#waiting.length >= limits.pipelinedRequests) return false
-    this.#waiting.push(request)
-    return true
-  }
-
-  answered(isRead: boolean): void {
-    this.#count(isRead, -1)
-    // Deferred, or requests that are answered synchronously would recurse.
-    if (this.#waiting.length > 0) setImmediate(() => this.#beginNext())
-  }
-
-  #beginNext(): void {
-    while (this.#waiting.length > 0 && this.#mayBegin(this.#waiting[0]!.isRead)) {
-      const request = this.#waiting.shift()!
-      this.#count(request.isRead, 1)
-      request.begin(this)
-    }
-  }
-
-  #mayBegin(isRead: boolean): boolean {
-    return this.#others === 0 && (isRead || this.#reads === 0)
-  }
-
-  #count(isRead: boolean, by: 1 | -1): void {
-    if (isRead) this.#reads += by
-    else this.#others += by
-  }
-}
-
-// Request bodies are read in full. Limits are checked before memory is allocated.
-
-const EMPTY = new Uint8Array(0)
-
-export function tooLarge(what: string, limitBytes: number, gotBytes?: number): RotundaError {
-  const got = gotBytes === undefined ? '' : `, this one ${gotBytes}`
-  return new RotundaError(
-    'TOO_LARGE',
-    `${what} has at most ${limitBytes} bytes${got}; nothing was written.`,
-    {
-      limitBytes,
-      ...(gotBytes === undefined ? {} : { gotBytes }),
-    },
-  )
-}
-
-/** Parses digits faster than `Number`, which tries every other syntax first. */
-function lengthIn(text: string): number {
-  let length = 0
-  for (let at = 0; at < text.length; at++) {
-    const digit = text.charCodeAt(at) - 48
-    if (digit < 0 || digit > 9) return Number(text)
-    length = length * 10 + digit
-  }
-  return length
-}
-
-/** The length that the head announces, or undefined for a chunked body; throws LENGTH_REQUIRED, NOT_IMPLEMENTED, TOO_LARGE. */
-function announcedLength(exchange: Exchange, limitBytes: number, what: string): number | undefined {
-  const { fields } = exchange.request
-  const coding = fields['transfer-encoding']
-  if (coding !== undefined) {
-    if (coding.toLowerCase() === 'chunked') return undefined
-    throw new RotundaError(
-      'NOT_IMPLEMENTED',
-      'The only supported transfer coding is chunked; nothing was written.',
-    )
-  }
-  const text = fields['content-length']
-  if (text === undefined) throw new RotundaError('LENGTH_REQUIRED')
-  const length = lengthIn(text)
-  if (length > limitBytes) throw tooLarge(what, limitBytes, length)
-  return length
-}
-
-class BodyReader implements BodySink {
-  readonly #exchange: Exchange
-  readonly #limitBytes: number
-  readonly #then: (body: Uint8Array) => void
-  readonly #what: string
-  #chunks: Buffer[] | undefined = []
-  #length = 0
-
-  constructor(exchange: Exchange, limitBytes: number, then: (body: Uint8Array) => void, what: string) {
-    this.#exchange = exchange
-    this.#limitBytes = limitBytes
-    this.#then = then
-    this.#what = what
-  }
-
-  chunk(bytes: Buffer): void {
-    if (this.#chunks === undefined) return
-    this.#length += bytes.length
-    if (this.#length > this.#limitBytes) this.refuse(tooLarge(this.#what, this.#limitBytes))
-    else if (this.#exchange.holdBytes(bytes.length)) this.#chunks.push(bytes)
-    else this.refuse(new RotundaError('OVERLOADED'))
-  }
-
-  end(): void {
-    const chunks = this.#chunks
-    if (chunks === undefined) return
-    // An idle connection keeps its last exchange, which must not keep the value alive.
-    this.#chunks = undefined
-    const body = chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks, this.#length)
-    try {
-      this.#then(body)
-    } catch (error) {
-      this.#exchange.failWith(error)
-    }
-  }
-
-  gone(): void {
-    if (this.#chunks === undefined) return
-    this.#chunks = undefined
-    this.#exchange.release()
-  }
-
-  /** Answers with an error unless the whole body is there. */
-  refuse(error: RotundaError): void {
-    if (this.#chunks === undefined) return
-    this.#chunks = undefined
-    this.#exchange.request.leaveSink()
-    this.#exchange.failWith(error)
-  }
-}
-
-/**
- * Calls `then` with the whole body, which it may keep. Refuses at once if the announced length is too large, missing,
- * or beyond the free buffer space, and later if the body grows too large or times out.
- */
-export function readBody(
-  exchange: Exchange,
-  limitBytes: number,
-  then: (body: Uint8Array) => void,
-  what = 'A value',
-): void {
-  const { server, request } = exchange
-  const announced = announcedLength(exchange, limitBytes, what)
-  if (announced === 0) {
-    then(EMPTY)
-    return
-  }
-  if (server.requestBytes + (announced ?? 0) > server.bounds.requestBytesInFlight)
-    throw new RotundaError('OVERLOADED')
-  const body = new BodyReader(exchange, limitBytes, then, what)
-  exchange.body = body
-  request.sendTo(body)
-  if (request.awaitsContinue) {
-    request.awaitsContinue = false
-    exchange.response.writeContinue()
-  }
-}
-
-/** Throws BAD_PARAM if the request has a body. */
-export function refuseBody({ request }: Exchange): void {
-  if (request.announcesBody) throw new RotundaError('BAD_PARAM', `${request.method} takes no body.`)
-}
-
 /**
  * Finishes a response whose request body is still unread; the head has been written. Closing at once would reset the
  * connection, and the client might miss the error (RFC 9112, section 9.6). So it sends the content, discards the rest
@@ -519,95 +342,4 @@ function drainThen(exchange: Exchange, request: HttpRequest, content: Uint8Array
   })
   request.once('end', finish)
   request.once('close', finish)
-}
-
-// Large responses are encoded piece by piece, as the client reads. So a list of siblings needs no more memory than its
-// object, however many clients ask, and does not block other requests.
-
-/** Bytes as they are, or a value that is written as base64. */
-export type BodyPart = Uint8Array | { readonly base64Of: Uint8Array }
-
-/** Input bytes per piece of base64. Must be a multiple of three. */
-const PIECE_BYTES = 48 * 1024
-
-export class StreamedBody {
-  readonly length: number
-  readonly #parts: readonly BodyPart[]
-
-  constructor(parts: readonly BodyPart[]) {
-    this.#parts = parts
-    this.length = parts.reduce((sum, part) => sum + lengthOf(part), 0)
-  }
-
-  /** Strings are ASCII. */
-  *pieces(): Generator<Uint8Array | string, void> {
-    for (const part of this.#parts) {
-      if (isBytes(part)) yield part
-      else {
-        const { buffer, byteOffset, length } = part.base64Of
-        const bytes = Buffer.from(buffer, byteOffset, length)
-        for (let at = 0; at < length; at += PIECE_BYTES) yield bytes.toString('base64', at, at + PIECE_BYTES)
-      }
-    }
-  }
-
-  whole(): Buffer {
-    const bytes = (piece: Uint8Array | string) =>
-      typeof piece === 'string' ? Buffer.from(piece, 'latin1') : piece
-    return Buffer.concat([...this.pieces()].map(bytes), this.length)
-  }
-
-  /** Writes the body, respecting backpressure. */
-  pipeTo(response: ServerResponse): void {
-    const pieces = this.pieces()
-    const goOn = (): void => {
-      while (!response.destroyed) {
-        const { value: piece } = pieces.next()
-        if (piece === undefined) {
-          response.end()
-          return
-        }
-        const isTaken = typeof piece === 'string' ? response.write(piece, 'latin1') : response.write(piece)
-        if (!isTaken) {
-          response.once('drain', goOn)
-          return
-        }
-      }
-    }
-    goOn()
-  }
-}
-
-function lengthOf(part: BodyPart): number {
-  return isBytes(part) ? part.length : Math.ceil(part.base64Of.length / 3) * 4
-}
-
-/** True if a response of this size fits the server's buffer limit. Small ones are not counted. */
-export function canBuffer(exchange: Exchange, bytes: number): boolean {
-  const { server } = exchange
-  return (
-    bytes <= limits.responseBytesCounted ||
-    server.responseBytes + bytes <= server.bounds.responseBytesInFlight
-  )
-}
-
-/**
- * Like `exchange.send`, but counts a large body until the client has read it, so that slow readers cannot fill the
- * memory. Throws OVERLOADED at the limit.
- */
-export function sendBuffered(
-  exchange: Exchange,
-  status: number,
-  headers: HeaderList,
-  body: Uint8Array | StreamedBody,
-): void {
-  if (!canBuffer(exchange, body.length)) throw new RotundaError('OVERLOADED')
-  const isShort = body instanceof StreamedBody && body.length <= limits.responseBytesCounted
-  exchange.send(status, headers, isShort ? body.whole() : body)
-  if (body.length <= limits.responseBytesCounted || exchange.response.destroyed) return
-  const { server } = exchange
-  server.responseBytes += body.length
-  exchange.response.once('close', () => {
-    server.responseBytes -= body.length
-  })
 }

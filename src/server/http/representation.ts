@@ -16,8 +16,9 @@ import {
 import { httpDate } from '../time-text.js'
 import { attributesOf, expiresAt, type Version, type Versions, versionsOf } from '../values.js'
 import { type ListFormat, negotiateListFormat } from './accept.js'
-import { type BodyPart, type Exchange, StreamedBody, sendBuffered } from './exchange.js'
+import type { Exchange } from './exchange.js'
 import { asHeader, asText } from './request.js'
+import { sendBuffered } from './response-budget.js'
 import {
   BASE64URL,
   BYTES,
@@ -30,6 +31,7 @@ import {
   TEXT,
   TIME,
 } from './schema.js'
+import { type BodyPart, StreamedBody } from './streamed-body.js'
 import type { HeaderList } from './types.js'
 
 const END_OF_LIST = ']}'

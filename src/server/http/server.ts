@@ -6,6 +6,7 @@
  * refuse content types, and copy. Instead `rewriteUrl` turns each target into the literal path of its route (url.ts),
  * and exchange.ts reads the body and writes the response.
  */
+
 import { type IncomingMessage, METHODS, type ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import fastify, { type FastifyInstance } from 'fastify'
@@ -20,9 +21,10 @@ import { asksForEvents, asksForPage } from './accept.js'
 import { AuditEntry, isAdministrative } from './audit.js'
 import { answersPreflight } from './cors.js'
 import { eventHeaders } from './event-text.js'
-import { Exchange, Pipeline } from './exchange.js'
+import { Exchange } from './exchange.js'
 import { refuseMalformed } from './malformed.js'
 import { PAGE_PATH } from './page.js'
+import { Pipeline } from './pipeline.js'
 import { acceptPlain } from './plain-acceptor.js'
 import { HttpRequest } from './request.js'
 import { methodsOf, ROUTES } from './routes/index.js'

@@ -1,11 +1,13 @@
 /** The routes of one atomic key. Its version is its entity tag, and every write names one as its condition. */
+
 import { RotundaError } from '../../../common/errors.js'
 import { limits } from '../../../common/limits.js'
 import { ABSENT, type AtomicValue } from '../../../wire/atomic-operation.js'
 import { type AtomicWritten, atomicExpiry, atomicValueBytes } from '../../atomic.js'
 import { attributesOf } from '../../values.js'
 import { withBase64 } from '../../websocket/formats.js'
-import { type Exchange, sendBuffered, tooLarge } from '../exchange.js'
+import { tooLarge } from '../body-reader.js'
+import type { Exchange } from '../exchange.js'
 import {
   ANY_BYTES,
   attributeHeaders,
@@ -14,6 +16,7 @@ import {
   VALUE_HEADERS,
   withExpires,
 } from '../representation.js'
+import { sendBuffered } from '../response-budget.js'
 import { defineRoute, inJson, ofOperation, sendJson } from '../route.js'
 import { TEXT } from '../schema.js'
 import type { HeaderList } from '../types.js'

@@ -3,6 +3,7 @@
  * is a bounded request of its own, so a slow client holds no resources and an interrupted one can resume. Any node
  * proxies a request that names another member.
  */
+
 import { RotundaError } from '../../../common/errors.js'
 import { limits } from '../../../common/limits.js'
 import { checkObject, KernelError, makeRowKey, splitRowKey } from '../../../kernel/index.js'
@@ -12,7 +13,7 @@ import { isAtomicRowKey } from '../../../protocol/atomic/key-space.js'
 import { decodeRegister } from '../../../protocol/atomic/register.js'
 import { type CopiedRow, decodeRows, ROW_KEY_BYTES } from '../../../wire/backup-rows.js'
 import { WireError } from '../../../wire/bytes.js'
-import { sendBuffered } from '../exchange.js'
+import { sendBuffered } from '../response-budget.js'
 import { defineRoute, inJson, MEMBER_HEADER, memberHeader, sendJson } from '../route.js'
 import { COUNT, fits, NamedSchema, object, project } from '../schema.js'
 import { badParameter, MEMBER, number, type Parameter, rawText, TIMEOUT, word } from '../url.js'

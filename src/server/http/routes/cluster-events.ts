@@ -1,12 +1,14 @@
 /** The cluster's state as server-sent events: `GET /v1/cluster` with `Accept: text/event-stream`. */
+
 import { ERRORS, RotundaError } from '../../../common/errors.js'
 import { limits } from '../../../common/limits.js'
 import { Caller } from '../../access.js'
 import type { ServerState } from '../../state.js'
 import { EVENT_STREAM } from '../accept.js'
+import { refuseBody } from '../body-reader.js'
 import { ClusterFeed, type FeedSource, type Viewer } from '../cluster-feed.js'
 import { EventStream } from '../event-stream.js'
-import { type Exchange, refuseBody } from '../exchange.js'
+import type { Exchange } from '../exchange.js'
 import type { Route } from '../route.js'
 import { type Json, TEXT } from '../schema.js'
 import type { ClientSocket } from '../types.js'

@@ -5,7 +5,8 @@ import { limits } from '../../../common/limits.js'
 import { type Attributes, encodeAttributes, liveCount } from '../../../kernel/index.js'
 import type { GetRequest, Written } from '../../../node/requests.js'
 import { contextOf, TTL_SYNTAX } from '../../values.js'
-import { canBuffer, type Exchange, readBody, refuseBody } from '../exchange.js'
+import { readBody, refuseBody } from '../body-reader.js'
+import type { Exchange } from '../exchange.js'
 import {
   ANY_BYTES,
   answerVersions,
@@ -19,6 +20,7 @@ import {
   withExpires,
 } from '../representation.js'
 import { isMeta, META_PREFIX } from '../request.js'
+import { canBuffer } from '../response-budget.js'
 import { ofOperation, type Route } from '../route.js'
 import { TEXT } from '../schema.js'
 import {

@@ -1,4 +1,5 @@
 /** Watches as server-sent events: a GET of a key or of a bucket's keys with `Accept: text/event-stream`. */
+
 import { isUtf8 } from 'node:buffer'
 import { type ErrorCode, RotundaError } from '../../../common/errors.js'
 import { setImmediate } from '../../../common/real-timers.js'
@@ -7,9 +8,10 @@ import { ServedWatch, type WatchQuery } from '../../served-watch.js'
 import { type Answer, thrown } from '../../websocket/answers.js'
 import { withBase64 } from '../../websocket/formats.js'
 import { EVENT_STREAM } from '../accept.js'
+import { refuseBody } from '../body-reader.js'
 import { EventStream } from '../event-stream.js'
 import { eventOfJson, oneLineJson } from '../event-text.js'
-import { type Exchange, refuseBody } from '../exchange.js'
+import type { Exchange } from '../exchange.js'
 import type { Route } from '../route.js'
 import { type Json, TEXT } from '../schema.js'
 import type { ClientSocket } from '../types.js'

@@ -1,0 +1,37 @@
+/** Bounds the memory of responses that clients have not read yet. */
+
+import { RotundaError } from '../../common/errors.js'
+import { limits } from '../../common/limits.js'
+import type { Exchange } from './exchange.js'
+import { StreamedBody } from './streamed-body.js'
+import type { HeaderList } from './types.js'
+
+/** True if a response of this size fits the server's buffer limit. Small ones are not counted. */
+export function canBuffer(exchange: Exchange, bytes: number): boolean {
+  const { server } = exchange
+  return (
+    bytes <= limits.responseBytesCounted ||
+    server.responseBytes + bytes <= server.bounds.responseBytesInFlight
+  )
+}
+
+/**
+ * Like `exchange.send`, but counts a large body until the client has read it, so that slow readers cannot fill the
+ * memory. Throws OVERLOADED at the limit.
+ */
+export function sendBuffered(
+  exchange: Exchange,
+  status: number,
+  headers: HeaderList,
+  body: Uint8Array | StreamedBody,
+): void {
+  if (!canBuffer(exchange, body.length)) throw new RotundaError('OVERLOADED')
+  const isShort = body instanceof StreamedBody && body.length <= limits.responseBytesCounted
+  exchange.send(status, headers, isShort ? body.whole() : body)
+  if (body.length <= limits.responseBytesCounted || exchange.response.destroyed) return
+  const { server } = exchange
+  server.responseBytes += body.length
+  exchange.response.once('close', () => {
+    server.responseBytes -= body.length
+  })
+}
