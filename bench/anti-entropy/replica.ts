@@ -2,6 +2,7 @@
  * An in-memory replica with real hash trees, just enough for an exchange. Rows are kept in arrays, so that a million
  * fit.
  */
+
 import {
   applyWrite,
   applyWriteBound,
@@ -16,7 +17,7 @@ import { ExchangeResponder } from '../../src/node/anti-entropy/exchange-responde
 import { SegmentLister } from '../../src/node/anti-entropy/segment-lister.js'
 import { StreamThrottle } from '../../src/node/rebalance/stream-throttle.js'
 import type { LocalRow, Replica } from '../../src/node/replica/replica.js'
-import { InFlightTracker } from '../../src/node/requests/replica-handler.js'
+import { InFlightTracker } from '../../src/node/requests/in-flight-tracker.js'
 import type { RowRange, ScanPage, StorageGuard } from '../../src/node/storage/index.js'
 import { Trees } from '../../src/protocol/anti-entropy/trees.js'
 import type { Membership } from '../../src/protocol/membership/membership.js'

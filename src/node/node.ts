@@ -1,4 +1,5 @@
 /** A node's life cycle (start, join, stop) and its entry points for the server. */
+
 import type { RequestKind } from '../common/cluster-json.js'
 import type { ErrorCode } from '../common/errors.js'
 import { limits } from '../common/limits.js'
@@ -37,7 +38,7 @@ import { ForeignClusterCheck, Joiner, recoveryAdvice } from './membership/joiner
 import type { NodeOptions, NodePorts, StartFailure } from './options.js'
 import { plan } from './rebalance/planning.js'
 import { encodeStandalone, RECORDS } from './records.js'
-import { NO_EXPIRY } from './requests/coordinator.js'
+import { NO_EXPIRY } from './requests/refusals.js'
 import type {
   AtomicDone,
   AtomicRequest,
@@ -183,12 +184,11 @@ export class RotundaNode implements Database {
     this.#joiner?.close()
     this.#running?.hintReplay.stop()
     this.#running?.watches.stop()
-    this.#running?.requests.coordinator.refuseForwards()
+    this.#running?.requests.forwards.refuseWrites()
     const untilMs = this.#ports.clock.monotonicMs() + DRAIN_MS
     const drain = (): void => {
       const running = this.#running
-      const idle =
-        running === undefined || (running.isIdle && running.requests.coordinator.forwardsHaveStopped)
+      const idle = running === undefined || (running.isIdle && running.requests.forwards.writesHaveStopped)
       if (!idle && this.#ports.clock.monotonicMs() < untilMs)
         this.#ports.scheduler.after(DRAIN_STEP_MS, drain)
       else this.#close(done)

@@ -2,12 +2,13 @@
  * A node that has a cluster. It creates the request path and the background services, and passes them the events of
  * peers, storage and time.
  */
+
 import { limits } from '../common/limits.js'
 import type { Channel, Hello } from '../ports/network.js'
 import { withFloor } from '../protocol/atomic/floor.js'
 import { Governor } from '../protocol/background/governor.js'
 import { Membership } from '../protocol/membership/membership.js'
-import { ActorSource } from '../protocol/replica/key-queues.js'
+import { ActorSource } from '../protocol/replica/actor-source.js'
 import type { Message } from '../wire/messages.js'
 import { WIRE_OF_REMOVALS } from '../wire/versions.js'
 import { AntiEntropy, exchangeSettings } from './anti-entropy/anti-entropy.js'
@@ -198,7 +199,8 @@ export class RunningNode implements NodeServices {
       if (raised !== membership.latest) membershipService.offer(raised)
     }
     const atomicKeys = new AtomicKeys({
-      ...{ clock, random, guard, membership, peers, conversations, coordinator, replica, reads, reply },
+      ...{ clock, random, guard, membership, peers, conversations, replica, reads, reply },
+      forwards: this.requests.forwards,
       ...{ wireInUse, wireWith, adoptions, raiseFloor },
       electorates: new Electorates(membership),
       admission: requests.admission,

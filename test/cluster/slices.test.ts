@@ -3,6 +3,7 @@
  * tombstones. No slice may block the node for long. The test measures the thread's CPU time, which Linux reports in
  * nanoseconds, because wall time includes other processes.
  */
+
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -18,7 +19,7 @@ import type { StorageGuard } from '../../src/node/storage/index.js'
 import { UnseenRanges } from '../../src/node/tombstone-gc/tombstones.js'
 import { RING_BITS, Trees } from '../../src/protocol/anti-entropy/trees.js'
 import { Governor } from '../../src/protocol/background/governor.js'
-import { ActorSource } from '../../src/protocol/replica/key-queues.js'
+import { ActorSource } from '../../src/protocol/replica/actor-source.js'
 import { StorageNode } from './storage-node.js'
 
 const CPU_TIME = `/proc/self/task/${process.pid}/schedstat`

@@ -1,4 +1,5 @@
 /** One replica of one key, with the real kernel and the real document writes, but no node, network or disk. */
+
 import type { Failure } from '../../src/common/errors.js'
 import { limits } from '../../src/common/limits.js'
 import {
@@ -20,8 +21,8 @@ import type { Change } from '../../src/protocol/documents/change.js'
 import { hashOf } from '../../src/protocol/documents/document.js'
 import { type DocumentRules, DocumentWrite } from '../../src/protocol/documents/document-write.js'
 import { showDocuments } from '../../src/protocol/documents/versions.js'
+import { ActorSource } from '../../src/protocol/replica/actor-source.js'
 import { writeFor } from '../../src/protocol/replica/derived-write.js'
-import { ActorSource } from '../../src/protocol/replica/key-queues.js'
 
 const NOTHING = new Uint8Array(0)
 export const START_MS = 1_800_000_000_000

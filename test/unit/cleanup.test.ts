@@ -1,11 +1,12 @@
 /** Cleanup transfers and drops unowned rows, including those that appear after its scan. */
+
 import test from 'ava'
 import { Cleanup, type CleanupDeps } from '../../src/node/rebalance/cleanup.js'
 import { Replica } from '../../src/node/replica/replica.js'
 import { UnseenRanges } from '../../src/node/tombstone-gc/tombstones.js'
 import { Trees } from '../../src/protocol/anti-entropy/trees.js'
 import type { StateMachine } from '../../src/protocol/effects.js'
-import { ActorSource } from '../../src/protocol/replica/key-queues.js'
+import { ActorSource } from '../../src/protocol/replica/actor-source.js'
 import { objectOf } from '../model/objects.js'
 import { Disk } from './scripted-engine.js'
 import { nameOf, rowKeyOf, World } from './storage-world.js'

@@ -1,5 +1,6 @@
 import test from 'ava'
-import { choiceOf, forwardedChoice, isOutOfRange } from '../../src/node/requests/coordinator.js'
+import { choiceOf, forwardedChoice } from '../../src/node/requests/forwarder.js'
+import { isOutOfRange } from '../../src/node/requests/refusals.js'
 import type { Placement } from '../../src/protocol/effects.js'
 
 const RING = { high: 0, low: 1 }

@@ -3,7 +3,7 @@ import { makeRowKey, rowObject } from '../../src/kernel/index.js'
 import type { HintCommit, HintEffect, HintOperation } from '../../src/protocol/hints/hint-queues.js'
 import { HintQueues } from '../../src/protocol/hints/hint-queues.js'
 import type { FallbackRecord } from '../../src/protocol/hints/record.js'
-import { ActorSource } from '../../src/protocol/replica/key-queues.js'
+import { ActorSource } from '../../src/protocol/replica/actor-source.js'
 import { objectOf, valuesOf } from '../model/objects.js'
 
 const NOTHING = new Uint8Array(0)

@@ -1,10 +1,11 @@
 /** The hint store, on a real guard and a scripted engine. */
+
 import test from 'ava'
 import { rowObject } from '../../src/kernel/index.js'
 import { type FallbackRead, Hints } from '../../src/node/hints/hints.js'
 import type { RecordRead } from '../../src/node/storage/index.js'
 import type { HintEffect } from '../../src/protocol/hints/hint-queues.js'
-import { ActorSource } from '../../src/protocol/replica/key-queues.js'
+import { ActorSource } from '../../src/protocol/replica/actor-source.js'
 import { objectOf, valuesOf } from '../model/objects.js'
 import { type Disk, textOf } from './scripted-engine.js'
 import { rowKeyOf, World } from './storage-world.js'

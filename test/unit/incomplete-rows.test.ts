@@ -1,11 +1,12 @@
 /** Rows that were written over unreadable ones, as a node finds them on its disk after a restart. */
+
 import test from 'ava'
 import { setIncomplete } from '../../src/kernel/index.js'
 import { Replica } from '../../src/node/replica/replica.js'
 import { UnseenRanges } from '../../src/node/tombstone-gc/tombstones.js'
 import { Publisher, type PublisherDeps } from '../../src/node/watch/publisher.js'
 import { Trees } from '../../src/protocol/anti-entropy/trees.js'
-import { ActorSource } from '../../src/protocol/replica/key-queues.js'
+import { ActorSource } from '../../src/protocol/replica/actor-source.js'
 import type { WatchRows } from '../../src/wire/messages.js'
 import { rowKeyOf, World } from './storage-world.js'
 

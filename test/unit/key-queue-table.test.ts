@@ -1,6 +1,7 @@
 import test from 'ava'
 import { makeRowKey } from '../../src/kernel/index.js'
-import { KeyQueue, KeyQueueTable } from '../../src/protocol/replica/key-queues.js'
+import { KeyQueueTable } from '../../src/protocol/replica/key-queue-table.js'
+import { KeyQueue } from '../../src/protocol/replica/key-queues.js'
 
 /** Keys whose row keys fall into one bucket of 4096: they differ from their twelfth bit of hash on, or not in the hash at all. */
 function keysOfOneBucket(count: number): Uint8Array[] {

@@ -13,13 +13,10 @@ import {
   unusedEntries,
 } from '../../src/kernel/index.js'
 import { showDocuments, visibleVersions } from '../../src/protocol/documents/versions.js'
-import {
-  ActorSource,
-  type KeyEffect,
-  type KeyOperation,
-  KeyQueues,
-  type RowMemory,
-} from '../../src/protocol/replica/key-queues.js'
+import { ActorSource } from '../../src/protocol/replica/actor-source.js'
+import type { KeyOperation } from '../../src/protocol/replica/key-operation.js'
+import { type KeyEffect, KeyQueues } from '../../src/protocol/replica/key-queues.js'
+import type { RowMemory } from '../../src/protocol/replica/row-memory.js'
 import { DocumentReplica, START_MS } from '../model/document-replica.js'
 import { objectOf, putRow, valuesOf } from '../model/objects.js'
 

@@ -1,12 +1,10 @@
 /** Reads of large objects: replicas send metadata first, and the object only if the coordinator lacks part of it. */
+
 import test from 'ava'
 import { limits } from '../../src/common/limits.js'
 import { metadataOf, objectClock, rowObject } from '../../src/kernel/index.js'
-import {
-  InFlightTracker,
-  ReplicaHandler,
-  type ReplicaHandlerDeps,
-} from '../../src/node/requests/replica-handler.js'
+import { InFlightTracker } from '../../src/node/requests/in-flight-tracker.js'
+import { ReplicaHandler, type ReplicaHandlerDeps } from '../../src/node/requests/replica-handler.js'
 import { ReadMachine } from '../../src/protocol/coordinator/read.js'
 import type { Effect } from '../../src/protocol/effects.js'
 import { ByteWriter } from '../../src/wire/bytes.js'

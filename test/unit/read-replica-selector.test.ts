@@ -1,5 +1,5 @@
 import test from 'ava'
-import { ReadReplicaSelector } from '../../src/node/requests/coordinator.js'
+import { ReadReplicaSelector } from '../../src/node/requests/read-replica-selector.js'
 import type { Placement } from '../../src/protocol/effects.js'
 
 const RING = { high: 1, low: 2 }

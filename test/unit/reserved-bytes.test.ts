@@ -1,4 +1,5 @@
 /** Admitted writes count against free space until they reach the disk, wherever they are queued. */
+
 import test from 'ava'
 import fc from 'fast-check'
 import { limits } from '../../src/common/limits.js'
@@ -6,7 +7,7 @@ import { CODES } from '../../src/kernel/index.js'
 import { Replica, type ReplicaListener } from '../../src/node/replica/replica.js'
 import { UnseenRanges } from '../../src/node/tombstone-gc/tombstones.js'
 import { Trees } from '../../src/protocol/anti-entropy/trees.js'
-import { ActorSource } from '../../src/protocol/replica/key-queues.js'
+import { ActorSource } from '../../src/protocol/replica/actor-source.js'
 import { objectOf } from '../model/objects.js'
 import { nameOf, rowKeyOf, World } from './storage-world.js'
 

@@ -2,6 +2,7 @@
  * The anti-entropy service. It starts the exchanges that are due, answers those of peers, and tracks when each
  * partition was last in sync. Exchanges run within the background rate limit, so clients come first.
  */
+
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
@@ -36,7 +37,7 @@ import type { RunningOptions } from '../options.js'
 import type { StreamThrottle } from '../rebalance/stream-throttle.js'
 import type { Replica } from '../replica/replica.js'
 import type { Conversations } from '../requests/conversations.js'
-import type { InFlightTracker } from '../requests/replica-handler.js'
+import type { InFlightTracker } from '../requests/in-flight-tracker.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
 import { ExchangeResponder } from './exchange-responder.js'

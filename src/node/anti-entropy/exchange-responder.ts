@@ -21,7 +21,7 @@ import {
 } from '../../wire/messages.js'
 import type { OutgoingRow, StreamThrottle } from '../rebalance/stream-throttle.js'
 import { type Replica, readEach } from '../replica/replica.js'
-import type { InFlightTracker } from '../requests/replica-handler.js'
+import type { InFlightTracker } from '../requests/in-flight-tracker.js'
 import type { StorageGuard } from '../storage/index.js'
 import type { SegmentLister } from './segment-lister.js'
 

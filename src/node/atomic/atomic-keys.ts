@@ -3,6 +3,7 @@
  * That only avoids collisions: any node may run a round at any time. Other owners serve what a read can answer, and
  * forward the rest.
  */
+
 import { limits } from '../../common/limits.js'
 import { makeRowKey } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
@@ -24,7 +25,8 @@ import { WireError } from '../../wire/bytes.js'
 import { WIRE_OF_ATOMIC_KEYS } from '../../wire/versions.js'
 import type { Peers } from '../membership/peers.js'
 import type { Conversations } from '../requests/conversations.js'
-import { type Coordinator, OVERLOADED } from '../requests/coordinator.js'
+import type { ForwardHandler } from '../requests/forward-handler.js'
+import { OVERLOADED } from '../requests/refusals.js'
 import type { AtomicDone, AtomicRequest, Failure } from '../requests.js'
 import type { MessageHandlers, Service } from '../service.js'
 import { keyText } from '../storage/format.js'
@@ -36,7 +38,7 @@ export interface AtomicKeysDeps extends VoterDeps, FirstUseDeps {
   readonly random: Random
   readonly peers: Peers
   readonly conversations: Conversations
-  readonly coordinator: Pick<Coordinator, 'takeForward'>
+  readonly forwards: Pick<ForwardHandler, 'takeForward'>
   readonly startupMembers: { readonly isTooSmall: boolean }
   refusedForUpgrade(): void
   /** See `NodeOptions.atomicAllLead`. */
@@ -199,10 +201,10 @@ export class AtomicKeys implements Service {
 
   #forwarded(from: string, { id, leftMs, rowKey, operation }: ForwardAtomic): void {
     if (!isAtomicRowKey(rowKey)) throw new WireError('a forwarded atomic request names a plain key')
-    const { coordinator, reply } = this.#deps
+    const { forwards, reply } = this.#deps
     const answer = (outcome: ForwardAtomicDone['outcome']) =>
       reply(from, { type: 'forwardAtomicDone', id, outcome })
-    const forward = coordinator.takeForward(from, id, leftMs)
+    const forward = forwards.takeForward(from, id, leftMs)
     if (forward === undefined) return
     if (forward.status === 'error') return answer(remoteFailure(forward, false))
     this.#take(rowKey, operation, forward.deadlineMs, true, (outcome) => {

@@ -2,18 +2,20 @@
  * An owner's side of the rounds of atomic keys. It merges what it is sent, waits for the disk, and tells how its row
  * was before. It votes only if it has forgotten nothing.
  */
+
 import { liveCount } from '../../kernel/index.js'
 import { isAtomicRowKey } from '../../protocol/atomic/key-space.js'
 import { ballotsIn, encodePromise } from '../../protocol/atomic/register.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { sameDigest } from '../../protocol/membership/ring.js'
-import type { PendingVote } from '../../protocol/replica/key-queues.js'
+import type { PendingVote } from '../../protocol/replica/key-operation.js'
 import type { AtomicAsk } from '../../wire/atomic.js'
 import { WireError } from '../../wire/bytes.js'
 import { type Message, ReplicaStatus } from '../../wire/messages.js'
 import type { LocalRow, Replica } from '../replica/replica.js'
 import type { Admission } from '../requests/admission.js'
-import { type InFlightTracker, statusOf } from '../requests/replica-handler.js'
+import type { InFlightTracker } from '../requests/in-flight-tracker.js'
+import { statusOf } from '../requests/replica-handler.js'
 import type { Durability, StorageGuard } from '../storage/index.js'
 import type { Electorates } from './electorates.js'
 

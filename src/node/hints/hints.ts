@@ -3,6 +3,7 @@
  * of the storage guard. Its counters are derived from the disk: hints and bytes per target, and a small filter of key
  * hashes that spares reads a look-up when there are no hints.
  */
+
 import { rowObject } from '../../kernel/index.js'
 import type { Log } from '../../ports/log.js'
 import type { Scheduler } from '../../ports/scheduler.js'
@@ -25,7 +26,7 @@ import {
   splitHintKey,
 } from '../../protocol/hints/record.js'
 import type { HintRef } from '../../protocol/hints/replay.js'
-import type { ActorSource } from '../../protocol/replica/key-queues.js'
+import type { ActorSource } from '../../protocol/replica/actor-source.js'
 import { WireError } from '../../wire/bytes.js'
 import { RECORDS } from '../records.js'
 import { localFault } from '../replica/local-fault.js'

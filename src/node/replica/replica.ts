@@ -11,11 +11,11 @@ import type { Scheduler } from '../../ports/scheduler.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'
 import type { LocalFault } from '../../protocol/effects.js'
 import type { HintEffect } from '../../protocol/hints/hint-queues.js'
+import type { ActorSource } from '../../protocol/replica/actor-source.js'
+import type { KeyOperation } from '../../protocol/replica/key-operation.js'
 import {
-  type ActorSource,
   type KeyCommit,
   type KeyEffect,
-  type KeyOperation,
   type KeyQueue,
   KeyQueues,
 } from '../../protocol/replica/key-queues.js'

@@ -11,6 +11,7 @@
  * Pages and rows are bulk traffic. They may use only part of a link's window, and count against the background rate
  * limit on both nodes. An answer is sent again if client traffic has filled the window.
  */
+
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
@@ -26,7 +27,7 @@ import type { Peers } from '../membership/peers.js'
 import type { Failure } from '../requests.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { Conversations } from './conversations.js'
-import { isBegun, OVERLOADED } from './coordinator.js'
+import { isBegun, OVERLOADED } from './refusals.js'
 
 const RETRY_MS = 25
 /** Leaves space for the answer's header and the other messages in its frame. */

@@ -17,7 +17,7 @@ import { ByteWriter } from '../../wire/bytes.js'
 import { encodeMessage, type Message, ReplicaStatus } from '../../wire/messages.js'
 import { PING } from '../membership/peers.js'
 import type { Failure } from '../requests.js'
-import { OVERLOADED } from './coordinator.js'
+import { OVERLOADED } from './refusals.js'
 
 /** The frame being built for one peer and channel. It is reused as long as the peer is a member. */
 interface Bundle {

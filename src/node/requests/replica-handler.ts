@@ -1,7 +1,4 @@
-/**
- * The replica's side of peer requests: writes, hints, reads, range scans and key listings. Its helpers defer requests
- * during a ring change, sample their latency and track reads in flight.
- */
+/** The replica's side of peer requests: writes, hints, reads, range scans and key listings. */
 
 import { limits } from '../../common/limits.js'
 import {
@@ -19,7 +16,7 @@ import { showsConflict, visibleVersions } from '../../protocol/documents/version
 import type { LocalFault } from '../../protocol/effects.js'
 import { isNodeId } from '../../protocol/hints/record.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
-import { type Ring, sameDigest } from '../../protocol/membership/ring.js'
+import { sameDigest } from '../../protocol/membership/ring.js'
 import {
   type Digest64,
   type HintedWrite,
@@ -36,8 +33,11 @@ import type { StreamThrottle } from '../rebalance/stream-throttle.js'
 import { type LocalRow, type Replica, readEach } from '../replica/replica.js'
 import type { IndexPage, ScanPage, StorageGuard } from '../storage/index.js'
 import type { Admission } from './admission.js'
+import { DeferredRequests } from './deferred-requests.js'
 import { GatheredWrites } from './gathered-writes.js'
+import type { InFlightTracker } from './in-flight-tracker.js'
 import type { Outbox } from './outbox.js'
+import { PeerLatencySampler } from './peer-latency-sampler.js'
 
 const NOTHING = new Uint8Array(0)
 const ABSENT = new Uint8Array(16)
@@ -384,172 +384,5 @@ export function statusOf(fault: LocalFault | 'refused'): ReplicaStatus {
       return ReplicaStatus.unavailable
     case 'refused':
       return ReplicaStatus.refused
-  }
-}
-
-type Request = ReplicaWrite | ReplicaRead | HintedWrite
-
-interface Deferred {
-  readonly sinceMs: number
-  readonly bytes: number
-  /** Handles the request again, given its arrival time. */
-  readonly again: (sinceMs: number) => void
-  readonly cancel: () => void
-}
-
-export interface DeferredRequestsDeps {
-  readonly clock: Clock
-  readonly scheduler: Scheduler
-  readonly membership: Membership
-}
-
-/**
- * Defers peer requests that name owners this node has heard of but not saved yet. Refusing them would make the
- * coordinator retry repeatedly, and a moment later they can be served.
- *
- * A peer that uses the previous owners is told at once, because it is the one that is behind.
- */
-export class DeferredRequests {
-  readonly #deps: DeferredRequestsDeps
-  readonly #waiting = new Set<Deferred>()
-  #bytes = 0
-  /** The current ring and the previous one. */
-  #now: Ring
-  #before: Ring | undefined
-
-  constructor(deps: DeferredRequestsDeps) {
-    this.#deps = deps
-    this.#now = deps.membership.ring
-  }
-
-  /**
-   * Defers a request that names a different ring until the next membership is adopted, at most `limits.deferredMs`
-   * from its arrival. `sinceMs` is the arrival time if it was deferred before. Returns false if it must be answered
-   * now.
-   */
-  holds(request: Request, sinceMs: number | undefined, again: Deferred['again']): boolean {
-    const { clock, scheduler, membership } = this.#deps
-    const { ring, rowKey } = request
-    const bytes = rowKey.length + ('object' in request ? request.object.length : 0)
-    const isFull = this.#waiting.size >= limits.deferredRequests || this.#bytes + bytes > limits.deferredBytes
-    if (!membership.isAdopting || isFull) return false
-    if (this.#before !== undefined && sameDigest(this.#before.placementOf(rowKey).ring, ring)) return false
-    const nowMs = clock.monotonicMs()
-    const since = sinceMs ?? nowMs
-    const leftMs = since + limits.deferredMs - nowMs
-    if (leftMs <= 0) return false
-    const cancel = scheduler.after(leftMs, () => this.#process(deferred))
-    const deferred: Deferred = { sinceMs: since, bytes, again, cancel }
-    this.#waiting.add(deferred)
-    this.#bytes += bytes
-    return true
-  }
-
-  /** Retries all deferred requests. Those that still name a different ring may be deferred again. */
-  adopted(): void {
-    const { ring } = this.#deps.membership
-    if (!sameDigest(ring.digest, this.#now.digest)) this.#before = this.#now
-    this.#now = ring
-    for (const deferred of [...this.#waiting]) if (this.#waiting.has(deferred)) this.#process(deferred)
-  }
-
-  /** Drops the deferred requests unanswered. */
-  stop(): void {
-    for (const deferred of this.#waiting) this.#drop(deferred)
-  }
-
-  #process(deferred: Deferred): void {
-    this.#drop(deferred)
-    deferred.again(deferred.sinceMs)
-  }
-
-  #drop(deferred: Deferred): void {
-    deferred.cancel()
-    this.#waiting.delete(deferred)
-    this.#bytes -= deferred.bytes
-  }
-}
-
-const TIMED_MASK = 3
-const SLOTS = 64
-
-/**
- * Samples the latency of the requests that peers send for their clients. Without it, a node that has no clients of its
- * own would seem idle and run background work at full speed.
- *
- * One request in four is timed, and a sample is dropped once 64 newer ones have begun. That gives a distribution in
- * fixed memory.
- */
-export class PeerLatencySampler {
-  readonly #clock: Clock
-  readonly #served: (tookMs: number) => void
-  readonly #peers: string[] = Array.from({ length: SLOTS }, () => '')
-  readonly #ids = new Float64Array(SLOTS)
-  readonly #beganMs = new Float64Array(SLOTS)
-  #count = 0
-  #slot = 0
-
-  constructor(clock: Clock, served: (tookMs: number) => void) {
-    this.#clock = clock
-    this.#served = served
-  }
-
-  began(peer: string, id: number): void {
-    if ((this.#count++ & TIMED_MASK) !== 0) return
-    this.#slot = (this.#slot + 1) % SLOTS
-    this.#peers[this.#slot] = peer
-    this.#ids[this.#slot] = id
-    this.#beganMs[this.#slot] = this.#clock.monotonicMs()
-  }
-
-  /** Does nothing if the request was not sampled. */
-  ended(peer: string, id: number): void {
-    const slot = this.#ids.indexOf(id)
-    if (slot < 0 || this.#peers[slot] !== peer) return
-    this.#peers[slot] = ''
-    this.#served(this.#clock.monotonicMs() - this.#beganMs[slot]!)
-  }
-}
-
-/** Waits for the operations that are in flight at one moment, ignoring those that start later. */
-export class InFlightTracker {
-  #epoch = 0
-  /** Operations in flight that started in this epoch. */
-  #current = 0
-  /** The same for each earlier epoch that still has any. */
-  readonly #earlier = new Map<number, number>()
-  #waiting: { readonly epoch: number; readonly done: () => void }[] = []
-
-  /** Starts an operation. Pass the result to `leave`. */
-  enter(): number {
-    this.#current++
-    return this.#epoch
-  }
-
-  leave(epoch: number): void {
-    if (epoch === this.#epoch) {
-      this.#current--
-      return
-    }
-    const left = (this.#earlier.get(epoch) ?? 1) - 1
-    if (left > 0) this.#earlier.set(epoch, left)
-    else this.#earlier.delete(epoch)
-    if (left === 0) this.#notify()
-  }
-
-  /** Calls `done` once all operations started so far have ended; at once if there are none. */
-  after(done: () => void): void {
-    if (this.#current === 0 && this.#earlier.size === 0) return done()
-    this.#waiting.push({ epoch: this.#epoch, done })
-    if (this.#current > 0) this.#earlier.set(this.#epoch, this.#current)
-    this.#current = 0
-    this.#epoch++
-  }
-
-  #notify(): void {
-    const oldest = Math.min(...this.#earlier.keys(), this.#epoch)
-    const over = this.#waiting.filter((waiting) => waiting.epoch < oldest)
-    this.#waiting = this.#waiting.filter((waiting) => waiting.epoch >= oldest)
-    for (const { done } of over) done()
   }
 }

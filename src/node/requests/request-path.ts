@@ -19,7 +19,8 @@ import type { Effect, Input, IoEffect } from '../../protocol/effects.js'
 import type { HintEffect } from '../../protocol/hints/hint-queues.js'
 import { isNodeId } from '../../protocol/hints/record.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import { ActorSource, type KeyEffect } from '../../protocol/replica/key-queues.js'
+import { ActorSource } from '../../protocol/replica/actor-source.js'
+import type { KeyEffect } from '../../protocol/replica/key-queues.js'
 import { WireError } from '../../wire/bytes.js'
 import { decodeBatch, type Message } from '../../wire/messages.js'
 import type { ReplicaAnswers } from '../health/replica-answers.js'
@@ -38,9 +39,11 @@ import type { TombstoneGc } from '../tombstone-gc/tombstone-gc.js'
 import { Admission } from './admission.js'
 import { Conversations } from './conversations.js'
 import { Coordinator } from './coordinator.js'
+import { ForwardHandler } from './forward-handler.js'
+import { InFlightTracker } from './in-flight-tracker.js'
 import { Outbox } from './outbox.js'
 import type { PrunableFingerprints } from './prunable-fingerprints.js'
-import { InFlightTracker, ReplicaHandler } from './replica-handler.js'
+import { ReplicaHandler } from './replica-handler.js'
 
 /** The rest of the running node. `services` and the members below it are created after the request path, so the constructor must not read them. */
 export interface NodeServices {
@@ -93,6 +96,7 @@ export class RequestPath {
   readonly replica: Replica
   readonly conversations: Conversations
   readonly coordinator: Coordinator
+  readonly forwards: ForwardHandler
   /** Rows that were read and not yet sent. */
   readonly reads = new InFlightTracker()
   readonly throttle: StreamThrottle
@@ -163,7 +167,6 @@ export class RequestPath {
       counts,
       replica,
       conversations,
-      admission,
       node,
       reply,
       steadyMs,
@@ -171,6 +174,7 @@ export class RequestPath {
       durability: options.durability,
       documentOperations: options.documentOperations ?? limits.documentOperations,
     })
+    this.forwards = new ForwardHandler({ clock, peers, admission, coordinator: this.coordinator, reply })
   }
 
   #newReplica(
@@ -302,7 +306,6 @@ export class RequestPath {
    * Throws WireError for a message that this peer may not send.
    */
   #dispatch(from: string, message: Message, channel: Channel): void {
-    const { coordinator } = this
     const replicaHandler = this.#replicaHandler
     // A late message from the time before this node had a cluster.
     if (message.type === 'birth') return
@@ -324,13 +327,13 @@ export class RequestPath {
         this.#routeAnswer(from, message)
         return
       case 'forwardRead':
-        coordinator.forwardedRead(from, message)
+        this.forwards.read(from, message)
         return
       case 'forwardWrite':
-        coordinator.forwardedWrite(from, message)
+        this.forwards.write(from, message)
         return
       case 'forwardWriteDone':
-        coordinator.forwardedWriteDone(from, message)
+        this.coordinator.forwarder.writeDone(from, message)
         this.#routeAnswer(from, message)
         return
       case 'hintedWrite':

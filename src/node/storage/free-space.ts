@@ -15,7 +15,8 @@ import type { EngineError } from '../../ports/engine.js'
 import type { Log } from '../../ports/log.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import type { HintEffect, HintOperation } from '../../protocol/hints/hint-queues.js'
-import type { KeyEffect, KeyOperation } from '../../protocol/replica/key-queues.js'
+import type { KeyOperation } from '../../protocol/replica/key-operation.js'
+import type { KeyEffect } from '../../protocol/replica/key-queues.js'
 import type { GuardStats } from './types.js'
 
 /** The share of the floor that deletes may use. The rest is left for the engine. */

@@ -21,7 +21,7 @@
  * Rows too large for segments go to `LargeRows`, which has an eighth of the budget.
  */
 
-import type { RowMemory } from '../../protocol/replica/key-queues.js'
+import type { RowMemory } from '../../protocol/replica/row-memory.js'
 import { keyText } from './format.js'
 
 const MIN_SEGMENTS = 32

@@ -25,7 +25,7 @@ import type { FallbackRead } from '../hints/hints.js'
 import { RECORDS } from '../records.js'
 import { type LocalRow, type Replica, readEach } from '../replica/replica.js'
 import type { Conversations } from '../requests/conversations.js'
-import type { InFlightTracker } from '../requests/replica-handler.js'
+import type { InFlightTracker } from '../requests/in-flight-tracker.js'
 import type { StorageGuard } from '../storage/index.js'
 
 const NOTHING = new Uint8Array(0)

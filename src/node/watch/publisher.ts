@@ -8,6 +8,7 @@
  *
  * A subscription lives as long as its connection.
  */
+
 import { empty } from '../../common/fifo.js'
 import { limits } from '../../common/limits.js'
 import { digestOf, makeRowKey, ROW_FLAGS, rowFlags, rowObject } from '../../kernel/index.js'
@@ -15,7 +16,8 @@ import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import { sameDigest } from '../../protocol/membership/ring.js'
-import type { KeyCommit, KeyOperation } from '../../protocol/replica/key-queues.js'
+import type { KeyOperation } from '../../protocol/replica/key-operation.js'
+import type { KeyCommit } from '../../protocol/replica/key-queues.js'
 import { ChangeLog } from '../../protocol/watch/change-log.js'
 import { logIdOf } from '../../protocol/watch/log-history.js'
 import { keptRange, RangeIndex, slotOfRange } from '../../protocol/watch/ranges.js'

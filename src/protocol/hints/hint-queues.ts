@@ -26,8 +26,9 @@ import {
 } from '../../kernel/index.js'
 import type { Expiry } from '../../wire/tombstone-gc.js'
 import type { LocalFault, WriteFields } from '../effects.js'
+import type { ActorSource } from '../replica/actor-source.js'
 import { writeFor } from '../replica/derived-write.js'
-import { type ActorSource, type KeyQueueEntry, KeyQueueTable } from '../replica/key-queues.js'
+import { type KeyQueueEntry, KeyQueueTable } from '../replica/key-queue-table.js'
 import { isOnlyVersionExpired } from './expiry.js'
 import type { FallbackRecord } from './record.js'
 

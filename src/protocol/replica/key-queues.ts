@@ -1,5 +1,5 @@
 /**
- * Applies writes to rows: the key queues, the table that holds them, and the actors that give each write its dot.
+ * Applies writes to rows.
  *
  * Each key with work in progress has a queue. It orders the key's writes and applies each to the newest row, on disk
  * or not, so that a hundred writes of one key share one commit:
@@ -31,66 +31,12 @@ import {
 } from '../../kernel/index.js'
 import type { Expiry } from '../../wire/messages.js'
 import { shareExpiry } from '../documents/shared-expiry.js'
-import type { LocalFault, WriteFields } from '../effects.js'
+import type { LocalFault } from '../effects.js'
+import type { ActorSource } from './actor-source.js'
 import { writeFor } from './derived-write.js'
-
-interface KeyWrite {
-  readonly kind: 'write'
-  readonly conversation: number
-  readonly write: WriteFields
-  readonly context: Uint8Array
-}
-
-interface KeyMerge {
-  readonly kind: 'merge'
-  /** The local state machine that waits for the result, or 0. */
-  readonly conversation: number
-  /** The peer that waits for an answer to `messageId`, or ''. */
-  readonly peer: string
-  readonly messageId: number
-  readonly object: Uint8Array
-  /** The row was exchanged with enough other owners: it is complete again. */
-  readonly completes?: boolean
-  /** Wait for the disk in every durability mode. `Replica` handles this; the queue ignores it. */
-  readonly durable?: boolean
-  /** For an atomic key. It takes the result in place of a conversation or peer. */
-  readonly vote?: PendingVote
-}
-
-/** A row as a merge found it. `known` is false if it was unreadable. */
-interface RowBefore {
-  readonly object: Uint8Array | undefined
-  readonly known: boolean
-  readonly incomplete: boolean
-}
-
-export interface PendingVote {
-  /** It only promises a ballot, so the key's state stays as it is. */
-  readonly isPromise: boolean
-  /** The queue sets it when it applies the merge. */
-  before: RowBefore | undefined
-  done(fault: LocalFault | 'refused' | undefined): void
-}
-
-/**
- * Drops the row if its object still has this digest. All members have agreed that the versions it covers cannot come
- * back. If the row has a live value, only obsolete entries of its version vector are pruned.
- */
-interface KeyDrop {
-  readonly kind: 'drop'
-  /** The object's digest, 16 bytes. */
-  readonly digest: Uint8Array
-  /** Identifies the caller that waits. */
-  readonly ticket: number
-  /** This node does not own the key and all owners have this state, so live values are dropped too. */
-  readonly isElsewhere?: boolean
-  /** Drop only these expired values. Their dots stay in the version vector. */
-  readonly expiry?: Expiry | undefined
-  /** Its commit may wait a moment for a client's, and share that sync. `Replica` handles this. */
-  readonly mayWait?: boolean
-}
-
-export type KeyOperation = KeyWrite | KeyMerge | KeyDrop
+import type { KeyDrop, KeyMerge, KeyOperation, KeyWrite, RowBefore } from './key-operation.js'
+import { type KeyQueueEntry, KeyQueueTable } from './key-queue-table.js'
+import type { RowMemory } from './row-memory.js'
 
 interface CommitFields {
   readonly queue: KeyQueue
@@ -469,14 +415,6 @@ function completed(row: Uint8Array, operation: KeyMerge): Uint8Array {
   return row
 }
 
-export interface KeyQueueEntry<Self> {
-  readonly rowKey: Uint8Array
-  /** True while the queue is in the table. */
-  held: boolean
-  /** The next one in its bucket. */
-  next: Self | undefined
-}
-
 export class KeyQueue implements KeyQueueEntry<KeyQueue> {
   readonly rowKey: Uint8Array
   row: Uint8Array | undefined
@@ -502,131 +440,5 @@ export class KeyQueue implements KeyQueueEntry<KeyQueue> {
 
   constructor(rowKey: Uint8Array) {
     this.rowKey = rowKey
-  }
-}
-
-const BUCKETS = 4096
-
-/**
- * A chained hash table of key queues, for rows and for hints. It uses the hash at the start of each row key. It is
- * not a Map, because queues come and go with every write (conversations.ts explains the cost).
- */
-export class KeyQueueTable<L extends KeyQueueEntry<L>> {
-  readonly #buckets: (L | undefined)[] = new Array(BUCKETS).fill(undefined)
-  #size = 0
-
-  get size(): number {
-    return this.#size
-  }
-
-  get(rowKey: Uint8Array): L | undefined {
-    let queue = this.#buckets[bucketOf(rowKey)]
-    while (queue !== undefined && !isSame(queue.rowKey, rowKey)) queue = queue.next
-    return queue
-  }
-
-  all(): L[] {
-    const queues: L[] = []
-    for (const first of this.#buckets)
-      for (let queue = first; queue !== undefined; queue = queue.next) queues.push(queue)
-    return queues
-  }
-
-  /** The key must not have a queue yet. */
-  add(queue: L): void {
-    const bucket = bucketOf(queue.rowKey)
-    queue.next = this.#buckets[bucket]
-    queue.held = true
-    this.#buckets[bucket] = queue
-    this.#size++
-  }
-
-  /** Does nothing if the queue is not in the table. */
-  delete(queue: L): void {
-    if (!queue.held) return
-    const bucket = bucketOf(queue.rowKey)
-    let before = this.#buckets[bucket]
-    if (before === queue) this.#buckets[bucket] = queue.next
-    else {
-      while (before!.next !== queue) before = before!.next
-      before!.next = queue.next
-    }
-    queue.next = undefined
-    queue.held = false
-    this.#size--
-  }
-}
-
-function isSame(one: Uint8Array, other: Uint8Array): boolean {
-  if (one === other) return true
-  const { length } = one
-  if (length !== other.length) return false
-  // Compare from the end, because row keys share their prefixes.
-  for (let i = length - 1; i >= 0; i--) if (one[i] !== other[i]) return false
-  return true
-}
-
-function bucketOf(rowKey: Uint8Array): number {
-  return ((rowKey[0]! << 8) | rowKey[1]!) & (BUCKETS - 1)
-}
-
-/** The allocator for new rows. */
-export interface RowMemory {
-  /** Allocates an uninitialised buffer for a row of this key. */
-  take(rowKey: Uint8Array, bytes: number): Buffer
-  /** Shrinks the last allocation to the row's actual size. Pass 0 if no row was made. */
-  fit(rowKey: Uint8Array, buffer: Buffer, bytes: number): Buffer
-}
-
-const BOOTS = 0x1000
-/** 2^36 new keys per boot is more than a host can store. */
-const COUNTER_END = 0x10_0000_0000
-
-/**
- * Issues the actors that mint dots. An actor is an incarnation (8 random bytes, new after every unclean start) and a
- * 6-byte sequence that is unique within it: 12 bits of the boot number, which counts every start, and a 36-bit
- * counter.
- *
- * A replica takes a fresh actor when it first coordinates a key in this incarnation, and keeps it in the row. So no
- * dot is minted twice, even by a node that forgot its writes. (Riak lost data for years without this: riak_kv#679.)
- */
-export class ActorSource {
-  readonly #incarnation: Buffer
-  readonly #boot: number
-  #counter = 0
-  #next: Buffer
-
-  /** `incarnation`: 16 hex digits; `boot`: how often this directory was started. */
-  constructor(incarnation: string, boot: number) {
-    this.#incarnation = Buffer.from(incarnation, 'hex')
-    if (this.#incarnation.length !== 8) throw new RangeError('an incarnation has 16 hex digits')
-    this.#boot = boot % BOOTS
-    this.#next = this.#make()
-  }
-
-  /** True if both sources issue the same actors, so only one of them may be used. */
-  repeats(other: ActorSource): boolean {
-    return this.#boot === other.#boot && this.#incarnation.equals(other.#incarnation)
-  }
-
-  /** An unused actor of 14 bytes. It stays the same until it is passed to `used`. */
-  get next(): Uint8Array {
-    return this.#next
-  }
-
-  /** Advances to a new actor if a row has taken `next`. */
-  used(actor: Uint8Array | undefined): void {
-    if (actor === undefined || Buffer.compare(actor, this.#next) !== 0) return
-    this.#counter++
-    if (this.#counter >= COUNTER_END) throw new RangeError('this boot has no actors left')
-    this.#next = this.#make()
-  }
-
-  #make(): Buffer {
-    const actor = Buffer.allocUnsafe(14)
-    this.#incarnation.copy(actor, 0)
-    actor.writeUInt16BE(this.#boot * 16 + Math.floor(this.#counter / 0x1_0000_0000), 8)
-    actor.writeUInt32BE(this.#counter % 0x1_0000_0000, 10)
-    return actor
   }
 }

@@ -3,10 +3,11 @@
  * of its round. The state of a collected key is remembered for a while, so that a replica that has dropped the row
  * does not get it back from one that has not yet.
  */
+
 import { Fifo } from '../../common/fifo.js'
 import { digestOf } from '../../kernel/index.js'
 import type { GcKey } from '../../wire/messages.js'
-import { type KeyQueueEntry, KeyQueueTable } from '../replica/key-queues.js'
+import { type KeyQueueEntry, KeyQueueTable } from '../replica/key-queue-table.js'
 import { allKeys, bothKeys, type KeySet, keysIn, removeKey } from './round.js'
 
 /** An unfinished round is forgotten after this time. */

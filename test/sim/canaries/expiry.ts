@@ -49,7 +49,7 @@ export const EXPIRY_CANARIES: readonly Canary[] = [
     'A touch raises what its coordinator holds, without reading a quorum.',
     [
       {
-        file: 'src/node/requests/coordinator.js',
+        file: 'src/node/requests/write-runner.js',
         find: 'new TouchMachine(write, plan, this.#firstRead(write, plan, true))',
         replace:
           'new TouchMachine(write, plan, { ...this.#firstRead(write, plan, true), r: 1, readChoice: 1 })',

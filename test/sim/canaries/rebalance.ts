@@ -337,7 +337,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     rare: true,
     patches: [
       {
-        file: 'src/node/requests/coordinator.js',
+        file: 'src/node/requests/forwarder.js',
         find: "if (choice === undefined || choice === 'quorum')\n        return 0;",
         replace:
           "if (choice === undefined || choice === 'quorum')\n        return Math.floor(Math.min(owners.length, ...(others ?? []).map(({ length }) => length)) / 2) + 1;",

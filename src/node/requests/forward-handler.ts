@@ -1,0 +1,200 @@
+/**
+ * The owner's side of forwarded requests. It admits or refuses each, hands it to the coordinator and sends the outcome
+ * back. A write is refused only before it begins, so that the sender can safely try another owner.
+ */
+
+import { limits } from '../../common/limits.js'
+import type { Clock } from '../../ports/clock.js'
+import { remoteFailure } from '../../protocol/coordinator/forward.js'
+import type { CoordinatedWrite } from '../../protocol/coordinator/write.js'
+import { decodeOrder } from '../../protocol/documents/order.js'
+import type { ForwardRead, ForwardWrite, Message } from '../../wire/messages.js'
+import type { Peers } from '../membership/peers.js'
+import type { Failure } from '../requests.js'
+import type { Admission } from './admission.js'
+import type { Coordinator } from './coordinator.js'
+import { choiceOf } from './forwarder.js'
+import { isBegun, OVERLOADED } from './refusals.js'
+
+export interface ForwardHandlerDeps {
+  readonly clock: Clock
+  readonly peers: Peers
+  readonly admission: Admission
+  readonly coordinator: Coordinator
+  reply(to: string, message: Message): void
+}
+
+interface TakenForward {
+  readonly status: 'ok'
+  readonly deadlineMs: number
+  /** Call it with the answer. */
+  ended(): void
+}
+
+/**
+ * A stopping node waits this long after the last forwarded write that it refused, by which time the sender has stopped
+ * forwarding. The total wait is capped, because a sender that knows no other owner keeps trying.
+ */
+const QUIET_MS = 100
+const LONGEST_QUIET_MS = 500
+
+const STOPPING: Failure = {
+  status: 'error',
+  code: 'NOT_READY',
+  message: 'The owner is stopping; nothing was written.',
+}
+const WAS_OUT_OF_REACH: Failure = {
+  status: 'error',
+  code: 'NOT_READY',
+  message: 'The owner was out of reach for a while; nothing was written.',
+}
+/** The id of an unsolicited reply. */
+const NO_CONVERSATION = 0
+const NOTHING = new Uint8Array(0)
+
+export class ForwardHandler {
+  readonly #deps: ForwardHandlerDeps
+  /** Recently forwarded writes, by peer and message id. */
+  readonly #seenForwards = new Set<string>()
+  /** Forwarded requests in progress here. */
+  #forwarded = 0
+  /** When this node began to refuse forwarded writes, and when it last refused one. Undefined while it accepts them. */
+  #refusingForwards: { readonly sinceMs: number; lastMs: number } | undefined
+
+  constructor(deps: ForwardHandlerDeps) {
+    this.#deps = deps
+  }
+
+  /**
+   * Called when the node stops. A write forwarded now could be cut off with an unknown outcome, so it should go to
+   * another owner. Peers are told in advance: if they learned it only from a refusal, they might send that write into
+   * a closed connection.
+   */
+  refuseWrites(): void {
+    const { clock, peers, reply } = this.#deps
+    const nowMs = clock.monotonicMs()
+    this.#refusingForwards = { sinceMs: nowMs, lastMs: nowMs }
+    for (const peer of peers.ids)
+      reply(peer, { type: 'forwardWriteDone', id: NO_CONVERSATION, outcome: remoteFailure(STOPPING, false) })
+  }
+
+  /** True once peers have stopped forwarding writes, or the wait for that is over. */
+  get writesHaveStopped(): boolean {
+    const { peers, clock } = this.#deps
+    if (this.#refusingForwards === undefined || peers.ids.length === 0) return true
+    const { sinceMs, lastMs } = this.#refusingForwards
+    const nowMs = clock.monotonicMs()
+    return nowMs - lastMs > QUIET_MS || nowMs - sinceMs > LONGEST_QUIET_MS
+  }
+
+  read(from: string, { id, leftMs, r, strict, rowKey }: ForwardRead): void {
+    const deadlineMs = this.#deadline(from, leftMs)
+    const order = { rowKey, r: choiceOf(r), sloppy: !strict, deadlineMs, forwarded: true }
+    if (this.#hasTooManyForwards) {
+      this.#deps.reply(from, { type: 'forwardReadDone', id, outcome: remoteFailure(OVERLOADED, false) })
+      return
+    }
+    this.#forwarded++
+    this.#deps.coordinator.read(order, (outcome) => {
+      this.#forwarded--
+      const remote =
+        outcome.status === 'error'
+          ? remoteFailure(outcome, false)
+          : ({
+              status: 'ok',
+              known: outcome.object !== undefined,
+              object: outcome.object ?? NOTHING,
+              fastest: outcome.fastest,
+            } as const)
+      this.#deps.reply(from, { type: 'forwardReadDone', id, outcome: remote })
+    })
+  }
+
+  write(from: string, message: ForwardWrite): void {
+    const { id, leftMs, w } = message
+    const order = message.kind === 'change' ? decodeOrder(message) : undefined
+    const forward = this.takeForward(from, id, leftMs)
+    if (forward === undefined) return
+    if (forward.status === 'error')
+      return this.#deps.reply(from, { type: 'forwardWriteDone', id, outcome: remoteFailure(forward, false) })
+    // Same field order as in `Coordinator.write`, so that V8 gives both one shape.
+    const write: CoordinatedWrite = {
+      rowKey: message.rowKey,
+      kind: message.kind,
+      tombstone: message.kind === 'delete',
+      incomplete: false,
+      wallMs: message.wallMs,
+      expiryMs: message.expiryMs ?? 0,
+      operation: message.operation,
+      operationIsClients: message.operation.length > 0,
+      attributes: message.attributes,
+      value: message.value,
+      prunable: undefined,
+      context: message.blind ? undefined : message.context,
+      w: choiceOf(w) ?? 'quorum',
+      sloppy: !message.strict,
+      returnObject: message.returnObject,
+      preferred: '',
+      deadlineMs: forward.deadlineMs,
+      forwarded: true,
+    }
+    this.#deps.coordinator.route(order === undefined ? write : { ...write, order }, (outcome) => {
+      forward.ended()
+      const remote =
+        outcome.status === 'error'
+          ? remoteFailure(outcome, isBegun(outcome))
+          : ({
+              status: 'ok',
+              context: this.#deps.coordinator.forwarder.contextFor([from], outcome.context),
+              known: outcome.object !== undefined,
+              object: outcome.object ?? NOTHING,
+              fastest: outcome.fastest,
+              ...(outcome.expiryMs === undefined ? undefined : { expiryMs: outcome.expiryMs }),
+            } as const)
+      this.#deps.reply(from, { type: 'forwardWriteDone', id, outcome: remote })
+    })
+  }
+
+  /** Admits a forwarded write, or refuses it before it begins. Undefined for a duplicate, which gets no answer. */
+  takeForward(from: string, id: number, leftMs: number): TakenForward | Failure | undefined {
+    if (!this.#isNew(`${from} ${id}`)) return undefined
+    if (this.#refusingForwards !== undefined) {
+      this.#refusingForwards.lastMs = this.#deps.clock.monotonicMs()
+      return STOPPING
+    }
+    if (this.#deps.peers.owesRoundTrip(from)) return WAS_OUT_OF_REACH
+    if (this.#hasTooManyForwards) return OVERLOADED
+    this.#forwarded++
+    return { status: 'ok', deadlineMs: this.#deadline(from, leftMs), ended: this.#forwardEnded }
+  }
+
+  readonly #forwardEnded = (): void => {
+    this.#forwarded--
+  }
+
+  /**
+   * Detects duplicate frames. If a duplicate were refused while the original runs, the sender would give the write to
+   * a second owner.
+   */
+  #isNew(forward: string): boolean {
+    if (this.#seenForwards.has(forward)) return false
+    this.#seenForwards.add(forward)
+    if (this.#seenForwards.size > limits.forwardsRemembered)
+      this.#seenForwards.delete(this.#seenForwards.values().next().value!)
+    return true
+  }
+
+  /** Forwarded requests are limited like those of clients. Another owner may have capacity. */
+  get #hasTooManyForwards(): boolean {
+    return this.#forwarded >= this.#deps.admission.limit
+  }
+
+  /**
+   * The deadline of a forwarded request, less the transit time. A slow link may have used it up; the client has then
+   * moved on, and a write would come too late.
+   */
+  #deadline(from: string, leftMs: number): number {
+    const { clock, peers } = this.#deps
+    return clock.monotonicMs() + Math.min(leftMs, limits.maxTimeoutMs) - peers.oneWayMs(from)
+  }
+}

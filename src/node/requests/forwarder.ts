@@ -1,0 +1,178 @@
+/**
+ * Forwards a request to an owner of its key, in terms that the owners' builds understand. It picks the order in which
+ * owners are tried. forward-handler.ts is the other end.
+ */
+
+import { fingerprintBytes } from '../../kernel/index.js'
+import type { Clock } from '../../ports/clock.js'
+import type { Random } from '../../ports/random.js'
+import {
+  type ForwardAnswer,
+  type ForwardBody,
+  type ForwardedWrite,
+  ForwardMachine,
+} from '../../protocol/coordinator/forward.js'
+import type { CoordinatedWrite } from '../../protocol/coordinator/write.js'
+import type { Placement } from '../../protocol/effects.js'
+import type { Membership } from '../../protocol/membership/membership.js'
+import type { ForwardWriteDone } from '../../wire/messages.js'
+import { WIRE_OF_FINGERPRINTS } from '../../wire/versions.js'
+import type { MembershipService } from '../membership/membership-service.js'
+import type { Peers } from '../membership/peers.js'
+import type { Counts } from '../metrics.js'
+import type { QuorumChoice } from '../requests.js'
+import type { Conversations } from './conversations.js'
+import type { CoordinatedRead, ReadDone, WriteDone } from './coordinated.js'
+
+export interface ForwarderDeps {
+  readonly clock: Clock
+  readonly random: Random
+  readonly membership: Membership
+  readonly peers: Peers
+  readonly conversations: Conversations
+  readonly counts: Pick<Counts, 'coordinatedAsFallback'>
+  readonly node: { readonly membershipService: MembershipService }
+}
+
+/** Runs if no owner begins the request. Without one, the request fails. */
+type Fallback = (() => void) | undefined
+
+const NOTHING = new Uint8Array(0)
+const OPERATION_BYTES = 8
+/** Prefix of the operation ids that this node generates. No client's id starts with it, so the two cannot be confused. */
+const UNNAMED = Uint8Array.of(0)
+
+export class Forwarder {
+  readonly #deps: ForwarderDeps
+
+  constructor(deps: ForwarderDeps) {
+    this.#deps = deps
+  }
+
+  read(read: CoordinatedRead, placement: Placement, done: ReadDone, fallback: Fallback): void {
+    const { rowKey, sloppy, deadlineMs } = read
+    const r = this.#forwardedChoice(read.r, placement)
+    const body = { type: 'forwardRead', r, strict: !sloppy, rowKey } as const
+    this.#forward(body, placement, '', deadlineMs, done, fallback)
+  }
+
+  write(write: CoordinatedWrite, placement: Placement, done: WriteDone, fallback: Fallback): void {
+    const context = write.context && this.contextFor(placement.owners, write.context)
+    const body = forwardBody(write, context, this.#forwardedChoice(write.w, placement))
+    this.#forward(body, placement, write.preferred, write.deadlineMs, done, fallback)
+  }
+
+  /** Notes an owner that refused a forwarded write, so that others are tried first. */
+  writeDone(from: string, { outcome }: ForwardWriteDone): void {
+    if (outcome.status === 'error' && outcome.code === 'NOT_READY' && !outcome.begun)
+      this.#deps.peers.turnedAway(from, this.#deps.clock.monotonicMs())
+  }
+
+  #forwardedChoice(choice: QuorumChoice | undefined, placement: Placement): number {
+    const { membership } = this.#deps
+    const { self } = membership
+    return forwardedChoice(choice, placement, (owner) => owner === self || membership.supportsDeltas(owner))
+  }
+
+  /** True if each of the nodes that is up speaks this wire version. */
+  allSpeak(nodes: readonly string[], wire: number): boolean {
+    const { peers, membership } = this.#deps
+    const { versions } = this.#deps.node.membershipService
+    return nodes.every(
+      (node) => node === membership.self || !peers.isUp(node) || versions.wireWith(node) >= wire,
+    )
+  }
+
+  /** Strips the fingerprints from a context if one of the nodes understands only version vectors. */
+  contextFor(nodes: readonly string[], context: Uint8Array): Uint8Array {
+    const clockAt = fingerprintBytes(context)
+    return clockAt === 0 || this.allSpeak(nodes, WIRE_OF_FINGERPRINTS) ? context : context.subarray(clockAt)
+  }
+
+  /**
+   * Gives a write an operation id before it is forwarded, unless it has one. A duplicated frame is then still one
+   * write. A change gets none, since it would take the place of a client's name in the document.
+   */
+  withOperationId(write: CoordinatedWrite): CoordinatedWrite {
+    if (write.operation.length > 0 || write.kind === 'change') return write
+    const operation = Buffer.concat([UNNAMED, this.#deps.random.bytes(OPERATION_BYTES)])
+    return { ...write, operation, operationIsClients: true }
+  }
+
+  #forward<Body extends ForwardBody>(
+    body: Body,
+    placement: Placement,
+    preferred: string,
+    deadlineMs: number,
+    done: (outcome: ForwardAnswer<Body>) => void,
+    fallback: Fallback,
+  ): void {
+    const { conversations, peers, clock } = this.#deps
+    const nowMs = clock.monotonicMs()
+    const id = conversations.nextId()
+    const up = placement.owners.filter((owner) => peers.isUp(owner))
+    const willing = peers.willing(up, nowMs)
+    const near = peers.near(willing)
+    const first = near.includes(preferred) ? preferred : near[id % near.length]
+    const order = first === undefined ? [] : [...new Set([first, ...willing, ...up])]
+    const targets = order.map((owner) => ({
+      id: owner,
+      fresh: peers.isFresh(owner, nowMs),
+      lateAfterMs: peers.lateAfterMs(owner),
+    }))
+    const machine = new ForwardMachine(id, body, targets, placement.owners.length, deadlineMs)
+    conversations.begin(machine, nowMs, (outcome) => {
+      if (outcome.status !== 'unreached') done(outcome)
+      else if (fallback === undefined) done(outcome.failure)
+      else {
+        this.#deps.counts.coordinatedAsFallback++
+        fallback()
+      }
+    })
+  }
+}
+
+/** Encodes `all` in a forwarded request, whatever N the receiver has. */
+const ALL = 255
+
+/**
+ * Encodes R or W for a forwarded request. `quorum` and `all` stay symbolic, because the receiver may know another N
+ * and resolves them for each owner list. If an owner does not understand `all` yet, it is sent as the length of the
+ * longest list known here.
+ */
+export function forwardedChoice(
+  choice: QuorumChoice | undefined,
+  { owners, others }: Placement,
+  understandsAll: (owner: string) => boolean,
+): number {
+  if (choice === undefined || choice === 'quorum') return 0
+  if (choice === 'one') return 1
+  if (choice === 'all' && owners.every(understandsAll)) return ALL
+  return choice === 'all' ? Math.max(owners.length, ...(others ?? []).map(({ length }) => length)) : choice
+}
+
+/** The inverse of `forwardedChoice`. */
+export function choiceOf(forwarded: number): QuorumChoice | undefined {
+  if (forwarded === 0) return undefined
+  return forwarded === ALL ? 'all' : forwarded
+}
+
+function forwardBody(write: CoordinatedWrite, context: Uint8Array | undefined, w: number): ForwardedWrite {
+  const { rowKey, kind, wallMs, expiryMs = 0, operation, attributes, value, returnObject } = write
+  const blind = context === undefined
+  return {
+    type: 'forwardWrite',
+    kind,
+    wallMs,
+    expiryMs,
+    operation,
+    attributes,
+    value,
+    rowKey,
+    w,
+    blind,
+    returnObject,
+    strict: !write.sloppy,
+    context: context ?? NOTHING,
+  }
+}

@@ -1,0 +1,75 @@
+/**
+ * Picks the owners that a read can skip (see protocol/coordinator/read.ts). It first skips owners that may be behind,
+ * because they have just come back or this node holds hints for them. Each outdated reply would cost a value, a merge
+ * and a repair while the hints are already on their way.
+ *
+ * No owner is skipped if one is down, if the partition is moving, or if all others seem to have just come back (then
+ * this node has). One read in sixteen asks all owners, which repairs hot keys. Anti-entropy repairs the rest.
+ */
+
+import type { Placement } from '../../protocol/effects.js'
+import { LatencyEstimate } from '../../protocol/liveness/failure-detector.js'
+import type { Peers } from '../membership/peers.js'
+
+const ASKS_ALL_MASK = 15
+const NO_NODES: readonly string[] = []
+/** Conversations are checked for lateness no more often than this. */
+const LEAST_LATE_MS = 25
+
+export interface ReadReplicaSelectorDeps {
+  readonly peers: Pick<Peers, 'upForMs' | 'near'>
+  readonly self: string
+  /** An owner that has been up this long is no more likely to be behind than others. */
+  readonly steadyMs: number
+  /** Counts reads that skipped an owner. */
+  readonly counts: { sparing: number }
+  holdsHintsFor(owner: string): boolean
+}
+
+export class ReadReplicaSelector {
+  readonly #deps: ReadReplicaSelectorDeps
+  readonly #usual = new LatencyEstimate(LEAST_LATE_MS)
+
+  constructor(deps: ReadReplicaSelectorDeps) {
+    this.#deps = deps
+  }
+
+  /** How long a read may take before the skipped owners are asked. */
+  get lateAfterMs(): number {
+    return this.#usual.lateAfterMs
+  }
+
+  /** Records the latency of a read that skipped an owner. */
+  took(ms: number): void {
+    this.#usual.took(ms)
+  }
+
+  /** The owners to skip for read `id`, which needs `needed` replies. */
+  of(id: number, { owners, others }: Placement, needed: number, nowMs: number): readonly string[] {
+    const spare = owners.length - needed
+    if (spare <= 0 || (id & ASKS_ALL_MASK) === 0 || (others?.length ?? 0) > 0) return NO_NODES
+    const { self, peers, steadyMs, counts } = this.#deps
+    const steady: string[] = []
+    const behind: string[] = []
+    for (const owner of owners) {
+      if (owner === self) continue
+      const upMs = peers.upForMs(owner, nowMs)
+      if (upMs === 0) return NO_NODES
+      const isSteady = upMs >= steadyMs && !this.#deps.holdsHintsFor(owner)
+      if (isSteady) steady.push(owner)
+      else behind.push(owner)
+    }
+    const isOwner = steady.length + behind.length < owners.length
+    if (!isOwner || steady.length === 0 || behind.length > spare) return NO_NODES
+    counts.sparing++
+    const near = peers.near(steady)
+    const far = near.length === steady.length ? NO_NODES : steady.filter((owner) => !near.includes(owner))
+    return [...behind, ...far, ...rotated(near, id)].slice(0, spare)
+  }
+}
+
+/** Rotates the near owners, so that reads skip them in turn. Distant ones are skipped before them. */
+function rotated(nodes: readonly string[], by: number): string[] {
+  const from = by % nodes.length
+  return [...nodes.slice(from), ...nodes.slice(0, from)]
+}

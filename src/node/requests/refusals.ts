@@ -1,0 +1,57 @@
+/** Failures of requests that were refused before they began. */
+
+import { DOCUMENTS_NEED_UPGRADE } from '../../common/document-upgrade.js'
+import { resolveQuorum } from '../../protocol/coordinator/quorum.js'
+import type { Failure, QuorumChoice } from '../requests.js'
+
+export const OVERLOADED: Failure = { status: 'error', code: 'OVERLOADED' }
+
+/** These errors occur before a dot is minted, so nothing was written. */
+const NOT_BEGUN: readonly string[] = [
+  'OVERLOADED',
+  'NOT_READY',
+  'NOT_PASSED_ON',
+  'BAD_CONTEXT',
+  'BAD_PARAM',
+  'TOO_MANY_SIBLINGS',
+]
+
+export function isBegun(failure: Failure): boolean {
+  return failure.begun !== false && !NOT_BEGUN.includes(failure.code)
+}
+
+/** A forwarded request was checked against the sender's N. If the list here is shorter, it asks for all owners. */
+export function isOutOfRange(
+  choice: QuorumChoice | undefined,
+  { forwarded }: { readonly forwarded: boolean },
+  n: number,
+): boolean {
+  return !forwarded && resolveQuorum(choice, n) === undefined
+}
+
+export function outOfRange(name: string, n: number): Failure {
+  return {
+    status: 'error',
+    code: 'BAD_PARAM',
+    message: `${name} must be 1 to ${n}, or one, quorum or all${name === 'w' ? '; nothing was written' : ''}.`,
+    numbers: { n },
+  }
+}
+
+export function unreachable(needed: number, got: number, n: number): Failure {
+  const message = `A write needs ${needed} of ${n} nodes, and ${got} can be reached; nothing was written.`
+  return { status: 'error', code: 'QUORUM_UNMET', message, numbers: { needed, got, n } }
+}
+
+export const NO_EXPIRY: Failure = {
+  status: 'error',
+  code: 'BAD_PARAM',
+  message:
+    'Expiry and resolve: newest work once every member is upgraded, and one still runs an older build; nothing was written.',
+}
+
+export const NO_DOCUMENTS: Failure = {
+  status: 'error',
+  code: 'BAD_PARAM',
+  message: DOCUMENTS_NEED_UPGRADE,
+}

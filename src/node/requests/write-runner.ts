@@ -1,0 +1,192 @@
+/**
+ * Runs the writes that this node coordinates. It picks the state machine for the kind of write, and decides which
+ * copies must be durable and which owners are spare. Large writes and changes of documents queue first.
+ */
+
+import { limits } from '../../common/limits.js'
+import type { Clock } from '../../ports/clock.js'
+import type { Scheduler } from '../../ports/scheduler.js'
+import { quorum, quorumOf } from '../../protocol/coordinator/quorum.js'
+import {
+  DeleteMachine,
+  type FirstRead,
+  MakeRoomMachine,
+  ReplaceMachine,
+  TouchMachine,
+} from '../../protocol/coordinator/read-then-write.js'
+import {
+  type CoordinatedWrite,
+  FULL_OF_EXPIRED,
+  WriteMachine,
+  type WritePlan,
+} from '../../protocol/coordinator/write.js'
+import type { DurableBy, Placement, StateMachine } from '../../protocol/effects.js'
+import { type Membership, resolvesNewest } from '../../protocol/membership/membership.js'
+import type { Message } from '../../wire/messages.js'
+import type { MembershipService } from '../membership/membership-service.js'
+import type { Peers } from '../membership/peers.js'
+import type { Counts } from '../metrics.js'
+import type { Failure, Written } from '../requests.js'
+import type { Durability, StorageGuard } from '../storage/index.js'
+import { ChangeWriter } from './change-writer.js'
+import type { Conversations } from './conversations.js'
+import type { WriteDone } from './coordinated.js'
+import { LargeWriteQueue } from './large-write-queue.js'
+import type { PrunableFingerprints } from './prunable-fingerprints.js'
+import type { ReadReplicaSelector } from './read-replica-selector.js'
+import { OVERLOADED } from './refusals.js'
+import { type Spared, SpareOwners } from './spare-owners.js'
+
+export interface WriteRunnerDeps {
+  readonly clock: Clock
+  readonly scheduler: Scheduler
+  readonly membership: Membership
+  readonly peers: Peers
+  readonly conversations: Conversations
+  readonly counts: Pick<Counts, 'writesSparing' | 'writesHurried'>
+  readonly sparesOwners: boolean
+  readonly guard: StorageGuard
+  readonly durability: Durability
+  /** How many named changes a document remembers. */
+  readonly documentOperations: number
+  /** Services that are created after the runner. */
+  readonly node: {
+    readonly membershipService: MembershipService
+    readonly prunable: PrunableFingerprints
+  }
+  reply(to: string, message: Message): void
+}
+
+/** How often a put makes room among expired siblings. Others may fill it again while it reads. */
+const ROOM_ATTEMPTS = 4
+
+export class WriteRunner {
+  readonly largeWrites: LargeWriteQueue
+  readonly changes: ChangeWriter
+  readonly #deps: WriteRunnerDeps
+  readonly #spareOwners: SpareOwners
+
+  constructor(deps: WriteRunnerDeps, replicaSelector: ReadReplicaSelector) {
+    this.#deps = deps
+    const wireWith = (peer: string) => deps.node.membershipService.versions.wireWith(peer)
+    this.#spareOwners = new SpareOwners({ ...deps, self: deps.membership.self, wireWith })
+    this.largeWrites = new LargeWriteQueue(() => deps.clock.monotonicMs())
+    this.changes = new ChangeWriter(deps, {
+      replicaSelector,
+      durableBy: () => this.#durableBy,
+      flushOnAnswer: (done) => this.#flushOnAnswer(done),
+    })
+  }
+
+  /** Refuses queued writes that can no longer finish in time. */
+  tick(): void {
+    this.largeWrites.tick()
+    this.changes.tick()
+  }
+
+  run(write: CoordinatedWrite, needed: number, placement: Placement, done: WriteDone): void {
+    const { rowKey, w, value, deadlineMs, order } = write
+    if (order !== undefined) return this.changes.take({ write, order, done })
+    const bytes = value.length
+    if (bytes <= limits.largeValueBytes) return this.#begin(write, needed, placement, done)
+    this.largeWrites.take({
+      bytes,
+      deadlineMs,
+      begin: (ended) => {
+        // The key may have other owners by now.
+        const now = this.#deps.membership.ring.placementOf(rowKey)
+        this.#begin(write, quorumOf(w, now.owners.length), now, (outcome) => {
+          ended()
+          done(outcome)
+        })
+      },
+      refuse: () => done(OVERLOADED),
+    })
+  }
+
+  /** `attempt` counts the refusals for expired siblings so far. */
+  #begin(write: CoordinatedWrite, needed: number, placement: Placement, done: WriteDone, attempt = 0): void {
+    const { conversations, membership, clock } = this.#deps
+    write.prunable = this.#deps.node.prunable.at(write.wallMs)
+    const id = conversations.nextId()
+    const nowMs = clock.monotonicMs()
+    const spared = this.#spared(write, needed, placement, nowMs)
+    const plan: WritePlan = {
+      id,
+      self: membership.self,
+      placement,
+      needed,
+      durableBy: this.#durableBy,
+      spared,
+    }
+    const machine = this.#machineFor(write, plan, attempt)
+    const answer = this.#flushOnAnswer(done)
+    conversations.begin(machine, nowMs, (outcome) => {
+      spared?.answered()
+      if (outcome !== FULL_OF_EXPIRED || attempt === ROOM_ATTEMPTS) return answer(outcome)
+      const now = membership.ring.placementOf(write.rowKey)
+      this.#begin(write, quorumOf(write.w, now.owners.length), now, done, attempt + 1)
+    })
+  }
+
+  /** Under load, and in the buffered modes, writes share syncs anyway. */
+  #spared(
+    { value }: CoordinatedWrite,
+    needed: number,
+    placement: Placement,
+    nowMs: number,
+  ): Spared | undefined {
+    if (!this.#deps.sparesOwners) return undefined
+    const isLight = this.#deps.conversations.unanswered < limits.fewRequests
+    if (!isLight || this.#durableBy !== 'self' || value.length > limits.gatheredValueBytes) return undefined
+    return this.#spareOwners.of(placement, needed, nowMs)
+  }
+
+  /**
+   * With durability `memory`, the coordinator still flushes its copy at once (paper 6.1). The other owners batch rows
+   * for a few milliseconds.
+   */
+  #flushOnAnswer(done: WriteDone): WriteDone {
+    if (this.#deps.durability !== 'memory') return done
+    return (outcome) => {
+      this.#deps.guard.writeOut()
+      done(outcome)
+    }
+  }
+
+  /** All but a plain put read first. After a refusal for expired siblings it does too, to drop them. */
+  #machineFor(write: CoordinatedWrite, plan: WritePlan, attempt: number): StateMachine<Written | Failure> {
+    switch (write.kind) {
+      case 'put':
+        if (attempt === 0) return new WriteMachine(write, plan)
+        return new MakeRoomMachine(write, plan, this.#firstRead(write, plan, false))
+      case 'replace':
+        return new ReplaceMachine(write, plan, this.#firstRead(write, plan, true))
+      case 'delete':
+        return new DeleteMachine(write, plan, this.#firstRead(write, plan, write.context === undefined))
+      case 'touch':
+        return new TouchMachine(write, plan, this.#firstRead(write, plan, true))
+      case 'change':
+        throw new RangeError('changes of documents have a queue of their own')
+    }
+  }
+
+  /** `findsContext`: the read decides what is replaced, so it needs a majority even if W is less. */
+  #firstRead(
+    { rowKey }: CoordinatedWrite,
+    { needed, placement }: WritePlan,
+    findsContext: boolean,
+  ): FirstRead {
+    const majority = quorum(placement.owners.length)
+    const r = findsContext ? majority : Math.min(needed, majority)
+    const newest = resolvesNewest(this.#deps.membership, rowKey)
+    return { r, readChoice: r === majority ? 'quorum' : r, newest }
+  }
+
+  get #durableBy(): DurableBy {
+    const { durability, membership } = this.#deps
+    if (durability === 'memory') return 'nobody'
+    if (durability !== 'buffered') return 'self'
+    return membership.ring.members.length > 1 ? 'another' : 'nobody'
+  }
+}

@@ -1,0 +1,62 @@
+/** What can be done to a row. Operations wait in the key's queue (key-queues.ts). */
+
+import type { Expiry } from '../../wire/messages.js'
+import type { LocalFault, WriteFields } from '../effects.js'
+
+export interface KeyWrite {
+  readonly kind: 'write'
+  readonly conversation: number
+  readonly write: WriteFields
+  readonly context: Uint8Array
+}
+
+export interface KeyMerge {
+  readonly kind: 'merge'
+  /** The local state machine that waits for the result, or 0. */
+  readonly conversation: number
+  /** The peer that waits for an answer to `messageId`, or ''. */
+  readonly peer: string
+  readonly messageId: number
+  readonly object: Uint8Array
+  /** The row was exchanged with enough other owners: it is complete again. */
+  readonly completes?: boolean
+  /** Wait for the disk in every durability mode. `Replica` handles this; the queue ignores it. */
+  readonly durable?: boolean
+  /** For an atomic key. It takes the result in place of a conversation or peer. */
+  readonly vote?: PendingVote
+}
+
+/** A row as a merge found it. `known` is false if it was unreadable. */
+export interface RowBefore {
+  readonly object: Uint8Array | undefined
+  readonly known: boolean
+  readonly incomplete: boolean
+}
+
+export interface PendingVote {
+  /** It only promises a ballot, so the key's state stays as it is. */
+  readonly isPromise: boolean
+  /** The queue sets it when it applies the merge. */
+  before: RowBefore | undefined
+  done(fault: LocalFault | 'refused' | undefined): void
+}
+
+/**
+ * Drops the row if its object still has this digest. All members have agreed that the versions it covers cannot come
+ * back. If the row has a live value, only obsolete entries of its version vector are pruned.
+ */
+export interface KeyDrop {
+  readonly kind: 'drop'
+  /** The object's digest, 16 bytes. */
+  readonly digest: Uint8Array
+  /** Identifies the caller that waits. */
+  readonly ticket: number
+  /** This node does not own the key and all owners have this state, so live values are dropped too. */
+  readonly isElsewhere?: boolean
+  /** Drop only these expired values. Their dots stay in the version vector. */
+  readonly expiry?: Expiry | undefined
+  /** Its commit may wait a moment for a client's, and share that sync. `Replica` handles this. */
+  readonly mayWait?: boolean
+}
+
+export type KeyOperation = KeyWrite | KeyMerge | KeyDrop
