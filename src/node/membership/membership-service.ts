@@ -1,13 +1,10 @@
 /**
  * Runs the membership protocol on a node: saves each state before it is adopted, gossips it, and keeps connections to
  * all members.
- *
- * Below the service are the small jobs that follow the member list: waiting for members at startup, dialling seeds,
- * registering this member's processes, and negotiating wire and storage versions.
  */
 
 import type { RefusedNode } from '../../common/cluster-json.js'
-import { coreName, hostName, isCoreName } from '../../common/core-names.js'
+import { hostName, isCoreName } from '../../common/core-names.js'
 import { limits } from '../../common/limits.js'
 import type { Audit } from '../../ports/audit.js'
 import type { Clock } from '../../ports/clock.js'
@@ -17,46 +14,27 @@ import type { Random } from '../../ports/random.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import type { BucketProperties } from '../../protocol/membership/buckets.js'
 import type { Membership, MembershipEffect } from '../../protocol/membership/membership.js'
-import { placeholderFacts, removalMessage } from '../../protocol/membership/replacement.js'
+import { removalMessage } from '../../protocol/membership/replacement.js'
 import { Sponsor, type SponsorView } from '../../protocol/membership/sponsor.js'
 import {
   type ClusterState,
-  departed,
   type MemberFacts,
-  nextChange,
   presentMembers,
   removed,
-  withChange,
-  withFacts,
 } from '../../protocol/membership/state.js'
-import { hostOf } from '../../protocol/membership/table.js'
-import {
-  asFacts,
-  isIncompatibleNode,
-  readableByAll,
-  speaksOf,
-  type VersionsInUse,
-  versionsInUse,
-} from '../../protocol/membership/versions.js'
 import type { JoinAnswer, Message } from '../../wire/messages.js'
-import {
-  FIRST,
-  highestCommon,
-  SPEAKS,
-  type SupportedVersions,
-  WIRE_OF_CORE_ADDRESSES,
-  WIRE_OF_DELTA_GOSSIP,
-  WIRE_OF_DOCUMENTS,
-  WIRE_OF_EXPIRY,
-} from '../../wire/versions.js'
+import { FIRST, SPEAKS, type SupportedVersions, WIRE_OF_DELTA_GOSSIP } from '../../wire/versions.js'
 import type { StartFailure } from '../options.js'
-import { encodeIdentity, RECORDS } from '../records.js'
+import { RECORDS } from '../records.js'
 import type { Replica } from '../replica/replica.js'
 import type { Outbox } from '../requests/outbox.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
 import { MembershipChanges } from './changes.js'
+import { OwnCores } from './own-cores.js'
 import type { Peers } from './peers.js'
+import { SeedDialer } from './seed-dialer.js'
+import { VersionNegotiation } from './version-negotiation.js'
 
 const PERSIST_AGAIN_MS = 500
 /** A node that has left exits after this time if a peer knows that it left. Otherwise it waits again. */
@@ -399,294 +377,4 @@ export function randomSample<T>(
     left[at] = one
     return one
   })
-}
-
-/**
- * Holds writes back until enough members have joined: the number that the operator asked for and, for
- * a limited time, all founders.
- */
-export class StartupMembers {
-  readonly #clock: Clock
-  readonly #membership: Membership
-  readonly #wanted: number
-  readonly #founders: number
-  readonly #untilMs: number
-
-  /** `founders`: how many nodes have just bootstrapped together. 1 for an older cluster or a sole founder. */
-  constructor(clock: Clock, membership: Membership, wanted = 1, founders = 1) {
-    this.#clock = clock
-    this.#membership = membership
-    this.#wanted = wanted
-    this.#founders = founders
-    this.#untilMs = clock.monotonicMs() + limits.awaitFoundersMs
-  }
-
-  get awaitedMembers(): number {
-    const isOver = this.#founders === 1 || this.#clock.monotonicMs() >= this.#untilMs
-    return isOver ? this.#wanted : Math.max(this.#wanted, this.#founders)
-  }
-
-  get isTooSmall(): boolean {
-    return this.#membership.ring.hosts < this.awaitedMembers
-  }
-}
-
-interface SeedDialerDeps {
-  readonly network: Pick<Network, 'dial' | 'undial'>
-  readonly membership: Membership
-  readonly peers: { isConnected(id: string): boolean }
-  readonly addresses: readonly string[]
-  /** How long a member must be missing before seeds are dialled. 0 means never. */
-  readonly afterMs: number | undefined
-}
-
-/**
- * Dials the `--join` addresses while a member is missing. If addresses change during a network partition,
- * the two sides cannot find each other again (paper 4.8.2). One member that answers at a seed address reunites them.
- * The handshake refuses nodes of other clusters.
- */
-export class SeedDialer {
-  readonly #deps: SeedDialerDeps
-  readonly #afterMs: number
-  readonly #dialled = new Set<string>()
-  /** Undefined while all members are connected. */
-  #missingSinceMs: number | undefined
-
-  constructor(deps: SeedDialerDeps) {
-    this.#deps = deps
-    this.#afterMs = deps.afterMs ?? limits.seedsAfterMs
-  }
-
-  tick(nowMs: number): void {
-    const { membership, peers, addresses } = this.#deps
-    if (addresses.length === 0 || this.#afterMs === 0) return
-    const { state, self, own } = membership
-    const others = presentMembers(state).filter(({ id }) => id !== self)
-    if (others.every(({ id }) => peers.isConnected(id))) return this.#undialAll()
-    this.#missingSinceMs ??= nowMs
-    if (nowMs - this.#missingSinceMs < this.#afterMs) return
-    for (const address of addresses) if (address !== own.peerAddress) this.#dial(address)
-  }
-
-  #dial(address: string): void {
-    if (this.#dialled.has(address)) return
-    this.#dialled.add(address)
-    this.#deps.network.dial(address)
-  }
-
-  #undialAll(): void {
-    this.#missingSinceMs = undefined
-    for (const address of this.#dialled) this.#deps.network.undial(address)
-    this.#dialled.clear()
-  }
-}
-
-interface OwnCoresDeps {
-  /** The number of processes. Undefined keeps the present number. */
-  readonly wanted: number | undefined
-  /** Called with the names of all extra processes whenever they change. */
-  onChanged(names: readonly string[]): void
-  readonly membership: Membership
-  readonly clock: Pick<Clock, 'wallMs'>
-  readonly log: Pick<Log, 'info' | 'warn'>
-  wireInUse(): number
-  newId(): string
-  offer(state: ClusterState): void
-}
-
-/**
- * Keeps this member's number of processes as configured. It records the number and reserves a place for each
- * extra process, which then joins under that name.
- */
-class OwnCores {
-  readonly #deps: OwnCoresDeps
-  #hasWarned = false
-  #lookedAt: ClusterState | undefined
-  #names: readonly string[] = []
-
-  constructor(deps: OwnCoresDeps) {
-    this.#deps = deps
-  }
-
-  tick(): void {
-    this.#reportChanges()
-    const { wanted, membership, wireInUse } = this.#deps
-    if (wanted === undefined || !membership.confirmed || membership.isAdopting) return
-    const { self, state, ring } = membership
-    const { hosts, cores } = ring.table
-    if (!hosts.includes(self) || departed(state).has(self)) return
-    const further = cores.of(self).slice(1)
-    if (further.length + 1 === wanted) return
-    if (wireInUse() >= WIRE_OF_CORE_ADDRESSES) this.#record(further, wanted)
-    else this.#warn()
-  }
-
-  /** The list includes processes that are leaving and still have partitions to transfer. */
-  #reportChanges(): void {
-    const { membership, onChanged } = this.#deps
-    const { state, self } = membership
-    if (state === this.#lookedAt) return
-    this.#lookedAt = state
-    const cores = presentMembers(state).filter(({ id }) => id !== self && hostOf(state, id) === self)
-    const names = [...new Set(cores.map(({ name }) => name))].sort()
-    if (names.join() === this.#names.join()) return
-    this.#names = names
-    onChanged(names)
-  }
-
-  #record(before: readonly string[], wanted: number): void {
-    const { membership, clock, log, newId, offer } = this.#deps
-    const { self, state, own } = membership
-    const kept = before.slice(0, wanted - 1)
-    const added: MemberFacts[] = []
-    while (kept.length + added.length < wanted - 1)
-      added.push(placeholderFacts(newId(), coreName(own.name, kept.length + added.length + 2)))
-    const cores = [...kept, ...added.map(({ id }) => id)]
-    log.info('cores-changed', { before: before.length + 1, now: wanted })
-    const act = { kind: 'cores', member: self, weight: 1, zone: '', cores } as const
-    const changed = withChange(state, nextChange(state, self, act, clock.wallMs()))
-    offer(added.reduce(withFacts, changed))
-  }
-
-  #warn(): void {
-    if (this.#hasWarned) return
-    this.#hasWarned = true
-    const reason =
-      'a member runs a version without support for --cores; upgrade it, and this node uses more cores'
-    this.#deps.log.warn('cores-wait', { reason })
-  }
-}
-
-interface VersionNegotiationDeps {
-  readonly clock: Pick<Clock, 'monotonicMs'>
-  readonly log: Log
-  readonly guard: StorageGuard
-  readonly membership: Membership
-  readonly peers: Peers
-  readonly speaks: SupportedVersions
-  /** Gossips the versions that this node supports from now on. */
-  describe(speaks: SupportedVersions): void
-  fatal(failure: StartFailure): void
-}
-
-interface Refused extends RefusedNode {
-  readonly atMs: number
-}
-
-/** Tracks the wire and storage versions in use, and the nodes refused for their version or cluster. */
-export class VersionNegotiation {
-  readonly #deps: VersionNegotiationDeps
-  #inUse: VersionsInUse
-  /** A storage version that all members could read and that this directory has not recorded yet. */
-  #next = 0
-  #writing = false
-  #wasHeard = false
-  /** By node id, the latest last. */
-  readonly #refused = new Map<string, Refused>()
-
-  constructor(deps: VersionNegotiationDeps) {
-    this.#deps = deps
-    this.#inUse = versionsInUse(deps.membership.state, this.#own)
-  }
-
-  get inUse(): VersionsInUse {
-    return this.#inUse
-  }
-
-  get hasDocuments(): boolean {
-    return this.#inUse.wire >= WIRE_OF_DOCUMENTS
-  }
-
-  /** True if all members hide and remove expired values. */
-  get hasExpiry(): boolean {
-    return this.#inUse.wire >= WIRE_OF_EXPIRY
-  }
-
-  get #own(): SupportedVersions {
-    return speaksOf(this.#deps.membership.own)
-  }
-
-  /** The wire version for this peer: the cluster's, or a lower one if the peer has just been downgraded. */
-  wireTowards(peer: string): number {
-    return Math.min(this.#inUse.wire, this.wireWith(peer))
-  }
-
-  /** The highest wire version that both ends support, for messages that involve no third node. */
-  wireWith(peer: string): number {
-    const hello = this.#deps.peers.helloOf(peer)
-    if (hello === undefined) return this.#own.wire.min
-    const theirs = { min: hello.wireMin, max: hello.wireMax }
-    return highestCommon(this.#own.wire, theirs) ?? this.#own.wire.min
-  }
-
-  adopted(): void {
-    const { membership, log } = this.#deps
-    const before = this.#inUse
-    const now = versionsInUse(membership.state, this.#own, before)
-    this.#next = readableByAll(membership.state, this.#own)
-    if (now.wire === before.wire && now.storage === before.storage) return
-    this.#inUse = now
-    log.info('versions-in-use', { wire: now.wire, storage: now.storage })
-  }
-
-  peerUp(hello: Hello): void {
-    if (hello.clusterId !== '') this.#wasHeard = true
-    this.#refused.delete(hello.nodeId)
-  }
-
-  /** Records the next storage version once all other members are connected and can read it. */
-  tick(): void {
-    const { membership, peers, guard } = this.#deps
-    const version = this.#next
-    if (version <= this.#own.storage.min || this.#writing || !membership.confirmed) return
-    const others = presentMembers(membership.state).filter(({ id }) => id !== membership.self)
-    if (!others.every(({ id }) => (peers.helloOf(id)?.storageMax ?? 0) >= version)) return
-    this.#writing = true
-    const { own, self } = membership
-    const identity = { nodeId: self, name: own.name, bootBase: own.boot - guard.boot, storage: version }
-    guard.write([{ type: 'system', name: RECORDS.identity, value: encodeIdentity(identity) }], (fault) => {
-      this.#writing = false
-      if (fault === undefined) this.#recorded(version)
-    })
-  }
-
-  #recorded(version: number): void {
-    const { log, speaks, describe } = this.#deps
-    log.info('storage-version-recorded', { storage: version })
-    const advertised = asFacts(speaks, version).speaks
-    if (advertised !== undefined) describe(advertised)
-  }
-
-  /** Notes a refused connection with a node that knows the secret. */
-  refused(hello: Hello, why: RefusedNode['why'], reason: string): void {
-    const { nodeId: id, name, peerAddress, build } = hello
-    this.#refused.delete(id)
-    this.#refused.set(id, {
-      id,
-      name,
-      peerAddress,
-      build,
-      why,
-      reason,
-      atMs: this.#deps.clock.monotonicMs(),
-    })
-    const [oldest] = this.#refused.keys()
-    if (this.#refused.size > limits.refusedNodes && oldest !== undefined) this.#refused.delete(oldest)
-    if (why === 'no-common-version') this.#exitIfIncompatible(reason)
-  }
-
-  /** The nodes refused in the last few minutes. */
-  get refusedNodes(): readonly RefusedNode[] {
-    const sinceMs = this.#deps.clock.monotonicMs() - limits.refusedNodeMs
-    return [...this.#refused.values()].filter(({ atMs }) => atMs >= sinceMs)
-  }
-
-  #exitIfIncompatible(reason: string): void {
-    const { membership, fatal } = this.#deps
-    const others = presentMembers(membership.state).filter(({ id }) => id !== membership.self)
-    const refusing = others.filter(({ id }) => this.#refused.get(id)?.why === 'no-common-version')
-    if (!isIncompatibleNode(others.length, refusing.length, this.#wasHeard)) return
-    const message = `Most members of the cluster and this node have no version in common. ${reason}. Its data directory is untouched: start it with a build that they can talk to.`
-    fatal({ kind: 'fault', message })
-  }
 }

@@ -352,7 +352,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     rare: true,
     patches: [
       {
-        file: 'src/node/membership/membership-service.js',
+        file: 'src/node/membership/seed-dialer.js',
         find: 'addresses.length === 0 || this.#afterMs === 0',
         replace: 'true',
       },
