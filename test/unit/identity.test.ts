@@ -1,6 +1,12 @@
 /** The rules that tell a member from its clone, case by case. */
 import test from 'ava'
 import type { Hello, PeerView } from '../../src/common/hello.js'
+import {
+  HANDSHAKE_CASES,
+  type Handshake,
+  type HandshakeCaseName,
+  handshakeCase,
+} from '../../src/protocol/membership/handshake-cases.js'
 import { type IdentityEffect, IdentityGuard } from '../../src/protocol/membership/identity.js'
 import { Membership } from '../../src/protocol/membership/membership.js'
 import { SeenClusters } from '../../src/protocol/membership/seen-clusters.js'
@@ -37,8 +43,12 @@ function helloOf(member: number, more: Partial<Hello> = {}, view: Partial<PeerVi
   }
 }
 
-/** n1 of three members, just restarted. */
-function restarted(own: Partial<MemberFacts> = {}, earlier: readonly Start[] = []) {
+/** n1 of three members, just restarted. `gone`: further members, which it has removed. */
+function restarted(
+  own: Partial<MemberFacts> = {},
+  earlier: readonly Start[] = [],
+  gone: readonly number[] = [],
+) {
   const join = (member: number) =>
     ({
       stamp: member,
@@ -51,8 +61,11 @@ function restarted(own: Partial<MemberFacts> = {}, earlier: readonly Start[] = [
     }) as const
   const state: ClusterState = {
     birth: { clusterId: CLUSTER, n: 3, partitions: 8, bornMs: 0 },
-    changes: [1, 2, 3].map(join),
-    facts: [1, 2, 3].map((member) => factsOf(member)),
+    changes: [
+      ...[1, 2, 3, ...gone].map(join),
+      ...gone.map((member) => ({ ...join(member), stamp: 10 + member, kind: 'remove' }) as const),
+    ],
+    facts: [1, 2, 3, ...gone].map((member) => factsOf(member)),
     buckets: [],
   }
   const linked = new Map<string, Hello>()
@@ -90,6 +103,113 @@ function restarted(own: Partial<MemberFacts> = {}, earlier: readonly Start[] = [
 }
 
 const LATER = { boot: 9, session: 'f'.repeat(16) }
+
+const UNRECORDED = { boot: 1, session: 'e'.repeat(16) }
+const MOVED = { peerAddress: 'new:2' }
+
+interface Example {
+  readonly hello: Hello
+  readonly isDialled?: true
+  readonly before?: (n1: ReturnType<typeof restarted>) => void
+  readonly links?: true
+  readonly effects?: readonly IdentityEffect['kind'][]
+  /** The objection that keeps n1 from serving afterwards. */
+  readonly doubt?: string
+}
+
+/** Where it can, an example also fits the kinds below its own, so that a change of their order fails here. */
+const EXAMPLES: Record<HandshakeCaseName, Example> = {
+  'a removed node that goes on serving': { hello: helloOf(5, {}, { claim: 'removed' }), effects: ['split'] },
+  'a removed node that calls': {
+    before: (n1) => n1.link(helloOf(5, { boot: 2 })),
+    hello: helloOf(5, {}, LATER),
+    links: true,
+  },
+  'a removed node that was probed': { hello: helloOf(5), isDialled: true },
+  'a second process of a member': {
+    before: (n1) => n1.link(helloOf(2)),
+    hello: helloOf(2, { boot: 2 }, { claim: 'removed' }),
+    effects: ['challenge'],
+  },
+  'a dialled member that has removed this node': {
+    hello: helloOf(2, { boot: 0 }, { claim: 'removed' }),
+    isDialled: true,
+    doubt: 'removed',
+  },
+  'a caller that has removed this node': { hello: helloOf(2, {}, { claim: 'removed' }) },
+  'an old copy with a majority of its own': {
+    hello: helloOf(2, { boot: 0 }, { ...LATER, isApart: true }),
+    effects: ['split'],
+  },
+  'an old copy': { hello: helloOf(2, { boot: 0 }, LATER), isDialled: true },
+  'an objector that is believed': { hello: helloOf(2, {}, LATER), isDialled: true, doubt: 'later' },
+  'a calling objector of another cluster': {
+    before: (n1) => {
+      n1.link(helloOf(3))
+      n1.after(HEAR_MS)
+    },
+    hello: helloOf(2, {}, LATER),
+    effects: ['split'],
+  },
+  'a calling objector': { hello: helloOf(2, {}, LATER) },
+  'an unverified caller that cannot be dialled': {
+    before: (n1) => n1.guard.unreachable(idOf(2)),
+    hello: helloOf(2, MOVED, UNRECORDED),
+    effects: ['unverified'],
+  },
+  'an unverified caller': { hello: helloOf(4, {}, UNRECORDED) },
+  'an unknown node that may belong to copies': { hello: helloOf(4, {}, { boot: 0 }), isDialled: true },
+  'a new member': { hello: helloOf(4), links: true },
+  'a member that calls from a new address': { hello: helloOf(2, MOVED) },
+  'a member': { hello: helloOf(2), links: true },
+}
+
+for (const name of Object.values(HANDSHAKE_CASES).flatMap(Object.keys))
+  test(`handshake with ${name}`, (t) => {
+    const {
+      hello,
+      isDialled = false,
+      before,
+      links = false,
+      effects = [],
+      doubt,
+    } = EXAMPLES[name as HandshakeCaseName]
+    const n1 = restarted({}, [], [5])
+    before?.(n1)
+    t.is(n1.guard.caseOf(hello, isDialled, n1.world.nowMs).name, name)
+    t.is(n1.admits(hello, isDialled), links)
+    t.deepEqual(
+      n1.world.out.map(({ kind }) => kind),
+      [...effects],
+    )
+    t.is<string | undefined, string | undefined>(n1.guard.doubt?.claim, doubt)
+  })
+
+test('exactly one case fits every handshake', (t) => {
+  const reached = new Set<string>()
+  for (let bits = 0; bits < 1 << 18; bits++) {
+    let at = 2
+    const bit = () => ((bits >> at++) & 1) === 1
+    const peer: Handshake = {
+      knownAddress: (['none', 'untried', 'linked', 'failed'] as const)[bits & 3]!,
+      isDialled: bit(),
+      isMember: bit(),
+      isRemoved: bit(),
+      isEstablished: bit(),
+      isSecondProcess: bit(),
+      isEarlierStart: bit(),
+      hasMoved: bit(),
+      saysRemoved: bit(),
+      saysApart: bit(),
+      saysUnknown: bit(),
+      objects: bit(),
+      knowsUnrecordedStart: bit(),
+      here: { isEstablished: bit(), hadCompany: bit(), heedsCallers: bit(), copiesCall: bit() },
+    }
+    reached.add(handshakeCase(peer).name)
+  }
+  t.deepEqual([...reached].sort(), Object.keys(EXAMPLES).sort())
+})
 
 test('a second process is called a clone only when the first has answered since', (t) => {
   const n1 = restarted()

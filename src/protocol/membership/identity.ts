@@ -20,10 +20,13 @@
  *    process refutes it with a higher count, as in SWIM. The clone recognises the session that it displaced, and ends.
  * 5. Two nodes that have removed each other never link: merging their states would end one side.
  * 6. A peer that knows a start which is missing from this directory's record is linked only if this node has dialled it.
+ *
+ * handshake-cases.ts lists what is done with each kind of hello. This file keeps what is remembered between them.
  */
 
 import type { Hello, PeerView } from '../../common/hello.js'
 import { limits } from '../../common/limits.js'
+import { type Handshake, type HandshakeCase, handshakeCase } from './handshake-cases.js'
 import type { Membership } from './membership.js'
 import { turnoutOf } from './removal-vote.js'
 import {
@@ -159,36 +162,72 @@ export class IdentityGuard {
 
   /** Whether to link with a process of this cluster's id. `isDialled`: this node has dialled it. */
   admits(hello: Hello, isDialled: boolean, nowMs: number, out: IdentityEffect[]): boolean {
-    const { nodeId: id, view } = hello
-    const { latest, state } = this.#membership
-    const facts = factsOf(latest, id)
     this.#establish(nowMs)
-    if (removed(state).includes(id)) return this.#admitsRemoved(hello, isDialled, nowMs, out)
-    if (this.#refusesClone(hello, facts, nowMs, out)) return false
-    if (view?.claim === 'removed') return isDialled && this.#acceptsRemoval(hello, nowMs, out)
-    const { boot, session } = hello
-    if (facts !== undefined && session !== undefined && isOtherLaterStart(facts, { boot, session })) {
-      if (hello.isEstablished && view?.isApart) out.push({ kind: 'split', hello, cause: 'copy' })
-      return false
+    const { reaction, hasNoObjection } = this.caseOf(hello, isDialled, nowMs)
+    const { nodeId: id, view } = hello
+    if (hasNoObjection && isDialled) this.#objections.delete(id)
+    if (hasNoObjection && view !== undefined && !this.#isEstablished) this.#displace(view.session)
+    switch (reaction) {
+      case 'link':
+        return true
+      case 'link-after-wait':
+        return nowMs - this.#callerOf(hello, nowMs).firstMs >= this.#hearMs
+      case 'link-unless-outvoted':
+        return this.#acceptsRemoval(hello, nowMs, out)
+      case 'refuse':
+        break
+      case 'challenge-first-process':
+        this.#challenge(hello, nowMs, out)
+        break
+      case 'note-objection':
+        this.#object(hello, claimOf(hello), view!.boot, nowMs, out)
+        break
+      case 'report-split':
+        this.#reportSplit(hello, nowMs, out)
+        break
+      case 'report-unverified':
+        out.push({ kind: 'unverified', hello })
+        break
+      default:
+        reaction satisfies never
     }
-    if (view !== undefined && (view.claim !== 'none' || this.#isForeign(view))) {
-      const claim = view.claim === 'none' ? 'later' : view.claim
-      if (isDialled || this.#heedsCallers(nowMs)) this.#object(hello, claim, view.boot, nowMs, out)
-      else if (hello.isEstablished && (this.#isEstablished || !this.#hadCompany()))
-        out.push(splitBy(hello, claim))
-      return false
-    }
-    if (!isDialled && view !== undefined && this.#isUnrecorded(view) && this.#hadCompany()) {
-      const isMoved = hello.peerAddress !== facts?.peerAddress
-      if (isMoved && this.#unreachable.has(id)) out.push({ kind: 'unverified', hello })
-      return false
-    }
-    if (isDialled) this.#objections.delete(id)
-    if (view !== undefined && !this.#isEstablished) this.#displace(view.session)
-    // An unknown node may have joined the other cluster, if it does not know this one either, or while copies call.
-    // A real new member is heard of by gossip.
-    if (facts === undefined) return view?.boot !== 0 && nowMs - this.#cloneRefusedMs > OBJECTION_MS
-    return isDialled || !this.#awaitsKnownAddress(hello, facts, nowMs)
+    return false
+  }
+
+  /** The row of `HANDSHAKE_CASES` that applies. Changes nothing. */
+  caseOf(hello: Hello, isDialled: boolean, nowMs: number): HandshakeCase {
+    const { nodeId: id, boot, session, view } = hello
+    const facts = factsOf(this.#membership.latest, id)
+    const isKnownClone = this.#callers.get(startName(hello))?.isClone === true && facts?.session !== session
+    return handshakeCase({
+      isDialled,
+      isMember: facts !== undefined,
+      isRemoved: removed(this.#membership.state).includes(id),
+      isEstablished: hello.isEstablished === true,
+      isSecondProcess: isKnownClone || this.#holderInsteadOf(hello) !== undefined,
+      isEarlierStart:
+        facts !== undefined && session !== undefined && isOtherLaterStart(facts, { boot, session }),
+      hasMoved: hello.peerAddress !== facts?.peerAddress,
+      knownAddress: this.#knownAddressOf(facts),
+      saysRemoved: view?.claim === 'removed',
+      saysApart: view?.isApart === true,
+      saysUnknown: view?.boot === 0,
+      objects: view !== undefined && (view.claim !== 'none' || this.#isForeign(view)),
+      knowsUnrecordedStart: view !== undefined && this.#isUnrecorded(view),
+      here: {
+        isEstablished: this.#isEstablished,
+        hadCompany: this.#hadCompany(),
+        heedsCallers: this.#heedsCallers(nowMs),
+        copiesCall: nowMs - this.#cloneRefusedMs <= OBJECTION_MS,
+      },
+    })
+  }
+
+  #knownAddressOf(facts: MemberFacts | undefined): Handshake['knownAddress'] {
+    if (facts === undefined) return 'none'
+    if (this.#unreachable.has(facts.id)) return 'failed'
+    if (isAwaited(facts)) return 'none'
+    return this.#links.helloOf(facts.id) === undefined ? 'untried' : 'linked'
   }
 
   /** A copy from before the first join knows no address to dial. Nor does a node that has lost its membership. */
@@ -218,13 +257,10 @@ export class IdentityGuard {
     return this.#earlier.every((start) => start.session !== session)
   }
 
-  /** A removed node gets a link when it calls, so that it learns of its removal. */
-  #admitsRemoved(hello: Hello, isDialled: boolean, nowMs: number, out: IdentityEffect[]): boolean {
-    const isMutual = hello.view?.claim === 'removed'
-    if (!isMutual && hello.view?.isApart !== true) return !isDialled
-    if (isMutual) this.#mutualRemovalMs = nowMs
-    out.push({ kind: 'split', hello, cause: 'removal' })
-    return false
+  #reportSplit(hello: Hello, nowMs: number, out: IdentityEffect[]): void {
+    const isRemoved = removed(this.#membership.state).includes(hello.nodeId)
+    if (isRemoved && hello.view?.claim === 'removed') this.#mutualRemovalMs = nowMs
+    out.push({ kind: 'split', hello, cause: isRemoved ? 'removal' : 'copy' })
   }
 
   /** True if this node links with a member that has removed it, and so learns of it and ends. */
@@ -239,10 +275,9 @@ export class IdentityGuard {
     return nowMs - firstMs >= this.#hearMs || (!hasRemoved && this.#hasTriedAll())
   }
 
-  #refusesClone(hello: Hello, facts: MemberFacts | undefined, nowMs: number, out: IdentityEffect[]): boolean {
+  /** A second process is called a clone once the first has answered a ping that was sent after the second called. */
+  #challenge(hello: Hello, nowMs: number, out: IdentityEffect[]): void {
     const holder = this.#holderInsteadOf(hello)
-    const isKnownClone = this.#callers.get(startName(hello))?.isClone === true
-    if (holder === undefined && (!isKnownClone || facts?.session === hello.session)) return false
     const caller = this.#callerOf(hello, nowMs)
     if (holder !== undefined && !caller.isClone) {
       if (caller.challenge?.holder !== holder) caller.challenge = { holder, number: ++this.#challenges }
@@ -250,10 +285,9 @@ export class IdentityGuard {
       caller.isClone = this.#links.challengeAnswered(hello.nodeId) >= number
       if (!caller.isClone) out.push({ kind: 'challenge', peer: hello.nodeId, number })
     }
-    if (!caller.isClone) return true
+    if (!caller.isClone) return
     this.#cloneRefusedMs = nowMs
     out.push(hello.view?.isApart ? { kind: 'split', hello, cause: 'copy' } : { kind: 'clone-refused', hello })
-    return true
   }
 
   /** The linked process of the same member, if it is another one. */
@@ -261,12 +295,6 @@ export class IdentityGuard {
     const holder = this.#links.helloOf(hello.nodeId)
     const isOther = holder !== undefined && holder.clusterId !== '' && startName(holder) !== startName(hello)
     return isOther ? holder : undefined
-  }
-
-  #awaitsKnownAddress(hello: Hello, facts: MemberFacts, nowMs: number): boolean {
-    if (hello.peerAddress === facts.peerAddress || isAwaited(facts)) return false
-    if (this.#unreachable.has(hello.nodeId) || this.#links.helloOf(hello.nodeId) !== undefined) return false
-    return nowMs - this.#callerOf(hello, nowMs).firstMs < this.#hearMs
   }
 
   #callerOf(hello: Hello, nowMs: number): Caller {
@@ -401,6 +429,11 @@ export class IdentityGuard {
       this.#links.helloOf(id) !== undefined || this.#unreachable.has(id) || this.#objections.has(id)
     return presentMembers(state).every((facts) => facts.id === self || isAwaited(facts) || isTried(facts.id))
   }
+}
+
+/** The objection in a hello that has one. */
+function claimOf({ view }: Hello): Objection['claim'] {
+  return view === undefined || view.claim === 'none' ? 'later' : view.claim
 }
 
 function splitBy(hello: Hello, claim: Objection['claim']): IdentityEffect {

@@ -50,8 +50,8 @@ export const IDENTITY_CANARIES: readonly Canary[] = [
   canary(
     'clone-takes-the-link',
     'A second process of a member replaces the link of the first.',
-    'if (this.#refusesClone(hello, facts, nowMs, out))',
-    'if (false)',
+    'isSecondProcess: isKnownClone || this.#holderInsteadOf(hello) !== undefined',
+    'isSecondProcess: false',
     { clones: 'beside' },
   ),
   // A start from another directory is also missing from the record, so both checks have to go.
@@ -67,8 +67,8 @@ export const IDENTITY_CANARIES: readonly Canary[] = [
   canary(
     'halves-link-again',
     'Halves that have removed each other exchange their states.',
-    'if (removed(state).includes(id))',
-    'if (removed(state).includes(id)) return true; else if (false)',
+    'switch (reaction) {',
+    "switch (removed(this.#membership.state).includes(id) ? 'link' : reaction) {",
     { clones: 'beside' },
   ),
 ]
