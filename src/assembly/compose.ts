@@ -96,7 +96,6 @@ export async function composeNode(
     lastChanceMs: config.lastChanceMs ?? 0,
     ...(config.n !== undefined && { n: config.n }),
     ...(config.partitions !== undefined && { partitions: config.partitions }),
-    hearMembersMs: limits.hearMembersMs,
     durability: config.durability,
     freeSpaceFloorBytes: floorBytes,
     cacheBytes,
@@ -104,10 +103,6 @@ export async function composeNode(
     tombstoneBytes: shares.tombstoneBytes,
     transfers: config.transfers,
     ...(config.transferRate !== undefined && { transferRate: share(config.transferRate) }),
-    reapHistory: true,
-    resumesChangeLog: true,
-    tokens: true,
-    keepsIncidents: true,
     exposure: exposure(config),
     build: VERSION,
   }

@@ -306,12 +306,12 @@ export class RotundaNode implements Database {
   }
 
   get tokenBook(): TokenSet {
-    return this.#running?.tokens?.book ?? NO_TOKENS
+    return this.#running?.tokens.book ?? NO_TOKENS
   }
 
   changeToken(request: TokenChange, done: (outcome: TokenChanged | Failure) => void): void {
     const running = this.#serving()
-    if (running?.tokens === undefined) return done(this.#notReady)
+    if (running === undefined) return done(this.#notReady)
     running.enter()
     running.tokens.change(request, done)
   }
@@ -475,7 +475,7 @@ export class RotundaNode implements Database {
         addresses,
         unfit: startup.whyCannotFound(report),
         knownIn: this.#knownIn,
-        hearMs: this.#options.hearMembersMs ?? 0,
+        hearMs: limits.hearMembersMs,
         lastChanceMs: this.#options.lastChanceMs ?? 0,
         begin: () => startup.found(nodeId, report),
         accepted: (answer, storageInUse) => startup.joined(answer, storageInUse, report),
@@ -505,7 +505,7 @@ export class RotundaNode implements Database {
       this.#joiner = undefined
       this.#started = started
       this.#running = running
-      this.#awaitPeersUntilMs = this.#ports.clock.monotonicMs() + (this.#options.hearMembersMs ?? 0)
+      this.#awaitPeersUntilMs = this.#ports.clock.monotonicMs() + limits.hearMembersMs
       running.begin()
       this.#startDone()
     })

@@ -58,14 +58,12 @@ export interface NodeOptions {
   readonly place?: ReplacedMember
   /** How long to wait after a warning that this replacement loses data. Default 0. */
   readonly lastChanceMs?: number
-  /** How long a member must be missing before the seeds are dialled; 0 = never. Default `limits.seedsAfterMs`. */
+  /** How long a member must be missing before the seeds are dialled. Default `limits.seedsAfterMs`. */
   readonly seedsAfterMs?: number
   /** The number of processes for this member. Default: unchanged. */
   readonly cores?: number
   /** Clients' writes are held back while the cluster has fewer members. */
   readonly awaitMembers?: number
-  /** How long nodes that have not answered yet are waited for: before serving, joining or giving way. Default 0. */
-  readonly hearMembersMs?: number
   /** Approximate interval of anti-entropy between two replicas; 0 = this node starts no exchange. */
   readonly exchangeEveryMs?: number
   /**
@@ -85,8 +83,6 @@ export interface NodeOptions {
   readonly atomicAllLead?: boolean
   /** An expired value stays on the disks this long; default `limits.expiryGraceMs`. */
   readonly expiryGraceMs?: number
-  /** Expired values wait for every member and every hint, as they do below wire version 11. */
-  readonly expiryAsksAll?: boolean
   /** How many version vector entries without a surviving version are tolerated. Default `limits.unusedEntries`. */
   readonly unusedEntries?: number
   /** How many named changes a document remembers. Default `limits.documentOperations`. */
@@ -95,14 +91,6 @@ export interface NodeOptions {
   readonly pruneAfterMs?: number
   /** How long all members must be up before fingerprints are pruned. Default `limits.prunableAfterMs`. */
   readonly prunableAfterMs?: number
-  /** Keeps a history of tombstone GC, to tell whether a backup would bring back deleted values. Default: false. */
-  readonly reapHistory?: boolean
-  /** Stores API tokens and shares them with other members. Default: false. */
-  readonly tokens?: boolean
-  /** Keeps records of its own restarts and of lost partitions, for the doctor. Default: false. */
-  readonly keepsIncidents?: boolean
-  /** Keeps what it can of the change log across restarts, so that watches need no restart. Default: false. */
-  readonly resumesChangeLog?: boolean
   /** Memory for the keys of recent commits. Default `limits.changeLogBytes`. */
   readonly changeLogBytes?: number
   /** Keys that may wait for the client of a watch. Default `limits.watchQueueKeys`. */
@@ -122,8 +110,6 @@ export interface NodeOptions {
   readonly inlineObjectBytes?: number
   /** An owner that has been up this long is no more likely to be behind than others. Default `limits.steadyMs`. */
   readonly steadyMs?: number
-  /** False in recorded seeds of the simulator: every owner stores a write at once (requests/spare-owners.ts). */
-  readonly sparesOwners?: boolean
   /** Capacity for hints. Default `limits.hintBytes`. */
   readonly hintBytes?: number
   /** Memory for the keys of tombstones that are known; default `limits.tombstoneBytes`. */
@@ -166,23 +152,17 @@ export type RunningOptions = Pick<
   | 'atomicRestMs'
   | 'atomicAllLead'
   | 'expiryGraceMs'
-  | 'expiryAsksAll'
   | 'inlineObjectBytes'
   | 'steadyMs'
-  | 'sparesOwners'
   | 'unusedEntries'
   | 'documentOperations'
   | 'pruneAfterMs'
   | 'prunableAfterMs'
   | 'speaks'
-  | 'tokens'
-  | 'keepsIncidents'
   | 'changeLogBytes'
-  | 'resumesChangeLog'
   | 'watchQueueKeys'
   | 'watchPageKeys'
   | 'watchPageBytes'
   | 'join'
   | 'seedsAfterMs'
-  | 'hearMembersMs'
 >

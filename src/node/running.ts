@@ -70,8 +70,7 @@ export class RunningNode implements NodeServices {
   readonly listing: Listing
   readonly bucketNames: BucketNames
   readonly buckets: BucketSettings
-  /** Undefined if API tokens are off. */
-  readonly tokens: TokenService | undefined
+  readonly tokens: TokenService
   readonly backups: Backups
   readonly atomicKeys: AtomicKeys
   readonly membershipService: MembershipService
@@ -169,7 +168,6 @@ export class RunningNode implements NodeServices {
       trees,
       fatal,
       starts: started.starts,
-      hearMembersMs: options.hearMembersMs,
       challenge: (peer, number) => {
         this.#peerMonitor.challenge(peer, number)
         wake()
@@ -191,9 +189,17 @@ export class RunningNode implements NodeServices {
       wireInUse,
       wireWith,
     })
-    this.tokens = options.tokens
-      ? new TokenService({ clock, log, guard, peers, membership, outbox, wake, wireWith, wireInUse })
-      : undefined
+    this.tokens = new TokenService({
+      clock,
+      log,
+      guard,
+      peers,
+      membership,
+      outbox,
+      wake,
+      wireWith,
+      wireInUse,
+    })
     const adoptions = new Adoptions({ clock, membership, wireWith, reply })
     const raiseFloor = (floor: number) => {
       const raised = withFloor(membership.latest, membership.self, floor)
@@ -222,10 +228,8 @@ export class RunningNode implements NodeServices {
     const { durability } = options
     this.atomicAvailability = new AtomicAvailability({ clock, membership, peers, durability, wireWith, send })
     this.losses = new LossRegister({ log, guard, membership, peers, send, wireWith })
-    if (options.keepsIncidents) {
-      this.restarts.recordStart(started.report)
-      this.losses.load()
-    }
+    this.restarts.recordStart(started.report)
+    this.losses.load()
     const afterMs = options.prunableAfterMs ?? limits.prunableAfterMs
     this.prunable = new PrunableFingerprints({ membership, peers, afterMs, wireInUse })
     const hintReplay = new HintReplay({
@@ -317,7 +321,7 @@ export class RunningNode implements NodeServices {
       begun: history,
       raiseFloor,
       hasExpiry,
-      hasRemovals: () => options.expiryAsksAll !== true && wireInUse() >= WIRE_OF_REMOVALS,
+      hasRemovals: () => wireInUse() >= WIRE_OF_REMOVALS,
     })
     const { tombstoneGc } = this
     this.expiryBacklog = new ExpiryBacklog({
@@ -363,7 +367,7 @@ export class RunningNode implements NodeServices {
       this.listing,
       this.bucketNames,
       this.buckets,
-      ...(this.tokens === undefined ? [] : [this.tokens]),
+      this.tokens,
       this.clientOutcomes,
       this.replicaAnswers,
       this.restarts,
@@ -412,7 +416,7 @@ export class RunningNode implements NodeServices {
     this.atomicKeys.tick(Number.POSITIVE_INFINITY)
     this.buckets.tick(Number.POSITIVE_INFINITY)
     this.bucketNames.tick(Number.POSITIVE_INFINITY)
-    this.tokens?.tick(Number.POSITIVE_INFINITY)
+    this.tokens.tick(Number.POSITIVE_INFINITY)
     this.losses.tick(Number.POSITIVE_INFINITY)
     this.membershipService.changes.expire(Number.POSITIVE_INFINITY)
     this.stop()

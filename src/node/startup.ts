@@ -54,7 +54,7 @@ export interface Started {
   /** Where tombstones of earlier starts may be. */
   readonly unseen: UnseenRanges
   /** Undefined where none is kept. */
-  readonly history: GcHistory | undefined
+  readonly history: GcHistory
   /** The change log that an earlier run has saved. */
   readonly changeLog: Uint8Array | undefined
   readonly logHistory: Uint8Array | undefined
@@ -143,9 +143,11 @@ export class Startup {
       RECORDS.rebuild,
       RECORDS.trees,
       RECORDS.tombstones,
+      RECORDS.gcHistory,
+      RECORDS.gcHistoryBuckets,
+      RECORDS.changeLog,
+      RECORDS.logHistory,
     ]
-    if (this.#options.reapHistory) names.push(RECORDS.gcHistory, RECORDS.gcHistoryBuckets)
-    if (this.#options.resumesChangeLog) names.push(RECORDS.changeLog, RECORDS.logHistory)
     if (this.#remembersStarts) names.push(RECORDS.starts)
     const next = (): void => {
       const name = names[this.#records.size]
@@ -285,7 +287,7 @@ export class Startup {
       after: [],
     } as const
     const session = this.#hex(8)
-    if (this.#options.reapHistory) this.#history = new GcHistory(this.#hex(8), true, report.boot)
+    this.#history = new GcHistory(this.#hex(8), true, report.boot)
     const facts = this.#facts(identity, report, session, false)
     const state = {
       birth: { clusterId: this.#hex(16), n, partitions, bornMs },
@@ -311,7 +313,7 @@ export class Startup {
     const forgotOthers = alone && report.lost !== 'nothing' && report.shared
     const lost = report.lost !== 'nothing' && (!alone || forgotOthers)
     const own = this.#facts(identity, report, session, before?.incomplete === true || lost)
-    if (this.#options.reapHistory) this.#history ??= new GcHistory(this.#hex(8), false, report.boot)
+    const history = this.#history ?? new GcHistory(this.#hex(8), false, report.boot)
     if (lost) this.#ports.log.warn('rebuilding', { reason: `the directory lost ${report.lost}` })
     const { partitions } = tableOf(state.birth, state.changes)
     const starts = [...decodeStarts(this.#records.get(RECORDS.starts)), own].slice(-limits.startsRemembered)
@@ -332,7 +334,7 @@ export class Startup {
         indexHasGaps: saysIndexHasGaps(treesRecord),
         trees,
         unseen: UnseenRanges.resume(this.#records.get(RECORDS.tombstones), report),
-        history: this.#history,
+        history,
         changeLog: this.#readable(RECORDS.changeLog),
         logHistory: this.#readable(RECORDS.logHistory),
         isStandalone: this.#isStandalone,

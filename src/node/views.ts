@@ -78,7 +78,7 @@ export function clusterView(running: RunningNode, condition: () => Condition): C
     get move() {
       return transfers.progress((peer) => peers.isUp(peer))
     },
-    reapHistory: history && {
+    reapHistory: {
       history: history.name,
       rounds: history.rounds,
       fromFoundation: history.fromFoundation,

@@ -23,7 +23,7 @@ export interface SupportedVersions {
 /**
  * The wire versions. *Pairwise* features need only the two nodes involved; *cluster-wide* ones wait for all members.
  *
- * - 2: delta gossip (messages 27 and 28) instead of whole states; `all` in a forwarded request is 255.
+ * - 2: that of the first release.
  * - 3: requests for another member are proxied to it (messages 56 to 58). Pairwise.
  * - 4: a forwarded put may replace what its coordinator reads. Pairwise.
  * - 5: fingerprints of operations, in contexts (pairwise) and in versions (cluster-wide).
@@ -42,9 +42,7 @@ export interface SupportedVersions {
  *   A write tells an owner that its quorum can do without it (message 18). Pairwise.
  * - 13: that of 0.3.0.
  */
-export const SPEAKS: SupportedVersions = { wire: { min: 1, max: 13 }, storage: { min: 1, max: 1 } }
-
-export const WIRE_OF_DELTA_GOSSIP = 2
+export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 13 }, storage: { min: 1, max: 1 } }
 
 export const WIRE_OF_MEMBER_PROXY = 3
 
@@ -107,8 +105,8 @@ export const WIRE_OF_DOCUMENTS = 12
 /** From this wire version on a `replicaWrite` can be `spare`. */
 export const WIRE_OF_SPARE_OWNERS = 12
 
-/** Assumed for a member that has announced no versions. */
-export const FIRST: SupportedVersions = { wire: { min: 1, max: 1 }, storage: { min: 1, max: 1 } }
+/** The versions of the first release. Assumed for a member that has announced none. */
+export const FIRST: SupportedVersions = { wire: { min: 2, max: 2 }, storage: { min: 1, max: 1 } }
 
 /** The ranges as fields of a Hello. */
 export function announced({ wire, storage }: SupportedVersions) {

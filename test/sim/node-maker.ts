@@ -32,17 +32,15 @@ export function makeNode(config: Config): NodeMaker {
       hintBytes: config.hintBytes,
       inlineObjectBytes,
       steadyMs: config.steadyMs,
-      sparesOwners: config.sparesOwners,
       exchangeEveryMs: config.exchangeEveryMs,
       gcEveryMs: config.gcEveryMs,
       gcAfterMs: config.gcAfterMs,
       unusedEntries: config.unusedEntries,
       documentOperations: config.documentOperations,
       pruneAfterMs: config.gcAfterMs,
-      ...(config.sessions ? { expiryGraceMs: EXPIRY_GRACE_MS, expiryAsksAll: !config.leavesOut } : {}),
+      ...(config.sessions ? { expiryGraceMs: EXPIRY_GRACE_MS } : {}),
       ...(config.atomicClients > 0 ? { expiryGraceMs: EXPIRY_GRACE_MS, atomicRestMs: config.gcAfterMs } : {}),
       ...(config.allLead ? { atomicAllLead: true } : {}),
-      resumesChangeLog: config.watchers + config.atomicWatchers > 0,
       changeLogBytes: config.changeLogBytes,
       watchQueueKeys: config.watchQueueKeys,
       watchPageKeys: config.watchPageKeys,
@@ -55,9 +53,7 @@ export function makeNode(config: Config): NodeMaker {
         (config.mixed && builds.chance(0.6))
           ? SPEAKS
           : FIRST,
-      ...(isPresent ? { hearMembersMs: limits.hearMembersMs } : {}),
       prunableAfterMs: config.prunableAfterMs,
-      ...(config.backups > 0 ? { reapHistory: true } : {}),
-      seedsAfterMs: config.mixed || config.islands || isPresent ? SEEDS_AFTER_MS : 0,
+      seedsAfterMs: SEEDS_AFTER_MS,
     })
 }

@@ -84,7 +84,6 @@ class GossipPair {
 
   constructor(...states: readonly ClusterState[]) {
     this.nodes = states.map((state, at) => new Membership(state, state.facts[at]!))
-    for (const node of this.nodes) node.supportsDeltas = () => true
   }
 
   run(from: Membership, step: (out: MembershipEffect[]) => void): void {
@@ -235,23 +234,21 @@ test('a later life of this node is noticed in news, too; and one that knows none
   t.true(again.confirmed)
 })
 
-for (const hasDeltas of [true, false])
-  test(`a node that has left waits until a member that stays knows it (${hasDeltas ? 'deltas' : 'whole states'})`, (t) => {
-    const afterLeaving = (...numbers: number[]) =>
-      withMoves(clusterOf(3), { ...movesOf(clusterOf(3)), left: numbers.map(idOf) })
-    const mayExit = (...states: ClusterState[]) => {
-      const talk = new GossipPair(...states)
-      const [one, other] = talk.nodes as [Membership, Membership]
-      for (const node of talk.nodes) node.supportsDeltas = () => hasDeltas
-      for (const [from, to] of [[one, other] as const, [other, one] as const]) {
-        talk.run(from, (out) => from.greet(to.self, out))
-        talk.converge()
-      }
-      return talk.nodes.map((node) => node.isKnownToHaveLeft)
+test('a node that has left waits until a member that stays knows it', (t) => {
+  const afterLeaving = (...numbers: number[]) =>
+    withMoves(clusterOf(3), { ...movesOf(clusterOf(3)), left: numbers.map(idOf) })
+  const mayExit = (...states: ClusterState[]) => {
+    const talk = new GossipPair(...states)
+    const [one, other] = talk.nodes as [Membership, Membership]
+    for (const [from, to] of [[one, other] as const, [other, one] as const]) {
+      talk.run(from, (out) => from.greet(to.self, out))
+      talk.converge()
     }
-    t.deepEqual(mayExit(afterLeaving(1), afterLeaving()), [true, false])
-    t.deepEqual(mayExit(afterLeaving(1), afterLeaving(2)), [false, false])
-  })
+    return talk.nodes.map((node) => node.isKnownToHaveLeft)
+  }
+  t.deepEqual(mayExit(afterLeaving(1), afterLeaving()), [true, false])
+  t.deepEqual(mayExit(afterLeaving(1), afterLeaving(2)), [false, false])
+})
 
 test('news survive their encoding; any other bytes are a typed error', (t) => {
   const base = clusterOf(6)

@@ -31,7 +31,7 @@ function joinerOf(addresses: readonly string[], knownIn?: string) {
 function callOf(peerAddress: string, clusterId: string): Hello {
   return {
     ...{ nodeId: 'b'.repeat(32), clusterId, name: 'b', peerAddress, boot: 1, incarnation: '', build: '' },
-    ...{ wireMin: 1, wireMax: 1, storageMin: 1, storageMax: 1 },
+    ...{ wireMin: 2, wireMax: 2, storageMin: 1, storageMax: 1 },
   }
 }
 

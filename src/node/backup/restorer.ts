@@ -45,7 +45,7 @@ export interface RestorerDeps {
   readonly coordinator: Coordinator
   readonly governor: Pick<Governor, 'take'>
   readonly atomicKeys: Pick<AtomicKeys, 'advanceFloor'>
-  history(): GcHistory | undefined
+  history(): GcHistory
 }
 
 type Done = (outcome: Restored | Failure) => void
@@ -142,7 +142,7 @@ export class Restorer {
 
   #row(row: CopiedRow, request: RestoreRequest, done: (outcome: RowOutcome) => void): void {
     const history = this.#deps.history()
-    const isFree = request.allowReaped || history?.hasGone(row.rowKey, history.since(request.mark)) === false
+    const isFree = request.allowReaped || !history.hasGone(row.rowKey, history.since(request.mark))
     if (isFree) this.#write(row, request, row.object, done)
     else this.#readFirst(row, request, done)
   }

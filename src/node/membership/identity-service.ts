@@ -47,7 +47,6 @@ interface IdentityServiceDeps {
   readonly peers: Peers
   readonly trees: Trees
   readonly starts: readonly Start[]
-  readonly hearMembersMs: number | undefined
   challenge(peer: string, number: number): void
   /** Takes this boot count. A clone may have acknowledged writes as this member, so the replica is refilled. */
   reclaim(boot: number): void
@@ -69,8 +68,8 @@ export class IdentityService implements Service {
 
   constructor(deps: IdentityServiceDeps) {
     this.#deps = deps
-    const { membership, peers, starts, hearMembersMs = 0, clock } = deps
-    this.#guard = new IdentityGuard(membership, peers, starts, hearMembersMs, clock.monotonicMs())
+    const { membership, peers, starts, clock } = deps
+    this.#guard = new IdentityGuard(membership, peers, starts, limits.hearMembersMs, clock.monotonicMs())
     this.#findRemoved()
   }
 

@@ -23,7 +23,7 @@ import {
   removed,
 } from '../../protocol/membership/state.js'
 import type { JoinAnswer, Message } from '../../wire/messages.js'
-import { FIRST, SPEAKS, type SupportedVersions, WIRE_OF_DELTA_GOSSIP } from '../../wire/versions.js'
+import { FIRST, SPEAKS, type SupportedVersions } from '../../wire/versions.js'
 import type { StartFailure } from '../options.js'
 import { RECORDS } from '../records.js'
 import type { Replica } from '../replica/replica.js'
@@ -101,7 +101,6 @@ export class MembershipService implements Service {
     })
     const { speaks = SPEAKS, seeds: addresses, seedsAfterMs: afterMs } = deps
     this.#seeds = new SeedDialer({ network, membership, peers, addresses, afterMs })
-    membership.supportsDeltas = (peer) => this.versions.wireTowards(peer) >= WIRE_OF_DELTA_GOSSIP
     const describe = (now: SupportedVersions) => this.describeSelf({ speaks: now })
     this.versions = new VersionNegotiation({ clock, log, guard, membership, peers, speaks, describe, fatal })
     const wireInUse = () => this.versions.inUse.wire
@@ -258,7 +257,7 @@ export class MembershipService implements Service {
         if (effect.message.type === 'joinAnswer') this.#answered(effect.message)
         return
       case 'spread':
-        this.#spread(effect.state, effect.news)
+        this.#spread(effect.news)
         return
       case 'overtaken':
         this.#deps.overtaken(effect.from, effect.rival)
@@ -280,11 +279,9 @@ export class MembershipService implements Service {
     audit?.record({ act: 'join', by: { secret: true }, from: null, what, outcome: 'done' })
   }
 
-  #spread(state: Message, news: () => Message): void {
-    const { outbox, peers, random, membership } = this.#deps
-    for (const peer of peers.ids) if (!membership.supportsDeltas(peer)) outbox.post(peer, 'control', state)
-    const others = peers.ids.filter((peer) => membership.supportsDeltas(peer))
-    const partners = randomSample(others, limits.gossipPartners, random)
+  #spread(news: () => Message): void {
+    const { outbox, peers, random } = this.#deps
+    const partners = randomSample(peers.ids, limits.gossipPartners, random)
     if (partners.length === 0) return
     const message = news()
     for (const peer of partners) outbox.post(peer, 'control', message)

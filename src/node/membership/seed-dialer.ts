@@ -14,7 +14,7 @@ interface SeedDialerDeps {
   readonly membership: Membership
   readonly peers: { isConnected(id: string): boolean }
   readonly addresses: readonly string[]
-  /** How long a member must be missing before seeds are dialled. 0 means never. */
+  /** How long a member must be missing before seeds are dialled. */
   readonly afterMs: number | undefined
 }
 
@@ -32,7 +32,7 @@ export class SeedDialer {
 
   tick(nowMs: number): void {
     const { membership, peers, addresses } = this.#deps
-    if (addresses.length === 0 || this.#afterMs === 0) return
+    if (addresses.length === 0) return
     const { state, self, own } = membership
     const others = presentMembers(state).filter(({ id }) => id !== self)
     if (others.every(({ id }) => peers.isConnected(id))) return this.#undialAll()

@@ -74,11 +74,6 @@ export class VersionNegotiation {
     return speaksOf(this.#deps.membership.own)
   }
 
-  /** The wire version for this peer: the cluster's, or a lower one if the peer has just been downgraded. */
-  wireTowards(peer: string): number {
-    return Math.min(this.#inUse.wire, this.wireWith(peer))
-  }
-
   /** The highest wire version that both ends support, for messages that involve no third node. */
   wireWith(peer: string): number {
     const hello = this.#deps.peers.helloOf(peer)

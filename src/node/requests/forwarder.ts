@@ -51,14 +51,14 @@ export class Forwarder {
 
   read(read: CoordinatedRead, placement: Placement, done: ReadDone, fallback: Fallback): void {
     const { rowKey, sloppy, deadlineMs } = read
-    const r = this.#forwardedChoice(read.r, placement)
+    const r = forwardedChoice(read.r)
     const body = { type: 'forwardRead', r, strict: !sloppy, rowKey } as const
     this.#forward(body, placement, '', deadlineMs, done, fallback)
   }
 
   write(write: CoordinatedWrite, placement: Placement, done: WriteDone, fallback: Fallback): void {
     const context = write.context && this.contextFor(placement.owners, write.context)
-    const body = forwardBody(write, context, this.#forwardedChoice(write.w, placement))
+    const body = forwardBody(write, context, forwardedChoice(write.w))
     this.#forward(body, placement, write.preferred, write.deadlineMs, done, fallback)
   }
 
@@ -66,12 +66,6 @@ export class Forwarder {
   writeDone(from: string, { outcome }: ForwardWriteDone): void {
     if (outcome.status === 'error' && outcome.code === 'NOT_READY' && !outcome.begun)
       this.#deps.peers.turnedAway(from, this.#deps.clock.monotonicMs())
-  }
-
-  #forwardedChoice(choice: QuorumChoice | undefined, placement: Placement): number {
-    const { membership } = this.#deps
-    const { self } = membership
-    return forwardedChoice(choice, placement, (owner) => owner === self || membership.supportsDeltas(owner))
   }
 
   /** True if each of the nodes that is up speaks this wire version. */
@@ -137,18 +131,12 @@ const ALL = 255
 
 /**
  * Encodes R or W for a forwarded request. `quorum` and `all` stay symbolic, because the receiver may know another N
- * and resolves them for each owner list. If an owner does not understand `all` yet, it is sent as the length of the
- * longest list known here.
+ * and resolves them for each owner list.
  */
-export function forwardedChoice(
-  choice: QuorumChoice | undefined,
-  { owners, others }: Placement,
-  understandsAll: (owner: string) => boolean,
-): number {
+export function forwardedChoice(choice: QuorumChoice | undefined): number {
   if (choice === undefined || choice === 'quorum') return 0
   if (choice === 'one') return 1
-  if (choice === 'all' && owners.every(understandsAll)) return ALL
-  return choice === 'all' ? Math.max(owners.length, ...(others ?? []).map(({ length }) => length)) : choice
+  return choice === 'all' ? ALL : choice
 }
 
 /** The inverse of `forwardedChoice`. */

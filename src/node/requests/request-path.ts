@@ -171,7 +171,6 @@ export class RequestPath {
       node,
       reply,
       steadyMs,
-      sparesOwners: options.sparesOwners ?? true,
       durability: options.durability,
       documentOperations: options.documentOperations ?? limits.documentOperations,
     })

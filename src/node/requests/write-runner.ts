@@ -44,7 +44,6 @@ export interface WriteRunnerDeps {
   readonly peers: Peers
   readonly conversations: Conversations
   readonly counts: Pick<Counts, 'writesSparing' | 'writesHurried'>
-  readonly sparesOwners: boolean
   readonly guard: StorageGuard
   readonly durability: Durability
   /** How many named changes a document remembers. */
@@ -136,7 +135,6 @@ export class WriteRunner {
     placement: Placement,
     nowMs: number,
   ): Spared | undefined {
-    if (!this.#deps.sparesOwners) return undefined
     const isLight = this.#deps.conversations.unanswered < limits.fewRequests
     if (!isLight || this.#durableBy !== 'self' || value.length > limits.gatheredValueBytes) return undefined
     return this.#spareOwners.of(placement, needed, nowMs)

@@ -40,7 +40,7 @@ export interface GcResponderDeps {
   /** True if a watch on this node remembers a state of the key, which it would merge with later ones. */
   isRemembered(rowKey: Uint8Array): boolean
   /** The record of keys that this node has confirmed; undefined if it keeps none. */
-  history(): GcHistory | undefined
+  history(): GcHistory
   now(): number
   /** The most rows to drop in one commit. */
   batchKeys(): number
@@ -106,7 +106,7 @@ export class GcResponder {
       const { expiry, skipsHistory } = found!.keys[index]!
       return expiry === undefined && !skipsHistory
     })
-    if (history === undefined || confirmedKeys.length === 0) {
+    if (confirmedKeys.length === 0) {
       this.#answer(from, id, clean)
       return
     }

@@ -73,8 +73,8 @@ export interface TombstoneGcDeps
   hasExpiry(): boolean
   /** True if all members understand `removalAsk`. */
   hasRemovals(): boolean
-  /** The GC history at start; undefined if this node keeps none. */
-  readonly begun: GcHistory | undefined
+  /** The GC history at start. */
+  readonly begun: GcHistory
   perform(effect: Extract<Effect, { kind: 'send' }>): void
 }
 
@@ -126,7 +126,7 @@ export class TombstoneGc implements Service {
   #stoppedBy: readonly StoppedBy[] = []
   #expiryStoppedBy: readonly ExpiryStoppedBy[] = []
   readonly #blockers: RecentBlockers<StoppedBy>
-  #history: GcHistory | undefined
+  #history: GcHistory
 
   constructor(deps: TombstoneGcDeps) {
     this.#deps = deps
@@ -148,11 +148,11 @@ export class TombstoneGc implements Service {
       history: () => this.#history,
       flush: (without, done) => this.#flushAll({ without, done }),
     })
-    if (this.#history !== undefined) this.#responder.saveHistory(this.#history, () => {})
+    this.#responder.saveHistory(this.#history, () => {})
   }
 
-  /** The record of keys that this node has confirmed; undefined if it keeps none. */
-  get history(): GcHistory | undefined {
+  /** The record of keys that this node has confirmed. */
+  get history(): GcHistory {
     return this.#history
   }
 
@@ -160,7 +160,7 @@ export class TombstoneGc implements Service {
   reopened({ lost }: ReopenReport): void {
     const { replica, random } = this.#deps
     replica.tombstones.restart()
-    if (this.#history === undefined || lost === 'nothing') return
+    if (lost === 'nothing') return
     const { boot } = this.#history
     this.#history = new GcHistory(Buffer.from(random.bytes(8)).toString('hex'), false, boot)
     this.#responder.saveHistory(this.#history, () => {})

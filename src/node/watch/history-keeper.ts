@@ -16,8 +16,6 @@ import type { StorageGuard } from '../storage/index.js'
 export interface HistoryKeeperDeps {
   readonly guard: StorageGuard
   readonly membership: Membership
-  /** False if the next start will not read the record. */
-  readonly resumesChangeLog: boolean
 }
 
 const RETRY_MS = 10_000
@@ -62,8 +60,8 @@ export class HistoryKeeper {
   }
 
   tick(nowMs: number): void {
-    const { guard, membership, resumesChangeLog } = this.#deps
-    const isOfUse = resumesChangeLog && membership.ring.members.length > 1
+    const { guard, membership } = this.#deps
+    const isOfUse = membership.ring.members.length > 1
     if (nowMs < this.#saveDueMs || !isOfUse || guard.state !== 'open') return
     this.#saveDueMs = Number.POSITIVE_INFINITY
     const value = encodeHistory({ ...this.#history, boot: guard.boot })

@@ -26,17 +26,13 @@ export function watchServices(
     watchPageBytes = limits.watchPageBytes,
     watchPageKeys = limits.watchPageKeys,
     watchQueueKeys = limits.watchQueueKeys,
-    resumesChangeLog = false,
   }: RunningOptions,
 ): { readonly publisher: Publisher; readonly watchReads: QuorumReads; readonly watches: Watches } {
   const { conversations, coordinator, replica, outbox, perform, reply } = requests
   const speaks = (member: string, wire: number) => member === node.membership.self || wireWith(member) >= wire
   const hasWatches = (member: string) => speaks(member, WIRE_OF_WATCHES)
   const deps = { ...node, conversations, coordinator, replica, outbox, perform, reply, speaks, hasWatches }
-  const publisher = new Publisher(
-    { ...deps, changeLogBytes, watchPageKeys, inlineObjectBytes, resumesChangeLog },
-    started,
-  )
+  const publisher = new Publisher({ ...deps, changeLogBytes, watchPageKeys, inlineObjectBytes }, started)
   replica.onCommitted = (commits) => publisher.committed(commits)
   const reads: QuorumReads = new QuorumReads({ ...deps, watchPageBytes, hasRoom: () => watches.hasRoom })
   const lacksHistory = (member: string) => hasWatches(member) && !speaks(member, WIRE_OF_LOG_GAPS)

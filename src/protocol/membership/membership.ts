@@ -3,7 +3,7 @@
  *
  * A state is first persisted, then adopted, then gossiped, so a node never acts on a state that is not on its disk.
  * Every second the node compares digests with one random peer. It sends a change at once as a delta to a few peers,
- * which pass it on (gossip.ts). Peers on wire version 1 know no deltas, and all get the whole state.
+ * which pass it on (gossip.ts).
  */
 
 import { limits } from '../../common/limits.js'
@@ -48,8 +48,8 @@ export type MembershipEffect =
   /** A new state has taken effect. `ringChanged`: the placement differs. */
   | { readonly kind: 'adopted'; readonly ringChanged: boolean }
   | { readonly kind: 'tell'; readonly to: string; readonly message: Message }
-  /** Gossip the adopted state: `news` to a few peers that support deltas, `state` to all that do not. */
-  | { readonly kind: 'spread'; readonly state: Message; readonly news: () => Message }
+  /** Gossip what is new in the adopted state to a few peers. */
+  | { readonly kind: 'spread'; readonly news: () => Message }
   /** A peer knows a later start of this member (identity.ts). Its message was not merged. */
   | { readonly kind: 'overtaken'; readonly from: string; readonly rival: MemberFacts }
   /** A peer has confirmed that it knows no later boot of this node. */
@@ -57,7 +57,6 @@ export type MembershipEffect =
 
 export class Membership {
   readonly self: string
-  supportsDeltas: (peer: string) => boolean = () => false
   #adopted: ClusterState
   #ring: Ring
   #buckets: ReadonlyMap<string, BucketProperties>
@@ -176,7 +175,7 @@ export class Membership {
     this.#heard.own(this.#encoded, this.#adopted)
     const ringChanged = before.high !== this.#ring.digest.high || before.low !== this.#ring.digest.low
     out.push({ kind: 'adopted', ringChanged })
-    out.push({ kind: 'spread', state: this.#stateMessage(false), news: () => deltaMessage(rumour(old, now)) })
+    out.push({ kind: 'spread', news: () => deltaMessage(rumour(old, now)) })
     this.#persistNext(out)
   }
 
@@ -211,8 +210,7 @@ export class Membership {
     if (message.type === 'gossipDigest') {
       const same = Buffer.compare(message.digest, this.#digest) === 0
       if (same) this.#peerKnowsNothingLater(from, this.#adopted, out)
-      else if (this.supportsDeltas(from)) this.#ask(from, out)
-      else out.push({ kind: 'tell', to: from, message: this.#stateMessage(false) })
+      else this.#ask(from, out)
     } else if (message.type === 'gossipState') this.learn(from, message.state, message.final, out)
     else if (message.type === 'gossipSummary') this.#compare(from, decodeSummary(message.summary), out)
     else if (message.type === 'gossipNews') this.#hear(from, message, out)
@@ -266,7 +264,7 @@ export class Membership {
     const news = !heard.isKnown && this.offer(theirs, out)
     heard.isKnown = true
     if (!final && !news && this.#theyLack(heard))
-      out.push({ kind: 'tell', to: from, message: this.#stateMessage(true) })
+      out.push({ kind: 'tell', to: from, message: this.#stateMessage() })
     return news
   }
 
@@ -274,7 +272,7 @@ export class Membership {
   compareWith(from: string, bytes: Uint8Array, out: MembershipEffect[]): void {
     this.learn(from, bytes, true, out)
     if (this.#theyLack(this.#heard.of(bytes)))
-      out.push({ kind: 'tell', to: from, message: this.#stateMessage(true) })
+      out.push({ kind: 'tell', to: from, message: this.#stateMessage() })
   }
 
   /** True if the peer's state lacks part of the adopted one. */
@@ -307,8 +305,8 @@ export class Membership {
     if (left?.includes(this.self) && !left.includes(peer)) this.#isKnownToHaveLeft = true
   }
 
-  #stateMessage(final: boolean): Message {
-    return { type: 'gossipState', id: 0, final, state: this.#encoded }
+  #stateMessage(): Message {
+    return { type: 'gossipState', id: 0, final: true, state: this.#encoded }
   }
 
   #persistNext(out: MembershipEffect[]): void {

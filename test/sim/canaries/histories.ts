@@ -59,8 +59,8 @@ export const HISTORY_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/node/startup.js',
-        find: 'this.#history ??= new GcHistory(this.#hex(8), false, report.boot)',
-        replace: 'this.#history ??= new GcHistory(this.#hex(8), true, report.boot)',
+        find: 'this.#history ?? new GcHistory(this.#hex(8), false, report.boot)',
+        replace: 'this.#history ?? new GcHistory(this.#hex(8), true, report.boot)',
       },
     ],
   },

@@ -353,7 +353,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/node/membership/seed-dialer.js',
-        find: 'addresses.length === 0 || this.#afterMs === 0',
+        find: 'addresses.length === 0',
         replace: 'true',
       },
     ],
