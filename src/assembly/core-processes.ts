@@ -3,6 +3,7 @@
  * worker is restarted after a delay. One that has transferred its partitions exits, and its directory is set aside.
  * The primary process accepts all connections and hands them off.
  */
+import { backoffMs } from '../common/backoff.js'
 import { type ChildProcess, fork } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import type { Socket } from 'node:net'
@@ -61,7 +62,8 @@ interface Core {
   child: ChildProcess | undefined
   handoff: HandoffChannel | undefined
   startedMs: number
-  pauseMs: number
+  /** Since it last ran for long. */
+  restarts: number
   timer: NodeJS.Timeout | undefined
   state: 'away' | Extract<CoreMessage, string>
   /** The pending request for its metrics. */
@@ -162,7 +164,7 @@ export class CoreProcesses {
       child: undefined,
       handoff: undefined,
       startedMs: 0,
-      pauseMs: INITIAL_BACKOFF_MS,
+      restarts: 0,
       timer: undefined,
       state: 'away',
       metrics: undefined,
@@ -205,10 +207,10 @@ export class CoreProcesses {
     if (this.#isStopping) return
     // The member may have been given another process under the name of one that left.
     if (hasLeft) return this.want(this.#wanted)
-    if (performance.now() - core.startedMs > STABLE_UPTIME_MS) core.pauseMs = INITIAL_BACKOFF_MS
-    this.#deps.log.warn('core-ended', { core: name, how, againInMs: core.pauseMs })
-    core.timer = setTimeout(() => this.#start(name, core), core.pauseMs)
-    core.pauseMs = Math.min(MAX_BACKOFF_MS, 2 * core.pauseMs)
+    if (performance.now() - core.startedMs > STABLE_UPTIME_MS) core.restarts = 0
+    const pauseMs = backoffMs(core.restarts++, INITIAL_BACKOFF_MS, MAX_BACKOFF_MS)
+    this.#deps.log.warn('core-ended', { core: name, how, againInMs: pauseMs })
+    core.timer = setTimeout(() => this.#start(name, core), pauseMs)
   }
 }
 

@@ -1,4 +1,5 @@
 /** The requests for one atomic key, with values as bytes. Calls that take several of them are in atomic.ts and lock.ts. */
+import { backoffMs } from '../common/backoff.js'
 import { checkFields } from './arguments.js'
 import { queueIdOf } from './bucket.js'
 import type { Caller } from './client.js'
@@ -26,7 +27,7 @@ const MAX_PAUSE_MS = 100
 /** The longest backoff in ms before a refused write is retried; 0: none. `state` is the key in the last refusal. */
 export type Backoff = (refusals: number, state: AtomicReply) => number
 
-const SHORT_BACKOFF: Backoff = (refusals) => Math.min(FIRST_PAUSE_MS * 2 ** (refusals / 2), MAX_PAUSE_MS)
+const SHORT_BACKOFF: Backoff = (refusals) => backoffMs(refusals / 2, FIRST_PAUSE_MS, MAX_PAUSE_MS)
 
 export function isWritten({ status }: Reply): boolean {
   return status === 'written'

@@ -6,6 +6,7 @@
  * treats all attempts as one write. The increment of an atomic key has no id, so it ends with the first attempt that may
  * have begun.
  */
+import { backoffMs, jittered } from '../common/backoff.js'
 import type { ErrorCode } from '../common/errors.js'
 import { afterInput, type Deadline, onAbort } from './deadline.js'
 import type { Attempt, ClientErrorCode, ErrorFacts } from './errors.js'
@@ -88,7 +89,7 @@ export class Call {
   #requeues = 0
   #stopListening: (() => void) | undefined
   #stopWaiting: (() => void) | undefined
-  #backoffMs = FIRST_BACKOFF_MS
+  #pauses = 0
   /** The last error that a node answered with. */
   #error: ErrorReply | undefined
   /** When the first attempt was sent that may have been written. */
@@ -301,10 +302,10 @@ export class Call {
     this.#wakeIn(this.#leftMs)
     if (error?.code === 'OVERLOADED' && this.#requeues++ < MAX_REQUEUES && callWindow?.requeue(this)) return
     const askedMs = Number(error?.retryAfterSeconds ?? 0) * 1_000
-    const backoffMs = Math.max(this.#backoffMs, askedMs) * (0.5 + this.#platform.random())
-    this.#backoffMs = Math.min(this.#backoffMs * 2, MAX_BACKOFF_MS)
+    const ownMs = backoffMs(this.#pauses++, FIRST_BACKOFF_MS, MAX_BACKOFF_MS)
+    const pauseMs = jittered(Math.max(ownMs, askedMs), this.#platform.random())
     this.#isBackingOff = true
-    if (backoffMs < this.#leftMs) this.#wakeIn(backoffMs)
+    if (pauseMs < this.#leftMs) this.#wakeIn(pauseMs)
     else this.#expire()
     callWindow?.leave(this)
   }

@@ -3,6 +3,7 @@
  * discovers further nodes from the topology. It uses an advertised address only if the expected member answers there:
  * behind a port mapping or load balancer it may lead elsewhere, or nowhere.
  */
+import { backoffMs, jittered } from '../common/backoff.js'
 import { isAtomicRequest } from '../common/operations.js'
 import type { ClientEvent } from './client.js'
 import { Connection, type ConnectionEvents, type Hello } from './connection.js'
@@ -191,10 +192,9 @@ export class ConnectionPool implements Targets, ConnectionEvents {
 
   /** Delays the next dial, with exponential backoff and jitter. */
   #backOff(endpoint: Endpoint, lastError: string): void {
-    const pauseMs = Math.min(FIRST_BACKOFF_MS * 2 ** endpoint.failures, MAX_BACKOFF_MS)
-    const untilMs = this.#platform.monotonicMs() + pauseMs * (0.5 + this.#platform.random())
+    const pauseMs = backoffMs(endpoint.failures++, FIRST_BACKOFF_MS, MAX_BACKOFF_MS)
+    const untilMs = this.#platform.monotonicMs() + jittered(pauseMs, this.#platform.random())
     endpoint.lastError = lastError
-    endpoint.failures++
     endpoint.notBeforeMs = Math.max(endpoint.notBeforeMs, untilMs)
   }
 

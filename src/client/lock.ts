@@ -11,6 +11,7 @@
  *
  * A lease is counted from before its write was sent, so it ends here before it ends on the nodes.
  */
+import { backoffMs } from '../common/backoff.js'
 import { decoder, encoder } from '../common/msgpack.js'
 import { type AtomicKey, type AtomicReply, isWritten, timedOut } from './atomic-key.js'
 import { asOneCall, ttlField } from './bucket.js'
@@ -206,7 +207,7 @@ class Claim {
       deadline,
       attempt,
       undefined,
-      (refusals, state) => (this.#isHolder(state) ? 0 : Math.min(4 * 2 ** refusals, MAX_YIELD_MS)),
+      (refusals, state) => (this.#isHolder(state) ? 0 : backoffMs(refusals, 4, MAX_YIELD_MS)),
     )
   }
 

@@ -5,6 +5,7 @@
  * never runs ahead of the program, a node gets credit only for what was taken, and the next stream begins when the
  * queue of the last one is empty: a watch holds one window of changes, however slow its reader is.
  */
+import { backoffMs, jittered } from '../common/backoff.js'
 import type { Read } from './bucket.js'
 import { type ErrorReply, RETRYABLE } from './call.js'
 import type { CallOptions, ClientEvent } from './client.js'
@@ -113,7 +114,7 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
   /** The targets that have failed since the last `ready`, and the addresses that have refused a token since then. */
   #tried: Target[] = []
   #renewed: string[] = []
-  #backoffMs = FIRST_BACKOFF_MS
+  #pauses = 0
   /** Cancels the stream, the backoff, or the wait for a target. */
   #cancel: (() => void) | undefined
   #resolve: (() => void) | undefined
@@ -173,8 +174,8 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
           if (reason === undefined) break
           this.#cancel!()
           this.#tried = this.#tried.includes(target) ? [target] : [...this.#tried.slice(-MAX_TRIED), target]
-          this.#cancel = platform.later(this.#backoffMs * (0.5 + platform.random()), this.#wake).cancel
-          this.#backoffMs = Math.min(this.#backoffMs * 2, MAX_BACKOFF_MS)
+          const pauseMs = backoffMs(this.#pauses++, FIRST_BACKOFF_MS, MAX_BACKOFF_MS)
+          this.#cancel = platform.later(jittered(pauseMs, platform.random()), this.#wake).cancel
           const ms = Math.round(platform.monotonicMs() - sinceMs)
           this.#lastAttempt = { address: target.address, reason, ms }
           this.#setCurrent(false)
@@ -277,7 +278,7 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
     this.#isReady = true
     this.#tried = []
     this.#renewed = []
-    this.#backoffMs = FIRST_BACKOFF_MS
+    this.#pauses = 0
     return isFirst
   }
 

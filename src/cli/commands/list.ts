@@ -1,4 +1,5 @@
 /** `rotunda list [BUCKET]`: the buckets, or the live keys of one, in byte order. One page of them is held at a time, so that the bucket may have any size. */
+import { backoffMs } from '../../common/backoff.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { limits } from '../../common/limits.js'
 import { Fault, UsageError } from '../../config/errors.js'
@@ -117,7 +118,7 @@ async function askWithRetries(url: URL, httpRequest: HttpRequest): Promise<HttpR
   for (let attempt = 1; ; attempt++) {
     const answer = await ask(url, httpRequest)
     if ((answer.status !== 503 && answer.status !== 504) || attempt === TRIES) return answer
-    await sleep(INITIAL_BACKOFF_MS * 2 ** (attempt - 1))
+    await sleep(backoffMs(attempt - 1, INITIAL_BACKOFF_MS))
   }
 }
 

@@ -1,5 +1,6 @@
 /** Outgoing peer connections: redialling, single attempts and backoff. */
 
+import { backoffMs } from '../../common/backoff.js'
 import { clearTimeout, setTimeout } from '../../common/real-timers.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Channel, Hello, HelloSource, NamedPeer } from '../../ports/network.js'
@@ -477,7 +478,7 @@ export class Backoff {
   /** How long to wait after one more failure. */
   nextMs(): number {
     const { leastMs, mostMs } = this.#options
-    const ceilingMs = Math.min(mostMs, leastMs * 2 ** Math.min(++this.#failures, 30))
+    const ceilingMs = backoffMs(++this.#failures, leastMs, mostMs)
     return leastMs + this.#random.below(Math.max(1, ceilingMs - leastMs + 1))
   }
 

@@ -10,6 +10,7 @@
  *
  * A single node keeps the table, because an unreadable row gives an error while a removed row looks missing.
  */
+import { backoffMs } from '../../common/backoff.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
@@ -41,7 +42,7 @@ interface TableRepairDeps {
 export class TableRepair implements Service {
   readonly #deps: TableRepairDeps
   #nextMs = 0
-  #pauseMs = BACKOFF_MS
+  #repairs = 0
   #searchMs = 0
   /** Tables are checked once after startup. On a node that serves no listings, nothing else may scan for weeks. */
   #hasSearched = false
@@ -102,8 +103,7 @@ export class TableRepair implements Service {
 
   #repair(nowMs: number): void {
     const { guard, membership, log } = this.#deps
-    this.#nextMs = nowMs + this.#pauseMs
-    this.#pauseMs = Math.min(MAX_BACKOFF_MS, this.#pauseMs * 2)
+    this.#nextMs = nowMs + backoffMs(this.#repairs++, BACKOFF_MS, MAX_BACKOFF_MS)
     const { self, own, encoded } = membership
     const bootBase = own.boot - guard.boot
     const storage = speaksOf(own).storage.min

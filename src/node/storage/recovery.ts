@@ -14,6 +14,7 @@
  * which is recorded first. If the repair fails, the database is opened as it was.
  */
 
+import { backoffMs } from '../../common/backoff.js'
 import type { Clock } from '../../ports/clock.js'
 import { EngineError } from '../../ports/engine.js'
 import type { Log } from '../../ports/log.js'
@@ -237,7 +238,7 @@ export class Recovery {
 
   #pause(): void {
     if (this.#isStopped()) return
-    const full = Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** (this.#attempts - 1))
+    const full = backoffMs(this.#attempts - 1, FIRST_PAUSE_MS, LONGEST_PAUSE_MS)
     const jittered = full / 2 + this.#deps.random.below(Math.ceil(full / 2))
     this.#attempts++
     this.#cancelPause = this.#deps.scheduler.after(jittered, () => this.#resume())

@@ -5,6 +5,7 @@
  * ring. The node with the lower id starts the exchange, so a pair never runs it twice. A chunk is due periodically
  * with jitter, soon after the peer returns, and soon after an interrupted exchange.
  */
+import { backoffMs } from '../../common/backoff.js'
 import { limits } from '../../common/limits.js'
 import type { ExchangeOutcome } from './exchange.js'
 
@@ -12,6 +13,7 @@ import type { ExchangeOutcome } from './exchange.js'
 const SOON_MS = 1_000
 /** The delay after a failure. It doubles each time, up to the normal interval. */
 const RETRY_MS = 2_000
+const MAX_RETRY_MS = 1_024 * RETRY_MS
 
 export interface Chunk {
   readonly peer: string
@@ -113,7 +115,7 @@ export class Schedule {
       case 'late':
         return SOON_MS
       default:
-        return Math.min(this.#roundMs, RETRY_MS * 2 ** Math.min(chunk.failures++, 10))
+        return Math.min(this.#roundMs, backoffMs(chunk.failures++, RETRY_MS, MAX_RETRY_MS))
     }
   }
 }

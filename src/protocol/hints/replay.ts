@@ -7,6 +7,7 @@
  *
  * If the target no longer owns the key, the object goes to all present owners, and all must acknowledge it.
  */
+import { backoffMs, jittered } from '../../common/backoff.js'
 import { ReplicaStatus } from '../../wire/messages.js'
 import type { Effect, Input, Placement, StateMachine } from '../effects.js'
 
@@ -267,15 +268,14 @@ export class ReplayScheduler {
     queue.stuck = 0
     if (queue.failing) return
     queue.failing = true
-    const pauseMs = Math.min(MAX_BACKOFF_MS, MIN_BACKOFF_MS * 2 ** Math.min(queue.failures, 16))
-    queue.failures++
-    queue.pausedUntilMs = Math.max(queue.pausedUntilMs, nowMs + pauseMs * (0.5 + chance))
+    const pauseMs = backoffMs(queue.failures++, MIN_BACKOFF_MS, MAX_BACKOFF_MS)
+    queue.pausedUntilMs = Math.max(queue.pausedUntilMs, nowMs + jittered(pauseMs, chance))
   }
 
   #roundDone(queue: Queue, nowMs: number): void {
     queue.stuckRounds = queue.stuck > 0 ? queue.stuckRounds + 1 : 0
     queue.stuck = 0
-    const pauseMs = Math.min(MAX_BACKOFF_MS, PASS_PAUSE_MS * 2 ** Math.min(queue.stuckRounds, 16))
+    const pauseMs = backoffMs(queue.stuckRounds, PASS_PAUSE_MS, MAX_BACKOFF_MS)
     queue.pausedUntilMs = Math.max(queue.pausedUntilMs, nowMs + pauseMs)
   }
 

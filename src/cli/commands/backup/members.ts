@@ -1,5 +1,6 @@
 /** Sends the requests of backup and restore to specific members, with keep-alive connections and retries. */
 
+import { backoffMs } from '../../../common/backoff.js'
 import { Agent } from 'node:http'
 import { Agent as SecureAgent } from 'node:https'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -95,7 +96,7 @@ export class Members {
     const urls = new Map([this.#url, ...own.flat().map(({ url }) => url)].map((url) => [url.href, url]))
     let fault: unknown
     for (let round = 0; round < ROUNDS; round++) {
-      if (round > 0) await sleep(INITIAL_BACKOFF_MS * 2 ** (round + 1))
+      if (round > 0) await sleep(backoffMs(round + 1, INITIAL_BACKOFF_MS))
       for (const url of urls.values()) {
         try {
           return await this.#ringOf(url)
@@ -139,9 +140,8 @@ export class Members {
   /** Retries while the member is busy or starting. Undefined if it is down. Other errors are thrown. */
   async ask(member: Member, httpRequest: HttpRequest): Promise<HttpResponse | undefined> {
     const untilMs = performance.now() + TIMEOUT_MS
-    let pauseMs = INITIAL_BACKOFF_MS
     let unreached = 0
-    for (;;) {
+    for (let pauses = 0; ; pauses++) {
       const routes = await this.#routes.to(member)
       const route: Route | undefined = routes[unreached % routes.length]
       const answer = route && (await this.#routes.ask(route, member, httpRequest))
@@ -154,8 +154,7 @@ export class Members {
         this.#silent.add(member.id)
         return undefined
       }
-      await sleep(pauseMs)
-      pauseMs = Math.min(MAX_BACKOFF_MS, pauseMs * 2)
+      await sleep(backoffMs(pauses, INITIAL_BACKOFF_MS, MAX_BACKOFF_MS))
     }
   }
 
@@ -179,7 +178,7 @@ async function page(url: URL, path: string): Promise<HttpResponse> {
   for (let round = 1; ; round++) {
     const answer = await ask(url, { method: 'GET', path })
     if (!RETRY_STATUSES.includes(answer.status) || round === ROUNDS) return answer
-    await sleep(INITIAL_BACKOFF_MS * 2 ** round)
+    await sleep(backoffMs(round, INITIAL_BACKOFF_MS))
   }
 }
 

@@ -1,5 +1,6 @@
 /** Routes for buckets: listing keys and buckets, a bucket's properties, and clearing it. */
 
+import { backoffMs } from '../../../common/backoff.js'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ERRORS } from '../../../common/errors.js'
 import { limits } from '../../../common/limits.js'
@@ -389,7 +390,7 @@ class FullClear {
       }
       // The first step fails at once, while the status can still say so.
       if (after === undefined || !ERRORS[step.code].retry || failures === limits.clearRetries) return step
-      await sleep(FIRST_PAUSE_MS * 2 ** failures++)
+      await sleep(backoffMs(failures++, FIRST_PAUSE_MS))
     }
     return INTERRUPTED
   }
