@@ -2,6 +2,7 @@
  * Loads the native core, and holds what its wrappers share: result codes, errors and a byte reader. The wrappers must
  * check their arguments, because the core silently turns -1 into 0.
  */
+import { MAX_VARINT_BYTES } from '../common/varint.js'
 import { loadKernel } from '#native'
 
 /** The core fills any Uint8Array where the generated types say Buffer. */
@@ -94,7 +95,6 @@ export function wholeNumber(name: string, value: number, min: number, max: numbe
   throw new KernelError('bad-argument', `${name} must be a whole number from ${min} to ${max}, not ${value}.`)
 }
 
-const MAX_VARINT_BYTES = 8
 
 /** A cursor for the decoders in TypeScript. A read past the end throws a KernelError with the cursor's code. */
 export class Reader {
@@ -176,12 +176,3 @@ export class Reader {
   }
 }
 
-/** Bytes of a number as LEB128, appended to `out`. */
-export function pushVarint(out: number[], number: number): void {
-  let rest = number
-  while (rest >= 0x80) {
-    out.push((rest % 128) | 0x80)
-    rest = Math.floor(rest / 128)
-  }
-  out.push(rest)
-}

@@ -3,7 +3,8 @@
  * This file decodes clocks, objects and attributes, and wraps the core's merging, expiry and digests
  * (crates/kernel/src: clock, object, digest.rs).
  */
-import { binding, KernelError, outcome, pushVarint, Reader, wholeNumber } from './binding.js'
+import { writeVarint } from '../common/varint.js'
+import { binding, KernelError, outcome, Reader, wholeNumber } from './binding.js'
 
 /** Bytes of an actor: 8 of an incarnation, 6 that count up within it. */
 export const ACTOR_BYTES = 14
@@ -103,14 +104,14 @@ export function clockOf(dots: readonly Dot[]): Uint8Array {
     else spans.push({ first: counter, last: counter })
   }
   const out = [CLOCK_VERSION]
-  pushVarint(out, entries.length)
+  writeVarint(out, out.length, entries.length)
   for (const { actor, spans } of entries) {
     out.push(...actor)
-    pushVarint(out, spans[0]!.last)
-    pushVarint(out, spans.length - 1)
+    writeVarint(out, out.length, spans[0]!.last)
+    writeVarint(out, out.length, spans.length - 1)
     for (const [at, { first, last }] of spans.slice(1).entries()) {
-      pushVarint(out, first - spans[at]!.last - 2)
-      pushVarint(out, last - first)
+      writeVarint(out, out.length, first - spans[at]!.last - 2)
+      writeVarint(out, out.length, last - first)
     }
   }
   return Uint8Array.from(out)
@@ -327,7 +328,7 @@ export function withSiblings(object: Uint8Array, isKept: (sibling: Sibling) => b
     if (isKept(readSibling(reader.within(reader.varint())))) kept.push(object.subarray(from, reader.at))
   }
   const count: number[] = []
-  pushVarint(count, kept.length)
+  writeVarint(count, count.length, kept.length)
   return Buffer.concat([head, Uint8Array.from(count), ...kept, object.subarray(reader.at)])
 }
 
@@ -520,7 +521,7 @@ export function encodeAttributes(attributes: Attributes): Uint8Array {
   for (const text of [contentType, contentEncoding, ...meta.flat()]) {
     const bytes = Buffer.from(text, 'utf8')
     const length: number[] = []
-    pushVarint(length, bytes.length)
+    writeVarint(length, length.length, bytes.length)
     parts.push(Uint8Array.from(length), bytes)
   }
   return Buffer.concat(parts)

@@ -4,7 +4,8 @@
  *
  * crates/kernel/src/placement/changes.rs describes the packed form of the changes.
  */
-import { binding, KernelError, pushVarint, Reader, wholeNumber } from './binding.js'
+import { encodeVarint } from '../common/varint.js'
+import { binding, KernelError, Reader, wholeNumber } from './binding.js'
 
 /** Names a change. */
 export interface ChangeMark {
@@ -90,7 +91,7 @@ const ID = /^[0-9a-f]{32}$/
 
 /** Packs changes for the placement functions. Throws KernelError for an invalid one. */
 export function encodeChanges(changes: readonly Change[]): Uint8Array {
-  const parts: Uint8Array[] = [Uint8Array.of(CHANGES_VERSION), varint(changes.length)]
+  const parts: Uint8Array[] = [Uint8Array.of(CHANGES_VERSION), encodeVarint(changes.length)]
   for (const change of changes) pushChange(parts, change)
   return Buffer.concat(parts)
 }
@@ -102,7 +103,7 @@ function pushChange(parts: Uint8Array[], change: Change): void {
   parts.push(Uint8Array.of(number), stampBytes(stamp), idBytes(author))
   if (after !== undefined && after.length > MAX_AFTER)
     throw new KernelError('bad-changes', `A change follows at most ${MAX_AFTER} others.`)
-  parts.push(varint(after === undefined ? 0 : after.length + 1))
+  parts.push(encodeVarint(after === undefined ? 0 : after.length + 1))
   for (const mark of after ?? []) parts.push(stampBytes(mark.stamp), idBytes(mark.author))
   pushAct(parts, change)
 }
@@ -128,13 +129,13 @@ function pushAct(parts: Uint8Array[], change: Change): void {
       parts.push(idBytes(change.replaced), seenBytes(change))
       return
     case 'split':
-      parts.push(varint(partitionCount(change.partitions)))
+      parts.push(encodeVarint(partitionCount(change.partitions)))
       return
     case 'copies':
-      parts.push(varint(wholeNumber('copies', change.copies, 1, MAX_COPIES)))
+      parts.push(encodeVarint(wholeNumber('copies', change.copies, 1, MAX_COPIES)))
       return
     case 'cores':
-      parts.push(idBytes(change.member), varint(wholeNumber('cores', change.cores.length, 0, MAX_CORES)))
+      parts.push(idBytes(change.member), encodeVarint(wholeNumber('cores', change.cores.length, 0, MAX_CORES)))
       parts.push(...change.cores.map(idBytes))
       return
     default:
@@ -151,7 +152,7 @@ function pushZone(parts: Uint8Array[], zone = ''): void {
   const bytes = Buffer.from(zone, 'utf8')
   if (bytes.length > MAX_ZONE_BYTES)
     throw new KernelError('bad-changes', `A zone's name has at most ${MAX_ZONE_BYTES} bytes.`)
-  parts.push(varint(bytes.length), bytes)
+  parts.push(encodeVarint(bytes.length), bytes)
 }
 
 function weightBytes(weight = 1): Uint8Array {
@@ -165,11 +166,11 @@ function weightBytes(weight = 1): Uint8Array {
 }
 
 function seenBytes({ stamp, seen = Math.max(0, stamp - 1) }: Recorded & Seen): Uint8Array {
-  return varint(wholeNumber('seen', seen, 0, Number.MAX_SAFE_INTEGER))
+  return encodeVarint(wholeNumber('seen', seen, 0, Number.MAX_SAFE_INTEGER))
 }
 
 function stampBytes(stamp: number): Uint8Array {
-  return varint(wholeNumber('stamp', stamp, 0, Number.MAX_SAFE_INTEGER))
+  return encodeVarint(wholeNumber('stamp', stamp, 0, Number.MAX_SAFE_INTEGER))
 }
 
 function idBytes(id: string): Buffer {
@@ -183,12 +184,6 @@ function partitionCount(partitions: number): number {
   wholeNumber('partitions', partitions, 1, MAX_PARTITIONS)
   if ((partitions & (partitions - 1)) === 0) return partitions
   throw new KernelError('bad-argument', `The number of partitions is a power of two, unlike ${partitions}.`)
-}
-
-function varint(number: number): Uint8Array {
-  const bytes: number[] = []
-  pushVarint(bytes, number)
-  return Uint8Array.from(bytes)
 }
 
 export interface Placement {

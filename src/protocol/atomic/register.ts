@@ -7,6 +7,7 @@
  * The kernel's merge keeps the highest promise and the newest state. So transfers, anti-entropy, refills and backups
  * carry both without knowing of them.
  */
+import { varintLength, writeVarint } from '../../common/varint.js'
 import { ACTOR_BYTES, KernelError, Reader } from '../../kernel/index.js'
 import type { AtomicValue } from '../../wire/atomic-operation.js'
 
@@ -170,10 +171,10 @@ export function encodeRemoved(ballot: number): Uint8Array {
 /** The object that accepts `state` at `ballot` when it is merged into a row. */
 export function encodeAccepted(ballot: number, state: RegisterState): Uint8Array {
   const { value = NOTHING, attributes, expiryMs, names } = state
-  let fields = varintBytes(state.version) + varintBytes(state.horizon)
-  for (const { version } of names) fields += NAME_BYTES + varintBytes(version)
+  let fields = varintLength(state.version) + varintLength(state.horizon)
+  for (const { version } of names) fields += NAME_BYTES + varintLength(version)
   const extensions = 1 + sizedBytes(fields)
-  const head = 1 + ACTOR_BYTES + varintBytes(ballot) + 6 + 1 + (expiryMs > 0 ? 6 : 0)
+  const head = 1 + ACTOR_BYTES + varintLength(ballot) + 6 + 1 + (expiryMs > 0 ? 6 : 0)
   const sibling = head + sizedBytes(attributes.length) + sizedBytes(extensions) + value.length
   const flags = HAS_EXTENSIONS | (state.value === undefined ? TOMBSTONE : 0) | (expiryMs > 0 ? HAS_EXPIRY : 0)
 
@@ -187,14 +188,8 @@ export function encodeAccepted(ballot: number, state: RegisterState): Uint8Array
   return out.raw(value).bytes
 }
 
-function varintBytes(number: number): number {
-  let bytes = 1
-  for (let bound = 128; number >= bound; bound *= 128) bytes++
-  return bytes
-}
-
-const sizedBytes = (length: number) => varintBytes(length) + length
-const entryBytes = (ballot: number) => ACTOR_BYTES + varintBytes(ballot) + 1
+const sizedBytes = (length: number) => varintLength(length) + length
+const entryBytes = (ballot: number) => ACTOR_BYTES + varintLength(ballot) + 1
 
 /** Fills a buffer of known length with the fields of an object. */
 class Writer {
@@ -215,9 +210,7 @@ class Writer {
   }
 
   varint(number: number): this {
-    let rest = number
-    for (; rest >= 0x80; rest = Math.floor(rest / 128)) this.bytes[this.#at++] = (rest % 128) | 0x80
-    this.bytes[this.#at++] = rest
+    this.#at = writeVarint(this.bytes, this.#at, number)
     return this
   }
 

@@ -1,7 +1,6 @@
 /** Writes the numbers and texts of the document format. The kernel's `Reader` reads them. */
+import { MAX_VARINT_BYTES, varintLength, writeVarint } from '../../common/varint.js'
 import type { Reader } from '../../kernel/index.js'
-
-const MAX_VARINT_BYTES = 8
 
 export class Output {
   #bytes: Buffer
@@ -19,7 +18,7 @@ export class Output {
 
   varint(number: number): void {
     this.#reserve(MAX_VARINT_BYTES)
-    this.length = this.#varintAt(this.length, number)
+    this.length = writeVarint(this.#bytes, this.length, number)
   }
 
   u48(number: number): void {
@@ -59,22 +58,13 @@ export class Output {
 
   /** Moves what follows the gap if the number needs more than one byte. */
   fill(gap: number, number: number): void {
-    let more = 0
-    for (let rest = number; rest >= 0x80; rest = Math.floor(rest / 0x80)) more++
+    const more = varintLength(number) - 1
     if (more > 0) {
       this.#reserve(more)
       this.#bytes.copyWithin(gap + 1 + more, gap + 1, this.length)
       this.length += more
     }
-    this.#varintAt(gap, number)
-  }
-
-  #varintAt(start: number, number: number): number {
-    let at = start
-    let rest = number
-    for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) this.#bytes[at++] = (rest % 0x80) | 0x80
-    this.#bytes[at] = rest
-    return at + 1
+    writeVarint(this.#bytes, gap, number)
   }
 
   #reserve(bytes: number): void {

@@ -7,6 +7,7 @@
  * MANIFEST. That file is append-only and may reach a gigabyte, so it is read incrementally, a few blocks at a time.
  */
 
+import { encodeVarint } from '../../../../common/varint.js'
 import { type BigIntStats, stat } from 'node:fs'
 import { type FileHandle, open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -214,7 +215,7 @@ function ignorable(tag: number): string {
 
 /** Encodes an edit that removes these tables. */
 export function editWithout(tables: readonly { readonly level: number; readonly number: number }[]): Buffer {
-  return Buffer.from(tables.flatMap(({ level, number }) => [DELETED, ...bytesOf(level), ...bytesOf(number)]))
+  return Buffer.from(tables.flatMap(({ level, number }) => [DELETED, ...encodeVarint(level), ...encodeVarint(number)]))
 }
 
 function add(tag: number, fields: string, reader: Fields, tables: Map<number, number>): void {
@@ -264,9 +265,3 @@ class Fields {
   }
 }
 
-/** A number as a varint. */
-function bytesOf(value: number): number[] {
-  const bytes: number[] = []
-  for (; value >= 0x80; value = Math.floor(value / 0x80)) bytes.push((value % 0x80) | 0x80)
-  return [...bytes, value]
-}
