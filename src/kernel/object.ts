@@ -3,7 +3,7 @@
  * This file decodes clocks, objects and attributes, and wraps the core's merging, expiry and digests
  * (crates/kernel/src: clock, object, digest.rs).
  */
-import { writeVarint } from '../common/varint.js'
+import { writeVarint, encodeVarint } from '../common/varint.js'
 import { binding, KernelError, outcome, Reader, wholeNumber } from './binding.js'
 
 /** Bytes of an actor: 8 of an incarnation, 6 that count up within it. */
@@ -327,9 +327,7 @@ export function withSiblings(object: Uint8Array, isKept: (sibling: Sibling) => b
     const from = reader.at
     if (isKept(readSibling(reader.within(reader.varint())))) kept.push(object.subarray(from, reader.at))
   }
-  const count: number[] = []
-  writeVarint(count, count.length, kept.length)
-  return Buffer.concat([head, Uint8Array.from(count), ...kept, object.subarray(reader.at)])
+  return Buffer.concat([head, encodeVarint(kept.length), ...kept, object.subarray(reader.at)])
 }
 
 /** The clock within an object, not copied: a context that covers all of it. */
@@ -520,9 +518,7 @@ export function encodeAttributes(attributes: Attributes): Uint8Array {
   const parts: Uint8Array[] = [Uint8Array.of(ATTRIBUTES_VERSION)]
   for (const text of [contentType, contentEncoding, ...meta.flat()]) {
     const bytes = Buffer.from(text, 'utf8')
-    const length: number[] = []
-    writeVarint(length, length.length, bytes.length)
-    parts.push(Uint8Array.from(length), bytes)
+    parts.push(encodeVarint(bytes.length), bytes)
   }
   return Buffer.concat(parts)
 }

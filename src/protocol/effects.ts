@@ -22,6 +22,11 @@ export interface Placement {
   readonly beyond: readonly string[]
 }
 
+/** The nodes that take a key's writes: its owners, and during a move its next owners too. */
+export function holdersOf({ holders, owners }: Pick<Placement, 'holders' | 'owners'>): readonly string[] {
+  return holders ?? owners
+}
+
 /** The fields of a write that the kernel stores. Only the key queue sets `incomplete`, when it overwrites an unreadable row. */
 export interface WriteFields extends Write {
   /** With it, the write that is applied depends on the row. */

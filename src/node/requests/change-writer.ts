@@ -7,7 +7,7 @@ import { ChangeMachine } from '../../protocol/documents/change-machine.js'
 import { hashOf } from '../../protocol/documents/document.js'
 import { DocumentWrite } from '../../protocol/documents/document-write.js'
 import { showsConflict } from '../../protocol/documents/versions.js'
-import type { DurableBy, Failure, Placement } from '../../protocol/effects.js'
+import { type DurableBy, type Failure, type Placement, holdersOf } from '../../protocol/effects.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
 import { ChangeQueue, type Ended, type QueuedChange } from './change-queue.js'
 import type { Conversations } from './conversations.js'
@@ -94,8 +94,8 @@ export class ChangeWriter extends ChangeQueue {
  * A node's changes as a fallback are in its hints, which no read of the owners sees. If it became an owner and took over
  * their totals, two series of changes would have the same numbers, and a join would drop one.
  */
-function authorOf(self: string, { holders, owners }: Placement): number {
-  return hashOf(Buffer.from((holders ?? owners).includes(self) ? self : `${self} as a fallback`))
+function authorOf(self: string, placement: Placement): number {
+  return hashOf(Buffer.from(holdersOf(placement).includes(self) ? self : `${self} as a fallback`))
 }
 
 const NOT_READ = 'A change reads the document first, and too few nodes answered; nothing was written.'

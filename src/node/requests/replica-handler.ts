@@ -13,7 +13,7 @@ import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import { type Governor, REFILL_PAGE_UNITS } from '../../protocol/background/governor.js'
 import { showsConflict, visibleVersions } from '../../protocol/documents/versions.js'
-import type { LocalFault } from '../../protocol/effects.js'
+import { type LocalFault, holdersOf } from '../../protocol/effects.js'
 import { isNodeId } from '../../protocol/hints/record.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
 import { sameDigest } from '../../protocol/membership/ring.js'
@@ -112,7 +112,7 @@ export class ReplicaHandler {
       this.#replyWritten(from, id, ReplicaStatus.stale, membership.encoded)
       return
     }
-    const isMine = (placement.holders ?? placement.owners).includes(membership.self)
+    const isMine = holdersOf(placement).includes(membership.self)
     const fault =
       this.#overload() ??
       this.#deps.replica.refusal(() => liveCount(object) === 0) ??

@@ -12,7 +12,7 @@ import { isAtomicBucket, isAtomicRowKey } from '../../protocol/atomic/key-space.
 import { objectOfRead } from '../../protocol/atomic/register.js'
 import { ExplainMachine, type ReplicaAnswer } from '../../protocol/coordinator/explain.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
-import type { Effect, Input } from '../../protocol/effects.js'
+import { type Effect, type Input, holdersOf } from '../../protocol/effects.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import type { Ring } from '../../protocol/membership/ring.js'
 import { joined } from '../../protocol/watch/changed-keys.js'
@@ -183,10 +183,11 @@ export class QuorumReads implements Service {
     coordinator.read(order, (outcome) => {
       const isQuorum = outcome.status === 'ok'
       const object = isQuorum ? outcome.object : undefined
-      const { ring, owners, holders = owners } = coordinator.placement(rowKey)
-      const isEnough = isQuorum ? holders.length === owners.length : outcome.code === 'OVERLOADED'
+      const placement = coordinator.placement(rowKey)
+const holders = holdersOf(placement)
+      const isEnough = isQuorum ? holders.length === placement.owners.length : outcome.code === 'OVERLOADED'
       if (isEnough) return done({ object, isQuorum })
-      const all = { ring, owners: holders, beyond: [] }
+      const all = { ring: placement.ring, owners: holders, beyond: [] }
       const machine = new ExplainMachine(
         conversations.nextId(),
         membership.self,

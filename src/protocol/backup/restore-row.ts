@@ -7,7 +7,7 @@
  */
 import { ReplicaStatus } from '../../wire/messages.js'
 import { QuorumTally, quorum } from '../coordinator/quorum.js'
-import type { Effect, Input, Placement, StateMachine } from '../effects.js'
+import { type Effect, type Input, type Placement, type StateMachine, holdersOf } from '../effects.js'
 
 /** `moved`: the ring changed, and the row must be started again. */
 export type RowRestored = 'written' | 'moved' | 'failed'
@@ -43,10 +43,10 @@ export class RestoreRowMachine implements StateMachine<RowRestored> {
 
   start(nowMs: number, out: Effects): void {
     const { id, self, rowKey, object, placement, deadlineMs } = this.#task
-    const { ring, owners, holders = owners } = placement
+    const { ring } = placement
     const leftMs = Math.max(0, Math.ceil(deadlineMs - nowMs))
     const message = { type: 'replicaWrite', id, leftMs, ring, rowKey, object, durable: true } as const
-    for (const to of holders) {
+    for (const to of holdersOf(placement)) {
       if (to === self) out.push({ kind: 'merge', conversation: id, rowKey, object, durable: true })
       else out.push({ kind: 'send', conversation: id, to, message })
     }

@@ -36,15 +36,7 @@ import {
   type WriteKind,
 } from '../../wire/messages.js'
 import type { ChangeOrder } from '../documents/order.js'
-import type {
-  DurableBy,
-  Effect,
-  Input,
-  LocalFault,
-  Placement,
-  StateMachine,
-  WriteFields,
-} from '../effects.js'
+import { type DurableBy, type Effect, type Input, type LocalFault, type Placement, type StateMachine, type WriteFields, holdersOf } from '../effects.js'
 import { type QuorumChoice, QuorumTally, quorumOf } from './quorum.js'
 import { timedOut } from './read.js'
 
@@ -221,7 +213,7 @@ export class WriteMachine implements StateMachine<Written | Failure> {
   }
 
   get #holders(): readonly string[] {
-    return this.#placement.holders ?? this.#placement.owners
+    return holdersOf(this.#placement)
   }
 
   #updatePlacement(placement: Placement, out: Effects): void {

@@ -9,7 +9,7 @@
  */
 import { backoffMs, jittered } from '../../common/backoff.js'
 import { ReplicaStatus } from '../../wire/messages.js'
-import type { Effect, Input, Placement, StateMachine } from '../effects.js'
+import { type Effect, type Input, type Placement, type StateMachine, holdersOf } from '../effects.js'
 
 /**
  * `replayed`: the target has it, and the hint is removed unless a newer write needs it. `gone`: there was nothing to
@@ -100,7 +100,7 @@ export class HintReplayMachine implements StateMachine<ReplayOutcome> {
       object: this.#kept!.object,
       durable: true,
     } as const
-    const owners = this.#placement.holders ?? this.#placement.owners
+    const owners = holdersOf(this.#placement)
     this.#missing.clear()
     for (const to of owners.includes(this.#target) ? [this.#target] : owners) {
       this.#missing.add(to)

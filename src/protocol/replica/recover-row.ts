@@ -7,7 +7,7 @@ import { checkObject, joinObjects } from '../../kernel/index.js'
 import { ReplicaStatus } from '../../wire/messages.js'
 import { isAtomicRowKey } from '../atomic/key-space.js'
 import { quorum } from '../coordinator/quorum.js'
-import type { Effect, Input, Placement, StateMachine } from '../effects.js'
+import { type Effect, type Input, type Placement, type StateMachine, holdersOf } from '../effects.js'
 
 const NOTHING = new Uint8Array(0)
 
@@ -59,8 +59,8 @@ export class RecoverRowMachine implements StateMachine<Recovered> {
   }
 
   get #others(): readonly string[] {
-    const { owners, holders = owners } = this.#placement
-    return (this.#asked === 'everybody' ? holders : owners).filter((owner) => owner !== this.#self)
+    const asked = this.#asked === 'everybody' ? holdersOf(this.#placement) : this.#placement.owners
+    return asked.filter((owner) => owner !== this.#self)
   }
 
   start(_nowMs: number, out: Effects): void {

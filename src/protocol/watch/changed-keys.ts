@@ -18,7 +18,7 @@ import { checkObject, digestOf, joinObjects, liveCount } from '../../kernel/inde
 import type { ChangeNotice } from '../../wire/messages.js'
 import { decodeExpiry } from '../../wire/watch.js'
 import { quorum } from '../coordinator/quorum.js'
-import type { Placement } from '../effects.js'
+import { type Placement, holdersOf } from '../effects.js'
 import { nameOfRow } from './ranges.js'
 
 /** How long a notice waits for those of other owners. */
@@ -143,7 +143,7 @@ export class ChangedKeys {
       if (hasQuorum && key.unknown.length === 0) this.#show(key, CLOSED, nowMs + REMEMBER_MS, out)
       else if (hasQuorum || notice.kind === 'expired') this.#read(key, out)
     }
-    const holders = placement.holders ?? placement.owners
+    const holders = holdersOf(placement)
     if (key.round === CLOSED && key.agreeing >= holders.length) this.#keys.delete(key.name)
   }
 
