@@ -4,7 +4,7 @@ import { runBenchmark } from './harness/run.js'
 
 /** Each is a script: it asks the harness for its options and its nodes, and runs when it is imported. */
 const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: string]>> = {
-  http: ['http/main', 'puts and gets over HTTP, beside the floor (the default)'],
+  http: ['http/main', 'puts and gets over HTTP, beside the baseline (the default)'],
   peers: ['peers/main', 'puts and gets by WebSocket, beside NATS, etcd or another build'],
   requests: ['peers/requests', 'the cost of a request at full load and at 300 a second, beside NATS'],
   atomic: ['atomic/main', 'atomic keys, beside the conditional writes of NATS and etcd'],

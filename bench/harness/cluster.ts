@@ -1,4 +1,4 @@
-/** Starts Rotunda or the floor as real processes, on free ports and in a temporary directory. They end with the benchmark. */
+/** Starts Rotunda or the baseline as real processes, on free ports and in a temporary directory. They end with the benchmark. */
 
 import type { ChildProcess } from 'node:child_process'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -9,7 +9,7 @@ import { freePorts } from '../../test/cluster/free-ports.js'
 import { processTree } from '../measure/cpu.js'
 import { freshDirectory, hasEnded, launch, stop } from './run.js'
 
-export const SYSTEM_NAMES = ['floor', 'rotunda'] as const
+export const SYSTEM_NAMES = ['baseline', 'rotunda'] as const
 export type SystemName = (typeof SYSTEM_NAMES)[number]
 
 const NODES = 3
@@ -195,9 +195,9 @@ function commandOf(
 ): string[] {
   const data = join(options.directory, `n${number + 1}`)
   switch (options.system) {
-    case 'floor':
+    case 'baseline':
       mkdirSync(data, { recursive: true })
-      return [entry('../floor/main.js'), String(number), data, clientPorts.join(','), peerPorts.join(',')]
+      return [entry('../baseline/main.js'), String(number), data, clientPorts.join(','), peerPorts.join(',')]
     case 'rotunda': {
       const { told } = options
       const join = number === 0 ? [] : ['--join', `127.0.0.1:${told?.[clientPorts.length] ?? peerPorts[0]}`]
@@ -254,7 +254,7 @@ async function isReady(port: number, cluster: Cluster): Promise<boolean> {
   try {
     const ready = await fetch(`${url}/health/ready`)
     await ready.arrayBuffer()
-    if (!ready.ok || cluster.system === 'floor') return ready.ok
+    if (!ready.ok || cluster.system === 'baseline') return ready.ok
     const view = (await (await fetch(`${url}/v1/cluster`)).json()) as { members: { status: string }[] }
     return view.members.filter((member) => member.status === 'member').length === cluster.size
   } catch {

@@ -1,5 +1,5 @@
 /**
- * Puts and gets over HTTP on three real nodes (or more), beside a floor of as many bare processes, in turns, with the
+ * Puts and gets over HTTP on three real nodes (or more), beside a baseline of as many bare processes, in turns, with the
  * servers' processor time for an operation. docs/internals/benchmarks.md says how to read it.
  */
 import { mkdirSync } from 'node:fs'
@@ -34,7 +34,7 @@ const given = options({
   json: option.json,
   assertRatio: option.real(
     undefined,
-    "fail if a put, get or mixed costs more than this many times the floor's",
+    "fail if a put, get or mixed costs more than this many times the baseline's",
   ),
   cpuProf: option.text(
     undefined,
@@ -87,6 +87,6 @@ printLines(lines, given)
 writeJson(given.json, jsonOf(lines, rounds, given))
 if (given.assertRatio !== undefined)
   for (const { row, ratio } of overBudget(lines, given.assertRatio))
-    fail(`${row}: ${ratio.toFixed(2)} × the floor is more than ${given.assertRatio}`)
+    fail(`${row}: ${ratio.toFixed(2)} × the baseline is more than ${given.assertRatio}`)
 if (given.cpuProf !== undefined)
   for (const subject of subjects) for (const row of given.only) await profile(subject, row, given.cpuProf)

@@ -28,7 +28,7 @@ export interface Line {
     readonly p999: number
     readonly max: number
   }
-  /** CPU of an operation against the floor's; NaN for the floor, and where the floor was not run. */
+  /** CPU of an operation against the baseline's; NaN for the baseline, and where the baseline was not run. */
   readonly ratio: number
   readonly faults: number
   readonly firstFault: string | undefined
@@ -38,13 +38,13 @@ export function linesOf(rounds: readonly Round[], { only: rows, systems }: Optio
   return rows.flatMap((row) =>
     systems.map((system) => {
       const own = rounds.filter((round) => round.row === row && round.system === system)
-      const floor = rounds.filter((round) => round.row === row && round.system === 'floor')
-      return lineOf(row, system, own, system === 'floor' ? [] : floor)
+      const baseline = rounds.filter((round) => round.row === row && round.system === 'baseline')
+      return lineOf(row, system, own, system === 'baseline' ? [] : baseline)
     }),
   )
 }
 
-function lineOf(row: RowName, system: SystemName, own: readonly Round[], floor: readonly Round[]): Line {
+function lineOf(row: RowName, system: SystemName, own: readonly Round[], baseline: readonly Round[]): Line {
   const latency = new Histogram()
   for (const round of own) latency.add(round.latency)
   const [p50, p99, p999] = [0.5, 0.99, 0.999].map((fraction) => latency.quantile(fraction)) as [
@@ -63,7 +63,7 @@ function lineOf(row: RowName, system: SystemName, own: readonly Round[], floor: 
     generatorCpuUs: median(own.map((round) => round.generatorCpuUs / round.operations)),
     generatorShare: median(own.map((round) => round.generatorCpuUs / 1e6 / round.seconds)),
     latencyUs: { p50, p99, p999, max: latency.largestUs },
-    ratio: ratioOfMedians(own.map(cpuUs), floor.map(cpuUs)),
+    ratio: ratioOfMedians(own.map(cpuUs), baseline.map(cpuUs)),
     faults: own.reduce((sum, round) => sum + round.faults, 0),
     firstFault: own.find((round) => round.firstFault !== undefined)?.firstFault,
   }
@@ -83,7 +83,7 @@ const HEAD = [
   'CPU µs/op',
   '±',
   'main thread',
-  '× floor',
+  '× baseline',
   'generator',
 ]
 
@@ -135,7 +135,7 @@ export function jsonOf(lines: readonly Line[], rounds: readonly Round[], options
   return { at: new Date().toISOString(), machine, options, lines, rounds: plain }
 }
 
-/** The rows that cost more than `most` times the floor; blind puts have no equal there and are not judged. */
+/** The rows that cost more than `most` times the baseline; blind puts have no equal there and are not judged. */
 export function overBudget(lines: readonly Line[], most: number): Line[] {
-  return lines.filter(({ row, system, ratio }) => row !== 'blind' && system !== 'floor' && !(ratio <= most))
+  return lines.filter(({ row, system, ratio }) => row !== 'blind' && system !== 'baseline' && !(ratio <= most))
 }

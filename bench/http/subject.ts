@@ -106,7 +106,7 @@ export class Subject {
   /** Every blind put that was acknowledged must be there as a sibling. */
   async #afterBlind(round: Round, workload: BlindWorkload): Promise<Round> {
     this.#nextBlindKey = workload.nextKey
-    if (this.system === 'floor' || round.faults > 0) return round
+    if (this.system === 'baseline' || round.faults > 0) return round
     const wrong = await wrongSiblings(
       this.#cluster.clientPorts,
       workload.finishedKeys,

@@ -109,7 +109,7 @@ interface KeyedOptions {
 
 /**
  * Puts and gets over one set of keys: each put carries the context last received for its key. With R + W > N a get must show
- * the version last acknowledged, whichever node it asks, so every value is compared (the floor keeps no versions: any of the key's will do there).
+ * the version last acknowledged, whichever node it asks, so every value is compared (the baseline keeps no versions: any of the key's will do there).
  */
 export class KeyedWorkload implements Workload {
   readonly #options: KeyedOptions

@@ -13,7 +13,7 @@ import { CONNECTIONS, ROWS, type Row, Subject } from './subject.js'
 import { SYSTEMS, startSystem } from './systems.js'
 
 const given = options({
-  socket: option.flag('also Rotunda by HTTP, and the floor'),
+  socket: option.flag('also Rotunda by HTTP, and the baseline'),
   peers: option.someOf(Object.keys(SYSTEMS), [], 'systems beside Rotunda'),
   build: option.build,
   inFlight: option.whole(128, `requests in flight, over ${CONNECTIONS} connections`),
@@ -40,7 +40,7 @@ const FIRST_WARM_UP_MS = 1_000 * Math.min(12, given.settle)
 
 const subjects: Subject[] = []
 const load = { inFlight, rate, valueBytes, keys: keyCounts.at(-1)! }
-for (const name of new Set(['rotunda', ...(given.socket ? ['rotunda-http', 'floor'] : []), ...given.peers])) {
+for (const name of new Set(['rotunda', ...(given.socket ? ['rotunda-http', 'baseline'] : []), ...given.peers])) {
   const peer = await startSystem(name)
   if (peer !== undefined) subjects.push(await Subject.start(peer, load))
 }

@@ -73,7 +73,7 @@ const NAMES: Readonly<Record<string, readonly [name: string, colour: string]>> =
   'rotunda-http': ['Rotunda by HTTP', '#a9cdb1'],
   'other-build': ['the other build', '#6f6f6f'],
   'rotunda-log-clear': ['Rotunda, log, in the clear', '#93bf9f'],
-  floor: ['floor', '#8a8578'],
+  baseline: ['baseline', '#8a8578'],
   nats: ['NATS', '#2f6f9f'],
   'nats-unsynced': ['NATS, not synced', '#93b8d1'],
   etcd: ['etcd', '#b5562b'],

@@ -1,4 +1,4 @@
-/** Each build of Rotunda through its own client, and the floor of the bench through fetch. */
+/** Each build of Rotunda through its own client, and the baseline of the bench through fetch. */
 
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -67,10 +67,10 @@ function registersOf(db: Awaited<ReturnType<typeof ownClient.connect>>): Registe
 }
 
 /** Three bare processes that do the same replication, and nothing else. */
-export async function startFloor({ directory, ports }: PeerPlan): Promise<Peer> {
-  const cluster = await Cluster.start({ system: 'floor', directory, ports })
+export async function startBaseline({ directory, ports }: PeerPlan): Promise<Peer> {
+  const cluster = await Cluster.start({ system: 'baseline', directory, ports })
   return {
-    name: 'floor',
+    name: 'baseline',
     pids: cluster.pids,
     stop: () => cluster.stop(),
     pidsOf: (number) => cluster.pidsOf(number),
@@ -84,7 +84,7 @@ export async function startFloor({ directory, ports }: PeerPlan): Promise<Peer> 
             body: value as Uint8Array<ArrayBuffer>,
           })
           await answer.arrayBuffer()
-          if (!answer.ok) throw new Error(`the floor answered ${answer.status}`)
+          if (!answer.ok) throw new Error(`the baseline answered ${answer.status}`)
         },
         get: async (key) => new Uint8Array(await (await fetch(`${url}/${key}`)).arrayBuffer()),
         close: async () => {},

@@ -4,7 +4,7 @@ import { freePorts } from '../../test/cluster/free-ports.js'
 import { freshDirectory } from '../harness/run.js'
 import { startEtcd } from './etcd.js'
 import { startNats } from './nats.js'
-import { startFloor, startRotunda } from './rotunda.js'
+import { startBaseline, startRotunda } from './rotunda.js'
 import { Missing, type Peer, type PeerPlan } from './system.js'
 
 export const SYSTEMS: Readonly<Record<string, (plan: PeerPlan) => Promise<Peer>>> = {
@@ -14,7 +14,7 @@ export const SYSTEMS: Readonly<Record<string, (plan: PeerPlan) => Promise<Peer>>
   'rotunda-log': (plan) => startRotunda('rotunda-log', 'websocket', plan, ['--engine', 'log']),
   'rotunda-log-clear': (plan) =>
     startRotunda('rotunda-log-clear', 'websocket', plan, ['--engine', 'log', '--peer-links', 'clear']),
-  floor: startFloor,
+  baseline: startBaseline,
   nats: (plan) => startNats('nats', true, plan),
   'nats-unsynced': (plan) => startNats('nats-unsynced', false, plan),
   etcd: startEtcd,

@@ -64,7 +64,7 @@ export async function composeNode(
   const share = (whole: number) => Math.ceil(whole / processes)
   const cacheBytes =
     config.cacheBytes === undefined ? shares.cacheBytes(config.engine) : share(config.cacheBytes)
-  const { floorBytes, ...storage } = await storagePorts(config, files.tables, cacheBytes, memory)
+  const { minFreeBytes, ...storage } = await storagePorts(config, files.tables, cacheBytes, memory)
   const certificate = config.tls && (await RenewedCertificate.load(config.tls, log))
   const audit = auditOf(config, secret, log)
   const network = networkOf(config, secrets, log, cores?.socketHandoff('peers'))
@@ -97,7 +97,7 @@ export async function composeNode(
     ...(config.n !== undefined && { n: config.n }),
     ...(config.partitions !== undefined && { partitions: config.partitions }),
     durability: config.durability,
-    freeSpaceFloorBytes: floorBytes,
+    minFreeBytes,
     cacheBytes,
     hintBytes: share(config.hintBytes),
     tombstoneBytes: shares.tombstoneBytes,

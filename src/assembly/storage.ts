@@ -23,11 +23,11 @@ interface StoragePorts {
   readonly sideFile: SideFile
   readonly space: Space
   /** With less free space, rows are refused. */
-  readonly floorBytes: number
+  readonly minFreeBytes: number
 }
 
-/** The memory engine's floor is a share of its capacity. The floor for disks could exceed all of it. */
-const MEMORY_FLOOR = 1 / 8
+/** The memory engine's minimum is a share of its capacity. The minimum for disks could exceed all of it. */
+const MEMORY_MIN_FREE = 1 / 8
 
 /** `tables`: how many files an engine may keep open. Throws Fault where the directory is another engine's, or the engine's package is missing. */
 export async function storagePorts(
@@ -36,7 +36,7 @@ export async function storagePorts(
   cacheBytes: number,
   memory: ProcessMemory,
 ): Promise<StoragePorts> {
-  const { engine, dataDirectory, freeSpaceFloorBytes: floorBytes } = config
+  const { engine, dataDirectory, minFreeBytes } = config
   // The memory engine ignores the directory's contents.
   if (engine === 'memory') return inMemory(memory, cacheBytes)
   makeDirectory(dataDirectory)
@@ -46,21 +46,21 @@ export async function storagePorts(
       const { RocksdbEngine } = await import('../io/engines/rocksdb/engine.js')
       const { RocksdbSpace } = await import('../io/engines/rocksdb/room.js')
       const { sideFile, space, writeBufferBytes } = await onDisk(dataDirectory)
-      const options = { maxOpenFiles: tables, writeBufferBytes, floorBytes }
+      const options = { maxOpenFiles: tables, writeBufferBytes, minFreeBytes }
       const rocksdb = new RocksdbEngine(join(dataDirectory, 'rows'), options)
-      return { engine: rocksdb, sideFile, space: new RocksdbSpace(rocksdb.room, space), floorBytes }
+      return { engine: rocksdb, sideFile, space: new RocksdbSpace(rocksdb.room, space), minFreeBytes }
     }
     case 'lmdb': {
       const { LmdbEngine, LmdbSpace, loadLmdb } = await import('../io/engines/lmdb.js')
       await loadLmdb().catch(missing)
       const lmdb = new LmdbEngine(join(dataDirectory, 'rows'))
       const { sideFile, space } = await onDisk(dataDirectory)
-      return { engine: lmdb, sideFile, space: new LmdbSpace(lmdb, space), floorBytes }
+      return { engine: lmdb, sideFile, space: new LmdbSpace(lmdb, space), minFreeBytes }
     }
     case 'log': {
       const { LogEngine } = await import('../io/engines/log.js')
       const { sideFile, space } = await onDisk(dataDirectory)
-      return { engine: new LogEngine(join(dataDirectory, 'rows'), floorBytes), sideFile, space, floorBytes }
+      return { engine: new LogEngine(join(dataDirectory, 'rows'), minFreeBytes), sideFile, space, minFreeBytes }
     }
     case 'mysql': {
       const { loadMysql } = await import('../io/engines/mysql-session.js')
@@ -68,7 +68,7 @@ export async function storagePorts(
       const { MysqlEngine } = await import('../io/engines/mysql.js')
       const mysql = new MysqlEngine(mysqlTable(config))
       const { sideFile } = await onDisk(dataDirectory)
-      return { engine: mysql, sideFile, space: mysql, floorBytes }
+      return { engine: mysql, sideFile, space: mysql, minFreeBytes }
     }
     default:
       return engine satisfies never
@@ -89,8 +89,8 @@ async function inMemory(ofProcess: ProcessMemory, cacheBytes: number): Promise<S
   const { MemoryEngine, MemorySideFile } = await import('../io/engines/memory.js')
   const bytes = memoryEngineBytes(ofProcess, cacheBytes)
   const memory = new MemoryEngine(bytes)
-  const floorBytes = Math.floor(bytes * MEMORY_FLOOR)
-  return { engine: memory, sideFile: new MemorySideFile(), space: memory, floorBytes }
+  const minFreeBytes = Math.floor(bytes * MEMORY_MIN_FREE)
+  return { engine: memory, sideFile: new MemorySideFile(), space: memory, minFreeBytes }
 }
 
 /** A small disk gets small write buffers, and so a small reserve. */

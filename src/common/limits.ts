@@ -370,7 +370,7 @@ export const limits = {
    * Default free space, in addition to the reserve, below which rows are refused. Compaction must still be able to
    * run.
    */
-  storageFloorBytes: 128 * MiB,
+  minFreeBytes: 128 * MiB,
   /** The reserve for reopening after a full disk holds two write buffers and this margin. */
   storageReserveMarginBytes: 8 * MiB,
   /** A write buffer of RocksDB takes a thirty-second of the disk, within these bounds. */

@@ -66,7 +66,7 @@ export interface NodeConfig {
   readonly hintBytes: number
   readonly transferRate: number | undefined
   readonly transfers: number
-  readonly freeSpaceFloorBytes: number
+  readonly minFreeBytes: number
   readonly logLevel: 'debug' | 'info' | 'warn' | 'error'
   readonly stopWithParent: boolean
   /** Other hosts cannot reach this node. */
@@ -116,7 +116,7 @@ export function nodeConfig({ settings, given }: Pick<Invocation, 'settings' | 'g
     hintBytes: settings.hintBytes,
     transferRate: settings.transferRate,
     transfers: settings.transfers,
-    freeSpaceFloorBytes: settings.freeSpaceFloor,
+    minFreeBytes: settings.freeSpaceFloor,
     logLevel: settings.logLevel ?? 'info',
     stopWithParent: settings.stopWithParent,
     loopbackOnly: isLoopback(listen.host) && isLoopback(peerListen.host),

@@ -314,7 +314,7 @@ export const SETTINGS = {
     shape: 'SIZE',
     help: "Refuse clients' writes when the disk has less free space than this.",
     parse: bytes(0, 1024 ** 5),
-    fallback: bytesText(limits.storageFloorBytes),
+    fallback: bytesText(limits.minFreeBytes),
   },
   auditLog: {
     flag: 'audit-log',

@@ -86,7 +86,7 @@ export function measurements(
   out.set('tables_learned_total', counts.learned)
   out.set('read_repairs_sent_total', counts.repairsSent)
   out.set('requests_forwarded_total', counts.forwarded)
-  out.set('reads_sparing_total', counts.sparing)
+  out.set('reads_sparing_total', counts.readsSkipping)
   out.set('writes_sparing_total', counts.writesSparing)
   out.set('writes_hurried_total', counts.writesHurried)
   out.set('large_writes_waiting', coordinator.largeWritesWaiting)

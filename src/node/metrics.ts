@@ -148,7 +148,7 @@ export function newCounts() {
     suspicions: 0,
     probes: 0,
     coordinatedAsFallback: 0,
-    sparing: 0,
+    readsSkipping: 0,
     writesSparing: 0,
     writesHurried: 0,
   }

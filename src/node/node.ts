@@ -130,10 +130,10 @@ export class RotundaNode implements Database {
     this.#ports = ports
     this.#options = options
     this.#foreignCluster = new ForeignClusterCheck(ports)
-    const { durability, freeSpaceFloorBytes, cacheBytes, name, peerAddress } = options
+    const { durability, minFreeBytes, cacheBytes, name, peerAddress } = options
     this.#guard = new StorageGuard(
       ports,
-      { durability, freeSpaceFloorBytes, cacheBytes },
+      { durability, minFreeBytes, cacheBytes },
       {
         fenced: () => this.#running?.fenced(),
         reopened: (report) => this.#running?.reopened(report),

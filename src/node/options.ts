@@ -104,7 +104,7 @@ export interface NodeOptions {
   readonly n?: number
   readonly partitions?: number
   readonly durability: Durability
-  readonly freeSpaceFloorBytes: number
+  readonly minFreeBytes: number
   readonly cacheBytes: number
   /** For larger objects a replica sends the metadata first. Default `limits.inlineObjectBytes`. */
   readonly inlineObjectBytes?: number

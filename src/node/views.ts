@@ -243,13 +243,13 @@ interface ConditionDeps extends Pick<Condition, 'reasons' | 'knownElsewhere'> {
   readonly running: RunningNode
   readonly guard: StorageGuard
   readonly ports: Pick<NodePorts, 'clock' | 'host' | 'certificate' | 'network'>
-  readonly options: Pick<NodeOptions, 'build' | 'exposure' | 'hintBytes' | 'freeSpaceFloorBytes'>
+  readonly options: Pick<NodeOptions, 'build' | 'exposure' | 'hintBytes' | 'minFreeBytes'>
 }
 
 export function conditionOf(deps: ConditionDeps): Condition {
   const { running, guard, ports, options, reasons, knownElsewhere } = deps
   const { trends } = running
-  const { build = '', exposure = [], hintBytes = limits.hintBytes, freeSpaceFloorBytes } = options
+  const { build = '', exposure = [], hintBytes = limits.hintBytes, minFreeBytes } = options
   const { stats } = guard
   return {
     build,
@@ -264,7 +264,7 @@ export function conditionOf(deps: ConditionDeps): Condition {
       rowsDamaged: stats.rowsDamaged,
       fences: stats.fences,
       freeBytes: stats.freeBytes < 0 ? undefined : stats.freeBytes,
-      floorBytes: freeSpaceFloorBytes,
+      floorBytes: minFreeBytes,
       shrinking: trends.freeSpace.shrinking,
     },
     hints: {

@@ -17,7 +17,7 @@ export interface SideFile {
  * releases when the engine needs space to recover from a full disk.
  */
 export interface Space {
-  /** The part of the last measurement that the engine needs to compact. Absent if the floor is enough. */
+  /** The part of the last measurement that the engine needs to compact. Absent if the minimum is enough. */
   readonly compactionBytes?: number
   /** The size of the reserve. */
   readonly reserveBytes?: number
@@ -29,7 +29,7 @@ export interface Space {
   releaseReserve(done: Completion<void>): void
 }
 
-/** The free space that is compared with the floor. Compaction may use half of the floor, and the rest is set aside. */
-export function bytesForRows(freeBytes: number, compactionBytes: number, floorBytes: number): number {
-  return freeBytes - Math.max(0, compactionBytes - floorBytes / 2)
+/** The free space that is compared with the minimum. Compaction may use half of the minimum, and the rest is set aside. */
+export function bytesForRows(freeBytes: number, compactionBytes: number, minFreeBytes: number): number {
+  return freeBytes - Math.max(0, compactionBytes - minFreeBytes / 2)
 }

@@ -154,7 +154,7 @@ for (const settings of ENGINES) {
   )
 
   onSmallDisk(`${engine}: what was deleted makes room, though the file keeps its size`, async (t) => {
-    const node = new StorageNode(smallDisk(t, 40), { ...settings, freeSpaceFloorBytes: 12 * MiB })
+    const node = new StorageNode(smallDisk(t, 40), { ...settings, minFreeBytes: 12 * MiB })
     await node.open()
     const written: string[] = []
     for (const key of keys('k', 3000)) {

@@ -62,7 +62,7 @@ onSmallDisk(
   'below the floor rows are refused before the engine fails, and taken again when there is room',
   async (t) => {
     const disk = smallDisk(t, DISK_MIB)
-    const node = new StorageNode(disk, { freeSpaceFloorBytes: 12 * MiB })
+    const node = new StorageNode(disk, { minFreeBytes: 12 * MiB })
     await node.open()
     t.is(await node.put('a', 'v'), undefined)
     fill(disk, 8 * MiB)
@@ -80,7 +80,7 @@ onSmallDisk(
 
 onSmallDisk('the reserve lets a full disk be reopened, and a node be started on it', async (t) => {
   const disk = smallDisk(t, DISK_MIB)
-  const settings = { reserveBytes: 8 * MiB, freeSpaceFloorBytes: 9 * MiB }
+  const settings = { reserveBytes: 8 * MiB, minFreeBytes: 9 * MiB }
   const child = await StorageChild.start(disk, settings)
   const first = keys('first', 30)
   await child.putAll(first, VALUE_BYTES)

@@ -142,7 +142,7 @@ onServer(
     const node = new StorageNode(temporary(t), {
       ...settings(),
       socketPath: small.socket,
-      freeSpaceFloorBytes: 1024 * 1024,
+      minFreeBytes: 1024 * 1024,
     })
     await node.open()
     const acked: string[] = []

@@ -38,7 +38,7 @@ export interface StorageSettings extends Partial<GuardOptions> {
 const MiB = 1024 * 1024
 const DEFAULTS = {
   durability: 'fsync',
-  freeSpaceFloorBytes: 0,
+  minFreeBytes: 0,
   cacheBytes: MiB,
   reserveBytes: 0,
   writeBufferBytes: MiB,

@@ -10,7 +10,7 @@ import { until } from './until.js'
 
 const MiB = 1024 * 1024
 const DISK_MIB = 128
-const FLOOR_BYTES = 16 * MiB
+const MIN_FREE_BYTES = 16 * MiB
 const VALUE = randomBytes(250_000)
 const WRITERS = 8
 
@@ -33,7 +33,7 @@ for (const engine of ['rocksdb', 'log', 'lmdb'])
       t.teardown(() => clearInterval(watch))
       const keys = await fillUp(node)
       t.true(keys.length * VALUE.length > (DISK_MIB / 3) * MiB, `${keys.length} values fit`)
-      t.true(freeBytes(node) > 0.75 * FLOOR_BYTES, `${freeBytes(node)} bytes are free`)
+      t.true(freeBytes(node) > 0.75 * MIN_FREE_BYTES, `${freeBytes(node)} bytes are free`)
 
       const deleted = keys.filter((_, index) => index % 5 === 0)
       for (const key of deleted) t.is((await node.request('DELETE', `/v1/kv/b/${key}`)).status, 204)
@@ -44,7 +44,7 @@ for (const engine of ['rocksdb', 'log', 'lmdb'])
         return again > 0.7 * deleted.length
       }
       await until('new values have taken the space', isRefilled, 120_000)
-      t.true(leastBytes > FLOOR_BYTES / 4, `${leastBytes} bytes were free at the least`)
+      t.true(leastBytes > MIN_FREE_BYTES / 4, `${leastBytes} bytes were free at the least`)
       t.deepEqual(
         node.lines.filter((line) => line.includes('storage-fenced')),
         [],
@@ -84,7 +84,7 @@ onSmallDisk('RocksDB compacts after a restart, in the little room that another p
 })
 
 async function start(t: ExecutionContext, engine: string): Promise<TestNode> {
-  const flags = ['--engine', engine, '--free-space-floor', `${FLOOR_BYTES / MiB}MiB`]
+  const flags = ['--engine', engine, '--free-space-floor', `${MIN_FREE_BYTES / MiB}MiB`]
   const node = (await TestCluster.prepare(t, { nodes: 1, flags })).nodes[0]!
   const { directory } = node.setup
   mkdirSync(directory)

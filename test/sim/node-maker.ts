@@ -27,7 +27,7 @@ export function makeNode(config: Config): NodeMaker {
       n: config.n,
       partitions: config.partitions,
       durability: config.durability,
-      freeSpaceFloorBytes: 64 * 1024,
+      minFreeBytes: 64 * 1024,
       cacheBytes,
       hintBytes: config.hintBytes,
       inlineObjectBytes,

@@ -1,6 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
-import { decodeFrame, encodeFrame, type Message } from '../../bench/floor/frames.js'
+import { decodeFrame, encodeFrame, type Message } from '../../bench/baseline/frames.js'
 import { type Answer, HEAD_BUFFER_BYTES, ResponseReader } from '../../bench/load/connection.js'
 import { BlindWorkload, KeyedWorkload, KeySet, type Turn, Values } from '../../bench/load/workload.js'
 import { XorShift } from '../../bench/load/xorshift.js'
@@ -127,7 +127,7 @@ test('a key gets exactly its share of blind puts before it is left', (t) => {
   t.is(workload.nextKey, 100 + workload.finishedKeys.length + 3)
 })
 
-test("the floor's frames come out as they went in, and a cut one is an error", (t) => {
+test("the baseline's frames come out as they went in, and a cut one is an error", (t) => {
   const bytes = fc.uint8Array({ maxLength: 40 }).map((array) => Buffer.from(array))
   const message = fc.record({
     kind: fc.integer({ min: 1, max: 4 }),

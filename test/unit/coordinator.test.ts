@@ -332,7 +332,7 @@ test('read: an own row that comes after the first answer is merged with it', (t)
   t.deepEqual(valuesOf(found.object).sort(), ['v1', 'v2'])
 })
 
-function sparing(needed: number, skipped: readonly string[]): ReadMachine {
+function skipping(needed: number, skipped: readonly string[]): ReadMachine {
   const placement = PLACEMENT
   return new ReadMachine({
     ...{ id: 1, self: 'a', rowKey: KEY, needed, sloppy: true, placement, deadlineMs: 1_000 },
@@ -342,13 +342,13 @@ function sparing(needed: number, skipped: readonly string[]): ReadMachine {
 
 test('read: an owner that is skipped is not asked where the others agree, and nothing waits for it', (t) => {
   const object = objectOf('x', { value: 'v' })
-  const machine = sparing(2, ['c'])
+  const machine = skipping(2, ['c'])
   begin(machine)
   t.deepEqual(sent(step(machine, row(object))), ['b:replicaRead'])
   const replied = step(machine, answer('b', ReplicaStatus.same))
   t.like(outcome(replied), { status: 'ok', object })
   t.true(closes(replied))
-  const alone = sparing(1, ['b', 'c'])
+  const alone = skipping(1, ['b', 'c'])
   begin(alone)
   const own = step(alone, row(object))
   t.deepEqual(sent(own), [])
@@ -366,7 +366,7 @@ test('read: a skipped owner is asked when the others differ, are late, cannot sa
     { kind: 'lost', to: 'b' } as const,
   ]
   for (const input of cases) {
-    const machine = sparing(2, ['c'])
+    const machine = skipping(2, ['c'])
     begin(machine)
     step(machine, row(object))
     t.deepEqual(sent(step(machine, input)), ['c:replicaRead'], JSON.stringify(input))
@@ -375,14 +375,14 @@ test('read: a skipped owner is asked when the others differ, are late, cannot sa
     row(object, false),
     { kind: 'row', object: undefined, known: false, counts: true } as const,
   ]) {
-    const machine = sparing(1, ['b', 'c'])
+    const machine = skipping(1, ['b', 'c'])
     begin(machine)
     t.deepEqual(sent(step(machine, own)), ['b:replicaRead', 'c:replicaRead'])
   }
 })
 
 test('read: a replica that was skipped and is behind is repaired once the others differ', (t) => {
-  const machine = sparing(2, ['c'])
+  const machine = skipping(2, ['c'])
   begin(machine)
   step(machine, row(objectOf('x', { value: 'mine' })))
   const differs = step(machine, answer('b', ReplicaStatus.ok, objectOf('y', { value: 'theirs' })))

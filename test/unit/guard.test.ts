@@ -251,7 +251,7 @@ test('a refusal counts once, when it is one and not when it is only asked about'
 })
 
 test('below the floor of free space rows are refused, removals and records are not, until there is free space again', (t) => {
-  const world = opened({ freeSpaceFloorBytes: 1000 })
+  const world = opened({ minFreeBytes: 1000 })
   world.disk.freeBytes = 999
   world.timeline.advance(limits.storageMeasureMs)
   t.is(world.guard.refusal(), 'full')
@@ -277,7 +277,7 @@ test('below the floor of free space rows are refused, removals and records are n
 })
 
 test('below the floor tombstones are taken while a quarter of it is left: else nothing could free space', (t) => {
-  const world = opened({ freeSpaceFloorBytes: 1000 })
+  const world = opened({ minFreeBytes: 1000 })
   let asked = 0
   const removes = (answer: boolean) => () => {
     asked++
@@ -300,7 +300,7 @@ test('below the floor tombstones are taken while a quarter of it is left: else n
 })
 
 test('what waits and what was written since the last measurement count against the floor', (t) => {
-  const world = opened({ freeSpaceFloorBytes: 1000 })
+  const world = opened({ minFreeBytes: 1000 })
   world.disk.freeBytes = 3000
   world.timeline.advance(limits.storageMeasureMs)
   world.write({ type: 'system', name: 's', value: Buffer.alloc(2500) })
@@ -316,7 +316,7 @@ test('what waits and what was written since the last measurement count against t
 })
 
 test('near the floor what was freed counts at once: nothing is refused that fits', (t) => {
-  const world = opened({ freeSpaceFloorBytes: 1000 })
+  const world = opened({ minFreeBytes: 1000 })
   world.disk.freeBytes = 1500
   world.timeline.advance(limits.storageMeasureMs)
   world.disk.freeBytes = 3000

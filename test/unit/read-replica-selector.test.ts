@@ -12,55 +12,55 @@ interface World {
   readonly self?: string
 }
 
-function sparing({ up = {}, far = '', hintsFor, self = 'a' }: World = {}) {
-  const counts = { sparing: 0 }
+function setUp({ up = {}, far = '', hintsFor, self = 'a' }: World = {}) {
+  const counts = { readsSkipping: 0 }
   const near = (ids: readonly string[]) => ids.filter((id) => id !== far)
   const peers = { upForMs: (id: string) => up[id] ?? 60_000, near }
   const holdsHintsFor = (id: string) => id === hintsFor
   return {
     counts,
-    sparing: new ReadReplicaSelector({ peers, self, steadyMs: 10_000, counts, holdsHintsFor }),
+    selector: new ReadReplicaSelector({ peers, self, steadyMs: 10_000, counts, holdsHintsFor }),
   }
 }
 
 test('as many owners are skipped as a read does without, another one each time', (t) => {
-  const { sparing: made, counts } = sparing()
+  const { selector: made, counts } = setUp()
   t.deepEqual([made.of(1, PLACEMENT, 2, 0), made.of(2, PLACEMENT, 2, 0)], [['c'], ['b']])
   t.deepEqual([...made.of(1, PLACEMENT, 1, 0)].sort(), ['b', 'c'])
   t.deepEqual(made.of(1, PLACEMENT, 3, 0), [])
-  t.is(counts.sparing, 3)
+  t.is(counts.readsSkipping, 3)
 })
 
 test('a distant owner is skipped before others', (t) => {
-  const { sparing: made } = sparing({ far: 'b' })
+  const { selector: made } = setUp({ far: 'b' })
   t.deepEqual([made.of(1, PLACEMENT, 2, 0), made.of(2, PLACEMENT, 2, 0)], [['b'], ['b']])
 })
 
 test('an owner that may be behind is skipped first', (t) => {
-  const back = sparing({ up: { c: 9_999 } }).sparing
+  const back = setUp({ up: { c: 9_999 } }).selector
   t.deepEqual(
     [1, 2, 3].map((id) => back.of(id, PLACEMENT, 2, 0)),
     [['c'], ['c'], ['c']],
     'c has just come back',
   )
-  const hints = sparing({ hintsFor: 'b' }).sparing
+  const hints = setUp({ hintsFor: 'b' }).selector
   t.deepEqual(
     [1, 2, 3].map((id) => hints.of(id, PLACEMENT, 2, 0)),
     [['b'], ['b'], ['b']],
     'hints for b wait here',
   )
   t.deepEqual(back.of(16, PLACEMENT, 2, 0), [], 'now and then it is asked')
-  const both = sparing({ up: { c: 9_999 }, far: 'b' }).sparing
+  const both = setUp({ up: { c: 9_999 }, far: 'b' }).selector
   t.deepEqual(both.of(1, PLACEMENT, 2, 0), ['c'], 'before one that is far')
 })
 
 test('all are asked now and then, and where every owner is needed', (t) => {
-  t.deepEqual(sparing().sparing.of(16, PLACEMENT, 2, 0), [])
-  t.deepEqual(sparing({ up: { b: 0 } }).sparing.of(1, PLACEMENT, 1, 0), [], 'b is away')
-  const alone = sparing({ up: { b: 9_999, c: 9_999 } }).sparing
+  t.deepEqual(setUp().selector.of(16, PLACEMENT, 2, 0), [])
+  t.deepEqual(setUp({ up: { b: 0 } }).selector.of(1, PLACEMENT, 1, 0), [], 'b is away')
+  const alone = setUp({ up: { b: 9_999, c: 9_999 } }).selector
   t.deepEqual(alone.of(1, PLACEMENT, 2, 0), [], 'this node itself has just come back')
   t.deepEqual(alone.of(1, PLACEMENT, 1, 0), [], 'this node itself has just come back')
-  t.deepEqual(sparing({ self: 'd' }).sparing.of(1, PLACEMENT, 2, 0), [], 'this node is no owner')
+  t.deepEqual(setUp({ self: 'd' }).selector.of(1, PLACEMENT, 2, 0), [], 'this node is no owner')
   const moving = { ...PLACEMENT, others: [['b', 'c', 'd']] }
-  t.deepEqual(sparing().sparing.of(1, moving, 2, 0), [], 'the key is on its way to other owners')
+  t.deepEqual(setUp().selector.of(1, moving, 2, 0), [], 'the key is on its way to other owners')
 })

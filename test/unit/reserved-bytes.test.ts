@@ -11,7 +11,7 @@ import { ActorSource } from '../../src/protocol/replica/actor-source.js'
 import { objectOf } from '../model/objects.js'
 import { nameOf, rowKeyOf, World } from './storage-world.js'
 
-const FLOOR_BYTES = 10_000
+const MIN_FREE_BYTES = 10_000
 const VALUE = 'v'.repeat(1_000)
 
 const MERGE = { kind: 'merge', conversation: 0, peer: '', messageId: 0 } as const
@@ -36,7 +36,7 @@ function replicaUpon(
 }
 
 function freeSpaceFor(world: World, values: number): void {
-  world.disk.freeBytes = FLOOR_BYTES + values * VALUE.length
+  world.disk.freeBytes = MIN_FREE_BYTES + values * VALUE.length
   world.timeline.advance(limits.storageMeasureMs)
 }
 
@@ -113,7 +113,7 @@ test('writes that wait for their row count against the bytes of the commit queue
 })
 
 test('many writes of one turn are admitted only as far as there is free space, rows and hints alike', (t) => {
-  const world = new World(undefined, { freeSpaceFloorBytes: FLOOR_BYTES })
+  const world = new World(undefined, { minFreeBytes: MIN_FREE_BYTES })
   world.open()
   const replica = replicaUpon(world)
   world.timeline.run()
@@ -135,7 +135,7 @@ test('many writes of one turn are admitted only as far as there is free space, r
 })
 
 test('rows that were acknowledged from memory count beside those admitted since', (t) => {
-  const world = new World(undefined, { freeSpaceFloorBytes: FLOOR_BYTES, durability: 'buffered' })
+  const world = new World(undefined, { minFreeBytes: MIN_FREE_BYTES, durability: 'buffered' })
   world.open()
   const replica = replicaUpon(world)
   world.timeline.run()
@@ -186,7 +186,7 @@ test('no bytes stay reserved once idle, whatever failed on the way', (t) => {
   const ends = new Set<string>()
   const durability = fc.constantFrom('fsync', 'buffered')
   const history = fc.property(fc.array(step, { maxLength: 60, size: 'max' }), durability, (steps, mode) => {
-    const world = new World(undefined, { freeSpaceFloorBytes: FLOOR_BYTES, durability: mode })
+    const world = new World(undefined, { minFreeBytes: MIN_FREE_BYTES, durability: mode })
     world.open()
     const replica = replicaUpon(world, (effect) => {
       if (effect.kind === 'committed') ends.add(`${effect.operation.kind} ${effect.fault}`)

@@ -12,7 +12,7 @@ function database(t: ExecutionContext, freeMiB: number, bounds: Partial<ReclaimB
   const troubles: (string | null)[] = []
   const reclaim = new RocksdbReclaim(
     {
-      floorBytes: 128 * MiB,
+      minFreeBytes: 128 * MiB,
       room: async () => {
         state.checks++
         return { freeBytes: state.freeMiB * MiB, storedBytes: 640 * MiB, compactionBytes: 640 * MiB }

@@ -64,7 +64,7 @@ export class World {
     }
     const all = {
       durability: 'fsync',
-      freeSpaceFloorBytes: 1 << 20,
+      minFreeBytes: 1 << 20,
       cacheBytes: 1 << 20,
       ...options,
     } as const

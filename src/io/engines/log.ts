@@ -28,17 +28,17 @@ const NOTHING = new Uint8Array(0)
 export class LogEngine implements Engine {
   readonly name = 'log'
   readonly #directory: string
-  readonly #floorBytes: number
+  readonly #minFreeBytes: number
   readonly #gate = new Gate()
   #log = 0
   #unlock = () => {}
   #trouble: string | null = null
   #tellTrouble: (reason: string | null) => void = () => {}
 
-  /** `floorBytes`: the free space below which the node refuses rows. Near it the engine compacts sooner. */
-  constructor(directory: string, floorBytes = 0) {
+  /** `minFreeBytes`: the free space below which the node refuses rows. Near it the engine compacts sooner. */
+  constructor(directory: string, minFreeBytes = 0) {
     this.#directory = directory
-    this.#floorBytes = floorBytes
+    this.#minFreeBytes = minFreeBytes
   }
 
   examine(done: Completion<boolean>): void {
@@ -101,7 +101,7 @@ export class LogEngine implements Engine {
   async #open(readOnly: boolean): Promise<void> {
     const unlock = lockDirectory(this.#directory, LOG_FILES)
     try {
-      this.#log = await native(logOpen(this.#directory, readOnly, this.#floorBytes))
+      this.#log = await native(logOpen(this.#directory, readOnly, this.#minFreeBytes))
     } catch (error) {
       unlock()
       throw error

@@ -27,7 +27,7 @@ import { isOutOfRange, NO_DOCUMENTS, NO_EXPIRY, OVERLOADED, outOfRange, unreacha
 import { WriteRunner, type WriteRunnerDeps } from './write-runner.js'
 
 export interface CoordinatorDeps extends ForwarderDeps, WriteRunnerDeps {
-  readonly counts: Pick<Counts, 'coordinatedAsFallback' | 'sparing' | 'writesSparing' | 'writesHurried'>
+  readonly counts: Pick<Counts, 'coordinatedAsFallback' | 'readsSkipping' | 'writesSparing' | 'writesHurried'>
   /** See ReadReplicaSelectorDeps. */
   readonly steadyMs: number
   readonly replica: Replica

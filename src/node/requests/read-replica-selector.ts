@@ -22,7 +22,7 @@ export interface ReadReplicaSelectorDeps {
   /** An owner that has been up this long is no more likely to be behind than others. */
   readonly steadyMs: number
   /** Counts reads that skipped an owner. */
-  readonly counts: { sparing: number }
+  readonly counts: { readsSkipping: number }
   holdsHintsFor(owner: string): boolean
 }
 
@@ -46,8 +46,8 @@ export class ReadReplicaSelector {
 
   /** The owners to skip for read `id`, which needs `needed` replies. */
   of(id: number, { owners, others }: Placement, needed: number, nowMs: number): readonly string[] {
-    const spare = owners.length - needed
-    if (spare <= 0 || (id & ASKS_ALL_MASK) === 0 || (others?.length ?? 0) > 0) return NO_NODES
+    const skippable = owners.length - needed
+    if (skippable <= 0 || (id & ASKS_ALL_MASK) === 0 || (others?.length ?? 0) > 0) return NO_NODES
     const { self, peers, steadyMs, counts } = this.#deps
     const steady: string[] = []
     const behind: string[] = []
@@ -60,11 +60,11 @@ export class ReadReplicaSelector {
       else behind.push(owner)
     }
     const isOwner = steady.length + behind.length < owners.length
-    if (!isOwner || steady.length === 0 || behind.length > spare) return NO_NODES
-    counts.sparing++
+    if (!isOwner || steady.length === 0 || behind.length > skippable) return NO_NODES
+    counts.readsSkipping++
     const near = peers.near(steady)
     const far = near.length === steady.length ? NO_NODES : steady.filter((owner) => !near.includes(owner))
-    return [...behind, ...far, ...rotated(near, id)].slice(0, spare)
+    return [...behind, ...far, ...rotated(near, id)].slice(0, skippable)
   }
 }
 

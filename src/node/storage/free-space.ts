@@ -1,10 +1,10 @@
 /**
- * Free disk space: the floor, the reserve file, bytes reserved for admitted writes, and the trend.
+ * Free disk space: its minimum (--free-space-floor), the reserve file, bytes reserved for admitted writes, and the trend.
  *
- * Below the floor rows are refused, while deletes, removals and compaction go on because they free space. Space that
+ * Below the minimum rows are refused, while deletes, removals and compaction go on because they free space. Space that
  * the engine needs to compact does not count as free for rows. Between measurements, written bytes are subtracted as
  * if nothing had been freed. An engine may take several times as much, so the more is written the sooner the next
- * measurement comes, and near the floor after every commit. The reserve file is held while space is plentiful, and
+ * measurement comes, and near the minimum after every commit. The reserve file is held while space is plentiful, and
  * released if the engine fills the disk anyway.
  */
 
@@ -19,10 +19,10 @@ import type { KeyOperation } from '../../protocol/replica/key-operation.js'
 import type { KeyEffect } from '../../protocol/replica/key-queues.js'
 import type { GuardStats } from './types.js'
 
-/** The share of the floor that deletes may use. The rest is left for the engine. */
+/** The share of the minimum that deletes may use. The rest is left for the engine. */
 const FOR_REMOVALS = 3 / 4
 
-/** Writing this share of the space above the floor triggers a measurement. */
+/** Writing this share of the space above the minimum triggers a measurement. */
 const UNMEASURED = 1 / 8
 
 interface FreeSpaceDeps {
@@ -30,7 +30,7 @@ interface FreeSpaceDeps {
   readonly scheduler: Scheduler
   readonly log: Log
   readonly stats: GuardStats
-  readonly floorBytes: number
+  readonly minFreeBytes: number
 }
 
 export class FreeSpace {
@@ -51,12 +51,12 @@ export class FreeSpace {
 
   /** True if rows must be refused. `bytesAhead` are accepted but not written yet. */
   isLow(bytesAhead: number): boolean {
-    return this.#low || this.#forRows - bytesAhead < this.#deps.floorBytes
+    return this.#low || this.#forRows - bytesAhead < this.#deps.minFreeBytes
   }
 
   /** True if even deletes must be refused. */
   get exhausted(): boolean {
-    return this.#low && this.#freeBytes < this.#deps.floorBytes * (1 - FOR_REMOVALS)
+    return this.#low && this.#freeBytes < this.#deps.minFreeBytes * (1 - FOR_REMOVALS)
   }
 
   /** Measures now, and from then on at intervals until `stop`. `done` after the first measurement. */
@@ -75,7 +75,7 @@ export class FreeSpace {
     if (!this.#running) return
     this.#setFreeBytes(this.#freeBytes - bytes)
     this.#unmeasuredBytes += bytes
-    const isDue = this.#unmeasuredBytes > (this.#forRows - this.#deps.floorBytes) * UNMEASURED
+    const isDue = this.#unmeasuredBytes > (this.#forRows - this.#deps.minFreeBytes) * UNMEASURED
     if (this.#isNear || isDue) this.measureNow()
   }
 
@@ -91,12 +91,12 @@ export class FreeSpace {
   }
 
   get #forRows(): number {
-    const { space, floorBytes } = this.#deps
-    return Math.max(0, bytesForRows(this.#freeBytes, space.compactionBytes ?? 0, floorBytes))
+    const { space, minFreeBytes } = this.#deps
+    return Math.max(0, bytesForRows(this.#freeBytes, space.compactionBytes ?? 0, minFreeBytes))
   }
 
   get #isNear(): boolean {
-    return this.#forRows < 2 * this.#deps.floorBytes
+    return this.#forRows < 2 * this.#deps.minFreeBytes
   }
 
   /** Releases the reserve, if it is held. */
@@ -123,27 +123,27 @@ export class FreeSpace {
     })
   }
 
-  /** Leaving the low state takes a little more than the floor, to prevent flapping. */
+  /** Leaving the low state takes a little more than the minimum, to prevent flapping. */
   #setFreeBytes(diskFreeBytes: number): void {
-    const { floorBytes, log, stats } = this.#deps
+    const { minFreeBytes, log, stats } = this.#deps
     this.#freeBytes = diskFreeBytes
     const freeBytes = this.#forRows
     stats.freeBytes = freeBytes
-    const low = freeBytes < (this.#low ? floorBytes + floorBytes / 8 : floorBytes)
+    const low = freeBytes < (this.#low ? minFreeBytes + minFreeBytes / 8 : minFreeBytes)
     if (low === this.#low) return
     this.#low = low
-    if (low) log.error('storage-full', { freeBytes, floorBytes, diskFreeBytes })
-    else log.info('storage-has-room', { freeBytes, floorBytes })
+    if (low) log.error('storage-full', { freeBytes, floorBytes: minFreeBytes, diskFreeBytes })
+    else log.info('storage-has-room', { freeBytes, floorBytes: minFreeBytes })
   }
 
   /**
-   * Skipped in the first seconds, when it would delay other writes, and near the floor, where it would get rows
+   * Skipped in the first seconds, when it would delay other writes, and near the minimum, where it would get rows
    * refused.
    */
   #holdReserve(): void {
     const early = this.#measured < limits.storageReserveAfter
-    const { space, floorBytes } = this.#deps
-    const fits = this.#forRows - (space.reserveBytes ?? 0) >= 1.5 * floorBytes
+    const { space, minFreeBytes } = this.#deps
+    const fits = this.#forRows - (space.reserveBytes ?? 0) >= 1.5 * minFreeBytes
     if (this.#held || early || this.#isNear || !fits || !this.#running) return
     this.#held = true
     space.holdReserve((error) => this.#reserveTried(error))

@@ -124,7 +124,7 @@ export class StorageGuard {
       position: () => this.#position(),
       failed: (error) => this.#fence(error),
     })
-    this.#freeSpace = new FreeSpace({ space, scheduler, log, stats, floorBytes: options.freeSpaceFloorBytes })
+    this.#freeSpace = new FreeSpace({ space, scheduler, log, stats, minFreeBytes: options.minFreeBytes })
     this.#recovery = new Recovery({
       engine,
       random,

@@ -41,7 +41,7 @@ export type Durability = 'fsync' | 'os' | 'buffered' | 'memory'
 export interface GuardOptions {
   readonly durability: Durability
   /** Below this much free space rows are refused, before the engine fails. */
-  readonly freeSpaceFloorBytes: number
+  readonly minFreeBytes: number
   /** The budget of the row cache. */
   readonly cacheBytes: number
 }
@@ -114,7 +114,7 @@ export class OpenFailure extends Error {
 export type StorageFaultKind =
   /** The commit queue is full. */
   | 'overloaded'
-  /** Below the floor of free space. */
+  /** Below the minimum of free space. */
   | 'full'
   /** A batch has been in flight for too long. */
   | 'stalled'

@@ -183,9 +183,9 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
       return this.#prepare(nowMs, out)
     this.#phase = 'read'
     this.lateMs = nowMs + lateAfterMs
-    const isSparing = electorate.lists.length === 1 && this.#votes.size === 1 && isSettled(this.#own)
+    const asksFewest = electorate.lists.length === 1 && this.#votes.size === 1 && isSettled(this.#own)
     const others = voters.filter((voter) => !this.#isAsked(voter))
-    this.#ask(isSparing ? others.slice(0, quorum(electorate.holders.length) - 1) : others, out)
+    this.#ask(asksFewest ? others.slice(0, quorum(electorate.holders.length) - 1) : others, out)
     this.#tally(nowMs, out)
   }
 

@@ -26,7 +26,7 @@ export interface Writer {
   /** Stands for the kernel's dot of its latest write. */
   readonly mark: number
   /** Its changes up to this number count as seen, though their terms are no longer listed. */
-  readonly floor: number
+  readonly seenUpTo: number
   /** Its latest named change whose name was forgotten. */
   readonly forgotten: number
 }
@@ -125,7 +125,7 @@ export function writerOf({ writers }: Document, id: number): Writer | undefined 
 
 /** The highest number among the writer's changes. */
 export function latestOf(document: Document, writer: number): number {
-  let latest = writerOf(document, writer)?.floor ?? 0
+  let latest = writerOf(document, writer)?.seenUpTo ?? 0
   for (const term of document.terms) if (term.writer === writer) latest = Math.max(latest, term.seen)
   return latest
 }
@@ -133,7 +133,7 @@ export function latestOf(document: Document, writer: number): number {
 /** True if the document has seen the change. `writer` is that of the dot's term. */
 export function hasSeen(document: Document, { term, number }: ChangeDot, writer: number): boolean {
   if (term === ORIGIN) return true
-  return number <= (termOf(document, term)?.seen ?? 0) || number <= (writerOf(document, writer)?.floor ?? 0)
+  return number <= (termOf(document, term)?.seen ?? 0) || number <= (writerOf(document, writer)?.seenUpTo ?? 0)
 }
 
 /** The list with one entry changed. */

@@ -27,9 +27,9 @@ export function encodeDocument(document: Document, buffer: Buffer = Buffer.alloc
   out.varint(time)
   out.varint(document.unswept)
   out.varint(writers.length)
-  for (const { id, node, mark, floor, forgotten } of writers) {
+  for (const { id, node, mark, seenUpTo, forgotten } of writers) {
     for (const hash of [id, node, mark]) out.u48(hash)
-    out.varint(floor)
+    out.varint(seenUpTo)
     out.varint(forgotten)
   }
   out.varint(terms.length)
@@ -86,7 +86,7 @@ export function decodeDocument(value: Uint8Array): Document {
   const unswept = upTo(MAX_NUMBER)
   const writers = list(limits.documentEntries, (): Writer => {
     const [id, node, mark] = [reader.u48(), reader.u48(), reader.u48()]
-    return { id, node, mark, floor: upTo(MAX_NUMBER), forgotten: upTo(MAX_NUMBER) }
+    return { id, node, mark, seenUpTo: upTo(MAX_NUMBER), forgotten: upTo(MAX_NUMBER) }
   })
   const terms = list(limits.documentEntries, (): Term => {
     const [id, writer, seen] = [reader.u48(), idIn(writers), upTo(MAX_NUMBER)]

@@ -54,7 +54,7 @@ function joinWriters(a: Document, x: Writer, b: Document, y: Writer): Writer {
   const order = latestOf(a, x.id) - latestOf(b, y.id) || x.mark - y.mark
   return {
     ...(order < 0 ? y : x),
-    floor: Math.max(x.floor, y.floor),
+    seenUpTo: Math.max(x.seenUpTo, y.seenUpTo),
     forgotten: Math.max(x.forgotten, y.forgotten),
   }
 }

@@ -35,7 +35,7 @@ export function beginWrite(document: Document, author: Author): { document: Docu
   const writer = unbroken ?? (isInformed ? earlier : undefined)
   const [latest, ...older] = writer === undefined ? [] : termsOf(document, writer.id)
   if (writer === undefined || latest === undefined) {
-    const writers = [...document.writers, { id: mark, node, mark, floor: 0, forgotten: 0 }]
+    const writers = [...document.writers, { id: mark, node, mark, seenUpTo: 0, forgotten: 0 }]
     const terms = [...document.terms, { id: mark, writer: mark, seen: 0, settled: 0 }]
     return { document: { ...document, writers, terms }, term: mark }
   }
@@ -63,7 +63,7 @@ function withoutUnused(document: Document, old: readonly Term[]): Document {
   })
   const gone = old.filter(({ id }) => !used.has(id))
   const writers = document.writers.map((writer) =>
-    writer.id === gone[0]?.writer ? { ...writer, floor: Math.max(writer.floor, gone[0].seen) } : writer,
+    writer.id === gone[0]?.writer ? { ...writer, seenUpTo: Math.max(writer.seenUpTo, gone[0].seen) } : writer,
   )
   return { ...document, writers, terms: document.terms.filter((term) => !gone.includes(term)), root }
 }

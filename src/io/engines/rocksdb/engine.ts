@@ -40,7 +40,7 @@ interface RocksdbOptions {
   readonly writeBufferBytes?: number
   readonly maxOpenFiles?: number
   /** The free space below which the node refuses rows. Near it the engine compacts sooner. */
-  readonly floorBytes?: number
+  readonly minFreeBytes?: number
   /**
    * Runs after each synced batch, before it completes, with the path of a file on that drive. Set by default where
    * RocksDB's own sync is not enough.
@@ -52,7 +52,7 @@ const DEFAULTS: RocksdbOptions & Required<Omit<RocksdbOptions, 'flush'>> = {
   blockCacheBytes: 64 * MiB,
   writeBufferBytes: 64 * MiB,
   maxOpenFiles: 4096,
-  floorBytes: 0,
+  minFreeBytes: 0,
   ...(NEEDS_FLUSH && { flush: flushDrive }),
 }
 
@@ -217,7 +217,7 @@ export class RocksdbEngine implements Engine {
 
   #reclaimDeps(): ReclaimDeps {
     return {
-      floorBytes: this.#options.floorBytes,
+      minFreeBytes: this.#options.minFreeBytes,
       room: () => this.room.measure(),
       tables: () => this.room.tables,
       liveBytes: (mostBytes) => this.#liveBytes(mostBytes),

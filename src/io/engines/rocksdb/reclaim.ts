@@ -8,7 +8,7 @@
  *     room for rows               a run is due when
  *     plenty                      half is dead, unless new writes make RocksDB compact anyway
  *     less than twice the dead    a sixteenth is dead
- *     none                        a thirty-second is dead, or a quarter of the floor; and once after a start
+ *     none                        a thirty-second is dead, or a quarter of the minimum; and once after a start
  *
  * The count is an upper bound: it ignores compression, and what RocksDB's own compactions have removed.
  */
@@ -18,7 +18,7 @@ import { bytesForRows } from '../../../ports/disk.js'
 import type { Room, Table } from './room.js'
 
 export interface ReclaimDeps {
-  readonly floorBytes: number
+  readonly minFreeBytes: number
   room(): Promise<Room>
   tables(): readonly Table[]
   /** The uncompressed size of all live rows. It stops counting above `mostBytes`. */
@@ -129,14 +129,14 @@ export class RocksdbReclaim {
   }
 
   #isDue(room: Room): boolean {
-    const { floorBytes } = this.#deps
+    const { minFreeBytes } = this.#deps
     const { storedBytes } = room
     const { leastBytes, pauseMs } = this.#bounds
     const deadBytes = Math.min(this.#deadBytes, storedBytes)
-    const isFull = this.#headroom(room) < floorBytes / 8
+    const isFull = this.#headroom(room) < minFreeBytes / 8
     if (isFull && !this.#isCounted) return storedBytes >= leastBytes
     if (deadBytes < leastBytes) return false
-    if (isFull) return deadBytes >= Math.min(storedBytes / 32, floorBytes / 4)
+    if (isFull) return deadBytes >= Math.min(storedBytes / 32, minFreeBytes / 4)
     if (this.#isTight(room)) return deadBytes >= storedBytes / 16
     const hasPaused = performance.now() - this.#busyMs > pauseMs
     return (hasPaused ? deadBytes : this.#shrunkBytes) >= storedBytes / 2
@@ -145,13 +145,13 @@ export class RocksdbReclaim {
   /** A new row takes its size twice, because the room for compaction grows with it. */
   #isTight(room: Room): boolean {
     const deadBytes = Math.min(this.#deadBytes, room.storedBytes)
-    return this.#headroom(room) < Math.max(2 * deadBytes, this.#deps.floorBytes / 8)
+    return this.#headroom(room) < Math.max(2 * deadBytes, this.#deps.minFreeBytes / 8)
   }
 
   /** The free space above the point where rows are refused. */
   #headroom({ freeBytes, compactionBytes }: Room): number {
-    const { floorBytes } = this.#deps
-    return bytesForRows(freeBytes, compactionBytes, floorBytes) - floorBytes
+    const { minFreeBytes } = this.#deps
+    return bytesForRows(freeBytes, compactionBytes, minFreeBytes) - minFreeBytes
   }
 
   /** Another program has taken the room for compaction. A compaction writes only live rows, and these may still fit. */

@@ -1,15 +1,15 @@
 /**
- * The floor: what processes of fastify, ws and rocksdb cost for a replicated put and get, and nothing else. Three nodes own a key: with three, all of them; with more,
+ * The baseline: what processes of fastify, ws and rocksdb cost for a replicated put and get, and nothing else. Three nodes own a key: with three, all of them; with more,
  * one by the key's checksum and the two after it. A put is written on all three and answered when two have synced it; a get reads one, here if it can, asks both others for a digest and
  * is answered with the first of them. No versions, no contexts, no membership, no repair, no deadlines.
  *
- *     node floor/main.js <number> <directory> <client ports, by number> <peer ports, by number>
+ *     node baseline/main.js <number> <directory> <client ports, by number> <peer ports, by number>
  */
 import { crc32 } from 'node:zlib'
 import fastify from 'fastify'
 import { kinds, type Message } from './frames.js'
 import { connectMesh, type Peer } from './peers.js'
-import { FloorStore } from './store.js'
+import { BaselineStore } from './store.js'
 
 const NOTHING = Buffer.alloc(0)
 const BODY_BYTES = 8 * 1024 * 1024
@@ -17,7 +17,7 @@ const COPIES = 3
 
 const [numberText, directory, clientPorts, peerPorts] = process.argv.slice(2)
 const number = Number(numberText)
-const store = new FloorStore(directory!)
+const store = new BaselineStore(directory!)
 await store.open()
 
 let nextId = 0

@@ -1,5 +1,5 @@
 /**
- * The floor's peer protocol. A frame is a sequence of messages: kind (1 byte), id (4), key length (2), value length
+ * The baseline's peer protocol. A frame is a sequence of messages: kind (1 byte), id (4), key length (2), value length
  * (4), key, value. It has no version, checksum or deadline, because it shows the minimum cost of replication.
  */
 export const kinds = { write: 1, written: 2, digest: 3, digestIs: 4, read: 5, valueIs: 6 } as const

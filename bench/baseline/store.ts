@@ -22,7 +22,7 @@ const OPEN_OPTIONS = {
   maxOpenFiles: 4096,
 }
 
-export class FloorStore {
+export class BaselineStore {
   readonly #db: RocksDb
   #puts: Put[] = []
   #putsDone: (() => void)[] = []
