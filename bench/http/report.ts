@@ -137,5 +137,7 @@ export function jsonOf(lines: readonly Line[], rounds: readonly Round[], options
 
 /** The rows that cost more than `most` times the baseline; blind puts have no equal there and are not judged. */
 export function overBudget(lines: readonly Line[], most: number): Line[] {
-  return lines.filter(({ row, system, ratio }) => row !== 'blind' && system !== 'baseline' && !(ratio <= most))
+  return lines.filter(
+    ({ row, system, ratio }) => row !== 'blind' && system !== 'baseline' && !(ratio <= most),
+  )
 }

@@ -40,7 +40,11 @@ const FIRST_WARM_UP_MS = 1_000 * Math.min(12, given.settle)
 
 const subjects: Subject[] = []
 const load = { inFlight, rate, valueBytes, keys: keyCounts.at(-1)! }
-for (const name of new Set(['rotunda', ...(given.socket ? ['rotunda-http', 'baseline'] : []), ...given.peers])) {
+for (const name of new Set([
+  'rotunda',
+  ...(given.socket ? ['rotunda-http', 'baseline'] : []),
+  ...given.peers,
+])) {
   const peer = await startSystem(name)
   if (peer !== undefined) subjects.push(await Subject.start(peer, load))
 }

@@ -3,13 +3,14 @@
  * worker is restarted after a delay. One that has transferred its partitions exits, and its directory is set aside.
  * The primary process accepts all connections and hands them off.
  */
-import { backoffMs } from '../common/backoff.js'
+
 import { type ChildProcess, fork } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
+import { backoffMs } from '../common/backoff.js'
 import { asksForValue, requestedCore } from '../common/core-address.js'
 import { coreName, coreNumber } from '../common/core-names.js'
 import type { NodeConfig } from '../config/node-config.js'

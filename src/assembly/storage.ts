@@ -60,7 +60,12 @@ export async function storagePorts(
     case 'log': {
       const { LogEngine } = await import('../io/engines/log.js')
       const { sideFile, space } = await onDisk(dataDirectory)
-      return { engine: new LogEngine(join(dataDirectory, 'rows'), minFreeBytes), sideFile, space, minFreeBytes }
+      return {
+        engine: new LogEngine(join(dataDirectory, 'rows'), minFreeBytes),
+        sideFile,
+        space,
+        minFreeBytes,
+      }
     }
     case 'mysql': {
       const { loadMysql } = await import('../io/engines/mysql-session.js')

@@ -2,8 +2,9 @@
  * Loads the native core, and holds what its wrappers share: result codes, errors and a byte reader. The wrappers must
  * check their arguments, because the core silently turns -1 into 0.
  */
-import { MAX_VARINT_BYTES } from '../common/varint.js'
+
 import { loadKernel } from '#native'
+import { MAX_VARINT_BYTES } from '../common/varint.js'
 
 /** The core fills any Uint8Array where the generated types say Buffer. */
 type Widened<T> = T extends Buffer ? Uint8Array : T
@@ -95,7 +96,6 @@ export function wholeNumber(name: string, value: number, min: number, max: numbe
   throw new KernelError('bad-argument', `${name} must be a whole number from ${min} to ${max}, not ${value}.`)
 }
 
-
 /** A cursor for the decoders in TypeScript. A read past the end throws a KernelError with the cursor's code. */
 export class Reader {
   #bytes: Uint8Array
@@ -175,4 +175,3 @@ export class Reader {
     return new Reader(this.#bytes, this.#code, this.at - length, this.at)
   }
 }
-

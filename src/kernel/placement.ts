@@ -135,7 +135,10 @@ function pushAct(parts: Uint8Array[], change: Change): void {
       parts.push(encodeVarint(wholeNumber('copies', change.copies, 1, MAX_COPIES)))
       return
     case 'cores':
-      parts.push(idBytes(change.member), encodeVarint(wholeNumber('cores', change.cores.length, 0, MAX_CORES)))
+      parts.push(
+        idBytes(change.member),
+        encodeVarint(wholeNumber('cores', change.cores.length, 0, MAX_CORES)),
+      )
       parts.push(...change.cores.map(idBytes))
       return
     default:

@@ -1,5 +1,3 @@
-/** Makes the real node on simulated ports. */
-import { limits } from '../../src/common/limits.js'
 import { RotundaNode } from '../../src/node/node.js'
 import { FIRST, SPEAKS } from '../../src/wire/versions.js'
 import { EXPIRY_GRACE_MS } from './check/expiry-check.js'

@@ -58,7 +58,7 @@ function world() {
   }
 }
 
-test('a request that names the lists about to be adopted is looked at again as soon as they are', (t) => {
+test('a request for a ring that is being saved is retried once the ring is saved', (t) => {
   const { hold, looked, adopt, membership } = world()
   t.true(hold(2))
   t.is(looked.length, 1)
@@ -69,7 +69,7 @@ test('a request that names the lists about to be adopted is looked at again as s
   t.is(looked.length, 2, 'it was answered')
 })
 
-test('it waits for a second state where that is on its way too', (t) => {
+test('a request is deferred again if a second ring is being saved', (t) => {
   const { hold, looked, adopt, membership } = world()
   t.true(hold(3))
   adopt(2)
@@ -79,7 +79,7 @@ test('it waits for a second state where that is on its way too', (t) => {
   t.is(looked.length, 3)
 })
 
-test('nothing waits where nothing is about to be adopted, or where it is the peer that is behind', (t) => {
+test('a request is not deferred if no ring is being saved, or if its sender has the old ring', (t) => {
   const { hold, adopt, membership } = world()
   membership.isAdopting = false
   t.false(hold(2))
@@ -89,7 +89,7 @@ test('nothing waits where nothing is about to be adopted, or where it is the pee
   t.true(hold(3))
 })
 
-test('states that change no list do not make a peer that is behind look early', (t) => {
+test('a sender with the old ring is still recognised after changes that move no partition', (t) => {
   const { hold, adopt } = world()
   adopt(2)
   adopt(2)
@@ -97,7 +97,7 @@ test('states that change no list do not make a peer that is behind look early', 
   t.true(hold(3))
 })
 
-test('where nothing comes of it each request is answered when its own time is up', (t) => {
+test('a deferred request is answered after its time limit if no ring is saved', (t) => {
   const { hold, looked, pass, timers } = world()
   t.true(hold(2))
   pass(limits.deferredMs / 2)
@@ -122,7 +122,7 @@ test('a timer that is a little early does not double the wait', (t) => {
   t.is(timers.length, 0)
 })
 
-test('a node that stops looks at nothing any more', (t) => {
+test('a stopping node drops its deferred requests', (t) => {
   const { early, hold, looked, pass, adopt } = world()
   t.true(hold(2))
   early.stop()

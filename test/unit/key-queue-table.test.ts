@@ -15,7 +15,7 @@ function keysOfOneBucket(count: number): Uint8Array[] {
   return found
 }
 
-test('key queues of one bucket are found by their key, and leave in any order', (t) => {
+test('queues whose keys collide are found by key, and can be removed in any order', (t) => {
   const keys = keysOfOneBucket(5)
   for (const order of [
     [0, 1, 2, 3, 4],
@@ -37,7 +37,7 @@ test('key queues of one bucket are found by their key, and leave in any order', 
   }
 })
 
-test('a key queue that left holds no other', (t) => {
+test('a removed queue keeps no other queue in memory', (t) => {
   const [a, b] = keysOfOneBucket(2).map((key) => new KeyQueue(key))
   const table = new KeyQueueTable<KeyQueue>()
   table.add(a!)

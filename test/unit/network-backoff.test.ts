@@ -21,7 +21,7 @@ test('waits double from the least to the most, and are jittered over the whole r
   t.is(longest.nextMs(), 100)
 })
 
-test('no number of failures makes a wait that is not one', (t) => {
+test('the wait stays within its bounds after any number of failures', (t) => {
   const backoff = new Backoff({ leastMs: 50, mostMs: 5_000 }, at('most'))
   for (let i = 0; i < 5_000; i++) backoff.nextMs()
   t.is(backoff.nextMs(), 5_000)

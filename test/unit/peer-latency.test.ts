@@ -11,7 +11,7 @@ class World {
   )
 }
 
-test('one in four is timed, from its beginning to its end', (t) => {
+test('one peer request in four is timed', (t) => {
   const world = new World()
   for (let id = 1; id <= 40; id++) {
     world.service.began('b', id)
@@ -24,7 +24,7 @@ test('one in four is timed, from its beginning to its end', (t) => {
   )
 })
 
-test('numbers are those of one peer: another one that uses the same ends nothing', (t) => {
+test('a request of another peer with the same id does not end a sample', (t) => {
   const world = new World()
   world.service.began('b', 7)
   world.nowMs += 5
@@ -35,7 +35,7 @@ test('numbers are those of one peer: another one that uses the same ends nothing
   t.deepEqual(world.took, [5], 'and once')
 })
 
-test('what is never answered is forgotten, and nothing grows', (t) => {
+test('samples of unanswered requests are dropped, so memory stays fixed', (t) => {
   const world = new World()
   for (let id = 1; id <= 4 * 65; id++) world.service.began('b', id)
   world.service.ended('b', 1)

@@ -23,7 +23,7 @@ function setUp({ up = {}, far = '', hintsFor, self = 'a' }: World = {}) {
   }
 }
 
-test('as many owners are skipped as a read does without, another one each time', (t) => {
+test('a read skips the owners beyond R, and they take turns', (t) => {
   const { selector: made, counts } = setUp()
   t.deepEqual([made.of(1, PLACEMENT, 2, 0), made.of(2, PLACEMENT, 2, 0)], [['c'], ['b']])
   t.deepEqual([...made.of(1, PLACEMENT, 1, 0)].sort(), ['b', 'c'])
@@ -54,7 +54,7 @@ test('an owner that may be behind is skipped first', (t) => {
   t.deepEqual(both.of(1, PLACEMENT, 2, 0), ['c'], 'before one that is far')
 })
 
-test('all are asked now and then, and where every owner is needed', (t) => {
+test('a read asks all owners now and then, and whenever one is away or its key is moving', (t) => {
   t.deepEqual(setUp().selector.of(16, PLACEMENT, 2, 0), [])
   t.deepEqual(setUp({ up: { b: 0 } }).selector.of(1, PLACEMENT, 1, 0), [], 'b is away')
   const alone = setUp({ up: { b: 9_999, c: 9_999 } }).selector

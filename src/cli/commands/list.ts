@@ -1,6 +1,7 @@
 /** `rotunda list [BUCKET]`: the buckets, or the live keys of one, in byte order. One page of them is held at a time, so that the bucket may have any size. */
-import { backoffMs } from '../../common/backoff.js'
+
 import { setTimeout as sleep } from 'node:timers/promises'
+import { backoffMs } from '../../common/backoff.js'
 import { limits } from '../../common/limits.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'

@@ -10,9 +10,9 @@ import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import { isAtomicBucket, isAtomicRowKey } from '../../protocol/atomic/key-space.js'
 import { objectOfRead } from '../../protocol/atomic/register.js'
-import { ExplainMachine, type ReplicaAnswer } from '../../protocol/coordinator/explain.js'
+import { ExplainMachine } from '../../protocol/coordinator/explain.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
-import { type Effect, type Input, holdersOf } from '../../protocol/effects.js'
+import { type Effect, holdersOf, type Input } from '../../protocol/effects.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import type { Ring } from '../../protocol/membership/ring.js'
 import { joined } from '../../protocol/watch/changed-keys.js'
@@ -184,7 +184,7 @@ export class QuorumReads implements Service {
       const isQuorum = outcome.status === 'ok'
       const object = isQuorum ? outcome.object : undefined
       const placement = coordinator.placement(rowKey)
-const holders = holdersOf(placement)
+      const holders = holdersOf(placement)
       const isEnough = isQuorum ? holders.length === placement.owners.length : outcome.code === 'OVERLOADED'
       if (isEnough) return done({ object, isQuorum })
       const all = { ring: placement.ring, owners: holders, beyond: [] }

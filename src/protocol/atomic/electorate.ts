@@ -5,7 +5,7 @@
  */
 import { ByteWriter, type Digest64 } from '../../wire/bytes.js'
 import { quorum } from '../coordinator/quorum.js'
-import { type Placement, holdersOf } from '../effects.js'
+import { holdersOf, type Placement } from '../effects.js'
 import { type ClusterState, factsOf } from '../membership/state.js'
 import { digest64 } from '../membership/table.js'
 
@@ -21,7 +21,7 @@ export interface Electorate {
 
 export function electorateOf(state: ClusterState, placement: Placement): Electorate {
   const { ring, owners, others = [] } = placement
-const holders = holdersOf(placement)
+  const holders = holdersOf(placement)
   const writer = new ByteWriter(8 + 16 * holders.length)
   writer.u32(ring.high)
   writer.u32(ring.low)

@@ -7,7 +7,7 @@
  */
 import { ReplicaStatus } from '../../wire/messages.js'
 import { QuorumTally, quorum } from '../coordinator/quorum.js'
-import { type Effect, type Input, type Placement, type StateMachine, holdersOf } from '../effects.js'
+import { type Effect, holdersOf, type Input, type Placement, type StateMachine } from '../effects.js'
 
 /** `moved`: the ring changed, and the row must be started again. */
 export type RowRestored = 'written' | 'moved' | 'failed'

@@ -36,7 +36,16 @@ import {
   type WriteKind,
 } from '../../wire/messages.js'
 import type { ChangeOrder } from '../documents/order.js'
-import { type DurableBy, type Effect, type Input, type LocalFault, type Placement, type StateMachine, type WriteFields, holdersOf } from '../effects.js'
+import {
+  type DurableBy,
+  type Effect,
+  holdersOf,
+  type Input,
+  type LocalFault,
+  type Placement,
+  type StateMachine,
+  type WriteFields,
+} from '../effects.js'
 import { type QuorumChoice, QuorumTally, quorumOf } from './quorum.js'
 import { timedOut } from './read.js'
 

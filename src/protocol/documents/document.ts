@@ -133,7 +133,9 @@ export function latestOf(document: Document, writer: number): number {
 /** True if the document has seen the change. `writer` is that of the dot's term. */
 export function hasSeen(document: Document, { term, number }: ChangeDot, writer: number): boolean {
   if (term === ORIGIN) return true
-  return number <= (termOf(document, term)?.seen ?? 0) || number <= (writerOf(document, writer)?.seenUpTo ?? 0)
+  return (
+    number <= (termOf(document, term)?.seen ?? 0) || number <= (writerOf(document, writer)?.seenUpTo ?? 0)
+  )
 }
 
 /** The list with one entry changed. */

@@ -9,7 +9,7 @@
  */
 import { backoffMs, jittered } from '../../common/backoff.js'
 import { ReplicaStatus } from '../../wire/messages.js'
-import { type Effect, type Input, type Placement, type StateMachine, holdersOf } from '../effects.js'
+import { type Effect, holdersOf, type Input, type Placement, type StateMachine } from '../effects.js'
 
 /**
  * `replayed`: the target has it, and the hint is removed unless a newer write needs it. `gone`: there was nothing to

@@ -7,7 +7,7 @@ import { checkObject, joinObjects } from '../../kernel/index.js'
 import { ReplicaStatus } from '../../wire/messages.js'
 import { isAtomicRowKey } from '../atomic/key-space.js'
 import { quorum } from '../coordinator/quorum.js'
-import { type Effect, type Input, type Placement, type StateMachine, holdersOf } from '../effects.js'
+import { type Effect, holdersOf, type Input, type Placement, type StateMachine } from '../effects.js'
 
 const NOTHING = new Uint8Array(0)
 

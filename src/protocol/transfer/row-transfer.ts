@@ -3,7 +3,7 @@
  * disk. After any failure the row stays, and sending it twice is harmless.
  */
 import { ReplicaStatus } from '../../wire/messages.js'
-import { type Effect, type Input, type Placement, type StateMachine, holdersOf } from '../effects.js'
+import { type Effect, holdersOf, type Input, type Placement, type StateMachine } from '../effects.js'
 
 /** `owned`: this node is an owner again. */
 export type RowTransferOutcome = 'held' | 'owned' | 'failed'
@@ -37,7 +37,7 @@ export class RowTransferMachine implements StateMachine<RowTransferOutcome> {
 
   start(nowMs: number, out: Effects): void {
     const { ring } = this.#placement
-const holders = holdersOf(this.#placement)
+    const holders = holdersOf(this.#placement)
     if (holders.includes(this.#self)) return this.#finish('owned', out)
     const message = {
       type: 'replicaWrite',

@@ -18,7 +18,7 @@ import { checkObject, digestOf, joinObjects, liveCount } from '../../kernel/inde
 import type { ChangeNotice } from '../../wire/messages.js'
 import { decodeExpiry } from '../../wire/watch.js'
 import { quorum } from '../coordinator/quorum.js'
-import { type Placement, holdersOf } from '../effects.js'
+import { holdersOf, type Placement } from '../effects.js'
 import { nameOfRow } from './ranges.js'
 
 /** How long a notice waits for those of other owners. */

@@ -1,9 +1,9 @@
 /** Sends the requests of backup and restore to specific members, with keep-alive connections and retries. */
 
-import { backoffMs } from '../../../common/backoff.js'
 import { Agent } from 'node:http'
 import { Agent as SecureAgent } from 'node:https'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { backoffMs } from '../../../common/backoff.js'
 import type { ClusterJson, RingJson } from '../../../common/cluster-json.js'
 import { Fault } from '../../../config/errors.js'
 import { WIRE_OF_ATOMIC_KEYS } from '../../../wire/versions.js'

@@ -1,7 +1,7 @@
 /** Routes for buckets: listing keys and buckets, a bucket's properties, and clearing it. */
 
-import { backoffMs } from '../../../common/backoff.js'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { backoffMs } from '../../../common/backoff.js'
 import { ERRORS } from '../../../common/errors.js'
 import { limits } from '../../../common/limits.js'
 import { clearInterval, setInterval } from '../../../common/real-timers.js'

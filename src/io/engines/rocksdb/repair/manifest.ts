@@ -7,10 +7,10 @@
  * MANIFEST. That file is append-only and may reach a gigabyte, so it is read incrementally, a few blocks at a time.
  */
 
-import { encodeVarint } from '../../../../common/varint.js'
 import { type BigIntStats, stat } from 'node:fs'
 import { type FileHandle, open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { encodeVarint } from '../../../../common/varint.js'
 import { syncFile } from '../../../files.js'
 import { endOfRecord, LOG_BLOCK_BYTES, RECORD_HEAD_BYTES, RECORD_KIND, recordsOf } from './log.js'
 import { varint } from './snappy.js'
@@ -215,7 +215,9 @@ function ignorable(tag: number): string {
 
 /** Encodes an edit that removes these tables. */
 export function editWithout(tables: readonly { readonly level: number; readonly number: number }[]): Buffer {
-  return Buffer.from(tables.flatMap(({ level, number }) => [DELETED, ...encodeVarint(level), ...encodeVarint(number)]))
+  return Buffer.from(
+    tables.flatMap(({ level, number }) => [DELETED, ...encodeVarint(level), ...encodeVarint(number)]),
+  )
 }
 
 function add(tag: number, fields: string, reader: Fields, tables: Map<number, number>): void {
@@ -264,4 +266,3 @@ class Fields {
     }
   }
 }
-
