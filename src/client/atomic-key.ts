@@ -104,13 +104,10 @@ export class AtomicKey {
   async inTurn<Result>(line: string, deadline: Deadline, work: () => Promise<Result>): Promise<Result> {
     const { caller, fields } = this
     let result!: Result
-    // Each job has a group of its own, so none shares a write.
-    await caller
-      .queueOf(line + queueIdOf(fields.bucket, fields.key))
-      .add(caller.operation(), deadline, async () => {
-        result = await work()
-        return undefined
-      })
+    const send = async (): Promise<undefined> => {
+      result = await work()
+    }
+    await caller.queueOf(line + queueIdOf(fields.bucket, fields.key)).add({ kind: 'alone', send }, deadline)
     return result
   }
 

@@ -15,7 +15,8 @@ import {
 import type { Caller, CallOptions } from './client.js'
 import type { Deadline } from './deadline.js'
 import { RotundaError, SiblingsError, type Version } from './errors.js'
-import type { Draft, KeyQueue, Patch } from './key-queue.js'
+import type { KeyQueue } from './key-queue.js'
+import type { DocumentChange, Draft, Update, Work } from './key-work.js'
 import type { Merge } from './merges.js'
 import { type Mirror, type MirrorOptions, openMirror } from './mirror.js'
 import { creditFor, type Fields, type RawVersion, type Reply, versionsOf } from './target.js'
@@ -237,7 +238,7 @@ export class Bucket<Value> {
     const deadline = this.#caller.deadline(options)
     const { w, ttlMs } = options
     const how = { replace: true, w, ...ttlField(ttlMs) }
-    return { context: await this.#putInTurn(`overwrite ${w}`, key, value, how, deadline) }
+    return { context: await this.#putInTurn('overwrite', key, value, how, deadline) }
   }
 
   /** Replaces what `context` has seen, and nothing else. */
@@ -269,26 +270,26 @@ export class Bucket<Value> {
     const { r, w, ttlMs } = options
     const ttl = ttlField(ttlMs)
     let value!: Value
-    const context = await this.#admitted(key, deadline, () => {
-      const group = `update ${r} ${w}`
-      return this.#queueOf(key).add(group, deadline, {
-        read: () => this.#read(key, r, deadline),
-        change: async (reply, before, queue) => {
-          const read = this.#toRead(
-            key,
-            await this.#versions(key, before ? { status: 'value', versions: [before] } : reply, deadline),
-          )
-          value = await deadline.holds(queue.runChange(() => change(read.value), deadline.timeoutMs))
-          const bytes = await this.#coder.encoded(key, value, deadline)
-          return {
-            value: bytes,
-            contentType: this.#coder.codec.contentType,
-            expiry: ttl ?? before?.expiry ?? sameExpiry(read),
-          }
-        },
-        write: (draft, context, shared) => this.#putDraft(key, draft, { context, w }, shared),
-      })
-    })
+    const update: Update = {
+      kind: 'update',
+      options: `${r} ${w}`,
+      read: () => this.#read(key, r, deadline),
+      draft: async (reply, before, run) => {
+        const read = this.#toRead(
+          key,
+          await this.#versions(key, before ? { status: 'value', versions: [before] } : reply, deadline),
+        )
+        value = await deadline.holds(run(() => change(read.value), deadline.timeoutMs))
+        const bytes = await this.#coder.encoded(key, value, deadline)
+        return {
+          value: bytes,
+          contentType: this.#coder.codec.contentType,
+          expiry: ttl ?? before?.expiry ?? sameExpiry(read),
+        }
+      },
+      write: (draft, context, shared) => this.#putDraft(key, draft, { context, w }, shared),
+    }
+    const context = await this.#inTurn(key, update, deadline)
     return { value, context }
   }
 
@@ -300,7 +301,7 @@ export class Bucket<Value> {
     const { ttlMs, w, ...rest } = options ?? {}
     const fields = { op: 'touch', bucket: this.#name, key, ttl: ttlOf(ttlMs), w }
     const deadline = this.#caller.deadline(rest)
-    const reply = await this.#callInTurn(key, fields, deadline)
+    const reply = await this.#callInTurn('touch', key, fields, deadline)
     return reply.status === 'written'
   }
 
@@ -310,12 +311,11 @@ export class Bucket<Value> {
     const { context, w } = options
     const fields = { op: 'delete', bucket: this.#name, key, context, operation: this.#caller.operation(), w }
     checkFields(fields)
-    const group = context === undefined ? `overwrite ${w}` : `delete ${w} ${context}`
+    // With a context it replaces nothing else, so it cannot stand for a `set` or another delete.
+    const shared = context === undefined ? `${w}` : `${w} ${context}`
     const send = async (): Promise<string> =>
       (await this.#caller.call(fields, true, deadline)).context as string
-    return {
-      context: await this.#admitted(key, deadline, () => this.#queueOf(key).add(group, deadline, send)),
-    }
+    return { context: await this.#inTurn(key, { kind: 'overwrite', options: shared, send }, deadline) }
   }
 
   /** Iterates over the live keys in byte order, fetching pages as needed. */
@@ -389,10 +389,10 @@ export class Bucket<Value> {
   }
 
   /** Queues a change of a document, as one call of the client. */
-  protected patchInTurn(group: string, key: Key, patch: Patch, deadline: Deadline): Promise<unknown> {
+  protected changeInTurn(key: Key, change: DocumentChange, deadline: Deadline): Promise<unknown> {
     return this.#admitted(key, deadline, () => {
-      this.#caller.charge(deadline, patch.text.length)
-      return this.#queueOf(key).add(group, deadline, patch)
+      this.#caller.charge(deadline, change.text.length)
+      return this.#queueOf(key).add(change, deadline)
     })
   }
 
@@ -406,6 +406,10 @@ export class Bucket<Value> {
     return await asOneCall(this.#caller, deadline, work)
   }
 
+  #inTurn(key: Key, work: Work, deadline: Deadline): Promise<string> {
+    return this.#admitted(key, deadline, () => this.#queueOf(key).add(work, deadline))
+  }
+
   #queueOf(key: Key): KeyQueue {
     return this.#caller.queueOf(queueIdOf(this.#name, key))
   }
@@ -415,7 +419,8 @@ export class Bucket<Value> {
     // `idOf` needs text or bytes. The request checks the rest.
     if (typeof key !== 'string' || typeof this.#name !== 'string') checkFields({ bucket: this.#name, key })
     const queue = this.#queueOf(key)
-    if (!queue.isIdle) return await this.#callInTurn(key, { op: 'get', bucket: this.#name, key, r }, deadline)
+    if (!queue.isIdle)
+      return await this.#callInTurn('get', key, { op: 'get', bucket: this.#name, key, r }, deadline)
     const read = queue.track(this.#read(key, r, deadline))
     try {
       return await read
@@ -424,29 +429,33 @@ export class Bucket<Value> {
     }
   }
 
-  /** Queues a `get` or a `touch`. */
-  async #callInTurn(key: Key, fields: Fields, deadline: Deadline): Promise<Reply> {
+  async #callInTurn(kind: 'get' | 'touch', key: Key, fields: Fields, deadline: Deadline): Promise<Reply> {
     if (deadline.signal?.aborted) throw deadline.signal.reason
     let reply!: Reply
     const send = async (): Promise<undefined> => {
-      reply = await this.#caller.call(fields, fields.op !== 'get', deadline)
+      reply = await this.#caller.call(fields, kind !== 'get', deadline)
     }
-    const add = (): Promise<unknown> => this.#queueOf(key).add(fields.op as string, deadline, send)
+    const add = (): Promise<unknown> => this.#queueOf(key).add({ kind, send }, deadline)
     // The reads of `getMany` are admitted as one call.
     await (deadline.heldBytes > 0 ? add() : this.#admitted(key, deadline, add))
     return reply
   }
 
   /** Queues a `set` or a `put`, with the value as it is now. */
-  #putInTurn(group: string, key: Key, value: Value, how: Fields, deadline: Deadline): Promise<string> {
+  #putInTurn(
+    kind: 'overwrite' | 'put',
+    key: Key,
+    value: Value,
+    how: Fields,
+    deadline: Deadline,
+  ): Promise<string> {
     return this.#admitted(key, deadline, () => {
       const bytes = this.#coder.encoded(key, value, deadline)
-      if (!isPromise(bytes))
-        return this.#queueOf(key).add(group, deadline, () => this.#put(key, bytes, how, deadline))
+      const add = (send: () => Promise<string>): Promise<string> =>
+        this.#queueOf(key).add({ kind, options: `${how.w}`, send }, deadline)
+      if (!isPromise(bytes)) return add(() => this.#put(key, bytes, how, deadline))
       // The call is queued now. It fails if the schema refuses, even if a later value has replaced it.
-      const written = this.#queueOf(key).add(group, deadline, async () =>
-        this.#put(key, await bytes, how, deadline),
-      )
+      const written = add(async () => this.#put(key, await bytes, how, deadline))
       return Promise.all([written, bytes]).then(() => written)
     })
   }

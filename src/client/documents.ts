@@ -8,7 +8,7 @@ import { jsonText } from './codecs.js'
 import type { Deadline } from './deadline.js'
 import { type Change, checkOperators } from './document-change.js'
 import { CodecError, RotundaError } from './errors.js'
-import type { Patch } from './key-queue.js'
+import type { DocumentChange } from './key-work.js'
 import type { Fields, Reply } from './target.js'
 
 /** Documents are JSON, so there is no codec. `merge` is needed only where `set`, `put` or `update` may meet other writes. */
@@ -53,12 +53,14 @@ export class Documents<Document extends object> extends Bucket<Document> {
     const deadline = this.#caller.deadline(options)
     const { w, ttlMs } = options
     const how = { w, ...ttlField(ttlMs), return: options.return ? 'body' : undefined }
-    const patch: Patch = {
+    const work: DocumentChange = {
+      kind: 'change',
+      options: `${w} ${ttlMs} ${how.return}`,
       text: textOf(change),
       send: (text, shared) => this.#send(key, text, how, shared),
     }
-    await this.patchInTurn(`change ${w} ${ttlMs} ${how.return}`, key, patch, deadline)
-    return options.return ? await this.readOf(key, patch.reply!, deadline) : undefined
+    await this.changeInTurn(key, work, deadline)
+    return options.return ? await this.readOf(key, work.reply!, deadline) : undefined
   }
 
   async #send(key: Key, text: string, how: Fields, deadline: Deadline): Promise<Reply> {

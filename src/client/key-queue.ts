@@ -6,6 +6,8 @@
  *   update f, update g, update h  →   get, put f(x), get, put h(g(f(x)))
  *   change +1, change +2, change +3  →  change +1, change +5   combined, where that means the same
  *
+ * key-work.ts has the kinds of calls, and the rule of each for sharing.
+ *
  * A call whose value was replaced within a shared write resolves with an older context. The context of the shared write
  * would let its caller overwrite changes that it has never seen.
  *
@@ -18,44 +20,23 @@ import { isPromise } from '../common/realms.js'
 import { type Deadline, onAbort } from './deadline.js'
 import { CombinedChange } from './document-change.js'
 import { RotundaError } from './errors.js'
+import {
+  type DocumentChange,
+  type Draft,
+  mayBeNested,
+  mayShareTurn,
+  type RunCallback,
+  type SingleRequest,
+  type Update,
+  type Work,
+} from './key-work.js'
 import type { Platform, Timer } from './platform.js'
-import { beginChange, endChange, isInChange } from './running-changes.js'
-import type { Fields, Reply } from './target.js'
+import { beginCallback, endCallback, isInCallback } from './running-callbacks.js'
+import type { Reply } from './target.js'
 
-/** The result of an update, not written yet. */
-export interface Draft {
-  readonly value: Uint8Array
-  readonly contentType: string
-  /** The request fields `ttl` or `expiresAt`. */
-  readonly expiry: Fields
-}
-
-/** A single request. Resolves with its context, if it writes a version. */
-export type Send = () => Promise<string | undefined>
-
-export interface Update {
-  read(): Promise<Reply>
-  /** Builds on `before` if there is one, else on what was read. */
-  change(read: Reply, before: Draft | undefined, queue: KeyQueue): Promise<Draft>
-  write(draft: Draft, context: string | undefined, deadline: Deadline): Promise<string>
-}
-
-/** A change of a document. */
-export interface Patch {
-  /** Its JSON. */
-  readonly text: string
-  /** Sends this change, or a combination of it with later ones. */
-  send(text: string, deadline: Deadline): Promise<Reply>
-  /** Set by the queue before the job resolves. */
-  reply?: Reply
-}
-
-type AnyWork = Send | Update | Patch
-
-interface Job<Work = AnyWork> {
-  readonly work: Work
-  /** Adjacent jobs of the same group may share a write, or are sent together: `get`, `put`, `touch`. */
-  readonly group: string
+/** One call in the queue. */
+interface Job<Own = Work> {
+  readonly work: Own
   /** A `get` or `put` by the function of an update. It waits for no such function. */
   readonly isNested: boolean
   readonly deadline: Deadline
@@ -67,6 +48,9 @@ interface Job<Work = AnyWork> {
   /** Set when a shared change was refused: the next write that begins with this job holds at most this many. */
   maxShared?: number
 }
+
+/** The jobs that go together. All have one kind. */
+type Turn<Own = Work> = Own extends Work ? { readonly kind: Own['kind']; readonly jobs: Job<Own>[] } : never
 
 interface Drafted extends Draft {
   readonly job: Job<Update>
@@ -89,16 +73,15 @@ function hasLikeTime({ deadline }: Job, leftMs: number): boolean {
   return deadline.leftMs > leftMs / 2 && deadline.leftMs < leftMs * 2
 }
 
-/** A promise callback runs in the async context in which it was attached, so `change` sees its own caller's AsyncLocalStorage. */
+/** A promise callback runs in the async context in which it was attached, so `draft` sees its own caller's AsyncLocalStorage. */
 function inCallersContext(update: Update): Update {
-  let begin: (given: Parameters<Update['change']>) => void
-  const draft = new Promise<Parameters<Update['change']>>((resolve) => {
+  let begin: (given: Parameters<Update['draft']>) => void
+  const draft = new Promise<Parameters<Update['draft']>>((resolve) => {
     begin = resolve
-  }).then((given) => update.change(...given))
+  }).then((given) => update.draft(...given))
   return {
-    read: update.read,
-    write: update.write,
-    change(...given) {
+    ...update,
+    draft(...given) {
       begin(given)
       return draft
     },
@@ -125,11 +108,13 @@ export class KeyQueue {
   #context: string | undefined
   /** Called on each abort while a shared update is being written. */
   #aborted: (() => void) | undefined
+
+  // The function of an update (its callback) may await calls of its own key. They must pass it, or both would wait for ever.
   /** True while an update's function runs, up to its first await, and again once it is stuck. All new calls then pass it. */
-  #isChanging = false
+  #passesAll = false
   /** The jobs that were added while the function of an update has been pending: it may be waiting for them. */
-  #duringChange: Job[] | undefined
-  #endChange: (() => void) | undefined
+  #duringCallback: Job[] | undefined
+  #endCallback: (() => void) | undefined
   /** The queue of the calls that pass the function of an update. */
   #beside: KeyQueue | undefined
   /** Writes the drafts that the running function builds on. Absent if there are none. */
@@ -157,12 +142,11 @@ export class KeyQueue {
   }
 
   /** Resolves with the context for the caller. */
-  add(group: string, deadline: Deadline, work: AnyWork): Promise<string> {
+  add(work: Work, deadline: Deadline): Promise<string> {
     return new Promise((resolve, reject) =>
       this.#add({
-        work: 'change' in work ? inCallersContext(work) : work,
-        group,
-        isNested: (group === 'get' || group === 'put') && isInChange(this.#platform),
+        work: work.kind === 'update' ? inCallersContext(work) : work,
+        isNested: mayBeNested(work) && isInCallback(this.#platform),
         deadline,
         resolve,
         reject,
@@ -171,7 +155,7 @@ export class KeyQueue {
   }
 
   #add(job: Job): void {
-    if (this.#isChanging || (job.isNested && this.#duringChange)) {
+    if (this.#passesAll || (job.isNested && this.#duringCallback)) {
       this.#pass(job)
       return
     }
@@ -182,7 +166,7 @@ export class KeyQueue {
     })
     this.#jobs = withJob(this.#jobs, job)
     if (job.isNested) this.#nested = withJob(this.#nested, job)
-    this.#duringChange?.push(job)
+    this.#duringCallback?.push(job)
     if (!this.#isRunning) void this.#run()
     else this.#wait(job)
   }
@@ -192,13 +176,13 @@ export class KeyQueue {
   }
 
   /** Lets a job pass the running function of an update. It still follows the updates before that one. */
-  #pass({ work, group, isNested, deadline, resolve, reject }: Job): void {
+  #pass({ work, isNested, deadline, resolve, reject }: Job): void {
     if (this.#beside === undefined) {
       this.#beside = new KeyQueue(this.#platform, () => {})
       const earlier = this.#writeEarlier?.().then(() => undefined)
-      if (earlier) this.#beside.add('', deadline, () => earlier).catch(() => {})
+      if (earlier) this.#beside.add({ kind: 'alone', send: () => earlier }, deadline).catch(() => {})
     }
-    this.#beside.#add({ work, group, isNested, deadline, resolve, reject })
+    this.#beside.#add({ work, isNested, deadline, resolve, reject })
   }
 
   #passAll(jobs: readonly Job[]): void {
@@ -209,34 +193,33 @@ export class KeyQueue {
     }
   }
 
-  /** Calls the program's function of an update. */
-  runChange<Result>(change: () => Result, timeoutMs: number): Result {
+  #runCallback<Result>(callback: () => Result, timeoutMs: number): Result {
     const token = {}
     let timer: Timer | undefined
-    this.#endChange = () => {
-      endChange(this.#platform, token)
+    this.#endCallback = () => {
+      endCallback(this.#platform, token)
       timer?.cancel()
-      this.#duringChange = this.#endChange = this.#beside = undefined
-      this.#isChanging = false
+      this.#duringCallback = this.#endCallback = this.#beside = undefined
+      this.#passesAll = false
     }
-    this.#isChanging = true
+    this.#passesAll = true
     try {
-      const result = beginChange(this.#platform, token, change)
+      const result = beginCallback(this.#platform, token, callback)
       if (isPromise(result)) timer = this.#preventDeadlock(timeoutMs / 2)
       return result
     } finally {
-      this.#isChanging = false
-      if (timer === undefined) this.#endChange()
+      this.#passesAll = false
+      if (timer === undefined) this.#endCallback()
     }
   }
 
   /** A function that awaits a call of its own key would wait for itself. Nested calls go ahead now, and the others after `ms`. */
   #preventDeadlock(ms: number): Timer {
     const jobs: Job[] = []
-    this.#duringChange = jobs
+    this.#duringCallback = jobs
     this.#passAll([...this.#nested])
     return this.#platform.later(ms, () => {
-      this.#isChanging = true
+      this.#passesAll = true
       this.#passAll(jobs)
     })
   }
@@ -276,37 +259,52 @@ export class KeyQueue {
   async #run(): Promise<void> {
     this.#isRunning = true
     while (this.#jobs.size > 0) {
-      const batch = this.#nextBatch()
-      const { group, work, deadline } = batch[0]!
-      if (group === 'get') for (const job of batch) void this.#read(job as Job<Send>)
-      else if (this.#reads.size > 0) await this.#awaitReads(deadline.leftMs * READ_WAIT_SHARE)
-      else if ('text' in work) await this.#patch(batch as Job<Patch>[])
-      else if (typeof work !== 'function') await this.#update(batch as Job<Update>[])
-      else if (group !== 'put' && group !== 'touch') await this.#overwrite(batch as Job<Send>[])
-      else await Promise.all(batch.map((job) => this.#overwrite([job as Job<Send>])))
+      const turn = this.#nextTurn()
+      if (turn.kind !== 'get' && this.#reads.size > 0)
+        await this.#awaitReads(turn.jobs[0]!.deadline.leftMs * READ_WAIT_SHARE)
+      else {
+        const writing = this.#perform(turn)
+        if (writing) await writing
+      }
     }
     this.#isRunning = false
     if (this.#reads.size === 0) this.#whenEmpty()
   }
 
-  /** The first job, and those after it that can go with it. */
-  #nextBatch(): Job[] {
+  /** The first job, and those after it that may go with it. In a backlog, writes overtake the reads between them. */
+  #nextTurn(): Turn {
     const isBacklog = this.#jobs.size > BACKLOG_JOBS
-    const batch: Job[] = []
+    const jobs: Job[] = []
     for (const job of this.#jobs) {
-      if (job.group !== (batch[0] ?? job).group) {
-        if (isBacklog && job.group === 'get') continue
-        break
-      }
-      // The order of two puts matters only in a bucket with `resolve: newest`.
-      if (batch.push(job) === MAX_JOBS || (job.group === 'put' && !isBacklog)) break
+      if (jobs.length === 0 || mayShareTurn(jobs[0]!.work, job.work, isBacklog)) jobs.push(job)
+      else if (!isBacklog || job.work.kind !== 'get') break
+      if (jobs.length === MAX_JOBS) break
     }
-    return batch
+    return { kind: jobs[0]!.work.kind, jobs } as Turn
   }
 
-  async #read(job: Job<Send>): Promise<void> {
+  /** Returns what the next turn must wait for. Jobs that it does not settle stay queued. */
+  #perform({ kind, jobs }: Turn): Promise<unknown> | null {
+    switch (kind) {
+      case 'get':
+        for (const job of jobs) void this.#read(job)
+        return null
+      case 'touch':
+      case 'put':
+        return Promise.all(jobs.map((job) => this.#sendLast([job])))
+      case 'alone':
+      case 'overwrite':
+        return this.#sendLast(jobs)
+      case 'update':
+        return this.#update(jobs)
+      case 'change':
+        return this.#sendCombined(jobs)
+    }
+  }
+
+  async #read(job: Job<SingleRequest>): Promise<void> {
     this.#remove(job)
-    const read = this.track(job.work())
+    const read = this.track(job.work.send())
     await read.then(() => job.resolve(''), job.reject)
     this.untrack(read)
   }
@@ -322,11 +320,11 @@ export class KeyQueue {
   }
 
   /** Sends the last one. If that fails, it fails alone, and the one before it is sent. */
-  async #overwrite(batch: Job<Send>[]): Promise<void> {
+  async #sendLast(batch: Job<SingleRequest>[]): Promise<void> {
     if (this.#context === undefined) batch.length = 1
     for (let last = batch.at(-1); last !== undefined; batch.pop(), last = batch.at(-1)) {
       try {
-        if (this.#begin(last)) return this.#resolve(batch, await last.work())
+        if (this.#begin(last)) return this.#resolve(batch, await last.work.send())
       } catch (error) {
         this.#reject(last, error)
       }
@@ -363,8 +361,9 @@ export class KeyQueue {
     const writeEarlier = (): Promise<boolean> => (writing ??= this.#write(drafts.splice(0), true))
     this.#writeEarlier = drafts.length > 0 ? writeEarlier : undefined
     const timer = this.#writeEarlier && this.#platform.later(waitMs, writeEarlier)
-    const draft = await job.work.change(read, drafts.at(-1), this).catch((error) => this.#reject(job, error))
-    this.#endChange?.()
+    const run: RunCallback = (callback, timeoutMs) => this.#runCallback(callback, timeoutMs)
+    const draft = await job.work.draft(read, drafts.at(-1), run).catch((error) => this.#reject(job, error))
+    this.#endCallback?.()
     timer?.cancel()
     if ((await writing) === false) {
       const message = 'this update built on an earlier one that failed; nothing was sent'
@@ -403,7 +402,7 @@ export class KeyQueue {
    * Sends the first changes of `batch` as one. If the node refuses that, they stay queued and are sent in halves, until
    * the change that it refuses fails alone.
    */
-  async #patch(batch: Job<Patch>[]): Promise<void> {
+  async #sendCombined(batch: Job<DocumentChange>[]): Promise<void> {
     const { work, deadline, maxShared = MAX_JOBS } = batch[0]!
     const { leftMs } = deadline
     const combined = new CombinedChange(work.text)

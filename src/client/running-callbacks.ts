@@ -7,19 +7,23 @@ import type { Platform } from './platform.js'
 /** One token for each function that has not returned or settled. Bounded by the clients' limits on pending calls. */
 const running = new Set<unknown>()
 
-/** Calls `change`, which counts as running until `endChange` gets the same token. */
-export function beginChange<Result>({ asyncContext }: Platform, token: object, change: () => Result): Result {
+/** Calls `callback`, which counts as running until `endCallback` gets the same token. */
+export function beginCallback<Result>(
+  { asyncContext }: Platform,
+  token: object,
+  callback: () => Result,
+): Result {
   running.add(token)
-  return asyncContext ? asyncContext.run(token, change) : change()
+  return asyncContext ? asyncContext.run(token, callback) : callback()
 }
 
-export function endChange({ asyncContext }: Platform, token: object): void {
+export function endCallback({ asyncContext }: Platform, token: object): void {
   running.delete(token)
   // Before Node 24, an enabled AsyncLocalStorage slows down every promise of the process.
   if (running.size === 0) asyncContext?.disable()
 }
 
 /** Without an async context, any call made while such a function is running may be its own. */
-export function isInChange({ asyncContext }: Platform): boolean {
+export function isInCallback({ asyncContext }: Platform): boolean {
   return running.size > 0 && (asyncContext === undefined || running.has(asyncContext.getStore()))
 }

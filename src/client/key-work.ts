@@ -1,0 +1,89 @@
+/**
+ * The kinds of work in a key's queue (key-queue.ts), and which of them may share a turn.
+ *
+ *   kind        calls                   adjacent calls of this kind                             if
+ *   get         get, versions           are sent side by side                                   always
+ *   touch       touch                   are sent side by side                                   always
+ *   put         put                     are sent side by side                                   there is a backlog
+ *   overwrite   set, delete             share a request: the last one stands for all            their options are equal
+ *   update      update                  share a read and a write: each builds on the last       their options are equal
+ *   change      a document's change     share a request, as far as they combine exactly         their options are equal
+ *   alone       a step of an atomic key never share
+ *
+ * A new kind needs a type here, a case in `mayShareTurn`, and one in `KeyQueue.#perform`. The compiler asks for both cases.
+ */
+import type { Deadline } from './deadline.js'
+import type { Fields, Reply } from './target.js'
+
+/** Work that is one request. */
+interface Request<Kind> {
+  readonly kind: Kind
+  /** Resolves with the context of the write, if it writes a version. */
+  send(): Promise<string | undefined>
+}
+
+interface Shared {
+  /** The options that one request has for all its calls, such as `w`, as a text. */
+  readonly options: string
+}
+
+export type SingleRequest =
+  | Request<'get'>
+  | Request<'touch'>
+  | Request<'put'>
+  | Request<'alone'>
+  | (Request<'overwrite'> & Shared)
+
+/** The result of an update, not written yet. */
+export interface Draft {
+  readonly value: Uint8Array
+  readonly contentType: string
+  /** The request fields `ttl` or `expiresAt`. */
+  readonly expiry: Fields
+}
+
+/** Calls the program's function of an update, so that the calls which it makes do not wait for it. */
+export type RunCallback = <Result>(callback: () => Result, timeoutMs: number) => Result
+
+export interface Update extends Shared {
+  readonly kind: 'update'
+  read(): Promise<Reply>
+  /** Builds on `before` if there is one, else on what was read. */
+  draft(read: Reply, before: Draft | undefined, run: RunCallback): Promise<Draft>
+  write(draft: Draft, context: string | undefined, deadline: Deadline): Promise<string>
+}
+
+export interface DocumentChange extends Shared {
+  readonly kind: 'change'
+  /** Its JSON. */
+  readonly text: string
+  /** Sends this change, or a combination of it with later ones. */
+  send(text: string, deadline: Deadline): Promise<Reply>
+  /** Set by the queue before the call resolves. */
+  reply?: Reply
+}
+
+export type Work = SingleRequest | Update | DocumentChange
+
+/** True if `next` may go in the turn that `first` begins. */
+export function mayShareTurn(first: Work, next: Work, isBacklog: boolean): boolean {
+  switch (first.kind) {
+    case 'get':
+    case 'touch':
+      return next.kind === first.kind
+    case 'put':
+      // The order of two puts matters only in a bucket with `resolve: newest`.
+      return next.kind === first.kind && isBacklog
+    case 'overwrite':
+    case 'update':
+    case 'change':
+      return next.kind === first.kind && next.options === first.options
+    case 'alone':
+      return false
+  }
+}
+
+/** True if the function of an update may make such a call without waiting for any such function. */
+export function mayBeNested({ kind }: Work): boolean {
+  return kind === 'get' || kind === 'put'
+}
