@@ -36,7 +36,7 @@ export const exposure: Check = ({ members }) => {
     urgency: 'later',
     members: names,
     problem: `${joinNames(names)}: ${sentence}`,
-    remedy: 'How to do both without a pause: docs/tokens.md, docs/tls.md',
+    remedy: 'How to do both without a pause: docs/security.md',
   }))
 }
 
@@ -55,7 +55,7 @@ export const memory: Check = ({ members }) =>
         {
           ...found,
           problem: `${name} takes ${bytesText(memoryBytes)} of memory, and may have ${bytesText(limitBytes)}`,
-          remedy: 'Give it more (docs/operations.md#sizes), or start it with a smaller --cache-bytes',
+          remedy: 'Give it more (docs/planning.md#memory-and-disk), or start it with a smaller --cache-bytes',
         },
       ]
     const swappedBytes = sum((one) => one.swappedBytes)
@@ -194,7 +194,7 @@ const SOON_MS = 14 * DAY_MS
 export const certificates = perHost(({ name }, { certificateEndsMs, wallMs }) => {
   if (certificateEndsMs === null) return false
   const leftMs = certificateEndsMs - wallMs
-  const remedy = 'Renew its files; the node takes them within seconds: docs/tls.md#the-files'
+  const remedy = 'Renew its files; the node takes them within seconds: docs/security.md#the-files'
   if (leftMs <= 0)
     return { urgency: 'now', problem: `${name}'s certificate has expired: clients refuse it`, remedy }
   return (
@@ -210,7 +210,7 @@ export const clientAuthorities = perHost(({ name }, { clientAuthoritiesEndMs, wa
   if (clientAuthoritiesEndMs == null) return false
   const leftMs = clientAuthoritiesEndMs - wallMs
   const remedy =
-    'Put the next one beside it in the file of --tls-client-ca, and renew the certificates of clients: docs/tls.md#client-certificates'
+    'Put the next one beside it in the file of --tls-client-ca, and renew the certificates of clients: docs/security.md#client-certificates'
   if (leftMs <= 0)
     return {
       urgency: 'now',

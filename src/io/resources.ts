@@ -65,7 +65,7 @@ export function memoryEngineBytes({ totalBytes, heapBytes }: ProcessMemory, cach
   return Math.max(LEAST_ENGINE_BYTES, Math.floor(most))
 }
 
-/** What each process of a member should have (docs/operations.md#sizes). */
+/** What each process of a member should have (docs/planning.md#memory-and-disk). */
 const MEMORY_BYTES = 1024 ** 3
 
 /** The cores that a member can use, limited by CPU affinity, the container's quota, and memory for one process each. */

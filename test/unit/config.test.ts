@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url'
 import test from 'ava'
 import fc from 'fast-check'
 import { COMMANDS } from '../../src/cli/command-table.js'
-import { commandHelp, configurationPage, flagText, overview } from '../../src/cli/help.js'
+import { commandHelp, flagText, overview } from '../../src/cli/help.js'
 import { resolve } from '../../src/cli/resolve.js'
 import { clustersPath } from '../../src/cli/saved-clusters.js'
 import { limits } from '../../src/common/limits.js'
@@ -24,6 +24,7 @@ import {
   path,
 } from '../../src/config/parsers.js'
 import { environmentVariable, setting, settingKeys } from '../../src/config/settings.js'
+import { commandsPage, settingsPage } from './settings-pages.js'
 
 const command = (name: string) => COMMANDS.find((each) => each.name === name)!
 
@@ -689,12 +690,9 @@ test('the URL of a MySQL server: what it takes, and that no refusal shows it', (
   })
 })
 
-test('docs/config.md is what the table says', (t) => {
-  const path = fileURLToPath(new URL('../../../docs/config.md', import.meta.url))
-  if (process.env.UPDATE_DOCS) writeFileSync(path, configurationPage())
-  t.is(
-    readFileSync(path, 'utf8'),
-    configurationPage(),
-    'run: UPDATE_DOCS=1 npx ava dist/test/unit/config.test.js',
-  )
-})
+for (const [file, page] of Object.entries({ 'config.md': settingsPage, 'commands.md': commandsPage }))
+  test(`docs/${file} is what the tables say`, (t) => {
+    const path = fileURLToPath(new URL(`../../../docs/${file}`, import.meta.url))
+    if (process.env.UPDATE_DOCS) writeFileSync(path, page())
+    t.is(readFileSync(path, 'utf8'), page(), 'run: UPDATE_DOCS=1 npx ava dist/test/unit/config.test.js')
+  })

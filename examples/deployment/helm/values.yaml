@@ -9,7 +9,7 @@ founders: 3
 # A secret with a file of the name `secret`: kubectl create secret generic rotunda --from-file=secret
 secretName: rotunda
 
-# Clients need API tokens (docs/tokens.md).
+# Clients need API tokens (docs/security.md#api-tokens).
 requireAuth: true
 
 # A secret with tls.crt and tls.key, as cert-manager makes them: clients then speak TLS. The certificate holds for RELEASE-clients and *.RELEASE.
@@ -42,5 +42,5 @@ monitor:
   # With tlsSecretName: the key of the CA certificate in that secret. Empty: a publicly trusted CA.
   caKey: ca.crt
 
-# More flags of `rotunda start`, such as --cache-bytes=1GiB, or --tls-client-ca=/etc/rotunda-tls/ca.crt (docs/tls.md#client-certificates).
+# More flags of `rotunda start`, such as --cache-bytes=1GiB, or --tls-client-ca=/etc/rotunda-tls/ca.crt (docs/security.md#client-certificates).
 flags: []

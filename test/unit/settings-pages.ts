@@ -1,0 +1,103 @@
+/** docs/config.md and docs/commands.md, made from the tables of settings and commands. A test keeps the files equal to these. */
+import { COMMANDS } from '../../src/cli/command-table.js'
+import { defaultText, flagText } from '../../src/cli/help.js'
+import { operandText } from '../../src/cli/resolve.js'
+import { environmentVariable, type SettingKey, setting } from '../../src/config/settings.js'
+
+const settingsOf = (command: string) =>
+  COMMANDS.find(({ name }) => name === command)!.settings.filter((key) => key !== 'config')
+
+const flagList = (keys: readonly SettingKey[]) => keys.map((key) => `\`--${setting(key).flag}\``).join(', ')
+
+function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
+  return [head, head.map(() => '---'), ...rows]
+    .map((cells) => `| ${cells.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |`)
+    .join('\n')
+}
+
+/** The variable and the key of a setting whose flag means something else to another command. */
+const otherNames = (key: SettingKey) => `\`${environmentVariable(setting(key))}\`, \`${key}\``
+
+function settingsTable(keys: readonly SettingKey[]): string {
+  const rows = keys.map((key) => {
+    const { help, shape, longName } = setting(key)
+    const names = longName === undefined ? '' : ` (${otherNames(key)})`
+    return [`\`${flagText(key)}\`${names}`, help, shape === undefined ? '' : (defaultText(key) ?? '')]
+  })
+  return table(['flag', 'meaning', 'default'], rows)
+}
+
+export function settingsPage(): string {
+  const [ofNodes, ofDev] = [settingsOf('start'), settingsOf('dev')]
+  return SETTINGS.replace('NODES', settingsTable(ofNodes))
+    .replace('DEV', settingsTable(ofDev.filter((key) => !ofNodes.includes(key))))
+    .replace('SHARED', flagList(ofDev.filter((key) => ofNodes.includes(key))))
+}
+
+/** A flag that more commands than this take is explained once, below the table. */
+const LISTED_MOST = 8
+
+export function commandsPage(): string {
+  const runsNodes = (name: string) => name === 'start' || name === 'dev'
+  const taken = COMMANDS.flatMap(({ name }) => (runsNodes(name) ? [] : settingsOf(name)))
+  const keys = [...new Set(taken)]
+  const common = keys.filter((key) => taken.filter((one) => one === key).length > LISTED_MOST)
+  const rows = COMMANDS.map(({ name, operands, summary }) => [
+    `\`${`${name} ${operandText(operands)}`.trim()}\``,
+    summary,
+    runsNodes(name)
+      ? '[settings](config.md)'
+      : flagList(settingsOf(name).filter((key) => !common.includes(key))),
+  ])
+  const renamed = keys.filter((key) => setting(key).longName !== undefined)
+  return COMMANDS_PAGE.replace('TABLE', table(['command', 'does', 'its own flags'], rows))
+    .replace('COMMON', settingsTable(common))
+    .replace('RENAMED', renamed.map((key) => `${flagList([key])} (${otherNames(key)})`).join(' and '))
+}
+
+const SETTINGS = `# Settings
+
+<!-- Made from the table in src/config/settings.ts by test/unit/config.test.ts, which compares too (UPDATE_DOCS=1 writes it anew). -->
+
+These are the settings of nodes; [commands](commands.md) has the others. Every setting can be given in three ways. A flag overrides the environment, and the environment overrides the file:
+
+| | example |
+| --- | --- |
+| flag | \`--peer-listen 10.0.0.1:7500\` |
+| environment variable | \`ROTUNDA_PEER_LISTEN=10.0.0.1:7500\` |
+| key in the JSON file that \`--config\` or \`ROTUNDA_CONFIG\` names | \`"peerListen": "10.0.0.1:7500"\` |
+
+\`\`\`json
+{ "name": "n1", "data": "/var/lib/rotunda", "listen": "10.0.0.1:7400", "peerListen": "10.0.0.1:7500",
+  "secretFile": "/etc/rotunda/secret", "join": ["10.0.0.1:7500", "10.0.0.2:7500", "10.0.0.3:7500"] }
+\`\`\`
+
+Several commands can share one file, and each takes the keys that concern it. Unknown keys are refused; unknown variables that begin with \`ROTUNDA_\` only cause a warning. Paths are relative to the working directory. Sizes can end with KiB, MiB or GiB.
+
+## Nodes: \`rotunda start\`
+
+NODES
+
+## Development clusters: \`rotunda dev\`
+
+DEV
+
+These settings of a node apply to all nodes of the cluster: SHARED. The nodes talk to each other over loopback, without encryption unless you give \`--peer-links encrypted\`.
+`
+
+const COMMANDS_PAGE = `# Commands
+
+<!-- Made from the table in src/cli/command-table.ts by test/unit/config.test.ts, which compares too (UPDATE_DOCS=1 writes it anew). -->
+
+\`rotunda COMMAND --help\` explains each flag, with examples. The exit code is 0 for success, 1 for a failure, and 2 for invalid arguments.
+
+TABLE
+
+## Flags of most commands
+
+COMMON
+
+Each flag is also [a variable and a key](config.md) of its name, except RENAMED.
+
+**To save the address of a cluster**, use \`rotunda cluster add\`, and then \`--cluster NAME\` or \`rotunda cluster use NAME\`. The names are stored in \`~/.config/rotunda/clusters.json\` (below \`XDG_CONFIG_HOME\` or, on Windows, \`APPDATA\`). A token that is saved with a cluster is sent to that cluster only.
+`
