@@ -1,6 +1,6 @@
 /**
  * Orders the changes to hints. Each key has one fallback record, with a row that merges like any other and the owners
- * (targets) that still need it. A key with work in progress has a queue, as in replica/key-queues.ts:
+ * (targets) that still need it. A key with work in progress has a queue, as in replica/queues-by-key.ts:
  *
  *     keep(object, for A)       row ∪ object, targets + A      a hint, from the node that coordinates the write
  *     write(fields, for A B C)  a dot minted into the row      this node coordinates: no owner can be reached
@@ -25,10 +25,10 @@ import {
   withoutExpired,
 } from '../../kernel/index.js'
 import type { Expiry } from '../../wire/tombstone-gc.js'
-import type { LocalFault, WriteFields } from '../effects.js'
+import type { WriteFields } from '../effects.js'
 import type { ActorSource } from '../replica/actor-source.js'
 import { writeFor } from '../replica/derived-write.js'
-import { type KeyQueueEntry, KeyQueueTable } from '../replica/key-queue-table.js'
+import { type Committed, QueueOfKey, QueuesByKey } from '../replica/queues-by-key.js'
 import { isOnlyVersionExpired } from './expiry.js'
 import type { FallbackRecord } from './record.js'
 
@@ -92,18 +92,13 @@ export type HintEffect =
       readonly object: Uint8Array
       readonly actor: Uint8Array | undefined
     }
-  | {
-      readonly kind: 'committed'
-      readonly operation: HintOperation
-      readonly fault: LocalFault | 'refused' | undefined
-    }
+  | Committed<HintOperation>
 
 const NOTHING = new Uint8Array(0)
 const EMPTY: FallbackRecord = { number: 0, targets: [], row: NOTHING }
 const SIBLING_LIMITS = { maxSiblings: limits.siblings, maxBytes: limits.siblingBytes } as const
 
-export class HintQueue implements KeyQueueEntry<HintQueue> {
-  readonly rowKey: Uint8Array
+export class HintQueue extends QueueOfKey<HintOperation> {
   /** As of the last flush. */
   flushed: FallbackRecord = EMPTY
   record: FallbackRecord = EMPTY
@@ -111,32 +106,15 @@ export class HintQueue implements KeyQueueEntry<HintQueue> {
   gone = new Set<string>()
   /** Set if the flushed record was removed and a new one started since: the targets removed with the old one. */
   removedTargets: readonly string[] | undefined
-  ready = false
-  dirty = false
-  commits = 0
-  /** Operations waiting for the record to be read. */
-  waiting: HintOperation[] = []
-  /** Operations that go into the next flush. */
-  applied: HintOperation[] = []
-  /** Operations that changed nothing, but depend on a commit in flight. */
-  awaitingCommit: HintOperation[] = []
-  broken = false
-  held = false
-  next: HintQueue | undefined
-
-  constructor(rowKey: Uint8Array) {
-    this.rowKey = rowKey
-  }
 }
 
-export class HintQueues {
-  readonly #queues = new KeyQueueTable<HintQueue>()
-  readonly #dirty: HintQueue[] = []
+export class HintQueues extends QueuesByKey<HintQueue, HintOperation, HintEffect> {
   #actors: ActorSource
   /** The highest record number seen for any key. */
   #number = 0
 
   constructor(actors: ActorSource) {
+    super()
     this.#actors = actors
   }
 
@@ -149,27 +127,14 @@ export class HintQueues {
     this.#actors = actors
   }
 
-  get size(): number {
-    return this.#queues.size
-  }
-
-  /** True while this key has operations in progress. */
-  has(rowKey: Uint8Array): boolean {
-    return this.#queues.get(rowKey) !== undefined
-  }
-
   submit(rowKey: Uint8Array, operation: HintOperation, out: HintEffect[]): void {
-    let queue = this.#queues.get(rowKey)
+    let queue = this.queues.get(rowKey)
     if (queue === undefined) {
       queue = new HintQueue(rowKey)
-      this.#queues.add(queue)
+      this.queues.add(queue)
       out.push({ kind: 'read-record', rowKey, queue })
     }
-    if (queue.waiting.length + queue.applied.length >= limits.keyQueueOperations)
-      out.push({ kind: 'committed', operation, fault: 'overloaded' })
-    else if (queue.ready) this.#apply(queue, operation, out)
-    else queue.waiting.push(operation)
-    this.#removeIfIdle(queue)
+    this.enqueue(queue, operation, out)
   }
 
   /**
@@ -179,24 +144,21 @@ export class HintQueues {
   recordRead(queue: HintQueue, record: FallbackRecord | undefined | 'unreadable', out: HintEffect[]): void {
     if (queue.broken) return
     if (record === 'unreadable') {
-      this.#fail(queue, 'unavailable', out)
+      this.fail(queue, 'unavailable', out)
       return
     }
     queue.ready = true
     if (record !== undefined) this.sawNumber(record.number)
     queue.record = record ?? EMPTY
     queue.flushed = queue.record
-    const waiting = queue.waiting
-    queue.waiting = []
-    for (const operation of waiting) this.#apply(queue, operation, out)
-    this.#removeIfIdle(queue)
+    this.applyWaiting(queue, out)
   }
 
   /** Everything applied since the last flush. */
   flush(): HintCommit[] {
-    if (this.#dirty.length === 0) return []
+    if (this.dirty.length === 0) return []
     const commits: HintCommit[] = []
-    for (const queue of this.#dirty) {
+    for (const queue of this.dirty) {
       if (queue.broken) continue
       if (queue.removedTargets !== undefined) commits.push(this.#end(queue, queue.removedTargets))
       const { rowKey, flushed: before, record, applied: operations } = queue
@@ -208,7 +170,7 @@ export class HintQueues {
       queue.dirty = false
       queue.commits++
     }
-    this.#dirty.length = 0
+    this.dirty.length = 0
     return commits
   }
 
@@ -221,19 +183,7 @@ export class HintQueues {
     return { queue, rowKey, before, record: EMPTY, gone, operations: [] }
   }
 
-  committed({ queue, operations }: HintCommit, fault: LocalFault | undefined, out: HintEffect[]): void {
-    queue.commits--
-    for (const operation of operations) complete(operation, fault, out)
-    if (fault !== undefined) this.#fail(queue, fault, out)
-    else if (queue.commits === 0) {
-      const awaitingCommit = queue.awaitingCommit
-      queue.awaitingCommit = []
-      for (const operation of awaitingCommit) complete(operation, undefined, out)
-    }
-    this.#removeIfIdle(queue)
-  }
-
-  #apply(queue: HintQueue, operation: HintOperation, out: HintEffect[]): void {
+  protected override apply(queue: HintQueue, operation: HintOperation, out: HintEffect[]): void {
     switch (operation.kind) {
       case 'write':
         return this.#write(queue, operation, out)
@@ -273,6 +223,7 @@ export class HintQueues {
     const object = code === CODES.ALREADY || code === CODES.TOO_MANY_SIBLINGS ? rowObject(row) : NOTHING
     out.push({ kind: 'applied', operation, code, object, actor: undefined })
     if (code === CODES.ALREADY) this.#change(queue, row, targets, operation)
+    else this.operations--
   }
 
   #keep(queue: HintQueue, operation: HintKeep, out: HintEffect[]): void {
@@ -284,10 +235,10 @@ export class HintQueues {
     }
     const bytes = Buffer.allocUnsafe(mergeBound(row, object))
     const length = mergeRow(row, object, false, bytes)
-    if (length < 0) complete(operation, 'refused', out)
+    if (length < 0) this.finish(operation, 'refused', out)
     else if (length > 0) this.#change(queue, Buffer.from(bytes.subarray(0, length)), targets, operation)
     else if (targets.every((target) => queue.record.targets.includes(target)))
-      this.#awaitCommit(queue, operation, out)
+      this.unchanged(queue, operation, out)
     else this.#change(queue, row, targets, operation)
   }
 
@@ -301,14 +252,14 @@ export class HintQueues {
     if (targets.length > 0 && left.length > 0 && isOnlyVersionExpired(left)) {
       for (const target of targets) queue.gone.add(target)
       queue.record = EMPTY
-      return this.#markDirty(queue, operation)
+      return this.changed(queue, operation)
     }
-    if (row.length === 0) return this.#awaitCommit(queue, operation, out)
+    if (row.length === 0) return this.unchanged(queue, operation, out)
     const object = left.length > 0 ? left : withoutExpired(rowObject(row), expiry.expiryMs, expiry.newest)
     const bytes = Buffer.allocUnsafe(mergeBound(row, object))
     const length = mergeRow(row, object, false, bytes)
     if (length > 0) this.#change(queue, Buffer.from(bytes.subarray(0, length)), [], operation)
-    else this.#awaitCommit(queue, operation, out)
+    else this.unchanged(queue, operation, out)
   }
 
   /** Also removes a hint whose target the record does not list. */
@@ -317,13 +268,13 @@ export class HintQueues {
     const { target, number } = operation
     const isNamed = record.targets.includes(target)
     if (isNamed && record.number !== number) {
-      this.#awaitCommit(queue, operation, out)
+      this.unchanged(queue, operation, out)
       return
     }
     queue.gone.add(target)
     const targets = record.targets.filter((other) => other !== target)
     queue.record = targets.length === 0 ? EMPTY : { ...record, targets }
-    this.#markDirty(queue, operation)
+    this.changed(queue, operation)
   }
 
   #change(queue: HintQueue, row: Uint8Array, targets: readonly string[], operation: HintOperation): void {
@@ -335,42 +286,6 @@ export class HintQueues {
     const added = targets.filter((target) => !record.targets.includes(target))
     this.#number++
     queue.record = { number: this.#number, targets: [...record.targets, ...added], row }
-    this.#markDirty(queue, operation)
+    this.changed(queue, operation)
   }
-
-  #markDirty(queue: HintQueue, operation: HintOperation): void {
-    queue.applied.push(operation)
-    if (!queue.dirty) this.#dirty.push(queue)
-    queue.dirty = true
-  }
-
-  /** For an operation that writes nothing: it completes once the state that it saw is durable. */
-  #awaitCommit(queue: HintQueue, operation: HintOperation, out: HintEffect[]): void {
-    if (queue.dirty) queue.applied.push(operation)
-    else if (queue.commits > 0) queue.awaitingCommit.push(operation)
-    else complete(operation, undefined, out)
-  }
-
-  #fail(queue: HintQueue, fault: LocalFault, out: HintEffect[]): void {
-    if (queue.broken) return
-    queue.broken = true
-    this.#queues.delete(queue)
-    for (const operation of [...queue.applied, ...queue.awaitingCommit, ...queue.waiting])
-      complete(operation, fault, out)
-    queue.applied = []
-    queue.awaitingCommit = []
-    queue.waiting = []
-  }
-
-  #removeIfIdle(queue: HintQueue): void {
-    if (queue.ready && !queue.dirty && queue.commits === 0 && !queue.broken) this.#queues.delete(queue)
-  }
-}
-
-function complete(
-  operation: HintOperation,
-  fault: LocalFault | 'refused' | undefined,
-  out: HintEffect[],
-): void {
-  out.push({ kind: 'committed', operation, fault })
 }

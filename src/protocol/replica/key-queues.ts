@@ -1,14 +1,6 @@
 /**
- * Applies writes to rows.
- *
- * Each key with work in progress has a queue. It orders the key's writes and applies each to the newest row, on disk
- * or not, so that a hundred writes of one key share one commit:
- *
- *     submit ──► (read the row once) ──► apply, apply, apply ──► flush: one commit ──► acknowledge all three
- *                                            └── writes that arrive meanwhile go into the next flush
- *
- * No write is acknowledged before its commit. Reads never look here, so they see only durable rows. A failed commit
- * discards the queue, which is safe because nothing in it was acknowledged.
+ * Applies writes, merges and drops to rows, each key's in order (queues-by-key.ts). Reads never look here, so they see
+ * only durable rows.
  */
 
 import { limits } from '../../common/limits.js'
@@ -31,11 +23,10 @@ import {
 } from '../../kernel/index.js'
 import type { Expiry } from '../../wire/messages.js'
 import { shareExpiry } from '../documents/shared-expiry.js'
-import type { LocalFault } from '../effects.js'
 import type { ActorSource } from './actor-source.js'
 import { writeFor } from './derived-write.js'
 import type { KeyDrop, KeyMerge, KeyOperation, KeyWrite, RowBefore } from './key-operation.js'
-import { type KeyQueueEntry, KeyQueueTable } from './key-queue-table.js'
+import { type Committed, QueueOfKey, QueuesByKey } from './queues-by-key.js'
 import type { RowMemory } from './row-memory.js'
 
 interface CommitFields {
@@ -70,11 +61,7 @@ export type KeyEffect =
       readonly object: Uint8Array
       readonly actor: Uint8Array | undefined
     }
-  | {
-      readonly kind: 'committed'
-      readonly operation: KeyOperation
-      readonly fault: LocalFault | 'refused' | undefined
-    }
+  | Committed<KeyOperation>
   /** The row here was unreadable and was written over: exchange it with the other owners. */
   | { readonly kind: 'suspect'; readonly rowKey: Uint8Array }
 
@@ -83,14 +70,21 @@ const INCOMPLETE = 2
 const NOTHING = new Uint8Array(0)
 const SIBLING_LIMITS = { maxSiblings: limits.siblings, maxBytes: limits.siblingBytes } as const
 
-export class KeyQueues {
-  readonly #queues = new KeyQueueTable<KeyQueue>()
-  readonly #dirty: KeyQueue[] = []
+export class KeyQueue extends QueueOfKey<KeyOperation> {
+  row: Uint8Array | undefined
+  /** The row as it was read or last flushed: what the next flush replaces. */
+  base: Uint8Array | undefined | 'unreadable'
+  isNew = false
+  unreadable = false
+  /** The next flush drops the row, even if a new one exists by then. */
+  dropsRow = false
+}
+
+export class KeyQueues extends QueuesByKey<KeyQueue, KeyOperation, KeyEffect> {
   readonly #digest = new Uint8Array(16)
   readonly #memory: RowMemory
   readonly #isCollected: (rowKey: Uint8Array, object: Uint8Array) => boolean
   #actors: ActorSource
-  #operations = 0
 
   /**
    * `isCollected` tells whether tombstone GC has collected this state of the key, so that a merge need not bring it
@@ -101,6 +95,7 @@ export class KeyQueues {
     memory: RowMemory,
     isCollected: (rowKey: Uint8Array, object: Uint8Array) => boolean = () => false,
   ) {
+    super()
     this.#actors = actors
     this.#memory = memory
     this.#isCollected = isCollected
@@ -111,26 +106,12 @@ export class KeyQueues {
     this.#actors = actors
   }
 
-  /** The number of keys with work in progress. */
-  get size(): number {
-    return this.#queues.size
-  }
-
-  /** The number of unfinished operations. */
-  get operations(): number {
-    return this.#operations
-  }
-
-  has(rowKey: Uint8Array): boolean {
-    return this.#queues.get(rowKey) !== undefined
-  }
-
   /**
    * Returns a check that becomes true once all current queues have read their rows and applied their waiting
    * operations.
    */
   allRead(): () => boolean {
-    let waiting = this.#queues.all().filter((queue) => !queue.ready)
+    let waiting = this.queues.all().filter((queue) => !queue.ready)
     return () => {
       waiting = waiting.filter((queue) => !queue.ready && !queue.broken)
       return waiting.length === 0
@@ -144,45 +125,35 @@ export class KeyQueues {
     cached: (rowKey: Uint8Array) => Uint8Array | undefined,
     out: KeyEffect[],
   ): void {
-    let queue = this.#queues.get(rowKey)
+    let queue = this.queues.get(rowKey)
     if (queue === undefined) {
       queue = new KeyQueue(rowKey)
-      this.#queues.add(queue)
+      this.queues.add(queue)
       const row = cached(rowKey)
       if (row === undefined) out.push({ kind: 'read-row', rowKey, queue })
       else this.#open(queue, row)
     }
-    if (queue.waiting.length + queue.applied.length >= limits.keyQueueOperations) {
-      out.push({ kind: 'committed', operation, fault: 'overloaded' })
-      return
-    }
-    this.#operations++
-    if (queue.ready) this.#apply(queue, operation, out)
-    else queue.waiting.push(operation)
-    this.#release(queue)
+    this.enqueue(queue, operation, out)
   }
 
   /** Takes the result of a `read-row` effect. */
   rowRead(queue: KeyQueue, row: Uint8Array | undefined | 'unreadable', out: KeyEffect[]): void {
     if (queue.broken) return
     this.#open(queue, row)
-    const waiting = queue.waiting
-    queue.waiting = []
-    for (const operation of waiting) this.#apply(queue, operation, out)
-    this.#release(queue)
+    this.applyWaiting(queue, out)
   }
 
   /** Everything applied since the last flush, as rows to commit. */
   flush(): KeyCommit[] {
-    if (this.#dirty.length === 0) return []
+    if (this.dirty.length === 0) return []
     const commits: KeyCommit[] = []
-    for (const queue of this.#dirty) {
+    for (const queue of this.dirty) {
       if (queue.broken) continue
       if (queue.dropsRow) commits.push(this.#dropCommit(queue))
       if (queue.row !== undefined) commits.push(this.#rowCommit(queue, queue.row))
       queue.dirty = false
     }
-    this.#dirty.length = 0
+    this.dirty.length = 0
     return commits
   }
 
@@ -229,15 +200,6 @@ export class KeyQueues {
     }
   }
 
-  committed(commit: KeyCommit, fault: LocalFault | undefined, out: KeyEffect[]): void {
-    const queue = commit.queue
-    queue.commits--
-    for (const operation of commit.operations) this.#finish(operation, fault, out)
-    if (fault !== undefined) this.#failQueue(queue, fault, out)
-    else if (queue.commits === 0 && queue.unchanged.length > 0) this.#finishUnchanged(queue, out)
-    this.#release(queue)
-  }
-
   #open(queue: KeyQueue, row: Uint8Array | undefined | 'unreadable'): void {
     queue.ready = true
     queue.unreadable = row === 'unreadable'
@@ -246,7 +208,7 @@ export class KeyQueues {
     queue.isNew = queue.row === undefined
   }
 
-  #apply(queue: KeyQueue, operation: KeyOperation, out: KeyEffect[]): void {
+  protected override apply(queue: KeyQueue, operation: KeyOperation, out: KeyEffect[]): void {
     switch (operation.kind) {
       case 'write':
         return this.#write(queue, operation, out)
@@ -271,7 +233,7 @@ export class KeyQueues {
     if (code > 0) {
       const actor = rowActor(made)
       this.#actors.used(actor)
-      this.#changed(queue, made, operation, out)
+      this.#replaceRow(queue, made, operation, out)
       out.push({ kind: 'applied', operation, code, object: rowObject(made), actor })
       return
     }
@@ -282,8 +244,8 @@ export class KeyQueues {
     const row = queue.row ?? NOTHING
     const object = code === CODES.ALREADY || code === CODES.TOO_MANY_SIBLINGS ? rowObject(row) : NOTHING
     out.push({ kind: 'applied', operation, code, object, actor: undefined })
-    if (code === CODES.ALREADY) this.#unchanged(queue, operation, out)
-    else this.#operations--
+    if (code === CODES.ALREADY) this.unchanged(queue, operation, out)
+    else this.operations--
   }
 
   #merge(queue: KeyQueue, operation: KeyMerge, out: KeyEffect[]): void {
@@ -291,7 +253,7 @@ export class KeyQueues {
     const isAbsent = queue.row === undefined && !queue.unreadable
     const object = this.#withoutCollected(queue, operation.object)
     if (isAbsent && object === undefined) {
-      this.#unchanged(queue, operation, out)
+      this.unchanged(queue, operation, out)
       return
     }
     const row = queue.row ?? NOTHING
@@ -300,11 +262,11 @@ export class KeyQueues {
     const length = mergeRow(row, incoming, queue.unreadable, buffer)
     const made = this.#memory.fit(queue.rowKey, buffer, Math.max(0, length))
     if (length > 0) shareExpiry(rowObject(made))
-    if (length < 0) this.#finish(operation, 'refused', out)
-    else if (length > 0) this.#changed(queue, completed(made, operation), operation, out)
+    if (length < 0) this.finish(operation, 'refused', out)
+    else if (length > 0) this.#replaceRow(queue, completed(made, operation), operation, out)
     else if (operation.completes === true && (rowFlags(row) & INCOMPLETE) !== 0) {
-      this.#changed(queue, completed(Buffer.from(row), operation), operation, out)
-    } else this.#unchanged(queue, operation, out)
+      this.#replaceRow(queue, completed(Buffer.from(row), operation), operation, out)
+    } else this.unchanged(queue, operation, out)
   }
 
   /** Strips an incoming object of what GC has collected. A tombstone becomes undefined, and a live object is pruned. */
@@ -316,8 +278,8 @@ export class KeyQueues {
   /** Refuses the drop if the row has changed since the members agreed on it. */
   #drop(queue: KeyQueue, operation: KeyDrop, out: KeyEffect[]): void {
     if (queue.row === undefined) {
-      if (queue.unreadable) this.#finish(operation, 'refused', out)
-      else this.#unchanged(queue, operation, out)
+      if (queue.unreadable) this.finish(operation, 'refused', out)
+      else this.unchanged(queue, operation, out)
       return
     }
     objectDigest(rowObject(queue.row), this.#digest)
@@ -326,8 +288,8 @@ export class KeyQueues {
       if (operation.isElsewhere !== true && liveCount(rowObject(queue.row)) > 0)
         return this.#prune(queue, queue.row, operation, out)
       queue.dropsRow = true
-      this.#changed(queue, undefined, operation, out)
-    } else this.#finish(operation, 'refused', out)
+      this.#replaceRow(queue, undefined, operation, out)
+    } else this.finish(operation, 'refused', out)
   }
 
   #expire(queue: KeyQueue, operation: KeyDrop, { expiryMs, newest }: Expiry, out: KeyEffect[]): void {
@@ -336,62 +298,24 @@ export class KeyQueues {
     const buffer = this.#memory.take(queue.rowKey, mergeBound(row, left))
     const length = mergeRow(row, left, false, buffer)
     const made = this.#memory.fit(queue.rowKey, buffer, Math.max(0, length))
-    if (length > 0) this.#changed(queue, made, operation, out)
-    else this.#finish(operation, 'refused', out)
+    if (length > 0) this.#replaceRow(queue, made, operation, out)
+    else this.finish(operation, 'refused', out)
   }
 
   #prune(queue: KeyQueue, row: Uint8Array, operation: KeyDrop, out: KeyEffect[]): void {
     const buffer = this.#memory.take(queue.rowKey, row.length)
     const length = pruneRow(row, buffer)
     const made = this.#memory.fit(queue.rowKey, buffer, length < row.length ? Math.max(0, length) : 0)
-    if (length <= 0) this.#finish(operation, 'refused', out)
-    else if (length === row.length) this.#unchanged(queue, operation, out)
-    else this.#changed(queue, made, operation, out)
+    if (length <= 0) this.finish(operation, 'refused', out)
+    else if (length === row.length) this.unchanged(queue, operation, out)
+    else this.#replaceRow(queue, made, operation, out)
   }
 
-  #changed(queue: KeyQueue, row: Uint8Array | undefined, operation: KeyOperation, out: KeyEffect[]): void {
+  #replaceRow(queue: KeyQueue, row: Uint8Array | undefined, operation: KeyOperation, out: KeyEffect[]): void {
     if (queue.unreadable) out.push({ kind: 'suspect', rowKey: queue.rowKey })
     queue.unreadable = false
     queue.row = row
-    queue.applied.push(operation)
-    if (!queue.dirty) this.#dirty.push(queue)
-    queue.dirty = true
-  }
-
-  /** The operation changed nothing, but must wait until the row that it saw is durable. */
-  #unchanged(queue: KeyQueue, operation: KeyOperation, out: KeyEffect[]): void {
-    if (queue.dirty) queue.applied.push(operation)
-    else if (queue.commits > 0) queue.unchanged.push(operation)
-    else this.#finish(operation, undefined, out)
-  }
-
-  #finishUnchanged(queue: KeyQueue, out: KeyEffect[]): void {
-    const unchanged = queue.unchanged
-    queue.unchanged = []
-    for (const operation of unchanged) this.#finish(operation, undefined, out)
-  }
-
-  #finish(operation: KeyOperation, fault: LocalFault | 'refused' | undefined, out: KeyEffect[]): void {
-    this.#operations--
-    out.push({ kind: 'committed', operation, fault })
-  }
-
-  /** Fails all operations of the queue, because they build on a row that never became durable. */
-  #failQueue(queue: KeyQueue, fault: LocalFault, out: KeyEffect[]): void {
-    if (queue.broken) return
-    queue.broken = true
-    this.#queues.delete(queue)
-    const { applied, unchanged, waiting } = queue
-    queue.applied = []
-    queue.unchanged = []
-    queue.waiting = []
-    for (const operation of applied) this.#finish(operation, fault, out)
-    for (const operation of unchanged) this.#finish(operation, fault, out)
-    for (const operation of waiting) this.#finish(operation, fault, out)
-  }
-
-  #release(queue: KeyQueue): void {
-    if (queue.ready && !queue.dirty && queue.commits === 0 && !queue.broken) this.#queues.delete(queue)
+    this.changed(queue, operation)
   }
 }
 
@@ -413,32 +337,4 @@ function prune(object: Uint8Array): Uint8Array {
 function completed(row: Uint8Array, operation: KeyMerge): Uint8Array {
   if (operation.completes === true) setIncomplete(row, false)
   return row
-}
-
-export class KeyQueue implements KeyQueueEntry<KeyQueue> {
-  readonly rowKey: Uint8Array
-  row: Uint8Array | undefined
-  /** The row as it was read or last flushed: what the next flush replaces. */
-  base: Uint8Array | undefined | 'unreadable'
-  ready = false
-  isNew = false
-  unreadable = false
-  dirty = false
-  /** The next flush drops the row, even if a new one exists by then. */
-  dropsRow = false
-  /** The number of commits in flight. */
-  commits = 0
-  /** Operations that wait for the row to be read. */
-  waiting: KeyOperation[] = []
-  /** Operations that wait for the next flush. */
-  applied: KeyOperation[] = []
-  /** Operations that changed nothing, but depend on a commit in flight. */
-  unchanged: KeyOperation[] = []
-  broken = false
-  held = false
-  next: KeyQueue | undefined
-
-  constructor(rowKey: Uint8Array) {
-    this.rowKey = rowKey
-  }
 }

@@ -75,8 +75,8 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
     ),
     patch(
       'src/protocol/replica/key-queues.js',
-      'export class KeyQueues {',
-      "import { withoutPromise } from '../../../test/sim/canary-bugs.js'; export class KeyQueues {",
+      'export class KeyQueues extends QueuesByKey {',
+      "import { withoutPromise } from '../../../test/sim/canary-bugs.js'; export class KeyQueues extends QueuesByKey {",
     ),
   ),
   canary(

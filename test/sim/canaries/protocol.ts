@@ -79,7 +79,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
         file: 'src/protocol/replica/key-queues.js',
         find: '    submit(rowKey, operation, cached, out) {',
         replace:
-          "    pending(rowKey) { return this.#queues.get(rowKey, rowKey.toString('latin1'))?.row }\n    submit(rowKey, operation, cached, out) {",
+          "    pending(rowKey) { return this.queues.get(rowKey, rowKey.toString('latin1'))?.row }\n    submit(rowKey, operation, cached, out) {",
       },
       {
         file: 'src/node/replica/replica.js',
