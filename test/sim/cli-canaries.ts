@@ -8,7 +8,7 @@ import {
   recordCanarySeed,
 } from './canary-seeds.js'
 import { runPool } from './pool.js'
-import { seedsFrom } from './seed-mix.js'
+import { seedsFrom } from './seed-ranges.js'
 
 /** Seeds to try with a canary's `focus`, where it shows soon. `--check` tries no others. */
 const FOCUSED_SEEDS = 80

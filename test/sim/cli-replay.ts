@@ -6,7 +6,7 @@ import { INVARIANTS, type Violation } from './check/violation.js'
 import { gitCommit } from './git-commit.js'
 import { keptSeeds, overridesOf } from './kept-seeds.js'
 import type { Verdict } from './simulation.js'
-import { AS_RECORDED, type ConfigOverrides } from './swarm.js'
+import type { ConfigOverrides } from './swarm.js'
 
 export interface ReplayOptions {
   readonly full: boolean
@@ -33,7 +33,7 @@ function overridesToTry(seed: number, { canary, overrides }: ReplayOptions): Con
   if (canary !== undefined) {
     const recorded = canarySeeds().get(canary)
     const focus = recorded?.seed === seed ? overridesOfCanary(canaryNamed(canary), recorded) : {}
-    return [{ ...AS_RECORDED, ...focus, ...overrides }]
+    return [{ ...focus, ...overrides }]
   }
   const kept = keptSeeds().filter((one) => one.seed === seed)
   for (const { why } of kept) console.log(`a kept seed: ${why}`)

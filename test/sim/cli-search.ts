@@ -5,23 +5,27 @@ import { inWords } from './cli-replay.js'
 import { Counters } from './counters.js'
 import { gitCommit } from './git-commit.js'
 import { keepSeed, keptAsPlayed } from './kept-seeds.js'
+import { PAIRS, PairCounts, tookEffect } from './pairs.js'
 import { runPool } from './pool.js'
-import { kindOf } from './seed-mix.js'
 import { neverHappened } from './sometimes.js'
 import type { ConfigOverrides } from './swarm.js'
 import type { Report } from './worker.js'
 
 /** Beyond this many failing seeds, more of them tell nothing new. */
 const MAX_FAILURES = 10
+/** A pair that meets in fewer seeds is named: a change of timing may end that. */
+const FEW_SEEDS = 3
 
 export interface SearchOptions {
   readonly keep: boolean
+  /** Fails if some pair of features and faults never met. */
+  readonly pairs: boolean
   readonly canary: string | undefined
   readonly overrides: ConfigOverrides
   readonly processes: number
 }
 
-/** `count`: how many seeds there are, if that is known. The exit code: 1 if a seed failed. */
+/** `count`: how many seeds there are, if that is known. The exit code: 1 if a seed failed, or a pair never met. */
 export async function searchSeeds(
   seeds: Iterable<number>,
   count: number | undefined,
@@ -36,7 +40,8 @@ export async function searchSeeds(
   })
   const failures: Report[] = []
   const totals = new Counters()
-  const byKind = new Map<string, number[]>()
+  const pairs = new PairCounts()
+  let first = Number.POSITIVE_INFINITY
   let done = 0
   bar.start(count ?? Number.MAX_SAFE_INTEGER, 0, { failures: 0 })
   await runPool(seeds, {
@@ -46,8 +51,8 @@ export async function searchSeeds(
     onReport: (report) => {
       done += 1
       totals.add(report.counts)
-      const { name } = kindOf(report.seed)
-      byKind.set(name, [...(byKind.get(name) ?? []), report.seed])
+      pairs.add(tookEffect(report.counts))
+      first = Math.min(first, report.seed)
       if (report.violations.length > 0) failures.push(report)
       bar.update(done, { failures: failures.length })
       return failures.length < MAX_FAILURES
@@ -55,11 +60,10 @@ export async function searchSeeds(
   })
   bar.stop()
   for (const line of tallied(totals)) console.log(line)
-  for (const [name, played] of byKind)
-    console.log(`${name}: ${played.length} seeds from ${played.reduce((a, b) => Math.min(a, b))}`)
+  const haveMet = !options.pairs || tellPairs(pairs)
   for (const failure of failures.sort((left, right) => left.seed - right.seed)) tell(failure, options)
-  console.log(`${done} seeds, ${failures.length} failing`)
-  return failures.length === 0 ? 0 : 1
+  console.log(`${done} seeds from ${first}, ${failures.length} failing`)
+  return failures.length === 0 && haveMet ? 0 : 1
 }
 
 function tallied(totals: Counters): string[] {
@@ -69,13 +73,29 @@ function tallied(totals: Counters): string[] {
   return lines
 }
 
+/** Whether all pairs have met. */
+function tellPairs(pairs: PairCounts): boolean {
+  for (const [pair, seeds] of pairs.below(FEW_SEEDS))
+    console.log(`${seeds === 0 ? 'error: ' : ''}${pair.join(' and ')} took effect together in ${seeds} seeds`)
+  const missing = pairs.below(1).length
+  console.log(`${PAIRS.length - missing} of ${PAIRS.length} pairs of features and faults have met`)
+  return missing === 0
+}
+
 function tell(report: Report, options: SearchOptions): void {
   console.log(`\nseed ${report.seed}`)
   for (const { invariant, sentence } of report.violations)
     console.log(`  ${inWords({ invariant: invariant as Invariant, sentence })}`)
   const canary = options.canary === undefined ? '' : ` --canary ${options.canary}`
-  console.log(`  replay: npm run sim -- --seed ${report.seed}${canary}   (commit ${gitCommit()})`)
+  console.log(
+    `  replay: npm run sim -- --seed ${report.seed}${canary}${flagsOf(options.overrides)}   (commit ${gitCommit()})`,
+  )
   const first = report.violations[0]
   if (options.keep && first !== undefined)
     keepSeed(keptAsPlayed(report.seed, options.overrides, first.sentence))
+}
+
+function flagsOf(overrides: ConfigOverrides): string {
+  const flags = (['with', 'without', 'only'] as const).filter((flag) => overrides[flag] !== undefined)
+  return flags.map((flag) => ` --${flag} '${overrides[flag]}'`).join('')
 }

@@ -12,6 +12,7 @@ import type { SimHost } from './host.js'
 import { KNOWS_NOTHING, type Knowledge, operationOf, valueBytesOf, type WriteEntry } from './ledger.js'
 import { type ReadObject, readClock, readObject } from './object-reader.js'
 import type { Prng } from './prng.js'
+import { losesData } from './swarm.js'
 
 /** A context as its client knows it: the bytes to send back, and the writes that they stand for. */
 export interface HeldContext extends Knowledge {
@@ -31,6 +32,9 @@ interface Way {
   readonly insists?: boolean
 }
 
+/** The mean pause between reads while clients may not write. */
+const RESTING_MS = 500
+const LARGE_BYTES = 30_000
 const MAX_REPEATS = 3
 /** The client gives up after this many. */
 const MAX_RETRIES = 20
@@ -42,7 +46,7 @@ export class Client {
   readonly name: string
   readonly #deps: ClientWorld
   readonly #prng: Prng
-  /** A separate stream for optional behaviour, so that seeds without it are unchanged. */
+  /** For retries and repeats. */
   readonly #extraPrng: Prng
   readonly #caller: Caller
   readonly #contexts = new Map<string, HeldContext[]>()
@@ -69,7 +73,8 @@ export class Client {
   }
 
   #think(): void {
-    const thinkMs = this.#prng.exponential(this.#deps.world.config.thinkMs)
+    const meanMs = this.#deps.world.config.thinkMs
+    const thinkMs = this.#prng.exponential(this.#mayWrite() ? meanMs : Math.max(meanMs, RESTING_MS))
     this.#deps.world.timeline.after(thinkMs, `${this.name} thinks`, () => {
       if (!this.#stopped) this.#act()
     })
@@ -184,6 +189,8 @@ export class Client {
     const { world, counters, ledger } = this.#deps
     const { context, attempt, withOperation } = way
     counters.count(entry.kind === 'put' ? 'puts' : 'deletes')
+    // The one node that has it may be the one that loses it, and no read waits for that node.
+    if (world.replicationFactors.promised(entry.w) < 2 && losesData(world.config)) entry.strict = false
     const begunAtMs = world.timeline.nowMs
     const ledgerStep = ledger.step()
     const tombstone = entry.kind === 'delete'
@@ -230,7 +237,7 @@ export class Client {
     if (outcome?.status === 'ok') {
       if (entry.replacesAll) coverReplaced(ledger, entry, begunAt, world.n)
       ledger.end(entry, 'acked')
-      counters.count('acknowledged')
+      this.#countAcknowledged(entry)
       check.acknowledged(entry, begunAtMs)
       if (!entry.strict) counters.count('acknowledged with nodes standing in')
       this.#keepContext(entry, outcome, way)
@@ -240,6 +247,14 @@ export class Client {
       ledger.end(entry, refused ? 'refused' : 'unknown')
       if (entry.outcome === 'refused') check.refused(entry)
     }
+  }
+
+  #countAcknowledged({ w, valueBytes }: WriteEntry): void {
+    const { counters, world } = this.#deps
+    counters.count('acknowledged')
+    counters.count(`acknowledged as ${world.config.durability}`)
+    if (2 * w <= world.n) counters.count('weak writes acknowledged')
+    if (valueBytes >= LARGE_BYTES) counters.count('large values acknowledged')
   }
 
   #keepContext(entry: WriteEntry, written: Written, way: Way): void {
@@ -371,6 +386,7 @@ export class Client {
     const { config, n } = this.#deps.world
     const quorum = Math.floor(n / 2) + 1
     if (!this.#prng.chance(config.oddQuorums)) return quorum
+    this.#deps.counters.count('odd quorums')
     const drawn = read || config.weakWrites ? this.#prng.whole(1, n) : this.#prng.whole(quorum, n)
     return this.#deps.world.replicationFactors.drawn(drawn)
   }
@@ -381,11 +397,7 @@ export class Client {
 
   #valueBytes(): number {
     const { largeValues } = this.#deps.world.config
-    if (largeValues && this.#prng.chance(0.15)) return this.#prng.whole(30_000, 90_000)
+    if (largeValues && this.#prng.chance(0.15)) return this.#prng.whole(LARGE_BYTES, 3 * LARGE_BYTES)
     return this.#prng.chance(0.1) ? this.#prng.whole(200, 3_000) : this.#prng.whole(8, 60)
   }
-}
-
-function _bytes(text: string): Uint8Array {
-  return Buffer.from(text, 'latin1')
 }

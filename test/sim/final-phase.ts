@@ -77,8 +77,8 @@ export class FinalPhase {
       () => this.#awaitTombstoneGc(),
       () => this.#restore(),
       () => this.#awaitPruning(),
-      () => watches?.finish(this.#runUntil) ?? true,
       () => atomic?.readAgain(this.#runUntil) ?? true,
+      () => watches?.finish(this.#runUntil) ?? true,
       () => this.#treesAreRight(),
       () => this.#agree(),
       () => this.#list(),
@@ -274,7 +274,8 @@ export class FinalPhase {
     const left = (): string[] =>
       world.hosts.flatMap((host) => {
         const rows = keys.filter((key) => rowOn(host, key) !== undefined)
-        const counted = host.node?.measurements().get('tombstones') ?? 0
+        // Those of atomic keys rest for minutes by default.
+        const counted = world.collectsSoon ? (host.node?.measurements().get('tombstones') ?? 0) : 0
         return rows.length + counted > 0 ? [`${host.name}: ${rows.join(' ')} (it counts ${counted})`] : []
       })
     if (this.#within(GC_MS, () => left().length === 0)) return true
@@ -297,8 +298,8 @@ export class FinalPhase {
   /** Version vectors of idle keys must shrink to the entries of their siblings plus the allowed spare ones (A11). */
   #awaitPruning(): boolean {
     const { ledger, violations, world, book } = this.#deps
-    const { unusedEntries, gcEveryMs } = world.config
-    if (gcEveryMs === 0 || world.hosts.some(({ disk }) => disk.damaged.size > 0)) return true
+    const { unusedEntries } = world.config
+    if (!world.collectsSoon) return true
     const crowded = (): string[] =>
       [...ledger.keys.keys()].flatMap((key) =>
         this.#rows(key).flatMap(({ node, row }) => {

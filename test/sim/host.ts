@@ -1,6 +1,7 @@
 /** A simulated host: a disk, clocks and an address that outlive its processes, and the process that now runs a node. */
 import type { NodePorts, StartFailure } from '../../src/node/options.js'
 import type { Database } from '../../src/node/requests.js'
+import { Counters } from './counters.js'
 import { type DiskImage, SimDisk } from './disk.js'
 import { type DiskWatcher, SimEngine } from './engine.js'
 import type { Fabric } from './fabric.js'
@@ -44,6 +45,8 @@ export interface HostWatcher {
   crashed(host: SimHost, reason: string): void
   /** The process ended without having been asked to. */
   memoryLost(host: SimHost): void
+  /** The disk has lost something durable. */
+  dataLost(host: SimHost): void
   disk(host: SimHost): DiskWatcher
 }
 
@@ -71,14 +74,15 @@ export class SimHost {
   #boots = 0
   #moves = 0
   #hasOldCopy = false
+  #lostSomethingAtMs = Number.NEGATIVE_INFINITY
   /** The `--join` addresses of its latest start. */
   seeds: readonly string[] = []
   /** How often a node has come up here. */
   ups = 0
   /** Virtual time of the last clean stop. */
   stoppedAtMs = Number.NEGATIVE_INFINITY
-  /** Virtual time at which this disk last lost something durable. */
-  lostSomethingAtMs = Number.NEGATIVE_INFINITY
+  /** The metrics of its earlier processes, added up. */
+  readonly earlierCounts = new Counters()
   /** Virtual time at which the process last stood still or came to life: it cannot have answered anything before. */
   disturbedAtMs = 0
 
@@ -89,7 +93,7 @@ export class SimHost {
     this.#watcher = watcher
     this.#make = make
     this.disk = new SimDisk(() => fabric.timeline.nowMs)
-    this.clock = new SimClock(fabric.timeline, Math.floor(prng.between(-60_000, 60_000)))
+    this.clock = new SimClock(fabric.timeline, 0)
   }
 
   get identity(): Identity {
@@ -122,6 +126,16 @@ export class SimHost {
 
   get node(): SimulatedNode | undefined {
     return this.#running?.node
+  }
+
+  /** Virtual time at which this disk last lost something durable. Set it for each loss. */
+  get lostSomethingAtMs(): number {
+    return this.#lostSomethingAtMs
+  }
+
+  set lostSomethingAtMs(nowMs: number) {
+    this.#lostSomethingAtMs = nowMs
+    this.#watcher.dataLost(this)
   }
 
   get isStopped(): boolean {
@@ -239,6 +253,7 @@ export class SimHost {
   }
 
   #abandon(running: Running, dark: boolean): void {
+    this.earlierCounts.add(running.node.measurements())
     this.#running = undefined
     this.#state = 'off'
     running.process.kill()

@@ -1,6 +1,6 @@
 /** Seeds that once found something: a list in the repository, replayed by tests. */
 import { readFileSync, writeFileSync } from 'node:fs'
-import { AS_RECORDED, type ConfigOverrides, configure } from './swarm.js'
+import type { ConfigOverrides } from './swarm.js'
 
 /** A seed with its config overrides. */
 export interface KeptSeed extends ConfigOverrides {
@@ -18,15 +18,12 @@ export function keptSeeds(): readonly KeptSeed[] {
 
 /** The overrides that a kept seed runs with, in its test and in a replay. */
 export function overridesOf({ seed: _seed, why: _why, ...overrides }: KeptSeed): ConfigOverrides {
-  return { ...AS_RECORDED, ...overrides }
+  return overrides
 }
 
-/** Records a seed as it ran, including the options that kept seeds turn off by default. */
+/** Records a seed as it ran. */
 export function keptAsPlayed(seed: number, overrides: ConfigOverrides, why: string): KeptSeed {
-  const played = Object.entries(configure(seed, overrides)).filter(
-    ([name, value]) => name in AS_RECORDED && value !== AS_RECORDED[name as keyof ConfigOverrides],
-  )
-  return { seed, ...overrides, ...Object.fromEntries(played), why }
+  return { seed, ...overrides, why }
 }
 
 export function keepSeed(kept: KeptSeed): void {

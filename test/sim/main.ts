@@ -3,8 +3,8 @@
  *
  *   npm run sim -- --seed 7              one seed, with its transcript
  *   npm run sim -- --seeds 500 --from 1  many, over two processes
- *   npm run sim -- --seeds 300 --mixed   of all kinds
- *   npm run sim -- --minutes 60          fresh ones of all kinds
+ *   npm run sim -- --seeds 240 --pairs   as in CI: all pairs of features and faults must meet
+ *   npm run sim -- --minutes 60          fresh ones
  *   npm run sim -- --canaries            plays each known bug, and records a seed that catches it
  */
 import { randomInt } from 'node:crypto'
@@ -13,31 +13,33 @@ import { CANARIES, canaryNamed } from './canaries/index.js'
 import { playCanaries } from './cli-canaries.js'
 import { replay } from './cli-replay.js'
 import { searchSeeds } from './cli-search.js'
-import { mixedSeeds, SEEDS_OF_A_KIND, seedsFrom, seedsWhile } from './seed-mix.js'
-import { type ConfigOverrides, FAULTS, type Fault } from './swarm.js'
+import { NAMES, type Name } from './features.js'
+import { seedsFrom, seedsWhile } from './seed-ranges.js'
+import type { ConfigOverrides } from './swarm.js'
 
 const USAGE = `Usage: npm run sim -- --seed N [--full] [--twice]
-       npm run sim -- --seeds COUNT [--from N | --mixed] [--keep] [--canary NAME] [--processes N]
+       npm run sim -- --seeds COUNT [--from N] [--pairs] [--keep] [--canary NAME] [--processes N]
        npm run sim -- --minutes N [--keep] [--processes N]
        npm run sim -- --canaries [--changed] [--check] [--only NAME,NAME]
-  --mixed     seeds of all kinds, half of them of the newest kinds
-  --minutes   the same mix, from a random place in each kind, for this long
+  --pairs     fails if some pair of features and faults took effect together in no seed
+  --minutes   seeds from a random one on, for this long
   --canaries  plays each canary's recorded seed; where that is stale, finds and records another
   --changed   only canaries whose patched files or checkers have changed since they were recorded
   --check     records nothing, and ends the search for another seed early
   --full      the transcript with every read, write and log line
   --twice     runs the seed twice and compares the trace hashes
   --keep      writes failing seeds into test/sim/kept-seeds.json
-  --without   faults to leave out, comma separated: ${FAULTS.join(', ')}
+  --with, --without, --only   features and faults to add, to leave out, or to have alone; comma separated
   --nodes, --n, --writes, --changes   instead of what the seed draws
   --kind      seeds of the kind in which this canary shows soon
+Features and faults: ${NAMES.join(', ')}
 Canaries: ${CANARIES.map((canary) => canary.name).join(', ')}`
 
 const OPTIONS = {
   seed: { type: 'string' },
   seeds: { type: 'string' },
   from: { type: 'string' },
-  mixed: { type: 'boolean', default: false },
+  pairs: { type: 'boolean', default: false },
   minutes: { type: 'string' },
   full: { type: 'boolean', default: false },
   twice: { type: 'boolean', default: false },
@@ -48,7 +50,8 @@ const OPTIONS = {
   check: { type: 'boolean', default: false },
   only: { type: 'string' },
   processes: { type: 'string', default: '2' },
-  without: { type: 'string', default: '' },
+  with: { type: 'string' },
+  without: { type: 'string' },
   nodes: { type: 'string' },
   n: { type: 'string' },
   writes: { type: 'string' },
@@ -67,7 +70,9 @@ function whole(name: string, text: string): number {
 }
 
 interface OverrideFlags {
-  readonly without: string
+  readonly with?: string
+  readonly without?: string
+  readonly only?: string
   readonly nodes?: string
   readonly n?: string
   readonly writes?: string
@@ -75,18 +80,22 @@ interface OverrideFlags {
   readonly kind?: string
 }
 
+function namesIn(list: string): Name[] {
+  return list.split(',').flatMap((text) => {
+    const name = NAMES.find((known) => known === text)
+    if (name === undefined && text !== '') throw new UsageError(`there is no feature or fault '${text}'`)
+    return name ?? []
+  })
+}
+
 function overridesOf(values: OverrideFlags): ConfigOverrides {
-  const without: Fault[] = []
-  for (const name of values.without.split(',').filter((part) => part !== '')) {
-    const fault = FAULTS.find((known) => known === name)
-    if (fault === undefined) throw new UsageError(`there is no fault '${name}'`)
-    without.push(fault)
-  }
   const { nodes, n, writes, changes, kind } = values
   const focus = kind === undefined ? {} : canaryNamed(kind).focus
   return {
     ...focus,
-    ...(without.length === 0 ? {} : { without }),
+    ...(values.with === undefined ? {} : { with: namesIn(values.with) }),
+    ...(values.without === undefined ? {} : { without: namesIn(values.without) }),
+    ...(values.only === undefined ? {} : { only: namesIn(values.only) }),
     ...(nodes === undefined ? {} : { nodes: whole('nodes', nodes) }),
     ...(n === undefined ? {} : { n: whole('n', n) }),
     ...(writes === undefined ? {} : { writes: whole('writes', writes) }),
@@ -105,13 +114,13 @@ async function main(): Promise<number> {
     const { full, twice, canary } = values
     return replay(whole('seed', values.seed), { full, twice, canary, overrides })
   }
-  const options = { keep: values.keep, canary: values.canary, overrides, processes }
-  if (values.from !== undefined && (values.mixed || values.minutes !== undefined))
-    throw new UsageError('--from does not go with --mixed or --minutes, which play seeds of all kinds')
+  const options = { keep: values.keep, pairs: values.pairs, canary: values.canary, overrides, processes }
+  if (values.from !== undefined && values.minutes !== undefined)
+    throw new UsageError('--from does not go with --minutes, which plays fresh seeds')
   if (values.minutes !== undefined) {
     const endMs = performance.now() + whole('minutes', values.minutes) * 60_000
-    // Beyond the seeds that CI plays, and with room for a long run.
-    const fresh = mixedSeeds(randomInt(SEEDS_OF_A_KIND / 100, SEEDS_OF_A_KIND * 0.9))
+    // Beyond the seeds that CI plays.
+    const fresh = seedsFrom(randomInt(1_000_000, 1_000_000_000))
     return searchSeeds(
       seedsWhile(fresh, () => performance.now() < endMs),
       undefined,
@@ -120,12 +129,7 @@ async function main(): Promise<number> {
   }
   if (values.seeds === undefined) throw new UsageError(USAGE)
   const count = whole('seeds', values.seeds)
-  const seeds = values.mixed ? mixedSeeds() : seedsFrom(whole('from', values.from ?? '1'))
-  return searchSeeds(
-    seedsWhile(seeds, (played) => played < count),
-    count,
-    options,
-  )
+  return searchSeeds(seedsFrom(whole('from', values.from ?? '1'), count), count, options)
 }
 
 try {

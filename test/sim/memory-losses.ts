@@ -1,12 +1,12 @@
 /**
- * With durability `memory`, no acknowledgement waits for a disk. A write that is on no disk may be lost once as many
- * processes have ended as acknowledged it. From then on its outcome counts as unknown.
+ * A write that is on no sound disk may be lost once as many hosts have lost what they held as acknowledged it. From
+ * then on its outcome counts as unknown. That takes durability `memory`, or the lossy host with `buffered` or `w=one`.
  */
 import type { Ledger, WriteEntry } from './ledger.js'
 
 export interface MemoryPorts {
   readonly ledger: Ledger
-  /** True if a disk holds the write or a successor, or the write was collected. */
+  /** True if a sound disk holds the write or a successor, or the write was collected. */
   isKept(entry: WriteEntry): boolean
   /** The number of nodes behind an acknowledgement at this `w`. */
   promised(w: number): number
@@ -22,7 +22,7 @@ export class MemoryLosses {
     this.#ports = ports
   }
 
-  /** The process on this host ends, and its disk gets nothing more of it. */
+  /** This host has lost its memory, or its disk. */
   ended(host: string): void {
     for (const { writes } of this.#ports.ledger.keys.values())
       for (const entry of writes) if (!entry.isForgotten && !this.#isKept(entry)) this.#forget(entry, host)

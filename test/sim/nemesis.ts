@@ -5,12 +5,12 @@
 
 import type { Counters } from './counters.js'
 import type { DiskImage } from './disk.js'
+import { DISASTERS, FAULTS, type Fault } from './faults.js'
 import type { SimHost } from './host.js'
 import { loseFiles } from './lost-files.js'
 import { type Side, sides } from './partitions.js'
 import type { Prng } from './prng.js'
 import type { RequestBurst } from './request-burst.js'
-import { DISASTERS, FAULTS, type Fault } from './swarm.js'
 import type { World } from './world.js'
 
 /** The guard's side file follows the database by a quarter of a second of its own clock, and may wait for a slow disk. */
@@ -18,7 +18,10 @@ const WATERMARK_MS = 2_500
 const LOOK_MS = 200
 const LATE_MS = 40
 /** Per seed. Each burst is a thousand reads. */
-const MAX_BURSTS = 3
+const MAX_BURSTS = 1
+const LONG_PAUSE_MS = 60_000
+/** How long the run is kept going for an old copy that waits for calm. */
+const OLD_COPY_MS = 30_000
 /** The cluster must look healthy this many times in a row before an old copy is restored, so that gossip has spread. */
 const QUIET_LOOKS = 12
 
@@ -28,6 +31,13 @@ export class Nemesis {
   readonly #counters: Counters
   readonly #faults: readonly Fault[]
   readonly #burst: RequestBurst | undefined
+  /** Each fault strikes once before any strikes again. */
+  #deck: Fault[] = []
+  /** Faults that have struck. */
+  readonly #struck = new Set<Fault>()
+  #untilMs = 0
+  #pausedUntilMs = 0
+  #restoresUntilMs = 0
   #bursts = MAX_BURSTS
   #stopped = false
 
@@ -47,27 +57,62 @@ export class Nemesis {
     this.#faults = FAULTS.filter((fault) => allowed(fault) && fault !== 'harsh-network')
   }
 
+  /** The seed's span is over, each fault has had its turn, and the slow ones have played out. */
+  get isDone(): boolean {
+    return this.#isSpent && this.#world.timeline.nowMs >= Math.max(this.#pausedUntilMs, this.#restoresUntilMs)
+  }
+
   start(): void {
-    if (this.#faults.length === 0) return
-    this.#world.timeline.after(this.#prng.exponential(this.#world.config.calmMs), 'nemesis', () => {
-      if (this.#stopped) return
-      if (!this.#world.isSpared) this.#injectFault(this.#prng.pick(this.#faults))
-      this.start()
-    })
+    this.#untilMs = this.#world.timeline.nowMs + this.#world.config.spanMs
+    this.#strikeLater()
   }
 
   stop(): void {
     this.#stopped = true
   }
 
+  /** Faults that found their hosts down get half a span more. */
+  get #isSpent(): boolean {
+    const { timeline, config } = this.#world
+    const moreMs = this.#struck.size < this.#faults.length ? config.spanMs / 2 : 0
+    return timeline.nowMs >= this.#untilMs + moreMs
+  }
+
+  #strikeLater(): void {
+    if (this.#faults.length === 0) return
+    const { timeline, config } = this.#world
+    timeline.after(this.#prng.exponential(config.calmMs), 'nemesis', () => {
+      // While a slow fault plays out, the others rest.
+      if (this.#stopped || (this.#isSpent && !this.isDone)) return
+      this.#strike()
+      this.#strikeLater()
+    })
+  }
+
+  #strike(): void {
+    if (this.#deck.length === 0) {
+      const left = this.#faults.filter((fault) => !this.#struck.has(fault))
+      this.#deck = this.#prng.shuffled(
+        left.length > 0 ? [...left, this.#prng.pick(this.#faults)] : this.#faults,
+      )
+    }
+    const fault = this.#deck.pop()!
+    const { trace } = this.#world.timeline
+    const { acts } = trace
+    this.#injectFault(fault)
+    // A fault that finds nothing to strike tells nothing.
+    if (trace.acts === acts) return
+    this.#struck.add(fault)
+    this.#counters.count(`fault ${fault}`)
+  }
+
   #injectFault(fault: Fault): void {
     if (DISASTERS.includes(fault) && this.#world.deadHosts.hasDied(this.#world.lossyHost)) return
-    this.#counters.count(`fault ${fault}`)
     switch (fault) {
       case 'kill':
         return this.#crash(this.#randomHost(), false)
       case 'power-cut':
-        return this.#crash(this.#randomHost(), true)
+        return this.#cutPower()
       case 'blackout':
         return this.#blackout()
       case 'clean-restart':
@@ -75,7 +120,7 @@ export class Nemesis {
       case 'pause':
         return this.#pause(this.#randomHost(), [50, 700, 4_000, 15_000])
       case 'long-pause':
-        return this.#pause(this.#randomHost(), [60_000])
+        return this.#pauseLong(this.#randomHost())
       case 'partition-halves':
       case 'partition-single':
       case 'partition-ring':
@@ -151,6 +196,16 @@ export class Nemesis {
     this.#world.startLater(host, this.#prng.pick([10, 300, 3_000, 9_000]))
   }
 
+  /** In mode `os` that loses acknowledged writes, so it strikes the lossy host. */
+  #cutPower(): void {
+    const world = this.#world
+    if (world.config.durability !== 'os') return this.#crash(this.#randomHost(), true)
+    const host = this.#lossyHost()
+    if (host.state === 'off' || world.deadHosts.hasDied(host)) return
+    this.#crash(host, true)
+    host.lostSomethingAtMs = world.timeline.nowMs
+  }
+
   /** Cuts the power of all hosts at once. They return one by one. */
   #blackout(): void {
     this.#act('the power fails everywhere')
@@ -165,6 +220,13 @@ export class Nemesis {
       this.#act(`${host.name} has stopped after ${Math.round(this.#world.timeline.nowMs - began)} ms`)
       this.#world.startLater(host, this.#prng.between(10, 2_000))
     })
+  }
+
+  /** Once in a seed, since the run waits for its end. */
+  #pauseLong(host: SimHost): void {
+    if (this.#pausedUntilMs > 0 || host.state !== 'up' || host.isStopped) return
+    this.#pausedUntilMs = this.#world.timeline.nowMs + LONG_PAUSE_MS
+    this.#pause(host, [LONG_PAUSE_MS])
   }
 
   #pause(host: SimHost, lengthsMs: readonly number[]): void {
@@ -336,11 +398,14 @@ export class Nemesis {
     const image = host.disk.image()
     const ups = host.ups
     this.#act(`somebody copies ${host.name}'s directory`)
+    this.#restoresUntilMs ||= Math.max(this.#untilMs, this.#pausedUntilMs) + OLD_COPY_MS
     let quietLooks = 0
     const look = (): void => {
       if (this.#stopped || this.#world.deadHosts.hasDied(host)) return
+      const { hosts, absentHost, fabric } = this.#world
+      const up = this.#world.up()
       const quiet =
-        host.ups > ups && this.#world.up().length === this.#world.hosts.length && this.#world.fabric.isWhole
+        host.ups > ups && hosts.every((one) => one === absentHost || up.includes(one)) && fabric.isWhole
       quietLooks = quiet ? quietLooks + 1 : 0
       if (quietLooks > QUIET_LOOKS) this.#restore(host, image)
       else this.#later(LOOK_MS, look)
@@ -355,6 +420,8 @@ export class Nemesis {
     host.crash(false)
     this.#act(`${host.name} is killed, and the older copy of its directory restored`)
     host.restore(image)
+    this.#restoresUntilMs = this.#world.timeline.nowMs
+    this.#counters.count('old copies restored')
     this.#world.gcCheck.diskWentBack()
     this.#world.startLater(host, this.#prng.pick([300, 3_000]))
   }

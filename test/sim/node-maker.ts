@@ -1,5 +1,7 @@
+/** Makes the real node on simulated ports. */
+import { limits } from '../../src/common/limits.js'
 import { RotundaNode } from '../../src/node/node.js'
-import { FIRST, SPEAKS } from '../../src/wire/versions.js'
+import { SPEAKS } from '../../src/wire/versions.js'
 import { EXPIRY_GRACE_MS } from './check/expiry-check.js'
 import type { NodeMaker } from './host.js'
 import { Prng } from './prng.js'
@@ -8,20 +10,30 @@ import type { Config } from './swarm.js'
 /** Shorter than most faults. */
 const SEEDS_AFTER_MS = 500
 
-export function makeNode(config: Config): NodeMaker {
+/** `onOldRelease` is called for each start that speaks the wire version of an earlier release. */
+export function makeNode(config: Config, onOldRelease: () => void): NodeMaker {
   const builds = new Prng(`seed ${config.seed}`).split('builds')
   const prng = new Prng(`seed ${config.seed}`).split('options')
   const cacheBytes = prng.pick([0, 4_096, 8 * 1024 * 1024])
   // Values are small here, so a low threshold is needed for replicas to answer with metadata only.
-  const inlineObjectBytes = prng.pick([0, 0, 4_096])
-  const isPresent = config.hearsMembers || config.clones !== 'none'
-  return (ports, identity, join, place) =>
-    new RotundaNode(ports, {
+  const inlineObjectBytes = prng.pick([0, limits.inlineObjectBytes])
+  const shortTimers = {
+    pruneAfterMs: config.gcAfterMs,
+    atomicRestMs: config.gcAfterMs,
+    expiryGraceMs: EXPIRY_GRACE_MS,
+    seedsAfterMs: SEEDS_AFTER_MS,
+  }
+  return (ports, identity, join, place) => {
+    const isOld = config.mixed && builds.chance(0.4)
+    if (isOld) onOldRelease()
+    return new RotundaNode(ports, {
       ...identity,
       zone: '',
       weight: 1,
       join,
       ...(place === undefined ? {} : { place: { of: place, weight: true, zone: true } }),
+      ...(isOld && { speaks: { ...SPEAKS, wire: { min: SPEAKS.wire.min, max: config.oldWire } } }),
+      ...(!config.defaultTimers && shortTimers),
       n: config.n,
       partitions: config.partitions,
       durability: config.durability,
@@ -34,24 +46,13 @@ export function makeNode(config: Config): NodeMaker {
       gcEveryMs: config.gcEveryMs,
       gcAfterMs: config.gcAfterMs,
       unusedEntries: config.unusedEntries,
+      prunableAfterMs: config.prunableAfterMs,
       documentOperations: config.documentOperations,
-      pruneAfterMs: config.gcAfterMs,
-      ...(config.sessions ? { expiryGraceMs: EXPIRY_GRACE_MS } : {}),
-      ...(config.atomicClients > 0 ? { expiryGraceMs: EXPIRY_GRACE_MS, atomicRestMs: config.gcAfterMs } : {}),
-      ...(config.allLead ? { atomicAllLead: true } : {}),
+      atomicAllLead: config.allLead,
       changeLogBytes: config.changeLogBytes,
       watchQueueKeys: config.watchQueueKeys,
       watchPageKeys: config.watchPageKeys,
       watchPageBytes: config.watchPageBytes,
-      speaks:
-        config.sessions ||
-        config.sparesOwners ||
-        isPresent ||
-        config.insists + config.cores + config.watchers > 0 ||
-        (config.mixed && builds.chance(0.6))
-          ? SPEAKS
-          : FIRST,
-      prunableAfterMs: config.prunableAfterMs,
-      seedsAfterMs: SEEDS_AFTER_MS,
     })
+  }
 }

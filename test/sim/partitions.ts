@@ -1,7 +1,8 @@
 /** Shapes of network partitions (after Jepsen's grudges), as lists of one-way links to cut. */
+
+import type { Fault } from './faults.js'
 import type { SimHost } from './host.js'
 import type { Prng } from './prng.js'
-import type { Fault } from './swarm.js'
 
 export interface Side {
   readonly ways: readonly (readonly [from: SimHost, to: SimHost])[]

@@ -1,7 +1,7 @@
 /** Seeds over several processes. */
 import { type ChildProcess, fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
-import { AS_RECORDED, type ConfigOverrides } from './swarm.js'
+import type { ConfigOverrides } from './swarm.js'
 import type { Job, Report } from './worker.js'
 
 /** Most objects of a simulation die young. With a large young generation few of them are copied. */
@@ -22,8 +22,7 @@ export function runPool(seeds: Iterable<number>, options: PoolOptions): Promise<
   const worker = fileURLToPath(new URL('./worker.js', import.meta.url))
   const run = (): Promise<void> =>
     new Promise((resolve, reject) => {
-      const overrides =
-        options.canary === undefined ? options.overrides : { ...AS_RECORDED, ...options.overrides }
+      const { overrides } = options
       const planted = options.canary === undefined ? [] : [options.canary]
       const child = fork(worker, planted, { stdio: 'inherit', execArgv: [...process.execArgv, ...YOUNG] })
       let current: number | undefined

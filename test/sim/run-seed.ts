@@ -1,6 +1,5 @@
 /** Runs one seed, in this process, with all bans in place. */
 import { ban } from './bans.js'
-import { makeNode } from './node-maker.js'
 import { Simulation, type Verdict } from './simulation.js'
 import { type ConfigOverrides, configure } from './swarm.js'
 
@@ -8,7 +7,7 @@ export function runSeed(seed: number, overrides: ConfigOverrides = {}, keepTrans
   const config = configure(seed, overrides)
   const lift = ban()
   try {
-    return new Simulation(config, makeNode(config), keepTranscript).run()
+    return new Simulation(config, keepTranscript).run()
   } finally {
     lift()
   }

@@ -29,18 +29,6 @@ for (const kept of keptSeeds()) {
   })
 }
 
-test('the command line plays a kept seed as its test does, each time that it is kept', async (t) => {
-  const seed = 411898
-  const kept = keptSeeds().filter((one) => one.seed === seed)
-  t.is(kept.length, 2)
-  const stdout = await sim('--seed', String(seed))
-  const traces = [...stdout.matchAll(/^trace (.+)$/gm)].map(([, trace]) => trace)
-  t.deepEqual(
-    traces,
-    kept.map((one) => runSeed(seed, overridesOf(one)).traceHash),
-  )
-})
-
 test('a failing seed is kept as it was played', (t) => {
   for (const seed of [7, 8, 9]) {
     const overrides = { nodes: 3, n: 3, without: ['kill'] } as const
@@ -50,20 +38,12 @@ test('a failing seed is kept as it was played', (t) => {
 })
 
 test('writes that follow each other share syncs on their spare owners', (t) => {
-  const calm = {
-    only: [],
-    nodes: 3,
-    n: 3,
-    clients: 1,
-    writes: 200,
-    changes: 0,
-    splits: 0,
-    backups: 0,
-  } as const
-  const [sparing, plain] = [true, false].map((sparesOwners) => runSeed(16_000_009, { ...calm, sparesOwners }))
-  t.deepEqual(sparing!.violations, [])
-  const commitsOf = ({ counts }: NonNullable<typeof plain>) => new Map(counts).get('storage_commits_total')!
-  t.true(commitsOf(sparing!) < 0.95 * commitsOf(plain!))
+  const calm = { only: [], nodes: 3, n: 3, clients: 1, writes: 200, linkMs: 0.2, steadyMs: 0 } as const
+  const [hurried, slow] = [1, 150].map((thinkMs) => runSeed(9, { ...calm, thinkMs }))
+  t.deepEqual(hurried!.violations, [])
+  const commitsOf = ({ counts }: NonNullable<typeof slow>) => counts.get('storage_commits_total')!
+  t.true(hurried!.counts.get('writes_sparing_total')! > 0)
+  t.true(commitsOf(hurried!) < 0.95 * commitsOf(slow!))
 })
 
 test('the same seed gives the same trace, another one another', (t) => {

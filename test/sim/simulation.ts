@@ -18,11 +18,13 @@ import { type Violation, Violations, WITHOUT_BUDGET } from './check/violation.js
 import { Client } from './client.js'
 import { Counters } from './counters.js'
 import { readFallback, rowKeyOfFallback } from './fallback-reader.js'
+import { DISASTERS, type Fault } from './faults.js'
 import { FinalPhase } from './final-phase.js'
-import type { NodeMaker, SimHost } from './host.js'
-import { Ledger, type WriteEntry } from './ledger.js'
+import type { SimHost } from './host.js'
+import { Ledger } from './ledger.js'
 import { MemoryLosses } from './memory-losses.js'
 import { Nemesis } from './nemesis.js'
+import { makeNode } from './node-maker.js'
 import { Prng } from './prng.js'
 import { RequestBurst } from './request-burst.js'
 import { AddressChangeScenario } from './scenarios/address-change.js'
@@ -39,7 +41,7 @@ import { ReplicationFactorScenario } from './scenarios/replication-factor.js'
 import { ReweightScenario } from './scenarios/reweight.js'
 import { RingSplitScenario } from './scenarios/ring-split.js'
 import { WatchScenario } from './scenarios/watches.js'
-import { type Config, DISASTERS } from './swarm.js'
+import { type Config, losesData } from './swarm.js'
 import { Timeline } from './timeline.js'
 import { Trace } from './trace.js'
 import { World } from './world.js'
@@ -62,6 +64,7 @@ const ROUGH_MS = 8_000
 const SAFETY_MS = 120_000
 /** After the last write, faults go on for a while. */
 const AFTERMATH_MS = 2_000
+const WAVES = 6
 
 export class Simulation {
   readonly #config: Config
@@ -80,8 +83,9 @@ export class Simulation {
   readonly #atomic: AtomicScenario | undefined
   readonly #documents: DocumentScenario | undefined
 
-  constructor(config: Config, make: NodeMaker, keepTranscript = false) {
+  constructor(config: Config, keepTranscript = false) {
     this.#config = config
+    const make = makeNode(config, () => this.#counters.count('starts of an old release'))
     this.#prng = new Prng(`seed ${config.seed}`)
     this.#timeline = new Timeline(this.#prng.split('timeline'), new Trace(keepTranscript))
     const asked = config.unbudgeted ? WITHOUT_BUDGET : undefined
@@ -89,22 +93,15 @@ export class Simulation {
     const book = new RowBook(this.#ledger, this.#violations)
     const world = this.#prng.split('world')
     this.#world = new World(config, this.#timeline, world, make, book, this.#violations, this.#counters)
-    const isBuffered = config.durability === 'buffered' || config.durability === 'memory'
     const durableCopies = config.durability === 'buffered' && config.nodes > 1 ? 1 : 0
     const replicas = {
       durableRows: (key: string) => this.#durableRows(key),
       promised: (w: number) => this.#world.replicationFactors.promised(w),
       rowsFor: (w: number) => this.#world.rowsFor(w),
-      ...(isBuffered ? { durableCopies } : {}),
+      ...(this.#world.isBuffered ? { durableCopies } : {}),
     }
     const check = new AnswerCheck(this.#ledger, book, this.#violations, replicas, this.#world.n)
-    const isKept = (entry: WriteEntry) => check.isKept(entry)
-    const losses = new MemoryLosses({ ledger: this.#ledger, isKept, promised: replicas.promised })
-    if (isBuffered)
-      this.#world.onMemoryLost = (host) => {
-        this.#ledger.memoryLost(host.name)
-        if (config.durability === 'memory') losses.ended(host.name)
-      }
+    this.#excuseLosses(check)
     const histories = new GcHistoryCheck(this.#world, book, this.#violations)
     const backupScenario = this.#prng.split('archivist')
     this.#backupScenario = new BackupScenario(this.#world, backupScenario, this.#counters, histories)
@@ -130,6 +127,26 @@ export class Simulation {
       config.watchers > 0
         ? new WatchScenario(this.#deps, this.#prng.split('watches'), this.#sessions?.histories ?? [])
         : undefined
+  }
+
+  /** Tells the ledger of the losses that docs/guarantees.md allows. */
+  #excuseLosses(check: AnswerCheck): void {
+    const [world, ledger, config] = [this.#world, this.#ledger, this.#config]
+    const frail = losesData(config) ? world.lossyHost.name : undefined
+    const losses = new MemoryLosses({
+      ledger,
+      isKept: (entry) => check.isKept(entry, frail),
+      promised: (w) => world.replicationFactors.promised(w),
+    })
+    world.onDataLost = ({ name }) => {
+      if (world.isBuffered) ledger.memoryLost(name)
+      if (world.isBuffered || config.weakWrites) losses.ended(name)
+    }
+    if (!world.isBuffered) return
+    world.onMemoryLost = ({ name }) => {
+      ledger.memoryLost(name)
+      if (config.durability === 'memory' || frail !== undefined) losses.ended(name)
+    }
   }
 
   run(): Verdict {
@@ -165,10 +182,13 @@ export class Simulation {
 
   /** Faults while the cluster forms. No client data can be lost yet, but a join may be interrupted half way. */
   #roughStart(prng: Prng): void {
-    const nemesis = new Nemesis(this.#world, prng.split('nemesis'), this.#counters, DISASTERS)
+    // These faults meet no client, so they count for no pair.
+    const counters = new Counters()
+    const nemesis = new Nemesis(this.#world, prng.split('nemesis'), counters, [...DISASTERS, 'long-pause'])
     nemesis.start()
     this.#runUntil(ROUGH_MS)
     nemesis.stop()
+    this.#counters.count('rough starts', Math.sign(counters.counts.size))
     this.#world.heal(prng)
   }
 
@@ -176,7 +196,12 @@ export class Simulation {
     const prng = this.#prng.split('workload')
     const sessions = this.#sessions
     sessions?.prepare((untilMs, done) => this.#runUntil(untilMs, done))
-    const mayWrite = (): boolean => this.#ledger.size < this.#config.writes
+    const { writes, spanMs } = this.#config
+    let begunMs = Number.POSITIVE_INFINITY
+    // In waves, or fast clients would be done before most faults.
+    const wave = () =>
+      Math.min(WAVES, 1 + Math.max(0, Math.floor((WAVES * (this.#timeline.nowMs - begunMs)) / spanMs)))
+    const mayWrite = (): boolean => this.#ledger.size < (writes * wave()) / WAVES
     const clients: Client[] = []
     for (let number = 1; number <= this.#config.clients; number += 1) {
       clients.push(new Client(`c${number}`, this.#deps, prng.split(`client ${number}`), mayWrite))
@@ -194,11 +219,10 @@ export class Simulation {
     const remover = this.#config.removesMinority
       ? new MinorityRemovalScenario(this.#deps, this.#prng.split('remover'))
       : undefined
-    const lasting = [sessions, this.#watches, this.#clones, this.#atomic, this.#documents, remover].filter(
+    const lasting = [nemesis, sessions, this.#watches, this.#atomic, this.#documents, remover].filter(
       (scenario) => scenario !== undefined,
     )
     const others = [
-      nemesis,
       operator,
       undertaker,
       reshaper,
@@ -209,13 +233,18 @@ export class Simulation {
       this.#backupScenario,
       ...lasting,
     ]
+    const clones = this.#clones
+    clones?.start()
+    if (clones !== undefined) this.#runUntil(this.#timeline.nowMs + SAFETY_MS, () => !clones.needsCalm)
+    begunMs = this.#timeline.nowMs
     for (const other of others) other.start()
     this.#runUntil(
       this.#timeline.nowMs + SAFETY_MS,
-      () => !mayWrite() && lasting.every(({ isDone }) => isDone),
+      () => this.#ledger.size >= writes && clones?.isDone !== false && lasting.every(({ isDone }) => isDone),
     )
     this.#runUntil(this.#timeline.nowMs + AFTERMATH_MS)
     for (const other of others) other.stop()
+    clones?.stop()
     for (const client of clients) client.stop()
     return !this.#violations.any
   }
@@ -260,6 +289,9 @@ export class Simulation {
   #verdict(): Verdict {
     const { trace, ran, nowMs } = this.#timeline
     this.#world.measure()
+    if (this.#config.unbudgeted) this.#counters.count('unbudgeted runs')
+    if (this.#config.defaultTimers) this.#counters.count('default timers')
+    if (this.#config.faults.has('harsh-network')) this.#counters.count('harsh network')
     this.#counters.count('unacknowledged writes shown once and not again', this.#deps.check.wentBack)
     const { asked, values } = this.#backupScenario.histories
     if (values > 0) this.#counters.count('values of backups let go of', values)
@@ -298,48 +330,10 @@ function keptRow(record: Uint8Array | undefined): Uint8Array | undefined {
 }
 
 function describe(config: Config): string {
-  const {
-    nodes,
-    changes,
-    death,
-    mistaken,
-    islands,
-    reshapes,
-    splits,
-    splitApart,
-    n,
-    copies,
-    backups,
-    cores,
-    partitions,
-    durability,
-    clients,
-    keys,
-    writes,
-  } = config
-  const mode = config.unbudgeted ? ' (disasters on every disk: only A6, A7, A11, A12 are asked for)' : ''
-  const faults = [...config.faults].join(', ') || 'none'
-  const trees = config.exchangeEveryMs === 0 ? 'no exchanges' : `exchanges every ${config.exchangeEveryMs} ms`
-  const moves = changes === 0 ? '' : `, ${changes} join or leave`
-  const fate = mistaken ? ', one is taken for dead' : ', one dies for ever'
-  const further = `${death ? fate : ''}${islands ? ', all move and come up as two islands' : ''}${reshapes === 0 ? '' : `, ${reshapes} get other weights or zones`}`
-  const replicationFactors = copies.length === 0 ? '' : `, then ${copies.join(', then ')}`
-  const q = `Q=${partitions}${splits === 0 ? '' : `, split ${splits === 1 ? 'once' : 'twice'}`}${splitApart ? ', split apart' : ''}`
-  const divided = cores === 0 ? '' : `, ${cores} come to use several cores`
-  const taken = `${divided}${backups === 0 ? '' : `, ${backups} backups`}`
-  const absence = config.absence === 'none' ? '' : `, one member ${config.absence}`
-  const sessions = config.sessions ? `, sessions on clocks ${config.clocksApartMs} ms apart${absence}` : ''
-  const watchers =
-    config.watchers === 0
-      ? ''
-      : `, ${config.watchers} watchers (logs of ${config.changeLogBytes} bytes, queues of ${config.watchQueueKeys} keys)`
-  const documents =
-    config.documentClients === 0
-      ? ''
-      : `, ${config.documentClients} clients of documents that keep ${config.documentOperations} names`
-  const atomic =
-    config.atomicClients === 0
-      ? ''
-      : `, ${config.atomicClients} clients of atomic keys on clocks ${config.clocksApartMs} ms apart`
-  return `${nodes} nodes${moves}${further}, N=${n}${replicationFactors}, ${q}, ${durability}, ${trees}${taken}${config.clones === 'none' ? '' : `, clones (${config.clones})`}${sessions}${watchers}${atomic}${documents}; ${clients} clients, ${writes} writes on ${keys} keys; faults: ${faults}${mode}`
+  const { nodes, n, copies, partitions, durability, clients, writes, keys, names, faults } = config
+  const features = [...names].filter((name) => !faults.has(name as Fault))
+  const cluster = `${nodes} nodes, N=${[n, ...copies].join(', then ')}, Q=${partitions}, ${durability}`
+  const old = config.mixed ? `, some on wire ${config.oldWire}` : ''
+  const load = `${clients} clients, ${writes} writes on ${keys} keys`
+  return `${cluster}${old}; ${load}; features: ${features.sort().join(',') || 'none'}; faults: ${[...faults].join(',') || 'none'}`
 }

@@ -7,6 +7,8 @@
 const TRANSCRIPT_LINES = 4_000
 
 export class Trace {
+  /** The number of lines that `act` has added. */
+  acts = 0
   #low = 0x811c9dc5
   #high = 0x01000193
   readonly #transcript: string[] = []
@@ -51,6 +53,7 @@ export class Trace {
 
   /** Adds a line that is always kept. */
   act(timeMs: number, line: string): void {
+    this.acts += 1
     this.text(line)
     this.#append(timeMs, line)
   }

@@ -18,7 +18,7 @@ import type { LogLine } from './node-ports.js'
 import type { Prng } from './prng.js'
 import { isQuiet } from './quiet-keys.js'
 import { ReplicationFactors } from './replication-factors.js'
-import type { Config } from './swarm.js'
+import { type Config, losesData } from './swarm.js'
 import type { Timeline } from './timeline.js'
 
 /** The last lines of all nodes' logs, for the transcript of a failing seed. */
@@ -59,6 +59,8 @@ export class World {
   readonly gcCheck: TombstoneGcCheck
   /** The process on this host has ended otherwise than by a stop that wrote everything out: what was in its memory is gone. */
   onMemoryLost: (host: SimHost) => void = () => {}
+  /** This host has lost something durable, or is no member any more. */
+  onDataLost: (host: SimHost) => void = () => {}
   /** Called for writes of expiring keys, which the other checkers do not see. */
   onExpiringRow: (host: SimHost, engineKey: string, before?: Uint8Array, after?: Uint8Array) => void =
     () => {}
@@ -66,12 +68,15 @@ export class World {
   onAtomicRow: World['onExpiringRow'] = () => {}
   /** A member that is not started, however long that takes. */
   keptOff: SimHost | undefined
-  /** No new faults begin while this is set. */
-  isSpared = false
+  /** The member that stays away, or restarts all the time, for most of the run. */
+  absentHost: SimHost | undefined
   /** Replaces the operator, who would start the node again. */
   onEnded: ((host: SimHost, failure: StartFailure) => void) | undefined
   readonly #violations: Violations
   readonly #counters: Counters
+  readonly #prng: Prng
+  /** Hosts that have lost rows which they had acknowledged from memory. */
+  readonly #forgetful = new Set<SimHost>()
   readonly #failedStarts = new Map<string, number>()
   #founded = false
   /** Some node goes by another ring than the one that was there when the cluster had formed. */
@@ -94,6 +99,7 @@ export class World {
     this.timeline = timeline
     this.#violations = violations
     this.#counters = counters
+    this.#prng = prng.split('clocks')
     this.gcCheck = new TombstoneGcCheck(
       book,
       violations,
@@ -124,6 +130,20 @@ export class World {
     }
     this.cores = new Map(divided.map((host) => [host, [coreOf(host, 2), coreOf(host, 3)]]))
     this.allHosts = [...hosts, ...[...this.cores.values()].flat()]
+    this.setClocks(0, config.clocksApartMs)
+    if (new Set(this.hosts.map(({ clock }) => clock.wallMs())).size > 1) counters.count('clocks apart')
+  }
+
+  /** Sets all clocks forward, to `aheadMs` after the latest time that any has shown and up to `apartMs` more. */
+  setClocks(aheadMs: number, apartMs = 0): void {
+    const clocks = this.allHosts.map(({ clock }) => clock)
+    const wallMs = Math.max(...clocks.map((clock) => clock.latestWallMs)) + aheadMs
+    for (const clock of clocks) clock.jump(wallMs + this.#prng.pick([0, 0.5, 1]) * apartMs - clock.wallMs())
+  }
+
+  /** The delay of an operator's act. There is time left to play it out. */
+  sometime(prng: Prng): number {
+    return prng.between(0, 0.7 * this.config.spanMs)
   }
 
   /** Starts a host as its operator would: the first one founds the cluster, the others join through any of the rest. */
@@ -147,6 +167,7 @@ export class World {
   /** The host is no longer a member, and is not waited for. */
   markRemoved(host: SimHost): void {
     this.deadHosts.removed(host)
+    this.#dataLost(host)
     if (this.hosts.includes(host)) this.hosts.splice(this.hosts.indexOf(host), 1)
   }
 
@@ -235,11 +256,11 @@ export class World {
     return this.allHosts.length - this.reserve.length
   }
 
-  /** Adds up what the nodes have counted in their present lives. */
+  /** Adds up what the nodes have counted in all their lives. */
   measure(): void {
     this.#counters.count('damaged frames', this.fabric.damagedFrames)
     for (const host of this.allHosts) {
-      for (const [name, count] of host.node?.measurements() ?? []) {
+      for (const [name, count] of [...host.earlierCounts.counts, ...(host.node?.measurements() ?? [])]) {
         if (name.includes('_total')) this.#counters.count(name, count)
       }
     }
@@ -252,6 +273,31 @@ export class World {
   mayShowOld(r: number): boolean {
     if (2 * r <= this.n && this.deadHosts.hasLiveRemovedNode) return true
     return this.allHosts.some((host) => host.state !== 'off' && host.mayShowOldCopy)
+  }
+
+  /** Tombstone GC is on, waits for seconds and not for minutes, and is not stopped by damaged rows. */
+  get collectsSoon(): boolean {
+    const { gcEveryMs, defaultTimers } = this.config
+    return gcEveryMs > 0 && !defaultTimers && this.hosts.every(({ disk }) => disk.damaged.size === 0)
+  }
+
+  /** Rows are acknowledged from memory. */
+  get isBuffered(): boolean {
+    return this.config.durability === 'buffered' || this.config.durability === 'memory'
+  }
+
+  /**
+   * True if a write that a quorum has acknowledged may be lost by now, as docs/guarantees.md allows: two hosts have lost
+   * what they held, and neither had to have it on a sound disk.
+   */
+  get mayHaveLostWrites(): boolean {
+    const isOnOneDisk = this.config.durability === 'buffered' && !losesData(this.config)
+    return this.#forgetful.size > 1 && !isOnOneDisk
+  }
+
+  /** True if a strict quorum read that begins now must show all that strict quorums have acknowledged. */
+  get quorumsMeet(): boolean {
+    return this.#forgetful.size <= 1 && !this.mayShowOld(this.n)
   }
 
   /** Cuts these hosts off from all others in both directions, or reconnects them. */
@@ -304,9 +350,20 @@ export class World {
       log: (line) => this.#log(line),
       ended: (host, failure) => this.#ended(host, failure),
       crashed: (host, reason) => this.#violations.add('crash', `${host.name}: ${reason}`),
-      memoryLost: (host) => this.onMemoryLost(host),
+      memoryLost: (host) => this.#memoryLost(host),
+      dataLost: (host) => this.#dataLost(host),
       disk: (host) => watchDisk(host, book, hints, this),
     }
+  }
+
+  #memoryLost(host: SimHost): void {
+    if (this.isBuffered && this.#founded) this.#forgetful.add(host)
+    this.onMemoryLost(host)
+  }
+
+  #dataLost(host: SimHost): void {
+    if (this.isBuffered && this.#founded) this.#forgetful.add(host)
+    this.onDataLost(host)
   }
 
   #gcDisk(host: SimHost): GcDisk {
@@ -341,7 +398,7 @@ export class World {
     this.#suspicious(line)
     const host = this.allHosts.find(({ name }) => name === line.node)
     if (line.event === 'identity-confirmed') host?.recognised()
-    if (line.event === 'storage-buffer-lost' && host !== undefined) this.onMemoryLost(host)
+    if (line.event === 'storage-buffer-lost' && host !== undefined) this.#memoryLost(host)
     if (line.event === 'ring-changed' && this.#founded) this.#hasChanged = true
     this.logLines.push(line)
     if (this.logLines.length > 2 * LOG_LINES) this.logLines.splice(0, LOG_LINES)
@@ -363,7 +420,11 @@ export class World {
     }
     this.timeline.trace.act(this.timeline.nowMs, `${host.name} gave up (${failure.kind}): ${failure.message}`)
     if (this.onEnded !== undefined) return this.onEnded(host, failure)
-    if (failure.kind === 'clone' || (failure.kind === 'superseded' && this.config.clones !== 'none'))
+    const isSound = host.lostSomethingAtMs === Number.NEGATIVE_INFINITY
+    if (
+      failure.kind === 'clone' ||
+      (failure.kind === 'superseded' && this.config.clones !== 'none' && isSound)
+    )
       return this.#violations.add('identity', `${host.name} gave way: ${failure.message}`)
     const mayBeRemoved = host === this.lossyHost || this.config.removesMinority
     if (failure.kind === 'removed' && mayBeRemoved) return this.markRemoved(host)

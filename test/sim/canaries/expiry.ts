@@ -20,7 +20,6 @@ const SESSIONS: ConfigOverrides = {
 /** Five nodes, of which one stays away. */
 const ABSENCE: ConfigOverrides = {
   nodes: 5,
-  leavesOut: true,
   absence: 'dead',
   splits: 0,
   hintBytes: 64 * 1024 * 1024,

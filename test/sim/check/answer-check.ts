@@ -97,11 +97,11 @@ export class AnswerCheck {
     )
   }
 
-  /** True if a disk holds the write or a successor, or the write was collected. */
-  isKept(entry: WriteEntry): boolean {
+  /** True if a disk other than that of `frail` holds the write or a successor, or the write was collected. */
+  isKept(entry: WriteEntry, frail: string | undefined): boolean {
     if (this.#book.wasCollected(entry.key, entry.id)) return true
     const copies = this.#replicas.durableRows(entry.key)
-    return this.#holders(entry, copies, Number.POSITIVE_INFINITY, true).length > 0
+    return this.#holders(entry, copies, Number.POSITIVE_INFINITY, true).some((node) => node !== frail)
   }
 
   /** The context of a write's answer may cover what was replaced, never a live version that the given context did not cover. */

@@ -6,7 +6,7 @@
  *   nothing comes back                 after a delete, after its removal, or from behind an expired newer value
  *   nothing stays on a disk            `leftovers`; while a member is away, `expiredOn`
  *
- * Where a round may leave a member out, one clock may be behind, and a touch has to arrive within the grace period.
+ * A round may leave a member out, so one clock may be behind, and a touch has to arrive within the grace period.
  */
 import { fallbackKey, readFallback } from '../fallback-reader.js'
 import type { SimHost } from '../host.js'
@@ -77,11 +77,10 @@ export class ExpiryCheck {
   }
 
   /**
-   * A touch is acknowledged now by a node whose clock had shown `clockMs`. It saves a value that ends after the result.
-   * If a member may be left out, that takes two clocks that cannot have agreed to the removal yet.
+   * A touch that is acknowledged now saves a value that ends after the result. A round may leave a member out, so
+   * that takes two clocks that cannot have agreed to the removal yet.
    */
-  promisesFrom(clockMs: number): number {
-    if (!this.#world.config.leavesOut) return clockMs
+  promisesFrom(): number {
     const clocks = this.#voters().map(({ clock }) => clock.latestWallMs)
     return (clocks.sort((one, other) => one - other)[1] ?? NEVER) - EXPIRY_GRACE_MS
   }
@@ -204,15 +203,14 @@ export class ExpiryCheck {
       host.disk
         .keys()
         .filter((engineKey) => isExpiring(engineKey) && rowNameOf(engineKey) !== undefined)
+        .filter((engineKey) => !host.disk.damaged.has(engineKey))
         .map((engineKey) => ({ host, engineKey, row: readRow(host.disk.get(engineKey)!) })),
     )
   }
 
   #expired(host: SimHost, value: Value, expiryMs: number): void {
     value.hasExpired = true
-    const behind = this.#voters().filter(({ clock }) => clock.latestWallMs < expiryMs)[
-      this.#world.config.leavesOut ? 1 : 0
-    ]
+    const behind = this.#voters().filter(({ clock }) => clock.latestWallMs < expiryMs)[1]
     if (behind !== undefined)
       this.#broken(`${host.name} removed ${value.name}, which has not ended on ${behind.name}`)
     // A clock that was set back can touch what all clocks had seen ended. That promises nothing.

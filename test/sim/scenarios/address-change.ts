@@ -22,8 +22,8 @@ export class AddressChangeScenario {
   }
 
   start(): void {
-    const { islands, calmMs } = this.#world.config
-    if (islands) this.#scheduler.later(this.#prng.exponential(2 * calmMs), () => this.#move())
+    const { islands } = this.#world.config
+    if (islands) this.#scheduler.later(this.#world.sometime(this.#prng), () => this.#move())
   }
 
   /** Reunites the islands if they are still apart. */

@@ -80,13 +80,12 @@ export class AtomicScenario {
 
   start(): void {
     const prng = this.#prng
-    const { atomicClients, atomicWatchers, atomicRace, clocksApartMs } = this.#deps.world.config
-    this.#setClocks(clocksApartMs)
+    const { atomicClients, atomicWatchers, atomicRace, spanMs } = this.#deps.world.config
     if (atomicRace !== 'none') {
       this.#race = new AtomicRaceScenario(this.#deps, prng.split('race'), this.#check)
       return this.#race.start(atomicRace)
     }
-    this.#untilMs = this.#deps.world.timeline.nowMs + LONGEST_MS
+    this.#untilMs = this.#deps.world.timeline.nowMs + Math.max(LONGEST_MS, spanMs)
     this.#faults.start()
     const habits: Habits = {
       givesUp: prng.pick([0, 0.05, 0.2]),
@@ -115,7 +114,7 @@ export class AtomicScenario {
   finish(runUntil: RunUntil): boolean {
     const { world } = this.#deps
     runUntil(world.timeline.nowMs + GC_MS, () => this.#busy === 0)
-    this.#setClocks(0)
+    world.setClocks(0)
     const [lasting, ...others] = this.#prng.shuffled(this.#check.keys)
     if (lasting === undefined) return true
     const isServed =
@@ -124,8 +123,7 @@ export class AtomicScenario {
       this.#serves(runUntil, `a put of ${lasting}`, (done) => this.#put(this.#last, lasting, 0, done)) &&
       others.every((key) => this.#serves(runUntil, `a write of ${key}`, (done) => this.#end(key, done)))
     if (!isServed) return false
-    // Damaged rows stop tombstone GC.
-    if (world.config.gcEveryMs === 0 || world.hosts.some(({ disk }) => disk.damaged.size > 0)) return true
+    if (!world.collectsSoon) return true
     const stays = this.#await(runUntil, GC_MS, () => this.#check.leftovers(others))
     if (stays.length > 0)
       this.#report('reaping', `${GC_MS} ms after their end rows are left: ${stays.join(', ')}`)
@@ -174,7 +172,8 @@ export class AtomicScenario {
   /** All clients pause, and then come at once: bursts spread the requests over the time of the faults. */
   #turn(): void {
     const { config, timeline } = this.#deps.world
-    this.#pausedUntilMs = timeline.nowMs + this.#prng.exponential(config.calmMs)
+    this.#pausedUntilMs =
+      timeline.nowMs + this.#prng.exponential((config.spanMs * REQUESTS_OF_A_TURN) / config.atomicRequests)
     if (this.#prng.chance(0.5)) [this.#hot, this.#resting] = [this.#resting, this.#hot]
   }
 
@@ -226,7 +225,7 @@ export class AtomicScenario {
   /** Reads all keys once no value is about to expire. Watchers must come to know the same. */
   #awaitWatchers(runUntil: RunUntil): boolean {
     const { keys } = this.#check
-    if (this.#watchers.length > 0) this.#setClocks(0, Math.max(...TTLS_MS))
+    if (this.#watchers.length > 0) this.#deps.world.setClocks(Math.max(...TTLS_MS))
     if (!keys.every((key) => this.#serves(runUntil, `a get of ${key}`, (done) => this.#last.get(key, done))))
       return false
     const differences = this.#await(runUntil, SERVE_MS, () =>
@@ -249,12 +248,5 @@ export class AtomicScenario {
   /** Later findings mostly follow from the first. */
   #report(invariant: 'A5' | 'atomic' | 'reaping' | 'watch', sentence: string): void {
     if (!this.#deps.violations.any) this.#deps.violations.add(invariant, sentence)
-  }
-
-  /** Sets all clocks forward, to `aheadMs` after the latest time that any has shown and up to `apartMs` more. */
-  #setClocks(apartMs: number, aheadMs = 0): void {
-    const clocks = this.#deps.world.allHosts.map(({ clock }) => clock)
-    const wallMs = Math.max(...clocks.map((clock) => clock.latestWallMs)) + aheadMs
-    for (const clock of clocks) clock.jump(wallMs + this.#prng.pick([0, 0.5, 1]) * apartMs - clock.wallMs())
   }
 }

@@ -39,11 +39,11 @@ export class BackupScenario {
   }
 
   start(): void {
-    const { backups, calmMs } = this.#world.config
+    const { backups } = this.#world.config
     if (backups === 0) return
     this.histories.watch()
     for (let number = 1; number <= backups; number += 1)
-      this.#scheduler.later(this.#prng.exponential(1.5 * calmMs), () => this.#take(number))
+      this.#scheduler.later(this.#world.sometime(this.#prng) / 2, () => this.#take(number))
   }
 
   stop(): void {
@@ -121,7 +121,7 @@ export class BackupScenario {
   }
 
   #restoreLater(backup: Backup): void {
-    this.#scheduler.later(this.#prng.exponential(3 * this.#world.config.calmMs), () => {
+    this.#scheduler.later(this.#prng.exponential(this.#world.config.spanMs / 3), () => {
       this.#restore(backup)
       this.#restoreLater(backup)
     })

@@ -31,6 +31,8 @@ export class CloneScenario {
   #clones: SimHost[] = []
   #made = 0
   isDone = false
+  /** Faults and the operator's acts must wait while this is set. */
+  needsCalm = true
 
   constructor(deps: ClientWorld, prng: Prng, make: NodeMaker) {
     this.#deps = deps
@@ -40,21 +42,19 @@ export class CloneScenario {
   }
 
   start(): void {
-    const { clones, calmMs } = this.#deps.world.config
+    const { clones } = this.#deps.world.config
     const play = () => (clones === 'staging' ? this.#startStaging() : this.#startBeside())
-    this.#scheduler.later(this.#prng.exponential(calmMs), () => this.#whenCalm(play))
+    this.#whenCalm(play)
   }
 
   stop(): void {
     this.#scheduler.stop()
     this.#switchOff()
-    this.#deps.world.isSpared = false
   }
 
-  /** Holds new faults back until the running ones are over. */
+  /** Waits until all members are established. */
   #whenCalm(play: () => void, calmForMs = 0): void {
     const { world } = this.#deps
-    world.isSpared = true
     const reachesAll = ({ node }: SimHost) =>
       node!
         .cluster()
@@ -79,7 +79,7 @@ export class CloneScenario {
           `the copy of ${clone.name} did not end as a clone: ${this.#ends.get(clone)?.message ?? clone.state}`,
         )
       counters.count('clones that ended', this.#clones.length)
-      world.isSpared = false
+      this.needsCalm = false
       this.isDone = true
     }
     look()
@@ -92,7 +92,7 @@ export class CloneScenario {
     this.#clone(originals, 'without a way to the originals')
     this.#cut(this.#clones, world.allHosts, true)
     for (const clone of this.#clones) this.#boot(clone, originals)
-    world.isSpared = false
+    this.needsCalm = false
     const open = (): void => {
       if (!this.#clones.every(({ node }) => node?.health().ready)) return this.#scheduler.later(LOOK_MS, open)
       this.#scheduler.later(CALM_MS, () => {
@@ -220,7 +220,8 @@ export class CloneScenario {
 
   #clone(originals: readonly SimHost[], how: string): readonly SimHost[] {
     this.#scheduler.tell(`copies of ${originals.map(({ name }) => name)} are made, ${how}`)
-    this.#clones = originals.map(({ name, disk, identity }) => {
+    this.#deps.counters.count('clones started')
+    this.#clones = originals.map(({ name, disk, clock, identity }) => {
       const where = `copy${++this.#made}`
       const moved = { ...identity, address: `${where}:7400`, peerAddress: `${where}:7500` }
       const clone = new SimHost(
@@ -231,6 +232,7 @@ export class CloneScenario {
         this.#make,
       )
       clone.disk.restore(disk.snapshot())
+      clone.clock.jump(clock.wallMs() - clone.clock.wallMs())
       return clone
     })
     return this.#clones
@@ -266,6 +268,7 @@ export class CloneScenario {
       },
       crashed: (_, reason) => violations.add('crash', `the copy of ${name}: ${reason}`),
       memoryLost: () => {},
+      dataLost: () => {},
       disk: () => ({ written: () => {} }),
     }
   }

@@ -26,9 +26,7 @@ export class CoresScenario {
 
   start(): void {
     for (const [host, cores] of this.#world.cores)
-      this.#scheduler.later(this.#prng.exponential(2 * this.#world.config.calmMs), () =>
-        this.#divide(host, cores),
-      )
+      this.#scheduler.later(this.#world.sometime(this.#prng), () => this.#divide(host, cores))
   }
 
   stop(): void {
@@ -38,7 +36,6 @@ export class CoresScenario {
   #divide(host: SimHost, all: readonly SimHost[]): void {
     const world = this.#world
     if (!world.hosts.includes(host) || world.leaving.has(host)) return
-    if (world.isSpared) return this.#scheduler.later(LOOK_MS, () => this.#divide(host, all))
     const cores = all.slice(0, this.#prng.whole(1, all.length))
     this.#restart(host, cores.length + 1)
     this.#counters.count('change cores')
@@ -63,8 +60,7 @@ export class CoresScenario {
     const members = world.up()[0]?.node?.cluster().members ?? []
     const isIn = (one: SimHost) =>
       one.state === 'up' && members.some(({ name, status }) => name === one.name && status === 'member')
-    if (world.isSpared || ![host, ...cores].every(isIn))
-      return this.#scheduler.later(LOOK_MS, () => this.#next(host, cores))
+    if (![host, ...cores].every(isIn)) return this.#scheduler.later(LOOK_MS, () => this.#next(host, cores))
     if (this.#mayLeave(host) && this.#prng.chance(0.5)) return this.#leave(host, cores)
     const kept = this.#prng.whole(0, cores.length - 1)
     for (const core of cores.slice(kept)) world.leaving.add(core)

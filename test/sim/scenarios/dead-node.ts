@@ -34,11 +34,9 @@ export class DeadNodeScenario {
   }
 
   start(): void {
-    const { death, mistaken, calmMs } = this.#world.config
+    const { death, mistaken } = this.#world.config
     if (!death) return
-    this.#scheduler.later(this.#prng.exponential(2 * calmMs), () =>
-      mistaken ? this.#misjudge() : this.#die(),
-    )
+    this.#scheduler.later(this.#world.sometime(this.#prng), () => (mistaken ? this.#misjudge() : this.#die()))
   }
 
   /** Revives a host that was not removed yet, and starts a replacement for which a place may be reserved. */
@@ -56,6 +54,7 @@ export class DeadNodeScenario {
     const lost = host.crash(this.#prng.chance(0.5))
     // In this durability mode a power cut may rightly lose acknowledged writes.
     if (lost > 0 && world.config.durability === 'os') host.lostSomethingAtMs = world.timeline.nowMs
+    world.onDataLost(host)
     world.deadHosts.dies(host)
     this.#counters.count('machine dead for ever')
     this.#scheduler.tell(`${host.name} dies for ever`)

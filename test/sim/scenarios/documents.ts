@@ -17,7 +17,7 @@ import type { RunUntil } from '../final-phase.js'
 import type { SimHost } from '../host.js'
 import { readObject, readRow } from '../object-reader.js'
 import type { Prng } from '../prng.js'
-import { DISASTERS } from '../swarm.js'
+import { losesData } from '../swarm.js'
 
 const BUCKET = Buffer.from(DOCUMENTS)
 const NOTHING = new Uint8Array(0)
@@ -54,13 +54,15 @@ export class DocumentScenario {
   readonly #documents: DocumentCheck[]
   /** Documents forget names soon, and the clocks are good enough for a node to tell from a repeat's age. */
   readonly #repeatsLate: boolean
+  /** Otherwise there are no deletes and no repeats after a failure: they are exact only within the names that are kept. */
+  readonly #keepsAll: boolean
   #left: number
   /** All clients rest until then, so that version vectors are pruned. */
   #restUntilMs = 0
 
   constructor(deps: ClientWorld, prng: Prng) {
     const { config } = deps.world
-    const isSound = config.durability === 'fsync' && !DISASTERS.some((fault) => config.faults.has(fault))
+    const isSound = config.durability === 'fsync' && !losesData(config)
     this.#deps = deps
     this.#prng = prng
     this.#caller = new Caller(deps, prng.split('ways'))
@@ -70,6 +72,7 @@ export class DocumentScenario {
       config.clocksApartMs < limits.repeatClockMarginMs &&
       !config.faults.has('clock-jump') &&
       !config.faults.has('clock-drift')
+    this.#keepsAll = config.documentOperations === limits.documentOperations
     this.#left = config.documentRequests
     this.#documents = Array.from(
       { length: config.keys },
@@ -82,12 +85,7 @@ export class DocumentScenario {
   }
 
   start(): void {
-    const { hosts, config } = this.#deps.world
-    const commonMs = hosts[0]!.clock.wallMs()
-    for (const { clock } of hosts) {
-      if (this.#repeatsLate) clock.jump(commonMs - clock.wallMs())
-      clock.jump(this.#prng.pick([0, 0.5, 1]) * config.clocksApartMs)
-    }
+    const { config } = this.#deps.world
     for (let client = 0; client < config.documentClients; client++) this.#goOn()
   }
 
@@ -143,13 +141,14 @@ export class DocumentScenario {
   #goOn(): void {
     const { timeline, config } = this.#deps.world
     const prng = this.#prng
-    if (prng.chance(0.01)) this.#restUntilMs = timeline.nowMs + 1_500
+    if (prng.chance(6 / config.documentRequests)) this.#restUntilMs = timeline.nowMs + config.spanMs / 6
     const restMs = Math.max(0, this.#restUntilMs - timeline.nowMs)
     timeline.after(restMs + prng.exponential(config.thinkMs), 'document client', () => {
       if (this.#left-- <= 0) return
       const document = prng.pick(this.#documents)
       if (prng.chance(0.15)) this.#read(document, 'quorum', () => this.#goOn())
-      else if (prng.chance(config.deletes)) this.#delete(document, true, () => this.#goOn())
+      else if (prng.chance(this.#keepsAll ? config.deletes / 15 : 0))
+        this.#delete(document, true, () => this.#goOn())
       else this.#change(document)
     })
   }
@@ -165,7 +164,7 @@ export class DocumentScenario {
     const mayDrop = document.changes.filter(({ kind }) => kind === 'drop').length < DROPS
     const kind = mayDrop && prng.chance(0.05) ? 'drop' : prng.pick(KINDS)
     const quorum: Quorum = {
-      w: config.weakWrites && prng.chance(0.5) ? 1 : 'quorum',
+      w: config.weakWrites && !losesData(config) && prng.chance(0.5) ? 1 : 'quorum',
       sloppy: prng.chance(config.sloppiness),
     }
     const change = this.#begin(document, kind, quorum)
@@ -175,7 +174,8 @@ export class DocumentScenario {
         const mayRepeat = isNamed && kind !== 'note' && change.attempts < ATTEMPTS && !this.isDone
         if (mayRepeat && isOk && change.isStrict && this.#repeatsLate && prng.chance(0.3))
           return world.timeline.after(prng.exponential(2 * config.thinkMs), 'late repeat', attempt)
-        if (!mayRepeat || !prng.chance(isOk ? config.retries / 4 : config.retries)) return this.#goOn()
+        if (!mayRepeat || !this.#keepsAll || !prng.chance(isOk ? config.retries / 4 : config.retries))
+          return this.#goOn()
         counters.count('changes repeated')
         attempt()
       })
@@ -253,7 +253,7 @@ export class DocumentScenario {
       (outcome) => {
         if (outcome?.status !== 'ok') return done(false)
         const shown = this.#shown(document, outcome, what)
-        if (r === 'all') document.isComplete(shown, what)
+        if (r === 'all' && !this.#deps.world.mayHaveLostWrites) document.isComplete(shown, what)
         else document.isFresh(shown, begunMs, what)
         done(true)
       },

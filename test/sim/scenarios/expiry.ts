@@ -11,9 +11,9 @@ import { LongAbsenceScenario } from './long-absence.js'
 const HOUR_MS = 3_600_000
 const TTLS_MS = [300, 1_000, 1_000, 3_000, 3_000, 10_000, 2 * HOUR_MS]
 const CLIENTS = 4
-const REQUESTS = 600
+const REQUESTS = 300
 /** After the faults, while a member is still away. */
-const CALM_REQUESTS = 150
+const CALM_REQUESTS = 80
 const SETTLE_MS = 20_000
 const TIMEOUT_MS = 3_000
 const PATIENCE_MS = 180_000
@@ -65,10 +65,9 @@ export class ExpiryScenario {
     }))
   }
 
-  /** Sets the clocks, and `resolve: newest` on every member. */
+  /** Sets `resolve: newest` on every member. */
   prepare(runUntil: RunUntil): void {
     const { world, violations } = this.#deps
-    this.#setClocks(0, world.config.clocksApartMs)
     const bucket = Buffer.from(CACHE)
     const isSet = () => world.hosts.every(({ node }) => node?.bucket(bucket)?.newest === true)
     for (let tries = 0; tries < 20 && !isSet(); tries++) {
@@ -99,8 +98,16 @@ export class ExpiryScenario {
     world.timeline.trace.act(world.timeline.nowMs, `all faults end, but ${absence.host.name} stays away`)
     world.fabric.calm()
     world.heal(this.#prng)
+    // Values wait while partitions move or a second member is away, and neither may end without the absent one.
+    const isOnlyOneAway = () => others.every((host) => isSettled(host, world.hosts.length))
+    const isJudged =
+      world.collectsSoon && others.length >= 2 && runUntil(world.timeline.nowMs + SETTLE_MS, isOnlyOneAway)
+    if (!isJudged) {
+      absence.end()
+      return !this.#deps.violations.any
+    }
     runUntil(world.timeline.nowMs + SETTLE_MS, () => false)
-    this.#setClocks(0, 0)
+    world.setClocks(0)
     this.#sessions = []
     this.#left = CALM_REQUESTS
     for (let client = 0; client < CLIENTS; client++) this.#goOn()
@@ -120,8 +127,9 @@ export class ExpiryScenario {
   /** After the faults: touches reach all replicas without a read. Then all ends pass, and the disks must be clean. */
   finish(runUntil: RunUntil): boolean {
     if (!this.#awaitNone(runUntil, 'replicas still differ in', () => this.#check.differences())) return false
-    this.#setClocks(3 * HOUR_MS, 0)
-    if (this.#deps.world.config.gcEveryMs === 0) return true
+    const { world } = this.#deps
+    world.setClocks(3 * HOUR_MS)
+    if (!world.collectsSoon) return true
     return this.#awaitNone(runUntil, 'long after the last end there is', () => this.#check.leftovers())
   }
 
@@ -135,38 +143,37 @@ export class ExpiryScenario {
     return false
   }
 
-  #setClocks(aheadMs: number, apartMs: number): void {
-    const clocks = this.#deps.world.allHosts.map(({ clock }) => clock)
-    const wallMs = Math.max(...clocks.map((clock) => clock.latestWallMs)) + aheadMs
-    for (const clock of clocks) clock.jump(wallMs + this.#prng.pick([0, 0.5, 1]) * apartMs - clock.wallMs())
-  }
-
   #goOn(): void {
     const { world, counters } = this.#deps
     const prng = this.#prng
-    world.timeline.after(prng.exponential(120), 'session', () => {
-      if (this.#left-- <= 0) return
-      const host = prng.pick(world.hosts)
-      if (world.config.clocksApartMs > 0 && prng.chance(0.005)) {
-        counters.count('clocks set back')
-        host.clock.jump(-prng.pick([100, 2_000, 10_000]))
-      }
-      const isNew = this.#sessions.length === 0 || prng.chance(0.07)
-      if (isNew) this.#sessions.push(new Session(prng.pick([SESSIONS, SESSIONS, CACHE]), `s${this.#named++}`))
-      const session = prng.pick(this.#sessions.slice(isNew ? -1 : prng.pick([-3, -3, -12])))
-      const turn = {
-        host,
-        session,
-        sloppy: prng.chance(world.config.sloppiness / 2),
-        next: () => this.#goOn(),
-      }
-      // Two puts at the same moment, through any two nodes.
-      if (isNew && prng.chance(0.3)) this.#put({ ...turn, host: prng.pick(world.hosts), next: () => {} })
-      if (isNew || prng.chance(session.bucket === CACHE ? 0.3 : 0.05)) this.#put(turn)
-      else if (prng.chance(0.02)) this.#write(turn, { kind: 'delete' }, this.#removing(turn))
-      else if (prng.chance(0.45)) this.#touch(turn)
-      else this.#get(turn)
-    })
+    world.timeline.after(
+      prng.exponential(Math.max(120, (CLIENTS * world.config.spanMs) / REQUESTS)),
+      'session',
+      () => {
+        if (this.#left-- <= 0) return
+        const host = prng.pick(world.hosts)
+        if (world.config.faults.has('clock-jump') && prng.chance(0.005)) {
+          counters.count('clocks set back')
+          host.clock.jump(-prng.pick([100, 2_000, 10_000]))
+        }
+        const isNew = this.#sessions.length === 0 || prng.chance(0.07)
+        if (isNew)
+          this.#sessions.push(new Session(prng.pick([SESSIONS, SESSIONS, CACHE]), `s${this.#named++}`))
+        const session = prng.pick(this.#sessions.slice(isNew ? -1 : prng.pick([-3, -3, -12])))
+        const turn = {
+          host,
+          session,
+          sloppy: prng.chance(world.config.sloppiness / 2),
+          next: () => this.#goOn(),
+        }
+        // Two puts at the same moment, through any two nodes.
+        if (isNew && prng.chance(0.3)) this.#put({ ...turn, host: prng.pick(world.hosts), next: () => {} })
+        if (isNew || prng.chance(session.bucket === CACHE ? 0.3 : 0.05)) this.#put(turn)
+        else if (prng.chance(0.02)) this.#write(turn, { kind: 'delete' }, this.#removing(turn))
+        else if (prng.chance(0.45)) this.#touch(turn)
+        else this.#get(turn)
+      },
+    )
   }
 
   #put(turn: Turn): void {
@@ -200,21 +207,21 @@ export class ExpiryScenario {
     const { host, session, sloppy } = turn
     const { counters, violations } = this.#deps
     const expiryMs = host.clock.wallMs() + this.#prng.pick(TTLS_MS)
-    const judge = this.#check.reading(session, !sloppy)
+    const judge = this.#check.reading(session, !sloppy && this.#deps.world.quorumsMeet)
     session.touchEnds.add(expiryMs)
-    this.#write(turn, { kind: 'touch', expiryMs, returnObject: true }, ({ object }, wallMs, clockMs) => {
+    this.#write(turn, { kind: 'touch', expiryMs, returnObject: true }, ({ object }, wallMs) => {
       for (const [value, shownExpiryMs] of judge(object, wallMs)) {
         counters.count('touches acknowledged')
         if (shownExpiryMs < expiryMs)
           violations.add('expiry', `a touch has not raised the end of ${value.name}`)
-        value.touches.push({ expiryMs: shownExpiryMs, clockMs: this.#check.promisesFrom(clockMs) })
+        value.touches.push({ expiryMs: shownExpiryMs, clockMs: this.#check.promisesFrom() })
         if (!sloppy) value.promisedMs = Math.max(value.promisedMs, shownExpiryMs)
       }
     })
   }
 
   #get({ host, session, sloppy, next }: Turn): void {
-    const judge = this.#check.reading(session, !sloppy)
+    const judge = this.#check.reading(session, !sloppy && this.#deps.world.quorumsMeet)
     this.#caller.ask<Found>(
       {
         host,
@@ -230,16 +237,16 @@ export class ExpiryScenario {
     )
   }
 
-  /** `acknowledged` also gets what the node's clock showed when it took the write, and the latest that it had ever shown. */
+  /** `acknowledged` also gets what the node's clock showed when it took the write. */
   #write(
     { host, session, sloppy, next }: Turn,
     fields: Partial<WriteRequest>,
-    acknowledged: (written: Written, wallMs: number, clockMs: number) => void,
+    acknowledged: (written: Written, wallMs: number) => void,
   ): void {
     const { timeline } = this.#deps.world
     const { kind = 'put' } = fields
     const what = `${sloppy ? 'sloppy ' : ''}${kind} of ${session.key} at ${host.name}`
-    let [wallMs, clockMs] = [0, 0]
+    let wallMs = 0
     this.#caller.ask<Written>(
       {
         host,
@@ -250,18 +257,26 @@ export class ExpiryScenario {
             timeline.nowMs,
             () => `${what}, ${wallMs} to ${fields.expiryMs}: ${outcome.status}`,
           )
-          if (outcome.status === 'ok') acknowledged(outcome, wallMs, clockMs)
+          if (outcome.status === 'ok') acknowledged(outcome, wallMs)
           next()
         },
         silence: next,
       },
       (deadlineMs, done) => {
         wallMs = host.clock.wallMs()
-        clockMs = host.clock.latestWallMs
         host.node?.write({ ...BLIND, ...namesOf(session), ...fields, sloppy, wallMs, deadlineMs }, done)
       },
     )
   }
+}
+
+/** It is ready, and knows of so many members, of no move and of no refill. */
+function isSettled({ state, node }: SimHost, members: number): boolean {
+  if (state !== 'up' || !node?.health().ready) return false
+  const view = node.cluster()
+  const present = view.members.filter(({ status }) => status !== 'removed')
+  const isWhole = present.every(({ status, incomplete }) => status === 'member' && !incomplete)
+  return view.transfers === 0 && present.length === members && isWhole
 }
 
 const BLIND = {

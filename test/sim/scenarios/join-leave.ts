@@ -78,9 +78,9 @@ export class JoinLeaveScenario {
   }
 
   start(): void {
-    const { changes, calmMs } = this.#world.config
+    const { changes } = this.#world.config
     for (let number = 0; number < changes; number += 1)
-      this.#scheduler.later(this.#prng.exponential(2 * calmMs), () => this.#act())
+      this.#scheduler.later(this.#world.sometime(this.#prng), () => this.#act())
   }
 
   stop(): void {

@@ -16,12 +16,13 @@ export class LongAbsenceScenario {
   constructor(deps: ClientWorld, prng: Prng) {
     this.#deps = deps
     this.#prng = prng
-    this.host = prng.pick(deps.world.hosts)
+    this.host = prng.pick(deps.world.hosts.filter((host) => host !== deps.world.lossyHost))
   }
 
   start(): void {
+    this.#deps.world.absentHost = this.host
     const restarts = this.#deps.world.config.absence === 'restarting'
-    this.#later(this.#prng.between(500, 6_000), () => (restarts ? this.#restart() : this.#die()))
+    this.#later(this.#deps.world.sometime(this.#prng), () => (restarts ? this.#restart() : this.#die()))
   }
 
   /** It does not return by itself any more. */
@@ -33,6 +34,7 @@ export class LongAbsenceScenario {
   /** It returns for good, once the world is healed. */
   end(): void {
     this.#isOver = true
+    this.#deps.world.absentHost = undefined
     this.#deps.world.keptOff = undefined
   }
 
@@ -42,14 +44,14 @@ export class LongAbsenceScenario {
     world.timeline.trace.act(world.timeline.nowMs, `${this.host.name} dies, and stays off`)
     counters.count('long absences')
     world.keptOff = this.host
-    this.host.crash(this.#prng.chance(0.5))
+    this.host.crash(this.#prng.chance(0.5) && world.config.durability !== 'os')
     if (this.#prng.chance(0.5)) this.#later(this.#prng.between(3_000, 12_000), () => this.#visit())
   }
 
   /** It comes back with old ends while clients work, and dies again. */
   #visit(): void {
-    if (this.#isStopped) return
     const { world } = this.#deps
+    if (this.#isStopped || !world.hosts.includes(this.host)) return
     world.timeline.trace.act(world.timeline.nowMs, `${this.host.name} is started again`)
     world.keptOff = undefined
     world.start(this.host)
@@ -58,6 +60,7 @@ export class LongAbsenceScenario {
 
   #restart(): void {
     const { world, counters } = this.#deps
+    if (!world.hosts.includes(this.host)) return
     counters.count('restarts in a loop')
     this.host.crash(false)
     world.start(this.host)

@@ -33,7 +33,7 @@ export class ReplicationFactorScenario {
   #next(wanted: readonly number[]): void {
     const [copies, ...others] = wanted
     if (copies === undefined) return
-    this.#scheduler.later(this.#prng.exponential(2 * this.#world.config.calmMs), () =>
+    this.#scheduler.later(this.#world.sometime(this.#prng) / this.#world.config.copies.length, () =>
       this.#ask(copies, others),
     )
   }

@@ -23,9 +23,9 @@ export class ReweightScenario {
   }
 
   start(): void {
-    const { reshapes, calmMs } = this.#world.config
+    const { reshapes } = this.#world.config
     for (let number = 0; number < reshapes; number += 1)
-      this.#scheduler.later(this.#prng.exponential(3 * calmMs), () => this.#act())
+      this.#scheduler.later(this.#world.sometime(this.#prng), () => this.#act())
   }
 
   stop(): void {

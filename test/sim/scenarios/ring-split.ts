@@ -45,9 +45,9 @@ export class RingSplitScenario {
     if (splitApart) this.#scheduler.later(this.#prng.exponential(calmMs), () => this.#partWith(MAX_TRIES))
     if (splits === 0) return
     const isAtOnce = splits > 1 && this.#prng.chance(0.5)
-    const atMs = this.#prng.exponential(2 * calmMs)
+    const atMs = this.#world.sometime(this.#prng)
     for (let number = 0; number < splits; number += 1)
-      this.#scheduler.later(isAtOnce ? atMs : this.#prng.exponential(2 * calmMs), () => this.#split(number))
+      this.#scheduler.later(isAtOnce ? atMs : this.#world.sometime(this.#prng), () => this.#split(number))
   }
 
   stop(): void {
@@ -78,7 +78,6 @@ export class RingSplitScenario {
     const { config, timeline } = this.#world
     const there = this.#world.up()
     if (tries === 0 || there.length < 2) return
-    if (this.#world.isSpared) return this.#scheduler.later(AGAIN_MS, () => this.#partWith(tries))
     const apart = this.#prng.pick(there)
     this.#scheduler.tell(`${apart.name} is cut off until it has split the ring`)
     this.#world.cutOff([apart], true)
