@@ -1,16 +1,20 @@
 /** Messages for gossip, joining, cluster bootstrap and API tokens, with their codecs. */
+
+import { type Digest64, WireError, writeSentence } from './bytes.js'
 import {
-  asFlag,
-  type ByteReader,
-  type ByteWriter,
-  type Digest64,
-  readChoice,
-  readDigest64,
-  readRest,
-  WireError,
-  writeDigest64,
-  writeSentence,
-} from './bytes.js'
+  bytes,
+  choice,
+  digest64,
+  type Field,
+  f64,
+  familyCodec,
+  fixed,
+  flag,
+  rest,
+  text,
+  u16,
+  u53,
+} from './layout.js'
 
 export interface GossipDigest {
   readonly type: 'gossipDigest'
@@ -159,164 +163,55 @@ export type MembershipMessage =
   | TokensKnown
   | LossesKnown
 
-const TEXT_BYTES = 1024
-const ANSWERED = ['accepted', 'later', 'refused', 'warned'] as const
-const PREPARED = ['ready', 'busy', 'data', 'stale'] as const
+const idText = text(64)
+const longText = text(1024)
+const sentence: Field<string> = { write: writeSentence, read: longText.read }
 
-/** The order is the wire's: append only. */
-const BOOTSTRAP_WORDS = ['ask', 'yes', 'no', 'withdrawn'] as const
-
-export function encodeMembership(writer: ByteWriter, message: MembershipMessage): void {
-  switch (message.type) {
-    case 'gossipDigest':
-    case 'tokensDigest':
-      writer.raw(message.digest)
-      return
-    case 'tokensProposed':
-      writer.raw(message.tokens)
-      return
-    case 'lossesKnown':
-      writer.raw(message.losses)
-      return
-    case 'tokensKnown':
-      writer.u8(message.asks ? 1 : 0)
-      writer.raw(message.tokens)
-      return
-    case 'gossipState':
-      writer.u8(message.final ? 1 : 0)
-      writer.raw(message.state)
-      return
-    case 'joinRequest':
-      return encodeJoinRequest(writer, message)
-    case 'joinAnswer':
-      return encodeJoinAnswer(writer, message)
-    case 'birth':
-      return encodeBootstrap(writer, message)
-    case 'joinPrepare':
-      writer.text(message.nodeId)
-      writeDigest64(writer, message.ring)
-      return
-    case 'joinPrepared':
-      writer.u8(PREPARED.indexOf(message.verdict))
-      writer.raw(message.state)
-      return
-    case 'joinAbort':
-      writer.text(message.nodeId)
-      return
-    case 'gossipSummary':
-      writer.raw(message.summary)
-      return
-    case 'gossipNews':
-      writer.bytes(message.summary)
-      writer.raw(message.news)
-      return
-    default:
-      message satisfies never
-  }
+/** Absent if the message ends before it. */
+const replacedMember: Field<ReplacedMember | undefined> = {
+  write(writer, place) {
+    if (place === undefined) return
+    writer.text(place.of)
+    writer.u8((place.weight ? 1 : 0) | (place.zone ? 2 : 0))
+  },
+  read(body) {
+    if (body.left === 0) return undefined
+    const of = longText.read(body)
+    const bits = body.u8()
+    if (bits > 3) throw new WireError('a place has weight and zone, and nothing else')
+    return { of, weight: (bits & 1) !== 0, zone: (bits & 2) !== 0 }
+  },
 }
 
-export function decodeMembership(
-  type: MembershipMessage['type'],
-  id: number,
-  body: ByteReader,
-): MembershipMessage {
-  switch (type) {
-    case 'gossipDigest':
-    case 'tokensDigest':
-      return { type, id, digest: body.raw(16) }
-    case 'tokensProposed':
-      return { type, id, tokens: readRest(body) }
-    case 'lossesKnown':
-      return { type, id, losses: readRest(body) }
-    case 'tokensKnown':
-      return { type, id, asks: asFlag(body.u8()), tokens: readRest(body) }
-    case 'gossipState':
-      return { type, id, final: asFlag(body.u8()), state: readRest(body) }
-    case 'joinRequest':
-      return decodeJoinRequest(id, body)
-    case 'joinAnswer':
-      return decodeJoinAnswer(id, body)
-    case 'joinPrepare':
-      return { type, id, nodeId: body.text(64), ring: readDigest64(body) }
-    case 'joinPrepared':
-      return { type, id, verdict: readChoice(body, PREPARED), state: readRest(body) }
-    case 'joinAbort':
-      return { type, id, nodeId: body.text(64) }
-    case 'gossipSummary':
-      return { type, id, summary: readRest(body) }
-    case 'gossipNews':
-      return { type, id, summary: body.bytes(), news: readRest(body) }
-    case 'birth':
-      return {
-        type,
-        id,
-        word: readChoice(body, BOOTSTRAP_WORDS),
-        place: body.u16(),
-        reason: body.text(TEXT_BYTES),
-      }
-  }
-}
-
-function encodeJoinRequest(writer: ByteWriter, message: JoinRequest): void {
-  writer.text(message.nodeId)
-  writer.text(message.name)
-  writer.text(message.address)
-  writer.text(message.peerAddress)
-  writer.text(message.zone)
-  writer.f64(message.weight)
-  writer.u53(message.boot)
-  writer.text(message.incarnation)
-  const { place } = message
-  if (place === undefined) return
-  writer.text(place.of)
-  writer.u8((place.weight ? 1 : 0) | (place.zone ? 2 : 0))
-}
-
-function decodeJoinRequest(id: number, body: ByteReader): JoinRequest {
-  return {
-    type: 'joinRequest',
-    id,
-    nodeId: body.text(64),
-    name: body.text(TEXT_BYTES),
-    address: body.text(TEXT_BYTES),
-    peerAddress: body.text(TEXT_BYTES),
-    zone: body.text(TEXT_BYTES),
-    weight: body.f64(),
-    boot: body.u53(),
-    incarnation: body.text(64),
-    ...(body.left > 0 ? { place: decodeReplacedMember(body) } : {}),
-  }
-}
-
-function decodeReplacedMember(body: ByteReader): ReplacedMember {
-  const of = body.text(TEXT_BYTES)
-  const bits = body.u8()
-  if (bits > 3) throw new WireError('a place has weight and zone, and nothing else')
-  return { of, weight: (bits & 1) !== 0, zone: (bits & 2) !== 0 }
-}
-
-function encodeJoinAnswer(writer: ByteWriter, message: JoinAnswer): void {
-  writer.u8(ANSWERED.indexOf(message.verdict))
-  writeSentence(writer, message.reason)
-  writer.text(message.nodeId)
-  writer.u53(message.bootBase)
-  writer.raw(message.state)
-}
-
-function decodeJoinAnswer(id: number, body: ByteReader): JoinAnswer {
-  return {
-    type: 'joinAnswer',
-    id,
-    verdict: readChoice(body, ANSWERED),
-    reason: body.text(TEXT_BYTES),
-    nodeId: body.text(64),
-    bootBase: body.u53(),
-    state: readRest(body),
-  }
-}
-
-function encodeBootstrap(writer: ByteWriter, { word, place, reason }: BootstrapMessage): void {
-  writer.u8(BOOTSTRAP_WORDS.indexOf(word))
-  writer.u16(place)
-  writeSentence(writer, reason)
-}
+export const MEMBERSHIP_CODEC = familyCodec<MembershipMessage>({
+  gossipDigest: { digest: fixed(16) },
+  gossipState: { final: flag, state: rest },
+  gossipSummary: { summary: rest },
+  gossipNews: { summary: bytes(), news: rest },
+  joinRequest: {
+    nodeId: idText,
+    name: longText,
+    address: longText,
+    peerAddress: longText,
+    zone: longText,
+    weight: f64,
+    boot: u53,
+    incarnation: idText,
+    place: replacedMember,
+  },
+  joinAnswer: {
+    verdict: choice('accepted', 'later', 'refused', 'warned'),
+    reason: sentence,
+    nodeId: idText,
+    bootBase: u53,
+    state: rest,
+  },
+  joinPrepare: { nodeId: idText, ring: digest64 },
+  joinPrepared: { verdict: choice('ready', 'busy', 'data', 'stale'), state: rest },
+  joinAbort: { nodeId: idText },
+  birth: { word: choice('ask', 'yes', 'no', 'withdrawn'), place: u16, reason: sentence },
+  tokensDigest: { digest: fixed(16) },
+  tokensProposed: { tokens: rest },
+  tokensKnown: { asks: flag, tokens: rest },
+  lossesKnown: { losses: rest },
+})

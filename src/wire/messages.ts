@@ -9,7 +9,7 @@
  */
 
 import { limits } from '../common/limits.js'
-import { decodeEntropy, type EntropyMessage, encodeEntropy } from './anti-entropy.js'
+import { ENTROPY_CODEC, type EntropyMessage } from './anti-entropy.js'
 import { type AtomicMessage, decodeAtomic, encodeAtomic } from './atomic.js'
 import {
   asFlag,
@@ -30,11 +30,12 @@ import {
   writeFailure,
   writeShortBytes,
 } from './bytes.js'
+import type { FamilyCodec } from './layout.js'
 import { decodeProxy, encodeProxy, type ProxyMessage } from './member-proxy.js'
-import { decodeMembership, encodeMembership, type MembershipMessage } from './membership.js'
-import { decodeScan, encodeScan, type ScanMessage } from './scans.js'
-import { decodeGc, encodeGc, type GcMessage } from './tombstone-gc.js'
-import { decodeWatch, encodeWatch, type WatchMessage } from './watch.js'
+import { MEMBERSHIP_CODEC, type MembershipMessage } from './membership.js'
+import { SCAN_CODEC, type ScanMessage } from './scans.js'
+import { GC_CODEC, type GcMessage } from './tombstone-gc.js'
+import { WATCH_CODEC, type WatchMessage } from './watch.js'
 
 export type * from './anti-entropy.js'
 export type * from './atomic.js'
@@ -47,23 +48,26 @@ export type * from './watch.js'
 
 /** Every message, with its codec and its number on the wire. Append, never renumber. */
 const CODECS: readonly Codec[] = [
-  family(encodeRequest, decodeRequest, {
-    replicaWrite: 1,
-    replicaWritten: 2,
-    replicaRead: 3,
-    replicaRow: 4,
-    forwardRead: 5,
-    forwardReadDone: 6,
-    forwardWrite: 7,
-    forwardWriteDone: 8,
-    ping: 13,
-    pong: 14,
-    forwardOffer: 15,
-    forwardAccept: 16,
-    hintedWrite: 17,
-    replicaHurry: 18,
-  }),
-  family(encodeScan, decodeScan, {
+  family(
+    { encode: encodeRequest, decode: decodeRequest },
+    {
+      replicaWrite: 1,
+      replicaWritten: 2,
+      replicaRead: 3,
+      replicaRow: 4,
+      forwardRead: 5,
+      forwardReadDone: 6,
+      forwardWrite: 7,
+      forwardWriteDone: 8,
+      ping: 13,
+      pong: 14,
+      forwardOffer: 15,
+      forwardAccept: 16,
+      hintedWrite: 17,
+      replicaHurry: 18,
+    },
+  ),
+  family(SCAN_CODEC, {
     rangeRead: 9,
     rangeRows: 10,
     listKeys: 11,
@@ -71,7 +75,7 @@ const CODECS: readonly Codec[] = [
     listBuckets: 80,
     bucketPage: 81,
   }),
-  family(encodeMembership, decodeMembership, {
+  family(MEMBERSHIP_CODEC, {
     gossipDigest: 20,
     gossipState: 21,
     joinRequest: 22,
@@ -87,7 +91,7 @@ const CODECS: readonly Codec[] = [
     tokensProposed: 75,
     lossesKnown: 110,
   }),
-  family(encodeEntropy, decodeEntropy, {
+  family(ENTROPY_CODEC, {
     treeRoots: 40,
     treeRootsFound: 41,
     treeNodes: 42,
@@ -97,7 +101,7 @@ const CODECS: readonly Codec[] = [
     segmentRows: 46,
     segmentRowsFound: 47,
   }),
-  family(encodeGc, decodeGc, {
+  family(GC_CODEC, {
     gcAsk: 48,
     gcAnswer: 49,
     gcAgree: 50,
@@ -108,12 +112,15 @@ const CODECS: readonly Codec[] = [
     expiryAsk: 60,
     removalAsk: 100,
   }),
-  family(encodeProxy, decodeProxy, {
-    proxyRequest: 56,
-    proxyAnswer: 57,
-    proxyAck: 58,
-  }),
-  family(encodeWatch, decodeWatch, {
+  family(
+    { encode: encodeProxy, decode: decodeProxy },
+    {
+      proxyRequest: 56,
+      proxyAnswer: 57,
+      proxyAck: 58,
+    },
+  ),
+  family(WATCH_CODEC, {
     watchSubscribe: 90,
     watchCancel: 91,
     watchDropped: 92,
@@ -125,15 +132,18 @@ const CODECS: readonly Codec[] = [
     watchGap: 115,
     watchGapAnswer: 116,
   }),
-  family(encodeAtomic, decodeAtomic, {
-    atomicAsk: 130,
-    atomicVote: 131,
-    forwardAtomic: 132,
-    forwardAtomicDone: 133,
-    adoptionAsk: 134,
-    adoptionAnswer: 135,
-    neverVotes: 140,
-  }),
+  family(
+    { encode: encodeAtomic, decode: decodeAtomic },
+    {
+      atomicAsk: 130,
+      atomicVote: 131,
+      forwardAtomic: 132,
+      forwardAtomicDone: 133,
+      adoptionAsk: 134,
+      adoptionAnswer: 135,
+      neverVotes: 140,
+    },
+  ),
 ].flat()
 
 interface Codec {
@@ -145,8 +155,7 @@ interface Codec {
 
 /** The compiler demands a number for each message of the family. */
 function family<Family extends Message>(
-  encode: (writer: ByteWriter, message: Family) => void,
-  decode: (type: Family['type'], id: number, body: ByteReader) => Family,
+  { encode, decode }: FamilyCodec<Family>,
   numbers: Readonly<Record<NoInfer<Family>['type'], number>>,
 ): Codec[] {
   return Object.entries<number>(numbers).map(([type, number]) => ({

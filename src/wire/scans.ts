@@ -1,20 +1,30 @@
 /** Messages that page through rows, keys and bucket names, with their codecs. */
+
 import { limits } from '../common/limits.js'
 import {
-  asFlag,
   type ByteReader,
   type ByteWriter,
   bounded,
   type Digest64,
   type ReplicaStatus,
-  readDigest64,
-  readRest,
-  readRowKey,
   readStatus,
   WireError,
-  writeDigest64,
   writeShortBytes,
 } from './bytes.js'
+import {
+  type Body,
+  bytes,
+  counted,
+  digest64,
+  familyCodec,
+  flag,
+  record,
+  rest,
+  rowKey,
+  shortBytes,
+  status,
+  u32,
+} from './layout.js'
 
 export interface RangeRead {
   readonly type: 'rangeRead'
@@ -82,106 +92,24 @@ export type ScanMessage = RangeRead | RangeRows | ListKeys | KeyPage | ListBucke
 
 const NOTHING = new Uint8Array(0)
 
-export function encodeScan(writer: ByteWriter, message: ScanMessage): void {
-  switch (message.type) {
-    case 'rangeRead':
-      writeDigest64(writer, message.ring)
-      writer.u32(message.maxRows)
-      writer.u32(message.maxBytes)
-      writer.raw(message.from)
-      return
-    case 'rangeRows':
-      return encodeRangeRows(writer, message)
-    case 'listKeys':
-      return encodeListKeys(writer, message)
-    case 'keyPage':
-      return encodeKeyPage(writer, message)
-    case 'listBuckets':
-      writer.u32(message.limit)
-      writer.bytes(message.from)
-      writer.bytes(message.to)
-      return
-    case 'bucketPage':
-      writer.u8(message.incomplete ? 1 : 0)
-      writer.u32(message.names.length)
-      for (const name of message.names) writer.bytes(name)
-      return
-    default:
-      message satisfies never
-  }
-}
+const keyBytes = bytes(limits.keyBytes)
+const bucketBytes = bytes(limits.bucketBytes)
 
-export function decodeScan(type: ScanMessage['type'], id: number, body: ByteReader): ScanMessage {
-  switch (type) {
-    case 'rangeRead':
-      return decodeRangeRead(id, body)
-    case 'rangeRows':
-      return decodeRangeRows(id, body)
-    case 'listKeys':
-      return {
-        type,
-        id,
-        ring: readDigest64(body),
-        limit: body.u32(),
-        bucket: bounded(body.bytes(), limits.bucketBytes),
-        prefix: bounded(body.bytes(), limits.keyBytes),
-        after: bounded(body.bytes(), limits.keyBytes),
-      }
-    case 'keyPage':
-      return decodeKeyPage(id, body)
-    case 'listBuckets':
-      return {
-        type,
-        id,
-        limit: body.u32(),
-        from: bounded(body.bytes(), limits.keyBytes),
-        to: bounded(body.bytes(), limits.keyBytes),
-      }
-    case 'bucketPage':
-      return {
-        type,
-        id,
-        incomplete: body.u8() !== 0,
-        names: Array.from({ length: body.count(4) }, () => bounded(body.bytes(), limits.bucketBytes)),
-      }
-  }
-}
+export const SCAN_CODEC = familyCodec<ScanMessage>({
+  rangeRead: { ring: digest64, maxRows: u32, maxBytes: u32, from: rest },
+  rangeRows: {
+    status,
+    incomplete: flag,
+    next: shortBytes(),
+    rows: counted(record({ rowKey, object: bytes() }), 9),
+  },
+  listKeys: { ring: digest64, limit: u32, bucket: bucketBytes, prefix: keyBytes, after: keyBytes },
+  keyPage: { write: encodeKeyPage, read: decodeKeyPage },
+  listBuckets: { limit: u32, from: keyBytes, to: keyBytes },
+  bucketPage: { incomplete: flag, names: counted(bucketBytes, 4) },
+})
 
-function decodeRangeRead(id: number, body: ByteReader): RangeRead {
-  const ring = readDigest64(body)
-  return { type: 'rangeRead', id, ring, maxRows: body.u32(), maxBytes: body.u32(), from: readRest(body) }
-}
-
-function encodeRangeRows(writer: ByteWriter, message: RangeRows): void {
-  writer.u8(message.status)
-  writer.u8(message.incomplete ? 1 : 0)
-  writeShortBytes(writer, message.next)
-  writer.u32(message.rows.length)
-  for (const row of message.rows) {
-    writeShortBytes(writer, row.rowKey)
-    writer.bytes(row.object)
-  }
-}
-
-function decodeRangeRows(id: number, body: ByteReader): RangeRows {
-  const code = readStatus(body)
-  const incomplete = asFlag(body.u8())
-  const next = body.raw(body.u16())
-  const rows = []
-  for (let left = body.count(9); left > 0; left--)
-    rows.push({ rowKey: readRowKey(body, body.u16()), object: body.bytes() })
-  return { type: 'rangeRows', id, status: code, incomplete, next, rows }
-}
-
-function encodeListKeys(writer: ByteWriter, message: ListKeys): void {
-  writeDigest64(writer, message.ring)
-  writer.u32(message.limit)
-  writer.bytes(message.bucket)
-  writer.bytes(message.prefix)
-  writer.bytes(message.after)
-}
-
-function encodeKeyPage(writer: ByteWriter, message: KeyPage): void {
+function encodeKeyPage(writer: ByteWriter, message: Body<KeyPage>): void {
   writer.u8(message.status)
   writer.u8((message.incomplete ? 1 : 0) | (message.done ? 2 : 0))
   writer.bytes(message.state)
@@ -193,7 +121,7 @@ function encodeKeyPage(writer: ByteWriter, message: KeyPage): void {
   }
 }
 
-function decodeKeyPage(id: number, body: ByteReader): KeyPage {
+function decodeKeyPage(body: ByteReader): Body<KeyPage> {
   const code = readStatus(body)
   const flags = body.u8()
   if (flags > 3) throw new WireError('an unknown flag is set')
@@ -209,13 +137,5 @@ function decodeKeyPage(id: number, body: ByteReader): KeyPage {
       digest: body.raw((bits & 2) !== 0 ? 16 : 0),
     })
   }
-  return {
-    type: 'keyPage',
-    id,
-    status: code,
-    incomplete: (flags & 1) !== 0,
-    state,
-    keys,
-    done: (flags & 2) !== 0,
-  }
+  return { status: code, incomplete: (flags & 1) !== 0, state, keys, done: (flags & 2) !== 0 }
 }

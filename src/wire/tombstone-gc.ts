@@ -1,15 +1,20 @@
 /** Messages of tombstone GC (types 48 to 54, 60 and 100), and their codecs. src/protocol/tombstone-gc explains the protocol. */
+
 import { ACTOR_BYTES, checkObject, type Dot } from '../kernel/index.js'
+import { type ByteReader, type ByteWriter, type ReplicaStatus, readExpiryMs, WireError } from './bytes.js'
 import {
-  type ByteReader,
-  type ByteWriter,
-  type ReplicaStatus,
-  readExpiryMs,
-  readRowKey,
-  readStatus,
-  WireError,
-  writeShortBytes,
-} from './bytes.js'
+  bytes,
+  counted,
+  type Field,
+  familyCodec,
+  fixed,
+  record,
+  repeated,
+  rest,
+  rowKey,
+  status,
+  u53,
+} from './layout.js'
 
 /** A key to collect, with the digest of its object. */
 export interface GcKey {
@@ -112,102 +117,58 @@ const ID_BYTES = 16
 /** The byte after each key of an `expiryAsk`. The last two are followed by an expiry time. */
 const KIND = { plain: 0, skipsHistory: 1, expiry: 2, expiryOfNewest: 3 } as const
 
-export function encodeGc(writer: ByteWriter, message: GcMessage): void {
-  switch (message.type) {
-    case 'gcAsk':
-    case 'expiryAsk':
-      writer.raw(message.state)
-      for (const key of message.keys) {
-        writeShortBytes(writer, key.rowKey)
-        writer.raw(key.digest)
-        if (message.type === 'expiryAsk') writeKind(writer, key)
-      }
-      return
-    case 'removalAsk':
-      writer.raw(message.state)
-      writer.u16(message.without.length)
-      for (const id of message.without) writer.raw(Buffer.from(id, 'hex'))
-      for (const key of message.keys) writeRemoval(writer, key)
-      return
-    case 'gcAnswer':
-    case 'gcDropped':
-      writer.u8(message.status)
-      writer.raw(message.clean)
-      return
-    case 'gcAgree':
-    case 'gcDrop':
-      writer.raw(message.clean)
-      return
-    case 'gcFlush':
-    case 'gcFlushed':
-      return
-    default:
-      message satisfies never
-  }
+const digest = fixed(DIGEST_BYTES)
+const plainKey = record({ rowKey, digest })
+
+const keyWithKind: Field<GcKey> = {
+  write(writer, key) {
+    plainKey.write(writer, key)
+    writeKind(writer, key)
+  },
+  read: (body) => withKind(body, plainKey.read(body)),
 }
 
-export function decodeGc(type: GcMessage['type'], id: number, body: ByteReader): GcMessage {
-  switch (type) {
-    case 'gcAsk':
-    case 'expiryAsk':
-      return { type, id, state: body.raw(DIGEST_BYTES), keys: keys(body, type === 'expiryAsk') }
-    case 'removalAsk': {
-      const state = body.raw(DIGEST_BYTES)
-      const without = []
-      for (let left = body.u16(); left > 0; left--) without.push(body.raw(ID_BYTES).toString('hex'))
-      const found = []
-      while (body.left > 0) found.push(readRemoval(body))
-      return { type, id, state, without, keys: found }
-    }
-    case 'gcAnswer':
-    case 'gcDropped':
-      return { type, id, status: readStatus(body), clean: body.raw(body.left) }
-    case 'gcAgree':
-    case 'gcDrop':
-      return { type, id, clean: body.raw(body.left) }
-    case 'gcFlush':
-    case 'gcFlushed':
-      return { type, id }
-  }
+const removal = record<Removal>({
+  left: bytes(),
+  versions: counted(
+    record({ dot: record({ actor: fixed(ACTOR_BYTES), counter: u53 }), expiryMs: u53 }),
+    ACTOR_BYTES + 16,
+  ),
+})
+
+const keyWithRemoval: Field<GcKey> = {
+  write(writer, key) {
+    keyWithKind.write(writer, key)
+    removal.write(writer, key.removal!)
+  },
+  read(body) {
+    const key = { ...keyWithKind.read(body), removal: removal.read(body) }
+    const { left } = key.removal
+    if (key.expiry === undefined) throw new WireError('a key of a removal has no expiry')
+    if (left.length > 0 && checkObject(left) !== 0) throw new WireError('a removal leaves a malformed object')
+    return key
+  },
 }
 
-function keys(body: ByteReader, hasKinds: boolean): GcKey[] {
-  const found = []
-  while (body.left > 0) {
-    const key = { rowKey: readRowKey(body, body.u16()), digest: body.raw(DIGEST_BYTES) }
-    found.push(hasKinds ? withKind(body, key) : key)
-  }
-  return found
+const nodeIds: Field<readonly string[]> = {
+  write(writer, ids) {
+    writer.u16(ids.length)
+    for (const id of ids) writer.raw(Buffer.from(id, 'hex'))
+  },
+  read: (body) => Array.from({ length: body.u16() }, () => body.raw(ID_BYTES).toString('hex')),
 }
 
-function writeRemoval(writer: ByteWriter, key: GcKey): void {
-  const { left, versions } = key.removal!
-  writeShortBytes(writer, key.rowKey)
-  writer.raw(key.digest)
-  writeKind(writer, key)
-  writer.u32(left.length)
-  writer.raw(left)
-  writer.u32(versions.length)
-  for (const { dot, expiryMs } of versions) {
-    writer.raw(dot.actor)
-    writer.u53(dot.counter)
-    writer.u53(expiryMs)
-  }
-}
-
-function readRemoval(body: ByteReader): GcKey {
-  const { rowKey, digest, expiry } = withKind(body, {
-    rowKey: readRowKey(body, body.u16()),
-    digest: body.raw(DIGEST_BYTES),
-  })
-  if (expiry === undefined) throw new WireError('a key of a removal has no expiry')
-  const left = body.raw(body.u32())
-  if (left.length > 0 && checkObject(left) !== 0) throw new WireError('a removal leaves a malformed object')
-  const versions = []
-  for (let count = body.u32(); count > 0; count--)
-    versions.push({ dot: { actor: body.raw(ACTOR_BYTES), counter: body.u53() }, expiryMs: body.u53() })
-  return { rowKey, digest, expiry, removal: { left, versions } }
-}
+export const GC_CODEC = familyCodec<GcMessage>({
+  gcAsk: { state: digest, keys: repeated(plainKey) },
+  expiryAsk: { state: digest, keys: repeated(keyWithKind) },
+  removalAsk: { state: digest, without: nodeIds, keys: repeated(keyWithRemoval) },
+  gcAnswer: { status, clean: rest },
+  gcAgree: { clean: rest },
+  gcDrop: { clean: rest },
+  gcDropped: { status, clean: rest },
+  gcFlush: {},
+  gcFlushed: {},
+})
 
 function writeKind(writer: ByteWriter, { expiry, skipsHistory }: GcKey): void {
   if (expiry === undefined) writer.u8(skipsHistory ? KIND.skipsHistory : KIND.plain)

@@ -3,23 +3,26 @@
  * that serves a watch sends `watchSubscribe`, `watchCancel`, `watchReplay`, `watchScan` and `watchGap`; replicas send
  * the rest.
  */
+
 import { limits } from '../common/limits.js'
+import { type Digest64, type ReplicaStatus, readChoice, WireError } from './bytes.js'
 import {
-  asFlag,
-  type ByteReader,
-  type ByteWriter,
-  bounded,
-  type Digest64,
-  type ReplicaStatus,
-  readChoice,
-  readDigest64,
-  readRest,
-  readRowKey,
-  readStatus,
-  WireError,
-  writeDigest64,
-  writeShortBytes,
-} from './bytes.js'
+  type Body,
+  bytes,
+  counted,
+  digest64,
+  type Field,
+  familyCodec,
+  flag,
+  record,
+  rest,
+  rowKey,
+  shortBytes,
+  status,
+  text,
+  u32,
+  u53,
+} from './layout.js'
 
 /** The keys of a bucket that begin with `prefix`. If `exact`, only the key that equals it. */
 export interface KeyRange {
@@ -164,178 +167,88 @@ export type WatchMessage =
   | WatchGap
   | WatchGapAnswer
 
-export function encodeWatch(writer: ByteWriter, message: WatchMessage): void {
-  switch (message.type) {
-    case 'watchSubscribe':
-      return writeRange(writer, message.range)
-    case 'watchCancel':
-    case 'watchDropped':
-      return
-    case 'watchChanges':
-      writer.u53(message.number)
-      writePosition(writer, message.upTo)
-      writer.u8(message.incomplete ? 1 : 0)
-      writer.u32(message.notices.length)
-      for (const { rowKey, kind, bytes } of message.notices) {
-        writeShortBytes(writer, rowKey)
-        writer.u8(NOTICE_KINDS.indexOf(kind))
-        writer.bytes(bytes)
-      }
-      return
-    case 'watchReplay':
-      writeRange(writer, message.range)
-      return writePosition(writer, message.from)
-    case 'watchReplayed':
-      writer.u8(message.isLost ? 1 : 0)
-      writePosition(writer, message.upTo)
-      writer.u32(message.keys.length)
-      for (const { seq, rowKey } of message.keys) {
-        writer.u53(seq)
-        writeShortBytes(writer, rowKey)
-      }
-      return
-    case 'watchScan':
-      writeDigest64(writer, message.ring)
-      writeRange(writer, message.range)
-      writeShortBytes(writer, message.after)
-      return writer.u32(message.maxBytes)
-    case 'watchRows':
-      writer.u8(message.status)
-      writer.u8(message.incomplete ? 1 : 0)
-      writeShortBytes(writer, message.last)
-      writer.u32(message.rows.length)
-      for (const { rowKey, object } of message.rows) {
-        writeShortBytes(writer, rowKey)
-        writer.bytes(object)
-      }
-      return writer.raw(message.state)
-    case 'watchGap':
-      writeDigest64(writer, message.ring)
-      return writer.text(message.member)
-    case 'watchGapAnswer':
-      writer.u8(message.status)
-      writePosition(writer, message.head)
-      writer.u32(Math.min(NEVER, Math.ceil(message.comparedAgoMs ?? NEVER)))
-      return writePositions(writer, message.logs)
-    default:
-      message satisfies never
-  }
-}
-
-export function decodeWatch(type: WatchMessage['type'], id: number, body: ByteReader): WatchMessage {
-  switch (type) {
-    case 'watchSubscribe':
-      return { type, id, range: readRange(body) }
-    case 'watchCancel':
-    case 'watchDropped':
-      return { type, id }
-    case 'watchChanges':
-      return {
-        type,
-        id,
-        number: body.u53(),
-        upTo: readPosition(body),
-        incomplete: asFlag(body.u8()),
-        notices: readList(body, readNotice),
-      }
-    case 'watchReplay':
-      return { type, id, range: readRange(body), from: readPosition(body) }
-    case 'watchReplayed':
-      return {
-        type,
-        id,
-        isLost: asFlag(body.u8()),
-        upTo: readPosition(body),
-        keys: readList(body, () => ({ seq: readU48(body), rowKey: readRowKey(body, body.u16()) })),
-      }
-    case 'watchScan':
-      return {
-        type,
-        id,
-        ring: readDigest64(body),
-        range: readRange(body),
-        after: readKey(body),
-        maxBytes: body.u32(),
-      }
-    case 'watchRows':
-      return {
-        type,
-        id,
-        status: readStatus(body),
-        incomplete: asFlag(body.u8()),
-        last: readKey(body),
-        rows: readList(body, () => ({ rowKey: readRowKey(body, body.u16()), object: body.bytes() })),
-        state: readRest(body),
-      }
-    case 'watchGap':
-      return { type, id, ring: readDigest64(body), member: body.text(64) }
-    case 'watchGapAnswer': {
-      const [status, head, agoMs] = [readStatus(body), readPosition(body), body.u32()]
-      return {
-        type,
-        id,
-        status,
-        head,
-        comparedAgoMs: agoMs === NEVER ? undefined : agoMs,
-        logs: readPositions(body),
-      }
-    }
-  }
-}
-
 const NEVER = 2 ** 32 - 1
 const POSITION_BYTES = 16
 /** Every item has a row key, which takes this many bytes at least. */
 const ITEM_BYTES = 7
 
-function readList<Item>(body: ByteReader, readItem: (body: ByteReader) => Item): Item[] {
-  const items: Item[] = []
-  for (let left = body.count(ITEM_BYTES); left > 0; left--) items.push(readItem(body))
-  return items
+const key = shortBytes(limits.keyBytes)
+
+const u48: Field<number> = {
+  write: u53.write,
+  read(body) {
+    const number = body.u53()
+    if (number >= 2 ** 48) throw new WireError('a position is out of range')
+    return number
+  },
 }
 
-function readNotice(body: ByteReader): ChangeNotice {
-  return { rowKey: readRowKey(body, body.u16()), kind: readChoice(body, NOTICE_KINDS), bytes: body.bytes() }
+const position = record<LogPosition>({ log: u48, seq: u48 })
+export const logPositions = counted(position, POSITION_BYTES)
+
+const range: Field<KeyRange> = {
+  write(writer, { bucket, prefix, exact }) {
+    writer.u8(bucket.length)
+    writer.raw(bucket)
+    key.write(writer, prefix)
+    flag.write(writer, exact)
+  },
+  read(body) {
+    const range = { bucket: body.raw(body.u8()), prefix: key.read(body), exact: flag.read(body) }
+    if (range.bucket.length === 0 || (range.exact && range.prefix.length === 0))
+      throw new WireError('a range has an empty bucket or key')
+    return range
+  },
 }
 
-function writeRange(writer: ByteWriter, { bucket, prefix, exact }: KeyRange): void {
-  writer.u8(bucket.length)
-  writer.raw(bucket)
-  writeShortBytes(writer, prefix)
-  writer.u8(exact ? 1 : 0)
+const agoMs: Field<number | undefined> = {
+  write: (writer, ms) => writer.u32(Math.min(NEVER, Math.ceil(ms ?? NEVER))),
+  read(body) {
+    const ms = body.u32()
+    return ms === NEVER ? undefined : ms
+  },
 }
 
-function readRange(body: ByteReader): KeyRange {
-  const range = { bucket: body.raw(body.u8()), prefix: readKey(body), exact: asFlag(body.u8()) }
-  if (range.bucket.length === 0 || (range.exact && range.prefix.length === 0))
-    throw new WireError('a range has an empty bucket or key')
-  return range
+/** By hand, since every write of a watched key sends one. */
+const changes: Field<Body<WatchChanges>> = {
+  write(writer, { number, upTo, incomplete, notices }) {
+    writer.u53(number)
+    writer.u53(upTo.log)
+    writer.u53(upTo.seq)
+    flag.write(writer, incomplete)
+    writer.u32(notices.length)
+    for (const notice of notices) {
+      rowKey.write(writer, notice.rowKey)
+      writer.u8(NOTICE_KINDS.indexOf(notice.kind))
+      writer.bytes(notice.bytes)
+    }
+  },
+  read(body) {
+    const number = body.u53()
+    const upTo = { log: u48.read(body), seq: u48.read(body) }
+    const incomplete = flag.read(body)
+    const notices: ChangeNotice[] = []
+    for (let left = body.count(ITEM_BYTES); left > 0; left--)
+      notices.push({ rowKey: rowKey.read(body), kind: readChoice(body, NOTICE_KINDS), bytes: body.bytes() })
+    return { number, upTo, incomplete, notices }
+  },
 }
 
-function readKey(body: ByteReader): Buffer {
-  return bounded(body.raw(body.u16()), limits.keyBytes)
-}
-
-function writePosition(writer: ByteWriter, { log, seq }: LogPosition): void {
-  writer.u53(log)
-  writer.u53(seq)
-}
-
-function readPosition(body: ByteReader): LogPosition {
-  return { log: readU48(body), seq: readU48(body) }
-}
-
-export function writePositions(writer: ByteWriter, positions: readonly LogPosition[]): void {
-  writer.u32(positions.length)
-  for (const position of positions) writePosition(writer, position)
-}
-
-export function readPositions(body: ByteReader): LogPosition[] {
-  return Array.from({ length: body.count(POSITION_BYTES) }, () => readPosition(body))
-}
-
-function readU48(body: ByteReader): number {
-  const number = body.u53()
-  if (number >= 2 ** 48) throw new WireError('a position is out of range')
-  return number
-}
+export const WATCH_CODEC = familyCodec<WatchMessage>({
+  watchSubscribe: { range },
+  watchCancel: {},
+  watchDropped: {},
+  watchChanges: changes,
+  watchReplay: { range, from: position },
+  watchReplayed: { isLost: flag, upTo: position, keys: counted(record({ seq: u48, rowKey }), ITEM_BYTES) },
+  watchScan: { ring: digest64, range, after: key, maxBytes: u32 },
+  watchRows: {
+    status,
+    incomplete: flag,
+    last: key,
+    rows: counted(record({ rowKey, object: bytes() }), ITEM_BYTES),
+    state: rest,
+  },
+  watchGap: { ring: digest64, member: text(64) },
+  watchGapAnswer: { status, head: position, comparedAgoMs: agoMs, logs: logPositions },
+})

@@ -183,7 +183,7 @@ export const message = fc.oneof(
   of('hintedWrite', { leftMs: u32, ring, target: shortText, rowKey, object: bytes(200) }),
   of('gossipDigest', { digest: bytes(16, 16) }),
   of('gossipState', { final: fc.boolean(), state: bytes(200) }),
-  of('joinRequest', newcomer),
+  of('joinRequest', { ...newcomer, place: fc.constant(undefined) }),
   of('joinRequest', { ...newcomer, place: record({ of: text, weight: fc.boolean(), zone: fc.boolean() }) }),
   of('joinAnswer', {
     verdict: fc.constantFrom('accepted' as const, 'later' as const, 'refused' as const, 'warned' as const),

@@ -8,7 +8,7 @@
 import { limits } from '../../common/limits.js'
 import { ByteReader, ByteWriter, readDigest64, WireError, writeDigest64 } from '../../wire/bytes.js'
 import type { Digest64, LogPosition } from '../../wire/messages.js'
-import { readPositions, writePositions } from '../../wire/watch.js'
+import { logPositions } from '../../wire/watch.js'
 import type { Membership } from '../membership/membership.js'
 import { digestText } from '../membership/ring.js'
 import { factsOf, type MemberFacts } from '../membership/state.js'
@@ -56,7 +56,7 @@ export function encodeHistory({ boot, ring, logs }: LogHistory & { readonly boot
   writer.u8(VERSION)
   writer.u53(boot)
   writeDigest64(writer, ring)
-  writePositions(writer, logs)
+  logPositions.write(writer, logs)
   return writer.take()
 }
 
@@ -65,7 +65,7 @@ export function decodeHistory(bytes: Uint8Array): (LogHistory & { readonly boot:
   try {
     const reader = new ByteReader(bytes)
     if (reader.u8() !== VERSION) return undefined
-    const history = { boot: reader.u53(), ring: readDigest64(reader), logs: readPositions(reader) }
+    const history = { boot: reader.u53(), ring: readDigest64(reader), logs: logPositions.read(reader) }
     reader.end()
     return history
   } catch (error) {

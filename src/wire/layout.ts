@@ -1,0 +1,132 @@
+/**
+ * Describes the bytes of a message once, for both directions. A layout lists the fields in the order of their bytes:
+ *
+ *     treeRoots: { ring: digest64, chunk: u32, digest: fixed(16) }
+ *
+ * The compiler checks it against the message's type. Every `read` returns a value or throws WireError. Messages that
+ * are sent for each request have hand-written codecs instead, since V8 cannot specialise the loop over fields.
+ */
+import {
+  asFlag,
+  type ByteReader,
+  type ByteWriter,
+  bounded,
+  type Digest64,
+  type ReplicaStatus,
+  readChoice,
+  readDigest64,
+  readRest,
+  readRowKey,
+  readStatus,
+  writeDigest64,
+  writeShortBytes,
+} from './bytes.js'
+
+export interface Field<Value> {
+  write(writer: ByteWriter, value: Value): void
+  read(body: ByteReader): Value
+}
+
+type Layout<Value> = { readonly [Name in keyof Value]-?: Field<Value[Name]> }
+
+export const u8: Field<number> = { write: (writer, value) => writer.u8(value), read: (body) => body.u8() }
+export const u16: Field<number> = { write: (writer, value) => writer.u16(value), read: (body) => body.u16() }
+export const u32: Field<number> = { write: (writer, value) => writer.u32(value), read: (body) => body.u32() }
+export const u53: Field<number> = { write: (writer, value) => writer.u53(value), read: (body) => body.u53() }
+export const f64: Field<number> = { write: (writer, value) => writer.f64(value), read: (body) => body.f64() }
+export const flag: Field<boolean> = {
+  write: (writer, value) => writer.u8(value ? 1 : 0),
+  read: (body) => asFlag(body.u8()),
+}
+export const status: Field<ReplicaStatus> = { write: u8.write, read: readStatus }
+export const digest64: Field<Digest64> = { write: writeDigest64, read: readDigest64 }
+export const rowKey: Field<Uint8Array> = {
+  write: writeShortBytes,
+  read: (body) => readRowKey(body, body.u16()),
+}
+
+/** All bytes up to the end of the message. */
+export const rest: Field<Uint8Array> = { write: (writer, value) => writer.raw(value), read: readRest }
+
+export function fixed(length: number): Field<Uint8Array> {
+  return { write: rest.write, read: (body) => body.raw(length) }
+}
+
+/** Bytes after a u32 length. */
+export function bytes(maxBytes = Number.POSITIVE_INFINITY): Field<Uint8Array> {
+  return { write: (writer, value) => writer.bytes(value), read: (body) => bounded(body.bytes(), maxBytes) }
+}
+
+/** Bytes after a u16 length. */
+export function shortBytes(maxBytes = Number.POSITIVE_INFINITY): Field<Uint8Array> {
+  return { write: writeShortBytes, read: (body) => bounded(body.raw(body.u16()), maxBytes) }
+}
+
+export function text(maxBytes: number): Field<string> {
+  return { write: (writer, value) => writer.text(value), read: (body) => body.text(maxBytes) }
+}
+
+/** One byte, the index of the name. So the list is append only. */
+export function choice<const Name extends string>(...names: Name[]): Field<Name> {
+  return { write: (writer, name) => writer.u8(names.indexOf(name)), read: (body) => readChoice(body, names) }
+}
+
+/** Items after a u32 count. A count for which the message is too short is refused before any item is read. */
+export function counted<Item>(item: Field<Item>, minItemBytes: number): Field<readonly Item[]> {
+  return {
+    write(writer, items) {
+      writer.u32(items.length)
+      for (const one of items) item.write(writer, one)
+    },
+    read: (body) => Array.from({ length: body.count(minItemBytes) }, () => item.read(body)),
+  }
+}
+
+/** Items up to the end of the message. */
+export function repeated<Item>(item: Field<Item>): Field<readonly Item[]> {
+  return {
+    write(writer, items) {
+      for (const one of items) item.write(writer, one)
+    },
+    read(body) {
+      const items: Item[] = []
+      while (body.left > 0) items.push(item.read(body))
+      return items
+    },
+  }
+}
+
+export function record<Value>(layout: Layout<Value>): Field<Value> {
+  const fields = Object.entries(layout) as [keyof Value, Field<Value[keyof Value]>][]
+  return {
+    write(writer, value) {
+      for (const [name, field] of fields) field.write(writer, value[name])
+    },
+    read(body) {
+      const value = {} as Value
+      for (const [name, field] of fields) value[name] = field.read(body)
+      return value
+    },
+  }
+}
+
+export interface FamilyCodec<Family extends { readonly type: string }> {
+  encode(writer: ByteWriter, message: Family): void
+  decode(type: Family['type'], id: number, body: ByteReader): Family
+}
+
+/** The fields of a message that follow its head. */
+export type Body<Message> = Omit<Message, 'type' | 'id'>
+
+/** A message whose fields share bytes takes a `Field` for its whole body in place of a layout. */
+export function familyCodec<Family extends { readonly type: string }>(
+  layouts: { readonly [Message in Family as Message['type']]: Layout<Body<Message>> | Field<Body<Message>> },
+): FamilyCodec<Family> {
+  const bodies = new Map<string, Field<object>>()
+  for (const [type, layout] of Object.entries<object>(layouts as Record<string, object>))
+    bodies.set(type, 'write' in layout ? (layout as Field<object>) : record<object>(layout))
+  return {
+    encode: (writer, message) => bodies.get(message.type)!.write(writer, message),
+    decode: (type, id, body) => ({ type, id, ...bodies.get(type)!.read(body) }) as unknown as Family,
+  }
+}
