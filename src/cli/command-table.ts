@@ -333,6 +333,8 @@ interface Operand {
   /** Throws UsageError for invalid text. The return value is ignored. */
   readonly check?: (text: string) => unknown
   readonly optional?: true
+  /** Any number of them may follow. Only for the last operand. */
+  readonly repeats?: true
 }
 
 export interface Command {
@@ -416,6 +418,20 @@ const TABLE: readonly Command[] = [
     notes: ['Any node will do: it asks the others. Exit code 0 if nothing needs attention, else 1.'],
     examples: ['rotunda doctor'],
     load: async () => (await import('./commands/doctor.js')).doctor,
+  },
+  {
+    name: 'ok-to-stop',
+    synonyms: ['safe-to-stop', 'can-stop', 'settled'],
+    summary: 'Tell whether the cluster can do without some members now.',
+    operands: [{ ...MEMBER, name: 'NAME', optional: true, repeats: true }],
+    settings: ['stopZones', 'waitToStop', 'json', 'url', 'timeout', 'config'],
+    notes: [
+      'Exit code 0 if, without these members, every partition keeps a majority of owners that are up and complete. Else 1, with the reason. With N = 1 or 2 no owner can be spared.',
+      'Run it before each restart or swap of a machine. It reserves nothing, so stop the members before you ask for others.',
+      '--wait ends at once if waiting cannot help. Nodes of earlier releases can be asked too.',
+    ],
+    examples: ['rotunda ok-to-stop n2 --wait', 'rotunda ok-to-stop --zone east'],
+    load: async () => (await import('./commands/ok-to-stop.js')).okToStop,
   },
   {
     name: 'ring',

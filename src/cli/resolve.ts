@@ -59,9 +59,9 @@ function readArguments(command: Command, args: readonly string[]) {
     if (token.kind === 'option') addFlag(command, flags, token)
   }
   countOperands(command, operands)
-  for (const [index, { name, check }] of command.operands.entries()) {
-    const text = operands[index]
-    if (text !== undefined && check !== undefined) withOrigin(name, () => check(text))
+  for (const [index, text] of operands.entries()) {
+    const { name, check } = command.operands[index] ?? command.operands.at(-1)!
+    if (check !== undefined) withOrigin(name, () => check(text))
   }
   return { flags, operands }
 }
@@ -117,7 +117,7 @@ function unknownFlag(command: Command, rawName: string): UsageError {
 
 function countOperands({ name, operands: wanted, settings }: Command, operands: readonly string[]): void {
   const least = wanted.filter(({ optional }) => !optional).length
-  if (operands.length >= least && operands.length <= wanted.length) return
+  if (operands.length >= least && (operands.length <= wanted.length || wanted.at(-1)?.repeats)) return
   if (operands.length < least) {
     throw new UsageError(
       `${name} needs ${wanted[operands.length]!.name}; usage: rotunda ${name} ${operandText(wanted)}`,
@@ -144,7 +144,11 @@ function surplus(name: string, wanted: Command['operands'], operand: string): st
 }
 
 export function operandText(operands: Command['operands']): string {
-  return operands.map(({ name, optional }) => (optional ? `[${name}]` : name)).join(' ')
+  const texts = operands.map(({ name, optional, repeats }) => {
+    const text = repeats ? `${name}...` : name
+    return optional ? `[${text}]` : text
+  })
+  return texts.join(' ')
 }
 
 type Environment = Readonly<Record<string, string | undefined>>

@@ -128,6 +128,8 @@ export interface ConditionJson {
   readonly wallMs: number
   /** Why it cannot coordinate requests now. */
   readonly reasons: readonly string[]
+  /** Why its member is not settled: the reasons above, and rows that it lacks. */
+  readonly unsettled?: readonly string[] | null
   /** Describes another cluster that counts this node as a member. */
   readonly knownElsewhere: string | null
   /** Sentences on what others on the network can do to the node or its clients. */
@@ -269,6 +271,16 @@ export interface KeyRequestsJson {
   /** Upper bounds of the latency histogram. `counts` has one more entry, for slower requests. */
   readonly limitsSeconds: readonly number[]
   readonly counts: readonly number[]
+}
+
+/** The answer of `GET /v1/cluster/ok-to-stop`. */
+export interface StopVerdictJson {
+  readonly okToStop: boolean
+  /** The names of the members that were asked about. */
+  readonly members: readonly string[]
+  readonly reasons: readonly string[]
+  /** False if they could not stop even if all others were settled. */
+  readonly waitingHelps: boolean
 }
 
 export interface RingJson extends Pick<ClusterJson, 'q' | 'n' | 'ringDigest'> {

@@ -82,6 +82,12 @@ export const ERRORS = {
     sentence:
       'This repeat was not applied, but the first attempt may have been: the document has changed too much since then to tell.',
   },
+  NOT_OK_TO_STOP: {
+    status: 409,
+    retry: true,
+    mayBeWritten: false,
+    sentence: 'Without these members, a partition has no majority of owners that are up and complete.',
+  },
   LENGTH_REQUIRED: {
     status: 411,
     retry: false,

@@ -634,6 +634,21 @@ export const SETTINGS = {
     parse: toggle,
     fallback: 'false',
   },
+  waitToStop: {
+    flag: 'wait',
+    longName: 'wait-to-stop',
+    help: 'Wait until the members may stop.',
+    parse: toggle,
+    fallback: 'false',
+  },
+  stopZones: {
+    flag: 'zone',
+    longName: 'stop-zones',
+    shape: 'ZONE',
+    help: 'Ask for all members of this zone. May be given several times.',
+    parse: (text: string) => [label(text)],
+    repeats: true,
+  },
   json: {
     flag: 'json',
     help: 'Print JSON, for programs.',

@@ -9,6 +9,8 @@ import { WIRE_OF_MEMBER_PROXY } from '../wire/versions.js'
 export interface Report {
   /** Members that it does not reach. */
   readonly misses: readonly MemberJson[]
+  /** By its own word, which the asked node may not have heard yet. */
+  readonly isIncomplete?: boolean
   readonly pendingHints: number
   readonly tombstones: number
   readonly reapingStoppedBy: readonly Pick<GcBlocker, 'name' | 'reason'>[]
@@ -34,7 +36,7 @@ export interface Survey {
 export type View = ViewJson
 
 /** Fetches GET /v1/cluster from the member with this id, or from the asked node. Undefined on timeout. */
-type Ask = (member: string | undefined) => Promise<View | undefined>
+export type Ask = (member: string | undefined) => Promise<View | undefined>
 
 /** A large cluster is not asked all at once: all answers come through one node. */
 const AT_ONCE = 16
@@ -63,6 +65,7 @@ function reportOf({ cluster, askedMs, answeredMs }: View): Report {
   const condition = cluster.condition ?? undefined
   return {
     misses: members.filter(({ status, liveness }) => status !== 'removed' && !/^(self|up)$/.test(liveness)),
+    isIncomplete: members.some(({ id, incomplete }) => id === cluster.self && incomplete),
     ...{ pendingHints, tombstones, reapingStoppedBy, refused, condition },
     clock: condition && {
       aheadMs: condition.wallMs - (askedMs + answeredMs) / 2,

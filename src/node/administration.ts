@@ -256,6 +256,10 @@ export interface Administration {
   plan(request: PlanRequest): Planned | Failure
   cluster(): ClusterView
   ring(): RingView
+  /** By partition: the owners that reads ask, then the other lists of a moving one. */
+  ownerLists(): readonly (readonly (readonly string[])[])[]
   health(): Health
+  /** Why this member is not settled (health/settling.ts); empty if it is. */
+  unsettled(): readonly string[]
   measurements(): Measurements
 }

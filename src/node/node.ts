@@ -114,6 +114,7 @@ export class RotundaNode implements Database {
   #hello: Hello
   #ended = false
   #stopping = false
+  #isDraining = false
   #networkUp = false
   #awaitPeersUntilMs = Number.NEGATIVE_INFINITY
   /** Members that could not be reached since the start. */
@@ -176,6 +177,11 @@ export class RotundaNode implements Database {
       failed: (failure) => this.#startDone(failure),
     })
     return startup
+  }
+
+  /** The node will stop soon. It still serves, but other members must not count on it. */
+  drain(): void {
+    this.#isDraining = true
   }
 
   /** Refuses new requests, lets those in flight finish, writes what is queued, closes storage and network. */
@@ -373,6 +379,15 @@ export class RotundaNode implements Database {
     return { partitions: 0, n: 0, ringDigest: '', members: [], owners: [] }
   }
 
+  ownerLists(): (readonly (readonly string[])[])[] {
+    const ring = this.#running?.membership.ring
+    return ring?.owners.map((_, partition) => ring.listsOf(partition)) ?? []
+  }
+
+  unsettled(): readonly string[] {
+    return this.#running?.settling.reasons ?? this.#unready()
+  }
+
   health(): Health {
     const reasons = this.#reasons()
     const running = this.#running
@@ -404,9 +419,13 @@ export class RotundaNode implements Database {
       guard: this.#guard,
       ports: this.#ports,
       options: this.#options,
-      reasons: this.#reasons(),
+      reasons: this.#unready(),
       knownElsewhere: this.#foreignCluster.warning,
     })
+  }
+
+  #unready(): string[] {
+    return this.#isDraining ? ['the node is stopping'] : this.#reasons()
   }
 
   #reasons(): string[] {
@@ -495,7 +514,8 @@ export class RotundaNode implements Database {
     if (this.#stopping) return
     const fatal = (failure: StartFailure) => this.#fatal(failure)
     const coresChanged = (names: readonly string[]) => this.onCores(names)
-    const listener = { fatal, coresChanged, condition: () => this.#condition(running) }
+    const unready = () => this.#unready()
+    const listener = { fatal, coresChanged, unready, condition: () => this.#condition(running) }
     const founders = this.#joiner?.founders
     const running = new RunningNode(this.#ports, this.#guard, started, this.#options, listener, founders)
     const { id: nodeId, boot, incarnation } = started.own

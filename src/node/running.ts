@@ -22,6 +22,7 @@ import { AtomicAvailability } from './health/atomic-availability.js'
 import { ClientOutcomes } from './health/client-outcomes.js'
 import { ReplicaAnswers } from './health/replica-answers.js'
 import { Restarts } from './health/restarts.js'
+import { Settling } from './health/settling.js'
 import { HintReplay } from './hints/hint-replay.js'
 import { BucketSettings } from './membership/bucket-settings.js'
 import { IdentityService } from './membership/identity-service.js'
@@ -57,6 +58,8 @@ export interface RunningListener {
   fatal(failure: StartFailure): void
   coresChanged(names: readonly string[]): void
   condition(): Condition
+  /** Why the node is not ready, or is about to stop. */
+  unready(): readonly string[]
 }
 
 export class RunningNode implements NodeServices {
@@ -91,6 +94,7 @@ export class RunningNode implements NodeServices {
   readonly restarts: Restarts
   readonly atomicAvailability: AtomicAvailability
   readonly losses: LossRegister
+  readonly settling: Settling
   readonly #peerMonitor: PeerMonitor
   readonly #ports: NodePorts
   readonly #guard: StorageGuard
@@ -105,7 +109,7 @@ export class RunningNode implements NodeServices {
     guard: StorageGuard,
     started: Started,
     options: RunningOptions,
-    { fatal, coresChanged, condition }: RunningListener,
+    { fatal, coresChanged, condition, unready }: RunningListener,
     founders = 1,
   ) {
     this.#ports = ports
@@ -301,6 +305,15 @@ export class RunningNode implements NodeServices {
       },
       started,
     )
+    this.settling = new Settling({
+      membership,
+      peers,
+      unready,
+      damage: () => ({ tables: guard.stats.tablesDamaged, rows: this.rebuilder.suspectRows }),
+      hasHintsFor: (peer) => hintReplay.hasHintsFor(peer),
+      wireWith,
+      send,
+    })
     const hasExpiry = () => membershipService.versions.hasExpiry
     this.tombstoneGc = new TombstoneGc({
       clock,
@@ -387,6 +400,7 @@ export class RunningNode implements NodeServices {
       antiEntropy,
       tombstoneGc,
       this.expiryBacklog,
+      this.settling,
       publisher,
       watchReads,
       watches,

@@ -255,6 +255,7 @@ export function conditionOf(deps: ConditionDeps): Condition {
     build,
     wallMs: ports.clock.wallMs(),
     reasons,
+    unsettled: running.settling.reasons,
     knownElsewhere,
     exposure,
     storage: {

@@ -34,6 +34,7 @@ import type { FamilyCodec } from './layout.js'
 import { decodeProxy, encodeProxy, type ProxyMessage } from './member-proxy.js'
 import { MEMBERSHIP_CODEC, type MembershipMessage } from './membership.js'
 import { SCAN_CODEC, type ScanMessage } from './scans.js'
+import { STANDING_CODEC, type Standing } from './standing.js'
 import { GC_CODEC, type GcMessage } from './tombstone-gc.js'
 import { WATCH_CODEC, type WatchMessage } from './watch.js'
 
@@ -144,6 +145,7 @@ const CODECS: readonly Codec[] = [
       neverVotes: 140,
     },
   ),
+  family(STANDING_CODEC, { standing: 170 }),
 ].flat()
 
 interface Codec {
@@ -335,6 +337,7 @@ export type Message =
   | EntropyMessage
   | WatchMessage
   | AtomicMessage
+  | Standing
 
 /** Appends one message with its head. Each peer has one writer for a turn, so bytes are copied only once. */
 export function encodeMessage(writer: ByteWriter, message: Message): void {

@@ -41,6 +41,7 @@ export interface SupportedVersions {
  *   A node that replaces the last copy of a partition is warned first. Pairwise.
  *   A write tells an owner that its quorum can do without it (message 18). Pairwise.
  * - 13: that of 0.3.0.
+ *   A node says whether it has hints for a peer, and tells its member's processes if it is settled (message 170). Pairwise.
  */
 export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 13 }, storage: { min: 1, max: 1 } }
 
@@ -104,6 +105,9 @@ export const WIRE_OF_DOCUMENTS = 12
 
 /** From this wire version on a `replicaWrite` can be `spare`. */
 export const WIRE_OF_SPARE_OWNERS = 12
+
+/** From this wire version on peers tell each other their `standing`. */
+export const WIRE_OF_STANDING = 13
 
 /** The versions of the first release. Assumed for a member that has announced none. */
 export const FIRST: SupportedVersions = { wire: { min: 2, max: 2 }, storage: { min: 1, max: 1 } }

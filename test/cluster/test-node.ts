@@ -165,20 +165,33 @@ export class TestNode {
   }
 
   /** Whether it can coordinate now. */
-  async isReady(): Promise<boolean> {
-    try {
-      return (await this.request('GET', '/health/ready')).status === 200
-    } catch {
-      return false
-    }
+  isReady(): Promise<boolean> {
+    return this.passes('/health/ready')
+  }
+
+  isSettled(): Promise<boolean> {
+    return this.passes('/health/settled')
+  }
+
+  /** Whether a health check answers 200. */
+  async passes(path: string): Promise<boolean> {
+    return (await this.request('GET', path).catch(() => undefined))?.status === 200
   }
 
   /** Throws at once where the process ends instead. */
-  async untilReady(timeoutMs?: number): Promise<void> {
-    const isReadyOrGone = async () => {
+  untilReady(timeoutMs?: number): Promise<void> {
+    return this.#until('ready', timeoutMs)
+  }
+
+  untilSettled(timeoutMs?: number): Promise<void> {
+    return this.#until('settled', timeoutMs)
+  }
+
+  async #until(state: 'ready' | 'settled', timeoutMs: number | undefined): Promise<void> {
+    const passesOrIsGone = async () => {
       if (!this.isRunning) throw new Error(`${this.setup.name} ended:\n${this.lines.slice(-5).join('\n')}`)
-      return this.isReady()
+      return this.passes(`/health/${state}`)
     }
-    await until(`${this.setup.name} is ready`, isReadyOrGone, timeoutMs)
+    await until(`${this.setup.name} is ${state}`, passesOrIsGone, timeoutMs)
   }
 }

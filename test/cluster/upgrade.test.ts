@@ -226,7 +226,12 @@ for (const release of [PREVIOUS, FIRST])
     await goesOn()
     for (const index of [0, 1, 2]) {
       await mixed.untilInUse(release.wire, release.storage)
+      // The first and the last time, the node that is asked lacks the route.
+      const asked = ['--wait', '--url', mixed.nodes[index === 1 ? 0 : index]!.url]
+      t.like(await rotunda(['ok-to-stop', `n${index + 1}`, ...asked]), { code: 0, stderr: '' })
+      t.like(await rotunda(['ok-to-stop', 'n1', 'n2', ...asked]), { code: 1, stderr: '' })
       await mixed.exchange(index)
+      await mixed.nodes[index]!.untilSettled()
     }
     await mixed.untilInUse(WIRE, 1)
     await goesOn()

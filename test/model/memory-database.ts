@@ -320,6 +320,14 @@ export class MemoryDatabase implements Database {
     return { partitions: 2 ** PARTITION_BITS, n: this.n, ringDigest: '0123456789abcdef', members, owners }
   }
 
+  ownerLists(): string[][][] {
+    return this.ring().owners.map(() => [[NODE_ID]])
+  }
+
+  unsettled(): readonly string[] {
+    return this.state.reasons
+  }
+
   health(): Health {
     return this.state
   }

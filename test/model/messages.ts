@@ -336,6 +336,7 @@ export const message = fc.oneof(
   of('forwardAtomicDone', { outcome: fc.oneof(failure, atomicResult) }),
   of('adoptionAsk', {}),
   of('neverVotes', {}),
+  of('standing', { hasHints: fc.boolean(), reason: fc.string({ maxLength: 40 }) }),
   of('adoptionAnswer', { boot: fc.maxSafeNat(), revision: fc.maxSafeNat(), floor: fc.maxSafeNat() }),
   of('watchGap', { ring, member: fc.string({ maxLength: 32 }) }),
   of('watchGapAnswer', {

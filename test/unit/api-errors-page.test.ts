@@ -17,6 +17,6 @@ test('every error has a status of its class, one sentence, and no promise that i
     t.regex(sentence, /^[A-Z].*\.$/, code)
     if (mayBeWritten) t.notRegex(sentence, /nothing was written/i, code)
     if (status < 500) t.false(mayBeWritten, code)
-    if (retry) t.true(status >= 500 || status === 408, code)
+    if (retry) t.true(status >= 500 || status === 408 || code === 'NOT_OK_TO_STOP', code)
   }
 })

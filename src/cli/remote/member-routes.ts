@@ -151,7 +151,8 @@ export async function surveyCluster(url: URL, timeoutMs: number | undefined): Pr
   return surveyMembers(own, (member) => view(url, member, timeoutMs))
 }
 
-async function view(
+/** The view of a member, or of the --url node. Undefined if that member does not answer. */
+export async function view(
   url: URL,
   member: string | undefined,
   timeoutMs: number | undefined,

@@ -15,7 +15,6 @@ import { hostPort, hostPortText } from '../../config/parsers.js'
 import type { ProcessLog } from '../../io/log.js'
 import type { Secret } from '../../io/secret.js'
 import type { StartFailure } from '../../node/options.js'
-import type { Api } from '../../server/api.js'
 import { lastChanceMs } from '../terminal.js'
 import { fatalExit } from './fatal-exit.js'
 
@@ -93,7 +92,7 @@ async function runOnce({
   onServing?.(composed)
   const early = await Promise.race([started, broken, stopRequested])
   if (early === undefined) log.info('ready', readyFields(config))
-  const end = early ?? (await Promise.race([broken, stopRequested.then(() => drain(api, config, log))]))
+  const end = early ?? (await Promise.race([broken, stopRequested.then(() => drain(composed, config, log))]))
   if (end === 'asked') log.info('stopping')
   else if (end.kind === 'left') log.info('stopping', { reason: end.message })
   else log.error('stopping', { reason: end.message })
@@ -117,7 +116,12 @@ async function runOnce({
 }
 
 /** Keeps serving for --drain while the readiness check fails, so that balancers move away. */
-async function drain(api: Api, { drainMs }: NodeConfig, log: ProcessLog): Promise<'asked'> {
+async function drain(
+  { node, api }: ComposedNode,
+  { drainMs }: NodeConfig,
+  log: ProcessLog,
+): Promise<'asked'> {
+  node.drain()
   if (drainMs === 0) return 'asked'
   api.drain()
   log.info('draining', { seconds: drainMs / 1000 })

@@ -57,6 +57,11 @@ export class HintReplay implements Service {
     return this.#deps.replica.hints.count.hintsFor(target) > 0 && this.#scheduler.isReplayingTo(target)
   }
 
+  /** True if the target can expect hints from this node. Unreadable ones may never come. */
+  hasHintsFor(target: string): boolean {
+    return this.#deps.replica.hints.mayHoldFor(target) && !this.#scheduler.isStuck(target)
+  }
+
   /** Starts no more replays. Those in flight finish. */
   stop(): void {
     this.#stopped = true

@@ -119,6 +119,11 @@ export class Hints {
     return !this.#loading && this.count.hints === 0 && this.isIdle
   }
 
+  /** False if there is certainly no hint for this target. */
+  mayHoldFor(target: string): boolean {
+    return this.#loading || this.count.hintsFor(target) > 0
+  }
+
   /** False if there is certainly no fallback row for this key. */
   mayHold(rowKey: Uint8Array): boolean {
     return this.#loading || this.count.mayHold(rowKey)

@@ -204,6 +204,11 @@ export class ReplayScheduler {
     return queue === undefined || (!queue.failing && queue.stuckRounds === 0)
   }
 
+  /** True if the last pass has left hints for the target that are unreadable. */
+  isStuck(target: string): boolean {
+    return (this.#queues.get(target)?.stuckRounds ?? 0) > 0
+  }
+
   /** Call often. `targets`: the nodes that have hints here. `chance`: a fresh random number from 0 to 1. */
   tick(
     nowMs: number,

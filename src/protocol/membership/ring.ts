@@ -171,6 +171,12 @@ export class Ring {
     return this.#placements[this.partitionOf(rowKey)]!
   }
 
+  /** The owners that reads ask, then the other lists in which a write needs a quorum. */
+  listsOf(partition: number): readonly (readonly string[])[] {
+    const { owners, others } = this.#lists[partition]!
+    return [owners, ...others]
+  }
+
   /** The partition of a row key: the top bits of its hash. */
   partitionOf(rowKey: Uint8Array): number {
     return ((rowKey[0]! << 8) | rowKey[1]!) >>> this.#shift

@@ -14,6 +14,7 @@ const OPEN_PATHS = new Set([
   '/v1/cluster/ring',
   '/health/live',
   '/health/ready',
+  '/health/settled',
 ])
 /** The wildcard stands for `Rotunda-Meta-*`, whose names clients choose. */
 const EXPOSED =

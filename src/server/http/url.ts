@@ -301,6 +301,8 @@ export interface Parameter<Value> {
   readonly description: string
   readonly schema: Json
   readonly required?: boolean
+  /** It may be given several times. The texts are joined by commas. */
+  readonly repeats?: true
   /**
    * Parses the raw text, or gives the default. Throws BAD_PARAM. `texts` has all parameters, for one that depends on
    * others.
@@ -347,8 +349,10 @@ export class Query<Known extends ParameterTable = ParameterTable> {
         const names = this.#names.join(', ') || 'none'
         throw badParameter(`Unknown parameter ${quoted(url.slice(at, nameEnd))}; this request takes ${names}`)
       }
-      if (texts.has(name)) throw badParameter(`The parameter ${name} is given twice`)
-      texts.set(name, url.slice(nameEnd + 1, end))
+      const [before, text] = [texts.get(name), url.slice(nameEnd + 1, end)]
+      if (before !== undefined && !this.parameters[name]!.repeats)
+        throw badParameter(`The parameter ${name} is given twice`)
+      texts.set(name, before === undefined ? text : `${before},${text}`)
     }
     return texts
   }
@@ -438,6 +442,19 @@ export function word<const Word extends string, Default extends Word | undefined
 ): Parameter<Word | Default> {
   const of = (text: string): Word | undefined => words.find((one) => one === text)
   return parameter(description, { type: 'string', enum: words }, words.join(' or '), of, defaultValue)
+}
+
+/** Names of members or zones, in repeated parameters or with commas between them. */
+export function names(description: string): Parameter<readonly string[]> {
+  const of = (text: string) => (/^[\w./-]{1,80}(,[\w./-]{1,80})*$/.test(text) ? text.split(',') : undefined)
+  const list = parameter(
+    description,
+    { type: 'array', items: TEXT },
+    'names, with commas between them',
+    of,
+    [],
+  )
+  return { ...list, repeats: true }
 }
 
 const QUORUMS = ['one', 'quorum', 'all'] as const

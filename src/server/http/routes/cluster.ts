@@ -153,6 +153,7 @@ const CONDITION = new NamedSchema(
     build: described(TEXT, 'The version of its package.'),
     wallMs: described(COUNT, 'Its wall clock, in milliseconds since 1970.'),
     reasons: listOf(TEXT, 'Why it cannot coordinate requests now.'),
+    unsettled: listOrNull(TEXT, 'Why its member is not settled, as `/health/settled` says.'),
     knownElsewhere: {
       type: ['string', 'null'],
       description: 'Describes another cluster that counts this node as its member.',

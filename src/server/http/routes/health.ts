@@ -1,4 +1,4 @@
-/** Liveness and readiness checks for load balancers and orchestrators. */
+/** Health checks for load balancers and orchestrators. */
 
 import type { Exchange } from '../exchange.js'
 import { defineRoute, inJson, maySeeStatus, type Route, sendJson } from '../route.js'
@@ -6,7 +6,7 @@ import { FLAG, listOf, NamedSchema, object, TEXT } from '../schema.js'
 
 const HEALTH = new NamedSchema(
   'Health',
-  object({}, { live: FLAG, ready: FLAG, reasons: listOf(TEXT), warnings: listOf(TEXT) }),
+  object({}, { live: FLAG, ready: FLAG, settled: FLAG, reasons: listOf(TEXT), warnings: listOf(TEXT) }),
 )
 
 function health(summary: string, show: (exchange: Exchange) => void): Route {
@@ -51,6 +51,18 @@ export const showReady = health('Can this node coordinate a request now?', (exch
   if (ready) sendJson(exchange, { ready, ...more })
   else exchange.fail('NOT_READY', { beside: { ready, reasons, ...more } })
 })
+
+/** 200 while this member is ready and holds all its rows; an orchestrator lets no other one go otherwise. */
+export const showSettled = health(
+  'Is this node ready, and does it hold all rows that it should?',
+  (exchange) => {
+    const { draining, database } = exchange.server
+    const reasons = draining ? ['it is stopping'] : database.unsettled()
+    if (reasons.length === 0) return sendJson(exchange, { settled: true })
+    const beside = { settled: false, reasons: maySeeStatus(exchange) ? reasons : WITHHELD }
+    exchange.fail('NOT_READY', { message: 'The node is not settled.', beside })
+  },
+)
 
 /** HAProxy checks with OPTIONS by default. */
 export function forHaproxy(route: Route): Route {

@@ -38,8 +38,9 @@ import {
 import { showOrFollowCluster } from './cluster-events.js'
 import { withChange } from './documents.js'
 import { explainKey } from './explain.js'
-import { forHaproxy, showLive, showReady } from './health.js'
+import { forHaproxy, showLive, showReady, showSettled } from './health.js'
 import { showMetrics } from './metrics.js'
+import { showOkToStop } from './ok-to-stop.js'
 import { listTokens, makeToken, revokeToken } from './tokens.js'
 import { deleteValue, getValue, putValue, touchValue } from './values.js'
 import { withWatch } from './watch.js'
@@ -113,6 +114,7 @@ const BY_PATH: Readonly<Record<string, readonly Route[]>> = {
   '/v1/cluster': [showOrFollowCluster],
   '/v1/cluster/ring': [showRing],
   '/v1/cluster/plan': [showPlan],
+  '/v1/cluster/ok-to-stop': [showOkToStop],
   '/v1/cluster/leave': [leave],
   '/v1/cluster/remove': [remove],
   '/v1/cluster/replace': [replace],
@@ -129,6 +131,7 @@ const BY_PATH: Readonly<Record<string, readonly Route[]>> = {
   '/metrics': [showMetrics],
   '/health/live': [showLive, forHaproxy(showLive)],
   '/health/ready': [showReady, forHaproxy(showReady)],
+  '/health/settled': [showSettled, forHaproxy(showSettled)],
   '/openapi.json': [showOpenapi],
   ...PAGE_ROUTES,
 }

@@ -1,0 +1,95 @@
+/** `rotunda ok-to-stop`: asks whether the cluster can do without some members now. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { RingJson, StopVerdictJson } from '../../common/cluster-json.js'
+import { ERRORS, NOTHING_AT_PATH, RotundaError } from '../../common/errors.js'
+import { Fault, UsageError } from '../../config/errors.js'
+import type { Invocation } from '../../config/settings.js'
+import { joinNames } from '../../diagnostics/members.js'
+import { judgeStop, type StopRequest } from '../../diagnostics/ok-to-stop.js'
+import { urlOf } from '../../diagnostics/reachability.js'
+import { ask, errorBody, type HttpResponse, json, withAdvice } from '../remote/http.js'
+import { view } from '../remote/member-routes.js'
+import { oneLine, printJson, printLine } from '../terminal.js'
+
+const POLL_MS = 500
+/** While it waits, it says why at most this often. */
+const LINE_MS = 5_000
+/** How long --wait bears with a node that is unreachable: it may just have been restarted. */
+const UNREACHABLE_MS = 15_000
+
+export async function okToStop({ settings, operands: members }: Invocation): Promise<number> {
+  const { url, timeout, stopZones: zones, waitToStop } = settings
+  if (members.length + zones.length === 0)
+    throw new UsageError('ok-to-stop needs NAME or --zone; usage: rotunda ok-to-stop NAME… [--zone ZONE]')
+  for (let toldMs = Number.NEGATIVE_INFINITY; ; await sleep(POLL_MS)) {
+    const verdict = await verdictOf({ members, zones }, url, timeout, waitToStop ? UNREACHABLE_MS : 0)
+    if (verdict.okToStop || !waitToStop || !verdict.waitingHelps) {
+      await (settings.json ? printJson(verdict) : printLine(verdictText(verdict)))
+      return verdict.okToStop ? 0 : 1
+    }
+    if (settings.json || performance.now() - toldMs < LINE_MS) continue
+    toldMs = performance.now()
+    await printLine(oneLine(`Waiting: ${verdict.reasons.join('; ')}.`))
+  }
+}
+
+function verdictText({ okToStop, members, reasons }: StopVerdictJson): string {
+  return oneLine(
+    okToStop
+      ? `Ok to stop ${joinNames(members)}: every partition keeps a majority of owners that are up and complete.`
+      : `Not ok to stop: ${reasons.join('; ')}.`,
+  )
+}
+
+async function verdictOf(
+  request: StopRequest,
+  url: URL,
+  timeoutMs: number | undefined,
+  patienceMs: number,
+): Promise<StopVerdictJson> {
+  const query = {
+    member: request.members.join() || undefined,
+    zone: request.zones.join() || undefined,
+    timeout: timeoutMs?.toString(),
+  }
+  const untilMs = performance.now() + patienceMs
+  let answer: HttpResponse | undefined
+  while (answer === undefined)
+    answer = await ask(url, { method: 'GET', path: '/v1/cluster/ok-to-stop', query, timeoutMs }).catch(
+      (error: unknown) => {
+        if (!(error instanceof Fault) || performance.now() >= untilMs) throw error
+        return sleep(POLL_MS, undefined)
+      },
+    )
+  const { code, message } = errorBody(answer) ?? {}
+  if (message === NOTHING_AT_PATH || message === ERRORS.NOT_FOUND.sentence)
+    return judgeHere(request, url, timeoutMs)
+  const status = code === 'NOT_OK_TO_STOP' ? 200 : answer.status
+  const { okToStop, members, reasons, waitingHelps } = json<StopVerdictJson>({ ...answer, status }, url, [
+    'okToStop',
+  ])
+  return { okToStop, members, reasons, waitingHelps }
+}
+
+/** For a node of an earlier release. It does not show the pending owners of partitions that move. */
+async function judgeHere(request: StopRequest, url: URL, timeoutMs: number | undefined) {
+  const own = (await view(url, undefined, timeoutMs))!
+  const answer = await ask(url, { method: 'GET', path: '/v1/cluster/ring', timeoutMs })
+  const ring = json<RingJson>(answer, url, ['members', 'partitions'])
+  if (own.cluster.transfers > 0 || ring.ringDigest !== own.cluster.ringDigest) {
+    const reasons = ['partitions are moving, and the release of the node that was asked does not say where']
+    return { okToStop: false, members: request.members, reasons, waitingHelps: true }
+  }
+  const lists = ring.partitions.map((owners) => [owners.map((index) => ring.members[index]!.id)])
+  const askMember = async (id: string | undefined) => {
+    const passedOn = await view(url, id, timeoutMs)
+    // The first release passes nothing on.
+    const address = urlOf(own.cluster.members.find((member) => member.id === id)!)
+    if (passedOn !== undefined || !URL.canParse(address)) return passedOn
+    const direct = await view(new URL(address), undefined, timeoutMs).catch(() => undefined)
+    return direct?.cluster.self === id ? direct : undefined
+  }
+  return judgeStop(request, own, lists, askMember).catch((error: unknown) => {
+    throw error instanceof RotundaError ? new Fault(withAdvice(error.code, error.message)) : error
+  })
+}

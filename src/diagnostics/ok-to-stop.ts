@@ -1,0 +1,112 @@
+/**
+ * Tells whether members may stop: without them, every partition must keep a majority of owners that are up and
+ * complete. Each member is asked now, since gossip still calls one complete that has just come back empty.
+ *
+ * A node runs this for `GET /v1/cluster/ok-to-stop`. The command runs it if the node's release lacks that route.
+ */
+import type { ClusterJson, MemberJson, StopVerdictJson } from '../common/cluster-json.js'
+import { hostName } from '../common/core-names.js'
+import { RotundaError } from '../common/errors.js'
+import { joinNames } from './members.js'
+import { type Ask, type SurveyedMember, supportsMemberProxy, surveyMembers, type View } from './survey.js'
+
+export interface StopRequest {
+  /** Names or ids. */
+  readonly members: readonly string[]
+  readonly zones: readonly string[]
+}
+
+/**
+ * By partition: the ids of the owners that reads ask, then the other lists of a moving partition. Those only have to
+ * take writes.
+ */
+export type OwnerLists = readonly (readonly (readonly string[])[])[]
+
+/** Throws NOT_FOUND for an unknown member or zone. */
+export async function judgeStop(
+  request: StopRequest,
+  own: View,
+  partitions: OwnerLists,
+  ask: Ask,
+): Promise<StopVerdictJson> {
+  const { cluster } = own
+  if (cluster.waitsFor != null) {
+    const reasons = [`the node that was asked is not a member yet: ${cluster.waitsFor}`]
+    return { okToStop: false, members: [], reasons, waitingHelps: true }
+  }
+  const members = namesOf(request, cluster)
+  const going = new Set(
+    cluster.members.filter(({ name }) => members.includes(hostName(name))).map(({ id }) => id),
+  )
+  const survey = await surveyMembers(own, async (id) => (going.has(id!) ? undefined : ask(id)))
+  const staying = typeof survey === 'string' ? [] : survey.members.filter(({ id }) => !going.has(id))
+  const idsWithout = (problem: typeof whyNotUp) =>
+    new Set(staying.filter((member) => problem(member) === undefined).map(({ id }) => id))
+  const [up, complete] = [idsWithout(whyNotUp), idsWithout(whyNotComplete)]
+  const short = partitions.filter((lists) =>
+    lists.some((owners, index) => !isMajority(owners, (id) => (index === 0 ? complete : up).has(id))),
+  )
+  if (short.length === 0) return { okToStop: true, members, reasons: [], waitingHelps: true }
+
+  const lack = `without ${joinNames(members)}, ${short.length} of ${partitions.length} partitions have no majority of owners that are up and complete`
+  const needed = new Set(short.flat(2))
+  const causes = cluster.members
+    .filter(({ id }) => needed.has(id) && !going.has(id) && !complete.has(id))
+    .map(({ id, name }) => {
+      const member = staying.find((one) => one.id === id)
+      return `${name} ${member === undefined ? 'is removed, and its partitions are still being copied' : whyNotComplete(member)}`
+    })
+    .sort()
+  // The owners of a moving partition will change.
+  const waitingHelps = short.every(
+    (lists) => lists.length > 1 || isMajority(lists[0]!, (id) => !going.has(id)),
+  )
+  if (!waitingHelps)
+    causes.push(
+      cluster.n < 3
+        ? `with N = ${cluster.n} a majority needs every owner`
+        : 'they own too many copies of the same partitions: stop fewer at a time',
+    )
+  return { okToStop: false, members, reasons: [lack, ...causes], waitingHelps }
+}
+
+function isMajority(owners: readonly string[], counts: (id: string) => boolean): boolean {
+  return owners.filter(counts).length > owners.length / 2
+}
+
+/** Sorted. The processes of a member stop together. */
+function namesOf({ members: wanted, zones }: StopRequest, { members }: ClusterJson): string[] {
+  const found = (what: string, matches: (member: MemberJson) => boolean): string[] => {
+    const names = members.filter(matches).map(({ name }) => hostName(name))
+    if (names.length === 0) throw new RotundaError('NOT_FOUND', `No member ${what}.`)
+    return names
+  }
+  const named = wanted.flatMap((one) =>
+    found(`is named ${one}`, ({ id, name }) => one === name || one === id),
+  )
+  const zoned = zones.flatMap((one) =>
+    found(`is in the zone ${one}`, ({ zone, status }) => zone === one && status !== 'removed'),
+  )
+  return [...new Set([...named, ...zoned])].sort()
+}
+
+function whyNotUp(member: SurveyedMember): string | undefined {
+  const { liveness, report } = member
+  if (liveness === 'down') return 'is down'
+  // The first release cannot be asked through another member.
+  const isSilent = report === undefined && (liveness === 'suspected' || supportsMemberProxy(member))
+  if (isSilent) return 'does not answer'
+  const reasons = report?.condition?.reasons ?? []
+  return reasons.length === 0 ? undefined : `is not ready: ${reasons.join(', and ')}`
+}
+
+function whyNotComplete(member: SurveyedMember): string | undefined {
+  const reasons = member.report?.condition?.unsettled ?? unsettledInEarlierRelease(member)
+  return whyNotUp(member) ?? (reasons.length === 0 ? undefined : `is not settled: ${reasons.join(', and ')}`)
+}
+
+function unsettledInEarlierRelease({ incomplete, status, report }: SurveyedMember): string[] {
+  if (incomplete || report?.isIncomplete === true) return ['it is being refilled']
+  if (status === 'joining') return ['it is joining']
+  return (report?.condition?.storage.tablesDamaged ?? 0) > 0 ? ['a table of its database is damaged'] : []
+}

@@ -1,0 +1,57 @@
+/** GET /v1/cluster/ok-to-stop. The verdict is that of src/diagnostics/ok-to-stop.ts. */
+import type { StopVerdictJson } from '../../../common/cluster-json.js'
+import type { Failure } from '../../../common/errors.js'
+import { judgeStop } from '../../../diagnostics/ok-to-stop.js'
+import type { Viewed } from '../../../node/administration.js'
+import type { ClusterView } from '../../../node/cluster-view.js'
+import { defineRoute, inJson, sendJson } from '../route.js'
+import { FLAG, listOf, NamedSchema, object, TEXT } from '../schema.js'
+import { badParameter, names, TIMEOUT } from '../url.js'
+import { clusterJson } from './cluster.js'
+
+const VERDICT = new NamedSchema(
+  'StopVerdict',
+  object<keyof StopVerdictJson>({
+    okToStop: FLAG,
+    members: listOf(TEXT, 'The names of the members that were asked about.'),
+    reasons: listOf(TEXT, 'Why they may not stop.'),
+    waitingHelps: { ...FLAG, description: 'False: they could not stop even if all others were settled.' },
+  }),
+)
+
+export const showOkToStop = defineRoute({
+  method: 'GET',
+  operation: 'cluster',
+  needs: 'status',
+  summary: 'May these members stop now?',
+  description:
+    'They may if every partition keeps a majority of owners that are up and complete. It reserves nothing: two callers may both be told yes.',
+  query: {
+    member: names('The names or ids of the members.'),
+    zone: names('All members of these zones, too.'),
+    timeout: TIMEOUT,
+  },
+  answers: { 200: { content: inJson(VERDICT) } },
+  errors: ['NOT_OK_TO_STOP', 'NOT_FOUND'],
+  besideErrors: { 409: { schema: VERDICT } },
+  work({ exchange, query: { member: members, zone: zones, timeout } }) {
+    if (members.length + zones.length === 0) throw badParameter('Name a member or a zone: ?member=n1')
+    const { database, clock } = exchange.server
+    const asView = (view: ClusterView) => {
+      const nowMs = clock.wallMs()
+      return { cluster: clusterJson(view, null), askedMs: nowMs, answeredMs: nowMs }
+    }
+    const ask = async (member: string | undefined) => {
+      const request = { member: member!, deadlineMs: clock.monotonicMs() + timeout }
+      const outcome = await new Promise<Viewed | Failure>((done) => database.view(request, done))
+      return outcome.status === 'ok' ? asView(outcome.cluster) : undefined
+    }
+    judgeStop({ members, zones }, asView(database.cluster()), database.ownerLists(), ask)
+      .then((verdict) => {
+        if (verdict.okToStop) return sendJson(exchange, verdict)
+        const message = `Not ok to stop: ${verdict.reasons.join('; ')}.`
+        exchange.fail('NOT_OK_TO_STOP', { message, beside: { ...verdict } })
+      })
+      .catch((error: unknown) => exchange.failWith(error))
+  },
+})

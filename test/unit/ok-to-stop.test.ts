@@ -1,0 +1,104 @@
+import test from 'ava'
+import type { ClusterJson, MemberJson } from '../../src/common/cluster-json.js'
+import { judgeStop, type OwnerLists } from '../../src/diagnostics/ok-to-stop.js'
+
+interface Told {
+  /** What the asked node, a, has heard of each member. Ids are names. */
+  readonly gossip?: Record<string, Partial<MemberJson>>
+  /** What each says when it is asked; null: nothing. */
+  readonly own?: Record<string, { incomplete?: boolean; condition?: object } | null>
+  readonly lists?: OwnerLists
+  readonly zones?: readonly string[]
+  readonly n?: number
+}
+
+const FIVE: OwnerLists = [[['a', 'b', 'c']], [['b', 'c', 'd']], [['c', 'd', 'e']]]
+const SETTLED = { reasons: [], unsettled: [], storage: { tablesDamaged: 0 } }
+
+function judge(
+  names: readonly string[],
+  { gossip = {}, own = {}, lists = FIVE, zones = [], n = 3 }: Told = {},
+) {
+  const viewOf = (self: string) => {
+    const members = [...new Set([...'abcde', ...Object.keys(gossip)])].map((name) => ({
+      ...{ id: name, name, zone: name < 'c' ? 'east' : name, status: 'member', liveness: 'up' },
+      speaks: { wire: [2, 13] },
+      incomplete: name === self && own[self]?.incomplete === true,
+      ...gossip[name],
+    }))
+    const cluster = { self, n, members, condition: { ...SETTLED, ...own[self]?.condition } }
+    return { cluster: cluster as unknown as ClusterJson, askedMs: 0, answeredMs: 0 }
+  }
+  return judgeStop({ members: names, zones }, viewOf('a'), lists, async (id) =>
+    own[id!] === null ? undefined : viewOf(id!),
+  )
+}
+
+test('members may stop if every partition keeps a majority', async (t) => {
+  t.like(await judge(['c']), { okToStop: true, members: ['c'] })
+  t.like(await judge(['e', 'a', 'a']), { okToStop: true, members: ['a', 'e'] })
+  t.like(await judge([], { zones: ['east'] }), { okToStop: false, members: ['a', 'b'], waitingHelps: false })
+  t.like(await judge(['b'], { gossip: { b: { liveness: 'down' } } }), { okToStop: true })
+  t.like(await judge(['e'], { gossip: { a: { liveness: 'down' } } }), { okToStop: true })
+  await t.throwsAsync(judge(['x']), { code: 'NOT_FOUND', message: 'No member is named x.' })
+  await t.throwsAsync(judge([], { zones: ['x'] }), { code: 'NOT_FOUND' })
+})
+
+const EARLIER = { unsettled: null }
+const UNCOUNTED: Record<string, [Told, string]> = {
+  'is down': [{ gossip: { b: { liveness: 'down' } } }, 'b is down'],
+  'is silent but not suspected yet': [{ own: { b: null } }, 'b does not answer'],
+  drains: [{ own: { b: { condition: { reasons: ['it stops'] } } } }, 'b is not ready: it stops'],
+  'is empty, though gossip calls it complete': [
+    { own: { b: { condition: { unsettled: ['it is empty'] } } } },
+    'b is not settled: it is empty',
+  ],
+  'runs an earlier release and is empty': [
+    { own: { b: { incomplete: true, condition: EARLIER } } },
+    'b is not settled: it is being refilled',
+  ],
+  'runs an earlier release and has a damaged table': [
+    { own: { b: { condition: { ...EARLIER, storage: { tablesDamaged: 1 } } } } },
+    'b is not settled: a table of its database is damaged',
+  ],
+  'runs the first release and is empty': [
+    { own: { b: null }, gossip: { b: { incomplete: true, speaks: { wire: [1, 2], storage: [1, 1] } } } },
+    'b is not settled: it is being refilled',
+  ],
+  'is removed': [
+    { gossip: { b: { status: 'removed' } } },
+    'b is removed, and its partitions are still being copied',
+  ],
+}
+
+for (const [what, [told, reason]] of Object.entries(UNCOUNTED))
+  test(`an owner does not count if it ${what}`, async (t) => {
+    t.deepEqual(await judge(['a'], told), {
+      okToStop: false,
+      members: ['a'],
+      reasons: ['without a, 1 of 3 partitions have no majority of owners that are up and complete', reason],
+      waitingHelps: true,
+    })
+  })
+
+test('the processes of a member stop together', async (t) => {
+  const told = { gossip: { 'b/2': {}, c: { liveness: 'down' } }, lists: [[['a', 'b/2', 'c']]] } as const
+  t.like(await judge(['b'], told), { okToStop: false, members: ['b'] })
+  t.like(await judge(['c'], told), { okToStop: true })
+})
+
+test('with N of 1 or 2 no owner can be spared, and waiting does not help', async (t) => {
+  for (const owners of [['a'], ['a', 'b']]) {
+    const { okToStop, waitingHelps, reasons } = await judge(['a'], { n: owners.length, lists: [[owners]] })
+    t.false(okToStop || waitingHelps)
+    t.is(reasons[1], `with N = ${owners.length} a majority needs every owner`)
+  }
+})
+
+test('the pending owners of a moving partition must keep a majority that takes writes', async (t) => {
+  const lists = [[[...'abc'], [...'abd']]]
+  t.true(
+    (await judge(['a'], { lists, own: { d: { condition: { unsettled: ['it is joining'] } } } })).okToStop,
+  )
+  t.false((await judge(['a'], { lists, gossip: { d: { liveness: 'down' } } })).okToStop)
+})
