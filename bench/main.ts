@@ -21,6 +21,10 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
   start: ['start', 'the time to the first put, and the cost of idle nodes'],
   'full-node': ['full-node/main', 'the same for one node with millions of keys'],
   restart: ['restart/main', "the first puts after a start, and clients' p99 during a rolling restart"],
+  swap: [
+    'swap',
+    'every machine swapped for an empty one in turn: how long it takes, and whether keys are lost',
+  ],
   footprint: ['footprint', 'bytes on the disk for each value'],
   engines: ['engines/main', 'the storage engines, without a node'],
   sizes: ['sizes/main', 'a put in one large cluster and in several small ones'],

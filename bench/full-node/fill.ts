@@ -11,28 +11,34 @@ const ENGINES = { rocksdb: RocksdbEngine, log: LogEngine }
 export type FilledEngine = keyof typeof ENGINES
 
 const ROWS_AT_ONCE = 1_000
-const BUCKET = Buffer.from('bench')
+export const FILLED_BUCKET = 'bench'
+const BUCKET = Buffer.from(FILLED_BUCKET)
 /** Rows name the commit that wrote them. Every database has had this one. */
 const COMMIT = 1
 const INCARNATION = '0123456789abcdef'
+
+interface Filling {
+  readonly name: FilledEngine
+  readonly keys: number
+  readonly valueBytes: number
+  /** Picks a replica's keys by the first 16 bits of their hashes. Values are then not random, as replicas must agree. */
+  readonly holds?: (hash: number) => boolean
+}
 
 /**
  * Writes rows straight into the database of a stopped node, which is many times faster than puts. The node must have
  * stored something before, and must rebuild its hash trees afterwards. Rows are written in key order, so RocksDB has
  * nothing to compact.
  */
-export async function fillBelow(
-  database: string,
-  { name, keys, valueBytes }: { name: FilledEngine; keys: number; valueBytes: number },
-): Promise<void> {
+export async function fillBelow(database: string, { name, keys, valueBytes, holds }: Filling): Promise<void> {
   const engine = new ENGINES[name](database)
   await toPromise((done) => engine.open(done))
   await write(engine, [{ type: 'del', key: systemKey('trees') }])
   const template = makeRow(INCARNATION, 'v'.repeat(valueBytes))
-  const inOrder = inOrderOfRows(keys)
-  const values = Buffer.allocUnsafe(ROWS_AT_ONCE * valueBytes)
-  for (let from = 0; from < keys; from += ROWS_AT_ONCE) {
-    randomFillSync(values)
+  const inOrder = inOrderOfRows(keys, holds)
+  const values = Buffer.alloc(ROWS_AT_ONCE * valueBytes)
+  for (let from = 0; from < inOrder.length; from += ROWS_AT_ONCE) {
+    if (holds === undefined) randomFillSync(values)
     const rows: BatchOperation[] = []
     inOrder.subarray(from, from + ROWS_AT_ONCE).forEach((key, index) => {
       const row = Buffer.from(template)
@@ -41,9 +47,10 @@ export async function fillBelow(
     })
     await write(engine, rows)
   }
-  for (let from = 0; from < keys; from += ROWS_AT_ONCE) {
+  const byKey = inOrder.toSorted()
+  for (let from = 0; from < byKey.length; from += ROWS_AT_ONCE) {
     const index: BatchOperation[] = []
-    for (let key = from; key < Math.min(from + ROWS_AT_ONCE, keys); key++)
+    for (const key of byKey.subarray(from, from + ROWS_AT_ONCE))
       appendOperations(index, [{ type: 'index', rowKey: rowKeyOf(key) }], COMMIT)
     await write(engine, index)
   }
@@ -51,16 +58,21 @@ export async function fillBelow(
 }
 
 /** Rows are sorted by the first two bytes of the key's hash, then by key. */
-function inOrderOfRows(keys: number): Uint32Array {
+function inOrderOfRows(keys: number, holds: Filling['holds']): Uint32Array {
   const hashed = Float64Array.from(
     { length: keys },
     (_, key) => Buffer.from(rowKeyOf(key)).readUInt16BE() * 2 ** 32 + key,
   )
-  return Uint32Array.from(hashed.sort(), (each) => each % 2 ** 32)
+  const held = holds === undefined ? hashed : hashed.filter((each) => holds(Math.floor(each / 2 ** 32)))
+  return Uint32Array.from(held.sort(), (each) => each % 2 ** 32)
+}
+
+export function filledKey(key: number): string {
+  return `key-${String(key).padStart(10, '0')}`
 }
 
 function rowKeyOf(key: number): Uint8Array {
-  return makeRowKey(BUCKET, Buffer.from(`key-${String(key).padStart(10, '0')}`))
+  return makeRowKey(BUCKET, Buffer.from(filledKey(key)))
 }
 
 function write(engine: Engine, batch: readonly BatchOperation[]): Promise<void> {

@@ -129,11 +129,19 @@ export class Cluster {
 
   /** Starts a stopped node again, on an empty directory where `wiped`; resolves when it is ready. */
   async startNode(number: number, wiped = false): Promise<void> {
+    this.launchNode(number, wiped)
+    await untilReady(this.#nodes[number]!, this)
+  }
+
+  /** The same, without waiting. */
+  launchNode(number: number, wiped = false): void {
     const { clientPorts, peerPorts } = this.#ports
     if (wiped) rmSync(join(this.directory, `n${number + 1}`), { recursive: true, force: true })
-    const node = spawnNode(this.#options, number, clientPorts, peerPorts)
-    this.#nodes[number] = node
-    await untilReady(node, this)
+    this.#nodes[number] = spawnNode(this.#options, number, clientPorts, peerPorts)
+  }
+
+  hasEnded(number: number): boolean {
+    return hasEnded(this.#nodes[number]!.process)
   }
 
   /** One more node joins; it is not waited for. */
