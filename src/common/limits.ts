@@ -39,6 +39,10 @@ export const limits = {
   repeatClockMarginMs: 250,
   /** Removed counts whose amounts a document remembers, at 12 bytes each. They matter only after a long partition. */
   documentCuts: 32,
+  /** Removed puts that a document remembers, at 7 bytes each, to take their fields out of concurrent versions. */
+  documentPuts: 8,
+  /** The bookkeeping that the tombstone of a document carries. It usually has up to 2 KiB. */
+  remainsBytes: 16 * KiB,
   /** Entries of each list in a document's bookkeeping. Real ones have dozens; the lists are searched linearly. */
   documentEntries: 4_096,
   /** Changes that share one write. Each is applied in the same turn. */

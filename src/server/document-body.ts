@@ -2,6 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 import { RotundaError } from '../common/errors.js'
 import { type Change, checkChange, isObject } from '../protocol/documents/change.js'
+import { parseExact } from '../protocol/documents/exact-numbers.js'
 
 /** An object with the operators. */
 export const CHANGE_TYPE = 'application/json'
@@ -17,9 +18,7 @@ export function changeParser(contentType: string): (bytes: Uint8Array) => Change
   const mediaType = contentType.split(';')[0]!.trim().toLowerCase()
   if (mediaType === CHANGE_TYPE) return (bytes) => checkChange(jsonIn(bytes))
   if (mediaType === MERGE_PATCH_TYPE) return mergePatchIn
-  return refuse(
-    `A change needs the Content-Type ${CHANGE_TYPE} (for set, increment, add and remove) or ${MERGE_PATCH_TYPE}`,
-  )
+  return refuse(`A change needs the Content-Type ${CHANGE_TYPE} (for operators) or ${MERGE_PATCH_TYPE}`)
 }
 
 function mergePatchIn(bytes: Uint8Array): Change {
@@ -36,7 +35,7 @@ function jsonIn(bytes: Uint8Array): unknown {
   if (bytes.subarray(0, 4).includes(0)) refuse('The change seems to be UTF-16 or UTF-32, and must be UTF-8')
   if (!isUtf8(bytes)) refuse('The change is not UTF-8')
   try {
-    return JSON.parse(utf8.decode(bytes))
+    return parseExact(utf8.decode(bytes))
   } catch {
     return refuse('The change is not valid JSON')
   }

@@ -19,7 +19,10 @@ import {
 import type { ClusterView } from '../node/cluster-view.js'
 import type { WriteRequest } from '../node/requests.js'
 import { isAtomicBucket } from '../protocol/atomic/key-space.js'
+import { hasRemains } from '../protocol/documents/origins.js'
+import { isTouch } from '../protocol/documents/tombstone.js'
 import { showDocuments } from '../protocol/documents/versions.js'
+import { WIRE_OF_DOCUMENT_REMOVALS } from '../wire/versions.js'
 import type { Purpose, TokenContent } from './sealed-token.js'
 import type { ServerState } from './state.js'
 
@@ -136,6 +139,7 @@ export function versionsOf(object: Uint8Array | undefined): Versions {
   for (const [at, sibling] of siblings.entries()) {
     const standing = visibilities[at]
     if (standing === VISIBILITY.RETRY) continue
+    if (isTouch(sibling) && !hasRemains(sibling)) continue
     if (sibling.tombstone) tombstones.push(sibling)
     else if (standing === VISIBILITY.REPEAT) all.push({ ...sibling, isRepeat: true })
     else {
@@ -143,7 +147,8 @@ export function versionsOf(object: Uint8Array | undefined): Versions {
       all.push(sibling)
     }
   }
-  return { live: showDocuments(live), all: showDocuments(all), tombstones, clock, context }
+  const remains = siblings.filter(hasRemains)
+  return { live: showDocuments(live, remains), all: showDocuments(all, remains), tombstones, clock, context }
 }
 
 const PLAIN: Attributes = { contentType: '', contentEncoding: '', meta: [] }
@@ -207,7 +212,10 @@ export function latestExpiryMs(object: Uint8Array): number | undefined {
   return Number.isFinite(lastMs) ? lastMs : undefined
 }
 
-const FEATURES = Object.values<OperationEntry>(OPERATIONS).flatMap(({ feature }) => feature ?? [])
+const FEATURES = [
+  ...Object.values<OperationEntry>(OPERATIONS).flatMap(({ feature }) => feature ?? []),
+  { name: 'document-replace', wire: WIRE_OF_DOCUMENT_REMOVALS },
+]
 
 /** The features that every member supports. */
 export function featuresOf({ versions }: Pick<ClusterView, 'versions'>): readonly string[] {

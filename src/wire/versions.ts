@@ -42,6 +42,7 @@ export interface SupportedVersions {
  *   A write tells an owner that its quorum can do without it (message 18). Pairwise.
  * - 13: that of 0.3.0.
  *   A node says whether it has hints for a peer, and tells its member's processes if it is settled (message 170). Pairwise.
+ *   Deletes and touches of documents merge with concurrent changes, and changes can replace. Cluster-wide.
  */
 export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 13 }, storage: { min: 1, max: 1 } }
 
@@ -102,6 +103,9 @@ export const WIRE_OF_ATOMIC_KEYS = 12
 
 /** From this wire version on members change documents, and show their versions joined. */
 export const WIRE_OF_DOCUMENTS = 12
+
+/** From this wire version on tombstones carry the remains of documents, and a change can replace fields or the whole. */
+export const WIRE_OF_DOCUMENT_REMOVALS = 13
 
 /** From this wire version on a `replicaWrite` can be `spare`. */
 export const WIRE_OF_SPARE_OWNERS = 12

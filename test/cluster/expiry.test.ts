@@ -294,7 +294,13 @@ test.serial('while one member runs an older build, nothing with an end is taken'
     async () => (await ask('PUT', 'kv/g/k?ttl=none&w=2', 'v', node)).status === 204,
   )
   t.deepEqual((await json('cluster', node)).features, [])
-  t.deepEqual((await json('cluster')).features, ['expiry', 'documents', 'watch', 'atomic'])
+  t.deepEqual((await json('cluster')).features, [
+    'expiry',
+    'documents',
+    'watch',
+    'atomic',
+    'document-replace',
+  ])
   for (const [method, path, body] of [
     ['PUT', 'kv/g/k?ttl=1', 'v'],
     ['PATCH', 'kv/g/k?ttl=1', null],

@@ -17,12 +17,16 @@ import {
   type Sibling,
   type Write,
 } from '../../src/kernel/index.js'
+import { DeleteMachine, TouchMachine } from '../../src/protocol/coordinator/read-then-write.js'
+import type { CoordinatedWrite, WritePlan, WriteTask } from '../../src/protocol/coordinator/write.js'
 import type { Change } from '../../src/protocol/documents/change.js'
 import { hashOf } from '../../src/protocol/documents/document.js'
 import { type DocumentRules, DocumentWrite } from '../../src/protocol/documents/document-write.js'
-import { showDocuments } from '../../src/protocol/documents/versions.js'
+import { shareExpiry, withTouchOfPut } from '../../src/protocol/documents/shared-expiry.js'
+import { visibleVersions } from '../../src/protocol/documents/versions.js'
 import { ActorSource } from '../../src/protocol/replica/actor-source.js'
 import { writeFor } from '../../src/protocol/replica/derived-write.js'
+import { versionsOf } from '../../src/server/values.js'
 
 const NOTHING = new Uint8Array(0)
 export const START_MS = 1_800_000_000_000
@@ -33,6 +37,16 @@ export interface Asked {
   readonly expiryMs?: number | undefined
   readonly maxValueBytes?: number
   readonly ageMs?: number | undefined
+}
+
+interface Deciding {
+  task(object: Uint8Array | undefined): WriteTask | undefined
+}
+
+interface DeleteOptions {
+  readonly context?: Uint8Array
+  readonly name?: string
+  readonly read?: Uint8Array
 }
 
 export class DocumentReplica {
@@ -63,7 +77,12 @@ export class DocumentReplica {
 
   /** What a reader is shown: one text, unless there is a conflict. */
   get texts(): string[] {
-    return showDocuments(this.versions).map(({ value }) => Buffer.from(value).toString())
+    return this.shown.map(({ value }) => Buffer.from(value).toString())
+  }
+
+  get shown(): readonly Sibling[] {
+    if (this.row.length === 0) return []
+    return versionsOf(visibleVersions(this.object, this.nowMs, this.#rules.newest ?? false)).live
   }
 
   get json(): unknown {
@@ -80,9 +99,12 @@ export class DocumentReplica {
 
   merge(object: Uint8Array): void {
     if (object.length === 0) return
-    const out = Buffer.allocUnsafe(mergeBound(this.row, object))
-    const length = mergeRow(this.row, object, false, out)
-    if (length > 0) this.row = out.subarray(0, length)
+    const incoming = withTouchOfPut(this.row, object)
+    const out = Buffer.allocUnsafe(mergeBound(this.row, incoming))
+    const length = mergeRow(this.row, incoming, false, out)
+    if (length <= 0) return
+    this.row = out.subarray(0, length)
+    shareExpiry(this.object)
   }
 
   prune(): void {
@@ -106,6 +128,7 @@ export class DocumentReplica {
       ttlMs: undefined,
       keptNames: limits.documentOperations,
       prunable: undefined,
+      hasExtensions: true,
       ...this.#rules,
       ...more,
     }
@@ -141,8 +164,28 @@ export class DocumentReplica {
     this.#apply(write, isBlind || this.row.length === 0 ? NOTHING : readContext(this.object))
   }
 
-  delete(): void {
-    this.#apply({ ...this.#fields(), tombstone: true }, readContext(this.object))
+  /** `read` is what the coordinator's quorum read has found. */
+  delete({ context, name = '', read = this.object }: DeleteOptions = {}): void {
+    const operation = { operation: Buffer.from(name), operationIsClients: name !== '' }
+    this.#run(DeleteMachine, { ...operation, tombstone: true, context }, read)
+  }
+
+  /** Returns whether the key was there. */
+  touch(expiryMs: number): boolean {
+    return this.#run(TouchMachine, { expiryMs }, this.object)
+  }
+
+  /** Carries out what the machine decides after its read. */
+  #run(Machine: typeof DeleteMachine | typeof TouchMachine, fields: object, read: Uint8Array): boolean {
+    const { newest = false, hasExtensions = true } = this.#rules
+    const write = { ...this.#fields(), wallMs: this.nowMs++, ...fields } as CoordinatedWrite
+    const machine = new Machine(write, {} as WritePlan, { r: 1, newest, keepsRemains: hasExtensions })
+    const task = (machine as unknown as Deciding).task(read.length === 0 ? undefined : read)
+    if (task === undefined) return false
+    this.merge((task.kind === 'keep' ? task.object : task.base) ?? NOTHING)
+    const planned = task.kind === 'keep' ? 0 : writeFor(task, this.row, this.#actors.next)
+    if (typeof planned !== 'number') this.#apply(planned.write, planned.context)
+    return true
   }
 
   #fields(): Write {

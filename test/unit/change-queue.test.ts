@@ -18,10 +18,14 @@ class Queue extends ChangeQueue {
     this.#open.push(ended)
   }
 
-  send(count: number, fields = {}): void {
+  send(count: number, fields = {}, change = {}): void {
     const write = { rowKey: Buffer.from('k'), value: Buffer.alloc(1), w: 2, deadlineMs: 100, ...fields }
     for (let sent = 0; sent < count; sent++)
-      this.take({ write, done: (outcome: Written) => this.outcomes.push(outcome) } as unknown as QueuedChange)
+      this.take({
+        write,
+        order: { change },
+        done: (outcome: Written) => this.outcomes.push(outcome),
+      } as unknown as QueuedChange)
   }
 
   finish(): void {
@@ -58,4 +62,13 @@ test('a change that waits too long, or finds the queue full, is refused and neve
   t.like(queue.outcomes[0], { code: 'TIMEOUT', begun: false })
   queue.finish()
   t.deepEqual(queue.sizes, [1])
+})
+
+test('changes that replace the whole document share a write only with each other', (t) => {
+  const { queue } = queueWithClock()
+  queue.send(3)
+  queue.send(2, {}, { replaceAll: {} })
+  queue.send(1)
+  queue.finish()
+  t.deepEqual(queue.sizes, [1, 2, 2, 1])
 })

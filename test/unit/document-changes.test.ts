@@ -4,12 +4,8 @@ import { limits } from '../../src/common/limits.js'
 import { clockOf, decodeClock, decodeObject } from '../../src/kernel/index.js'
 import { type Change, checkChange, type JsonObject } from '../../src/protocol/documents/change.js'
 import { decodeDocument } from '../../src/protocol/documents/format.js'
-import {
-  DOCUMENT_TYPE,
-  showDocuments,
-  showsConflict,
-  visibleVersions,
-} from '../../src/protocol/documents/versions.js'
+import { DOCUMENT_TYPE } from '../../src/protocol/documents/origins.js'
+import { showDocuments, showsConflict, visibleVersions } from '../../src/protocol/documents/versions.js'
 import { DocumentReplica, exchange, START_MS } from '../model/document-replica.js'
 
 /** Two replicas that share a first change. */
@@ -197,11 +193,56 @@ test('concurrent changes: counts add up, the later value stays, an add beats a r
   t.false(showsConflict(a.object))
 })
 
-test('of concurrent types an object is shown before a set, and a set before a value', (t) => {
+const WRITES_OF_EACH_TYPE: readonly (readonly [Change, unknown])[] = [
+  [{ set: { field: { card: 'visa' } } }, { card: 'visa' }],
+  [{ replace: { field: {} } }, {}],
+  [{ increment: { field: { n: 1 } } }, { n: 1 }],
+  [{ add: { field: ['x'] } }, ['x']],
+  [{ set: { field: [1] } }, [1]],
+  [{ set: { field: 'cash' } }, 'cash'],
+  [{ set: { field: 7 } }, 7],
+  [{ set: { field: false } }, false],
+  [{ replace: { field: null } }, null],
+]
+
+test('of two concurrent values the later one stays, whatever their types', (t) => {
+  const kindOf = (json: unknown) => json?.constructor
+  for (const [earlier, first] of WRITES_OF_EACH_TYPE)
+    for (const [later, field] of WRITES_OF_EACH_TYPE) {
+      if (kindOf(first) === kindOf(field) && typeof field === 'object') continue
+      const { a, b, joined } = pair()
+      a.change(earlier)
+      b.change(later)
+      t.deepEqual(joined(), { field }, JSON.stringify([earlier, later]))
+    }
+})
+
+test('an object that has lost to a later value does not show again', (t) => {
+  const next = [{ set: { field: { n: 1 } } }, { increment: { field: { n: 1 } } }]
+  for (const change of next) {
+    const { a, b, joined } = pair()
+    a.change({ set: { field: { card: 'visa' } } })
+    b.change({ replace: { field: null } })
+    joined()
+    a.change(change)
+    t.deepEqual(a.json, { field: { n: 1 } })
+  }
+})
+
+test('increments count towards a concurrent number, and are hidden by any other value', (t) => {
   const { a, b, joined } = pair()
-  a.change({ set: { p: {} }, add: { q: [1] }, increment: { r: 1, s: 1 } })
-  b.change({ add: { p: [1] }, set: { q: 'text', r: 'text', s: 5 } })
-  t.deepEqual(joined(), { p: {}, q: [1], r: 'text', s: 6 })
+  b.change({ increment: { r: 1, s: 1 } })
+  a.change({ set: { r: 'text', s: 5 } })
+  t.deepEqual(joined(), { r: 'text', s: 6 })
+})
+
+test('in what 0.2.0 wrote an object is still shown before a set, and a set before a value', (t) => {
+  const { a, b, joined } = pair({}, { hasExtensions: false })
+  a.change({ set: { p: {} }, add: { q: [1] } })
+  b.change({ add: { p: [1] }, set: { q: 'text' } })
+  t.deepEqual(joined(), { p: {}, q: [1] })
+  a.write([{ change: { set: { other: 1 } } }], { hasExtensions: true })
+  t.deepEqual(joined(), { p: {}, q: [1], other: 1 })
 })
 
 test('a value from a slow clock is later than those that it replaced', (t) => {
@@ -377,13 +418,13 @@ test('a put beside a document stays a conflict, even if both are changed', (t) =
   t.true(showsConflict(a.object))
 })
 
-test('a change after a delete starts anew, and one at the same moment keeps the document', (t) => {
+test('a change after a delete starts anew, and one at the same moment adds only its own part', (t) => {
   const { a, b, joined } = pair({ increment: { old: 1 } })
   a.delete()
   a.change({ increment: { n: 1 } })
   t.deepEqual(a.json, { n: 1 })
   b.change({ increment: { n: 1 } })
-  t.deepEqual(joined(), { old: 1, n: 2 })
+  t.deepEqual(joined(), { n: 2 })
 })
 
 test('a change keeps the expiry unless it names one, and an expired document starts anew', (t) => {

@@ -25,7 +25,7 @@ test('stored versions show their JSON, alone and joined', (t) => {
 test('the same changes give the same bytes', (t) => {
   const frozen = versions.map(({ bytes }) => bytes)
   t.deepEqual(
-    goldenReplicas().map((replica) => hex(replica.versions[0]!.value)),
+    goldenReplicas(false).map((replica) => hex(replica.versions[0]!.value)),
     frozen,
   )
   t.deepEqual(

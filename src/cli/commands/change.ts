@@ -1,4 +1,9 @@
-import { DOCUMENTS_NEED_UPGRADE, isUnknownChange } from '../../common/document-upgrade.js'
+import {
+  DOCUMENTS_NEED_UPGRADE,
+  isUnknownChange,
+  needsUpgrade,
+  REPLACE_NEEDS_UPGRADE,
+} from '../../common/document-upgrade.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { decodeText, TextFileError } from '../../io/text-file.js'
@@ -20,6 +25,7 @@ export async function change({ settings, operands }: Invocation): Promise<number
   const error = errorBody(answer)
   if (error !== undefined && (isUnknownChange(error) || error.message === DOCUMENTS_NEED_UPGRADE))
     throw new Fault(DOCUMENTS_NEED_UPGRADE)
+  if (error !== undefined && needsUpgrade(error)) throw new Fault(REPLACE_NEEDS_UPGRADE)
   await reportWrite(answer, settings, `Changed ${shownKey(bucket, key)}.`)
   return 0
 }

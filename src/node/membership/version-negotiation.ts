@@ -18,6 +18,7 @@ import {
 import {
   highestCommon,
   type SupportedVersions,
+  WIRE_OF_DOCUMENT_REMOVALS,
   WIRE_OF_DOCUMENTS,
   WIRE_OF_EXPIRY,
 } from '../../wire/versions.js'
@@ -59,6 +60,10 @@ export class VersionNegotiation {
 
   get inUse(): VersionsInUse {
     return this.#inUse
+  }
+
+  get hasDocumentRemovals(): boolean {
+    return this.#inUse.wire >= WIRE_OF_DOCUMENT_REMOVALS
   }
 
   get hasDocuments(): boolean {

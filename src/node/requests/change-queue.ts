@@ -102,11 +102,15 @@ export abstract class ChangeQueue {
   }
 }
 
-/** How many of the first changes can share a write: they ask for the same quorum, and are no larger than one may be. */
+/**
+ * How many of the first changes can share a write: they ask for the same quorum, are no larger than one may be, and all
+ * or none of them replace the whole document.
+ */
 function shareable(waiting: readonly QueuedChange[]): number {
   let bytes = 0
-  const end = waiting.findIndex(({ write }, at) => {
+  const end = waiting.findIndex(({ write, order }, at) => {
     const first = waiting[0]!.write
+    if (!order.change.replaceAll !== !waiting[0]!.order.change.replaceAll) return true
     bytes += write.value.length
     const fits = at < limits.changesInWrite && bytes <= limits.changeBytes
     return at > 0 && !(fits && write.w === first.w && write.sloppy === first.sloppy)

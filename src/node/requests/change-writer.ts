@@ -9,6 +9,7 @@ import { DocumentWrite } from '../../protocol/documents/document-write.js'
 import { showsConflict } from '../../protocol/documents/versions.js'
 import { type DurableBy, type Failure, holdersOf, type Placement } from '../../protocol/effects.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
+import type { MembershipService } from '../membership/membership-service.js'
 import { ChangeQueue, type Ended, type QueuedChange } from './change-queue.js'
 import type { Conversations } from './conversations.js'
 import type { PrunableFingerprints } from './prunable-fingerprints.js'
@@ -20,7 +21,7 @@ interface ChangeWriterDeps {
   readonly membership: Membership
   readonly conversations: Conversations
   readonly documentOperations: number
-  readonly node: { readonly prunable: PrunableFingerprints }
+  readonly node: { readonly prunable: PrunableFingerprints; readonly membershipService: MembershipService }
 }
 
 /** What changes share with the coordinator's other requests. */
@@ -86,6 +87,7 @@ export class ChangeWriter extends ChangeQueue {
       ttlMs: bucket?.ttlMs,
       keptNames: documentOperations,
       prunable: node.prunable.at(nowMs),
+      hasExtensions: node.membershipService.versions.hasDocumentRemovals,
     })
   }
 }

@@ -11,11 +11,17 @@ import { quorumOf } from '../../protocol/coordinator/quorum.js'
 import { ReadMachine } from '../../protocol/coordinator/read.js'
 import { contextToReplace } from '../../protocol/coordinator/read-then-write.js'
 import type { CoordinatedWrite } from '../../protocol/coordinator/write.js'
+import { replacesFields } from '../../protocol/documents/change.js'
 import { encodeOrder } from '../../protocol/documents/order.js'
 import { visibleVersions } from '../../protocol/documents/versions.js'
 import type { Placement } from '../../protocol/effects.js'
 import { clampQuorum, propertiesOf } from '../../protocol/membership/membership.js'
-import { WIRE_OF_DOCUMENTS, WIRE_OF_EXPIRY, WIRE_OF_REPLACING } from '../../wire/versions.js'
+import {
+  WIRE_OF_DOCUMENT_REMOVALS,
+  WIRE_OF_DOCUMENTS,
+  WIRE_OF_EXPIRY,
+  WIRE_OF_REPLACING,
+} from '../../wire/versions.js'
 import type { StartupMembers } from '../membership/startup-members.js'
 import type { Counts } from '../metrics.js'
 import type { Replica } from '../replica/replica.js'
@@ -23,7 +29,15 @@ import type { DocumentRequest, Failure, Found, GetRequest, WriteRequest } from '
 import type { CoordinatedRead, ReadDone, WriteDone } from './coordinated.js'
 import { Forwarder, type ForwarderDeps } from './forwarder.js'
 import { ReadReplicaSelector } from './read-replica-selector.js'
-import { isOutOfRange, NO_DOCUMENTS, NO_EXPIRY, OVERLOADED, outOfRange, unreachable } from './refusals.js'
+import {
+  isOutOfRange,
+  NO_DOCUMENTS,
+  NO_EXPIRY,
+  NO_REPLACE,
+  OVERLOADED,
+  outOfRange,
+  unreachable,
+} from './refusals.js'
 import { WriteRunner, type WriteRunnerDeps } from './write-runner.js'
 
 export interface CoordinatorDeps extends ForwarderDeps, WriteRunnerDeps {
@@ -116,7 +130,9 @@ export class Coordinator {
   changeDocument(request: DocumentRequest, done: WriteDone): void {
     const { change, wallMs, expiryMs, maxValueBytes, ageMs, operation = NOTHING } = request
     const { membership } = this.#deps
-    if (!this.#deps.node.membershipService.versions.hasDocuments) return done(NO_DOCUMENTS)
+    const { versions } = this.#deps.node.membershipService
+    if (!versions.hasDocuments) return done(NO_DOCUMENTS)
+    if (replacesFields(change) && !versions.hasDocumentRemovals) return done(NO_REPLACE)
     const set = propertiesOf(membership, request.bucket)
     const rowKey = makeRowKey(request.bucket, request.key)
     const order = { change, operation, wallMs, expiryMs, maxValueBytes, ageMs }
@@ -278,6 +294,9 @@ export class Coordinator {
     if (write.expiryMs && !this.forwarder.allSpeak(placement.owners, WIRE_OF_EXPIRY)) return done(NO_EXPIRY)
     if (write.kind === 'change' && !this.forwarder.allSpeak(placement.owners, WIRE_OF_DOCUMENTS))
       return done(NO_DOCUMENTS)
+    const replaces = write.order !== undefined && replacesFields(write.order.change)
+    if (replaces && !this.forwarder.allSpeak(placement.owners, WIRE_OF_DOCUMENT_REMOVALS))
+      return done(NO_REPLACE)
     if (write.kind === 'replace' && !this.forwarder.allSpeak(placement.owners, WIRE_OF_REPLACING))
       return this.#replaceRead(write, done)
     const isMine = placement.owners.includes(this.#deps.membership.self)

@@ -1,6 +1,6 @@
 /** Failures of requests that were refused before they began. */
 
-import { DOCUMENTS_NEED_UPGRADE } from '../../common/document-upgrade.js'
+import { DOCUMENTS_NEED_UPGRADE, REPLACE_NEEDS_UPGRADE } from '../../common/document-upgrade.js'
 import { resolveQuorum } from '../../protocol/coordinator/quorum.js'
 import type { Failure, QuorumChoice } from '../requests.js'
 
@@ -55,3 +55,5 @@ export const NO_DOCUMENTS: Failure = {
   code: 'BAD_PARAM',
   message: DOCUMENTS_NEED_UPGRADE,
 }
+
+export const NO_REPLACE: Failure = { ...NO_DOCUMENTS, message: REPLACE_NEEDS_UPGRADE }

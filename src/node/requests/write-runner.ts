@@ -178,7 +178,8 @@ export class WriteRunner {
     const majority = quorum(placement.owners.length)
     const r = findsContext ? majority : Math.min(needed, majority)
     const newest = resolvesNewest(this.#deps.membership, rowKey)
-    return { r, readChoice: r === majority ? 'quorum' : r, newest }
+    const keepsRemains = this.#deps.node.membershipService.versions.hasDocumentRemovals
+    return { r, readChoice: r === majority ? 'quorum' : r, newest, keepsRemains }
   }
 
   get #durableBy(): DurableBy {

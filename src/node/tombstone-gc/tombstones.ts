@@ -9,16 +9,10 @@
 
 import { limits } from '../../common/limits.js'
 import { isBytes } from '../../common/realms.js'
-import {
-  clockActors,
-  isLiveRow,
-  liveCount,
-  rowObject,
-  siblingCount,
-  unusedEntries,
-} from '../../kernel/index.js'
+import { clockActors, isLiveRow, rowObject, siblingCount, unusedEntries } from '../../kernel/index.js'
 import { type Scanned, startOfRange } from '../../protocol/anti-entropy/trees.js'
 import { isAtomicRowKey } from '../../protocol/atomic/key-space.js'
+import { isDeleted } from '../../protocol/documents/versions.js'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 import { keyText } from '../storage/format.js'
 import type { OpenReport, RowRead, StorageGuard } from '../storage/index.js'
@@ -120,7 +114,7 @@ export class Tombstones {
 
   /** Why this object is a candidate for GC; undefined if it is not. */
   kindOf(object: Uint8Array): 'tombstone' | 'prunable' | undefined {
-    if (liveCount(object) === 0) return 'tombstone'
+    if (isDeleted(object)) return 'tombstone'
     return unusedEntries(object) > this.#unusedEntries ? 'prunable' : undefined
   }
 
@@ -256,7 +250,7 @@ export class Tombstones {
 
   /** A candidate is listed if the table is below `share` of its limits. Pruning would take an atomic key's promise. */
   #saw(rowKey: Uint8Array, row: Uint8Array | undefined, share = 1): void {
-    const isLive = row !== undefined && isLiveRow(row)
+    const isLive = row !== undefined && !isDeleted(rowObject(row))
     if (row === undefined || (isLive && (!this.#needsPruning(row) || isAtomicRowKey(rowKey)))) {
       if (this.#found.size > 0) this.#forget(keyText(rowKey))
     } else if (this.#hasCapacity(share)) {

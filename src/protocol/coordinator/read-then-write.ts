@@ -5,17 +5,23 @@
 import type { Failure } from '../../common/errors.js'
 import {
   coversContext,
+  decodeClock,
   decodeObject,
+  entryContains,
+  fingerprintBytes,
   liveCount,
   liveCovered,
   readContext,
   type Sibling,
   touchObject,
-  visibleObject,
   withoutExpired,
   writtenContext,
   writtenContextBound,
 } from '../../kernel/index.js'
+import { hasRemains, isDocument } from '../documents/origins.js'
+import { withSharedExpiry } from '../documents/shared-expiry.js'
+import { TombstoneWrite } from '../documents/tombstone.js'
+import { visibleVersions } from '../documents/versions.js'
 import type { Effect, Input, Placement, StateMachine, WriteFields } from '../effects.js'
 import type { QuorumChoice } from './quorum.js'
 import { type Found, ReadMachine } from './read.js'
@@ -30,6 +36,8 @@ export interface FirstRead {
   readonly readChoice?: QuorumChoice
   /** The bucket has `resolve: newest`. */
   readonly newest?: boolean
+  /** All members read what a tombstone carries for a document (documents/tombstone.ts). */
+  readonly keepsRemains?: boolean
   /** As in `ReadRequest`. */
   readonly skipped?: readonly string[]
   readonly lateAfterMs?: number
@@ -155,10 +163,20 @@ export class DeleteMachine extends ReadThenWriteMachine {
   protected override task(object: Uint8Array | undefined): WriteTask | undefined {
     const { write } = this
     const { context } = write
-    if (object === undefined) return context === undefined ? undefined : { kind: 'write', write, context }
+    if (object === undefined) return context === undefined ? undefined : this.#tombstone(context, [])
     const removes = context === undefined ? liveCount(object) > 0 : this.#removes(object, context)
-    if (!removes) return { kind: 'keep', object }
-    return { kind: 'write', write, context: context ?? readContext(object) }
+    // A retry must not remove what a concurrent change has added to a document.
+    const attempt = attemptIn(object, write.operation)
+    if (!removes || (attempt !== undefined && hasRemains(attempt))) return { kind: 'keep', object }
+    const { siblings } = decodeObject(object)
+    const removed = context === undefined ? siblings : coveredBy(context, siblings)
+    return this.#tombstone(context ?? readContext(object), removed)
+  }
+
+  #tombstone(context: Uint8Array, removed: readonly Sibling[]): WriteTask {
+    const asked = { write: this.write, context }
+    const deriver = this.firstRead.keepsRemains ? new TombstoneWrite(asked, removed) : undefined
+    return { kind: 'write', write: deriver === undefined ? this.write : { ...this.write, deriver }, context }
   }
 
   /**
@@ -168,6 +186,12 @@ export class DeleteMachine extends ReadThenWriteMachine {
   #removes(object: Uint8Array, context: Uint8Array): boolean {
     return liveCovered(object, context) > 0 || coversContext(object, context) !== 1
   }
+}
+
+function coveredBy(context: Uint8Array, siblings: readonly Sibling[]): Sibling[] {
+  const clock = decodeClock(context.subarray(fingerprintBytes(context)))
+  const entryOf = (actor: Uint8Array) => clock.find((entry) => Buffer.compare(entry.actor, actor) === 0)
+  return siblings.filter(({ dot }) => entryContains(entryOf(dot.actor), dot.counter))
 }
 
 /**
@@ -231,13 +255,21 @@ export class MakeRoomMachine extends ReadThenWriteMachine {
  *
  * It mints no dot, so it makes no sibling and cannot outlive a delete. The read is needed because this replica may
  * lack the version that the client means. An expiry that is late enough already is replicated too, since only one node
- * may have it.
+ * may have it. Only for a document it also writes a record, which concurrent changes do not replace.
  */
 export class TouchMachine extends ReadThenWriteMachine {
   protected override task(object: Uint8Array | undefined): WriteTask | undefined {
-    const { newest = false } = this.firstRead
+    const { newest = false, keepsRemains = false } = this.firstRead
     const { wallMs, expiryMs = 0 } = this.write
-    if (object === undefined || liveCount(visibleObject(object, wallMs, newest)) === 0) return undefined
-    return { kind: 'keep', object: touchObject(object, wallMs, expiryMs) }
+    if (object === undefined) return undefined
+    const visible = visibleVersions(object, wallMs, newest)
+    if (liveCount(visible) === 0) return undefined
+    const touched = touchObject(withSharedExpiry(object), wallMs, expiryMs)
+    const expires = (sibling: Sibling) => sibling.expiryMs !== undefined && isDocument(sibling)
+    if (!keepsRemains || !decodeObject(visible).siblings.some(expires))
+      return { kind: 'keep', object: touched }
+    const write = { ...this.write, tombstone: true }
+    const deriver = new TombstoneWrite({ write, context: NOTHING }, [])
+    return { kind: 'write', write: { ...write, deriver }, context: NOTHING, base: touched }
   }
 }

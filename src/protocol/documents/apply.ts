@@ -7,42 +7,62 @@ import {
   type Cut,
   type Document,
   latestOf,
+  NEVER_MS,
   pathTo,
   ROOT_PATH,
   termOf,
   updated,
 } from './document.js'
-import { byDot, CELL, type Cell, EMPTY_FIELD, type Field, fieldOf, NO_FIELDS, newCell } from './fields.js'
-import { arrayOf, asMember, elementsOf, memberText, nameText, textOf } from './json-text.js'
+import { isFloat } from './exact-numbers.js'
+import {
+  byDot,
+  CELL,
+  type Cell,
+  EMPTY_FIELD,
+  type Field,
+  fieldOf,
+  isMarker,
+  NO_FIELDS,
+  newCell,
+} from './fields.js'
+import { arrayOf, asMember, elementsOf, memberText, nameText, parsed, textOf } from './json-text.js'
 import { withName } from './names.js'
-import { type FieldType, latestValue, numberIn, typeOf } from './show.js'
-import { cutsOf } from './totals.js'
+import { type FieldType, latestValue, numberIn, showArray, typeOf } from './show.js'
+import { cutsOf, isCount } from './totals.js'
+import { addedSince, mergedArray } from './update.js'
 
 export interface Attempt {
   readonly change: Change
   /** From `nameOf`, if the client named the change. */
   readonly name: Uint8Array | undefined
   readonly wallMs: number
+  /** Objects and sets get stamps. False while a member runs 0.2.0, which would show another type than the rest. */
+  readonly stampsMarkers?: boolean
 }
 
 /**
  * The document after the next change of `term` (see `beginWrite`). Throws RotundaError WRONG_TYPE if an operator does not
  * fit what is shown in a field. The given document stays as it is.
  */
-export function applyChange(document: Document, term: number, { change, name, wallMs }: Attempt): Document {
+export function applyChange(document: Document, term: number, attempt: Attempt): Document {
+  const { change, name, wallMs } = attempt
   const { writer } = termOf(document, term)!
   const dot = { term, number: latestOf(document, writer) + 1 }
-  const edit = new Edit(document, dot, wallMs)
-  const { set, increment, remove, add } = change
+  const edit = new Edit(document, dot, attempt)
+  const { replaceAll, update, replace, set, increment, remove, add } = change
   let { root } = document
+  if (replaceAll !== undefined) root = edit.replaceAll(root, replaceAll, ROOT_PATH)
+  if (update !== undefined) root = edit.update(root, update.from, update.to, ROOT_PATH)
+  if (replace !== undefined) root = edit.replace(root, replace, ROOT_PATH)
   if (set !== undefined) root = edit.set(root, set, ROOT_PATH)
   if (increment !== undefined)
-    root = edit.each('increment', root, increment, (field, amount) => edit.increment(field, amount))
+    root = edit.each('increment', root, increment, (field, amount) => edit.increment(field, Number(amount)))
   if (remove !== undefined)
     root = edit.each('remove', root, remove, (field, members) => edit.remove(field, members))
   if (add !== undefined) root = edit.each('add', root, add, (field, members) => edit.add(field, members))
   const changed = {
     ...document,
+    begunMs: Math.min(document.begunMs, Math.floor(wallMs)),
     unswept: document.unswept + 1,
     terms: updated(document.terms, term, { seen: dot.number }),
     cuts: [...document.cuts, ...edit.cuts].slice(-limits.documentCuts),
@@ -53,35 +73,121 @@ export function applyChange(document: Document, term: number, { change, name, wa
 
 type Operator = 'increment' | 'add' | 'remove'
 
-const MAX_STAMP = 2 ** 48 - 1
-
 class Edit {
   readonly cuts: Cut[] = []
   readonly #document: Document
   readonly #dot: ChangeDot
   readonly #wallMs: number
+  readonly #stampsMarkers: boolean
   /** The names that lead to the field at hand, for errors. */
   readonly #names: string[] = []
 
-  constructor(document: Document, dot: ChangeDot, wallMs: number) {
+  constructor(document: Document, dot: ChangeDot, { wallMs, stampsMarkers = true }: Attempt) {
     this.#document = document
     this.#dot = dot
     this.#wallMs = Math.floor(wallMs)
+    this.#stampsMarkers = stampsMarkers
   }
 
   /** RFC 7396, section 2. */
-  set(field: Field, patch: JsonObject, path: number): Field {
-    this.#noteCuts({ ...field, fields: NO_FIELDS }, path)
-    const edits = Object.keys(patch).map((name) => {
-      const [text, value] = [nameText(name), patch[name]!]
-      const [inner, innerPath] = [field.fields.get(text), pathTo(path, text)]
-      if (isObject(value))
-        return [text, this.#marked(this.set(inner, value, innerPath), CELL.OBJECT)] as const
-      this.#noteCuts(inner, innerPath)
-      return [text, value === null ? EMPTY_FIELD : this.#value(inner, value)] as const
+  set(object: Field, patch: JsonObject, path: number): Field {
+    return this.#withFields(object, Object.keys(patch), path, (name, field, innerPath) => {
+      const value = patch[name]!
+      if (!isObject(value)) return this.#replaced(field, value ?? undefined, innerPath)
+      return this.set(this.#asObject(field, innerPath, onlyRemoves(value)), value, innerPath)
     })
-    const cells = field.cells.filter(({ kind }) => kind === CELL.OBJECT)
-    return { cells, members: NO_FIELDS, fields: field.fields.with(edits) }
+  }
+
+  /** Replaces the fields that `values` names. */
+  replace(object: Field, values: JsonObject, path: number): Field {
+    return this.#withFields(object, Object.keys(values), path, (name, field, innerPath) =>
+      this.#replaced(field, values[name], innerPath),
+    )
+  }
+
+  /** Also removes all other fields. */
+  replaceAll(object: Field, values: JsonObject, path: number): Field {
+    const names = new Set(Object.keys(values).map(nameText))
+    const kept = object.fields.entries().filter(([text, field]) => {
+      if (!names.has(text)) this.#noteCuts(field, pathTo(path, text))
+      return names.has(text)
+    })
+    return this.replace({ ...object, fields: NO_FIELDS.with(kept) }, values, path)
+  }
+
+  /** Writes only what differs between `from` and `to`; see update.ts. */
+  update(object: Field, from: JsonObject, to: JsonObject, path: number): Field {
+    const names = [...new Set([...Object.keys(from), ...Object.keys(to)])]
+    return this.#withFields(object, names, path, (name, field, innerPath) => {
+      const [read, made] = [from, to].map((side) => (Object.hasOwn(side, name) ? side[name] : undefined))
+      const isSame = read !== undefined && made !== undefined && memberText(read) === memberText(made)
+      return isSame ? field : this.#updated(field, read, made, innerPath)
+    })
+  }
+
+  /** Undefined stands for a missing field. */
+  #updated(field: Field, read: Json | undefined, made: Json | undefined, path: number): Field {
+    const type = typeOf(field)
+    const [before, after] = [read ?? made, made === undefined ? read : made]
+    if (isObject(after) && (type === 'object' || type === 'missing')) {
+      const [from, to] = [isObject(read) ? read : {}, isObject(made) ? made : {}]
+      const object = this.update(this.#asObject(field, path, made === undefined), from, to, path)
+      return made === undefined && object.fields.isEmpty ? EMPTY_FIELD : object
+    }
+    if (Array.isArray(before) && Array.isArray(after) && (type === 'array' || type === 'missing')) {
+      const [from, to] = [Array.isArray(read) ? read : [], Array.isArray(made) ? made : []]
+      const merged = mergedArray(textOf(from), textOf(to), showArray(field))
+      if (made === undefined && merged === '[]') return this.#replaced(field, undefined, path)
+      return this.#asSet(field, from, to, merged) ?? this.#replaced(field, parsed(merged), path)
+    }
+    if (typeof before === 'number' && typeof after === 'number' && type === 'number') {
+      const added = addedSince(Number(read ?? 0), field)
+      if (added !== 0) return this.#replaced(field, Number(made ?? 0) + added, path)
+    }
+    return this.#replaced(field, made, path)
+  }
+
+  /** Members that are added and removed merge with concurrent ones. Undefined if that cannot give the array `wanted`. */
+  #asSet(field: Field, from: readonly Json[], to: readonly Json[], wanted: string): Field | undefined {
+    const lacking = (members: readonly Json[], others: readonly Json[]) => {
+      const known = new Set(others.map(memberText))
+      return members.filter((member) => !known.has(memberText(member)))
+    }
+    const [gone, added] = [lacking(from, to), lacking(to, from)]
+    const left = this.remove(field, gone)
+    const set = added.length === 0 ? left : this.add(left, added)
+    const canonical = (array: string) => arrayOf(elementsOf(array).map(asMember))
+    return canonical(showArray(set)) === canonical(wanted) ? set : undefined
+  }
+
+  #withFields(
+    object: Field,
+    names: readonly string[],
+    path: number,
+    edit: (name: string, field: Field, path: number) => Field,
+  ): Field {
+    const edits = names.map((name) => {
+      const text = nameText(name)
+      return [text, edit(name, object.fields.get(text), pathTo(path, text))] as const
+    })
+    return { ...object, fields: object.fields.with(edits) }
+  }
+
+  /** The field with exactly this value. Undefined removes it. */
+  #replaced(field: Field, value: Json | undefined, path: number): Field {
+    if (isObject(value)) return this.replaceAll(this.#asObject(field, path, false), value, path)
+    this.#noteCuts(field, path)
+    if (value === undefined) return EMPTY_FIELD
+    return fieldOf(newCell(CELL.VALUE, this.#dot, this.#stampAbove(field), textOf(value)))
+  }
+
+  /** The field as an object and nothing else. It keeps its fields only if they are shown. */
+  #asObject(field: Field, path: number, isRemoval: boolean): Field {
+    const isShown = typeOf(field) === 'object'
+    this.#noteCuts(isShown ? { ...field, fields: NO_FIELDS } : field, path)
+    const { cells } = this.#marked(field, CELL.OBJECT, isRemoval && isShown)
+    const fields = isShown ? field.fields : NO_FIELDS
+    return { cells: cells.filter(({ kind }) => kind === CELL.OBJECT), members: NO_FIELDS, fields }
   }
 
   /** This writer's own later totals all build on this removal, so they need no cut. */
@@ -94,12 +200,11 @@ class Edit {
     }
   }
 
-  /** A node with a slow clock must not stamp a value as older than those that it replaces. */
-  #value({ cells }: Field, value: Json): Field {
+  /** A node with a slow clock must not stamp a cell as older than those that it replaces. */
+  #stampAbove({ cells }: Field, renewed?: Cell['kind']): number {
     const above = (stamp: number, cell: Cell) =>
-      cell.kind === CELL.VALUE ? Math.max(stamp, cell.amount + 1) : stamp
-    const stamp = Math.min(cells.reduce(above, this.#wallMs), MAX_STAMP)
-    return fieldOf(newCell(CELL.VALUE, this.#dot, stamp, textOf(value)))
+      isCount(cell) ? stamp : Math.max(stamp, cell.amount + Number(cell.kind !== renewed))
+    return Math.min(cells.reduce(above, this.#wallMs), NEVER_MS)
   }
 
   /** Follows the mirror down to its leaves. Missing objects on the way are created, except by `remove`. */
@@ -119,9 +224,12 @@ class Edit {
       if (!isAbsent && type !== needed)
         throw this.#wrongType(`is ${TYPE_NAMES[type]}, and ${operator} needs ${TYPE_NAMES[needed]} there`)
       if (!isAbsent || operator !== 'remove') {
-        field = isObject(argument)
-          ? this.each(operator, this.#marked(field, CELL.OBJECT), argument as Mirror<Leaf>, atLeaf)
-          : atLeaf(field, argument as Leaf)
+        // What a null hides must not show again.
+        if (type === 'null') field = fieldOf(...field.cells.filter((cell) => !isMarker(cell)))
+        if (isObject(argument)) {
+          const marked = this.#marked(field, CELL.OBJECT, operator === 'remove')
+          field = this.each(operator, marked, argument as Mirror<Leaf>, atLeaf)
+        } else field = atLeaf(field, argument as Leaf)
       }
       this.#names.pop()
       return [text, field] as const
@@ -130,6 +238,9 @@ class Edit {
   }
 
   increment(field: Field, amount: number): Field {
+    const value = latestValue(field)?.text ?? 'null'
+    if (value !== 'null' && !isFloat(value))
+      throw this.#wrongType('has more digits than a 64-bit float holds, and increment would round it')
     if (!(Math.abs(numberIn(field) + amount) <= Number.MAX_SAFE_INTEGER))
       throw this.#wrongType('would pass 2^53, beyond which numbers are not exact')
     return withCell(field, newCell(CELL.INCREMENT, this.#dot, amount))
@@ -149,13 +260,21 @@ class Edit {
   }
 
   #withMembers(field: Field, members: readonly string[], state: Field): Field {
-    const array = latestValue(field)?.text.startsWith('[') ? field : this.#marked(field, CELL.PRESENT)
+    const isRemoval = state === EMPTY_FIELD
+    const needsNoMarker = latestValue(field)?.text.startsWith('[') && (isRemoval || !this.#stampsMarkers)
+    const array = needsNoMarker ? field : this.#marked(field, CELL.PRESENT, isRemoval)
     return { ...array, members: field.members.with(members.map((member) => [member, state])) }
   }
 
-  /** Keeps an object or a set in the document when its last field or member goes. */
-  #marked(field: Field, kind: Cell['kind']): Field {
-    return field.cells.some((cell) => cell.kind === kind) ? field : withCell(field, newCell(kind, this.#dot))
+  /**
+   * A marker keeps an object or a set in the document when its last field or member goes, and its stamp decides against
+   * concurrent values. A removal leaves it as it is, so that it adds nothing to a document that is deleted meanwhile.
+   */
+  #marked(field: Field, kind: Cell['kind'], isRemoval: boolean): Field {
+    const others = field.cells.filter((cell) => cell.kind !== kind)
+    if (others.length < field.cells.length && (isRemoval || !this.#stampsMarkers)) return field
+    const stamp = this.#stampsMarkers ? this.#stampAbove(field, kind) : 0
+    return withCell({ ...field, cells: others }, newCell(kind, this.#dot, stamp))
   }
 
   #wrongType(fault: string): RotundaError {
@@ -164,6 +283,14 @@ class Edit {
       `The field ${fieldName(this.#names)} ${fault}; nothing was written.`,
     )
   }
+}
+
+/** True if the merge patch has fields, and sets none of them. */
+function onlyRemoves(patch: JsonObject): boolean {
+  const values = Object.values(patch)
+  return (
+    values.length > 0 && values.every((value) => value === null || (isObject(value) && onlyRemoves(value)))
+  )
 }
 
 const TYPE_NAMES: Readonly<Record<Exclude<FieldType, 'missing' | 'null'>, string>> = {
@@ -178,10 +305,10 @@ const TYPE_NAMES: Readonly<Record<Exclude<FieldType, 'missing' | 'null'>, string
 const parsedArrays = new WeakMap<Cell, readonly { element: string; member: string }[]>()
 
 function withoutMembers(array: Cell, gone: ReadonlySet<string>): Cell {
-  const parsed =
+  const elements =
     parsedArrays.get(array) ??
     elementsOf(array.text).map((element) => ({ element, member: asMember(element) }))
-  const left = parsed.filter(({ member }) => !gone.has(member))
+  const left = elements.filter(({ member }) => !gone.has(member))
   const cell = { ...array, text: arrayOf(left.map(({ element }) => element)) }
   parsedArrays.set(cell, left)
   return cell

@@ -1,8 +1,9 @@
 /** A change of a document as clients send it, and its check against the limits. */
 import { RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
+import { ExactNumber, isFloat, stringifyExact } from './exact-numbers.js'
 
-export type Json = null | boolean | number | string | readonly Json[] | JsonObject
+export type Json = null | boolean | number | bigint | ExactNumber | string | readonly Json[] | JsonObject
 
 export interface JsonObject {
   readonly [field: string]: Json
@@ -15,15 +16,26 @@ export interface Mirror<Leaf> {
 
 /** The operators are applied in this order. */
 export interface Change {
+  /** The whole document. Like a put, it replaces any value, and does not keep the expiry. */
+  readonly replaceAll?: JsonObject
+  /** What a client has read, and what it has made of that. Fields that are equal in both may be left out. */
+  readonly update?: { readonly from: JsonObject; readonly to: JsonObject }
+  /** Each of these fields of the document becomes exactly its value. */
+  readonly replace?: JsonObject
   /** A JSON merge patch (RFC 7396). */
   readonly set?: JsonObject
-  readonly increment?: Mirror<number>
+  readonly increment?: Mirror<number | ExactNumber>
   readonly remove?: Mirror<readonly Json[]>
   readonly add?: Mirror<readonly Json[]>
 }
 
-const OPERATORS = ['set', 'increment', 'remove', 'add'] as const
+export const OPERATORS = ['replaceAll', 'update', 'replace', 'set', 'increment', 'remove', 'add'] as const
 type Operator = (typeof OPERATORS)[number]
+
+/** True if the change has an operator that 0.2.0 does not know. */
+export function replacesFields({ replaceAll, update, replace }: Change): boolean {
+  return (replaceAll ?? update ?? replace) !== undefined
+}
 
 /**
  * Checks parsed JSON, and returns it as a change. A bare merge patch is `{ set: patch }`. Throws RotundaError: BAD_PARAM
@@ -37,9 +49,12 @@ export function checkChange(json: unknown): Change {
     const operator = OPERATORS.find((known) => known === name)
     if (operator === undefined) throw malformed(`A change takes ${OPERATOR_NAMES}, not ${fieldName([name])}`)
     if (!isObject(argument)) throw malformed(`${operator} takes an object that mirrors the document`)
-    check.mirror(operator, argument)
+    if (operator !== 'update') check.mirror(operator, argument)
+    else if (Object.keys(argument).length === 2 && isObject(argument.from) && isObject(argument.to))
+      for (const side of [argument.from, argument.to]) check.mirror(operator, side)
+    else throw malformed('update takes the objects from and to')
   }
-  const gotBytes = Buffer.byteLength(JSON.stringify(json))
+  const gotBytes = Buffer.byteLength(stringifyExact(json))
   if (gotBytes > limits.changeBytes)
     throw tooLarge(`A change has at most ${limits.changeBytes} bytes`, {
       limitBytes: limits.changeBytes,
@@ -48,7 +63,7 @@ export function checkChange(json: unknown): Change {
   return json
 }
 
-const OPERATOR_NAMES = 'set, increment, add or remove'
+export const OPERATOR_NAMES = 'set, increment, add, remove, replace, replaceAll or update'
 
 class ChangeCheck {
   readonly #path: string[] = []
@@ -57,26 +72,30 @@ class ChangeCheck {
   mirror(operator: Operator, object: Record<string, unknown>): void {
     this.#each(object, (value) => {
       if (isObject(value)) this.mirror(operator, value)
-      else if (operator === 'set') this.#json(value)
       else if (operator === 'increment') this.#amount(value)
+      else if (operator !== 'add' && operator !== 'remove') this.#json(value)
       else if (Array.isArray(value)) this.#json(value)
       else throw malformed(`${operator} takes an array of members for ${fieldName(this.#path)}`)
     })
   }
 
   #amount(value: unknown): void {
-    if (typeof value !== 'number' || !(Math.abs(value) <= Number.MAX_SAFE_INTEGER))
+    const isNumber = typeof value === 'number' || value instanceof ExactNumber
+    if (!isNumber || !(Math.abs(Number(value)) <= Number.MAX_SAFE_INTEGER))
       throw malformed(`increment takes a number between -2^53 and 2^53 for ${fieldName(this.#path)}`)
+    if (value instanceof ExactNumber && !isFloat(value.text))
+      throw malformed(`The amount for ${fieldName(this.#path)} has more digits than a 64-bit float holds`)
   }
 
-  /** MessagePack also has bytes and numbers that are not finite. */
+  /** MessagePack also has bytes, whole numbers of 64 bits, and numbers that are not finite. */
   #json(value: unknown): void {
     if (Array.isArray(value) || isObject(value)) this.#each(value, (inner) => this.#json(inner))
     else if (
       value !== null &&
       typeof value !== 'string' &&
       typeof value !== 'boolean' &&
-      !Number.isFinite(value)
+      typeof value !== 'bigint' &&
+      !Number.isFinite(value instanceof ExactNumber ? Number(value) : value)
     )
       throw malformed(`The value of ${fieldName(this.#path)} is not JSON`)
   }

@@ -7,7 +7,6 @@ import { limits } from '../../common/limits.js'
 import {
   CODES,
   clockOf,
-  decodeAttributes,
   decodeObject,
   highestCounter,
   KernelError,
@@ -17,21 +16,23 @@ import {
 import type { DerivedWrite, Deriver } from '../effects.js'
 import { applyChange } from './apply.js'
 import { tooLarge } from './change.js'
-import { type Document, EMPTY_DOCUMENT, hashOf } from './document.js'
+import { type Document, EMPTY_DOCUMENT, hashOf, markOf, NEVER_MS } from './document.js'
 import { type Encoded, encodeDocument } from './format.js'
 import { fieldsOfPut, isJsonObject } from './json-text.js'
 import { hasNameBefore, knowsName, mayHaveForgotten, nameOf, withoutOldNames } from './names.js'
 import type { ChangeOrder } from './order.js'
-import { beginWrite } from './terms.js'
-import { withTotals } from './totals.js'
 import {
-  documentAttributes,
+  documentsAmong,
+  documentToRemove,
+  hasRemains,
   isDocument,
-  joinVersions,
-  lastExpiryMs,
-  newestOf,
-  versionsWith,
-} from './versions.js'
+  mayBeJsonObject,
+  putOf,
+} from './origins.js'
+import { beginWrite } from './terms.js'
+import { isTouch } from './tombstone.js'
+import { withTotals } from './totals.js'
+import { documentAttributes, lastExpiryMs, newestOf } from './versions.js'
 
 export interface DocumentRules {
   /** The hash of this node's id. As a fallback it has another. */
@@ -44,6 +45,8 @@ export interface DocumentRules {
   /** How many names the document remembers. */
   readonly keptNames: number
   readonly prunable: Prunable | undefined
+  /** All members read the extensions of the format: stamps of objects and sets, and how a document began. */
+  readonly hasExtensions: boolean
 }
 
 /** Changes between two sweeps of old increments into totals. A sweep reads every counter with recent increments. */
@@ -57,6 +60,8 @@ interface Base {
   readonly document: Document
   /** The siblings that it was made of. */
   readonly versions: readonly Sibling[]
+  /** The key is missing, or all is replaced. So the expiry and the meta of `versions` are not kept. */
+  readonly isNew: boolean
 }
 
 export class DocumentWrite implements Deriver {
@@ -94,9 +99,14 @@ export class DocumentWrite implements Deriver {
     const { node, nowMs, newest, prunable } = this.#rules
     const { clock, siblings } = object.length === 0 ? { clock: NOTHING, siblings: [] } : decodeObject(object)
     const live = liveIn(siblings, nowMs, newest)
-    const base = baseOf(live)
+    const tombstones = siblings.filter(({ tombstone }) => tombstone)
+    // The queue lets `replaceAll` share a write only with others of its kind.
+    const isWhole = orders.some(({ change }) => change.replaceAll !== undefined)
+    const base = isWhole
+      ? { document: documentToRemove(siblings), versions: live, isNew: true }
+      : baseOf(live, tombstones, newest)
     const counter = highestCounter(clock, actor)
-    const [lastMark, mark] = [markOf(actor, counter), markOf(actor, counter + 1)]
+    const [lastMark, mark] = [markOf({ actor, counter }), markOf({ actor, counter: counter + 1 })]
     const begun = beginWrite(base.document, { node, lastMark, mark, isInformed: this.isInformed })
     const late = orders.filter((order) => isTooLate(order, base, siblings, this.#rules.keptNames))
     const timely = late.length === 0 ? orders : orders.filter((order) => !late.includes(order))
@@ -104,9 +114,12 @@ export class DocumentWrite implements Deriver {
     if (applied.some(({ maxValueBytes }) => encoded.value.length > maxValueBytes))
       ({ applied, encoded } = this.#apply(timely, begun, true))
     for (const order of late) this.refusals.set(order, REPEAT_TOO_LATE)
-    this.expiryMs = this.#expiryAfter(applied, base.versions)
+    this.expiryMs = this.#expiryAfter(applied, base.isNew && applied.length > 0 ? [] : base.versions)
     if (applied.length === 0) return this.refusals.size < orders.length ? CODES.ALREADY : CODES.BAD_WRITE
     const beside = newest ? [] : live.filter((sibling) => !base.versions.includes(sibling))
+    // Another document beside this one still needs the remains.
+    if (beside.some(isDocument)) beside.push(...tombstones.filter(hasRemains))
+    if (!this.isInformed && !isWhole) beside.push(...firstExpired(siblings, nowMs))
     const replaced = siblings.filter((sibling) => !beside.includes(sibling))
     return {
       context: beside.length === 0 ? clock : clockOf(replaced.map(({ dot }) => dot)),
@@ -118,7 +131,7 @@ export class DocumentWrite implements Deriver {
         // With a name the kernel would take this version for a copy of another attempt, and drop its other changes.
         operation: NOTHING,
         operationIsClients: false,
-        attributes: documentAttributes(newestOf(base.versions)),
+        attributes: documentAttributes(base.isNew ? undefined : newestOf(base.versions)),
         value: encoded.value,
         prunable,
       },
@@ -134,13 +147,14 @@ export class DocumentWrite implements Deriver {
     const applied: ChangeOrder[] = []
     let { document } = begun
     let encoded: Encoded | undefined
+    const stampsMarkers = this.#rules.hasExtensions
     this.refusals.clear()
     for (const order of orders) {
       const { change, operation, wallMs } = order
       const name = operation.length === 0 ? undefined : nameOf(operation)
       if (name !== undefined && knowsName(document, name)) continue
       try {
-        const changed = applyChange(document, begun.term, { change, name, wallMs })
+        const changed = applyChange(document, begun.term, { change, name, wallMs, stampsMarkers })
         if (isNearLimit) encoded = this.#encodeWithin(order.maxValueBytes, changed, document)
         document = changed
         applied.push(order)
@@ -152,8 +166,11 @@ export class DocumentWrite implements Deriver {
   }
 
   #encode(changed: Document, buffer?: Buffer): Encoded {
-    const { keptNames } = this.#rules
-    const document = withoutOldNames(changed, keptNames)
+    const { keptNames, hasExtensions } = this.#rules
+    const document = withoutOldNames(
+      hasExtensions ? changed : { ...changed, begunMs: 0, puts: [] },
+      keptNames,
+    )
     const { writers, terms, names } = document
     const limit = limits.documentEntries
     if (Math.max(writers.length, terms.length, names.length) > limit)
@@ -177,40 +194,52 @@ export class DocumentWrite implements Deriver {
 
   #expiryAfter(applied: readonly ChangeOrder[], versions: readonly Sibling[]): number {
     const { ttlMs, nowMs } = this.#rules
-    const named = applied.findLast(({ expiryMs }) => expiryMs !== undefined)?.expiryMs
+    const named = applied.findLast(
+      ({ expiryMs, change }) => expiryMs !== undefined || change.replaceAll,
+    )?.expiryMs
     if (named !== undefined) return named
     if (versions.length > 0) return lastExpiryMs(versions) ?? 0
     return ttlMs === undefined ? 0 : nowMs + ttlMs
   }
 }
 
-/** The values that readers are shown, and with `newest` also the older ones behind the newest. */
+/** The values that have not expired. With `newest`, one that was written last and has expired takes the others along. */
 function liveIn(siblings: readonly Sibling[], nowMs: number, newest: boolean): readonly Sibling[] {
   const values = siblings.filter(({ tombstone }) => !tombstone)
   const live = values.filter(({ expiryMs }) => expiryMs === undefined || expiryMs > nowMs)
-  const last = newest ? newestOf(values) : undefined
-  if (last === undefined) return live
-  if (!live.includes(last)) return []
-  return isDocument(last) ? versionsWith(last, live) : [last]
+  return newest && !live.includes(newestOf(values)!) ? [] : live
+}
+
+/**
+ * A coordinator that has read no majority may have missed a touch, so it does not replace what has expired here. Of what it
+ * has written itself since then, the others know nothing. One version is therefore enough, and they cannot pile up.
+ */
+function firstExpired(siblings: readonly Sibling[], nowMs: number): Sibling[] {
+  const expired = siblings.filter(({ tombstone, expiryMs = NEVER_MS }) => !tombstone && expiryMs <= nowMs)
+  return expired.sort((a, b) => a.wallMs - b.wallMs).slice(0, 1)
 }
 
 /**
  * The newest document, or else the newest JSON object that was put, with its copies. A put beside a document is never
- * joined with it: it may hold the same counts as plain numbers.
+ * joined with it: it may hold the same counts as plain numbers. With `newest` only the value written last is a choice.
  */
-function baseOf(live: readonly Sibling[]): Base {
-  if (live.length === 0) return { document: EMPTY_DOCUMENT, versions: [] }
-  const version = newestOf(live.filter(isDocument))
-  if (version !== undefined) {
-    const versions = versionsWith(version, live)
-    return { document: joinVersions(versions), versions }
-  }
-  const isPlain = ({ attributes }: Sibling) => decodeAttributes(attributes).contentEncoding === ''
-  const put = newestOf(live.filter((sibling) => isPlain(sibling) && isJsonObject(sibling.value)))
+function baseOf(live: readonly Sibling[], tombstones: readonly Sibling[], newest: boolean): Base {
+  const documents = documentsAmong([...live, ...tombstones])
+  const deleted = documents.flatMap((versions) => (versions.isDeleted ? versions.siblings : []))
+  const shown = newest && live.length > 0 ? [newestOf(live)!] : live
+  const choices = shown.filter((sibling) => !deleted.includes(sibling))
+  const version = newestOf(choices.filter(isDocument)) ?? (choices.length === 0 ? newestOf(shown) : undefined)
+  const own = documents.find(({ siblings }) => siblings.includes(version!))
+  if (own !== undefined) return { document: own.joined, versions: own.siblings, isNew: own.isDeleted }
+  if (choices.length === 0) return { document: documentToRemove(tombstones), versions: [], isNew: true }
+  const put = newestOf(choices.filter((sibling) => mayBeJsonObject(sibling) && isJsonObject(sibling.value)))
   if (put === undefined) throw new RotundaError(NO_JSON_OBJECT.code, NO_JSON_OBJECT.message)
+  const copies = choices.filter(({ value }) => Buffer.compare(value, put.value) === 0)
+  const [origin, root] = [hashOf(put.value), fieldsOfPut(put.value)]
   return {
-    document: { ...EMPTY_DOCUMENT, origin: hashOf(put.value), root: fieldsOfPut(put.value) },
-    versions: live.filter(({ value }) => Buffer.compare(value, put.value) === 0),
+    document: { ...EMPTY_DOCUMENT, origin, puts: copies.map(putOf), root },
+    versions: copies,
+    isNew: false,
   }
 }
 
@@ -224,21 +253,15 @@ function isTooLate(
   if (ageMs === undefined || knowsName(document, nameOf(operation))) return false
   const sinceMs = wallMs - ageMs - limits.repeatClockMarginMs
   if (mayHaveForgotten(document, sinceMs, keptNames)) return true
-  // A delete drops all names too. The repeat would bring back what it removed.
-  if (siblings.some((sibling) => sibling.tombstone && sibling.wallMs >= sinceMs)) return true
+  // A delete may drop names too. The repeat would bring back what it removed.
+  const isDelete = (sibling: Sibling) => sibling.tombstone && (!isTouch(sibling) || hasRemains(sibling))
+  if (siblings.some((sibling) => isDelete(sibling) && sibling.wallMs >= sinceMs)) return true
   // A put drops all names, and may keep the counts that its writer had read.
   const isOlder = versions.some((version) => version.wallMs < sinceMs) || hasNameBefore(document, sinceMs)
   return document.origin !== 0 && !isOlder
 }
 
 const REPEAT_TOO_LATE: Failure = { status: 'error', code: 'REPEAT_TOO_LATE' }
-
-function markOf(actor: Uint8Array, counter: number): number {
-  const dot = Buffer.allocUnsafe(actor.length + 8)
-  dot.set(actor)
-  dot.writeDoubleBE(counter, actor.length)
-  return hashOf(dot)
-}
 
 const NO_JSON_OBJECT: Failure = {
   status: 'error',

@@ -13,7 +13,7 @@
  * These dots are the document's own. The version vector of its object cannot serve: several changes share one write,
  * and pruning drops entries that cells still need.
  */
-import { DIGEST_BYTES, objectDigest } from '../../kernel/index.js'
+import { DIGEST_BYTES, type Dot, objectDigest } from '../../kernel/index.js'
 import { type Cell, EMPTY_FIELD, type Field, ORIGIN } from './fields.js'
 
 /**
@@ -67,9 +67,26 @@ export interface Cut {
   readonly amount: number
 }
 
+/** A put of a JSON object that the document began from, or that a delete or `replaceAll` has removed. */
+export interface Put {
+  /** The hash of its dot. */
+  readonly id: number
+  readonly wallMs: number
+  /** Its expiry when the first change replaced it. */
+  readonly expiryMs: number
+  readonly isRemoved: boolean
+}
+
+/** Later than every time, and the greatest that 48 bits hold. */
+export const NEVER_MS = 2 ** 48 - 1
+
 export interface Document {
-  /** The hash of the JSON that was put before the first change, or 0. Only versions of one origin are joined. */
+  /** The hash of the JSON that was put before the first change, or 0. origins.ts says which versions are joined. */
   readonly origin: number
+  /** Oldest first. */
+  readonly puts: readonly Put[]
+  /** The wall time of its first change; 0 if that is unknown. */
+  readonly begunMs: number
   /** Orders named changes. It follows the wall clock in steps of 1/256 ms, and rises with each of them. */
   readonly time: number
   /** Changes since increments were last added to totals. */
@@ -84,6 +101,8 @@ export interface Document {
 
 export const EMPTY_DOCUMENT: Document = {
   origin: 0,
+  puts: [],
+  begunMs: NEVER_MS,
   time: 0,
   unswept: 0,
   writers: [],
@@ -104,6 +123,14 @@ const digest = Buffer.alloc(DIGEST_BYTES)
 export function hashOf(bytes: Uint8Array): number {
   objectDigest(bytes, digest)
   return digest.readUIntBE(0, HASH_BYTES) || 1
+}
+
+/** The hash of one of the kernel's dots. */
+export function markOf({ actor, counter }: Dot): number {
+  const dot = Buffer.allocUnsafe(actor.length + 8)
+  dot.set(actor)
+  dot.writeDoubleBE(counter, actor.length)
+  return hashOf(dot)
 }
 
 export const ROOT_PATH = 0x811c9dc5

@@ -38,7 +38,10 @@ export interface Cell {
   readonly number: number
   /** Of a value. */
   readonly text: string
-  /** Of an increment or a total. For a value it is the stamp: wall milliseconds, above those of the values it replaced. */
+  /**
+   * Of an increment or a total. For other cells it is the stamp: wall milliseconds, above those of the cells that it
+   * replaced. Members have none (0), nor have the cells of a put, and the objects and sets that 0.2.0 wrote.
+   */
   readonly amount: number
   /** Of a total. */
   readonly first: number
@@ -51,6 +54,11 @@ export function newCell(
   text = '',
 ): Cell {
   return { kind, term, number, text, amount, first: 0 }
+}
+
+/** True if the cell says that its field is an object or a set. */
+export function isMarker({ kind }: Cell): boolean {
+  return kind === CELL.OBJECT || kind === CELL.PRESENT
 }
 
 export function byDot(a: Cell, b: Cell): number {
@@ -358,6 +366,10 @@ export function readField(source: Source, reader: Reader, depth: number): Field 
   let members = NO_FIELDS
   let fields = NO_FIELDS
   while (reader.left > 0) {
+    const stamps = source.bytes[reader.at]! % TAGS === MEMBERS ? readExtension(reader) : undefined
+    if (stamps !== undefined)
+      for (const [at, cell] of cells.entries())
+        if (isMarker(cell)) cells[at] = { ...cell, amount: stamps.u48() }
     const head = reader.varint()
     const tag = head % TAGS
     if (tag < MEMBERS) {
@@ -372,6 +384,32 @@ export function readField(source: Source, reader: Reader, depth: number): Field 
     else fields = entries
   }
   return { cells, members, fields }
+}
+
+/**
+ * An extension is a section of members that another one follows. 0.2.0 takes the last and skips the first, so it can read
+ * what has extensions, and drops them where it writes.
+ */
+export function readExtension(reader: Reader): Reader | undefined {
+  const start = reader.at
+  const head = reader.left === 0 ? 0 : reader.varint()
+  if (head % TAGS === MEMBERS) {
+    const extension = reader.within((head - MEMBERS) / TAGS)
+    const end = reader.at
+    const isFollowed = reader.left > 0 && reader.byte() % TAGS === MEMBERS
+    reader.at = end
+    if (isFollowed) return extension
+  }
+  reader.at = start
+  return undefined
+}
+
+/** `members` are those that will be written next. */
+export function writeExtension(out: Output, members: Fields, write: () => void): void {
+  const gap = out.gap()
+  write()
+  out.fill(gap, (out.length - gap - 1) * TAGS + MEMBERS)
+  if (members.isEmpty) out.varint(MEMBERS)
 }
 
 function readCell({ bytes }: Source, reader: Reader, tag: number, term: number, before?: Cell): Cell {
@@ -422,6 +460,10 @@ export function writeField({ cells, members, fields }: Field, target: Target): b
     if (term !== ORIGIN) out.u48(amount)
     out.text(cell.text)
   }
+  if (cells.some((cell) => isMarker(cell) && cell.amount > 0))
+    writeExtension(out, members, () => {
+      for (const cell of cells) if (isMarker(cell)) out.u48(cell.amount)
+    })
   writeSection(MEMBERS, members, target)
   return writeSection(FIELDS, fields, target) || counts
 }

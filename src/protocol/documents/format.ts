@@ -1,8 +1,8 @@
 /** A document as the value of a version (docs/internals/storage-format.md#document). */
 import { limits } from '../../common/limits.js'
 import { Reader } from '../../kernel/index.js'
-import type { Cut, Document, NameBlock, Term, Writer } from './document.js'
-import { ORIGIN, readField, Target, writeField } from './fields.js'
+import type { Cut, Document, NameBlock, Put, Term, Writer } from './document.js'
+import { NO_FIELDS, ORIGIN, readExtension, readField, Target, writeExtension, writeField } from './fields.js'
 import { NAME_BYTES } from './names.js'
 import { Output, readAmount } from './output.js'
 
@@ -18,7 +18,7 @@ export interface Encoded {
 
 /** The value lies in `buffer` if it fits. Throws KernelError if the document was decoded from malformed bytes. */
 export function encodeDocument(document: Document, buffer: Buffer = Buffer.allocUnsafe(1024)): Encoded {
-  const { writers, terms, names, cuts, time } = document
+  const { writers, terms, names, cuts, time, begunMs, puts } = document
   const out = new Output(buffer)
   const target = new Target(out, [ORIGIN, ...terms.map(({ id }) => id)])
   const writerAt = (writer: number) => out.varint(writers.findIndex(({ id }) => id === writer))
@@ -56,6 +56,16 @@ export function encodeDocument(document: Document, buffer: Buffer = Buffer.alloc
     out.varint(last - first)
     out.amount(amount)
   }
+  if (begunMs > 0 || puts.length > 0)
+    writeExtension(out, NO_FIELDS, () => {
+      out.u48(begunMs)
+      out.varint(puts.length)
+      for (const { id, wallMs, expiryMs, isRemoved } of puts) {
+        out.u48(id)
+        out.varint(Number(isRemoved))
+        if (!isRemoved) for (const timeMs of [wallMs, expiryMs]) out.u48(timeMs)
+      }
+    })
   const fieldsAt = out.length
   writeField(document.root, target)
   return { value: out.written, fieldBytes: out.length - fieldsAt }
@@ -105,6 +115,7 @@ export function decodeDocument(value: Uint8Array): Document {
   if (new Set(ids).size < ids.length) reader.fail('A term is listed twice')
   return {
     origin,
+    ...readBeginning(readExtension(reader)),
     time,
     unswept,
     writers,
@@ -113,4 +124,18 @@ export function decodeDocument(value: Uint8Array): Document {
     cuts,
     root: readField({ bytes, terms: ids }, reader, 0),
   }
+}
+
+/** 0.2.0 wrote none of this. */
+function readBeginning(reader: Reader | undefined): Pick<Document, 'begunMs' | 'puts'> {
+  if (reader === undefined) return { begunMs: 0, puts: [] }
+  const begunMs = reader.u48()
+  const puts: Put[] = []
+  for (let left = reader.varint(); left > 0; left--) {
+    if (puts.length === limits.documentEntries) reader.fail('Too many puts')
+    const [id, isRemoved] = [reader.u48(), reader.varint() > 0]
+    const [wallMs, expiryMs] = isRemoved ? [0, 0] : [reader.u48(), reader.u48()]
+    puts.push({ id, wallMs, expiryMs, isRemoved })
+  }
+  return { begunMs, puts }
 }

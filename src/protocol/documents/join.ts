@@ -11,6 +11,7 @@ import {
   type Document,
   hasSeen,
   latestOf,
+  type Put,
   pathTo,
   ROOT_PATH,
   type Term,
@@ -21,11 +22,13 @@ import { byDot, type Cell, type Field, type Fields, ORIGIN } from './fields.js'
 import { joinCopies, joinNames } from './names.js'
 import { Count, countsByWriter, isCount } from './totals.js'
 
-/** Both must have the same origin. The result may hold several attempts of a change; see `withoutRepeats`. */
+/** They must have the same origin, or one of them none. The result may hold several attempts of a change; see `withoutRepeats`. */
 export function joinDocuments(a: Document, b: Document): Document {
   const cuts = [...a.cuts, ...b.cuts.filter((cut) => !a.cuts.some((other) => isSameCut(cut, other)))]
   return {
-    origin: a.origin,
+    origin: a.origin || b.origin,
+    puts: union(a.puts, b.puts, joinPuts),
+    begunMs: Math.min(a.begunMs, b.begunMs),
     time: Math.max(a.time, b.time),
     unswept: Math.max(a.unswept, b.unswept),
     writers: union(a.writers, b.writers, (x, y) => joinWriters(a, x, b, y)),
@@ -57,6 +60,11 @@ function joinWriters(a: Document, x: Writer, b: Document, y: Writer): Writer {
     seenUpTo: Math.max(x.seenUpTo, y.seenUpTo),
     forgotten: Math.max(x.forgotten, y.forgotten),
   }
+}
+
+function joinPuts(x: Put, y: Put): Put {
+  if (x.isRemoved || y.isRemoved) return x.isRemoved ? x : y
+  return { ...x, wallMs: Math.min(x.wallMs, y.wallMs), expiryMs: Math.max(x.expiryMs, y.expiryMs) }
 }
 
 function joinTerms(x: Term, y: Term): Term {
@@ -113,5 +121,6 @@ class FieldJoin {
 }
 
 function isUnseen(cell: Cell, own: Document, other: Document): boolean {
-  return cell.term !== ORIGIN && !hasSeen(other, cell, termOf(own, cell.term)!.writer)
+  if (cell.term === ORIGIN) return own.origin !== other.origin
+  return !hasSeen(other, cell, termOf(own, cell.term)!.writer)
 }

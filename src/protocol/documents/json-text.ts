@@ -5,13 +5,14 @@
 import { limits } from '../../common/limits.js'
 import { KernelError } from '../../kernel/index.js'
 import { isObject, type Json, tooDeep } from './change.js'
+import { parseExact, stringifyExact } from './exact-numbers.js'
 import { CELL, type Field, fieldOf, NO_FIELDS, newCell, ORIGIN } from './fields.js'
 
 const NOT_ASCII = /[\u0080-\uffff]/
 const EXACT_INTEGER = /^-?[1-9]\d{0,14}$/
 
 export function textOf(json: Json): string {
-  const text = JSON.stringify(json)
+  const text = stringifyExact(json)
   return NOT_ASCII.test(text) ? Buffer.from(text).toString('latin1') : text
 }
 
@@ -117,9 +118,10 @@ function endOfString(text: string, start: number): number {
   return at + 1
 }
 
-function parsed(text: string): Json {
+/** Throws KernelError if it is no JSON. */
+export function parsed(text: string): Json {
   try {
-    return JSON.parse(Buffer.from(text, 'latin1').toString())
+    return parseExact(Buffer.from(text, 'latin1').toString()) as Json
   } catch {
     throw new KernelError('bad-object', 'A value in a document is no JSON.')
   }

@@ -6,6 +6,7 @@ import { RotundaError } from '../../common/errors.js'
 import { ByteReader, ByteWriter, readRest, WireError } from '../../wire/bytes.js'
 import type { ForwardWrite } from '../../wire/messages.js'
 import { type Change, checkChange } from './change.js'
+import { parseExact, stringifyExact } from './exact-numbers.js'
 
 export interface ChangeOrder {
   readonly change: Change
@@ -25,7 +26,7 @@ const HAS_AGE = 2
 const MAX_AGE_MS = 2 ** 32 - 1
 
 export function encodeOrder({ change, expiryMs, maxValueBytes, ageMs }: ChangeOrder): Uint8Array {
-  const json = Buffer.from(JSON.stringify(change))
+  const json = Buffer.from(stringifyExact(change))
   const writer = new ByteWriter(9 + json.length)
   writer.u8((expiryMs === undefined ? KEEPS_EXPIRY : 0) | (ageMs === undefined ? 0 : HAS_AGE))
   writer.u32(maxValueBytes)
@@ -46,7 +47,7 @@ export function decodeOrder(
   const age = flags & HAS_AGE ? { ageMs: body.u32() } : undefined
   try {
     return {
-      change: checkChange(JSON.parse(readRest(body).toString())),
+      change: checkChange(parseExact(readRest(body).toString())),
       operation,
       wallMs,
       expiryMs,

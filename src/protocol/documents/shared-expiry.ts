@@ -1,21 +1,83 @@
 /**
  * Gives the concurrent versions of a document one expiry, the latest. Each version expires by itself, so one that ended
- * early would take its changes out of a document that lives on.
+ * early would take its changes out of a document that lives on. All of this is done by touches, so it merges like them.
  */
 import { LAST_TIME_MS } from '../../common/iso-time.js'
-import { decodeObject, earliestExpiryMs, siblingCount, touchObject } from '../../kernel/index.js'
-import { lastExpiryMs, newestOf, versionsWith } from './versions.js'
+import {
+  decodeObject,
+  earliestExpiryMs,
+  joinObjects,
+  KernelError,
+  rowExpiryMs,
+  rowObject,
+  type Sibling,
+  siblingCount,
+  touchObject,
+} from '../../kernel/index.js'
+import { markOf } from './document.js'
+import { documentIn, documentsAmong, isDocument } from './origins.js'
+import { isTouch } from './tombstone.js'
+
+/** Changes the object in place. */
+export function shareExpiry(object: Uint8Array): void {
+  const shared = withSharedExpiry(object)
+  if (shared !== object) object.set(shared)
+}
+
+/** The same bytes if there is nothing to share; else a copy of the same length. */
+export function withSharedExpiry(stored: Uint8Array): Uint8Array {
+  if (siblingCount(stored) < 2 || earliestExpiryMs(stored) === 0) return stored
+  const { siblings } = decodeObject(stored)
+  if (!siblings.some(isDocument)) return stored
+  const touches = siblings.filter(isTouch)
+  const values = siblings.filter(({ tombstone }) => !tombstone)
+  const newestMs = Math.max(...values.map(({ wallMs }) => wallMs))
+  const sinceMs = Math.min(newestMs, ...touches.map(({ wallMs }) => wallMs))
+  // A touch would extend a put beside the document too.
+  const living = livingAt(sinceMs, values)
+  const [versions] = documentsAmong([...living, ...siblings.filter(({ tombstone }) => tombstone)])
+  if (versions?.siblings.length !== living.length) return stored
+  const object = touches.reduce(
+    (touched, { wallMs, expiryMs }) => touchObject(touched, Math.min(wallMs, newestMs), expiryMs!),
+    stored,
+  )
+  // A version that had expired before the newest was written stays expired, since the document has started anew.
+  // A touch cannot remove an expiry. Readers are shown none, as long as one version has none.
+  return touchObject(object, newestMs, Math.max(...values.map(({ expiryMs }) => expiryMs ?? LAST_TIME_MS)))
+}
+
+function livingAt(nowMs: number, values: readonly Sibling[]): Sibling[] {
+  return values.filter(({ expiryMs }) => expiryMs === undefined || expiryMs > nowMs)
+}
 
 /**
- * Changes the object in place. This is a touch, so it merges like one. A version that had expired before the newest was
- * written stays expired, since the document may have started anew.
+ * What a replica merges into its row in place of `incoming`. A touch of a JSON object that was put leaves no record, as plain values must
+ * not pay for one. So where the touched put meets the first change that has replaced it, the document gets its expiry.
  */
-export function shareExpiry(object: Uint8Array): void {
-  if (siblingCount(object) < 2 || earliestExpiryMs(object) === 0) return
-  const values = decodeObject(object).siblings.filter(({ tombstone }) => !tombstone)
-  const newest = newestOf(values)!
-  // A touch would extend a put beside the document too.
-  if (versionsWith(newest, values).length < values.length) return
-  // A touch cannot remove an expiry. Readers are shown none, as long as one version has none.
-  object.set(touchObject(object, newest.wallMs, lastExpiryMs(values) ?? LAST_TIME_MS))
+export function withTouchOfPut(row: Uint8Array, incoming: Uint8Array): Uint8Array {
+  if (row.length === 0 || incoming.length === 0 || rowExpiryMs(row) === 0) return incoming
+  const own = rowObject(row)
+  const touched = touchedLike(own, incoming) ?? touchedLike(incoming, own)
+  return (touched && joinObjects(touched, incoming)) ?? incoming
+}
+
+function touchedLike(object: Uint8Array, other: Uint8Array): Uint8Array | undefined {
+  try {
+    const values = decodeObject(object).siblings.filter(({ tombstone }) => !tombstone)
+    if (values.length === 0 || !values.every(isDocument)) return undefined
+    for (const put of decodeObject(other).siblings) {
+      const { dot, expiryMs, tombstone } = put
+      if (tombstone || expiryMs === undefined || isDocument(put)) continue
+      const began = values
+        .flatMap((value) => documentIn(value)?.puts ?? [])
+        .find(({ id }) => id === markOf(dot))
+      if (began?.isRemoved === false && began.expiryMs < expiryMs)
+        return touchObject(object, Math.max(...values.map(({ wallMs }) => wallMs)), expiryMs)
+    }
+    return undefined
+  } catch (error) {
+    // The merge refuses malformed objects.
+    if (error instanceof KernelError) return undefined
+    throw error
+  }
 }

@@ -1,9 +1,9 @@
 /**
- * A document as JSON. Where concurrent changes gave a field several types, an object is shown before a set, and a set
- * before a value. Of several values the later one is shown. A number is that value plus all counts.
+ * A document as JSON. Where concurrent changes gave a field an object, a set or several values, the one with the latest
+ * stamp is shown. A number is that value plus all counts; beside any other type counts are hidden.
  */
 import type { Document } from './document.js'
-import { CELL, type Cell, type Field } from './fields.js'
+import { CELL, type Cell, type Field, type Fields } from './fields.js'
 import { arrayOf, asMember, elementsOf } from './json-text.js'
 import { isCount, sumOf } from './totals.js'
 
@@ -16,14 +16,26 @@ export function showDocument({ root }: Document): Buffer {
 
 export function typeOf(field: Field): FieldType {
   const { cells } = field
-  if (!field.fields.isEmpty || cells.some(({ kind }) => kind === CELL.OBJECT)) return 'object'
-  if (!field.members.isEmpty || cells.some(({ kind }) => kind === CELL.PRESENT)) return 'array'
-  const start = latestValue(field)?.text[0]
+  const value = latestValue(field)
+  const object = stampOf(cells, CELL.OBJECT, field.fields)
+  const set = stampOf(cells, CELL.PRESENT, field.members)
+  if (Math.max(object, set) >= (value?.amount ?? 0)) return object >= set ? 'object' : 'array'
+  const start = value?.text[0]
   if (start === '[') return 'array'
   if (start === '"') return 'text'
   if (start === 't' || start === 'f') return 'boolean'
   if ((start !== undefined && start !== 'n') || cells.some(isCount)) return 'number'
   return start === undefined ? 'missing' : 'null'
+}
+
+/**
+ * When the field was last written as an object or as a set; −1 if it is none. Without a stamp that counts as latest, since
+ * 0.2.0 showed these types before all values.
+ */
+function stampOf(cells: readonly Cell[], kind: Cell['kind'], content: Fields): number {
+  let stamp = -1
+  for (const cell of cells) if (cell.kind === kind) stamp = Math.max(stamp, cell.amount)
+  return stamp === 0 || (stamp < 0 && !content.isEmpty) ? Number.POSITIVE_INFINITY : stamp
 }
 
 /** Of equal stamps the greater dot is later. */
@@ -44,8 +56,18 @@ function showField(field: Field): string {
   const type = typeOf(field)
   if (type === 'object') return showObject(field)
   if (type === 'array') return showArray(field)
-  if (type === 'number' && field.cells.some(isCount)) return JSON.stringify(numberIn(field))
+  if (type === 'number' && field.cells.some(isCount)) return showCount(field)
   return latestValue(field)?.text ?? 'null'
+}
+
+/** Increments that were concurrent with each other, or with a large value, can add up to more than a float holds exactly. */
+function showCount(field: Field): string {
+  const sum = numberIn(field)
+  const value = latestValue(field)?.text.replace('null', '0') ?? '0'
+  const amounts = field.cells.filter(isCount).map(({ amount }) => amount)
+  const isLarge = [sum, Number(value)].some((number) => Math.abs(number) > Number.MAX_SAFE_INTEGER)
+  if (!isLarge || !/^-?\d+$/.test(value) || !amounts.every(Number.isInteger)) return JSON.stringify(sum)
+  return String(amounts.reduce((all, amount) => all + BigInt(amount), BigInt(value)))
 }
 
 function showObject({ fields }: Field): string {
@@ -54,7 +76,7 @@ function showObject({ fields }: Field): string {
 }
 
 /** An array that was set keeps its order. Members that were added follow: numbers rising, then the rest by their JSON. */
-function showArray(field: Field): string {
+export function showArray(field: Field): string {
   const value = latestValue(field)?.text
   const array = value?.startsWith('[') ? value : '[]'
   if (field.members.isEmpty) return array

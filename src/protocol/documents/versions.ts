@@ -10,6 +10,7 @@ import {
   encodeAttributes,
   hasConflict,
   KernelError,
+  liveCount,
   type Sibling,
   siblingCount,
   siblingVisibilities,
@@ -17,16 +18,18 @@ import {
   visibleObject,
   withSiblings,
 } from '../../kernel/index.js'
-import type { Document } from './document.js'
-import { decodeDocument, originOf } from './format.js'
-import { joinDocuments } from './join.js'
-import { withoutRepeats } from './names.js'
+import { markOf } from './document.js'
+import {
+  DOCUMENT_ATTRIBUTES,
+  DOCUMENT_TYPE,
+  documentsAmong,
+  hasRemains,
+  isDocument,
+  type Versions,
+} from './origins.js'
+import { withSharedExpiry } from './shared-expiry.js'
 import { showDocument } from './show.js'
 
-/** The content type under which versions are stored. */
-export const DOCUMENT_TYPE = 'application/vnd.rotunda.document'
-
-const STORED = typed(DOCUMENT_TYPE, [])
 const SHOWN = typed('application/json', [])
 
 function typed(contentType: string, meta: Attributes['meta']): Uint8Array {
@@ -35,30 +38,10 @@ function typed(contentType: string, meta: Attributes['meta']): Uint8Array {
 
 /** The attributes of a document's version, with the meta of the value that it replaces. */
 export function documentAttributes(replaced: Sibling | undefined): Uint8Array {
-  if (replaced === undefined) return STORED
+  if (replaced === undefined) return DOCUMENT_ATTRIBUTES
   return isDocument(replaced)
     ? replaced.attributes
     : typed(DOCUMENT_TYPE, decodeAttributes(replaced.attributes).meta)
-}
-
-export function isDocument({ attributes, value }: Sibling): boolean {
-  for (let at = 0; at < STORED.length; at++) if (attributes[at] !== STORED[at]) return false
-  return originOf(value) !== undefined
-}
-
-/** The versions among `siblings` that are joined with `version`, itself included. */
-export function versionsWith<Version extends Sibling>(
-  version: Sibling,
-  siblings: readonly Version[],
-): Version[] {
-  const origin = originOf(version.value)
-  return siblings.filter((other) => isDocument(other) && originOf(other.value) === origin)
-}
-
-/** Throws KernelError for malformed bytes. */
-export function joinVersions(versions: readonly Sibling[]): Document {
-  const joined = versions.map(({ value }) => decodeDocument(value)).reduce(joinDocuments)
-  return versions.length > 1 ? withoutRepeats(joined) : joined
 }
 
 /** The one written last, as `resolve: newest` chooses it. Siblings come sorted by dot. */
@@ -79,25 +62,27 @@ export function lastExpiryMs(versions: readonly Sibling[]): number | undefined {
  */
 export function showDocuments<Version extends Sibling>(
   live: readonly Version[],
+  tombstones: readonly Sibling[] = [],
 ): readonly (Version | Sibling)[] {
   if (!live.some(isDocument)) return live
+  const documents = documentsAmong([...live, ...tombstones])
   return live.flatMap((sibling) => {
-    if (!isDocument(sibling)) return [sibling]
-    const versions = versionsWith(sibling, live)
-    return sibling === versions[0] ? shown(versions) : []
+    const versions = documents.find(({ siblings }) => siblings.includes(sibling))
+    if (versions === undefined) return [sibling]
+    return sibling === versions.siblings[0] && !versions.isDeleted ? shown(versions) : []
   })
 }
 
 /** A client may put any bytes under the type of documents. They are shown as they are. */
-function shown(versions: readonly Sibling[]): readonly Sibling[] {
-  const newest = newestOf(versions)!
+function shown(versions: Versions): readonly Sibling[] {
+  const newest = newestOf(versions.siblings)!
   try {
-    const value = showDocument(joinVersions(versions))
-    const hasMeta = newest.attributes.length > STORED.length
+    const value = showDocument(versions.joined)
+    const hasMeta = newest.attributes.length > DOCUMENT_ATTRIBUTES.length
     const attributes = hasMeta ? typed('application/json', decodeAttributes(newest.attributes).meta) : SHOWN
-    return [{ ...newest, expiryMs: lastExpiryMs(versions), attributes, value }]
+    return [{ ...newest, expiryMs: lastExpiryMs(versions.siblings), attributes, value }]
   } catch (error) {
-    if (error instanceof KernelError || error instanceof RotundaError) return versions
+    if (error instanceof KernelError || error instanceof RotundaError) return versions.siblings
     throw error
   }
 }
@@ -109,15 +94,41 @@ export function showsConflict(object: Uint8Array): boolean {
   const visibilities = new Uint8Array(siblings.length)
   siblingVisibilities(object, visibilities)
   const live = siblings.filter(({ tombstone }, at) => !tombstone && visibilities[at] === VISIBILITY.SHOWN)
-  return versionsWith(live[0]!, live).length < live.length
+  const documents = documentsAmong([...live, ...siblings.filter(hasRemains)])
+  return documents.reduce((count, versions) => count - versions.siblings.length + 1, live.length) > 1
 }
 
-/** The kernel's `visibleObject`, except that with `newest` a document keeps all its versions. */
-export function visibleVersions(object: Uint8Array, nowMs: number, newest: boolean): Uint8Array {
+/**
+ * The kernel's `visibleObject`, except for documents: their versions expire together, `newest` keeps them all, and a
+ * document of which a delete has left nothing is hidden.
+ */
+export function visibleVersions(stored: Uint8Array, nowMs: number, newest: boolean): Uint8Array {
+  if (siblingCount(stored) < 2) return visibleObject(stored, nowMs, newest)
+  const object = withSharedExpiry(stored)
   const visible = visibleObject(object, nowMs, newest)
-  if (!newest || siblingCount(object) < 2) return visible
   const chosen = decodeObject(visible).siblings.find(isDocument)
   if (chosen === undefined) return visible
-  const isKept = (sibling: Sibling) => sibling.tombstone || versionsWith(chosen, [sibling]).length > 0
-  return withSiblings(visibleObject(object, nowMs, false), isKept)
+  const unexpired = newest ? visibleObject(object, nowMs, false) : visible
+  const documents = documentsAmong(decodeObject(unexpired).siblings)
+  if (!newest) {
+    const hidden = marksOf(documents.filter(({ isDeleted }) => isDeleted))
+    return hidden.size === 0 ? visible : withSiblings(visible, ({ dot }) => !hidden.has(markOf(dot)))
+  }
+  const own = documents.find((versions) => marksOf([versions]).has(markOf(chosen.dot)))
+  if (own === undefined) return visible
+  const kept = marksOf(own.isDeleted ? [] : [own])
+  return withSiblings(unexpired, ({ tombstone, dot }) => tombstone || kept.has(markOf(dot)))
+}
+
+function marksOf(documents: readonly Versions[]): Set<number> {
+  return new Set(documents.flatMap(({ siblings }) => siblings.map(({ dot }) => markOf(dot))))
+}
+
+/** True if the object has no value, or only versions of a document of which a delete has left nothing. GC takes both. */
+export function isDeleted(object: Uint8Array): boolean {
+  const live = liveCount(object)
+  if (live === 0 || live === siblingCount(object)) return live === 0
+  const { siblings } = decodeObject(object)
+  const [versions] = siblings.some(hasRemains) ? documentsAmong(siblings) : []
+  return versions?.siblings.length === live && versions.isDeleted
 }

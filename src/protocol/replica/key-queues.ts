@@ -8,7 +8,6 @@ import {
   applyWrite,
   applyWriteBound,
   CODES,
-  liveCount,
   mergeBound,
   mergeRow,
   objectDigest,
@@ -22,7 +21,8 @@ import {
   withoutExpired,
 } from '../../kernel/index.js'
 import type { Expiry } from '../../wire/messages.js'
-import { shareExpiry } from '../documents/shared-expiry.js'
+import { shareExpiry, withTouchOfPut } from '../documents/shared-expiry.js'
+import { isDeleted } from '../documents/versions.js'
 import type { ActorSource } from './actor-source.js'
 import { writeFor } from './derived-write.js'
 import type { KeyDrop, KeyMerge, KeyOperation, KeyWrite, RowBefore } from './key-operation.js'
@@ -257,7 +257,7 @@ export class KeyQueues extends QueuesByKey<KeyQueue, KeyOperation, KeyEffect> {
       return
     }
     const row = queue.row ?? NOTHING
-    const incoming = object ?? operation.object
+    const incoming = withTouchOfPut(row, object ?? operation.object)
     const buffer = this.#memory.take(queue.rowKey, mergeBound(row, incoming))
     const length = mergeRow(row, incoming, queue.unreadable, buffer)
     const made = this.#memory.fit(queue.rowKey, buffer, Math.max(0, length))
@@ -272,7 +272,7 @@ export class KeyQueues extends QueuesByKey<KeyQueue, KeyOperation, KeyEffect> {
   /** Strips an incoming object of what GC has collected. A tombstone becomes undefined, and a live object is pruned. */
   #withoutCollected(queue: KeyQueue, object: Uint8Array): Uint8Array | undefined {
     if (!this.#isCollected(queue.rowKey, object)) return object
-    return liveCount(object) === 0 ? undefined : prune(object)
+    return isDeleted(object) ? undefined : prune(object)
   }
 
   /** Refuses the drop if the row has changed since the members agreed on it. */
@@ -285,7 +285,7 @@ export class KeyQueues extends QueuesByKey<KeyQueue, KeyOperation, KeyEffect> {
     objectDigest(rowObject(queue.row), this.#digest)
     if (Buffer.compare(this.#digest, operation.digest) === 0) {
       if (operation.expiry !== undefined) return this.#expire(queue, operation, operation.expiry, out)
-      if (operation.isElsewhere !== true && liveCount(rowObject(queue.row)) > 0)
+      if (operation.isElsewhere !== true && !isDeleted(rowObject(queue.row)))
         return this.#prune(queue, queue.row, operation, out)
       queue.dropsRow = true
       this.#replaceRow(queue, undefined, operation, out)

@@ -9,7 +9,7 @@ import { isBytes } from '../../common/realms.js'
 import { encodeAttributes } from '../../kernel/index.js'
 import type { QuorumChoice } from '../../node/requests.js'
 import { atomicBucket } from '../../protocol/atomic/key-space.js'
-import { type Change, checkChange } from '../../protocol/documents/change.js'
+import { type Change, checkChange, OPERATOR_NAMES, OPERATORS } from '../../protocol/documents/change.js'
 import { CHANGE_TYPE, changeParser } from '../document-body.js'
 import { refuseReservedBucket, TIME_SYNTAX, TTL_SYNTAX, timeMsOf, ttlMsOf } from '../values.js'
 
@@ -94,15 +94,12 @@ export function valueField({ value }: Fields, maxBytes: number): Uint8Array {
 
 /** The change of a document: its operators as fields, or a `value` that is like the body of a PATCH. */
 export function changeField(fields: Fields): Change {
-  const { set, increment, add, remove, value } = fields
-  const operators = Object.entries({ set, increment, add, remove }).filter(
-    ([, given]) => (given ?? undefined) !== undefined,
+  const { value } = fields
+  const operators = OPERATORS.flatMap((name) =>
+    (fields[name] ?? null) === null ? [] : [[name, fields[name]]],
   )
   if ((value === undefined) === (operators.length === 0))
-    throw new RotundaError(
-      'BAD_PARAM',
-      'A change takes the fields set, increment, add and remove, or else value.',
-    )
+    throw new RotundaError('BAD_PARAM', `A change takes the fields ${OPERATOR_NAMES}, or else value.`)
   if (value === undefined) return checkChange(Object.fromEntries(operators))
   return changeParser(textField(fields, 'contentType') ?? CHANGE_TYPE)(valueField(fields, limits.changeBytes))
 }

@@ -3,6 +3,8 @@ import { isUtf8 } from 'node:buffer'
 import { limits } from '../../common/limits.js'
 import { MsgpackError, MsgpackReader, MsgpackWriter, type Texts } from '../../common/msgpack.js'
 import { isBytes } from '../../common/realms.js'
+import { isObject, OPERATORS } from '../../protocol/documents/change.js'
+import { parseExact } from '../../protocol/documents/exact-numbers.js'
 import type { Answer } from './answers.js'
 import { type Fields, NOT_BASE64 } from './fields.js'
 
@@ -106,13 +108,14 @@ export class JsonFormat implements Format {
   requests(frame: Buffer, isBinary: boolean): unknown[] {
     if (isBinary) throw new BadFrame(WRONG_KIND, 'rotunda.v1.json takes text frames')
     if (hasManyCommas(frame)) throw new BadFrame(TOO_MUCH, TOO_MANY_VALUES)
+    const text = frame.toString('utf8')
     let parsed: unknown
     try {
-      parsed = JSON.parse(frame.toString('utf8'))
+      parsed = JSON.parse(text)
     } catch {
       throw new BadFrame(PROTOCOL_ERROR, 'not JSON')
     }
-    return bounded(Array.isArray(parsed) ? parsed : [parsed]).map(withBytes)
+    return withExactOperators(bounded(Array.isArray(parsed) ? parsed : [parsed]), text).map(withBytes)
   }
 
   add(message: Message | Answer): void {
@@ -124,6 +127,17 @@ export class JsonFormat implements Format {
     this.#texts = []
     return [Buffer.from(more.length === 0 ? first : `[${[first, ...more].join(',')}]`, 'utf8')]
   }
+}
+
+/** Parses the frame again if it has changes, so that the numbers in their operators are not rounded. */
+function withExactOperators(requests: unknown[], frame: string): unknown[] {
+  const isChange = (request: unknown): request is Record<string, unknown> =>
+    isObject(request) && request.op === 'change'
+  if (!requests.some(isChange)) return requests
+  const exact = [parseExact(frame)].flat() as Fields[]
+  for (const [at, request] of requests.entries())
+    if (isChange(request)) for (const name of OPERATORS) if (name in request) request[name] = exact[at]![name]
+  return requests
 }
 
 function bounded(requests: unknown[]): unknown[] {

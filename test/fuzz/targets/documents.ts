@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { limits } from '../../../src/common/limits.js'
 import { decodeOrder, encodeOrder } from '../../../src/protocol/documents/order.js'
-import { DOCUMENT_TYPE } from '../../../src/protocol/documents/versions.js'
+import { DOCUMENT_TYPE } from '../../../src/protocol/documents/origins.js'
 import { WireError } from '../../../src/wire/bytes.js'
 import { DocumentReplica } from '../../model/document-replica.js'
 import { GOLDEN_CHANGES, goldenReplicas } from '../../model/golden-documents.js'

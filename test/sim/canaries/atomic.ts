@@ -70,7 +70,7 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
     clusterFor('lost-promise'),
     patch(
       'src/protocol/replica/key-queues.js',
-      'const incoming = object ?? operation.object;',
+      'const incoming = withTouchOfPut(row, object ?? operation.object);',
       'const incoming = operation.vote ? (object ?? operation.object) : withoutPromise(object ?? operation.object);',
     ),
     patch(

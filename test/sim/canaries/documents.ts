@@ -74,7 +74,11 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     'repeat-not-taken-back',
     'Two attempts of a change that did not see each other both count.',
     REPEATS,
-    { file: at('versions'), find: 'withoutRepeats(joined)', replace: 'joined' },
+    {
+      file: at('origins'),
+      find: 'withoutRepeats(documents.reduce(joinDocuments))',
+      replace: 'documents.reduce(joinDocuments)',
+    },
   ),
   canary(
     'late-repeat-applied',

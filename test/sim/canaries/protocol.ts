@@ -175,8 +175,8 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: `${COORDINATOR}/read-then-write.js`,
-        find: 'context: context ?? readContext(object) };',
-        replace: 'context: new Uint8Array(0) };',
+        find: '#tombstone(context ?? readContext(object), removed)',
+        replace: '#tombstone(new Uint8Array(0), removed)',
       },
     ],
   },

@@ -2,6 +2,7 @@
 
 import { RotundaError } from '../../../common/errors.js'
 import { limits } from '../../../common/limits.js'
+import { OPERATORS } from '../../../protocol/documents/change.js'
 import { CHANGE_TYPE, changeParser, MERGE_PATCH_TYPE } from '../../document-body.js'
 import { readBody } from '../body-reader.js'
 import type { Exchange } from '../exchange.js'
@@ -30,11 +31,18 @@ function operator(description: string): Json {
 
 const MERGE_PATCH = operator('A JSON merge patch (RFC 7396): null removes a field.')
 
-const OPERATORS = new NamedSchema(
+const CHANGE_SCHEMA = new NamedSchema(
   'Change',
   closedObject(
     {},
     {
+      replaceAll: operator(
+        'The whole document. It replaces any value and its siblings, and has the expiry that a put would have.',
+      ),
+      update: operator(
+        'Has the objects `from`, the document as it was read, and `to`. It writes only what differs, and keeps the changes since the read.',
+      ),
+      replace: operator('Each of these fields of the document becomes exactly its value, null included.'),
       set: MERGE_PATCH,
       increment: operator('Mirrors the document down to numbers, each with the amount to add.'),
       remove: operator('Mirrors the document down to sets, each with an array of members to remove.'),
@@ -52,10 +60,10 @@ const changeDocument: Route = {
   headers: { 'Rotunda-Operation': WRITE_HEADERS['Rotunda-Operation'] },
   body: {
     isOptional: true,
-    description: `Operators, which are applied in the order set, increment, remove, add; or a merge patch alone. At most ${limits.changeBytes} bytes, ${limits.changeFields} fields and members, and ${limits.documentDepth} levels.`,
+    description: `Operators, which are applied in the order ${OPERATORS.join(', ')}; or a merge patch alone. At most ${limits.changeBytes} bytes, ${limits.changeFields} fields and members, and ${limits.documentDepth} levels.`,
     content: {
       [CHANGE_TYPE]: {
-        schema: OPERATORS,
+        schema: CHANGE_SCHEMA,
         example: { increment: { items: { milk: 1 } }, add: { labels: ['gift'] } },
       },
       [MERGE_PATCH_TYPE]: { schema: MERGE_PATCH, example: { note: 'ring twice', coupon: null } },

@@ -1,0 +1,162 @@
+/**
+ * Which versions among the siblings of an object are one document, and what its tombstones have removed from them.
+ *
+ * A put may hold the counts of the document that it replaces, as plain numbers. Joined, they would count twice. So a
+ * document that began from a put has that put as its *origin*, and versions of different origins stay apart, unless
+ *
+ * - the put was removed, by a delete or by `replaceAll`. Its fields go, and the version has no origin any more;
+ * - or a version without an origin began after the put, which therefore cannot hold its counts. That happens where a
+ *   backup is restored beside a newer document, or a fallback takes a change without having the document.
+ */
+import { limits } from '../../common/limits.js'
+import { decodeAttributes, encodeAttributes, KernelError, type Sibling } from '../../kernel/index.js'
+import { type Document, EMPTY_DOCUMENT, markOf, NEVER_MS, type Put } from './document.js'
+import { decodeDocument, originOf } from './format.js'
+import { joinDocuments } from './join.js'
+import { withoutRepeats } from './names.js'
+
+/** The content type under which versions are stored. */
+export const DOCUMENT_TYPE = 'application/vnd.rotunda.document'
+
+export const DOCUMENT_ATTRIBUTES = encodeAttributes({
+  contentType: DOCUMENT_TYPE,
+  contentEncoding: '',
+  meta: [],
+})
+
+/** The first byte of the attributes of a tombstone with remains. Readers of 0.2.0 ignore attributes of an unknown version. */
+export const REMAINS = 2
+
+export function isDocument({ attributes, value }: Sibling): boolean {
+  for (let at = 0; at < DOCUMENT_ATTRIBUTES.length; at++)
+    if (attributes[at] !== DOCUMENT_ATTRIBUTES[at]) return false
+  return originOf(value) !== undefined
+}
+
+export function hasRemains({ tombstone, attributes }: Sibling): boolean {
+  return tombstone && attributes[0] === REMAINS
+}
+
+/** True if the value begins like a JSON object. It does not parse the rest. */
+export function mayBeJsonObject({ value, attributes }: Sibling): boolean {
+  // Spaces and a byte-order mark may come first.
+  const first = value.find((byte) => byte > 0x20 && byte < 0x80)
+  return first === 0x7b && decodeAttributes(attributes).contentEncoding === ''
+}
+
+export function putOf({ dot, wallMs, expiryMs = NEVER_MS }: Sibling): Put {
+  return { id: markOf(dot), wallMs, expiryMs, isRemoved: false }
+}
+
+/** What a version holds, or the remains in a tombstone. Undefined for other siblings, and for malformed bytes. */
+export function documentIn(sibling: Sibling): Document | undefined {
+  const bytes = hasRemains(sibling) ? sibling.attributes.subarray(1) : isDocument(sibling) && sibling.value
+  if (bytes === false) return undefined
+  try {
+    const document = decodeDocument(bytes)
+    const { origin, puts } = document
+    if (origin === 0 || puts.length > 0) return document
+    // 0.2.0 recorded no puts. The origin stands for the dot, and the put was not later than this version.
+    return {
+      ...document,
+      puts: [{ id: origin, wallMs: sibling.wallMs, expiryMs: NEVER_MS, isRemoved: false }],
+    }
+  } catch (error) {
+    if (error instanceof KernelError) return undefined
+    throw error
+  }
+}
+
+/** The versions of one document. */
+export class Versions<Version extends Sibling = Sibling> {
+  readonly siblings: readonly Version[]
+  readonly #parts: readonly Document[]
+  #joined: Document | undefined
+
+  /** `parts` are their documents, and then the remains of all tombstones. */
+  constructor(siblings: readonly Version[], parts: readonly Document[]) {
+    this.siblings = siblings
+    this.#parts = parts
+  }
+
+  /** Throws KernelError for malformed bytes. */
+  get joined(): Document {
+    this.#joined ??= joinAll(this.#parts)
+    return this.#joined
+  }
+
+  /** True if a concurrent delete has left nothing. Readers then find the document missing. */
+  get isDeleted(): boolean {
+    try {
+      return this.#parts.length > this.siblings.length && this.joined.root.fields.isEmpty
+    } catch (error) {
+      if (error instanceof KernelError) return false
+      throw error
+    }
+  }
+}
+
+/** The documents among the siblings, which should include the tombstones. Without a conflict there is at most one. */
+export function documentsAmong<Version extends Sibling>(siblings: readonly Version[]): Versions<Version>[] {
+  const all = siblings.flatMap((sibling) => {
+    const document = documentIn(sibling)
+    return document === undefined ? [] : [{ sibling, document }]
+  })
+  const removed = new Set(all.flatMap(({ document }) => document.puts.flatMap(idIfRemoved)))
+  const remains = all.flatMap(({ sibling, document }) => (sibling.tombstone ? [document] : []))
+  const versions = all.flatMap(({ sibling, document }) => {
+    if (sibling.tombstone) return []
+    const isGone = document.origin !== 0 && document.puts.every(({ id }) => removed.has(id))
+    return [{ sibling, document, origin: isGone ? 0 : document.origin }]
+  })
+  const begunFromPut = versions.filter(({ origin }) => origin !== 0)
+  const putMs = Math.max(...begunFromPut.flatMap(({ document }) => document.puts.map(({ wallMs }) => wallMs)))
+  const [first] = begunFromPut
+  const onlyOrigin = begunFromPut.every(({ origin }) => origin === first?.origin) ? (first?.origin ?? 0) : 0
+  const groupOf = ({ origin, document }: (typeof versions)[number]) =>
+    origin === 0 && document.begunMs > putMs + limits.repeatClockMarginMs ? onlyOrigin : origin
+  return [...new Set(versions.map(groupOf))].map((group) => {
+    const own = versions.filter((version) => groupOf(version) === group)
+    const parts = own.map(({ document, origin }) => (origin === 0 ? withoutOrigin(document) : document))
+    return new Versions(
+      own.map(({ sibling }) => sibling),
+      [...parts, ...remains],
+    )
+  })
+}
+
+function idIfRemoved({ id, isRemoved }: Put): number[] {
+  return isRemoved ? [id] : []
+}
+
+/** Throws KernelError for malformed bytes. */
+export function joinAll(documents: readonly Document[]): Document {
+  if (documents.length <= 1) return documents[0] ?? EMPTY_DOCUMENT
+  return withoutRepeats(documents.reduce(joinDocuments))
+}
+
+/** Without the fields that were put. Malformed bytes stay as they are, and fail where they are used. */
+function withoutOrigin(document: Document): Document {
+  if (document.origin === 0) return document
+  const puts = document.puts.map(removedPut)
+  try {
+    return { ...joinDocuments(document, { ...EMPTY_DOCUMENT, origin: document.origin }), origin: 0, puts }
+  } catch (error) {
+    if (error instanceof KernelError) return document
+    throw error
+  }
+}
+
+function removedPut({ id }: Put): Put {
+  return { id, wallMs: 0, expiryMs: 0, isRemoved: true }
+}
+
+/**
+ * All that the siblings hold as one document without an origin, for a write that removes it all. Throws KernelError for
+ * malformed bytes.
+ */
+export function documentToRemove(siblings: readonly Sibling[]): Document {
+  const joined = joinAll(siblings.flatMap((sibling) => documentIn(sibling) ?? []).map(withoutOrigin))
+  const puts = siblings.filter((sibling) => !isDocument(sibling) && mayBeJsonObject(sibling)).map(putOf)
+  return { ...joined, puts: [...joined.puts, ...puts.map(removedPut)].slice(-limits.documentPuts) }
+}

@@ -1,0 +1,97 @@
+/**
+ * What a delete and a touch leave for the changes that are concurrent with them.
+ *
+ * Every version holds the whole document, so a concurrent change would bring back all that a delete removed. The tombstone
+ * therefore carries the *remains*: the document without its fields. Joined with a version, they take out what the delete
+ * had seen.
+ *
+ *     stored     television (A1)  coupon (A2)
+ *     change     television (A1)  coupon (A2)  gum (B1)
+ *     delete     seen: A1 to A2                                   shown: gum
+ *
+ * A touch raises the expiry of a version in place, and a concurrent change replaces that version. So the touch also leaves a
+ * tombstone that removes nothing and has the new expiry. The change has not seen it, and shared-expiry.ts applies it to the
+ * change's version. Being no value, it makes no sibling and brings nothing back.
+ */
+import { limits } from '../../common/limits.js'
+import {
+  decodeObject,
+  highestCounter,
+  KernelError,
+  liveCount,
+  type Sibling,
+  siblingCount,
+} from '../../kernel/index.js'
+import type { DerivedWrite, Deriver } from '../effects.js'
+import { type Document, markOf, NEVER_MS, ROOT_PATH } from './document.js'
+import { EMPTY_FIELD } from './fields.js'
+import { encodeDocument } from './format.js'
+import { withoutOldNames } from './names.js'
+import { documentToRemove, hasRemains, isDocument, mayBeJsonObject, REMAINS } from './origins.js'
+import { cutsOf } from './totals.js'
+
+export function isTouch({ tombstone, expiryMs }: Sibling): boolean {
+  return tombstone && expiryMs !== undefined
+}
+
+/** The write of a tombstone. The kernel drops all other tombstones of the row, so this one takes over what they carry. */
+export class TombstoneWrite implements Deriver {
+  readonly #asked: DerivedWrite
+  readonly #removed: readonly Sibling[]
+
+  /** `removed` are the siblings that the coordinator has read and the context covers. A change may have replaced them since. */
+  constructor(asked: DerivedWrite, removed: readonly Sibling[]) {
+    this.#asked = asked
+    this.#removed = removed
+  }
+
+  derive(object: Uint8Array, actor: Uint8Array): DerivedWrite {
+    const { write, context } = this.#asked
+    try {
+      const hasTombstones = object.length > 0 && liveCount(object) < siblingCount(object)
+      const tombstones = hasTombstones ? decodeObject(object).siblings.filter((one) => one.tombstone) : []
+      const sources = [...tombstones, ...this.#removed].filter(
+        (sibling) => hasRemains(sibling) || isDocument(sibling) || mayBeJsonObject(sibling),
+      )
+      const touchedMs = write.expiryMs ? tombstones.map(({ expiryMs = 0 }) => expiryMs) : []
+      const expiryMs = Math.max(write.expiryMs ?? 0, ...touchedMs)
+      if (sources.length === 0 && !write.expiryMs) return this.#asked
+      const attributes =
+        sources.length === 0 ? write.attributes : encodeRemains(remainsOf(sources, object, actor))
+      return { write: { ...write, expiryMs, attributes }, context }
+    } catch (error) {
+      // A client may put any bytes under the type of documents. They are deleted like any value.
+      if (error instanceof KernelError) return this.#asked
+      throw error
+    }
+  }
+}
+
+function remainsOf(siblings: readonly Sibling[], object: Uint8Array, actor: Uint8Array): Document {
+  const document = withoutOldNames(documentToRemove(siblings), limits.documentOperations)
+  const cuts = []
+  for (const cut of cutsOf(document, document.root, ROOT_PATH))
+    if (cuts.push(cut) === limits.documentCuts) break
+  return {
+    ...document,
+    begunMs: NEVER_MS,
+    writers: document.writers.length === 0 ? [] : withOwnMark(document, object, actor),
+    cuts: [...document.cuts, ...cuts].slice(-limits.documentCuts),
+    root: EMPTY_FIELD,
+  }
+}
+
+/** The tombstone takes this node's next dot. With that as its mark, the node's next change goes on in its term. */
+function withOwnMark({ writers }: Document, object: Uint8Array, actor: Uint8Array): Document['writers'] {
+  const counter = object.length === 0 ? 0 : highestCounter(decodeObject(object).clock, actor)
+  const [lastMark, mark] = [markOf({ actor, counter }), markOf({ actor, counter: counter + 1 })]
+  return writers.map((writer) => (writer.mark === lastMark ? { ...writer, mark } : writer))
+}
+
+/** Remains beyond the limit are left out, so that a delete always ends a document's bookkeeping. */
+function encodeRemains(remains: Document): Uint8Array {
+  const { value } = encodeDocument(remains)
+  return value.length > limits.remainsBytes
+    ? new Uint8Array(0)
+    : Buffer.concat([Uint8Array.of(REMAINS), value])
+}
