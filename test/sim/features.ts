@@ -88,6 +88,12 @@ const OF_CLIENTS = {
       allLead: prng.chance(0.5),
     }),
   },
+  'shared-keys': {
+    effect: ['shared change acknowledged'],
+    needs: ['anti-entropy'],
+    wire: 12,
+    draw: () => ({ sharesKeys: true }),
+  },
   documents: {
     effect: ['changes acknowledged'],
     needs: ['anti-entropy'],

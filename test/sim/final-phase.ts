@@ -20,6 +20,7 @@ import type { BackupScenario } from './scenarios/backups.js'
 import type { DocumentScenario } from './scenarios/documents.js'
 import type { ExpiryScenario } from './scenarios/expiry.js'
 import { removeNamesakes } from './scenarios/join-leave.js'
+import type { SharedKeyScenario } from './scenarios/shared-keys.js'
 import type { WatchScenario } from './scenarios/watches.js'
 
 /** Deadlines of the steps after healing. */
@@ -61,6 +62,7 @@ export class FinalPhase {
     watches: WatchScenario | undefined,
     atomic: AtomicScenario | undefined,
     documents: DocumentScenario | undefined,
+    shared: SharedKeyScenario | undefined,
   ): void {
     this.#heal(watches === undefined)
     const steps = [
@@ -69,6 +71,7 @@ export class FinalPhase {
       () => this.#awaitIdle(),
       () => this.#serve(),
       () => this.#awaitHintReplay(),
+      () => shared?.finish(this.#runUntil) ?? true,
       () => sessions?.finish(this.#runUntil) ?? true,
       () => atomic?.finish(this.#runUntil) ?? true,
       () => documents?.finish(this.#runUntil) ?? true,
@@ -76,6 +79,7 @@ export class FinalPhase {
       () => this.#readUntilConverged(),
       () => this.#awaitTombstoneGc(),
       () => this.#restore(),
+      () => shared?.finish(this.#runUntil) ?? true,
       () => this.#awaitPruning(),
       () => atomic?.readAgain(this.#runUntil) ?? true,
       () => watches?.finish(this.#runUntil) ?? true,
@@ -328,9 +332,10 @@ export class FinalPhase {
       if (!violations.any) for (const fault of faults()) violations.add('A4', fault)
       return false
     }
-    // Seeds with atomic keys or documents skip the quiet time, to stay cheap.
-    if (!world.hosts.every(hasNoDamage) || world.config.atomicClients + world.config.documentClients > 0)
-      return true
+    // Seeds with atomic keys or documents skip the quiet time, to stay cheap. Expired rows must have left before it.
+    const { sessions, sharesKeys, atomicClients, documentClients, defaultTimers, backups } = world.config
+    if (!world.hosts.every(hasNoDamage) || sharesKeys || atomicClients + documentClients > 0) return true
+    if (sessions && (defaultTimers || backups > 0)) return true
     // An exchange that started before the replicas agreed may still send rows.
     const exchanging = (): number => sumOf(this.#measured('exchanges_in_flight').values())
     this.#within(TREES_MS, () => exchanging() === 0)

@@ -40,6 +40,7 @@ import { MinorityRemovalScenario } from './scenarios/minority-removal.js'
 import { ReplicationFactorScenario } from './scenarios/replication-factor.js'
 import { ReweightScenario } from './scenarios/reweight.js'
 import { RingSplitScenario } from './scenarios/ring-split.js'
+import { SharedKeyScenario } from './scenarios/shared-keys.js'
 import { WatchScenario } from './scenarios/watches.js'
 import { type Config, losesData } from './swarm.js'
 import { Timeline } from './timeline.js'
@@ -82,6 +83,7 @@ export class Simulation {
   readonly #clones: CloneScenario | undefined
   readonly #atomic: AtomicScenario | undefined
   readonly #documents: DocumentScenario | undefined
+  readonly #shared: SharedKeyScenario | undefined
 
   constructor(config: Config, keepTranscript = false) {
     this.#config = config
@@ -123,10 +125,12 @@ export class Simulation {
       config.documentClients > 0 ? new DocumentScenario(this.#deps, this.#prng.split('documents')) : undefined
     this.#atomic =
       config.atomicClients > 0 ? new AtomicScenario(this.#deps, this.#prng.split('atomic')) : undefined
+    this.#shared = config.sharesKeys
+      ? new SharedKeyScenario(this.#deps, this.#prng.split('shared'))
+      : undefined
+    const expiring = [...(this.#sessions?.histories ?? []), ...(this.#shared ? [this.#shared.history] : [])]
     this.#watches =
-      config.watchers > 0
-        ? new WatchScenario(this.#deps, this.#prng.split('watches'), this.#sessions?.histories ?? [])
-        : undefined
+      config.watchers > 0 ? new WatchScenario(this.#deps, this.#prng.split('watches'), expiring) : undefined
   }
 
   /** Tells the ledger of the losses that docs/guarantees.md allows. */
@@ -156,7 +160,7 @@ export class Simulation {
     if (this.#form() && this.#safety() && outlasts())
       new FinalPhase(this.#deps, this.#prng.split('ending'), this.#backupScenario, (untilMs, done) =>
         this.#runUntil(untilMs, done),
-      ).run(this.#sessions, this.#watches, this.#atomic, this.#documents)
+      ).run(this.#sessions, this.#watches, this.#atomic, this.#documents, this.#shared)
     this.#atomic?.judge()
     if (!this.#violations.any) this.#bounds.atRest()
     checkDistinctHosts(this.#world.hosts, this.#violations)
@@ -219,10 +223,11 @@ export class Simulation {
     const remover = this.#config.removesMinority
       ? new MinorityRemovalScenario(this.#deps, this.#prng.split('remover'))
       : undefined
-    const lasting = [nemesis, sessions, this.#watches, this.#atomic, this.#documents, remover].filter(
+    const lasting = [sessions, this.#watches, this.#atomic, this.#documents, this.#shared, remover].filter(
       (scenario) => scenario !== undefined,
     )
     const others = [
+      nemesis,
       operator,
       undertaker,
       reshaper,
@@ -238,10 +243,12 @@ export class Simulation {
     if (clones !== undefined) this.#runUntil(this.#timeline.nowMs + SAFETY_MS, () => !clones.needsCalm)
     begunMs = this.#timeline.nowMs
     for (const other of others) other.start()
-    this.#runUntil(
-      this.#timeline.nowMs + SAFETY_MS,
-      () => this.#ledger.size >= writes && clones?.isDone !== false && lasting.every(({ isDone }) => isDone),
-    )
+    const isWritten = () => this.#ledger.size >= writes && lasting.every(({ isDone }) => isDone)
+    // Clients that wait for timeouts would take minutes. A script has no span, and is played to its end.
+    const lateMs = begunMs + (writes > 0 ? 1.5 * spanMs : SAFETY_MS)
+    const isOver = () =>
+      nemesis.isDone && clones?.isDone !== false && (this.#timeline.nowMs > lateMs || isWritten())
+    this.#runUntil(begunMs + SAFETY_MS, isOver)
     this.#runUntil(this.#timeline.nowMs + AFTERMATH_MS)
     for (const other of others) other.stop()
     clones?.stop()

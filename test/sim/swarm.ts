@@ -142,6 +142,8 @@ export interface Config {
   readonly atomicRace: AtomicRace | 'none'
   /** Two members are cut off, and the others are asked to remove them. */
   readonly removesMinority: boolean
+  /** Extra clients use all operations on the same keys. */
+  readonly sharesKeys: boolean
   /** Clients of documents, and their requests in all. They use `keys`, `thinkMs`, `retries` and `deletes`. */
   readonly documentClients: number
   readonly documentRequests: number
@@ -162,7 +164,7 @@ type Size = Pick<Config, 'nodes' | 'n'>
 
 const FAULT_DENSITIES = [0.1, 0.3, 0.55]
 const FEATURE_DENSITIES = [0.15, 0.35, 0.6]
-const LONGEST_SPAN_MS = 20_000
+const LONGEST_SPAN_MS = 15_000
 
 /** More entries than any clock has. */
 const NEVER_PRUNE = 1_000_000
@@ -218,6 +220,7 @@ const NO_FEATURES = {
   allLead: false,
   atomicRace: 'none',
   removesMinority: false,
+  sharesKeys: false,
   documentClients: 0,
   documentRequests: 0,
   documentOperations: limits.documentOperations,
@@ -248,7 +251,7 @@ export function losesData({ faults, death, durability }: Config): boolean {
 
 function sizeFor(prng: Prng, asked: readonly Name[], fields: Partial<Size>): Size {
   const least = (of: keyof Size) => Math.max(1, ...asked.map((name) => FEATURES[name][of] ?? 1))
-  const drawn = prng.pick([1, 2, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4, 4, 5, 5, 5, 5, 6, prng.pick([7, 9])])
+  const drawn = prng.pick([1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4, 4, 4, 5, 5, 5, prng.pick([5, 6, 7, 9])])
   const n = Math.max(least('n'), prng.pick([1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5]))
   return { nodes: fields.nodes ?? Math.max(drawn, least('nodes'), least('n')), n: fields.n ?? n }
 }

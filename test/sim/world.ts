@@ -6,6 +6,7 @@ import { isDocumentRow } from './check/document-check.js'
 import { isExpiring } from './check/expiry-check.js'
 import { HintCheck, type HintDisk } from './check/hint-check.js'
 import { type RowBook, rowNameOf } from './check/row-book.js'
+import { isShared } from './check/shared-key-check.js'
 import { type GcDisk, ownersRead, TombstoneGcCheck } from './check/tombstone-gc-check.js'
 import type { Violations } from './check/violation.js'
 import type { Counters } from './counters.js'
@@ -478,7 +479,7 @@ function watchDisk(host: SimHost, book: RowBook, hints: HintCheck, world: World)
       for (const [index, change] of changes.entries()) {
         const row = within.has(change.key) ? within.get(change.key) : before[index]
         within.set(change.key, change.value)
-        if (isQuiet(change.key) || isDocumentRow(change.key)) continue
+        if (isQuiet(change.key) || isShared(change.key) || isDocumentRow(change.key)) continue
         if (isExpiring(change.key)) {
           world.onExpiringRow(host, change.key, row, change.value)
           continue

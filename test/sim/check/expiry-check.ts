@@ -134,7 +134,8 @@ export class ExpiryCheck {
     const [older, newer] = [before && readRow(before).object, after && readRow(after).object]
     if (newer === undefined) return this.#noteGone(engineKey, name.key)
     const kept = this.#valuesOf(newer)
-    for (const value of kept.keys())
+    // A restore may write an expired value again. It stays hidden, and is removed once more.
+    for (const value of this.#world.config.backups > 0 ? [] : kept.keys())
       if (this.#gone.has(value)) this.#violations.add('A3', `${value.name} is back on ${host.name}`)
     for (const [value, expiryMs] of this.#valuesOf(older)) {
       if ((kept.get(value) ?? NEVER) < expiryMs) this.#broken(`${host.name} has shortened ${value.name}`)

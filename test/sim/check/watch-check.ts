@@ -128,8 +128,12 @@ export class Holdings {
   readonly #values = new Map<string, readonly ReadSibling[]>()
   readonly #earliestWallMs: number
   readonly #latestWallMs: number
+  /** With clocks that differ by seconds, an expiry may be shown only when the value leaves the disks (docs/watch.md). */
+  readonly #mayTellLate: boolean
 
-  constructor({ hosts, allHosts }: World, bucket: string) {
+  constructor({ hosts, allHosts, config }: World, bucket: string) {
+    this.#mayTellLate =
+      config.clocksApartMs > 2_000 || config.faults.has('clock-jump') || config.faults.has('clock-drift')
     this.#latestWallMs = Math.max(...allHosts.map(({ clock }) => clock.latestWallMs))
     this.#earliestWallMs = Math.min(...hosts.map(({ clock }) => clock.wallMs()))
     const { node } = hosts[0]!
@@ -178,8 +182,9 @@ export class Holdings {
     const isAmong = (values: readonly ReadSibling[], { dot, expiryMs }: ReadSibling) =>
       values.some((value) => value.dot === dot && value.expiryMs === expiryMs)
     return (
-      shown.every((value) => isAmong(held, value) && endOf(value) > this.#earliestWallMs) &&
-      held.every((value) => isAmong(shown, value) || endOf(value) <= this.#latestWallMs)
+      shown.every(
+        (value) => isAmong(held, value) && (this.#mayTellLate || endOf(value) > this.#earliestWallMs),
+      ) && held.every((value) => isAmong(shown, value) || endOf(value) <= this.#latestWallMs)
     )
   }
 }

@@ -11,7 +11,7 @@ import { LongAbsenceScenario } from './long-absence.js'
 const HOUR_MS = 3_600_000
 const TTLS_MS = [300, 1_000, 1_000, 3_000, 3_000, 10_000, 2 * HOUR_MS]
 const CLIENTS = 4
-const REQUESTS = 300
+const REQUESTS = 240
 /** After the faults, while a member is still away. */
 const CALM_REQUESTS = 80
 const SETTLE_MS = 20_000

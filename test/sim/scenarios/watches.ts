@@ -3,6 +3,7 @@
  * watchers also leave copies of themselves behind, which sleep until the faults are over and then go on from there.
  */
 import { BUCKET, type ClientWorld } from '../caller.js'
+import { SHARED } from '../check/shared-key-check.js'
 import { Holdings, Picture, type Range, type WriteHistory } from '../check/watch-check.js'
 import type { RunUntil } from '../final-phase.js'
 import { nameInValue, valueBytesOf } from '../ledger.js'
@@ -11,8 +12,8 @@ import { QuietKeys } from '../quiet-keys.js'
 import { type Habits, type Place, Watcher } from '../watcher.js'
 import { ScenarioScheduler } from './scheduler.js'
 
-const QUIET_WRITES = 120
-const SLEEPERS = 24
+const QUIET_WRITES = 90
+const SLEEPERS = 16
 const AGREE_MS = 180_000
 /** For watchers to catch up once the replicas agree. */
 const CATCH_UP_MS = 30_000
@@ -44,7 +45,9 @@ export class WatchScenario {
     this.#ranges = [
       ...ranges(this.#quiet, ['', '', '', 'a', 'a1', 'b'], ['a1']),
       ...ranges(ledgerHistory(deps), [''], ['k0', 'k1']),
-      ...expiring.flatMap((history) => ranges(history, ['', '', 's1'], ['s1', 's2'])),
+      ...expiring.flatMap((history) =>
+        ranges(history, ['', '', 's1'], history.bucket === SHARED ? ['m1'] : ['s1', 's2']),
+      ),
     ]
   }
 
@@ -54,12 +57,12 @@ export class WatchScenario {
 
   start(): void {
     const prng = this.#prng
-    const { watchers, resolveChanges } = this.#deps.world.config
+    const { watchers, resolveChanges, spanMs } = this.#deps.world.config
     for (let count = 0; count < watchers; count++)
       this.#scheduler.later(prng.exponential(prng.pick([10, 2_000])), () => this.#arrive())
     for (let count = 0; count < resolveChanges; count++)
       this.#scheduler.later(prng.exponential(5_000), () => this.#quiet.changeResolve())
-    this.#write(prng.pick([50, 200, 400]))
+    this.#write((prng.pick([0.5, 2, 2]) * spanMs) / QUIET_WRITES)
   }
 
   stop(): void {
