@@ -78,6 +78,7 @@ export class Member {
       ...{ scheduler: this.#scheduler(), guard: this.#guard(), replica: EMPTY, speaks: SPEAKS },
       ...{ seeds: [], seedsAfterMs: undefined, cores: undefined, coresChanged: () => {} },
       ...{ wake: () => this.#wake(), adopted: () => {}, confirmed: () => {}, overtaken: () => {} },
+      accepting: () => {},
       fatal: ({ message }) => {
         throw new Error(`${id}: ${message}`)
       },

@@ -32,6 +32,31 @@ export interface Hello {
   readonly view?: PeerView
   /** Sent while two clusters with one id may be meeting. */
   readonly summary?: ClusterSummary
+  /** From members with wire version 13. */
+  readonly marks?: HelloMarks
+}
+
+/** How many rounds of tombstone GC a directory has answered. Marks are ordered by `since`, then by `rounds`. */
+export interface GcMark {
+  /** The boot of its member at which the directory began to count. */
+  readonly since: number
+  readonly rounds: number
+}
+
+/** How far a member's directory had come when it last told. All zero if it never has. */
+export interface Progress extends GcMark {
+  readonly boot: number
+  readonly commit: number
+}
+
+/** Shows whether a directory has gone back in time (protocol/membership/rollback.ts). */
+export interface HelloMarks {
+  /** The sender's own. */
+  readonly mark: GcMark
+  /** What the sender remembers of the receiver. */
+  readonly heard: Progress
+  /** What the receiver should do if it is behind the mark in `heard`. */
+  readonly advice: 'wait' | 'set-aside' | 'keep'
 }
 
 /** What the sender of a Hello knows about its receiver. */

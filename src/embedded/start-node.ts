@@ -161,9 +161,16 @@ export async function startNode(
 }
 
 /** Waits a limited time for the node to reach the other members. It counts as started even if some are missing. */
-async function untilReady({ node }: ComposedNode): Promise<void> {
+async function untilReady({ node }: ComposedNode): Promise<StartFailure | undefined> {
+  // The members that it reaches may tell it that it must not go on.
+  let failure: StartFailure | undefined
+  node.onFatal = (fatal) => {
+    failure = fatal
+  }
   const untilMs = performance.now() + limits.hearMembersMs
-  while (!node.health().ready && performance.now() < untilMs) await sleep(READY_STEP_MS)
+  while (failure === undefined && !node.health().ready && performance.now() < untilMs)
+    await sleep(READY_STEP_MS)
+  return failure
 }
 
 async function startServing(
@@ -178,7 +185,7 @@ async function startServing(
   const composed = await composeNode(config, secret, log, undefined, makeNode)
   const { node, api } = composed
   await listen(api, config.listen)
-  const failure = await new Promise<StartFailure | 'aborted' | undefined>((resolve) => {
+  const early = await new Promise<StartFailure | 'aborted' | undefined>((resolve) => {
     node.onFatal = resolve
     const abort = () => resolve('aborted')
     signal?.addEventListener('abort', abort, { once: true })
@@ -187,10 +194,8 @@ async function startServing(
       resolve(failed)
     })
   })
-  if (failure === undefined) {
-    await untilReady(composed)
-    return composed
-  }
+  const failure = early ?? (await untilReady(composed))
+  if (failure === undefined) return composed
   await close(composed, failure === 'aborted' ? undefined : failure)
   if (failure === 'aborted') throw signal!.reason
   if (failure.kind !== 'superseded') throw new Error(endText(config, failure))

@@ -394,7 +394,7 @@ export class RotundaNode implements Database {
     const warnings =
       running === undefined ? [] : warningsOf(this.#guard, running.membership, running.rebuilder.suspectRows)
     const { warning } = this.#foreignCluster
-    if (warning !== undefined) warnings.push(warning)
+    for (const one of [warning, running?.rollback.warning]) if (one !== undefined) warnings.push(one)
     for (const { why, reason } of running?.identity.conflicts ?? [])
       if (why === 'split') warnings.push(reason)
     return { live: true, ready: reasons.length === 0, reasons, warnings }
@@ -434,8 +434,7 @@ export class RotundaNode implements Database {
     if (this.#running === undefined) return [this.#joiner?.waitsFor ?? 'the node is starting']
     if (this.#running.lacksMembership)
       return ['the membership was lost with other rows; the node waits for a member to call']
-    if (this.#awaitsPeers)
-      return [this.#running.identity.doubt ?? 'the other members have not been reached yet']
+    if (this.#awaitsPeers) return [this.#running.doubt ?? 'the other members have not been reached yet']
     return reasonsNotReady(this.#running, this.#guard)
   }
 
@@ -469,8 +468,8 @@ export class RotundaNode implements Database {
    */
   get #awaitsPeers(): boolean {
     if (this.#running === undefined) return false
-    const { membership, peers, identity } = this.#running
-    if (membership.isOut || identity.doubt !== undefined) return true
+    const { membership, peers, doubt } = this.#running
+    if (membership.isOut || doubt !== undefined) return true
     if (this.#ports.clock.monotonicMs() >= this.#awaitPeersUntilMs) return false
     const isUntried = (id: string) =>
       id !== membership.self && !peers.isConnected(id) && !this.#unreachable.has(id)
@@ -497,7 +496,7 @@ export class RotundaNode implements Database {
         hearMs: limits.hearMembersMs,
         lastChanceMs: this.#options.lastChanceMs ?? 0,
         begin: () => startup.found(nodeId, report),
-        accepted: (answer, storageInUse) => startup.joined(answer, storageInUse, report),
+        accepted: (...told) => startup.joined(...told, report),
         refused: (message) => this.#startDone({ kind: 'fault', message }),
       })
       this.#tickJoiner()
@@ -559,17 +558,18 @@ export class RotundaNode implements Database {
 
   #describe(peerId: string | undefined, theirs: Hello | undefined): Hello {
     if (this.#running === undefined) return this.#hello
-    const { membership, identity } = this.#running
+    const { membership, identity, rollback } = this.#running
     const { boot, incarnation } = membership.own
     const speaks = admittedVersions(membership.state, speaksOf(membership.own))
     const hello = { ...this.#hello, boot, incarnation, ...announced(speaks) }
-    return peerId === undefined ? hello : { ...hello, ...identity.introduce(peerId, theirs) }
+    return peerId === undefined
+      ? hello
+      : { ...hello, ...identity.introduce(peerId, theirs), ...rollback.introduce(peerId) }
   }
 
   #sink(): NetworkSink {
     return {
-      admits: (hello, isDialled) =>
-        !this.#ended && (this.#running?.identity.admits(hello, isDialled) ?? true),
+      admits: (hello, isDialled) => !this.#ended && (this.#running?.admits(hello, isDialled) ?? true),
       peerUp: (peer, hello) => {
         if (this.#running !== undefined) this.#running.peerUp(peer, hello)
         else {

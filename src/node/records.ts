@@ -28,6 +28,8 @@ export const RECORDS = {
   starts: 'starts',
   /** The change logs through which this member has kept its rows, for watches. Earlier builds ignore it. */
   logHistory: 'change-logs',
+  /** How far this directory and those of the other members have come. Earlier builds ignore it. */
+  progress: 'progress',
   /** Never stored. A write to it completes once all earlier writes have. */
   barrier: 'barrier',
 } as const

@@ -10,7 +10,7 @@ import { Governor } from '../protocol/background/governor.js'
 import { Membership } from '../protocol/membership/membership.js'
 import { ActorSource } from '../protocol/replica/actor-source.js'
 import type { Message } from '../wire/messages.js'
-import { WIRE_OF_REMOVALS } from '../wire/versions.js'
+import { WIRE_OF_PROGRESS, WIRE_OF_REMOVALS } from '../wire/versions.js'
 import { AntiEntropy, exchangeSettings } from './anti-entropy/anti-entropy.js'
 import { Adoptions } from './atomic/adoptions.js'
 import { AtomicKeys } from './atomic/atomic-keys.js'
@@ -29,6 +29,8 @@ import { IdentityService } from './membership/identity-service.js'
 import { LossRegister } from './membership/loss-register.js'
 import { MembershipService } from './membership/membership-service.js'
 import { PeerMonitor, Peers } from './membership/peers.js'
+import { ProgressBook } from './membership/progress-book.js'
+import { RollbackCheck } from './membership/rollback-check.js'
 import { StartupMembers } from './membership/startup-members.js'
 import { TokenService } from './membership/tokens.js'
 import { newCounts } from './metrics.js'
@@ -78,6 +80,7 @@ export class RunningNode implements NodeServices {
   readonly atomicKeys: AtomicKeys
   readonly membershipService: MembershipService
   readonly identity: IdentityService
+  readonly rollback: RollbackCheck
   readonly prunable: PrunableFingerprints
   readonly rebuilder: Rebuilder
   readonly hintReplay: HintReplay
@@ -159,6 +162,9 @@ export class RunningNode implements NodeServices {
       coresChanged,
       adopted: (ringChanged) => this.services.adopted(ringChanged),
       confirmed: () => this.#confirmed(),
+      accepting: (peer) => {
+        if (wireWith(peer) >= WIRE_OF_PROGRESS) outbox.post(peer, 'control', progress.forNewMember)
+      },
       overtaken: (from, rival) => this.identity.overtaken(from, rival),
     })
     this.membershipService = membershipService
@@ -184,6 +190,16 @@ export class RunningNode implements NodeServices {
       membershipService.setBucket(bucket, properties),
     )
     const wireWith = (peer: string) => membershipService.versions.wireWith(peer)
+    const wentBack = () => {
+      for (const peer of peers.ids) network.drop(peer, 'this database has lost the end of its log')
+    }
+    const progress = new ProgressBook({ guard, membership, peers, reply, wireWith, wentBack }, started)
+    this.rollback = new RollbackCheck({
+      ...{ clock, log, membership, peers, fatal },
+      book: progress,
+      hasMajority: (heardAfterMs) => this.identity.hasMajority(heardAfterMs),
+      refill: () => this.#reclaim(membership.own.boot),
+    })
     this.bucketNames = new BucketNames({
       guard,
       membership,
@@ -332,6 +348,7 @@ export class RunningNode implements NodeServices {
       ...gcTimings(options),
       isRemembered: (rowKey) => this.watches.remembers(rowKey),
       begun: history,
+      progress,
       raiseFloor,
       hasExpiry,
       hasRemovals: () => wireInUse() >= WIRE_OF_REMOVALS,
@@ -388,6 +405,8 @@ export class RunningNode implements NodeServices {
       this.losses,
       memberProxy,
       this.identity,
+      progress,
+      this.rollback,
       membershipService,
       this.prunable,
       adoptions,
@@ -440,6 +459,16 @@ export class RunningNode implements NodeServices {
   get lacksMembership(): boolean {
     const { confirmed, ring } = this.membership
     return this.#started.forgotOthers && (!confirmed || ring.members.length === 1)
+  }
+
+  /** Why this node must not serve clients now, if a member objects to it. */
+  get doubt(): string | undefined {
+    return this.identity.doubt ?? this.rollback.doubt
+  }
+
+  /** Whether to link with this peer. */
+  admits(hello: Hello, isDialled: boolean): boolean {
+    return this.identity.admits(hello, isDialled) && this.rollback.admits(hello)
   }
 
   get nowMs(): number {
@@ -512,7 +541,7 @@ export class RunningNode implements NodeServices {
     if (ring.members.length > 1) this.requests.replica.renew(new ActorSource(incarnation, boot))
   }
 
-  /** A clone has run as this member. It may have used the same actors, and taken writes that this replica lacks. */
+  /** A clone has run as this member, or the directory has gone back. Its actors may have been used, and it lacks writes. */
   #reclaim(boot: number): void {
     if (this.#stopped) return
     const incarnation = Buffer.from(this.#ports.random.bytes(8)).toString('hex')

@@ -58,6 +58,8 @@ export interface Started {
   /** The change log that an earlier run has saved. */
   readonly changeLog: Uint8Array | undefined
   readonly logHistory: Uint8Array | undefined
+  /** The record of the members' progress. */
+  readonly progress: RowRead
   /** A separate cluster is intended, even if another one knows this node. */
   readonly isStandalone: boolean
 }
@@ -126,7 +128,13 @@ export class Startup {
   }
 
   /** Saves the identity that the cluster assigned. From now on the node may get rows in the cluster's storage version. */
-  joined(answer: JoinAnswer, storageInUse: number, report: OpenReport): void {
+  joined(
+    answer: JoinAnswer,
+    storageInUse: number,
+    progress: Uint8Array | undefined,
+    report: OpenReport,
+  ): void {
+    this.#records.set(RECORDS.progress, progress)
     const { nodeId, bootBase } = answer
     const storage = Math.max(storageInUse, this.#speaks.storage.min)
     const identity = { nodeId, name: this.#options.name, bootBase, storage }
@@ -147,6 +155,7 @@ export class Startup {
       RECORDS.gcHistoryBuckets,
       RECORDS.changeLog,
       RECORDS.logHistory,
+      RECORDS.progress,
     ]
     if (this.#remembersStarts) names.push(RECORDS.starts)
     const next = (): void => {
@@ -337,6 +346,7 @@ export class Startup {
         history,
         changeLog: this.#readable(RECORDS.changeLog),
         logHistory: this.#readable(RECORDS.logHistory),
+        progress: this.#records.get(RECORDS.progress),
         isStandalone: this.#isStandalone,
       })
     })

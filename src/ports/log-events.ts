@@ -36,6 +36,8 @@ export const LOG_EVENTS = {
   'mending-put-off': 'table repair is postponed: the disk refused a write',
   'mending-waits': 'table repair waits for other members',
   'must-stop': 'this node cannot go on and must stop',
+  'old-copy-kept': 'the data directory is an old copy that cannot be replaced: deleted values may be back',
+  'old-copy-refused': 'a member was started on an old copy of its data directory, and gets no link',
   'partitions-lost': 'the removal of a member left partitions without any copy: restore a backup',
   'peer-answers-again': 'a suspected member answers again',
   'peer-down': 'the connection to a member was closed',

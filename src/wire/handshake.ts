@@ -15,10 +15,12 @@
  * Each message opens with 'R' 'H', the handshake's version and its own type. Integers little endian.
  */
 
-import type { Hello, PeerView } from '../common/hello.js'
+import type { GcMark, Hello, HelloMarks, PeerView } from '../common/hello.js'
 import { limits } from '../common/limits.js'
 import type { Channel } from '../ports/network.js'
 import { ByteReader, ByteWriter, readChoice, WireError } from './bytes.js'
+import { choice, record, u53 } from './layout.js'
+import { PROGRESS } from './membership.js'
 
 const HANDSHAKE_VERSION = 1
 export const NONCE_BYTES = 32
@@ -198,7 +200,20 @@ function writeHello(writer: ByteWriter, hello: Hello): void {
   if (hello.births === true) writeExtension(writer, EXTENSION.births, NOTHING)
   // These two bytes always fit. Without them an attacker could downgrade the link to plain text.
   if (hello.encrypts === true) writeExtension(writer, EXTENSION.encrypts, NOTHING)
+  if (hello.marks !== undefined) writeMarks(writer, hello.marks)
   writeIdentity(writer, hello)
+}
+
+const MARKS = record<HelloMarks>({
+  mark: record<GcMark>({ since: u53, rounds: u53 }),
+  heard: PROGRESS,
+  advice: choice('wait', 'set-aside', 'keep'),
+})
+
+function writeMarks(writer: ByteWriter, marks: HelloMarks): void {
+  const content = new ByteWriter(64)
+  MARKS.write(content, marks)
+  writeExtension(writer, EXTENSION.marks, content.take())
 }
 
 /** The order is the wire's: append only. */
@@ -248,7 +263,7 @@ function readIdentity(extensions: ReadonlyMap<number, Buffer>): Partial<Hello> {
  * Optional fields after the Hello: u8 type, u8 length, bytes. Every build skips those that it does not know, so that
  * it can still tell a later build that it is too new.
  */
-const EXTENSION = { seeks: 1, births: 2, encrypts: 3, identity: 4, summary: 5 } as const
+const EXTENSION = { seeks: 1, births: 2, encrypts: 3, identity: 4, summary: 5, marks: 6 } as const
 const NOTHING = new Uint8Array(0)
 
 function writeExtension(writer: ByteWriter, extension: number, content: Uint8Array): void {
@@ -290,6 +305,9 @@ function readHello(reader: ByteReader): { readonly hello: Hello; readonly seeks:
   const said = {
     ...(extensions.has(EXTENSION.births) && { births: true as const }),
     ...(extensions.has(EXTENSION.encrypts) && { encrypts: true as const }),
+    ...(extensions.has(EXTENSION.marks) && {
+      marks: MARKS.read(new ByteReader(extensions.get(EXTENSION.marks)!)),
+    }),
     ...readIdentity(extensions),
   }
   const hello = { nodeId, clusterId, name, peerAddress, boot, incarnation, ...versions, ...said }

@@ -1,5 +1,6 @@
 /** Messages for gossip, joining, cluster bootstrap and API tokens, with their codecs. */
 
+import type { Progress } from '../common/hello.js'
 import { type Digest64, WireError, writeSentence } from './bytes.js'
 import {
   bytes,
@@ -10,6 +11,7 @@ import {
   familyCodec,
   fixed,
   flag,
+  record,
   rest,
   text,
   u16,
@@ -147,6 +149,19 @@ export interface LossesKnown {
   readonly losses: Uint8Array
 }
 
+/** How far the sender's directory has come. Wire version 13. */
+export interface ProgressMade {
+  readonly type: 'progressMade'
+  readonly id: number
+  readonly progress: Progress
+}
+/** What a sponsor remembers of the members' progress, sent before its `joinAnswer`. Wire version 13. */
+export interface ProgressKnown {
+  readonly type: 'progressKnown'
+  readonly id: number
+  readonly record: Uint8Array
+}
+
 export type MembershipMessage =
   | GossipDigest
   | GossipState
@@ -162,6 +177,8 @@ export type MembershipMessage =
   | TokensProposed
   | TokensKnown
   | LossesKnown
+  | ProgressMade
+  | ProgressKnown
 
 const idText = text(64)
 const longText = text(1024)
@@ -182,6 +199,8 @@ const replacedMember: Field<ReplacedMember | undefined> = {
     return { of, weight: (bits & 1) !== 0, zone: (bits & 2) !== 0 }
   },
 }
+
+export const PROGRESS = record<Progress>({ since: u53, rounds: u53, boot: u53, commit: u53 })
 
 export const MEMBERSHIP_CODEC = familyCodec<MembershipMessage>({
   gossipDigest: { digest: fixed(16) },
@@ -214,4 +233,6 @@ export const MEMBERSHIP_CODEC = familyCodec<MembershipMessage>({
   tokensProposed: { tokens: rest },
   tokensKnown: { asks: flag, tokens: rest },
   lossesKnown: { losses: rest },
+  progressMade: { progress: PROGRESS },
+  progressKnown: { record: rest },
 })

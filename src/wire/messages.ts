@@ -91,6 +91,8 @@ const CODECS: readonly Codec[] = [
     tokensKnown: 31,
     tokensProposed: 75,
     lossesKnown: 110,
+    progressMade: 160,
+    progressKnown: 161,
   }),
   family(ENTROPY_CODEC, {
     treeRoots: 40,

@@ -43,6 +43,7 @@ export interface SupportedVersions {
  * - 13: that of 0.3.0.
  *   A node says whether it has hints for a peer, and tells its member's processes if it is settled (message 170). Pairwise.
  *   Deletes and touches of documents merge with concurrent changes, and changes can replace. Cluster-wide.
+ *   Members remember each other's progress, and so notice a directory that went back (messages 160 and 161). Pairwise.
  */
 export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 13 }, storage: { min: 1, max: 1 } }
 
@@ -112,6 +113,9 @@ export const WIRE_OF_SPARE_OWNERS = 12
 
 /** From this wire version on peers tell each other their `standing`. */
 export const WIRE_OF_STANDING = 13
+
+/** From this wire version on members tell how far their directories have come. */
+export const WIRE_OF_PROGRESS = 13
 
 /** The versions of the first release. Assumed for a member that has announced none. */
 export const FIRST: SupportedVersions = { wire: { min: 2, max: 2 }, storage: { min: 1, max: 1 } }

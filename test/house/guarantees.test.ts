@@ -200,9 +200,14 @@ const GUARANTEES: readonly Guarantee[] = [
     },
   },
   {
-    words: 'Any older copy, and one that is started beside the running node',
-    simulated: ['A7'],
+    words: 'A machine that is reverted to a snapshot',
+    simulated: ['A3', 'A7'],
     tests: {
+      'unit/rollback.test.ts': [
+        'a used one-time token stays used',
+        'a reverted machine that has forgotten a vote is refilled in place before it votes again',
+        'a log that loses its end after tombstone GC brings no deleted value back',
+      ],
       'cluster/membership.test.ts': [
         'a directory restored from an old copy is set aside, and the node filled again',
       ],

@@ -203,6 +203,8 @@ export const message = fc.oneof(
   of('tokensDigest', { digest: bytes(16, 16) }),
   of('tokensProposed', { tokens: bytes(200) }),
   of('tokensKnown', { asks: fc.boolean(), tokens: bytes(200) }),
+  of('progressMade', { progress: fc.record({ since: u32, rounds: u32, boot: u32, commit: u32 }) }),
+  of('progressKnown', { record: bytes(200) }),
   of('lossesKnown', { losses: bytes(200) }),
   of('birth', {
     word: fc.constantFrom('ask' as const, 'yes' as const, 'no' as const, 'withdrawn' as const),

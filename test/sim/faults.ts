@@ -30,12 +30,20 @@ export const FAULTS = [
   'lost-files',
   'wipe',
   'old-copy',
+  'revert',
 ] as const
 
 export type Fault = (typeof FAULTS)[number]
 
 /** Faults that destroy what was durable. They strike one host only. */
-export const DISASTERS: readonly Fault[] = ['damaged-row', 'lost-tail', 'wipe', 'old-copy', 'lost-files']
+export const DISASTERS: readonly Fault[] = [
+  'damaged-row',
+  'lost-tail',
+  'wipe',
+  'old-copy',
+  'revert',
+  'lost-files',
+]
 
 /** Faults of the links between nodes. */
 export const NETWORK_FAULTS: readonly Fault[] = [

@@ -222,6 +222,7 @@ const OF_FAULTS: Partial<Record<Fault, Partial<Feature>>> = {
   'io-error': { effect: ['log storage-fenced'] },
   'damaged-row': { effect: ['storage_rows_damaged_total'] },
   'old-copy': { effect: ['old copies restored'] },
+  revert: { effect: ['snapshots restored'], weight: 1.2 },
 }
 
 function featureOf(fault: Fault): Feature {
@@ -264,9 +265,10 @@ export const EXCLUSIONS: readonly Exclusion[] = [
     names: ['harsh-network', 'tombstone-gc'],
     why: 'tombstone GC needs the messages of a connection in order, which TCP gives and this network does not',
   },
+  { names: ['revert', 'old-wires'], why: 'earlier releases neither tell nor remember progress' },
   {
-    names: ['lost-tail', 'tombstone-gc', 'atomic'],
-    why: 'a disk that goes back behind a GC round may bring a deleted key back (docs/guarantees.md)',
+    names: ['lost-tail', 'tombstone-gc', 'old-wires'],
+    why: 'earlier releases keep no GC marks, so a log that loses its end may bring a deleted value back',
   },
 ]
 

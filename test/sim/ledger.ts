@@ -93,14 +93,6 @@ export class KeyLedger {
     for (const entry of this.writes) if (forgets(entry)) entry.mayComeBack = true
   }
 
-  /**
-   * A disk lost the end of its log or is an old copy. If part of the key was collected, superseded values may return
-   * undetected (docs/internals/correctness.md).
-   */
-  diskWentBack(): void {
-    for (const entry of this.writes) entry.mayComeBack = true
-  }
-
   /** Writes that happened, or may have, and supersede `id` by what their clients held. */
   isSuperseded(entry: WriteEntry): boolean {
     return this.writes.some((other) => other.id !== entry.id && this.#mayReplace(other, entry))

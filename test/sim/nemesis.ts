@@ -159,6 +159,8 @@ export class Nemesis {
       case 'wipe':
       case 'old-copy':
         return this.#loseData(fault, this.#lossyHost())
+      case 'revert':
+        return this.#revertLater(this.#lossyHost())
       case 'lost-files':
         return loseFiles(this.#world, this.#lossyHost(), this.#prng)
       default:
@@ -383,46 +385,59 @@ export class Nemesis {
       this.#act(`${host.name} is killed and its directory wiped`)
       host.disk.wipe()
     } else {
-      this.#world.gcCheck.diskWentBack()
       const lost = host.disk.loseTail(this.#prng, nowMs - WATERMARK_MS)
       this.#act(`${host.name} is killed, and ${lost} synced batches vanish from its log`)
     }
     this.#world.startLater(host, this.#prng.pick([300, 3_000]))
   }
 
-  /**
-   * An old copy is detected because peers know a later boot. So the node restarts after the copy is taken, and all
-   * nodes stay connected for a while. A copy of the last boot that peers knew looks like a crash (docs/guarantees.md).
-   */
+  /** Peers know a later boot of this copy: the node restarts after it is taken. */
   #restoreLater(host: SimHost): void {
     const image = host.disk.image()
     const ups = host.ups
     this.#act(`somebody copies ${host.name}'s directory`)
+    this.#later(this.#prng.between(200, 3_000), () => {
+      if (!this.#stopped && host.ups === ups) this.#crash(host, false)
+      this.#restoreOnceKnown(host, image, 'old copies restored', () => host.ups > ups)
+    })
+    this.#holdRun()
+  }
+
+  /** A snapshot of a running machine. Peers know only that the node has written rows since, or answered rounds. */
+  #revertLater(host: SimHost): void {
+    if (host.state !== 'up') return
+    const image = host.disk.snapshot()
+    const rowsIn = (keys: Iterable<string>) => [...keys].filter((key) => key.startsWith('d'))
+    const hasWritten = () =>
+      rowsIn(host.disk.keys()).some((key) => host.disk.get(key) !== image.rows.get(key))
+    const hasDropped = () => rowsIn(image.rows.keys()).some((key) => host.disk.get(key) === undefined)
+    this.#act(`somebody takes a snapshot of ${host.name}`)
+    this.#holdRun()
+    this.#restoreOnceKnown(host, image, 'snapshots restored', () => hasWritten() || hasDropped())
+  }
+
+  #holdRun(): void {
     this.#restoresUntilMs ||= Math.max(this.#untilMs, this.#pausedUntilMs) + OLD_COPY_MS
+  }
+
+  /** Waits until the node has gone on, and all nodes have been connected long enough to hear of it. */
+  #restoreOnceKnown(host: SimHost, image: DiskImage, counter: string, hasGoneOn: () => boolean): void {
     let quietLooks = 0
     const look = (): void => {
       if (this.#stopped || this.#world.deadHosts.hasDied(host)) return
-      const { hosts, absentHost, fabric } = this.#world
+      const { hosts, absentHost, fabric, timeline } = this.#world
       const up = this.#world.up()
       const quiet =
-        host.ups > ups && hosts.every((one) => one === absentHost || up.includes(one)) && fabric.isWhole
+        hasGoneOn() && hosts.every((one) => one === absentHost || up.includes(one)) && fabric.isWhole
       quietLooks = quiet ? quietLooks + 1 : 0
-      if (quietLooks > QUIET_LOOKS) this.#restore(host, image)
-      else this.#later(LOOK_MS, look)
+      if (quietLooks <= QUIET_LOOKS) return this.#later(LOOK_MS, look)
+      host.crash(false)
+      this.#act(`${host.name} is killed, and the older copy of its directory restored`)
+      host.restore(image)
+      this.#restoresUntilMs = timeline.nowMs
+      this.#counters.count(counter)
+      this.#world.startLater(host, this.#prng.pick([300, 3_000]))
     }
-    this.#later(this.#prng.between(200, 3_000), () => {
-      if (!this.#stopped && host.ups === ups) this.#crash(host, false)
-      look()
-    })
-  }
-
-  #restore(host: SimHost, image: DiskImage): void {
-    host.crash(false)
-    this.#act(`${host.name} is killed, and the older copy of its directory restored`)
-    host.restore(image)
-    this.#restoresUntilMs = this.#world.timeline.nowMs
-    this.#counters.count('old copies restored')
-    this.#world.gcCheck.diskWentBack()
-    this.#world.startLater(host, this.#prng.pick([300, 3_000]))
+    look()
   }
 }

@@ -166,9 +166,6 @@ const FAULT_DENSITIES = [0.1, 0.3, 0.55]
 const FEATURE_DENSITIES = [0.15, 0.35, 0.6]
 const LONGEST_SPAN_MS = 15_000
 
-/** More entries than any clock has. */
-const NEVER_PRUNE = 1_000_000
-
 const NO_FEATURES = {
   durability: 'fsync',
   defaultTimers: false,
@@ -306,7 +303,7 @@ function drawOptions(prng: Prng, faults: number) {
 
 /** Options that depend on several features. */
 function fitted(config: Config, prng: Prng): Partial<Config> {
-  const { names, faults, largeValues, changes, cores, death, copies, defaultTimers } = config
+  const { names, largeValues, changes, cores, death, copies, defaultTimers } = config
   const least = (of: 'n' | 'wire') => Math.max(1, ...[...names].map((name) => FEATURES[name][of] ?? 1))
   // The promises of atomic keys end when half of a key's owners lose their data.
   const leastN = Math.max(least('n'), losesData(config) ? (config.atomicClients > 0 ? 3 : 2) : 1)
@@ -326,8 +323,6 @@ function fitted(config: Config, prng: Prng): Partial<Config> {
     ...(isBeforeFingerprints && { insists: 0 }),
     // A window holds at least one of the largest frames, as the real one does.
     ...(largeValues && { dataWindowBytes: 16 * 1024 * 1024 }),
-    // Known limit: a disk that goes back behind a GC round may bring back versions that others have pruned.
-    ...(faults.has('lost-tail') && { unusedEntries: NEVER_PRUNE }),
     // With few names, the changes of a document are exact only if no node loses acknowledged ones.
     ...((losesData(config) || config.durability !== 'fsync') && {
       documentOperations: limits.documentOperations,

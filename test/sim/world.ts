@@ -422,10 +422,7 @@ export class World {
     this.timeline.trace.act(this.timeline.nowMs, `${host.name} gave up (${failure.kind}): ${failure.message}`)
     if (this.onEnded !== undefined) return this.onEnded(host, failure)
     const isSound = host.lostSomethingAtMs === Number.NEGATIVE_INFINITY
-    if (
-      failure.kind === 'clone' ||
-      (failure.kind === 'superseded' && this.config.clones !== 'none' && isSound)
-    )
+    if (failure.kind === 'clone' || (failure.kind === 'superseded' && isSound))
       return this.#violations.add('identity', `${host.name} gave way: ${failure.message}`)
     const mayBeRemoved = host === this.lossyHost || this.config.removesMinority
     if (failure.kind === 'removed' && mayBeRemoved) return this.markRemoved(host)

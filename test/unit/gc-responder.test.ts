@@ -15,6 +15,8 @@ import { objectOf } from '../model/objects.js'
 
 type Written = readonly (WriteOperation & { readonly type: 'system' })[]
 
+type Saved = (isSaved: boolean) => void
+
 const STATE = new Uint8Array(16).fill(1)
 const KEY = makeRowKey(Buffer.from('b'), Buffer.from('k'))
 const GONE = objectOf('x', { tombstone: true })
@@ -39,7 +41,9 @@ function member() {
     owners: ['me', 'b'],
     incomplete: false,
     digest: STATE,
-    history: undefined as GcHistory | undefined,
+    raiseMark: (done: Saved): void => done(true),
+    saveMarks: (done: Saved): void => done(true),
+    history: new GcHistory('0'.repeat(16), true, 1),
   }
   const deps = {
     guard: {
@@ -74,6 +78,10 @@ function member() {
         dropped.push({ rowKey, ticket, mayWait }),
     },
     reads,
+    progress: {
+      raiseMark: (done: Saved) => world.raiseMark(done),
+      saveMarks: (done: Saved) => world.saveMarks(done),
+    },
     history: () => world.history,
     now: () => 0,
     batchKeys: () => 2,
@@ -114,6 +122,21 @@ test('an owner with just this tombstone, or with nothing, confirms it; another m
   t.true(empty.confirms())
   empty.world.owners = ['b']
   t.true(empty.confirms())
+})
+
+test('a member answers once its own mark is saved, and confirms once those of the others are', (t) => {
+  const { world, answers, said, ask, flushed, flushes } = member()
+  const saves: Saved[] = []
+  world.raiseMark = (done) => void saves.push(done)
+  world.saveMarks = world.raiseMark
+  ask()
+  t.is(flushes.length, 0, 'the flush tells the mark')
+  saves.pop()!(true)
+  flushed()
+  answers.agree('a', { type: 'gcAgree', id: 7, clean: Uint8Array.of(1) })
+  t.is(said.length, 1)
+  saves.pop()!(false)
+  t.like(said[1], { status: ReplicaStatus.unavailable })
 })
 
 test('whatever may hold something older keeps it from confirming', (t) => {
@@ -157,7 +180,7 @@ test('it says nothing before what was being read is sent, and before all that wa
 })
 
 test('what touches the key while it looks, or afterwards, takes its word back', (t) => {
-  const { gcWatchList, said, ask, flushed, answers } = member()
+  const { gcWatchList, said, ask, flushed, answers, writes } = member()
   ask()
   gcWatchList.touched(KEY)
   flushed()
@@ -166,6 +189,7 @@ test('what touches the key while it looks, or afterwards, takes its word back', 
   flushed()
   t.deepEqual(said[1]?.type === 'gcAnswer' && [...said[1].clean], [1])
   answers.agree('a', { type: 'gcAgree', id: 7, clean: Uint8Array.of(1) })
+  writes.pop()!.done()
   t.deepEqual(said[2]?.type === 'gcAnswer' && [...said[2].clean], [1])
   gcWatchList.touched(KEY)
   answers.agree('a', { type: 'gcAgree', id: 7, clean: Uint8Array.of(1) })

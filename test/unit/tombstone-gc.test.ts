@@ -5,6 +5,7 @@ import { makeRowKey } from '../../src/kernel/index.js'
 import { TombstoneGc, type TombstoneGcDeps } from '../../src/node/tombstone-gc/tombstone-gc.js'
 import { Governor } from '../../src/protocol/background/governor.js'
 import type { Effect } from '../../src/protocol/effects.js'
+import { GcHistory } from '../../src/protocol/tombstone-gc/history.js'
 import { GcWatchList } from '../../src/protocol/tombstone-gc/watch-list.js'
 import { objectOf } from '../model/objects.js'
 
@@ -33,8 +34,10 @@ function coordinator() {
     random: { below: () => 0, bytes: () => new Uint8Array(8) },
     log: { debug: () => {} },
     peers: { isUp: () => true },
+    begun: new GcHistory('0'.repeat(16), true, 1),
+    progress: { tell: () => {} },
     conversations: { nextId: () => 1, rowKeys: () => [] },
-    guard: { state: 'open', slices: { run: (_: string, slice: () => unknown) => slice() } },
+    guard: { state: 'open', write: () => {}, slices: { run: (_: string, slice: () => unknown) => slice() } },
     membership: {
       self: SELF,
       confirmed: true,

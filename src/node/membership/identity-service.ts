@@ -85,6 +85,11 @@ export class IdentityService implements Service {
     return this.#conflicts.size > 0 && this.conflicts.some(({ why }) => why === 'split')
   }
 
+  /** True if this node is established, and has heard a majority of the members after this time. */
+  hasMajority(heardAfterMs?: number): boolean {
+    return this.#guard.isEstablished && this.#guard.hasMajority(heardAfterMs)
+  }
+
   /** Why this node must not serve clients now, if a member objects to it. */
   get doubt(): string | undefined {
     const { doubt } = this.#guard
@@ -268,11 +273,19 @@ export class IdentityService implements Service {
   #outdated(boot: number): void {
     const { membership, fatal } = this.#deps
     const message = `Other members have seen start ${boot} of this node, which did not happen in this directory: it is an old copy.`
-    const join = presentMembers(membership.state)
-      .filter(({ id, peerAddress }) => id !== membership.self && peerAddress !== '')
-      .map(({ peerAddress }) => peerAddress)
-    fatal({ kind: 'superseded', message, join })
+    fatal(oldCopyFailure(membership, message))
   }
+}
+
+/** Has the directory set aside. The node then joins through the members that it knows. */
+export function oldCopyFailure(
+  { state, self }: Pick<Membership, 'state' | 'self'>,
+  message: string,
+): StartFailure {
+  const join = presentMembers(state)
+    .filter(({ id, peerAddress }) => id !== self && peerAddress !== '')
+    .map(({ peerAddress }) => peerAddress)
+  return { kind: 'superseded', message, join }
 }
 
 function cloneMessage(name: string, wasEstablished: boolean): string {

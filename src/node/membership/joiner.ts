@@ -51,8 +51,8 @@ interface JoinerDeps {
   readonly lastChanceMs: number
   /** Called when no cluster exists and this node is to found it. */
   begin(): void
-  /** `storageInUse`: the sponsor's storage version. */
-  accepted(answer: JoinAnswer, storageInUse: number): void
+  /** `storageInUse`: the sponsor's storage version. `progress`: its record of the members' progress, if it keeps one. */
+  accepted(answer: JoinAnswer, storageInUse: number, progress: Uint8Array | undefined): void
   refused(reason: string): void
 }
 
@@ -69,6 +69,7 @@ export class Joiner {
   #clusterId: string | undefined
   #firstMemberMs: number | undefined
   #asked = ''
+  #progress: Uint8Array | undefined
   #id = 0
   #retryAtMs = 0
   /** After a warning of data loss: when to ask again, or `due` until the next tick tells the time. */
@@ -167,6 +168,7 @@ export class Joiner {
       decodeBatch(bytes, (message) => {
         if (message.type === 'joinAnswer' && peer === this.#asked && message.id === this.#id)
           this.#answered(message, this.#storageOf.get(peer) ?? 1)
+        else if (message.type === 'progressKnown' && peer === this.#asked) this.#progress = message.record
         else if (message.type === 'birth') this.#run((out) => this.#bootstrap.hear(peer, message, out))
       })
     } catch (error) {
@@ -243,7 +245,8 @@ export class Joiner {
 
   #answered(answer: JoinAnswer, storageInUse: number): void {
     this.#asked = ''
-    if (answer.verdict === 'accepted') this.#end(() => this.#deps.accepted(answer, storageInUse))
+    if (answer.verdict === 'accepted')
+      this.#end(() => this.#deps.accepted(answer, storageInUse, this.#progress))
     else if (answer.verdict === 'refused') this.#end(() => this.#deps.refused(answer.reason))
     else {
       this.#reason = answer.reason

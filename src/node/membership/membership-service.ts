@@ -63,6 +63,8 @@ interface MembershipServiceDeps {
   wake(): void
   adopted(ringChanged: boolean): void
   confirmed(): void
+  /** Called just before a joining node is told that it is accepted. */
+  accepting(peer: string): void
   overtaken(from: string, rival: MemberFacts): void
   fatal(failure: StartFailure): void
 }
@@ -253,8 +255,8 @@ export class MembershipService implements Service {
         this.#adopted(effect.ringChanged)
         return
       case 'tell':
+        if (effect.message.type === 'joinAnswer') this.#answering(effect.to, effect.message)
         outbox.post(effect.to, 'control', effect.message)
-        if (effect.message.type === 'joinAnswer') this.#answered(effect.message)
         return
       case 'spread':
         this.#spread(effect.news)
@@ -271,9 +273,10 @@ export class MembershipService implements Service {
   }
 
   /** Audits an accepted join. The new node has proved that it knows the cluster's secret. */
-  #answered({ verdict, nodeId }: JoinAnswer): void {
+  #answering(peer: string, { verdict, nodeId }: JoinAnswer): void {
     if (verdict !== 'accepted') return
-    const { audit, membership } = this.#deps
+    const { audit, membership, accepting } = this.#deps
+    accepting(peer)
     const facts = membership.state.facts.find(({ id }) => id === nodeId)
     const what = { member: nodeId, name: facts?.name, peerAddress: facts?.peerAddress }
     audit?.record({ act: 'join', by: { secret: true }, from: null, what, outcome: 'done' })

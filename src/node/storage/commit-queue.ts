@@ -226,9 +226,11 @@ export class CommitQueue {
     if (this.#queue.length === 0 || this.#epoch === undefined) return
     const flight = { commit: this.#lastCommit + 1, writes: this.#take() }
     const batch: BatchOperation[] = []
+    let { sync } = this.#deps
     for (const { operations } of flight.writes) {
       appendOperations(batch, operations, flight.commit)
       this.#hasRows ||= operations.some(holdsData)
+      sync ||= operations.some(asksForSync)
     }
     const { boot, incarnation } = this.#epoch
     batch.push(markOperation({ boot, incarnation, commit: flight.commit, hasRows: this.#hasRows }))
@@ -236,7 +238,7 @@ export class CommitQueue {
     this.#flightBytes = flight.writes.reduce((sum, write) => sum + write.bytes, 0)
     this.#flightMs = this.#deps.clock.monotonicMs()
     this.#deps.stats.largestBatch = Math.max(this.#deps.stats.largestBatch, batch.length)
-    this.#deps.engine.batch(batch, this.#deps.sync, (error) => this.#batchEnded(flight, error))
+    this.#deps.engine.batch(batch, sync, (error) => this.#batchEnded(flight, error))
   }
 
   /** Takes as many queued writes as fit in a batch, and at least one. */
@@ -289,6 +291,10 @@ export class CommitQueue {
     this.#deps.stats.queuedWrites = this.#queue.length
     this.#deps.stats.queuedBytes = this.#queue.reduce((sum, write) => sum + write.bytes, 0)
   }
+}
+
+function asksForSync(operation: WriteOperation): boolean {
+  return operation.type === 'system' && operation.syncs === true
 }
 
 const DELAY_MS = 150

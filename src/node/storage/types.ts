@@ -178,7 +178,13 @@ export type WriteOperation =
       readonly replacedBytes?: number
     }
   /** The node's own small records, by name (1 to 64 ASCII characters); `undefined` removes. */
-  | { readonly type: 'system'; readonly name: string; readonly value: Uint8Array | undefined }
+  | {
+      readonly type: 'system'
+      readonly name: string
+      readonly value: Uint8Array | undefined
+      /** Syncs this write and all earlier ones, also with durability `os`. */
+      readonly syncs?: boolean
+    }
 
 export interface RowRange {
   /** First row key, included. */

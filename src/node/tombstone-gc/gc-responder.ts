@@ -22,6 +22,7 @@ import {
   ReplicaStatus,
 } from '../../wire/messages.js'
 import type { FallbackRead } from '../hints/hints.js'
+import type { ProgressBook } from '../membership/progress-book.js'
 import { RECORDS } from '../records.js'
 import { type LocalRow, type Replica, readEach } from '../replica/replica.js'
 import type { Conversations } from '../requests/conversations.js'
@@ -35,6 +36,7 @@ export interface GcResponderDeps {
   readonly membership: Membership
   readonly conversations: Conversations
   readonly replica: Replica
+  readonly progress: Pick<ProgressBook, 'raiseMark' | 'saveMarks' | 'tell'>
   /** Rows that were read and not yet sent. */
   readonly reads: InFlightTracker
   /** True if a watch on this node remembers a state of the key, which it would merge with later ones. */
@@ -91,11 +93,19 @@ export class GcResponder {
     for (const rowKey of conversations.rowKeys()) gcWatchList.touched(rowKey)
     for (const { rowKey } of keys) if (replica.isBusy(rowKey)) gcWatchList.touched(rowKey)
     for (const { rowKey } of early) gcWatchList.touched(rowKey)
-    reads.after(() => this.#checkRows(keys, () => this.#flush(from, id, without)))
+    reads.after(() => this.#checkRows(keys, () => this.#mark(from, id, () => this.#flush(from, id, without))))
   }
 
-  /** Phase two: confirms the keys that are still untouched. They are saved in the GC history before the answer is sent. */
-  agree(from: string, { id, clean }: GcAgree): void {
+  /** Phase two. The flushes of phase one have brought the GC marks of all members, which are saved first. */
+  agree(from: string, message: GcAgree): void {
+    const confirm = () => this.#confirm(from, message)
+    if (this.#forgetsDots(from, message.id))
+      this.#deps.progress.saveMarks(this.#onceSaved(from, message.id, confirm))
+    else confirm()
+  }
+
+  /** Confirms the keys that are still untouched. They are saved in the GC history before the answer is sent. */
+  #confirm(from: string, { id, clean }: GcAgree): void {
     const history = this.#deps.history()
     const { gcWatchList } = this.#deps.replica
     // Only now, because the flush has brought the last notices of older states.
@@ -250,6 +260,24 @@ export class GcResponder {
         if (--left === 0) done()
       })
     }
+  }
+
+  /**
+   * After this round, an earlier copy of this directory could bring values back (protocol/membership/rollback.ts). Not so
+   * after the removal of expired values, whose dots stay in the clock.
+   */
+  #mark(from: string, id: number, done: () => void): void {
+    if (!this.#forgetsDots(from, id)) return done()
+    this.#deps.progress.raiseMark(this.#onceSaved(from, id, done))
+  }
+
+  #forgetsDots(from: string, id: number): boolean {
+    const { keys = [], clean = NOTHING } = this.#deps.replica.gcWatchList.cleanOf(from, id) ?? {}
+    return keysIn(clean, keys.length).some((index) => keys[index]!.expiry === undefined)
+  }
+
+  #onceSaved(from: string, id: number, done: () => void): (isSaved: boolean) => void {
+    return (isSaved) => (isSaved ? done() : this.#reply(from, id, ReplicaStatus.unavailable, NOTHING))
   }
 
   #flush(from: string, id: number, without: readonly string[]): void {

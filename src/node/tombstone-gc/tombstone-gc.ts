@@ -131,7 +131,7 @@ export class TombstoneGc implements Service {
   constructor(deps: TombstoneGcDeps) {
     this.#deps = deps
     this.#history = deps.begun
-    const { clock, guard, membership, conversations, replica, reads, reply } = deps
+    const { clock, guard, membership, conversations, replica, reads, reply, progress } = deps
     this.expiredRows = new ExpiredRows(deps)
     this.#blockers = new RecentBlockers(LEFT_OUT_FOR * deps.everyMs)
     this.#responder = new GcResponder({
@@ -141,6 +141,7 @@ export class TombstoneGc implements Service {
       replica,
       reads,
       reply,
+      progress,
       isRemembered: deps.isRemembered,
       now: () => clock.monotonicMs(),
       batchKeys: () => this.#sizes.batchKeys,
@@ -422,8 +423,10 @@ export class TombstoneGc implements Service {
       this.#flushNext.push(flushing)
       return
     }
-    const { membership, conversations, clock } = this.#deps
+    const { membership, conversations, clock, progress } = this.#deps
     const others = this.#membersWithout([membership.self, ...flushing.without])
+    // The barrier also shows that all have heard this node's GC mark.
+    progress.tell(others)
     const flush = new FlushBarrier(conversations.nextId(), others, clock.monotonicMs() + limits.gcFlushMs)
     this.#flush = flush
     this.#flushing = flushing

@@ -268,7 +268,7 @@ export class IdentityGuard {
     this.#object(hello, 'removed', 0, nowMs, out)
     this.#establish(nowMs)
     if (this.#apart.has(hello.nodeId) || nowMs - this.#mutualRemovalMs < OBJECTION_MS) return false
-    if (this.#isEstablished && this.#hasMajority()) return false
+    if (this.#isEstablished && this.hasMajority()) return false
     // The members that this node has removed are asked first: the removals may be mutual.
     const hasRemoved = removed(this.#membership.state).length > 0
     const { firstMs } = this.#objections.get(hello.nodeId)!
@@ -339,7 +339,7 @@ export class IdentityGuard {
     if ((isOriginal && this.#isEstablished) || this.#refuted.has(rival.session))
       out.push({ kind: 'is-clone', wasEstablished: true })
     else if (!this.#isEstablished) out.push({ kind: 'is-outdated', boot: rival.boot })
-    else if (this.#hasMajority()) {
+    else if (this.hasMajority()) {
       // After a freeze, this gossip may have waited in a link that its sender has closed. Live links bring it again.
       if (!this.#isMajority(this.#admitting().filter((id) => !this.#links.owesRoundTrip(id)))) return
       this.#refuting = rival.session
@@ -365,7 +365,7 @@ export class IdentityGuard {
         claim !== 'linked' &&
         this.#isEstablished &&
         !this.#apart.has(id) &&
-        this.#hasMajority(firstMs)
+        this.hasMajority(firstMs)
       ) {
         this.#apart.add(id)
         out.push(splitBy(hello, claim))
@@ -381,7 +381,7 @@ export class IdentityGuard {
     const [first] = against
     if (first === undefined) return
     if (this.#isEstablished) {
-      if (this.#hasMajority() || !this.#isMajority(against.map(({ hello }) => hello.nodeId))) return
+      if (this.hasMajority() || !this.#isMajority(against.map(({ hello }) => hello.nodeId))) return
     } else if (nowMs - first.firstMs < this.#hearMs && !this.#hasTriedAll()) return
     if (against.some(({ claim }) => claim === 'running'))
       out.push({ kind: 'is-clone', wasEstablished: this.#isEstablished })
@@ -389,7 +389,7 @@ export class IdentityGuard {
   }
 
   #establish(nowMs: number): void {
-    if (this.#isEstablished || !this.#hasMajority()) return
+    if (this.#isEstablished || !this.hasMajority()) return
     if (nowMs - this.#startedMs < this.#hearMs && !this.#hasTriedAll()) return
     const objections = [...this.#objections.values()]
     // Copies that were started together would be a majority by themselves.
@@ -403,7 +403,7 @@ export class IdentityGuard {
   }
 
   /** A founder that never had company has no majority. */
-  #hasMajority(heardAfterMs?: number): boolean {
+  hasMajority(heardAfterMs?: number): boolean {
     return this.#hadCompany() && this.#isMajority(this.#admitting(heardAfterMs))
   }
 

@@ -10,6 +10,7 @@ import {
   summaryOf,
 } from '../../../src/protocol/membership/gossip.js'
 import { decodeLosses, encodeLosses } from '../../../src/protocol/membership/losses.js'
+import { decodeProgressRecord, encodeProgressRecord } from '../../../src/protocol/membership/rollback.js'
 import { decodeState, encodeState } from '../../../src/protocol/membership/state-codec.js'
 import { decodeTokens, encodeTokens } from '../../../src/protocol/membership/tokens.js'
 import { WireError } from '../../../src/wire/bytes.js'
@@ -78,6 +79,17 @@ const losses: Target = {
   run: (bytes) => roundTrip(bytes, decodeLosses, encodeLosses, WireError),
 }
 
+const progress: Target = {
+  name: 'progress',
+  seeds: () => [
+    encodeProgressRecord({
+      members: new Map([['a'.repeat(32), { since: 1, rounds: 7, boot: 3, commit: 900 }]]),
+      starts: [{ boot: 3, commit: 412 }],
+    }),
+  ],
+  run: (bytes) => roundTrip(bytes, decodeProgressRecord, encodeProgressRecord, WireError),
+}
+
 const restarts: Target = {
   name: 'restarts',
   seeds: () => [
@@ -89,4 +101,4 @@ const restarts: Target = {
   run: (bytes) => roundTrip(bytes, decodeRestarts, encodeRestarts, WireError),
 }
 
-export const MEMBERSHIP: readonly Target[] = [states, news, summaries, tokens, losses, restarts]
+export const MEMBERSHIP: readonly Target[] = [states, news, summaries, tokens, losses, progress, restarts]

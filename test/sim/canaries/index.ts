@@ -15,6 +15,7 @@ import { HISTORY_CANARIES } from './histories.js'
 import { IDENTITY_CANARIES } from './identity.js'
 import { PROTOCOL_CANARIES } from './protocol.js'
 import { REBALANCE_CANARIES } from './rebalance.js'
+import { ROLLBACK_CANARIES } from './rollback.js'
 import { STORAGE_CANARIES } from './storage.js'
 import { TOMBSTONE_GC_CANARIES } from './tombstone-gc.js'
 import { WATCH_CANARIES } from './watch.js'
@@ -33,6 +34,7 @@ export const CANARIES: readonly Canary[] = [
   ...EXPIRY_CANARIES,
   ...WATCH_CANARIES,
   ...IDENTITY_CANARIES,
+  ...ROLLBACK_CANARIES,
   ...ATOMIC_CANARIES,
   ...DOCUMENT_CANARIES,
 ]

@@ -10,7 +10,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/node/storage/commit-queue.js',
-        find: 'batch(batch, this.#deps.sync,',
+        find: 'batch(batch, sync,',
         replace: 'batch(batch, false,',
       },
     ],

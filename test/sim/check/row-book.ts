@@ -73,10 +73,6 @@ export class RowBook {
     this.#collected.set(key, clocks)
   }
 
-  diskWentBack(): void {
-    for (const key of this.#collected.keys()) this.#ledger.key(key).diskWentBack()
-  }
-
   /** True if a collected row had seen this write, which can then be found nowhere. */
   wasCollected(key: string, id: number): boolean {
     const clocks = this.#collected.get(key) ?? []

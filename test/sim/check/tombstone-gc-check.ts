@@ -66,11 +66,6 @@ export class TombstoneGcCheck {
     this.#nowMs = nowMs
   }
 
-  /** A disk was rolled back, so collected rows may be there again. */
-  diskWentBack(): void {
-    this.#book.diskWentBack()
-  }
-
   /** A row became visible on the disk of `holder` where there was none. `life`: of its process. */
   appeared(holder: string, life: number, engineKey: string, key: string, row: Uint8Array): void {
     const collectedRow = this.#collectedRows.get(`${holder} ${engineKey}`)

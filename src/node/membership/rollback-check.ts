@@ -1,0 +1,133 @@
+/**
+ * Compares progress in each handshake (protocol/membership/rollback.ts). It refuses and advises peers that are old
+ * copies, and acts if this node's own directory has gone back.
+ */
+import type { Hello, HelloMarks } from '../../common/hello.js'
+import type { Clock } from '../../ports/clock.js'
+import type { Log } from '../../ports/log.js'
+import type { Membership } from '../../protocol/membership/membership.js'
+import { adviceFor, isBehind, type OtherCopy } from '../../protocol/membership/rollback.js'
+import { presentMembers } from '../../protocol/membership/state.js'
+import { speaksOf } from '../../protocol/membership/versions.js'
+import { WIRE_OF_PROGRESS } from '../../wire/versions.js'
+import type { StartFailure } from '../options.js'
+import type { Service } from '../service.js'
+import { oldCopyFailure } from './identity-service.js'
+import type { ProgressBook } from './progress-book.js'
+
+/** The time in which a majority shows that its links still work. */
+const MAJORITY_MS = 3_000
+
+interface RollbackCheckDeps {
+  readonly clock: Pick<Clock, 'monotonicMs'>
+  readonly log: Pick<Log, 'warn' | 'error'>
+  readonly membership: Pick<Membership, 'self' | 'own' | 'state' | 'ring'>
+  readonly peers: { isConnected(id: string): boolean }
+  readonly book: ProgressBook
+  /** True if this node is established, and has heard a majority of the members after this time. */
+  hasMajority(heardAfterMs?: number): boolean
+  /** Takes new actors, stops voting and refills this replica. */
+  refill(): void
+  fatal(failure: StartFailure): void
+}
+
+/** A member has a mark of this node that its directory lacks. */
+interface Objection {
+  readonly name: string
+  readonly marks: HelloMarks
+  readonly firstMs: number
+  /** The node was serving with a majority, so that majority went back too, and may have taken writes since. */
+  readonly hadMajority: boolean
+}
+
+export class RollbackCheck implements Service {
+  /** Set if this node goes on although it is an old copy. */
+  warning: string | undefined
+  readonly #deps: RollbackCheckDeps
+  readonly #oldCopies = new Set<string>()
+  #objection: Objection | undefined
+  #isKeeping = false
+
+  constructor(deps: RollbackCheckDeps) {
+    this.#deps = deps
+  }
+
+  /** Why this node must not serve clients now. */
+  get doubt(): string | undefined {
+    if (this.#objection === undefined) return undefined
+    return `${this.#objection.name} says that this data directory is an old copy; it is set aside once another owner of each of its partitions is up`
+  }
+
+  /** This node's part of a handshake with `peer`. */
+  introduce(peer: string): Partial<Hello> {
+    const { book, membership } = this.#deps
+    if (speaksOf(membership.own).wire.max < WIRE_OF_PROGRESS) return {}
+    const advice = this.#oldCopies.has(peer) ? adviceFor(peer, membership.ring, this.#otherCopies()) : 'wait'
+    return { marks: { mark: book.mark, heard: book.heardOf(peer), advice } }
+  }
+
+  /** Ask only about a process that the identity rules admit: the marks of a clone say nothing about its member. */
+  admits({ nodeId, name, marks }: Hello): boolean {
+    const { book, log, refill } = this.#deps
+    if (marks === undefined) return this.#objection === undefined
+    if (isBehind(book.mark, marks.heard)) this.#noteObjection(name, marks)
+    else if (book.noticesLoss(marks.heard)) {
+      log.warn('rebuilding', { reason: `${name} has heard of writes that this directory has lost` })
+      refill()
+    }
+    if (!isBehind(marks.mark, book.heardOf(nodeId))) return this.#objection === undefined
+    if (!this.#oldCopies.has(nodeId)) log.warn('old-copy-refused', { peer: nodeId, name })
+    this.#oldCopies.add(nodeId)
+    return false
+  }
+
+  peerUp(peer: string): void {
+    this.#oldCopies.delete(peer)
+  }
+
+  tick(nowMs: number): void {
+    if (this.#objection === undefined || this.#isKeeping) return
+    const { membership, hasMajority, fatal } = this.#deps
+    const { name, marks, firstMs, hadMajority } = this.#objection
+    const found = `${name} knows of tombstone GC that this data directory has taken part in and forgotten: it is an old copy`
+    if (marks.advice === 'keep') this.#keep(marks, `${found}. It may be the last copy of some partitions`)
+    else if (hadMajority && hasMajority(firstMs))
+      this.#keep(marks, `${found}. It has served with a majority of the members since`)
+    else if (marks.advice === 'set-aside' && (!hadMajority || nowMs - firstMs >= MAJORITY_MS))
+      fatal(oldCopyFailure(membership, `${found}.`))
+  }
+
+  #noteObjection(name: string, marks: HelloMarks): void {
+    const { clock, hasMajority } = this.#deps
+    const { firstMs = clock.monotonicMs(), hadMajority = hasMajority() } = this.#objection ?? {}
+    // A member that cannot tell does not overrule one that can.
+    if (this.#objection === undefined || marks.advice !== 'wait')
+      this.#objection = { name, marks, firstMs, hadMajority }
+  }
+
+  #keep({ heard }: HelloMarks, why: string): void {
+    const { book, log, refill } = this.#deps
+    this.#isKeeping = true
+    book.overtake(heard, (isSaved) => {
+      this.#isKeeping = false
+      if (!isSaved) return
+      this.#objection = undefined
+      this.warning = `${why}, so it is kept. Values that were deleted after the copy was made may be back`
+      log.error('old-copy-kept', { reason: this.warning })
+      refill()
+    })
+  }
+
+  /** A member that has answered a round was complete then, so it has most rows even while it is being refilled. */
+  #otherCopies(): (owner: string) => OtherCopy {
+    const { membership, peers, book } = this.#deps
+    const present = new Map(presentMembers(membership.state).map((facts) => [facts.id, facts]))
+    return (owner) => {
+      const isSelf = owner === membership.self
+      const facts = isSelf ? membership.own : present.get(owner)
+      if (facts === undefined) return 'none'
+      if (!isSelf && !peers.isConnected(owner)) return this.#oldCopies.has(owner) ? 'none' : 'unknown'
+      return !facts.incomplete || (isSelf ? book.mark : book.heardOf(owner)).rounds > 0 ? 'sound' : 'none'
+    }
+  }
+}
