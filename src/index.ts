@@ -3,6 +3,7 @@ import { Client } from './client/client.js'
 import type { NodeSettings } from './embedded/settings.js'
 import type { StartedNode } from './embedded/start-node.js'
 
+export type { Database } from './client/client.js'
 export { ERRORS, type ErrorCode, type ErrorKind, type ErrorNumbers } from './common/errors.js'
 export { VERSION } from './common/version.js'
 export type { NodeSettings } from './embedded/settings.js'

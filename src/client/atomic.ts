@@ -55,6 +55,9 @@ export interface AtomicRefused<Value> extends Partial<AtomicValue<Value>> {
 
 export type AtomicOutcome<Value> = AtomicWritten | AtomicRefused<Value>
 
+/** A `create` is refused because the key is there, so the refusal has its value. Only a token that may not read gets none. */
+export type AtomicCreated<Value> = AtomicWritten | (AtomicRefused<Value> & AtomicValue<Value>)
+
 export type AtomicChange<Value, Key = string> = AtomicRead<Value> & {
   readonly type: 'change'
   readonly key: Key
@@ -122,8 +125,8 @@ export class AtomicBucket<Value> {
   }
 
   /** Writes only if the key is missing. Of any number of callers, one is told `written: true`. */
-  create(key: Key, value: Value, options: AtomicWriteOptions = {}): Promise<AtomicOutcome<Value>> {
-    return this.#writeIf(key, undefined, value, options)
+  create(key: Key, value: Value, options: AtomicWriteOptions = {}): Promise<AtomicCreated<Value>> {
+    return this.#writeIf(key, undefined, value, options) as Promise<AtomicCreated<Value>>
   }
 
   /** Writes only if the key still has `version`. The new value has its own `ttlMs`, or never expires. */

@@ -16,7 +16,7 @@ import type { Caller, CallOptions } from './client.js'
 import type { Deadline } from './deadline.js'
 import { RotundaError, SiblingsError, type Version } from './errors.js'
 import type { KeyQueue } from './key-queue.js'
-import type { DocumentChange, Draft, Update, Work } from './key-work.js'
+import type { Base, DocumentChange, Draft, Update, Work } from './key-work.js'
 import type { Merge } from './merges.js'
 import { type Mirror, type MirrorOptions, openMirror } from './mirror.js'
 import { creditFor, type Fields, type RawVersion, type Reply, versionsOf } from './target.js'
@@ -178,6 +178,8 @@ export class Bucket<Value> {
   readonly #name: Key
   readonly #coder: ValueCoder<Value>
   readonly #merge: Merge<Value> | undefined
+  /** What a SiblingsError advises, if not the usual. */
+  protected readonly siblingsAdvice: string | undefined
 
   constructor(caller: Caller, name: Key, options: BucketOptions<Value>) {
     checkOptions(options)
@@ -237,7 +239,7 @@ export class Bucket<Value> {
   async set(key: Key, value: Value, options: SetOptions = {}): Promise<Written> {
     const deadline = this.#caller.deadline(options)
     const { w, ttlMs } = options
-    const how = { replace: true, w, ...ttlField(ttlMs) }
+    const how = { w, ...ttlField(ttlMs) }
     return { context: await this.#putInTurn('overwrite', key, value, how, deadline) }
   }
 
@@ -285,9 +287,10 @@ export class Bucket<Value> {
           value: bytes,
           contentType: this.#coder.codec.contentType,
           expiry: ttl ?? before?.expiry ?? sameExpiry(read),
+          namesExpiry: ttl !== undefined || before?.namesExpiry === true,
         }
       },
-      write: (draft, context, shared) => this.#putDraft(key, draft, { context, w }, shared),
+      write: (draft, base, shared) => this.writeUpdate(key, draft, base, w, shared),
     }
     const context = await this.#inTurn(key, update, deadline)
     return { value, context }
@@ -355,7 +358,7 @@ export class Bucket<Value> {
 
   /**
    * A live copy of the bucket, or of the keys with a prefix, as a read-only Map. Resolves when it is complete. Rejects
-   * where `watch` throws, and with TIMEOUT if no key arrives for `timeoutMs` before that.
+   * where `watch` throws, and with TIMEOUT if no key arrives for `timeoutMs` before that. See also `wait`.
    */
   async mirror(options: MirrorOptions = {}): Promise<Mirror<Value>> {
     checkOptions(options, WATCH_OPTIONS)
@@ -367,7 +370,10 @@ export class Bucket<Value> {
       'left out: a mirror takes a prefix',
     )
     const { timeoutMs } = this.#caller.deadline(rest)
-    return await openMirror(this.watch(rest) as EndlessWatch<WatchEvent<Value>>, timeoutMs)
+    return await openMirror(
+      this.watch(rest) as EndlessWatch<WatchEvent<Value>>,
+      options.wait === false ? undefined : timeoutMs,
+    )
   }
 
   /** A `set` for each pair, of any number. Not atomic: after a failure, some are written. */
@@ -453,9 +459,11 @@ export class Bucket<Value> {
       const bytes = this.#coder.encoded(key, value, deadline)
       const add = (send: () => Promise<string>): Promise<string> =>
         this.#queueOf(key).add({ kind, options: `${how.w}`, send }, deadline)
-      if (!isPromise(bytes)) return add(() => this.#put(key, bytes, how, deadline))
+      const write = (bytes: Uint8Array): Promise<string> =>
+        kind === 'put' ? this.#put(key, bytes, how, deadline) : this.writeSet(key, bytes, how, deadline)
+      if (!isPromise(bytes)) return add(() => write(bytes))
       // The call is queued now. It fails if the schema refuses, even if a later value has replaced it.
-      const written = add(async () => this.#put(key, await bytes, how, deadline))
+      const written = add(async () => write(await bytes))
       return Promise.all([written, bytes]).then(() => written)
     })
   }
@@ -486,7 +494,8 @@ export class Bucket<Value> {
     if (first === undefined) return { found: false, context }
     let { value } = first
     if (second !== undefined) {
-      if (this.#merge === undefined) throw new SiblingsError(this.#coder.nameOf(key), versions, context!)
+      if (this.#merge === undefined)
+        throw new SiblingsError(this.#coder.nameOf(key), versions, context!, this.siblingsAdvice)
       value = this.#merge(
         versions.map((version) => version.value),
         versions,
@@ -505,11 +514,17 @@ export class Bucket<Value> {
     return (await this.#caller.call(fields, true, deadline)).context as string
   }
 
-  /** If other clients have taken the key to the sibling cap since the read, merges the siblings and retries. */
-  async #putDraft(
+  /** The request of a `set`. */
+  protected writeSet(key: Key, value: Uint8Array, how: Fields, deadline: Deadline): Promise<string> {
+    return this.#put(key, value, { replace: true, ...how }, deadline)
+  }
+
+  /** The write of an `update`. If other clients have taken the key to the sibling cap since the read, merges the siblings and retries. */
+  protected async writeUpdate(
     key: Key,
     { value, expiry }: Draft,
-    { context, w }: Fields,
+    { context }: Base,
+    w: Quorum | undefined,
     deadline: Deadline,
   ): Promise<string> {
     for (let merges = 0; ; merges++) {

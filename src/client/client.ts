@@ -8,6 +8,7 @@ import { Bucket, type BucketOptions } from './bucket.js'
 import { type BucketsOptions, bucketNames } from './bulk.js'
 import { Call, CallWindow, type Outcome } from './call.js'
 import { checkedTimeout, Deadline } from './deadline.js'
+import type { Json } from './document-change.js'
 import { Documents, type DocumentsOptions } from './documents.js'
 import { RotundaError } from './errors.js'
 import { KeyQueue } from './key-queue.js'
@@ -24,6 +25,8 @@ export type ClientEvent =
   | { readonly type: 'topology'; readonly members: readonly string[] }
   /** A watch stays with a node that is cut off from the others, because it has found no other. It may miss changes meanwhile. */
   | { readonly type: 'stale'; readonly address: string; readonly reason: string }
+  /** A listener of a mirror has thrown or rejected. The mirror and its other listeners go on. */
+  | { readonly type: 'listener-failed'; readonly error: unknown }
   /** A call was tried more than once, or a watch is about to reconnect. */
   | {
       readonly type: 'retried'
@@ -52,6 +55,15 @@ export interface CallOptions {
   readonly timeoutMs?: number
   readonly signal?: AbortSignal
 }
+
+/** A client, a node of `startNode`, or a test cluster or one of its nodes: for code that works with any of them. */
+export type Database = Pick<Client, 'bucket' | 'documents' | 'atomic'>
+
+/**
+ * Selects the overload of `documents` for a type with a Date or the like, whose fields then take no value. A constraint
+ * on the type would also refuse generic callers.
+ */
+type NameIfNotJson<Document> = [Document] extends [Json<Document>] ? never : string | Uint8Array
 
 /** What buckets need of a client. */
 export interface Caller {
@@ -122,9 +134,14 @@ export class Client implements Caller {
 
   /** A bucket of JSON objects that are changed in place, without conflicts. */
   documents<Document extends object = Record<string, unknown>>(
+    name: NameIfNotJson<Document>,
+    options?: DocumentsOptions<Document> & { readonly schema?: undefined },
+  ): Documents<Json<Document> & object>
+  documents<Document extends object = Record<string, unknown>>(
     name: string | Uint8Array,
-    options: DocumentsOptions<Document> = {},
-  ): Documents<Document> {
+    options?: DocumentsOptions<Document>,
+  ): Documents<Document>
+  documents(name: string | Uint8Array, options: DocumentsOptions<object> = {}): Documents<object> {
     return new Documents(this, name, options)
   }
 

@@ -1,23 +1,29 @@
 /** The client's API for a bucket of documents: JSON objects that are changed in place. See docs/documents.md. */
-import { DOCUMENTS_NEED_UPGRADE, isUnknownChange } from '../common/document-upgrade.js'
-import { encoder } from '../common/msgpack.js'
+import {
+  DOCUMENTS_NEED_UPGRADE,
+  isUnknownChange,
+  needsUpgrade,
+  REPLACE_NEEDS_UPGRADE,
+} from '../common/document-upgrade.js'
+import { decoder, encoder } from '../common/msgpack.js'
 import { checkOption, checkOptions } from './arguments.js'
-import { Bucket, type BucketOptions, type Read, type SetOptions, ttlField } from './bucket.js'
+import { Bucket, type BucketOptions, type Present, type Quorum, type SetOptions, ttlField } from './bucket.js'
 import type { Caller } from './client.js'
 import { jsonText } from './codecs.js'
 import type { Deadline } from './deadline.js'
 import { type Change, checkOperators } from './document-change.js'
+import { updateText } from './document-update.js'
 import { CodecError, RotundaError } from './errors.js'
-import type { DocumentChange } from './key-work.js'
-import type { Fields, Reply } from './target.js'
+import type { Base, DocumentChange, Draft } from './key-work.js'
+import { type Fields, type Reply, versionsOf } from './target.js'
 
-/** Documents are JSON, so there is no codec. `merge` is needed only where `set`, `put` or `update` may meet other writes. */
+/** Documents are JSON, so there is no codec. `merge` is needed only where a `put` may meet other writes. */
 export type DocumentsOptions<Document> = Omit<BucketOptions<Document>, 'codec'>
 
 export interface ChangeOptions extends SetOptions {
   /** The document expires after this time, or never with `Infinity`. Default: it keeps its expiry, and a new one gets the bucket's. */
   readonly ttlMs?: number | undefined
-  /** Resolve with the document after the change, as `get` does. */
+  /** Resolve with the document after the change, as `get` does. It is empty if it was deleted or has expired by then. */
   readonly return?: boolean | undefined
 }
 
@@ -26,7 +32,10 @@ export const MAX_CHANGE_BYTES = 1024 * 1024
 
 type Key = string | Uint8Array
 
+/** `set` and `update` are changes here, so they merge with concurrent ones. Only `put` makes siblings. */
 export class Documents<Document extends object> extends Bucket<Document> {
+  protected override readonly siblingsAdvice =
+    'a put, an import or a restore has left a value beside the document, and changes do not end that. Choose or merge one from the versions of this error and write it with set, or give the bucket a merge'
   readonly #caller: Caller
   readonly #name: Key
 
@@ -47,7 +56,7 @@ export class Documents<Document extends object> extends Bucket<Document> {
     key: Key,
     change: Change<Document>,
     options: ChangeOptions & { readonly return: true },
-  ): Promise<Read<Document>>
+  ): Promise<Present<Document>>
   change(key: Key, change: Change<Document>, options?: ChangeOptions): Promise<void>
   async change(key: Key, change: Change<Document>, options: ChangeOptions = {}): Promise<unknown> {
     const deadline = this.#caller.deadline(options)
@@ -57,30 +66,89 @@ export class Documents<Document extends object> extends Bucket<Document> {
       kind: 'change',
       options: `${w} ${ttlMs} ${how.return}`,
       text: textOf(change),
-      send: (text, shared) => this.#send(key, text, how, shared),
+      send: (text, shared) => this.#sendChange(key, text, how, shared),
     }
     await this.changeInTurn(key, work, deadline)
     return options.return ? await this.readOf(key, work.reply!, deadline) : undefined
   }
 
-  async #send(key: Key, text: string, how: Fields, deadline: Deadline): Promise<Reply> {
+  protected override async writeSet(
+    key: Key,
+    value: Uint8Array,
+    how: Fields,
+    deadline: Deadline,
+  ): Promise<string> {
+    const json = decoder.decode(value)
+    const text = json.startsWith('{') ? `{"replaceAll":${json}}` : undefined
+    return (await this.#tryAsChange(key, text, how, deadline)) ?? super.writeSet(key, value, how, deadline)
+  }
+
+  /** The value that `merge` has made of siblings is put, which ends them. */
+  protected override async writeUpdate(
+    key: Key,
+    draft: Draft,
+    base: Base,
+    w: Quorum | undefined,
+    deadline: Deadline,
+  ): Promise<string> {
+    const [read, sibling] = base.versions
+    const text = sibling ? undefined : updateText(read?.value, draft.value)
+    // The expiry that was read would undo a touch that has come since.
+    const how = { w, ...(draft.namesExpiry && draft.expiry) }
+    return (
+      (await this.#tryAsChange(key, text, how, deadline)) ?? super.writeUpdate(key, draft, base, w, deadline)
+    )
+  }
+
+  /**
+   * Resolves with the context of the write, or with undefined if the value must be put: it is no object, it is beyond
+   * the limits of a change, or the cluster has older members.
+   */
+  async #tryAsChange(
+    key: Key,
+    text: string | undefined,
+    how: Fields,
+    deadline: Deadline,
+  ): Promise<string | undefined> {
+    if (text === undefined) return undefined
+    try {
+      return (await this.#request(key, text, how, deadline)).context as string
+    } catch (error) {
+      if (!(error instanceof RotundaError)) throw error
+      // An earlier attempt that got no answer has met the same older members.
+      if (needsUpgrade(error) || (error.code === 'TOO_LARGE' && !error.isIndeterminate)) return undefined
+      throw error
+    }
+  }
+
+  #request(key: Key, text: string, how: Fields, deadline: Deadline): Promise<Reply> {
     const value = encoder.encode(text)
     if (value.length > MAX_CHANGE_BYTES) throw tooLarge(value.length)
     const operation = this.#caller.operation()
     const fields = { op: 'change', bucket: this.#name, key, value, contentType: 'application/json' }
+    return this.#caller.call({ operation, ...fields, ...how }, true, deadline)
+  }
+
+  async #sendChange(key: Key, text: string, how: Fields, deadline: Deadline): Promise<Reply> {
     let reply: Reply | undefined
     try {
-      reply = await this.#caller.call({ operation, ...fields, ...how }, true, deadline)
+      reply = await this.#request(key, text, how, deadline)
+      if (how.return === undefined) return reply
       // A node that is short of memory leaves the document out.
-      if (how.return === undefined || reply.status !== 'written') return reply
-      return await this.#caller.call({ op: 'get', bucket: this.#name, key }, false, deadline)
+      const read =
+        reply.status === 'written'
+          ? await this.#caller.call({ op: 'get', bucket: this.#name, key }, false, deadline)
+          : reply
+      if (versionsOf(read).length > 0) return read
+      return { ...read, context: read.context ?? reply.context, versions: [{ value: encoder.encode('{}') }] }
     } catch (error) {
       if (!(error instanceof RotundaError)) throw error
       // The read has failed, but the caller must not take the change for undone.
       if (reply !== undefined)
         throw new RotundaError({ ...error, message: error.message, isIndeterminate: true })
-      if (!isUnknownChange(error)) throw error
-      throw new RotundaError({ ...error, code: 'BAD_PARAM', message: DOCUMENTS_NEED_UPGRADE })
+      if (!needsUpgrade(error) || error.message === DOCUMENTS_NEED_UPGRADE) throw error
+      const message = isUnknownChange(error) ? DOCUMENTS_NEED_UPGRADE : REPLACE_NEEDS_UPGRADE
+      throw new RotundaError({ ...error, code: 'BAD_PARAM', message })
     }
   }
 }

@@ -63,15 +63,17 @@ export interface Version<Value> {
   readonly expiresAt?: Date
 }
 
+const SIBLINGS_ADVICE = 'give the bucket a merge, or put the merged value with the context of this error'
+
 /** A read found siblings. To resolve them, write the merged value with `context`. */
 export class SiblingsError<Value = unknown> extends RotundaError {
   override readonly name = 'SiblingsError'
   declare readonly versions: readonly Version<Value>[]
   declare readonly context: string
-  constructor(key: string, versions: readonly Version<Value>[], context: string) {
+  constructor(key: string, versions: readonly Version<Value>[], context: string, advice = SIBLINGS_ADVICE) {
     super({
       code: 'SIBLINGS',
-      message: `${key} has ${versions.length} versions that have not been merged: give the bucket a merge, or put the merged value with the context of this error`,
+      message: `${key} has ${versions.length} versions that have not been merged: ${advice}`,
     })
     this.versions = versions
     this.context = context

@@ -2,6 +2,7 @@
 export type {
   AtomicBucket,
   AtomicChange,
+  AtomicCreated,
   AtomicOutcome,
   AtomicRead,
   AtomicRefused,
@@ -29,7 +30,7 @@ export type {
   Written,
 } from './bucket.js'
 export type { BucketsOptions, ClearOptions, EntriesOptions } from './bulk.js'
-export type { CallOptions, Client, ClientEvent, ClientOptions } from './client.js'
+export type { CallOptions, Client, ClientEvent, ClientOptions, Database } from './client.js'
 export type { Codec, CodecName, Schema } from './codecs.js'
 export type { Change, Increments, Members, MergePatch } from './document-change.js'
 export type { ChangeOptions, Documents, DocumentsOptions } from './documents.js'

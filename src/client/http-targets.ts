@@ -2,7 +2,7 @@
  * The HTTP transport: one stateless `fetch` for each request. It is for runtimes that cannot keep a WebSocket, such as
  * workers and edge functions.
  */
-import { ERRORS, type ErrorCode } from '../common/errors.js'
+import type { ErrorCode } from '../common/errors.js'
 import { encoder } from '../common/msgpack.js'
 import { isAtomicRequest, operationNamed } from '../common/operations.js'
 import { concatBytes } from './codecs.js'
@@ -47,6 +47,17 @@ const MAX_CURSOR_CHARS = 32_768
 const HEAD_REFUSED = [400, 414, 431]
 /** Like any text that is no cursor, it leads to a `restart`. */
 const UNUSABLE_CURSOR = '0'
+
+/**
+ * The codes from status 500 on that lack `mayBeWritten` in the table of errors, whose sentences would add a kilobyte to
+ * the browser bundle. A test compares the two.
+ */
+export const NEVER_WRITTEN: readonly ErrorCode[] = [
+  'NOT_IMPLEMENTED',
+  'OVERLOADED',
+  'NOT_READY',
+  'NOT_PASSED_ON',
+]
 
 /** One character for each byte, as in `btoa` and in headers. */
 function latin1(bytes: Uint8Array): string {
@@ -270,7 +281,7 @@ async function errorOf(response: Response, op: unknown, context: string | undefi
     error.message === NO_SUCH_KEY
   )
     return { status: 'missing', context }
-  const mayBe = Object.hasOwn(ERRORS, error.code) ? ERRORS[error.code].mayBeWritten : status >= 500
+  const mayBe = status >= 500 && !NEVER_WRITTEN.includes(error.code)
   return { status: 'error', written: mayBe ? 'maybe' : 'no', ...error, value: atomicValueIn(error) }
 }
 

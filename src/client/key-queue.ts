@@ -17,10 +17,11 @@
  *   set 1, get, set 2, get, … set 99, get   →   put 1, get, put 99, all other gets
  */
 import { isPromise } from '../common/realms.js'
+import { combine } from './combined-change.js'
 import { type Deadline, onAbort } from './deadline.js'
-import { CombinedChange } from './document-change.js'
 import { RotundaError } from './errors.js'
 import {
+  type Base,
   type DocumentChange,
   type Draft,
   mayBeNested,
@@ -32,7 +33,7 @@ import {
 } from './key-work.js'
 import type { Platform, Timer } from './platform.js'
 import { beginCallback, endCallback, isInCallback } from './running-callbacks.js'
-import type { Reply } from './target.js'
+import { type Reply, versionsOf } from './target.js'
 
 /** One call in the queue. */
 interface Job<Own = Work> {
@@ -54,6 +55,7 @@ type Turn<Own = Work> = Own extends Work ? { readonly kind: Own['kind']; readonl
 
 interface Drafted extends Draft {
   readonly job: Job<Update>
+  readonly versions: Base['versions']
 }
 
 /** Bounds of one shared write: calls, bytes of their drafts, and the time that the first draft waits for the others. */
@@ -362,13 +364,15 @@ export class KeyQueue {
     this.#writeEarlier = drafts.length > 0 ? writeEarlier : undefined
     const timer = this.#writeEarlier && this.#platform.later(waitMs, writeEarlier)
     const run: RunCallback = (callback, timeoutMs) => this.#runCallback(callback, timeoutMs)
-    const draft = await job.work.draft(read, drafts.at(-1), run).catch((error) => this.#reject(job, error))
+    const before = drafts.at(-1)
+    const draft = await job.work.draft(read, before, run).catch((error) => this.#reject(job, error))
     this.#endCallback?.()
     timer?.cancel()
     if ((await writing) === false) {
       const message = 'this update built on an earlier one that failed; nothing was sent'
       this.#reject(job, new RotundaError({ code: 'TIMEOUT', message, isRetryable: true }))
-    } else if (draft && this.#jobs.has(job)) drafts.push({ job, ...draft })
+    } else if (draft && this.#jobs.has(job))
+      drafts.push({ job, versions: writing ? [before!] : versionsOf(read), ...draft })
     // After a write, what was read is outdated: the batch must end.
     return writing ? Number.POSITIVE_INFINITY : (draft?.value.length ?? 0)
   }
@@ -380,12 +384,13 @@ export class KeyQueue {
       if (!isBuiltOn && !this.#jobs.has(last.job)) continue
       const jobs = drafts.map(({ job }) => job)
       try {
-        this.#resolve(jobs, await last.job.work.write(last, this.#context, this.#sharedDeadline(jobs)))
+        const base = { versions: last.versions, context: this.#context }
+        this.#resolve(jobs, await last.job.work.write(last, base, this.#sharedDeadline(jobs)))
         return drafts.length === length
       } catch (error) {
         this.#reject(last.job, error)
-        // The drafts before it may be small enough.
-        if ((error as RotundaError)?.code === 'TOO_LARGE') continue
+        // The drafts before it may be small enough, or round no number.
+        if (/^(TOO_LARGE|CODEC)$/.test((error as RotundaError)?.code)) continue
         this.#rejectAll(jobs, error)
         break
       }
@@ -405,14 +410,12 @@ export class KeyQueue {
   async #sendCombined(batch: Job<DocumentChange>[]): Promise<void> {
     const { work, deadline, maxShared = MAX_JOBS } = batch[0]!
     const { leftMs } = deadline
-    const combined = new CombinedChange(work.text)
-    const end = batch.findIndex(
-      (job, at) => at > 0 && !(at < maxShared && hasLikeTime(job, leftMs) && combined.append(job.work.text)),
-    )
-    const jobs = end < 0 ? batch : batch.slice(0, end)
+    const end = batch.findIndex((job, at) => at > 0 && !(at < maxShared && hasLikeTime(job, leftMs)))
+    const { text, count } = combine((end < 0 ? batch : batch.slice(0, end)).map((job) => job.work.text))
+    const jobs = batch.slice(0, count)
     for (const job of jobs) this.#begin(job)
     try {
-      const reply = await work.send(combined.text, this.#sharedDeadline(jobs))
+      const reply = await work.send(text, this.#sharedDeadline(jobs))
       for (const job of jobs) job.work.reply = reply
       this.#resolve(jobs, undefined)
     } catch (error) {

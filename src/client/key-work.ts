@@ -40,6 +40,14 @@ export interface Draft {
   readonly contentType: string
   /** The request fields `ttl` or `expiresAt`. */
   readonly expiry: Fields
+  /** False if `expiry` only keeps what was read. */
+  readonly namesExpiry: boolean
+}
+
+/** What the first draft of a write was built on: the versions that were read, or the draft that was written since. */
+export interface Base {
+  readonly versions: readonly { readonly value: Uint8Array }[]
+  readonly context: string | undefined
 }
 
 /** Calls the program's function of an update, so that the calls which it makes do not wait for it. */
@@ -50,7 +58,7 @@ export interface Update extends Shared {
   read(): Promise<Reply>
   /** Builds on `before` if there is one, else on what was read. */
   draft(read: Reply, before: Draft | undefined, run: RunCallback): Promise<Draft>
-  write(draft: Draft, context: string | undefined, deadline: Deadline): Promise<string>
+  write(draft: Draft, base: Base, deadline: Deadline): Promise<string>
 }
 
 export interface DocumentChange extends Shared {

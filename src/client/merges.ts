@@ -11,7 +11,7 @@ import type { Version } from './errors.js'
 export type Merge<Value> = (values: Value[], versions: readonly Version<Value>[]) => Value
 
 /** Equal values get the same text: object members are sorted by name. */
-function canonicalText(value: unknown): string {
+export function canonicalText(value: unknown): string {
   if (typeof value !== 'object' || value === null) return `${typeof value} ${String(value)}`
   if (Array.isArray(value)) return `[${value.map(canonicalText).join()}]`
   if (!isPlainObject(value)) return instanceText(value)
@@ -61,7 +61,7 @@ function ascending([name, one]: [string, unknown], [otherName, other]: [string, 
 }
 
 type FieldMerges<Value extends object> = {
-  readonly [Name in keyof Value]?: (values: Value[Name][]) => Value[Name]
+  readonly [Name in keyof Value]?: (values: Exclude<Value[Name], undefined>[]) => Value[Name]
 }
 
 /**
@@ -80,7 +80,7 @@ export function perField<Value extends object>(merges: FieldMerges<Value> = {}):
       const merge = merges[name]
       return [
         name,
-        alternatives.length > 1 && merge !== undefined ? merge(alternatives) : alternatives.at(-1),
+        alternatives.length > 1 && merge !== undefined ? merge(alternatives as never) : alternatives.at(-1),
       ]
     })
     return Object.fromEntries(merged) as Value

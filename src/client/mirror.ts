@@ -5,6 +5,7 @@
  * at `ready` the keys that were not shown again. A state that is shown twice changes nothing, so a value stays the same
  * object until it is written.
  */
+import { isPromise } from '../common/realms.js'
 import type { CallOptions } from './client.js'
 import { answerTimer } from './deadline.js'
 import { RotundaError } from './errors.js'
@@ -15,10 +16,14 @@ import type { EndlessWatch, WatchChange, WatchError, WatchEvent } from './watch.
 export interface MirrorOptions extends CallOptions {
   /** Only keys that begin with this. */
   readonly prefix?: string | undefined
+  /** False: resolve at once, also while no node answers. The copy stays empty until `isComplete`, however long that takes. */
+  readonly wait?: boolean | undefined
 }
 
 /** Reads need no network. An expired value is missing at once, by the program's own clock. Keys come in no set order. */
 export interface Mirror<Value> extends ReadonlyMap<string, Value>, AsyncDisposable {
+  /** False only with `wait: false`, until the first copy is whole. It then shows all its keys at once. */
+  readonly isComplete: boolean
   /** False while it is disconnected, cut off or catching up, and after its end. */
   readonly isCurrent: boolean
   /** Rises with each change of a key. */
@@ -27,9 +32,11 @@ export interface Mirror<Value> extends ReadonlyMap<string, Value>, AsyncDisposab
   readonly errors: ReadonlyMap<string, Error>
   /** Why it has ended, unless it was closed: the reason of its signal, or an error such as FORBIDDEN. */
   readonly error: unknown
+  /** What a listener last threw or rejected with. `onEvent` gets each such error. */
+  readonly listenerError: unknown
   /** Calls `listener` after each change of a key. Returns a function that ends this. It needs no `this`. */
   readonly subscribe: (listener: (key: string) => void) => () => void
-  /** Like `subscribe`, for changes of `isCurrent` and `error`. */
+  /** Like `subscribe`, for changes of `isComplete`, `isCurrent` and `error`. */
   readonly subscribeToStatus: (listener: () => void) => () => void
   /** Ends the watch. The copy can still be read. */
   close(): Promise<void>
@@ -38,16 +45,24 @@ export interface Mirror<Value> extends ReadonlyMap<string, Value>, AsyncDisposab
 /** Timers stand still while a machine sleeps, and its clock may be set. */
 const LONGEST_EXPIRY_WAIT_MS = 10_000
 
-/** Resolves when the copy is complete. It gives up if no key arrives for `timeoutMs` before that. */
+/** Resolves when the copy is complete. It gives up if no key arrives for `timeoutMs` before that. Without one it resolves at once. */
 export function openMirror<Value>(
   watch: EndlessWatch<WatchEvent<Value>>,
-  timeoutMs: number,
+  timeoutMs: number | undefined,
 ): Promise<Mirror<Value>> {
-  return new Promise((resolve, reject) => new LiveCopy(watch, timeoutMs, resolve, reject))
+  return new Promise((resolve, reject) => {
+    const copy = new LiveCopy(watch, timeoutMs, resolve, reject)
+    if (timeoutMs === undefined) resolve(copy)
+  })
 }
 
 class Listeners<Arguments extends unknown[]> {
-  readonly #all = new Set<(...given: Arguments) => void>()
+  readonly #all = new Set<(...given: Arguments) => unknown>()
+  readonly #failed: (error: unknown) => void
+
+  constructor(failed: (error: unknown) => void) {
+    this.#failed = failed
+  }
 
   readonly add = (listener: (...given: Arguments) => void): (() => void) => {
     if (typeof listener !== 'function') throw new TypeError('a listener must be a function')
@@ -60,9 +75,10 @@ class Listeners<Arguments extends unknown[]> {
   tell(...given: Arguments): void {
     for (const listener of [...this.#all])
       try {
-        if (this.#all.has(listener)) listener(...given)
-      } catch {
-        // A failing listener must not affect the copy, nor the other listeners.
+        const result = this.#all.has(listener) && listener(...given)
+        if (isPromise(result)) result.then(undefined, this.#failed)
+      } catch (error) {
+        this.#failed(error)
       }
   }
 }
@@ -70,6 +86,8 @@ class Listeners<Arguments extends unknown[]> {
 class LiveCopy<Value> implements Mirror<Value> {
   readonly errors = new Map<string, Error>()
   error: unknown
+  listenerError: unknown
+  isComplete = false
   readonly #watch: EndlessWatch<WatchEvent<Value>>
   readonly #values = new Map<string, Value>()
   /** For each value, a text that is equal if its versions are. */
@@ -79,8 +97,12 @@ class LiveCopy<Value> implements Mirror<Value> {
   #unconfirmed: Set<string> | undefined
   /** Changed keys of which listeners have not heard yet. A read never calls them. */
   readonly #untold = new Set<string>()
-  readonly #keyListeners = new Listeners<[string]>()
-  readonly #statusListeners = new Listeners<[]>()
+  readonly #listenerFailed = (error: unknown): void => {
+    this.listenerError = error
+    this.#watch.tell({ type: 'listener-failed', error })
+  }
+  readonly #keyListeners = new Listeners<[string]>(this.#listenerFailed)
+  readonly #statusListeners = new Listeners<[]>(this.#listenerFailed)
   readonly subscribe = this.#keyListeners.add
   readonly subscribeToStatus = this.#statusListeners.add
   #wasCurrent = false
@@ -91,7 +113,7 @@ class LiveCopy<Value> implements Mirror<Value> {
 
   constructor(
     watch: EndlessWatch<WatchEvent<Value>>,
-    timeoutMs: number,
+    timeoutMs: number | undefined,
     complete: (mirror: Mirror<Value>) => void,
     fail: (error: unknown) => void,
   ) {
@@ -101,12 +123,12 @@ class LiveCopy<Value> implements Mirror<Value> {
   }
 
   get isCurrent(): boolean {
-    return this.#watch.isCurrent && this.#unconfirmed === undefined
+    return this.isComplete && this.#watch.isCurrent && this.#unconfirmed === undefined
   }
 
   get revision(): number {
     this.#dropExpired()
-    return this.#revision
+    return this.isComplete ? this.#revision : 0
   }
 
   get size(): number {
@@ -141,6 +163,17 @@ class LiveCopy<Value> implements Mirror<Value> {
     for (const [key, value] of this.#live) each.call(self, value, key, this)
   }
 
+  /** Node's `console.log` shows a Map with the entries, and what is amiss. */
+  [Symbol.for('nodejs.util.inspect.custom')]() {
+    const { isCurrent, isComplete, errors, error, listenerError } = this
+    const faults = Object.entries({ errors: errors.size > 0 && errors, error, listenerError })
+    return Object.assign(
+      new Map(this),
+      isComplete ? { isCurrent } : { isComplete },
+      Object.fromEntries(faults.filter(([, fault]) => fault)),
+    )
+  }
+
   async close(): Promise<void> {
     await this.#watch.return()
     await this.#ended
@@ -152,24 +185,24 @@ class LiveCopy<Value> implements Mirror<Value> {
 
   /** `fail` is called at the end, which has no effect after `complete`. */
   async #follow(
-    timeoutMs: number,
+    timeoutMs: number | undefined,
     complete: (mirror: Mirror<Value>) => void,
     fail: (error: unknown) => void,
   ): Promise<void> {
     const watch = this.#watch
     let cursor: string | undefined
     const startTimer = (): Timer =>
-      answerTimer(watch.platform, timeoutMs, () => {
+      answerTimer(watch.platform, timeoutMs!, () => {
         // A node that reads past deleted keys shows none, but moves the cursor.
         if (watch.cursor !== cursor) {
           cursor = watch.cursor
           patience &&= startTimer()
           return
         }
-        fail(timeoutError(watch, timeoutMs))
+        fail(timeoutError(watch, timeoutMs!))
         void watch.return()
       })
-    let patience: Timer | undefined = startTimer()
+    let patience = timeoutMs === undefined ? undefined : startTimer()
     try {
       for await (const event of watch) {
         this.#apply(event)
@@ -195,8 +228,13 @@ class LiveCopy<Value> implements Mirror<Value> {
       for (const key of this.#unconfirmed ?? []) this.#remove(key)
       this.#unconfirmed = undefined
     }
+    const isFirstReady = event.type === 'ready' && !this.isComplete
+    if (isFirstReady) {
+      this.isComplete = true
+      for (const key of [...this.#values.keys(), ...this.errors.keys()]) this.#untold.add(key)
+    }
     this.#settle()
-    this.#tellStatus()
+    this.#tellStatus(isFirstReady)
   }
 
   #take(event: WatchChange<Value> | WatchError): void {
@@ -231,12 +269,12 @@ class LiveCopy<Value> implements Mirror<Value> {
 
   #changed(key: string): void {
     this.#revision++
-    this.#untold.add(key)
+    if (this.isComplete) this.#untold.add(key)
   }
 
   get #live(): ReadonlyMap<string, Value> {
     this.#dropExpired()
-    return this.#values
+    return this.isComplete ? this.#values : new Map()
   }
 
   #dropExpired(): void {
@@ -263,8 +301,8 @@ class LiveCopy<Value> implements Mirror<Value> {
     this.#expiryTimer = this.#watch.platform.later(waitMs, due, true)
   }
 
-  #tellStatus(): void {
-    if (this.#wasCurrent === this.isCurrent) return
+  #tellStatus(isNews = false): void {
+    if (!isNews && this.#wasCurrent === this.isCurrent) return
     this.#wasCurrent = this.isCurrent
     this.#statusListeners.tell()
   }

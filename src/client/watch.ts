@@ -138,6 +138,10 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
     return this.#host.platform
   }
 
+  tell(event: ClientEvent): void {
+    this.#host.tell(event)
+  }
+
   /** Why no node can be reached, or else why the last stream ended. */
   get failures(): readonly Attempt[] {
     const { isReachable, connectErrors } = this.#host.targets

@@ -11,7 +11,6 @@ import type { AtomicBucket } from '../client/atomic.js'
 import type { Bucket, BucketOptions } from '../client/bucket.js'
 import type { BucketsOptions } from '../client/bulk.js'
 import { Client } from '../client/client.js'
-import type { Documents, DocumentsOptions } from '../client/documents.js'
 import { nodePlatform } from '../client/node-platform.js'
 import type { ValueOptions } from '../client/value-coder.js'
 import { limits } from '../common/limits.js'
@@ -76,12 +75,8 @@ export class StartedNode {
   }
 
   /** A bucket of JSON objects that are changed in place, without conflicts. */
-  documents<Document extends object = Record<string, unknown>>(
-    name: string | Uint8Array,
-    options: DocumentsOptions<Document> = {},
-  ): Documents<Document> {
-    return this.#client.documents(name, options)
-  }
+  documents = ((name: string, options?: object) =>
+    this.#client.documents(name, options)) as Client['documents']
 
   /** A bucket of atomic keys, as the client has it. */
   atomic<Value = unknown>(name: string | Uint8Array, options: ValueOptions<Value> = {}): AtomicBucket<Value> {

@@ -5,7 +5,6 @@
 import type { AtomicBucket } from '../client/atomic.js'
 import type { Bucket, BucketOptions } from '../client/bucket.js'
 import type { Client } from '../client/client.js'
-import type { Documents, DocumentsOptions } from '../client/documents.js'
 import { open } from '../client/node.js'
 import type { ValueOptions } from '../client/value-coder.js'
 import type { NodeSettings } from '../embedded/settings.js'
@@ -45,12 +44,8 @@ export class TestCluster {
   }
 
   /** Documents whose calls go to any node that answers. */
-  documents<Document extends object = Record<string, unknown>>(
-    name: string | Uint8Array,
-    options: DocumentsOptions<Document> = {},
-  ): Documents<Document> {
-    return this.#client(this.urls).documents(name, options)
-  }
+  documents = ((name: string, options?: object) =>
+    this.#client(this.urls).documents(name, options)) as Client['documents']
 
   /** A bucket of atomic keys whose calls go to any node that answers. They need two of the three nodes. */
   atomic<Value = unknown>(name: string | Uint8Array, options?: ValueOptions<Value>): AtomicBucket<Value> {
@@ -63,7 +58,8 @@ export class TestCluster {
       name,
       url,
       bucket: (bucket, options) => this.#client([url]).bucket(bucket, options),
-      documents: (bucket, options) => this.#client([url]).documents(bucket, options),
+      documents: ((bucket: string, options?: object) =>
+        this.#client([url]).documents(bucket, options)) as Client['documents'],
       atomic: (bucket, options) => this.#client([url]).atomic(bucket, options),
     }
   }

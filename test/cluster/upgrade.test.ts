@@ -9,7 +9,12 @@ import test, { type ExecutionContext } from 'ava'
 import { connect } from '../../src/client/node.js'
 import { DOCUMENTS_NEED_UPGRADE } from '../../src/common/document-upgrade.js'
 import { VERSION } from '../../src/common/version.js'
-import { SPEAKS, WIRE_OF_ATOMIC_KEYS, WIRE_OF_DOCUMENTS } from '../../src/wire/versions.js'
+import {
+  SPEAKS,
+  WIRE_OF_ATOMIC_KEYS,
+  WIRE_OF_DOCUMENT_REMOVALS,
+  WIRE_OF_DOCUMENTS,
+} from '../../src/wire/versions.js'
 import { buildRelease, checkoutOf, launcherOf } from '../releases/build.js'
 import { FIRST, isInHistory, notRun, PREVIOUS, RELEASES, type Release } from '../releases/table.js'
 import { atomicKey } from './atomic.js'
@@ -29,6 +34,7 @@ interface Cluster {
 const WIRE = SPEAKS.wire.max
 const BEFORE_ATOMIC_KEYS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_ATOMIC_KEYS)!
 const BEFORE_DOCUMENTS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_DOCUMENTS)!
+const BEFORE_REPLACE = RELEASES.findLast(({ wire }) => wire < WIRE_OF_DOCUMENT_REMOVALS)!
 const PLANTER = new URL('./plant-build.js', import.meta.url).href
 
 /** A release, or the name of a patched build in builds.ts. */
@@ -283,6 +289,25 @@ testWith(
     t.deepEqual(mixed.faults, [])
   },
 )
+
+testWith(BEFORE_REPLACE, 'set and update of documents work through old and new nodes', async (t) => {
+  const mixed = new MixedCluster(t, await TestCluster.prepare(t, { nodes: 2 }))
+  mixed.nodes[1] = as(mixed.nodes[1]!, BEFORE_REPLACE)
+  await mixed.start()
+  for (const { url } of mixed.nodes)
+    for (const transport of ['websocket', 'http'] as const) {
+      await using db = await connect(url, { transport, direct: false, timeoutMs: 60_000 })
+      const carts = db.documents<{ n?: number; note?: string }>('carts')
+      await carts.set('k', { n: 1 })
+      await carts.change('k', { increment: { n: 1 } })
+      await carts.update('k', (cart) => ({ ...cart, note: url }))
+      t.deepEqual((await carts.get('k')).value, { n: 2, note: url })
+      await t.throwsAsync(carts.change('k', { replace: { n: 0 } }), {
+        code: 'BAD_PARAM',
+        message: /upgraded/,
+      })
+    }
+})
 
 testWith(
   BEFORE_DOCUMENTS,

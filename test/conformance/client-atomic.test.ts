@@ -20,7 +20,7 @@ const times = <Result>(length: number, call: (index: number) => Promise<Result>)
   Promise.all(Array.from({ length }, (_, index) => call(index)))
 
 for (const [transport, open] of Object.entries(TRANSPORTS)) {
-  test.serial(`${transport}: conditional writes say what they found`, async (t) => {
+  test.serial(`${transport}: a refused write shows the present value and version`, async (t) => {
     const names = (await open(t)).atomic<string>(await newBucket())
     t.deepEqual(await names.get('a'), { found: false })
     const claim = await names.create('a', 'one')
@@ -42,25 +42,7 @@ for (const [transport, open] of Object.entries(TRANSPORTS)) {
     t.deepEqual(await all(names.keys()), ['..', 'a'])
   })
 
-  test.serial(`${transport}: of rivals, one creates, one takes, and all count`, async (t) => {
-    const name = await newBucket()
-    const buckets = await times(3, async () => (await open(t)).atomic<number>(name))
-    const by = (index: number) => buckets[index % buckets.length]!
-    const claims = await times(12, (index) => by(index).create('name', index, PATIENT))
-    t.is(claims.filter(({ written }) => written).length, 1)
-    const taken = await times(12, (index) => by(index).take('name', PATIENT))
-    t.deepEqual(
-      taken.flatMap(({ value }) => value ?? []),
-      [claims.findIndex(({ written }) => written)],
-    )
-    const counts = await times(30, (index) => by(index).increment('hits', 1, { ...PATIENT, ttlMs: HOUR_MS }))
-    t.is(new Set(counts.map(({ value }) => value)).size, 30)
-    await times(30, (index) => by(index).update('hits', (hits) => hits! + 1, PATIENT))
-    // An update keeps the expiry to the millisecond.
-    t.like(await by(0).get('hits'), { value: 60, expiresAt: counts[0]!.expiresAt! })
-  })
-
-  test.serial(`${transport}: a watch shows values with their versions, and their end`, async (t) => {
+  test.serial(`${transport}: a watch shows values with their versions, and deletes`, async (t) => {
     const name = await newBucket()
     const names = (await open(t)).atomic<string>(name)
     await db.bucket(name).set('plain', 1)
@@ -73,6 +55,32 @@ for (const [transport, open] of Object.entries(TRANSPORTS)) {
     await names.delete('a')
     for await (const event of watch) if (event.type === 'change' && !event.found) break
   })
+
+  // test/manual/atomic.test.ts has rivals and locks over WebSocket, on three nodes.
+  if (transport === 'websocket') continue
+
+  test.serial(
+    `${transport}: of concurrent clients, one creates a key, one takes it, and all increments count`,
+    async (t) => {
+      const name = await newBucket()
+      const buckets = await times(3, async () => (await open(t)).atomic<number>(name))
+      const by = (index: number) => buckets[index % buckets.length]!
+      const claims = await times(12, (index) => by(index).create('name', index, PATIENT))
+      t.is(claims.filter(({ written }) => written).length, 1)
+      const taken = await times(12, (index) => by(index).take('name', PATIENT))
+      t.deepEqual(
+        taken.flatMap(({ value }) => value ?? []),
+        [claims.findIndex(({ written }) => written)],
+      )
+      const counts = await times(30, (index) =>
+        by(index).increment('hits', 1, { ...PATIENT, ttlMs: HOUR_MS }),
+      )
+      t.is(new Set(counts.map(({ value }) => value)).size, 30)
+      await times(30, (index) => by(index).update('hits', (hits) => hits! + 1, PATIENT))
+      // An update keeps the expiry to the millisecond.
+      t.like(await by(0).get('hits'), { value: 60, expiresAt: counts[0]!.expiresAt! })
+    },
+  )
 
   test.serial(`${transport}: a lock has one holder at a time, and its versions grow`, async (t) => {
     const name = await newBucket()
@@ -231,7 +239,7 @@ test.serial('closing a client aborts and releases its locks', async (t) => {
   await t.notThrowsAsync(lock.release())
 })
 
-test.serial('a lock passes a value of another program, and a waiter that has died', async (t) => {
+test.serial('a lock is acquired despite a foreign value in its key, or a dead waiter', async (t) => {
   const locks = db.atomic(await newBucket())
   await locks.create('job', 'a script', { ttlMs: 200 })
   const lock = await locks.lock('job')

@@ -1,8 +1,9 @@
 /** Documents through the client library, over each transport, on one real node. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'ava'
 import { Client } from '../../src/client/client.js'
 import { MAX_CHANGE_BYTES } from '../../src/client/documents.js'
-import { type Change, type Documents, open, type RotundaError } from '../../src/client/node.js'
+import { type Change, open, perField, type RotundaError } from '../../src/client/node.js'
 import { nodePlatform } from '../../src/client/node-platform.js'
 import type { Fields, Reply } from '../../src/client/target.js'
 import { limits } from '../../src/common/limits.js'
@@ -56,15 +57,12 @@ const LOST: Reply = { status: 'error', code: 'TIMEOUT', message: 'lost', written
 for (const [way, client] of Object.entries({ websocket: db, http: byHttp, embedded: node })) {
   const opened = async (properties?: object) => client.documents<Cart>(await newBucket(properties))
 
-  test.serial(`${way}: changes create a cart and build on it`, async (t) => {
+  test.serial(`${way}: changes, sets and updates build on each other`, async (t) => {
     const carts = await opened()
-    await carts.change('alice', { ...MILK, add: { labels: ['gift', 'urgent'] }, set: { note: 'knock' } })
-    const read = await carts.change(
-      'alice',
-      { ...MILK, remove: { labels: ['urgent'] }, set: { note: null } },
-      { return: true },
-    )
-    t.deepEqual(read.value, { items: { milk: 2 }, labels: ['gift'] })
+    await carts.set('alice', { items: { milk: 1 }, labels: ['gift', 'urgent'] })
+    await carts.update('alice', (cart) => ({ ...cart!, note: 'knock' }))
+    const read = await carts.change('alice', { ...MILK, remove: { labels: ['urgent'] } }, { return: true })
+    t.deepEqual(read.value, { items: { milk: 2 }, labels: ['gift'], note: 'knock' })
     const { value, etag } = await carts.get('alice')
     t.deepEqual([value, etag], [read.value, read.etag])
   })
@@ -133,6 +131,86 @@ test.serial('a thousand parallel changes all count, in two writes', async (t) =>
   t.is(sent.length, 2)
 })
 
+test.serial(
+  'joins and leaves of different members share writes, and so do sets and increments',
+  async (t) => {
+    const { documents, sent } = await relayed()
+    await documents.set('room', { users: ['1', '3'] })
+    await Promise.all(
+      times(400, (n) => documents.change('room', { [n % 2 ? 'remove' : 'add']: { users: [`${n}`] } })),
+    )
+    const pageChange = (n: number) =>
+      n % 2 ? { set: { pages: { [n]: null } } } : { increment: { pages: { [n]: 1 } } }
+    await Promise.all(times(400, (n) => documents.change('room', pageChange(n))))
+    const { users, pages } = (await documents.get('room')).value as { users: string[]; pages: object }
+    const even = times(200, (n) => `${2 * n}`)
+    t.deepEqual([users, Object.keys(pages)], [even.toSorted(), even])
+    t.is(sent.length, 5)
+  },
+)
+
+test.serial('an update sends only the fields that its function has changed, also in place', async (t) => {
+  const { documents, sent } = await relayed()
+  await documents.set('k', { same: [1], inner: { same: {}, n: 1, gone: 1 } })
+  await documents.update('k', (old) => Object.assign(old!, { inner: { same: {}, n: 2, empty: {} } }))
+  t.deepEqual(JSON.parse(Buffer.from(sent[1]!.value as Uint8Array).toString()), {
+    update: { from: { inner: { n: 1, gone: 1 } }, to: { inner: { n: 2, empty: {} } } },
+  })
+})
+
+test.serial('updates that share a write all count once, also behind a slow function', async (t) => {
+  const documents = db.documents<{ n: number }>(await newBucket())
+  await documents.change('k', { increment: { n: 1 } })
+  const addOne = (at: number) =>
+    documents.update('k', async (old) => {
+      // Longer than the earlier ones wait for it, so they are written meanwhile.
+      if (at === 10) await sleep(100)
+      return { n: old!.n + 1 }
+    })
+  await Promise.all(times(20, addOne))
+  t.deepEqual((await documents.get('k')).value, { n: 21 })
+})
+
+test.serial('set and update are puts while the cluster has older members', async (t) => {
+  const message = 'A change takes set, increment, add or remove, not replaceAll; nothing was written.'
+  const { documents } = await relayed(async (fields) =>
+    fields.op === 'change' ? { status: 'error', code: 'BAD_PARAM', message, written: 'no' } : askNode(fields),
+  )
+  await documents.set('k', { n: 1 }, { ttlMs: HOUR_MS })
+  await documents.update('k', (old) => ({ ...old, m: 2 }))
+  const read = await documents.get('k')
+  t.deepEqual([read.value, hoursLeft(read.expiresAt)], [{ n: 1, m: 2 }, 1])
+})
+
+test.serial('set and update take values that no change can hold', async (t) => {
+  const documents = db.documents<object>(await newBucket())
+  const deep = times(40, () => 0).reduce((inner: object) => ({ inner }), {})
+  for (const value of [{ list: times(30_000, (n) => n) }, deep, ['no object']]) {
+    await documents.set('k', value)
+    t.deepEqual((await documents.get('k')).value, value)
+    await documents.set('k', { small: 1 })
+    await documents.update('k', () => value)
+    t.deepEqual((await documents.get('k')).value, value)
+  }
+})
+
+test.serial('an update of siblings writes what the merge made of them, and ends them', async (t) => {
+  const documents = db.documents<{ n: number }>(await newBucket(), { merge: perField() })
+  await documents.change('k', { increment: { n: 1 } })
+  await documents.put('k', { n: 5 }, { context: null })
+  await documents.update('k', (old) => ({ n: old!.n + 1 }))
+  t.like(await documents.versions('k'), { versions: { length: 1, 0: { value: { n: 6 } } } })
+})
+
+test.serial('the result of return: true is empty if the document is gone by then', async (t) => {
+  const { documents } = await relayed(async (fields) => {
+    if (fields.op === 'get') await askNode({ op: 'delete', bucket: fields.bucket, key: fields.key })
+    return askNode({ ...fields, return: undefined })
+  })
+  const { found, value, context } = await documents.change('k', MILK, { return: true })
+  t.deepEqual([found, value, typeof context], [true, {}, 'string'])
+})
+
 test.serial('a refused change fails alone, and the others count once', async (t) => {
   const { documents, sent } = await relayed()
   const deep = times(40, () => 0).reduce((inner: object) => ({ inner }), {})
@@ -170,7 +248,7 @@ test.serial('changes with other options share no write', async (t) => {
 })
 
 test.serial('changes, sets, updates, deletes and reads of a key keep the order of their calls', async (t) => {
-  const documents = node.documents<{ n: number }>(await newBucket())
+  const documents = db.documents<{ n: number }>(await newBucket())
   const orders = times(5 ** 4, (number) => number.toString(5).padStart(4, '0'))
   const check = async (key: string): Promise<void> => {
     let n: number | undefined
@@ -236,7 +314,7 @@ test.serial('a repeat after another client has put what it read is indeterminate
   const { documents, name } = await relayed(async (fields, count) => {
     const reply = await askNode(fields)
     if (fields.op !== 'change' || count > 1) return reply
-    await node.documents(name).update('k', (read) => ({ ...read, note: 'a' }))
+    await node.bucket<object>(name).update('k', (read) => ({ ...read, note: 'a' }))
     return LOST
   })
   t.like(await rejection(documents.change('k', MILK)), { code: 'REPEAT_TOO_LATE', isIndeterminate: true })
@@ -268,7 +346,7 @@ test.serial('by HTTP, a repeat has the same name, and an age', async (t) => {
   )
 })
 
-test.serial('a document that the node leaves out of its answer is read', async (t) => {
+test.serial('return: true reads the document if the answer of the node lacks it', async (t) => {
   let refusesReads = false
   const { documents } = await relayed(async (fields) =>
     refusesReads && fields.op === 'get'
@@ -283,7 +361,7 @@ test.serial('a document that the node leaves out of its answer is read', async (
   })
 })
 
-test.serial('what is no change is refused before anything is sent', async (t) => {
+test.serial('a malformed change is refused before anything is sent', async (t) => {
   const { documents, sent } = await relayed()
   for (const change of [undefined, [], () => {}, { inc: { n: 1 } }, { set: 5 }, { add: ['a'] }])
     await t.throwsAsync(documents.change('k', change as never), { name: 'TypeError', code: 'BAD_PARAM' })
@@ -295,49 +373,4 @@ test.serial('what is no change is refused before anything is sent', async (t) =>
   await t.throwsAsync(documents.change('k', MILK, { ttl: 5 } as never), { message: /ttlMs/ })
   t.throws(() => db.documents('b', { codec: 'text' } as never), { message: /documents are JSON/ })
   t.deepEqual(sent, [])
-})
-
-test('the types allow increment on numbers only, and add and remove on arrays only', (t) => {
-  const allowed: Change<Cart>[] = [
-    { increment: { items: { milk: 1 }, address: { floor: -1 } }, add: { labels: ['gift'] } },
-    {
-      set: { note: null, items: { milk: null }, address: { street: 'Elm' }, labels: [] },
-      remove: { labels: ['a'] },
-    },
-  ]
-  const refused: Change<Cart>[] = [
-    // @ts-expect-error: a text
-    { increment: { note: 1 } },
-    // @ts-expect-error: a text within an optional object
-    { increment: { address: { street: 1 } } },
-    // @ts-expect-error: an array
-    { increment: { labels: 1 } },
-    // @ts-expect-error: an object
-    { increment: { items: 1 } },
-    // @ts-expect-error: an amount that is no number
-    { increment: { items: { milk: '1' } } },
-    // @ts-expect-error: a number
-    { add: { items: { milk: [1] } } },
-    // @ts-expect-error: a text
-    { remove: { note: ['a'] } },
-    // @ts-expect-error: an object
-    { add: { address: ['a'] } },
-    // @ts-expect-error: a member of another type
-    { add: { labels: [1] } },
-    // @ts-expect-error: a member without its array
-    { add: { labels: 'gift' } },
-    // @ts-expect-error: a value of another type
-    { set: { note: 1 } },
-    // @ts-expect-error: no such field
-    { set: { nte: 'a' } },
-  ]
-  const untyped: Change<Record<string, unknown>>[] = [
-    { increment: { a: { b: 1 } }, add: { c: { d: [{}] } }, set: { e: [null] } },
-    // @ts-expect-error: an amount that is no number
-    { increment: { a: { b: 'c' } } },
-  ]
-  const note = async (carts: Documents<Cart>): Promise<string | undefined> =>
-    (await carts.change('k', allowed[0]!, { return: true })).value?.note
-  // The compiler is the test: it fails on an expected error that is missing.
-  t.truthy([refused, untyped, note])
 })

@@ -4,6 +4,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import test, { type ExecutionContext } from 'ava'
 import { RETRYABLE } from '../../src/client/call.js'
+import { NEVER_WRITTEN } from '../../src/client/http-targets.js'
 import { type ClientEvent, connect, open, union } from '../../src/client/node.js'
 import { nodePlatform } from '../../src/client/node-platform.js'
 import type { Platform, PlatformSocket } from '../../src/client/platform.js'
@@ -58,6 +59,11 @@ test('the client retries the errors that the table calls retryable', (t) => {
     new Set<string>(RETRYABLE),
     new Set(Object.entries(ERRORS).flatMap(([code, { retry }]) => (retry ? code : []))),
   )
+})
+
+test('over HTTP, the client knows after which errors a write may have happened', (t) => {
+  for (const [code, { status, mayBeWritten }] of Object.entries(ERRORS))
+    t.is(status >= 500 && !NEVER_WRITTEN.includes(code as never), mayBeWritten, code)
 })
 
 for (const transport of ['websocket', 'http', 'in-process'] as const) {

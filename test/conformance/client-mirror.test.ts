@@ -1,4 +1,5 @@
 /** What a mirror makes of a node's answers. The tests play the node. */
+import { inspect } from 'node:util'
 import test from 'ava'
 import fc from 'fast-check'
 import { ExpiryQueue } from '../../src/client/expiry-queue.js'
@@ -14,7 +15,7 @@ function expiring(key: string, expiryMs: number): Reply {
   return { ...reply, versions: [{ ...versionsOf(reply)[0], expiresAt: new Date(expiryMs).toISOString() }] }
 }
 
-test('it resolves when it is complete, and reads like a Map', async (t) => {
+test('a mirror resolves when it is complete, and reads like a Map', async (t) => {
   const { bucket, streams } = played(t, [[RESTART, change('a', '1')]])
   const opening = bucket.mirror({ prefix: 'p' })
   t.is(await Promise.race([opening, turn()]), undefined)
@@ -30,7 +31,7 @@ test('it resolves when it is complete, and reads like a Map', async (t) => {
   t.like(streams[0]!.fields, { prefix: 'p', initial: true })
 })
 
-test('after a restart it keeps what it has, and drops what is gone at ready', async (t) => {
+test('after a restart a mirror keeps what it has, and drops what is gone at ready', async (t) => {
   const first = [RESTART, change('same', '[1]'), change('new', '1'), change('gone', '1'), READY]
   const { db, streams } = played(t, [first, [RESTART, change('same', '[1]'), change('new', '2')]])
   const mirror = await db.bucket('b').mirror()
@@ -56,7 +57,7 @@ test('after a restart it keeps what it has, and drops what is gone at ready', as
   t.is(told.length, 4)
 })
 
-test('it is current again after a reconnect without a restart', async (t) => {
+test('a mirror is current again after a reconnect without a restart', async (t) => {
   const { bucket, streams } = played(t, [[RESTART, READY], [change('a')]])
   const mirror = await bucket.mirror()
   streams[0]!.send(error('NOT_READY'))
@@ -101,7 +102,7 @@ test('a key that get would reject is missing, and listed in errors', async (t) =
   t.is(mirror.errors.size, 0)
 })
 
-test('a final error rejects before it is complete, and is kept in error afterwards', async (t) => {
+test('a final error rejects mirror(), or later shows in its error', async (t) => {
   const { bucket, streams } = played(t, [[error('FORBIDDEN')], [RESTART, change('a'), READY]])
   t.is((await rejection(bucket.mirror())).code, 'FORBIDDEN')
   const mirror = await bucket.mirror()
@@ -110,7 +111,39 @@ test('a final error rejects before it is complete, and is kept in error afterwar
   t.like(mirror, { isCurrent: false, size: 1, error: { code: 'FORBIDDEN' } })
 })
 
-test('it waits as long as keys arrive, and no longer', async (t) => {
+test('with wait: false a mirror has no time limit, and shows nothing until it shows all', async (t) => {
+  const { bucket, streams, clock } = played(t, [[RESTART, change('a'), change('gone')]], {}, true)
+  const mirror = await bucket.mirror({ wait: false, timeoutMs: 1_000 })
+  const told: unknown[] = []
+  mirror.subscribe((key) => told.push([key, mirror.size]))
+  mirror.subscribeToStatus(() => told.push(mirror.isComplete))
+  for (const reply of [RESTART, change('a'), change('b')]) streams[0]!.send(reply)
+  for (let seconds = 0; seconds < 10; seconds++) await turn().then(() => clock.pass(1_000))
+  t.deepEqual([[...mirror], mirror.get('a'), mirror.revision, told], [[], undefined, 0, []])
+  t.is(inspect(mirror), 'Map(0) { isComplete: false }')
+  streams[0]!.send(READY)
+  await until(() => mirror.isComplete)
+  t.deepEqual(told, [['a', 2], ['b', 2], true])
+})
+
+test('with wait: false a final error is kept in error', async (t) => {
+  const mirror = await played(t, [[RESTART, change('a'), error('FORBIDDEN')]]).bucket.mirror({ wait: false })
+  await until(() => mirror.error !== undefined)
+  t.like(mirror, { isComplete: false, size: 0, error: { code: 'FORBIDDEN' } })
+})
+
+test('the rejection of an async listener is reported, and is not left unhandled', async (t) => {
+  const events: unknown[] = []
+  const { bucket, streams } = played(t, [[RESTART, READY]], { onEvent: (event) => events.push(event) })
+  const mirror = await bucket.mirror()
+  const bug = new Error('a bug')
+  mirror.subscribe(() => Promise.reject(bug))
+  streams[0]!.send(change('a'))
+  await until(() => events.length > 0)
+  t.deepEqual(events, [{ type: 'listener-failed', error: bug }])
+})
+
+test('mirror() waits as long as keys arrive, and then times out', async (t) => {
   const { bucket, streams, clock } = played(t, [[RESTART]], {}, true)
   let code: string | undefined
   void rejection(bucket.mirror({ timeoutMs: 1_000 })).then((failure) => (code = failure.code))
@@ -123,7 +156,7 @@ test('it waits as long as keys arrive, and no longer', async (t) => {
   t.deepEqual([code, streams[0]!.isClosed], ['TIMEOUT', true])
 })
 
-test('it rejects at its signal, at close, and for options of a watch', async (t) => {
+test('mirror() rejects on abort, on close, and for options that only a watch has', async (t) => {
   const { db, bucket } = played(t, [])
   for (const options of [{ key: 'k' }, { cursor: 'c' }, { initial: false }, { prefx: 'p' }])
     t.is((await rejection(bucket.mirror(options as never))).code, 'BAD_PARAM')

@@ -1,0 +1,50 @@
+/** The operator `update`, by which a document's `update` writes only the fields that its function has changed. */
+import { decoder } from '../common/msgpack.js'
+import { jsonText } from './codecs.js'
+import { isObject } from './document-change.js'
+import { CodecError } from './errors.js'
+import { canonicalText } from './merges.js'
+
+type Fields = Record<string, unknown>
+
+/** Strings are matched too, so that digits within them are passed over. */
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
+
+/**
+ * The change that leads from one JSON to the other. Undefined unless both are objects. Throws a CodecError if it would
+ * write or remove an integer that JavaScript has read as its neighbour.
+ */
+export function updateText(fromBytes: Uint8Array | undefined, toBytes: Uint8Array): string | undefined {
+  const stored = fromBytes ? decoder.decode(fromBytes) : '{}'
+  const [from, to] = [JSON.parse(stored), JSON.parse(decoder.decode(toBytes))]
+  if (!isObject(from) || !isObject(to)) return undefined
+  dropEqualFields(from, to)
+  const text = jsonText({ update: { from, to } })
+  const long = longIntegersIn(stored).filter((digits) => `${+digits}` !== digits)
+  const sent = new Set(long.length > 0 ? text.match(STRING_OR_NUMBER) : [])
+  const rounded = long.find((digits) => sent.has(`${+digits}`))
+  if (rounded === undefined) return text
+  throw new CodecError(
+    `the update would round ${rounded}; store such numbers as strings. Nothing was sent`,
+    fromBytes,
+  )
+}
+
+function longIntegersIn(json: string): string[] {
+  return /\d{16}/.test(json) ? json.match(STRING_OR_NUMBER)!.filter((one) => /^-?\d{16,}$/.test(one)) : []
+}
+
+/** Goes through objects, and compares arrays whole. True if no field is left in either. */
+function dropEqualFields(from: Fields, to: Fields): boolean {
+  for (const name of Object.keys(from)) {
+    if (!Object.hasOwn(to, name)) continue
+    const [old, now] = [from[name], to[name]]
+    if (
+      isObject(old) && isObject(now) ? dropEqualFields(old, now) : canonicalText(old) === canonicalText(now)
+    ) {
+      delete from[name]
+      delete to[name]
+    }
+  }
+  return Object.keys(from).length + Object.keys(to).length === 0
+}
