@@ -21,6 +21,7 @@ const given = process.argv.slice(2).filter((argument) => !FLAGS.includes(argumen
 const QUICK = [
   'unit/',
   'property/',
+  'manual/',
   'house/tidy.',
   'conformance/http-values.',
   'conformance/client.',
