@@ -128,7 +128,9 @@ async function reportIfDue() {
     if ((await reports.get(day)).found) return
     console.log(`Port ${PORT} writes the report of ${day}`)
     let openCarts = 0
-    for await (const _ of carts.keys({ signal: lock.signal })) openCarts++
+    // A cart whose items were all removed is still a key.
+    for await (const [, cart] of carts.entries({ signal: lock.signal }))
+      if (Object.keys(cart).length > 0) openCarts++
     await reports.create(day, { openCarts }, { ttlMs: 365 * DAY_MS })
   } finally {
     await lock.release()

@@ -48,6 +48,40 @@ for (const path of CART_PAGES) {
   })
 }
 
+test.serial(
+  'docs/documents.md: the cart survives double clicks, two tabs, a retry and an add beside the checkout',
+  async (t) => {
+    const printed = blocks(page('docs/documents.md'), 'js').find((code) => code.includes('checkOut'))!
+    const program = `export function shopOf(db) { ${printed}; return { carts, orders, takeOneOut, checkOut } }`
+    const { shopOf } = await import(
+      pathToFileURL(join(application(t, { 'shop.mjs': program }), 'shop.mjs')).href
+    )
+    const [tab, other] = (['n1', 'n3'] as const).map((name) => shopOf(cluster.node(name)))
+    const add = (item: string) => other.carts.change('ada', { increment: { items: { [item]: 1 } } })
+    const items = async () => (await tab.carts.get('ada')).value.items
+    const order = async (number: number) => (await tab.orders.get(`ada/${number}`)).value
+
+    await add('milk')
+    await Promise.all([tab, tab, other].map((shop) => shop.takeOneOut('ada', 'milk')))
+    await add('milk')
+    t.deepEqual(await items(), { milk: 1 })
+
+    await Promise.all([tab, tab, other].map((shop) => shop.checkOut('ada')))
+    t.deepEqual([await order(1), await order(2), await items()], [{ milk: 1 }, undefined, {}])
+
+    // The first checkout dies after it has made its order. The user adds more, also while the retry runs.
+    await add('tea')
+    const create = tab.orders.create.bind(tab.orders)
+    tab.orders.create = (...given: unknown[]) =>
+      create(...given).then(() => Promise.reject(new Error('died')))
+    await t.throwsAsync(tab.checkOut('ada'), { message: 'died' })
+    await add('gum')
+    tab.orders.create = (...given: unknown[]) => add('tea').then(() => create(...given))
+    await tab.checkOut('ada')
+    t.deepEqual([await order(2), await order(3), await items()], [{ tea: 1 }, undefined, { gum: 1, tea: 1 }])
+  },
+)
+
 test.serial('docs/client.md: the merge of the first program keeps concurrent visits', async (t) => {
   const printed = mergesIn(page('docs/client.md'))[0]!
     .replace(/connect\(.*\)/, `connect(${JSON.stringify(cluster.urls)})`)

@@ -1,8 +1,5 @@
 /** The list: one document `{ text, done }` for each item. Rows are changed in place, so the focus and a text being typed stay. */
 
-/** The page may be opened while its nodes are down. */
-const PATIENCE_MS = 3_600_000
-
 const list = document.querySelector('#items')
 const form = document.querySelector('form')
 const problem = document.querySelector('#problem')
@@ -69,15 +66,22 @@ class Row {
 
 export async function shoppingList(db) {
   const bucket = db.documents('items')
+  /** A new item whose write has failed, but may have happened. Sent again, it keeps its key, or it might be listed twice. */
+  let unsaved
   form.onsubmit = async (event) => {
     event.preventDefault()
     const text = form.text.value.trim()
     form.reset()
+    if (!text) return
     // Keys begin with the time, which gives the list its order.
-    const key = `${Date.now()}-${crypto.randomUUID()}`
-    if (text && !(await saved(bucket.change(key, { set: { text, done: false } })))) form.text.value ||= text
+    const key = unsaved?.text === text ? unsaved.key : `${Date.now()}-${crypto.randomUUID()}`
+    unsaved = undefined
+    if (await saved(bucket.change(key, { set: { text, done: false } }))) return
+    unsaved = { key, text }
+    form.text.value ||= text
   }
-  const items = await bucket.mirror({ timeoutMs: PATIENCE_MS })
+  // The page may be opened while its nodes are down.
+  const items = await bucket.mirror({ wait: false })
   const draw = (key) => {
     // A tick that comes just after a removal makes a document without a text.
     const item = items.get(key)?.text === undefined ? undefined : items.get(key)
@@ -89,7 +93,6 @@ export async function shoppingList(db) {
     rows.get(key)?.show(item)
   }
   items.subscribe(draw)
-  for (const key of items.keys()) draw(key)
-  list.ariaBusy = false
+  items.subscribeToStatus(() => (list.ariaBusy = !items.isComplete))
   return items
 }

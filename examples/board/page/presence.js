@@ -8,7 +8,7 @@ export async function presence(db, me, show) {
   beat()
   setInterval(beat, 1_500)
   // The page may be opened while its nodes are down.
-  const here = await people.mirror({ timeoutMs: 3_600_000 })
+  const here = await people.mirror({ wait: false })
   const draw = () => show([...here.values()])
   here.subscribe(draw)
   draw()

@@ -1,5 +1,6 @@
 /** The cart as one person sees it, through a client and a node of their own. */
 import { open } from 'rotunda/client'
+import { cartOf } from './cart.js'
 
 const PRODUCTS = ['bread', 'milk', 'cheese', 'tomatoes', 'olives', 'lemons']
 
@@ -8,12 +9,12 @@ const copyOf = (template) => document.querySelector(template).content.firstEleme
 export class Shopper {
   /** The count of each product in the cart. */
   items = {}
-  #carts
+  #cart
   #section = copyOf('#shopper')
   #rows = new Map()
 
   constructor(name, node) {
-    this.#carts = open(node.url, { timeoutMs: 2_000 }).documents('carts')
+    this.#cart = cartOf(open(node.url, { timeoutMs: 2_000 }))
     const section = this.#section
     section.dataset.node = node.name
     section.ariaLabel = `What ${name} sees`
@@ -22,7 +23,7 @@ export class Shopper {
     section.querySelector('.at').textContent = `at ${node.name}`
     section.querySelector('a').href = `?shopper=${name.toLowerCase()}`
     section.querySelector('a').ariaLabel = `${name} in a tab of its own`
-    section.querySelector('footer button').onclick = () => this.#change({ set: { items: null } })
+    section.querySelector('footer button').onclick = () => this.#show(this.#cart.takeAllOut())
     for (const product of PRODUCTS) section.querySelector('ul').append(this.#row(product))
     document.querySelector('main').append(section)
   }
@@ -31,23 +32,20 @@ export class Shopper {
     const row = copyOf('#product')
     row.querySelector('use').setAttribute('href', `/page/products.svg#${product}`)
     row.querySelector('.name').textContent = product
-    const [out, more] = row.querySelectorAll('button')
+    const [out, less, more] = row.querySelectorAll('button')
     out.ariaLabel = `Take ${product} out`
+    less.ariaLabel = `Take one of the ${product} out`
     more.ariaLabel = `Put ${product} in`
-    out.onclick = () => this.#change({ set: { items: { [product]: null } } })
-    more.onclick = () => this.#change({ increment: { items: { [product]: 1 } } })
+    out.onclick = () => this.#show(this.#cart.takeOut(product))
+    less.onclick = () => this.#show(this.#cart.takeOneOut(product))
+    more.onclick = () => this.#show(this.#cart.putIn(product))
     row.onanimationend = () => row.classList.remove('news')
     this.#rows.set(product, row)
     return row
   }
 
-  /** One node is enough for a write and for a read, so one that is cut off goes on serving. */
-  #change(change) {
-    return this.#show(this.#carts.change('ours', change, { w: 'one', return: true }))
-  }
-
   async look() {
-    for (const row of await this.#show(this.#carts.get('ours', { r: 'one' }))) row.classList.add('news')
+    for (const row of await this.#show(this.#cart.read())) row.classList.add('news')
   }
 
   /** Shows the result of a call. Resolves with the rows whose count has changed. */
@@ -63,7 +61,7 @@ export class Shopper {
       if (shown.textContent !== '' && shown.textContent !== String(count)) changed.push(row)
       shown.textContent = count
       row.classList.toggle('none', count === 0)
-      row.querySelector('button').ariaDisabled = count === 0
+      for (const button of row.querySelectorAll('button:not(:last-child)')) button.ariaDisabled = count === 0
       total += count
     }
     this.#section.querySelector('output').textContent = total === 1 ? '1 piece' : `${total} pieces`
