@@ -8,12 +8,12 @@ import { limits } from '../common/limits.js'
 import { Fault, UsageError } from '../config/errors.js'
 import type { MysqlSettings, NodeConfig } from '../config/node-config.js'
 import { parseMysqlUrl } from '../config/parsers.js'
+import { readSettingFile } from '../config/setting-file.js'
 import type { MysqlServer } from '../io/engines/mysql-session.js'
 import type { MysqlTable } from '../io/engines/mysql-table.js'
 import { makeDirectory, syncDirectoryNow } from '../io/files.js'
 import { memoryEngineBytes, type ProcessMemory } from '../io/resources.js'
 import type { DiskSpace } from '../io/space.js'
-import { readTextFile, TextFileError } from '../io/text-file.js'
 import type { SideFile, Space } from '../ports/disk.js'
 import type { Engine } from '../ports/engine.js'
 import { claimDirectory } from './data-directory.js'
@@ -123,7 +123,8 @@ const LONGEST_AUTHORITIES_BYTES = 4 * 1024 * 1024
 /** Combines the URL, password file and CA file into connection options. Throws UsageError. */
 export function mysqlServer({ url, passwordFile, ca }: MysqlSettings): MysqlServer {
   const parts = parseMysqlUrl(url)!
-  const password = passwordFile && textOf('--mysql-password-file', passwordFile, LONGEST_PASSWORD_BYTES)
+  const password =
+    passwordFile && readSettingFile('--mysql-password-file', passwordFile, LONGEST_PASSWORD_BYTES)
   const authorities = ca && authoritiesIn(ca)
   return {
     ...parts,
@@ -133,22 +134,13 @@ export function mysqlServer({ url, passwordFile, ca }: MysqlSettings): MysqlServ
 }
 
 function authoritiesIn(path: string): Buffer {
-  const text = textOf('--mysql-ca', path, LONGEST_AUTHORITIES_BYTES)
+  const text = readSettingFile('--mysql-ca', path, LONGEST_AUTHORITIES_BYTES)
   try {
     new X509Certificate(text)
   } catch {
     throw new UsageError(`--mysql-ca: the file ${path} holds no certificate in PEM`)
   }
   return Buffer.from(text)
-}
-
-function textOf(flag: string, path: string, mostBytes: number): string {
-  try {
-    return readTextFile(path, mostBytes)
-  } catch (error) {
-    if (!(error instanceof TextFileError)) throw error
-    throw new UsageError(`${flag}: the file ${path} ${error.message}`)
-  }
 }
 
 /** The files to set aside. The secret stays. */

@@ -37,23 +37,23 @@ export class ConcurrencyLimiter {
 
 /** After the first error it starts no more items, waits for the running ones, and throws it. */
 export async function forEachConcurrently<Item>(
-  items: Iterable<Item>,
+  items: Iterable<Item> | AsyncIterable<Item>,
   concurrency: number,
   work: (item: Item) => Promise<void>,
 ): Promise<void> {
-  const left = items[Symbol.iterator]()
+  const limiter = new ConcurrencyLimiter(concurrency, Number.POSITIVE_INFINITY)
   let failed: { readonly error: unknown } | undefined
-  const worker = async (): Promise<void> => {
-    while (failed === undefined) {
-      const next = left.next()
-      if (next.done === true) return
-      try {
-        await work(next.value)
-      } catch (error) {
-        failed ??= { error }
-      }
+  const attempt = async (item: Item): Promise<void> => {
+    try {
+      if (failed === undefined) await work(item)
+    } catch (error) {
+      failed ??= { error }
     }
   }
-  await Promise.all(Array.from({ length: concurrency }, worker))
+  for await (const item of items) {
+    if (failed !== undefined) break
+    await limiter.begin(0, () => attempt(item))
+  }
+  await limiter.empty()
   if (failed !== undefined) throw failed.error
 }

@@ -1,7 +1,8 @@
 /** The table of members: this node's view of them, and each member's own report. */
 
-import type { MemberJson, RingJson } from '../common/cluster-json.js'
+import type { MemberJson } from '../common/cluster-json.js'
 import { bytesText, duration } from '../diagnostics/amounts.js'
+import { partitionsOwned } from '../diagnostics/members.js'
 import type { SurveyedMember as SeenMember } from '../diagnostics/survey.js'
 import type { Snapshot } from './cluster-state.js'
 import { type Child, html } from './dom.js'
@@ -66,12 +67,6 @@ export function membersPanel({ cluster, ring }: HostView, look: Snapshot['look']
 /** Sorts unreachable members first, because the list may be long. */
 function isThere({ liveness }: MemberJson): number {
   return liveness === 'self' || liveness === 'up' ? 1 : 0
-}
-
-function partitionsOwned({ members, partitions }: RingJson): Map<string, number> {
-  const counts = members.map(() => 0)
-  for (const owners of partitions) for (const index of owners) counts[index]!++
-  return new Map(members.map(({ id }, index) => [id, counts[index]!]))
 }
 
 /** Gives keyboard and touch users the same highlight as hovering over the row. */

@@ -2,6 +2,7 @@
  * Groups and names members. The API lists a multi-core member as one process per core (n1, n1/2, n1/3), but users mean
  * all of them by n1.
  */
+import type { RingJson } from '../common/cluster-json.js'
 import { hostName, isCoreName } from '../common/core-names.js'
 
 interface Process {
@@ -20,11 +21,6 @@ export function processesByHost<P extends Process>(processes: readonly P[]): (re
       const own = further.filter(({ name }) => hostName(name) === host.name)
       return host.status === 'removed' ? [host] : [host, ...own]
     })
-}
-
-/** All processes of the member to which this one belongs. */
-export function coresOf<P extends Process>(processes: readonly P[], id: string): readonly P[] {
-  return processesByHost(processes).find((host) => host.some((process) => process.id === id)) ?? []
 }
 
 interface Addressed {
@@ -49,4 +45,10 @@ export function sharedAddresses(
 /** "n1", "n1 and n2", "n1, n2 and n3". */
 export function joinNames(names: readonly string[]): string {
   return names.length < 2 ? names.join() : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`
+}
+
+export function partitionsOwned({ members, partitions }: RingJson): Map<string, number> {
+  const counts = members.map(() => 0)
+  for (const owners of partitions) for (const index of owners) counts[index]!++
+  return new Map(members.map(({ id }, index) => [id, counts[index]!]))
 }

@@ -6,6 +6,19 @@ import { promisify } from 'node:util'
 import { setImmediate } from '../common/real-timers.js'
 import { type Completion, EngineError, type EngineErrorKind } from '../ports/engine.js'
 
+/** Runs `work` on the file, and closes the file whatever happens. */
+export async function withFile<T>(
+  opening: Promise<FileHandle>,
+  work: (file: FileHandle) => Promise<T>,
+): Promise<T> {
+  const file = await opening
+  try {
+    return await work(file)
+  } finally {
+    await file.close()
+  }
+}
+
 /** Syncs a file by its descriptor. Yarn's Plug'n'Play replaces FileHandle by a class whose own `sync` and `datasync` throw. */
 export function syncFile({ fd }: FileHandle): Promise<void> {
   return promisify(fsync)(fd)
@@ -24,12 +37,7 @@ export function syncData({ fd }: FileHandle): Promise<void> {
  */
 export async function syncDirectory(directory: string): Promise<void> {
   try {
-    const file = await open(directory, 'r')
-    try {
-      await syncFile(file)
-    } finally {
-      await file.close()
-    }
+    await withFile(open(directory, 'r'), syncFile)
   } catch (error) {
     if (!isNotToBeHad(error)) throw error
   }
@@ -69,12 +77,7 @@ function isNotToBeHad(error: unknown): boolean {
  * RocksDB does not. Syncing any one file flushes all earlier writes to the drive.
  */
 export async function flushDrive(path: string): Promise<void> {
-  const file = await open(path, 'r')
-  try {
-    await syncFile(file)
-  } finally {
-    await file.close()
-  }
+  await withFile(open(path, 'r'), syncFile)
 }
 
 /** True if syncs made outside Node need `flushDrive`. */
@@ -108,7 +111,7 @@ function make(directory: string): void {
   }
 }
 
-function isThere(path: string): boolean {
+export function isThere(path: string): boolean {
   return statSync(path, { throwIfNoEntry: false }) !== undefined
 }
 

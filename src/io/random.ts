@@ -1,9 +1,8 @@
-import { randomFillSync } from 'node:crypto'
+import { randomFillSync, randomInt } from 'node:crypto'
 import type { Random } from '../ports/random.js'
 
 /** Bytes drawn from the system at a time: one call costs as much as a thousand bytes. */
 const POOL_BYTES = 4096
-const TWO_TO_THE_32 = 2 ** 32
 
 const pool = Buffer.alloc(POOL_BYTES)
 let used = POOL_BYTES
@@ -22,15 +21,9 @@ function take(length: number): number {
 /** The system's cryptographic generator, buffered. */
 export const systemRandom: Random = {
   below(bound) {
-    if (!Number.isInteger(bound) || bound < 1 || bound > TWO_TO_THE_32) {
+    if (!Number.isInteger(bound) || bound < 1 || bound > 2 ** 32)
       throw new RangeError(`bound must be an integer from 1 to 2^32, not ${bound}`)
-    }
-    // Numbers past the last whole multiple of the bound would favour small remainders: draw again.
-    const fair = TWO_TO_THE_32 - (TWO_TO_THE_32 % bound)
-    for (;;) {
-      const drawn = pool.readUInt32LE(take(4))
-      if (drawn < fair) return drawn % bound
-    }
+    return randomInt(bound)
   },
   bytes(length) {
     const fresh = new Uint8Array(length)

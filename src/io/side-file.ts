@@ -2,7 +2,7 @@ import { type FileHandle, open, rename } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import type { SideFile } from '../ports/disk.js'
 import type { Completion } from '../ports/engine.js'
-import { syncData, syncDirectory, syncFile, toCompletion } from './files.js'
+import { syncData, syncDirectory, syncFile, toCompletion, withFile } from './files.js'
 
 /**
  * The side file on a disk: two slots, each in a block of its own so that a torn write of one cannot touch the other. A slot is
@@ -31,17 +31,14 @@ export class DiskSideFile implements SideFile {
   }
 
   async #read(): Promise<Slots> {
-    let file: FileHandle
     try {
-      file = await open(this.#path, 'r')
+      return await withFile(open(this.#path, 'r'), async (file) => [
+        await readSlot(file, 0),
+        await readSlot(file, 1),
+      ])
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [undefined, undefined]
       throw error
-    }
-    try {
-      return [await readSlot(file, 0), await readSlot(file, 1)]
-    } finally {
-      await file.close()
     }
   }
 
@@ -51,13 +48,10 @@ export class DiskSideFile implements SideFile {
     const block = Buffer.alloc(HEAD_BYTES + bytes.length)
     block.writeUInt16LE(bytes.length)
     block.set(bytes, HEAD_BYTES)
-    const file = await this.#openForWriting()
-    try {
+    await withFile(this.#openForWriting(), async (file) => {
       await file.write(block, 0, block.length, slot * BLOCK_BYTES)
       await syncData(file)
-    } finally {
-      await file.close()
-    }
+    })
   }
 
   async #openForWriting(): Promise<FileHandle> {
@@ -72,13 +66,10 @@ export class DiskSideFile implements SideFile {
 
   async #create(): Promise<void> {
     const beside = `${this.#path}.new`
-    const file = await open(beside, 'w')
-    try {
+    await withFile(open(beside, 'w'), async (file) => {
       await file.write(Buffer.alloc(2 * BLOCK_BYTES))
       await syncFile(file)
-    } finally {
-      await file.close()
-    }
+    })
     await rename(beside, this.#path)
     await syncDirectory(dirname(this.#path))
   }

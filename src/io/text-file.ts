@@ -2,8 +2,10 @@
  * Decodes hand-written files: UTF-8 with or without a byte-order mark, and UTF-16 with one, as Windows editors and
  * shells save it. Code pages have no mark and are not guessed.
  */
+
 import { isUtf8 } from 'node:buffer'
 import { readFileSync } from 'node:fs'
+import { asBuffer } from '../common/bytes.js'
 
 /** Why a file is of no use, to follow its name in a sentence: "does not exist". */
 export class TextFileError extends Error {
@@ -23,7 +25,7 @@ export function readTextFile(
     throw new TextFileError(whyUnreadable(error as NodeJS.ErrnoException), { cause: error })
   }
   if (bytes.length > mostBytes) throw new TextFileError(`is too large: it may have ${mostBytes} bytes`)
-  return decodeText(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length))
+  return decodeText(asBuffer(bytes))
 }
 
 /** What the system says of a file that cannot be read, to follow its name in a sentence. */

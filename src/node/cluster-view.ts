@@ -12,8 +12,6 @@ import type { SupportedVersions } from '../wire/versions.js'
 /** A JSON type as this build produces it: every field is present, and undefined takes the place of null. */
 type ViewOf<Json> = Json extends null ? undefined : { readonly [Name in keyof Json]-?: ViewOf<Json[Name]> }
 
-export type Liveness = MemberJson['liveness']
-
 export interface MemberView extends ViewOf<Omit<MemberJson, 'replacedBy' | 'speaks'>> {
   readonly replacedBy: string | undefined
   readonly speaks: SupportedVersions

@@ -1,6 +1,7 @@
 /** `rotunda dev`: plans, starts and supervises a cluster on this host, one process per node. */
+
 import { type ChildProcess, spawn } from 'node:child_process'
-import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
@@ -12,9 +13,11 @@ import { Fault, UsageError } from '../../config/errors.js'
 import { SHARED_NODE_SETTINGS } from '../../config/node-settings.js'
 import { hostPortText, isWildcard } from '../../config/parsers.js'
 import { environmentVariable, type Invocation, setting } from '../../config/settings.js'
+import { isThere } from '../../io/files.js'
 import { Output } from '../../io/output.js'
 import { readableLine } from '../../io/readable-line.js'
 import { ensureSecret } from '../../io/secret.js'
+import { jsonOrUndefined } from '../json-object.js'
 import { ask } from '../remote/http.js'
 import { onNpmGone, onParentGone, onStopSignals } from '../stop-signal.js'
 
@@ -193,7 +196,7 @@ export async function planNodes({ root, nodes, firstPort, host }: PlanOptions): 
     taken.add(peerPort)
     const directory = join(root, name)
     const url = `http://${hostPortText({ host: connectableHost(host), port })}`
-    plans.push({ name, port, url, peerPort, directory, hasHistory: exists(directory) })
+    plans.push({ name, port, url, peerPort, directory, hasHistory: isThere(directory) })
   }
   writePeerPorts(root, plans)
   return plans
@@ -216,12 +219,8 @@ async function choosePeerPort(preferred: number, taken: ReadonlySet<number>): Pr
 /** Nodes of an earlier, larger run. They are still members, and count as down. */
 export function leftOut(root: string, nodes: number): string[] {
   const names: string[] = []
-  for (let index = nodes; exists(join(root, `n${index + 1}`)); index++) names.push(`n${index + 1}`)
+  for (let index = nodes; isThere(join(root, `n${index + 1}`)); index++) names.push(`n${index + 1}`)
   return names
-}
-
-function exists(path: string): boolean {
-  return statSync(path, { throwIfNoEntry: false }) !== undefined
 }
 
 /** Saves the peer ports. If all of them changed at once, the nodes could not find each other. */
@@ -495,10 +494,6 @@ function childEnvironment(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
 }
 
 function parseLine(text: string): LogLine | undefined {
-  try {
-    const { level, event } = JSON.parse(text) as Record<string, unknown>
-    return typeof level === 'string' && typeof event === 'string' ? { level, event, text } : undefined
-  } catch {
-    return undefined
-  }
+  const { level, event } = (jsonOrUndefined(text) ?? {}) as Record<string, unknown>
+  return typeof level === 'string' && typeof event === 'string' ? { level, event, text } : undefined
 }

@@ -1,16 +1,15 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClusterJson, MemberJson, RingJson } from '../../common/cluster-json.js'
 import { isCoreName } from '../../common/core-names.js'
-import { Fault } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { count } from '../../diagnostics/amounts.js'
 import { clocks } from '../../diagnostics/configuration.js'
 import { expiry } from '../../diagnostics/expiry.js'
 import { lostData } from '../../diagnostics/losses.js'
-import { joinNames, processesByHost, sharedAddresses } from '../../diagnostics/members.js'
+import { joinNames, partitionsOwned, processesByHost, sharedAddresses } from '../../diagnostics/members.js'
 import { diskLines, moveLines, TransferMeter, type TransferProgress } from '../../diagnostics/rebalance.js'
 import { ask, json } from '../remote/http.js'
-import { MemberRoutes, surveyCluster } from '../remote/member-routes.js'
+import { ignoreFault, MemberRoutes, surveyCluster } from '../remote/member-routes.js'
 import { bytesAwaited } from '../remote/rebalance-progress.js'
 import { CLEAR, isInteractive, jsonText, oneLine, print, printLine, table } from '../terminal.js'
 
@@ -56,18 +55,12 @@ async function statusNow({
   // Users with several saved clusters need to see which one this is.
   const which = name === undefined ? '' : `${name} at ${url.origin}\n`
   if (cluster.waitsFor != null) return `${which}Not a member of a cluster yet: ${cluster.waitsFor}`
-  const owned = copiesOwned(json<RingJson>(answers[1], url, ['members', 'partitions']))
+  const owned = partitionsOwned(json<RingJson>(answers[1], url, ['members', 'partitions']))
   const [arrived, warnings] = await Promise.all([
     measureMove(url, cluster, timeoutMs).catch(ignoreFault),
     warningLines(url, cluster).catch(ignoreFault),
   ])
   return which + statusText(cluster, owned, arrived, warnings ?? [])
-}
-
-/** The table is worth showing without the lines that take further requests. */
-function ignoreFault(error: unknown): undefined {
-  if (!(error instanceof Fault)) throw error
-  return undefined
 }
 
 /** Large partitions all arrive at the very end, so the pace is measured in bytes. */
@@ -97,13 +90,6 @@ async function warningLines(url: URL, { condition, move, members }: ClusterJson)
   const isChanging = move != null || members.some(({ status }) => status === 'leaving')
   const problems = [...lostData(look), ...clocks(look), ...expiry(look)].map(({ problem }) => problem)
   return [...(isChanging ? diskLines(look) : []), ...problems]
-}
-
-/** For each member's id the number of partitions that it holds a copy of. */
-function copiesOwned({ members, partitions }: RingJson): Map<string, number> {
-  const counts = members.map(() => 0)
-  for (const ofPartition of partitions) for (const index of ofPartition) counts[index]!++
-  return new Map(members.map(({ id }, index) => [id, counts[index]!]))
 }
 
 function statusText(

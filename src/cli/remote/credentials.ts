@@ -7,6 +7,7 @@ import { X509Certificate } from 'node:crypto'
 import { type Stats, statSync } from 'node:fs'
 import { createSecureContext } from 'node:tls'
 import { UsageError } from '../../config/errors.js'
+import { readSettingFile } from '../../config/setting-file.js'
 import { readTextFile, TextFileError } from '../../io/text-file.js'
 import { printError } from '../terminal.js'
 
@@ -16,8 +17,9 @@ const MAX_FILE_BYTES = 16 * 1024
 let token: string | undefined
 
 /** Reads the token from the file, or else the environment. Throws UsageError, which never quotes it. */
-export function useToken(path: string | undefined, env: NodeJS.ProcessEnv = process.env): void {
-  const text = path === undefined ? env[TOKEN_VARIABLE] : textOf(path)
+export function useToken(path: string | undefined): void {
+  const text =
+    path === undefined ? process.env[TOKEN_VARIABLE] : readSettingFile('--token-file', path, MAX_FILE_BYTES)
   const found = text?.trim()
   if (found === undefined || (found === '' && path === undefined)) return
   if (!/^[!-~]+$/.test(found)) {
@@ -32,15 +34,6 @@ export function useToken(path: string | undefined, env: NodeJS.ProcessEnv = proc
 /** A group may read a token, as it may read the secret. Modes say nothing about pipes, or on Windows. */
 export function isReadableByAll(file: Stats): boolean {
   return process.platform !== 'win32' && file.isFile() && (file.mode & 0o004) !== 0
-}
-
-function textOf(path: string): string {
-  try {
-    return readTextFile(path, MAX_FILE_BYTES)
-  } catch (error) {
-    if (!(error instanceof TextFileError)) throw error
-    throw new UsageError(`--token-file: the file ${path} ${error.message}`)
-  }
 }
 
 export function hasToken(): boolean {
@@ -85,7 +78,10 @@ export function useCa(path: string): void {
 export function useClientCertificate(certPath: string | undefined, keyPath = certPath): void {
   if (certPath === undefined || keyPath === undefined)
     throw new UsageError('--key needs --cert FILE, the certificate to which the key belongs')
-  const pair = { cert: readPemFile('--cert', certPath), key: readPemFile('--key', keyPath) }
+  const pair = {
+    cert: readSettingFile('--cert', certPath, MAX_PEM_BYTES),
+    key: readSettingFile('--key', keyPath, MAX_PEM_BYTES),
+  }
   if (!/PRIVATE KEY-----/.test(pair.key))
     throw new UsageError(
       `the file ${keyPath} holds no key in PEM: name the certificate's key with --key FILE`,
@@ -97,15 +93,6 @@ export function useClientCertificate(certPath: string | undefined, keyPath = cer
     throw new UsageError(`--cert ${certPath} and --key ${keyPath} are not a certificate and its key (${why})`)
   }
   clientCertificate = pair
-}
-
-function readPemFile(flag: string, path: string): string {
-  try {
-    return readTextFile(path, MAX_PEM_BYTES)
-  } catch (error) {
-    if (!(error instanceof TextFileError)) throw error
-    throw new UsageError(`${flag}: the file ${path} ${error.message}`)
-  }
 }
 
 export function tlsOptions(): { readonly ca?: string } & Partial<ClientCertificate> {

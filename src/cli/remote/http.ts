@@ -2,11 +2,13 @@
  * Sends one HTTP request to a node, without retries, and turns connection errors and error responses into one-line
  * messages.
  */
+
 import type { Agent, IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { ERRORS, type ErrorCode, NOTHING_AT_PATH } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import { VERSION } from '../../common/version.js'
 import { Fault, UsageError } from '../../config/errors.js'
+import { jsonOrUndefined } from '../json-object.js'
 import { credentials, tlsOptions } from './credentials.js'
 
 export interface HttpRequest {
@@ -222,18 +224,10 @@ export function codeOf(answer: HttpResponse): string | undefined {
 
 export function errorBody({ headers, body }: HttpResponse): ErrorBody | undefined {
   if (!headers['content-type']?.startsWith('application/json')) return undefined
-  const error = (parse(body) as { error?: Partial<ErrorBody> } | undefined)?.error
+  const error = (jsonOrUndefined(body.toString()) as { error?: Partial<ErrorBody> } | undefined)?.error
   return typeof error?.code === 'string' && typeof error.message === 'string'
     ? (error as ErrorBody)
     : undefined
-}
-
-function parse(body: Buffer): unknown {
-  try {
-    return JSON.parse(body.toString()) ?? undefined
-  } catch {
-    return undefined
-  }
 }
 
 /** 300 lists siblings, and 404 may list tombstones. */
@@ -241,7 +235,9 @@ const STATUSES_WITH_JSON = [200, 300, 404]
 
 /** The JSON object of a successful answer, which has at least these members. */
 export function json<T extends object>(answer: HttpResponse, url: URL, members: readonly (keyof T)[]): T {
-  const content = STATUSES_WITH_JSON.includes(answer.status) ? parse(answer.body) : undefined
+  const content = STATUSES_WITH_JSON.includes(answer.status)
+    ? jsonOrUndefined(answer.body.toString())
+    : undefined
   const fits = typeof content === 'object' && content !== null && members.every((name) => name in content)
   if (!fits) throw refusal(answer, url)
   return content as T

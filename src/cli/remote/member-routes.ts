@@ -138,7 +138,7 @@ async function selfAt(url: URL, query: HttpRequest['query'] & object): Promise<s
   }
 }
 
-function ignoreFault(error: unknown): undefined {
+export function ignoreFault(error: unknown): undefined {
   if (!(error instanceof Fault)) throw error
 }
 

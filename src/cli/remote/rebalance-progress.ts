@@ -1,6 +1,5 @@
 /** Waits for a rebalance and shows its progress: a bar on a terminal, otherwise lines. */
 import type { ClusterJson, MoveJson } from '../../common/cluster-json.js'
-import { Fault } from '../../config/errors.js'
 import { bytesText } from '../../diagnostics/amounts.js'
 import {
   barText,
@@ -14,7 +13,7 @@ import {
 } from '../../diagnostics/rebalance.js'
 import { isInteractive, oneLine, printLine } from '../terminal.js'
 import { ask, type HttpResponse, json } from './http.js'
-import { isFromMember, type KnownMember, MemberRoutes, surveyCluster } from './member-routes.js'
+import { ignoreFault, isFromMember, type KnownMember, MemberRoutes, surveyCluster } from './member-routes.js'
 
 const POLL_MS = 500
 /** The interval of progress lines without a terminal. */
@@ -48,13 +47,8 @@ export async function untilMoved(
 
 /** Names the disks that hold up a rebalance. Empty if the node cannot be asked just now. */
 export async function blockingDiskLines(url: URL): Promise<readonly string[]> {
-  try {
-    const survey = await surveyCluster(url, TIMEOUT_MS)
-    return typeof survey === 'string' ? [] : diskLines(survey).map(oneLine)
-  } catch (error) {
-    if (error instanceof Fault) return []
-    throw error
-  }
+  const survey = await surveyCluster(url, TIMEOUT_MS).catch(ignoreFault)
+  return typeof survey === 'object' ? diskLines(survey).map(oneLine) : []
 }
 
 /**

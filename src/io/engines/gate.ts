@@ -1,5 +1,6 @@
 import { setImmediate } from '../../common/real-timers.js'
 import { type Completion, EngineError } from '../../ports/engine.js'
+import { toCompletion } from '../files.js'
 
 /**
  * Admits calls while an engine is open, and delays its close until they have finished. RocksDB crashes the process when it
@@ -35,6 +36,20 @@ export class Gate {
     const whenIdle = this.#whenIdle
     this.#whenIdle = undefined
     whenIdle()
+  }
+
+  /** Runs `work` as one call, or refuses it if closed. */
+  run<T>(work: () => Promise<T>, done: Completion<T>): void {
+    if (!this.enter()) return refuse(done)
+    this.follow(work(), done)
+  }
+
+  /** Ends a call that has entered when its work does. */
+  follow<T>(work: Promise<T>, done: Completion<T>): void {
+    toCompletion(work, (error, result) => {
+      this.leave()
+      done(error, result)
+    })
   }
 
   /**

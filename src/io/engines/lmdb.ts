@@ -11,7 +11,7 @@ import { closeSync, constants, openSync, writeSync } from 'node:fs'
 import { stat, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
 import { getSystemErrorName } from 'node:util'
-import { performance, setImmediate } from '../../common/real-timers.js'
+import { nextTurn, performance, setImmediate } from '../../common/real-timers.js'
 import type { Space } from '../../ports/disk.js'
 import {
   type BatchOperation,
@@ -72,8 +72,8 @@ export class LmdbEngine implements Engine {
   }
 
   getMany(keys: readonly Uint8Array[], done: Completion<readonly (Uint8Array | undefined)[]>): void {
-    const database = this.#enter(done)
-    if (database === undefined) return
+    if (!this.#gate.enter()) return refuse(done)
+    const database = this.#database!
     const look = () => {
       const found = this.#lookUp(database, keys)
       this.#gate.leave()
@@ -89,12 +89,7 @@ export class LmdbEngine implements Engine {
   }
 
   scan(range: ScanRange, done: Completion<ScanResult>): void {
-    const database = this.#enter(done)
-    if (database === undefined) return
-    toCompletion(collect(database, range), (error, result) => {
-      this.#gate.leave()
-      done(error, result)
-    })
+    this.#gate.run(() => collect(this.#database!, range), done)
   }
 
   /** The size of the free pages in the file, or 0 while closed. */
@@ -176,13 +171,6 @@ export class LmdbEngine implements Engine {
       this.#space.measure((error, freeBytes) => resolve(error === undefined && freeBytes < FULL_BYTES)),
     )
   }
-
-  /** Enters the gate and returns the database, or fails the call. */
-  #enter<T>(done: Completion<T>): LmdbDatabase | undefined {
-    if (this.#gate.enter()) return this.#database
-    refuse(done)
-    return undefined
-  }
 }
 
 /** Reads up to the range's limits, plus one row to see whether more follow. */
@@ -207,10 +195,6 @@ async function collect(database: LmdbDatabase, range: ScanRange): Promise<ScanRe
     database.resetReadTxn()
     throw lmdbError(cause)
   }
-}
-
-function nextTurn(): Promise<void> {
-  return new Promise((resolve) => setImmediate(resolve))
 }
 
 function fullError(cause: EngineError): EngineError {

@@ -65,7 +65,7 @@ export class LogEngine implements Engine {
   getMany(keys: readonly Uint8Array[], done: Completion<readonly (Uint8Array | undefined)[]>): void {
     if (!this.#gate.enter()) return refuse(done)
     const found = logGetNow(this.#log, keys as Uint8Array[])
-    if (found === null) this.#await(logGet(this.#log, keys as Uint8Array[]), done)
+    if (found === null) this.#gate.follow(native(logGet(this.#log, keys as Uint8Array[])), done)
     else
       setImmediate(() => {
         this.#gate.leave()
@@ -80,8 +80,8 @@ export class LogEngine implements Engine {
   scan({ from, to, maxRows, maxBytes }: ScanRange, done: Completion<ScanResult>): void {
     if (!this.#gate.enter()) return refuse(done)
     const page = logScan(this.#log, from, to, maxRows, maxBytes)
-    this.#await(
-      page.then(([rows, ended]) => ({ rows: rowsOf(rows), done: ended })),
+    this.#gate.follow(
+      native(page).then(([rows, ended]) => ({ rows: rowsOf(rows), done: ended })),
       done,
     )
   }
@@ -143,14 +143,6 @@ export class LogEngine implements Engine {
     const trouble = logTrouble(this.#log)
     if ((trouble === null) !== (this.#trouble === null)) this.#tellTrouble(trouble)
     this.#trouble = trouble
-  }
-
-  /** Completes a call that has entered the gate. */
-  #await<T>(work: Promise<T>, done: Completion<T>): void {
-    toCompletion(native(work), (error, result) => {
-      this.#gate.leave()
-      done(error, result)
-    })
   }
 }
 

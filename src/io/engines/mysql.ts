@@ -7,6 +7,7 @@
  * commit.
  */
 
+import { asBuffer, latin1 } from '../../common/bytes.js'
 import { performance, setImmediate } from '../../common/real-timers.js'
 import type { Space } from '../../ports/disk.js'
 import {
@@ -143,9 +144,9 @@ export class MysqlEngine implements Engine, Space {
     const found = new Map<string, Uint8Array>()
     for (const { sql, parameters } of selectOf(this.#table, keys))
       for (const { key, value } of rowsOf(await reader.execute(sql, parameters)))
-        found.set(nameOf(key), value)
+        found.set(latin1(key), value)
     return keys.map((key) => {
-      const value = found.get(nameOf(key))
+      const value = found.get(latin1(key))
       return value && owned(value)
     })
   }
@@ -177,7 +178,7 @@ export class MysqlEngine implements Engine, Space {
     await scanner.query('START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY')
     try {
       for (;;) {
-        const bounds = [after, ...(to === undefined ? [] : [to])].map(bytes)
+        const bounds = [after, ...(to === undefined ? [] : [to])].map(asBuffer)
         const parameters = [String(Math.floor(PIECE_BYTES / wanted)), ...bounds, String(wanted)]
         const piece = rowsOf(await scanner.execute(sql(rows.length === 0), parameters))
         for (const { key, value: inPiece } of piece) {
@@ -197,22 +198,14 @@ export class MysqlEngine implements Engine, Space {
   }
 
   #use<T>(done: Completion<T>, call: (sessions: Sessions) => Promise<T>): void {
-    if (!this.#gate.enter()) return refuse(done)
     const sessions = this.#sessions
     const broken = () => Promise.reject(new EngineError('io', 'MySQL: the connection is broken'))
-    toCompletion(sessions === undefined ? broken() : call(sessions), (error, result) => {
-      this.#gate.leave()
-      done(error, result)
-    })
+    this.#gate.run(() => (sessions === undefined ? broken() : call(sessions)), done)
   }
 }
 
 function rowsOf(rows: MysqlRows): ScanRow[] {
   return rows.map(([key, value]) => ({ key: key as Uint8Array, value: value as Uint8Array }))
-}
-
-function nameOf(key: Uint8Array): string {
-  return bytes(key).toString('latin1')
 }
 
 /** Copies the bytes, because the package returns views of its network buffer. */
@@ -226,6 +219,7 @@ function owned(from: Uint8Array): Uint8Array {
  */
 interface Statement {
   readonly sql: string
+  /** Buffers: the package would encode a plain Uint8Array as JSON. */
   readonly parameters: readonly Uint8Array[]
 }
 
@@ -237,9 +231,7 @@ const MAX_BYTES = 4 * 1024 * 1024
 
 /** Turns a batch into statements. The last operation on a key wins. */
 function statementsOf(table: string, operations: readonly BatchOperation[]): Statement[] {
-  const last = new Map(
-    operations.map((operation) => [Buffer.from(operation.key).toString('latin1'), operation]),
-  )
+  const last = new Map(operations.map((operation) => [latin1(operation.key), operation]))
   const puts: Put[] = []
   const gone: Uint8Array[] = []
   for (const operation of last.values()) {
@@ -251,7 +243,7 @@ function statementsOf(table: string, operations: readonly BatchOperation[]): Sta
     const places = rows.map(() => '(?, ?)').join()
     return {
       sql: `INSERT INTO ${table} (k, v) VALUES ${places} ON DUPLICATE KEY UPDATE v = VALUES(v)`,
-      parameters: rows.flatMap(({ key, value }) => [bytes(key), bytes(value)]),
+      parameters: rows.flatMap(({ key, value }) => [asBuffer(key), asBuffer(value)]),
     }
   })
   return [...inserts, ...pieces(gone, () => 0).map((keys) => ofKeys(`DELETE FROM ${table}`, keys))]
@@ -261,13 +253,8 @@ function selectOf(table: string, keys: readonly Uint8Array[]): Statement[] {
   return pieces(keys, () => 0).map((piece) => ofKeys(`SELECT k, v FROM ${table}`, piece))
 }
 
-/** The package would encode a plain Uint8Array as JSON. */
-export function bytes(of: Uint8Array): Buffer {
-  return Buffer.isBuffer(of) ? of : Buffer.from(of.buffer, of.byteOffset, of.byteLength)
-}
-
 function ofKeys(verb: string, keys: readonly Uint8Array[]): Statement {
-  const parameters = filled(keys, keys[0]!).map(bytes)
+  const parameters = filled(keys, keys[0]!).map(asBuffer)
   return { sql: `${verb} WHERE k IN (${parameters.map(() => '?').join()})`, parameters }
 }
 

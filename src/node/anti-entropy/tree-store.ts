@@ -5,13 +5,15 @@
  * commit's number. They are valid if the only later commit is the next start's boot record. Otherwise they may miss
  * rows, and a background scan rebuilds them page by page.
  */
+
 import { limits } from '../../common/limits.js'
 import { isBytes } from '../../common/realms.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import { type TreePage, Trees } from '../../protocol/anti-entropy/trees.js'
 import type { Governor } from '../../protocol/background/governor.js'
-import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
+import { type ByteReader, ByteWriter } from '../../wire/bytes.js'
+import { readVersioned } from '../../wire/records.js'
 import type { ExpiryIndex } from '../expiry/expiry-index.js'
 import { RECORDS } from '../records.js'
 import type { OpenReport, RowRead, ScannedRow, StorageGuard, WriteOperation } from '../storage/index.js'
@@ -62,7 +64,7 @@ export function loadTrees(
   record: RowRead,
   done: (trees: Trees) => void,
 ): void {
-  const mark = isBytes(record) ? decoded(record, decodeMark) : undefined
+  const mark = isBytes(record) ? readVersioned(record, VERSION, decodeMark) : undefined
   const good =
     mark?.commit === report.lastCommit - 1 && isSplitOf(mark.partitions, partitions) && report.clean
   if (mark === undefined || !good || report.lost !== 'nothing') {
@@ -97,7 +99,7 @@ function readPages(
     let left = asked.length
     for (const first of asked) {
       guard.readRecord('tree', pageKey(first), (value) => {
-        const page = isBytes(value) ? decoded(value, decodePage) : undefined
+        const page = isBytes(value) ? readVersioned(value, VERSION, decodePage) : undefined
         if (page?.base === mark.base) pages.push({ ...page, first })
         if (--left === 0) next(from + PAGES_AT_ONCE)
       })
@@ -313,18 +315,4 @@ function encodePage({ packed }: TreePage, base: number): Uint8Array {
 
 function decodePage(reader: ByteReader): { base: number; packed: Uint8Array } {
   return { base: reader.u53(), packed: reader.bytes() }
-}
-
-/** Treats a malformed record as absent, since trees can be rebuilt. */
-function decoded<T>(bytes: Uint8Array, decode: (reader: ByteReader) => T): T | undefined {
-  try {
-    const reader = new ByteReader(bytes)
-    if (reader.u8() !== VERSION) return undefined
-    const value = decode(reader)
-    reader.end()
-    return value
-  } catch (error) {
-    if (!(error instanceof WireError)) throw error
-    return undefined
-  }
 }

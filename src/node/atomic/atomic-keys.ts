@@ -4,6 +4,7 @@
  * forward the rest.
  */
 
+import { latin1 } from '../../common/bytes.js'
 import { limits } from '../../common/limits.js'
 import { makeRowKey } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
@@ -29,7 +30,6 @@ import type { ForwardHandler } from '../requests/forward-handler.js'
 import { OVERLOADED } from '../requests/refusals.js'
 import type { AtomicDone, AtomicRequest, Failure } from '../requests.js'
 import type { MessageHandlers, Service } from '../service.js'
-import { keyText } from '../storage/format.js'
 import { advanceFirstUse, type FirstUseDeps } from './first-use.js'
 import { Voter, type VoterDeps } from './voter.js'
 
@@ -235,7 +235,7 @@ export class AtomicKeys implements Service {
       if (this.#held.push(request) === 1) this.#releaseHeld()
       return
     }
-    const name = keyText(request.rowKey)
+    const name = latin1(request.rowKey)
     const queue = this.#queues.get(name)
     if (queue === undefined) this.#run(name, { running: NONE, waiting: [request] })
     else if (queue.waiting.length < limits.keyQueueOperations) queue.waiting.push(request)

@@ -12,7 +12,7 @@ import { decodeFallback } from '../../protocol/hints/record.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { digestText } from '../../protocol/membership/ring.js'
 import { type CopiedRow, encodePage } from '../../wire/backup-rows.js'
-import { WireError } from '../../wire/bytes.js'
+import { unlessMalformed } from '../../wire/records.js'
 import type { CopiedRange, CopyRequest } from '../administration.js'
 import type { Replica } from '../replica/replica.js'
 import type { Failure } from '../requests.js'
@@ -146,10 +146,5 @@ function isIncomplete({ row }: ScannedRow): boolean {
 /** The object in a fallback record: empty if it holds none, undefined if it is unreadable. */
 export function fallbackObject(record: Uint8Array | 'unreadable'): Uint8Array | undefined {
   if (record === 'unreadable') return undefined
-  try {
-    return rowObject(decodeFallback(record).row)
-  } catch (error) {
-    if (!(error instanceof WireError)) throw error
-    return undefined
-  }
+  return unlessMalformed(() => rowObject(decodeFallback(record).row))
 }

@@ -27,7 +27,7 @@ import {
 } from '../../protocol/hints/record.js'
 import type { HintRef } from '../../protocol/hints/replay.js'
 import type { ActorSource } from '../../protocol/replica/actor-source.js'
-import { WireError } from '../../wire/bytes.js'
+import { unlessMalformed } from '../../wire/records.js'
 import { RECORDS } from '../records.js'
 import { localFault } from '../replica/local-fault.js'
 import { afterPrefix } from '../storage/format.js'
@@ -326,25 +326,16 @@ function entries(
   page: RecordPage,
 ): readonly (HintRef & { readonly target: string; readonly holdsRow: boolean })[] {
   return page.records.flatMap(({ key, value }) => {
-    const named = attempt(() => splitHintKey(key))
+    const named = unlessMalformed(() => splitHintKey(key))
     if (named === undefined) return []
-    const hint = value === 'unreadable' ? undefined : attempt(() => decodeHint(value))
+    const hint = value === 'unreadable' ? undefined : unlessMalformed(() => decodeHint(value))
     return [{ ...named, bytes: hint?.bytes ?? 0, holdsRow: hint?.holdsRow ?? true }]
   })
 }
 
 function decoded(bytes: RecordRead): FallbackRead {
   if (bytes === undefined || bytes === 'unreadable' || bytes === 'damaged') return bytes
-  return attempt(() => decodeFallback(bytes)) ?? 'damaged'
-}
-
-function attempt<T>(decode: () => T): T | undefined {
-  try {
-    return decode()
-  } catch (error) {
-    if (error instanceof WireError) return undefined
-    throw error
-  }
+  return unlessMalformed(() => decodeFallback(bytes)) ?? 'damaged'
 }
 
 interface Held {

@@ -3,6 +3,7 @@
  * other owners if everything was. It also recovers single rows that are unreadable or were written over unreadable
  * ones.
  */
+import { latin1 } from '../../common/bytes.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import { TreeRefill } from '../../protocol/anti-entropy/refill.js'
@@ -25,7 +26,6 @@ import type { Conversations } from '../requests/conversations.js'
 import type { Coordinator } from '../requests/coordinator.js'
 import type { PeerUnavailable, Service } from '../service.js'
 import type { Started } from '../startup.js'
-import { keyText } from '../storage/format.js'
 import type { ReopenReport, StorageGuard } from '../storage/index.js'
 
 const ROW_DEADLINE_MS = 5000
@@ -133,7 +133,7 @@ export class Rebuilder implements Service {
   suspect(rowKey: Uint8Array): void {
     const { ring, self, own } = this.#deps.membership
     if (!ring.holdersOf(rowKey).includes(self) || this.#suspects.size >= SUSPECT_ROWS) return
-    const name = keyText(rowKey)
+    const name = latin1(rowKey)
     if (this.#suspects.has(name)) return
     // A copy: a view would keep a whole frame or page alive.
     this.#suspects.set(name, { rowKey: new Uint8Array(rowKey), revision: own.revision })

@@ -3,19 +3,19 @@
  * `Conversations` because it also starts quorum reads of single keys.
  */
 
+import { latin1 } from '../../common/bytes.js'
 import { limits } from '../../common/limits.js'
 import { makeRowKey } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import { type ListEffect, ListMachine } from '../../protocol/coordinator/list.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import { TOO_FEW_TO_READ } from '../../protocol/coordinator/read.js'
-import type { Effect, Input, IoEffect } from '../../protocol/effects.js'
+import type { Input, IoEffect } from '../../protocol/effects.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import type { ListBuckets, Message } from '../../wire/messages.js'
 import { WIRE_OF_BUCKET_NAMES, WIRE_OF_CONFLICT_MARKS } from '../../wire/versions.js'
 import type { BucketNamesRequest, BucketsFound, Failure, Listed, ListRequest } from '../requests.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
-import { keyText } from '../storage/format.js'
 import type { StorageGuard } from '../storage/index.js'
 import type { Conversations } from './conversations.js'
 import type { Coordinator } from './coordinator.js'
@@ -153,7 +153,7 @@ interface Question {
   readonly request: BucketNamesRequest
   readonly done: (outcome: BucketsFound | Failure) => void
   readonly awaited: Set<string>
-  /** By `keyText`, which sorts like the bytes. */
+  /** By `latin1`, which sorts like the bytes. */
   readonly names: Set<string>
   /** Members that may still fail to give a complete answer. */
   spare: number
@@ -226,7 +226,7 @@ export class BucketNames implements Service {
   #heard(id: number, member: string, names: readonly Uint8Array[], incomplete: boolean): void {
     const question = this.#questions.get(id)
     if (!question?.awaited.delete(member)) return
-    for (const name of names) question.names.add(keyText(name))
+    for (const name of names) question.names.add(latin1(name))
     if (incomplete) question.spare--
     if (question.awaited.size > 0) return
     this.#questions.delete(id)

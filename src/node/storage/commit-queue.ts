@@ -237,7 +237,6 @@ export class CommitQueue {
     this.#flight = flight
     this.#flightBytes = flight.writes.reduce((sum, write) => sum + write.bytes, 0)
     this.#flightMs = this.#deps.clock.monotonicMs()
-    this.#deps.stats.largestBatch = Math.max(this.#deps.stats.largestBatch, batch.length)
     this.#deps.engine.batch(batch, sync, (error) => this.#batchEnded(flight, error))
   }
 

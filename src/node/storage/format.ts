@@ -12,6 +12,7 @@
  *   x [end, u48][row key]             the expiry index: the row's earliest version has expired by then
  */
 
+import { asBuffer } from '../../common/bytes.js'
 import { crc32c, sealRow } from '../../kernel/index.js'
 import type { BatchOperation } from '../../ports/engine.js'
 import type { Lost, RecordSpace, RowRead, WriteOperation } from './types.js'
@@ -118,13 +119,6 @@ export function successor(key: Uint8Array): Buffer {
   return next
 }
 
-/** A key as a string for use in maps, one character per byte. */
-export function keyText(key: Uint8Array): string {
-  return Buffer.isBuffer(key)
-    ? key.toString('latin1')
-    : Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1')
-}
-
 function tagged(tag: number, rest: Uint8Array): Buffer {
   const key = Buffer.allocUnsafe(1 + rest.length)
   key[0] = tag
@@ -158,7 +152,7 @@ function sealNamed(nameSum: number, payload: Uint8Array): Buffer {
 /** The payload, or `damaged` for anything that `sealRecord` did not make for this name. */
 export function openRecord(name: Uint8Array, record: Uint8Array): Buffer | 'damaged' {
   if (record.length < HEAD_BYTES || record[0] !== VERSION) return 'damaged'
-  const bytes = Buffer.from(record.buffer, record.byteOffset, record.length)
+  const bytes = asBuffer(record)
   const payload = bytes.subarray(HEAD_BYTES)
   return bytes.readUInt32LE(1) === crc32c(payload, crc32c(name)) >>> 0 ? payload : 'damaged'
 }

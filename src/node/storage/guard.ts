@@ -534,7 +534,6 @@ export function newStats(): GuardStats {
     commits: 0,
     rowsWritten: 0,
     bytesWritten: 0,
-    largestBatch: 0,
     rowsRead: 0,
     cacheHits: 0,
     rowsDamaged: 0,

@@ -9,6 +9,7 @@
  * that nothing was ever acknowledged, and does not report a total loss.
  */
 
+import { latin1 } from '../../common/bytes.js'
 import { checkRow, rowCommit } from '../../kernel/index.js'
 import type { SideFile } from '../../ports/disk.js'
 import type { EngineError, EngineErrorKind } from '../../ports/engine.js'
@@ -18,7 +19,6 @@ import {
   type CommitMark,
   decodeMark,
   decodeWatermark,
-  keyText,
   MARK_KEY,
   markOperation,
   rowKeyToEngine,
@@ -233,8 +233,8 @@ export function rowKeysOf(flight: InFlightBatch): readonly Uint8Array[] {
   const rowKeys = new Map<string, Uint8Array>()
   for (const { operations } of flight.writes) {
     for (const operation of operations) {
-      if (operation.type === 'row') rowKeys.set(keyText(operation.rowKey), operation.rowKey)
-      else if (operation.type === 'drop') rowKeys.delete(keyText(operation.rowKey))
+      if (operation.type === 'row') rowKeys.set(latin1(operation.rowKey), operation.rowKey)
+      else if (operation.type === 'drop') rowKeys.delete(latin1(operation.rowKey))
     }
   }
   return [...rowKeys.values()]

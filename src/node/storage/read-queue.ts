@@ -8,13 +8,14 @@
  * A read that finds a row of the batch in flight waits for that batch, because it may still fail.
  */
 
+import { latin1 } from '../../common/bytes.js'
 import { limits } from '../../common/limits.js'
 import { checkRow, rowCommit } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import type { EngineError } from '../../ports/engine.js'
 import type { Log } from '../../ports/log.js'
 import type { CommitQueue } from './commit-queue.js'
-import { engineToRowKey, isTreePage, keyText, openPayload, rowKeyToEngine } from './format.js'
+import { engineToRowKey, isTreePage, openPayload, rowKeyToEngine } from './format.js'
 import type { OwnedEngine } from './owned-engine.js'
 import { hashOf, type RowCache } from './row-cache.js'
 import type { GuardListener, GuardStats, RecordRead, RowRead, Turn } from './types.js'
@@ -107,7 +108,7 @@ export class ReadQueue {
   invalidate(rowKey: Uint8Array): void {
     for (const lookup of this.#lookups) {
       lookup.invalidated ??= new Set()
-      lookup.invalidated.add(keyText(rowKey))
+      lookup.invalidated.add(latin1(rowKey))
     }
   }
 
@@ -208,7 +209,7 @@ export class ReadQueue {
     } else if (rowCommit(row) > this.#deps.commits.lastCommit) {
       this.#uncommitted(miss)
     } else {
-      if (lookup.invalidated?.has(keyText(rowKey)) !== true) this.#deps.cache.set(rowKey, row)
+      if (lookup.invalidated?.has(latin1(rowKey)) !== true) this.#deps.cache.set(rowKey, row)
       this.#answer(miss, row)
     }
   }

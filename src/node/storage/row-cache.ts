@@ -21,8 +21,8 @@
  * Rows too large for segments go to `LargeRows`, which has an eighth of the budget.
  */
 
+import { latin1 } from '../../common/bytes.js'
 import type { RowMemory } from '../../protocol/replica/row-memory.js'
-import { keyText } from './format.js'
 
 const MIN_SEGMENTS = 32
 const LARGEST_SEGMENT_BYTES = 1024 * 1024
@@ -494,12 +494,6 @@ export class RowIndex {
     this.#size--
   }
 
-  clear(): void {
-    this.#entries = noEntries(MIN_SLOTS)
-    this.#slots = MIN_SLOTS
-    this.#size = 0
-  }
-
   #put(hash: number, place: number): void {
     const entries = this.#entries
     const mask = this.#slots - 1
@@ -551,7 +545,7 @@ class LargeRows {
 
   get(rowKey: Uint8Array): Uint8Array | undefined {
     if (this.#rows.size === 0) return undefined
-    const key = keyText(rowKey)
+    const key = latin1(rowKey)
     const row = this.#rows.get(key)
     if (row === undefined) return undefined
     this.#rows.delete(key)
@@ -564,7 +558,7 @@ class LargeRows {
     // A row keeps its whole underlying buffer alive.
     const bytes = row.buffer.byteLength
     if (bytes > this.#budgetBytes) return
-    this.#rows.set(keyText(rowKey), row)
+    this.#rows.set(latin1(rowKey), row)
     this.#bytes += bytes
     for (const [key, oldest] of this.#rows) {
       if (this.#bytes <= this.#budgetBytes) break
@@ -574,7 +568,7 @@ class LargeRows {
 
   delete(rowKey: Uint8Array): void {
     if (this.#rows.size === 0) return
-    const key = keyText(rowKey)
+    const key = latin1(rowKey)
     const row = this.#rows.get(key)
     if (row !== undefined) this.#drop(key, row)
   }

@@ -247,8 +247,6 @@ export interface GuardStats {
   commits: number
   rowsWritten: number
   bytesWritten: number
-  /** Operations in the largest batch so far. */
-  largestBatch: number
   rowsRead: number
   cacheHits: number
   rowsDamaged: number

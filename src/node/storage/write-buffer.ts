@@ -1,6 +1,7 @@
+import { latin1 } from '../../common/bytes.js'
 import { limits } from '../../common/limits.js'
 import type { QueuedWrite } from './commit-queue.js'
-import { bytesOf, keyText } from './format.js'
+import { bytesOf } from './format.js'
 import type { GuardStats, WriteOperation } from './types.js'
 
 /**
@@ -48,13 +49,13 @@ export class WriteBuffer {
   /** Returns the newest row, `dropped` if it was removed, or undefined if the key is not buffered. */
   get(rowKey: Uint8Array): Uint8Array | 'dropped' | undefined {
     if (this.#rows.size === 0) return undefined
-    const text = keyText(rowKey)
+    const text = latin1(rowKey)
     const row = this.#rows.get(text)
     return row === undefined && this.#rows.has(text) ? 'dropped' : row
   }
 
   has(rowKey: Uint8Array): boolean {
-    return this.#rows.has(keyText(rowKey))
+    return this.#rows.has(latin1(rowKey))
   }
 
   /** Removes the rows of a durable write. Newer rows stay. */
@@ -88,7 +89,7 @@ export class WriteBuffer {
     const made = new Set<string>()
     for (const { operations } of kept)
       for (const operation of operations)
-        if (operation.type === 'row' && operation.isNew) made.add(keyText(operation.rowKey))
+        if (operation.type === 'row' && operation.isNew) made.add(latin1(operation.rowKey))
     return kept.map((write) => {
       const operations = write.operations.filter((operation) => this.#isNewest(operation)).map(withIndex)
       const bytes = bytesOf(operations)
@@ -98,7 +99,7 @@ export class WriteBuffer {
 
     function withIndex(operation: WriteOperation): WriteOperation {
       if (operation.type !== 'row' || operation.isNew) return operation
-      return made.has(keyText(operation.rowKey)) ? { ...operation, isNew: true } : operation
+      return made.has(latin1(operation.rowKey)) ? { ...operation, isNew: true } : operation
     }
   }
 
@@ -131,5 +132,5 @@ function leftBy(
   operation: WriteOperation,
 ): { readonly text: string; readonly row: Uint8Array | undefined } | undefined {
   if (operation.type !== 'row' && operation.type !== 'drop') return undefined
-  return { text: keyText(operation.rowKey), row: operation.type === 'row' ? operation.row : undefined }
+  return { text: latin1(operation.rowKey), row: operation.type === 'row' ? operation.row : undefined }
 }

@@ -7,14 +7,15 @@
  * nodes propose. Otherwise each node's table could fill with keys for which their proposers have no room.
  */
 
+import { latin1 } from '../../common/bytes.js'
 import { limits } from '../../common/limits.js'
 import { isBytes } from '../../common/realms.js'
 import { clockActors, isLiveRow, rowObject, siblingCount, unusedEntries } from '../../kernel/index.js'
 import { type Scanned, startOfRange } from '../../protocol/anti-entropy/trees.js'
 import { isAtomicRowKey } from '../../protocol/atomic/key-space.js'
 import { isDeleted } from '../../protocol/documents/versions.js'
-import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
-import { keyText } from '../storage/format.js'
+import { ByteWriter } from '../../wire/bytes.js'
+import { readVersioned } from '../../wire/records.js'
 import type { OpenReport, RowRead, StorageGuard } from '../storage/index.js'
 
 const RETRY_MS = 1_000
@@ -125,7 +126,7 @@ export class Tombstones {
 
   /** A row was committed in place of `before`; undefined: dropped. */
   committed(rowKey: Uint8Array, row: Uint8Array | undefined, before?: Uint8Array | 'unreadable'): void {
-    this.#since?.add(keyText(rowKey))
+    this.#since?.add(latin1(rowKey))
     // Without any such row, which is the usual case, neither needs another look.
     if (this.count > 0 && before !== 'unreadable') this.addedBytes -= bytesWithoutValue(rowKey, before)
     this.#saw(rowKey, row)
@@ -134,7 +135,7 @@ export class Tombstones {
 
   /** Removes a row that a read has shown to be no candidate. */
   forget(rowKey: Uint8Array): void {
-    this.#forget(keyText(rowKey))
+    this.#forget(latin1(rowKey))
   }
 
   /** True if `due` is part way through the entries. Its next call continues there. */
@@ -228,7 +229,7 @@ export class Tombstones {
       if (failed || this.#guard.state !== 'open') return
       this.#guard.slices.run('reaping', () => {
         for (const { rowKey, row } of rows) {
-          if (row === 'unreadable' || since.has(keyText(rowKey))) continue
+          if (row === 'unreadable' || since.has(latin1(rowKey))) continue
           this.#saw(rowKey, row, this.#hasOverflowed && !isMine(rowKey) ? SHARE_OF_OTHERS : 1)
         }
       })
@@ -252,9 +253,9 @@ export class Tombstones {
   #saw(rowKey: Uint8Array, row: Uint8Array | undefined, share = 1): void {
     const isLive = row !== undefined && !isDeleted(rowObject(row))
     if (row === undefined || (isLive && (!this.#needsPruning(row) || isAtomicRowKey(rowKey)))) {
-      if (this.#found.size > 0) this.#forget(keyText(rowKey))
+      if (this.#found.size > 0) this.#forget(latin1(rowKey))
     } else if (this.#hasCapacity(share)) {
-      const text = keyText(rowKey)
+      const text = latin1(rowKey)
       this.#forget(text)
       if (isLive) this.#live++
       this.#bytes += ENTRY_BYTES + text.length
@@ -265,7 +266,7 @@ export class Tombstones {
 
   /** Leaves a candidate to a later scan. */
   #defer(rowKey: Uint8Array): void {
-    this.#forget(keyText(rowKey))
+    this.#forget(latin1(rowKey))
     this.#unseen.defer(rowKey)
     this.#hasOverflowed = true
   }
@@ -416,16 +417,9 @@ export class UnseenRanges {
 
 /** Undefined if the record is malformed or from another commit. That is safe: it only saves work. */
 function bitsOf(record: Uint8Array, commit: number): Uint8Array | undefined {
-  try {
-    const reader = new ByteReader(record)
-    if (reader.u8() !== VERSION || reader.u53() !== commit) return undefined
-    const bits = reader.raw(RANGES / 8)
-    reader.end()
-    return bits
-  } catch (error) {
-    if (!(error instanceof WireError)) throw error
-    return undefined
-  }
+  return readVersioned(record, VERSION, (reader) =>
+    reader.u53() === commit ? reader.raw(RANGES / 8) : undefined,
+  )
 }
 
 export function rangeOf(rowKey: Uint8Array): number {

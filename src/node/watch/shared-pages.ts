@@ -5,9 +5,9 @@
  * watcher that has taken all the topic's states since before the read. It leaves out the keys that the topic has shown
  * since, because those watchers have them.
  */
+import { latin1 } from '../../common/bytes.js'
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
-import { keyText } from '../storage/format.js'
 import { sizeOf } from './backlog.js'
 import type { Page, Row } from './quorum-reads.js'
 import type { Change } from './topic.js'
@@ -88,7 +88,7 @@ export class SharedPages {
 
   /** The page after the key `after`. `liveSince`: the moment since which the watcher has taken all states. */
   scan(after: Uint8Array, liveSince: number | undefined, read: PageRead, done: PageTaker): void {
-    const name = `scan ${keyText(after)}`
+    const name = `scan ${latin1(after)}`
     const isLater = ({ began }: Kept | Running) => liveSince !== undefined && liveSince < began
     const kept = this.#kept.findLast((page) => isLater(page) && goesOnAfter(page, after))
     if (kept !== undefined) {

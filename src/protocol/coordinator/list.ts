@@ -6,6 +6,7 @@
  * The result is exact as long as R owners of every key answer. Otherwise it is QUORUM_UNMET.
  */
 
+import { latin1 } from '../../common/bytes.js'
 import type { Failure } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import { liveCount } from '../../kernel/index.js'
@@ -115,7 +116,7 @@ export class ListMachine {
     const { object } = outcome
     const isListed =
       object !== undefined && (this.#task.conflicts ? showsConflict(object) : liveCount(object) > 0)
-    this.#reading.set(text(key), isListed)
+    this.#reading.set(latin1(key), isListed)
     this.#readNext(1, out)
     this.#conclude(out)
   }
@@ -142,7 +143,7 @@ export class ListMachine {
     this.#candidates = this.#merge().slice(0, this.#task.limit)
     for (const seen of this.#candidates) {
       if (this.#verdict(seen) !== undefined) continue
-      this.#reading.set(text(seen.key), undefined)
+      this.#reading.set(latin1(seen.key), undefined)
       this.#unread.push(seen.key)
     }
     this.#readNext(limits.listPageReads, out)
@@ -172,10 +173,10 @@ export class ListMachine {
     for (const [member, page] of this.#pages) {
       for (const { key, live, conflict = false, digest } of page.keys) {
         if (horizon !== undefined && Buffer.compare(key, horizon) > 0) continue
-        const name = text(key)
+        const name = latin1(key)
         const entry = seen.get(name) ?? { key, by: new Map() }
         seen.set(name, entry)
-        entry.by.set(member, { digest: text(digest), live: this.#task.conflicts ? conflict : live })
+        entry.by.set(member, { digest: latin1(digest), live: this.#task.conflicts ? conflict : live })
       }
     }
     return [...seen.values()].sort((a, b) => Buffer.compare(a.key, b.key))
@@ -211,7 +212,7 @@ export class ListMachine {
   #conclude(out: ListEffect[]): void {
     if ([...this.#reading.values()].includes(undefined)) return
     const live = this.#candidates.filter(
-      (seen) => this.#reading.get(text(seen.key)) ?? this.#verdict(seen) === true,
+      (seen) => this.#reading.get(latin1(seen.key)) ?? this.#verdict(seen) === true,
     )
     const finished = this.#horizon() === undefined && this.#candidates.length === this.#merge().length
     const next = finished ? undefined : this.#candidates.at(-1)?.key
@@ -228,8 +229,4 @@ export class ListMachine {
 /** True if the member is not expected to answer. */
 function isGone(input: Input): input is Input & { kind: 'unsent' | 'lost' | 'suspected' } {
   return input.kind === 'unsent' || input.kind === 'lost' || input.kind === 'suspected'
-}
-
-function text(bytes: Uint8Array): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1')
 }

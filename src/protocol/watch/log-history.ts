@@ -5,9 +5,11 @@
  * The list starts again when the member loses rows, since a state that was shown may have gone with them. It is empty
  * while partitions move or a replica is refilled, since other owners then take rows without logging them.
  */
+
 import { limits } from '../../common/limits.js'
-import { ByteReader, ByteWriter, readDigest64, WireError, writeDigest64 } from '../../wire/bytes.js'
+import { ByteWriter, readDigest64, writeDigest64 } from '../../wire/bytes.js'
 import type { Digest64, LogPosition } from '../../wire/messages.js'
+import { readVersioned } from '../../wire/records.js'
 import { logPositions } from '../../wire/watch.js'
 import type { Membership } from '../membership/membership.js'
 import { digestText } from '../membership/ring.js'
@@ -62,14 +64,9 @@ export function encodeHistory({ boot, ring, logs }: LogHistory & { readonly boot
 
 /** Undefined if the record is malformed. */
 export function decodeHistory(bytes: Uint8Array): (LogHistory & { readonly boot: number }) | undefined {
-  try {
-    const reader = new ByteReader(bytes)
-    if (reader.u8() !== VERSION) return undefined
-    const history = { boot: reader.u53(), ring: readDigest64(reader), logs: logPositions.read(reader) }
-    reader.end()
-    return history
-  } catch (error) {
-    if (error instanceof WireError) return undefined
-    throw error
-  }
+  return readVersioned(bytes, VERSION, (reader) => ({
+    boot: reader.u53(),
+    ring: readDigest64(reader),
+    logs: logPositions.read(reader),
+  }))
 }

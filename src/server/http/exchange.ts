@@ -4,6 +4,7 @@
  */
 
 import type { ServerResponse } from 'node:http'
+import { latin1 } from '../../common/bytes.js'
 import { ERRORS, type ErrorCode, type ErrorNumbers, type Failure, RotundaError } from '../../common/errors.js'
 import type { RequestName } from '../../common/operations.js'
 import { clearTimeout, setTimeout } from '../../common/real-timers.js'
@@ -41,11 +42,6 @@ const RETRY_AFTER_SECONDS = 1
  * much. Up to this size, copying into a string is cheaper (libuv's stack buffer has 16 KiB, head included).
  */
 const ONE_WRITE_BYTES = 8 * 1024
-
-/** A Latin-1 string, which is written out as the same bytes. */
-function oneCharacterEach({ buffer, byteOffset, length }: Uint8Array): string {
-  return Buffer.from(buffer, byteOffset, length).toString('latin1')
-}
 
 /** The JSON of an error: code, sentence and numbers; nothing of the request is repeated in it. */
 export function errorJson(code: ErrorCode, details: ErrorDetails = {}): string {
@@ -252,7 +248,7 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     else if (unread !== undefined) drainThen(this, unread, content)
     else if (content === undefined || typeof content === 'string') response.end(content)
     else if (content.length > ONE_WRITE_BYTES) response.end(content)
-    else response.end(oneCharacterEach(content), 'latin1')
+    else response.end(latin1(content), 'latin1')
   }
 
   #withCommonHeaders(headers: HeaderList): HeaderList {

@@ -4,6 +4,7 @@
  */
 
 import { isUtf8 } from 'node:buffer'
+import { asBuffer } from '../../common/bytes.js'
 import { limits } from '../../common/limits.js'
 import {
   type Attributes,
@@ -68,7 +69,7 @@ export function versionHeaders(sibling: Sibling): HeaderList {
 
 /** `name` as text where the bytes are UTF-8, `name64` in base64url where they are not. */
 export function bytesMember(name: string, bytes: Uint8Array): Record<string, string> {
-  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+  const buffer = asBuffer(bytes)
   return isUtf8(buffer)
     ? { [name]: buffer.toString('utf8') }
     : { [`${name}64`]: buffer.toString('base64url') }
@@ -181,9 +182,7 @@ function boundaryFor(digest: string, siblings: readonly Sibling[]): string {
   for (let attempt = 0; ; attempt++) {
     const boundary = `rotunda-${digest}-${attempt}`
     const needle = Buffer.from(`--${boundary}`)
-    const occurs = siblings.some(({ value }) =>
-      Buffer.from(value.buffer, value.byteOffset, value.length).includes(needle),
-    )
+    const occurs = siblings.some(({ value }) => asBuffer(value).includes(needle))
     if (!occurs) return boundary
   }
 }

@@ -1,5 +1,7 @@
 /** The answers of rotunda.v1 that several operations share: errors, and the versions of a key. */
+
 import { isUtf8 } from 'node:buffer'
+import { asBuffer } from '../../common/bytes.js'
 import { ERRORS, type Failure, RotundaError } from '../../common/errors.js'
 import { operationNamed } from '../../common/operations.js'
 import type { Sibling } from '../../kernel/index.js'
@@ -63,7 +65,7 @@ function versionOf(sibling: Sibling): Record<string, unknown> {
 
 /** Text where the key is UTF-8. */
 export function textOrBytes(key: Uint8Array): string | Uint8Array {
-  const buffer = Buffer.from(key.buffer, key.byteOffset, key.length)
+  const buffer = asBuffer(key)
   return isUtf8(buffer) ? buffer.toString('utf8') : key
 }
 

@@ -1,5 +1,7 @@
 /** The two subprotocols: how frames become requests, and answers become frames. */
+
 import { isUtf8 } from 'node:buffer'
+import { asBuffer } from '../../common/bytes.js'
 import { limits } from '../../common/limits.js'
 import { MsgpackError, MsgpackReader, MsgpackWriter, type Texts } from '../../common/msgpack.js'
 import { isBytes } from '../../common/realms.js'
@@ -44,7 +46,7 @@ export interface Format {
 /** Node's own conversions, several times as fast as those that browsers have too. */
 export const NODE_TEXTS: Texts = {
   read(bytes, from, to) {
-    const buffer = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+    const buffer = asBuffer(bytes)
     const text = buffer.toString('utf8', from, to)
     // Bad bytes become this character, but a text may also hold it.
     if (text.includes('\ufffd') && !isUtf8(buffer.subarray(from, to)))
@@ -202,5 +204,5 @@ function versionWithBase64(version: Fields): Message {
 
 function keyWithBase64(key: unknown): unknown {
   if (!isBytes(key)) return key
-  return { key64: Buffer.from(key.buffer, key.byteOffset, key.length).toString('base64url') }
+  return { key64: asBuffer(key).toString('base64url') }
 }

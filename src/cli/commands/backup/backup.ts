@@ -2,10 +2,12 @@
  * `rotunda backup DIR`: copies every key of a live cluster, one file per 256th of the hash space. An interrupted
  * backup resumes when run again.
  */
+
 import { mkdir, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Fault } from '../../../config/errors.js'
 import type { Invocation } from '../../../config/settings.js'
+import { syncDirectory } from '../../../io/files.js'
 import { forEachConcurrently } from '../../concurrency.js'
 import { printError, printJson, printLine } from '../../terminal.js'
 import * as manifests from './manifest.js'
@@ -129,7 +131,7 @@ async function copyRanges(
   const manifest = manifests.end({ ...begun, ...(atomicFloor > 0 && { atomicFloor }) }, ends, [
     ...source.absent,
   ])
-  await manifests.syncDirectory(directory)
+  await syncDirectory(directory)
   await manifests.save(directory, manifest)
   const partial = (await readdir(directory)).filter((name) => name.endsWith(PARTIAL))
   for (const name of partial) await rm(join(directory, name), { force: true })

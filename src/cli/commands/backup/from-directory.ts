@@ -1,4 +1,5 @@
 /** `rotunda backup --data DIR OUT`: an ordinary backup of what one data directory holds, made without a cluster. */
+
 import { existsSync, readdirSync } from 'node:fs'
 import { mkdir, readdir, rm } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
@@ -7,6 +8,7 @@ import { mysqlServer, setAsideAtMs } from '../../../assembly/storage.js'
 import { coreName } from '../../../common/core-names.js'
 import { Fault, UsageError } from '../../../config/errors.js'
 import type { Invocation } from '../../../config/settings.js'
+import { syncDirectory } from '../../../io/files.js'
 import { type Engine, EngineError } from '../../../ports/engine.js'
 import { floorOf } from '../../../protocol/atomic/floor.js'
 import { digestText, Ring } from '../../../protocol/membership/ring.js'
@@ -159,7 +161,7 @@ async function copy(
   }
   const damaged = stores.filter(({ isDamaged }) => isDamaged).map(({ directory }) => directory)
   const manifest = manifests.end(begun, ends, damaged)
-  await manifests.syncDirectory(out)
+  await syncDirectory(out)
   await manifests.save(out, manifest)
   return manifest
 }

@@ -2,12 +2,14 @@
  * A backup's `manifest.json`: its cluster, the position of each member's tombstone GC history at the start, and, once
  * complete, a summary of each file.
  */
+
 import { createHash, randomBytes } from 'node:crypto'
 import { open, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Fault } from '../../../config/errors.js'
-import { syncFile } from '../../../io/files.js'
+import { syncDirectory, syncFile, withFile } from '../../../io/files.js'
 import type { HistoryMark } from '../../../protocol/tombstone-gc/history.js'
+import { jsonOrUndefined } from '../../json-object.js'
 import { RANGES, type RangeEnd, rangeName } from './range-file.js'
 
 const NAME = 'manifest.json'
@@ -117,25 +119,11 @@ export async function save(directory: string, manifest: Manifest): Promise<void>
 
 export async function replaceFile(path: string, text: string): Promise<void> {
   const partial = `${path}.${randomBytes(4).toString('hex')}.partial`
-  const handle = await open(partial, 'wx', 0o600)
-  try {
+  await withFile(open(partial, 'wx', 0o600), async (handle) => {
     await handle.writeFile(text)
     await syncFile(handle)
-  } finally {
-    await handle.close()
-  }
+  })
   await rename(partial, path)
-}
-
-/** Makes the directory's entries durable. Windows does not support this. */
-export async function syncDirectory(directory: string): Promise<void> {
-  if (process.platform === 'win32') return
-  const handle = await open(directory, 'r')
-  try {
-    await syncFile(handle)
-  } finally {
-    await handle.close()
-  }
 }
 
 function checksum(manifest: Manifest): string {
@@ -143,10 +131,6 @@ function checksum(manifest: Manifest): string {
 }
 
 function whole(text: string): Manifest | undefined {
-  try {
-    const { checksum: told, ...manifest } = JSON.parse(text) as Manifest & { checksum: string }
-    return told === checksum(manifest) ? manifest : undefined
-  } catch {
-    return undefined
-  }
+  const { checksum: told, ...manifest } = (jsonOrUndefined(text) ?? {}) as Manifest & { checksum: string }
+  return told === checksum(manifest) ? manifest : undefined
 }

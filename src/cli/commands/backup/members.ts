@@ -8,7 +8,7 @@ import type { ClusterJson, RingJson } from '../../../common/cluster-json.js'
 import { Fault } from '../../../config/errors.js'
 import { WIRE_OF_ATOMIC_KEYS } from '../../../wire/versions.js'
 import { ask, type HttpRequest, type HttpResponse, json, refusal } from '../../remote/http.js'
-import { type KnownMember, MemberRoutes, type Route } from '../../remote/member-routes.js'
+import { ignoreFault, type KnownMember, MemberRoutes, type Route } from '../../remote/member-routes.js'
 
 export type Member = KnownMember
 
@@ -160,9 +160,7 @@ export class Members {
 
   /** Whether it is a member still. */
   async isThere({ id }: Member): Promise<boolean> {
-    const cluster = await clusterOf(this.#url).catch((error: unknown) => {
-      if (!(error instanceof Fault)) throw error
-    })
+    const cluster = await clusterOf(this.#url).catch(ignoreFault)
     if (cluster !== undefined && cluster.clusterId === this.clusterId) this.#updateMembers(cluster)
     return this.member(id) !== undefined
   }

@@ -123,10 +123,6 @@ export function decodeBlockHead(bytes: Uint8Array, seed: number): BlockHead | 'e
   return head
 }
 
-function blockChecksum(rows: Uint8Array, seed: number): number {
-  return crc32c(rows, seed)
-}
-
 /** Omits the file hash, which covers these bytes too. */
 export function encodeEnd({ rows, bytes, content }: Omit<RangeEnd, 'file'>): Buffer {
   const writer = new ByteWriter(END_BYTES)
@@ -216,7 +212,7 @@ export class RangeFileWriter {
       number: this.#blocks++,
       rows: this.#waiting.length,
       length: rows.length,
-      checksum: blockChecksum(rows, this.#seed),
+      checksum: crc32c(rows, this.#seed),
     }
     this.#rows += head.rows
     this.#bytes += rows.length
@@ -329,7 +325,7 @@ class Reading {
       const rows = await this.#take(block.length)
       if (block.number !== this.#blocks++)
         throw new WireError(`block ${this.#blocks - 1} is not where it belongs`)
-      if (blockChecksum(rows, seed) !== block.checksum) this.#damage.push(`block ${block.number} is damaged`)
+      if (crc32c(rows, seed) !== block.checksum) this.#damage.push(`block ${block.number} is damaged`)
       else {
         this.#content.update(rows)
         this.intact += block.rows

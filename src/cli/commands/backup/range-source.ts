@@ -9,9 +9,11 @@
  * All pages of a chunk must be read under the ring that the owners came from. Otherwise the chunk is read again under
  * the newer ring.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Fault } from '../../../config/errors.js'
-import { digestOf, joinObjects } from '../../../kernel/index.js'
+import { digestOf, joinObjects, partitionOf } from '../../../kernel/index.js'
+import { earlierEnd } from '../../../protocol/anti-entropy/exchange.js'
 import { quorum } from '../../../protocol/coordinator/quorum.js'
 import { type CopiedPage, type CopiedRow, decodePage } from '../../../wire/backup-rows.js'
 import type { Member, Members, RingSnapshot } from './members.js'
@@ -83,8 +85,8 @@ export class RangeSource {
 
   async #attempt(from: Uint8Array, end: Uint8Array): Promise<Chunk> {
     const ring = this.#ring
-    const partition = partitionOf(from, ring.q)
-    const whole = { from, to: earlier(endOfPartition(partition, ring.q), end) }
+    const partition = partitionOf(from, Math.log2(ring.q))
+    const whole = { from, to: earlierEnd(endOfPartition(partition, ring.q), end) }
     const hints = await this.#hints(whole)
     const owners = this.#ownersOf(ring, partition)
     const first = await this.#firstPage(owners, { from, to: hints.to }, ring)
@@ -114,7 +116,7 @@ export class RangeSource {
       this.#members.all.map((member) => this.#soundPage(member, 'kept', { from, to })),
     )
     const ends = pages.flatMap((page) => (page === undefined || page.next.length === 0 ? [] : [page.next]))
-    const reach = ends.reduce(earlier, to)
+    const reach = ends.reduce(earlierEnd, to)
     return { from, to: reach, rows: pages.flatMap((page) => page?.rows ?? []).filter(isBefore(reach)) }
   }
 
@@ -213,19 +215,10 @@ export function join(one: Uint8Array, other: Uint8Array): Uint8Array {
   return joined
 }
 
-function partitionOf(rowKey: Uint8Array, q: number): number {
-  return ((rowKey[0]! << 8) | rowKey[1]!) >>> (HASH_BITS - Math.log2(q))
-}
-
 /** Empty for the last partition. */
 function endOfPartition(partition: number, q: number): Uint8Array {
   const start = (partition + 1) << (HASH_BITS - Math.log2(q))
   return partition + 1 === q ? NOTHING : Uint8Array.of(start >>> 8, start & 255)
-}
-
-function earlier(one: Uint8Array, other: Uint8Array): Uint8Array {
-  if (one.length === 0) return other
-  return other.length === 0 || Buffer.compare(one, other) <= 0 ? one : other
 }
 
 function isAtEnd(from: Uint8Array, end: Uint8Array): boolean {

@@ -13,6 +13,7 @@ import { isAtomicRowKey } from '../../../protocol/atomic/key-space.js'
 import type { HistoryMark } from '../../../protocol/tombstone-gc/history.js'
 import { decodeRows, encodeRows } from '../../../wire/backup-rows.js'
 import { forEachConcurrently } from '../../concurrency.js'
+import { jsonOrUndefined } from '../../json-object.js'
 import { ask, json } from '../../remote/http.js'
 import { printError, printJson, printLine } from '../../terminal.js'
 import * as manifests from './manifest.js'
@@ -319,7 +320,7 @@ class RestoreProgress {
 
   static async load(directory: string, of: RestoreOf): Promise<RestoreProgress> {
     const path = join(directory, `restore-${of.cluster.slice(0, 16)}.progress`)
-    const saved = await readFile(path, 'utf8').then(parsed, () => undefined)
+    const saved = jsonOrUndefined(await readFile(path, 'utf8').catch(() => '')) as SavedProgress | undefined
     const isOurs =
       saved?.backup === of.backup &&
       saved.cluster === of.cluster &&
@@ -354,13 +355,5 @@ class RestoreProgress {
     await replaceFile(this.#path, JSON.stringify(saved)).catch(() => {
       this.#canSave = false
     })
-  }
-}
-
-function parsed(text: string): SavedProgress | undefined {
-  try {
-    return JSON.parse(text) as SavedProgress
-  } catch {
-    return undefined
   }
 }

@@ -4,7 +4,7 @@ import type { Client } from '../../../client/client.js'
 import { isLoopback } from '../../../config/parsers.js'
 import type { Invocation } from '../../../config/settings.js'
 import { count } from '../../../diagnostics/amounts.js'
-import { ConcurrencyLimiter } from '../../concurrency.js'
+import { forEachConcurrently } from '../../concurrency.js'
 import { connectClient, faultOf, listKeys } from '../../remote/client.js'
 import { onStopSignals } from '../../stop-signal.js'
 import { LiveLine, printError, printJson, printLine, table } from '../../terminal.js'
@@ -76,10 +76,11 @@ async function fill(load: Load, { keys, keyOf, reads }: Workload, isStopped: () 
   const wanted = reads === 0 ? 1 : keys
   let written = 1
   const line = new LiveLine(() => `first it writes ${count(wanted, 'key')}: ${written}`)
-  await each(
+  await forEachConcurrently(
     (function* () {
       for (let number = 1; number < wanted && !isStopped(); number++) yield keyOf(number)
     })(),
+    CONCURRENCY,
     async (key) => {
       await load.write(key)
       written++
@@ -99,7 +100,7 @@ async function cleanUp(client: Client, run: string): Promise<void> {
     }
   }
   try {
-    await each(own(), async (key) => {
+    await forEachConcurrently(own(), CONCURRENCY, async (key) => {
       const fields = { op: 'delete', bucket: BUCKET, key, operation: client.operation() }
       await client.call(fields, true, client.deadline({}))
       deleted++
@@ -109,22 +110,6 @@ async function cleanUp(client: Client, run: string): Promise<void> {
   } finally {
     line.end()
   }
-}
-
-/** Throws the first error after all running work has finished. */
-async function each(keys: Iterable<string> | AsyncIterable<string>, work: (key: string) => Promise<void>) {
-  const limiter = new ConcurrencyLimiter(CONCURRENCY, Number.POSITIVE_INFINITY)
-  let failed: { readonly error: unknown } | undefined
-  for await (const key of keys) {
-    if (failed !== undefined) break
-    await limiter.begin(0, () =>
-      work(key).catch((error) => {
-        failed ??= { error }
-      }),
-    )
-  }
-  await limiter.empty()
-  if (failed !== undefined) throw failed.error
 }
 
 const SHOWN = { p50: 0.5, p90: 0.9, p99: 0.99, 'p99.9': 0.999 }

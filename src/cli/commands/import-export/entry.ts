@@ -6,7 +6,9 @@
  *     {"key64":"_w","value64":"AAE="}                               binary data
  *     {"key":"carol","versions":[{"value":"1"},{"value":"2"}]}      siblings
  */
+
 import { isUtf8 } from 'node:buffer'
+import { asBuffer } from '../../../common/bytes.js'
 import { time } from '../../../config/parsers.js'
 import { plainJson } from '../../../io/plain-json.js'
 import { JsonSyntaxError, parseJsonObject } from '../../json-object.js'
@@ -72,14 +74,14 @@ const NO_TEXT = /[\x00-\x08\x0e-\x1f]/
 
 function valueField(value: Uint8Array, document: string | undefined): string {
   if (document !== undefined) return `"value":${document}`
-  const bytes = Buffer.from(value.buffer, value.byteOffset, value.length)
+  const bytes = asBuffer(value)
   if (isUtf8(bytes) && !NO_TEXT.test(bytes.toString())) return `"value":${text(bytes)}`
   return `"value64":"${bytes.toString('base64')}"`
 }
 
 /** The value if it is JSON that can be embedded byte for byte. A JSON string cannot: import would drop its quotes. */
 function documentIn(value: Uint8Array): string | undefined {
-  const bytes = Buffer.from(value.buffer, value.byteOffset, value.length)
+  const bytes = asBuffer(value)
   if (!isUtf8(bytes)) return undefined
   const json = bytes.toString()
   if (!/^[^\s"]/.test(json) || /\s$|[\r\n]/.test(json) || plainJson(json) !== json) return undefined

@@ -6,9 +6,10 @@
  * call reaches it while it is closed (gate.ts), and no iterator reads a damaged table (rocksdb-tables.ts).
  */
 
-import { readdir } from 'node:fs'
+import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { loadRocksdb as loadPackage } from '#native'
+import { asBuffer } from '../../../common/bytes.js'
 import { setImmediate } from '../../../common/real-timers.js'
 import {
   type BatchOperation,
@@ -21,7 +22,7 @@ import {
   type ScanResult,
   type ScanRow,
 } from '../../../ports/engine.js'
-import { fileError, flushDrive, makeDirectory, NEEDS_FLUSH, toCompletion } from '../../files.js'
+import { flushDrive, makeDirectory, NEEDS_FLUSH, toCompletion } from '../../files.js'
 import { Gate, refuse, toPromise } from '../gate.js'
 import { type CompactionDeps, RocksdbCompaction } from './compaction.js'
 import { hasRoomToCompact, type ReclaimDeps, RocksdbReclaim } from './reclaim.js'
@@ -95,7 +96,7 @@ export class RocksdbEngine implements Engine {
   }
 
   open(done: Completion<void>): void {
-    examineDirectory(this.#directory, (error, createIfMissing) => {
+    toCompletion(examineDirectory(this.#directory), (error, createIfMissing) => {
       if (error !== undefined) done(error)
       else this.#openChecked(createIfMissing, false, done)
     })
@@ -309,11 +310,6 @@ function failure(error: Error | null | undefined): EngineError | undefined {
   return error ? rocksdbError(error) : undefined
 }
 
-/** The binding treats anything but a Buffer as a string. */
-function asBuffer(bytes: Uint8Array): Buffer {
-  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
-}
-
 /** Files that an interrupted first start leaves before anything is stored. */
 const SETUP_FILES =
   /^(LOCK|LOG(\.old\..*)?|IDENTITY|MANIFEST-\d+|OPTIONS-\d+(\.dbtmp)?|\d+\.dbtmp|lost\+found)$/
@@ -325,42 +321,18 @@ const DATA_FILES = /^(\d+\.(sst|log|blob)|archive)$/
  * Without this check a lost CURRENT file would lose everything: RocksDB would start an empty database and delete the
  * old tables.
  */
-function examineDirectory(directory: string, done: Completion<boolean>): void {
-  readdir(directory, (error, names) => {
-    if (error?.code === 'ENOENT') {
-      create(directory, done)
-    } else if (error !== null) {
-      done(fileError(error), false)
-    } else {
-      classifyFiles(directory, names, done)
-    }
-  })
-}
-
-function create(directory: string, done: Completion<boolean>): void {
-  try {
+async function examineDirectory(directory: string): Promise<boolean> {
+  const names = await readdir(directory).catch((error: NodeJS.ErrnoException): string[] => {
+    if (error.code !== 'ENOENT') throw error
     makeDirectory(directory)
-  } catch (error) {
-    done(fileError(error as NodeJS.ErrnoException), false)
-    return
-  }
-  done(undefined, true)
-}
-
-function classifyFiles(directory: string, names: readonly string[], done: Completion<boolean>): void {
-  if (names.includes('CURRENT')) {
-    done(undefined, false)
-  } else if (names.some((name) => DATA_FILES.test(name))) {
-    done(new EngineError('corrupt', `${directory} holds a database that has lost its CURRENT file`), false)
-  } else {
-    const foreignFile = names.find((name) => !SETUP_FILES.test(name))
-    if (foreignFile === undefined) done(undefined, true)
-    else
-      done(
-        new EngineError('unavailable', `${directory} is not empty and holds no database (${foreignFile})`),
-        false,
-      )
-  }
+    return []
+  })
+  if (names.includes('CURRENT')) return false
+  if (names.some((name) => DATA_FILES.test(name)))
+    throw new EngineError('corrupt', `${directory} holds a database that has lost its CURRENT file`)
+  const foreignFile = names.find((name) => !SETUP_FILES.test(name))
+  if (foreignFile === undefined) return true
+  throw new EngineError('unavailable', `${directory} is not empty and holds no database (${foreignFile})`)
 }
 
 /**

@@ -11,7 +11,7 @@
 import { open, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { crc32c } from '../../../../kernel/index.js'
-import { fileError } from '../../../files.js'
+import { fileError, withFile } from '../../../files.js'
 
 export const LOG_BLOCK_BYTES = 32 * 1024
 export const RECORD_HEAD_BYTES = 7
@@ -110,8 +110,7 @@ class LogReader {
   hasLogGap = false
 
   async read(path: string): Promise<void> {
-    const file = await open(path, 'r')
-    try {
+    await withFile(open(path, 'r'), async (file) => {
       const chunk = Buffer.allocUnsafe(READ_BLOCKS * LOG_BLOCK_BYTES)
       for (let at = 0; !this.hasLogGap; at += chunk.length) {
         const { bytesRead } = await file.read(chunk, 0, chunk.length, at)
@@ -120,9 +119,7 @@ class LogReader {
         }
         if (bytesRead < chunk.length) return
       }
-    } finally {
-      await file.close()
-    }
+    })
   }
 
   #block(block: Buffer): void {

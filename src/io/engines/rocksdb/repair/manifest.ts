@@ -11,7 +11,7 @@ import { type BigIntStats, stat } from 'node:fs'
 import { type FileHandle, open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { encodeVarint } from '../../../../common/varint.js'
-import { syncFile } from '../../../files.js'
+import { syncFile, withFile } from '../../../files.js'
 import { endOfRecord, LOG_BLOCK_BYTES, RECORD_HEAD_BYTES, RECORD_KIND, recordsOf } from './log.js'
 import { varint } from './snappy.js'
 
@@ -73,15 +73,12 @@ export class RocksdbManifest {
       return { level, number }
     })
     const records = recordsOf(editWithout(removed), this.#at)
-    const file = await open(join(this.#directory, this.#name), 'r+')
-    try {
+    await withFile(open(join(this.#directory, this.#name), 'r+'), async (file) => {
       if ((await file.stat()).size !== this.#at)
         throw new ManifestFormatError('something follows its last record')
       await file.write(records, 0, records.length, this.#at)
       await syncFile(file)
-    } finally {
-      await file.close()
-    }
+    })
   }
 
   async #read(): Promise<ReadonlyMap<number, number>> {
@@ -89,12 +86,7 @@ export class RocksdbManifest {
     const name = (await readFile(join(this.#directory, 'CURRENT'), 'latin1')).trimEnd()
     if (!/^MANIFEST-\d+$/.test(name)) throw new ManifestFormatError('CURRENT names no MANIFEST')
     if (name !== this.#name) this.#begin(name)
-    const file = await open(join(this.#directory, name), 'r')
-    try {
-      await this.#readOn(file)
-    } finally {
-      await file.close()
-    }
+    await withFile(open(join(this.#directory, name), 'r'), (file) => this.#readOn(file))
     this.#current = current
     return this.#tables
   }
@@ -146,6 +138,7 @@ export class RocksdbManifest {
   }
 }
 
+/** True if the file was not replaced. RocksDB updates CURRENT by renaming another file over it. */
 /** Undefined if the file does not exist. */
 function statOf(path: string): Promise<BigIntStats | undefined> {
   return new Promise((resolve, reject) => {
@@ -157,7 +150,6 @@ function statOf(path: string): Promise<BigIntStats | undefined> {
   })
 }
 
-/** True if the file was not replaced. RocksDB updates CURRENT by renaming another file over it. */
 function isSame(one: BigIntStats, other: BigIntStats): boolean {
   return one.ino === other.ino && one.mtimeNs === other.mtimeNs && one.size === other.size
 }

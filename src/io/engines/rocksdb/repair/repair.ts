@@ -17,7 +17,7 @@
 import { copyFile, link, open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type BatchOperation, type Engine, EngineError, type RepairReport } from '../../../../ports/engine.js'
-import { makeDirectory, syncDirectory, syncFile } from '../../../files.js'
+import { makeDirectory, syncDirectory, syncFile, withFile } from '../../../files.js'
 import { toPromise } from '../../gate.js'
 import { type Between, rowsOfTable, type TableRow } from './table.js'
 import type { RocksdbTables } from './tables.js'
@@ -138,13 +138,10 @@ class Repair {
     )
     this.rowsSetAside += lines.length
     if (lines.length === 0) return
-    const file = await open(join(this.#deps.aside, `${this.#names[0]}.older`), 'a', 0o600)
-    try {
+    await withFile(open(join(this.#deps.aside, `${this.#names[0]}.older`), 'a', 0o600), async (file) => {
       await file.appendFile(lines.join(''))
       await syncFile(file)
-    } finally {
-      await file.close()
-    }
+    })
   }
 }
 
@@ -165,18 +162,9 @@ async function keep(path: string, wanted: string): Promise<void> {
       if (code === 'EEXIST') continue
       if (code !== 'EPERM' && code !== 'ENOTSUP' && code !== 'EOPNOTSUPP' && code !== 'EMLINK') throw error
       await copyFile(path, target)
-      await syncPath(target)
+      await withFile(open(target, 'r+'), syncFile)
       return
     }
-  }
-}
-
-async function syncPath(path: string): Promise<void> {
-  const file = await open(path, 'r+')
-  try {
-    await syncFile(file)
-  } finally {
-    await file.close()
   }
 }
 

@@ -10,6 +10,7 @@
 
 import { type FileHandle, open } from 'node:fs/promises'
 import { EngineError } from '../../../../ports/engine.js'
+import { withFile } from '../../../files.js'
 import { isMaskedCrc } from './log.js'
 import { snappyDecompress, varint } from './snappy.js'
 
@@ -36,12 +37,7 @@ const READ_BYTES = 1024 * 1024
  * opens a table, except filter and index. Throws if the file cannot be read.
  */
 export async function verifyTable(path: string, depth: 'ends' | 'all'): Promise<TableDamage> {
-  const file = await open(path, 'r')
-  try {
-    return await new Table(file).verify(depth)
-  } finally {
-    await file.close()
-  }
+  return withFile(open(path, 'r'), (file) => new Table(file).verify(depth))
 }
 
 /**

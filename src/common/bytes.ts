@@ -1,0 +1,11 @@
+/** Views of bytes. They need Node's Buffer, so the browser's client cannot use them. */
+
+/** The same memory as a Buffer. */
+export function asBuffer(bytes: Uint8Array): Buffer {
+  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+}
+
+/** One character for each byte. It serves as the key of a Map, and is written out as the same bytes. */
+export function latin1(bytes: Uint8Array): string {
+  return asBuffer(bytes).toString('latin1')
+}
