@@ -4,17 +4,13 @@
  */
 import {
   accessSync,
-  closeSync,
   constants,
   existsSync,
-  fsyncSync,
   lstatSync,
   mkdtempSync,
-  openSync,
   readFileSync,
   rmSync,
   writeFileSync,
-  writeSync,
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -116,12 +112,6 @@ export function ownerOf(directory: string): string | undefined {
 
 /** Must be durable before the first row. */
 function record(directory: string, engine: EngineName): void {
-  const file = openSync(join(directory, RECORD), 'w', 0o600)
-  try {
-    writeSync(file, `${engine}\n`)
-    fsyncSync(file)
-  } finally {
-    closeSync(file)
-  }
+  writeFileSync(join(directory, RECORD), `${engine}\n`, { mode: 0o600, flush: true })
   syncDirectoryNow(directory)
 }

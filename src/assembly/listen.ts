@@ -24,7 +24,7 @@ export async function withPorts(config: NodeConfig): Promise<NodeConfig> {
 async function withPort(flag: string, address: HostPort): Promise<HostPort> {
   if (address.port !== 0) return address
   try {
-    return { host: address.host, port: await freePort(address.host) }
+    return { host: address.host, port: await listening(address.host, 0) }
   } catch (error) {
     throw cannotListen(flag, address, error as NodeJS.ErrnoException)
   }
@@ -78,10 +78,6 @@ function whyNot(flag: string, address: HostPort, { code, message }: NodeJS.Errno
     default:
       return `cannot listen at ${text}: ${message}`
   }
-}
-
-function freePort(host: string): Promise<number> {
-  return listening(host, 0)
 }
 
 /** Binds the port, closes it again, and returns its number. */

@@ -135,34 +135,3 @@ export interface StartFailure {
   readonly message: string
   readonly join?: readonly string[]
 }
-
-/** The options that `RunningNode` uses. */
-export type RunningOptions = Pick<
-  NodeOptions,
-  | 'durability'
-  | 'awaitMembers'
-  | 'cores'
-  | 'exchangeEveryMs'
-  | 'transfers'
-  | 'transferRate'
-  | 'hintBytes'
-  | 'tombstoneBytes'
-  | 'gcEveryMs'
-  | 'gcAfterMs'
-  | 'atomicRestMs'
-  | 'atomicAllLead'
-  | 'expiryGraceMs'
-  | 'inlineObjectBytes'
-  | 'steadyMs'
-  | 'unusedEntries'
-  | 'documentOperations'
-  | 'pruneAfterMs'
-  | 'prunableAfterMs'
-  | 'speaks'
-  | 'changeLogBytes'
-  | 'watchQueueKeys'
-  | 'watchPageKeys'
-  | 'watchPageBytes'
-  | 'join'
-  | 'seedsAfterMs'
->

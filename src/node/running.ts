@@ -34,7 +34,7 @@ import { RollbackCheck } from './membership/rollback-check.js'
 import { StartupMembers } from './membership/startup-members.js'
 import { TokenService } from './membership/tokens.js'
 import { newCounts } from './metrics.js'
-import type { NodePorts, RunningOptions, StartFailure } from './options.js'
+import type { NodeOptions, NodePorts, StartFailure } from './options.js'
 import { Rebalancer } from './rebalance/rebalancer.js'
 import { DiskStallMonitor } from './replica/disk-stall-monitor.js'
 import { Rebuilder } from './replica/rebuilder.js'
@@ -111,7 +111,7 @@ export class RunningNode implements NodeServices {
     ports: NodePorts,
     guard: StorageGuard,
     started: Started,
-    options: RunningOptions,
+    options: NodeOptions,
     { fatal, coresChanged, condition, unready }: RunningListener,
     founders = 1,
   ) {

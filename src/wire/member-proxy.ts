@@ -5,11 +5,12 @@ import {
   ByteReader,
   ByteWriter,
   type RemoteFailure,
+  readChoice,
   readFailure,
   WireError,
   writeFailure,
-  writeShortBytes,
 } from './bytes.js'
+import { type Field, familyCodec, flag, record, rest, shortBytes, text, u32, u53 } from './layout.js'
 
 /** The requests that can be addressed to one member. */
 export type MemberRequest =
@@ -59,56 +60,47 @@ export type ProxyMessage = ProxyRequest | ProxyAnswer | ProxyAck
 const KINDS = ['view', 'rows', 'digests', 'kept', 'restore'] as const
 const HISTORY_BYTES = 16
 
-export function encodeProxy(writer: ByteWriter, message: ProxyMessage): void {
-  switch (message.type) {
-    case 'proxyRequest':
-      writer.u32(message.leftMs)
-      writeRequest(writer, message.request)
-      return
-    case 'proxyAnswer': {
-      const { number, outcome } = message
-      writer.u32(number)
-      if (outcome.status === 'error') return writeFailure(writer, outcome)
-      writer.u8(0)
-      writer.raw(outcome.body)
-      return
-    }
-    case 'proxyAck':
-      return
-    default:
-      message satisfies never
-  }
+/** A bound may be one byte longer than a row key, to name the successor of the longest key. */
+const BOUND_BYTES = ROW_KEY_BYTES + 1
+
+const range = record({ from: shortBytes(BOUND_BYTES), to: rest })
+const restore = record({ history: text(HISTORY_BYTES), rounds: u53, allowReaped: flag, rows: rest })
+
+const request: Field<MemberRequest> = {
+  write(writer, asked) {
+    writer.u8(KINDS.indexOf(asked.kind))
+    if (asked.kind === 'restore') restore.write(writer, asked)
+    else if (asked.kind !== 'view') range.write(writer, asked)
+  },
+  read(body) {
+    const kind = readChoice(body, KINDS)
+    if (kind === 'view') return { kind }
+    if (kind === 'restore') return { kind, ...restore.read(body) }
+    const { from, to } = range.read(body)
+    if (to.length > BOUND_BYTES) throw new WireError('the border of a range is longer than any row key')
+    return { kind, from, to }
+  },
 }
 
-function writeRequest(writer: ByteWriter, request: MemberRequest): void {
-  writer.u8(KINDS.indexOf(request.kind))
-  if (request.kind === 'view') return
-  if (request.kind === 'restore') {
-    writer.text(request.history)
-    writer.u53(request.rounds)
-    writer.u8(request.allowReaped ? 1 : 0)
-    writer.raw(request.rows)
-  } else {
-    writeShortBytes(writer, request.from)
-    writer.raw(request.to)
-  }
+const outcome: Field<ProxyAnswer['outcome']> = {
+  write(writer, answer) {
+    if (answer.status === 'error') return writeFailure(writer, answer)
+    writer.u8(0)
+    writer.raw(answer.body)
+  },
+  read(body) {
+    const mark = body.u8()
+    if (mark === 255) return readFailure(body)
+    if (mark !== 0) throw new WireError('an answer is neither good nor bad')
+    return { status: 'ok', body: rest.read(body) }
+  },
 }
 
-export function decodeProxy(type: ProxyMessage['type'], id: number, body: ByteReader): ProxyMessage {
-  switch (type) {
-    case 'proxyRequest':
-      return { type, id, leftMs: body.u32(), request: readRequest(body) }
-    case 'proxyAnswer': {
-      const number = body.u32()
-      const mark = body.u8()
-      if (mark === 255) return { type, id, number, outcome: readFailure(body) }
-      if (mark !== 0) throw new WireError('an answer is neither good nor bad')
-      return { type, id, number, outcome: { status: 'ok', body: body.raw(body.left) } }
-    }
-    case 'proxyAck':
-      return { type, id }
-  }
-}
+export const PROXY_CODEC = familyCodec<ProxyMessage>({
+  proxyRequest: { leftMs: u32, request },
+  proxyAnswer: { number: u32, outcome },
+  proxyAck: {},
+})
 
 /** The outcomes of restored rows, in wire order. */
 export const RESTORED = ['written', 'known', 'held', 'failed'] as const
@@ -126,29 +118,4 @@ export function decodeRestored(body: Uint8Array): RestoredCounts & { readonly st
   const reader = new ByteReader(body)
   const [written, known, held, failed] = [reader.u32(), reader.u32(), reader.u32(), reader.u32()]
   return { status: 'ok', written, known, held, failed }
-}
-
-function readRequest(body: ByteReader): MemberRequest {
-  const kind = KINDS[body.u8()]
-  switch (kind) {
-    case undefined:
-      throw new WireError('an unknown request was passed on')
-    case 'view':
-      return { kind }
-    case 'restore': {
-      const history = body.text(HISTORY_BYTES)
-      const rounds = body.u53()
-      const allowed = body.u8()
-      if (allowed > 1) throw new WireError('a flag is 0 or 1')
-      return { kind, history, rounds, allowReaped: allowed === 1, rows: body.raw(body.left) }
-    }
-    default:
-      return { kind, from: readRangeBound(body, body.u16()), to: readRangeBound(body, body.left) }
-  }
-}
-
-/** A bound may be one byte longer than a row key, to name the successor of the longest key. */
-function readRangeBound(body: ByteReader, length: number): Buffer {
-  if (length > ROW_KEY_BYTES + 1) throw new WireError('the border of a range is longer than any row key')
-  return body.raw(length)
 }

@@ -31,7 +31,7 @@ import {
   writeShortBytes,
 } from './bytes.js'
 import type { FamilyCodec } from './layout.js'
-import { decodeProxy, encodeProxy, type ProxyMessage } from './member-proxy.js'
+import { PROXY_CODEC, type ProxyMessage } from './member-proxy.js'
 import { MEMBERSHIP_CODEC, type MembershipMessage } from './membership.js'
 import { SCAN_CODEC, type ScanMessage } from './scans.js'
 import { STANDING_CODEC, type Standing } from './standing.js'
@@ -115,14 +115,11 @@ const CODECS: readonly Codec[] = [
     expiryAsk: 60,
     removalAsk: 100,
   }),
-  family(
-    { encode: encodeProxy, decode: decodeProxy },
-    {
-      proxyRequest: 56,
-      proxyAnswer: 57,
-      proxyAck: 58,
-    },
-  ),
+  family(PROXY_CODEC, {
+    proxyRequest: 56,
+    proxyAnswer: 57,
+    proxyAck: 58,
+  }),
   family(WATCH_CODEC, {
     watchSubscribe: 90,
     watchCancel: 91,

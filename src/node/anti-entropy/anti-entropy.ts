@@ -33,7 +33,7 @@ import type { EntropyMessage } from '../../wire/anti-entropy.js'
 import { ByteWriter } from '../../wire/bytes.js'
 import { type Digest64, encodeMessage, type Message } from '../../wire/messages.js'
 import type { Peers } from '../membership/peers.js'
-import type { RunningOptions } from '../options.js'
+import type { NodeOptions } from '../options.js'
 import type { StreamThrottle } from '../rebalance/stream-throttle.js'
 import type { Replica } from '../replica/replica.js'
 import type { Conversations } from '../requests/conversations.js'
@@ -389,7 +389,7 @@ export class AntiEntropy implements Service {
   }
 }
 
-export function exchangeSettings(options: RunningOptions): Pick<AntiEntropyDeps, 'everyMs' | 'atOnce'> {
+export function exchangeSettings(options: NodeOptions): Pick<AntiEntropyDeps, 'everyMs' | 'atOnce'> {
   const { exchangeEveryMs = limits.exchangeEveryMs, transfers = limits.exchanges } = options
   return { everyMs: exchangeEveryMs, atOnce: transfers }
 }

@@ -28,7 +28,7 @@ import type { MembershipService } from '../membership/membership-service.js'
 import type { Peers } from '../membership/peers.js'
 import type { StartupMembers } from '../membership/startup-members.js'
 import type { Counts } from '../metrics.js'
-import type { NodePorts, RunningOptions } from '../options.js'
+import type { NodeOptions, NodePorts } from '../options.js'
 import type { Rebalancer } from '../rebalance/rebalancer.js'
 import { StreamThrottle } from '../rebalance/stream-throttle.js'
 import type { Rebuilder } from '../replica/rebuilder.js'
@@ -121,7 +121,7 @@ export class RequestPath {
     guard: StorageGuard,
     node: NodeServices,
     started: Started,
-    options: RunningOptions,
+    options: NodeOptions,
   ) {
     this.#ports = ports
     this.#node = node
@@ -180,7 +180,7 @@ export class RequestPath {
   #newReplica(
     guard: StorageGuard,
     { own, report, hasRows, trees, unseen }: Started,
-    options: RunningOptions,
+    options: NodeOptions,
   ): Replica {
     const { scheduler, log, random } = this.#ports
     const { hintBytes = limits.hintBytes, unusedEntries = limits.unusedEntries } = options

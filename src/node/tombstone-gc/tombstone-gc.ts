@@ -29,7 +29,7 @@ import {
   GcRound,
 } from '../../protocol/tombstone-gc/round.js'
 import { ExpiredRows } from '../expiry/expired-rows.js'
-import type { RunningOptions } from '../options.js'
+import type { NodeOptions } from '../options.js'
 import { type LocalRow, readEach } from '../replica/replica.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { ReopenReport } from '../storage/index.js'
@@ -460,7 +460,7 @@ function reasonOf(refusal: GcRefusal): StoppedBy['reason'] {
 }
 
 export function gcTimings(
-  options: RunningOptions,
+  options: NodeOptions,
 ): Pick<TombstoneGcDeps, 'everyMs' | 'afterMs' | 'pruneAfterMs' | 'expiryGraceMs' | 'atomicRestMs'> {
   const { gcEveryMs = limits.gcEveryMs, gcAfterMs = limits.gcAfterMs } = options
   const { pruneAfterMs = limits.pruneAfterMs, expiryGraceMs = limits.expiryGraceMs } = options

@@ -1,7 +1,7 @@
 /** Puts together the three services of watches: a replica's side, the reads, and the watches that the node serves. */
 import { limits } from '../../common/limits.js'
 import { WIRE_OF_LOG_GAPS, WIRE_OF_WATCHES } from '../../wire/versions.js'
-import type { RunningOptions } from '../options.js'
+import type { NodeOptions } from '../options.js'
 import type { RequestPath } from '../requests/request-path.js'
 import type { Started } from '../startup.js'
 import type { StorageGuard } from '../storage/index.js'
@@ -26,7 +26,7 @@ export function watchServices(
     watchPageBytes = limits.watchPageBytes,
     watchPageKeys = limits.watchPageKeys,
     watchQueueKeys = limits.watchQueueKeys,
-  }: RunningOptions,
+  }: NodeOptions,
 ): { readonly publisher: Publisher; readonly watchReads: QuorumReads; readonly watches: Watches } {
   const { conversations, coordinator, replica, outbox, perform, reply } = requests
   const speaks = (member: string, wire: number) => member === node.membership.self || wireWith(member) >= wire
