@@ -176,7 +176,7 @@ const GUARANTEES: readonly Guarantee[] = [
     simulated: ['A7'],
     tests: {
       'unit/key-queues.test.ts': [
-        'a write that comes before the drop keeps the row; one that comes after it begins anew, under an actor never used',
+        'a write before a drop keeps the row, and a write after it starts a new row with a fresh actor',
       ],
     },
   },

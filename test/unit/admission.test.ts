@@ -15,7 +15,7 @@ function admissionOver(stats: GuardStats, operations = () => 0): Admission {
   return new Admission(0, stats, operations)
 }
 
-test('a loop that is late holds requests back, and counts whom', (t) => {
+test('a late event loop makes the node refuse requests, and count them', (t) => {
   const admission = admissionOver(newStats())
   for (let sample = 1; sample <= 200; sample++) {
     for (let request = 0; request < 400; request++) admission.admits(request)
@@ -28,7 +28,7 @@ test('a loop that is late holds requests back, and counts whom', (t) => {
   t.false(admission.isFlooded())
 })
 
-test('a disk that leaves writes behind holds clients back at once and peers after a while; it is forgiven when it has caught up', (t) => {
+test('a disk with a backlog refuses clients at once and peers later, until it has caught up', (t) => {
   const stats = newStats()
   const admission = admissionOver(stats)
   let nowMs = 0
@@ -53,7 +53,7 @@ test('a disk that leaves writes behind holds clients back at once and peers afte
   t.false(admission.isFlooded())
 })
 
-test('too many operations or look-ups that wait: a flood', (t) => {
+test('a replica counts as flooded when too many operations or lookups wait', (t) => {
   const stats = newStats()
   let operations = limits.replicaOperations - 1
   const admission = admissionOver(stats, () => operations)

@@ -83,7 +83,7 @@ test('read: an incomplete replica is merged but does not count', (t) => {
   t.deepEqual(valuesOf((outcome(replied) as { object: Uint8Array }).object), ['kept'])
 })
 
-test('read: unknown is never missing; when too few can answer it says so at once', (t) => {
+test('read: an unreadable row never counts as missing, and too few answers fail at once', (t) => {
   const machine = reading(2, PLACEMENT, 1)
   begin(machine)
   step(machine, { kind: 'row', object: undefined, known: false, counts: true })
@@ -94,7 +94,7 @@ test('read: unknown is never missing; when too few can answer it says so at once
   })
 })
 
-test('read: no peer connected, or the deadline passes', (t) => {
+test('read: fails if no peer is connected, or when the deadline passes', (t) => {
   const machine = reading(2, PLACEMENT, 1)
   begin(machine)
   step(machine, row(undefined))
@@ -170,7 +170,7 @@ test('write: unmet as soon as too few are left, indeterminate when the deadline 
   t.like(outcome(out), { code: 'TIMEOUT' })
 })
 
-test('write: a refusal here before anything was minted reaches the client as such', (t) => {
+test('write: a local refusal before the write has a dot reaches the client unchanged', (t) => {
   const machine = writing(2)
   begin(machine)
   const out = step(machine, { kind: 'committed', fault: 'full' })
@@ -178,7 +178,7 @@ test('write: a refusal here before anything was minted reaches the client as suc
   t.true(closes(out))
 })
 
-test('write: a full disk here lets another owner be asked, full disks of others do not: some may have the write', (t) => {
+test('write: another owner may be tried if the local disk is full, but not once replicas may have the write', (t) => {
   const refused = writing(2)
   begin(refused)
   t.false(isBegun(outcome(step(refused, { kind: 'committed', fault: 'full' })) as Failure))
@@ -190,7 +190,7 @@ test('write: a full disk here lets another owner be asked, full disks of others 
   t.true(isBegun(failed))
 })
 
-test('write: sent again under the new table to those who have not got it', (t) => {
+test('write: after a ring change it is sent again to the owners that lack it', (t) => {
   const machine = writing(3)
   begin(machine)
   step(machine, applied(NOTHING, objectOf('x', { value: 'v' }), 'x'))
@@ -248,7 +248,7 @@ test('delete: where nothing is live it mints nothing, but W nodes must hold that
   t.like(outcome(step(machine, stored('b'))), { status: 'ok' })
 })
 
-test('delete: a context that no replica asked knows is recorded all the same', (t) => {
+test('delete: its context is stored even if no replica that was read knows it', (t) => {
   const context = objectClock(objectOf('elsewhere', { value: 'v' }))
   const out = readAll(deleting(context), undefined)
   t.true(out.some((effect) => effect.kind === 'write' && Buffer.compare(effect.context, context) === 0))
@@ -268,7 +268,7 @@ test('replace: the put covers what the read sees; where that is nothing it is bl
   t.deepEqual(contexts, [[Buffer.from(objectClock(object))], [NOTHING]])
 })
 
-test('replace: too few to read is too few to write, and nothing is begun', (t) => {
+test('replace: writes nothing if too few owners answer its read', (t) => {
   const machine = replacing()
   begin(machine)
   step(machine, row(objectOf('x', { value: 'v' })))
@@ -279,7 +279,7 @@ test('replace: too few to read is too few to write, and nothing is begun', (t) =
   t.true(closes(out))
 })
 
-test('replace: an operation that another replica has carried out already is not begun anew', (t) => {
+test('replace: a repeat is not written again if another replica has the first attempt', (t) => {
   const operation = Buffer.from('op-1')
   const done = objectOf('x', { value: 'v', operation: 'op-1' })
   const since = objectOf('y', { value: 'written since' })
@@ -294,7 +294,7 @@ test('replace: an operation that another replica has carried out already is not 
   t.is(liveCovered(since, written.context), 0, 'and not from what it has not seen')
 })
 
-test('replace: towards owners that know of contexts only, an attempt that is there already covers itself alone', (t) => {
+test('replace: with older owners, a repeat replaces only its own first attempt', (t) => {
   const first = putRow(NOTHING, 'x', { value: 'v', operation: 'op-1' })
   const object = rowObject(putRow(first, 'y', { value: 'written since' }))
   const covered = (operation: string) => liveCovered(object, contextToReplace(object, Buffer.from(operation)))
@@ -302,7 +302,7 @@ test('replace: towards owners that know of contexts only, an attempt that is the
   t.is(contextToReplace(undefined, Buffer.from('op-1')).length, 0)
 })
 
-test('read: an own row that does not come is not waited for', (t) => {
+test('read: does not wait for a slow local disk', (t) => {
   const machine = reading(2, PLACEMENT)
   begin(machine)
   t.deepEqual(sent(step(machine, { kind: 'late' })), ['b:replicaRead', 'c:replicaRead'])

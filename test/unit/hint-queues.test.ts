@@ -50,7 +50,7 @@ function release(target: string, number: number): HintOperation {
 
 const valuesIn = (record: FallbackRecord) => valuesOf(rowObject(record.row))
 
-test('what is kept is merged, target by target, and nothing is settled before its commit', (t) => {
+test('hints of one key are merged, and none is acknowledged before its commit', (t) => {
   const scene = new Scene()
   scene.submit(keep(objectOf('x', { value: 'one' }), A))
   scene.submit(keep(objectOf('y', { value: 'two' }), B))
@@ -61,7 +61,7 @@ test('what is kept is merged, target by target, and nothing is settled before it
   t.deepEqual(scene.outcomes(), ['ok', 'ok'])
 })
 
-test('a target that has what was kept is released; with the last one the record goes', (t) => {
+test('a replayed hint is removed, and the last one takes its record with it', (t) => {
   const scene = new Scene()
   scene.submit(keep(objectOf('x', { value: 'one' }), A, B))
   const { number } = scene.commit()!.record
@@ -75,7 +75,7 @@ test('a target that has what was kept is released; with the last one the record 
   t.deepEqual([last.gone, last.record.targets, last.record.row.length], [[B], [], 0])
 })
 
-test('a release for an earlier state releases nothing: there is something newer to give', (t) => {
+test('a hint stays if its key was written again during the replay', (t) => {
   const scene = new Scene()
   scene.submit(keep(objectOf('x', { value: 'one' }), A))
   const { number } = scene.commit()!.record
@@ -87,7 +87,7 @@ test('a release for an earlier state releases nothing: there is something newer 
   t.deepEqual(scene.outcomes(), ['ok', 'ok', 'ok'])
 })
 
-test('a release for a record that has gone bad since releases nothing of what took its place', (t) => {
+test('replaying a record that was damaged meanwhile does not remove the hint that replaced it', (t) => {
   const scene = new Scene()
   scene.submit(keep(objectOf('x', { value: 'one' }), A))
   const { number } = scene.commit()!.record
@@ -99,7 +99,7 @@ test('a release for a record that has gone bad since releases nothing of what to
   t.deepEqual(scene.record, { ...(scene.record as unknown as FallbackRecord), targets: [A] })
 })
 
-test('nor does one for a record of an earlier process that was read to be replayed', (t) => {
+test('replaying a record from before a restart does not remove the hint that replaced it', (t) => {
   const scene = new Scene()
   scene.queues.sawNumber(7)
   for (const value of ['a', 'b', 'c', 'd', 'e', 'f', 'g']) scene.submit(keep(objectOf(value, { value }), A))
@@ -107,7 +107,7 @@ test('nor does one for a record of an earlier process that was read to be replay
   t.deepEqual(scene.commit()!.record.targets, [A])
 })
 
-test('what is kept for an owner by another owner names it anew each time, and holds no row', (t) => {
+test('an owner stores a hint without a row, and gives it a new number with each write', (t) => {
   const scene = new Scene()
   scene.submit(keep(NOTHING, A))
   const first = scene.commit()!.record
@@ -117,7 +117,7 @@ test('what is kept for an owner by another owner names it anew each time, and ho
   t.deepEqual(scene.commit()!.record.targets, [A])
 })
 
-test('what is kept already is not written again, but rests on the batch that holds it', (t) => {
+test('a repeated hint is not written again, but waits for the commit of the first', (t) => {
   const scene = new Scene()
   const object = objectOf('x', { value: 'one' })
   scene.submit(keep(object, A))
@@ -130,7 +130,7 @@ test('what is kept already is not written again, but rests on the batch that hol
   t.is(scene.queues.size, 0)
 })
 
-test('a write is minted under an actor that no other row has, and kept for all its targets', (t) => {
+test('a fallback writes under a fresh actor, and keeps a hint for each owner', (t) => {
   const scene = new Scene()
   const write = {
     tombstone: false,
@@ -156,7 +156,7 @@ test('a write is minted under an actor that no other row has, and kept for all i
   t.not(Buffer.compare(first.actor!, second.actor!), 0, 'the row with the first one is gone')
 })
 
-test('over a record that cannot be read now nothing is written', (t) => {
+test('an unreadable hint record is never overwritten', (t) => {
   const scene = new Scene()
   scene.record = 'unreadable'
   scene.submit(keep(objectOf('x', { value: 'one' }), A))
@@ -165,7 +165,7 @@ test('over a record that cannot be read now nothing is written', (t) => {
   t.is(scene.queues.size, 0)
 })
 
-test('a failed batch takes all that stood on it', (t) => {
+test('a failed commit fails every hint operation that builds on it', (t) => {
   const scene = new Scene()
   scene.submit(keep(objectOf('x', { value: 'one' }), A))
   const [commit] = scene.queues.flush()
@@ -182,7 +182,7 @@ test('bytes that are no object are refused', (t) => {
   t.deepEqual(scene.queues.flush(), [])
 })
 
-test('what is kept anew in the turn in which the last hint goes does not replace what went: two commits, one after the other', (t) => {
+test('removing the last hint of a key and adding a new one in the same turn makes two commits', (t) => {
   const scene = new Scene()
   scene.submit(keep(objectOf('x', { value: 'one' }), A))
   const { number } = scene.commit()!.record

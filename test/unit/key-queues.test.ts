@@ -67,7 +67,7 @@ function rowsOf(queues: KeyQueues) {
 
 const kinds = (out: readonly KeyEffect[]) => out.map(({ kind }) => kind)
 
-test('the row is read once, and what came meanwhile is applied in order', (t) => {
+test('a row is read once, and operations that arrive meanwhile are applied in order', (t) => {
   const queues = newQueues()
   const out: KeyEffect[] = []
   queues.submit(KEY, write(1, 'a'), uncached, out)
@@ -87,7 +87,7 @@ test('the row is read once, and what came meanwhile is applied in order', (t) =>
   t.deepEqual(valuesOf(rowObject(commit!.row)), ['a', 'b'])
 })
 
-test('no operation finishes before its commit, and all in it do', (t) => {
+test('an operation is acknowledged when its commit ends, and never before', (t) => {
   const queues = newQueues()
   const out: KeyEffect[] = []
   queues.submit(KEY, write(1, 'a'), () => putRow(NOTHING, 'x', { value: 'old' }), out)
@@ -105,7 +105,7 @@ test('no operation finishes before its commit, and all in it do', (t) => {
   t.is(queues.operations, 0)
 })
 
-test('what changes nothing still waits for what it rests on', (t) => {
+test('an operation that changes nothing waits until the row that it saw is durable', (t) => {
   const queues = newQueues()
   const out: KeyEffect[] = []
   queues.submit(KEY, write(1, 'a'), uncached, out)
@@ -121,7 +121,7 @@ test('what changes nothing still waits for what it rests on', (t) => {
   t.true(out.every((effect) => effect.kind === 'committed' && effect.fault === undefined))
 })
 
-test('a failed commit takes everything with it that stands on its row', (t) => {
+test('a failed commit fails every operation that builds on its row', (t) => {
   const queues = newQueues()
   const out: KeyEffect[] = []
   queues.submit(KEY, write(1, 'a'), uncached, out)
@@ -139,7 +139,7 @@ test('a failed commit takes everything with it that stands on its row', (t) => {
   t.deepEqual(rowsOf(queues), [])
 })
 
-test('an actor of this incarnation goes on counting; another one is replaced by a fresh one', (t) => {
+test('a row keeps an actor of this incarnation, and replaces one of an earlier incarnation', (t) => {
   const actors = new ActorSource('00000000000000aa', 3)
   const queues = new KeyQueues(actors, HEAP)
   const foreign = putRow(NOTHING, 'foreign', { value: 'old' })
@@ -163,7 +163,7 @@ test('an actor of this incarnation goes on counting; another one is replaced by 
   )
 })
 
-test('actors are never given twice, and the sequence carries the boot', (t) => {
+test('no actor is issued twice, within a boot or across boots', (t) => {
   const source = new ActorSource('00000000000000aa', 5)
   const first = source.next
   t.deepEqual(source.next, first)
@@ -228,7 +228,7 @@ const drop = (object: Uint8Array, ticket = 1): KeyOperation => ({
 const faults = (out: readonly KeyEffect[]) =>
   out.flatMap((effect) => (effect.kind === 'committed' ? [effect.fault] : []))
 
-test('a row is dropped only while it is what was agreed upon', (t) => {
+test('a row is dropped only if it has not changed since the members agreed', (t) => {
   const queues = newQueues()
   const out: KeyEffect[] = []
   const old = putRow(NOTHING, 'x', { tombstone: true })
@@ -245,7 +245,7 @@ test('a row is dropped only while it is what was agreed upon', (t) => {
   t.is(queues.size, 0)
 })
 
-test('a write that comes before the drop keeps the row; one that comes after it begins anew, under an actor never used', (t) => {
+test('a write before a drop keeps the row, and a write after it starts a new row with a fresh actor', (t) => {
   const queues = newQueues()
   const out: KeyEffect[] = []
   queues.submit(KEY, write(1, 'a'), uncached, out)
@@ -285,7 +285,7 @@ test('in one flush with a write after it, a drop is a commit of its own, and the
   t.deepEqual(faults(out), [undefined, undefined])
 })
 
-test('where there is no row, what was dropped is not taken back; anything else is', (t) => {
+test('a merge does not bring back a collected tombstone, but stores any other object', (t) => {
   const reaped = objectOf('x', { tombstone: true })
   const queues = new KeyQueues(
     new ActorSource('00000000000000aa', 1),
@@ -313,7 +313,7 @@ function oldRow(restarts: number): Uint8Array {
   return row
 }
 
-test('a clock grows by an entry with each unclean stop, and comes down to what its siblings need when all have agreed', (t) => {
+test('a version vector grows with each unclean stop, and is pruned once all members agree', (t) => {
   const queues = newQueues()
   const out: KeyEffect[] = []
   const old = oldRow(100)
@@ -334,7 +334,7 @@ test('a clock grows by an entry with each unclean stop, and comes down to what i
   t.deepEqual(faults(out), [undefined])
 })
 
-test('what a clock has pruned does not come back with a copy of what was agreed upon, and old contexts still say what they said', (t) => {
+test('pruned entries do not return with an old copy, and old contexts keep their meaning', (t) => {
   const old = oldRow(20)
   const queues = new KeyQueues(
     new ActorSource('00000000000000aa', 1),
@@ -353,7 +353,7 @@ test('what a clock has pruned does not come back with a copy of what was agreed 
   t.is(unusedEntries(rowObject(replaced!.row)), 20, 'its entries are back, until the next round')
 })
 
-test('an owner that lost its row takes what is left of an object whose clock was pruned', (t) => {
+test('an owner that lost its row stores the pruned form of an object', (t) => {
   const old = oldRow(20)
   const queues = new KeyQueues(new ActorSource('00000000000000aa', 1), HEAP, () => true)
   const out: KeyEffect[] = []

@@ -69,7 +69,7 @@ test('a replica that is behind counts by its metadata, and is repaired', (t) => 
   t.deepEqual(sent(step(machine, answer('c', ReplicaStatus.same))), ['b:replicaWrite'])
 })
 
-test('one that is ahead is asked for its object, and counts with it and not before', (t) => {
+test('a replica that is ahead counts only once it has sent its object', (t) => {
   const machine = reading(OLD)
   const asked = step(machine, tells('b', NEW))
   t.deepEqual(askedWhole(asked), ['b'])
@@ -81,7 +81,7 @@ test('one that is ahead is asked for its object, and counts with it and not befo
   t.true(last.some(({ kind }) => kind === 'merge') && closes(last))
 })
 
-test('of two that are ahead alike one is asked, and both count when it has shown its object', (t) => {
+test('of two replicas with the same newer object one sends it, and then both count', (t) => {
   const machine = reading(undefined, 3)
   t.deepEqual(askedWhole(step(machine, tells('b', NEW))), ['b'])
   t.deepEqual(sent(step(machine, tells('c', NEW))), [])
@@ -91,7 +91,7 @@ test('of two that are ahead alike one is asked, and both count when it has shown
   t.deepEqual(sent(replied), [], 'only the own row is repaired')
 })
 
-test('where the one that was asked goes away, the other is asked', (t) => {
+test('if the replica that was asked for its object goes away, the other is asked', (t) => {
   const machine = reading(OLD)
   step(machine, tells('b', NEW))
   step(machine, tells('c', NEW))
@@ -99,7 +99,7 @@ test('where the one that was asked goes away, the other is asked', (t) => {
   t.deepEqual(valuesOf(found(step(machine, answer('c', ReplicaStatus.ok, NEW)))), ['new'])
 })
 
-test('both are asked where each has something else', (t) => {
+test('two replicas with different newer objects are both asked for them', (t) => {
   const machine = reading(OLD, 3)
   t.deepEqual(askedWhole(step(machine, tells('b', NEW))), ['b'])
   t.deepEqual(askedWhole(step(machine, tells('c', OTHER))), ['c'])
@@ -122,7 +122,7 @@ test('bytes that are no metadata count for nothing', (t) => {
   t.like(outcome(step(machine, { kind: 'lost', to: 'c' })), { code: 'QUORUM_UNMET' })
 })
 
-test('one that tells its metadata again is not asked again', (t) => {
+test('a replica that sends its metadata twice is asked for its object once', (t) => {
   const machine = reading(OLD)
   t.deepEqual(askedWhole(step(machine, tells('b', NEW))), ['b'])
   t.deepEqual(sent(step(machine, tells('b', NEW))), [])
