@@ -9,8 +9,8 @@ interface AnyFields<Leaf> {
 /** JSON would give these back as something else, so a write refuses them. */
 type NotJson = Date | bigint | ReadonlyMap<unknown, unknown> | ReadonlySet<unknown> | Uint8Array
 
-/** The compiler's error for such a value shows this name. */
-interface JsonHasNoSuchValue {
+/** The compiler's error for such a value shows this name. As an interface, it could not be written into a program's declarations. */
+type JsonHasNoSuchValue = {
   readonly 'store a string or a number instead': never
 }
 

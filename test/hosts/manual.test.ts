@@ -52,22 +52,22 @@ test.serial(
   'docs/documents.md: the cart survives double clicks, two tabs, a retry and an add beside the checkout',
   async (t) => {
     const printed = blocks(page('docs/documents.md'), 'js').find((code) => code.includes('checkOut'))!
-    const program = `export function shopOf(db) { ${printed}; return { carts, orders, takeOneOut, checkOut } }`
+    const program = `export function shopOf(db) { ${printed}; return { carts, orders, putIn, takeOut, checkOut } }`
     const { shopOf } = await import(
       pathToFileURL(join(application(t, { 'shop.mjs': program }), 'shop.mjs')).href
     )
     const [tab, other] = (['n1', 'n3'] as const).map((name) => shopOf(cluster.node(name)))
-    const add = (item: string) => other.carts.change('ada', { increment: { items: { [item]: 1 } } })
-    const items = async () => (await tab.carts.get('ada')).value.items
-    const order = async (number: number) => (await tab.orders.get(`ada/${number}`)).value
+    const add = (product: string) => other.putIn('ada', product)
+    const pieces = async () => (await tab.carts.get('ada')).value.pieces
+    const products = (all: { product: string }[] = []) => all.map(({ product }) => product).sort()
+    const ordered = async (number: number) => products((await tab.orders.get(`ada/${number}`)).value)
 
     await add('milk')
-    await Promise.all([tab, tab, other].map((shop) => shop.takeOneOut('ada', 'milk')))
+    const [milk] = await pieces()
+    await Promise.all([tab, tab, other].map((shop) => shop.takeOut('ada', milk)))
     await add('milk')
-    t.deepEqual(await items(), { milk: 1 })
-
     await Promise.all([tab, tab, other].map((shop) => shop.checkOut('ada')))
-    t.deepEqual([await order(1), await order(2), await items()], [{ milk: 1 }, undefined, {}])
+    t.deepEqual([await ordered(1), await ordered(2), await pieces()], [['milk'], [], []])
 
     // The first checkout dies after it has made its order. The user adds more, also while the retry runs.
     await add('tea')
@@ -78,7 +78,20 @@ test.serial(
     await add('gum')
     tab.orders.create = (...given: unknown[]) => add('tea').then(() => create(...given))
     await tab.checkOut('ada')
-    t.deepEqual([await order(2), await order(3), await items()], [{ tea: 1 }, undefined, { gum: 1, tea: 1 }])
+    t.deepEqual([await ordered(2), await ordered(3), products(await pieces())], [['tea'], [], ['gum', 'tea']])
+
+    // Two tabs check out again and again beside the adds: each piece is bought once.
+    tab.orders.create = create
+    let isAdding = true
+    const checkouts = [tab, other].map(async (shop) => {
+      while (isAdding) await shop.checkOut('ada')
+    })
+    for (let count = 0; count < 40; count++) await add('egg')
+    isAdding = false
+    await Promise.all(checkouts)
+    const all = products(await pieces())
+    for await (const key of tab.orders.keys()) all.push(...products((await tab.orders.get(key)).value))
+    t.is(all.filter((product) => product === 'egg').length, 40)
   },
 )
 
