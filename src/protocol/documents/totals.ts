@@ -8,7 +8,18 @@
  * of two totals the later one includes the other. A join never adds totals, so nothing can count twice.
  *
  * Another version may have removed the counter when it had seen only the start of a total. It then holds a *cut*, which
- * says how much that start was.
+ * says how much that start was. For example, A increments by 2 and by 3. B hears of that, and they part:
+ *
+ *     B removes the counter          no cells; it has seen A1 and A2, and holds the cut "A1 to A2 were 5"
+ *     A increments by 10 and by 20   total 15 (A1 to A3)   increment 20 (A4)
+ *     joined                         total 10 (A3 to A3)   increment 20 (A4)        shown: 30
+ *
+ * Had A made no total, B would simply take out the two cells that it has seen. Had the total ended at A2, B would have seen
+ * all of it. The cut is needed only in between; where it was dropped, the total stays whole, so a count is never lost.
+ *
+ * So a join works on each writer's `Count` in three steps: take from each total what the other version has removed, keep
+ * the total that reaches further, and keep each increment that is neither removed nor in that total.
+ * test/property/totals.test.ts holds all this to a model that keeps every increment.
  */
 import { type Cut, type Document, hasSeen, latestOf, pathTo, termOf, writerOf } from './document.js'
 import { byDot, CELL, type Cell, type Field, newCell } from './fields.js'

@@ -1,0 +1,121 @@
+/**
+ * What a document means, without any of the product's code or bookkeeping. Every write is kept for ever, with the facts
+ * that it made and those that it had seen and removed. A replica is the set of writes that it knows.
+ */
+type Path = readonly string[]
+
+interface Fact {
+  readonly path: Path
+  readonly kind: 'value' | 'object' | 'set' | 'member' | 'count'
+  readonly data?: unknown
+  readonly atMs: number
+}
+
+interface Write {
+  readonly kind: 'change' | 'delete' | 'touch'
+  readonly seen: ReadonlySet<Write>
+  readonly made: readonly Fact[]
+  readonly removed: readonly Fact[]
+  /** Infinity: never. */
+  readonly expiryMs: number
+}
+
+/** One operator on one field. An empty path is the whole document. */
+export type Edit =
+  | { readonly does: 'increment'; readonly path: Path; readonly amount: number }
+  | { readonly does: 'add' | 'remove'; readonly path: Path; readonly member: string }
+  | { readonly does: 'replace'; readonly path: Path; readonly value: unknown }
+  | { readonly does: 'unset'; readonly path: Path }
+
+const isBelow = (path: Path, above: Path) => above.every((name, at) => path[at] === name)
+const isAt = (path: Path, other: Path) => path.length === other.length && isBelow(path, other)
+
+function factsOf(value: unknown, path: Path, atMs: number): Fact[] {
+  if (value?.constructor !== Object) return [{ path, kind: 'value', data: value, atMs }]
+  const below = Object.entries(value).flatMap(([name, inner]) => factsOf(inner, [...path, name], atMs))
+  return path.length === 0 ? below : [{ path, kind: 'object', atMs }, ...below]
+}
+
+function show(facts: readonly Fact[], path: Path): unknown {
+  const here = (...kinds: Fact['kind'][]) =>
+    facts.filter((fact) => isAt(fact.path, path) && kinds.includes(fact.kind))
+  const latest = here('value', 'object', 'set')
+    .sort((a, b) => a.atMs - b.atMs)
+    .at(-1)
+  if (path.length === 0 || latest?.kind === 'object') {
+    const names = facts.flatMap((fact) => (isBelow(fact.path, path) ? (fact.path[path.length] ?? []) : []))
+    return Object.fromEntries(names.map((name) => [name, show(facts, [...path, name])]))
+  }
+  if (latest?.kind === 'set') return [...new Set(here('member').map(({ data }) => data))].sort()
+  if (latest !== undefined && typeof latest.data !== 'number') return latest.data
+  return here('count').reduce((sum, { data }) => sum + Number(data), Number(latest?.data ?? 0))
+}
+
+export class NaiveDocument {
+  readonly #known = new Set<Write>()
+
+  hear(other: NaiveDocument): void {
+    for (const write of other.#known) this.#known.add(write)
+  }
+
+  /** Undefined if it is missing. It is not hidden when it has expired. */
+  get json(): unknown {
+    const isDeleted = this.#latest('delete', ['change']).length > 0 && this.#facts.length === 0
+    return isDeleted || this.#versions.length === 0 ? undefined : show(this.#facts, [])
+  }
+
+  get expiryMs(): number {
+    const touches = this.#latest('touch', ['change', 'delete'])
+    return Math.max(...[...this.#versions, ...touches].map(({ expiryMs }) => expiryMs))
+  }
+
+  /** Without an expiry it keeps that of the document, unless the document is new or replaced. */
+  change(edit: Edit, atMs: number, expiryMs?: number): void {
+    const { path } = edit
+    const facts = this.#facts
+    const made: Fact[] = []
+    const exists = (at: Path) => facts.some((fact) => isBelow(fact.path, at))
+    for (let length = 1; length < path.length; length++) {
+      const above = path.slice(0, length)
+      if (edit.does !== 'unset' || !exists(above)) made.push({ path: above, kind: 'object', atMs })
+    }
+    if (edit.does === 'increment') made.push({ path, kind: 'count', data: edit.amount, atMs })
+    if (edit.does === 'add')
+      made.push({ path, kind: 'set', atMs }, { path, kind: 'member', data: edit.member, atMs })
+    if (edit.does === 'replace') made.push(...factsOf(edit.value, path, atMs))
+    const removed = facts.filter((fact) => {
+      if (edit.does === 'remove') return isAt(fact.path, path) && fact.data === edit.member
+      return (edit.does === 'replace' || edit.does === 'unset') && isBelow(fact.path, path)
+    })
+    const kept = this.json === undefined || path.length === 0 ? Number.POSITIVE_INFINITY : this.expiryMs
+    this.#add('change', expiryMs ?? kept, made, removed)
+  }
+
+  delete(): void {
+    if (this.#versions.length > 0) this.#add('delete', 0, [], this.#facts)
+  }
+
+  touch(expiryMs: number): void {
+    if (this.json !== undefined && Number.isFinite(this.expiryMs)) this.#add('touch', expiryMs, [], [])
+  }
+
+  #add(kind: Write['kind'], expiryMs: number, made: readonly Fact[], removed: readonly Fact[]): void {
+    this.#known.add({ kind, seen: new Set(this.#known), made, removed, expiryMs })
+  }
+
+  get #facts(): Fact[] {
+    const removed = new Set([...this.#known].flatMap((write) => write.removed))
+    return [...this.#known].flatMap(({ made }) => made.filter((fact) => !removed.has(fact)))
+  }
+
+  get #versions(): Write[] {
+    return this.#latest('change', ['change', 'delete'])
+  }
+
+  /** The writes of a kind that no write of the `later` kinds has seen. */
+  #latest(kind: Write['kind'], later: readonly Write['kind'][]): Write[] {
+    const all = [...this.#known]
+    const others = all.filter((write) => later.includes(write.kind))
+    return all.filter((write) => write.kind === kind && !others.some(({ seen }) => seen.has(write)))
+  }
+}
