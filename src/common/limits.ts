@@ -39,7 +39,7 @@ export const limits = {
   repeatClockMarginMs: 250,
   /** Removed counts whose amounts a document remembers, at 12 bytes each. They matter only after a long partition. */
   documentCuts: 32,
-  /** Removed puts that a document remembers, at 7 bytes each, to take their fields out of concurrent versions. */
+  /** Removed puts that a document remembers, at 9 to 14 bytes each, to take their fields out of concurrent versions. */
   documentPuts: 8,
   /** The bookkeeping that the tombstone of a document carries. It usually has up to 2 KiB. */
   remainsBytes: 16 * KiB,

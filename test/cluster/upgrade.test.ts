@@ -7,7 +7,7 @@ import { pathToFileURL } from 'node:url'
 import { isDeepStrictEqual } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
 import { connect } from '../../src/client/node.js'
-import { DOCUMENTS_NEED_UPGRADE } from '../../src/common/document-upgrade.js'
+import { DOCUMENTS_NEED_UPGRADE, needsUpgrade } from '../../src/common/document-upgrade.js'
 import { VERSION } from '../../src/common/version.js'
 import {
   SPEAKS,
@@ -42,9 +42,9 @@ type Build = Release | string
 
 test.before('build the releases', async (t) => {
   t.timeout(30 * 60_000)
-  for (const release of [...new Set([PREVIOUS, FIRST, BEFORE_ATOMIC_KEYS, BEFORE_DOCUMENTS])].filter(
-    isInHistory,
-  ))
+  for (const release of [
+    ...new Set([PREVIOUS, FIRST, BEFORE_ATOMIC_KEYS, BEFORE_DOCUMENTS, BEFORE_REPLACE]),
+  ].filter(isInHistory))
     await buildRelease(release)
 })
 
@@ -377,6 +377,63 @@ testWith(
     t.is((await change()).status, 204)
     t.is(`${(await read(1)).body}`, '{"items":{"milk":1}}')
     t.deepEqual(mixed.faults, [])
+  },
+)
+
+testWith(
+  BEFORE_REPLACE,
+  'its documents go on through an upgrade and back, and all nodes show the same at each step',
+  async (t) => {
+    const mixed = new MixedCluster(t, await TestCluster.prepare(t, { nodes: 2 }), BEFORE_REPLACE)
+    await mixed.start()
+    const urls = mixed.nodes.map(({ url }) => url)
+    const entry = pathToFileURL(join(checkoutOf(BEFORE_REPLACE), 'dist', 'src', 'client', 'node.js'))
+    await using old = await ((await import(entry.href)) as { connect: typeof connect }).connect(urls)
+    const carts = old.documents('carts')
+    const patch = (node: number, key: string, change: object) => {
+      const request = { headers: { 'content-type': 'application/json' }, body: JSON.stringify(change) }
+      return http('PATCH', kv(urls[node]!, 'carts', key), request)
+    }
+    const shows = async (key: string, json: unknown) => {
+      for (const url of urls) {
+        const { status, body } = await http('GET', kv(url, 'carts', key, '?r=all'))
+        t.deepEqual(status === 404 ? undefined : JSON.parse(`${body}`), json, `${key} at ${url}`)
+      }
+    }
+    const milk = { increment: { items: { milk: 1 } }, add: { tags: ['a'] } }
+    const cart = (count: number) => ({ items: { milk: count }, tags: ['z', 'a'] })
+    for (const key of ['kept', 'deleted', 'replaced']) {
+      await carts.set(key, { tags: ['z'] }, { ttlMs: 3_600_000 })
+      await carts.change(key, milk)
+    }
+
+    await mixed.exchange(0)
+    for (const node of [0, 1]) {
+      t.is((await patch(node, 'kept', milk)).status, 204)
+      const { error } = JSON.parse(`${(await patch(node, 'kept', { replace: {} })).body}`)
+      t.true(needsUpgrade(error), error.message)
+    }
+    await shows('kept', cart(3))
+
+    await mixed.exchange(1)
+    await mixed.untilInUse(WIRE, 1)
+    await carts.change('kept', milk)
+    t.true(await carts.touch('kept', { ttlMs: 7_200_000 }))
+    await carts.delete('deleted')
+    t.is((await patch(1, 'replaced', { replaceAll: { items: {}, note: null } })).status, 204)
+    t.deepEqual((await carts.get('kept')).value, cart(4))
+
+    await mixed.exchange(1, BEFORE_REPLACE)
+    await mixed.untilInUse(BEFORE_REPLACE.wire, 1)
+    await shows('kept', cart(4))
+    await shows('deleted', undefined)
+    t.is((await http('GET', kv(urls[1]!, 'carts', 'deleted', '?versions=true'))).status, 404)
+    for (const node of [1, 0, 1])
+      for (const key of ['kept', 'deleted', 'replaced']) t.is((await patch(node, key, milk)).status, 204)
+    await shows('kept', cart(7))
+    await shows('deleted', { items: { milk: 3 }, tags: ['a'] })
+    await shows('replaced', { items: { milk: 3 }, tags: ['a'], note: null })
+    t.true((await carts.get('kept')).expiresAt!.getTime() > Date.now() + 3_600_000)
   },
 )
 

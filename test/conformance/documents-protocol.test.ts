@@ -147,6 +147,32 @@ for (const protocol of ['rotunda.v1', 'rotunda.v1.json'])
     t.like(await socket.ask({ ...at, increment: { tags: 1 } }), { code: 'WRONG_TYPE', written: 'no' })
   })
 
+const IDS = ['1234567890123456789', '1234567890123456790']
+
+test.serial('PATCH replaces fields or the whole, and keeps ids of 64 bits apart', async (t) => {
+  const { url, patch, read } = await newKey()
+  await patch('{"set":{"address":{"city":"Ulm","zip":1},"kept":1}}')
+  await patch('{"replace":{"address":{"city":"Bonn","floor":null}}}')
+  t.deepEqual(await read(), { address: { city: 'Bonn', floor: null }, kept: 1 })
+  await patch(`{"replaceAll":{},"add":{"ids":[${IDS},7]}}`)
+  await patch(`{"remove":{"ids":[${IDS[0]}]}}`)
+  t.is(await (await fetch(url)).text(), `{"ids":[7,${IDS[1]}]}`)
+  for (const body of ['{"replace":[]}', '{"replaceAll":null}', '{"update":{"to":{}}}'])
+    t.is((await patch(body)).status, 400)
+})
+
+test.serial('both WebSocket formats take replace, and keep ids of 64 bits apart', async (t) => {
+  for (const protocol of ['rotunda.v1', 'rotunda.v1.json']) {
+    const socket = await SocketClient.open(Number(new URL(node.url).port), protocol)
+    t.teardown(() => socket.socket.terminate())
+    const at = { op: 'change', bucket: await newBucket(), key: 'k' }
+    if (protocol === 'rotunda.v1') await socket.ask({ ...at, add: { ids: IDS.map(BigInt) } })
+    else socket.socket.send(`{"id":99,"add":{"ids":[${IDS}]},${JSON.stringify(at).slice(1)}`)
+    const { versions } = await socket.ask({ ...at, replace: { note: null }, return: true })
+    t.is(Buffer.from(versions[0].value, 'base64').toString(), `{"ids":[${IDS}],"note":null}`)
+  }
+})
+
 test.serial('metrics count changes apart from touches, and the cluster names the feature', async (t) => {
   const counts = async () => {
     const text = await (await fetch(`${node.url}/metrics`)).text()

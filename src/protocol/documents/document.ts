@@ -71,8 +71,9 @@ export interface Cut {
 export interface Put {
   /** The hash of its dot. */
   readonly id: number
+  /** 0 once it is removed. */
   readonly wallMs: number
-  /** Its expiry when the first change replaced it. */
+  /** Its expiry when a change replaced it. A later one shows that it was touched meanwhile. */
   readonly expiryMs: number
   readonly isRemoved: boolean
 }

@@ -1,7 +1,15 @@
 /** A document as the value of a version (docs/internals/storage-format.md#document). */
 import { limits } from '../../common/limits.js'
 import { Reader } from '../../kernel/index.js'
-import type { Cut, Document, NameBlock, Put, Term, Writer } from './document.js'
+import {
+  type Cut,
+  type Document,
+  type NameBlock,
+  NEVER_MS,
+  type Put,
+  type Term,
+  type Writer,
+} from './document.js'
 import { NO_FIELDS, ORIGIN, readExtension, readField, Target, writeExtension, writeField } from './fields.js'
 import { NAME_BYTES } from './names.js'
 import { Output, readAmount } from './output.js'
@@ -63,7 +71,8 @@ export function encodeDocument(document: Document, buffer: Buffer = Buffer.alloc
       for (const { id, wallMs, expiryMs, isRemoved } of puts) {
         out.u48(id)
         out.varint(Number(isRemoved))
-        if (!isRemoved) for (const timeMs of [wallMs, expiryMs]) out.u48(timeMs)
+        out.varint(wallMs)
+        out.varint(expiryMs === NEVER_MS ? 0 : expiryMs)
       }
     })
   const fieldsAt = out.length
@@ -134,7 +143,7 @@ function readBeginning(reader: Reader | undefined): Pick<Document, 'begunMs' | '
   for (let left = reader.varint(); left > 0; left--) {
     if (puts.length === limits.documentEntries) reader.fail('Too many puts')
     const [id, isRemoved] = [reader.u48(), reader.varint() > 0]
-    const [wallMs, expiryMs] = isRemoved ? [0, 0] : [reader.u48(), reader.u48()]
+    const [wallMs, expiryMs] = [reader.varint(), reader.varint() || NEVER_MS]
     puts.push({ id, wallMs, expiryMs, isRemoved })
   }
   return { begunMs, puts }

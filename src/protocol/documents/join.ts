@@ -63,8 +63,8 @@ function joinWriters(a: Document, x: Writer, b: Document, y: Writer): Writer {
 }
 
 function joinPuts(x: Put, y: Put): Put {
-  if (x.isRemoved || y.isRemoved) return x.isRemoved ? x : y
-  return { ...x, wallMs: Math.min(x.wallMs, y.wallMs), expiryMs: Math.max(x.expiryMs, y.expiryMs) }
+  const [wallMs, expiryMs] = [Math.min(x.wallMs, y.wallMs), Math.max(x.expiryMs, y.expiryMs)]
+  return { id: x.id, wallMs, expiryMs, isRemoved: x.isRemoved || y.isRemoved }
 }
 
 function joinTerms(x: Term, y: Term): Term {

@@ -147,8 +147,8 @@ function withoutOrigin(document: Document): Document {
   }
 }
 
-function removedPut({ id }: Put): Put {
-  return { id, wallMs: 0, expiryMs: 0, isRemoved: true }
+function removedPut(put: Put): Put {
+  return { ...put, wallMs: 0, isRemoved: true }
 }
 
 /**

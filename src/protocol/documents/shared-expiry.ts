@@ -71,7 +71,7 @@ function touchedLike(object: Uint8Array, other: Uint8Array): Uint8Array | undefi
       const began = values
         .flatMap((value) => documentIn(value)?.puts ?? [])
         .find(({ id }) => id === markOf(dot))
-      if (began?.isRemoved === false && began.expiryMs < expiryMs)
+      if (began !== undefined && began.expiryMs < expiryMs)
         return touchObject(object, Math.max(...values.map(({ wallMs }) => wallMs)), expiryMs)
     }
     return undefined

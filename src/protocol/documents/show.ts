@@ -75,7 +75,7 @@ function showObject({ fields }: Field): string {
   return `{${entries.join(',')}}`
 }
 
-/** An array that was set keeps its order. Members that were added follow: numbers rising, then the rest by their JSON. */
+/** An array that was set keeps its order. Members that were added follow. */
 export function showArray(field: Field): string {
   const value = latestValue(field)?.text
   const array = value?.startsWith('[') ? value : '[]'
@@ -83,8 +83,13 @@ export function showArray(field: Field): string {
   const elements = elementsOf(array)
   const known = new Set(elements.map(asMember))
   const added = field.members.entries().flatMap(([member]) => (known.has(member) ? [] : [member]))
-  const numbers = added.filter(isNumber).sort((a, b) => Number(a) - Number(b))
-  return arrayOf([...elements, ...numbers, ...added.filter((member) => !isNumber(member))])
+  return arrayOf([...elements, ...added.sort(byShownOrder)])
+}
+
+/** The order of added members: numbers rising, then the rest by their JSON. */
+export function byShownOrder(a: string, b: string): number {
+  const order = isNumber(a) && isNumber(b) ? Number(a) - Number(b) : Number(isNumber(b)) - Number(isNumber(a))
+  return order || (a < b ? -1 : Number(a > b))
 }
 
 function isNumber(text: string): boolean {

@@ -75,6 +75,8 @@ function remainsOf(siblings: readonly Sibling[], object: Uint8Array, actor: Uint
   return {
     ...document,
     begunMs: NEVER_MS,
+    // A touch of a deleted put must not extend the next document.
+    puts: document.puts.map((put) => ({ ...put, expiryMs: NEVER_MS })),
     writers: document.writers.length === 0 ? [] : withOwnMark(document, object, actor),
     cuts: [...document.cuts, ...cuts].slice(-limits.documentCuts),
     root: EMPTY_FIELD,

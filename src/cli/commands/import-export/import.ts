@@ -9,16 +9,19 @@ import { createReadStream } from 'node:fs'
 import { readdir, readFile, stat } from 'node:fs/promises'
 import type { Client } from '../../../client/client.js'
 import { RotundaError } from '../../../client/errors.js'
+import type { Fields, Reply } from '../../../client/target.js'
 import { limits } from '../../../common/limits.js'
 import { Fault } from '../../../config/errors.js'
 import type { Invocation } from '../../../config/settings.js'
 import { bytesText, count, duration } from '../../../diagnostics/amounts.js'
 import { whyUnreadable } from '../../../io/text-file.js'
+import { DOCUMENT_TYPE } from '../../../protocol/documents/origins.js'
+import { splitDocument } from '../../../protocol/documents/split.js'
 import { ConcurrencyLimiter } from '../../concurrency.js'
 import { connectClient, faultOf } from '../../remote/client.js'
 import { LiveLine, oneLine, printError, printJson, printLine } from '../../terminal.js'
 import { load as backupIn } from '../backup/manifest.js'
-import { type Entry, entryIn, InvalidEntry, SkippedEntries } from './entry.js'
+import { type Entry, entryIn, InvalidEntry, SkippedEntries, type Version } from './entry.js'
 import { linesOf } from './lines.js'
 
 /** Per key. Long enough to outlast overload or a brief outage of a node. */
@@ -222,7 +225,7 @@ export class Writer {
     try {
       const { key, versions } = await entry()
       // The first version replaces the stored value. The others become its siblings.
-      for (const [index, version] of versions.entries()) await this.#put(key, version, index === 0)
+      for (const [index, version] of versions.entries()) await this.#storeVersion(key, version, index === 0)
       this.keys++
       if (versions.every(({ expiresAt }) => expiresAt !== undefined && Date.parse(expiresAt) <= Date.now()))
         this.expired++
@@ -233,10 +236,27 @@ export class Writer {
     }
   }
 
-  async #put(key: Uint8Array, version: Entry['versions'][number], replace: boolean): Promise<void> {
+  /** A JSON object above the limit of a value may be a document that two sides of a partition have filled. */
+  async #storeVersion(key: Uint8Array, version: Version, replace: boolean): Promise<void> {
+    try {
+      await this.#put(key, version, { replace })
+    } catch (error) {
+      const limitBytes =
+        error instanceof RotundaError && error.code === 'TOO_LARGE' && error.numbers?.limitBytes
+      const isJson = version.contentType === 'application/json' && version.contentEncoding === undefined
+      const values = limitBytes && isJson ? splitDocument(version.value, limitBytes) : undefined
+      if (values === undefined) throw error
+      const parts = values.map((value) => ({ ...version, value, contentType: DOCUMENT_TYPE }))
+      // With one context for all they become siblings, also in a bucket with `resolve: newest`.
+      const { context } = await this.#put(key, parts[0]!, { replace })
+      for (const part of parts) await this.#put(key, part, { context })
+    }
+  }
+
+  #put(key: Uint8Array, version: Version, how: Fields): Promise<Reply> {
     const operation = this.#client.operation()
-    const fields = { op: 'put', bucket: this.#bucket, key, ...version, replace, operation }
-    await this.#client.call(fields, true, this.#client.deadline({ signal: this.#ended.signal }))
+    const fields = { op: 'put', bucket: this.#bucket, key, ...version, ...how, operation }
+    return this.#client.call(fields, true, this.#client.deadline({ signal: this.#ended.signal }))
   }
 
   #failed(place: string, error: Error): void {
