@@ -42,6 +42,12 @@ test('an incarnation is kept over clean stops, but for one round of boot numbers
   }
 })
 
+test('a first start that tore its first slot leaves a new directory, and a used one does not become new', (t) => {
+  const emptied = { mark: undefined, empty: true, hasLogGap: false }
+  t.like(assessDirectory({ ...emptied, slots: ['damaged', undefined] }), { fresh: true, lost: 'nothing' })
+  t.like(assessDirectory({ ...emptied, slots: ['damaged', 'damaged'] }), { fresh: false, lost: 'everything' })
+})
+
 test('any difference between mark and watermark costs the incarnation', (t) => {
   const { mark, watermark } = stopped(5)
   const differences: Partial<Watermark>[] = [

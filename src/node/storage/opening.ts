@@ -310,7 +310,8 @@ export function assessDirectory(found: DirectoryState): Assessment {
  * mark.
  */
 function isFresh({ slots, mark, empty }: DirectoryState, watermark: Watermark | undefined): boolean {
-  if (watermark === undefined) return empty && slots[0] === undefined && slots[1] === undefined
+  // A start writes both slots before it ends. With one never written, the other was torn by the first start.
+  if (watermark === undefined) return empty && slots.includes(undefined)
   if (!watermark.creating) return false
   return empty || (mark !== undefined && mark !== 'damaged' && mark.commit === watermark.commit + 1)
 }
