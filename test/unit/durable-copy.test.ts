@@ -143,3 +143,15 @@ test('a single node has nothing but its memory', (t) => {
   step(machine, applied)
   t.true(isWritten(step(machine, inMemory)))
 })
+
+test('the hint of a coordinator that is no owner is not the durable copy of a strict write', (t) => {
+  const placement = { ring: RING, owners: ['b', 'c', 'd'], beyond: ['a'] }
+  const machine = new WriteMachine(
+    { ...FIELDS, w: 2, sloppy: false },
+    { id: 1, self: 'a', placement, needed: 2, durableBy: 'another' },
+  )
+  begin(machine)
+  t.deepEqual(asked(step(machine, applied)), ['b!', 'c', 'd'])
+  for (const input of [onDisk, held('c'), held('d')]) t.is(outcome(step(machine, input)), undefined)
+  t.true(isWritten(step(machine, kept('b'))))
+})

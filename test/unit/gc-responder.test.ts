@@ -37,6 +37,7 @@ function member() {
     durable: true,
     talking: [] as Uint8Array[],
     hint: false,
+    isWatched: false,
     state: 'open',
     owners: ['me', 'b'],
     incomplete: false,
@@ -86,7 +87,7 @@ function member() {
     now: () => 0,
     batchKeys: () => 2,
     pastMs: () => 0,
-    isRemembered: () => false,
+    isRemembered: () => world.isWatched,
     reply: (_: string, message: GcMessage) => said.push(message),
     flush: (_: unknown, done: (complete: boolean) => void) => flushes.push(done),
   }
@@ -194,6 +195,14 @@ test('what touches the key while it looks, or afterwards, takes its word back', 
   gcWatchList.touched(KEY)
   answers.agree('a', { type: 'gcAgree', id: 7, clean: Uint8Array.of(1) })
   t.deepEqual(said[3]?.type === 'gcAnswer' && [...said[3].clean], [0])
+})
+
+test('a key whose state a watch remembers is not agreed to', (t) => {
+  const { world, said, confirms, answers } = member()
+  t.true(confirms())
+  world.isWatched = true
+  answers.agree('a', { type: 'gcAgree', id: 7, clean: Uint8Array.of(1) })
+  t.deepEqual(said[1]?.type === 'gcAnswer' && [...said[1].clean], [0])
 })
 
 test('it drops nothing in a round that it does not know, and says what has gone when it has', (t) => {

@@ -147,7 +147,7 @@ test('until what is there has been counted nothing is taken, and every look-up l
   t.is(hints.count.hints, 1)
 })
 
-test('what lands while all is counted is counted once (seed 413260)', (t) => {
+test('what lands while all is counted is counted once', (t) => {
   const scene = new Scene()
   scene.keep('one', A, B)
   const kept = scene.read()
@@ -196,6 +196,16 @@ test('a damaged record is lost: its hint goes when its turn comes, and the key c
   t.is(scene.hints.count.damaged, 1)
   scene.keep('two', B)
   t.deepEqual(scene.hintsOf(B), [textOf(KEY)])
+})
+
+test('a hint whose record was damaged is no longer counted once it is gone', (t) => {
+  const scene = new Scene()
+  scene.keep('one', A)
+  const name = `f${textOf(KEY)}`
+  scene.world.disk.rows.set(name, scene.world.disk.rows.get(name)!.toReversed())
+  scene.release(A)
+  t.deepEqual(scene.hintsOf(A), [])
+  t.true(scene.hints.isEmpty)
 })
 
 test('guard: a record is shown when its batch has ended, and never as missing where it cannot be read', (t) => {

@@ -143,6 +143,26 @@ test('a round fails if a member has timed out before the last one answers', (t) 
   t.is(admitted(), undefined)
 })
 
+/** n3 asks n1 to let it in again with an empty disk. n1 has heard these facts of n3, and has not saved them yet. */
+function returning(heard: Partial<MemberFacts>) {
+  const membership = new Membership(THREE, THREE.facts[0]!)
+  membership.offer(withFacts(THREE, { ...factsOf(N3, 'n3'), ...heard }), [])
+  const request: JoinRequest = {
+    ...{ type: 'joinRequest', id: 1, nodeId: N4, name: 'n3', address: 'n3:1', peerAddress: 'n3:2' },
+    ...{ zone: '', weight: 1, boot: 1, incarnation: 'f'.repeat(16) },
+  }
+  new Sponsor(membership).request('x', request, { ...VIEW, isUp: () => false }, 0, [])
+  return membership.latest.facts.find(({ id }) => id === N3)
+}
+
+test('a member that returns without its disk counts on from a boot that is not saved yet', (t) => {
+  t.like(returning({ boot: 5 }), { boot: 6, incarnation: 'f'.repeat(16) })
+})
+
+test('a node that another member has just let in is not let in again', (t) => {
+  t.like(returning({ boot: 2, incarnation: 'f'.repeat(16) }), { boot: 2 })
+})
+
 test('a place is kept in vain for a host that is in already under another id', (t) => {
   t.is(staleReservation(KEPT, N1), undefined)
   const twice = mergeStates(KEPT, joined(THREE, factsOf(N4, 'n4'), withChange))

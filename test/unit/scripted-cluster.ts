@@ -3,8 +3,10 @@ import { encodeAttributes, liveCount } from '../../src/kernel/index.js'
 import { RotundaNode } from '../../src/node/node.js'
 import type { NodeOptions, StartFailure } from '../../src/node/options.js'
 import type { Failure, Found, QuorumChoice, Written } from '../../src/node/requests.js'
+import type { Message } from '../../src/wire/messages.js'
 import { Fabric } from '../sim/fabric.js'
 import { SimHost } from '../sim/host.js'
+import { filterMessages } from '../sim/message-filter.js'
 import type { LogLine } from '../sim/node-ports.js'
 import { Prng } from '../sim/prng.js'
 import { Timeline } from '../sim/timeline.js'
@@ -92,6 +94,20 @@ export class ScriptedCluster {
         this.#fabric.setCut(left.peerAddress, right.peerAddress, isCut)
         this.#fabric.setCut(right.peerAddress, left.peerAddress, isCut)
       }
+  }
+
+  /** Takes the messages off the wire for which `takes` is true. It may `send` them later, or twice. */
+  filter(takes?: (message: Message, from: SimHost, to: SimHost, send: () => void) => boolean): void {
+    const at = (address: string) => this.hosts.find(({ identity }) => identity.peerAddress === address)!
+    filterMessages(
+      this.#fabric,
+      takes && ((message, from, to, send) => takes(message, at(from), at(to), send)),
+    )
+  }
+
+  /** For tests that need single events or timers. */
+  get timeline(): Timeline {
+    return this.#timeline
   }
 
   wait(ms: number): void {

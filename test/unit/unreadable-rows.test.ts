@@ -22,11 +22,14 @@ class Node {
   scans = 0
   #ends: ((outcome: unknown) => void)[] = []
 
-  constructor(page: { readonly unreadable: boolean; readonly failed?: boolean } = { unreadable: true }) {
+  constructor(
+    page: { readonly unreadable: boolean; readonly failed?: boolean } = { unreadable: true },
+    moving = PARTITION,
+  ) {
     const row = page.unreadable ? ('unreadable' as const) : NOTHING
     this.scanTree()
     const ring = {
-      moving: new Map([[PARTITION, {}]]),
+      moving: new Map([[moving, {}]]),
       partitions: 4,
       holders: Array.from({ length: 4 }, () => PLACEMENT.holders),
       rangeOf: () => ({ from: Uint8Array.of(0x40, 0), to: Uint8Array.of(0x80, 0) }),
@@ -85,6 +88,14 @@ test('unreadable rows that no replica has are left behind, and logged', (t) => {
   t.false(node.trees.hasUnreadableRows(PARTITION))
   t.is(node.unreadableRows.leftBehind, 1)
   t.deepEqual(node.told, [['rows-left-behind', { partition: PARTITION, rows: 1 }]])
+})
+
+test('an unreadable row in a partition that stays does not block the transfer of others', (t) => {
+  const node = new Node({ unreadable: true }, PARTITION + 1)
+  node.tick()
+  t.is(node.machines.length, 1)
+  node.end('nowhere')
+  t.false(node.trees.hasUnreadableRows(PARTITION))
 })
 
 test('a partition stays marked while a replica that may have the row cannot be asked; it is asked again', (t) => {

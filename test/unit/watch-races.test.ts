@@ -247,6 +247,18 @@ test('a new watcher is shown a key that its scan has missed and others were show
   t.deepEqual(taken(late), ['1'])
 })
 
+test('a watch takes no state before it has a position in the logs', (t) => {
+  const { watches, tell } = world()
+  const range = { bucket, prefix: Buffer.from('k'), exact: false }
+  const early = watches.begin({ ...range, initial: false, cursor: undefined }, () => {}) as Watch
+  // Two members confirm the subscription, and agree on a state before the third has.
+  for (const member of ['a', 'b']) tell(member)
+  for (const member of ['a', 'b']) tell(member, { kind: 'object', bytes: FIRST })
+  t.deepEqual(taken(early), [])
+  tell('c')
+  t.deepEqual(taken(early), ['ready'])
+})
+
 test('a scan gets half of each batch, however many changes wait', (t) => {
   const { begin, scans, write } = world()
   const slow = begin(true)
