@@ -4,9 +4,9 @@ import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { TestNode } from '../cluster/test-node.js'
+import { CANARY_VARIABLE } from '../sim/plant-canary.js'
 import { NodeDisk } from './node-disk.js'
 import type { ChaosEngine } from './options.js'
-import { CANARY_VARIABLE } from './plant-canary.js'
 import type { HostCapabilities } from './probe.js'
 
 export interface ChaosNodeSetup {
@@ -26,7 +26,7 @@ const STOP_MS = 60_000
 /** How many final log lines are searched for a failure to open the database. */
 const LAST_LINES = 5
 const REFUSED_DISK = 'The disk failed while the database was being opened'
-const PLANTER = new URL('./plant-canary.js', import.meta.url).href
+const PLANTER = new URL('../sim/plant-canary.js', import.meta.url).href
 
 export class ChaosNode {
   readonly name: string

@@ -1,39 +1,35 @@
-/** The seed that catches each canary, and a digest of the code that it was last seen to catch it in. */
+/**
+ * The seeds that are kept: for each canary with a focus one that fails with its bug and passes without. Each canary also
+ * has a digest of the code in which it was last caught.
+ */
 import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { CANARIES, type Canary } from './canaries/index.js'
-import type { ConfigOverrides } from './swarm.js'
 
-export interface CanarySeed {
-  readonly seed: number
-  /** The seed runs with the canary's `focus`. A rare canary always does. */
-  readonly focused?: true
-  /** Absent in an entry that was written by hand, as a bare number. Such a canary counts as changed. */
-  readonly digest?: string
+export interface LastCatch {
+  /** Absent where a test catches the canary. */
+  readonly seed?: number
+  readonly digest: string
 }
 
 /** Compiled, this file is in dist/test/sim. */
 const ROOT = new URL('../../../', import.meta.url)
 const FILE = new URL('test/sim/canary-seeds.json', ROOT)
-const CHECKERS = 'test/sim/check/'
+/** Files of test/sim that have no part in what a seed does or finds. */
+const OUTSIDE_OF_SEEDS = /^(canaries\/|canary-(?!bugs)|cli-|main\.)|\.test\./
 
-export function canarySeeds(): Map<string, CanarySeed> {
-  const entries = Object.entries<number | CanarySeed>(JSON.parse(readFileSync(FILE, 'utf8')))
-  return new Map(entries.map(([name, entry]) => [name, typeof entry === 'number' ? { seed: entry } : entry]))
+export function lastCatches(): Record<string, LastCatch> {
+  return JSON.parse(readFileSync(FILE, 'utf8'))
 }
 
 /** Rewrites the list with one line for each canary that still exists. */
-export function recordCanarySeed(name: string, recorded: CanarySeed): void {
-  const all = canarySeeds().set(name, recorded)
-  const lines = CANARIES.filter((canary) => all.has(canary.name)).map((canary) => {
-    const fields = Object.entries(all.get(canary.name)!).map(([key, is]) => `"${key}": ${JSON.stringify(is)}`)
-    return `  "${canary.name}": { ${fields.join(', ')} }`
+export function recordCatch(canary: Canary, seed: number | undefined): void {
+  const all = { ...lastCatches(), [canary.name]: { seed, digest: digestOf(canary) } }
+  const lines = CANARIES.filter(({ name }) => name in all).map(({ name }) => {
+    const { seed, digest } = all[name]!
+    return `  "${name}": { ${seed === undefined ? '' : `"seed": ${seed}, `}"digest": "${digest}" }`
   })
   writeFileSync(FILE, `{\n${lines.join(',\n')}\n}\n`)
-}
-
-export function overridesOfCanary(canary: Canary, { focused }: Pick<CanarySeed, 'focused'>): ConfigOverrides {
-  return focused || canary.rare ? (canary.focus ?? {}) : {}
 }
 
 function readSource(path: string): string {
@@ -41,15 +37,21 @@ function readSource(path: string): string {
 }
 
 /**
- * Covers the canary, the sources of the files that it patches, and the checkers, since it exists to show that they
- * can fail. It needs no git history, and is the same on every platform.
+ * Covers the canary, the sources of the files that it patches, and what must catch it: its test, or the simulator with
+ * its checkers. It needs no git history, and is the same on every platform.
  */
 export function digestOf(canary: Canary, read = readSource): string {
   const patched = canary.patches.map(({ file }) => file.replace(/\.js$/, '.ts'))
-  const checkers = readdirSync(new URL(CHECKERS, ROOT))
-    .filter((name) => name.endsWith('.ts'))
-    .map((name) => CHECKERS + name)
-  const hash = createHash('sha256').update(JSON.stringify([canary.patches, canary.breaks, canary.focus]))
-  for (const path of [...patched, ...checkers.sort()]) hash.update(read(path).replaceAll('\r\n', '\n'))
+  const catchers = canary.test === undefined ? simulatorSources() : [`test/${canary.test.file}.test.ts`]
+  const hash = createHash('sha256').update(JSON.stringify({ ...canary, description: '' }))
+  for (const path of [...patched, ...catchers]) hash.update(read(path).replaceAll('\r\n', '\n'))
   return hash.digest('hex').slice(0, 12)
+}
+
+function simulatorSources(): string[] {
+  return readdirSync(new URL('test/sim/', ROOT), { recursive: true, encoding: 'utf8' })
+    .map((path) => path.replaceAll('\\', '/'))
+    .filter((path) => path.endsWith('.ts') && !OUTSIDE_OF_SEEDS.test(path))
+    .sort()
+    .map((path) => `test/sim/${path}`)
 }

@@ -1,18 +1,18 @@
-/** Plays the canaries: each with its recorded seed first, and with others only if that one is stale. */
+/** Plays the canaries: each with its test or its recorded seed, and with other seeds only if that one is stale. */
+import { type ChildProcess, fork } from 'node:child_process'
+import { once } from 'node:events'
 import { CANARIES, type Canary, canaryNamed } from './canaries/index.js'
-import {
-  type CanarySeed,
-  canarySeeds,
-  digestOf,
-  overridesOfCanary,
-  recordCanarySeed,
-} from './canary-seeds.js'
-import { runPool } from './pool.js'
-import { seedsFrom } from './seed-ranges.js'
+import type { Search } from './canary-search.js'
+import { digestOf, lastCatches, recordCatch } from './canary-seeds.js'
+import { failsItsTest } from './canary-test-run.js'
+import type { SearchJob } from './canary-worker.js'
+import { inWords } from './cli-replay.js'
+import { YOUNG } from './pool.js'
 
-/** Seeds to try with a canary's `focus`, where it shows soon. `--check` tries no others. */
-const FOCUSED_SEEDS = 80
-const MOST_SEEDS = 1_000
+/** A canary that one seed in forty catches gets through so many once in 25,000 searches. */
+const MOST_SEEDS = 400
+/** A search that took more seeds than this is pointed out. */
+const SLOW_SEEDS = 40
 
 export interface CanaryOptions {
   readonly only: readonly string[] | undefined
@@ -23,65 +23,89 @@ export interface CanaryOptions {
   readonly processes: number
 }
 
-/** The exit code: 1 if a canary got away. */
+interface Outcome {
+  readonly verdict: 'caught' | 'stale' | 'got away'
+  /** A seed broke a promise without the bug. */
+  readonly isUnsound: boolean
+}
+
+/** The exit code: 1 if a canary got away, or a seed failed without one. A stale seed is no failure. */
 export async function playCanaries({ only, changed, check, processes }: CanaryOptions): Promise<number> {
-  const recorded = canarySeeds()
   const named = only?.map(canaryNamed) ?? CANARIES
-  const due = named.filter((canary) => !changed || recorded.get(canary.name)?.digest !== digestOf(canary))
+  const last = lastCatches()
+  const due = named.filter((canary) => !changed || last[canary.name]?.digest !== digestOf(canary))
   const waiting = due.values()
-  let [stale, missed] = [0, 0]
-  const play = async (): Promise<void> => {
-    for (const canary of waiting) {
-      const { name } = canary
-      const before = recorded.get(name)
-      const holds = before !== undefined && (await firstCatch(canary, [before.seed], before)) !== undefined
-      const found = holds ? before : await search(canary, check)
-      const was = before === undefined ? 'no seed is recorded' : `seed ${before.seed} no longer catches it`
-      if (found === undefined) {
-        missed++
-        console.log(`Error: canary ${name} got away: ${was}, and no other seed that was tried catches it`)
-        continue
-      }
-      if (!holds) stale++
-      console.log(
-        holds ? `${name}: seed ${found.seed}` : `stale canary ${name}: ${was}; seed ${found.seed} does`,
-      )
-      if (!check) recordCanarySeed(name, { ...found, digest: digestOf(canary) })
+  const outcomes: Outcome[] = []
+  const work = async (): Promise<void> => {
+    const worker = new Worker()
+    for (const canary of waiting) outcomes.push(await play(canary, worker, check))
+    worker.end()
+  }
+  await Promise.all(Array.from({ length: processes }, work))
+  const count = (wanted: Outcome['verdict']) => outcomes.filter(({ verdict }) => verdict === wanted).length
+  console.log(
+    `${due.length} of ${named.length} canaries played, ${count('stale')} stale, ${count('got away')} got away`,
+  )
+  if (check && (changed ? due.length : count('stale')) > 0)
+    console.log(`To record their seeds: npm run sim -- --canaries${changed ? ' --changed' : ''}`)
+  return count('got away') === 0 && !outcomes.some(({ isUnsound }) => isUnsound) ? 0 : 1
+}
+
+async function play(canary: Canary, worker: Worker, check: boolean): Promise<Outcome> {
+  const { name, test } = canary
+  if (test !== undefined) {
+    const fails = await failsItsTest(canary)
+    console.log(
+      fails ? `${name}: ${test.file}` : `Error: canary ${name} got away: no failure of "${test.title}"`,
+    )
+    if (fails && !check) recordCatch(canary, undefined)
+    return { verdict: fails ? 'caught' : 'got away', isUnsound: false }
+  }
+  const recorded = lastCatches()[name]?.seed
+  const all = Array.from({ length: MOST_SEEDS }, (_, index) => index + 1)
+  const startedMs = performance.now()
+  const { seed, played, unsound, stray } = await worker.search({
+    name,
+    seeds: [...new Set([recorded ?? 1, ...all])],
+  })
+  const took = `${played} played in ${((performance.now() - startedMs) / 1000).toFixed(1)} s`
+  for (const one of unsound) {
+    console.log(`Error: seed ${one.seed} fails without canary ${name}: ${inWords(one.violation)}`)
+    console.log(`  replay: npm run sim -- --seed ${one.seed} --kind ${name}`)
+  }
+  const isUnsound = unsound.length > 0
+  if (seed === undefined) {
+    console.log(`Error: canary ${name} got away (${took})${stray ? `; it caused ${inWords(stray)}` : ''}`)
+    return { verdict: 'got away', isUnsound }
+  }
+  const advice = played > SLOW_SEEDS ? '; its focus should be narrower' : ''
+  console.log(`${seed === recorded ? '' : 'stale canary '}${name}: seed ${seed} (${took}${advice})`)
+  if (!check) recordCatch(canary, seed)
+  return { verdict: seed === recorded ? 'caught' : 'stale', isUnsound }
+}
+
+/** A process of canary-worker.ts. It starts with the first search, and again after a bug has ended it. */
+class Worker {
+  #child: ChildProcess | undefined
+
+  async search(job: SearchJob): Promise<Search> {
+    this.#child ??= fork(new URL('./canary-worker.js', import.meta.url), {
+      execArgv: [...process.execArgv, ...YOUNG],
+    })
+    const child = this.#child
+    const exited = new AbortController()
+    child.removeAllListeners('exit').on('exit', () => exited.abort())
+    child.send(job)
+    try {
+      const [found] = await once(child, 'message', { signal: exited.signal })
+      return found
+    } catch {
+      this.#child = undefined
+      return { seed: undefined, played: 0, unsound: [], stray: undefined }
     }
   }
-  await Promise.all(Array.from({ length: processes }, play))
-  console.log(`${due.length} of ${named.length} canaries played, ${stale} stale, ${missed} got away`)
-  if (check && due.length > 0 && (changed || stale + missed > 0))
-    console.log(`To record their seeds: npm run sim -- --canaries${changed ? ' --changed' : ''}`)
-  return missed === 0 ? 0 : 1
-}
 
-async function search(canary: Canary, isShort: boolean): Promise<CanarySeed | undefined> {
-  const focused = canary.focus === undefined ? {} : ({ focused: true } as const)
-  const { from = 1 } = canary
-  const soon = await firstCatch(canary, seedsFrom(from, FOCUSED_SEEDS), focused)
-  if (soon !== undefined) return { seed: soon, ...focused }
-  if (isShort) return undefined
-  const isSameConfig = canary.focus === undefined || canary.rare
-  const late = await firstCatch(canary, seedsFrom(isSameConfig ? from + FOCUSED_SEEDS : from, MOST_SEEDS), {})
-  return late === undefined ? undefined : { seed: late }
-}
-
-/** The first of these seeds that breaks an invariant that the canary is meant to break. */
-async function firstCatch(
-  canary: Canary,
-  seeds: Iterable<number>,
-  how: Pick<CanarySeed, 'focused'>,
-): Promise<number | undefined> {
-  let caught: number | undefined
-  await runPool(seeds, {
-    processes: 1,
-    canary: canary.name,
-    overrides: overridesOfCanary(canary, how),
-    onReport: ({ seed, violations }) => {
-      if (violations.some(({ invariant }) => canary.breaks.some((name) => name === invariant))) caught = seed
-      return caught === undefined
-    },
-  })
-  return caught
+  end(): void {
+    this.#child?.disconnect()
+  }
 }

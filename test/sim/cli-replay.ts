@@ -1,10 +1,8 @@
 /** Replays one seed and prints its transcript. */
 import { canaryNamed } from './canaries/index.js'
 import { plant } from './canary-hooks.js'
-import { canarySeeds, overridesOfCanary } from './canary-seeds.js'
 import { INVARIANTS, type Violation } from './check/violation.js'
 import { gitCommit } from './git-commit.js'
-import { keptSeeds, overridesOf } from './kept-seeds.js'
 import type { Verdict } from './simulation.js'
 import type { ConfigOverrides } from './swarm.js'
 
@@ -20,24 +18,7 @@ export async function replay(seed: number, options: ReplayOptions): Promise<numb
   const { canary } = options
   if (canary !== undefined) plant(canaryNamed(canary).patches)
   const { runSeed } = await import('./run-seed.js')
-  let isKept = true
-  for (const overrides of overridesToTry(seed, options)) {
-    const run = () => runSeed(seed, overrides, options.full)
-    isKept = tell(run, options.twice) && isKept
-  }
-  return isKept ? 0 : 1
-}
-
-/** A canary's seed is played as it is recorded, and a kept seed as its test plays it: once for each time that it is kept. */
-function overridesToTry(seed: number, { canary, overrides }: ReplayOptions): ConfigOverrides[] {
-  if (canary !== undefined) {
-    const recorded = canarySeeds().get(canary)
-    const focus = recorded?.seed === seed ? overridesOfCanary(canaryNamed(canary), recorded) : {}
-    return [{ ...focus, ...overrides }]
-  }
-  const kept = keptSeeds().filter((one) => one.seed === seed)
-  for (const { why } of kept) console.log(`a kept seed: ${why}`)
-  return kept.length === 0 ? [overrides] : kept.map((one) => ({ ...overridesOf(one), ...overrides }))
+  return tell(() => runSeed(seed, options.overrides, options.full), options.twice) ? 0 : 1
 }
 
 /** Whether all promises were kept, and a second run was like the first. */

@@ -4,7 +4,6 @@ import type { Invariant } from './check/violation.js'
 import { inWords } from './cli-replay.js'
 import { Counters } from './counters.js'
 import { gitCommit } from './git-commit.js'
-import { keepSeed, keptAsPlayed } from './kept-seeds.js'
 import { PAIRS, PairCounts, tookEffect } from './pairs.js'
 import { runPool } from './pool.js'
 import { neverHappened } from './sometimes.js'
@@ -17,7 +16,6 @@ const MAX_FAILURES = 10
 const FEW_SEEDS = 3
 
 export interface SearchOptions {
-  readonly keep: boolean
   /** Fails if some pair of features and faults never met. */
   readonly pairs: boolean
   readonly canary: string | undefined
@@ -90,9 +88,6 @@ function tell(report: Report, options: SearchOptions): void {
   console.log(
     `  replay: npm run sim -- --seed ${report.seed}${canary}${flagsOf(options.overrides)}   (commit ${gitCommit()})`,
   )
-  const first = report.violations[0]
-  if (options.keep && first !== undefined)
-    keepSeed(keptAsPlayed(report.seed, options.overrides, first.sentence))
 }
 
 function flagsOf(overrides: ConfigOverrides): string {

@@ -17,21 +17,21 @@ import { NAMES, type Name } from './features.js'
 import { seedsFrom, seedsWhile } from './seed-ranges.js'
 import type { ConfigOverrides } from './swarm.js'
 
-const USAGE = `Usage: npm run sim -- --seed N [--full] [--twice]
-       npm run sim -- --seeds COUNT [--from N] [--pairs] [--keep] [--canary NAME] [--processes N]
-       npm run sim -- --minutes N [--keep] [--processes N]
-       npm run sim -- --canaries [--changed] [--check] [--only NAME,NAME]
+const USAGE = `Usage: npm run sim -- --seed N [--full] [--twice] [--canary NAME]
+       npm run sim -- --seeds COUNT [--from N] [--pairs] [--canary NAME] [--processes N]
+       npm run sim -- --minutes N [--processes N]
+       npm run sim -- --canaries [--changed] [--check] [--only NAME,NAME] [--processes N]
   --pairs     fails if some pair of features and faults took effect together in no seed
   --minutes   seeds from a random one on, for this long
-  --canaries  plays each canary's recorded seed; where that is stale, finds and records another
-  --changed   only canaries whose patched files or checkers have changed since they were recorded
-  --check     records nothing, and ends the search for another seed early
+  --canaries  plays each canary's test or recorded seed; where a seed is stale, finds and records another
+  --changed   only canaries whose patched files, test or simulator have changed since they were recorded
+  --check     records nothing
+  --canary    plants this known bug, and plays seeds with its focus
   --full      the transcript with every read, write and log line
   --twice     runs the seed twice and compares the trace hashes
-  --keep      writes failing seeds into test/sim/kept-seeds.json
   --with, --without, --only   features and faults to add, to leave out, or to have alone; comma separated
   --nodes, --n, --writes, --changes   instead of what the seed draws
-  --kind      seeds of the kind in which this canary shows soon
+  --kind      seeds with the focus of this canary, without its bug
 Features and faults: ${NAMES.join(', ')}
 Canaries: ${CANARIES.map((canary) => canary.name).join(', ')}`
 
@@ -43,7 +43,6 @@ const OPTIONS = {
   minutes: { type: 'string' },
   full: { type: 'boolean', default: false },
   twice: { type: 'boolean', default: false },
-  keep: { type: 'boolean', default: false },
   canary: { type: 'string' },
   canaries: { type: 'boolean', default: false },
   changed: { type: 'boolean', default: false },
@@ -78,6 +77,7 @@ interface OverrideFlags {
   readonly writes?: string
   readonly changes?: string
   readonly kind?: string
+  readonly canary?: string
 }
 
 function namesIn(list: string): Name[] {
@@ -89,7 +89,7 @@ function namesIn(list: string): Name[] {
 }
 
 function overridesOf(values: OverrideFlags): ConfigOverrides {
-  const { nodes, n, writes, changes, kind } = values
+  const { nodes, n, writes, changes, kind = values.canary } = values
   const focus = kind === undefined ? {} : canaryNamed(kind).focus
   return {
     ...focus,
@@ -114,7 +114,7 @@ async function main(): Promise<number> {
     const { full, twice, canary } = values
     return replay(whole('seed', values.seed), { full, twice, canary, overrides })
   }
-  const options = { keep: values.keep, pairs: values.pairs, canary: values.canary, overrides, processes }
+  const options = { pairs: values.pairs, canary: values.canary, overrides, processes }
   if (values.from !== undefined && values.minutes !== undefined)
     throw new UsageError('--from does not go with --minutes, which plays fresh seeds')
   if (values.minutes !== undefined) {

@@ -5,7 +5,7 @@ import type { ConfigOverrides } from './swarm.js'
 import type { Job, Report } from './worker.js'
 
 /** Most objects of a simulation die young. With a large young generation few of them are copied. */
-const YOUNG = ['--max-semi-space-size=32']
+export const YOUNG = ['--max-semi-space-size=32']
 
 export interface PoolOptions {
   readonly processes: number

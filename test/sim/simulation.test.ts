@@ -1,41 +1,20 @@
-/** The simulator in the test run: the seeds that once failed, and its own determinism. `.ci/run` plays more seeds, and the canaries. */
+/** The simulator in the test run: its own determinism, and its canaries' machinery. `.ci/run` plays the seeds and the canaries. */
 import { execFile } from 'node:child_process'
-import { setImmediate } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import test from 'ava'
-import { keptAsPlayed, keptSeeds, overridesOf } from './kept-seeds.js'
+import { canaryNamed, type SeedCanary, type TestCanary } from './canaries/index.js'
+import { simulatorWith } from './canary-loader.js'
+import { search } from './canary-search.js'
+import { failsItsTest } from './canary-test-run.js'
 import { runPool } from './pool.js'
 import { runSeed } from './run-seed.js'
-import { type ConfigOverrides, configure } from './swarm.js'
 
 const MAIN = fileURLToPath(new URL('./main.js', import.meta.url))
 
 async function sim(...args: string[]): Promise<string> {
   return (await promisify(execFile)(process.execPath, [MAIN, ...args])).stdout
 }
-
-function promisesKept(seed: number, overrides: ConfigOverrides): string[] {
-  return runSeed(seed, overrides).violations.map(
-    ({ invariant, sentence }) => `seed ${seed} broke ${invariant}: ${sentence}`,
-  )
-}
-
-for (const kept of keptSeeds()) {
-  test.serial(`kept seed ${kept.seed}: ${kept.why}`, async (t) => {
-    // Lets the result before this one out: ava gives up after two minutes without any.
-    await setImmediate()
-    t.deepEqual(promisesKept(kept.seed, overridesOf(kept)), [])
-  })
-}
-
-test('a failing seed is kept as it was played', (t) => {
-  for (const seed of [7, 8, 9]) {
-    const overrides = { nodes: 3, n: 3, without: ['kill'] } as const
-    const kept = keptAsPlayed(seed, overrides, 'it failed')
-    t.deepEqual(configure(seed, overridesOf(kept)), configure(seed, overrides))
-  }
-})
 
 test('writes that follow each other share syncs on their spare owners', (t) => {
   const calm = { only: [], nodes: 3, n: 3, clients: 1, writes: 200, linkMs: 0.2, steadyMs: 0 } as const
@@ -70,4 +49,32 @@ test('a seed gives the same trace in a new process as after a run with another N
 test('the command line plants a canary, and the simulator catches it', async (t) => {
   const printed = await sim('--canaries', '--check', '--only', 'acks-before-sync')
   t.regex(printed, /^1 of 1 canaries played, [01] stale, 0 got away$/m)
+})
+
+test('a canary that is loaded beside the sound code plays as it does in a process of its own, and leaves no trace', async (t) => {
+  const { name, focus } = canaryNamed('counts-one-node-twice') as SeedCanary
+  const sound = runSeed(1, focus).traceHash
+  const buggy = (await simulatorWith(name)).runSeed(1, focus).traceHash
+  t.not(buggy, sound)
+  t.is(runSeed(1, focus).traceHash, sound)
+  const printed = await sim('--seed', '1', '--canary', name).catch((error) => error.stdout)
+  t.true(printed.includes(`trace ${buggy}`))
+})
+
+test('a seed catches no canary by a promise that it is not meant to break, or that is broken without it', async (t) => {
+  const canary = canaryNamed('acks-before-sync') as SeedCanary
+  t.like(await search({ ...canary, breaks: ['watch'] }, [1, 2]), {
+    seed: undefined,
+    stray: { invariant: 'A6' },
+  })
+  // No cluster forms over links this slow.
+  const broken = await search({ ...canary, breaks: ['A4'], focus: { only: [], nodes: 2, linkMs: 1e6 } }, [1])
+  t.like(broken, { seed: undefined, unsound: [{ seed: 1 }] })
+})
+
+test('a canary is caught only by a test that fails with it', async (t) => {
+  const canary = canaryNamed('actors-begin-again') as TestCanary
+  const other = canaryNamed('dropped-tombstone-stays-counted') as TestCanary
+  t.true(await failsItsTest(canary))
+  t.false(await failsItsTest({ ...canary, test: other.test }))
 })

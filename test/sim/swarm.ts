@@ -356,16 +356,16 @@ function scriptOf(prng: Prng, overrides: ConfigOverrides): ConfigOverrides | und
 }
 
 /** No plain writes, no changes of the cluster, and no faults. */
-export const ONLY_ATOMIC_KEYS: ConfigOverrides = {
+export const ONLY_ATOMIC_KEYS = {
   only: ['atomic'],
   clients: 0,
   writes: 0,
   roundFaults: 0,
   troubledPhases: 0,
-}
+} as const satisfies ConfigOverrides
 
 /** The cluster that the script of this race needs (scenarios/atomic-races.ts). */
-export function clusterFor(atomicRace: AtomicRace): ConfigOverrides {
+export function clusterFor(atomicRace: AtomicRace) {
   const n = atomicRace === 'lost-promise' ? 5 : 3
   const quiet = { exchangeEveryMs: 30_000, linkMs: 1, partitions: 8 }
   return { ...ONLY_ATOMIC_KEYS, ...quiet, nodes: 5, n, allLead: true, atomicRace }

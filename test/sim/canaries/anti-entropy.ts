@@ -1,14 +1,16 @@
 /** Bugs in hash trees and exchanges: trees that miss something, exchanges that do harm or nothing. */
-import { type Canary, CROWD } from './canary.js'
+import { type Canary, CROWD, plus } from './canary.js'
 
 const REPLICA = 'src/node/replica/replica.js'
+
+const EXCHANGES = plus(CROWD, ['anti-entropy'], { exchangeEveryMs: 500 })
 
 export const ANTI_ENTROPY_CANARIES: readonly Canary[] = [
   {
     name: 'tree-misses-merges',
     description: 'Trees follow the writes that are coordinated here, and not what other replicas send.',
     breaks: ['A4', 'A14'],
-    focus: { ...CROWD, exchangeEveryMs: 500, only: [] },
+    focus: EXCHANGES,
     patches: [
       {
         file: REPLICA,
@@ -23,7 +25,7 @@ export const ANTI_ENTROPY_CANARIES: readonly Canary[] = [
     description:
       'Of two flushes of one key that are under way, the second takes out what the first has replaced.',
     breaks: ['A4', 'A14'],
-    focus: { ...CROWD, exchangeEveryMs: 2_000, only: ['slow-disk'] },
+    focus: plus(EXCHANGES, ['slow-disk']),
     patches: [
       {
         file: 'src/protocol/replica/key-queues.js',
@@ -36,7 +38,7 @@ export const ANTI_ENTROPY_CANARIES: readonly Canary[] = [
     name: 'trusts-trees-after-a-failure',
     description: 'Of a batch that failed it is taken for certain that it is not there.',
     breaks: ['A4', 'A14'],
-    focus: { ...CROWD, exchangeEveryMs: 2_000, only: ['io-error', 'full-disk'] },
+    focus: plus(EXCHANGES, ['io-error']),
     patches: [{ file: REPLICA, find: 'else if (fault.indeterminate)', replace: 'else if (false)' }],
   },
   {
@@ -44,7 +46,7 @@ export const ANTI_ENTROPY_CANARIES: readonly Canary[] = [
     description:
       'The trees of the last clean stop are taken over, whatever was committed since (a crash between rows and trees).',
     breaks: ['A4', 'A14'],
-    focus: { ...CROWD, exchangeEveryMs: 2_000, only: ['clean-restart', 'kill'] },
+    focus: plus(EXCHANGES, ['clean-restart', 'kill'], { spanMs: 8_000 }),
     patches: [
       {
         file: 'src/node/anti-entropy/tree-store.js',
@@ -58,16 +60,13 @@ export const ANTI_ENTROPY_CANARIES: readonly Canary[] = [
     description:
       'A tree is built by a scan, and what is committed behind its back while a page is read is forgotten.',
     breaks: ['A4', 'A14'],
-    focus: {
-      ...CROWD,
-      keys: 8,
+    focus: plus(EXCHANGES, ['kill', 'late-reads'], {
+      partitions: 1,
+      keys: 4,
       thinkMs: 150,
-      exchangeEveryMs: 2_000,
-      calmMs: 300,
-      changes: 0,
-      only: ['kill', 'late-reads'],
-    },
-    rare: true,
+      calmMs: 200,
+      spanMs: 1_000,
+    }),
     patches: [
       {
         file: 'src/protocol/anti-entropy/trees.js',
@@ -80,7 +79,11 @@ export const ANTI_ENTROPY_CANARIES: readonly Canary[] = [
     name: 'exchange-overwrites',
     description: 'What an exchange brings is put in the place of the row instead of being joined to it.',
     breaks: ['A1', 'A2', 'A12'],
-    focus: { ...CROWD, exchangeEveryMs: 500, only: ['partition-halves', 'flapping'] },
+    focus: plus(EXCHANGES, ['weak-writes', 'partition-single', 'reset'], {
+      keys: 8,
+      oddQuorums: 0.6,
+      hintBytes: 0,
+    }),
     patches: [
       {
         file: 'src/protocol/replica/key-queues.js',
@@ -94,7 +97,7 @@ export const ANTI_ENTROPY_CANARIES: readonly Canary[] = [
     name: 'exchange-takes-and-never-gives',
     description: 'An exchange fetches what this replica lacks; what the other one lacks it does not send.',
     breaks: ['A4'],
-    focus: { exchangeEveryMs: 500, sloppiness: 0 },
+    focus: plus(EXCHANGES, ['partition-single', 'reset'], { keys: 8, hintBytes: 0 }),
     patches: [
       {
         file: 'src/protocol/anti-entropy/exchange.js',

@@ -1,6 +1,6 @@
 /** Bugs in the rounds of atomic keys. */
-import { type ConfigOverrides, clusterFor, ONLY_ATOMIC_KEYS } from '../swarm.js'
-import type { Canary, Patch } from './canary.js'
+import { clusterFor, ONLY_ATOMIC_KEYS } from '../swarm.js'
+import { type Canary, type Focus, type Patch, plus } from './canary.js'
 
 const ROUND = 'src/protocol/atomic/round.js'
 const DECIDE = 'src/protocol/atomic/decide.js'
@@ -8,22 +8,24 @@ const ELECTORATE = 'src/protocol/atomic/electorate.js'
 const VOTER = 'src/node/atomic/voter.js'
 
 /** Three nodes that all lead one hot key. */
-const HOT: ConfigOverrides = {
+const HOT: Focus = {
   ...ONLY_ATOMIC_KEYS,
   nodes: 3,
   n: 3,
+  partitions: 8,
   allLead: true,
   calmMs: 400,
+  spanMs: 2_000,
   atomicClients: 6,
   atomicKeys: 1,
-  atomicRequests: 300,
+  atomicRequests: 200,
   atomicThinkMs: 10,
 }
 
-const RIVALS: ConfigOverrides = { ...HOT, troubledPhases: 0.3, gcEveryMs: 0 }
+const RIVALS = { ...HOT, troubledPhases: 0.3 }
 
-function canary(name: string, description: string, focus: ConfigOverrides, ...patches: Patch[]): Canary {
-  return { name, description, breaks: ['atomic', 'A7'], patches, focus, rare: true, from: 14_000_001 }
+function canary(name: string, description: string, focus: Focus, ...patches: Patch[]): Canary {
+  return { name, description, breaks: ['atomic', 'A7'], patches, focus }
 }
 
 const patch = (file: string, find: string, replace: string): Patch => ({ file, find, replace })
@@ -61,7 +63,7 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
   canary(
     'shared-ballot',
     'An owner promises one ballot twice.',
-    { ...RIVALS, clocksApartMs: 3_600_000 },
+    plus(RIVALS, ['clock-skew'], { clocksApartMs: 3_600_000 }),
     patch(ROUND, 'Math.max(promised, floor) < this.#ballot', 'Math.max(promised, floor + 1) <= this.#ballot'),
   ),
   canary(
@@ -99,7 +101,7 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
   canary(
     'unsynced',
     'An owner in a buffered mode votes before its row is on the disk.',
-    { ...HOT, durability: 'memory', only: ['blackout'], roundFaults: 0.03 },
+    plus(HOT, ['memory', 'blackout', 'slow-disk'], { roundFaults: 0.1 }),
     patch(VOTER, 'durable: true,', 'durable: false,'),
   ),
   canary(
@@ -117,13 +119,19 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
   canary(
     'no-floor',
     'Tombstone GC drops the row of an atomic key whose promise is above the floor.',
-    { ...HOT, clocksApartMs: 3_600_000, gcEveryMs: 100, gcAfterMs: 0, calmMs: 1_500, atomicKeys: 3 },
+    plus(HOT, ['clock-skew', 'tombstone-gc'], {
+      clocksApartMs: 3_600_000,
+      gcEveryMs: 100,
+      gcAfterMs: 0,
+      spanMs: 6_000,
+      atomicKeys: 3,
+    }),
     patch('src/protocol/atomic/floor.js', ' && promiseIn(object) <= floorOf(state)', ''),
   ),
   canary(
     'hidden-expiry',
     'A read hides an expired value, and no round deletes it.',
-    { ...HOT, clocksApartMs: 2_000 },
+    plus(HOT, ['clock-skew'], { clocksApartMs: 2_000 }),
     patch(DECIDE, 'isChanged: state !== stored', 'isChanged: writers.length > 0'),
   ),
   canary(
@@ -141,7 +149,7 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
   canary(
     'remove-two',
     'A majority of the owners of a key is removed while it is only cut off.',
-    { ...HOT, nodes: 5, removesMinority: true, atomicKeys: 3, atomicThinkMs: 600 },
+    { only: ['minority-removal'], atomicKeys: 3 },
     patch('src/protocol/atomic/removals.js', 'if (!usesAtomicKeys(state))', 'if (true)'),
   ),
 ]

@@ -1,19 +1,7 @@
 /** Bugs in durability `buffered`: a node treats rows that are only in memory as durable. */
-import { type Canary, CROWD } from './canary.js'
+import { type Canary, CROWD, plus } from './canary.js'
 
-/** Much is acknowledged by all three and read at r=1; nothing but reads and writes repairs a key, and most keys are left alone for long. */
-const FORGETFUL = {
-  ...CROWD,
-  durability: 'buffered',
-  keys: 16,
-  writes: 500,
-  thinkMs: 20,
-  calmMs: 1_200,
-  oddQuorums: 1,
-  deletes: 0,
-  exchangeEveryMs: 0,
-  only: ['kill'],
-} as const
+const BUFFERED = plus(CROWD, ['buffered'])
 
 export const BUFFERED_CANARIES: readonly Canary[] = [
   {
@@ -21,7 +9,7 @@ export const BUFFERED_CANARIES: readonly Canary[] = [
     description:
       'A write is acknowledged when W nodes hold it in memory; none of them is waited for until its disk has it.',
     breaks: ['A6', 'A1'],
-    focus: { ...CROWD, durability: 'buffered', only: ['kill'] },
+    focus: BUFFERED,
     patches: [
       {
         file: 'src/protocol/coordinator/write.js',
@@ -34,7 +22,7 @@ export const BUFFERED_CANARIES: readonly Canary[] = [
     name: 'durable-copy-in-memory',
     description: 'The node that is asked for the durable copy says that it has it before its disk does.',
     breaks: ['A6', 'A1'],
-    focus: { ...CROWD, durability: 'buffered', only: ['kill'] },
+    focus: BUFFERED,
     patches: [
       {
         file: 'src/node/replica/replica.js',
@@ -48,8 +36,14 @@ export const BUFFERED_CANARIES: readonly Canary[] = [
     description:
       'A node that was killed counts towards R at once: its log is whole, and what it had acknowledged from memory is not looked for.',
     breaks: ['A1', 'A2', 'A3'],
-    focus: FORGETFUL,
-    rare: true,
+    focus: plus(BUFFERED, ['odd-quorums', 'kill', 'slow-disk'], {
+      nodes: 2,
+      n: 2,
+      keys: 16,
+      writes: 200,
+      thinkMs: 60,
+      oddQuorums: 1,
+    }),
     patches: [
       {
         file: 'src/node/storage/opening.js',
@@ -63,8 +57,7 @@ export const BUFFERED_CANARIES: readonly Canary[] = [
     description:
       'What was acknowledged from memory and waited for a disk that failed is not written when the disk is back.',
     breaks: ['A1', 'A4'],
-    focus: { ...CROWD, durability: 'buffered', only: ['io-error', 'full-disk'] },
-    rare: true,
+    focus: plus(BUFFERED, ['odd-quorums', 'io-error', 'full-disk'], { keys: 8 }),
     patches: [
       {
         file: 'src/node/storage/guard.js',

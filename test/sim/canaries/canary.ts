@@ -1,5 +1,6 @@
-/** The type of a canary (a planted bug), and config overrides that several canaries share. */
+/** The type of a canary (a planted bug), and the focus that most canaries start from. */
 import type { Invariant } from '../check/violation.js'
+import type { Name } from '../features.js'
 import type { ConfigOverrides } from '../swarm.js'
 
 export interface Patch {
@@ -10,50 +11,49 @@ export interface Patch {
   readonly replace: string
 }
 
-export interface Canary {
+/** Small seeds in which a bug shows soon: exactly the features and faults that it needs, and the cluster's shape. */
+export type Focus = ConfigOverrides & { readonly only: readonly Name[] }
+
+interface Bug {
   readonly name: string
   /** The bug, and where a similar one was seen. */
   readonly description: string
+  readonly patches: readonly Patch[]
+}
+
+/** A bug that the simulator must find. */
+export interface SeedCanary extends Bug {
   /** A violation of any of these invariants catches it. */
   readonly breaks: readonly Invariant[]
-  readonly patches: readonly Patch[]
-  /** A config that exposes a rare bug quickly. The search for a new seed tries it first. */
-  readonly focus?: ConfigOverrides
-  /** The bug is so rare that its recorded seed needs `focus` too. */
-  readonly rare?: true
-  /** The first seed of the search, if the bug shows only in one kind of seeds. Default: 1. */
-  readonly from?: number
+  readonly focus: Focus
+  readonly test?: undefined
 }
 
-/** Three nodes, one hot key, many clients in a hurry. */
-export const CROWD: ConfigOverrides = {
+/** A bug that is too rare for seeds. One test must fail with it. */
+export interface TestCanary extends Bug {
+  /** `file`: its path below test/, without `.test.ts`. */
+  readonly test: { readonly file: string; readonly title: string }
+  readonly focus?: undefined
+}
+
+export type Canary = SeedCanary | TestCanary
+
+/** Three nodes, one hot key, many clients in a hurry, and four seconds of faults. */
+export const CROWD: Focus = {
+  only: [],
   nodes: 3,
   n: 3,
+  partitions: 8,
   keys: 1,
-  clients: 8,
-  writes: 220,
+  clients: 6,
+  writes: 100,
   thinkMs: 5,
-  calmMs: 1_000,
-  durability: 'fsync',
-  unbudgeted: false,
-  weakWrites: false,
-  roughStart: false,
-  largeValues: false,
-  oddQuorums: 0.6,
   blindness: 0.2,
-  sloppiness: 0,
+  calmMs: 500,
+  spanMs: 4_000,
 }
 
-/** Clients that send their puts again until they are acknowledged, while nodes die and are cut off. */
-export const RETRIES: ConfigOverrides = {
-  ...CROWD,
-  nodes: 4,
-  keys: 3,
-  clients: 3,
-  insists: 0.9,
-  mixed: false,
-  only: ['kill', 'partition-halves', 'partition-single', 'reset'],
+/** A focus with more features and faults, and other options. */
+export function plus(focus: Focus, names: readonly Name[], options: ConfigOverrides = {}): Focus {
+  return { ...focus, ...options, only: [...focus.only, ...names] }
 }
-
-/** Adds puts that a proxy repeats, and puts that replace all versions. */
-export const PUTS: ConfigOverrides = { ...CROWD, keys: 2, blindness: 0.5, repeats: 0.6, replaces: 0.7 }

@@ -1,33 +1,24 @@
 /** Bugs in documents: the obvious ways that are wrong. */
-import type { ConfigOverrides } from '../swarm.js'
-import type { Canary, Patch } from './canary.js'
+import { type Canary, CROWD, type Focus, type Patch, plus } from './canary.js'
 
 const at = (name: string) => `src/protocol/documents/${name}.js`
 
-/** Three nodes that are often cut off and go on writing. */
-const APART: ConfigOverrides = {
-  nodes: 3,
-  n: 3,
-  keys: 1,
-  only: ['partition-single', 'reset'],
-  calmMs: 400,
-  durability: 'fsync',
-  changes: 0,
-  deletes: 0,
-  weakWrites: true,
-  sloppiness: 0,
+const CALM = plus(CROWD, ['documents'], {
+  clients: 0,
+  writes: 0,
   thinkMs: 100,
-  retries: 0,
   documentClients: 5,
-  documentRequests: 200,
+  documentRequests: 120,
   documentOperations: 256,
-}
-const REPEATS: ConfigOverrides = { ...APART, retries: 0.9 }
+})
+/** Three nodes that are often cut off and go on writing. */
+const APART = plus(CALM, ['weak-writes', 'partition-single', 'reset'])
+const REPEATS = plus(APART, ['retries'], { retries: 0.9 })
 /** Increments go into totals at once. */
-const TOTALS: ConfigOverrides = { ...APART, documentOperations: 2 }
+const TOTALS = { ...APART, documentOperations: 2 }
 
-function canary(name: string, description: string, focus: ConfigOverrides, ...patches: Patch[]): Canary {
-  return { name, description, breaks: ['documents'], patches, focus, rare: true, from: 15_000_001 }
+function canary(name: string, description: string, focus: Focus, ...patches: Patch[]): Canary {
+  return { name, description, breaks: ['documents'], patches, focus }
 }
 
 export const DOCUMENT_CANARIES: readonly Canary[] = [
@@ -45,7 +36,7 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
   canary(
     'stamp-is-bare-clock',
     'A value is stamped with the wall time, also below the value that it replaces.',
-    { ...APART, clocksApartMs: 3_600_000 },
+    plus(CALM, ['clock-skew'], { clocksApartMs: 3_600_000 }),
     { file: at('apply'), find: 'cells.reduce(above, this.#wallMs)', replace: 'this.#wallMs' },
   ),
   canary(
@@ -83,7 +74,7 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
   canary(
     'late-repeat-applied',
     "A repeat is applied although its document may have forgotten the first attempt's name.",
-    { ...TOTALS, clocksApartMs: 0 },
+    TOTALS,
     {
       file: at('document-write'),
       find: 'mayHaveForgotten(document, sinceMs, keptNames))',
@@ -99,7 +90,12 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
   canary(
     'term-survives-crash',
     'A node goes on in its term after a crash, and gives the dot of a lost write to another change.',
-    { ...APART, only: ['power-cut', 'slow-sync', 'partition-bridge'], thinkMs: 20, documentRequests: 400 },
+    {
+      ...APART,
+      only: ['documents', 'weak-writes', 'power-cut', 'slow-sync', 'partition-bridge'],
+      thinkMs: 20,
+      documentRequests: 400,
+    },
     { file: at('terms'), find: 'writer.mark === lastMark', replace: 'true' },
   ),
   canary(

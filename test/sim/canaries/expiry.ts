@@ -1,27 +1,25 @@
 /** Bugs in expiry and touch. */
 import type { ConfigOverrides } from '../swarm.js'
-import { type Canary, CROWD, type Patch } from './canary.js'
+import { type Canary, CROWD, type Patch, plus } from './canary.js'
 
 /** Sessions on three nodes that often miss a touch. */
-const SESSIONS: ConfigOverrides = {
-  ...CROWD,
-  clients: 1,
-  writes: 10,
-  thinkMs: 600,
-  changes: 0,
-  sessions: true,
-  clocksApartMs: 0,
+const SESSIONS = plus(CROWD, ['expiry', 'tombstone-gc', 'partition-single', 'reset'], {
+  clients: 0,
+  writes: 0,
+  calmMs: 1_000,
+  spanMs: 8_000,
   gcEveryMs: 100,
   exchangeEveryMs: 10_000,
   hintBytes: 0,
-  only: ['partition-single', 'reset'],
-}
+})
+
+const skewed = (clocksApartMs: number): ConfigOverrides => ({ with: ['clock-skew'], clocksApartMs })
 
 /** Five nodes, of which one stays away. */
 const ABSENCE: ConfigOverrides = {
+  with: ['absence'],
   nodes: 5,
   absence: 'dead',
-  splits: 0,
   hintBytes: 64 * 1024 * 1024,
   exchangeEveryMs: 2_000,
 }
@@ -37,7 +35,6 @@ function canary(
     description,
     breaks: ['expiry', 'A3'],
     focus: { ...SESSIONS, ...focus },
-    rare: true,
     patches,
   }
 }
@@ -65,7 +62,7 @@ export const EXPIRY_CANARIES: readonly Canary[] = [
         replace: 'this.task = task.keys[0].expiry ? { ...task, members: [task.self] } : task;',
       },
     ],
-    { clocksApartMs: 2_000 },
+    skewed(2_000),
   ),
   canary(
     'metadata-without-ends',
@@ -85,7 +82,7 @@ export const EXPIRY_CANARIES: readonly Canary[] = [
     'expires-by-one-clock',
     'Members take the word of the proposer that an end is past.',
     [{ file: 'src/node/tombstone-gc/gc-responder.js', find: 'expiry.expiryMs > pastMs', replace: 'false' }],
-    { clocksApartMs: 3_600_000 },
+    skewed(3_600_000),
   ),
   canary(
     'older-outlives-newest',
@@ -117,7 +114,7 @@ export const EXPIRY_CANARIES: readonly Canary[] = [
         replace: 'hostsOf(ids) <= 2',
       },
     ],
-    { ...ABSENCE, nodes: 3, absence: 'none' },
+    { exchangeEveryMs: 2_000 },
   ),
   canary(
     'hints-keep-expired-values',

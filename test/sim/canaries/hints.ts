@@ -1,20 +1,17 @@
 /** Bugs in hinted handoff. */
-import { type Canary, CROWD } from './canary.js'
+import { type Canary, CROWD, plus } from './canary.js'
 
 const HINT_QUEUES = 'src/protocol/hints/hint-queues.js'
 const HINTS = 'src/node/hints/hints.js'
 
 /** Owners are often down, and there are spare nodes to act as fallbacks. */
-const AWAY = {
-  ...CROWD,
+const AWAY = plus(CROWD, ['sloppy', 'kill', 'partition-single'], {
   nodes: 5,
   keys: 4,
-  calmMs: 400,
   thinkMs: 40,
   sloppiness: 1,
   hintBytes: 64 * 1024 * 1024,
-  only: ['kill', 'partition-halves', 'partition-single', 'pause'],
-} as const
+})
 
 export const HINT_CANARIES: readonly Canary[] = [
   {
@@ -56,7 +53,7 @@ export const HINT_CANARIES: readonly Canary[] = [
     name: 'fallback-counts-twice',
     description: 'A fallback for two owners makes two copies of one.',
     breaks: ['A6', 'A1'],
-    focus: AWAY,
+    focus: plus(AWAY, ['partition-halves']),
     patches: [
       {
         file: 'src/protocol/coordinator/quorum.js',
@@ -69,7 +66,7 @@ export const HINT_CANARIES: readonly Canary[] = [
     name: 'fallback-acks-early',
     description: 'A fallback says "kept" when it has the object in memory.',
     breaks: ['A6', 'A1'],
-    focus: { ...AWAY, only: ['kill', 'partition-halves', 'slow-disk'] },
+    focus: plus(AWAY, ['slow-disk']),
     patches: [
       {
         file: 'src/node/requests/replica-handler.js',
@@ -83,7 +80,14 @@ export const HINT_CANARIES: readonly Canary[] = [
     name: 'release-forgets-the-newer',
     description: 'The answer to a hint removes it, although something newer was added to it meanwhile.',
     breaks: ['A8', 'A1'],
-    focus: AWAY,
+    focus: plus(CROWD, ['sloppy', 'partition-bridge', 'slow-disk'], {
+      nodes: 4,
+      keys: 2,
+      sloppiness: 1,
+      hintBytes: 64 * 1024 * 1024,
+      writes: 200,
+      thinkMs: 40,
+    }),
     patches: [
       { file: HINT_QUEUES, find: 'if (isNamed && record.number !== number) {', replace: 'if (false) {' },
     ],

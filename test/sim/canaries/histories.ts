@@ -1,22 +1,18 @@
 /** Bugs in the GC history, and in restores that rely on it. */
-import { type Canary, CROWD } from './canary.js'
+import { type Canary, CROWD, plus } from './canary.js'
 
 /** Backups are taken, and many of their keys are then deleted and collected. Little else happens. */
-const BACKED = {
-  ...CROWD,
+const BACKED = plus(CROWD, ['backups', 'deletes', 'tombstone-gc'], {
   keys: 4,
   clients: 4,
   thinkMs: 40,
-  calmMs: 400,
   deletes: 0.4,
   blindness: 0.05,
-  oddQuorums: 0,
   gcEveryMs: 100,
   gcAfterMs: 0,
   unusedEntries: 8,
-  changes: 0,
   backups: 4,
-} as const
+})
 
 export const HISTORY_CANARIES: readonly Canary[] = [
   {
@@ -24,8 +20,7 @@ export const HISTORY_CANARIES: readonly Canary[] = [
     description:
       'A member gives its word for a round, and writes down later what may go because of it; a crash in between, and it has never been.',
     breaks: ['histories'],
-    focus: { ...BACKED, only: ['kill', 'power-cut', 'slow-sync'] },
-    rare: true,
+    focus: plus(BACKED, ['power-cut', 'slow-sync']),
     patches: [
       {
         file: 'src/node/tombstone-gc/gc-responder.js',
@@ -39,8 +34,7 @@ export const HISTORY_CANARIES: readonly Canary[] = [
     description:
       'A directory that lost the end of its log goes on with the history that is left of it, under the same name.',
     breaks: ['histories', 'A3'],
-    focus: { ...BACKED, clients: 3, thinkMs: 300, calmMs: 3_000, only: ['lost-tail'] },
-    rare: true,
+    focus: plus(BACKED, ['lost-tail'], { thinkMs: 300, calmMs: 3_000, spanMs: 8_000 }),
     patches: [
       {
         file: 'src/node/startup.js',
@@ -54,8 +48,7 @@ export const HISTORY_CANARIES: readonly Canary[] = [
     description:
       'A member that joined later, or lost its rows, says that its history goes back to the foundation.',
     breaks: ['histories', 'A3'],
-    focus: { ...BACKED, nodes: 4, changes: 2, death: false, reshapes: 0, only: ['wipe'] },
-    rare: true,
+    focus: plus(BACKED, ['join-leave', 'wipe'], { nodes: 4, changes: 2, calmMs: 3_000 }),
     patches: [
       {
         file: 'src/node/startup.js',
@@ -69,8 +62,7 @@ export const HISTORY_CANARIES: readonly Canary[] = [
     description:
       'A restore joins every row of a backup with what is there, and does not ask whether it may have been deleted since.',
     breaks: ['A3', 'A1', 'A2'],
-    focus: { ...BACKED, only: ['slow-disk'] },
-    rare: true,
+    focus: BACKED,
     patches: [
       {
         file: 'src/node/backup/restorer.js',
@@ -84,8 +76,7 @@ export const HISTORY_CANARIES: readonly Canary[] = [
     description:
       'A restore leaves out what may have been deleted since, and says that the cluster had it already: nobody learns that something is missing.',
     breaks: ['histories'],
-    focus: { ...BACKED, only: ['slow-disk'] },
-    rare: true,
+    focus: BACKED,
     patches: [
       {
         file: 'src/node/backup/restorer.js',

@@ -1,16 +1,8 @@
 /** Bugs in telling members from their clones. */
 import type { ConfigOverrides } from '../swarm.js'
-import { type Canary, CROWD } from './canary.js'
+import { type Canary, CROWD, plus } from './canary.js'
 
-const CLONES: ConfigOverrides = {
-  ...CROWD,
-  clients: 1,
-  writes: 20,
-  changes: 0,
-  cores: 0,
-  splits: 0,
-  only: [],
-}
+const CLONES = plus(CROWD, ['clones'], { clients: 1, writes: 20 })
 
 function canary(
   name: string,
@@ -26,7 +18,6 @@ function canary(
     breaks: ['identity', 'A12'],
     patches,
     focus: { ...CLONES, ...focus },
-    rare: true,
   }
 }
 
@@ -35,7 +26,7 @@ const STAGING = canary(
   'A node links with a peer that knows a start of it from another directory.',
   '#isForeign(known) {',
   '#isForeign(known) { return false;',
-  { clones: 'staging', calmMs: 400, only: ['kill'] },
+  { clones: 'staging', calmMs: 400, with: ['kill'] },
 )
 
 const GAP = canary(
@@ -43,7 +34,7 @@ const GAP = canary(
   'A node admits a caller that knows a start which is missing from its record.',
   '#isUnrecorded({ boot, session }) {',
   '#isUnrecorded({ boot, session }) { return false;',
-  { clones: 'staging', nodes: 2, calmMs: 400, only: ['blackout', 'full-disk'] },
+  { clones: 'staging', nodes: 2, calmMs: 400, with: ['blackout', 'full-disk'] },
 )
 
 export const IDENTITY_CANARIES: readonly Canary[] = [

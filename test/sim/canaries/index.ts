@@ -1,7 +1,7 @@
 /**
- * Known bugs, put in on purpose. A checker that has never found anything proves nothing; each of these must be caught within a
- * thousand seeds, by an invariant that it breaks. `patches` are replacements in the compiled code under test (see canary-hooks);
- * one that no longer fits its file is an error, so a canary has to follow the code.
+ * Known bugs, put in on purpose. A checker or a test that has never failed proves nothing, so each of these must be
+ * caught. `patches` are replacements in the compiled code (canary-hooks.ts). One that no longer fits its file is an
+ * error, so a canary has to follow the code.
  */
 
 import { ANTI_ENTROPY_CANARIES } from './anti-entropy.js'
@@ -14,13 +14,14 @@ import { HINT_CANARIES } from './hints.js'
 import { HISTORY_CANARIES } from './histories.js'
 import { IDENTITY_CANARIES } from './identity.js'
 import { PROTOCOL_CANARIES } from './protocol.js'
+import { RARE_CANARIES } from './rare.js'
 import { REBALANCE_CANARIES } from './rebalance.js'
 import { ROLLBACK_CANARIES } from './rollback.js'
 import { STORAGE_CANARIES } from './storage.js'
 import { TOMBSTONE_GC_CANARIES } from './tombstone-gc.js'
 import { WATCH_CANARIES } from './watch.js'
 
-export type { Canary, Patch } from './canary.js'
+export type { Canary, Patch, SeedCanary, TestCanary } from './canary.js'
 
 export const CANARIES: readonly Canary[] = [
   ...PROTOCOL_CANARIES,
@@ -37,6 +38,7 @@ export const CANARIES: readonly Canary[] = [
   ...ROLLBACK_CANARIES,
   ...ATOMIC_CANARIES,
   ...DOCUMENT_CANARIES,
+  ...RARE_CANARIES,
 ]
 
 export function canaryNamed(name: string): Canary {

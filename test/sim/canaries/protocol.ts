@@ -1,15 +1,30 @@
 /** Bugs in coordinators, key queues, merges and the rest of the request path. */
-import { type Canary, CROWD, PUTS, RETRIES } from './canary.js'
+import { type Canary, CROWD, plus } from './canary.js'
 
 const COORDINATOR = 'src/protocol/coordinator'
 const KERNEL_IMPORT = "withoutExpired, } from '../../kernel/index.js';"
 const BUGS_IMPORT = `${KERNEL_IMPORT} import { isLater, withoutLastSibling } from '../../../test/sim/canary-bugs.js';`
+
+/** Replicas miss writes, and no hint makes up for that. */
+const BEHIND = plus(CROWD, ['partition-single', 'reset'], { keys: 8, thinkMs: 40, hintBytes: 0 })
+
+/** Clients send their puts again until they are acknowledged, while nodes die and are cut off. */
+const RETRIES = plus(CROWD, ['retries', 'kill', 'partition-halves', 'reset'], {
+  nodes: 4,
+  keys: 3,
+  clients: 3,
+  insists: 0.9,
+})
+
+/** Puts that a proxy repeats, and puts that replace all versions. */
+const PUTS = plus(CROWD, ['repeats', 'set'], { keys: 2, blindness: 0.5, repeats: 0.6, replaces: 0.7 })
 
 export const PROTOCOL_CANARIES: readonly Canary[] = [
   {
     name: 'counts-one-node-twice',
     description: 'Two answers of one node make a quorum of two.',
     breaks: ['A6', 'A1'],
+    focus: plus(CROWD, ['slow-disk']),
     patches: [
       {
         file: `${COORDINATOR}/quorum.js`,
@@ -22,6 +37,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     name: 'acks-at-one-less',
     description: 'The coordinator answers one copy too early.',
     breaks: ['A6'],
+    focus: plus(CROWD, ['slow-disk']),
     patches: [
       {
         file: `${COORDINATOR}/write.js`,
@@ -34,6 +50,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     name: 'reads-at-one-less',
     description: 'A read is answered from one replica fewer than it must hear: quorums no longer meet.',
     breaks: ['A1', 'A2', 'A3'],
+    focus: BEHIND,
     patches: [
       {
         file: `${COORDINATOR}/read.js`,
@@ -46,6 +63,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     name: 'replica-acks-early',
     description: 'A replica says "written" when it has the object in memory.',
     breaks: ['A6'],
+    focus: plus(CROWD, ['slow-disk']),
     patches: [
       {
         file: 'src/node/requests/replica-handler.js',
@@ -59,7 +77,13 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     name: 'gathered-write-acked',
     description: 'A spare owner says "written" while it still waits for a sync to share.',
     breaks: ['A6'],
-    from: 16_000_001,
+    focus: plus(CROWD, ['spare-owners', 'slow-disk'], {
+      clients: 2,
+      thinkMs: 1,
+      linkMs: 0.2,
+      steadyMs: 0,
+      writes: 200,
+    }),
     patches: [
       {
         file: 'src/node/requests/replica-handler.js',
@@ -73,7 +97,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     name: 'shows-pending-rows',
     description: 'A read shows what is not on the disk yet; the crash after it takes it back.',
     breaks: ['A6', 'A12'],
-    focus: { ...CROWD, only: ['slow-disk', 'power-cut'] },
+    focus: plus(CROWD, ['odd-quorums', 'slow-disk', 'power-cut']),
     patches: [
       {
         file: 'src/protocol/replica/key-queues.js',
@@ -93,6 +117,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     description:
       'Replicas keep the version with the latest wall clock (Riak with allow_mult off lost 30 to 70 % so).',
     breaks: ['A1', 'A2', 'A12'],
+    focus: CROWD,
     patches: [
       { file: 'src/protocol/replica/key-queues.js', find: KERNEL_IMPORT, replace: BUGS_IMPORT },
       {
@@ -107,6 +132,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     name: 'merge-drops-a-sibling',
     description: 'The merge of two replicas forgets one of several siblings.',
     breaks: ['A1', 'A2'],
+    focus: CROWD,
     patches: [
       { file: 'src/protocol/replica/key-queues.js', find: KERNEL_IMPORT, replace: BUGS_IMPORT },
       {
@@ -121,6 +147,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     name: 'repair-overwrites',
     description: 'Read repair puts the object in place of what the replica holds instead of merging it.',
     breaks: ['A1', 'A2', 'A12'],
+    focus: BEHIND,
     patches: [
       {
         file: 'src/protocol/replica/key-queues.js',
@@ -134,6 +161,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     name: 'read-forgets-all-but-the-last',
     description: 'A read shows the last answer that it heard instead of the merge of all.',
     breaks: ['A1', 'A2', 'A3'],
+    focus: plus(BEHIND, ['slow-disk'], { calmMs: 200 }),
     patches: [
       {
         file: `${COORDINATOR}/read.js`,
@@ -147,7 +175,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     description:
       'A replica of which only clock and dots are known counts for a read, as if its values were in what is merged.',
     breaks: ['A1', 'A2', 'A3'],
-    focus: { ...CROWD, largeValues: true, only: ['partition-single', 'reset'] },
+    focus: plus(BEHIND, ['large-values']),
     patches: [
       {
         file: `${COORDINATOR}/read.js`,
@@ -160,6 +188,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     name: 'no-read-repair',
     description: 'Replicas that are behind stay behind.',
     breaks: ['A4'],
+    focus: BEHIND,
     patches: [
       {
         file: `${COORDINATOR}/read.js`,
@@ -172,6 +201,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     name: 'delete-covers-nothing',
     description: 'A tombstone that does not say what it deletes.',
     breaks: ['A3'],
+    focus: plus(CROWD, ['deletes']),
     patches: [
       {
         file: `${COORDINATOR}/read-then-write.js`,
@@ -185,7 +215,12 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     description:
       'Where nothing live is seen, a delete answers at once; but the one tombstone that it saw may die with its node.',
     breaks: ['A3', 'A1', 'A6'],
-    focus: { ...CROWD, deletes: 0.3, only: ['partition-halves', 'reset', 'slow-disk'] },
+    focus: plus(CROWD, ['deletes', 'odd-quorums', 'slow-disk', 'reset'], {
+      keys: 2,
+      deletes: 0.6,
+      blindness: 0.5,
+      calmMs: 200,
+    }),
     patches: [
       {
         file: `${COORDINATOR}/read-then-write.js`,
@@ -199,7 +234,6 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     description: 'A put that is to replace what is there reads it, and forgets to say so.',
     breaks: ['A2'],
     focus: PUTS,
-    rare: true,
     patches: [
       {
         file: `${COORDINATOR}/read-then-write.js`,
@@ -214,7 +248,6 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
       'A blind put is taken for one that has seen something, so what comes again unasked stands beside itself.',
     breaks: ['A2'],
     focus: PUTS,
-    rare: true,
     patches: [
       {
         file: 'src/protocol/replica/key-queues.js',
@@ -230,7 +263,6 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
       'Versions say nothing of what their writers had seen: the attempt that nobody heard of stands beside what was written after the other one.',
     breaks: ['A2', 'A3'],
     focus: RETRIES,
-    rare: true,
     patches: [
       {
         file: 'src/node/requests/prunable-fingerprints.js',
@@ -245,7 +277,6 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
       'The answer to a put names all operations that are there, also those that its writer has not seen: the next put takes them along.',
     breaks: ['A1', 'A2'],
     focus: RETRIES,
-    rare: true,
     patches: [
       {
         file: `${COORDINATOR}/write.js`,
@@ -265,6 +296,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     description:
       'The answer to a put covers all that its coordinator holds: with a version vector for a context, as in the paper.',
     breaks: ['A1', 'A2'],
+    focus: CROWD,
     patches: [
       {
         file: `${COORDINATOR}/write.js`,
@@ -277,7 +309,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     name: 'forwards-twice',
     description: 'A forwarded write whose connection broke is given to a second coordinator.',
     breaks: ['A7'],
-    focus: { ...CROWD, nodes: 7, only: ['reset', 'flapping'] },
+    focus: plus(CROWD, ['reset'], { nodes: 5, n: 2, linkMs: 8, calmMs: 50 }),
     patches: [
       {
         file: `${COORDINATOR}/forward.js`,
@@ -290,6 +322,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     name: 'forgets-deadlines',
     description: 'A request that cannot be finished is never answered.',
     breaks: ['A5'],
+    focus: plus(CROWD, ['harsh-network']),
     patches: [
       { file: 'src/node/requests/conversations.js', find: 'nowMs >= machine.deadlineMs)', replace: 'false)' },
     ],
@@ -298,6 +331,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     name: 'leaks-timers',
     description: 'Every tick leaves a timer behind.',
     breaks: ['A11'],
+    focus: CROWD,
     patches: [
       {
         file: 'src/node/running.js',
@@ -311,8 +345,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     name: 'takes-damaged-pieces',
     description: 'What arrives is taken as it is: the checksum of a piece is not looked at.',
     breaks: ['crash', 'A12', 'A1', 'A2', 'A4', 'A7'],
-    focus: { ...CROWD, only: ['damaged-frames'] },
-    rare: true,
+    focus: plus(CROWD, ['damaged-frames']),
     patches: [
       {
         file: 'src/wire/frame.js',

@@ -1,116 +1,29 @@
 /** Bugs in moving partitions to other owners while clients work. */
-import { type Canary, CROWD } from './canary.js'
+import { type Canary, CROWD, plus } from './canary.js'
 
-/** Hosts join and leave, and little else happens. */
-const MOVES = {
-  ...CROWD,
-  nodes: 4,
-  keys: 8,
-  changes: 3,
-  death: false,
-  reshapes: 0,
-  exchangeEveryMs: 0,
-  deletes: 0.1,
-  only: ['reset'],
-} as const
+/** Clients work without a pause while the cluster changes. */
+const BUSY = { ...CROWD, keys: 8, writes: 200, thinkMs: 30, calmMs: 200, spanMs: 1_500 }
 
-/** One host dies permanently, and little else happens. */
-const DEATHS = { ...MOVES, changes: 1, death: true } as const
+/** Hosts join and leave. With N=1 no other copy hides that an owner lacks a write. */
+const MOVES = plus(BUSY, ['join-leave'], { nodes: 2, n: 1, changes: 2 })
 
-/** Another owner is behind at that time, so the remaining one has to transfer rows that only it holds. */
-const DEATHS_BEHIND = {
-  ...DEATHS,
-  thinkMs: 20,
-  oddQuorums: 0,
-  only: ['partition-single', 'reset', 'clog'],
-} as const
-
-/** N is 1, and some nodes learn of new owners late: their requests and transfers go to former owners. */
-const UNHEARD = {
-  ...MOVES,
-  nodes: 5,
-  n: 1,
-  thinkMs: 40,
-  calmMs: 300,
-  oddQuorums: 0,
-  clogsAll: true,
-  only: ['clog'],
-} as const
-
-/** All hosts change address and restart as two islands. */
-const ISLANDS = { ...MOVES, changes: 0, islands: true, calmMs: 400 } as const
-
-/** Leaves time for the dead host to be missed, replaced and switched on again. */
-const RETURNS = { ...DEATHS, calmMs: 400, thinkMs: 150, clients: 4 } as const
-/** N is 1 in both the current and the pending list, and connections break during transfers. */
-const BREAKS = {
-  ...MOVES,
-  nodes: 3,
-  n: 1,
-  thinkMs: 40,
-  calmMs: 400,
-  oddQuorums: 0,
-  only: ['reset', 'flapping'],
-} as const
-
-/** The ring is split while hosts join and leave. */
-const SPLITS = { ...MOVES, partitions: 8, splits: 2 } as const
-
-/** More members, so that lists of owners differ more. */
-const SPLITS_WIDE = { ...SPLITS, nodes: 7 } as const
-
-/** Two members and N = 1. One splits the ring while it is cut off, and the other transfers partitions to a new node. */
-const SPLITS_APART = {
-  ...MOVES,
-  nodes: 2,
-  n: 1,
-  partitions: 16,
-  changes: 1,
-  splitApart: true,
-  keys: 30,
-  clients: 6,
-  thinkMs: 20,
-  calmMs: 400,
-  linkMs: 1,
-  oddQuorums: 0,
-  deletes: 0,
-  only: ['slow-disk'],
-} as const
-
-/** N changes while disks are slow and non-owners forward requests. */
-const ANOTHER_N = {
-  ...MOVES,
-  nodes: 7,
-  partitions: 8,
-  changes: 0,
-  calmMs: 200,
-  linkMs: 1,
-  only: ['slow-disk', 'slow-sync'],
-} as const
-
-/** The larger N needs a larger quorum, and messages from owners arrive late or too late. */
-const LARGER_N = {
-  ...MOVES,
-  nodes: 5,
-  partitions: 16,
-  changes: 0,
-  copies: [5],
-  calmMs: 150,
-  thinkMs: 20,
-  linkMs: 1,
-  oddQuorums: 0,
-  deletes: 0,
-  only: ['clog', 'partition-one-way', 'partition-halves'],
-} as const
+/** One host dies permanently. With N=2 a read of one owner must see every write. */
+const DEATHS = plus(BUSY, ['death', 'odd-quorums'], {
+  n: 2,
+  oddQuorums: 1,
+  writes: 60,
+  thinkMs: 60,
+  spanMs: 6_000,
+})
 
 /** Writes reach the other owners late. */
-const LATE = {
-  ...MOVES,
-  thinkMs: 40,
-  calmMs: 400,
-  oddQuorums: 0,
-  only: ['clog', 'slow-disk'],
-} as const
+const LATE = plus(MOVES, ['clog', 'slow-disk'])
+
+/** The ring is split while hosts join and leave. */
+const SPLITS = plus(MOVES, ['split'], { splits: 2, splitApart: false })
+
+/** N changes. */
+const ANOTHER_N = plus(BUSY, ['change-n'], { linkMs: 1 })
 
 export const REBALANCE_CANARIES: readonly Canary[] = [
   {
@@ -125,14 +38,13 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
       },
     ],
     breaks: ['A9'],
-    focus: { ...MOVES, changes: 1, cores: 2 },
+    focus: plus(CROWD, ['cores'], { writes: 20, cores: 2 }),
   },
   {
     name: 'reads-new-owners-at-once',
     description: 'A new owner counts for reads as soon as the table says so, before it has the rows.',
     breaks: ['A1', 'A2', 'A3', 'A4'],
-    focus: MOVES,
-    rare: true,
+    focus: LATE,
     patches: [
       {
         file: 'src/protocol/membership/ring.js',
@@ -145,8 +57,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     name: 'hands-over-unseen',
     description: 'An old owner records that its rows are with the new ones, and has not looked.',
     breaks: ['A1', 'A2', 'A3', 'A4'],
-    focus: MOVES,
-    rare: true,
+    focus: LATE,
     patches: [
       {
         file: 'src/protocol/transfer/partition-transfer.js',
@@ -159,8 +70,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     name: 'drops-before-others-have-it',
     description: 'A former owner drops a row when one of the present owners has it.',
     breaks: ['A1', 'A2', 'A3', 'A4'],
-    focus: MOVES,
-    rare: true,
+    focus: { ...MOVES, n: 2 },
     patches: [
       {
         file: 'src/node/rebalance/cleanup.js',
@@ -184,8 +94,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     description:
       'Where a member was removed or replaced, whoever owns its partitions now counts for reads before it has the rows.',
     breaks: ['A1', 'A2', 'A3', 'A4'],
-    focus: DEATHS,
-    rare: true,
+    focus: plus(DEATHS, ['slow-disk']),
     patches: [
       {
         file: 'src/protocol/membership/ring.js',
@@ -199,8 +108,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     description:
       'A node that was removed or replaced comes back, hears of it, and goes on as if it were a member.',
     breaks: ['A1', 'A2', 'A3', 'A4'],
-    focus: RETURNS,
-    rare: true,
+    focus: { ...DEATHS, writes: 20, spanMs: 12_000 },
     patches: [
       {
         file: 'src/node/membership/membership-service.js',
@@ -213,8 +121,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     name: 'tallies-one-list',
     description: 'While a key moves, a write counts among those who are read, and need not be anywhere else.',
     breaks: ['A1', 'A2', 'A3', 'A4'],
-    focus: BREAKS,
-    rare: true,
+    focus: plus(MOVES, ['reset', 'flapping']),
     patches: [
       {
         file: 'src/protocol/coordinator/quorum.js',
@@ -227,8 +134,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     name: 'splits-forget-what-is-in-trees',
     description: 'A tree that is split leaves out the rows of its second part, and is taken for right.',
     breaks: ['A4', 'A14'],
-    focus: { ...SPLITS, exchangeEveryMs: 500 },
-    rare: true,
+    focus: plus(CROWD, ['split', 'anti-entropy'], { keys: 8 }),
     patches: [
       {
         file: 'src/protocol/anti-entropy/trees.js',
@@ -243,7 +149,6 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
       'While a key moves, a write counts among its new owners, and those who are read need not have it.',
     breaks: ['A1', 'A2', 'A3', 'A4'],
     focus: LATE,
-    rare: true,
     patches: [
       {
         file: 'src/protocol/coordinator/quorum.js',
@@ -259,7 +164,6 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
       'While a key moves, a write is acknowledged when W nodes hold it, whichever lists those are in.',
     breaks: ['A1', 'A2', 'A3', 'A4'],
     focus: LATE,
-    rare: true,
     patches: [
       {
         file: 'src/protocol/coordinator/quorum.js',
@@ -273,8 +177,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     description:
       'While N becomes another one, W is the quorum of the list that is read in all other lists too.',
     breaks: ['A1', 'A2', 'A3', 'A4'],
-    focus: LARGER_N,
-    rare: true,
+    focus: plus(ANOTHER_N, ['clog', 'reset'], { nodes: 3, n: 1, copies: [3] }),
     patches: [
       {
         file: 'src/protocol/coordinator/quorum.js',
@@ -287,8 +190,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     name: 'death-excuses-everybody',
     description: 'Where one of the old owners was removed or replaced, the others need not hand over either.',
     breaks: ['A1', 'A2', 'A3', 'A4'],
-    focus: DEATHS_BEHIND,
-    rare: true,
+    focus: plus(DEATHS, ['slow-disk']),
     patches: [
       {
         file: 'src/protocol/membership/moves.js',
@@ -302,8 +204,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     description:
       'After a split the parts of partitions are settled with owners of other partitions, who do not have their rows.',
     breaks: ['A1', 'A2', 'A3', 'A4'],
-    focus: SPLITS_WIDE,
-    rare: true,
+    focus: { ...SPLITS, nodes: 3 },
     patches: [
       {
         file: 'src/protocol/membership/moves.js',
@@ -318,8 +219,15 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     description:
       'What was handed over of a partition is said, after a split, of the partition that has its number now.',
     breaks: ['A1', 'A2', 'A3', 'A4'],
-    focus: SPLITS_APART,
-    rare: true,
+    focus: plus(SPLITS, ['slow-disk'], {
+      partitions: 16,
+      changes: 1,
+      splits: 0,
+      splitApart: true,
+      keys: 30,
+      linkMs: 1,
+      spanMs: 4_000,
+    }),
     patches: [
       {
         file: 'src/protocol/membership/moves.js',
@@ -333,14 +241,13 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     description:
       'A quorum is forwarded as the number that it is under the shortest list in force, and counted as that in the longer ones.',
     breaks: ['A1', 'A2', 'A3', 'A4'],
-    focus: { ...ANOTHER_N, n: 5, copies: [3] },
-    rare: true,
+    focus: plus(ANOTHER_N, ['slow-disk', 'slow-sync'], { nodes: 5, n: 3, copies: [1] }),
     patches: [
       {
         file: 'src/node/requests/forwarder.js',
-        find: "if (choice === undefined || choice === 'quorum')\n        return 0;",
+        find: 'forwardedChoice(write.w)',
         replace:
-          "if (choice === undefined || choice === 'quorum')\n        return Math.floor(Math.min(owners.length, ...(others ?? []).map(({ length }) => length)) / 2) + 1;",
+          'forwardedChoice(write.w) || Math.floor(Math.min(...[placement.owners, ...(placement.others ?? [])].map(({ length }) => length)) / 2) + 1',
       },
     ],
   },
@@ -348,8 +255,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     name: 'islands-stay-apart',
     description: 'A member that misses others does not dial the addresses that it was started with.',
     breaks: ['A4'],
-    focus: ISLANDS,
-    rare: true,
+    focus: plus(CROWD, ['islands'], { nodes: 4, writes: 20 }),
     patches: [
       {
         file: 'src/node/membership/seed-dialer.js',
@@ -363,8 +269,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     description:
       'A node answers requests also of those who count in other lists of owners than those in force.',
     breaks: ['A1', 'A2', 'A3', 'A4', 'reaping'],
-    focus: UNHEARD,
-    rare: true,
+    focus: plus(MOVES, ['clog'], { nodes: 4, clogsAll: true }),
     patches: [
       {
         file: 'src/node/requests/replica-handler.js',

@@ -1,5 +1,17 @@
 /** Bugs in what a node believes of its own disk: after a crash, a fence, a wipe, an old copy, a damaged row. */
-import { type Canary, CROWD } from './canary.js'
+import { type Canary, CROWD, plus } from './canary.js'
+
+/** Two copies, and half of the reads ask one of them. Few writes, so that none covers up what a node has lost. */
+const PAIR = plus(CROWD, ['odd-quorums'], {
+  nodes: 2,
+  n: 2,
+  oddQuorums: 1,
+  keys: 8,
+  clients: 8,
+  writes: 24,
+  calmMs: 2_000,
+  spanMs: 6_000,
+})
 
 export const STORAGE_CANARIES: readonly Canary[] = [
   {
@@ -7,6 +19,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     description:
       'A write is acknowledged when it is written, not when it is synced (NATS JetStream 2.12, by default).',
     breaks: ['A6'],
+    focus: CROWD,
     patches: [
       {
         file: 'src/node/storage/commit-queue.js',
@@ -20,8 +33,13 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     description:
       'After an unclean start the node goes on under its old incarnation and mints dots that it has forgotten (riak_kv#679).',
     breaks: ['A7'],
-    focus: { ...CROWD, calmMs: 400, only: ['power-cut', 'slow-disk'] },
-    rare: true,
+    focus: plus(CROWD, ['power-cut', 'slow-sync'], {
+      keys: 8,
+      writes: 200,
+      thinkMs: 40,
+      calmMs: 300,
+      hintBytes: 0,
+    }),
     patches: [
       {
         file: 'src/node/storage/opening.js',
@@ -35,7 +53,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     description:
       'After a failed write the node goes on with its actors, though what they had minted may be lost here and known elsewhere.',
     breaks: ['A7'],
-    focus: { ...CROWD, only: ['io-error', 'full-disk'] },
+    focus: plus(CROWD, ['io-error', 'full-disk']),
     patches: [
       {
         file: 'src/node/running.js',
@@ -48,8 +66,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     name: 'old-copy-goes-on',
     description: 'A directory restored from an old copy works on, though peers have seen later boots of it.',
     breaks: ['A1', 'A2', 'A3', 'A7'],
-    focus: { ...CROWD, thinkMs: 150, only: ['old-copy'] },
-    rare: true,
+    focus: plus(PAIR, ['old-copy'], { writes: 60, spanMs: 12_000 }),
     patches: [
       {
         file: 'src/node/membership/membership-service.js',
@@ -63,8 +80,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     description:
       'A replica whose log lost its tail counts towards R as before; its silence is taken for "missing" (riak_kv#1643).',
     breaks: ['A1', 'A2', 'A3'],
-    focus: { ...CROWD, thinkMs: 40, only: ['lost-tail'] },
-    rare: true,
+    focus: plus(PAIR, ['lost-tail']),
     patches: [
       {
         file: 'src/node/startup.js',
@@ -77,8 +93,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     name: 'wiped-member-counts',
     description: 'A member that comes back with an empty disk counts towards R at once.',
     breaks: ['A1', 'A2', 'A3'],
-    focus: { ...CROWD, thinkMs: 40, only: ['wipe'] },
-    rare: true,
+    focus: plus(PAIR, ['wipe']),
     patches: [
       {
         file: 'src/protocol/membership/sponsor.js',
@@ -92,7 +107,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     description:
       'A full disk refuses a write after its dot was minted and sent: the next write gets the same dot.',
     breaks: ['A7'],
-    focus: { ...CROWD, only: ['full-disk'] },
+    focus: plus(CROWD, ['full-disk']),
     patches: [
       {
         file: 'src/node/requests/request-path.js',
@@ -109,8 +124,8 @@ export const STORAGE_CANARIES: readonly Canary[] = [
   {
     name: 'trusts-bytes',
     description: 'Rows are served without looking at their checksum.',
-    breaks: ['A12', 'A1', 'A2', 'crash'],
-    focus: { ...CROWD, only: ['damaged-row', 'kill'] },
+    breaks: ['A12', 'A7', 'A1', 'A2', 'crash'],
+    focus: plus(CROWD, ['damaged-row', 'kill']),
     patches: [
       {
         file: 'src/node/storage/read-queue.js',
@@ -123,8 +138,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     name: 'unreadable-is-missing',
     description: 'A damaged row reads as no row at all.',
     breaks: ['A1', 'A2', 'A3', 'A7'],
-    focus: { ...CROWD, only: ['damaged-row', 'kill'] },
-    rare: true,
+    focus: plus(PAIR, ['damaged-row'], { calmMs: 200 }),
     patches: [
       {
         file: 'src/node/storage/read-queue.js',
@@ -138,6 +152,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     description:
       'After a failed write the engine is used on without a reopen; RocksDB acknowledges and loses what follows.',
     breaks: ['A6', 'A1', 'A12'],
+    focus: plus(CROWD, ['io-error', 'full-disk']),
     patches: [
       {
         file: 'src/node/storage/guard.js',
@@ -155,6 +170,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     name: 'stays-fenced',
     description: 'A node that fenced itself never opens its storage again.',
     breaks: ['A4'],
+    focus: plus(CROWD, ['io-error']),
     patches: [
       {
         file: 'src/node/storage/recovery.js',
@@ -166,21 +182,9 @@ export const STORAGE_CANARIES: readonly Canary[] = [
   {
     name: 'founder-forgets-its-cluster',
     description:
-      'The log of the first node loses its tail back to the time when it was alone; it goes on as a cluster of one (found by seed 181).',
+      'The log of the first node loses its tail back to the time when it was alone; it goes on as a cluster of one.',
     breaks: ['A1', 'A2', 'A3'],
-    focus: {
-      ...CROWD,
-      nodes: 2,
-      n: 2,
-      clients: 2,
-      writes: 60,
-      thinkMs: 150,
-      calmMs: 400,
-      linkMs: 8,
-      retries: 0,
-      only: ['lost-tail'],
-    },
-    rare: true,
+    focus: plus(PAIR, ['lost-tail'], { writes: 6, keys: 1 }),
     patches: [
       {
         file: 'src/node/startup.js',
@@ -193,6 +197,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     name: 'forgets-the-index',
     description: 'Some rows are written without the index row that listings are made from.',
     breaks: ['listing'],
+    focus: { ...CROWD, keys: 8, nodes: 1, n: 1 },
     patches: [
       {
         file: 'src/node/storage/format.js',

@@ -1,54 +1,23 @@
 /** Bugs in tombstone GC and version-vector pruning. */
-import type { Canary } from './canary.js'
+import { type Canary, CROWD, plus } from './canary.js'
 
 const TOMBSTONE_GC = 'src/node/tombstone-gc/tombstone-gc.js'
 const ANSWERS = 'src/node/tombstone-gc/gc-responder.js'
 const MEMBERS = 'const members = this.#membersWithout(without ?? []);'
 
 /** Many deletes, keys that go idle now and then, and quick tombstone GC. */
-const TOMBSTONES = {
-  nodes: 3,
-  n: 3,
+const TOMBSTONES = plus(CROWD, ['deletes', 'tombstone-gc', 'anti-entropy'], {
   keys: 8,
-  clients: 6,
-  writes: 220,
   thinkMs: 40,
-  calmMs: 400,
   deletes: 0.6,
   blindness: 0.3,
-  oddQuorums: 0,
   exchangeEveryMs: 500,
   gcEveryMs: 100,
   gcAfterMs: 0,
-  unbudgeted: false,
-  roughStart: false,
-  largeValues: false,
-  sloppiness: 0,
-} as const
+})
 
 /** Adds an owner that is down. */
-const ABSENT = { ...TOMBSTONES, only: ['kill', 'partition-halves', 'partition-single', 'pause'] } as const
-
-/** Adds fallbacks. */
-const FALLBACKS = { ...ABSENT, nodes: 5, sloppiness: 1, hintBytes: 64 * 1024 * 1024 } as const
-
-/** Adds slow messages. */
-const SLOW = {
-  ...TOMBSTONES,
-  nodes: 5,
-  linkMs: 8,
-  only: ['clog', 'slow-disk', 'partition-one-way', 'pause'],
-} as const
-
-/** Old messages are still in flight when the key goes idle. Exchanges are rare, because GC would wait for them. */
-const ON_ITS_WAY = {
-  ...TOMBSTONES,
-  clients: 5,
-  thinkMs: 150,
-  linkMs: 0.2,
-  blindness: 0.05,
-  exchangeEveryMs: 10_000,
-} as const
+const ABSENT = plus(TOMBSTONES, ['kill', 'partition-single'])
 
 export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
   {
@@ -57,7 +26,6 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
       'Tombstones go when those who can be asked agree; an absent member brings back what it holds (a grace period, as in Cassandra).',
     breaks: ['A3', 'A1', 'A2'],
     focus: ABSENT,
-    rare: true,
     patches: [
       {
         file: TOMBSTONE_GC,
@@ -82,8 +50,14 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
     description:
       'Only the owners are asked; a hint that another member keeps brings the value back (riak_kv#1094).',
     breaks: ['A3', 'A1', 'A2'],
-    focus: FALLBACKS,
-    rare: true,
+    focus: plus(ABSENT, ['sloppy'], {
+      nodes: 4,
+      n: 2,
+      sloppiness: 1,
+      hintBytes: 64 * 1024 * 1024,
+      calmMs: 1_000,
+      spanMs: 8_000,
+    }),
     patches: [
       {
         file: TOMBSTONE_GC,
@@ -96,8 +70,7 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
     name: 'lets-go-without-comparing',
     description: 'A row is collected although it was written since it was agreed upon.',
     breaks: ['A1', 'A3', 'A6'],
-    focus: { ...TOMBSTONES, thinkMs: 150, linkMs: 8, changes: 0, only: ['slow-disk'] },
-    rare: true,
+    focus: plus(TOMBSTONES, ['slow-disk'], { thinkMs: 150, linkMs: 8 }),
     patches: [
       {
         file: 'src/protocol/replica/key-queues.js',
@@ -112,7 +85,6 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
       'A key that is made anew counts from one again, under an actor that it had before: what covered the old value covers the new one (riak_kv#1094).',
     breaks: ['A7', 'A1', 'A12'],
     focus: TOMBSTONES,
-    rare: true,
     patches: [
       {
         file: 'src/protocol/replica/key-queues.js',
@@ -132,8 +104,7 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
     name: 'repair-gives-it-back',
     description: 'A replica takes a tombstone that it has just collected back from one that has not yet.',
     breaks: ['reaping'],
-    focus: { ...SLOW, nodes: 3, sloppiness: 0 },
-    rare: true,
+    focus: plus(TOMBSTONES, ['clog', 'slow-disk'], { linkMs: 8 }),
     patches: [
       {
         file: 'src/protocol/tombstone-gc/watch-list.js',
@@ -146,8 +117,16 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
     name: 'vouches-without-a-flush',
     description: 'A member confirms a key while what it had sent of it before is still on its way.',
     breaks: ['A3', 'A1', 'A2'],
-    focus: { ...ON_ITS_WAY, only: ['clog'] },
-    rare: true,
+    focus: plus(TOMBSTONES, ['clog'], {
+      keys: 16,
+      writes: 200,
+      calmMs: 300,
+      spanMs: 8_000,
+      linkMs: 0.2,
+      blindness: 0.05,
+      clogsAll: false,
+      exchangeEveryMs: 10_000,
+    }),
     patches: [
       {
         file: ANSWERS,
@@ -161,6 +140,7 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
     description:
       'A coordinator prunes what its clock says of actors of whom it holds nothing, without asking anybody (the paper truncates at ten; riak_core#613).',
     breaks: ['A3', 'A2', 'A1', 'A12'],
+    focus: CROWD,
     patches: [
       {
         file: 'src/protocol/replica/key-queues.js',
@@ -174,6 +154,12 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
     name: 'never-sheds',
     description: 'Entries of actors that are gone for ever stay in every clock.',
     breaks: ['A11'],
+    focus: plus(CROWD, ['tombstone-gc', 'anti-entropy'], {
+      keys: 8,
+      clients: 1,
+      blindness: 0,
+      unusedEntries: 0,
+    }),
     patches: [
       {
         file: 'src/node/tombstone-gc/tombstones.js',
@@ -187,7 +173,7 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
     description:
       'A replica that has pruned the entry of its own actor begins to count again from one, under the same actor.',
     breaks: ['A7'],
-    focus: { ...TOMBSTONES, deletes: 0.1, unusedEntries: 0, only: ['pause', 'partition-single'] },
+    focus: { ...TOMBSTONES, deletes: 0.1, unusedEntries: 0 },
     patches: [
       {
         file: 'src/protocol/replica/key-queues.js',

@@ -1,25 +1,25 @@
 /** Bugs in watches. */
+import { limits } from '../../../src/common/limits.js'
 import type { ConfigOverrides } from '../swarm.js'
-import { type Canary, CROWD, type Patch } from './canary.js'
+import { type Canary, CROWD, type Patch, plus } from './canary.js'
 
 /** Watchers on three nodes, with no reason for a restart. */
-const WATCHERS: ConfigOverrides = {
-  ...CROWD,
+const WATCHERS = plus(CROWD, ['watches', 'deletes'], {
   clients: 1,
   writes: 10,
   thinkMs: 600,
-  partitions: 8,
-  changes: 0,
-  splits: 0,
+  calmMs: 1_000,
+  spanMs: 8_000,
   watchers: 8,
-  gcEveryMs: 0,
   exchangeEveryMs: 2_000,
-  only: [],
-}
+  changeLogBytes: limits.changeLogBytes,
+  watchQueueKeys: limits.watchQueueKeys,
+  resolveChanges: 0,
+})
 
 /** No other replica makes up for what one has not told. */
 const ONE_COPY: ConfigOverrides = { nodes: 2, n: 1 }
-const COLLECTS: ConfigOverrides = { gcEveryMs: 100, gcAfterMs: 0 }
+const COLLECTS: ConfigOverrides = { with: ['tombstone-gc'], gcEveryMs: 100, gcAfterMs: 0 }
 
 const CHANGE_LOG = 'src/protocol/watch/change-log.js'
 const CURSOR = 'src/protocol/watch/cursor.js'
@@ -31,14 +31,14 @@ const TOPIC = 'src/node/watch/topic.js'
 const WATCHER = 'src/node/watch/watcher.js'
 
 function canary(name: string, description: string, focus: ConfigOverrides, ...patches: Patch[]): Canary {
-  return { name, description, breaks: ['watch'], focus: { ...WATCHERS, ...focus }, rare: true, patches }
+  return { name, description, breaks: ['watch'], focus: { ...WATCHERS, ...focus }, patches }
 }
 
 export const WATCH_CANARIES: readonly Canary[] = [
   canary(
     'coordinator-tells',
     'Only the coordinator of a write tells of it, so what hints and repairs bring is never shown.',
-    { nodes: 5, sloppiness: 1, only: ['partition-single', 'partition-halves'] },
+    { nodes: 5, sloppiness: 1, with: ['sloppy', 'partition-single', 'partition-halves'] },
     {
       file: PUBLISHER,
       find: 'this.#changed(rowKey, row);',
@@ -65,7 +65,7 @@ export const WATCH_CANARIES: readonly Canary[] = [
   canary(
     'new-member-begins-now',
     'A member that a cursor does not name is asked only for what it changes from now on.',
-    { nodes: 1, n: 1, changes: 1, calmMs: 2_500 },
+    { nodes: 1, n: 1, with: ['join-leave'], changes: 1, calmMs: 2_500 },
     {
       file: PREFIX_WATCHER,
       find: 'const mark = marks.get(member) ?? BEGINNING;',
@@ -85,7 +85,7 @@ export const WATCH_CANARIES: readonly Canary[] = [
   canary(
     'cursor-ahead-of-reads',
     'A cursor covers keys that replicas have told of, and that are still being read.',
-    { only: ['late-reads', 'slow-disk', 'partition-single'] },
+    { with: ['late-reads', 'slow-disk', 'partition-single'] },
     { file: TOPIC, find: '!this.#keys.hasShown(this.#candidate.round)', replace: 'false' },
   ),
   canary(
@@ -121,7 +121,7 @@ export const WATCH_CANARIES: readonly Canary[] = [
   canary(
     'cursor-outlives-crash',
     'A position in a log that a crash has lost is taken for one in the new log.',
-    { ...ONE_COPY, only: ['kill'], calmMs: 6_000 },
+    { ...ONE_COPY, with: ['kill'], calmMs: 3_000 },
     {
       file: CHANGE_LOG,
       find: '!isKnown ||',
@@ -131,7 +131,7 @@ export const WATCH_CANARIES: readonly Canary[] = [
   canary(
     'clean-stop-saves-no-keys',
     'A clean stop saves the positions of its log, but not its keys.',
-    { ...ONE_COPY, only: ['clean-restart'] },
+    { ...ONE_COPY, with: ['clean-restart'] },
     {
       file: CHANGE_LOG,
       find: 'log.append(reader.raw(reader.u16()));',
@@ -151,7 +151,7 @@ export const WATCH_CANARIES: readonly Canary[] = [
   canary(
     'page-wins-over-notice',
     'A page that was read slowly replaces a newer state.',
-    { only: ['late-reads', 'clog'], calmMs: 400, nodes: 5, watchers: 20, watchPageKeys: 3 },
+    { with: ['late-reads', 'clog'], calmMs: 400, nodes: 5, watchers: 20, watchPageKeys: 3 },
     {
       file: PREFIX_WATCHER,
       find: '!overtaken.has(change.name)',
@@ -161,7 +161,7 @@ export const WATCH_CANARIES: readonly Canary[] = [
   canary(
     'ends-are-not-told',
     'Replicas do not tell when a value expires.',
-    { sessions: true },
+    { with: ['expiry'] },
     {
       file: PUBLISHER,
       find: 'this.#expired(rowKey, expiry)',
@@ -171,7 +171,7 @@ export const WATCH_CANARIES: readonly Canary[] = [
   canary(
     'only-first-end-is-told',
     'Replicas tell only the first end of a row with siblings.',
-    { sessions: true },
+    { with: ['expiry'] },
     { file: 'src/node/watch/expiry-notices.js', find: 'due.expiriesMs.length === 0', replace: 'true' },
   ),
   canary(
@@ -183,7 +183,7 @@ export const WATCH_CANARIES: readonly Canary[] = [
   canary(
     'key-is-not-read-again',
     'A watch of one key does not look for what changed while it was cut off.',
-    { ...ONE_COPY, keys: 2, writes: 20, watchers: 40, only: ['partition-single'], calmMs: 2_500 },
+    { ...ONE_COPY, keys: 2, writes: 20, watchers: 40, with: ['partition-single'], calmMs: 2_500 },
     {
       file: TOPIC,
       find: '!this.#hasRead',
@@ -193,7 +193,7 @@ export const WATCH_CANARIES: readonly Canary[] = [
   canary(
     'change-before-ready',
     'A watch without `initial` shows a change before it has a cursor.',
-    { only: ['clog'] },
+    { with: ['clog'], watchers: 20, calmMs: 200, spanMs: 3_000, clogsAll: false },
     {
       file: WATCHER,
       find: "initial ? 'restarting' : 'opening'",
@@ -203,13 +203,13 @@ export const WATCH_CANARIES: readonly Canary[] = [
   canary(
     'former-members-are-forgotten',
     'A cursor does not notice a member that has joined, deleted a key and left.',
-    { nodes: 1, n: 1, changes: 2, calmMs: 2_500, ...COLLECTS },
+    { ...COLLECTS, with: ['tombstone-gc', 'join-leave'], nodes: 1, n: 1, changes: 2, spanMs: 16_000 },
     { file: CURSOR, find: 'one.formerMembers === other.formerMembers', replace: 'true' },
   ),
   canary(
     'gaps-of-a-majority',
     'A watch goes on although most owners of a key have lost their logs.',
-    { ...ONE_COPY, only: ['kill'], calmMs: 6_000 },
+    { ...ONE_COPY, with: ['kill'], calmMs: 3_000 },
     { file: GAPS, find: '< quorum(list.length)', replace: '<= list.length' },
   ),
   canary(
@@ -218,7 +218,7 @@ export const WATCH_CANARIES: readonly Canary[] = [
     {
       nodes: 2,
       n: 2,
-      only: ['kill', 'partition-single'],
+      with: ['kill', 'partition-single', 'sloppy'],
       calmMs: 1_000,
       exchangeEveryMs: 10_000,
       sloppiness: 1,
@@ -232,7 +232,7 @@ export const WATCH_CANARIES: readonly Canary[] = [
   canary(
     'gap-hides-lost-rows',
     'A watch goes on over the gap of a member that has lost rows, which may have been shown.',
-    { only: ['wipe', 'partition-single'], sloppiness: 1 },
+    { with: ['wipe', 'partition-single', 'sloppy'], sloppiness: 1 },
     { file: GAPS, find: '!covers(report.history, gap.mark)', replace: 'false' },
   ),
 ]

@@ -1,0 +1,340 @@
+/** Bugs that seeds have found in the product, each in one seed of hundreds or thousands. A test plays each directly. */
+import type { Canary, Patch } from './canary.js'
+
+function canary(name: string, description: string, [file, title]: [string, string], patch: Patch): Canary {
+  return { name, description, test: { file: `unit/${file}`, title }, patches: [patch] }
+}
+
+export const RARE_CANARIES: readonly Canary[] = [
+  canary(
+    'index-row-stays-damaged',
+    'A damaged index row is never written again, so with N=2 its bucket cannot be listed.',
+    ['guard-scan', 'an index row that cannot be read is written anew, and the next listing is whole'],
+    { file: 'src/node/storage/scan-queue.js', find: 'if (healed.length > 0)', replace: 'if (false)' },
+  ),
+  canary(
+    'actors-begin-again',
+    'A node that was fenced before its peers confirmed it counts its actors from the start.',
+    ['replica-faults', 'a replica that is renewed twice in one incarnation gives no actor out twice'],
+    { file: 'src/node/replica/replica.js', find: 'if (actors.repeats(this.#actors))', replace: 'if (false)' },
+  ),
+  canary(
+    'dropped-tombstone-stays-counted',
+    'A tombstone is counted for ever after a failed write has dropped it all the same.',
+    ['replica-faults', 'a tombstone is no longer counted after a failed write has dropped it all the same'],
+    { file: 'src/node/replica/replica.js', find: 'this.tombstones.forget(rowKey);', replace: '' },
+  ),
+  canary(
+    'read-ignores-incomplete-row',
+    'After a restart, a read does not report an incomplete row for recovery.',
+    ['incomplete-rows', 'every read reports an incomplete row for recovery, from the disk or from the cache'],
+    {
+      file: 'src/node/replica/replica.js',
+      find: "this.#listener.keyEffect({ kind: 'suspect', rowKey });",
+      replace: '{}',
+    },
+  ),
+  canary(
+    'scan-ignores-incomplete-row',
+    'After a restart, a scan does not report an incomplete row, which blocks every watch of its prefix.',
+    ['incomplete-rows', 'a scan reports an incomplete row for recovery, and does not count it as damage'],
+    {
+      file: 'src/node/storage/scan-queue.js',
+      find: 'this.#deps.damage.incompleteRow(rowKey);',
+      replace: '{}',
+    },
+  ),
+  canary(
+    'killed-founder-never-starts',
+    'The first node refuses to start after a kill during its first start, in mode buffered.',
+    ['cluster-races', 'the first node starts again wherever its first start was killed, in mode buffered'],
+    { file: 'src/node/startup.js', find: "(lost === 'tail' && lastCommit <= boot)", replace: 'false' },
+  ),
+  canary(
+    'forward-taken-twice',
+    'A forwarded write that arrives twice is carried out and answered twice.',
+    ['cluster-races', 'a forwarded write that arrives twice is stored once'],
+    {
+      file: 'src/node/requests/forward-handler.js',
+      find: 'if (this.#seenForwards.has(forward))',
+      replace: 'if (false)',
+    },
+  ),
+  canary(
+    'held-up-forward-is-taken',
+    'A forwarded write waits in a cut connection, and is carried out long after its client gave up.',
+    ['cluster-races', 'a forwarded write that waited in a cut connection beyond its deadline is not stored'],
+    {
+      file: 'src/node/membership/peers.js',
+      find: '                this.#requireRoundTrip(peer);',
+      replace: '',
+    },
+  ),
+  canary(
+    'hint-is-the-durable-copy',
+    'A coordinator that is no owner counts its hint as the durable copy of a strict write.',
+    ['durable-copy', 'the hint of a coordinator that is no owner is not the durable copy of a strict write'],
+    {
+      file: 'src/protocol/coordinator/write.js',
+      find: 'buffered !== true && (this.#ownRow || this.#sloppy)',
+      replace: 'buffered !== true',
+    },
+  ),
+  canary(
+    'new-hint-replaces-ended-record',
+    'A hint that comes in the turn in which the last one goes replaces the old record in one commit.',
+    [
+      'hint-queues',
+      'what is kept anew in the turn in which the last hint goes does not replace what went: two commits, one after the other',
+    ],
+    {
+      file: 'src/protocol/hints/hint-queues.js',
+      find: 'record === EMPTY && queue.flushed !== EMPTY &&',
+      replace: 'false &&',
+    },
+  ),
+  canary(
+    'hint-released-during-a-count',
+    'A hint that goes while all are counted is taken off a count that does not have it yet.',
+    ['hints', 'what lands while all is counted is counted once'],
+    { file: 'src/node/hints/hints.js', find: 'return this.#recount();', replace: '{}' },
+  ),
+  canary(
+    'damaged-hint-stays-counted',
+    'A hint whose record was damaged stays in the count, so its node can never leave.',
+    ['hints', 'a hint whose record was damaged is no longer counted once it is gone'],
+    { file: 'src/node/hints/hints.js', find: 'hasNone && this.#mayCountTooMany', replace: 'false' },
+  ),
+  canary(
+    'exchange-takes-old-answer',
+    'An answer that comes twice is taken for one to the next question of an exchange.',
+    ['exchange', 'what answers an earlier question, and comes twice or late, answers none that is under way'],
+    { file: 'src/protocol/anti-entropy/exchange.js', find: ' && message.id === this.question', replace: '' },
+  ),
+  canary(
+    'refill-waits-for-removed-member',
+    'A refill waits for a removed member, whose partitions wait for the refill.',
+    ['refill', 'a removed owner is not waited for, but all others are'],
+    { file: 'src/protocol/anti-entropy/refill.js', find: 'new Set(removed)', replace: 'new Set()' },
+  ),
+  canary(
+    'transfer-waits-for-hints',
+    'A transfer waits up to ten minutes for the replay of hints.',
+    ['cluster-races', 'a transfer does not wait for hints that are replayed slowly'],
+    { file: 'src/node/anti-entropy/anti-entropy.js', find: 'isMoving !== true && ', replace: '' },
+  ),
+  canary(
+    'unreadable-row-blocks-other-partitions',
+    'An unreadable row in a partition that stays blocks the transfers of its chunk.',
+    ['unreadable-rows', 'an unreadable row in a partition that stays does not block the transfer of others'],
+    {
+      file: 'src/node/rebalance/unreadable-rows.js',
+      find: 'ring.holders.keys()',
+      replace: 'ring.moving.keys()',
+    },
+  ),
+  canary(
+    'late-row-stays-at-former-owner',
+    'A row that appears after its partition has moved stays, and no tombstone of its key can go.',
+    ['cleanup', 'so is one that could not be read, and was fetched after its partition had moved away'],
+    { file: 'src/node/replica/replica.js', find: 'this.onAppeared(commit.rowKey);', replace: '{}' },
+  ),
+  canary(
+    'left-node-takes-hints',
+    'A node that has left acts as a fallback in its last second, and takes the write with it.',
+    ['cluster-races', 'a node that has left acknowledges no write as a fallback'],
+    { file: 'src/node/replica/replica.js', find: 'retire() {', replace: 'retire() { return;' },
+  ),
+  canary(
+    'leaver-ends-unheard',
+    'A node that has left ends before any member knows, and the others wait for it for ever.',
+    ['cluster-races', 'a node that has left ends only when another member knows it'],
+    {
+      file: 'src/node/membership/membership-service.js',
+      find: 'if (membership.isKnownToHaveLeft)',
+      replace: 'if (true)',
+    },
+  ),
+  canary(
+    'returning-member-reuses-a-boot',
+    'A member that returns without its disk gets a boot number that is taken, and joins stop for ever.',
+    ['joining', 'a member that returns without its disk counts on from a boot that is not saved yet'],
+    {
+      file: 'src/protocol/membership/sponsor.js',
+      find: 'factsOf(this.#membership.latest, old.id) ?? old',
+      replace: 'old',
+    },
+  ),
+  canary(
+    'newcomer-admitted-twice',
+    'A node that one member has let in is let in again by another, and then taken for an old copy.',
+    ['joining', 'a node that another member has just let in is not let in again'],
+    {
+      file: 'src/protocol/membership/sponsor.js',
+      find: 'if (latest.incarnation === request.incarnation)',
+      replace: 'if (false)',
+    },
+  ),
+  canary(
+    'rows-join-under-prepared-id',
+    'A node gets rows under an id that a member which was cut off will remove.',
+    ['joining', 'a node that is to get rows never joins under a prepared id'],
+    {
+      file: 'src/protocol/membership/sponsor.js',
+      find: "round.kind === 'new' ? round.nodeId : secondId(request.nodeId)",
+      replace: 'round.nodeId',
+    },
+  ),
+  canary(
+    'decided-join-times-out',
+    'A member that cannot save the outcome of a join removes the new node.',
+    ['joining', 'a promise holds on while the outcome is known and cannot be written'],
+    { file: 'src/protocol/membership/sponsor.js', find: ' || this.#isDecided(prepared.nodeId)', replace: '' },
+  ),
+  canary(
+    'abort-names-another-id',
+    'The abort of a join names another id than its prepare, so members hold writes back for ever.',
+    ['joining', 'a failed round releases the members, however many ids of the node have timed out'],
+    {
+      file: 'src/protocol/membership/sponsor.js',
+      find: '#abort({ asked, nodeId }, out) {',
+      replace: '#abort({ asked, request: { nodeId } }, out) {',
+    },
+  ),
+  canary(
+    'place-kept-in-vain',
+    'Partitions wait for ever for a replacement that has joined under another id.',
+    ['joining', 'a host that a place is kept for in vain has the place removed, once'],
+    {
+      file: 'src/node/membership/changes.js',
+      find: 'confirmed ? staleReservation(latest, self) : undefined',
+      replace: 'undefined',
+    },
+  ),
+  canary(
+    'earlier-member-of-a-machine-stays',
+    'A machine that lost its disk is let in again, and partitions wait for the member that it was.',
+    [
+      'joining',
+      'a host that was let in twice, without its disk the second time, gives up the member that it is no more',
+    ],
+    {
+      file: 'src/protocol/membership/replacement.js',
+      find: ' || one.peerAddress === own?.peerAddress',
+      replace: '',
+    },
+  ),
+  canary(
+    'two-records-of-one-change',
+    'Members keep different records of a change that was made twice at one stamp.',
+    [
+      'gossip',
+      'a member that lost its directory and recorded a change once more, at the same stamp, keeps nobody apart',
+    ],
+    { file: 'src/protocol/membership/state.js', find: 'tieBreakOrder(last, change) < 0', replace: 'false' },
+  ),
+  canary(
+    'gossip-leaves-out-a-split',
+    'Gossip tells of moves under a split, and leaves the split out.',
+    ['gossip', 'a change is told to who lacks it, though what is about to be known names it anew'],
+    {
+      file: 'src/protocol/membership/gossip.js',
+      find: 'mine.mayLack(theirs, one, toBe)',
+      replace: 'toBe.mayLack(theirs, one)',
+    },
+  ),
+  canary(
+    'objectors-look-like-a-split',
+    'A joining node takes members that object to it for the sides of a split, and waits for ever.',
+    ['identity', 'a joining node waits at the sides of a split, but not at members that only object to it'],
+    { file: 'src/protocol/membership/seen-clusters.js', find: "view?.claim === 'none'", replace: 'true' },
+  ),
+  canary(
+    'late-expiry-is-not-told',
+    'Replicas do not tell an expiry that comes minutes after the first of its row.',
+    ['cluster-races', 'a resumed watch shows an expiry that came long after that of a sibling'],
+    {
+      file: 'src/node/watch/expiry-notices.js',
+      find: 'expiryMs > sinceMs ?',
+      replace: 'expiryMs > sinceMs && expiryMs <= this.#horizonMs + 240_000 ?',
+    },
+  ),
+  canary(
+    'start-forgets-later-expiries',
+    'After a start, replicas do not tell the later expiries of a row whose first has passed.',
+    [
+      'cluster-races',
+      'a resumed watch shows the second expiry of a key although its node has restarted since the first',
+    ],
+    {
+      file: 'src/node/watch/expiry-notices.js',
+      find: 'this.#readPast(expiryKey(0, NOTHING), LATER_ROWS);',
+      replace: '',
+    },
+  ),
+  canary(
+    'gc-ignores-watches',
+    'A tombstone goes while a watch remembers the deleted value, which it then merges with the next write.',
+    ['gc-responder', 'a key whose state a watch remembers is not agreed to'],
+    {
+      file: 'src/node/tombstone-gc/gc-responder.js',
+      find: 'if (this.#deps.isRemembered(rowKey))',
+      replace: 'if (false)',
+    },
+  ),
+  canary(
+    'resumed-watch-misses-expiry',
+    'The notice of an expiry is taken for a repeat of what a timer has shown to other watches.',
+    ['watch-races', 'a watch that resumes between a timer and the notices of an expiry is shown it'],
+    { file: 'src/node/watch/topic.js', find: 'this.#keys.showAgain();', replace: '' },
+  ),
+  canary(
+    'state-before-marks',
+    'A watch takes a state before it has a position in the logs, so a later delete may never be replayed.',
+    ['watch-races', 'a watch takes no state before it has a position in the logs'],
+    {
+      file: 'src/node/watch/prefix-watcher.js',
+      find: "'paused' && this.#progress !== undefined",
+      replace: "'paused'",
+    },
+  ),
+  canary(
+    'ignored-state-overtakes-page',
+    'A paused watch ignores a state, and leaves the key out of its page as if it had taken it.',
+    [
+      'watch-races',
+      'a slow client gets a key from its page although the topic has shown it to others meanwhile',
+    ],
+    {
+      file: 'src/node/watch/watcher.js',
+      find: "if (this.#phase === 'restarting' || !this.takesStates)",
+      replace:
+        "this.#page.overtaken?.add(change.name); if (this.#phase === 'restarting' || !this.takesStates)",
+    },
+  ),
+  canary(
+    'watch-reads-at-each-promise',
+    'Watches read an atomic key at each promise, and so outbid every write.',
+    ['cluster-races', 'a watch of atomic keys is not told of a promise'],
+    { file: 'src/node/watch/publisher.js', find: ' && !isOnlyPromised(commit)', replace: '' },
+  ),
+  canary(
+    'restored-tombstone-hides-writes',
+    'A restored tombstone of an atomic key hides that later writes were forgotten.',
+    ['atomic-decide', 'a tombstone from below the floor does not prove that no later write happened'],
+    {
+      file: 'src/protocol/atomic/decide.js',
+      find: 'state.value === undefined && accepted <= floor',
+      replace: 'false',
+    },
+  ),
+  canary(
+    'owner-takes-over-fallback-totals',
+    'A new owner takes over the totals that it made as a fallback, and loses those that are still in a hint.',
+    [
+      'cluster-races',
+      'a counter keeps the increments of a fallback that becomes an owner before its hint is delivered',
+    ],
+    { file: 'src/node/requests/change-writer.js', find: '`${self} as a fallback`', replace: 'self' },
+  ),
+]
