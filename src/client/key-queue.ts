@@ -81,8 +81,13 @@ function inCallersContext(update: Update): Update {
   const draft = new Promise<Parameters<Update['draft']>>((resolve) => {
     begin = resolve
   }).then((given) => update.draft(...given))
+  // V8 is slow to add a field after a spread.
+  const { kind, options, read, write } = update
   return {
-    ...update,
+    kind,
+    options,
+    read,
+    write,
     draft(...given) {
       begin(given)
       return draft
