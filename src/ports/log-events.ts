@@ -28,6 +28,7 @@ export const LOG_EVENTS = {
   'hints-found': 'hinted handoff: hints from before the start wait for replay',
   'identity-confirmed': 'the other members know of no later start of this node',
   'identity-reclaimed': 'a clone had run as this member: this node stays, and is refilled from the others',
+  'join-renewed': 'this node records its join again: the member that had admitted it was removed meanwhile',
   'join-later': 'a member cannot let this node join yet',
   'known-elsewhere': 'another cluster has this node as a member',
   'leaving-unheard': 'this node has left the cluster, but no other member has heard of it yet',

@@ -371,9 +371,18 @@ export class FinalPhase {
   #agree(): boolean {
     const { violations } = this.#deps
     const same = (): boolean => new Set(this.#rings().split(' ')).size === 1
-    if (this.#within(ROUND_MS, same)) return this.#isOfTheRightN()
+    if (this.#within(ROUND_MS, same)) return this.#hasAllInRing() && this.#isOfTheRightN()
     violations.add('A4', `the nodes have different rings: ${this.#rings()}`)
     return false
+  }
+
+  /** A member that is not in the ring owns nothing. */
+  #hasAllInRing(): boolean {
+    const { world, violations } = this.#deps
+    const names = world.hosts[0]?.node?.ring().members.map(({ name }) => name) ?? []
+    const missing = world.hosts.filter(({ name }) => !names.includes(name))
+    for (const { name } of missing) violations.add('A4', `${name} is a member, and is not in the ring`)
+    return missing.length === 0
   }
 
   /** As many owners as were asked for last; where two N were recorded, the second may not have known of the first. */

@@ -207,6 +207,28 @@ test('a host that a place is kept for in vain has the place removed, once', (t) 
   t.deepEqual(told, [['place-given-up', { member: 'n4', id: PLACE }]])
 })
 
+test('a node that a removed member has admitted joins again, and owns partitions', (t) => {
+  const act = { kind: 'join', member: N4, weight: 2, zone: 'b' } as const
+  const byRemoved = withFacts(withChange(THREE, nextChange(THREE, N3, act, 1)), factsOf(N4, 'n4'))
+  const membership = new Membership(mergeStates(KEPT, byRemoved), factsOf(N4, 'n4'))
+  const told: [string][] = []
+  const changes = changesAt(membership, [N1, N2], told)
+  membership.confirm([])
+  changes.adopted()
+  changes.adopted()
+  const { ring } = new Membership(membership.latest, factsOf(N4, 'n4'))
+  t.deepEqual(ring.table.hosts, [N1, N2, N4])
+  t.is(ring.table.n, 3)
+  t.like(
+    membership.latest.changes.find(({ author }) => author === N4),
+    act,
+  )
+  t.deepEqual(
+    told.map(([event]) => event),
+    ['join-renewed', 'place-given-up'],
+  )
+})
+
 /** n4 was let in by n1, lost its disk, and was let in anew by n2, which had not heard of that. */
 const [ONCE, AGAIN] = [idOf(14), idOf(24)]
 const TWICE = mergeStates(

@@ -23,6 +23,7 @@ import {
   ambiguousNameText,
   findMembers,
   findReplaceable,
+  isJoinVoid,
   placeholderFacts,
   staleReservation,
   withReplacement,
@@ -221,6 +222,7 @@ export class MembershipChanges {
 
   /** Answers the changes that the newly adopted state contains. */
   adopted(): void {
+    this.#renewVoidJoin()
     this.#dropStaleReservation()
     const waiting = this.#waiting
     if (waiting.length === 0) return
@@ -231,6 +233,16 @@ export class MembershipChanges {
       else this.#waiting.push(one)
     }
     if (presentMembers(state).length === 1) this.#deps.confirm()
+  }
+
+  /** The node would otherwise own nothing for ever, and keys could have fewer owners than N. */
+  #renewVoidJoin(): void {
+    const { membership, clock, log } = this.#deps
+    const { latest, self, confirmed } = membership
+    if (!confirmed || !isJoinVoid(latest, self)) return
+    log.info('join-renewed', {})
+    const act = { kind: 'join', member: self, ...weightAndZone(latest, self) } as const
+    this.#deps.offer(withChange(latest, nextChange(latest, self, act, clock.wallMs())))
   }
 
   /** Partitions would otherwise wait for ever for a host that has joined under another id. */

@@ -15,6 +15,7 @@ import {
   type ClusterState,
   departed,
   factsOf,
+  isArrival,
   isAwaited,
   type MemberFacts,
   nextChange,
@@ -121,6 +122,16 @@ export function staleReservation(state: ClusterState, self: string): MemberFacts
   if (!present.some(({ id }) => id === self)) return undefined
   const { members } = tableOf(state.birth, state.changes)
   return others.find((one) => present.includes(one) && members.some((id) => id !== one.id))
+}
+
+/**
+ * True if this member's join is void: its sponsor had been removed, and did not know it yet. The others count the node
+ * as a member all the same, but placement gives it nothing.
+ */
+export function isJoinVoid(state: ClusterState, self: string): boolean {
+  const { hosts, gone } = tableOf(state.birth, state.changes)
+  if (hosts.includes(self) || gone.includes(self)) return false
+  return state.changes.some((change) => isArrival(change) && change.member === self)
 }
 
 /** The exit message of a node that was removed or replaced. */
