@@ -15,7 +15,7 @@ export interface Feature {
   /** The share of seeds that have it. Default: the seed's density, times `weight`. */
   readonly chance?: number
   readonly weight?: number
-  readonly needs?: readonly ('anti-entropy' | 'odd-quorums' | 'expiry')[]
+  readonly needs?: readonly ('anti-entropy' | 'tombstone-gc' | 'odd-quorums' | 'expiry')[]
   /** The smallest cluster, N and wire version that it makes sense in. */
   readonly nodes?: number
   readonly n?: number
@@ -118,7 +118,12 @@ const OF_NODES = {
     chance: 0.9,
     draw: (prng) => ({ gcEveryMs: prng.pick([100, 400, 1_500]), gcAfterMs: prng.pick([0, 100, 1_000]) }),
   },
-  'default-timers': { effect: ['default timers'], chance: 0.2, draw: () => ({ defaultTimers: true }) },
+  'as-shipped': {
+    effect: ['runs as shipped'],
+    chance: 0.3,
+    needs: ['anti-entropy', 'tombstone-gc'],
+    draw: () => ({ asShipped: true }),
+  },
   buffered: {
     effect: ['acknowledged as buffered'],
     chance: 0.25,
@@ -216,7 +221,7 @@ export type Name = keyof typeof OF_PRODUCT | Fault
 /** Other faults have taken effect when they have struck a running process, or a link. */
 const OF_FAULTS: Partial<Record<Fault, Partial<Feature>>> = {
   'long-pause': { weight: 0.7 },
-  'harsh-network': { effect: ['harsh network'] },
+  'harsh-network': { effect: ['harsh network'], weight: 1.5 },
   'damaged-frames': { effect: ['damaged frames'] },
   crowd: { effect: ['reads of a crowd'], weight: 0.7 },
   'io-error': { effect: ['log storage-fenced'] },

@@ -333,9 +333,9 @@ export class FinalPhase {
       return false
     }
     // Seeds with atomic keys or documents skip the quiet time, to stay cheap. Expired rows must have left before it.
-    const { sessions, sharesKeys, atomicClients, documentClients, defaultTimers, backups } = world.config
+    const { sessions, sharesKeys, atomicClients, documentClients, asShipped, backups } = world.config
     if (!world.hosts.every(hasNoDamage) || sharesKeys || atomicClients + documentClients > 0) return true
-    if (sessions && (defaultTimers || backups > 0)) return true
+    if (sessions && (asShipped || backups > 0)) return true
     // An exchange that started before the replicas agreed may still send rows.
     const exchanging = (): number => sumOf(this.#measured('exchanges_in_flight').values())
     this.#within(TREES_MS, () => exchanging() === 0)

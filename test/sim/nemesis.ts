@@ -21,7 +21,7 @@ const LATE_MS = 40
 const MAX_BURSTS = 1
 const LONG_PAUSE_MS = 60_000
 /** How long the run is kept going for an old copy that waits for calm. */
-const OLD_COPY_MS = 30_000
+const OLD_COPY_MS = 20_000
 /** The cluster must look healthy this many times in a row before an old copy is restored, so that gossip has spread. */
 const QUIET_LOOKS = 12
 

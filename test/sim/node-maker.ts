@@ -9,15 +9,17 @@ import type { Config } from './swarm.js'
 
 /** Shorter than most faults. */
 const SEEDS_AFTER_MS = 500
+/** More than a seed writes. */
+const CACHE_BYTES = 8 * 1024 * 1024
 
 /** `onOldRelease` is called for each start that speaks the wire version of an earlier release. */
 export function makeNode(config: Config, onOldRelease: () => void): NodeMaker {
   const builds = new Prng(`seed ${config.seed}`).split('builds')
   const prng = new Prng(`seed ${config.seed}`).split('options')
-  const cacheBytes = prng.pick([0, 4_096, 8 * 1024 * 1024])
-  // Values are small here, so a low threshold is needed for replicas to answer with metadata only.
-  const inlineObjectBytes = prng.pick([0, limits.inlineObjectBytes])
-  const shortTimers = {
+  const cacheBytes = config.asShipped ? CACHE_BYTES : prng.pick([0, 4_096, CACHE_BYTES])
+  const cutDown = {
+    // Values are small here, so a low threshold is needed for replicas to answer with metadata only.
+    inlineObjectBytes: prng.pick([0, limits.inlineObjectBytes]),
     pruneAfterMs: config.gcAfterMs,
     atomicRestMs: config.gcAfterMs,
     expiryGraceMs: EXPIRY_GRACE_MS,
@@ -33,14 +35,13 @@ export function makeNode(config: Config, onOldRelease: () => void): NodeMaker {
       join,
       ...(place === undefined ? {} : { place: { of: place, weight: true, zone: true } }),
       ...(isOld && { speaks: { ...SPEAKS, wire: { min: SPEAKS.wire.min, max: config.oldWire } } }),
-      ...(!config.defaultTimers && shortTimers),
+      ...(!config.asShipped && cutDown),
       n: config.n,
       partitions: config.partitions,
       durability: config.durability,
       minFreeBytes: 64 * 1024,
       cacheBytes,
       hintBytes: config.hintBytes,
-      inlineObjectBytes,
       steadyMs: config.steadyMs,
       exchangeEveryMs: config.exchangeEveryMs,
       gcEveryMs: config.gcEveryMs,

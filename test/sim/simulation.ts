@@ -297,7 +297,7 @@ export class Simulation {
     const { trace, ran, nowMs } = this.#timeline
     this.#world.measure()
     if (this.#config.unbudgeted) this.#counters.count('unbudgeted runs')
-    if (this.#config.defaultTimers) this.#counters.count('default timers')
+    if (this.#config.asShipped) this.#counters.count('runs as shipped')
     if (this.#config.faults.has('harsh-network')) this.#counters.count('harsh network')
     this.#counters.count('unacknowledged writes shown once and not again', this.#deps.check.wentBack)
     const { asked, values } = this.#backupScenario.histories

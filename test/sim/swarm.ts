@@ -34,8 +34,8 @@ export interface Config {
   readonly calmMs: number
   /** Writes, faults and the operator's acts are spread over this time. */
   readonly spanMs: number
-  /** Nodes wait as long as they do in production. Otherwise tombstone GC, expiry and dialling seeds come sooner. */
-  readonly defaultTimers: boolean
+  /** Every option of the nodes that users cannot set has its default. Otherwise timers and capacities are cut down. */
+  readonly asShipped: boolean
   /**
    * Every disk may lose data, not just one. Then the only checks are that no dot is minted twice, no corrupt byte is
    * served, nothing absent is acknowledged, and no node crashes.
@@ -168,7 +168,7 @@ const LONGEST_SPAN_MS = 15_000
 
 const NO_FEATURES = {
   durability: 'fsync',
-  defaultTimers: false,
+  asShipped: false,
   unbudgeted: false,
   roughStart: false,
   oddQuorums: 0,
@@ -223,6 +223,23 @@ const NO_FEATURES = {
   documentOperations: limits.documentOperations,
 } satisfies Partial<Config>
 
+/** With the further defaults in node-maker.ts. */
+const AS_SHIPPED = {
+  exchangeEveryMs: limits.exchangeEveryMs,
+  gcEveryMs: limits.gcEveryMs,
+  gcAfterMs: limits.gcAfterMs,
+  unusedEntries: limits.unusedEntries,
+  prunableAfterMs: limits.prunableAfterMs,
+  steadyMs: limits.steadyMs,
+  hintBytes: limits.hintBytes,
+  changeLogBytes: limits.changeLogBytes,
+  watchQueueKeys: limits.watchQueueKeys,
+  watchPageKeys: limits.watchPageKeys,
+  watchPageBytes: limits.watchPageBytes,
+  documentOperations: limits.documentOperations,
+  allLead: false,
+} satisfies Partial<Config>
+
 export function configure(seed: number, overrides: ConfigOverrides = {}): Config {
   const prng = new Prng(`seed ${seed}`).split('swarm')
   const script = scriptOf(prng, overrides)
@@ -256,7 +273,10 @@ function sizeFor(prng: Prng, asked: readonly Name[], fields: Partial<Size>): Siz
 /** In random order, which decides between names that exclude each other. */
 function drawNames(prng: Prng, { nodes, n }: Size): Name[] {
   const ofFaults = prng.split('density of faults').pick(FAULT_DENSITIES)
-  const ofFeatures = prng.split('density of features').pick(FEATURE_DENSITIES)
+  // Large clusters with many features would take ten times as long as other seeds.
+  const ofFeatures = prng
+    .split('density of features')
+    .pick(FEATURE_DENSITIES.slice(0, nodes > 5 ? 1 : undefined))
   const drawn = NAMES.filter((name) => {
     const { chance, weight = 1, ...least } = FEATURES[name]
     const density = (FAULTS as readonly Name[]).includes(name) ? ofFaults : ofFeatures
@@ -303,7 +323,7 @@ function drawOptions(prng: Prng, faults: number) {
 
 /** Options that depend on several features. */
 function fitted(config: Config, prng: Prng): Partial<Config> {
-  const { names, largeValues, changes, cores, death, copies, defaultTimers } = config
+  const { names, largeValues, changes, cores, death, copies, asShipped } = config
   const least = (of: 'n' | 'wire') => Math.max(1, ...[...names].map((name) => FEATURES[name][of] ?? 1))
   // The promises of atomic keys end when half of a key's owners lose their data.
   const leastN = Math.max(least('n'), losesData(config) ? (config.atomicClients > 0 ? 3 : 2) : 1)
@@ -328,13 +348,7 @@ function fitted(config: Config, prng: Prng): Partial<Config> {
       documentOperations: limits.documentOperations,
     }),
     ...(config.replaces > 0 && { keys: Math.max(2, config.keys) }),
-    ...(defaultTimers && {
-      exchangeEveryMs: config.exchangeEveryMs && limits.exchangeEveryMs,
-      gcEveryMs: config.gcEveryMs && limits.gcEveryMs,
-      gcAfterMs: limits.gcAfterMs,
-      prunableAfterMs: limits.prunableAfterMs,
-      steadyMs: limits.steadyMs,
-    }),
+    ...(asShipped && AS_SHIPPED),
   }
 }
 

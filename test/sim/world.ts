@@ -278,8 +278,8 @@ export class World {
 
   /** Tombstone GC is on, waits for seconds and not for minutes, and is not stopped by damaged rows. */
   get collectsSoon(): boolean {
-    const { gcEveryMs, defaultTimers } = this.config
-    return gcEveryMs > 0 && !defaultTimers && this.hosts.every(({ disk }) => disk.damaged.size === 0)
+    const { gcEveryMs, asShipped } = this.config
+    return gcEveryMs > 0 && !asShipped && this.hosts.every(({ disk }) => disk.damaged.size === 0)
   }
 
   /** Rows are acknowledged from memory. */

@@ -53,13 +53,10 @@ export class SharedKeyCheck {
   readonly key: string
   readonly writes: SharedWrite[] = []
   readonly #violations: Violations
-  readonly #mayComeBack: boolean
 
-  /** `mayComeBack`: a disk may go back behind tombstone GC. */
-  constructor(key: string, violations: Violations, mayComeBack: boolean) {
+  constructor(key: string, violations: Violations) {
     this.key = key
     this.#violations = violations
-    this.#mayComeBack = mayComeBack
   }
 
   read(read: SharedRead, where: string): void {
@@ -74,7 +71,7 @@ export class SharedKeyCheck {
       const { id, kind } = write
       if (read.shown.includes(id)) {
         const removal = sent.find((other) => isOwed(other) && hasRemoved(other, write, sent))
-        if (removal !== undefined && !this.#mayComeBack)
+        if (removal !== undefined)
           this.#violations.add(
             'A3',
             `${where} shows ${kind} ${id}, which ${removal.kind} ${removal.id} had removed`,

@@ -117,9 +117,8 @@ export class SharedKeyScenario {
     const pauseMs = prng.exponential(prng.pick([0.02, 1.98]) * ((CLIENTS * world.config.spanMs) / REQUESTS))
     this.#scheduler.later(pauseMs, () => {
       if (this.#left-- <= 0) return
-      const mayComeBack = world.config.faults.has('lost-tail') && world.config.gcEveryMs > 0
       if (this.#keys.length === 0 || prng.chance(1 / REQUESTS_OF_A_KEY))
-        this.#keys.push(new SharedKeyCheck(`m${this.#keys.length}`, violations, mayComeBack))
+        this.#keys.push(new SharedKeyCheck(`m${this.#keys.length}`, violations))
       const key = prng.pick(this.#keys.slice(prng.pick([-1, -1, -2, -8])))
       const act = prng.pick(ACTS)
       const next = () => this.#goOn()
