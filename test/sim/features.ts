@@ -225,7 +225,7 @@ const OF_FAULTS: Partial<Record<Fault, Partial<Feature>>> = {
   'damaged-frames': { effect: ['damaged frames'] },
   crowd: { effect: ['reads of a crowd'], weight: 0.7 },
   'io-error': { effect: ['log storage-fenced'] },
-  'damaged-row': { effect: ['storage_rows_damaged_total'] },
+  'damaged-row': { effect: ['storage_rows_damaged_total'], weight: 1.4 },
   'old-copy': { effect: ['old copies restored'] },
   revert: { effect: ['snapshots restored'], weight: 1.2 },
 }

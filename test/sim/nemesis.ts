@@ -35,9 +35,12 @@ export class Nemesis {
   #deck: Fault[] = []
   /** Faults that have struck. */
   readonly #struck = new Set<Fault>()
-  #untilMs = 0
+  #untilMs = Number.POSITIVE_INFINITY
   #pausedUntilMs = 0
   #restoresUntilMs = 0
+  #calmUntilMs = 0
+  /** Copies of a directory that are not restored yet. */
+  #copies = 0
   #bursts = MAX_BURSTS
   #stopped = false
 
@@ -60,6 +63,22 @@ export class Nemesis {
   /** The seed's span is over, each fault has had its turn, and the slow ones have played out. */
   get isDone(): boolean {
     return this.#isSpent && this.#world.timeline.nowMs >= Math.max(this.#pausedUntilMs, this.#restoresUntilMs)
+  }
+
+  /** Copies of a directory are on their way back, and other faults would put that off. */
+  get needsCalm(): boolean {
+    return this.#copies > 0 && this.#world.timeline.nowMs < this.#calmUntilMs
+  }
+
+  /**
+   * A directory goes back only after some calm. So in half of the seeds that comes before `start`, and the other faults
+   * meet the node as it returns. It always does where the host dies later.
+   */
+  prepare(): void {
+    const { config, timeline } = this.#world
+    if (!config.death && this.#prng.chance(0.5)) return
+    this.#calmUntilMs = timeline.nowMs + OLD_COPY_MS
+    for (const fault of this.#faults) if (fault === 'old-copy' || fault === 'revert') this.#strikeWith(fault)
   }
 
   start(): void {
@@ -96,14 +115,23 @@ export class Nemesis {
         left.length > 0 ? [...left, this.#prng.pick(this.#faults)] : this.#faults,
       )
     }
-    const fault = this.#deck.pop()!
+    this.#strikeWith(this.#deck.pop()!)
+  }
+
+  #strikeWith(fault: Fault): void {
     const { trace } = this.#world.timeline
     const { acts } = trace
     this.#injectFault(fault)
     // A fault that finds nothing to strike tells nothing.
-    if (trace.acts === acts) return
+    if (trace.acts === acts) return this.#tryAgain(fault)
     this.#struck.add(fault)
     this.#counters.count(`fault ${fault}`)
+  }
+
+  #tryAgain(fault: Fault): void {
+    this.#later(LOOK_MS, () => {
+      if (!this.#stopped && !this.#isSpent && !this.#struck.has(fault)) this.#strikeWith(fault)
+    })
   }
 
   #injectFault(fault: Fault): void {
@@ -177,7 +205,8 @@ export class Nemesis {
   }
 
   #pair(): readonly [SimHost, SimHost] {
-    const [left, right] = this.#prng.shuffled(this.#world.hosts)
+    const up = this.#world.up()
+    const [left, right] = this.#prng.shuffled(up.length > 1 ? up : this.#world.hosts)
     return [left as SimHost, right ?? (left as SimHost)]
   }
 
@@ -288,8 +317,8 @@ export class Nemesis {
   }
 
   #damageFrames([from, to]: readonly [SimHost, SimHost]): void {
-    this.#act(`frames from ${from.name} to ${to.name} arrive damaged, one in ten`)
-    this.#world.fabric.setDamage(from.identity.peerAddress, to.identity.peerAddress, 0.1)
+    this.#act(`frames from ${from.name} to ${to.name} arrive damaged, one in four`)
+    this.#world.fabric.setDamage(from.identity.peerAddress, to.identity.peerAddress, 0.25)
     this.#later(this.#prng.between(500, 4_000), () => {
       this.#world.fabric.setDamage(from.identity.peerAddress, to.identity.peerAddress, 0)
     })
@@ -417,7 +446,9 @@ export class Nemesis {
   }
 
   #holdRun(): void {
-    this.#restoresUntilMs ||= Math.max(this.#untilMs, this.#pausedUntilMs) + OLD_COPY_MS
+    this.#copies++
+    const lastMs = Number.isFinite(this.#untilMs) ? Math.max(this.#untilMs, this.#pausedUntilMs) : 0
+    this.#restoresUntilMs ||= lastMs + OLD_COPY_MS
   }
 
   /** Waits until the node has gone on, and all nodes have been connected long enough to hear of it. */
@@ -434,7 +465,7 @@ export class Nemesis {
       host.crash(false)
       this.#act(`${host.name} is killed, and the older copy of its directory restored`)
       host.restore(image)
-      this.#restoresUntilMs = timeline.nowMs
+      if (--this.#copies === 0 || this.#isSpent) this.#restoresUntilMs = timeline.nowMs
       this.#counters.count(counter)
       this.#world.startLater(host, this.#prng.pick([300, 3_000]))
     }

@@ -203,8 +203,12 @@ export class Simulation {
     const { writes, spanMs } = this.#config
     let begunMs = Number.POSITIVE_INFINITY
     // In waves, or fast clients would be done before most faults.
+    let firstWaves = 1
     const wave = () =>
-      Math.min(WAVES, 1 + Math.max(0, Math.floor((WAVES * (this.#timeline.nowMs - begunMs)) / spanMs)))
+      Math.min(
+        WAVES,
+        firstWaves + Math.max(0, Math.floor((WAVES * (this.#timeline.nowMs - begunMs)) / spanMs)),
+      )
     const mayWrite = (): boolean => this.#ledger.size < (writes * wave()) / WAVES
     const clients: Client[] = []
     for (let number = 1; number <= this.#config.clients; number += 1) {
@@ -241,6 +245,9 @@ export class Simulation {
     const clones = this.#clones
     clones?.start()
     if (clones !== undefined) this.#runUntil(this.#timeline.nowMs + SAFETY_MS, () => !clones.needsCalm)
+    nemesis.prepare()
+    if (nemesis.needsCalm) firstWaves++
+    this.#runUntil(this.#timeline.nowMs + SAFETY_MS, () => !nemesis.needsCalm)
     begunMs = this.#timeline.nowMs
     for (const other of others) other.start()
     const isWritten = () => this.#ledger.size >= writes && lasting.every(({ isDone }) => isDone)

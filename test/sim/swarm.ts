@@ -327,7 +327,7 @@ function fitted(config: Config, prng: Prng): Partial<Config> {
   const least = (of: 'n' | 'wire') => Math.max(1, ...[...names].map((name) => FEATURES[name][of] ?? 1))
   // The promises of atomic keys end when half of a key's owners lose their data.
   const leastN = Math.max(least('n'), losesData(config) ? (config.atomicClients > 0 ? 3 : 2) : 1)
-  const nodes = Math.max(config.nodes, leastN)
+  const nodes = Math.max(config.nodes, leastN + Math.min(1, copies.length))
   // The checkers know one N at a time, but the effective N of a smaller cluster changes as it grows.
   const grows = changes + cores + copies.length > 0 || death
   const n = Math.max(leastN, grows ? Math.min(config.n, nodes) : config.n)

@@ -5,6 +5,7 @@
  */
 import type { ChangeRequest } from '../../../src/node/administration.js'
 import type { Counters } from '../counters.js'
+import { DISASTERS } from '../faults.js'
 import type { SimHost } from '../host.js'
 import type { Prng } from '../prng.js'
 import type { World } from '../world.js'
@@ -34,9 +35,13 @@ export class DeadNodeScenario {
   }
 
   start(): void {
-    const { death, mistaken } = this.#world.config
+    const { death, mistaken, faults, spanMs } = this.#world.config
     if (!death) return
-    this.#scheduler.later(this.#world.sometime(this.#prng), () => (mistaken ? this.#misjudge() : this.#die()))
+    // Its disk has its other disasters first.
+    const afterMs = DISASTERS.some((fault) => faults.has(fault)) ? spanMs / 2 : 0
+    this.#scheduler.later(afterMs + this.#world.sometime(this.#prng) * (1 - afterMs / spanMs), () =>
+      mistaken ? this.#misjudge() : this.#die(),
+    )
   }
 
   /** Revives a host that was not removed yet, and starts a replacement for which a place may be reserved. */
