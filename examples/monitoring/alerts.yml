@@ -19,7 +19,7 @@ groups:
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: '{{ $labels.instance }} meets another cluster with the same id'
+          summary: '{{ $labels.instance }} meets a second cluster that has its id or its addresses'
       - alert: RotundaCloneRefused
         expr: rotunda_clones_refused > 0
         labels: { severity: ticket }

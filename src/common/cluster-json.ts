@@ -68,7 +68,7 @@ export interface RefusedNode {
   readonly name: string
   readonly peerAddress: string
   readonly build: string
-  /** `clone`: a second process of a member. `split`: it belongs to another cluster with the same id. */
+  /** `clone`: a second process of a member. `split`: it belongs to a second cluster with this one's id or addresses. */
   readonly why: 'other-cluster' | 'no-common-version' | 'other-secret' | 'clone' | 'split'
   /** The same as a sentence. */
   readonly reason: string

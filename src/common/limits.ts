@@ -113,6 +113,9 @@ export const limits = {
    * seconds.
    */
   gossipPartners: 8,
+  /** Changes that wait for a second member to save them, and for how long. Then they are answered with a warning. */
+  secondCopies: 1_024,
+  secondCopyMs: 2_000,
   /** A member dials its seeds after another member has been missing this long. Longer than a restart takes. */
   seedsAfterMs: 15_000,
   /** How long a cluster counts as new. One created by mistake is detected within seconds of a connection. */

@@ -133,10 +133,14 @@ function planOf({ kind }: Change, values: Values): Promise<Plan> {
 /** Throws ApiError if the node refuses, and NoAnswerError if the outcome is unknown. */
 async function make({ kind }: Change, values: Values): Promise<Shown> {
   const request = { method: 'POST', body: JSON.stringify(values) } as const
-  const { loss } = await ask<Pick<Plan, 'loss'>>(`v1/cluster/${kind}`, request)
+  const { loss, warning } = await ask<Pick<Plan, 'loss'> & { warning?: string }>(
+    `v1/cluster/${kind}`,
+    request,
+  )
   const name = `${values.member}`
   if (loss !== undefined && loss.partitions > 0)
     return { is: 'told', mood: 'refused', text: `${lossText({ name, ...loss })}. ${wayBackText(name)}` }
+  if (warning !== undefined) return { is: 'told', mood: 'note', text: `Recorded. ${warning}` }
   const text = 'Recorded. The partitions that move are shown above until they have arrived.'
   return { is: 'told', mood: 'done', text }
 }

@@ -132,9 +132,11 @@ export const secrets: Check = ({ members }) => {
 export const refusedNodes: Check = ({ members }) => {
   const refused = new Map<string, { member: string; reason: string }>()
   for (const { name, report } of members)
-    for (const { id, why, reason } of report?.refused ?? [])
-      if ((why === 'other-cluster' || why === 'no-common-version') && !refused.has(id))
+    for (const { id, why, reason } of report?.refused ?? []) {
+      const isOfSplit = report?.refused.some((one) => one.id === id && one.why === 'split')
+      if ((why === 'other-cluster' || why === 'no-common-version') && !isOfSplit && !refused.has(id))
         refused.set(id, { member: name, reason })
+    }
   return [...refused.values()].map(({ member, reason }) => ({
     urgency: 'soon',
     members: [member],

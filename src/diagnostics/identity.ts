@@ -1,4 +1,4 @@
-/** Checks for clones of members, and for a second cluster with the same id. */
+/** Checks for clones of members, and for a second cluster. */
 
 import { hostName } from '../common/core-names.js'
 import type { Check } from './finding.js'

@@ -29,9 +29,14 @@ export interface BucketRequest {
   readonly deadlineMs: number
 }
 
-export interface BucketSet {
+/** A change of the gossiped state is in effect. */
+export interface Recorded {
   readonly status: 'ok'
+  /** Set if there are other members, and none has confirmed that it has the change on its disk. */
+  readonly warning?: string
 }
+
+export type BucketSet = Recorded
 
 export interface TokenChange {
   readonly kind: 'add' | 'revoke'
@@ -39,9 +44,7 @@ export interface TokenChange {
   readonly deadlineMs: number
 }
 
-export interface TokenChanged {
-  readonly status: 'ok'
-}
+export type TokenChanged = Recorded
 
 /** A change to one member. */
 export interface ChangeRequest {
@@ -121,8 +124,7 @@ export interface Planned {
   readonly majorityLoss?: PartitionShareJson | undefined
 }
 
-export interface Changed {
-  readonly status: 'ok'
+export interface Changed extends Recorded {
   /** Partitions that are on their way to other owners. */
   readonly moving: number
   /** The new Q and N. N may exceed the number of members. */
@@ -138,9 +140,7 @@ export interface LossAcknowledgement {
   readonly deadlineMs: number
 }
 
-export interface LossAcknowledged {
-  readonly status: 'ok'
-}
+export type LossAcknowledged = Recorded
 
 /** `member` is an id. */
 export interface ViewRequest {

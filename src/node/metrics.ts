@@ -41,7 +41,7 @@ export const METRICS = {
   requests_in_flight: 'Operations that this node coordinates now, for clients or in the background',
   replica_operations: 'Reads and writes in progress on this replica',
   peers_connected: 'Members that this node is connected to',
-  cluster_split: '1 while this node meets another cluster with the same id',
+  cluster_split: '1 while this node meets a second cluster that has its id or its addresses',
   clones_refused: 'Members of which a second process was refused in the last ten minutes',
   peers_in_the_clear: 'Members with unencrypted connections although this node encrypts',
   peers_suspected: 'Failure detection: members that are connected but do not answer',

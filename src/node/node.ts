@@ -6,6 +6,7 @@ import { limits } from '../common/limits.js'
 import { keyHash, makeRowKey } from '../kernel/index.js'
 import type { Channel, Hello, NetworkSink } from '../ports/network.js'
 import { isAtomicBucket } from '../protocol/atomic/key-space.js'
+import { isYoung } from '../protocol/membership/bootstrap.js'
 import { TokenSet } from '../protocol/membership/tokens.js'
 import { admittedVersions, speaksOf } from '../protocol/membership/versions.js'
 import { announced, SPEAKS, WIRE_OF_WATCHES } from '../wire/versions.js'
@@ -308,7 +309,7 @@ export class RotundaNode implements Database {
     running.enter()
     const needsExpiry = request.properties?.newest === true || request.properties?.ttlMs !== undefined
     if (needsExpiry && !running.membershipService.versions.hasExpiry) return done(NO_EXPIRY)
-    running.buckets.put(request, done)
+    running.buckets.put(request, running.secondCopy.after('membership', request, done))
   }
 
   get tokenBook(): TokenSet {
@@ -319,7 +320,7 @@ export class RotundaNode implements Database {
     const running = this.#serving()
     if (running === undefined) return done(this.#notReady)
     running.enter()
-    running.tokens.change(request, done)
+    running.tokens.change(request, running.secondCopy.after('tokens', request, done))
   }
 
   view(request: ViewRequest, done: (outcome: Viewed | Failure) => void): void {
@@ -344,7 +345,8 @@ export class RotundaNode implements Database {
     const running = this.#serving()
     if (running === undefined) return done(this.#notReady)
     running.enter()
-    running.membershipService.changes.record(request, (outcome) => done(this.#namingStalledDisk(outcome)))
+    const confirm = running.secondCopy.after('membership', request, done)
+    running.membershipService.changes.record(request, (outcome) => confirm(this.#namingStalledDisk(outcome)))
   }
 
   #namingStalledDisk(outcome: Changed | Failure): Changed | Failure {
@@ -359,7 +361,7 @@ export class RotundaNode implements Database {
     const running = this.#serving()
     if (running === undefined) return done(this.#notReady)
     running.enter()
-    running.losses.acknowledge(request, done)
+    running.losses.acknowledge(request, running.secondCopy.after('losses', request, done))
   }
 
   plan(request: PlanRequest): Planned | Failure {
@@ -589,6 +591,9 @@ export class RotundaNode implements Database {
       },
       dialFailed: (address, reason) => this.#joiner?.dialFailed(address, reason),
       dialReached: (address, peer) => this.#joiner?.dialReached(address, peer),
+      stranger: (hello) => {
+        if (this.#started?.isStandalone === false) this.#running?.identity.metStranger(hello)
+      },
       sought: (caller, name) => this.#sought(caller, name),
       refused: (hello, why, reason) => this.#running?.membershipService.versions.refused(hello, why, reason),
     }
@@ -611,8 +616,9 @@ export class RotundaNode implements Database {
   }
 
   /**
-   * This node founded its cluster by mistake. It drains its requests and joins the caller's cluster. If it holds rows
-   * it stops instead, because only an operator can judge their worth.
+   * This node founded its cluster by mistake. It drains its requests and joins the caller's cluster. Rows that it
+   * holds are set aside if the cluster has just formed by itself from a list. Otherwise it stops, because only an operator
+   * can judge their worth.
    */
   #abandonCluster(mistake: string, caller: Hello, running: RunningNode): void {
     this.#mistake = mistake
@@ -623,6 +629,8 @@ export class RotundaNode implements Database {
       if (this.#stopping || this.#ended) return
       if (!running.isIdle && clock.monotonicMs() < untilMs) scheduler.after(DRAIN_STEP_MS, drain)
       else if (running.requests.replica.isEmpty) this.#switchCluster(caller, running)
+      else if (this.#options.join.length > 0 && isYoung(running.membership.state, clock.wallMs()))
+        this.#fatal({ kind: 'superseded', message: `${mistake}.`, join: [caller.peerAddress] })
       else this.#failPermanently(recoveryAdvice(mistake, caller.peerAddress))
     }
     drain()

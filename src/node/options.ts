@@ -124,7 +124,7 @@ export interface StartFailure {
   /**
    * - `config`: the settings are invalid (exit 2).
    * - `fault`: an operating error (exit 1).
-   * - `superseded`: the directory is an old copy. Set it aside and start on an empty one with `join`.
+   * - `superseded`: the directory is an old copy, or of a cluster founded by mistake. Set it aside and start on an empty one with `join`.
    * - `clone`: another process runs as this member. The directory must not be started again (exit 1).
    * - `left`: the node was asked to leave and has transferred everything (exit 0).
    * - `removed`: an operator removed or replaced it (exit 1).

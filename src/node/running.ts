@@ -31,6 +31,7 @@ import { MembershipService } from './membership/membership-service.js'
 import { PeerMonitor, Peers } from './membership/peers.js'
 import { ProgressBook } from './membership/progress-book.js'
 import { RollbackCheck } from './membership/rollback-check.js'
+import { SecondCopy } from './membership/second-copy.js'
 import { StartupMembers } from './membership/startup-members.js'
 import { TokenService } from './membership/tokens.js'
 import { newCounts } from './metrics.js'
@@ -97,6 +98,7 @@ export class RunningNode implements NodeServices {
   readonly restarts: Restarts
   readonly atomicAvailability: AtomicAvailability
   readonly losses: LossRegister
+  readonly secondCopy: SecondCopy
   readonly settling: Settling
   readonly #peerMonitor: PeerMonitor
   readonly #ports: NodePorts
@@ -250,6 +252,8 @@ export class RunningNode implements NodeServices {
     this.losses = new LossRegister({ log, guard, membership, peers, send, wireWith })
     this.restarts.recordStart(started.report)
     this.losses.load()
+    const registers = { tokens: this.tokens, losses: this.losses }
+    this.secondCopy = new SecondCopy({ clock, guard, membership, peers, registers, send, wireWith })
     const afterMs = options.prunableAfterMs ?? limits.prunableAfterMs
     this.prunable = new PrunableFingerprints({ membership, peers, afterMs, wireInUse })
     const hintReplay = new HintReplay({
@@ -403,6 +407,7 @@ export class RunningNode implements NodeServices {
       this.restarts,
       this.atomicAvailability,
       this.losses,
+      this.secondCopy,
       memberProxy,
       this.identity,
       progress,
@@ -451,6 +456,7 @@ export class RunningNode implements NodeServices {
     this.bucketNames.tick(Number.POSITIVE_INFINITY)
     this.tokens.tick(Number.POSITIVE_INFINITY)
     this.losses.tick(Number.POSITIVE_INFINITY)
+    this.secondCopy.tick(Number.POSITIVE_INFINITY)
     this.membershipService.changes.expire(Number.POSITIVE_INFINITY)
     this.stop()
   }

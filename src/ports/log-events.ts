@@ -11,7 +11,8 @@ export const LOG_EVENTS = {
   'certificate-renewed': 'the renewed certificate is in use',
   'clients-refused': 'client connections were refused: there is no room for more',
   'clone-refused': 'a second process of a member was refused: it runs on a copy of the data directory',
-  'cluster-split': 'another cluster has the same id: the two exchange nothing until an operator merges them',
+  'cluster-split':
+    'a second cluster has the same id or addresses: the two exchange nothing until an operator merges them',
   'cluster-given-up': 'this node started a cluster by mistake, and switches to the one that it belongs to',
   configuration: 'a setting may be a mistake',
   'dial-failed': 'cannot connect to another node',
@@ -58,7 +59,8 @@ export const LOG_EVENTS = {
   'ring-changed': 'the ring has changed: members, owners or the replication factor',
   'rows-left-behind':
     'partition transfer: a partition moved without unreadable rows that no other member has',
-  'set-aside': 'the data directory is an outdated copy: it was renamed, and the node starts on an empty one',
+  'set-aside':
+    'the data directory is an outdated copy or of a mistaken cluster: it was renamed, and the node starts on an empty one',
   'stood-still': 'the process was paused or got no processor time',
   stopped: 'this node has stopped',
   stopping: 'this node is stopping',

@@ -55,6 +55,8 @@ export interface NetworkSink {
    * `reason` is a sentence.
    */
   refused?(hello: Hello, why: 'other-cluster' | 'no-common-version', reason: string): void
+  /** A node with the same secret is of another cluster, or not the one that was dialled. Called at both ends. */
+  stranger?(hello: Hello): void
   /** A node with the same secret dialled this address, expecting another node of this name. No link results. */
   sought?(hello: Hello, name: string): void
 }
@@ -78,7 +80,7 @@ export interface Network {
   /** Connects to an address whose node is not known yet (a seed), with retries, until `dialReached` for it or `undial`. */
   dial(address: string): void
   undial(address: string): void
-  /** Dials a node that is no peer once, so that both sides see each other's Hello. A failure is not reported. */
+  /** Dials a node that is no peer once, so that both sides see each other's Hello. A failure is reported only as `stranger`. */
   probe(peer: NamedPeer): void
   /** Closes the connection to this peer now (it misbehaved, or was refused). */
   drop(peerId: string, reason: string): void

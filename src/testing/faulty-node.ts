@@ -204,6 +204,7 @@ class FaultyNetwork implements Network {
       dialFailed: (...args) => this.#emit((sink) => sink.dialFailed(...args)),
       peerDialFailed: (...args) => this.#emit((sink) => sink.peerDialFailed?.(...args)),
       refused: (...args) => this.#emit((sink) => sink.refused?.(...args)),
+      stranger: (...args) => this.#emit((sink) => sink.stranger?.(...args)),
       sought: (...args) => this.#emit((sink) => sink.sought?.(...args)),
     }
     this.#real.start(hello, filter, done)

@@ -162,6 +162,17 @@ export interface ProgressKnown {
   readonly record: Uint8Array
 }
 
+/** Asks a peer to save the membership, tokens and losses that it has been sent. Wire version 13. */
+export interface SaveAsk {
+  readonly type: 'saveAsk'
+  readonly id: number
+}
+/** They are on its disk. A peer that cannot save them does not answer. */
+export interface SaveDone {
+  readonly type: 'saveDone'
+  readonly id: number
+}
+
 export type MembershipMessage =
   | GossipDigest
   | GossipState
@@ -179,6 +190,8 @@ export type MembershipMessage =
   | LossesKnown
   | ProgressMade
   | ProgressKnown
+  | SaveAsk
+  | SaveDone
 
 const idText = text(64)
 const longText = text(1024)
@@ -235,4 +248,6 @@ export const MEMBERSHIP_CODEC = familyCodec<MembershipMessage>({
   lossesKnown: { losses: rest },
   progressMade: { progress: PROGRESS },
   progressKnown: { record: rest },
+  saveAsk: {},
+  saveDone: {},
 })

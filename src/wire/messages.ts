@@ -93,6 +93,8 @@ const CODECS: readonly Codec[] = [
     lossesKnown: 110,
     progressMade: 160,
     progressKnown: 161,
+    saveAsk: 162,
+    saveDone: 163,
   }),
   family(ENTROPY_CODEC, {
     treeRoots: 40,

@@ -44,6 +44,7 @@ export interface SupportedVersions {
  *   A node says whether it has hints for a peer, and tells its member's processes if it is settled (message 170). Pairwise.
  *   Deletes and touches of documents merge with concurrent changes, and changes can replace. Cluster-wide.
  *   Members remember each other's progress, and so notice a directory that went back (messages 160 and 161). Pairwise.
+ *   A second member confirms an operator's change (messages 162 and 163). Pairwise.
  */
 export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 13 }, storage: { min: 1, max: 1 } }
 
@@ -116,6 +117,9 @@ export const WIRE_OF_STANDING = 13
 
 /** From this wire version on members tell how far their directories have come. */
 export const WIRE_OF_PROGRESS = 13
+
+/** From this wire version on a member confirms that it has saved another's change. */
+export const WIRE_OF_SECOND_COPIES = 13
 
 /** The versions of the first release. Assumed for a member that has announced none. */
 export const FIRST: SupportedVersions = { wire: { min: 2, max: 2 }, storage: { min: 1, max: 1 } }

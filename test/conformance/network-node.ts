@@ -30,6 +30,7 @@ export type NetworkEvent =
   | { readonly type: 'frame'; readonly peer: string; readonly channel: Channel; readonly bytes: Uint8Array }
   | { readonly type: 'room'; readonly peer: string }
   | { readonly type: 'failed'; readonly address: string; readonly reason: string }
+  | { readonly type: 'stranger'; readonly peer: string }
   | { readonly type: 'reached'; readonly address: string; readonly peer: string }
 
 /** A network with a sink that writes everything down and checks what must hold at each call. */
@@ -142,6 +143,11 @@ export class TestNode implements NetworkSink {
   dialFailed(address: string, reason: string): void {
     this.#check('dialFailed')
     this.events.push({ type: 'failed', address, reason })
+  }
+
+  stranger({ nodeId }: Hello): void {
+    this.#check('stranger')
+    this.events.push({ type: 'stranger', peer: nodeId })
   }
 
   dialReached(address: string, peer: string): void {

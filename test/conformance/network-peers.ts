@@ -146,6 +146,18 @@ export const peerScenarios: Record<string, Scenario> = {
     t.is(a.count('up') + other.count('up') + newer.count('up'), 0)
   },
 
+  'a probe for no node in particular makes both ends strangers, and no link': async (t, world, make) => {
+    const a = await make(helloOf('a'))
+    for (const other of [await make(helloOf('b', { clusterId: 'd'.repeat(32) })), await make(helloOf('d'))]) {
+      const address = await world.address(a.id, other.id)
+      a.call(() => a.network.probe({ id: address, address, name: '' }))
+      const knows = (one: TestNode, { id }: TestNode) =>
+        one.events.some((e) => e.type === 'stranger' && e.peer === id)
+      await world.until(() => knows(a, other) && knows(other, a), 'both are told')
+      t.is(a.count('up') + other.count('up'), 0)
+    }
+  },
+
   'an address where another node lives is not taken for the peer': async (t, world, make) => {
     const [a, b, d] = [await make(helloOf('a')), await make(helloOf('b')), await make(helloOf('d'))]
     a.setPeers([{ id: b.id, address: await world.address(a.id, d.id) }])

@@ -204,6 +204,8 @@ export const message = fc.oneof(
   of('tokensProposed', { tokens: bytes(200) }),
   of('tokensKnown', { asks: fc.boolean(), tokens: bytes(200) }),
   of('progressMade', { progress: fc.record({ since: u32, rounds: u32, boot: u32, commit: u32 }) }),
+  of('saveAsk', {}),
+  of('saveDone', {}),
   of('progressKnown', { record: bytes(200) }),
   of('lossesKnown', { losses: bytes(200) }),
   of('birth', {

@@ -89,11 +89,15 @@ export class Dial {
     const verdict = checkCompatibility(answer, hello)
     const { id, name } = this.#expected
     const isAnother = id !== undefined && id !== answer.nodeId
-    if (isAnother && name !== undefined && !this.#dialler.isNamed(answer.nodeId))
-      acceptor.sink.sought?.(hello, name)
+    const isSought = isAnother && name !== undefined && !this.#dialler.isNamed(answer.nodeId)
+    if (isSought) acceptor.sink.sought?.(hello, name)
+    if (verdict === 'other-cluster' || (isSought && verdict === 'welcome')) acceptor.sink.stranger?.(hello)
     if (verdict === 'other-cluster' || verdict === 'no-common-version') this.#unlike(acceptor, verdict, hello)
     else if (verdict !== 'welcome') this.#refuse(answer, `${verdict}: refused by the acceptor`)
-    else if (isAnother) this.#refuse(answer, 'wrong-node: another node answers there')
+    else if (isAnother)
+      this.#refuse(answer, 'wrong-node: another node answers there', () => {
+        if (isSought) this.#dialler.sink.stranger?.(answer)
+      })
     else if (acceptor.fabric.isConnected(acceptor, this.#dialler)) this.#refuse(answer, 'duplicate')
     else this.#admit(acceptor, hello)
   }
@@ -135,7 +139,10 @@ export class Dial {
     const answer = acceptor.hello()
     acceptor.sink.refused?.(hello, verdict, refusalText(verdict, answer, hello))
     const text = refusalText(verdict, hello, answer)
-    this.#refuse(answer, `${verdict}: ${text}`, () => this.#dialler.sink.refused?.(answer, verdict, text))
+    this.#refuse(answer, `${verdict}: ${text}`, () => {
+      if (verdict === 'other-cluster') this.#dialler.sink.stranger?.(answer)
+      this.#dialler.sink.refused?.(answer, verdict, text)
+    })
   }
 
   #refuse(answer: Hello, reason: string, told: () => void = () => {}): void {

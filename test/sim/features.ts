@@ -210,6 +210,7 @@ const OF_OPERATORS = {
 /** Runs that go beyond the promises for plain keys. They are few, and count for no pair. */
 const BEYOND_PROMISES = {
   unbudgeted: { effect: [], chance: 0.04, draw: () => ({ unbudgeted: true }) },
+  'lost-founders': { effect: [], chance: 0.1, nodes: 3 },
   'atomic-race': { effect: [], chance: 0.015 },
   'minority-removal': { effect: [], chance: 0.005 },
 } satisfies Record<string, Feature>

@@ -390,8 +390,10 @@ export class FinalPhase {
     const { world, violations } = this.#deps
     if (world.copiesRecorded.length === 0) return true
     const wanted = [...world.copiesRecorded.map(({ copies }) => copies), ...world.copiesInDoubt]
-    // A change is answered from one disk. It ends with a member that is removed before another has heard of it.
-    if (world.copiesRecorded.every(({ by }) => world.deadHosts.hasDied(by))) wanted.push(world.config.n)
+    // A removal voids the changes of the removed that its author has not heard of, which takes a further fault.
+    const mayBeVoid = world.config.faults.size > 0 || world.config.islands
+    if (mayBeVoid && world.copiesRecorded.every(({ by }) => world.deadHosts.hasDied(by)))
+      wanted.push(world.config.n)
     const lists = world.hosts[0]?.node?.ring().owners ?? []
     const isWanted = wanted.some((n) => lists.every((owners) => owners.length === n))
     if (!isWanted)

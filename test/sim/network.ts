@@ -92,8 +92,8 @@ export class SimNetwork implements Network {
     this.#release(this.#seeds, address)
   }
 
-  probe({ id, address }: NamedPeer): void {
-    if (!this.#connections.has(id)) new Dial(this, address, { id, name: undefined }, () => {}).begin()
+  probe({ id, address, name }: NamedPeer): void {
+    if (!this.#connections.has(id)) new Dial(this, address, { id, name }, () => {}).begin()
   }
 
   drop(peerId: string, reason: string): void {

@@ -36,6 +36,7 @@ import { DeadNodeScenario } from './scenarios/dead-node.js'
 import { DocumentScenario } from './scenarios/documents.js'
 import { ExpiryScenario } from './scenarios/expiry.js'
 import { JoinLeaveScenario } from './scenarios/join-leave.js'
+import { loseFounders } from './scenarios/lost-founders.js'
 import { MinorityRemovalScenario } from './scenarios/minority-removal.js'
 import { ReplicationFactorScenario } from './scenarios/replication-factor.js'
 import { ReweightScenario } from './scenarios/reweight.js'
@@ -165,6 +166,8 @@ export class Simulation {
     if (!this.#violations.any) this.#bounds.atRest()
     checkDistinctHosts(this.#world.hosts, this.#violations)
     if (!this.#violations.any) this.#clones?.finish((untilMs, done) => this.#runUntil(untilMs, done))
+    if (!this.#violations.any && this.#config.names.has('lost-founders'))
+      loseFounders(this.#deps, this.#prng.split('founders'), (untilMs, done) => this.#runUntil(untilMs, done))
     return this.#verdict()
   }
 

@@ -22,6 +22,7 @@ function world(addresses: readonly string[], afterMs = AFTER_MS) {
   const seeds = new SeedDialer({
     ...{ membership, addresses, afterMs, peers: { isConnected: (id) => connected.has(id) } },
     network: {
+      probe: () => {},
       dial: (address) => dialled.push(address),
       undial: (address) => dialled.splice(dialled.indexOf(address), 1),
     },
@@ -47,11 +48,10 @@ test('seeds are dialled once a member was missing for long, never the own addres
   t.deepEqual(dialled, [])
 })
 
-test('without seeds, or where it is switched off, nobody is dialled', (t) => {
-  for (const { seeds, dialled } of [world([]), world(['x:1'], 0)]) {
-    for (const nowMs of [0, AFTER_MS, 60_000]) seeds.tick(nowMs)
-    t.deepEqual(dialled, [])
-  }
+test('without seeds, nothing is dialled', (t) => {
+  const { seeds, dialled } = world([])
+  for (const nowMs of [0, AFTER_MS, 60_000]) seeds.tick(nowMs)
+  t.deepEqual(dialled, [])
 })
 
 test('some of many: as many as wanted, no one twice, each as likely as any; all of few', (t) => {

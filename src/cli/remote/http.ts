@@ -9,6 +9,7 @@ import { limits } from '../../common/limits.js'
 import { VERSION } from '../../common/version.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import { jsonOrUndefined } from '../json-object.js'
+import { printError } from '../terminal.js'
 import { credentials, tlsOptions } from './credentials.js'
 
 export interface HttpRequest {
@@ -56,6 +57,8 @@ export async function ask(url: URL, httpRequest: HttpRequest): Promise<HttpRespo
       sent.once('error', reject)
       sent.end(httpRequest.body)
     })
+    const warning = response.headers['rotunda-warning']
+    if (warning !== undefined) printError(`warning: ${warning}`)
     return { status: response.statusCode ?? 0, headers: response.headers, body: await wholeBody(response) }
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException

@@ -329,7 +329,7 @@ export class DialAttempt implements OpenDial {
   ): void {
     const wrong = (hello?: Hello): void => {
       const who = hello === undefined ? peerId : `${hello.name}, ${peerId}`
-      this.#fail('wrong-node', `another node (${who}) listens there`)
+      this.#fail('wrong-node', `another node (${who}) listens there`, hello)
     }
     const { links, isNamed } = this.#deps
     const seeks = this.#expected?.name

@@ -128,9 +128,13 @@ export class WsNetwork implements Network {
     this.#seeds.delete(address)
   }
 
-  probe({ id, address }: NamedPeer): void {
+  probe(peer: NamedPeer): void {
+    const { id, address } = peer
     if (this.#sink === undefined || this.#probes.has(id)) return
-    const attempt = new DialAttempt(this.#deps, address, { id, address }, () => this.#probes.delete(id))
+    const attempt = new DialAttempt(this.#deps, address, peer, (outcome) => {
+      this.#probes.delete(id)
+      if (outcome.kind === 'failed') this.#tellStranger(outcome.reason, outcome.hello)
+    })
     this.#probes.set(id, attempt)
     attempt.start()
   }
@@ -254,6 +258,7 @@ export class WsNetwork implements Network {
 
   #refused(reason: Refusal, text: string, remote: string, proven?: Hello): void {
     count(this.#counters.refused, reason)
+    this.#tellStranger(reason, proven)
     if (reason === 'duplicate' || reason === 'no-such-link' || reason === 'wrong-node') return
     const who = proven === undefined ? {} : { peer: proven.nodeId, name: proven.name }
     this.#warnings.warn('peer-refused', reason, { reason, text, remote, ...who })
@@ -289,6 +294,7 @@ export class WsNetwork implements Network {
         reason,
         text,
       })
+    this.#tellStranger(reason, outcome.hello)
     this.#tellRefused(reason, text, outcome.hello)
     process.nextTick(() => {
       const { peerId } = dialler
@@ -297,6 +303,11 @@ export class WsNetwork implements Network {
       else if (peerId !== undefined && this.#named.get(peerId) === dialler)
         this.#sink?.peerDialFailed?.(peerId)
     })
+  }
+
+  #tellStranger(why: string, hello: Hello | undefined): void {
+    if (hello === undefined || (why !== 'other-cluster' && why !== 'wrong-node')) return
+    process.nextTick(() => this.#sink?.stranger?.(hello))
   }
 
   #tellRefused(why: string, text: string, hello: Hello | undefined): void {

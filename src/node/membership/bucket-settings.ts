@@ -1,5 +1,5 @@
 /**
- * Sets bucket properties: the defaults for requests to a bucket. A change is answered once it is on this node's disk.
+ * Sets bucket properties: the defaults for requests to a bucket. A change is done once it is on this node's disk.
  * Connected members learn of it at once, the others when they return.
  */
 import { limits } from '../../common/limits.js'

@@ -1,6 +1,6 @@
 /**
  * Membership changes by an operator: leave, remove, replace, a new weight or zone, more partitions, a new N. A change
- * is answered once it is on this node's disk. The cluster view shows the rebalancing that follows.
+ * is done once it is on this node's disk; second-copy.ts then has it confirmed. The cluster view shows the rebalancing that follows.
  *
  * Changes go one at a time: while partitions move, this node refuses further ones. Removing or replacing a dead member
  * is the exception, because the move may be waiting for it. Concurrent changes on different members are safe

@@ -35,6 +35,9 @@ const SLOW_AFTER_MS = 3_600_000
 /** A split is reported this long after the last contact with the other side. */
 const SPLIT_MS = 30_000
 
+/** A node that has lost its disk is a stranger for a moment, until it finds its way back. */
+const STRANGER_MS = 10_000
+
 /** Limits the names in a summary, which must fit a handshake. */
 const SUMMARY_NAMES_BYTES = 160
 
@@ -62,6 +65,8 @@ export class IdentityService implements Service {
   readonly #guard: IdentityGuard
   /** By node id, the latest last. */
   readonly #conflicts = new Map<string, Conflict>()
+  /** When each stranger was first and last met, the latest last. */
+  readonly #strangers = new Map<string, { readonly firstMs: number; readonly lastMs: number }>()
   #removed: readonly NamedPeer[] = []
   #removalSeenMs = 0
   #probedMs = Number.NEGATIVE_INFINITY
@@ -73,7 +78,7 @@ export class IdentityService implements Service {
     this.#findRemoved()
   }
 
-  /** Clones that were refused lately, and nodes of another cluster with this id. */
+  /** Clones that were refused lately, and nodes of a second cluster. */
   get conflicts(): readonly RefusedNode[] {
     const nowMs = this.#deps.clock.monotonicMs()
     return [...this.#conflicts.values()]
@@ -116,6 +121,29 @@ export class IdentityService implements Service {
   admits(hello: Hello, isDialled: boolean): boolean {
     if (hello.clusterId === '') return true
     return this.#run((nowMs, out) => this.#guard.admits(hello, isDialled, nowMs, out))
+  }
+
+  /**
+   * A node was met at a member's address or a listed one, or has met this one so. It is of a second cluster if it has
+   * another cluster id, or stays unknown here.
+   */
+  metStranger(hello: Hello): void {
+    const { nodeId, clusterId, name, peerAddress } = hello
+    const { latest } = this.#deps.membership
+    const hasOwnId = clusterId !== latest.birth.clusterId
+    if (clusterId === '' || (!hasOwnId && factsOf(latest, nodeId) !== undefined)) return
+    const nowMs = this.#deps.clock.monotonicMs()
+    const met = this.#strangers.get(nodeId)
+    const firstMs = met !== undefined && nowMs - met.lastMs < SPLIT_MS ? met.firstMs : nowMs
+    this.#strangers.delete(nodeId)
+    this.#strangers.set(nodeId, { firstMs, lastMs: nowMs })
+    if (this.#strangers.size > limits.members) this.#strangers.delete(this.#strangers.keys().next().value!)
+    if (nowMs - firstMs < STRANGER_MS) return
+    const what = hasOwnId
+      ? "share a secret, and one has the other's addresses"
+      : "have one id, and do not know each other's members"
+    const text = `Two clusters ${what}. This one has ${summaryText(this.#summary())}. The other, at ${peerAddress}, has ${name}`
+    this.#report(hello, 'split', text)
   }
 
   overtaken(from: string, rival: MemberFacts): void {

@@ -294,11 +294,9 @@ export class ForeignClusterCheck {
   }
 
   /** Why this node must abandon its cluster. Undefined if it stays. */
-  reasonToAbandon({ name, peerAddress }: Hello, { membership, peers }: RunningNode): string | undefined {
-    const { state, self } = membership
-    const hearsOthers = peers.ids.length > 0
+  reasonToAbandon({ name, peerAddress }: Hello, { membership }: RunningNode): string | undefined {
     const known = `${name} (${peerAddress}) knows this node as a member of its cluster`
-    if (isStray({ state, self, hearsOthers, wallMs: this.#clock.wallMs() }))
+    if (isStray(membership.state, this.#clock.wallMs()))
       return `${known}, but this node has started or joined another one on an empty disk`
     const isNew = this.warning === undefined
     this.#warning = `${known}, and this one is of another: there are two clusters where there should be one. Which one is wrong? Both may hold writes: save them with "rotunda backup". Then stop its members, set their directories aside, start them on empty ones with --join, and restore the backup`

@@ -119,6 +119,14 @@ export class LossRegister implements Service {
     }
   }
 
+  get isSaved(): boolean {
+    return this.#written === this.#changes
+  }
+
+  tellAll(peer: string): void {
+    this.#tell([peer])
+  }
+
   peerUp(peer: string): void {
     this.#tell([peer])
   }

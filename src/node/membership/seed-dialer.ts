@@ -2,6 +2,8 @@
  * Dials the `--join` addresses while a member is missing. If addresses change during a network partition,
  * the two sides cannot find each other again (paper 4.8.2). One member that answers at a seed address reunites them.
  * The handshake refuses nodes of other clusters.
+ *
+ * A listed address that is no member's is also probed now and then, so that a second cluster there is reported.
  */
 
 import { limits } from '../../common/limits.js'
@@ -9,8 +11,11 @@ import type { Network } from '../../ports/network.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { presentMembers } from '../../protocol/membership/state.js'
 
+/** Less than the time for which a split is reported. */
+const PROBE_MS = 12_000
+
 interface SeedDialerDeps {
-  readonly network: Pick<Network, 'dial' | 'undial'>
+  readonly network: Pick<Network, 'dial' | 'undial' | 'probe'>
   readonly membership: Membership
   readonly peers: { isConnected(id: string): boolean }
   readonly addresses: readonly string[]
@@ -24,6 +29,7 @@ export class SeedDialer {
   readonly #dialled = new Set<string>()
   /** Undefined while all members are connected. */
   #missingSinceMs: number | undefined
+  #probeAtMs: number | undefined
 
   constructor(deps: SeedDialerDeps) {
     this.#deps = deps
@@ -34,11 +40,23 @@ export class SeedDialer {
     const { membership, peers, addresses } = this.#deps
     if (addresses.length === 0) return
     const { state, self, own } = membership
+    this.#probe(nowMs)
     const others = presentMembers(state).filter(({ id }) => id !== self)
     if (others.every(({ id }) => peers.isConnected(id))) return this.#undialAll()
     this.#missingSinceMs ??= nowMs
     if (nowMs - this.#missingSinceMs < this.#afterMs) return
     for (const address of addresses) if (address !== own.peerAddress) this.#dial(address)
+  }
+
+  /** No node has this id or name, so whichever answers shows its Hello and gets no link. */
+  #probe(nowMs: number): void {
+    this.#probeAtMs ??= nowMs + PROBE_MS
+    if (nowMs < this.#probeAtMs) return
+    this.#probeAtMs = nowMs + PROBE_MS
+    const { membership, addresses, network } = this.#deps
+    const known = new Set(presentMembers(membership.state).map(({ peerAddress }) => peerAddress))
+    for (const address of addresses)
+      if (!known.has(address)) network.probe({ id: address, address, name: '' })
   }
 
   #dial(address: string): void {

@@ -125,6 +125,14 @@ export class TokenService implements Service {
     this.#advanceProposals(nowMs)
   }
 
+  get isSaved(): boolean {
+    return this.#written === this.#changes
+  }
+
+  tellAll(peer: string): void {
+    this.#tell([peer], this.#stored, false)
+  }
+
   peerUp(peer: string, _hello: Hello): void {
     this.#compare(peer)
   }

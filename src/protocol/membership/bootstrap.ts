@@ -353,32 +353,19 @@ function titleOf({ name, peerAddress }: Newcomer): string {
   return `${name} (${peerAddress})`
 }
 
-interface StrayEvidence {
-  readonly state: ClusterState
-  readonly self: string
-  /** Another member of its own cluster is connected. */
-  readonly hearsOthers: boolean
-  readonly wallMs: number
-}
-
 /**
- * True if this node is a stray: it lost its disk, restarted without the others' addresses and founded a cluster, while
- * the old cluster still counts it as a member. A stray serves empty data and takes writes that the others never see.
- * It finds out only when they dial its old address and ask for its name (`seeks` in the handshake), which is when this
- * is called.
+ * True if this node is a stray: it lost its disk and became part of a new cluster, while the old cluster still counts it
+ * as a member. A stray serves empty data and takes writes that the others never see. It finds out only when they dial
+ * its old address and ask for its name (`seeks` in the handshake), which is when this is called.
  *
- * A node alone in its cluster is a stray. With other members, that is certain only while the cluster is young: two of
- * three nodes lost their disks and found each other before the third called. The founder then gives up first, and each
- * node left alone follows. Later, the caller could be a host of a long abandoned cluster that was switched on again,
- * and that must not end a working cluster.
+ * A node alone in its cluster is a stray. With other members, that is certain only while the cluster is young: all
+ * listed nodes lost their disks, and found each other before an unlisted member called. Later, the caller could be a
+ * host of a long abandoned cluster that was switched on again, and that must not end a working cluster.
  */
-export function isStray({ state, self, hearsOthers, wallMs }: StrayEvidence): boolean {
-  if (presentMembers(state).length <= 1) return true
-  const isYoung = Math.abs(wallMs - state.birth.bornMs) < limits.youngClusterMs
-  return isYoung && (!hearsOthers || founderOf(state) === self)
+export function isStray(state: ClusterState, wallMs: number): boolean {
+  return presentMembers(state).length <= 1 || isYoung(state, wallMs)
 }
 
-/** The founder is the member that recorded its own join. */
-function founderOf({ changes }: ClusterState): string | undefined {
-  return changes.find(({ kind, author, member }) => kind === 'join' && author === member)?.member
+export function isYoung({ birth }: ClusterState, wallMs: number): boolean {
+  return Math.abs(wallMs - birth.bornMs) < limits.youngClusterMs
 }

@@ -141,6 +141,12 @@ export class Membership {
     return this.#isKnownToHaveLeft
   }
 
+  /** True if all of `state` is on the disk. */
+  hasAdopted(state: ClusterState): boolean {
+    const adopted = this.#adopted
+    return state === adopted || Buffer.compare(encodeState(mergeStates(adopted, state)), this.#encoded) === 0
+  }
+
   /** Merges `state` into what this node knows. False when nothing new was in it. */
   offer(state: ClusterState, out: MembershipEffect[]): boolean {
     const base = this.latest

@@ -49,6 +49,7 @@ import { asFacts } from './versions.js'
 
 const ROUND_MS = 3000
 const PREPARED_MS = 10_000
+const UNHEARD = 'The member that was asked has lost data, and has not heard another member since.'
 
 /** What the sponsor must know of its own node. */
 export interface SponsorView {
@@ -250,7 +251,10 @@ export class Sponsor {
 
   #admit(attempt: JoinAttempt, out: MembershipEffect[]): void {
     const { from, request, present, view } = attempt
-    if (this.#membership.ring.moving.size > 0) return decline(out, from, request, 'later', MOVING)
+    const { ring, confirmed, own } = this.#membership
+    // It may have lost part of the membership too. With new members it would become a second cluster.
+    if (own.incomplete && !confirmed) return decline(out, from, request, 'later', UNHEARD)
+    if (ring.moving.size > 0) return decline(out, from, request, 'later', MOVING)
     if (!view.empty) return this.#begin('moving', attempt, undefined, [], out)
     const others = present.filter(({ id }) => id !== this.#membership.self)
     const away = others.find(({ id }) => !view.isUp(id))

@@ -268,3 +268,14 @@ export function memberHeader({ server }: Exchange, member = server.database.node
 export const MEMBER_HEADER: Json = {
   'Rotunda-Member': { description: 'The id of the member that gave the answer.', schema: TEXT },
 }
+
+export function warningHeader({ warning }: { readonly warning?: string | undefined }): HeaderList {
+  return warning === undefined ? [] : ['Rotunda-Warning', warning]
+}
+
+export const WARNING_HEADER: Json = {
+  'Rotunda-Warning': {
+    description: 'Set if no other member has confirmed the change, which may then be lost with this node.',
+    schema: TEXT,
+  },
+}

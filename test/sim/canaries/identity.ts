@@ -62,4 +62,34 @@ export const IDENTITY_CANARIES: readonly Canary[] = [
     "switch (removed(this.#membership.state).includes(id) ? 'link' : reaction) {",
     { clones: 'beside' },
   ),
+  {
+    name: 'founders-stay-apart',
+    description:
+      'Founders that have lost their disks keep their new cluster when a member of the old one calls.',
+    breaks: ['identity'],
+    focus: { nodes: 4, clients: 1, writes: 6, only: ['lost-founders'] },
+    patches: [
+      { file: 'src/protocol/membership/bootstrap.js', find: '|| isYoung(state, wallMs)', replace: '' },
+    ],
+  },
+  {
+    name: 'second-cluster-goes-unreported',
+    description: "A node of another cluster at a member's address is only refused.",
+    breaks: ['identity'],
+    focus: { nodes: 3, clients: 1, writes: 6, only: ['lost-founders'] },
+    patches: [
+      {
+        file: 'src/node/membership/identity-service.js',
+        find: 'nowMs - firstMs < STRANGER_MS',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'change-rests-on-one-disk',
+    description: 'A change of N is acknowledged before a second member has it.',
+    breaks: ['A4'],
+    focus: { nodes: 3, n: 3, clients: 1, writes: 6, only: ['change-n', 'wipe'] },
+    patches: [{ file: 'src/node/membership/second-copy.js', find: 'others.length === 0', replace: 'true' }],
+  },
 ]

@@ -17,7 +17,7 @@ export const INVARIANTS = {
   histories: 'a member does not remember that a value of a backup may have been deleted since',
   expiry: 'a value ended too early or too late, or stayed on a disk',
   watch: 'a watcher does not know the newest state of a key, or got events out of order',
-  identity: 'a member gave way to its clone, a clone went on, or two clusters with one id went unreported',
+  identity: 'a member gave way to its clone, a clone went on, or a second cluster went unreported',
   atomic: 'the answers about an atomic key are not linearizable, or its versions do not grow',
   documents: 'a document does not show exactly the changes that it holds, or has lost one',
   listing: 'a listing does not show exactly the live keys',

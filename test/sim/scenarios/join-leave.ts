@@ -22,13 +22,13 @@ export function ask(
   world: World,
   host: SimHost,
   change: Wanted,
-  done: (isRecorded: boolean, code?: ErrorCode) => void,
+  done: (isRecorded: boolean, code?: ErrorCode, warning?: string) => void,
 ): void {
   const { timeline } = world
   const of = 'member' in change ? ` of ${change.member}` : ''
   let isOver = false
-  const end = (isRecorded: boolean, code?: ErrorCode): void => {
-    if (!isOver) done(isRecorded, code)
+  const end: typeof done = (...outcome) => {
+    if (!isOver) done(...outcome)
     isOver = true
   }
   host.process?.enter(change.kind, () => {
@@ -37,7 +37,8 @@ export function ask(
       const isRecorded = outcome.status === 'ok'
       const said = isRecorded ? 'recorded' : (outcome.message ?? outcome.code)
       timeline.trace.act(timeline.nowMs, `${change.kind}${of}, asked of ${host.name}: ${said}`)
-      end(isRecorded, isRecorded ? undefined : outcome.code)
+      if (isRecorded) end(true, undefined, outcome.warning)
+      else end(false, outcome.code)
     })
   })
   timeline.after(PATIENCE_MS, 'operator', () => end(false))

@@ -23,6 +23,8 @@ import {
   ofOperation,
   optional,
   sendJson,
+  WARNING_HEADER,
+  warningHeader,
 } from '../route.js'
 import { BASE64URL, COUNT, closedObject, FLAG, type Json, listOf, NamedSchema, TEXT } from '../schema.js'
 import {
@@ -169,10 +171,10 @@ const PROPERTIES = {
   ),
 }
 
-function sendProperties(exchange: Exchange, bucket: Uint8Array): void {
+function sendProperties(exchange: Exchange, bucket: Uint8Array, set?: BucketSet): void {
   const view = exchange.server.database.bucket(bucket)
   if (view === undefined) exchange.fail('NOT_READY')
-  else sendJson(exchange, viewJson(bucket, view))
+  else sendJson(exchange, viewJson(bucket, view), warningHeader(set ?? {}))
 }
 
 const SHOWN = {
@@ -232,7 +234,7 @@ export const putBucket = defineRoute({
   needs: 'admin',
   summary: 'Set the properties of a bucket',
   description:
-    'They replace the previous properties; omitted ones take their defaults. The node answers once they are on its disk, and tells the other members at once.',
+    'They replace the previous properties; omitted ones take their defaults. The node answers once a second member has them on its disk too.',
   query: { timeout: TIMEOUT },
   body: jsonBody({
     name: 'BucketProperties',
@@ -242,7 +244,7 @@ export const putBucket = defineRoute({
     surplus: (name) => `A bucket has no property ${name}, only ${Object.keys(PROPERTIES).join(', ')}`,
   }),
   admits: true,
-  answers: SHOWN,
+  answers: { 200: { ...SHOWN[200], headers: WARNING_HEADER } },
   work({ exchange, bucket, query, body: { r, w, sloppy, resolve, ttlSeconds }, sinceMs }) {
     const ttlMs = ttlMsOf(ttlSeconds)
     const properties = {
@@ -255,7 +257,7 @@ export const putBucket = defineRoute({
     const request = { bucket, properties, deadlineMs: sinceMs + query.timeout }
     exchange.ask<BucketSet>(
       (done) => exchange.server.database.setBucket(request, done),
-      () => sendProperties(exchange, bucket),
+      (set) => sendProperties(exchange, bucket, set),
     )
   },
 })
@@ -268,12 +270,12 @@ export const dropBucket = defineRoute({
   description: 'Its keys stay; requests take the defaults again.',
   query: { timeout: TIMEOUT },
   admits: true,
-  answers: { 204: { description: 'Dropped, or never set.' } },
+  answers: { 204: { description: 'Dropped, or never set.', headers: WARNING_HEADER } },
   work({ exchange, bucket, query, sinceMs }) {
     const request = { bucket, properties: undefined, deadlineMs: sinceMs + query.timeout }
     exchange.ask<BucketSet>(
       (done) => exchange.server.database.setBucket(request, done),
-      () => exchange.send(NO_CONTENT, jsonHeaders().slice(2)),
+      (set) => exchange.send(NO_CONTENT, [...jsonHeaders().slice(2), ...warningHeader(set)]),
     )
   },
 })

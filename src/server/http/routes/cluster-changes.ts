@@ -23,6 +23,8 @@ import {
   optional,
   type Route,
   sendJson,
+  WARNING_HEADER,
+  warningHeader,
 } from '../route.js'
 import { COUNT, type Json, listOf, NamedSchema, object, project, TEXT } from '../schema.js'
 import { badParameter, decoded, number, type Parameter, type Texts, TIMEOUT, word } from '../url.js'
@@ -111,7 +113,7 @@ const CHANGED = new NamedSchema(
           'The replication factor from now on. With fewer members than that each of them holds every key.',
       },
     },
-    { loss: LOSS },
+    { loss: LOSS, warning: { type: 'string', description: 'As the header `Rotunda-Warning`.' } },
   ),
 )
 
@@ -133,7 +135,7 @@ function change({ kind, summary, description, schema, example, fields }: Change)
     operation: 'cluster',
     needs: 'admin',
     summary,
-    description: `${description} The node answers once the change is on its disk. It tells the other members at once, and rows move afterwards.`,
+    description: `${description} The node answers once a second member has the change on its disk too. Rows move afterwards.`,
     query: { timeout: TIMEOUT },
     body: jsonBody({
       name: schema,
@@ -147,7 +149,7 @@ function change({ kind, summary, description, schema, example, fields }: Change)
     answers: {
       200: {
         description: 'Recorded. `moving`: partitions that are on their way to other owners.',
-        headers: MEMBER_HEADER,
+        headers: { ...MEMBER_HEADER, ...WARNING_HEADER },
         content: inJson(CHANGED),
       },
     },
@@ -157,12 +159,11 @@ function change({ kind, summary, description, schema, example, fields }: Change)
       const request = { kind, ...body, deadlineMs: sinceMs + query.timeout } as ChangeRequest
       exchange.ask<Changed>(
         (done) => exchange.server.database.change(request, done),
-        ({ moving, partitions, copies, loss }) =>
-          sendJson(
-            exchange,
-            { recorded: true, moving, q: partitions, n: copies, loss },
-            memberHeader(exchange),
-          ),
+        ({ moving, partitions, copies, loss, warning }) =>
+          sendJson(exchange, { recorded: true, moving, q: partitions, n: copies, loss, warning }, [
+            ...memberHeader(exchange),
+            ...warningHeader({ warning }),
+          ]),
       )
     },
   })
@@ -252,7 +253,8 @@ export const acknowledgeLoss = defineRoute({
   admits: true,
   answers: {
     200: {
-      description: 'The acknowledgement is on this node’s disk; it tells the other members at once.',
+      description: 'The acknowledgement is on the disks of this node and a second member.',
+      headers: WARNING_HEADER,
       content: inJson(new NamedSchema('LossAcknowledged', object({ acknowledged: { const: true } }))),
     },
   },
@@ -261,7 +263,7 @@ export const acknowledgeLoss = defineRoute({
     exchange.ask<LossAcknowledged>(
       (done) =>
         exchange.server.database.acknowledgeLoss({ member, deadlineMs: sinceMs + query.timeout }, done),
-      () => sendJson(exchange, { acknowledged: true }),
+      (outcome) => sendJson(exchange, { acknowledged: true }, warningHeader(outcome)),
     )
   },
 })

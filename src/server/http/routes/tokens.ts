@@ -16,7 +16,18 @@ import {
 } from '../../../protocol/membership/tokens.js'
 import { hashOf, idOf, TOKEN_PREFIX } from '../../access.js'
 import type { Exchange } from '../exchange.js'
-import { badBody, defineRoute, type Field, field, inJson, jsonBody, optional, sendJson } from '../route.js'
+import {
+  badBody,
+  defineRoute,
+  type Field,
+  field,
+  inJson,
+  jsonBody,
+  optional,
+  sendJson,
+  WARNING_HEADER,
+  warningHeader,
+} from '../route.js'
 import { FLAG, type Json, listOf, NamedSchema, object, TEXT, TIME } from '../schema.js'
 import { TIMEOUT } from '../url.js'
 
@@ -147,7 +158,7 @@ export const makeToken = defineRoute({
   takesProof: true,
   summary: 'Make an API token',
   description:
-    "The node answers once the hash is on its disk, and tells the other members at once. A known `hash` with another name, other scopes or another expiry is refused. `rotunda token create` generates the token itself and sends only its hash. The caller needs an admin token or proof of the cluster's secret: see docs/security.md#api-tokens.",
+    "The node answers once a second member has the hash on its disk too. A known `hash` with another name, other scopes or another expiry is refused. `rotunda token create` generates the token itself and sends only its hash. The caller needs an admin token or proof of the cluster's secret: see docs/security.md#api-tokens.",
   query: { timeout: TIMEOUT },
   body: jsonBody({
     name: 'TokenWanted',
@@ -157,7 +168,7 @@ export const makeToken = defineRoute({
     surplus: (name) => `A token has no property ${name}, only ${Object.keys(MEMBERS).join(', ')}`,
   }),
   admits: true,
-  answers: { 200: { description: 'Made, and shown once.', content: inJson(MADE) } },
+  answers: { 200: { description: 'Made, and shown once.', headers: WARNING_HEADER, content: inJson(MADE) } },
   work({ exchange, query, body, sinceMs }) {
     const { name, scopes, endsAt = 0, byCertificate = false, hash } = body
     const wallMs = Math.max(0, Math.floor(exchange.server.clock.wallMs()))
@@ -177,10 +188,14 @@ export const makeToken = defineRoute({
     const demanded = exchange.server.access.required
     exchange.ask<TokenChanged>(
       (done) => exchange.server.database.changeToken(request, done),
-      () => {
+      (outcome) => {
         // A repeated request is told when the token was first made.
         const made = exchange.server.database.tokenBook.live.find((one) => one.hash === record.hash) ?? record
-        sendJson(exchange, { ...tokenJson(made), demanded, ...(!byCertificate && token && { token }) })
+        sendJson(
+          exchange,
+          { ...tokenJson(made), demanded, ...(!byCertificate && token && { token }) },
+          warningHeader(outcome),
+        )
       },
     )
   },
@@ -208,14 +223,14 @@ export const revokeToken = defineRoute({
     surplus: (name) => `This request takes only token, not ${name}`,
   }),
   admits: true,
-  answers: { 200: { description: 'Revoked.', content: inJson(TOKEN) } },
+  answers: { 200: { description: 'Revoked.', headers: WARNING_HEADER, content: inJson(TOKEN) } },
   errors: ['NOT_FOUND'],
   work({ exchange, query, body: { token: named }, sinceMs }) {
     const record = tokenNamed(exchange, named)
     const request = { kind: 'revoke', record, deadlineMs: sinceMs + query.timeout } as const
     exchange.ask<TokenChanged>(
       (done) => exchange.server.database.changeToken(request, done),
-      () => sendJson(exchange, tokenJson(record)),
+      (outcome) => sendJson(exchange, tokenJson(record), warningHeader(outcome)),
     )
   },
 })

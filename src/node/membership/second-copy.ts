@@ -1,0 +1,131 @@
+/**
+ * Holds back the answer to an operator's change until a second member has it on its disk. Until then the change would be
+ * lost with this node. That goes for all gossiped state: the membership, bucket properties, tokens and losses.
+ *
+ * If no member confirms, the change is in effect all the same, and its answer carries a warning. An operator must be
+ * able to repair a cluster from its last node.
+ */
+import { limits } from '../../common/limits.js'
+import type { Clock } from '../../ports/clock.js'
+import type { Membership } from '../../protocol/membership/membership.js'
+import { isAwaited, presentMembers } from '../../protocol/membership/state.js'
+import { hostOf } from '../../protocol/membership/table.js'
+import type { Message } from '../../wire/messages.js'
+import { WIRE_OF_SECOND_COPIES } from '../../wire/versions.js'
+import type { Recorded } from '../administration.js'
+import { RECORDS } from '../records.js'
+import type { Failure } from '../requests.js'
+import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
+import type { StorageGuard } from '../storage/index.js'
+
+/** Two are asked, so that one slow disk delays nothing. */
+const ASKED = 2
+/** Leaves time for the tick that gives up. */
+const MARGIN_MS = 300
+/** Each record is written again at most once after a write in flight. More tries cover a change that came meanwhile. */
+const BARRIERS = 4
+
+const UNCONFIRMED =
+  'No other member has confirmed this change. It is in effect here, and is lost if this node loses its disk or is removed before another member hears of it.'
+
+interface SecondCopyDeps {
+  readonly clock: Pick<Clock, 'monotonicMs'>
+  readonly guard: Pick<StorageGuard, 'write'>
+  readonly membership: Membership
+  readonly peers: { isUp(id: string): boolean }
+  /** The gossiped records outside the membership. */
+  readonly registers: Readonly<
+    Record<'tokens' | 'losses', { readonly isSaved: boolean; tellAll(peer: string): void }>
+  >
+  send(to: string, message: Message): void
+  wireWith(peer: string): number
+}
+
+interface Waiting {
+  readonly asked: Set<string>
+  readonly untilMs: number
+  end(isConfirmed: boolean): void
+}
+
+export class SecondCopy implements Service {
+  readonly handlers: MessageHandlers = {
+    saveAsk: (from, { id }) => this.#save(from, id),
+    saveDone: (from, { id }) => {
+      if (this.#waiting.get(id)?.asked.has(from)) this.#end(id, true)
+    },
+  }
+  readonly #deps: SecondCopyDeps
+  readonly #waiting = new Map<number, Waiting>()
+  #id = 0
+
+  constructor(deps: SecondCopyDeps) {
+    this.#deps = deps
+  }
+
+  /** Wraps the `done` of a change of this record, which is called once the change is on this node's disk. */
+  after<Outcome extends Recorded>(
+    record: 'membership' | 'tokens' | 'losses',
+    { deadlineMs }: { readonly deadlineMs: number },
+    done: (outcome: Outcome | Failure) => void,
+  ): (outcome: Outcome | Failure) => void {
+    return (outcome) => {
+      if (outcome.status !== 'ok') return done(outcome)
+      const { clock, membership, peers, registers, send, wireWith } = this.#deps
+      const others = this.#otherMembers()
+      if (others.length === 0) return done(outcome)
+      const end = (isConfirmed: boolean) => done(isConfirmed ? outcome : { ...outcome, warning: UNCONFIRMED })
+      const asked = others
+        .filter((id) => peers.isUp(id) && wireWith(id) >= WIRE_OF_SECOND_COPIES)
+        .slice(0, ASKED)
+      if (asked.length === 0 || this.#waiting.size >= limits.secondCopies) return end(false)
+      const id = ++this.#id
+      const untilMs = Math.min(deadlineMs - MARGIN_MS, clock.monotonicMs() + limits.secondCopyMs)
+      this.#waiting.set(id, { asked: new Set(asked), untilMs, end })
+      for (const peer of asked) {
+        if (record === 'membership')
+          send(peer, { type: 'gossipState', id: 0, final: true, state: membership.encoded })
+        else registers[record].tellAll(peer)
+        send(peer, { type: 'saveAsk', id })
+      }
+    }
+  }
+
+  away({ kind, to }: PeerUnavailable): void {
+    if (kind !== 'lost') return
+    for (const [id, { asked }] of this.#waiting)
+      if (asked.delete(to) && asked.size === 0) this.#end(id, false)
+  }
+
+  tick(nowMs: number): void {
+    for (const [id, { untilMs }] of this.#waiting) if (nowMs >= untilMs) this.#end(id, false)
+  }
+
+  /** The first process of each: a member's processes share a machine. */
+  #otherMembers(): string[] {
+    const { state, self } = this.#deps.membership
+    const isOther = (id: string) => hostOf(state, id) === id && id !== hostOf(state, self)
+    return presentMembers(state).flatMap((facts) =>
+      isOther(facts.id) && !isAwaited(facts) ? [facts.id] : [],
+    )
+  }
+
+  #end(id: number, isConfirmed: boolean): void {
+    const { end } = this.#waiting.get(id)!
+    this.#waiting.delete(id)
+    end(isConfirmed)
+  }
+
+  /** What came before the question is being written already. The barrier is synced, also with durability `os`. */
+  #save(asker: string, id: number): void {
+    const { guard, membership, registers, send } = this.#deps
+    const heard = membership.latest
+    const isSaved = () => membership.hasAdopted(heard) && Object.values(registers).every((one) => one.isSaved)
+    const barrier = (left: number): void =>
+      guard.write([{ type: 'system', name: RECORDS.barrier, value: undefined, syncs: true }], (fault) => {
+        if (fault !== undefined) return
+        if (isSaved()) send(asker, { type: 'saveDone', id })
+        else if (left > 1) barrier(left - 1)
+      })
+    barrier(BARRIERS)
+  }
+}
