@@ -95,10 +95,12 @@ test('the first node starts again wherever its first start was killed, in mode b
 
 /** The third node has recorded that it left, and all its gossip since then is lost. */
 function leftUnheard() {
-  const cluster = ScriptedCluster.formed(3, { n: 2 })
+  const cluster = ScriptedCluster.formed(3, { n: 2 }, 2)
   const [a, , leaver] = cluster.hosts as Three
+  // It is no founder, or it would hold writes back once the cluster is smaller than at its start.
+  cluster.start([leaver], [a])
+  cluster.settle()
   const key = keyNotOwnedBy(leaver)
-  cluster.write(leaver, 'put', 'before')
   const hasLeft = () => {
     const view = leaver.node?.cluster()
     return view?.members.find(({ id }) => id === view.self)?.status === 'removed'
