@@ -54,3 +54,12 @@ test('under another table only its owners count', (t) => {
   tally.count('d')
   t.true(tally.enough)
 })
+
+test('while N changes, a write needs the quorum of each list', (t) => {
+  const tally = new QuorumTally(['a', 'b', 'c'], 2)
+  tally.requireAlsoIn([['a', 'b', 'c', 'd', 'e']], 'quorum')
+  for (const node of ['a', 'b']) tally.count(node)
+  t.false(tally.enough)
+  tally.count('e')
+  t.true(tally.enough)
+})

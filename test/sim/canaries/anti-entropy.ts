@@ -59,14 +59,7 @@ export const ANTI_ENTROPY_CANARIES: readonly Canary[] = [
     name: 'scan-misses-commits',
     description:
       'A tree is built by a scan, and what is committed behind its back while a page is read is forgotten.',
-    breaks: ['A4', 'A14'],
-    focus: plus(EXCHANGES, ['kill', 'late-reads'], {
-      partitions: 1,
-      keys: 4,
-      thinkMs: 150,
-      calmMs: 200,
-      spanMs: 1_000,
-    }),
+    test: { file: 'unit/trees', title: 'whatever happens beside a scan, the trees are what the rows make' },
     patches: [
       {
         file: 'src/protocol/anti-entropy/trees.js',

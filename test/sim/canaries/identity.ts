@@ -1,6 +1,8 @@
 /** Bugs in telling members from their clones. */
 import type { ConfigOverrides } from '../swarm.js'
-import { type Canary, CROWD, plus } from './canary.js'
+import { type Canary, CROWD, type Patch, plus } from './canary.js'
+
+const IDENTITY = 'src/protocol/membership/identity.js'
 
 const CLONES = plus(CROWD, ['clones'], { clients: 1, writes: 20 })
 
@@ -11,7 +13,7 @@ function canary(
   replace: string,
   focus: ConfigOverrides,
 ): Canary {
-  const patches = [{ file: 'src/protocol/membership/identity.js', find, replace }]
+  const patches = [{ file: IDENTITY, find, replace }]
   return {
     name,
     description,
@@ -21,21 +23,10 @@ function canary(
   }
 }
 
-const STAGING = canary(
-  'staging-meets-production',
-  'A node links with a peer that knows a start of it from another directory.',
-  '#isForeign(known) {',
-  '#isForeign(known) { return false;',
-  { clones: 'staging', calmMs: 400, with: ['kill'] },
-)
+const TRUSTS_GAPS = { file: IDENTITY, find: '#isUnrecorded({ boot, session }) {', replace: '#isUnrecorded({ boot, session }) { return false;' }
 
-const GAP = canary(
-  'copy-calls-through-a-gap',
-  'A node admits a caller that knows a start which is missing from its record.',
-  '#isUnrecorded({ boot, session }) {',
-  '#isUnrecorded({ boot, session }) { return false;',
-  { clones: 'staging', nodes: 2, calmMs: 400, with: ['blackout', 'full-disk'] },
-)
+/** A start from another directory is also missing from the record, so both checks have to go. */
+export const TRUSTS_ANY_START: readonly Patch[] = [{ file: IDENTITY, find: '#isForeign(known) {', replace: '#isForeign(known) { return false;' }, TRUSTS_GAPS]
 
 export const IDENTITY_CANARIES: readonly Canary[] = [
   canary(
@@ -45,9 +36,19 @@ export const IDENTITY_CANARIES: readonly Canary[] = [
     'isSecondProcess: false',
     { clones: 'beside' },
   ),
-  // A start from another directory is also missing from the record, so both checks have to go.
-  { ...STAGING, patches: [...STAGING.patches, ...GAP.patches] },
-  GAP,
+  {
+    name: 'staging-meets-production',
+    description: 'A node links with a peer that knows a start of it from another directory.',
+    breaks: ['identity', 'A12'],
+    focus: plus(CLONES, ['kill'], { clones: 'staging', calmMs: 400 }),
+    patches: TRUSTS_ANY_START,
+  },
+  {
+    name: 'copy-calls-through-a-gap',
+    description: 'A node admits a caller that knows a start which is missing from its record.',
+    test: { file: 'unit/identity', title: 'a peer that knows a start in a gap of the record is admitted only when it was dialled' },
+    patches: [TRUSTS_GAPS],
+  },
   canary(
     'higher-count-wins',
     'A node with a majority gives way when it hears of a later start.',

@@ -108,7 +108,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     description:
       'A node that was removed or replaced comes back, hears of it, and goes on as if it were a member.',
     breaks: ['A1', 'A2', 'A3', 'A4'],
-    focus: { ...DEATHS, writes: 20, spanMs: 12_000 },
+    focus: plus(CROWD, ['death'], { n: 2, clients: 1, writes: 6, spanMs: 30_000 }),
     patches: [
       {
         file: 'src/node/membership/membership-service.js',
@@ -176,8 +176,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     name: 'tallies-by-one-n',
     description:
       'While N becomes another one, W is the quorum of the list that is read in all other lists too.',
-    breaks: ['A1', 'A2', 'A3', 'A4'],
-    focus: plus(ANOTHER_N, ['clog', 'reset'], { nodes: 3, n: 1, copies: [3] }),
+    test: { file: 'unit/quorum', title: 'while N changes, a write needs the quorum of each list' },
     patches: [
       {
         file: 'src/protocol/coordinator/quorum.js',

@@ -1,5 +1,6 @@
 /** Bugs in what a node believes of its own disk: after a crash, a fence, a wipe, an old copy, a damaged row. */
 import { type Canary, CROWD, plus } from './canary.js'
+import { TRUSTS_ANY_START } from './identity.js'
 
 /** Two copies, and half of the reads ask one of them. Few writes, so that none covers up what a node has lost. */
 const PAIR = plus(CROWD, ['odd-quorums'], {
@@ -73,6 +74,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
         find: 'this.#deps.overtaken(effect.from, effect.rival);',
         replace: 'this.#deps.confirmed();',
       },
+      ...TRUSTS_ANY_START,
     ],
   },
   {

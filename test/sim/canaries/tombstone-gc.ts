@@ -116,17 +116,7 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
   {
     name: 'vouches-without-a-flush',
     description: 'A member confirms a key while what it had sent of it before is still on its way.',
-    breaks: ['A3', 'A1', 'A2'],
-    focus: plus(TOMBSTONES, ['clog'], {
-      keys: 16,
-      writes: 200,
-      calmMs: 300,
-      spanMs: 8_000,
-      linkMs: 0.2,
-      blindness: 0.05,
-      clogsAll: false,
-      exchangeEveryMs: 10_000,
-    }),
+    test: { file: 'unit/gc-responder', title: 'it says nothing before what was being read is sent, and before all that was sent has arrived' },
     patches: [
       {
         file: ANSWERS,

@@ -212,27 +212,16 @@ export const WATCH_CANARIES: readonly Canary[] = [
     { ...ONE_COPY, with: ['kill'], calmMs: 3_000 },
     { file: GAPS, find: '< quorum(list.length)', replace: '<= list.length' },
   ),
-  canary(
-    'gap-closes-at-once',
-    'A watch forgets a gap before the other owners have what was written in it.',
-    {
-      nodes: 2,
-      n: 2,
-      with: ['kill', 'partition-single', 'sloppy'],
-      calmMs: 1_000,
-      exchangeEveryMs: 10_000,
-      sloppiness: 1,
-    },
-    {
-      file: GAPS,
-      find: "gap.stage.name === 'closing' && this.#hasReached(gap.stage.heads, marks)",
-      replace: "gap.stage.name !== 'found'",
-    },
-  ),
-  canary(
-    'gap-hides-lost-rows',
-    'A watch goes on over the gap of a member that has lost rows, which may have been shown.',
-    { with: ['wipe', 'partition-single', 'sloppy'], sloppiness: 1 },
-    { file: GAPS, find: '!covers(report.history, gap.mark)', replace: 'false' },
-  ),
+  {
+    name: 'gap-closes-at-once',
+    description: 'A watch forgets a gap before the other owners have what was written in it.',
+    test: { file: 'unit/watch-gaps', title: 'cursors keep the old mark until anti-entropy has run and the watch has seen what it wrote' },
+    patches: [{ file: GAPS, find: "gap.stage.name === 'closing' && this.#hasReached(gap.stage.heads, marks)", replace: "gap.stage.name !== 'found'" }],
+  },
+  {
+    name: 'gap-hides-lost-rows',
+    description: 'A watch goes on over the gap of a member that has lost rows, which may have been shown.',
+    test: { file: 'unit/watch-gaps', title: 'a gap is in doubt until a later report, and ends the watch if the member has lost rows' },
+    patches: [{ file: GAPS, find: '!covers(report.history, gap.mark)', replace: 'false' }],
+  },
 ]
