@@ -155,3 +155,15 @@ test('the hint of a coordinator that is no owner is not the durable copy of a st
   for (const input of [onDisk, held('c'), held('d')]) t.is(outcome(step(machine, input)), undefined)
   t.true(isWritten(step(machine, kept('b'))))
 })
+
+test('the hint on a fallback is not the durable copy of a strict write', (t) => {
+  const machine = new WriteMachine(
+    { ...FIELDS, w: 2, sloppy: false },
+    { id: 1, self: 'a', placement: { ...PLACEMENT, beyond: ['d'] }, needed: 2, durableBy: 'another' },
+  )
+  begin(machine)
+  for (const input of [applied, inMemory, held('c')]) step(machine, input)
+  t.deepEqual(asked(step(machine, lost('b'))), ['d!', 'c!'])
+  t.is(outcome(step(machine, kept('d'))), undefined)
+  t.true(isWritten(step(machine, kept('c'))))
+})

@@ -36,7 +36,18 @@ export const BUFFERED_CANARIES: readonly Canary[] = [
     description:
       'A node that was killed counts towards R at once: its log is whole, and what it had acknowledged from memory is not looked for.',
     breaks: ['A1', 'A2', 'A3'],
-    focus: plus(BUFFERED, ['odd-quorums', 'kill'], { nodes: 2, n: 2, keys: 32, clients: 8, writes: 150, thinkMs: 10, oddQuorums: 1, linkMs: 0.2, calmMs: 600, spanMs: 300 }),
+    focus: plus(BUFFERED, ['odd-quorums', 'kill'], {
+      nodes: 2,
+      n: 2,
+      keys: 32,
+      clients: 8,
+      writes: 150,
+      thinkMs: 10,
+      oddQuorums: 1,
+      linkMs: 0.2,
+      calmMs: 600,
+      spanMs: 300,
+    }),
     patches: [
       {
         file: 'src/node/storage/opening.js',

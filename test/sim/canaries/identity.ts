@@ -23,10 +23,17 @@ function canary(
   }
 }
 
-const TRUSTS_GAPS = { file: IDENTITY, find: '#isUnrecorded({ boot, session }) {', replace: '#isUnrecorded({ boot, session }) { return false;' }
+const TRUSTS_GAPS = {
+  file: IDENTITY,
+  find: '#isUnrecorded({ boot, session }) {',
+  replace: '#isUnrecorded({ boot, session }) { return false;',
+}
 
 /** A start from another directory is also missing from the record, so both checks have to go. */
-export const TRUSTS_ANY_START: readonly Patch[] = [{ file: IDENTITY, find: '#isForeign(known) {', replace: '#isForeign(known) { return false;' }, TRUSTS_GAPS]
+export const TRUSTS_ANY_START: readonly Patch[] = [
+  { file: IDENTITY, find: '#isForeign(known) {', replace: '#isForeign(known) { return false;' },
+  TRUSTS_GAPS,
+]
 
 export const IDENTITY_CANARIES: readonly Canary[] = [
   canary(
@@ -46,7 +53,10 @@ export const IDENTITY_CANARIES: readonly Canary[] = [
   {
     name: 'copy-calls-through-a-gap',
     description: 'A node admits a caller that knows a start which is missing from its record.',
-    test: { file: 'unit/identity', title: 'a peer that knows a start in a gap of the record is admitted only when it was dialled' },
+    test: {
+      file: 'unit/identity',
+      title: 'a peer that knows a start in a gap of the record is admitted only when it was dialled',
+    },
     patches: [TRUSTS_GAPS],
   },
   canary(

@@ -215,7 +215,16 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     description:
       'Where nothing live is seen, a delete answers at once; but the one tombstone that it saw may die with its node.',
     breaks: ['A3', 'A1', 'A6'],
-    focus: plus(CROWD, ['deletes', 'retries', 'slow-disk'], { retries: 0.8, insists: 0, clients: 2, writes: 60, deletes: 0.6, blindness: 0.05, calmMs: 200, spanMs: 2_000 }),
+    focus: plus(CROWD, ['deletes', 'retries', 'slow-disk'], {
+      retries: 0.8,
+      insists: 0,
+      clients: 2,
+      writes: 60,
+      deletes: 0.6,
+      blindness: 0.05,
+      calmMs: 200,
+      spanMs: 2_000,
+    }),
     patches: [
       {
         file: `${COORDINATOR}/read-then-write.js`,

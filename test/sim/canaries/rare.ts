@@ -81,6 +81,16 @@ export const RARE_CANARIES: readonly Canary[] = [
     },
   ),
   canary(
+    'fallback-is-the-durable-copy',
+    'The hint on a fallback counts as the durable copy of a strict write.',
+    ['durable-copy', 'the hint on a fallback is not the durable copy of a strict write'],
+    {
+      file: 'src/protocol/coordinator/write.js',
+      find: 'this.#sloppy || this.#tally.fallbackTarget(from) === undefined',
+      replace: 'true',
+    },
+  ),
+  canary(
     'new-hint-replaces-ended-record',
     'A hint that comes in the turn in which the last one goes replaces the old record in one commit.',
     [

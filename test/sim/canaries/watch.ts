@@ -215,13 +215,25 @@ export const WATCH_CANARIES: readonly Canary[] = [
   {
     name: 'gap-closes-at-once',
     description: 'A watch forgets a gap before the other owners have what was written in it.',
-    test: { file: 'unit/watch-gaps', title: 'cursors keep the old mark until anti-entropy has run and the watch has seen what it wrote' },
-    patches: [{ file: GAPS, find: "gap.stage.name === 'closing' && this.#hasReached(gap.stage.heads, marks)", replace: "gap.stage.name !== 'found'" }],
+    test: {
+      file: 'unit/watch-gaps',
+      title: 'cursors keep the old mark until anti-entropy has run and the watch has seen what it wrote',
+    },
+    patches: [
+      {
+        file: GAPS,
+        find: "gap.stage.name === 'closing' && this.#hasReached(gap.stage.heads, marks)",
+        replace: "gap.stage.name !== 'found'",
+      },
+    ],
   },
   {
     name: 'gap-hides-lost-rows',
     description: 'A watch goes on over the gap of a member that has lost rows, which may have been shown.',
-    test: { file: 'unit/watch-gaps', title: 'a gap is in doubt until a later report, and ends the watch if the member has lost rows' },
+    test: {
+      file: 'unit/watch-gaps',
+      title: 'a gap is in doubt until a later report, and ends the watch if the member has lost rows',
+    },
     patches: [{ file: GAPS, find: '!covers(report.history, gap.mark)', replace: 'false' }],
   },
 ]
