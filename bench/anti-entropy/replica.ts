@@ -90,6 +90,7 @@ export class MemoryReplica {
       waits: () => this.waits,
       shared: (peer) => (members.includes(peer) ? all : []),
       reply: (_to, message) => this.said.push(message),
+      scanFailed: () => {},
       compared: (peer, chunk, same) => this.compared.push({ peer, chunk, same }),
     })
   }

@@ -69,7 +69,17 @@ groups:
         expr: max(rotunda_lost_partitions) > 0
         labels: { severity: page }
         annotations:
-          summary: 'the removal of a member left {{ $value }} partitions without any copy: restore a backup'
+          summary: 'a removal or empty disks left {{ $value }} partitions without any copy: restore a backup'
+      - alert: RotundaDataDamaged
+        expr: max(rotunda_damaged_partitions) > 0
+        labels: { severity: page }
+        annotations:
+          summary: 'every copy of {{ $value }} partitions had lost rows: restore a backup'
+      - alert: RotundaRepairedWithoutQuorum
+        expr: max(rotunda_repairs_without_quorum_total unless rotunda_repairs_without_quorum_total == rotunda_repairs_without_quorum_total offset 1h) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: 'a quorum of the owners of some keys had lost rows: writes that the other owners had missed are gone'
       - alert: RotundaAtomicKeysUnavailable
         expr: max(rotunda_atomic_unserved_partitions) > 0
         for: 2m

@@ -527,11 +527,11 @@ const TABLE: readonly Command[] = [
   },
   {
     name: 'acknowledge-loss',
-    summary: 'Stop reporting the data lost by the removal of a member.',
+    summary: 'Stop reporting the data that was lost with members or their disks.',
     operands: [MEMBER],
     settings: ['json', 'url', 'timeout', 'config'],
     notes: [
-      'MEMBER is the removed member that "rotunda doctor" names. This restores nothing: run "rotunda restore" first.',
+      'MEMBER is any member that "rotunda doctor" names for the loss. This restores nothing: run "rotunda restore" first.',
     ],
     examples: ['rotunda acknowledge-loss n3'],
     load: async () => (await import('./commands/membership.js')).acknowledgeLoss,

@@ -225,10 +225,13 @@ export interface RestartsJson {
   readonly lastSeconds: number
 }
 
-/** The removal of a member left `partitions` of `of` without any copy. */
+/** `partitions` of `of` were left without any copy, or with the cause `damage` without a whole one. */
 export interface LossJson {
   readonly id: string
   readonly name: string
+  /** Nodes before 0.3.0 know only `removal`, and send neither of these. */
+  readonly cause?: 'removal' | 'disks' | 'damage'
+  readonly members?: readonly string[]
   readonly partitions: number
   readonly of: number
   readonly atMs: number

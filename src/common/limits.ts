@@ -529,6 +529,8 @@ export const limits = {
   restartsCounted: 100,
   /** Acknowledgements of lost data that wait for the local disk. */
   lossAcknowledgements: 64,
+  /** Records of losses by disks that are kept for each cause. An incident makes one for each owner at most. */
+  diskLosses: 64,
   /** An entry of the Next.js cache is stored in parts of this size, so that 32 siblings of one fit into a key. */
   nextPartBytes: MiB / 4,
   /** A larger entry is not cached: each request would move it between the cluster and the application. */

@@ -104,8 +104,10 @@ function troubleOf(survey: Survey): string | undefined {
   if (unready.length > 0) return `Clients of ${joinNames(unready)} are refused or kept waiting.`
   const silent = hostsOf(survey, ({ liveness, report }) => liveness === 'up' && report === undefined)
   if (silent.length > 0) return `It is not known whether the clients of ${joinNames(silent)} are served.`
-  const hasLoss = survey.members.some(({ report }) => report?.condition?.losses?.length)
-  return hasLoss ? 'Clients are served, but miss the lost keys until a backup is restored.' : undefined
+  const losses = survey.members.flatMap(({ report }) => report?.condition?.losses ?? [])
+  if (losses.length === 0) return undefined
+  const miss = losses.every(({ cause }) => cause === 'damage') ? 'may miss some' : 'miss the lost'
+  return `Clients are served, but ${miss} keys until a backup is restored.`
 }
 
 function hostsOf({ members }: Survey, isMeant: (member: SurveyedMember) => boolean): readonly string[] {

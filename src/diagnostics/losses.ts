@@ -1,4 +1,4 @@
-/** Words the loss of partitions by a removal: before it, after it, and until it is acknowledged. */
+/** Words the loss of partitions: before a removal, after it, and until a loss of any cause is acknowledged. */
 import type { LossForecastJson, LossJson, PartitionShareJson } from '../common/cluster-json.js'
 import { count } from './amounts.js'
 import type { Check } from './finding.js'
@@ -20,7 +20,7 @@ export function forecastText(name: string, forecast: LossForecastJson | null | u
     partitions > 0 &&
       `${name} has the last copy of ${share(partitions, of)}: without it they are lost, and only a backup brings them back.`,
     atRisk > 0 &&
-      `Without ${name}, ${share(atRisk, of)} have copies only on ${joinNames(atRiskOn)}, which cannot be reached: if none of these returns, only a backup brings them back.`,
+      `Without ${name}, ${share(atRisk, of)} have copies only on ${joinNames(atRiskOn)}, which cannot be reached or are being refilled: if none of these has them, only a backup brings them back.`,
     'If the disk of a missing member has survived, start a node on it first.',
   ]
   return sentences.filter((sentence) => sentence !== false).join(' ')
@@ -31,20 +31,29 @@ export function majorityLossForecast(name: string, { partitions, of }: Partition
   return `Without ${name}, the atomic keys of ${share(partitions, of)} lose the majority of their owners: their latest writes may be lost, and a lock may be granted twice. This needs --force.`
 }
 
-export function lossText({ name, partitions, of }: Pick<LossJson, 'name' | 'partitions' | 'of'>): string {
-  return `Data is lost: the removal of ${name} left ${share(partitions, of)} without any copy, and these keys read as missing`
+type Loss = Omit<LossJson, 'id' | 'atMs'>
+
+export function lossText({ name, cause = 'removal', members = [name], partitions, of }: Loss): string {
+  const which = share(partitions, of)
+  if (cause === 'damage')
+    return `Data may be lost: every copy of ${which} on ${joinNames(members)} had lost rows, and some of these keys may be missing or outdated`
+  const what =
+    cause === 'removal' ? `the removal of ${name}` : `the loss of the data of ${joinNames(members)}`
+  return `Data is lost: ${what} left ${which} without any copy, and these keys read as missing`
 }
 
 export function wayBackText(name: string): string {
-  return `Restore the latest backup: rotunda restore DIR --allow-reaped. If a removed member's disk has survived, rotunda backup --data makes one of it (docs/operations.md#losing-every-copy). Then: rotunda acknowledge-loss ${name}`
+  return `Restore the latest backup: rotunda restore DIR --allow-reaped. If an old disk has survived, rotunda backup --data makes one of it (docs/operations.md#losing-every-copy). Then: rotunda acknowledge-loss ${name}`
 }
 
-/** Any member's word counts, because another may not have heard yet. */
+/** Any member's word counts, because another may not have heard yet, or only in part. */
 export const lostData: Check = ({ members }) => {
   const losses = members.flatMap(({ report }) => report?.condition?.losses ?? [])
-  return [...new Map(losses.map((loss) => [loss.id, loss])).values()].map((loss) => ({
+  losses.sort((one, other) => one.partitions / one.of - other.partitions / other.of)
+  const keyOf = ({ id, cause = 'removal' }: LossJson) => (cause === 'removal' ? id : cause)
+  return [...new Map(losses.map((loss) => [keyOf(loss), loss])).values()].map((loss) => ({
     urgency: 'now',
-    members: [loss.name],
+    members: loss.members ?? [loss.name],
     problem: `${lossText(loss)} since ${timeText(new Date(loss.atMs).toISOString())}`,
     remedy: wayBackText(loss.name),
   }))

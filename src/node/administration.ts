@@ -135,7 +135,7 @@ export interface Changed extends Recorded {
 }
 
 export interface LossAcknowledgement {
-  /** The name or id of the member whose removal lost the data. */
+  /** The name or id of a member that the loss names. */
   readonly member: string
   readonly deadlineMs: number
 }

@@ -121,8 +121,13 @@ function healthMeasurements(running: RunningNode, out: Map<Series, number>): voi
     ofMember('member_restarts', id, starts)
     ofMember('member_crashes', id, crashes)
   }
-  const lost = losses.open.reduce((sum, { partitions }) => sum + partitions, 0)
+  let [lost, damaged] = [0, 0]
+  for (const { cause, partitions } of losses.open)
+    if (cause === 'damage') damaged += partitions
+    else lost += partitions
   out.set('lost_partitions', lost)
+  out.set('damaged_partitions', damaged)
+  out.set('repairs_without_quorum_total', losses.repairsWithoutQuorum)
   out.set('atomic_unserved_partitions', running.atomicAvailability.report?.unserved ?? 0)
 }
 

@@ -118,7 +118,11 @@ export const METRICS = {
   member_restarts: 'Restarts of a member in the last hour, as far as this node has seen',
   member_crashes: 'Restarts of a member in the last hour that followed no clean stop',
   atomic_unserved_partitions: 'Partitions whose atomic keys this node cannot serve now',
-  lost_partitions: 'Partitions that removals left without any copy, until an operator acknowledges the loss',
+  lost_partitions:
+    'Partitions that removals or empty disks left without any copy, until the loss is acknowledged',
+  damaged_partitions: 'Partitions of which every copy had lost some rows, until the loss is acknowledged',
+  repairs_without_quorum_total:
+    'Refills and row repairs after a quorum of the owners had lost rows: writes that the others had missed are gone',
   atomic_rounds_total: 'Atomic keys: rounds run here, each for all requests that waited for one key',
   atomic_collisions_total: 'Atomic keys: attempts that the ballot of another coordinator ended',
   watches: 'Watches that this node serves',

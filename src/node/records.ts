@@ -24,6 +24,10 @@ export const RECORDS = {
   restarts: 'restarts',
   /** Partitions that removals left without a copy. Earlier builds ignore it. */
   losses: 'losses',
+  /** Partitions of which every owner has lost rows. Earlier builds ignore it. */
+  diskLosses: 'disk-losses',
+  /** How much this replica has of each partition while it is refilled. Earlier builds ignore it. */
+  copies: 'copies',
   /** The latest starts in this directory. Earlier builds ignore it. */
   starts: 'starts',
   /** The change logs through which this member has kept its rows, for watches. Earlier builds ignore it. */

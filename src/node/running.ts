@@ -84,6 +84,7 @@ export class RunningNode implements NodeServices {
   readonly rollback: RollbackCheck
   readonly prunable: PrunableFingerprints
   readonly rebuilder: Rebuilder
+  readonly tableRepair: TableRepair
   readonly hintReplay: HintReplay
   readonly transfers: Rebalancer
   readonly antiEntropy: AntiEntropy
@@ -249,7 +250,7 @@ export class RunningNode implements NodeServices {
     }
     const { durability } = options
     this.atomicAvailability = new AtomicAvailability({ clock, membership, peers, durability, wireWith, send })
-    this.losses = new LossRegister({ log, guard, membership, peers, send, wireWith })
+    this.losses = new LossRegister({ clock, log, guard, membership, peers, send, wireWith })
     this.restarts.recordStart(started.report)
     this.losses.load()
     const registers = { tokens: this.tokens, losses: this.losses }
@@ -282,6 +283,8 @@ export class RunningNode implements NodeServices {
     })
     const { partitionTransfer } = this.transfers
     const refill = () => this.rebuilder.refill
+    const canRepair = ports.engine.repair !== undefined
+    this.tableRepair = new TableRepair({ clock, log, guard, membership, peers, canRepair })
     const antiEntropy = new AntiEntropy({
       clock,
       random,
@@ -303,6 +306,7 @@ export class RunningNode implements NodeServices {
       partitionTransfer,
       refill,
       adoptions,
+      scanFailed: (peer) => this.tableRepair.holdsUp(peer),
     })
     this.antiEntropy = antiEntropy
     const completed = () => membershipService.describeSelf({ incomplete: false })
@@ -320,6 +324,8 @@ export class RunningNode implements NodeServices {
         perform,
         mayCompare: () => antiEntropy.mayCompare,
         completed,
+        losses: this.losses,
+        durability,
         adoptions,
         revise: () => membershipService.describeSelf({}),
       },
@@ -396,7 +402,7 @@ export class RunningNode implements NodeServices {
       // Failure detection comes first, so that the others know whether to keep waiting.
       this.#peerMonitor,
       new DiskStallMonitor(guard, ports.log),
-      new TableRepair({ clock, log, guard, membership, peers, canRepair: ports.engine.repair !== undefined }),
+      this.tableRepair,
       requests.inFlight,
       this.listing,
       this.bucketNames,
@@ -552,8 +558,8 @@ export class RunningNode implements NodeServices {
     if (this.#stopped) return
     const incarnation = Buffer.from(this.#ports.random.bytes(8)).toString('hex')
     this.requests.replica.renew(new ActorSource(incarnation, boot))
+    this.rebuilder.reopened({ lost: 'tail', mended: 0 })
     this.membershipService.describeSelf({ boot, incomplete: true })
-    this.rebuilder.reopened({ lost: 'tail' })
   }
 
   #tickIn(delayMs: number): void {

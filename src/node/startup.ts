@@ -50,6 +50,8 @@ export interface Started {
   readonly indexHasGaps: boolean
   /** Progress of a rebuild that was under way. */
   readonly rebuild: Uint8Array | undefined
+  /** What that rebuild had of each partition. */
+  readonly copies: Uint8Array | undefined
   readonly trees: Trees
   /** Where tombstones of earlier starts may be. */
   readonly unseen: UnseenRanges
@@ -149,6 +151,7 @@ export class Startup {
       RECORDS.identity,
       RECORDS.membership,
       RECORDS.rebuild,
+      RECORDS.copies,
       RECORDS.trees,
       RECORDS.tombstones,
       RECORDS.gcHistory,
@@ -344,6 +347,7 @@ export class Startup {
         trees,
         unseen: UnseenRanges.resume(this.#records.get(RECORDS.tombstones), report),
         history,
+        copies: this.#readable(RECORDS.copies),
         changeLog: this.#readable(RECORDS.changeLog),
         logHistory: this.#readable(RECORDS.logHistory),
         progress: this.#records.get(RECORDS.progress),
@@ -372,9 +376,11 @@ export class Startup {
 
   #saveIdentity(identity: Identity, state: ClusterState, done: () => void): void {
     this.#records.delete(RECORDS.starts)
+    this.#records.delete(RECORDS.copies)
     const old = this.#isRejoining
       ? [
           RECORDS.rebuild,
+          RECORDS.copies,
           RECORDS.trees,
           RECORDS.tombstones,
           RECORDS.gcHistory,

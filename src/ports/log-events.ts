@@ -40,7 +40,8 @@ export const LOG_EVENTS = {
   'must-stop': 'this node cannot go on and must stop',
   'old-copy-kept': 'the data directory is an old copy that cannot be replaced: deleted values may be back',
   'old-copy-refused': 'a member was started on an old copy of its data directory, and gets no link',
-  'partitions-lost': 'the removal of a member left partitions without any copy: restore a backup',
+  'partitions-damaged': 'every copy of some partitions had lost rows: keys may be missing or outdated',
+  'partitions-lost': 'a removal or empty disks left partitions without any copy: restore a backup',
   'peer-answers-again': 'a suspected member answers again',
   'peer-down': 'the connection to a member was closed',
   'peer-refused': 'a connection from another node was refused',
@@ -57,6 +58,8 @@ export const LOG_EVENTS = {
   'replace-loses-data': 'the member that this node is about to replace has the last copy of some partitions',
   'request-failed': 'a bug in Rotunda: the client got the error INTERNAL',
   'ring-changed': 'the ring has changed: members, owners or the replication factor',
+  'repaired-without-quorum':
+    'a quorum of the owners had lost rows: writes that the other owners had missed are gone',
   'rows-left-behind':
     'partition transfer: a partition moved without unreadable rows that no other member has',
   'set-aside':

@@ -142,9 +142,9 @@ export interface TokensKnown {
   readonly tokens: Uint8Array
 }
 
-/** All records of partitions that removals left without a copy. Wire version 11. */
-export interface LossesKnown {
-  readonly type: 'lossesKnown'
+/** All records of lost partitions: by removals from wire version 11 on, and by disks from 13 on. */
+export interface LossesKnown<Type extends string = 'lossesKnown'> {
+  readonly type: Type
   readonly id: number
   readonly losses: Uint8Array
 }
@@ -192,6 +192,7 @@ export type MembershipMessage =
   | ProgressKnown
   | SaveAsk
   | SaveDone
+  | LossesKnown<'diskLossesKnown'>
 
 const idText = text(64)
 const longText = text(1024)
@@ -250,4 +251,5 @@ export const MEMBERSHIP_CODEC = familyCodec<MembershipMessage>({
   progressKnown: { record: rest },
   saveAsk: {},
   saveDone: {},
+  diskLossesKnown: { losses: rest },
 })

@@ -95,6 +95,7 @@ const CODECS: readonly Codec[] = [
     progressKnown: 161,
     saveAsk: 162,
     saveDone: 163,
+    diskLossesKnown: 150,
   }),
   family(ENTROPY_CODEC, {
     treeRoots: 40,
@@ -215,6 +216,8 @@ export interface ReplicaRow {
   readonly status: ReplicaStatus
   /** This replica may lack rows or versions. Its versions are merged, but it does not count towards R. */
   readonly incomplete: boolean
+  /** With the status `unknown`, from wire version 13 on: the row is corrupt, and asking again will not help. */
+  readonly damaged?: true
   readonly object: Uint8Array
   readonly state: Uint8Array
 }
@@ -507,19 +510,21 @@ function encodeReplicaRead(writer: ByteWriter, message: ReplicaRead): void {
 
 function encodeReplicaRow(writer: ByteWriter, message: ReplicaRow): void {
   writer.u8(message.status)
-  writer.u8(message.incomplete ? 1 : 0)
+  writer.u8((message.incomplete ? 1 : 0) | (message.damaged ? 2 : 0))
   writer.raw(message.state.length > 0 ? message.state : message.object)
 }
 
 function decodeReplicaRow(id: number, body: ByteReader): ReplicaRow {
   const code = readStatus(body)
-  const incomplete = asFlag(body.u8())
+  const flags = body.u8()
+  if (flags > 3) throw new WireError('an unknown flag is set')
   const bytes = readRest(body)
   return {
     type: 'replicaRow',
     id,
     status: code,
-    incomplete,
+    incomplete: (flags & 1) !== 0,
+    ...(flags > 1 && { damaged: true }),
     object: code === 4 ? NOTHING : bytes,
     state: code === 4 ? bytes : NOTHING,
   }

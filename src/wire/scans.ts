@@ -22,7 +22,6 @@ import {
   rest,
   rowKey,
   shortBytes,
-  status,
   u32,
 } from './layout.js'
 
@@ -34,11 +33,17 @@ export interface RangeRead {
   readonly maxRows: number
   readonly maxBytes: number
 }
+/** How much a replica has of a partition: nothing to rely on, all but some rows that it lost, or all. */
+export const Copy = { none: 0, part: 1, whole: 2 } as const
+export type Copy = (typeof Copy)[keyof typeof Copy]
+
 export interface RangeRows {
   readonly type: 'rangeRows'
   readonly id: number
   readonly status: ReplicaStatus
   readonly incomplete: boolean
+  /** On an incomplete page, from wire version 13 on: the sender's `Copy` of each partition that the page touches. */
+  readonly copies?: Uint8Array
   /** Where the scan goes on; empty = the range is finished. */
   readonly next: Uint8Array
   readonly rows: readonly { readonly rowKey: Uint8Array; readonly object: Uint8Array }[]
@@ -94,20 +99,31 @@ const NOTHING = new Uint8Array(0)
 
 const keyBytes = bytes(limits.keyBytes)
 const bucketBytes = bytes(limits.bucketBytes)
+const rangePage = record({ next: shortBytes(), rows: counted(record({ rowKey, object: bytes() }), 9) })
 
 export const SCAN_CODEC = familyCodec<ScanMessage>({
   rangeRead: { ring: digest64, maxRows: u32, maxBytes: u32, from: rest },
-  rangeRows: {
-    status,
-    incomplete: flag,
-    next: shortBytes(),
-    rows: counted(record({ rowKey, object: bytes() }), 9),
-  },
+  rangeRows: { write: encodeRangeRows, read: decodeRangeRows },
   listKeys: { ring: digest64, limit: u32, bucket: bucketBytes, prefix: keyBytes, after: keyBytes },
   keyPage: { write: encodeKeyPage, read: decodeKeyPage },
   listBuckets: { limit: u32, from: keyBytes, to: keyBytes },
   bucketPage: { incomplete: flag, names: counted(bucketBytes, 4) },
 })
+
+function encodeRangeRows(writer: ByteWriter, message: Body<RangeRows>): void {
+  writer.u8(message.status)
+  writer.u8((message.incomplete ? 1 : 0) | (message.copies === undefined ? 0 : 2))
+  if (message.copies !== undefined) writer.bytes(message.copies)
+  rangePage.write(writer, message)
+}
+
+function decodeRangeRows(body: ByteReader): Body<RangeRows> {
+  const code = readStatus(body)
+  const flags = body.u8()
+  const copies = (flags & 2) === 0 ? undefined : body.bytes()
+  if (flags > 3 || copies?.some((copy) => copy > Copy.whole)) throw new WireError('an unknown flag is set')
+  return { status: code, incomplete: (flags & 1) !== 0, ...(copies && { copies }), ...rangePage.read(body) }
+}
 
 function encodeKeyPage(writer: ByteWriter, message: Body<KeyPage>): void {
   writer.u8(message.status)

@@ -1,4 +1,5 @@
 /** The doctor on real nodes that answer probes and are not well: a crash loop, failing requests, lost partitions. */
+import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { BUILD_VARIABLE } from './builds.js'
@@ -104,4 +105,50 @@ test('a removal that loses partitions says so, and every member repeats it until
   t.is((await run(n2, 'acknowledge-loss', 'n3')).code, 0)
   await until('n1 has heard', async () => (await lost(n1)) === 0)
   t.regex((await run(n1, 'doctor')).said, /^All is well/)
+})
+
+test('three of five nodes come back empty, and the cluster says what is lost', async (t) => {
+  const cluster = await TestCluster.start(t, { nodes: 5 })
+  const [n1, n2] = cluster.nodes as [TestNode, TestNode]
+  const emptied = cluster.nodes.slice(2)
+  const keys = Array.from({ length: 100 }, (_, number) => kv(n1.url, 'b', `k${number}`))
+  for (const url of keys) await http('PUT', `${url}?w=all`, { body: 'v' })
+  await Promise.all(emptied.map((node) => node.kill()))
+  for (const node of emptied) {
+    rmSync(node.setup.directory, { recursive: true })
+    node.launch()
+  }
+  const all = (is: (lost: number) => boolean) => async () =>
+    (await Promise.all(cluster.nodes.map((node) => node.metric('lost_partitions').catch(() => -1)))).every(is)
+  await until(
+    'all report the loss',
+    all((lost) => lost > 0),
+    60_000,
+  )
+  await Promise.all(emptied.map((node) => node.untilSettled()))
+  const { partitions, members } = await n1.json<{ partitions: number[][]; members: { name: string }[] }>(
+    '/v1/cluster/ring',
+  )
+  const lost = partitions.filter((owners) => owners.every((index) => members[index]!.name > 'n2')).length
+  await until(
+    'all report exactly the partitions of these three',
+    all((reported) => reported === lost),
+  )
+  const statuses = await Promise.all(keys.map(async (url) => (await http('HEAD', url)).status))
+  t.deepEqual([...new Set(statuses)].sort(), [200, 404])
+
+  const text = new RegExp(
+    `Data is lost: the loss of the data of n3, n4 and n5 left ${lost} of 256 partitions`,
+  )
+  t.regex((await run(n2, 'status')).said, text)
+  const { code, said } = await run(n1, 'doctor')
+  t.is(code, 1)
+  t.regex(said, text)
+  t.regex(said, /rotunda acknowledge-loss n3/)
+  t.true(n1.lines.some((line) => line.includes('partitions-lost')))
+  t.is((await run(n2, 'acknowledge-loss', 'n5')).code, 0)
+  await until(
+    'all have heard',
+    all((reported) => reported === 0),
+  )
 })

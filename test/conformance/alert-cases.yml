@@ -48,6 +48,8 @@ tests:
       - { series: 'rotunda_member_unresponsive{instance="a",member="n3"}', values: 1x6 stale _ 1x12 }
       - { series: 'rotunda_lost_partitions{instance="a"}', values: 26x20 }
       - { series: 'rotunda_lost_partitions{instance="b"}', values: 26x20 }
+      - { series: 'rotunda_damaged_partitions{instance="a"}', values: 3x20 }
+      - { series: 'rotunda_repairs_without_quorum_total{instance="a"}', values: 1x300 }
       - { series: 'rotunda_atomic_unserved_partitions{instance="a"}', values: 0 77x20 }
       - { series: 'rotunda_atomic_unserved_partitions{instance="b"}', values: 0x21 }
     alert_rule_test:
@@ -72,4 +74,16 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page }
             exp_annotations:
-              summary: 'the removal of a member left 26 partitions without any copy: restore a backup'
+              summary: 'a removal or empty disks left 26 partitions without any copy: restore a backup'
+      - eval_time: 1m
+        alertname: RotundaDataDamaged
+        exp_alerts:
+          - exp_labels: { severity: page }
+            exp_annotations: { summary: 'every copy of 3 partitions had lost rows: restore a backup' }
+      - eval_time: 1m
+        alertname: RotundaRepairedWithoutQuorum
+        exp_alerts:
+          - exp_labels: { severity: ticket }
+            exp_annotations:
+              summary: 'a quorum of the owners of some keys had lost rows: writes that the other owners had missed are gone'
+      - { eval_time: 70m, alertname: RotundaRepairedWithoutQuorum }

@@ -1,6 +1,6 @@
 /** Generators for every type of peer message. */
 import fc from 'fast-check'
-import type { Message } from '../../src/wire/messages.js'
+import { type Message, ReplicaStatus } from '../../src/wire/messages.js'
 import { objectOf } from './objects.js'
 
 /** Plain objects, as the decoder makes them. */
@@ -158,6 +158,20 @@ export const message = fc.oneof(
     next: bytes(50),
     rows: fc.array(record({ rowKey, object: bytes(60) }), { maxLength: 5 }),
   }),
+  of('rangeRows', {
+    status,
+    incomplete: fc.constant(true),
+    copies: fc.uint8Array({ max: 2, maxLength: 20 }).map((copies) => Buffer.from(copies)),
+    next: bytes(50),
+    rows: fc.array(record({ rowKey, object: bytes(60) }), { maxLength: 2 }),
+  }),
+  of('replicaRow', {
+    status: fc.constant(ReplicaStatus.unknown),
+    incomplete: fc.boolean(),
+    damaged: fc.constant(true as const),
+    object: fc.constant(NOTHING),
+    state: fc.constant(NOTHING),
+  }),
   of('listKeys', { ring, limit: u32, bucket: bytes(255), prefix: bytes(100), after: bytes(100) }),
   of('listBuckets', { limit: u32, from: bytes(100), to: bytes(100) }),
   of('bucketPage', { incomplete: fc.boolean(), names: fc.array(bytes(60, 1), { maxLength: 5 }) }),
@@ -208,6 +222,7 @@ export const message = fc.oneof(
   of('saveDone', {}),
   of('progressKnown', { record: bytes(200) }),
   of('lossesKnown', { losses: bytes(200) }),
+  of('diskLossesKnown', { losses: bytes(200) }),
   of('birth', {
     word: fc.constantFrom('ask' as const, 'yes' as const, 'no' as const, 'withdrawn' as const),
     place: fc.nat(0xffff),

@@ -1,8 +1,12 @@
-/** A replica that lost the end of its log: with whom it compares trees, and when it counts again. */
+/** A replica that lost rows: with whom it compares trees or whom it scans, and when it counts again. */
 import test from 'ava'
 import type { ExchangeOutcome } from '../../src/protocol/anti-entropy/exchange.js'
 import { isCovered, TreeRefill } from '../../src/protocol/anti-entropy/refill.js'
 import { sharedPartitions } from '../../src/protocol/anti-entropy/schedule.js'
+import { OwnCopies } from '../../src/protocol/replica/own-copies.js'
+import { Rebuild, type RebuildEffect } from '../../src/protocol/replica/rebuild.js'
+import { type RangeRows, ReplicaStatus } from '../../src/wire/messages.js'
+import { Copy } from '../../src/wire/scans.js'
 
 const OUTCOME: ExchangeOutcome = {
   result: 'repaired',
@@ -114,4 +118,70 @@ test('a removed owner is not waited for, but all others are', (t) => {
   }
   t.true(five.isComplete)
   t.true(without([['a', 'b']], ['b']).isComplete)
+})
+
+const { none, part, whole } = Copy
+
+/** Refills an empty `a` of two partitions, which b and c own too. `answer` gives the last page of a peer. */
+function scanned(answer: (peer: string) => Partial<RangeRows>, sources = ['a', 'b', 'c']) {
+  const owners = [0, 1].map(() => ['a', 'b', 'c'])
+  const ring = {
+    ...{ digest: { high: 0, low: 0 }, partitions: 2, owners, holders: owners },
+    partitionOf: (rowKey: Uint8Array) => rowKey[0]! >> 7,
+    rangeOf: (partition: number) => ({ from: Uint8Array.of(partition << 7, 0), to: undefined }),
+  }
+  const copies = new OwnCopies(none)
+  copies.resize(2)
+  const rebuild = new Rebuild(
+    { id: 1, self: 'a', ring, removed: [], copies, sourcesOf: () => sources },
+    undefined,
+  )
+  const asked: string[] = []
+  const out: RebuildEffect[] = []
+  for (let nowMs = 1; nowMs < 8_000 && out.at(-1)?.kind !== 'complete'; nowMs += 1_000) {
+    out.length = 0
+    rebuild.tick(nowMs, ['b', 'c', 'd'], out)
+    if (out[0]?.kind !== 'send') continue
+    const from = out[0].to
+    asked.push(from)
+    const page = {
+      type: 'rangeRows',
+      id: 1,
+      status: 0,
+      incomplete: false,
+      next: Uint8Array.of(),
+      rows: [],
+    } as const
+    rebuild.step({ kind: 'answer', from, message: { ...page, ...answer(from) } }, nowMs, out)
+  }
+  return { asked: asked.join(''), copies: [...copies.from(0)], isComplete: out.at(-1)?.kind === 'complete' }
+}
+
+const lacking = (...copies: Copy[]) => ({ incomplete: true, copies: Uint8Array.from(copies) })
+
+test('a scan takes the best copy of each partition, also from owners that are being refilled', (t) => {
+  t.deepEqual(
+    scanned((peer) => (peer === 'b' ? lacking(whole, none) : lacking(none, whole))),
+    { asked: 'bc', copies: [whole, whole], isComplete: true },
+  )
+  t.deepEqual(
+    scanned((peer) => (peer === 'b' ? lacking(part, none) : lacking(none, none))),
+    { asked: 'bcbc', copies: [part, none], isComplete: true },
+  )
+})
+
+test('an owner that has copied a partition since it was scanned is scanned again', (t) => {
+  let pages = 0
+  const result = scanned(() => (++pages === 3 ? lacking(whole, whole) : lacking(none, none)))
+  t.deepEqual(result, { asked: 'bcb', copies: [whole, whole], isComplete: true })
+})
+
+test('a partition that no owner has is taken from the node that it was transferred to', (t) => {
+  const result = scanned((peer) => (peer === 'd' ? {} : lacking(none, none)), ['a', 'b', 'c', 'd'])
+  t.deepEqual(result, { asked: 'bcbcd', copies: [whole, whole], isComplete: true })
+})
+
+test('an owner that cannot scan is waited for, after the others were scanned', (t) => {
+  const result = scanned((peer) => (peer === 'b' ? { status: ReplicaStatus.unavailable } : {}))
+  t.deepEqual(result, { asked: 'bcbbbbbb', copies: [whole, whole], isComplete: false })
 })

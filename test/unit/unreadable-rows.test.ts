@@ -133,7 +133,7 @@ test('a mark from a later scan is not cleared by earlier answers', (t) => {
 /** The outcome of recovering a row, given these answers. */
 function recovered(
   asked: 'majority' | 'everybody',
-  answers: Readonly<Record<string, ReplicaStatus>>,
+  answers: Readonly<Record<string, ReplicaStatus | 'damaged'>>,
 ): unknown {
   const machine = new RecoverRowMachine(7, 'me', ROW_KEY, PLACEMENT, 5_000, asked)
   const out: Effect<never>[] = []
@@ -141,8 +141,9 @@ function recovered(
   machine.step({ kind: 'row', object: undefined } as never, 0, out)
   const to = out.flatMap((effect) => (effect.kind === 'send' ? [effect.to] : []))
   for (const from of to) {
-    const status = answers[from]
-    const message = { type: 'replicaRow', id: 7, status, incomplete: false, object: NOTHING, state: NOTHING }
+    const damaged = answers[from] === 'damaged'
+    const status = damaged ? ReplicaStatus.unknown : answers[from]
+    const message = { type: 'replicaRow', id: 7, status, damaged, incomplete: false, object: NOTHING }
     if (status !== undefined) machine.step({ kind: 'answer', from, message } as never, 1, out)
   }
   machine.expire(5_000, out)
@@ -155,4 +156,12 @@ test('a row is nowhere when a majority of the owners has none, or for a move whe
   t.is(recovered('everybody', { a: missing, b: missing }), 'later')
   t.is(recovered('everybody', { a: missing, b: unknown, new: missing }), 'later')
   t.is(recovered('everybody', { a: missing, b: missing, new: missing }), 'nowhere')
+})
+
+test('an owner whose row is corrupt is not waited for, unlike one that cannot read right now', (t) => {
+  const { missing, unknown } = ReplicaStatus
+  t.is(recovered('majority', { a: missing, b: 'damaged' }), 'nowhere')
+  t.is(recovered('majority', { a: missing, b: unknown }), 'later')
+  t.is(recovered('majority', { b: 'damaged' }), 'later')
+  t.is(recovered('everybody', { a: 'damaged', b: 'damaged', new: missing }), 'nowhere')
 })

@@ -104,7 +104,7 @@ async function warnOfLoss({ settings, operands }: Invocation): Promise<void> {
   await sleep(lastChanceMs())
 }
 
-/** `rotunda acknowledge-loss`: ends the reports of the data that a removal has lost. */
+/** `rotunda acknowledge-loss`: ends the reports of a loss of data. */
 export async function acknowledgeLoss({ settings, operands }: Invocation): Promise<number> {
   const { url, timeout: timeoutMs } = settings
   const member = operands[0]!
@@ -117,8 +117,7 @@ export async function acknowledgeLoss({ settings, operands }: Invocation): Promi
   })
   const content = json<{ readonly acknowledged: true }>(answer, url, ['acknowledged'])
   if (settings.json) await printJson(content)
-  else
-    await printLine(`The loss of data by the removal of ${member} is acknowledged, and no longer reported.`)
+  else await printLine(`The loss of data on ${member} is acknowledged, and no longer reported.`)
   return 0
 }
 

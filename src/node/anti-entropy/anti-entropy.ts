@@ -70,6 +70,8 @@ export interface AntiEntropyDeps {
   /** The refill in progress, if this replica lost the end of its log. */
   refill(): TreeRefill | undefined
   readonly adoptions: { mayRefillFrom(peer: string): boolean }
+  /** A peer was refused because this node cannot scan its rows. */
+  scanFailed(peer: string): void
   /** Requests exchanges with pending owners. */
   readonly partitionTransfer: PartitionTransfer
   reply(to: string, message: Message): void
@@ -164,6 +166,7 @@ export class AntiEntropy implements Service {
       shared: (peer) => this.#shared.get(peer) ?? [],
       waits: (peer, chunk) => this.#waitsForHints(peer, chunk),
       reply: (to, message) => this.#reply(to, message),
+      scanFailed: deps.scanFailed,
       compared: (peer, chunk, same) => {
         if (same) this.syncTimes.found(peer, chunk)
       },

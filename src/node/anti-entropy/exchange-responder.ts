@@ -44,6 +44,8 @@ export interface ExchangeResponderDeps {
   reply(to: string, message: EntropyMessage): void
   /** Called when a peer has compared this chunk's roots with ours. */
   compared(peer: string, chunk: number, same: boolean): void
+  /** Called when a peer is refused because this node cannot build its trees or list its keys. */
+  scanFailed(peer: string): void
 }
 
 export class ExchangeResponder {
@@ -61,6 +63,7 @@ export class ExchangeResponder {
     const none = partitions.length === 0 ? ReplicaStatus.refused : undefined
     const busy = waits(from, chunk) ? ReplicaStatus.overloaded : undefined
     const refused = this.#refusal(ring, partitions) ?? none ?? busy
+    if (refused === ReplicaStatus.unavailable) this.#deps.scanFailed(from)
     if (refused !== undefined) {
       reply(from, { type: 'treeRootsFound', id, status: refused, incomplete: true, roots: NOTHING })
       return
@@ -111,8 +114,10 @@ export class ExchangeResponder {
     this.#reading.add(from)
     lister.list({ kind: 'list-segments', segments, from: start, to: NOTHING }, ({ failed, rows, next }) => {
       this.#reading.delete(from)
-      if (failed) fail(ReplicaStatus.unavailable)
-      else {
+      if (failed) {
+        this.#deps.scanFailed(from)
+        fail(ReplicaStatus.unavailable)
+      } else {
         const [incomplete, keys] = [this.#isIncomplete, rows.map(keyOf)]
         reply(from, { type: 'segmentKeysFound', id, status: ReplicaStatus.ok, incomplete, next, keys })
       }
@@ -136,10 +141,10 @@ export class ExchangeResponder {
     // Read as many rows as fit into one answer, and at least one.
     readEach({ guard, replica }, rowKeys, {
       kind: 'exchange',
-      each: ({ object, known }, index) => {
+      each: ({ object, known, incomplete: lacksVersions }, index) => {
         const answer = relate(known ? object : undefined, keys[index]!.metadata)
         answers.push(answer)
-        incomplete ||= !known
+        incomplete ||= !known || lacksVersions
         bytes += answer.object.length
         return bytes < maxBytes
       },

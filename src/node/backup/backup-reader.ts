@@ -4,7 +4,7 @@
  */
 
 import { limits } from '../../common/limits.js'
-import { digestOf, ROW_FLAGS, rowFlags, rowObject } from '../../kernel/index.js'
+import { digestOf, rowObject } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import type { Governor } from '../../protocol/background/governor.js'
@@ -14,9 +14,9 @@ import { digestText } from '../../protocol/membership/ring.js'
 import { type CopiedRow, encodePage } from '../../wire/backup-rows.js'
 import { unlessMalformed } from '../../wire/records.js'
 import type { CopiedRange, CopyRequest } from '../administration.js'
-import type { Replica } from '../replica/replica.js'
+import { lacksVersions, type Replica } from '../replica/replica.js'
 import type { Failure } from '../requests.js'
-import type { ScannedRow, StorageGuard } from '../storage/index.js'
+import type { StorageGuard } from '../storage/index.js'
 
 /** The fixed cost of a page's scan. Each row adds its read and checksum. */
 const PAGE_UNITS = 1
@@ -92,7 +92,7 @@ export class BackupReader {
       if (failed) return done(UNREADABLE)
       // The ring changed during the scan, so the page belongs to neither ring. Read it again.
       if (digestText(membership.ring.digest) !== ring) return this.#wait(request, done)
-      const incomplete = membership.own.incomplete || damaged || rows.some(isIncomplete)
+      const incomplete = membership.own.incomplete || damaged || rows.some(lacksVersions)
       const intact = rows.flatMap(({ rowKey, row }) =>
         row === 'unreadable' ? [] : [{ rowKey, object: rowObject(row) }],
       )
@@ -136,11 +136,6 @@ export class BackupReader {
 
 function rangeOf({ from, to }: CopyRequest): { from: Uint8Array; to?: Uint8Array; maxRows: number } {
   return { from, maxRows: limits.backupPageRows, ...(to === undefined ? {} : { to }) }
-}
-
-/** True if the row is unreadable, or overwrote an unreadable one. */
-function isIncomplete({ row }: ScannedRow): boolean {
-  return row === 'unreadable' || (rowFlags(row) & ROW_FLAGS.INCOMPLETE) !== 0
 }
 
 /** The object in a fallback record: empty if it holds none, undefined if it is unreadable. */

@@ -1,14 +1,24 @@
 /**
- * Keeps the record of partitions that removals left without a copy (protocol/membership/losses.ts), until an operator
- * acknowledges it. Every member has all records on its disk. It sends them to all peers when it changes one, to a peer
- * that connects, and to one peer in turn every few seconds.
+ * Keeps the records of partitions that removals (protocol/membership/losses.ts) or disks (disk-losses.ts) have lost,
+ * until an operator acknowledges them. Every member has all records on its disk. It sends them to all peers when it
+ * changes one, to a peer that connects, and to one peer in turn every few seconds.
  *
  * They are kept outside the membership state, whose format earlier builds must still read. There is at most one for
- * each removed member.
+ * each removed member, and a limited number for disks.
  */
 import type { LossJson } from '../../common/cluster-json.js'
 import { limits } from '../../common/limits.js'
+import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
+import {
+  DISK_CAUSES,
+  type DiskCause,
+  type DiskLoss,
+  decodeDiskLosses,
+  encodeDiskLosses,
+  mergeDiskLosses,
+  partitionsOf,
+} from '../../protocol/membership/disk-losses.js'
 import {
   decodeLosses,
   encodeLosses,
@@ -18,9 +28,9 @@ import {
 } from '../../protocol/membership/losses.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { type Change, factsOf } from '../../protocol/membership/state.js'
-import type { Table } from '../../protocol/membership/table.js'
+import { hostOf, type Table } from '../../protocol/membership/table.js'
 import type { Message } from '../../wire/messages.js'
-import { WIRE_OF_LOSSES } from '../../wire/versions.js'
+import { WIRE_OF_DISK_LOSSES, WIRE_OF_LOSSES } from '../../wire/versions.js'
 import type { LossAcknowledged, LossAcknowledgement } from '../administration.js'
 import { listIn, RECORDS } from '../records.js'
 import type { Failure } from '../requests.js'
@@ -28,9 +38,12 @@ import type { MessageHandlers, Service } from '../service.js'
 import type { ReopenReport, StorageGuard } from '../storage/index.js'
 
 const TELL_EVERY_MS = 2_000
+/** Rows are recovered one by one, and a damaged block has many. */
+const WARN_EVERY_MS = 1_000
 
 interface LossRegisterDeps {
-  readonly log: Pick<Log, 'error'>
+  readonly clock: Clock
+  readonly log: Pick<Log, 'error' | 'warn'>
   readonly guard: Pick<StorageGuard, 'write' | 'readSystem'>
   readonly membership: Pick<Membership, 'self' | 'state' | 'ring'>
   readonly peers: { readonly ids: readonly string[] }
@@ -47,8 +60,12 @@ interface Waiting {
 
 export class LossRegister implements Service {
   readonly handlers: MessageHandlers
+  /** Counts the calls of `foundWithoutQuorum` that named partitions. */
+  repairsWithoutQuorum = 0
   readonly #deps: LossRegisterDeps
   readonly #losses = new Map<string, Loss>()
+  #diskLosses: readonly DiskLoss[] = []
+  #warnAtMs = 0
   /** The table that was last searched for partitions without a copy. */
   #searched: Table | undefined
   /** Changes so far, and those that are on the disk. */
@@ -63,26 +80,72 @@ export class LossRegister implements Service {
 
   constructor(deps: LossRegisterDeps) {
     this.#deps = deps
-    this.handlers = { lossesKnown: (_, { losses }) => void this.#learn(decodeLosses(losses)) }
+    this.handlers = {
+      lossesKnown: (_, { losses }) => void this.#learn(decodeLosses(losses)),
+      diskLossesKnown: (_, { losses }) => void this.#learnOfDisks(decodeDiskLosses(losses)),
+    }
   }
 
   /** Reads the stored records. Until then the register only listens. */
   load(): void {
-    this.#deps.guard.readSystem(RECORDS.losses, (record) => {
-      this.#learn(listIn(record, decodeLosses))
-      this.#isLoaded = true
-      this.adopted()
+    const { guard } = this.#deps
+    guard.readSystem(RECORDS.losses, (removals) => {
+      guard.readSystem(RECORDS.diskLosses, (disks) => {
+        this.#learn(listIn(removals, decodeLosses))
+        this.#learnOfDisks(listIn(disks, decodeDiskLosses))
+        this.#isLoaded = true
+        this.adopted()
+        this.#write()
+      })
     })
   }
 
   /** The losses that no operator has acknowledged, oldest first. */
-  get open(): readonly LossJson[] {
-    return [...this.#losses.values()]
+  get open(): readonly Required<LossJson>[] {
+    const removals = [...this.#losses.values()]
       .filter(({ acknowledged }) => !acknowledged)
-      .map(({ member: id, partitions, of }) => {
-        return { id, name: this.#nameOf(id), partitions, of, atMs: this.#removalOf(id)?.atMs ?? 0 }
+      .map(({ member: id, partitions, of }): Required<LossJson> => {
+        const [name, atMs] = [this.#nameOf(id), this.#removalOf(id)?.atMs ?? 0]
+        return { id, name, cause: 'removal', members: [name], partitions, of, atMs }
       })
-      .sort((one, other) => one.atMs - other.atMs)
+    const disks = DISK_CAUSES.flatMap((cause) => this.#summaryOf(this.#openOf(cause)) ?? [])
+    return [...removals, ...disks].sort((one, other) => one.atMs - other.atMs)
+  }
+
+  /** This node goes on although no owner had these partitions whole. */
+  found(cause: DiskCause, found: readonly number[]): void {
+    const { clock, membership } = this.#deps
+    const { self: by, state, ring } = membership
+    const of = ring.partitions
+    const known = partitionsOf(this.#openOf(cause), of)
+    const partitions = found.filter((partition) => !known.has(partition))
+    if (partitions.length === 0) return
+    const owners = partitions.flatMap((partition) => ring.owners[partition]!)
+    const members = [...new Set(owners.map((id) => hostOf(state, id)))]
+    // Later than all others, or a clock that is behind would have it dropped as the oldest.
+    const atMs = Math.max(0, Math.floor(clock.wallMs()), ...this.#diskLosses.map((loss) => loss.atMs + 1))
+    this.#learnOfDisks([{ by, atMs, cause, partitions, of, members, acknowledged: false }])
+    this.#tell(this.#deps.peers.ids)
+  }
+
+  /**
+   * This node goes on with a whole copy of these partitions, but a quorum of their owners had lost rows. A write that
+   * the other owners had missed is gone. Usually there is none, and no node can tell, so no loss is recorded.
+   */
+  foundWithoutQuorum(partitions: readonly number[]): void {
+    const { clock, log, membership } = this.#deps
+    if (partitions.length === 0) return
+    this.repairsWithoutQuorum++
+    if (clock.monotonicMs() < this.#warnAtMs) return
+    this.#warnAtMs = clock.monotonicMs() + WARN_EVERY_MS
+    log.warn('repaired-without-quorum', { partitions: partitions.length, of: membership.ring.partitions })
+  }
+
+  /** Calls back once all records so far are on the disk. Never, if the node stops first. */
+  whenSaved(saved: () => void): void {
+    const done = (outcome: LossAcknowledged | Failure) => outcome.status === 'ok' && saved()
+    this.#waiting.push({ change: this.#changes, deadlineMs: Number.POSITIVE_INFINITY, done })
+    this.#answer()
   }
 
   /** Answered once this node has it on its disk. Acknowledging twice changes nothing. */
@@ -90,14 +153,18 @@ export class LossRegister implements Service {
     if (!this.#isLoaded) return done({ status: 'error', code: 'NOT_READY' })
     if (this.#waiting.length >= limits.lossAcknowledgements)
       return done({ status: 'error', code: 'OVERLOADED' })
-    const meant = [...this.#losses.values()].filter(
-      (loss) => loss.member === member || this.#nameOf(loss.member) === member,
-    )
-    if (meant.length === 0) {
-      const message = `No loss of data is recorded for the removal of ${member}; "rotunda doctor" lists those that are.`
+    const isMeant = (id: string) => id === member || this.#nameOf(id) === member
+    const namesMember = ({ members }: DiskLoss) => members.some(isMeant)
+    const removals = [...this.#losses.values()].filter((loss) => isMeant(loss.member))
+    if (removals.length === 0 && !this.#diskLosses.some(namesMember)) {
+      const message = `No loss of data is recorded for ${member}; "rotunda doctor" lists those that are.`
       return done({ status: 'error', code: 'NOT_FOUND', message })
     }
-    this.#publish(meant.map((loss) => ({ ...loss, acknowledged: true })))
+    // The records of one cause are shown as one loss, and so they go together.
+    const disks = DISK_CAUSES.map((cause) => this.#openOf(cause)).filter((open) => open.some(namesMember))
+    this.#learn(removals.map((loss) => ({ ...loss, acknowledged: true })))
+    this.#learnOfDisks(disks.flat().map((loss) => ({ ...loss, acknowledged: true })))
+    this.#tell(this.#deps.peers.ids)
     this.#waiting.push({ change: this.#changes, deadlineMs, done })
     this.#answer()
   }
@@ -133,7 +200,7 @@ export class LossRegister implements Service {
 
   /** Writes the records again if the storage may have lost them. */
   reopened({ lost }: ReopenReport): void {
-    if (lost !== 'nothing' && this.#losses.size > 0) this.#changes++
+    if (lost !== 'nothing' && this.#losses.size + this.#diskLosses.length > 0) this.#changes++
   }
 
   tick(nowMs: number): void {
@@ -169,13 +236,63 @@ export class LossRegister implements Service {
     return this.#changes > before
   }
 
+  #learnOfDisks(heard: readonly DiskLoss[]): void {
+    const before = this.#diskLosses
+    this.#diskLosses = mergeDiskLosses(before, heard)
+    if (this.#diskLosses === before) return
+    this.#changes++
+    this.#write()
+    for (const cause of DISK_CAUSES) {
+      const open = this.#openOf(cause)
+      if (open.every((loss) => before.includes(loss))) continue
+      const { members, partitions, of } = this.#summaryOf(open)!
+      const event = cause === 'disks' ? 'partitions-lost' : 'partitions-damaged'
+      this.#deps.log.error(event, { members: members.join(), partitions, of })
+    }
+  }
+
+  #openOf(cause: DiskCause): readonly DiskLoss[] {
+    return this.#diskLosses.filter((loss) => loss.cause === cause && !loss.acknowledged)
+  }
+
+  /** Records of one cause as one loss. It bears the name of its first member. */
+  #summaryOf(losses: readonly DiskLoss[]): Required<LossJson> | undefined {
+    if (losses.length === 0) return undefined
+    const { cause, atMs } = losses[0]!
+    const ids = [...new Set(losses.flatMap(({ members }) => members))]
+    ids.sort((one, other) => (this.#nameOf(one) < this.#nameOf(other) ? -1 : 1))
+    const members = ids.map((id) => this.#nameOf(id))
+    const of = Math.max(...losses.map((loss) => loss.of))
+    return {
+      id: ids[0]!,
+      name: members[0]!,
+      cause,
+      members,
+      partitions: partitionsOf(losses, of).size,
+      of,
+      atMs,
+    }
+  }
+
   #tell(peers: readonly string[]): void {
-    if (this.#losses.size === 0) return
+    if (this.#losses.size > 0)
+      this.#send(peers, WIRE_OF_LOSSES, {
+        type: 'lossesKnown',
+        id: 0,
+        losses: encodeLosses([...this.#losses.values()]),
+      })
+    if (this.#diskLosses.length > 0)
+      this.#send(peers, WIRE_OF_DISK_LOSSES, {
+        type: 'diskLossesKnown',
+        id: 0,
+        losses: encodeDiskLosses(this.#diskLosses),
+      })
+  }
+
+  #send(peers: readonly string[], wire: number, message: Message): void {
     const { send, wireWith, peers: members } = this.#deps
-    const message = { type: 'lossesKnown', id: 0, losses: encodeLosses([...this.#losses.values()]) } as const
     // A node that is still joining is connected, but no member.
-    for (const peer of peers)
-      if (members.ids.includes(peer) && wireWith(peer) >= WIRE_OF_LOSSES) send(peer, message)
+    for (const peer of peers) if (members.ids.includes(peer) && wireWith(peer) >= wire) send(peer, message)
   }
 
   /** After a fault, a later tick tries again. */
@@ -183,8 +300,11 @@ export class LossRegister implements Service {
     if (!this.#isLoaded || this.#isWriting || this.#written === this.#changes) return
     this.#isWriting = true
     const changes = this.#changes
-    const value = encodeLosses([...this.#losses.values()])
-    this.#deps.guard.write([{ type: 'system', name: RECORDS.losses, value }], (fault) => {
+    const records = [
+      { type: 'system', name: RECORDS.losses, value: encodeLosses([...this.#losses.values()]) },
+      { type: 'system', name: RECORDS.diskLosses, value: encodeDiskLosses(this.#diskLosses) },
+    ] as const
+    this.#deps.guard.write(records, (fault) => {
       this.#isWriting = false
       if (fault !== undefined) return
       this.#written = changes

@@ -42,6 +42,8 @@ export class Cleanup {
   #open = 0
   #scanning = false
   #failed = false
+  /** Where the next scan begins, after a page that had only unreadable rows. */
+  #after: Uint8Array | undefined
   #ticket = 0
   /** The drops in flight. */
   readonly #tickets = new Set<number>()
@@ -112,12 +114,16 @@ export class Cleanup {
 
   #scan(partition: number): void {
     const { guard, membership, throttle } = this.#deps
-    const { from, to } = membership.ring.rangeOf(partition)
+    const { ring } = membership
+    const { from: start, to } = ring.rangeOf(partition)
+    const from =
+      this.#after !== undefined && ring.partitionOf(this.#after) === partition ? this.#after : start
     this.#scanning = true
     this.#failed = false
     const maxBytes = Math.min(PAGE_BYTES, Math.ceil(throttle.pieceBytes))
     const range = { from, maxRows: PAGE_ROWS, maxBytes, ...(to === undefined ? {} : { to }) }
-    guard.scan(range, ({ rows, failed }) => {
+    guard.scan(range, ({ rows, next, failed }) => {
+      if (!failed && rows.every(({ row }) => row === 'unreadable')) this.#skip(partition, next)
       this.#scanning = false
       this.#open = 1
       this.#failed = failed
@@ -130,6 +136,12 @@ export class Cleanup {
       }
       this.#closeRow()
     })
+  }
+
+  /** Goes on behind a page that has nothing to send. At the partition's end, its tree is built anew without such rows. */
+  #skip(partition: number, next: Uint8Array | undefined): void {
+    this.#after = next
+    if (next === undefined) this.#deps.trees.invalidatePartition(partition)
   }
 
   #transferRow(rowKey: Uint8Array, object: Uint8Array): void {

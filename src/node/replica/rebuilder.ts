@@ -1,7 +1,7 @@
 /**
  * Refills this replica after data loss. It compares hash trees if only the tail of the log was lost, and scans the
  * other owners if everything was. It also recovers single rows that are unreadable or were written over unreadable
- * ones.
+ * ones. Where other owners have lost rows too, it reports what that may have cost.
  */
 import { latin1 } from '../../common/bytes.js'
 import type { Clock } from '../../ports/clock.js'
@@ -14,19 +14,23 @@ import { isAtomicRowKey } from '../../protocol/atomic/key-space.js'
 import { type Governor, REFILL_PAGE_UNITS } from '../../protocol/background/governor.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import type { Effect, Input, IoEffect } from '../../protocol/effects.js'
+import { copiesOf } from '../../protocol/membership/losses.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import { removed } from '../../protocol/membership/state.js'
+import { type ClusterState, factsOf, removed } from '../../protocol/membership/state.js'
+import { OwnCopies } from '../../protocol/replica/own-copies.js'
 import type { RebuildEffect, RebuildProgress } from '../../protocol/replica/rebuild.js'
 import { BY_TREES, decodeProgress, isByTrees, Rebuild } from '../../protocol/replica/rebuild.js'
 import { RecoverRowMachine } from '../../protocol/replica/recover-row.js'
 import { WireError } from '../../wire/bytes.js'
+import { Copy } from '../../wire/scans.js'
+import type { LossRegister } from '../membership/loss-register.js'
 import type { Peers } from '../membership/peers.js'
 import { RECORDS } from '../records.js'
 import type { Conversations } from '../requests/conversations.js'
 import type { Coordinator } from '../requests/coordinator.js'
 import type { PeerUnavailable, Service } from '../service.js'
 import type { Started } from '../startup.js'
-import type { ReopenReport, StorageGuard } from '../storage/index.js'
+import type { Durability, Lost, ReopenReport, StorageGuard } from '../storage/index.js'
 
 const ROW_DEADLINE_MS = 5000
 const ROW_RETRY_MS = 5000
@@ -45,6 +49,8 @@ interface RebuilderDeps {
   readonly peers: Peers
   readonly governor: Governor
   readonly trees: Trees
+  readonly losses: Pick<LossRegister, 'found' | 'foundWithoutQuorum' | 'whenSaved'>
+  readonly durability: Durability
   /** True if this node can build hash trees and may compare them. */
   mayCompare(): boolean
   perform(effect: IoEffect): void
@@ -58,9 +64,13 @@ export class Rebuilder implements Service {
   readonly task = 'rebuild'
   /** Counts unreadable or incomplete rows that were recovered. */
   rowsRecovered = 0
+  /** What this replica has of each partition. It only matters while the replica is incomplete. */
+  readonly copies: OwnCopies
   readonly #deps: RebuilderDeps
   /** `revision`: this node's, when the row was first found damaged. */
   readonly #suspects = new Map<string, { readonly rowKey: Uint8Array; readonly revision: number }>()
+  /** Unreadable rows that no peer has, and that their trees lack. */
+  readonly #leftOut = new Set<string>()
   #knewAtomicKeys: boolean
   #recovering = 0
   #rowsAgainMs = 0
@@ -68,13 +78,27 @@ export class Rebuilder implements Service {
   #refill: TreeRefill | undefined
   /** Most of the rows are here: only the end of the log was lost. */
   #byTrees: boolean
+  /** False if all that was lost is what a crash may take in this durability mode. */
+  #hasLostDurableRows: boolean
+  #savedCopies = -1
+  /** Counts the refills that were begun. */
+  #begun = 0
+  #sources: { readonly state: ClusterState; readonly lists: readonly (readonly string[])[] } | undefined
 
-  constructor(deps: RebuilderDeps, { rebuild: progress, report, forgotOthers }: Started) {
+  constructor(deps: RebuilderDeps, started: Started) {
+    const { rebuild: progress, report, forgotOthers, freshlyJoined } = started
+    const { state, own, ring } = deps.membership
     this.#deps = deps
-    this.#knewAtomicKeys = usesAtomicKeys(deps.membership.state)
-    this.#byTrees = report.lost === 'tail' || isByTrees(progress)
+    this.#knewAtomicKeys = usesAtomicKeys(state)
+    this.copies = copiesAtStart(started)
+    this.copies.resize(ring.partitions)
+    this.#hasLostDurableRows = !this.copies.areWhole
+    this.#byTrees = isByTrees(progress) && this.copies.hasAll
+    if (report.lost !== 'nothing') this.#lost(report.lost, false)
+    if (own.incomplete) this.#saveCopies()
+    else if (report.lost !== 'nothing' && !freshlyJoined) this.#lostAlone()
     // A node that has forgotten its peers must learn the membership first.
-    if (deps.membership.own.incomplete && !forgotOthers) this.#begin(progress)
+    if (own.incomplete && !forgotOthers) this.#begin(progress)
   }
 
   get isBusy(): boolean {
@@ -91,10 +115,29 @@ export class Rebuilder implements Service {
   }
 
   /** Starts a rebuild if rows were lost and there are other members. */
-  reopened({ lost }: Pick<ReopenReport, 'lost'>): void {
-    if (lost === 'nothing' || this.#deps.membership.ring.members.length < 2) return
-    this.#byTrees = lost === 'tail'
-    this.#begin(undefined)
+  reopened({ lost, mended }: Pick<ReopenReport, 'lost' | 'mended'>): void {
+    if (lost === 'nothing') return
+    this.#lost(lost, mended > 0)
+    if (this.#deps.membership.ring.members.length < 2) this.#lostAlone()
+    else this.#begin(undefined)
+  }
+
+  /** Only the mode `fsync` promises that a log keeps its end. */
+  #lost(lost: Lost, isByRepair: boolean): void {
+    if (lost === 'everything' || isByRepair || this.#deps.durability === 'fsync') {
+      this.#hasLostDurableRows = true
+      this.copies.lost(lost === 'everything' ? Copy.none : Copy.part)
+    }
+    this.#byTrees = this.copies.hasAll
+  }
+
+  /** A single member has no other to ask. */
+  #lostAlone(): void {
+    const { guard, losses } = this.#deps
+    this.#report(() => 0)
+    losses.whenSaved(() => {
+      if (this.#deps.membership.ring.members.length < 2) guard.lossRecorded()
+    })
   }
 
   /** Restarts the rebuild if the owners have changed, or if it began without the care that atomic keys need. */
@@ -110,21 +153,22 @@ export class Rebuilder implements Service {
     const { ring, self } = membership
     const gone = removed(membership.state)
     // Each partition held here is refilled from the owners that serve its reads.
-    const mine = ring.owners.filter((_, partition) => ring.holders[partition]!.includes(self))
+    const mine = ring.holders.filter((holders) => holders.includes(self))
+    const { copies } = this
+    copies.resize(ring.partitions)
+    this.#saveCopies()
     const resumed = progress !== undefined
+    this.#begun++
     this.#rebuild = undefined
     this.#refill = undefined
     if (this.#byTrees && mayCompare()) {
       this.#refill = new TreeRefill(self, ring, sharedPartitions(ring.holders, self), gone)
       this.#saveProgress(BY_TREES)
-    } else
-      this.#rebuild = new Rebuild(
-        conversations.nextId(),
-        self,
-        mine,
-        readProgress(progress),
-        ring.digest,
-      ).withoutMembers(gone)
+    } else {
+      const sourcesOf = (partition: number) => this.#sourcesOf(partition)
+      const task = { id: conversations.nextId(), self, ring, removed: gone, copies, sourcesOf }
+      this.#rebuild = new Rebuild(task, readProgress(progress))
+    }
     const by = this.#refill === undefined ? 'scans' : 'trees'
     log.info('rebuild-begun', { partitions: mine.length, by, resumed })
   }
@@ -160,14 +204,17 @@ export class Rebuilder implements Service {
   tick(nowMs: number): void {
     this.#checkRefill()
     this.#requestNextPage(nowMs)
+    if (this.isBusy) this.#saveCopies()
     if (this.#suspects.size > 0 && nowMs >= this.#rowsAgainMs) this.#recoverRows(nowMs)
   }
 
   /** Does nothing until the previous page is done. Pages are small so that they delay other work little. */
   #requestNextPage(nowMs: number): void {
-    const { peers, governor, adoptions } = this.#deps
+    const { peers, governor, adoptions, membership } = this.#deps
     if (this.#rebuild === undefined || !governor.may('rebuild')) return
     const up = peers.ids.filter((id) => peers.isUp(id) && adoptions.mayRefillFrom(id))
+    const isRefilled = (id: string) => Number(factsOf(membership.state, id)?.incomplete === true)
+    up.sort((one, other) => isRefilled(one) - isRefilled(other))
     this.#run((out) => this.#rebuild?.tick(nowMs, up, out))
   }
 
@@ -200,13 +247,57 @@ export class Rebuilder implements Service {
     this.#deps.guard.write([{ type: 'system', name: RECORDS.rebuild, value }], () => {})
   }
 
+  /** Written before the facts that make this node incomplete or complete, and kept after the refill. */
+  #saveCopies(): void {
+    const { copies } = this
+    if (this.#savedCopies === copies.revision) return
+    this.#savedCopies = copies.revision
+    this.#deps.guard.write([{ type: 'system', name: RECORDS.copies, value: copies.encode() }], (fault) => {
+      if (fault !== undefined) this.#savedCopies = -1
+    })
+  }
+
+  /** The nodes that should have all of a partition: its owners, and those that it was transferred to. */
+  #sourcesOf(partition: number): readonly string[] {
+    const { state, ring } = this.#deps.membership
+    if (!ring.moving.has(partition)) return ring.owners[partition]!
+    if (this.#sources?.state !== state) this.#sources = { state, lists: copiesOf(state) }
+    return [...new Set([...ring.owners[partition]!, ...this.#sources.lists[partition]!])]
+  }
+
+  /** Reports the partitions that the refill could not make whole. From now on they count as they are. */
+  #report(soundOwners: (partition: number) => number): void {
+    const { membership, losses } = this.#deps
+    const { ring, self } = membership
+    const { copies } = this
+    copies.resize(ring.partitions)
+    const all = [...ring.owners.keys()]
+    const mine = all.filter((partition) => this.#sourcesOf(partition).includes(self))
+    const withCopy = (copy: Copy) =>
+      mine.filter((one) => (soundOwners(one) > 0 ? Copy.whole : copies.of(one)) === copy)
+    losses.found('disks', withCopy(Copy.none))
+    losses.found('damage', withCopy(Copy.part))
+    const isShort = (partition: number) => mayMissWrites(ring.owners[partition]!, soundOwners(partition))
+    if (this.#hasLostDurableRows) losses.foundWithoutQuorum(withCopy(Copy.whole).filter(isShort))
+    this.#hasLostDurableRows = false
+    for (const partition of all) copies.gained(partition, Copy.whole)
+  }
+
   #complete(): void {
+    const refill = (this.#rebuild ?? this.#refill)!
+    this.#report((partition) => refill.soundOwners(partition))
     this.#rebuild = undefined
     this.#refill = undefined
-    this.#byTrees = false
-    this.#saveProgress(undefined)
-    this.#deps.log.info('rebuild-complete')
-    this.#deps.completed()
+    // After a crash, a node that is complete would not find the loss again.
+    const begun = this.#begun
+    this.#deps.losses.whenSaved(() => {
+      if (begun !== this.#begun) return
+      this.#byTrees = false
+      this.#saveCopies()
+      this.#saveProgress(undefined)
+      this.#deps.log.info('rebuild-complete')
+      this.#deps.completed()
+    })
   }
 
   #recoverRows(nowMs: number): void {
@@ -231,13 +322,26 @@ export class Rebuilder implements Service {
       ).withoutMembers(removed(membership.state))
       conversations.begin(machine, nowMs, (outcome) => {
         this.#recovering--
-        if (outcome === 'later' || typeof outcome !== 'string') return
-        if (outcome === 'recovered') this.rowsRecovered++
-        else this.#invalidateTree(rowKey)
+        if (outcome === 'later' || typeof outcome !== 'string') {
+          // It goes last, so that rows whose owners are away hold up no others.
+          if (this.#suspects.delete(name)) this.#suspects.set(name, { rowKey, revision })
+          return
+        }
+        if (outcome === 'recovered') this.#recovered(rowKey, placement.owners, machine.soundOwners)
+        else this.#invalidateTree(name, rowKey)
         this.#suspects.delete(name)
         this.#rowsAgainMs = 0
       })
     }
+  }
+
+  #recovered(rowKey: Uint8Array, owners: readonly string[], sound: number): void {
+    const { membership, losses } = this.#deps
+    const partitions = [membership.ring.partitionOf(rowKey)]
+    this.rowsRecovered++
+    this.#leftOut.delete(latin1(rowKey))
+    if (sound === 0) losses.found('damage', partitions)
+    else if (mayMissWrites(owners, sound)) losses.foundWithoutQuorum(partitions)
   }
 
   /**
@@ -255,14 +359,27 @@ export class Rebuilder implements Service {
 
   /**
    * No peer has this unreadable row, but the hash tree still includes it, which makes comparisons unsound. The rebuilt
-   * tree leaves it out and notes it as unreadable.
+   * tree leaves it out and notes it as unreadable. Once is enough: every scan finds the row again, and a tree that is
+   * noted anew each time would hold up the move.
    */
-  #invalidateTree(rowKey: Uint8Array): void {
+  #invalidateTree(name: string, rowKey: Uint8Array): void {
     const { membership, trees } = this.#deps
-    const partition = membership.ring.partitionOf(rowKey)
-    const isTold = trees.isReady(partition) && !trees.hasUnreadableRows(partition)
-    if (membership.ring.moving.size > 0 && isTold) trees.invalidate(rowKey)
+    if (membership.ring.moving.size === 0 || this.#leftOut.has(name)) return
+    if (this.#leftOut.size >= SUSPECT_ROWS) this.#leftOut.clear()
+    this.#leftOut.add(name)
+    trees.invalidate(rowKey)
   }
+}
+
+/** True if the owners that have lost rows could have been the whole quorum of a write. */
+function mayMissWrites(owners: readonly string[], sound: number): boolean {
+  return owners.length - sound >= quorum(owners.length)
+}
+
+/** A member that is incomplete without a record of its copies has come back with an empty directory. */
+function copiesAtStart({ state, own, copies, rebuild }: Started): OwnCopies {
+  if (factsOf(state, own.id)?.incomplete !== true) return new OwnCopies(Copy.whole)
+  return (copies && OwnCopies.decode(copies)) ?? new OwnCopies(isByTrees(rebuild) ? Copy.part : Copy.none)
 }
 
 function readProgress(bytes: Uint8Array | undefined): RebuildProgress | undefined {

@@ -25,7 +25,7 @@ import { HeldRows } from '../held-rows.js'
 import { Hints } from '../hints/hints.js'
 import type { SliceKind } from '../slices.js'
 import { releaseBytes, reserveBytes } from '../storage/free-space.js'
-import type { Lost, RecordRead, RowRead, StorageFault, StorageGuard } from '../storage/index.js'
+import type { Lost, RecordRead, RowRead, ScannedRow, StorageFault, StorageGuard } from '../storage/index.js'
 import { Tombstones, type UnseenRanges } from '../tombstone-gc/tombstones.js'
 import { localFault } from './local-fault.js'
 
@@ -34,6 +34,8 @@ export interface LocalRow {
   readonly object: Uint8Array | undefined
   readonly known: boolean
   readonly incomplete: boolean
+  /** It is not known because it is corrupt. Only reads of one row tell. */
+  readonly isDamaged?: true
 }
 
 interface ReplicaDeps {
@@ -63,6 +65,7 @@ const COMMITS_PER_WRITE = 32
 
 const MISSING: LocalRow = { object: undefined, known: true, incomplete: false }
 const UNKNOWN: LocalRow = { object: undefined, known: false, incomplete: false }
+const DAMAGED: LocalRow = { ...UNKNOWN, isDamaged: true }
 
 export class Replica {
   readonly hints: Hints
@@ -155,7 +158,10 @@ export class Replica {
   readOwn(rowKey: Uint8Array, done: (row: LocalRow) => void): void {
     const cached = this.#guard.readCached(rowKey)
     if (cached !== undefined) done(this.#localRow(rowKey, cached))
-    else this.#guard.read([rowKey], ([row]) => done(this.#localRow(rowKey, row)))
+    else
+      this.#guard.read([rowKey], ([row], isDamaged) =>
+        done(isDamaged ? DAMAGED : this.#localRow(rowKey, row)),
+      )
   }
 
   /** Reads the rows of the first keys: as many as fit into memory at once, and at least one. See `readEach`. */
@@ -314,6 +320,11 @@ export class Replica {
  */
 export function needsDisk(operation: KeyOperation): boolean {
   return operation.kind === 'drop' || (operation.kind === 'merge' && operation.durable === true)
+}
+
+/** True if the row is unreadable, or was written over an unreadable one. */
+export function lacksVersions({ row }: ScannedRow): boolean {
+  return row === 'unreadable' || (rowFlags(row) & ROW_FLAGS.INCOMPLETE) !== 0
 }
 
 function mayWait({ operations }: KeyCommit): boolean {

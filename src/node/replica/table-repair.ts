@@ -2,20 +2,25 @@
  * Removes damaged tables from this node's database when the cluster can spare the node.
  *
  * 1. A scan finds a damaged table.
- * 2. Wait until the other owners can serve reads alone.
+ * 2. Wait until the other owners can serve reads alone, or until one of them cannot be refilled without this node.
  * 3. Rewrite the node's identity and membership, which may be in that table.
  * 4. The guard removes the table. Its unreadable rows are lost here.
  * 5. As after any loss, the node takes a new incarnation. It counts for no reads until it has fetched the missing rows
  *    from a majority of the other owners (rebuilder.ts).
  *
- * A single node keeps the table, because an unreadable row gives an error while a removed row looks missing.
+ * A node with a damaged table cannot scan, so it refills no other owner. If it waited for that one to be complete, both
+ * would wait for ever. It does not go ahead sooner, since two incomplete owners fail reads: a refill turns to other
+ * owners when it is refused, and keeps asking only once it has all that they have.
+ *
+ * The only owner of a partition keeps the table, because an unreadable row gives an error while a removed row looks
+ * missing. It gives that up when partitions must move, and the refill then reports the loss.
  */
 import { backoffMs } from '../../common/backoff.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import { factsOf } from '../../protocol/membership/state.js'
+import { factsOf, removed } from '../../protocol/membership/state.js'
 import { speaksOf } from '../../protocol/membership/versions.js'
 import { INDEX_HAS_GAPS } from '../anti-entropy/tree-store.js'
 import { encodeIdentity, RECORDS } from '../records.js'
@@ -29,6 +34,8 @@ const BACKOFF_MS = 60_000
 const MAX_BACKOFF_MS = 3_600_000
 /** The shortest interval between checks of all tables after reads have found damage. */
 const SEARCH_MS = 60_000
+/** A refill that is refused for this long, with no longer pause between its requests, has nothing else to do. */
+const HELD_UP_MS = 3_000
 
 interface TableRepairDeps {
   readonly clock: Clock
@@ -50,13 +57,25 @@ export class TableRepair implements Service {
   #waits = false
   /** `tablesRepaired` before the last attempt, if there was one. */
   #repairedBefore: number | undefined
+  /** By member whose refill this node refuses: since when, and when last. */
+  readonly #refused = new Map<string, { readonly sinceMs: number; readonly lastMs: number }>()
 
   constructor(deps: TableRepairDeps) {
     this.#deps = deps
     this.#rowsDamaged = deps.guard.stats.rowsDamaged
   }
 
+  /** Call when a peer's request fails because this node cannot scan. */
+  holdsUp(peer: string): void {
+    const { clock, membership } = this.#deps
+    if (factsOf(membership.state, peer)?.incomplete !== true) return
+    const lastMs = clock.monotonicMs()
+    this.#refused.set(peer, { sinceMs: this.#refused.get(peer)?.sinceMs ?? lastMs, lastMs })
+  }
+
   tick(nowMs: number): void {
+    for (const [peer, { lastMs }] of this.#refused)
+      if (nowMs - lastMs > HELD_UP_MS) this.#refused.delete(peer)
     const { guard, log, canRepair } = this.#deps
     if (!canRepair || guard.state !== 'open') return
     const { tablesDamaged, rowsDamaged } = guard.stats
@@ -66,11 +85,12 @@ export class TableRepair implements Service {
       if (isDue && nowMs >= this.#searchMs) this.#search(nowMs, rowsDamaged)
       return
     }
-    // A failed repair is left to the operator, because every attempt marks this node as having lost rows.
-    const isHopeless = this.#repairedBefore === guard.stats.tablesRepaired
+    const holdsUpRefill = [...this.#refused.values()].some((one) => one.lastMs - one.sinceMs >= HELD_UP_MS)
+    // A failed repair is tried again only for a refill, because every attempt marks this node as having lost rows.
+    const isHopeless = this.#repairedBefore === guard.stats.tablesRepaired && !holdsUpRefill
     if (isHopeless || nowMs < this.#nextMs) return
     this.#nextMs = nowMs + CHECK_MS
-    if (this.#canBeSpared()) this.#repair(nowMs)
+    if (this.#canBeSpared(holdsUpRefill)) this.#repair(nowMs)
     else if (!this.#waits) {
       this.#waits = true
       log.info('mending-waits', {
@@ -88,15 +108,20 @@ export class TableRepair implements Service {
     this.#deps.guard.scan({ from: NOTHING, maxRows: 1, maxBytes: 1 }, () => {})
   }
 
-  /** True if the other owners make a quorum for all of this node's keys, or this node already counts for no reads. */
-  #canBeSpared(): boolean {
+  /**
+   * True if the other owners make a quorum for all of this node's keys, or this node already counts for no reads.
+   * Waiting does not help for an owner that is removed, or while a refill waits for this node.
+   */
+  #canBeSpared(holdsUpRefill: boolean): boolean {
     const { membership, peers } = this.#deps
     const { ring, self, state, own } = membership
-    const isSound = (id: string) => peers.isUp(id) && factsOf(state, id)?.incomplete !== true
+    const gone = removed(state)
+    const isSound = (id: string) => peers.isUp(id) && (holdsUpRefill || !factsOf(state, id)?.incomplete)
+    const holdsUpMove = [...ring.moving.keys()].some((partition) => ring.holders[partition]!.includes(self))
     return ring.owners.every((owners) => {
-      const others = owners.filter((owner) => owner !== self)
-      if (others.length === owners.length) return true
-      if (others.length === 0) return false
+      if (!owners.includes(self)) return true
+      const others = owners.filter((owner) => owner !== self && !gone.includes(owner))
+      if (others.length === 0) return holdsUpMove
       return own.incomplete || others.filter(isSound).length >= Math.min(quorum(ring.n), others.length)
     })
   }

@@ -16,7 +16,7 @@ import { showsConflict, visibleVersions } from '../../protocol/documents/version
 import { holdersOf, type LocalFault } from '../../protocol/effects.js'
 import { isNodeId } from '../../protocol/hints/record.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
-import { sameDigest } from '../../protocol/membership/ring.js'
+import { type Ring, sameDigest } from '../../protocol/membership/ring.js'
 import {
   type Digest64,
   type HintedWrite,
@@ -29,8 +29,10 @@ import {
   ReplicaStatus,
   type ReplicaWrite,
 } from '../../wire/messages.js'
+import { Copy } from '../../wire/scans.js'
+import { WIRE_OF_DISK_LOSSES } from '../../wire/versions.js'
 import type { StreamThrottle } from '../rebalance/stream-throttle.js'
-import { type LocalRow, type Replica, readEach } from '../replica/replica.js'
+import { type LocalRow, lacksVersions, type Replica, readEach } from '../replica/replica.js'
 import type { IndexPage, ScanPage, StorageGuard } from '../storage/index.js'
 import type { Admission } from './admission.js'
 import { DeferredRequests } from './deferred-requests.js'
@@ -61,6 +63,11 @@ export interface ReplicaHandlerDeps {
   /** For a larger object only the metadata is sent, if the coordinator has a copy to compare it with. */
   readonly inlineObjectBytes: number
   reply(to: string, message: Message): void
+  wireWith(peer: string): number
+  /** How much this replica has of the partitions from this one on, while it is refilled. */
+  copiesFrom(partition: number): Uint8Array
+  /** A peer that is being refilled has got no page. */
+  scanFailed(peer: string): void
 }
 
 export class ReplicaHandler {
@@ -183,7 +190,7 @@ export class ReplicaHandler {
     }
     const { clock, outbox } = this.#deps
     this.#latency.began(from, id)
-    this.#process(message, (answer) => {
+    this.#process(from, message, (answer) => {
       this.#latency.ended(from, id)
       if (answer.object.length <= HELD_BYTES || !outbox.isCongested(from)) this.#deps.reply(from, answer)
       else this.#replyLater(from, message, clock.monotonicMs() + leftMs)
@@ -196,7 +203,7 @@ export class ReplicaHandler {
     outbox.answerLater(from, (done) => {
       if (clock.monotonicMs() >= untilMs) return done()
       if (this.#isCurrent(message.ring, message.rowKey))
-        return this.#process(message, (answer) => {
+        return this.#process(from, message, (answer) => {
           reply(from, answer)
           done()
         })
@@ -205,11 +212,13 @@ export class ReplicaHandler {
     })
   }
 
-  #process({ id, rowKey, digest }: ReplicaRead, reply: (answer: ReplicaRow) => void): void {
+  #process(from: string, { id, rowKey, digest }: ReplicaRead, reply: (answer: ReplicaRow) => void): void {
     const { reads, replica } = this.#deps
     const begun = reads.enter()
     replica.read(rowKey, (row) => {
-      reply(this.#readReply(id, row, digest))
+      const answer = this.#readReply(id, row, digest)
+      const tells = row.isDamaged && this.#deps.wireWith(from) >= WIRE_OF_DISK_LOSSES
+      reply(tells ? { ...answer, damaged: true } : answer)
       reads.leave(begun)
     })
   }
@@ -231,28 +240,38 @@ export class ReplicaHandler {
       maxBytes: Math.min(maxBytes, PAGE_BYTES, Math.ceil(throttle.pieceBytes)) || 1,
     }
     const begun = reads.enter()
+    const first = start.length < 2 ? 0 : membership.ring.partitionOf(start)
+    // Taken before the scan, which may miss what is copied meanwhile.
+    const copies = membership.own.incomplete ? this.#deps.copiesFrom(first) : undefined
     guard.scan({ from: start, ...limit }, (page) => {
       const over = () => {
         this.#bulk.delete(from)
         reads.leave(begun)
       }
       if (page.failed) {
+        this.#deps.scanFailed(from)
         this.#refuseRange(from, id, ReplicaStatus.unavailable)
         over()
-      } else guard.slices.run('rebuild', () => this.#page(from, id, page, over))
+      } else guard.slices.run('rebuild', () => this.#page(from, id, page, { first, copies }, over))
     })
   }
 
-  #page(to: string, id: number, page: ScanPage, sent: () => void): void {
-    const { membership } = this.#deps
+  #page(to: string, id: number, page: ScanPage, before: BeforeScan, sent: () => void): void {
+    const { membership, wireWith } = this.#deps
     const mine = page.rows.filter(
       ({ rowKey, row }) => row !== 'unreadable' && membership.ring.holdersOf(rowKey).includes(to),
     )
     const rows = mine.map(({ rowKey, row }) => ({ rowKey, object: rowObjectOf(row) }))
-    const incomplete = membership.own.incomplete || page.damaged
+    const incomplete =
+      before.copies !== undefined ||
+      membership.own.incomplete ||
+      page.damaged ||
+      page.rows.some(lacksVersions)
+    const tells = incomplete && wireWith(to) >= WIRE_OF_DISK_LOSSES
+    const doubt = { incomplete, ...(tells && { copies: copiesOn(page, before, membership.ring) }) }
     const next = page.next ?? NOTHING
     const leave = () => {
-      this.#deps.reply(to, { type: 'rangeRows', id, status: ReplicaStatus.ok, incomplete, next, rows })
+      this.#deps.reply(to, { type: 'rangeRows', id, status: ReplicaStatus.ok, ...doubt, next, rows })
       sent()
     }
     this.#deps.throttle.send('pages', rows, { leave })
@@ -356,6 +375,23 @@ export class ReplicaHandler {
     objectDigest(object, this.#digest)
     return Buffer.compare(asked, this.#digest) === 0 ? ReplicaStatus.same : ReplicaStatus.ok
   }
+}
+
+/** The partition in which a scan begins, and this replica's copies from there on, unless all are whole. */
+interface BeforeScan {
+  readonly first: number
+  readonly copies: Uint8Array | undefined
+}
+
+/** This replica's copy of each partition that the page touches. */
+function copiesOn({ rows, next, damaged }: ScanPage, { first, copies }: BeforeScan, ring: Ring): Uint8Array {
+  const last = next === undefined ? ring.partitions - 1 : ring.partitionOf(next)
+  const hurt = new Set(rows.filter(lacksVersions).map(({ rowKey }) => ring.partitionOf(rowKey)))
+  return Uint8Array.from({ length: last - first + 1 }, (_, index) => {
+    // Damage that is not tied to a row may hide any.
+    const isHurt = hurt.size === 0 ? damaged : hurt.has(first + index)
+    return Math.min(copies?.[index] ?? Copy.whole, isHurt ? Copy.part : Copy.whole)
+  })
 }
 
 function rowObjectOf(row: Uint8Array | 'unreadable'): Uint8Array {

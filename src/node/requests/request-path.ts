@@ -33,6 +33,7 @@ import type { Rebalancer } from '../rebalance/rebalancer.js'
 import { StreamThrottle } from '../rebalance/stream-throttle.js'
 import type { Rebuilder } from '../replica/rebuilder.js'
 import { needsDisk, Replica } from '../replica/replica.js'
+import type { TableRepair } from '../replica/table-repair.js'
 import type { Service, Services } from '../service.js'
 import type { Started } from '../startup.js'
 import type { StorageGuard } from '../storage/index.js'
@@ -57,6 +58,7 @@ export interface NodeServices {
   readonly membershipService: MembershipService
   readonly prunable: PrunableFingerprints
   readonly rebuilder: Rebuilder
+  readonly tableRepair: TableRepair
   readonly transfers: Rebalancer
   readonly tombstoneGc: TombstoneGc
   readonly replicaAnswers: ReplicaAnswers
@@ -157,6 +159,9 @@ export class RequestPath {
       outbox,
       reply,
       inlineObjectBytes,
+      wireWith: (peer) => node.membershipService.versions.wireWith(peer),
+      copiesFrom: (partition) => node.rebuilder.copies.from(partition),
+      scanFailed: (peer) => node.tableRepair.holdsUp(peer),
     })
     this.coordinator = new Coordinator({
       clock,
@@ -507,9 +512,9 @@ export class RequestPath {
       else if (record === 'damaged' || record?.targets.includes(target) !== true) tell('gone', NOTHING, 0)
       else if (record.row.length > 0) tell('held', rowObject(record.row), record.number)
       else
-        this.replica.readOwn(rowKey, ({ object, known }) => {
+        this.replica.readOwn(rowKey, ({ object, known, isDamaged }) => {
           if (object !== undefined) tell('held', object, record.number)
-          else tell(known ? 'gone' : 'unknown', NOTHING, record.number)
+          else tell(known || isDamaged ? 'gone' : 'unknown', NOTHING, record.number)
         })
     })
   }

@@ -25,7 +25,7 @@ import { holdsData, recordKey, systemKey } from './format.js'
 import { FreeSpace } from './free-space.js'
 import { openStorage, rowKeysOf } from './opening.js'
 import { OwnedEngine } from './owned-engine.js'
-import { DamageLog, LargestRow, ReadQueue, RecordReads } from './read-queue.js'
+import { DamageLog, LargestRow, ReadQueue, RecordReads, type RowsRead } from './read-queue.js'
 import { type CommitState, Recovery, TABLE_REPAIR } from './recovery.js'
 import { RowCache } from './row-cache.js'
 import { ScanQueue } from './scan-queue.js'
@@ -98,7 +98,7 @@ export class StorageGuard {
     const buffer = isBuffered ? new WriteBuffer(stats) : undefined
     const mayRead = () => this.#mayRead()
     const mayWrite = () => this.#state === 'open'
-    const damage = new DamageLog(clock, log, stats, listener)
+    const damage = new DamageLog(clock, log, stats, listener, cache)
     const commits = new CommitQueue({
       engine,
       turn,
@@ -218,7 +218,7 @@ export class StorageGuard {
   }
 
   /** Returns one result per key. The reads of a turn share one lookup in the engine. */
-  read(rowKeys: readonly Uint8Array[], done: (rows: readonly RowRead[]) => void): void {
+  read(rowKeys: readonly Uint8Array[], done: RowsRead): void {
     this.#reads.read(rowKeys, done)
   }
 

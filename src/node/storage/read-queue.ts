@@ -25,8 +25,12 @@ interface RowRequest {
   readonly rowKeys: readonly Uint8Array[]
   readonly rows: RowRead[]
   left: number
-  readonly done: (rows: readonly RowRead[]) => void
+  isDamaged: boolean
+  readonly done: RowsRead
 }
+
+/** `isDamaged`: a row is unreadable because it is corrupt, not for a reason that may pass. */
+export type RowsRead = (rows: readonly RowRead[], isDamaged: boolean) => void
 
 /** One key of a request that was not in memory. */
 interface Miss {
@@ -90,8 +94,9 @@ export class ReadQueue {
     this.#deps = deps
   }
 
-  read(rowKeys: readonly Uint8Array[], done: (rows: readonly RowRead[]) => void): void {
-    const asked: RowRequest = { rowKeys, rows: new Array<RowRead>(rowKeys.length), left: 0, done }
+  read(rowKeys: readonly Uint8Array[], done: RowsRead): void {
+    const rows = new Array<RowRead>(rowKeys.length)
+    const asked: RowRequest = { rowKeys, rows, left: 0, isDamaged: false, done }
     for (let slot = 0; slot < rowKeys.length; slot++) {
       const held = this.#deps.buffer?.get(rowKeys[slot]!)
       if (held === 'dropped') continue
@@ -100,7 +105,7 @@ export class ReadQueue {
       if (cached === undefined) this.#miss({ asked, slot, alone: false })
       else this.#deps.stats.cacheHits++
     }
-    if (asked.left === 0) this.#deps.turn.after(() => done(asked.rows))
+    if (asked.left === 0) this.#deps.turn.after(() => done(rows, false))
     else this.#scheduleFlush()
   }
 
@@ -194,6 +199,7 @@ export class ReadQueue {
       return
     }
     for (const miss of lookup.misses) {
+      miss.asked.isDamaged ||= error.kind === 'corrupt'
       if (error.kind !== 'closed') this.#deps.damage.row(miss.asked.rowKeys[miss.slot]!, error.message)
       this.#answer(miss, 'unreadable')
     }
@@ -204,6 +210,7 @@ export class ReadQueue {
     if (row === undefined) {
       this.#answer(miss, undefined)
     } else if (checkRow(rowKey, row) !== 0) {
+      miss.asked.isDamaged = true
       this.#deps.damage.row(rowKey, 'checksum')
       this.#answer(miss, 'unreadable')
     } else if (rowCommit(row) > this.#deps.commits.lastCommit) {
@@ -236,7 +243,7 @@ export class ReadQueue {
     const { asked, slot } = miss
     asked.rows[slot] = row
     this.#deps.stats.rowsRead++
-    if (--asked.left === 0) asked.done(asked.rows)
+    if (--asked.left === 0) asked.done(asked.rows, asked.isDamaged)
   }
 }
 
@@ -264,17 +271,20 @@ export class DamageLog {
   readonly #log: Log
   readonly #stats: GuardStats
   readonly #listener: GuardListener
+  readonly #cache: RowCache
   #loggedMs = Number.NEGATIVE_INFINITY
 
-  constructor(clock: Clock, log: Log, stats: GuardStats, listener: GuardListener) {
+  constructor(clock: Clock, log: Log, stats: GuardStats, listener: GuardListener, cache: RowCache) {
+    this.#cache = cache
     this.#clock = clock
     this.#log = log
     this.#stats = stats
     this.#listener = listener
   }
 
-  /** The row, or the block that holds it, is corrupt. */
+  /** The row, or the block that holds it, is corrupt. A cached copy would keep it from being written anew. */
   row(rowKey: Uint8Array, reason: string): void {
+    this.#cache.delete(rowKey)
     this.#found(rowKey, reason)
     this.#listener.unreadable?.(rowKey)
   }

@@ -75,6 +75,11 @@ export class TreeRefill {
     return this.#left.size === 0
   }
 
+  /** The number of other owners of a partition that were exchanged with and lacked nothing. */
+  soundOwners(partition: number): number {
+    return this.#owners[partition]!.filter((owner) => this.#sound[partition]!.has(owner)).length
+  }
+
   /** The next chunk to exchange with a free peer. It counts as running until `ended`. */
   next(nowMs: number, isFree: (peer: string) => boolean): Chunk | undefined {
     const chunk = this.#chunks.find(

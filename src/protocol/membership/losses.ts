@@ -7,7 +7,7 @@
  */
 import { asFlag, ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 import { isPartitionCount, readId } from './change-codec.js'
-import { type ClusterState, isAwaited, movesOf, removed } from './state.js'
+import { type ClusterState, factsOf, isAwaited, movesOf, removed } from './state.js'
 import { hostOf } from './table.js'
 
 export interface Loss {
@@ -23,7 +23,7 @@ export interface Loss {
  * By partition, the processes that hold all of it: its current owners, and those to which one of these has transferred
  * it. Removed ones are included.
  */
-function copiesOf(state: ClusterState): readonly (readonly string[])[] {
+export function copiesOf(state: ClusterState): readonly (readonly string[])[] {
   const { current, transfers } = movesOf(state)
   const copies = current.map(({ list }) => list)
   // Records are sorted by level, so a copy is known before it is passed on.
@@ -55,7 +55,7 @@ export function partitionsWithoutCopy(state: ClusterState): ReadonlyMap<string, 
 export interface LossForecast {
   /** Partitions of which the member has the last copy. */
   readonly lost: number
-  /** Partitions whose other copies are all on members that cannot be reached. */
+  /** Partitions whose other copies are all on members that cannot be reached or are being refilled. */
   readonly atRisk: number
   /** The ids of those members. */
   readonly atRiskOn: readonly string[]
@@ -68,12 +68,13 @@ export function forecastLoss(
   isThere: (id: string) => boolean,
 ): LossForecast {
   const gone = new Set(removed(state))
+  const isSafe = (id: string) => isThere(id) && factsOf(state, id)?.incomplete !== true
   const atRiskOn = new Set<string>()
   let [lost, atRisk] = [0, 0]
   for (const all of copiesOf(state)) {
     const copies = all.filter((id) => !gone.has(id))
     const others = copies.filter((id) => hostOf(state, id) !== member)
-    if (others.length === copies.length || others.some(isThere)) continue
+    if (others.length === copies.length || others.some(isSafe)) continue
     if (others.length === 0) lost++
     else atRisk++
     for (const id of others) atRiskOn.add(hostOf(state, id))

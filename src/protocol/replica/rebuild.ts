@@ -7,12 +7,18 @@
  * them. Incomplete owners count only if there are too few complete ones: if all are incomplete, they exchange rows and
  * go on.
  *
+ * Before they go on, the partitions that are not whole here (own-copies.ts) are scanned once more, on every node that
+ * may have them. One that was scanned early may have copied them since from one that was emptied later.
+ *
  * Pages are merged through the key queues like any write. The cursor is saved, so an interrupted rebuild resumes.
  */
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
-import { type Digest64, type RangeRows, ReplicaStatus } from '../../wire/messages.js'
+import { type RangeRows, ReplicaStatus } from '../../wire/messages.js'
+import { Copy } from '../../wire/scans.js'
 import { isCovered } from '../anti-entropy/refill.js'
 import type { Effect, Input } from '../effects.js'
+import type { Ring } from '../membership/ring.js'
+import type { OwnCopies } from './own-copies.js'
 
 const PAGE_ROWS = 64
 const PAGE_BYTES = 128 * 1024
@@ -38,19 +44,41 @@ export type RebuildEffect =
   /** Every partition is covered: this replica counts again. */
   | { readonly kind: 'complete' }
 
+export interface RebuildTask {
+  readonly id: number
+  readonly self: string
+  readonly ring: Pick<Ring, 'digest' | 'partitions' | 'owners' | 'holders' | 'partitionOf' | 'rangeOf'>
+  /** These members will never answer. They count like incomplete ones that were scanned. */
+  readonly removed: readonly string[]
+  /** Updated as partitions arrive. */
+  readonly copies: OwnCopies
+  /** The nodes that should have all of a partition. */
+  sourcesOf(partition: number): readonly string[]
+}
+
+/** Where the scan of one peer stands. */
+interface Scan {
+  cursor: Uint8Array
+  /** The worst that the peer has said so far of its copy of the cursor's partition. */
+  copy: Copy
+  /** Peers are taken in this order, so one that cannot scan holds up no other. */
+  refusedMs: number
+}
+
 export class Rebuild {
   readonly id: number
-  readonly #self: string
-  readonly #ring: Digest64
-  /** Owner lists of all partitions that this node owns. */
-  readonly #partitions: readonly (readonly string[])[]
+  readonly #task: RebuildTask
+  /** The partitions that this node holds, ascending. */
+  readonly #partitions: readonly number[]
   readonly #sound: Set<string>
   /** Peers that reported themselves incomplete on any page. */
   readonly #doubtful: Set<string>
   /** Scanned to the end, sound or doubtful. */
   readonly #scanned: Set<string>
+  readonly #scans = new Map<string, Scan>()
+  /** Set during the second pass. */
+  #rescanned: Set<string> | undefined
   #peer: string
-  #cursor: Uint8Array
   /** No page is requested before this time. */
   #waitingUntilMs = 0
   #merging = 0
@@ -58,44 +86,43 @@ export class Rebuild {
   #mergeFailed = false
   #finished = false
 
-  constructor(
-    id: number,
-    self: string,
-    partitions: readonly (readonly string[])[],
-    progress: RebuildProgress | undefined,
-    ring: Digest64,
-  ) {
+  constructor(task: RebuildTask, progress: RebuildProgress | undefined) {
+    const { id, self, ring, removed } = task
     this.id = id
-    this.#ring = ring
-    this.#self = self
-    this.#partitions = partitions
+    this.#task = task
+    this.#partitions = [...ring.holders.keys()].filter((partition) => ring.holders[partition]!.includes(self))
     this.#sound = new Set(progress?.sound)
     this.#doubtful = new Set(progress?.doubtful)
-    this.#scanned = new Set([...this.#sound, ...this.#doubtful])
+    this.#scanned = new Set([...this.#sound, ...this.#doubtful, ...removed])
     this.#peer = progress?.peer ?? ''
-    this.#cursor = progress?.cursor ?? START
+    if (progress?.peer)
+      this.#scans.set(progress.peer, { cursor: progress.cursor, copy: Copy.none, refusedMs: 0 })
   }
 
-  /** These members will never answer. They count like incomplete ones that were scanned. */
-  withoutMembers(removed: readonly string[]): this {
-    for (const member of removed) this.#scanned.add(member)
-    return this
+  /** The number of other owners of a partition that were scanned and lacked nothing. */
+  soundOwners(partition: number): number {
+    return this.#task.ring.owners[partition]!.filter((owner) => this.#sound.has(owner)).length
   }
 
-  /** Call often; `peers` are those connected. */
+  /** Call often; `peers` are those connected, the best first. */
   tick(nowMs: number, peers: readonly string[], out: RebuildEffect[]): void {
     if (this.#finished || this.#merging > 0 || nowMs < this.#waitingUntilMs) return
-    if (this.#isCovered()) {
+    if (this.#rescanned === undefined && this.#isCovered()) {
+      this.#rescanned = new Set([this.#task.self, ...this.#task.removed])
+      this.#scans.clear()
+    }
+    const wanted = this.#wantedPeers()
+    if (this.#rescanned !== undefined && wanted.size === 0) {
       this.#finished = true
       out.push({ kind: 'complete' })
       return
     }
-    const open = peers.filter((peer) => this.#isUseful(peer))
-    if (!open.includes(this.#peer)) {
-      this.#peer = open[0] ?? ''
-      this.#cursor = START
-    }
-    if (this.#peer !== '') this.#ask(nowMs, out)
+    const open = peers.filter((peer) => wanted.has(peer))
+    if (!open.includes(this.#peer))
+      this.#peer = open.sort((a, b) => this.#scanOf(a).refusedMs - this.#scanOf(b).refusedMs)[0] ?? ''
+    if (this.#peer === '') return
+    if (this.#rescanned === undefined || this.#skipWholePartitions()) this.#ask(nowMs, out)
+    else this.#rescanned.add(this.#peer)
   }
 
   step(input: Input, nowMs: number, out: RebuildEffect[]): void {
@@ -124,8 +151,8 @@ export class Rebuild {
     const message = {
       type: 'rangeRead',
       id: this.id,
-      ring: this.#ring,
-      from: this.#cursor,
+      ring: this.#task.ring.digest,
+      from: this.#scanOf(this.#peer).cursor,
       maxRows: PAGE_ROWS,
       maxBytes: PAGE_BYTES,
     } as const
@@ -136,6 +163,9 @@ export class Rebuild {
     if (page.status !== ReplicaStatus.ok) {
       const isThrottled = page.status === ReplicaStatus.overloaded
       this.#waitingUntilMs = nowMs + (isThrottled ? THROTTLED_MS : RETRY_MS)
+      if (page.status !== ReplicaStatus.unavailable) return
+      this.#scanOf(this.#peer).refusedMs = nowMs
+      this.#peer = ''
       return
     }
     this.#page = page
@@ -156,30 +186,83 @@ export class Rebuild {
       this.#waitingUntilMs = nowMs + RETRY_MS
       return
     }
+    this.#advance(page)
+    if (this.#rescanned !== undefined) {
+      if (page.next.length === 0) this.#rescanned.add(this.#peer)
+      return
+    }
     if (page.incomplete) this.#doubtful.add(this.#peer)
-    this.#cursor = page.next
     if (page.next.length === 0) {
       if (!this.#doubtful.has(this.#peer)) this.#sound.add(this.#peer)
       this.#scanned.add(this.#peer)
       this.#peer = ''
-      this.#cursor = START
     }
     out.push({ kind: 'progress', bytes: encodeProgress(this.#progress()) })
   }
 
-  #progress(): RebuildProgress {
-    const doubtful = [...this.#doubtful].filter((peer) => this.#scanned.has(peer))
-    return { sound: [...this.#sound], doubtful, peer: this.#peer, cursor: this.#cursor }
+  /** Moves the cursor. Each partition that it leaves is here now, as good as the peer's copy. */
+  #advance({ next, incomplete, copies: theirs }: RangeRows): void {
+    const { self, ring, copies, sourcesOf } = this.#task
+    const scan = this.#scanOf(this.#peer)
+    const isEnd = next.length === 0
+    const last = isEnd ? ring.partitions - 1 : ring.partitionOf(next)
+    for (let partition = this.#partitionAt(scan.cursor); partition <= last; partition++) {
+      // An earlier build does not say what it lacks.
+      const copy = incomplete ? (theirs?.at(partition - last - 1) ?? Copy.none) : Copy.whole
+      scan.copy = Math.min(scan.copy, copy) as Copy
+      if (partition === last && !isEnd) break
+      if (ring.holders[partition]!.includes(self) && sourcesOf(partition).includes(this.#peer))
+        copies.gained(partition, scan.copy)
+      scan.copy = Copy.whole
+    }
+    scan.cursor = isEnd ? START : next
   }
 
-  #isUseful(peer: string): boolean {
-    if (peer === this.#self || this.#scanned.has(peer)) return false
-    return this.#partitions.some((owners) => owners.includes(peer))
+  /** Moves the cursor on to a partition that the peer may improve. False if there is none. */
+  #skipWholePartitions(): boolean {
+    const { ring, sourcesOf } = this.#task
+    const scan = this.#scanOf(this.#peer)
+    const at = this.#partitionAt(scan.cursor)
+    const next = this.#lacking().find((one) => one >= at && sourcesOf(one).includes(this.#peer))
+    if (next !== undefined && next > at)
+      Object.assign(scan, { cursor: ring.rangeOf(next).from, copy: Copy.whole })
+    return next !== undefined
+  }
+
+  #scanOf(peer: string): Scan {
+    const scan = this.#scans.get(peer) ?? { cursor: START, copy: Copy.whole, refusedMs: 0 }
+    this.#scans.set(peer, scan)
+    return scan
+  }
+
+  #partitionAt(cursor: Uint8Array): number {
+    return cursor.length < 2 ? 0 : this.#task.ring.partitionOf(cursor)
+  }
+
+  #progress(): RebuildProgress {
+    const doubtful = [...this.#doubtful].filter((peer) => this.#scanned.has(peer))
+    return { sound: [...this.#sound], doubtful, peer: this.#peer, cursor: this.#scanOf(this.#peer).cursor }
+  }
+
+  /** The peers that this pass has yet to scan. */
+  #wantedPeers(): Set<string> {
+    const { self, ring, sourcesOf } = this.#task
+    const done = this.#rescanned ?? this.#scanned
+    const peers = new Set<string>()
+    for (const partition of this.#rescanned === undefined ? this.#partitions : this.#lacking())
+      for (const peer of this.#rescanned === undefined ? ring.owners[partition]! : sourcesOf(partition))
+        if (peer !== self && !done.has(peer)) peers.add(peer)
+    return peers
+  }
+
+  #lacking(): number[] {
+    return this.#partitions.filter((partition) => this.#task.copies.of(partition) !== Copy.whole)
   }
 
   #isCovered(): boolean {
+    const { self, ring } = this.#task
     const heard = { sound: this.#sound, exchanged: this.#scanned }
-    return this.#partitions.every((owners) => isCovered(owners, this.#self, heard))
+    return this.#partitions.every((partition) => isCovered(ring.owners[partition]!, self, heard))
   }
 }
 

@@ -2,9 +2,13 @@
  * Recovers one row from the other owners. A row that is unreadable, or was written over an unreadable one, may have
  * lost versions. It is unknown or marked incomplete, and does not count towards R, until it has been merged with a
  * majority of the other owners.
+ *
+ * Owners that have lost the row too are no part of that majority. If it cannot be had without them, the row is what
+ * all owners together have, or they would wait for each other for ever. Half of the owners or more have lost it then,
+ * so its latest write may be gone. An owner that only cannot read right now is always waited for.
  */
 import { checkObject, joinObjects } from '../../kernel/index.js'
-import { ReplicaStatus } from '../../wire/messages.js'
+import { type ReplicaRow, ReplicaStatus } from '../../wire/messages.js'
 import { isAtomicRowKey } from '../atomic/key-space.js'
 import { quorum } from '../coordinator/quorum.js'
 import { type Effect, holdersOf, type Input, type Placement, type StateMachine } from '../effects.js'
@@ -14,6 +18,7 @@ const NOTHING = new Uint8Array(0)
 /**
  * The nodes that must answer: a majority of the other owners, or all other current and pending holders. With a list,
  * the majority must be among these. Only that makes the row of an atomic key complete again (atomic/electorate.ts).
+ * `everybody` only makes a row readable.
  */
 export type Asked = 'majority' | 'everybody' | readonly string[]
 
@@ -30,9 +35,12 @@ export class RecoverRowMachine implements StateMachine<Recovered> {
   readonly #placement: Placement
   readonly #asked: Asked
   #merged: Uint8Array | undefined
-  #heard = 0
+  /** The nodes that have answered with a row that lacks nothing, or with none. */
+  readonly #sound = new Set<string>()
+  /** The nodes that have yet to say what they have. */
+  readonly #unheard: Set<string>
   #open: number
-  #remaining: number
+  #isOwnSound = false
 
   constructor(
     id: number,
@@ -49,13 +57,18 @@ export class RecoverRowMachine implements StateMachine<Recovered> {
     this.rowKey = rowKey
     this.#placement = placement
     this.#open = this.#others.length
-    this.#remaining = this.#open
+    this.#unheard = new Set(this.#others)
   }
 
   /** These members will never answer, so all others are enough. */
   withoutMembers(removed: readonly string[]): this {
-    this.#remaining = this.#others.filter((other) => !removed.includes(other)).length
+    for (const member of removed) this.#unheard.delete(member)
     return this
+  }
+
+  /** The number of owners, this node included, that turned out to have lost nothing of the row. */
+  get soundOwners(): number {
+    return this.#placement.owners.filter((owner) => this.#sound.has(owner)).length + Number(this.#isOwnSound)
   }
 
   get #others(): readonly string[] {
@@ -71,13 +84,13 @@ export class RecoverRowMachine implements StateMachine<Recovered> {
     switch (input.kind) {
       case 'row':
         this.#merged = input.object
+        this.#isOwnSound = input.known && input.counts
         this.#ask(nowMs, out)
         break
       case 'answer':
         if (input.message.type !== 'replicaRow') return
         this.#open--
-        if (!input.message.incomplete && this.#counts(input.from))
-          this.#take(input.message.status, input.message.object)
+        if (this.#counts(input.from)) this.#take(input.from, input.message)
         break
       case 'unsent':
       case 'lost':
@@ -111,25 +124,25 @@ export class RecoverRowMachine implements StateMachine<Recovered> {
     return typeof this.#asked === 'string' || this.#asked.includes(node)
   }
 
-  #take(status: ReplicaStatus, object: Uint8Array): void {
-    if (status !== ReplicaStatus.ok && status !== ReplicaStatus.missing) return
-    if (status === ReplicaStatus.ok && checkObject(object) !== 0) return
-    this.#heard++
-    if (status === ReplicaStatus.missing) return
+  #take(from: string, { status, object, incomplete, damaged }: ReplicaRow): void {
+    const hasRow = status === ReplicaStatus.ok && checkObject(object) === 0
+    if (!hasRow && status !== ReplicaStatus.missing && !damaged) return
+    this.#unheard.delete(from)
+    if (!incomplete && !damaged) this.#sound.add(from)
+    if (!hasRow) return
     this.#merged = this.#merged === undefined ? object : (joinObjects(this.#merged, object) ?? this.#merged)
   }
 
   #finish(out: Effects): void {
-    const others = this.#others.length
-    const enough = this.#asked === 'everybody' ? others : quorum(others)
-    const complete = this.#heard >= Math.min(enough, this.#remaining)
+    const hasMajority = this.#asked !== 'everybody' && this.#sound.size >= quorum(this.#others.length)
+    const complete = hasMajority || this.#unheard.size === 0
     if (complete && this.#merged !== undefined) {
       out.push({
         kind: 'merge',
         conversation: 0,
         rowKey: this.rowKey,
         object: this.#merged,
-        completes: typeof this.#asked !== 'string' || !isAtomicRowKey(this.rowKey),
+        completes: this.#asked === 'majority' ? !isAtomicRowKey(this.rowKey) : this.#asked !== 'everybody',
       })
     }
     const found = this.#merged === undefined ? 'nowhere' : 'recovered'

@@ -1,6 +1,7 @@
 /** Fuzzes the membership state, as gossiped and stored. */
 
 import { decodeRestarts, encodeRestarts } from '../../../src/node/records.js'
+import { decodeDiskLosses, encodeDiskLosses } from '../../../src/protocol/membership/disk-losses.js'
 import {
   decodeDelta,
   decodeSummary,
@@ -90,6 +91,19 @@ const progress: Target = {
   run: (bytes) => roundTrip(bytes, decodeProgressRecord, encodeProgressRecord, WireError),
 }
 
+const diskLosses: Target = {
+  name: 'disk-losses',
+  seeds: () => {
+    const [by, members] = ['a'.repeat(32), ['b'.repeat(32)]]
+    return [
+      encodeDiskLosses([
+        { by, atMs: 5, cause: 'damage', partitions: [0, 9], of: 16, members, acknowledged: true },
+      ]),
+    ]
+  },
+  run: (bytes) => roundTrip(bytes, decodeDiskLosses, encodeDiskLosses, WireError),
+}
+
 const restarts: Target = {
   name: 'restarts',
   seeds: () => [
@@ -101,4 +115,13 @@ const restarts: Target = {
   run: (bytes) => roundTrip(bytes, decodeRestarts, encodeRestarts, WireError),
 }
 
-export const MEMBERSHIP: readonly Target[] = [states, news, summaries, tokens, losses, progress, restarts]
+export const MEMBERSHIP: readonly Target[] = [
+  states,
+  news,
+  summaries,
+  tokens,
+  losses,
+  diskLosses,
+  progress,
+  restarts,
+]

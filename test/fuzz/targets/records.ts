@@ -19,6 +19,7 @@ import {
   encodeRemoved,
 } from '../../../src/protocol/atomic/register.js'
 import * as hints from '../../../src/protocol/hints/record.js'
+import { OwnCopies } from '../../../src/protocol/replica/own-copies.js'
 import { decodeProgress } from '../../../src/protocol/replica/rebuild.js'
 import { WireError } from '../../../src/wire/bytes.js'
 import { decoded, roundTrip, type Target } from '../target.js'
@@ -46,6 +47,7 @@ const notes: Target = {
     encodeIdentity({ nodeId: TARGETS[0]!, name: 'n1', bootBase: 3, storage: 1 }),
     encodeIdentity({ nodeId: TARGETS[0]!, name: 'n1', bootBase: 3, storage: 2 }),
     encodeStandalone('why'),
+    Uint8Array.of(1, 0, 2, 1, 2),
     encodeStarts([{ boot: 3, session: '4'.repeat(16) }]),
     Buffer.from('01010001006100000100620300000063656c', 'hex'),
     Buffer.from('{"members":[{"id":"a","address":"127.0.0.1:7400/"}]}'),
@@ -55,6 +57,7 @@ const notes: Target = {
     roundTrip(bytes, decodeIdentity, encodeIdentity, WireError)
     decodeStandalone(bytes)
     decodeStarts(bytes)
+    OwnCopies.decode(bytes)?.resize(64)
     decoded(() => decodeProgress(bytes), WireError)
     decoded(() => decodeView(bytes), WireError)
   },

@@ -86,7 +86,10 @@ const LOSS = {
   ...object<keyof LossForecastJson>({
     partitions: { ...COUNT, description: 'Partitions of which the member has the last copy. They are lost.' },
     of: { ...COUNT, description: 'The number of all partitions.' },
-    atRisk: { ...COUNT, description: 'Partitions whose other copies all cannot be reached.' },
+    atRisk: {
+      ...COUNT,
+      description: 'Partitions whose other copies all cannot be reached, or are being refilled.',
+    },
     atRiskOn: listOf(TEXT, 'The members that have those copies.'),
   }),
   description: 'Only for a removal or replacement that leaves partitions without a copy within reach.',
@@ -241,7 +244,7 @@ export const acknowledgeLoss = defineRoute({
   needs: 'admin',
   summary: 'Acknowledge a loss of data',
   description:
-    'All members stop reporting that the removal of this member left partitions without any copy (`condition.losses`). No data is restored.',
+    'All members stop reporting the losses that name this member (`condition.losses`). No data is restored.',
   query: { timeout: TIMEOUT },
   body: jsonBody({
     name: 'LossAcknowledgement',

@@ -112,11 +112,17 @@ const RESTARTS = object<keyof RestartsJson>({
 })
 
 const LOSS = object<keyof LossJson>({
-  id: described(TEXT, 'The member whose removal took the last copies.'),
+  id: described(TEXT, 'The first of `members`.'),
   name: TEXT,
-  partitions: described(COUNT, 'Partitions that were left without any copy.'),
+  cause: {
+    enum: ['removal', 'disks', 'damage'],
+    description:
+      '`removal`: a member was removed with the last copies. `disks`: all owners lost their disks. `damage`: all copies lacked some rows, so single keys may be lost.',
+  },
+  members: listOf(TEXT, 'The names of the removed member, or of the owners that lost rows.'),
+  partitions: described(COUNT, 'Partitions that were left without any copy, or without a whole one.'),
   of: described(COUNT, 'The number of all partitions at that time.'),
-  atMs: described(COUNT, 'The time of the removal, in milliseconds since 1970.'),
+  atMs: described(COUNT, 'When the member was removed or the loss was found, in milliseconds since 1970.'),
 })
 
 const ATOMIC_BLOCKER = object<keyof AtomicBlocker>({
