@@ -77,6 +77,8 @@ export class SimDisk {
   /** A disk that lies: synced means written. Only the canary uses it. */
   liesAboutSync = false
   readonly damaged = new Map<string, Damage>()
+  /** The rows in the bad blocks of a table. It stays damaged when they are written anew, until it is repaired. */
+  #badBlocks: Set<string> | undefined
   readonly #now: () => number
   #durable = new Map<string, Uint8Array>()
   #visible = new Map<string, Uint8Array>()
@@ -105,6 +107,24 @@ export class SimDisk {
 
   get isEmpty(): boolean {
     return this.#durable.size === 0 && this.slots[0] === undefined && this.slots[1] === undefined
+  }
+
+  get hasDamagedTable(): boolean {
+    return this.#badBlocks !== undefined
+  }
+
+  damageTable(keys: readonly string[]): void {
+    this.#badBlocks = new Set([...(this.#badBlocks ?? []), ...keys])
+    for (const key of keys) this.damaged.set(key, 'checksum')
+  }
+
+  /** Removes the damaged table, and the rows that were only there. No process may have the disk open. */
+  repairTable(): void {
+    this.reopen()
+    for (const key of this.#badBlocks ?? []) if (this.damaged.delete(key)) this.#durable.delete(key)
+    this.#badBlocks = undefined
+    this.#recent = []
+    this.#settle()
   }
 
   /** The batch reaches the log: visible from now on. */
@@ -185,6 +205,7 @@ export class SimDisk {
     this.#durable.clear()
     this.unopenable = false
     this.damaged.clear()
+    this.#badBlocks = undefined
     this.#recent = []
     this.#settle()
   }

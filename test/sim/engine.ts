@@ -7,6 +7,7 @@ import {
   type Completion,
   type Engine,
   EngineError,
+  type RepairReport,
   type ScanRange,
   type ScanResult,
   type ScanRow,
@@ -45,6 +46,8 @@ export class SimEngine implements Engine {
   readonly #pending = new Set<Pending>()
   #lastWriteMs = 0
   #readOnly = false
+  /** Tables are verified after an opening, and after a read has found damage. All scans fail from then on. */
+  #knowsOfDamage = false
 
   constructor(process: SimProcess, disk: SimDisk, prng: Prng, watcher: DiskWatcher) {
     this.#process = process
@@ -61,6 +64,16 @@ export class SimEngine implements Engine {
     this.#openAs(true, done)
   }
 
+  repair(done: Completion<RepairReport>): void {
+    this.#later(SYNC_MS * 50, 'repair', () => {
+      const report = { tables: ['000001.sst'], rowsKept: 0, rowsSetAside: 0, aside: 'rows-damaged' }
+      if (this.#disk.full) return done(new EngineError('full', 'no space left on device'), report)
+      if (!this.#disk.hasDamagedTable) return done(new EngineError('corrupt', 'no table is damaged'), report)
+      this.#disk.repairTable()
+      done(undefined, report)
+    })
+  }
+
   close(done: Completion<void>): void {
     if (!this.#usable('close')) return
     this.#open = false
@@ -75,6 +88,7 @@ export class SimEngine implements Engine {
     this.#begin()
     this.#later(READ_MS, 'get', () => {
       const failure = names.some((name) => this.#disk.damaged.get(name) === 'checksum')
+      this.#knowsOfDamage ||= failure && this.#disk.hasDamagedTable
       const rows = failure ? [] : names.map((name) => this.#read(name))
       this.#toldLate('get', () => {
         this.#end()
@@ -110,7 +124,9 @@ export class SimEngine implements Engine {
       this.#later(READ_MS * 2, 'scan', () => {
         this.#toldLate('scan', () => {
           this.#end()
-          done(undefined, result)
+          if (this.#knowsOfDamage)
+            done(new EngineError('corrupt', 'a table is damaged'), { rows: [], done: false })
+          else done(undefined, result)
         })
       })
     })
@@ -140,6 +156,7 @@ export class SimEngine implements Engine {
         this.#disk.reopen()
         this.#open = true
         this.#readOnly = readOnly
+        this.#knowsOfDamage = this.#disk.hasDamagedTable
       }
       done(failure)
     })

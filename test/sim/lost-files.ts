@@ -6,7 +6,7 @@ import type { World } from './world.js'
 export function loseFiles(world: World, host: SimHost, prng: Prng): void {
   const what = prng.pick(['table', 'database', 'side file', 'slot', 'manifest'] as const)
   if (host.state === 'off') return
-  if (what === 'table') return spoilTable(world, host, prng)
+  if (what === 'table') return spoilTable(world, host, prng, prng.chance(0.5))
   host.crash(false)
   tell(world, `${host.name} is killed, and its ${what} lost`)
   // Nothing that is durable goes with the side file.
@@ -18,8 +18,11 @@ export function loseFiles(world: World, host: SimHost, prng: Prng): void {
   world.startLater(host, prng.pick([300, 3_000]))
 }
 
-function spoilTable(world: World, host: SimHost, prng: Prng): void {
-  for (const key of host.disk.keys()) if (prng.chance(0.5)) host.disk.damaged.set(key, 'checksum')
+/** `onlyRows`: the node's own records are in other blocks, so it can start again. */
+export function spoilTable(world: World, host: SimHost, prng: Prng, onlyRows: boolean): void {
+  host.disk.damageTable(
+    host.disk.keys().filter((key) => prng.chance(0.5) && (!onlyRows || key.startsWith('d'))),
+  )
   host.lostSomethingAtMs = world.timeline.nowMs
   tell(world, `a table of ${host.name} goes bad`)
 }

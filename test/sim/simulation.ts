@@ -13,6 +13,7 @@ import { AnswerCheck } from './check/answer-check.js'
 import { BoundsCheck } from './check/bounds-check.js'
 import { checkDistinctHosts } from './check/distinct-hosts-check.js'
 import { GcHistoryCheck } from './check/gc-history-check.js'
+import { RepairCheck } from './check/repair-check.js'
 import { RowBook, rowNameOf } from './check/row-book.js'
 import { type Violation, Violations, WITHOUT_BUDGET } from './check/violation.js'
 import { Client } from './client.js'
@@ -33,6 +34,7 @@ import { BackupScenario } from './scenarios/backups.js'
 import { CloneScenario } from './scenarios/clones.js'
 import { CoresScenario } from './scenarios/cores.js'
 import { DeadNodeScenario } from './scenarios/dead-node.js'
+import { DiskLossScenario } from './scenarios/disk-losses.js'
 import { DocumentScenario } from './scenarios/documents.js'
 import { ExpiryScenario } from './scenarios/expiry.js'
 import { JoinLeaveScenario } from './scenarios/join-leave.js'
@@ -85,6 +87,7 @@ export class Simulation {
   readonly #atomic: AtomicScenario | undefined
   readonly #documents: DocumentScenario | undefined
   readonly #shared: SharedKeyScenario | undefined
+  readonly #diskLosses: DiskLossScenario | undefined
 
   constructor(config: Config, keepTranscript = false) {
     this.#config = config
@@ -130,6 +133,11 @@ export class Simulation {
       ? new SharedKeyScenario(this.#deps, this.#prng.split('shared'))
       : undefined
     const expiring = [...(this.#sessions?.histories ?? []), ...(this.#shared ? [this.#shared.history] : [])]
+    this.#diskLosses = config.unbudgeted
+      ? new DiskLossScenario(this.#deps, this.#prng.split('disk losses'), (untilMs, done) =>
+          this.#runUntil(untilMs, done),
+        )
+      : undefined
     this.#watches =
       config.watchers > 0 ? new WatchScenario(this.#deps, this.#prng.split('watches'), expiring) : undefined
   }
@@ -163,6 +171,8 @@ export class Simulation {
         this.#runUntil(untilMs, done),
       ).run(this.#sessions, this.#watches, this.#atomic, this.#documents, this.#shared)
     this.#atomic?.judge()
+    if (!this.#violations.any)
+      new RepairCheck(this.#deps, (untilMs, done) => this.#runUntil(untilMs, done)).judge(this.#diskLosses)
     if (!this.#violations.any) this.#bounds.atRest()
     checkDistinctHosts(this.#world.hosts, this.#violations)
     if (!this.#violations.any) this.#clones?.finish((untilMs, done) => this.#runUntil(untilMs, done))
@@ -203,6 +213,7 @@ export class Simulation {
     const prng = this.#prng.split('workload')
     const sessions = this.#sessions
     sessions?.prepare((untilMs, done) => this.#runUntil(untilMs, done))
+    this.#diskLosses?.prepare()
     const { writes, spanMs } = this.#config
     let begunMs = Number.POSITIVE_INFINITY
     // In waves, or fast clients would be done before most faults.
@@ -230,9 +241,15 @@ export class Simulation {
     const remover = this.#config.removesMinority
       ? new MinorityRemovalScenario(this.#deps, this.#prng.split('remover'))
       : undefined
-    const lasting = [sessions, this.#watches, this.#atomic, this.#documents, this.#shared, remover].filter(
-      (scenario) => scenario !== undefined,
-    )
+    const lasting = [
+      sessions,
+      this.#watches,
+      this.#atomic,
+      this.#documents,
+      this.#shared,
+      this.#diskLosses,
+      remover,
+    ].filter((scenario) => scenario !== undefined)
     const others = [
       nemesis,
       operator,

@@ -399,6 +399,7 @@ export class World {
     this.#suspicious(line)
     const host = this.allHosts.find(({ name }) => name === line.node)
     if (line.event === 'identity-confirmed') host?.recognised()
+    if (line.event === 'storage-mended' && host !== undefined) host.lostSomethingAtMs = this.timeline.nowMs
     if (line.event === 'storage-buffer-lost' && host !== undefined) this.#memoryLost(host)
     if (line.event === 'ring-changed' && this.#founded) this.#hasChanged = true
     this.logLines.push(line)

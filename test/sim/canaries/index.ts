@@ -16,6 +16,7 @@ import { IDENTITY_CANARIES } from './identity.js'
 import { PROTOCOL_CANARIES } from './protocol.js'
 import { RARE_CANARIES } from './rare.js'
 import { REBALANCE_CANARIES } from './rebalance.js'
+import { REPAIR_CANARIES } from './repairs.js'
 import { ROLLBACK_CANARIES } from './rollback.js'
 import { STORAGE_CANARIES } from './storage.js'
 import { TOMBSTONE_GC_CANARIES } from './tombstone-gc.js'
@@ -27,6 +28,7 @@ export const CANARIES: readonly Canary[] = [
   ...PROTOCOL_CANARIES,
   ...HINT_CANARIES,
   ...STORAGE_CANARIES,
+  ...REPAIR_CANARIES,
   ...BUFFERED_CANARIES,
   ...ANTI_ENTROPY_CANARIES,
   ...TOMBSTONE_GC_CANARIES,

@@ -20,6 +20,8 @@ export const INVARIANTS = {
   identity: 'a member gave way to its clone, a clone went on, or a second cluster went unreported',
   atomic: 'the answers about an atomic key are not linearizable, or its versions do not grow',
   documents: 'a document does not show exactly the changes that it holds, or has lost one',
+  repairs: 'with all members up, a repair did not end or a row that exists did not become readable',
+  losses: 'lost keys were not reported, or a loss was reported that was none',
   listing: 'a listing does not show exactly the live keys',
   crash: 'a node crashed or gave up',
 } as const
@@ -36,7 +38,7 @@ export interface Violation {
 const MOST = 5
 
 /** Invariants that hold even if every disk loses data. */
-export const WITHOUT_BUDGET: readonly Invariant[] = ['A6', 'A7', 'A11', 'A12', 'crash']
+export const WITHOUT_BUDGET: readonly Invariant[] = ['A6', 'A7', 'A11', 'A12', 'repairs', 'losses', 'crash']
 
 export class Violations {
   readonly #now: () => number
