@@ -9,17 +9,14 @@ import { binding, KernelError, Reader, wholeNumber } from './binding.js'
 
 /** Names a change. */
 export interface ChangeMark {
-  readonly stamp: number
-  /** 32 hexadecimal digits. */
-  readonly author: string
-}
-
-/** What every change has. */
-interface Recorded {
   /** Lamport stamp: greater than that of all that its author had seen; at most 2^53 - 1. */
   readonly stamp: number
   /** The member that recorded it: 32 hexadecimal digits. */
   readonly author: string
+}
+
+/** What every change has. */
+interface Recorded extends ChangeMark {
   /**
    * Its parents: the `heads` that its author had seen, at most 1,024. Absent in changes of older builds, which follow
    * all earlier ones in canonical order.
@@ -91,71 +88,64 @@ const ID = /^[0-9a-f]{32}$/
 
 /** Packs changes for the placement functions. Throws KernelError for an invalid one. */
 export function encodeChanges(changes: readonly Change[]): Uint8Array {
-  const parts: Uint8Array[] = [Uint8Array.of(CHANGES_VERSION), encodeVarint(changes.length)]
-  for (const change of changes) pushChange(parts, change)
-  return Buffer.concat(parts)
+  return Buffer.concat([
+    Uint8Array.of(CHANGES_VERSION),
+    encodeVarint(changes.length),
+    ...changes.flatMap(changeParts),
+  ])
 }
 
-function pushChange(parts: Uint8Array[], change: Change): void {
-  const { kind, stamp, author, after } = change
+function changeParts(change: Change): Uint8Array[] {
+  const { kind, after } = change
   const number = KINDS.indexOf(kind)
   if (number < 0) throw new KernelError('bad-changes', `There is no change of the kind ${kind}.`)
-  parts.push(Uint8Array.of(number), stampBytes(stamp), idBytes(author))
   if (after !== undefined && after.length > MAX_AFTER)
     throw new KernelError('bad-changes', `A change follows at most ${MAX_AFTER} others.`)
-  parts.push(encodeVarint(after === undefined ? 0 : after.length + 1))
-  for (const mark of after ?? []) parts.push(stampBytes(mark.stamp), idBytes(mark.author))
-  pushAct(parts, change)
+  const parents = [
+    encodeVarint(after === undefined ? 0 : after.length + 1),
+    ...(after ?? []).flatMap(markParts),
+  ]
+  return [Uint8Array.of(number), ...markParts(change), ...parents, ...actParts(change)]
 }
 
-function pushAct(parts: Uint8Array[], change: Change): void {
+function markParts({ stamp, author }: ChangeMark): Uint8Array[] {
+  return [encodeVarint(wholeNumber('stamp', stamp, 0, Number.MAX_SAFE_INTEGER)), idBytes(author)]
+}
+
+function actParts(change: Change): Uint8Array[] {
   switch (change.kind) {
     case 'join':
-      return pushArrival(parts, change)
+      return arrivalParts(change)
     case 'leave':
-      parts.push(idBytes(change.member))
-      return
+      return [idBytes(change.member)]
     case 'remove':
-      parts.push(idBytes(change.member), seenBytes(change))
-      return
+      return [idBytes(change.member), seenBytes(change)]
     case 'weight':
-      parts.push(idBytes(change.member), weightBytes(change.weight))
-      return
+      return [idBytes(change.member), weightBytes(change.weight)]
     case 'zone':
-      parts.push(idBytes(change.member))
-      return pushZone(parts, change.zone)
+      return [idBytes(change.member), ...zoneParts(change.zone)]
     case 'replace':
-      pushArrival(parts, change)
-      parts.push(idBytes(change.replaced), seenBytes(change))
-      return
+      return [...arrivalParts(change), idBytes(change.replaced), seenBytes(change)]
     case 'split':
-      parts.push(encodeVarint(partitionCount(change.partitions)))
-      return
+      return [encodeVarint(partitionCount(change.partitions))]
     case 'copies':
-      parts.push(encodeVarint(wholeNumber('copies', change.copies, 1, MAX_COPIES)))
-      return
-    case 'cores':
-      parts.push(
-        idBytes(change.member),
-        encodeVarint(wholeNumber('cores', change.cores.length, 0, MAX_CORES)),
-      )
-      parts.push(...change.cores.map(idBytes))
-      return
-    default:
-      change satisfies never
+      return [encodeVarint(wholeNumber('copies', change.copies, 1, MAX_COPIES))]
+    case 'cores': {
+      const count = wholeNumber('cores', change.cores.length, 0, MAX_CORES)
+      return [idBytes(change.member), encodeVarint(count), ...change.cores.map(idBytes)]
+    }
   }
 }
 
-function pushArrival(parts: Uint8Array[], { member, weight, zone }: Arrival): void {
-  parts.push(idBytes(member), weightBytes(weight))
-  pushZone(parts, zone)
+function arrivalParts({ member, weight, zone }: Arrival): Uint8Array[] {
+  return [idBytes(member), weightBytes(weight), ...zoneParts(zone)]
 }
 
-function pushZone(parts: Uint8Array[], zone = ''): void {
+function zoneParts(zone = ''): Uint8Array[] {
   const bytes = Buffer.from(zone, 'utf8')
   if (bytes.length > MAX_ZONE_BYTES)
     throw new KernelError('bad-changes', `A zone's name has at most ${MAX_ZONE_BYTES} bytes.`)
-  parts.push(encodeVarint(bytes.length), bytes)
+  return [encodeVarint(bytes.length), bytes]
 }
 
 function weightBytes(weight = 1): Uint8Array {
@@ -170,10 +160,6 @@ function weightBytes(weight = 1): Uint8Array {
 
 function seenBytes({ stamp, seen = Math.max(0, stamp - 1) }: Recorded & Seen): Uint8Array {
   return encodeVarint(wholeNumber('seen', seen, 0, Number.MAX_SAFE_INTEGER))
-}
-
-function stampBytes(stamp: number): Uint8Array {
-  return encodeVarint(wholeNumber('stamp', stamp, 0, Number.MAX_SAFE_INTEGER))
 }
 
 function idBytes(id: string): Buffer {
