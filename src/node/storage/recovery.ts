@@ -124,19 +124,19 @@ export class Recovery {
   #examine(): void {
     this.#deps.engine.examine((error, hasLogGap) => {
       if (hasLogGap) this.#lost = worse(this.#lost, 'tail')
-      if (error === undefined) this.#recordIncarnation()
+      if (error === undefined) this.#record(() => (this.#repairs ? this.#repair() : this.#open()))
       else this.#retry(error)
     })
   }
 
-  #recordIncarnation(): void {
+  /** Writes the new incarnation and the losses so far into the side file. */
+  #record(then: () => void): void {
     const { boot, lastCommit, lost } = this.#deps.commitState()
     const incarnation = this.#incarnation
     const position = { boot, commit: lastCommit, incarnation, lost: worse(lost, this.#lost) }
     this.#deps.watermark.record(position, {}, (error) => {
-      if (error !== undefined) this.#retry(error)
-      else if (this.#repairs) this.#repair()
-      else this.#open()
+      if (error === undefined) then()
+      else this.#retry(error)
     })
   }
 
@@ -171,26 +171,9 @@ export class Recovery {
     findBatch(this.#deps.engine, flight, inspection.mark, (failedBatch) => {
       const broken = failedBatch === 'partly' ? 'tail' : 'nothing'
       this.#lost = worse(worse(this.#lost, broken), lostSince(inspection, lastCommit))
-      this.#recordLoss(failedBatch)
-    })
-  }
-
-  /** Must precede the new mark, which would hide a missing tail. */
-  #recordLoss(failedBatch: ReopenReport['failedBatch']): void {
-    if (this.#lost === 'nothing') {
-      this.#mark(failedBatch)
-      return
-    }
-    const { boot, lastCommit, lost } = this.#deps.commitState()
-    const position = {
-      boot,
-      commit: lastCommit,
-      incarnation: this.#incarnation,
-      lost: worse(lost, this.#lost),
-    }
-    this.#deps.watermark.record(position, {}, (error) => {
-      if (error === undefined) this.#mark(failedBatch)
-      else this.#retry(error)
+      if (this.#lost === 'nothing') this.#mark(failedBatch)
+      // A loss is recorded before the new mark, which would hide a missing tail.
+      else this.#record(() => this.#mark(failedBatch))
     })
   }
 

@@ -159,13 +159,8 @@ export class ScanQueue {
       const durable = payload !== 'damaged' && payload.commit <= lastCommit
       return { key: engineToRowKey(key), value: durable ? payload.value : ('unreadable' as const) }
     })
-    const next = nextKey(range, result)
-    return {
-      records,
-      next: next === undefined ? undefined : engineToRowKey(next),
-      damaged: !inOrder(range, result) || records.some(({ value }) => value === 'unreadable'),
-      failed: next === undefined && !result.done,
-    }
+    const hasUnreadable = records.some(({ value }) => value === 'unreadable')
+    return { records, ...pageEnd(range, result, hasUnreadable) }
   }
 
   #enqueue(range: ScanRange | undefined, done: (result: ScanResult | undefined) => void): void {
@@ -218,14 +213,11 @@ export class ScanQueue {
     done: (page: ScanPage) => void,
   ): void {
     const { commits } = this.#deps
-    const show = () =>
-      done(
-        this.#page(
-          range,
-          result,
-          rows.map((row) => this.#durable(row)),
-        ),
-      )
+    const show = () => {
+      const shown = rows.map((row) => this.#durable(row))
+      const hasUnreadable = shown.some(({ row }) => row === 'unreadable')
+      done({ rows: shown, ...pageEnd(range, result, hasUnreadable) })
+    }
     if (commits.inFlight && rows.some((row) => this.#durable(row) !== row)) commits.afterBatch(show)
     else show()
   }
@@ -244,15 +236,15 @@ export class ScanQueue {
     if (row === 'unreadable' || rowCommit(row) <= this.#deps.commits.lastCommit) return scanned
     return { rowKey, row: 'unreadable' }
   }
+}
 
-  #page(range: Bounds, result: ScanResult, rows: readonly ScannedRow[]): ScanPage {
-    const next = nextKey(range, result)
-    return {
-      rows,
-      next: next === undefined ? undefined : engineToRowKey(next),
-      damaged: !inOrder(range, result) || rows.some(({ row }) => row === 'unreadable'),
-      failed: next === undefined && !result.done,
-    }
+/** Where a page of rows or records goes on, and whether it can be trusted. */
+function pageEnd(range: Bounds, result: ScanResult, hasUnreadable: boolean): Omit<ScanPage, 'rows'> {
+  const next = nextKey(range, result)
+  return {
+    next: next === undefined ? undefined : engineToRowKey(next),
+    damaged: hasUnreadable || !inOrder(range, result),
+    failed: next === undefined && !result.done,
   }
 }
 
