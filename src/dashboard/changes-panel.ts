@@ -6,6 +6,7 @@
 import type { ClusterJson, LossForecastJson, PartitionShareJson } from '../common/cluster-json.js'
 import { bytesText, count } from '../diagnostics/amounts.js'
 import { forecastText, lossText, majorityLossForecast, wayBackText } from '../diagnostics/losses.js'
+import { currentMembers, isUp } from '../diagnostics/members.js'
 import { ask } from './api.js'
 import { type Child, html } from './dom.js'
 
@@ -283,20 +284,8 @@ function input(
       html('input', { ...attributes, ...further, autocomplete: 'off' }),
     )
   }
-  const there = members
-    .filter(({ status }) => status !== 'removed')
-    .sort((one, other) => (one.name < other.name ? -1 : 1))
-  const option = (member: string) => html('option', { value: member }, member)
-  return html(
-    'label',
-    { id: `${kind}-${name}-label` },
-    words,
-    html(
-      'select',
-      attributes,
-      there.map((member) => option(member.name)),
-    ),
-  )
+  const options = currentMembers(members).map((member) => html('option', { value: member.name }, member.name))
+  return html('label', { id: `${kind}-${name}-label` }, words, html('select', attributes, options))
 }
 
 /** Parses number fields. Invalid numbers are sent as text, so that the node reports the error. */
@@ -313,7 +302,7 @@ function valuesOf({ fields }: Change, form: FormData): Values {
 
 /** The value of `--join` for a new node. */
 function peersOf({ members }: ClusterJson): string {
-  const up = members.filter(({ liveness, peerAddress }) => /^(self|up)$/.test(liveness) && peerAddress !== '')
+  const up = members.filter((member) => isUp(member) && member.peerAddress !== '')
   return up
     .slice(0, 3)
     .map(({ peerAddress }) => peerAddress)

@@ -3,6 +3,7 @@
  * browser has to navigate there. It can still check beforehand that the member answers.
  */
 import type { MemberJson } from '../common/cluster-json.js'
+import { urlOf } from '../diagnostics/members.js'
 import { token } from './api.js'
 import type { Snapshot } from './cluster-state.js'
 import { type Child, html } from './dom.js'
@@ -92,8 +93,4 @@ async function answers(member: MemberJson): Promise<MemberJson> {
     signal: AbortSignal.timeout(TIMEOUT_MS),
   })
   return member
-}
-
-function urlOf({ tls, address }: MemberJson): string {
-  return `${tls === true ? 'https' : 'http'}://${address}/`
 }

@@ -2,7 +2,7 @@
 
 import type { ClusterJson, MemberJson, RingJson } from '../common/cluster-json.js'
 import { hostName } from '../common/core-names.js'
-import { processesByHost } from '../diagnostics/members.js'
+import { isUp, processesByHost } from '../diagnostics/members.js'
 
 export interface Host extends MemberJson {
   /** One of the host's other processes that is down or not ready, even if the first is healthy. */
@@ -43,6 +43,6 @@ export function groupByHost(cluster: ClusterJson, ring: RingJson): HostView {
   }
 }
 
-function isUnhealthy({ status, liveness, incomplete }: MemberJson): boolean {
-  return !/^(self|up)$/.test(liveness) || incomplete || status !== 'member'
+function isUnhealthy(member: MemberJson): boolean {
+  return !isUp(member) || member.incomplete || member.status !== 'member'
 }

@@ -2,7 +2,7 @@
 
 import type { MemberJson } from '../common/cluster-json.js'
 import { bytesText, duration } from '../diagnostics/amounts.js'
-import { partitionsOwned } from '../diagnostics/members.js'
+import { currentMembers, isUp, partitionsOwned } from '../diagnostics/members.js'
 import type { SurveyedMember as SeenMember } from '../diagnostics/survey.js'
 import type { Snapshot } from './cluster-state.js'
 import { type Child, html } from './dom.js'
@@ -19,9 +19,10 @@ interface Choice {
 export function membersPanel({ cluster, ring }: HostView, look: Snapshot['look'], choice: Choice): Node {
   const owned = partitionsOwned(ring)
   const most = Math.max(1, ...owned.values())
-  const present = cluster.members
-    .filter(({ status }) => status !== 'removed')
-    .sort((one, other) => isThere(one) - isThere(other) || (one.name < other.name ? -1 : 1))
+  // Unreachable members come first, because the list may be long.
+  const present = currentMembers(cluster.members).sort(
+    (one, other) => Number(isUp(one)) - Number(isUp(other)),
+  )
   const hasZones = new Set(present.map(({ zone }) => zone)).size > 1
   const rows = present.map((member) => {
     const said = look?.members.find(({ id }) => id === member.id)
@@ -62,11 +63,6 @@ export function membersPanel({ cluster, ring }: HostView, look: Snapshot['look']
     ),
     html('tbody', {}, rows),
   )
-}
-
-/** Sorts unreachable members first, because the list may be long. */
-function isThere({ liveness }: MemberJson): number {
-  return liveness === 'self' || liveness === 'up' ? 1 : 0
 }
 
 /** Gives keyboard and touch users the same highlight as hovering over the row. */

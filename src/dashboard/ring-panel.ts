@@ -6,6 +6,7 @@
 
 import type { ClusterJson, MemberJson, RingJson } from '../common/cluster-json.js'
 import { count } from '../diagnostics/amounts.js'
+import { isAway, isUp } from '../diagnostics/members.js'
 import { type Child, html, show, svg } from './dom.js'
 
 /** The middle is at 0, 0. */
@@ -101,9 +102,9 @@ function cells({ q, n, partitions, members }: RingJson): string[] {
   return paths
 }
 
-function stateClass({ liveness, status }: MemberJson): string {
-  if (liveness !== 'self' && liveness !== 'up') return 'is-away'
-  return status === 'joining' ? 'is-joining' : ''
+function stateClass(member: MemberJson): string {
+  if (!isUp(member)) return 'is-away'
+  return member.status === 'joining' ? 'is-joining' : ''
 }
 
 export class RingPanel {
@@ -208,8 +209,9 @@ function hatch(): SVGElement {
   )
 }
 
-function shortName({ name, liveness }: MemberJson): string {
-  const sign = liveness === 'self' || liveness === 'up' ? '' : '✕ '
+function shortName(member: MemberJson): string {
+  const { name } = member
+  const sign = isUp(member) ? '' : '✕ '
   return `${sign}${name.length > NAME_LETTERS ? `${name.slice(0, NAME_LETTERS - 1)}…` : name}`
 }
 
@@ -293,7 +295,7 @@ function middle({ n, q }: ClusterJson, ring: RingJson, chosen: Placed | undefine
 }
 
 function described({ members, q, n }: ClusterJson, ring: RingJson): string {
-  const away = members.filter(({ status, liveness }) => status !== 'removed' && !/^(self|up)$/.test(liveness))
+  const away = members.filter(isAway)
   const reached =
     away.length === 0 ? 'all can be reached' : `${away.map(({ name }) => name).join(', ')} cannot be reached`
   return `The ring: ${count(q, 'partition')} with ${n} copies each on ${count(ring.members.length, 'member')}; ${reached}`

@@ -2,7 +2,7 @@
 
 import { hostName } from '../common/core-names.js'
 import { type Check, perMember } from './finding.js'
-import { joinNames, processesByHost, sharedAddresses } from './members.js'
+import { isUp, joinNames, processesByHost, sharedAddresses } from './members.js'
 
 /** Requests and repairs do not depend on wall clocks. Expiry, logs, `writtenAt` and certificates do. */
 const MAX_SKEW_MS = 1_000
@@ -87,7 +87,7 @@ export const addresses: Check = ({ members }) =>
 
 /** Two sides of a network partition can admit two hosts under one name. If one of them is down, `away` reports it. */
 export const duplicateNames: Check = ({ members }) => {
-  const there = members.filter(({ liveness }) => /^(self|up)$/.test(liveness))
+  const there = members.filter(isUp)
   const twice = there.filter(({ name }, at) => there.findIndex((one) => one.name === name) < at)
   return twice.map(({ name, id, address }) => ({
     urgency: 'soon',

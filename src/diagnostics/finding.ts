@@ -1,5 +1,5 @@
 import type { ConditionJson } from '../common/cluster-json.js'
-import { processesByHost } from './members.js'
+import { isUp, processesByHost } from './members.js'
 import type { Report, Survey, SurveyedMember } from './survey.js'
 
 /**
@@ -49,7 +49,5 @@ export function perHost(check: MemberCheck): Check {
 
 /** True if every member is up, complete, and reachable by all that reported. */
 export function allMembersHealthy({ members }: Survey): boolean {
-  return members.every(({ liveness, incomplete, report }) => {
-    return /^(self|up)$/.test(liveness) && !incomplete && !report?.misses.length
-  })
+  return members.every((member) => isUp(member) && !member.incomplete && !member.report?.misses.length)
 }

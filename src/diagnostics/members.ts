@@ -2,8 +2,29 @@
  * Groups and names members. The API lists a multi-core member as one process per core (n1, n1/2, n1/3), but users mean
  * all of them by n1.
  */
-import type { RingJson } from '../common/cluster-json.js'
+import type { MemberJson, RingJson } from '../common/cluster-json.js'
 import { hostName, isCoreName } from '../common/core-names.js'
+
+/** The member is the node whose view this is, or answers it. */
+export function isUp({ liveness }: Pick<MemberJson, 'liveness'>): boolean {
+  return liveness === 'self' || liveness === 'up'
+}
+
+/** It is still a member, and does not answer. */
+export function isAway(member: MemberJson): boolean {
+  return member.status !== 'removed' && !isUp(member)
+}
+
+/** Those that were not removed, sorted by name. */
+export function currentMembers<Member extends MemberJson>(members: readonly Member[]): Member[] {
+  return members
+    .filter(({ status }) => status !== 'removed')
+    .sort((one, other) => (one.name < other.name ? -1 : 1))
+}
+
+export function urlOf({ tls, address }: MemberJson): string {
+  return `${tls === true ? 'https' : 'http'}://${address}`
+}
 
 interface Process {
   readonly id: string

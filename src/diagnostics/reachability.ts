@@ -4,10 +4,9 @@ import type { MemberJson } from '../common/cluster-json.js'
 import { hostName, isCoreName } from '../common/core-names.js'
 import { duration } from './amounts.js'
 import type { Check, Finding } from './finding.js'
-import { joinNames } from './members.js'
+import { isUp, joinNames, urlOf } from './members.js'
 import { PROBES_ONLY_REMEDY } from './requests.js'
-import type { Survey, SurveyedMember } from './survey.js'
-import { supportsMemberProxy } from './survey.js'
+import { type Survey, type SurveyedMember, supportsMemberProxy } from './survey.js'
 
 /** A member cannot serve because others are missing. Other checks report its storage problems. */
 export const unableToServe: Check = (survey) =>
@@ -205,13 +204,10 @@ function missingReports({ members }: Survey): readonly Finding[] {
   return findings
 }
 
-export function urlOf({ tls, address }: MemberJson): string {
-  return `${tls === true ? 'https' : 'http'}://${address}`
-}
-
 /** True if the asked node or any reporting member reaches it. */
-function isReached({ members }: Survey, { id, liveness }: MemberJson): boolean {
-  if (liveness === 'self' || liveness === 'up') return true
+function isReached({ members }: Survey, member: MemberJson): boolean {
+  if (isUp(member)) return true
+  const { id } = member
   return members.some(({ id: other, report }) => {
     return other !== id && report !== undefined && report.misses.every((missed) => missed.id !== id)
   })

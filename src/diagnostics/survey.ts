@@ -4,6 +4,7 @@
  */
 import type { ConditionJson, GcBlocker, MemberJson, RefusedNode, ViewJson } from '../common/cluster-json.js'
 import { WIRE_OF_MEMBER_PROXY } from '../wire/versions.js'
+import { currentMembers, isAway } from './members.js'
 
 /** A member's report on itself. */
 export interface Report {
@@ -45,9 +46,7 @@ const AT_ONCE = 16
 export async function surveyMembers(own: View, ask: Ask): Promise<Survey | string> {
   const { cluster } = own
   if (cluster.waitsFor != null) return cluster.waitsFor
-  const present = cluster.members
-    .filter(({ status }) => status !== 'removed')
-    .sort((one, other) => (one.name < other.name ? -1 : 1))
+  const present = currentMembers(cluster.members)
   const members: SurveyedMember[] = []
   for (let from = 0; from < present.length; from += AT_ONCE) {
     const some = present.slice(from, from + AT_ONCE).map(async (member) => {
@@ -64,7 +63,7 @@ function reportOf({ cluster, askedMs, answeredMs }: View): Report {
   const { members, pendingHints, tombstones, reapingStoppedBy = [], refused = [] } = cluster
   const condition = cluster.condition ?? undefined
   return {
-    misses: members.filter(({ status, liveness }) => status !== 'removed' && !/^(self|up)$/.test(liveness)),
+    misses: members.filter(isAway),
     isIncomplete: members.some(({ id, incomplete }) => id === cluster.self && incomplete),
     ...{ pendingHints, tombstones, reapingStoppedBy, refused, condition },
     clock: condition && {

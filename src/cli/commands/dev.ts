@@ -13,6 +13,7 @@ import { Fault, UsageError } from '../../config/errors.js'
 import { SHARED_NODE_SETTINGS } from '../../config/node-settings.js'
 import { hostPortText, isWildcard } from '../../config/parsers.js'
 import { environmentVariable, type Invocation, setting } from '../../config/settings.js'
+import { isUp } from '../../diagnostics/members.js'
 import { isThere } from '../../io/files.js'
 import { Output } from '../../io/output.js'
 import { readableLine } from '../../io/readable-line.js'
@@ -285,7 +286,7 @@ async function whyNotReady(
     }
     const cluster = await ask(url, { method: 'GET', path: '/v1/cluster' })
     const { members } = JSON.parse(cluster.body.toString()) as ClusterJson
-    const up = members.filter(({ status, liveness }) => status === 'member' && /^(self|up)$/.test(liveness))
+    const up = members.filter((member) => member.status === 'member' && isUp(member))
     const unseen = names.filter((each) => !up.some((member) => member.name === each))
     return unseen.length === 0 ? undefined : `${name} does not see ${unseen.join(', ')}`
   } catch {

@@ -12,8 +12,7 @@ import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { count } from '../../diagnostics/amounts.js'
 import { forecastText, lossText, majorityLossForecast, wayBackText } from '../../diagnostics/losses.js'
-import { joinNames } from '../../diagnostics/members.js'
-import { urlOf } from '../../diagnostics/reachability.js'
+import { isAway, joinNames, urlOf } from '../../diagnostics/members.js'
 import { ask, type HttpResponse, json } from '../remote/http.js'
 import { blockingDiskLines, look, untilMoved } from '../remote/rebalance-progress.js'
 import { lastChanceMs, printError, printJson, printLine } from '../terminal.js'
@@ -213,7 +212,7 @@ async function untilLeft(
 }
 
 function lastWork({ self, members, pendingHints }: ClusterJson, leaver: MemberJson): string {
-  const away = members.filter(({ status, liveness }) => status !== 'removed' && !/^(self|up)$/.test(liveness))
+  const away = members.filter(isAway)
   if (away.some(({ id }) => id === leaver.id)) return 'cannot be reached, and has not finished leaving'
   const work =
     self === leaver.id && pendingHints > 0
