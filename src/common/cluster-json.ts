@@ -247,6 +247,35 @@ export interface LossForecastJson {
   readonly atRiskOn: readonly string[]
 }
 
+/** The answer of `GET /v1/cluster/plan`. The route's schema describes the fields. */
+export interface PlanJson {
+  readonly q: { readonly before: number; readonly after: number }
+  readonly n: { readonly before: number; readonly after: number }
+  readonly moving: number
+  readonly moves: readonly {
+    readonly from: string | null
+    readonly to: string | null
+    readonly partitions: number
+    readonly bytes: number | null
+  }[]
+  readonly movedPartitions: number
+  readonly movedBytes: number | null
+  readonly bytesKnownOf: number
+  readonly loss?: LossForecastJson
+  readonly majorityLoss?: PartitionShareJson
+  readonly members: readonly {
+    readonly name: string
+    readonly before: ShareJson | null
+    readonly after: ShareJson | null
+  }[]
+}
+
+/** The partition copies that a member owns, and its target by weight. */
+export interface ShareJson {
+  readonly partitions: number
+  readonly due: number
+}
+
 /** `partitions` out of `of`. */
 export interface PartitionShareJson {
   readonly partitions: number

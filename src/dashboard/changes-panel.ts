@@ -3,35 +3,12 @@
  * once confirmed. Progress is shown by rebalance-panel.ts.
  */
 
-import type { ClusterJson, LossForecastJson, PartitionShareJson } from '../common/cluster-json.js'
+import type { ClusterJson, PlanJson, ShareJson } from '../common/cluster-json.js'
 import { bytesText, count } from '../diagnostics/amounts.js'
 import { forecastText, lossText, majorityLossForecast, wayBackText } from '../diagnostics/losses.js'
 import { currentMembers, isUp } from '../diagnostics/members.js'
 import { ask } from './api.js'
 import { type Child, html } from './dom.js'
-
-interface Plan {
-  readonly moving: number
-  readonly moves: readonly {
-    readonly from: string | null
-    readonly to: string | null
-    readonly partitions: number
-    readonly bytes: number | null
-  }[]
-  readonly movedPartitions: number
-  readonly movedBytes: number | null
-  readonly loss?: LossForecastJson
-  readonly majorityLoss?: PartitionShareJson
-  readonly members: readonly {
-    readonly name: string
-    readonly before: Share | null
-    readonly after: Share | null
-  }[]
-}
-
-interface Share {
-  readonly partitions: number
-}
 
 /** Form values, sent as the query of a plan and as the body of a change. */
 type Values = Readonly<Record<string, string | number | undefined>>
@@ -127,14 +104,14 @@ const CHANGES: readonly Change[] = [
   },
 ]
 
-function planOf({ kind }: Change, values: Values): Promise<Plan> {
-  return ask<Plan>('v1/cluster/plan', { query: { change: kind, ...values } })
+function planOf({ kind }: Change, values: Values): Promise<PlanJson> {
+  return ask<PlanJson>('v1/cluster/plan', { query: { change: kind, ...values } })
 }
 
 /** Throws ApiError if the node refuses, and NoAnswerError if the outcome is unknown. */
 async function make({ kind }: Change, values: Values): Promise<Shown> {
   const request = { method: 'POST', body: JSON.stringify(values) } as const
-  const { loss, warning } = await ask<Pick<Plan, 'loss'> & { warning?: string }>(
+  const { loss, warning } = await ask<Pick<PlanJson, 'loss'> & { warning?: string }>(
     `v1/cluster/${kind}`,
     request,
   )
@@ -149,7 +126,7 @@ async function make({ kind }: Change, values: Values): Promise<Shown> {
 type Shown =
   | undefined
   | { readonly is: 'told'; readonly mood: 'refused' | 'done' | 'note'; readonly text: string }
-  | { readonly is: 'planned'; readonly change: Change; readonly values: Values; readonly plan: Plan }
+  | { readonly is: 'planned'; readonly change: Change; readonly values: Values; readonly plan: PlanJson }
 
 export class ChangesPanel {
   readonly #changed: () => void
@@ -309,19 +286,19 @@ function peersOf({ members }: ClusterJson): string {
     .join()
 }
 
-function moved({ movedPartitions, movedBytes }: Plan): string {
+function moved({ movedPartitions, movedBytes }: PlanJson): string {
   if (movedPartitions === 0) return 'No partition moves.'
   const bytes = movedBytes === null ? '' : `, about ${bytesText(movedBytes)}`
   return `${count(movedPartitions, 'copy').replace(/copys$/, 'copies')} of partitions move${movedPartitions === 1 ? 's' : ''}${bytes}. They move in the background.`
 }
 
-function shares({ members }: Plan): Node {
+function shares({ members }: PlanJson): Node {
   const most = Math.max(
     1,
     ...members.flatMap(({ before, after }) => [before?.partitions ?? 0, after?.partitions ?? 0]),
   )
   const head = (text: string) => html('th', { scope: 'col' }, text)
-  const cell = (share: { readonly partitions: number } | null) =>
+  const cell = (share: ShareJson | null) =>
     html(
       'td',
       {},

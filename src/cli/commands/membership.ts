@@ -1,12 +1,7 @@
 /** `rotunda leave`, `remove`, `replace`, `weight` and `zone`: ask a node to record a change to a member. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import type {
-  ClusterJson,
-  LossForecastJson,
-  MemberJson,
-  PartitionShareJson,
-} from '../../common/cluster-json.js'
+import type { ClusterJson, LossForecastJson, MemberJson, PlanJson } from '../../common/cluster-json.js'
 import { hostName } from '../../common/core-names.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
@@ -88,11 +83,7 @@ async function warnOfLoss({ settings, operands }: Invocation): Promise<void> {
   const query = { change: 'remove', member }
   const answer = await ask(url, { method: 'GET', path: '/v1/cluster/plan', query, timeoutMs })
   if (answer.status !== 200) return
-  const { loss, majorityLoss } = json<{ loss?: LossForecastJson; majorityLoss?: PartitionShareJson }>(
-    answer,
-    url,
-    [],
-  )
+  const { loss, majorityLoss } = json<PlanJson>(answer, url, [])
   // Without --force, the refusal says it.
   if (majorityLoss !== undefined && settings.force)
     printError(`warning: ${majorityLossForecast(member, majorityLoss)}`)

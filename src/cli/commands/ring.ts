@@ -1,4 +1,4 @@
-import type { LossForecastJson, PartitionShareJson, RingJson } from '../../common/cluster-json.js'
+import type { PlanJson, RingJson, ShareJson } from '../../common/cluster-json.js'
 import { UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { bytesText } from '../../diagnostics/amounts.js'
@@ -63,33 +63,6 @@ function wholeNumber(text: string, name: string): number {
 
 /** `rotunda ring plan`: what a change would move, and how evenly members would be loaded before and after it. */
 
-interface Share {
-  readonly partitions: number
-  readonly due: number
-}
-
-interface Plan {
-  readonly q: { readonly before: number; readonly after: number }
-  readonly n: { readonly before: number; readonly after: number }
-  readonly moving: number
-  readonly moves: readonly {
-    readonly from: string | null
-    readonly to: string | null
-    readonly partitions: number
-    readonly bytes: number | null
-  }[]
-  readonly movedPartitions: number
-  readonly movedBytes: number | null
-  readonly bytesKnownOf: number
-  readonly loss?: LossForecastJson
-  readonly majorityLoss?: PartitionShareJson
-  readonly members: readonly {
-    readonly name: string
-    readonly before: Share | null
-    readonly after: Share | null
-  }[]
-}
-
 type Query = Readonly<Record<string, string | undefined>>
 
 /** For each kind of change, the query parameters that its operands fill. */
@@ -129,13 +102,13 @@ export async function plan(invocation: Invocation): Promise<number> {
   const { url, timeout: timeoutMs, json: asJson } = invocation.settings
   const query = queryOf(invocation)
   const answer = await ask(url, { method: 'GET', path: '/v1/cluster/plan', query, timeoutMs })
-  const content = json<Plan>(answer, url, ['moves', 'members'])
+  const content = json<PlanJson>(answer, url, ['moves', 'members'])
   if (asJson) await printJson(content)
   else await printLine(planText(content, query.member ?? ''))
   return 0
 }
 
-function planText(plan: Plan, member: string): string {
+function planText(plan: PlanJson, member: string): string {
   const { moves, members, moving } = plan
   const already =
     moving > 0 && `${moving} partitions are already moving; this plan starts from their new owners.`
@@ -172,7 +145,7 @@ function planText(plan: Plan, member: string): string {
   return lines.filter((line) => line !== false).join('\n')
 }
 
-function summary({ q, n, movedPartitions, movedBytes, bytesKnownOf }: Plan): string {
+function summary({ q, n, movedPartitions, movedBytes, bytesKnownOf }: PlanJson): string {
   const more = [
     q.before === q.after ? [] : [`there would be ${q.after} partitions instead of ${q.before}`],
     n.before === n.after ? [] : [`the replication factor N would be ${n.after} instead of ${n.before}`],
@@ -185,8 +158,8 @@ function summary({ q, n, movedPartitions, movedBytes, bytesKnownOf }: Plan): str
   return `${head}${upper(copies)} would move: ${bytes}.`
 }
 
-function balance({ members }: Plan): string {
-  const fullest = (share: (member: Plan['members'][number]) => Share | null) =>
+function balance({ members }: PlanJson): string {
+  const fullest = (share: (member: PlanJson['members'][number]) => ShareJson | null) =>
     Math.max(
       ...members.map((member) => {
         const { partitions, due } = share(member) ?? { partitions: 0, due: 0 }
