@@ -8,7 +8,7 @@ import { bytesText, count } from '../diagnostics/amounts.js'
 import { forecastText, lossText, majorityLossForecast, wayBackText } from '../diagnostics/losses.js'
 import { currentMembers, isUp } from '../diagnostics/members.js'
 import { ask } from './api.js'
-import { type Child, html } from './dom.js'
+import { button, type Child, columnHead, html } from './dom.js'
 
 /** Form values, sent as the query of a plan and as the body of a change. */
 type Values = Readonly<Record<string, string | number | undefined>>
@@ -200,20 +200,12 @@ export class ChangesPanel {
         html(
           'div',
           { class: 'row' },
-          html(
-            'button',
-            {
-              type: 'button',
-              class: isForEver(change) ? 'danger' : 'main',
-              onclick: () => void this.#make(change, values),
-            },
+          button(
             change.does(values),
+            () => void this.#make(change, values),
+            isForEver(change) ? 'danger' : 'main',
           ),
-          html(
-            'button',
-            { type: 'button', class: 'quiet', onclick: () => this.#show(undefined) },
-            'Change nothing',
-          ),
+          button('Change nothing', () => this.#show(undefined)),
         ),
     ]
   }
@@ -297,7 +289,6 @@ function shares({ members }: PlanJson): Node {
     1,
     ...members.flatMap(({ before, after }) => [before?.partitions ?? 0, after?.partitions ?? 0]),
   )
-  const head = (text: string) => html('th', { scope: 'col' }, text)
   const cell = (share: ShareJson | null) =>
     html(
       'td',
@@ -308,7 +299,7 @@ function shares({ members }: PlanJson): Node {
   return html(
     'table',
     { class: 'moves' },
-    html('thead', {}, html('tr', {}, head('Partitions of'), head('now'), head('then'))),
+    html('thead', {}, html('tr', {}, columnHead('Partitions of'), columnHead('now'), columnHead('then'))),
     html(
       'tbody',
       {},

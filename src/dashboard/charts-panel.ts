@@ -8,69 +8,43 @@ interface Line {
   readonly name: string
   /** The CSS class. It sets a colour, and dashes for colour-blind users. */
   readonly style: 'first' | 'second' | 'failed'
-  readonly values: readonly (number | undefined)[]
-  readonly now: string
+  readonly field: keyof Traffic
 }
 
 interface Chart {
   readonly title: string
   readonly unit: string
   readonly least: number
-  readonly scale: (most: number) => string
+  readonly text: (value: number | undefined) => string
   readonly lines: readonly Line[]
 }
 
+const CHARTS: readonly Chart[] = [
+  {
+    title: 'Requests a second',
+    unit: '',
+    least: 10,
+    text: rate,
+    lines: [
+      { name: 'reads', style: 'first', field: 'readsPerSecond' },
+      { name: 'writes', style: 'second', field: 'writesPerSecond' },
+      { name: 'failed', style: 'failed', field: 'failuresPerSecond' },
+    ],
+  },
+  {
+    title: 'Time to answer',
+    unit: ' ms',
+    least: 5,
+    text: milliseconds,
+    lines: [
+      { name: 'half within', style: 'first', field: 'p50Ms' },
+      { name: '99 % within', style: 'second', field: 'p99Ms' },
+    ],
+  },
+]
+
 export function chartsPanel(traffic: readonly Traffic[]): Node[] {
-  const now = traffic.at(-1)
-  return [
-    chart(traffic, {
-      title: 'Requests a second',
-      unit: '',
-      least: 10,
-      scale: (most) => rate(most),
-      lines: [
-        {
-          name: 'reads',
-          style: 'first',
-          values: traffic.map(({ readsPerSecond }) => readsPerSecond),
-          now: rate(now?.readsPerSecond),
-        },
-        {
-          name: 'writes',
-          style: 'second',
-          values: traffic.map(({ writesPerSecond }) => writesPerSecond),
-          now: rate(now?.writesPerSecond),
-        },
-        {
-          name: 'failed',
-          style: 'failed',
-          // Nothing is drawn where nothing failed.
-          values: traffic.map(({ failuresPerSecond }) => failuresPerSecond || undefined),
-          now: rate(now?.failuresPerSecond),
-        },
-      ],
-    }),
-    chart(traffic, {
-      title: 'Time to answer',
-      unit: 'ms',
-      least: 5,
-      scale: (most) => `${milliseconds(most)} ms`,
-      lines: [
-        {
-          name: 'half within',
-          style: 'first',
-          values: traffic.map(({ p50Ms }) => p50Ms),
-          now: milliseconds(now?.p50Ms),
-        },
-        {
-          name: '99 % within',
-          style: 'second',
-          values: traffic.map(({ p99Ms }) => p99Ms),
-          now: milliseconds(now?.p99Ms),
-        },
-      ],
-    }),
-  ]
+  return CHARTS.map((one) => chart(traffic, one))
 }
 
 function rate(perSecond: number | undefined): string {
@@ -85,19 +59,22 @@ function milliseconds(ms: number | undefined): string {
   return ms < 10 ? ms.toFixed(1) : `${Math.round(ms)}`
 }
 
-function chart(traffic: readonly Traffic[], { title, unit, least, scale, lines }: Chart): Node {
-  const most = niceAbove(Math.max(least, ...lines.flatMap(({ values }) => values.map((value) => value ?? 0))))
-  const endMs = traffic.at(-1)?.atMs ?? 0
-  const x = (index: number) => WIDTH - ((endMs - traffic[index]!.atMs) / SHOWN_MS) * WIDTH
-  const path = (values: Line['values']) => {
+function chart(traffic: readonly Traffic[], { title, unit, least, text, lines }: Chart): Node {
+  const most = niceAbove(
+    Math.max(least, ...lines.flatMap(({ field }) => traffic.map((one) => one[field] ?? 0))),
+  )
+  const now = traffic.at(-1)
+  const x = (atMs: number) => WIDTH - ((now!.atMs - atMs) / SHOWN_MS) * WIDTH
+  const path = ({ style, field }: Line) => {
     let isDrawing = false
-    return values
-      .map((value, index) => {
-        if (value === undefined) {
+    return traffic
+      .map(({ atMs, [field]: value }) => {
+        // Nothing is drawn where nothing failed.
+        if (value === undefined || (value === 0 && style === 'failed')) {
           isDrawing = false
           return ''
         }
-        const to = `${isDrawing ? 'L' : 'M'}${x(index).toFixed(1)} ${(HEIGHT - (value / most) * HEIGHT).toFixed(1)}`
+        const to = `${isDrawing ? 'L' : 'M'}${x(atMs).toFixed(1)} ${(HEIGHT - (value / most) * HEIGHT).toFixed(1)}`
         isDrawing = true
         return to
       })
@@ -107,14 +84,19 @@ function chart(traffic: readonly Traffic[], { title, unit, least, scale, lines }
     'svg',
     { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: 'none', 'aria-hidden': 'true' },
     [0, HEIGHT / 2, HEIGHT].map((y) => svg('path', { class: 'grid', d: `M0 ${y}H${WIDTH}` })),
-    lines.map(({ style, values }) => svg('path', { class: `line is-${style}`, d: path(values) })),
+    lines.map((line) => svg('path', { class: `line is-${line.style}`, d: path(line) })),
   )
-  const legend = lines.map(({ name, style, now }) =>
+  const legend = lines.map(({ name, style, field }) =>
     html(
       'div',
       {},
       html('dt', { class: `is-${style}` }, name),
-      html('dd', {}, now, unit !== '' && now !== '–' && html('small', {}, ` ${unit}`)),
+      html(
+        'dd',
+        {},
+        text(now?.[field]),
+        unit !== '' && now?.[field] !== undefined && html('small', {}, unit),
+      ),
     ),
   )
   return html(
@@ -122,7 +104,7 @@ function chart(traffic: readonly Traffic[], { title, unit, least, scale, lines }
     { class: 'chart' },
     html('h3', {}, title),
     html('dl', {}, legend),
-    html('div', { class: 'plot' }, html('span', { class: 'most' }, scale(most)), picture),
+    html('div', { class: 'plot' }, html('span', { class: 'most' }, text(most) + unit), picture),
     html('div', { class: 'times' }, html('span', {}, '4 min ago'), html('span', {}, 'now')),
   )
 }

@@ -3,15 +3,7 @@
  * scratch, and `show` applies only the differences, which preserves focus, selection and typed input.
  */
 
-type Handler = 'onclick' | 'onsubmit' | 'oninput' | 'onchange' | 'onpointerenter' | 'onpointerleave'
-const HANDLERS: readonly Handler[] = [
-  'onclick',
-  'onsubmit',
-  'oninput',
-  'onchange',
-  'onpointerenter',
-  'onpointerleave',
-]
+const HANDLERS = ['onclick', 'onsubmit', 'oninput', 'onchange', 'onpointerenter', 'onpointerleave'] as const
 
 type Attribute = string | number | boolean | undefined | ((event: never) => void)
 /** Attributes and event handlers by name. Undefined and false are omitted. */
@@ -24,7 +16,7 @@ const SVG = 'http://www.w3.org/2000/svg'
 function filled<Made extends Element>(element: Made, attributes: object, children: Children): Made {
   for (const [name, value] of Object.entries(attributes) as [string, Attribute][]) {
     if (value === undefined || value === false) continue
-    if (HANDLERS.includes(name as Handler)) Object.assign(element, { [name]: value })
+    if (HANDLERS.some((handler) => handler === name)) Object.assign(element, { [name]: value })
     else element.setAttribute(name, value === true ? '' : String(value))
   }
   element.append(...nodesOf(children))
@@ -57,6 +49,11 @@ export function svg<Tag extends keyof SVGElementTagNameMap>(
 
 export function button(text: string, onclick: () => void, style = 'quiet'): Node {
   return html('button', { type: 'button', class: style, onclick }, text)
+}
+
+/** The header cell of a column. */
+export function columnHead(text: string, style?: string): Node {
+  return html('th', { scope: 'col', class: style }, text)
 }
 
 /** The time of day where the user is. */

@@ -6,7 +6,7 @@ import type { MemberJson } from '../common/cluster-json.js'
 import { urlOf } from '../diagnostics/members.js'
 import { token } from './api.js'
 import type { Snapshot } from './cluster-state.js'
-import { type Child, html } from './dom.js'
+import { button, type Child, html } from './dom.js'
 
 const TIMEOUT_MS = 2_000
 /** How long the user has to cancel the redirect. */
@@ -45,8 +45,7 @@ export class Failover {
       `The data shown is from that time. ${found.name} answers${isLeaving ? ', and the page switches to it in a moment' : ''}.${again}`,
       html('span', { class: 'row' }, [
         html('a', { class: 'button main', href: urlOf(found) }, `Continue at ${found.name}`),
-        isLeaving &&
-          html('button', { type: 'button', class: 'quiet', onclick: () => this.#stay() }, 'Stay here'),
+        isLeaving && button('Stay here', () => this.#stay()),
       ]),
     ]
   }

@@ -1,6 +1,6 @@
 /** The key browser. It shows a key's siblings and the replicas that hold them as they change, and lets the user resolve them. */
 import type { ClusterJson } from '../common/cluster-json.js'
-import { count } from '../diagnostics/amounts.js'
+import { bytesText, count } from '../diagnostics/amounts.js'
 import {
   answerText,
   type Explained,
@@ -11,11 +11,11 @@ import {
   verdict,
   versionText,
 } from '../diagnostics/replicas.js'
-import { button, type Child, html, timeText } from './dom.js'
+import { button, type Child, columnHead, html, timeText } from './dom.js'
 import { KeyFollower, ListFollower } from './followers.js'
 import { type Intent, KeyAction } from './key-action.js'
 import { type Bucket, type Found, type Key, type Keys, nameOf, type Version } from './keys.js'
-import { readable, sizeText, textIn } from './value-text.js'
+import { readable, textIn } from './value-text.js'
 
 /** What changes by itself is not read aloud; the summary above it is. */
 const QUIET = { 'aria-live': 'off' }
@@ -244,7 +244,7 @@ export class KeysPanel {
         'header',
         {},
         letter !== undefined && html('b', { class: 'letter' }, letter),
-        html('span', {}, `${sizeText(value)}, ${originText(version)}`),
+        html('span', {}, `${bytesText(value.length)}, ${originText(version)}`),
       ),
       html('small', {}, marks.filter(Boolean).join(' · ')),
       html('pre', { tabindex: 0, 'aria-label': 'The value' }, text),
@@ -368,7 +368,6 @@ function replicas(
   held: readonly (readonly string[])[],
 ): Node {
   const owners = new Set(preferences.filter(({ owner }) => owner).map(({ name }) => name))
-  const head = (text: string) => html('th', { scope: 'col' }, text)
   const row = (replica: Replica, index: number) =>
     html(
       'tr',
@@ -386,7 +385,7 @@ function replicas(
   return html(
     'table',
     { class: 'replicas', ...QUIET },
-    html('thead', {}, html('tr', {}, head('Replica'), head('As'), head('Holds'))),
+    html('thead', {}, html('tr', {}, columnHead('Replica'), columnHead('As'), columnHead('Holds'))),
     html('tbody', {}, all.map(row)),
   )
 }

@@ -7,7 +7,7 @@ import { ChangesPanel } from './changes-panel.js'
 import { chartsPanel } from './charts-panel.js'
 import { ClusterState, type Snapshot, type State } from './cluster-state.js'
 import { ClusterStream } from './cluster-stream.js'
-import { type Child, html, show, timeText } from './dom.js'
+import { button, type Child, html, show, timeText } from './dom.js'
 import { Failover } from './failover.js'
 import { healthPanel, sentence } from './health-panel.js'
 import { groupByHost } from './hosts.js'
@@ -75,9 +75,7 @@ function bar(state: State): Node {
         html('span', { class: state.isLost ? 'pulse is-lost' : 'pulse', 'aria-hidden': 'true' }),
         timeText(state.answeredMs),
       ),
-    isSeen &&
-      token.value !== undefined &&
-      html('button', { type: 'button', class: 'quiet', onclick: forget }, 'Forget the token'),
+    isSeen && token.value !== undefined && button('Forget the token', forget),
   )
 }
 
@@ -155,11 +153,7 @@ function overview(seen: Snapshot): Child[] {
 
 function lost(seen: Snapshot): Child {
   if (seen.isOlder) {
-    const reload = html(
-      'button',
-      { type: 'button', class: 'main', onclick: () => location.reload() },
-      'Reload',
-    )
+    const reload = button('Reload', () => location.reload(), 'main')
     return sentence({
       mood: 'soon',
       sentence: 'The node runs an older build than this page.',

@@ -5,7 +5,7 @@ import { bytesText, duration } from '../diagnostics/amounts.js'
 import { currentMembers, isUp, partitionsOwned } from '../diagnostics/members.js'
 import type { SurveyedMember as SeenMember } from '../diagnostics/survey.js'
 import type { Snapshot } from './cluster-state.js'
-import { type Child, html } from './dom.js'
+import { type Child, columnHead, html } from './dom.js'
 import type { Host, HostView } from './hosts.js'
 
 /** The hovered or selected member, which the ring highlights. */
@@ -45,7 +45,6 @@ export function membersPanel({ cluster, ring }: HostView, look: Snapshot['look']
       html('td', { class: 'number wide' }, free(said)),
     )
   })
-  const head = (text: string, name?: string) => html('th', { scope: 'col', class: name }, text)
   return html(
     'table',
     { class: 'members' },
@@ -55,10 +54,10 @@ export function membersPanel({ cluster, ring }: HostView, look: Snapshot['look']
       html(
         'tr',
         {},
-        head('Member'),
-        head('State'),
-        head('Partitions', 'number'),
-        head('Disk free', 'number wide'),
+        columnHead('Member'),
+        columnHead('State'),
+        columnHead('Partitions', 'number'),
+        columnHead('Disk free', 'number wide'),
       ),
     ),
     html('tbody', {}, rows),

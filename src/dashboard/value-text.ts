@@ -1,5 +1,4 @@
 /** Formats values for display without changing them: JSON numbers and names keep their spelling. */
-import { bytesText } from '../diagnostics/amounts.js'
 
 /** The amount of text that the browser lays out at once. */
 const TEXT_LETTERS = 4_000
@@ -44,10 +43,6 @@ function hex(value: Uint8Array): string {
     lines.push(bytes.map((byte) => byte.toString(16).padStart(2, '0')).join(' '))
   }
   return lines.join('\n')
-}
-
-export function sizeText(value: Uint8Array): string {
-  return bytesText(value.length)
 }
 
 /** Matches JSON strings, punctuation and other literals. */
