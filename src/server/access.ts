@@ -310,27 +310,14 @@ function nameOf(common: string | readonly string[] | undefined, others = ''): st
 const LONGEST_AUTHORITY = 253 + 1 + 1 + 5
 
 function isPort(text: string): boolean {
-  if (text.length > 5) return false
-  for (let at = 0; at < text.length; at++) {
-    const code = text.charCodeAt(at)
-    if (code < 48 || code > 57) return false
-  }
-  return text === '' || Number(text) <= 65_535
-}
-
-function isNameCharacter(code: number): boolean {
-  return (
-    (code >= 97 && code <= 122) || (code >= 48 && code <= 57) || code === 45 || code === 46 || code === 95
-  )
+  return /^\d{0,5}$/.test(text) && Number(text) <= 65_535
 }
 
 /** Lowercases a name and strips its trailing dot. Undefined if it is not a host name. */
 function canonicalName(text: string): string | undefined {
   const lower = text.toLowerCase()
   const name = lower.endsWith('.') && !isIPv4(lower.slice(0, -1)) ? lower.slice(0, -1) : lower
-  if (name === '' || name.length > 253 || name.startsWith('.') || name.endsWith('.')) return undefined
-  for (let at = 0; at < name.length; at++) if (!isNameCharacter(name.charCodeAt(at))) return undefined
-  return name
+  return /^[a-z0-9_.-]{1,253}$/.test(name) && !name.startsWith('.') && !name.endsWith('.') ? name : undefined
 }
 
 /** Normalises a host without a port. Undefined if it is malformed. Brackets around IPv6 are optional. */
