@@ -9,7 +9,7 @@ import type { Caller } from './access.js'
 import { valueFields } from './atomic.js'
 import type { ServerState } from './state.js'
 import type { Permit, PermitHolder } from './watch-access.js'
-import { type Answer, errorAnswer, textOrBytes, versionsAnswer } from './websocket/answers.js'
+import { type Answer, errorAnswer, textOrBytes, thrown, versionsAnswer } from './websocket/answers.js'
 
 export interface WatchQuery extends KeyRange {
   readonly initial: boolean
@@ -52,8 +52,16 @@ export class ServedWatch implements PermitHolder {
     return this.#failure !== undefined
   }
 
-  /** The next answer, or undefined until `wake`. After an error the watch is closed. */
+  /** The next answer, or undefined until `wake`. An error is its last. Never throws. */
   next(): Answer | undefined {
+    try {
+      return this.#next()
+    } catch (error) {
+      return thrown(this.#server, 'watch', error)
+    }
+  }
+
+  #next(): Answer | undefined {
     this.#checkAccess()
     if (this.#failure !== undefined) return errorAnswer('watch', this.#failure)
     const event = this.#watch.next()

@@ -198,8 +198,7 @@ export function withBase64(message: Message | Answer): Message {
 }
 
 function versionWithBase64(version: Fields): Message {
-  const { buffer, byteOffset, length } = version.value as Uint8Array
-  return { ...version, value: Buffer.from(buffer, byteOffset, length).toString('base64') }
+  return { ...version, value: asBuffer(version.value as Uint8Array).toString('base64') }
 }
 
 function keyWithBase64(key: unknown): unknown {

@@ -5,7 +5,7 @@
 import type { Caller } from '../access.js'
 import { ServedWatch, type WatchQuery } from '../served-watch.js'
 import type { ServerState } from '../state.js'
-import { type Answer, thrown, valueBytesOf } from './answers.js'
+import { type Answer, valueBytesOf } from './answers.js'
 
 export interface WatchSink {
   hasRoom(): boolean
@@ -97,7 +97,7 @@ export class SocketWatches {
   #sendTurn(open: Open): boolean {
     const { id, watch } = open
     for (let sent = 0; sent < TURN && this.#sink.hasRoom(); sent++) {
-      const answer = open.window > 0 || watch.hasFailed ? this.#next(watch) : undefined
+      const answer = open.window > 0 || watch.hasFailed ? watch.next() : undefined
       if (answer === undefined) return false
       if (answer.status === 'change') open.window -= CHANGE_BYTES + valueBytesOf(answer)
       if (answer.status === 'error') this.end(id)
@@ -105,13 +105,5 @@ export class SocketWatches {
       if (this.#open.get(id) !== open) return false
     }
     return true
-  }
-
-  #next(watch: ServedWatch): Answer | undefined {
-    try {
-      return watch.next()
-    } catch (error) {
-      return thrown(this.#server, 'watch', error)
-    }
   }
 }

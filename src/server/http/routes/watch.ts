@@ -1,11 +1,12 @@
 /** Watches as server-sent events: a GET of a key or of a bucket's keys with `Accept: text/event-stream`. */
 
 import { isUtf8 } from 'node:buffer'
+import { asBuffer } from '../../../common/bytes.js'
 import { type ErrorCode, RotundaError } from '../../../common/errors.js'
 import { setImmediate } from '../../../common/real-timers.js'
 import { Caller } from '../../access.js'
 import { ServedWatch, type WatchQuery } from '../../served-watch.js'
-import { type Answer, thrown } from '../../websocket/answers.js'
+import { type Answer } from '../../websocket/answers.js'
 import { withBase64 } from '../../websocket/formats.js'
 import { EVENT_STREAM } from '../accept.js'
 import { refuseBody } from '../body-reader.js'
@@ -80,7 +81,6 @@ function watch(exchange: Exchange, exact: boolean): void {
 }
 
 class StreamedWatch {
-  readonly #exchange: Exchange
   readonly #watch: ServedWatch
   readonly #stream: EventStream
   #cursor: string | undefined
@@ -90,7 +90,6 @@ class StreamedWatch {
     const { server, request } = exchange
     if (server.closing) throw new RotundaError('NOT_READY', 'This node is stopping.')
     const caller = exchange.caller ?? new Caller((request.socket as ClientSocket).certificate)
-    this.#exchange = exchange
     this.#watch = new ServedWatch(server, caller, query, () => this.#send())
     this.#stream = new EventStream(
       exchange,
@@ -115,7 +114,7 @@ class StreamedWatch {
   #send(): void {
     let text = ''
     while (text.length < WRITE_CHARS && (this.#stream.hasRoom || this.#watch.hasFailed)) {
-      const answer = this.#next()
+      const answer = this.#watch.next()
       if (answer === undefined) break
       if (answer.status === 'error') return this.#fail(text, answer as Answer & Refusal)
       text += this.#eventOf(answer)
@@ -128,14 +127,6 @@ class StreamedWatch {
   #fail(unsent: string, refusal: Refusal): void {
     if (unsent !== '') this.#stream.write(unsent)
     this.#stream.fail(refusal)
-  }
-
-  #next(): Answer | undefined {
-    try {
-      return this.#watch.next()
-    } catch (error) {
-      return thrown(this.#exchange.server, 'watch', error)
-    }
   }
 
   #eventOf(answer: Answer): string {
@@ -169,8 +160,7 @@ const CONTROL = /[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]/
 
 /** A version's value, if it is plain text. */
 function textOf({ value, contentEncoding }: Json): string | undefined {
-  const { buffer, byteOffset, length } = value as Uint8Array
-  const bytes = Buffer.from(buffer, byteOffset, length)
+  const bytes = asBuffer(value as Uint8Array)
   const text = contentEncoding === undefined && isUtf8(bytes) ? bytes.toString('utf8') : undefined
   return text === undefined || CONTROL.test(text) ? undefined : text
 }
