@@ -1,7 +1,7 @@
 /** The entries of `'use cache'`, as `cacheHandlers` of Next.js 16 store them. Next.js puts the build, or a hash of the function's code, into their keys. */
 import { boundedTtlMs } from './durations.js'
-import type { Entries } from './next-entries.js'
-import type { Stamp, Tags } from './next-tags.js'
+import type { Shared } from './next-pages.js'
+import type { Stamp } from './next-tags.js'
 
 export interface UseCacheEntry {
   value: ReadableStream<Uint8Array>
@@ -16,24 +16,20 @@ export interface UseCacheEntry {
 type Stored = Omit<UseCacheEntry, 'value'> & { body: Uint8Array<ArrayBuffer>; stamp: Stamp }
 
 export class UseCache {
-  readonly #entries: Entries
-  readonly #tags: Tags
-  readonly #ttlMs: number
+  readonly #shared: Shared
   /** Next.js demands that a read waits for a write whose value is still being made. */
   readonly #writes = new Map<string, Promise<unknown>>()
 
-  constructor(entries: Entries, tags: Tags, ttlMs: number) {
-    this.#entries = entries
-    this.#tags = tags
-    this.#ttlMs = ttlMs
+  constructor(shared: Shared) {
+    this.#shared = shared
   }
 
   async get(key: string, softTags: readonly string[] = []): Promise<UseCacheEntry | undefined> {
     await this.#writes.get(key)
-    const stored = await this.#entries.get(`use/${key}`)
+    const stored = await this.#shared.entries.get(`use/${key}`)
     if (!stored) return undefined
     const { body, stamp, ...entry } = stored as Stored
-    const freshness = await this.#tags.freshness(stamp, softTags)
+    const freshness = await this.#shared.tags.freshness(stamp, softTags)
     if (freshness === 'expired') return undefined
     const revalidate = freshness === 'stale' ? -1 : entry.revalidate
     return { ...entry, revalidate, value: new Response(body).body! }
@@ -59,8 +55,8 @@ export class UseCache {
       return
     }
     if (made.expire <= 0) return
-    const stamp = await this.#tags.stamp(made.tags, made.timestamp)
-    const ttlMs = boundedTtlMs(Math.min(made.expire * 1_000, this.#ttlMs))
-    await this.#entries.set(`use/${key}`, { ...made, value: undefined, body, stamp }, ttlMs)
+    const stamp = await this.#shared.tags.stamp(made.tags, made.timestamp)
+    const ttlMs = boundedTtlMs(Math.min(made.expire * 1_000, this.#shared.ttlMs))
+    await this.#shared.entries.set(`use/${key}`, { ...made, value: undefined, body, stamp }, ttlMs)
   }
 }

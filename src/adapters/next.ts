@@ -58,7 +58,7 @@ export function createCacheHandler(
   const open = typeof db === 'function' ? db : () => db
   const line = new Line(isLocal ? undefined : open, options.bucket ?? 'next', report)
   const shared: Shared = { entries: new Entries(line), tags: new Tags(line, ttlMs), ttlMs }
-  const useCache = new UseCache(shared.entries, shared.tags, ttlMs)
+  const useCache = new UseCache(shared)
   let fileSystemCache: Promise<HandlerClass | undefined> | undefined
 
   // In the context of a render, Next.js takes Date.now() or a random number for dynamic content, and aborts the prerender.

@@ -4,6 +4,7 @@
  */
 import type { LossForecastJson, PartitionShareJson } from '../common/cluster-json.js'
 import type { Failure } from '../common/errors.js'
+import type { ReplicaAnswer } from '../protocol/coordinator/explain.js'
 import type { QuorumChoice } from '../protocol/coordinator/quorum.js'
 import type { TokenRecord, TokenSet } from '../protocol/membership/tokens.js'
 import type { HistoryMark } from '../protocol/tombstone-gc/history.js'
@@ -203,18 +204,8 @@ export interface ExplainRequest {
   readonly deadlineMs: number
 }
 
-export interface ReplicaExplanation {
-  readonly nodeId: string
+export interface ReplicaExplanation extends ReplicaAnswer {
   readonly name: string
-  readonly answer: 'ok' | 'missing' | 'unknown' | 'timeout' | 'down' | 'refused'
-  readonly tookMs: number | undefined
-  /** An explanation, unless `answer` is `ok` or `missing`. */
-  readonly reason: string | undefined
-  readonly object: Uint8Array | undefined
-  /** This replica may lack rows and does not count towards R. */
-  readonly incomplete: boolean
-  /** The replica's copy is a fallback's (hinted) one. */
-  readonly hint: boolean
 }
 
 export interface Explained {

@@ -10,8 +10,10 @@ export interface ReplicaAnswer {
   readonly nodeId: string
   readonly answer: 'ok' | 'missing' | 'unknown' | 'timeout' | 'down' | 'refused'
   readonly tookMs: number | undefined
+  /** An explanation, unless `answer` is `ok` or `missing`. */
   readonly reason: string | undefined
   readonly object: Uint8Array | undefined
+  /** This replica may lack rows and does not count towards R. */
   readonly incomplete: boolean
   /** The node is a fallback and its copy is a hint. */
   readonly hint: boolean

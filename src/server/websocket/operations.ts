@@ -3,6 +3,7 @@
  * checks and adds the `id`. Start at `perform`.
  */
 
+import type { ClusterJson, MemberJson, RingJson } from '../../common/cluster-json.js'
 import { ERRORS, type ErrorCode, RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import { OPERATION_NAMES, OPERATIONS, type OperationName } from '../../common/operations.js'
@@ -337,25 +338,12 @@ function topology({ server, answer }: OpContext): void {
 
 // The topology lets a client route keys itself and avoid nodes that are down.
 
-export interface Topology {
-  readonly clusterId: string
-  /** The id of the member that answers. */
-  readonly self: string
-  readonly n: number
-  readonly q: number
-  readonly ringDigest: string
-  readonly features: readonly string[]
-  readonly members: readonly {
-    readonly id: string
-    readonly name: string
-    readonly address: string
-    readonly tls: boolean
-    readonly zone: string
-    readonly status: string
-    readonly liveness: string
-  }[]
-  /** For each partition the indices into `members` of its owners, in order. */
-  readonly partitions: readonly (readonly number[])[]
+interface Topology extends Pick<ClusterJson, 'clusterId' | 'self' | 'n' | 'q' | 'ringDigest' | 'features'> {
+  readonly members: readonly Pick<
+    MemberJson,
+    'id' | 'name' | 'address' | 'tls' | 'zone' | 'status' | 'liveness'
+  >[]
+  readonly partitions: RingJson['partitions']
 }
 
 export function topologyOf(database: Database): Topology {
