@@ -75,8 +75,9 @@ export interface NodeConfig {
 
 /** Throws UsageError. */
 export function nodeConfig({ settings, given }: Pick<Invocation, 'settings' | 'given'>): NodeConfig {
-  const { listen, peerListen, secretFile } = settings
-  const { name, data } = required({ name: settings.name, data: settings.data })
+  const { name, data, listen, peerListen } = settings
+  if (name === undefined) throw new UsageError('start needs --name NAME, unique in its cluster')
+  if (data === undefined) throw new UsageError('start needs --data DIR, where the node keeps its data')
   if (listen.port !== 0 && listen.host === peerListen.host && listen.port === peerListen.port) {
     throw new UsageError('--listen and --peer-listen name the same address; each needs a port of its own')
   }
@@ -95,7 +96,7 @@ export function nodeConfig({ settings, given }: Pick<Invocation, 'settings' | 'g
     tls: tlsOf(settings, given),
     requireClientCertificate: settings.tlsClientCa !== undefined && settings.tlsClientAuth === 'required',
     requireAuth: settings.requireAuth,
-    auditLog: settings.auditLog === undefined ? undefined : resolve(settings.auditLog),
+    auditLog: absolute(settings.auditLog),
     keepAliveMs: settings.keepAlive * 1000,
     drainMs: settings.drain * 1000,
     join: settings.join,
@@ -105,7 +106,7 @@ export function nodeConfig({ settings, given }: Pick<Invocation, 'settings' | 'g
     zone: settings.zone,
     weight: settings.weight,
     cores: settings.cores,
-    secretFile: secretFile === undefined ? undefined : resolve(secretFile),
+    secretFile: absolute(settings.secretFile),
     engine: settings.engine,
     mysql: mysqlOf(settings),
     durability: settings.durability,
@@ -145,8 +146,7 @@ function tlsOf(
     throw new UsageError('--tls-key needs --tls-cert FILE, the certificate to which the key belongs')
   if (tlsKey === undefined)
     throw new UsageError('--tls-cert needs --tls-key FILE, the key of the certificate')
-  const clientAuthorities = tlsClientCa === undefined ? undefined : resolve(tlsClientCa)
-  return { certificate: resolve(tlsCert), key: resolve(tlsKey), clientAuthorities }
+  return { certificate: resolve(tlsCert), key: resolve(tlsKey), clientAuthorities: absolute(tlsClientCa) }
 }
 
 function mysqlOf({ engine, mysqlUrl, mysqlPasswordFile, mysqlCa }: Invocation['settings']) {
@@ -155,7 +155,6 @@ function mysqlOf({ engine, mysqlUrl, mysqlPasswordFile, mysqlCa }: Invocation['s
   if (engine !== 'mysql' && mysqlUrl !== undefined)
     throw new UsageError(`--mysql-url is for --engine mysql, and this is ${engine}`)
   if (mysqlUrl === undefined) return undefined
-  const absolute = (file: string | undefined) => (file === undefined ? undefined : resolve(file))
   return { url: mysqlUrl, passwordFile: absolute(mysqlPasswordFile), ca: absolute(mysqlCa) }
 }
 
@@ -172,11 +171,8 @@ function placeOf(settings: Invocation['settings'], given: Invocation['given']): 
   return { of: replace, weight: !given.has('weight'), zone: !given.has('zone') }
 }
 
-function required(wanted: { name: string | undefined; data: string | undefined }) {
-  const { name, data } = wanted
-  if (name === undefined) throw new UsageError('start needs --name NAME, unique in its cluster')
-  if (data === undefined) throw new UsageError('start needs --data DIR, where the node keeps its data')
-  return { name, data }
+function absolute(file: string | undefined): string | undefined {
+  return file === undefined ? undefined : resolve(file)
 }
 
 /** Refuses a wildcard address, which on another host would mean that host. */

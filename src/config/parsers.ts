@@ -72,28 +72,30 @@ export function reachableHostPort(text: string): HostPort {
   return address.port === 0 ? wants('a port from 1 to 65535', text) : address
 }
 
-export function hostPortList(text: string): readonly HostPort[] {
+/** The parts between commas, trimmed. Empty ones are left out. */
+function partsOf(text: string): string[] {
   return text
     .split(',')
     .map((part) => part.trim())
     .filter((part) => part !== '')
-    .map(reachableHostPort)
+}
+
+export function hostPortList(text: string): readonly HostPort[] {
+  return partsOf(text).map(reachableHostPort)
 }
 
 /** Names by which clients call a node, without ports. */
 export function hostNames(text: string): readonly string[] {
-  const names = text.split(',').map((part) => part.trim())
-  return names
-    .filter((name) => name !== '')
-    .map((name) => hostAlone(name) ?? wants('names without ports, such as rotunda,rotunda.prod', text))
+  return partsOf(text).map(
+    (name) => hostAlone(name) ?? wants('names without ports, such as rotunda,rotunda.prod', text),
+  )
 }
 
 /** Origins as browsers write them, or `*`. */
 export function webOrigins(text: string): readonly string[] {
-  const origins = text.split(',').map((part) => part.trim())
-  return origins
-    .filter((origin) => origin !== '')
-    .map((origin) => webOrigin(origin) ?? wants('origins such as https://shop.example, or *', text))
+  return partsOf(text).map(
+    (origin) => webOrigin(origin) ?? wants('origins such as https://shop.example, or *', text),
+  )
 }
 
 function webOrigin(text: string): string | undefined {
@@ -217,20 +219,9 @@ export function memberName(text: string): string {
 }
 
 export function toggle(text: string): boolean {
-  switch (text.toLowerCase()) {
-    case 'true':
-    case 'yes':
-    case 'on':
-    case '1':
-      return true
-    case 'false':
-    case 'no':
-    case 'off':
-    case '0':
-      return false
-    default:
-      return wants('true or false', text)
-  }
+  if (['true', 'yes', 'on', '1'].includes(text.toLowerCase())) return true
+  if (['false', 'no', 'off', '0'].includes(text.toLowerCase())) return false
+  return wants('true or false', text)
 }
 
 /** R or W of one request. The node checks it against N. */

@@ -4,6 +4,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { prepareDataDirectory, temporaryDirectory } from '../../assembly/data-directory.js'
 import { cannotListen, isPortFree, listenError } from '../../assembly/listen.js'
@@ -51,7 +52,6 @@ async function runCluster(invocation: Invocation, root: string): Promise<number>
     // The URL may hold a password, and all users of a host can read a process's flags.
     env: { [environmentVariable(setting('mysqlUrl'))]: settings.mysqlUrl },
     level: settings.logLevel ?? 'warn',
-    say,
   })
   onStopSignals(
     () => stopped.give(),
@@ -66,10 +66,7 @@ async function runCluster(invocation: Invocation, root: string): Promise<number>
   supervisor.onFailedStart = (fault) => stopped.give(fault)
   announce(plans, root, settings.data === undefined)
   supervisor.start()
-  await Promise.race([
-    untilReady(plans, stopped.signal, (what) => say(`Still waiting: ${what}.`)),
-    stopped.given,
-  ])
+  await Promise.race([untilReady(plans, stopped.signal), stopped.given])
   if (!stopped.signal.aborted) {
     supervisor.running()
     printReady(plans, supervisor)
@@ -252,11 +249,7 @@ const ASK_EVERY_MS = 40
 const REPORT_EVERY_MS = 10_000
 
 /** Resolves once every node is ready and sees all others up, or on abort. Never rejects. */
-async function untilReady(
-  plans: readonly NodePlan[],
-  signal: AbortSignal,
-  stillWaiting: (what: string) => void,
-): Promise<void> {
+async function untilReady(plans: readonly NodePlan[], signal: AbortSignal): Promise<void> {
   const names = plans.map(({ name }) => name)
   let waiting = [...plans]
   let nextReportMs = performance.now() + REPORT_EVERY_MS
@@ -265,10 +258,10 @@ async function untilReady(
     waiting = waiting.filter((_, index) => obstacles[index] !== undefined)
     if (waiting.length === 0) return
     if (performance.now() > nextReportMs) {
-      stillWaiting(obstacles.filter((each) => each !== undefined).join('; '))
+      say(`Still waiting: ${obstacles.filter((each) => each !== undefined).join('; ')}.`)
       nextReportMs = performance.now() + REPORT_EVERY_MS
     }
-    await new Promise((resolve) => setTimeout(resolve, ASK_EVERY_MS))
+    await sleep(ASK_EVERY_MS)
   }
 }
 
@@ -312,7 +305,6 @@ interface SupervisorOptions {
   readonly env: NodeJS.ProcessEnv
   /** The lowest log level to show. */
   readonly level: string
-  readonly say: (line: string) => void
 }
 
 const LEVELS = ['debug', 'info', 'warn', 'error']
@@ -349,7 +341,7 @@ class Supervisor {
     this.#phase = 'stopping'
     for (const timer of this.#restartTimers) clearTimeout(timer)
     const stops = [...this.#nodes].map(async ([name, node]) => {
-      if (!(await node.stop())) this.#options.say(`${name} did not stop in time and was killed.`)
+      if (!(await node.stop())) say(`${name} did not stop in time and was killed.`)
     })
     await Promise.all(stops)
   }
@@ -363,7 +355,7 @@ class Supervisor {
     const { name } = plan
     const node = new NodeProcess(this.#options.flags(plan), this.#options.env, {
       logged: (line) => this.#logged(plan, line),
-      said: (line) => this.#options.say(`${name}: ${line}`),
+      said: (line) => say(`${name}: ${line}`),
       ended: (how, code) => this.#ended(plan, node, how, code),
     })
     this.#nodes.set(name, node)
@@ -378,12 +370,12 @@ class Supervisor {
     // Failed dials are expected while a node is down, so hide them.
     const knownAnyway = event === 'dial-failed' && this.#away.size > 0
     if (!knownAnyway && LEVELS.indexOf(level) >= LEVELS.indexOf(this.#options.level)) {
-      this.#options.say(readableLine(text).trimEnd())
+      say(readableLine(text).trimEnd())
     }
   }
 
   #cameBack(plan: NodePlan): void {
-    this.#options.say(`${plan.name} is back: ${plan.url} (pid ${this.pid(plan)})`)
+    say(`${plan.name} is back: ${plan.url} (pid ${this.pid(plan)})`)
   }
 
   #ended(plan: NodePlan, node: NodeProcess, how: string, code: number | null): void {
@@ -397,9 +389,9 @@ class Supervisor {
     this.#quickDeaths.set(name, deaths)
     const what = `${name} (pid ${node.pid}) ${code === 0 ? 'was asked to stop' : how}; the others keep running.`
     if (deaths > MAX_QUICK_EXITS) {
-      this.#options.say(`${what} It stays down: it ended ${deaths} times in a row right after its start.`)
+      say(`${what} It stays down: it ended ${deaths} times in a row right after its start.`)
     } else {
-      this.#options.say(`${what} It starts again in ${RESTART_DELAY_MS / 1000} s.`)
+      say(`${what} It starts again in ${RESTART_DELAY_MS / 1000} s.`)
       this.#scheduleRestart(plan)
     }
   }
@@ -473,12 +465,10 @@ class NodeProcess {
   /** Stops it gracefully. Returns false if it had to be killed. */
   async stop(): Promise<boolean> {
     this.#child.stdin?.end()
-    let timer: NodeJS.Timeout | undefined
-    const late = new Promise<boolean>((resolve) => {
-      timer = setTimeout(() => resolve(false), TIMEOUT_MS)
-    })
-    const stopped = await Promise.race([this.#gone.then(() => true), late])
-    clearTimeout(timer)
+    const stopped = await Promise.race([
+      this.#gone.then(() => true),
+      sleep(TIMEOUT_MS, false, { ref: false }),
+    ])
     if (!stopped) this.kill()
     await this.#gone
     return stopped

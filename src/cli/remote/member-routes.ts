@@ -13,6 +13,7 @@ import type { ClusterJson, MemberJson } from '../../common/cluster-json.js'
 import { Fault } from '../../config/errors.js'
 import { type Survey, supportsMemberProxy, surveyMembers, type View } from '../../diagnostics/survey.js'
 import { clientAddress } from '../../wire/client-address.js'
+import { jsonOrUndefined } from '../json-object.js'
 import { ask, codeOf, type HttpRequest, type HttpResponse, json } from './http.js'
 
 export type KnownMember = Pick<MemberJson, 'id' | 'name' | 'address' | 'tls' | 'speaks'>
@@ -131,11 +132,7 @@ async function selfAt(url: URL, query: HttpRequest['query'] & object): Promise<s
   const httpRequest = { method: 'GET', path: '/v1/cluster', query, withinMs: PROBE_TIMEOUT_MS } as const
   const answer = await ask(url, httpRequest).catch(ignoreFault)
   if (answer?.status !== 200) return undefined
-  try {
-    return (JSON.parse(answer.body.toString()) as { self?: string }).self
-  } catch {
-    return undefined
-  }
+  return (jsonOrUndefined(answer.body.toString()) as Partial<ClusterJson> | undefined)?.self
 }
 
 export function ignoreFault(error: unknown): undefined {

@@ -11,6 +11,7 @@ import { isUtf8 } from 'node:buffer'
 import { asBuffer } from '../../../common/bytes.js'
 import { time } from '../../../config/parsers.js'
 import { plainJson } from '../../../io/plain-json.js'
+import { isObject } from '../../../protocol/documents/change.js'
 import { JsonSyntaxError, parseJsonObject } from '../../json-object.js'
 import { printError } from '../../terminal.js'
 
@@ -124,10 +125,6 @@ export function entryIn(line: string): Entry {
       return versionIn(version, () => sourceOf(sources[index]!, 'value'))
     }),
   }
-}
-
-function isObject(value: unknown): value is Fields {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
 function parsed(line: string): Fields {
