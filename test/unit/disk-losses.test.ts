@@ -352,6 +352,12 @@ test('an atomic key whose rows are all damaged is refused, and reported when it 
   for (const host of cluster.hosts) cluster.spoilRows(host, ['a1'])
   cluster.untilWhole()
   t.deepEqual(cluster.keys.read(8_000), { missing: [], unreadable: ['a1'] })
+  const damageFound = () =>
+    cluster.hosts.map(({ node }) => node!.measurements().get('storage_rows_damaged_total'))
+  cluster.wait(6_000)
+  const found = damageFound()
+  cluster.wait(6_000)
+  t.deepEqual(damageFound(), found, 'the owners have stopped asking each other for it')
   cluster.reports(0)
   t.true(cluster.keys.write())
   cluster.reports(0, 1)

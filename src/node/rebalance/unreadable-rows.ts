@@ -24,7 +24,7 @@ import type { ScanPage, StorageGuard } from '../storage/index.js'
 const PAGE_ROWS = 64
 const PAGE_BYTES = 1024 * 1024
 const ROW_MS = 5_000
-/** The pause after an inconclusive answer, and between two partitions. */
+/** The pause after an inconclusive answer. */
 const RETRY_MS = 5_000
 
 interface UnreadableRowsDeps {
@@ -126,6 +126,7 @@ export class UnreadableRows {
     if (membership.ring.partitions !== trees.shape.partitions || trees.unreadableMarkOf(partition) !== mark)
       return
     trees.clearUnreadableMark(partition, mark)
+    this.#againMs = 0
     this.leftBehind += nowhere
     if (nowhere > 0) log.warn('rows-left-behind', { partition, rows: nowhere })
   }

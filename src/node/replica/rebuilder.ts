@@ -69,8 +69,8 @@ export class Rebuilder implements Service {
   readonly #deps: RebuilderDeps
   /** `revision`: this node's, when the row was first found damaged. */
   readonly #suspects = new Map<string, { readonly rowKey: Uint8Array; readonly revision: number }>()
-  /** Unreadable rows that no peer has, and that their trees lack. */
-  readonly #leftOut = new Set<string>()
+  /** Unreadable rows that no peer has. */
+  readonly #nowhere = new Set<string>()
   #knewAtomicKeys: boolean
   #recovering = 0
   #rowsAgainMs = 0
@@ -171,6 +171,14 @@ export class Rebuilder implements Service {
     }
     const by = this.#refill === undefined ? 'scans' : 'trees'
     log.info('rebuild-begun', { partitions: mine.length, by, resumed })
+  }
+
+  /**
+   * A row that no peer had is not asked for again until it is overwritten. Peers that cannot read it either would ask
+   * back each time, and its tree would be rebuilt too often for the partition to move.
+   */
+  unreadable(rowKey: Uint8Array): void {
+    if (!this.#nowhere.has(latin1(rowKey))) this.suspect(rowKey)
   }
 
   /** Queues a row for recovery that is unreadable or was written over an unreadable one. */
@@ -328,7 +336,7 @@ export class Rebuilder implements Service {
           return
         }
         if (outcome === 'recovered') this.#recovered(rowKey, placement.owners, machine.soundOwners)
-        else this.#invalidateTree(name, rowKey)
+        else this.#giveUp(name, rowKey)
         this.#suspects.delete(name)
         this.#rowsAgainMs = 0
       })
@@ -339,7 +347,7 @@ export class Rebuilder implements Service {
     const { membership, losses } = this.#deps
     const partitions = [membership.ring.partitionOf(rowKey)]
     this.rowsRecovered++
-    this.#leftOut.delete(latin1(rowKey))
+    this.#nowhere.delete(latin1(rowKey))
     if (sound === 0) losses.found('damage', partitions)
     else if (mayMissWrites(owners, sound)) losses.foundWithoutQuorum(partitions)
   }
@@ -358,16 +366,13 @@ export class Rebuilder implements Service {
   }
 
   /**
-   * No peer has this unreadable row, but the hash tree still includes it, which makes comparisons unsound. The rebuilt
-   * tree leaves it out and notes it as unreadable. Once is enough: every scan finds the row again, and a tree that is
-   * noted anew each time would hold up the move.
+   * No peer has this unreadable row, but the hash tree may still include it, which makes comparisons unsound. The
+   * rebuilt tree leaves it out and notes it as unreadable.
    */
-  #invalidateTree(name: string, rowKey: Uint8Array): void {
-    const { membership, trees } = this.#deps
-    if (membership.ring.moving.size === 0 || this.#leftOut.has(name)) return
-    if (this.#leftOut.size >= SUSPECT_ROWS) this.#leftOut.clear()
-    this.#leftOut.add(name)
-    trees.invalidate(rowKey)
+  #giveUp(name: string, rowKey: Uint8Array): void {
+    if (this.#nowhere.size >= SUSPECT_ROWS) this.#nowhere.clear()
+    this.#nowhere.add(name)
+    this.#deps.trees.invalidate(rowKey)
   }
 }
 
