@@ -347,6 +347,20 @@ test('two damaged rows of an atomic key are not given up while the third owner i
   t.deepEqual(cluster.keys.read(20_000), ALL_THERE)
 })
 
+test('a row that was written over a damaged one waits while the other owners are away', (t) => {
+  const cluster = new Cluster(t)
+  const [n1, n2, n3] = cluster.hosts
+  cluster.spoilRows(n1, ['p1'])
+  cluster.untilWhole()
+  n3.crash(false)
+  cluster.keys.read(3_000)
+  n2.crash(false)
+  cluster.wait(12_000)
+  t.is(n1.node!.measurements().get('rows_to_recover'), 1)
+  cluster.untilWhole()
+  cluster.until('the row is recovered', () => n1.node!.measurements().get('rows_to_recover') === 0)
+})
+
 test('an atomic key whose rows are all damaged is refused, and reported when it is written anew', (t) => {
   const cluster = new Cluster(t)
   for (const host of cluster.hosts) cluster.spoilRows(host, ['a1'])

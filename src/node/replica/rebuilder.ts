@@ -311,8 +311,10 @@ export class Rebuilder implements Service {
   #recoverRows(nowMs: number): void {
     const { conversations, coordinator, membership } = this.#deps
     this.#rowsAgainMs = nowMs + ROW_RETRY_MS
+    // A row that fails at once is queued again while this loop runs.
+    let left = this.#suspects.size
     for (const [name, { rowKey, revision }] of this.#suspects) {
-      if (this.#recovering >= ROWS_AT_ONCE) break
+      if (this.#recovering >= ROWS_AT_ONCE || left-- === 0) break
       const asked = isAtomicRowKey(rowKey) ? this.#sourcesOfRegister(rowKey, revision) : 'majority'
       if (asked === undefined) {
         this.#rowsAgainMs = nowMs + REGISTER_RETRY_MS
