@@ -53,6 +53,19 @@ test('one with the list of all goes to whoever knows it, and one that is told wh
   t.deepEqual(told.dialled, ['b:2'])
 })
 
+test('a node joins through a member of its list, not through a copy of the cluster that calls it', (t) => {
+  const [copy, member] = [{ ...callOf('copy:2', OURS), nodeId: 'd'.repeat(32) }, callOf('b:2', OURS)]
+  const { joiner, asked } = joinerOf(['b:2'])
+  joiner.peerUp(copy.nodeId, copy)
+  joiner.dialFailed('b:2', 'unreachable: no route')
+  joiner.tick(0)
+  t.deepEqual(asked, [])
+  joiner.peerUp(member.nodeId, member)
+  joiner.dialReached('b:2', member.nodeId)
+  joiner.tick(1)
+  t.deepEqual(asked, [member.nodeId])
+})
+
 test('a warning of data loss pauses the join once, whatever connects meanwhile', (t) => {
   const { joiner, asked, warnings } = joinerOf(['b:2'])
   const hello = callOf('b:2', OURS)
@@ -67,6 +80,7 @@ test('a warning of data loss pauses the join once, whatever connects meanwhile',
     return asked.length
   }
   joiner.peerUp(hello.nodeId, hello)
+  joiner.dialReached('b:2', hello.nodeId)
   t.is(requestsBy(0), 1)
   warn()
   t.is(requestsBy(100), 1)

@@ -198,11 +198,22 @@ export class Joiner {
 
   /** The members that may be asked now. None while it is unclear which cluster is meant. */
   #sponsors(nowMs: number): readonly string[] {
-    if (this.#up.length === 0) return []
+    const members = this.#trusted
+    if (members.length === 0) return []
     this.#firstMemberMs ??= nowMs
     const mayHearMore = this.#untried.size > 0 && nowMs - this.#firstMemberMs < this.#deps.hearMs
     const clusterId = this.#clusterId ?? (mayHearMore ? undefined : this.#seen.meant)
-    return clusterId === undefined ? [] : this.#up.filter((peer) => this.#seen.clusterOf(peer) === clusterId)
+    return clusterId === undefined ? [] : members.filter((peer) => this.#seen.clusterOf(peer) === clusterId)
+  }
+
+  /**
+   * The members that `--join` leads to. One that has only called may belong to a copy of the cluster, which has the
+   * same id. It is asked only if there is no other, and the list is one that members share or may lead anywhere.
+   */
+  get #trusted(): readonly string[] {
+    const listed = this.#up.filter((peer) => this.#seen.isListed(peer))
+    const isOpen = this.#bootstrap.isListed || this.#bootstrap.indirectAddresses.length > 0
+    return listed.length === 0 && isOpen ? this.#up : listed
   }
 
   /** A load balancer may have connected this node to another new one, although a member is behind it too. */

@@ -25,14 +25,23 @@ export class SeenClusters {
   readonly #sightings = new Map<string, Sighting>()
 
   met(hello: Hello): void {
+    const before = this.#sightings.get(hello.peerAddress)
+    const isListed = before?.isListed === true && before.hello.nodeId === hello.nodeId
     this.#sightings.delete(hello.peerAddress)
     if (hello.clusterId !== '' && this.#sightings.size < limits.members)
-      this.#sightings.set(hello.peerAddress, { hello, isLinked: true, isListed: false })
+      this.#sightings.set(hello.peerAddress, { hello, isLinked: true, isListed })
   }
 
   listed(peer: string): void {
     for (const sighting of this.#sightings.values())
       if (sighting.hello.nodeId === peer) sighting.isListed = true
+  }
+
+  /** True if an address that this node dialled leads to this peer. */
+  isListed(peer: string): boolean {
+    return [...this.#sightings.values()].some(
+      (one) => one.isListed && one.isLinked && one.hello.nodeId === peer,
+    )
   }
 
   /** The members that tell which cluster is meant: those of the list, or else all. */
