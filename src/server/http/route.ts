@@ -240,15 +240,13 @@ function objectIn(bytes: Uint8Array, example: Json): Record<string, unknown> {
 
 const OK = 200
 
+/** For an answer that no cache may keep. */
+export function uncachedHeaders(contentType: string): HeaderList {
+  return ['Content-Type', contentType, 'Cache-Control', 'no-store', 'X-Content-Type-Options', 'nosniff']
+}
+
 export function jsonHeaders(): HeaderList {
-  return [
-    'Content-Type',
-    'application/json',
-    'Cache-Control',
-    'no-store',
-    'X-Content-Type-Options',
-    'nosniff',
-  ]
+  return uncachedHeaders('application/json')
 }
 
 export function sendJson(exchange: Exchange, content: unknown, headers: HeaderList = []): void {

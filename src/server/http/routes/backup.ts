@@ -14,15 +14,16 @@ import { decodeRegister } from '../../../protocol/atomic/register.js'
 import { type CopiedRow, decodeRows, ROW_KEY_BYTES } from '../../../wire/backup-rows.js'
 import { WireError } from '../../../wire/bytes.js'
 import { sendBuffered } from '../response-budget.js'
-import { defineRoute, inJson, MEMBER_HEADER, memberHeader, sendJson } from '../route.js'
-import { COUNT, fits, NamedSchema, object, project } from '../schema.js'
+import { defineRoute, inJson, MEMBER_HEADER, memberHeader, sendJson, uncachedHeaders } from '../route.js'
+import { BYTES, COUNT, fits, NamedSchema, object, project } from '../schema.js'
 import { badParameter, MEMBER, number, type Parameter, rawText, TIMEOUT, word } from '../url.js'
 import { HISTORY } from './cluster.js'
 
 const OK = 200
 const OBJECT_AT_LEAST = 2
 
-const ROWS = { 'application/octet-stream': { schema: { type: 'string', format: 'binary' } } }
+const ROWS_TYPE = 'application/octet-stream'
+const ROWS = { [ROWS_TYPE]: { schema: BYTES } }
 
 const HEX = { type: 'string', pattern: '^([0-9a-f]{2})*$' }
 
@@ -71,15 +72,11 @@ export const readBackupPage = defineRoute({
     const request = { member, of, from, to, deadlineMs: sinceMs + timeout }
     exchange.ask<CopiedRange>(
       (done) => exchange.server.database.copy(request, done),
-      ({ page }) => sendBuffered(exchange, OK, [...pageHeaders(), ...memberHeader(exchange, member)], page),
+      ({ page }) =>
+        sendBuffered(exchange, OK, [...uncachedHeaders(ROWS_TYPE), ...memberHeader(exchange, member)], page),
     )
   },
 })
-
-function pageHeaders(): string[] {
-  const headers = ['Content-Type', 'application/octet-stream', 'Cache-Control', 'no-store']
-  return [...headers, 'X-Content-Type-Options', 'nosniff']
-}
 
 const RESTORED = new NamedSchema(
   'Restored',

@@ -13,7 +13,7 @@ import {
   type Sample,
 } from '../../request-metrics.js'
 import type { ServerState } from '../../state.js'
-import { defineRoute } from '../route.js'
+import { defineRoute, uncachedHeaders } from '../route.js'
 import { TEXT } from '../schema.js'
 
 const PREFIX = 'rotunda_'
@@ -217,13 +217,7 @@ export const showMetrics = defineRoute({
   work({ exchange }) {
     metricsText(exchange.server).then(
       ({ text, contentType }) =>
-        exchange.attempt(() =>
-          exchange.send(
-            200,
-            ['Content-Type', contentType, 'Cache-Control', 'no-store', 'X-Content-Type-Options', 'nosniff'],
-            text,
-          ),
-        ),
+        exchange.attempt(() => exchange.send(200, uncachedHeaders(contentType), text)),
       (error: unknown) => exchange.failWith(error),
     )
   },
