@@ -20,14 +20,18 @@ const { keys, nodes, rate } = options({
 })
 const VALUE_BYTES = 16
 const POLL_MS = 100
+const POLLS_PER_LINE = 200
 const AT_ONCE = 200
 
 const secondsSince = (ms: number) => ((performance.now() - ms) / 1_000).toFixed(1)
 const fetched = (node: number, path: string) => fetch(`${cluster.urls[node]}${path}`)
 
 async function untilSettled(node: number): Promise<void> {
-  for (;;) {
-    if ((await fetched(node, '/health/settled').catch(() => undefined))?.status === 200) return
+  for (let polls = 1; ; polls++) {
+    const answer = await fetched(node, '/health/settled').catch(() => undefined)
+    if (answer?.status === 200) return
+    const { reasons = ['it does not answer'] } = ((await answer?.json()) ?? {}) as { reasons?: string[] }
+    if (polls % POLLS_PER_LINE === 0) console.error(`n${node + 1}: ${reasons.join('; ')}`)
     if (cluster.hasEnded(node)) throw new Error(`n${node + 1} has ended`)
     await sleep(POLL_MS)
   }
