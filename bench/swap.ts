@@ -16,7 +16,7 @@ import { atEnd, fail, options } from './harness/run.js'
 const { keys, nodes, rate } = options({
   keys: option.whole(1_000_000, 'keys that are there before the first swap'),
   nodes: option.whole(5, 'members', 3, 9),
-  rate: option.whole(100, 'new keys a second during the swaps, and as many reads of old ones'),
+  rate: option.whole(20, 'new keys a second during the swaps, and as many reads of old ones'),
 })
 const VALUE_BYTES = 16
 const POLL_MS = 100

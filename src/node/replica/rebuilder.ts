@@ -11,7 +11,7 @@ import { sharedPartitions } from '../../protocol/anti-entropy/schedule.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'
 import { usesAtomicKeys } from '../../protocol/atomic/floor.js'
 import { isAtomicRowKey } from '../../protocol/atomic/key-space.js'
-import { type Governor, REFILL_PAGE_UNITS } from '../../protocol/background/governor.js'
+import { type Governor, REFILL_PAGE_UNITS, refillPagesAtOnce } from '../../protocol/background/governor.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import type { Effect, Input, IoEffect } from '../../protocol/effects.js'
 import { copiesOf } from '../../protocol/membership/losses.js'
@@ -246,8 +246,11 @@ export class Rebuilder implements Service {
   }
 
   #ask(effect: Effect & { kind: 'send' }): void {
-    this.#deps.governor.spend('rebuild', REFILL_PAGE_UNITS)
-    this.#deps.perform(effect)
+    const { governor, perform } = this.#deps
+    const { message } = effect
+    const pages = refillPagesAtOnce(governor.rateLimit)
+    governor.spend('rebuild', pages * REFILL_PAGE_UNITS)
+    perform(message.type === 'rangeRead' ? { ...effect, message: { ...message, maxRows: pages * message.maxRows } } : effect)
   }
 
   /** Does not wait for the disk: a stale cursor only costs reading a page twice. */

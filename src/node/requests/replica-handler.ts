@@ -11,7 +11,7 @@ import {
 } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
-import { type Governor, REFILL_PAGE_UNITS } from '../../protocol/background/governor.js'
+import { type Governor, REFILL_PAGE_ROWS, REFILL_PAGE_UNITS } from '../../protocol/background/governor.js'
 import { showsConflict, visibleVersions } from '../../protocol/documents/versions.js'
 import { holdersOf, type LocalFault } from '../../protocol/effects.js'
 import { isNodeId } from '../../protocol/hints/record.js'
@@ -230,7 +230,8 @@ export class ReplicaHandler {
       this.#refuseRange(from, id, ReplicaStatus.stale)
       return
     }
-    if (this.#bulk.has(from) || !governor.take('rebuild', REFILL_PAGE_UNITS)) {
+    const pages = Math.ceil(Math.min(maxRows, PAGE_ROWS) / REFILL_PAGE_ROWS) || 1
+    if (this.#bulk.has(from) || !governor.take('rebuild', pages * REFILL_PAGE_UNITS)) {
       this.#refuseRange(from, id, ReplicaStatus.overloaded)
       return
     }

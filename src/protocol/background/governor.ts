@@ -26,6 +26,15 @@ export type BackgroundTask = (typeof TASKS)[number]
  * receiver.
  */
 export const REFILL_PAGE_UNITS = 32
+export const REFILL_PAGE_ROWS = 64
+
+/**
+ * How many pages a refill asks for in one request. Each request costs a round trip and a sync, so single pages could
+ * not use a high limit.
+ */
+export function refillPagesAtOnce(rateLimit: number): number {
+  return Math.max(1, Math.min(8, Math.floor(rateLimit / 10 / REFILL_PAGE_UNITS)))
+}
 
 /** The cost of a cleanup page: up to 64 rows, each written to all its owners and dropped here. */
 export const CLEANUP_UNITS = 64
