@@ -3,7 +3,7 @@ import { badArgument } from './arguments.js'
 import type { Bucket, ReadOptions, WriteOptions } from './bucket.js'
 import type { Caller, CallOptions } from './client.js'
 import { onAbort } from './deadline.js'
-import { CodecError, type RotundaError } from './errors.js'
+import { asIndeterminate, CodecError, type RotundaError } from './errors.js'
 import type { Fields, Reply } from './target.js'
 
 export interface ClearOptions extends WriteOptions {
@@ -69,8 +69,23 @@ export async function forMany<Item>(
   // A string is iterable too, letter by letter.
   if (!items || typeof items !== 'object' || !(Symbol.iterator in items || Symbol.asyncIterator in items))
     throw badArgument('setMany and deleteMany take an array or another iterable')
-  for await (const _ of inBatches(caller, options, items, work)) {
-    // Results are not kept, so the items may be any number.
+  let isBegun = false
+  const noted = (item: Item) =>
+    work(item).then(
+      () => {
+        isBegun = true
+      },
+      (error) => {
+        isBegun ||= error?.isIndeterminate
+        throw error
+      },
+    )
+  try {
+    for await (const _ of inBatches(caller, options, items, noted)) {
+      // Results are not kept, so the items may be any number.
+    }
+  } catch (error) {
+    throw isBegun ? asIndeterminate(error) : error
   }
 }
 
@@ -127,7 +142,7 @@ export async function clearKeys<Value>(
     } catch (error) {
       // Earlier builds know neither the op nor the path. A listing takes the same cursor, so each step may meet either build.
       const code = (error as RotundaError | undefined)?.code
-      if (code !== 'BAD_PARAM' && code !== 'NOT_FOUND') throw error
+      if (code !== 'BAD_PARAM' && code !== 'NOT_FOUND') throw deleted > 0 ? asIndeterminate(error) : error
       step = await caller.call({ op: 'list', ...range }, false, caller.deadline(options))
       const keys = step.keys as (string | Uint8Array)[]
       await bucket.deleteMany(keys, options)

@@ -8,6 +8,7 @@
  */
 import { backoffMs, jittered } from '../common/backoff.js'
 import type { ErrorCode } from '../common/errors.js'
+import { sayingWritten } from '../common/written.js'
 import { afterInput, type Deadline, onAbort } from './deadline.js'
 import type { Attempt, ClientErrorCode, ErrorFacts } from './errors.js'
 import type { Platform, Timer } from './platform.js'
@@ -336,10 +337,11 @@ export class Call {
     const isIndeterminate =
       this.#request.isWrite && (this.#mayBeWritten || this.#tries.some(({ isPing }) => !isPing))
     const isPassing = code === 'UNREACHABLE' || RETRYABLE.includes(code)
+    const told = this.#request.isWrite ? sayingWritten(said, isIndeterminate ? 'maybe' : 'no') : said
     this.#end({
       failure: {
         code,
-        message: why === '' ? said : `${said} (${why})`,
+        message: why === '' ? told : `${told} (${why})`,
         isRetryable: isPassing && (this.#isRepeatable || !isIndeterminate),
         isIndeterminate,
         attempts: reported ?? this.attempts,

@@ -13,7 +13,7 @@ import { jsonText } from './codecs.js'
 import type { Deadline } from './deadline.js'
 import { type Change, checkOperators } from './document-change.js'
 import { updateText } from './document-update.js'
-import { CodecError, RotundaError } from './errors.js'
+import { asIndeterminate, CodecError, RotundaError } from './errors.js'
 import type { Base, DocumentChange, Draft } from './key-work.js'
 import { type Fields, type Reply, versionsOf } from './target.js'
 
@@ -144,8 +144,7 @@ export class Documents<Document extends object> extends Bucket<Document> {
     } catch (error) {
       if (!(error instanceof RotundaError)) throw error
       // The read has failed, but the caller must not take the change for undone.
-      if (reply !== undefined)
-        throw new RotundaError({ ...error, message: error.message, isIndeterminate: true })
+      if (reply !== undefined) throw asIndeterminate(error)
       if (!needsUpgrade(error) || error.message === DOCUMENTS_NEED_UPGRADE) throw error
       const message = isUnknownChange(error) ? DOCUMENTS_NEED_UPGRADE : REPLACE_NEEDS_UPGRADE
       throw new RotundaError({ ...error, code: 'BAD_PARAM', message })

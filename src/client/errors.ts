@@ -1,5 +1,6 @@
 /** The errors of client calls. `code` identifies each one, so callers need no `instanceof`. */
 import type { ErrorCode } from '../common/errors.js'
+import { sayingWritten, type WrittenState } from '../common/written.js'
 
 /** The server's codes (docs/errors.md) and those that only a client knows. */
 export type ClientErrorCode =
@@ -39,17 +40,31 @@ export class RotundaError extends Error {
   declare readonly code: ClientErrorCode
   declare readonly isRetryable: boolean
   declare readonly isIndeterminate: boolean
+  /** `maybe` if it is indeterminate. */
+  declare readonly written: WrittenState
   declare readonly attempts: readonly Attempt[]
   declare readonly numbers: Readonly<Record<string, number>>
 
   constructor(facts: Partial<ErrorFacts> & Pick<ErrorFacts, 'code' | 'message'>, options?: ErrorOptions) {
-    super(facts.message, options)
+    const { message, isIndeterminate = false } = facts
+    super(isIndeterminate ? sayingWritten(message, 'maybe') : message, options)
     this.code = facts.code
     this.isRetryable = facts.isRetryable ?? false
-    this.isIndeterminate = facts.isIndeterminate ?? false
+    this.isIndeterminate = isIndeterminate
+    this.written = isIndeterminate ? 'maybe' : 'no'
     this.attempts = facts.attempts ?? []
     this.numbers = facts.numbers ?? {}
   }
+}
+
+/** For the failure of a call that has done a part of its writes, or may have. */
+export function asIndeterminate(error: unknown): unknown {
+  if (!(error instanceof RotundaError)) return error
+  const told = new RotundaError({ ...error, message: error.message, isIndeterminate: true })
+  // A subclass keeps its own fields.
+  return error.name === told.name
+    ? told
+    : Object.assign(error, told, { name: error.name, message: told.message })
 }
 
 /** One version of a key. Concurrent writes leave several, called siblings. */

@@ -3,11 +3,13 @@
  * that got this answer may have happened all the same. docs/errors.md is made from it.
  */
 
+import { sayingWritten, type WrittenState } from './written.js'
+
 export interface ErrorKind {
   readonly status: number
   /** May the same request, unchanged, succeed later? */
   readonly retry: boolean
-  /** True if a write with this error may still take effect. False if it certainly changed nothing. */
+  /** True if a write with this error may still take effect, unless its `Failure` knows better. */
   readonly mayBeWritten: boolean
   readonly sentence: string
 }
@@ -222,5 +224,24 @@ export interface Failure {
   /** The write certainly never started, whatever the code implies, so another owner may be tried. */
   readonly begun?: false
   /** What the client is told of its write, where that is known better than by the code. */
-  readonly written?: 'no' | 'maybe'
+  readonly written?: WrittenState
+}
+
+type Refusal = Pick<Failure, 'code' | 'begun' | 'written'> & { readonly message?: string | undefined }
+
+export function writtenOf({ code, begun, written }: Refusal): WrittenState {
+  // This attempt was refused because an earlier one may have been applied.
+  if (code === 'REPEAT_TOO_LATE') return 'maybe'
+  return written ?? (ERRORS[code].mayBeWritten && begun !== false ? 'maybe' : 'no')
+}
+
+/** The fields `message` and `written` of the answer to a failed write, by any transport. */
+export function failedWrite(failure: Refusal): { readonly message: string; readonly written: WrittenState } {
+  const { code, message = ERRORS[code].sentence } = failure
+  const written = writtenOf(failure)
+  // Clients tell a missing key from a wrong path by the exact sentence.
+  return {
+    message: code === 'NOT_FOUND' && written === 'no' ? message : sayingWritten(message, written),
+    written,
+  }
 }

@@ -460,7 +460,10 @@ export class RotundaNode implements Database {
   /** While the node is joining, the error says what it waits for. */
   get #notReady(): Failure {
     if (this.#joiner === undefined || this.#running !== undefined || this.#stopping) return NOT_READY
-    return { ...NOT_READY, message: `Nothing was done: ${this.#joiner.waitsFor}.` }
+    return {
+      ...NOT_READY,
+      message: `The node is not a member yet: ${this.#joiner.waitsFor}; nothing was done.`,
+    }
   }
 
   /**

@@ -38,6 +38,8 @@ export interface ConditionFailed {
   readonly status: 'ok'
   readonly result: 'refused'
   readonly current: AtomicValue | undefined
+  /** `maybe` if the key has forgotten whether an earlier attempt succeeded. */
+  readonly written: 'no' | 'maybe'
   /** The further fields of the error. They hold the value only if the caller may read it. */
   readonly fields: Readonly<Record<string, unknown>>
 }
@@ -132,6 +134,8 @@ function conditional(
       status: 'ok',
       result: 'refused',
       current,
+      // Only a write with a name can be a repeat.
+      written: forgotten && 'name' in operation && operation.name !== undefined ? 'maybe' : 'no',
       fields: { ...shown, forgotten: forgotten || undefined },
     }
   })

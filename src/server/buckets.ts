@@ -4,7 +4,7 @@
  */
 
 import { isUtf8 } from 'node:buffer'
-import { RotundaError } from '../common/errors.js'
+import { RotundaError, writtenOf } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import type { BucketsFound, Failure, Listed, QuorumChoice, Written } from '../node/requests.js'
 import { afterPrefix, successor } from '../node/storage/format.js'
@@ -95,13 +95,16 @@ export async function clearStep(server: ServerState, step: ClearStep): Promise<C
   const { bucket, prefix, after, deadlineMs } = step
   const listing = { bucket, prefix, after, limit: limits.clearStepKeys, deadlineMs, precedesWrites: true }
   const page = await call<Listed>((done) => server.database.list(listing, done))
-  if (page.status === 'error') return page
+  if (page.status === 'error') return { ...page, begun: false }
   const fitting = Math.ceil(limits.clearBytesAtOnce / server.database.largestRowBytes)
   const atOnce = Math.min(limits.bulkConcurrency, fitting)
   const outcomes = await inBatches(server, page.keys, deadlineMs, (key) => remove(server, step, key), atOnce)
   const deleted = outcomes.filter(({ status }) => status === 'ok').length
   if (deleted === page.keys.length) return { status: 'ok', deleted, next: page.next }
-  if (deleted === 0) return outcomes[0] as Failure
+  if (deleted === 0) {
+    const failures = outcomes as Failure[]
+    return failures.find((failure) => writtenOf(failure) === 'maybe') ?? failures[0]!
+  }
   const firstLeft = page.keys.findIndex((_, index) => outcomes[index]?.status !== 'ok')
   return { status: 'ok', deleted, next: page.keys[firstLeft - 1] ?? after ?? NO_BYTES }
 }
@@ -112,7 +115,8 @@ function remove(
   key: Uint8Array,
 ): Promise<Written | Failure> {
   // After a pause of this process the caller may have finished at another node, and written the key anew.
-  if (server.clock.monotonicMs() >= deadlineMs) return Promise.resolve({ status: 'error', code: 'TIMEOUT' })
+  if (server.clock.monotonicMs() >= deadlineMs)
+    return Promise.resolve({ status: 'error', code: 'TIMEOUT', begun: false })
   const request = writeRequest(server, 'delete', { bucket, key, w, deadlineMs })
   return call((done) => server.database.write(request, done))
 }

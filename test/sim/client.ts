@@ -2,7 +2,7 @@
  * A simulated client. It gets, puts, deletes, updates and retries through any node, keeps contexts (old ones too), and
  * records every answer in the ledger. Some of its puts are repeated without its knowledge, as by a proxy.
  */
-import { ERRORS } from '../../src/common/errors.js'
+import { writtenOf } from '../../src/common/errors.js'
 import { fingerprintBytes, readContext } from '../../src/kernel/index.js'
 import type { Failure, Found, Written } from '../../src/node/requests.js'
 import { Caller, type ClientWorld } from './caller.js'
@@ -242,7 +242,7 @@ export class Client {
       if (!entry.strict) counters.count('acknowledged with nodes standing in')
       this.#keepContext(entry, outcome, way)
     } else {
-      const refused = outcome !== undefined && !ERRORS[outcome.code].mayBeWritten
+      const refused = outcome !== undefined && writtenOf(outcome) === 'no'
       if (outcome !== undefined) counters.count(`write ${outcome.code}`)
       ledger.end(entry, refused ? 'refused' : 'unknown')
       if (entry.outcome === 'refused') check.refused(entry)

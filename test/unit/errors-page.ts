@@ -1,5 +1,5 @@
 /** docs/errors.md, made from the table of errors. A test keeps the file equal to this. */
-import { ERRORS, type ErrorCode, type ErrorKind } from '../../src/common/errors.js'
+import { ERRORS, type ErrorCode, type ErrorKind, writtenOf } from '../../src/common/errors.js'
 
 const HEAD = `# Errors
 
@@ -14,7 +14,7 @@ Errors over HTTP are \`application/json\`:
 Decide by \`code\`. The \`message\` is for people and may change. Some errors have further fields, such as \`needed\`, \`got\` and \`n\`, or \`limitBytes\` and \`gotBytes\`. With \`INTERNAL\`, look for the header \`Rotunda-Request-Id\` in the node's log.
 
 - **Again**: the same request may succeed later. With \`OVERLOADED\` and \`NOT_READY\`, wait for the seconds in \`Retry-After\`.
-- **Written**: a write may have happened in spite of the error. [Repeat it with the same \`Rotunda-Operation\`](http.md#retrying-a-write), or read before you decide. A failed write of an [atomic key](atomic.md#http) says more exactly, in \`written\`.
+- **Written**: a write may have happened in spite of the error. [Repeat it with the same \`Rotunda-Operation\`](http.md#retrying-a-write), or read before you decide. Every failed write says more exactly, in the field \`written\`: \`no\` or \`maybe\`.
 
 | status | code | again | written | meaning |
 | --- | --- | --- | --- | --- |
@@ -22,7 +22,7 @@ Decide by \`code\`. The \`message\` is for people and may change. Some errors ha
 
 function row([code, kind]: [string, ErrorKind]): string {
   const again = kind.retry ? 'yes' : 'no'
-  const written = kind.mayBeWritten ? 'maybe' : 'no'
+  const written = writtenOf({ code: code as ErrorCode })
   return `| ${kind.status} | \`${code}\` | ${again} | ${written} | ${kind.sentence} |`
 }
 

@@ -109,16 +109,15 @@ async function askKey(invocation: Invocation, request: Request): Promise<Answer>
 }
 
 function faultOf(answer: HttpResponse, name: string, { url, operation }: Settings): Error {
-  const { code, message, version, forgotten, written } = errorBody(answer) ?? ({} as Record<string, unknown>)
+  const { code, message, version, forgotten } = errorBody(answer) ?? ({} as Record<string, unknown>)
   if (code === 'NOT_FOUND' && message !== NOTHING_AT_PATH) return new Fault(`nothing is stored at ${name}`)
   if (code === 'CONDITION_FAILED') {
     const state = version === undefined ? 'is missing' : `is there, with the version ${version}`
-    const earlier = forgotten && operation ? ', but an earlier attempt of this operation may have been' : ''
-    return new Fault(`${code}: ${name} ${state}; nothing was written${earlier}`)
+    const fate =
+      forgotten && operation
+        ? 'an earlier attempt of this operation may have succeeded'
+        : 'nothing was written'
+    return new Fault(`${code}: ${name} ${state}; ${fate}`)
   }
-  const error = refusal(answer, url)
-  if (written === undefined) return error
-  return new Fault(
-    `${written === 'no' ? 'nothing was written' : 'the write may still take effect'}: ${error.message}`,
-  )
+  return refusal(answer, url)
 }

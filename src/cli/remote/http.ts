@@ -167,6 +167,7 @@ export function withAdvice(code: string, message: string): string {
 
 function adviceFor(code: string, message: string): string | undefined {
   if (message.includes('"rotunda doctor"')) return undefined
+  if (code === 'TIMEOUT' && /nothing was/i.test(message)) return 'allow more with --timeout'
   // More time would not have helped.
   if (code === 'TIMEOUT' && message.includes('connection to it was lost')) return 'read the key to see'
   return ADVICE[code as ErrorCode]

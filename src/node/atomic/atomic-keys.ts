@@ -72,7 +72,8 @@ const TIMEOUT: Failure = { status: 'error', code: 'TIMEOUT' }
 const FORGOTTEN: Failure = {
   status: 'error',
   code: 'TIMEOUT',
-  message: 'The write was interrupted, and the key has changed too often since to tell whether it happened.',
+  message:
+    'The write was interrupted, and the key has changed too often since to tell. It may or may not have happened.',
 }
 const NONE: readonly never[] = []
 
@@ -283,14 +284,7 @@ export class AtomicKeys implements Service {
 
   #fail(request: Waiting, failure: Failure): void {
     if (request.done === undefined) return
-    const isWrite = request.operation.kind !== 'get'
-    const isBegun = request.proposals.length > 0
-    const message = failure.code === 'TIMEOUT' && !isBegun ? 'The deadline passed.' : failure.message
-    const fate = isBegun ? ' The write may or may not have happened.' : ' Nothing was written.'
-    const saysFate = isWrite && message !== undefined && failure !== FORGOTTEN
-    const told =
-      message === undefined ? failure : { ...failure, message: saysFate ? message + fate : message }
-    this.#answer(request, isBegun ? told : { ...told, begun: false })
+    this.#answer(request, request.proposals.length > 0 ? failure : { ...failure, begun: false })
   }
 
   #answer(request: Waiting, outcome: AtomicDone | Failure): void {

@@ -184,7 +184,13 @@ export class MembershipChanges {
     if (got >= needed) return undefined
     const text = noMajorityText(turnout, member, commandOf(request))
     const message = got === 1 ? `No member can be reached from this node. ${text}` : text
-    return { status: 'error', code: 'QUORUM_UNMET', message, numbers: { needed, got, n: members } }
+    return {
+      status: 'error',
+      code: 'QUORUM_UNMET',
+      message,
+      numbers: { needed, got, n: members },
+      begun: false,
+    }
   }
 
   #atomicRefusal(vote: RemovalVote, request: ChangeRequest, id: string, nowMs: number): Failure | undefined {
@@ -192,7 +198,7 @@ export class MembershipChanges {
     if (vote.guarding.size === 0 && removals.agree(membership, id, nowMs)) return undefined
     const message = majorityLossText(membership, id, request.member, commandOf(request))
     if (message === undefined) return notReady(otherRemovalText(request.member))
-    return { status: 'error', code: 'QUORUM_UNMET', message }
+    return { status: 'error', code: 'QUORUM_UNMET', message, begun: false }
   }
 
   /** The connected processes of other members. */

@@ -250,7 +250,11 @@ export class Rebuilder implements Service {
     const { message } = effect
     const pages = refillPagesAtOnce(governor.rateLimit)
     governor.spend('rebuild', pages * REFILL_PAGE_UNITS)
-    perform(message.type === 'rangeRead' ? { ...effect, message: { ...message, maxRows: pages * message.maxRows } } : effect)
+    perform(
+      message.type === 'rangeRead'
+        ? { ...effect, message: { ...message, maxRows: pages * message.maxRows } }
+        : effect,
+    )
   }
 
   /** Does not wait for the disk: a stale cursor only costs reading a page twice. */

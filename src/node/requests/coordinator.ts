@@ -227,7 +227,12 @@ export class Coordinator {
     const open = !this.#holdsWrites
     for (const { write, done } of held) {
       if (nowMs >= write.deadlineMs)
-        done({ status: 'error', code: 'TIMEOUT', message: 'A node was joining; nothing was written.' })
+        done({
+          status: 'error',
+          code: 'TIMEOUT',
+          message: 'A node was joining; nothing was written.',
+          begun: false,
+        })
       else if (open) this.route(write, done)
       else this.#deferred.push({ write, done })
     }

@@ -40,7 +40,7 @@ export function outOfRange(name: string, n: number): Failure {
 
 export function unreachable(needed: number, got: number, n: number): Failure {
   const message = `A write needs ${needed} of ${n} nodes, and ${got} can be reached; nothing was written.`
-  return { status: 'error', code: 'QUORUM_UNMET', message, numbers: { needed, got, n } }
+  return { status: 'error', code: 'QUORUM_UNMET', message, numbers: { needed, got, n }, begun: false }
 }
 
 export const NO_EXPIRY: Failure = {

@@ -131,12 +131,9 @@ export class ForwardMachine<Body extends ForwardBody>
       status: 'error',
       code: 'TIMEOUT',
       message: 'No owner of the key accepted the write in time; nothing was written.',
+      begun: false,
     }
-    this.#finish(out, this.#sent ? indeterminate() : this.#notBegun(notSent))
-  }
-
-  #notBegun(failure: Failure): Failure {
-    return this.#body.type === 'forwardAtomic' ? { ...failure, begun: false } : failure
+    this.#finish(out, this.#sent ? indeterminate() : notSent)
   }
 
   /** Gives up on an owner and tries the next, unless another is being asked already. */
@@ -150,7 +147,13 @@ export class ForwardMachine<Body extends ForwardBody>
     this.#targets = others
     if (target === undefined) {
       const numbers = { needed: 1, got: 0, n: this.#n }
-      const failure = { status: 'error', code: 'QUORUM_UNMET', message: NO_OWNER, numbers } as const
+      const failure = {
+        status: 'error',
+        code: 'QUORUM_UNMET',
+        message: NO_OWNER,
+        numbers,
+        begun: false,
+      } as const
       this.#finish(out, { status: 'unreached', failure })
       return
     }
@@ -187,7 +190,7 @@ export class ForwardMachine<Body extends ForwardBody>
     if (!failure.begun && hasOther) this.#tryNext(from, nowMs, out)
     else if (!failure.begun && failure.code === 'NOT_READY')
       this.#finish(out, { status: 'unreached', failure: localFailure(failure) })
-    else this.#finish(out, failure.begun ? localFailure(failure) : this.#notBegun(localFailure(failure)))
+    else this.#finish(out, localFailure(failure))
   }
 
   #finish(out: Effects<Body>, outcome: ForwardAnswer<Body> | Unreached): void {
@@ -236,7 +239,8 @@ function indeterminate(): Failure {
 /** Another build may name errors that this one does not know. */
 export function localFailure(failure: RemoteFailure): Failure {
   const code: ErrorCode = Object.hasOwn(ERRORS, failure.code) ? (failure.code as ErrorCode) : 'INTERNAL'
-  return { status: 'error', code, message: failure.message, numbers: Object.fromEntries(failure.numbers) }
+  const { message, begun, numbers } = failure
+  return { status: 'error', code, message, numbers: Object.fromEntries(numbers), ...(!begun && { begun }) }
 }
 
 /** Encodes a failure for the forwarding node. */

@@ -124,24 +124,13 @@ export abstract class ReadThenWriteMachine implements StateMachine<Written | Fai
   }
 
   #decide(outcome: Found | Failure, nowMs: number, out: Effects): void {
-    if (outcome.status === 'error') {
-      out.push({ kind: 'done', conversation: this.id, outcome }, { kind: 'close', conversation: this.id })
-      return
-    }
+    if (outcome.status === 'error') return this.#end({ ...outcome, begun: false }, out)
     const task = this.task(outcome.object)
-    if (task === undefined) {
-      const nothing = {
-        status: 'ok',
-        context: NOTHING,
-        object: undefined,
-        fastest: this.#plan.self,
-      } as const
-      out.push(
-        { kind: 'done', conversation: this.id, outcome: nothing },
-        { kind: 'close', conversation: this.id },
-      )
-      return
-    }
+    // A fallback holds only what was written while the owners were away.
+    if (task === undefined && outcome.object === undefined && this.ownersRead === 0)
+      return this.#end(noOwnerRead(this.#placement.owners.length), out)
+    if (task === undefined)
+      return this.#end({ status: 'ok', context: NOTHING, object: undefined, fastest: this.#plan.self }, out)
     const { id, self, needed, durableBy } = this.#plan
     this.#writing = new WriteMachine(
       this.write,
@@ -150,6 +139,16 @@ export abstract class ReadThenWriteMachine implements StateMachine<Written | Fai
     )
     this.#writing.start(nowMs, out)
   }
+
+  #end(outcome: Written | Failure, out: Effects): void {
+    out.push({ kind: 'done', conversation: this.id, outcome }, { kind: 'close', conversation: this.id })
+  }
+}
+
+function noOwnerRead(n: number): Failure {
+  const message =
+    'No owner of the key can tell what it holds, and other nodes know nothing of it; nothing was written.'
+  return { status: 'error', code: 'QUORUM_UNMET', message, numbers: { needed: 1, got: 0, n }, begun: false }
 }
 
 /**

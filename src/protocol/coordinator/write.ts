@@ -172,7 +172,7 @@ export class WriteMachine implements StateMachine<Written | Failure> {
 
   start(nowMs: number, out: Effects): void {
     if (nowMs >= this.deadlineMs) {
-      this.#refuse(timedOut(this.#tally, this.#placement.owners.length), out)
+      this.#refuse({ ...timedOut(this.#tally, this.#placement.owners.length), begun: false }, out)
       return
     }
     const { id: conversation, rowKey } = this

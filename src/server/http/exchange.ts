@@ -2,10 +2,9 @@
  * One HTTP request and its response. Exactly one response is sent, with one `writeHead`. Exceptions in database
  * callbacks are caught here, so a bug in a route becomes a 500 and never reaches the node's code.
  */
-
 import type { ServerResponse } from 'node:http'
 import { latin1 } from '../../common/bytes.js'
-import { ERRORS, type ErrorCode, type ErrorNumbers, type Failure, RotundaError } from '../../common/errors.js'
+import { ERRORS, type ErrorCode, type ErrorNumbers, type Failure, failedWrite, RotundaError } from '../../common/errors.js'
 import type { RequestName } from '../../common/operations.js'
 import { clearTimeout, setTimeout } from '../../common/real-timers.js'
 import type { Caller } from '../access.js'
@@ -25,6 +24,7 @@ import { classify, type Target } from './url.js'
 export interface ErrorDetails {
   readonly message?: string | undefined
   readonly numbers?: ErrorNumbers | undefined
+  readonly begun?: Failure['begun']
   readonly written?: Failure['written']
   /** Further members of `error`. */
   readonly fields?: Readonly<Record<string, unknown>>
@@ -44,9 +44,9 @@ const RETRY_AFTER_SECONDS = 1
 const ONE_WRITE_BYTES = 8 * 1024
 
 /** The JSON of an error: code, sentence and numbers; nothing of the request is repeated in it. */
-export function errorJson(code: ErrorCode, details: ErrorDetails = {}): string {
-  const { message = ERRORS[code].sentence, numbers, written, fields } = details
-  const error = { code, message, ...numbers, written, ...fields }
+export function errorJson(code: ErrorCode, details: ErrorDetails, isWrite: boolean): string {
+  const { message = ERRORS[code].sentence, numbers, fields } = details
+  const error = { code, message, ...numbers, ...fields, ...(isWrite && failedWrite({ ...(details as Failure), code })) }
   return JSON.stringify({ error, ...details.beside })
 }
 
@@ -156,7 +156,8 @@ export class Exchange implements PipelinedRequest, SocketExchange {
         if (outcome.status === 'error') this.fail(outcome.code, outcome)
         else then(outcome)
       } catch (error) {
-        this.failWith(error)
+        // The request has been carried out, and only its answer has failed.
+        this.failWith(error, 'maybe')
       }
     })
   }
@@ -170,10 +171,10 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     }
   }
 
-  failWith(error: unknown): void {
+  failWith(error: unknown, written?: Failure['written']): void {
     this.release()
     if (error instanceof RotundaError) {
-      this.fail(error.code, error)
+      this.fail(error.code, { message: error.message, numbers: error.numbers, written })
       return
     }
     const requestId = this.server.requestId()
@@ -201,7 +202,7 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     // RFC 9110, section 15.5.2.
     if (code === 'UNAUTHENTICATED') headers.push('WWW-Authenticate', 'Bearer')
     if (details.headers !== undefined) headers.push(...details.headers)
-    this.send(status, headers, errorJson(code, details), code)
+    this.send(status, headers, errorJson(code, details, !this.isRead && this.request.method !== 'OPTIONS'), code)
   }
 
   /** An `EventSource` gives up for good at any status but 200, so a refusal that may pass comes as a short stream. */

@@ -12,6 +12,8 @@ import type { ClientSocket } from './types.js'
 interface Refusal {
   readonly code: ErrorCode
   readonly message?: string
+  /** Its method is not known. */
+  readonly mayBeWrite?: boolean
 }
 
 /** The error of Node's `clientError` event. */
@@ -53,8 +55,12 @@ function refusalOf(error: ParserError): Refusal {
 }
 
 /** A complete error response, to be written straight to a socket. */
-export function rawAnswer({ code, message }: Refusal, requestId: string, wallMs: number): string {
-  const body = errorJson(code, { message })
+export function rawAnswer(
+  { code, message, mayBeWrite = false }: Refusal,
+  requestId: string,
+  wallMs: number,
+): string {
+  const body = errorJson(code, { message }, mayBeWrite)
   return [
     `HTTP/1.1 ${ERRORS[code].status} ${code}`,
     `Date: ${httpDate(wallMs)}`,
@@ -93,7 +99,7 @@ export function refuseMalformed(server: ServerState, error: ParserError, socket:
   server.measurements.malformed++
   const refusal = refusalOf(error)
   if (latest === undefined || latest.response.writableFinished || latest.response.destroyed) {
-    socket.write(rawAnswer(refusal, server.requestId(), server.clock.wallMs()))
+    socket.write(rawAnswer({ ...refusal, mayBeWrite: true }, server.requestId(), server.clock.wallMs()))
     socket.destroySoon()
     return
   }

@@ -144,11 +144,11 @@ const ALWAYS: readonly ErrorCode[] = [
   'NOT_READY',
 ]
 
-const OF_ATOMIC_WRITES = {
+const OF_WRITES = {
   written: {
     ...TEXT,
     enum: ['no', 'maybe'],
-    description: 'With a write of an atomic key that the cluster could not finish: may it still take effect?',
+    description: 'With every failed write: may it, a part of it or an earlier attempt still take effect?',
   },
   version: {
     ...COUNT,
@@ -171,7 +171,7 @@ const ERROR = new NamedSchema(
   object(
     {
       error: {
-        ...object({ code: { enum: Object.keys(ERRORS) }, message: TEXT }, OF_ATOMIC_WRITES),
+        ...object({ code: { enum: Object.keys(ERRORS) }, message: TEXT }, OF_WRITES),
         description: 'Numbers that explain the error come with the code, such as needed, got, n, limitBytes.',
         additionalProperties: true,
       },

@@ -1,8 +1,7 @@
 /** The answers of rotunda.v1 that several operations share: errors, and the versions of a key. */
-
 import { isUtf8 } from 'node:buffer'
 import { asBuffer } from '../../common/bytes.js'
-import { ERRORS, type Failure, RotundaError } from '../../common/errors.js'
+import { ERRORS, type Failure, failedWrite, RotundaError } from '../../common/errors.js'
 import { operationNamed } from '../../common/operations.js'
 import type { Sibling } from '../../kernel/index.js'
 import { attributeFields } from '../attribute-fields.js'
@@ -16,17 +15,13 @@ export type Answer = { readonly status: string } & Readonly<Record<string, unkno
 
 /** An error answer. A failed write says whether it may have happened. */
 export function errorAnswer(op: unknown, failure: Omit<Failure, 'status'>): Answer {
-  const { code, message, numbers } = failure
-  const { sentence, mayBeWritten } = ERRORS[code]
-  const written = operationNamed(op)?.writes
-    ? { written: failure.written ?? (mayBeWritten ? 'maybe' : 'no') }
-    : undefined
-  return { status: 'error', code, message: message ?? sentence, ...numbers, ...written }
+  const { code, message = ERRORS[code].sentence, numbers } = failure
+  return { status: 'error', code, message, ...numbers, ...(operationNamed(op)?.writes && failedWrite(failure)) }
 }
 
 /** The answer for an exception. One that is no RotundaError is a bug, and is logged. */
-export function thrown(server: ServerState, op: unknown, error: unknown): Answer {
-  if (error instanceof RotundaError) return errorAnswer(op, error)
+export function thrown(server: ServerState, op: unknown, error: unknown, known?: Pick<Failure, 'written'>): Answer {
+  if (error instanceof RotundaError) return errorAnswer(op, { ...error, message: error.message, ...known })
   const requestId = server.requestId()
   const reason = error instanceof Error ? (error.stack ?? error.message) : String(error)
   server.log.error('request-failed', { requestId, operation: String(op), reason })

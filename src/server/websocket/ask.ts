@@ -45,7 +45,8 @@ export function ask<Name extends RequestName>(
     try {
       encoded = outcome.status === 'error' ? errorAnswer(fields.op, outcome) : then(outcome)
     } catch (error) {
-      encoded = thrown(server, fields.op, error)
+      // The request has been carried out, and only its answer has failed.
+      encoded = thrown(server, fields.op, error, { written: 'maybe' })
     }
     answer(encoded)
   })

@@ -63,7 +63,7 @@ function remove(call: OpContext): void {
 function writtenAnswer(op: unknown, outcome: AtomicWritten): Answer {
   return outcome.result === 'written'
     ? { status: 'written', ...versionFields(outcome) }
-    : { ...errorAnswer(op, { code: 'CONDITION_FAILED' }), ...outcome.fields }
+    : { ...errorAnswer(op, { code: 'CONDITION_FAILED', written: outcome.written }), ...outcome.fields }
 }
 
 function increment(call: OpContext): void {

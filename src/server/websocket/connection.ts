@@ -273,9 +273,12 @@ export class ClientConnection {
   #answer(id: number, { op }: Fields, answer: Answer): void {
     const fits = (answer.versions ?? answer.value) === undefined || this.#canBuffer(sizeOf(answer))
     if (fits) this.#add({ id, ...answer })
-    // The put has succeeded, so send its context without the versions.
-    else if (op === 'put') this.#add({ id, status: 'written', context: answer.context })
-    else this.#add({ id, ...errorAnswer(op, { code: 'OVERLOADED', message: this.#busy() }) })
+    // The write has succeeded, so send its context without the versions.
+    else if (op === 'put' || op === 'change') this.#add({ id, status: 'written', context: answer.context })
+    else {
+      const written = answer.written === 'maybe' ? 'maybe' : 'no'
+      this.#add({ id, ...errorAnswer(op, { code: 'OVERLOADED', message: this.#busy(), written }) })
+    }
     this.#closeWhenIdle()
   }
 

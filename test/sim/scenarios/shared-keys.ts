@@ -2,7 +2,7 @@
  * Clients that use every operation on the same few keys: put, set, delete, touch and changes of documents, with and
  * without a time to live. Watches and backups see these keys too.
  */
-import { ERRORS } from '../../../src/common/errors.js'
+import { writtenOf } from '../../../src/common/errors.js'
 import { limits } from '../../../src/common/limits.js'
 import { encodeAttributes } from '../../../src/kernel/index.js'
 import type { Failure, Found, Written } from '../../../src/node/requests.js'
@@ -199,7 +199,7 @@ export class SharedKeyScenario {
         node?.write({ ...request, ...value, kind: kind === 'set' ? 'replace' : 'put' }, answer)
       },
       (outcome) => {
-        if (outcome?.status === 'error') write.isRefused = !ERRORS[outcome.code].mayBeWritten
+        if (outcome?.status === 'error') write.isRefused = writtenOf(outcome) === 'no'
         if (outcome?.status === 'ok') {
           write.ackedMs = world.timeline.nowMs
           counters.count(`shared ${kind} acknowledged`)

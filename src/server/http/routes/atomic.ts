@@ -77,7 +77,11 @@ function answerWrite(exchange: Exchange, status: number, outcome: AtomicWritten)
     exchange.send(status, versionHeaders(outcome), status === CREATED ? '' : undefined)
   else {
     const headers = outcome.current === undefined ? [] : versionHeaders(outcome.current)
-    exchange.fail('CONDITION_FAILED', { headers, fields: withBase64(outcome.fields) })
+    exchange.fail('CONDITION_FAILED', {
+      headers,
+      written: outcome.written,
+      fields: withBase64(outcome.fields),
+    })
   }
 }
 

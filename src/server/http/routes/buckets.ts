@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { backoffMs } from '../../../common/backoff.js'
-import { ERRORS } from '../../../common/errors.js'
+import { ERRORS, writtenOf } from '../../../common/errors.js'
 import { limits } from '../../../common/limits.js'
 import { clearInterval, setInterval } from '../../../common/real-timers.js'
 import type { BucketSet, BucketView } from '../../../node/administration.js'
@@ -356,6 +356,8 @@ class FullClear {
   readonly #range: Range
   readonly #stepMs: number
   #deleted = 0
+  /** A step has failed that may have deleted keys. */
+  #isInDoubt = false
 
   constructor(exchange: Exchange, range: Range, stepMs: number) {
     this.#exchange = exchange
@@ -390,6 +392,7 @@ class FullClear {
         failures = 0
         continue
       }
+      this.#isInDoubt ||= writtenOf(step) === 'maybe'
       // The first step fails at once, while the status can still say so.
       if (after === undefined || !ERRORS[step.code].retry || failures === limits.clearRetries) return step
       await sleep(backoffMs(failures++, FIRST_PAUSE_MS))
@@ -405,14 +408,15 @@ class FullClear {
     else exchange.request.socket.setTimeout(exchange.server.bounds.idleSocketMs)
   }
 
-  #answer(failure: Failure | undefined): void {
+  #answer(last: Failure | undefined): void {
     const exchange = this.#exchange
     const deleted = this.#deleted
+    const failure = last && (deleted > 0 || this.#isInDoubt) ? { ...last, written: 'maybe' as const } : last
     if (exchange.audited !== undefined)
       exchange.audited.what = { prefix: auditedName(this.#range.prefix), deleted }
     if (exchange.response.headersSent) {
       const end = failure
-        ? errorJson(failure.code, { ...failure, beside: { deleted } })
+        ? errorJson(failure.code, { ...failure, beside: { deleted } }, true)
         : JSON.stringify({ deleted })
       exchange.endStream(`\n],${end.slice(1)}\n`, failure?.code)
     } else if (failure === undefined) sendJson(exchange, { deleted })

@@ -1,0 +1,24 @@
+/**
+ * What a failed write tells its caller: `written`, and a sentence that says the same. The server's transports and the
+ * client's errors all pass their sentences through here, so that none can contradict the field.
+ */
+
+/** `no`: it has changed nothing and never will. `maybe`: it, a part of it or an earlier attempt may take effect. */
+export type WrittenState = 'no' | 'maybe'
+
+const SAYS = {
+  no: /nothing was|did nothing/i,
+  maybe: /may (still|or may not|have (been|\w+ed))/,
+}
+
+/** Takes out the clauses that say the opposite, such as those of a last attempt, and adds one if none is left. */
+export function sayingWritten(message: string, written: WrittenState): string {
+  const isNo = written === 'no'
+  const opposite = SAYS[isNo ? 'maybe' : 'no'].source
+  const text = message.replace(new RegExp(`[;.] [\\w ]*(${opposite})[\\w ]*`, 'gi'), '')
+  if (SAYS[written].test(text)) return text
+  return text.replace(
+    /\.?$/,
+    `; ${isNo ? 'nothing was written' : 'the write may or may not have happened'}$&`,
+  )
+}
