@@ -8,6 +8,12 @@ x-node: &node
   stop_grace_period: 30s
   restart: unless-stopped
   secrets: [rotunda]
+  # `docker compose up --wait NAME` returns when the node holds all its rows, and the next one may go.
+  healthcheck:
+    test: [CMD, node, -e, "fetch('http://127.0.0.1:7400/health/settled').then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))"]
+    interval: 5s
+    timeout: 5s
+    start_period: 24h
 x-settings: &settings
   ROTUNDA_SECRET_FILE: /run/secrets/rotunda
   ROTUNDA_JOIN: a:7500,b:7500,c:7500

@@ -2,9 +2,8 @@
 image: rotunda
 pullPolicy: IfNotPresent
 
+# Before you lower it, let the last pod leave. Afterwards delete its volume claim (docs/deployment.md#kubernetes).
 replicas: 3
-# The number of nodes that bootstrap the cluster. Leave it when replicas change: later nodes join.
-founders: 3
 
 # A secret with a file of the name `secret`: kubectl create secret generic rotunda --from-file=secret
 secretName: rotunda
@@ -20,8 +19,10 @@ storage:
   # Default: the cluster's own.
   className:
 
+# Without a memory limit a node sizes itself by the machine. A new node takes a core for each GiB, within its CPU limit.
 resources:
   requests: { cpu: 500m, memory: 1Gi }
+  limits: { memory: 1Gi }
 
 # Names by which clients call the nodes, besides their own and that of the service.
 allowHosts: []

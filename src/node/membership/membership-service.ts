@@ -360,7 +360,8 @@ function versionsFromHello(hello: Hello | undefined): SupportedVersions {
   return { wire: { min: wireMin, max: wireMax }, storage: { min: storageMin, max: storageMax } }
 }
 
-const LEFT = 'This node has left the cluster: all that it held is with other members.'
+const LEFT =
+  'This node has left the cluster: all that it held is with other members. To join again, start it with an empty data directory; on Kubernetes, delete its volume claim and its pod.'
 
 /** A uniform sample of `count` items. If there are no more than that, returns all in order and draws nothing. */
 export function randomSample<T>(

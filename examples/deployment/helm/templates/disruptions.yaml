@@ -1,4 +1,4 @@
-# One node at a time is moved or upgraded: two of three copies answer.
+# One node at a time is moved, and only while all others are settled: two of three copies answer.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

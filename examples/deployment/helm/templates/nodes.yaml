@@ -1,9 +1,18 @@
 {{- $name := .Release.Name -}}
 {{- $scheme := ternary "https" "http" (not (empty .Values.tlsSecretName)) -}}
 {{- $join := list -}}
-{{- range $number := until (int .Values.founders) -}}
+{{- range $number := until (int .Values.replicas) -}}
 {{- $join = append $join (printf "%s-%d.%s:7500" $name $number $name) -}}
 {{- end -}}
+# A pod reads the list when it starts. It is kept out of the pods' template, so that scaling restarts none.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}
+  labels: { app: {{ $name }} }
+data:
+  join: {{ join "," $join | quote }}
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -49,7 +58,7 @@ spec:
             - --peer-listen=0.0.0.0:7500
             - --advertise=$(POD).{{ $name }}:7400
             - --peer-advertise=$(POD).{{ $name }}:7500
-            - --join={{ join "," $join }}
+            - --join=$(JOIN)
             - --secret-file=/etc/rotunda/secret
             - --allow-host={{ join "," (prepend .Values.allowHosts (printf "%s-clients" $name)) }}
             - --drain={{ .Values.drainSeconds }}
@@ -66,6 +75,8 @@ spec:
           env:
             - name: POD
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: JOIN
+              valueFrom: { configMapKeyRef: { name: {{ $name }}, key: join } }
             {{- if .Values.zones }}
             - name: ROTUNDA_ZONE
               valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
@@ -73,12 +84,15 @@ spec:
           ports:
             - { name: http, containerPort: 7400 }
             - { name: peers, containerPort: 7500 }
+          # Upgrades and the disruption budget wait for this. An empty node is ready long before it is settled.
           readinessProbe:
-            httpGet: { path: /health/ready, port: http, scheme: {{ upper $scheme }} }
+            httpGet: { path: /health/settled, port: http, scheme: {{ upper $scheme }} }
             periodSeconds: 2
+            timeoutSeconds: 3
           livenessProbe:
             httpGet: { path: /health/live, port: http, scheme: {{ upper $scheme }} }
             periodSeconds: 10
+            timeoutSeconds: 3
             failureThreshold: 6
           resources: {{- toYaml .Values.resources | nindent 12 }}
           securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
