@@ -198,6 +198,6 @@ test.serial('keys without a majority are refused at once, and nothing is written
     t.like(failure, {
       code: 'QUORUM_UNMET',
       begun: false,
-      message: 'An atomic key needs 2 of its 3 owners, and 1 can vote. Nothing was written.',
+      message: 'An atomic key needs 2 of its 3 owners, and 1 can vote.',
     })
 })

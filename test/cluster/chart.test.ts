@@ -23,12 +23,20 @@ const withHelm = (title: string, run: (t: ExecutionContext) => unknown) =>
   hasHelm ? test(title, run as () => void) : test.skip(`${title} (not run: helm is not installed)`, () => {})
 
 function render(...values: string[]) {
-  const args = ['template', 'db', join(ROOT, 'examples/deployment/helm'), ...values.flatMap((one) => ['--set', one])]
-  const all: Manifest[] = parseAllDocuments(execFileSync('helm', args, { encoding: 'utf8' })).map((document) => {
-    if (document.errors.length > 0) throw document.errors[0]
-    return document.toJS()
-  })
-  const find = (kind: string, name = 'db') => all.find((one) => one.kind === kind && one.metadata.name === name)
+  const args = [
+    'template',
+    'db',
+    join(ROOT, 'examples/deployment/helm'),
+    ...values.flatMap((one) => ['--set', one]),
+  ]
+  const all: Manifest[] = parseAllDocuments(execFileSync('helm', args, { encoding: 'utf8' })).map(
+    (document) => {
+      if (document.errors.length > 0) throw document.errors[0]
+      return document.toJS()
+    },
+  )
+  const find = (kind: string, name = 'db') =>
+    all.find((one) => one.kind === kind && one.metadata.name === name)
   const set = find('StatefulSet').spec
   return { find, set, container: set.template.spec.containers[0] }
 }
@@ -71,7 +79,9 @@ class StatefulSet {
     const { container, find } = this.chart
     const { port, peerPort, directory } = this.#slots[ordinal]!.setup
     const variable = (wanted: string): string => {
-      const { fieldRef, configMapKeyRef: map } = container.env.find(({ name }: Manifest) => name === wanted).valueFrom
+      const { fieldRef, configMapKeyRef: map } = container.env.find(
+        ({ name }: Manifest) => name === wanted,
+      ).valueFrom
       return fieldRef === undefined ? find('ConfigMap', map.name).data[map.key] : `db-${ordinal}`
     }
     const address = (number: number, isPeers: boolean) =>
@@ -132,12 +142,23 @@ withHelm('install, upgrade, drains with lost volumes, a cold start and scaling l
   await set.apply()
   await set.untilAllReady()
   const url = ['--url', set.pods[0]!.url]
-  const made = await rotunda(['token', 'create', 'root', '--scope', 'admin', '--secret-file', set.secretFile, ...url])
+  const made = await rotunda([
+    'token',
+    'create',
+    'root',
+    '--scope',
+    'admin',
+    '--secret-file',
+    set.secretFile,
+    ...url,
+  ])
   const token = made.stdout.toString().trim()
   const headers = { Authorization: `Bearer ${token}` }
   const paths = Array.from({ length: 30 }, (_, index) => `/v1/kv/b/k${index}`)
   for (const path of paths)
-    t.like(await set.pods[0]!.request('PUT', `${path}?w=all`, { headers, body: randomBytes(60_000) }), { status: 204 })
+    t.like(await set.pods[0]!.request('PUT', `${path}?w=all`, { headers, body: randomBytes(60_000) }), {
+      status: 204,
+    })
   const hasAllKeys = async (after: string) => {
     await set.untilAllReady()
     for (const path of paths) t.is((await set.pods[0]!.request('HEAD', path, { headers })).status, 200, after)
@@ -163,5 +184,8 @@ withHelm('install, upgrade, drains with lost volumes, a cold start and scaling l
   set.deleteVolume(3)
   set.create(3)
   await hasAllKeys('scaling down and up')
-  t.true(first.every((pod) => pod.isRunning), 'scaling restarts no pod')
+  t.true(
+    first.every((pod) => pod.isRunning),
+    'scaling restarts no pod',
+  )
 })

@@ -59,7 +59,7 @@ test('a failed condition shows the present version, expiry and value', async (t)
   const server = await TestServer.during(t)
   const missing = await server.put(KEY, 'one', { 'if-match': '"7"' })
   t.like(missing, { status: 412, headers: { etag: undefined } })
-  t.deepEqual(Object.keys(missing.json.error), ['code', 'message'])
+  t.deepEqual(Object.keys(missing.json.error), ['code', 'message', 'written'])
   t.is((await server.put(KEY, 'one', { 'if-match': '"0"' })).status, 412)
   const { headers } = await server.put(`${KEY}?ttl=60`, 'one', CREATE)
   const { etag, 'rotunda-expires': expiresAt } = headers

@@ -239,7 +239,8 @@ test('failures of the database become answers with their numbers', async (t) => 
   }
   const put = await failing.put('/v1/kv/b/k', 'x')
   t.is(put.status, 503)
-  t.deepEqual(put.json, { error: { code: 'QUORUM_UNMET', message: 'One of two.', needed: 2, got: 1, n: 3 } })
+  const told = { message: 'One of two; the write may or may not have happened.', written: 'maybe' }
+  t.deepEqual(put.json, { error: { code: 'QUORUM_UNMET', ...told, needed: 2, got: 1, n: 3 } })
   t.is(put.headers['content-type'], 'application/json')
   t.is(put.headers['retry-after'], undefined)
   for (const [code, status] of [

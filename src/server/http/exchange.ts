@@ -4,7 +4,14 @@
  */
 import type { ServerResponse } from 'node:http'
 import { latin1 } from '../../common/bytes.js'
-import { ERRORS, type ErrorCode, type ErrorNumbers, type Failure, failedWrite, RotundaError } from '../../common/errors.js'
+import {
+  ERRORS,
+  type ErrorCode,
+  type ErrorNumbers,
+  type Failure,
+  failedWrite,
+  RotundaError,
+} from '../../common/errors.js'
 import type { RequestName } from '../../common/operations.js'
 import { clearTimeout, setTimeout } from '../../common/real-timers.js'
 import type { Caller } from '../access.js'
@@ -46,7 +53,13 @@ const ONE_WRITE_BYTES = 8 * 1024
 /** The JSON of an error: code, sentence and numbers; nothing of the request is repeated in it. */
 export function errorJson(code: ErrorCode, details: ErrorDetails, isWrite: boolean): string {
   const { message = ERRORS[code].sentence, numbers, fields } = details
-  const error = { code, message, ...numbers, ...fields, ...(isWrite && failedWrite({ ...(details as Failure), code })) }
+  const error = {
+    code,
+    message,
+    ...numbers,
+    ...fields,
+    ...(isWrite && failedWrite({ ...(details as Failure), code })),
+  }
   return JSON.stringify({ error, ...details.beside })
 }
 
@@ -202,7 +215,12 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     // RFC 9110, section 15.5.2.
     if (code === 'UNAUTHENTICATED') headers.push('WWW-Authenticate', 'Bearer')
     if (details.headers !== undefined) headers.push(...details.headers)
-    this.send(status, headers, errorJson(code, details, !this.isRead && this.request.method !== 'OPTIONS'), code)
+    this.send(
+      status,
+      headers,
+      errorJson(code, details, !this.isRead && this.request.method !== 'OPTIONS'),
+      code,
+    )
   }
 
   /** An `EventSource` gives up for good at any status but 200, so a refusal that may pass comes as a short stream. */

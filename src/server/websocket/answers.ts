@@ -16,11 +16,22 @@ export type Answer = { readonly status: string } & Readonly<Record<string, unkno
 /** An error answer. A failed write says whether it may have happened. */
 export function errorAnswer(op: unknown, failure: Omit<Failure, 'status'>): Answer {
   const { code, message = ERRORS[code].sentence, numbers } = failure
-  return { status: 'error', code, message, ...numbers, ...(operationNamed(op)?.writes && failedWrite(failure)) }
+  return {
+    status: 'error',
+    code,
+    message,
+    ...numbers,
+    ...(operationNamed(op)?.writes && failedWrite(failure)),
+  }
 }
 
 /** The answer for an exception. One that is no RotundaError is a bug, and is logged. */
-export function thrown(server: ServerState, op: unknown, error: unknown, known?: Pick<Failure, 'written'>): Answer {
+export function thrown(
+  server: ServerState,
+  op: unknown,
+  error: unknown,
+  known?: Pick<Failure, 'written'>,
+): Answer {
   if (error instanceof RotundaError) return errorAnswer(op, { ...error, message: error.message, ...known })
   const requestId = server.requestId()
   const reason = error instanceof Error ? (error.stack ?? error.message) : String(error)
