@@ -14,12 +14,16 @@ const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
  * The change that leads from one JSON to the other. Undefined unless both are objects. Throws a CodecError if it would
  * write or remove an integer that JavaScript has read as its neighbour.
  */
-export function updateText(fromBytes: Uint8Array | undefined, toBytes: Uint8Array): string | undefined {
+export function updateText(
+  fromBytes: Uint8Array | undefined,
+  toBytes: Uint8Array,
+  seen?: unknown,
+): string | undefined {
   const stored = fromBytes ? decoder.decode(fromBytes) : '{}'
   const [from, to] = [JSON.parse(stored), JSON.parse(decoder.decode(toBytes))]
   if (!isObject(from) || !isObject(to)) return undefined
   dropEqualFields(from, to)
-  const text = jsonText({ update: { from, to } })
+  const text = jsonText({ update: { from, to, seen } })
   const long = longIntegersIn(stored).filter((digits) => `${+digits}` !== digits)
   const sent = new Set(long.length > 0 ? text.match(STRING_OR_NUMBER) : [])
   const rounded = long.find((digits) => sent.has(`${+digits}`))

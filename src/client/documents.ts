@@ -92,7 +92,7 @@ export class Documents<Document extends object> extends Bucket<Document> {
     deadline: Deadline,
   ): Promise<string> {
     const [read, sibling] = base.versions
-    const text = sibling ? undefined : updateText(read?.value, draft.value)
+    const text = sibling ? undefined : updateText(read?.value, draft.value, base.seen)
     // The expiry that was read would undo a touch that has come since.
     const how = { w, ...(draft.namesExpiry && draft.expiry) }
     return (

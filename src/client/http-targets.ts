@@ -210,7 +210,13 @@ async function replyOf(response: Response, fields: Fields, arriving: () => void)
     writtenAt: new Date(headers.get('Last-Modified') ?? 0).toISOString(),
     expiresAt: headers.get('Rotunda-Expires'),
   }
-  return { status: 'value', context, etag, versions: [version] }
+  return {
+    status: 'value',
+    context,
+    etag,
+    versions: [version],
+    seen: headers.get('Rotunda-Seen') ?? undefined,
+  }
 }
 
 async function atomicReplyOf(response: Response, op: unknown, arriving: () => void): Promise<Reply> {

@@ -113,6 +113,8 @@ export class KeyQueue {
   #isRunning = false
   /** The context of the last read or write. */
   #context: string | undefined
+  /** Which changes of a document the last read had seen. */
+  #seen: unknown
   /** Called on each abort while a shared update is being written. */
   #aborted: (() => void) | undefined
 
@@ -349,6 +351,7 @@ export class KeyQueue {
       return this.#reject(first, error)
     }
     this.#context = read.context as string | undefined
+    this.#seen = read.seen
     const drafts: Drafted[] = []
     const { leftMs } = first.deadline
     const endMs = this.#platform.monotonicMs() + Math.min(GATHER_MS, leftMs / 8)
@@ -389,7 +392,7 @@ export class KeyQueue {
       if (!isBuiltOn && !this.#jobs.has(last.job)) continue
       const jobs = drafts.map(({ job }) => job)
       try {
-        const base = { versions: last.versions, context: this.#context }
+        const base = { versions: last.versions, context: this.#context, seen: this.#seen }
         this.#resolve(jobs, await last.job.work.write(last, base, this.#sharedDeadline(jobs)))
         return drafts.length === length
       } catch (error) {

@@ -48,6 +48,8 @@ export interface Draft {
 export interface Base {
   readonly versions: readonly { readonly value: Uint8Array }[]
   readonly context: string | undefined
+  /** Which changes of a document the read had seen. */
+  readonly seen?: unknown
 }
 
 /** Calls the program's function of an update, so that the calls which it makes do not wait for it. */

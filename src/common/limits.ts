@@ -43,6 +43,10 @@ export const limits = {
   documentPuts: 8,
   /** The bookkeeping that the tombstone of a document carries. It usually has up to 2 KiB. */
   remainsBytes: 16 * KiB,
+  /** Nodes whose deletes and touches since a document's last change its tombstone records, at 12 bytes each. */
+  tombstoneSkips: 16,
+  /** Terms of a document that a read names for the operator `update`, at about 14 characters each. */
+  seenTerms: 64,
   /** Entries of each list in a document's bookkeeping. Real ones have dozens; the lists are searched linearly. */
   documentEntries: 4_096,
   /** Changes that share one write. Each is applied in the same turn. */

@@ -21,7 +21,7 @@ import type { WriteRequest } from '../node/requests.js'
 import { isAtomicBucket } from '../protocol/atomic/key-space.js'
 import { hasRemains } from '../protocol/documents/origins.js'
 import { isTouch } from '../protocol/documents/tombstone.js'
-import { showDocuments } from '../protocol/documents/versions.js'
+import { type Shown, showDocuments } from '../protocol/documents/versions.js'
 import { WIRE_OF_DOCUMENT_REMOVALS } from '../wire/versions.js'
 import type { Purpose, TokenContent } from './sealed-token.js'
 import type { ServerState } from './state.js'
@@ -109,7 +109,7 @@ export interface Version extends Sibling {
 
 export interface Versions {
   /** The versions that a read returns, in dot order. */
-  readonly live: readonly Sibling[]
+  readonly live: readonly Shown[]
   /** `live` and their repeats. */
   readonly all: readonly Version[]
   readonly tombstones: readonly Sibling[]

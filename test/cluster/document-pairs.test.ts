@@ -1,6 +1,7 @@
 /** Deletes, touches, imports and restores beside changes, on real nodes. test/property/document-pairs.test.ts has all pairs. */
 import { join } from 'node:path'
 import test from 'ava'
+import { connect } from '../../src/client/node.js'
 import { startTestCluster, type TestCluster } from '../../src/testing/index.js'
 import { application } from '../hosts/application.js'
 import { rotunda } from './run.js'
@@ -115,3 +116,21 @@ test.serial(
     t.deepEqual((await rebuilt.documents('carts').get('k')).value, { n: 16, name: null })
   },
 )
+
+test.serial('two updates of one counter take only the increments that they have read', async (t) => {
+  await using cluster = await startTestCluster()
+  for (const transport of ['websocket', 'http'] as const) {
+    await using db = await connect(cluster.urls, { transport })
+    const [slow, other] = [
+      db.documents<{ n?: number }>('counters'),
+      cluster.documents<{ n?: number }>('counters'),
+    ]
+    await other.change(transport, { increment: { n: 3 } })
+    await slow.update(transport, async () => {
+      await other.update(transport, () => ({}))
+      await other.change(transport, { increment: { n: 3 } })
+      return {}
+    })
+    t.deepEqual((await other.get(transport)).value, { n: 3 })
+  }
+})

@@ -23,7 +23,7 @@ import type { Change } from '../../src/protocol/documents/change.js'
 import { hashOf } from '../../src/protocol/documents/document.js'
 import { type DocumentRules, DocumentWrite } from '../../src/protocol/documents/document-write.js'
 import { shareExpiry, withTouchOfPut } from '../../src/protocol/documents/shared-expiry.js'
-import { visibleVersions } from '../../src/protocol/documents/versions.js'
+import { type Shown, visibleVersions } from '../../src/protocol/documents/versions.js'
 import { ActorSource } from '../../src/protocol/replica/actor-source.js'
 import { writeFor } from '../../src/protocol/replica/derived-write.js'
 import { versionsOf } from '../../src/server/values.js'
@@ -80,7 +80,7 @@ export class DocumentReplica {
     return this.shown.map(({ value }) => Buffer.from(value).toString())
   }
 
-  get shown(): readonly Sibling[] {
+  get shown(): readonly Shown[] {
     if (this.row.length === 0) return []
     return versionsOf(visibleVersions(this.object, this.nowMs, this.#rules.newest ?? false)).live
   }
@@ -168,6 +168,11 @@ export class DocumentReplica {
   delete({ context, name = '', read = this.object }: DeleteOptions = {}): void {
     const operation = { operation: Buffer.from(name), operationIsClients: name !== '' }
     this.#run(DeleteMachine, { ...operation, tombstone: true, context }, read)
+  }
+
+  /** One that removes nothing, with any attributes. */
+  addTombstone(attributes: Uint8Array): void {
+    this.#apply({ ...this.#fields(), tombstone: true, attributes }, NOTHING)
   }
 
   /** Returns whether the key was there. */

@@ -103,6 +103,42 @@ test('of two updates that reset a counter, the second keeps the increments since
   t.deepEqual(a.json, { n: 20 })
 })
 
+/** Reads the counter `n`, and returns the function that writes the update. */
+function updating(replica: DocumentReplica, change: (n: number) => number | undefined): () => void {
+  const [from, { seen }] = [replica.json as { n: number }, replica.shown[0]!]
+  const n = change(from.n)
+  return () => void replica.change({ update: { from, to: n === undefined ? {} : { n }, seen: seen! } })
+}
+
+test('two updates of one counter drop no increment that both had not seen, in any order and on any nodes', (t) => {
+  const cases = [
+    { change: () => undefined, left: 3 },
+    { change: () => 0, left: 3 },
+    { change: (n: number) => n - 1, left: 12 },
+  ]
+  for (const { change, left } of cases)
+    for (const isApart of [true, false])
+      for (const isSwapped of [true, false]) {
+        const { a, b, joined } = pair({ increment: { n: 3 } })
+        const early = updating(isApart ? b : a, change)
+        a.change({ increment: { n: 7 } })
+        const updates = [early, updating(a, change)]
+        for (const update of isSwapped ? updates.reverse() : updates) {
+          update()
+          if (update === updates[0]) a.change({ increment: { n: 3 } })
+        }
+        t.deepEqual(joined(), { n: left }, JSON.stringify({ left, isApart, isSwapped }))
+      }
+})
+
+test('an update keeps the increments since its read, also when they have gone into a total', (t) => {
+  const { a } = pair({ increment: { n: 3 } }, { keptNames: 1 })
+  const update = updating(a, () => 0)
+  for (let count = 0; count < 20; count++) a.change({ increment: { n: 1 } })
+  update()
+  t.deepEqual(a.json, { n: 20 })
+})
+
 /** As the node that took the request forwards it. */
 function sent(json: string): Change {
   const order = { change: checkChange(parseExact(json)), operation: Buffer.alloc(0), wallMs: 1 }

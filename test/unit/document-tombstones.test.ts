@@ -2,7 +2,8 @@
 import test from 'ava'
 import { limits } from '../../src/common/limits.js'
 import { decodeObject, readContext } from '../../src/kernel/index.js'
-import { DOCUMENT_TYPE } from '../../src/protocol/documents/origins.js'
+import { decodeDocument } from '../../src/protocol/documents/format.js'
+import { DOCUMENT_TYPE, hasRemains } from '../../src/protocol/documents/origins.js'
 import { splitDocument } from '../../src/protocol/documents/split.js'
 import { versionsOf } from '../../src/server/values.js'
 import { DocumentReplica, exchange, START_MS } from '../model/document-replica.js'
@@ -61,7 +62,7 @@ test('a delete ends bookkeeping that has grown beyond the limit of a tombstone',
     replica.write([{ change: {} }], { isInformed: false })
   }
   replica.delete()
-  t.is(tombstoneOf(replica).attributes.length, 0)
+  t.false(hasRemains(tombstoneOf(replica)))
 })
 
 test('a delete removes what it has read, although a change has replaced that at its own node since', (t) => {
@@ -144,6 +145,18 @@ test('a touch is not listed as a delete, and a later change can shorten the life
   a.write([{ change: GUM, expiryMs: START_MS + MINUTE_MS }])
   exchange(a, b)
   t.is(a.shown[0]!.expiryMs, START_MS + MINUTE_MS)
+})
+
+test('touches through any nodes add nothing to the bookkeeping', (t) => {
+  const { a, b } = cart()
+  for (let round = 0; round < 100; round++)
+    for (const side of [a, b, b, a]) {
+      if (side === a) side.change({ add: { pages: [round] } })
+      side.touch(START_MS + MINUTE_MS + round)
+      if (round % 2 === 0) side.change({ add: { pages: [-round] } })
+      exchange(a, b)
+    }
+  t.is(decodeDocument(a.versions[0]!.value).terms.length, 2)
 })
 
 test('a touch keeps a document that has expired and begun anew on a node that was cut off', (t) => {

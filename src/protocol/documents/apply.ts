@@ -29,7 +29,7 @@ import { arrayOf, asMember, elementsOf, memberText, nameText, parsed, textOf } f
 import { withName } from './names.js'
 import { type FieldType, latestValue, numberIn, showArray, typeOf } from './show.js'
 import { cutsOf, isCount } from './totals.js'
-import { addedSince, mergedArray } from './update.js'
+import { addedSince, mergedArray, Seen } from './update.js'
 
 export interface Attempt {
   readonly change: Change
@@ -79,14 +79,16 @@ class Edit {
   readonly #dot: ChangeDot
   readonly #wallMs: number
   readonly #stampsMarkers: boolean
+  readonly #seen: Seen | undefined
   /** The names that lead to the field at hand, for errors. */
   readonly #names: string[] = []
 
-  constructor(document: Document, dot: ChangeDot, { wallMs, stampsMarkers = true }: Attempt) {
+  constructor(document: Document, dot: ChangeDot, { change, wallMs, stampsMarkers = true }: Attempt) {
     this.#document = document
     this.#dot = dot
     this.#wallMs = Math.floor(wallMs)
     this.#stampsMarkers = stampsMarkers
+    this.#seen = change.update?.seen === undefined ? undefined : new Seen(document, change.update.seen)
   }
 
   /** RFC 7396, section 2. */
@@ -141,10 +143,20 @@ class Edit {
       return this.#asSet(field, from, to, merged) ?? this.#replaced(field, parsed(merged), path)
     }
     if (typeof before === 'number' && typeof after === 'number' && type === 'number') {
+      if (this.#seen?.decides(field)) return this.#recounted(field, made, this.#seen, path)
       const added = addedSince(Number(read ?? 0), field)
       if (added !== 0) return this.#replaced(field, Number(made ?? 0) + added, path)
     }
     return this.#replaced(field, made, path)
+  }
+
+  /** A counter with this value in place of what the client had seen. */
+  #recounted(field: Field, value: Json | undefined, seen: Seen, path: number): Field {
+    const kept = fieldOf(...field.cells.filter((cell) => seen.keeps(cell)))
+    this.#noteCuts({ ...field, cells: field.cells.filter((cell) => !seen.keeps(cell)) }, path)
+    return value === undefined
+      ? kept
+      : withCell(kept, newCell(CELL.VALUE, this.#dot, seen.stamp, textOf(value)))
   }
 
   /** Members that are added and removed merge with concurrent ones. Undefined if that cannot give the array `wanted`. */

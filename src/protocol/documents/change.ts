@@ -18,8 +18,8 @@ export interface Mirror<Leaf> {
 export interface Change {
   /** The whole document. Like a put, it replaces any value, and does not keep the expiry. */
   readonly replaceAll?: JsonObject
-  /** What a client has read, and what it has made of that. Fields that are equal in both may be left out. */
-  readonly update?: { readonly from: JsonObject; readonly to: JsonObject }
+  /** What a client has read, and what it has made of that. Fields that are equal in both may be left out. See update.ts. */
+  readonly update?: { readonly from: JsonObject; readonly to: JsonObject; readonly seen?: string }
   /** Each of these fields of the document becomes exactly its value. */
   readonly replace?: JsonObject
   /** A JSON merge patch (RFC 7396). */
@@ -50,9 +50,7 @@ export function checkChange(json: unknown): Change {
     if (operator === undefined) throw malformed(`A change takes ${OPERATOR_NAMES}, not ${fieldName([name])}`)
     if (!isObject(argument)) throw malformed(`${operator} takes an object that mirrors the document`)
     if (operator !== 'update') check.mirror(operator, argument)
-    else if (Object.keys(argument).length === 2 && isObject(argument.from) && isObject(argument.to))
-      for (const side of [argument.from, argument.to]) check.mirror(operator, side)
-    else throw malformed('update takes the objects from and to')
+    else check.update(argument)
   }
   const gotBytes = Buffer.byteLength(stringifyExact(json))
   if (gotBytes > limits.changeBytes)
@@ -77,6 +75,13 @@ class ChangeCheck {
       else if (Array.isArray(value)) this.#json(value)
       else throw malformed(`${operator} takes an array of members for ${fieldName(this.#path)}`)
     })
+  }
+
+  update({ from, to, seen = '', ...others }: JsonObject): void {
+    const isSeen = typeof seen === 'string' && seen.length <= 32 * limits.seenTerms
+    if (!isObject(from) || !isObject(to) || !isSeen || Object.keys(others).length > 0)
+      throw malformed('update takes the objects from and to, and may take the text seen of the read')
+    for (const side of [from, to]) this.mirror('update', side)
   }
 
   #amount(value: unknown): void {

@@ -30,7 +30,7 @@ import {
   putOf,
 } from './origins.js'
 import { beginWrite } from './terms.js'
-import { isTouch } from './tombstone.js'
+import { isTouch, withSkips } from './tombstone.js'
 import { withTotals } from './totals.js'
 import { documentAttributes, lastExpiryMs, newestOf } from './versions.js'
 
@@ -107,7 +107,12 @@ export class DocumentWrite implements Deriver {
       : baseOf(live, tombstones, newest)
     const counter = highestCounter(clock, actor)
     const [lastMark, mark] = [markOf({ actor, counter }), markOf({ actor, counter: counter + 1 })]
-    const begun = beginWrite(base.document, { node, lastMark, mark, isInformed: this.isInformed })
+    const begun = beginWrite(withSkips(base.document, tombstones), {
+      node,
+      lastMark,
+      mark,
+      isInformed: this.isInformed,
+    })
     const late = orders.filter((order) => isTooLate(order, base, siblings, this.#rules.keptNames))
     const timely = late.length === 0 ? orders : orders.filter((order) => !late.includes(order))
     let { applied, encoded } = this.#apply(timely, begun, false)

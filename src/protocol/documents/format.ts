@@ -4,6 +4,7 @@ import { Reader } from '../../kernel/index.js'
 import {
   type Cut,
   type Document,
+  HASH_BYTES,
   type NameBlock,
   NEVER_MS,
   type Put,
@@ -147,4 +148,40 @@ function readBeginning(reader: Reader | undefined): Pick<Document, 'begunMs' | '
     puts.push({ id, wallMs, expiryMs, isRemoved })
   }
   return { begunMs, puts }
+}
+
+/** The attributes of a document's tombstone (tombstone.ts). */
+export interface Carried {
+  readonly skips: readonly Skip[]
+  /** An encoded document, or no bytes. */
+  readonly remains: Uint8Array
+}
+
+/** After its write with the mark `from`, a node has written nothing but tombstones, up to the one with the mark `to`. */
+export interface Skip {
+  readonly from: number
+  readonly to: number
+}
+
+/** Readers of 0.2.0 ignore attributes of a version other than 1. */
+const CARRIED_VERSION = 2
+const SKIP_BYTES = 2 * HASH_BYTES
+const CARRIES_NOTHING: Carried = { skips: [], remains: new Uint8Array(0) }
+
+export function encodeCarried({ skips, remains }: Carried): Uint8Array {
+  const out = new Output(Buffer.allocUnsafe(2 + skips.length * SKIP_BYTES + remains.length + 16))
+  out.raw(Uint8Array.of(CARRIED_VERSION, skips.length))
+  for (const { from, to } of skips) for (const mark of [from, to]) out.u48(mark)
+  out.raw(remains)
+  return out.written
+}
+
+/** Any other bytes carry nothing. */
+export function decodeCarried(attributes: Uint8Array): Carried {
+  const [version, count = 0] = attributes
+  const end = 2 + count * SKIP_BYTES
+  if (version !== CARRIED_VERSION || attributes.length < end) return CARRIES_NOTHING
+  const reader = new Reader(attributes, 'bad-object', 2)
+  const skips = Array.from({ length: count }, () => ({ from: reader.u48(), to: reader.u48() }))
+  return { skips, remains: attributes.subarray(end) }
 }

@@ -11,7 +11,7 @@
 import { limits } from '../../common/limits.js'
 import { decodeAttributes, encodeAttributes, KernelError, type Sibling } from '../../kernel/index.js'
 import { type Document, EMPTY_DOCUMENT, markOf, NEVER_MS, type Put } from './document.js'
-import { decodeDocument, originOf } from './format.js'
+import { decodeCarried, decodeDocument, originOf } from './format.js'
 import { joinDocuments } from './join.js'
 import { withoutRepeats } from './names.js'
 
@@ -24,17 +24,14 @@ export const DOCUMENT_ATTRIBUTES = encodeAttributes({
   meta: [],
 })
 
-/** The first byte of the attributes of a tombstone with remains. Readers of 0.2.0 ignore attributes of an unknown version. */
-export const REMAINS = 2
-
 export function isDocument({ attributes, value }: Sibling): boolean {
   for (let at = 0; at < DOCUMENT_ATTRIBUTES.length; at++)
     if (attributes[at] !== DOCUMENT_ATTRIBUTES[at]) return false
   return originOf(value) !== undefined
 }
 
-export function hasRemains({ tombstone, attributes }: Sibling): boolean {
-  return tombstone && attributes[0] === REMAINS
+export function hasRemains(sibling: Sibling): boolean {
+  return sibling.tombstone && decodeCarried(sibling.attributes).remains.length > 0
 }
 
 /** True if the value begins like a JSON object. It does not parse the rest. */
@@ -50,7 +47,9 @@ export function putOf({ dot, wallMs, expiryMs = NEVER_MS }: Sibling): Put {
 
 /** What a version holds, or the remains in a tombstone. Undefined for other siblings, and for malformed bytes. */
 export function documentIn(sibling: Sibling): Document | undefined {
-  const bytes = hasRemains(sibling) ? sibling.attributes.subarray(1) : isDocument(sibling) && sibling.value
+  const bytes = hasRemains(sibling)
+    ? decodeCarried(sibling.attributes).remains
+    : isDocument(sibling) && sibling.value
   if (bytes === false) return undefined
   try {
     const document = decodeDocument(bytes)

@@ -25,9 +25,9 @@ import {
 import type { DerivedWrite, Deriver } from '../effects.js'
 import { type Document, markOf, NEVER_MS, ROOT_PATH } from './document.js'
 import { EMPTY_FIELD } from './fields.js'
-import { encodeDocument } from './format.js'
+import { decodeCarried, encodeCarried, encodeDocument, type Skip } from './format.js'
 import { withoutOldNames } from './names.js'
-import { documentToRemove, hasRemains, isDocument, mayBeJsonObject, REMAINS } from './origins.js'
+import { documentToRemove, hasRemains, isDocument, mayBeJsonObject } from './origins.js'
 import { cutsOf } from './totals.js'
 
 export function isTouch({ tombstone, expiryMs }: Sibling): boolean {
@@ -53,11 +53,13 @@ export class TombstoneWrite implements Deriver {
       const sources = [...tombstones, ...this.#removed].filter(
         (sibling) => hasRemains(sibling) || isDocument(sibling) || mayBeJsonObject(sibling),
       )
+      if (sources.length === 0 && !write.expiryMs) return this.#asked
       const touchedMs = write.expiryMs ? tombstones.map(({ expiryMs = 0 }) => expiryMs) : []
       const expiryMs = Math.max(write.expiryMs ?? 0, ...touchedMs)
-      if (sources.length === 0 && !write.expiryMs) return this.#asked
-      const attributes =
-        sources.length === 0 ? write.attributes : encodeRemains(remainsOf(sources, object, actor))
+      const remains = sources.length === 0 ? undefined : remainsOf(sources)
+      const skips =
+        remains?.writers.length === 0 && expiryMs === 0 ? [] : skipsUpTo(tombstones, object, actor)
+      const attributes = encodeCarried({ skips, remains: encodeRemains(remains) })
       return { write: { ...write, expiryMs, attributes }, context }
     } catch (error) {
       // A client may put any bytes under the type of documents. They are deleted like any value.
@@ -67,7 +69,7 @@ export class TombstoneWrite implements Deriver {
   }
 }
 
-function remainsOf(siblings: readonly Sibling[], object: Uint8Array, actor: Uint8Array): Document {
+function remainsOf(siblings: readonly Sibling[]): Document {
   const document = withoutOldNames(documentToRemove(siblings), limits.documentOperations)
   const cuts = []
   for (const cut of cutsOf(document, document.root, ROOT_PATH))
@@ -77,23 +79,34 @@ function remainsOf(siblings: readonly Sibling[], object: Uint8Array, actor: Uint
     begunMs: NEVER_MS,
     // A touch of a deleted put must not extend the next document.
     puts: document.puts.map((put) => ({ ...put, expiryMs: NEVER_MS })),
-    writers: document.writers.length === 0 ? [] : withOwnMark(document, object, actor),
     cuts: [...document.cuts, ...cuts].slice(-limits.documentCuts),
     root: EMPTY_FIELD,
   }
 }
 
-/** The tombstone takes this node's next dot. With that as its mark, the node's next change goes on in its term. */
-function withOwnMark({ writers }: Document, object: Uint8Array, actor: Uint8Array): Document['writers'] {
-  const counter = object.length === 0 ? 0 : highestCounter(decodeObject(object).clock, actor)
-  const [lastMark, mark] = [markOf({ actor, counter }), markOf({ actor, counter: counter + 1 })]
-  return writers.map((writer) => (writer.mark === lastMark ? { ...writer, mark } : writer))
+/** Remains beyond the limit are left out, so that a delete always ends a document's bookkeeping. */
+function encodeRemains(remains: Document | undefined): Uint8Array {
+  const value = remains && encodeDocument(remains).value
+  return value === undefined || value.length > limits.remainsBytes ? new Uint8Array(0) : value
 }
 
-/** Remains beyond the limit are left out, so that a delete always ends a document's bookkeeping. */
-function encodeRemains(remains: Document): Uint8Array {
-  const { value } = encodeDocument(remains)
-  return value.length > limits.remainsBytes
-    ? new Uint8Array(0)
-    : Buffer.concat([Uint8Array.of(REMAINS), value])
+/** The skips of the tombstones, with the dot that this node is about to take. */
+function skipsUpTo(tombstones: readonly Sibling[], object: Uint8Array, actor: Uint8Array): Skip[] {
+  const counter = object.length === 0 ? 0 : highestCounter(decodeObject(object).clock, actor)
+  const [last, to] = [markOf({ actor, counter }), markOf({ actor, counter: counter + 1 })]
+  const skips = tombstones.flatMap(({ attributes }) => decodeCarried(attributes).skips)
+  const from = skips.find((skip) => skip.to === last)?.from ?? last
+  const byStart = new Map([...skips, { from, to }].map((skip) => [skip.from, skip]))
+  return [...byStart.values()].slice(-limits.tombstoneSkips)
+}
+
+/**
+ * Moves the writers' marks past their tombstones. A node would otherwise begin a new term after each of its deletes and
+ * touches (terms.ts), and the terms would fill the document.
+ */
+export function withSkips(document: Document, tombstones: readonly Sibling[]): Document {
+  if (tombstones.length === 0) return document
+  const skips = tombstones.flatMap(({ attributes }) => decodeCarried(attributes).skips)
+  const moved = (mark: number) => skips.find(({ from }) => from === mark)?.to ?? mark
+  return { ...document, writers: document.writers.map((writer) => ({ ...writer, mark: moved(writer.mark) })) }
 }

@@ -1,8 +1,13 @@
 /**
  * The operator `update`: a client has read `from` and made `to` of it. Other changes may have come between its read and
  * its write. They are kept, as if the update had been concurrent with them.
+ *
+ * For a counter the values alone cannot tell which increments the client had seen. So a read also gives it the document's
+ * dots, as the text `seen`, and the update removes only those increments.
  */
-import type { Field } from './fields.js'
+import { limits } from '../../common/limits.js'
+import { type ChangeDot, type Document, termOf } from './document.js'
+import { CELL, type Cell, type Field, ORIGIN } from './fields.js'
 import { arrayOf, asMember, elementsOf } from './json-text.js'
 import { numberIn } from './show.js'
 import { isCount, sumOf } from './totals.js'
@@ -20,7 +25,7 @@ export function mergedArray(from: string, to: string, current: string): string {
 }
 
 /**
- * What was added to a number since it showed `from`. If its counts cannot explain the difference, it was set since, and
+ * Without `seen`: what was added to a number since it showed `from`. If its counts cannot explain the difference, it was set since, and
  * they all came after that.
  */
 export function addedSince(from: number, field: Field): number {
@@ -30,4 +35,61 @@ export function addedSince(from: number, field: Field): number {
   const roundingError = 4 * Number.EPSILON * Math.max(Math.abs(from), Math.abs(reach))
   const isExplained = Math.abs(difference) <= Math.abs(reach) + roundingError
   return isExplained ? difference : sumOf(counts)
+}
+
+/** Each term and its latest change, in base 36. Undefined if there are too many for a header. */
+export function seenText({ terms }: Document): string | undefined {
+  if (terms.length > limits.seenTerms) return undefined
+  return terms.map(({ id, seen }) => `${id.toString(36)}.${seen.toString(36)}`).join('-')
+}
+
+/** The stamps of wall clocks are above this, and those of updates of counters below. */
+const FIRST_WALL_MS = 2 ** 39
+
+/** What the client's read had seen. Any text is taken: a wrong one does no more than another change could. */
+export class Seen {
+  /**
+   * The stamp for a counter's new value: the number of changes seen. That value stands for increments that are gone then.
+   * So of two updates the one must stay that has read more, and not the one that was written later.
+   */
+  readonly stamp: number
+  readonly #document: Document
+  readonly #numbers: ReadonlyMap<number, number>
+
+  constructor(document: Document, text: string) {
+    const terms = text
+      .split('-')
+      .map((term) => term.split('.').map((digits) => Number.parseInt(digits, 36) || 0))
+    this.#document = document
+    this.#numbers = new Map(terms.map(([id = 0, number = 0]) => [id, Math.abs(number)]))
+    this.stamp = Math.min(
+      [...this.#numbers.values()].reduce((sum, number) => sum + number, 1),
+      FIRST_WALL_MS - 1,
+    )
+  }
+
+  has({ term, number }: ChangeDot): boolean {
+    return term === ORIGIN || number <= (this.#numbers.get(term) ?? 0)
+  }
+
+  /** True for a counter whose cells tell what was seen. A total that has grown past the read does not. */
+  decides({ cells }: Field): boolean {
+    const writerOf = (term: number) => termOf(this.#document, term)?.writer
+    const isPartlySeen = (total: Cell) =>
+      !this.has(total) &&
+      [...this.#numbers].some(
+        ([term, number]) => writerOf(term) === writerOf(total.term) && number >= total.first,
+      )
+    if (cells.some((cell) => cell.kind === CELL.TOTAL && isPartlySeen(cell))) return false
+    return cells.some((cell) => isCount(cell) || isCounterValue(cell))
+  }
+
+  /** The increments that it has not seen, and the values of updates that had read more. */
+  keeps(cell: Cell): boolean {
+    return !this.has(cell) && (isCount(cell) || (isCounterValue(cell) && cell.amount > this.stamp))
+  }
+}
+
+function isCounterValue({ kind, amount }: Cell): boolean {
+  return kind === CELL.VALUE && amount > 0 && amount < FIRST_WALL_MS
 }

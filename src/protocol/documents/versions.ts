@@ -29,6 +29,12 @@ import {
 } from './origins.js'
 import { withSharedExpiry } from './shared-expiry.js'
 import { showDocument } from './show.js'
+import { seenText } from './update.js'
+
+export interface Shown extends Sibling {
+  /** Of a document: for the operator `update`. */
+  readonly seen?: string | undefined
+}
 
 const SHOWN = typed('application/json', [])
 
@@ -63,7 +69,7 @@ export function lastExpiryMs(versions: readonly Sibling[]): number | undefined {
 export function showDocuments<Version extends Sibling>(
   live: readonly Version[],
   tombstones: readonly Sibling[] = [],
-): readonly (Version | Sibling)[] {
+): readonly (Version | Shown)[] {
   if (!live.some(isDocument)) return live
   const documents = documentsAmong([...live, ...tombstones])
   return live.flatMap((sibling) => {
@@ -74,13 +80,14 @@ export function showDocuments<Version extends Sibling>(
 }
 
 /** A client may put any bytes under the type of documents. They are shown as they are. */
-function shown(versions: Versions): readonly Sibling[] {
+function shown(versions: Versions): readonly Shown[] {
   const newest = newestOf(versions.siblings)!
   try {
     const value = showDocument(versions.joined)
     const hasMeta = newest.attributes.length > DOCUMENT_ATTRIBUTES.length
     const attributes = hasMeta ? typed('application/json', decodeAttributes(newest.attributes).meta) : SHOWN
-    return [{ ...newest, expiryMs: lastExpiryMs(versions.siblings), attributes, value }]
+    const seen = seenText(versions.joined)
+    return [{ ...newest, expiryMs: lastExpiryMs(versions.siblings), attributes, value, seen }]
   } catch (error) {
     if (error instanceof KernelError || error instanceof RotundaError) return versions.siblings
     throw error

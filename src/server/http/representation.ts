@@ -296,6 +296,7 @@ export const VALUE_RESPONSES: Readonly<Record<number, Json>> = {
     headers: {
       ...LIST_HEADERS,
       'Rotunda-Expires': EXPIRES,
+      'Rotunda-Seen': { description: 'Of a document: the `seen` for the operator `update`.', schema: TEXT },
       'Content-Encoding': AS_PUT,
     },
     content: {
@@ -392,6 +393,7 @@ export function answerVersions(exchange: Exchange, reading: ReadResult, options:
     exchange.send(NOT_MODIFIED, form === undefined ? withExpires(headers, first.expiryMs) : headers)
   } else if (form === undefined) {
     headers.push(...versionHeaders(first))
+    if (first.seen !== undefined) headers.push('Rotunda-Seen', first.seen)
     sendBuffered(exchange, OK, headers, first.value)
   } else {
     const status = second === undefined ? OK : SEVERAL

@@ -54,7 +54,10 @@ export function versionsAnswer(
   if (live.length === 0) return { status: 'missing', context }
   const status = live.length === 1 ? 'value' : 'siblings'
   const etag = digestText(object)
-  return showsValues ? { status, context, etag, versions: live.map(versionOf) } : { status, context, etag }
+  if (!showsValues) return { status, context, etag }
+  const answer = { status, context, etag, versions: live.map(versionOf) }
+  const dots = live.length === 1 ? live[0]!.seen : undefined
+  return dots === undefined ? answer : { ...answer, seen: dots }
 }
 
 function versionOf(sibling: Sibling): Record<string, unknown> {

@@ -1,8 +1,10 @@
 /** Stored documents, which a client can also put under their type, and forwarded changes. */
 import assert from 'node:assert/strict'
 import { limits } from '../../../src/common/limits.js'
+import { decodeObject } from '../../../src/kernel/index.js'
 import { decodeOrder, encodeOrder } from '../../../src/protocol/documents/order.js'
 import { DOCUMENT_TYPE } from '../../../src/protocol/documents/origins.js'
+import { isDeleted } from '../../../src/protocol/documents/versions.js'
 import { WireError } from '../../../src/wire/bytes.js'
 import { DocumentReplica } from '../../model/document-replica.js'
 import { GOLDEN_CHANGES, goldenReplicas } from '../../model/golden-documents.js'
@@ -28,6 +30,28 @@ const documents: Target = {
       replica.write(GOLDEN_CHANGES.map((change, at) => ({ change, operation: Uint8Array.of(at) })))
       if (replica.texts.length === 0) throw new Error('a change has left nothing')
     }
+  },
+}
+
+const tombstones: Target = {
+  name: 'document-tombstones',
+  memoryBytes: MEMORY_BYTES,
+  seeds: () =>
+    goldenReplicas().map((replica) => {
+      replica.delete()
+      return decodeObject(replica.object).siblings[0]!.attributes
+    }),
+  /** Whatever a tombstone carries, the version beside it can be read, changed and deleted without throwing. */
+  run(attributes) {
+    sound ??= golden()[0]!
+    const replica = new DocumentReplica('a')
+    replica.put(sound, { contentType: DOCUMENT_TYPE })
+    replica.addTombstone(attributes)
+    if (replica.texts.length > 1) throw new Error('a tombstone is shown')
+    isDeleted(replica.object)
+    replica.change(GOLDEN_CHANGES[0]!)
+    replica.delete()
+    assert.deepEqual(replica.texts, [])
   },
 }
 
@@ -59,7 +83,21 @@ const orders: Target = {
         maxValueBytes: limits.valueBytes,
       }),
     ),
-  words: ['"set":', '"increment":', '"add":', '"remove":', '"__proto__":', '{}', '[]', 'null', '1e308'],
+  words: [
+    '"set":',
+    '"increment":',
+    '"add":',
+    '"remove":',
+    '"replace":',
+    '"replaceAll":',
+    '"update":{"seen":"1.1","to":{},"from":',
+    '"__proto__":',
+    '{}',
+    '[]',
+    'null',
+    '1e308',
+    '1234567890123456789',
+  ],
   /** What the check lets pass is applied or refused, and leaves JSON. */
   run(value) {
     const order = decoded(() => decodeOrder({ value, operation: NOTHING, wallMs: 1 }), WireError)
@@ -71,4 +109,4 @@ const orders: Target = {
   },
 }
 
-export const DOCUMENTS: readonly Target[] = [documents, putJson, orders]
+export const DOCUMENTS: readonly Target[] = [documents, tombstones, putJson, orders]
