@@ -72,9 +72,10 @@ export class FinalPhase {
       () => this.#serve(),
       () => this.#awaitHintReplay(),
       () => shared?.finish(this.#runUntil) ?? true,
+      // Before the sessions, whose end moves the clocks on and expects no expiry to be left.
+      () => documents?.finish(this.#runUntil) ?? true,
       () => sessions?.finish(this.#runUntil) ?? true,
       () => atomic?.finish(this.#runUntil) ?? true,
-      () => documents?.finish(this.#runUntil) ?? true,
       () => this.#awaitAntiEntropy(),
       () => this.#readUntilConverged(),
       () => this.#awaitTombstoneGc(),

@@ -12,6 +12,7 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'insistent repeats': 'a put that was not acknowledged was sent again until it was',
   'changes repeated': 'a change of a document was sent again',
   'repeats too late': 'a repeated change was refused, since its document had forgotten the name',
+  'documents touched': 'a document was touched among its changes',
   'documents joined': 'a reader was shown the join of several versions of a document',
   'write TIMEOUT': 'a write was left indeterminate',
   'write QUORUM_UNMET': 'a write found too few replicas',

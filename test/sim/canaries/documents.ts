@@ -14,6 +14,7 @@ const CALM = plus(CROWD, ['documents'], {
 /** Three nodes that are often cut off and go on writing. */
 const APART = plus(CALM, ['weak-writes', 'partition-single', 'reset'])
 const REPEATS = plus(APART, ['retries'], { retries: 0.9 })
+const DELETES = plus(APART, ['deletes'], { deletes: 0.6 })
 /** Increments go into totals at once. */
 const TOTALS = { ...APART, documentOperations: 2 }
 
@@ -104,4 +105,62 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     TOTALS,
     { file: at('terms'), find: 'writer.node === node', replace: 'true' },
   ),
+  canary(
+    'tombstone-without-remains',
+    'The tombstone of a document carries nothing, so a concurrent change brings all of it back.',
+    DELETES,
+    {
+      file: at('tombstone'),
+      find: 'remains: encodeRemains(remains)',
+      replace: 'remains: encodeRemains(undefined)',
+    },
+  ),
+  canary(
+    'change-forgets-remains',
+    'The first change after a delete begins with an empty document, and drops what the tombstone had seen.',
+    DELETES,
+    { file: at('document-write'), find: 'documentToRemove(tombstones)', replace: 'EMPTY_DOCUMENT' },
+  ),
+  canary(
+    'touch-only-in-place',
+    'A touch raises the expiry of a version, and a concurrent change replaces that version.',
+    plus(APART, ['expiry']),
+    { file: at('shared-expiry'), find: 'siblings.filter(isTouch)', replace: '[]' },
+  ),
+  {
+    name: 'object-beats-later-value',
+    description: 'An object is shown before a concurrent value, even a later one.',
+    patches: [{ file: at('show'), find: '>= (value?.amount ?? 0))', replace: '>= 0)' }],
+    test: {
+      file: 'unit/document-changes',
+      title: 'of two concurrent values the later one stays, whatever their types',
+    },
+  },
+  {
+    name: 'touch-of-put-is-lost',
+    description: 'The first change of a JSON object that was put drops a concurrent touch of it.',
+    patches: [{ file: at('shared-expiry'), find: 'began.expiryMs < expiryMs', replace: 'false' }],
+    test: { file: 'property/document-pairs', title: 'change beside touch, before and after each expiry' },
+  },
+  {
+    name: 'cut-off-node-drops-expired',
+    description:
+      'A node that is cut off replaces a document that has expired there, and was touched elsewhere.',
+    patches: [{ file: at('document-write'), find: '!this.isInformed && !isWhole', replace: 'false' }],
+    test: {
+      file: 'unit/document-tombstones',
+      title: 'a touch keeps a document that has expired and begun anew on a node that was cut off',
+    },
+  },
+  {
+    name: 'import-joins-its-source',
+    description: 'A document is joined with a put that holds its counts, so they count twice.',
+    patches: [
+      { file: at('origins'), find: 'document.begunMs > putMs + limits.repeatClockMarginMs', replace: 'true' },
+    ],
+    test: {
+      file: 'unit/document-tombstones',
+      title: 'a restored document stays beside the import of its own export, which holds the same counts',
+    },
+  },
 ]

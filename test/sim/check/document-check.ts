@@ -16,11 +16,13 @@ export interface Shown {
   readonly items?: Readonly<Record<string, { readonly count?: number; readonly by?: readonly number[] }>>
   readonly tags?: readonly string[]
   readonly note?: number
+  /** No field of the document. Infinity: never; undefined if it is missing. */
+  readonly expiryMs?: number
 }
 
 export interface SentChange {
   readonly id: number
-  readonly kind: 'count' | 'drop' | 'add' | 'remove' | 'note'
+  readonly kind: 'count' | 'drop' | 'add' | 'remove' | 'note' | 'set'
   /** An item for `count` and `drop`, a tag for `add` and `remove`. */
   readonly target: string
   readonly amount: number
@@ -37,28 +39,87 @@ export interface SentChange {
   answerLog: ReadonlySet<number> | undefined
 }
 
+/** A delete or a `set`. */
+interface Removal {
+  readonly begunMs: number
+  readonly isStrict: boolean
+  ackedMs: number
+}
+
+/** A touch that a strict quorum has acknowledged. */
+interface Touch {
+  readonly begunMs: number
+  readonly ackedMs: number
+  readonly expiryMs: number
+  /** The log in its answer. */
+  readonly log: readonly number[]
+}
+
+export interface DocumentKind {
+  /** Strict quorums meet: no disk loses anything. */
+  readonly isSound: boolean
+  /** No node runs a release whose deletes and touches lose against concurrent changes. */
+  readonly isUpgraded: boolean
+  /** Its expiries come within the run, so any change may be gone. */
+  readonly isShortLived: boolean
+}
+
 const REMOVED_BY = { count: 'drop', add: 'remove', note: 'note' } as const
 
 export class DocumentCheck {
   readonly key: string
   readonly changes: SentChange[] = []
-  /** When each delete was acknowledged; Infinity if it was not. Changes that began before may be gone. */
-  readonly #deletedMs: number[] = []
+  readonly kind: DocumentKind
+  /** The last answer had no expiry, so the next change names one. */
+  needsExpiry = true
+  /** Changes that began before one of these was acknowledged may be gone. */
+  readonly #removals: Removal[] = []
+  /** When each write that may shorten the life was acknowledged; Infinity if it was not. */
+  readonly #shortenedMs: number[] = []
+  readonly #touches: Touch[] = []
   readonly #violations: Violations
-  /** Strict quorums meet: no disk loses anything. */
-  readonly #isSound: boolean
 
-  constructor(key: string, violations: Violations, isSound: boolean) {
+  constructor(key: string, violations: Violations, kind: DocumentKind) {
     this.key = key
+    this.kind = kind
     this.#violations = violations
-    this.#isSound = isSound
   }
 
-  /** A delete begins. Call the result when it is acknowledged. */
-  deleting(): (nowMs: number) => void {
-    const index = this.#deletedMs.push(Number.POSITIVE_INFINITY) - 1
+  /** A delete or a `set` begins. Call the result when it is acknowledged. */
+  removing(begunMs: number, isStrict: boolean): (nowMs: number) => void {
+    const removal = { begunMs, isStrict, ackedMs: Number.POSITIVE_INFINITY }
+    const shortened = this.shortening()
+    this.#removals.push(removal)
     return (nowMs) => {
-      this.#deletedMs[index] = nowMs
+      removal.ackedMs = nowMs
+      shortened(nowMs)
+    }
+  }
+
+  /** A change that names an expiry begins. Call the result when it is acknowledged. */
+  shortening(): (nowMs: number) => void {
+    const index = this.#shortenedMs.push(Number.POSITIVE_INFINITY) - 1
+    return (nowMs) => {
+      this.#shortenedMs[index] = nowMs
+    }
+  }
+
+  touched(touch: Touch): void {
+    this.#touches.push(touch)
+  }
+
+  /** A strict read that began then. `latestClockMs` is the furthest that any node's clock has come. */
+  keepsTouches(shown: Shown, begunMs: number, latestClockMs: number, where: string): void {
+    if (!this.kind.isSound || !this.kind.isUpgraded) return
+    const sinceMs = Math.max(...this.#shortenedMs)
+    for (const touch of this.#touches) {
+      if (touch.begunMs <= sinceMs || touch.ackedMs >= begunMs || touch.expiryMs <= latestClockMs) continue
+      if ((shown.expiryMs ?? 0) < touch.expiryMs)
+        this.#wrong(where, `expires at ${shown.expiryMs}, though it was touched until ${touch.expiryMs}`)
+      // What was repeated may have been taken back for another attempt, which has expired.
+      const lost = touch.log.filter((id) => !shown.log.includes(id) && this.changes[id]!.attempts === 1)
+      if (lost.length > 0 && this.#removals.length === 0)
+        this.#wrong(where, `has lost the changes ${lost}, which a touch had extended`)
     }
   }
 
@@ -73,7 +134,7 @@ export class DocumentCheck {
     this.#isSum(shown.total, shown.log, where, 'the total')
     for (const [item, { count, by = [] }] of Object.entries(shown.items ?? {}))
       this.#isSum(count, by, where, item)
-    if (this.#deletedMs.length > 0) return
+    if (this.#removals.length > 0 || this.kind.isShortLived) return
     const held = this.changes.filter(({ id }) => log.has(id))
     for (const change of held) this.#checkItem(change, shown, log, where)
     for (const tag of new Set(held.flatMap(({ kind, target }) => (kind === 'add' ? [target] : []))))
@@ -83,18 +144,35 @@ export class DocumentCheck {
 
   /** A strict read or write that began then shows all that strict quorums had acknowledged. */
   isFresh({ log }: Shown, begunMs: number, where: string): void {
-    if (this.#isSound) this.#holds(log, where, ({ isStrict, ackedMs }) => isStrict && ackedMs < begunMs)
+    if (!this.kind.isSound) return
+    this.#holds(log, where, ({ isStrict, ackedMs }) => isStrict && ackedMs < begunMs)
+    this.#lacksRemoved(log, begunMs, where)
   }
 
   /** After the faults, when all replicas are equal. */
   isComplete({ log }: Shown, where: string): void {
     this.#holds(log, where, ({ ackedMs }) => Number.isFinite(ackedMs))
+    if (this.kind.isSound) this.#lacksRemoved(log, Number.POSITIVE_INFINITY, where)
+  }
+
+  /** What a delete or a `set` had certainly seen stays gone, whatever was changed at the same moment. */
+  #lacksRemoved(log: readonly number[], begunMs: number, where: string): void {
+    if (!this.kind.isUpgraded || this.kind.isShortLived) return
+    const done = this.#removals.filter(({ isStrict, ackedMs }) => isStrict && ackedMs < begunMs)
+    const sinceMs = Math.max(...done.map((removal) => removal.begunMs))
+    const back = this.changes.filter(
+      ({ id, isStrict, attempts, ackedMs }) =>
+        isStrict && attempts === 1 && ackedMs < sinceMs && log.includes(id),
+    )
+    if (back.length > 0) this.#wrong(where, `has the changes ${back.map(({ id }) => id)}, which were deleted`)
   }
 
   #holds(log: readonly number[], where: string, isDue: (change: SentChange) => boolean): void {
+    if (this.kind.isShortLived) return
     const held = new Set(log)
+    const removedMs = Math.max(...this.#removals.map(({ ackedMs }) => ackedMs))
     const lost = this.changes.filter(
-      (change) => isDue(change) && change.begunMs > Math.max(...this.#deletedMs) && !held.has(change.id),
+      (change) => isDue(change) && change.begunMs > removedMs && !held.has(change.id),
     )
     if (lost.length > 0) this.#wrong(where, `lacks the acknowledged changes ${lost.map(({ id }) => id)}`)
   }
@@ -149,7 +227,7 @@ export class DocumentCheck {
 
   /** A removal in the log has certainly seen the change. It may have missed a further attempt. */
   #wasRemoved(change: SentChange, log: ReadonlySet<number>): boolean {
-    if (!this.#isSound || !change.isStrict || change.attempts > 1) return false
+    if (!this.kind.isSound || !change.isStrict || change.attempts > 1) return false
     return this.#removalsOf(change).some(
       ({ id, isStrict, begunMs }) => log.has(id) && isStrict && begunMs > change.ackedMs,
     )

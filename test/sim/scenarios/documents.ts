@@ -1,4 +1,4 @@
-/** Clients that change documents through any node: they count, add, remove, set, repeat, and now and then delete. */
+/** Clients that change documents through any node: they count, add, remove, set, repeat and touch, and now and then delete or replace all. */
 import { ERRORS } from '../../../src/common/errors.js'
 import { limits } from '../../../src/common/limits.js'
 import type { Failure, Found, Written } from '../../../src/node/requests.js'
@@ -21,11 +21,21 @@ import { losesData } from '../swarm.js'
 
 const BUCKET = Buffer.from(DOCUMENTS)
 const NOTHING = new Uint8Array(0)
+const NO_VALUE = {
+  value: NOTHING,
+  attributes: NOTHING,
+  context: undefined,
+  operation: undefined,
+  preferred: '',
+}
 const TIMEOUTS_MS = [100, 1_000, 3_000]
 const ATTEMPTS = 4
 /** So that a document's cuts suffice, with five writers. */
 const DROPS = Math.floor(limits.documentCuts / 5)
 const PATIENCE_MS = 120_000
+/** The life of the short-lived document, and one that outlasts every run and every wrong clock. */
+const SHORT_LIFE_MS = 1_500
+const LONG_LIFE_MS = 1_000 * 24 * 3_600_000
 const KINDS = [
   'count',
   'count',
@@ -41,7 +51,7 @@ const KINDS = [
 ] as const
 
 interface Quorum {
-  readonly w: 'quorum' | 1
+  readonly w: 'all' | 'quorum' | 1
   readonly sloppy: boolean
 }
 
@@ -74,10 +84,13 @@ export class DocumentScenario {
       !config.faults.has('clock-drift')
     this.#keepsAll = config.documentOperations === limits.documentOperations
     this.#left = config.documentRequests
+    const kind = { isSound, isUpgraded: !config.mixed, isShortLived: false }
     this.#documents = Array.from(
       { length: config.keys },
-      (_, at) => new DocumentCheck(`d${at}`, deps.violations, isSound),
+      (_, at) => new DocumentCheck(`d${at}`, deps.violations, kind),
     )
+    if (config.sessions)
+      this.#documents.push(new DocumentCheck('short', deps.violations, { ...kind, isShortLived: true }))
   }
 
   get isDone(): boolean {
@@ -116,12 +129,17 @@ export class DocumentScenario {
       const agree = () => new Set(this.#objectsOf(key)).size <= 1
       const read = (done: (isOk: boolean) => void) => this.#read(document, 'all', done)
       if (!until(`the replicas of ${key} still differ`, agree) || !insist('a read', read)) return false
-      if (world.config.gcEveryMs === 0 || world.hosts.some(({ disk }) => disk.damaged.size > 0)) return true
       // Through a fallback that still suspects the owners, a sloppy delete would find nothing to remove.
-      if (!insist('a delete', (done) => this.#delete(document, false, done))) return false
+      if (!insist('a delete', (done) => this.#delete(document, { w: 'all', sloppy: false }, done)))
+        return false
+      if (world.config.gcEveryMs === 0 || world.hosts.some(({ disk }) => disk.damaged.size > 0)) return true
       if (!until(`rows of ${key} stay after its delete`, () => this.#objectsOf(key).length === 0))
         return false
-      const anew = new DocumentCheck(key, violations, true)
+      const anew = new DocumentCheck(key, violations, {
+        ...document.kind,
+        isSound: true,
+        isShortLived: false,
+      })
       const change = this.#begin(anew, 'count', STRICT)
       return (
         insist('a change', (done) => this.#attempt(anew, change, STRICT, true, done)) &&
@@ -147,8 +165,9 @@ export class DocumentScenario {
       if (this.#left-- <= 0) return
       const document = prng.pick(this.#documents)
       if (prng.chance(0.15)) this.#read(document, 'quorum', () => this.#goOn())
-      else if (prng.chance(this.#keepsAll ? config.deletes / 15 : 0))
-        this.#delete(document, true, () => this.#goOn())
+      else if (prng.chance(this.#keepsAll ? config.deletes / 8 : 0))
+        this.#delete(document, this.#someQuorum(), () => this.#goOn())
+      else if (config.sessions && prng.chance(0.2)) this.#touch(document)
       else this.#change(document)
     })
   }
@@ -162,16 +181,15 @@ export class DocumentScenario {
     const { config } = world
     const prng = this.#prng
     const mayDrop = document.changes.filter(({ kind }) => kind === 'drop').length < DROPS
-    const kind = mayDrop && prng.chance(0.05) ? 'drop' : prng.pick(KINDS)
-    const quorum: Quorum = {
-      w: config.weakWrites && !losesData(config) && prng.chance(0.5) ? 1 : 'quorum',
-      sloppy: prng.chance(config.sloppiness),
-    }
+    const sets = this.#keepsAll && !config.mixed && prng.chance(config.replaces / 15)
+    const kind = sets ? 'set' : mayDrop && prng.chance(0.05) ? 'drop' : prng.pick(KINDS)
+    const quorum = this.#someQuorum()
     const change = this.#begin(document, kind, quorum)
     const isNamed = prng.chance(0.7)
     const attempt = () =>
       this.#attempt(document, change, quorum, isNamed, (isOk) => {
-        const mayRepeat = isNamed && kind !== 'note' && change.attempts < ATTEMPTS && !this.isDone
+        const mayRepeat =
+          isNamed && kind !== 'note' && kind !== 'set' && change.attempts < ATTEMPTS && !this.isDone
         if (mayRepeat && isOk && change.isStrict && this.#repeatsLate && prng.chance(0.3))
           return world.timeline.after(prng.exponential(2 * config.thinkMs), 'late repeat', attempt)
         if (!mayRepeat || !this.#keepsAll || !prng.chance(isOk ? config.retries / 4 : config.retries))
@@ -180,6 +198,14 @@ export class DocumentScenario {
         attempt()
       })
     attempt()
+  }
+
+  #someQuorum(): Quorum {
+    const { config } = this.#deps.world
+    return {
+      w: config.weakWrites && !losesData(config) && this.#prng.chance(0.5) ? 1 : 'quorum',
+      sloppy: this.#prng.chance(config.sloppiness),
+    }
   }
 
   #begin({ changes }: DocumentCheck, kind: SentChange['kind'], { w, sloppy }: Quorum): SentChange {
@@ -208,7 +234,8 @@ export class DocumentScenario {
     done: (isOk: boolean) => void,
   ): void {
     const { world, counters } = this.#deps
-    const operation = isNamed ? Buffer.from(`change-${change.id}`) : undefined
+    // A document that begins anew counts from 0 again, and its tombstone may still know the old names.
+    const operation = isNamed ? Buffer.from(`change-${change.id}-${change.begunMs}`) : undefined
     const fields = {
       ...quorum,
       change: operatorsOf(change),
@@ -219,12 +246,18 @@ export class DocumentScenario {
     const what = `change ${change.id} (${change.kind} ${change.target})`
     const hasAge = this.#repeatsLate && isNamed && change.attempts > 0
     change.attempts++
+    const namesExpiry = world.config.sessions && document.needsExpiry && !this.isDone
+    const acknowledged =
+      change.kind === 'set'
+        ? document.removing(change.begunMs, change.isStrict)
+        : namesExpiry && document.shortening()
     this.#ask<Written>(
       what,
       ({ node, clock }, deadlineMs, answer) => {
         change.wallMs = clock.wallMs()
         const ageMs = hasAge ? Math.ceil(world.timeline.nowMs - change.begunMs) : undefined
-        const times = { wallMs: change.wallMs, ageMs, deadlineMs }
+        const expiryMs = namesExpiry ? change.wallMs + lifeOf(document) : undefined
+        const times = { wallMs: change.wallMs, ageMs, expiryMs, deadlineMs }
         node?.changeDocument({ ...fields, ...nameOf(document), ...times }, answer)
       },
       (outcome) => {
@@ -234,6 +267,7 @@ export class DocumentScenario {
           counters.count('repeats too late')
         if (outcome?.status !== 'ok') return done(false)
         counters.count('changes acknowledged')
+        if (acknowledged) acknowledged(world.timeline.nowMs)
         const shown = this.#shown(document, outcome, `the answer to ${what}`)
         change.answerLog = new Set(shown.log)
         change.ackedMs = Math.min(change.ackedMs, world.timeline.nowMs)
@@ -255,28 +289,58 @@ export class DocumentScenario {
         const shown = this.#shown(document, outcome, what)
         if (r === 'all' && !this.#deps.world.mayHaveLostWrites) document.isComplete(shown, what)
         else document.isFresh(shown, begunMs, what)
+        document.keepsTouches(shown, begunMs, this.#latestClockMs(document), what)
         done(true)
       },
     )
   }
 
-  #delete(document: DocumentCheck, sloppy: boolean, done: (isOk: boolean) => void): void {
-    const empty = {
-      value: NOTHING,
-      attributes: NOTHING,
-      context: undefined,
-      operation: undefined,
-      preferred: '',
-    }
-    const fields = { ...empty, ...nameOf(document), kind: 'delete', w: 'all', returnObject: false } as const
-    const acknowledged = document.deleting()
+  /** A clock that has jumped may have been anywhere. */
+  #latestClockMs({ kind }: DocumentCheck): number {
+    const { hosts, config } = this.#deps.world
+    if (kind.isShortLived && config.faults.has('clock-jump')) return Number.POSITIVE_INFINITY
+    return Math.max(...hosts.map(({ clock }) => clock.wallMs()))
+  }
+
+  #delete(document: DocumentCheck, quorum: Quorum, done: (isOk: boolean) => void): void {
+    const { timeline } = this.#deps.world
+    const fields = {
+      ...NO_VALUE,
+      ...nameOf(document),
+      ...quorum,
+      kind: 'delete',
+      returnObject: false,
+    } as const
+    const acknowledged = document.removing(timeline.nowMs, quorum.w !== 1 && !quorum.sloppy)
     this.#ask<Written>(
       'a delete',
       ({ node, clock }, deadlineMs, answer) =>
-        node?.write({ ...fields, sloppy, wallMs: clock.wallMs(), deadlineMs }, answer),
+        node?.write({ ...fields, wallMs: clock.wallMs(), deadlineMs }, answer),
       (outcome) => {
-        if (outcome?.status === 'ok') acknowledged(this.#deps.world.timeline.nowMs)
+        if (outcome?.status === 'ok') acknowledged(timeline.nowMs)
         done(outcome?.status === 'ok')
+      },
+    )
+  }
+
+  #touch(document: DocumentCheck): void {
+    const { world, counters } = this.#deps
+    const fields = { ...NO_VALUE, ...nameOf(document), ...STRICT, kind: 'touch', returnObject: true } as const
+    const begunMs = world.timeline.nowMs
+    let expiryMs = 0
+    this.#ask<Written>(
+      'a touch',
+      ({ node, clock }, deadlineMs, answer) => {
+        expiryMs = clock.wallMs() + 2 * lifeOf(document)
+        node?.write({ ...fields, wallMs: clock.wallMs(), expiryMs, deadlineMs }, answer)
+      },
+      (outcome) => {
+        const shown = outcome?.status === 'ok' ? this.#shown(document, outcome, 'a touch') : undefined
+        if (shown?.expiryMs !== undefined) {
+          counters.count('documents touched')
+          document.touched({ begunMs, ackedMs: world.timeline.nowMs, expiryMs, log: shown.log })
+        }
+        this.#goOn()
       },
     )
   }
@@ -313,8 +377,9 @@ export class DocumentScenario {
     const { live } = versionsOf(object)
     if (live.length > 1)
       this.#deps.violations.add('documents', `${where} shows ${live.length} values of ${document.key}`)
-    const shown: Shown =
-      live[0] === undefined ? { log: [] } : JSON.parse(Buffer.from(live[0].value).toString())
+    const [{ value, expiryMs = Number.POSITIVE_INFINITY } = {}] = live
+    const shown: Shown = { log: [], ...(value && { ...JSON.parse(Buffer.from(value).toString()), expiryMs }) }
+    document.needsExpiry = expiryMs === Number.POSITIVE_INFINITY
     if (object !== undefined && readObject(object).siblings.length > 1)
       this.#deps.counters.count('documents joined')
     document.shown(shown, where)
@@ -324,6 +389,10 @@ export class DocumentScenario {
 
 function nameOf({ key }: DocumentCheck): { bucket: Uint8Array; key: Uint8Array } {
   return { bucket: BUCKET, key: Buffer.from(key) }
+}
+
+function lifeOf({ kind }: DocumentCheck): number {
+  return kind.isShortLived ? SHORT_LIFE_MS : LONG_LIFE_MS
 }
 
 function operatorsOf({ id, kind, target, amount }: SentChange): Change {
@@ -340,6 +409,8 @@ function operatorsOf({ id, kind, target, amount }: SentChange): Change {
       return { add: { log, tags: [target] } }
     case 'remove':
       return { remove: { tags: [target] }, add: { log } }
+    case 'set':
+      return { replaceAll: {}, add: { log } }
     case 'note':
       return { set: { note: id }, add: { log } }
   }
