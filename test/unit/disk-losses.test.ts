@@ -348,12 +348,14 @@ test('two damaged rows of an atomic key are not given up while the third owner i
 })
 
 test('a row that was written over a damaged one waits while the other owners are away', (t) => {
-  const cluster = new Cluster(t)
+  // With the shipped cache, an attempt to recover it fails within the call.
+  const cluster = new Cluster(t, { asShipped: true })
   const [n1, n2, n3] = cluster.hosts
-  cluster.spoilRows(n1, ['p1'])
-  cluster.untilWhole()
   n3.crash(false)
-  cluster.keys.read(3_000)
+  cluster.spoilRows(n1, ['p1'])
+  cluster.world.start(n1)
+  cluster.keys.read(8_000)
+  t.true(cluster.keys.isOn(n1, 'p1'), 'read repair has written it')
   n2.crash(false)
   cluster.wait(12_000)
   t.is(n1.node!.measurements().get('rows_to_recover'), 1)
