@@ -2,6 +2,7 @@
 import test from 'ava'
 import { isLiveRow } from '../../src/kernel/index.js'
 import type { AtomicDone } from '../../src/node/requests.js'
+import type { Durability } from '../../src/node/storage/index.js'
 import { adviceFor, type OtherCopy } from '../../src/protocol/membership/rollback.js'
 import { ABSENT, type AtomicOperation } from '../../src/wire/atomic-operation.js'
 import { SPEAKS } from '../../src/wire/versions.js'
@@ -70,19 +71,29 @@ for (const durability of ['fsync', 'os', 'buffered', 'memory'] as const) {
     t.deepEqual(cluster.setAside, ['n1'])
     t.deepEqual(shown(cluster, n1), KEPT)
   })
-
-  test(`a power cut after tombstone GC is no revert, and brings nothing back (${durability})`, (t) => {
-    const cluster = ScriptedCluster.formed(3, { durability })
-    const [n1] = cluster.hosts as Three
-    deletedSince(cluster, [])
-    n1.crash(false)
-    n1.disk.cutPower({ chance: () => true } as unknown as Prng)
-    cluster.start([n1])
-    cluster.settle()
-    t.deepEqual(cluster.logged('old-copy-refused'), [])
-    t.deepEqual(shown(cluster, n1), KEPT)
-  })
 }
+
+const cutsPower = test.macro((t, durability: Durability) => {
+  const cluster = ScriptedCluster.formed(3, { durability })
+  const [n1] = cluster.hosts as Three
+  // A start syncs the disk, so the node keeps its identity in every mode.
+  cluster.kill([n1])
+  cluster.start([n1])
+  cluster.wait(1_000)
+  cluster.settle()
+  deletedSince(cluster, [])
+  n1.crash(false)
+  n1.disk.cutPower({ chance: () => true } as unknown as Prng)
+  cluster.start([n1])
+  cluster.settle()
+  t.deepEqual(cluster.logged('old-copy-refused'), [])
+  t.deepEqual(shown(cluster, n1), KEPT)
+})
+
+test('a power cut after tombstone GC is no revert, and brings nothing back (fsync)', cutsPower, 'fsync')
+test('a power cut after tombstone GC is no revert, and brings nothing back (os)', cutsPower, 'os')
+test('a power cut after tombstone GC is no revert, and brings nothing back (buffered)', cutsPower, 'buffered')
+test('a power cut after tombstone GC is no revert, and brings nothing back (memory)', cutsPower, 'memory')
 
 test('a crash costs no refill', (t) => {
   const cluster = ScriptedCluster.formed(3)

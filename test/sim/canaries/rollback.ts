@@ -20,4 +20,45 @@ export const ROLLBACK_CANARIES: readonly Canary[] = [
       },
     ],
   },
+  {
+    name: 'reverted-machine-votes',
+    description: 'A node that has lost commits which others heard of goes on as complete.',
+    test: {
+      file: 'unit/rollback',
+      title: 'a reverted machine that has forgotten a vote is refilled in place before it votes again',
+    },
+    patches: [
+      {
+        file: 'src/node/membership/rollback-check.js',
+        find: 'book.noticesLoss(marks.heard)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'gc-mark-is-not-synced',
+    description: 'With durability `os` a power cut takes the GC mark back, and looks like a revert.',
+    test: {
+      file: 'unit/rollback',
+      title: 'a power cut after tombstone GC is no revert, and brings nothing back (os)',
+    },
+    patches: [
+      {
+        file: 'src/node/storage/commit-queue.js',
+        find: 'sync ||= operations.some(asksForSync);',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'forgetful-sponsor-forks',
+    description: 'A member that has lost its membership admits new nodes, and they become a second cluster.',
+    test: {
+      file: 'unit/second-cluster',
+      title: 'a member that has lost its membership admits no new node before it has heard of the others',
+    },
+    patches: [
+      { file: 'src/protocol/membership/sponsor.js', find: 'own.incomplete && !confirmed', replace: 'false' },
+    ],
+  },
 ]
