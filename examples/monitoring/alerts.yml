@@ -70,7 +70,7 @@ groups:
         labels: { severity: page }
         annotations:
           summary: 'a removal or empty disks left {{ $value }} partitions without any copy: restore a backup'
-      - alert: RotundaDataDamaged
+      - alert: RotundaDataMayBeLost
         expr: max(rotunda_damaged_partitions) > 0
         labels: { severity: page }
         annotations:

@@ -76,7 +76,7 @@ tests:
             exp_annotations:
               summary: 'a removal or empty disks left 26 partitions without any copy: restore a backup'
       - eval_time: 1m
-        alertname: RotundaDataDamaged
+        alertname: RotundaDataMayBeLost
         exp_alerts:
           - exp_labels: { severity: page }
             exp_annotations: { summary: 'every copy of 3 partitions had lost rows: restore a backup' }
