@@ -153,9 +153,9 @@ test.serial('an update sends only the fields that its function has changed, also
   const { documents, sent } = await relayed()
   await documents.set('k', { same: [1], inner: { same: {}, n: 1, gone: 1 } })
   await documents.update('k', (old) => Object.assign(old!, { inner: { same: {}, n: 2, empty: {} } }))
-  t.deepEqual(JSON.parse(Buffer.from(sent[1]!.value as Uint8Array).toString()), {
-    update: { from: { inner: { n: 1, gone: 1 } }, to: { inner: { n: 2, empty: {} } } },
-  })
+  const { seen, ...fields } = JSON.parse(Buffer.from(sent[1]!.value as Uint8Array).toString()).update
+  t.deepEqual(fields, { from: { inner: { n: 1, gone: 1 } }, to: { inner: { n: 2, empty: {} } } })
+  t.is(typeof seen, 'string')
 })
 
 test.serial('updates that share a write all count once, also behind a slow function', async (t) => {

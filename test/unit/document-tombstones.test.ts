@@ -2,11 +2,14 @@
 import test from 'ava'
 import { limits } from '../../src/common/limits.js'
 import { decodeObject, readContext } from '../../src/kernel/index.js'
+import type { Change } from '../../src/protocol/documents/change.js'
 import { decodeDocument } from '../../src/protocol/documents/format.js'
 import { DOCUMENT_TYPE, hasRemains } from '../../src/protocol/documents/origins.js'
 import { splitDocument } from '../../src/protocol/documents/split.js'
 import { versionsOf } from '../../src/server/values.js'
 import { DocumentReplica, exchange, START_MS } from '../model/document-replica.js'
+import type { SimHost } from '../sim/host.js'
+import { BUCKET, ScriptedCluster } from './scripted-cluster.js'
 
 const TELEVISION = { increment: { items: { television: 1 } }, set: { coupon: 'used' } }
 const GUM = { increment: { items: { gum: 1 } } }
@@ -145,6 +148,54 @@ test('a touch is not listed as a delete, and a later change can shorten the life
   a.write([{ change: GUM, expiryMs: START_MS + MINUTE_MS }])
   exchange(a, b)
   t.is(a.shown[0]!.expiryMs, START_MS + MINUTE_MS)
+})
+
+test('a touch of a JSON object that was put holds beside its first change', (t) => {
+  const [a, b] = [new DocumentReplica('a'), new DocumentReplica('b')]
+  a.put('{}', { expiryMs: START_MS + MINUTE_MS })
+  exchange(a, b)
+  a.change(GUM)
+  b.touch(START_MS + 60 * MINUTE_MS)
+  exchange(a, b)
+  t.is(a.shown[0]!.expiryMs, START_MS + 60 * MINUTE_MS)
+})
+
+test('tombstone GC takes a deleted document off the disks, also beside a change that has added nothing', (t) => {
+  const cluster = ScriptedCluster.formed(3)
+  const [first, second, lone] = cluster.hosts as [SimHost, SimHost, SimHost]
+  const change = (host: SimHost, key: string, change: Change, w: 'all' | 1) => {
+    const request = {
+      bucket: BUCKET,
+      key: Buffer.from(key),
+      change,
+      w,
+      operation: undefined,
+      returnObject: false,
+    }
+    const rest = { wallMs: host.clock.wallMs(), maxValueBytes: limits.valueBytes }
+    t.like(
+      cluster.ask(host, (node, deadlineMs, done) =>
+        node.changeDocument({ ...request, ...rest, deadlineMs }, done),
+      ),
+      { status: 'ok' },
+    )
+  }
+  const keys = ['emptied', 'filled']
+  for (const key of keys) change(first, key, TELEVISION, 'all')
+  cluster.cut([first, second], [lone])
+  cluster.wait(10_000)
+  for (const key of keys) cluster.write(first, 'delete', key, 'quorum')
+  change(lone, 'emptied', { set: { coupon: null } }, 1)
+  change(lone, 'filled', GUM, 1)
+  cluster.cut([first, second], [lone], false)
+  const isStored = (key: string) =>
+    cluster.hosts.some(({ disk }) => disk.keys().some((name) => name.endsWith(key)))
+  t.true(isStored('emptied'))
+  cluster.until('the row has gone', () => !isStored('emptied'))
+  t.deepEqual(
+    keys.map((key) => cluster.has(lone, key)),
+    [false, true],
+  )
 })
 
 test('touches through any nodes add nothing to the bookkeeping', (t) => {

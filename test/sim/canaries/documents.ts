@@ -115,12 +115,18 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
       replace: 'remains: encodeRemains(undefined)',
     },
   ),
-  canary(
-    'change-forgets-remains',
-    'The first change after a delete begins with an empty document, and drops what the tombstone had seen.',
-    DELETES,
-    { file: at('document-write'), find: 'documentToRemove(tombstones)', replace: 'EMPTY_DOCUMENT' },
-  ),
+  {
+    name: 'change-forgets-remains',
+    description:
+      'The first change after a delete begins with an empty document, and drops what the tombstone had seen.',
+    patches: [
+      { file: at('document-write'), find: 'documentToRemove(tombstones)', replace: 'EMPTY_DOCUMENT' },
+    ],
+    test: {
+      file: 'unit/document-changes',
+      title: 'a change after a delete starts anew, and one at the same moment adds only its own part',
+    },
+  },
   canary(
     'touch-only-in-place',
     'A touch raises the expiry of a version, and a concurrent change replaces that version.',
@@ -140,7 +146,10 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     name: 'touch-of-put-is-lost',
     description: 'The first change of a JSON object that was put drops a concurrent touch of it.',
     patches: [{ file: at('shared-expiry'), find: 'began.expiryMs < expiryMs', replace: 'false' }],
-    test: { file: 'property/document-pairs', title: 'change beside touch, before and after each expiry' },
+    test: {
+      file: 'unit/document-tombstones',
+      title: 'a touch of a JSON object that was put holds beside its first change',
+    },
   },
   {
     name: 'cut-off-node-drops-expired',
