@@ -574,7 +574,10 @@ export class RotundaNode implements Database {
 
   #sink(): NetworkSink {
     return {
-      admits: (hello, isDialled) => !this.#ended && (this.#running?.admits(hello, isDialled) ?? true),
+      admits: (hello, isDialled) => {
+        if (isDialled) this.#joiner?.dialAnswered(hello)
+        return !this.#ended && (this.#running?.admits(hello, isDialled) ?? true)
+      },
       peerUp: (peer, hello) => {
         if (this.#running !== undefined) this.#running.peerUp(peer, hello)
         else {

@@ -66,6 +66,21 @@ test('a node joins through a member of its list, not through a copy of the clust
   t.deepEqual(asked, [member.nodeId])
 })
 
+test('a copy that calls under the id of a listed member is not taken for that member', (t) => {
+  const [copy, member] = [callOf('copy:2', OURS), callOf('b:2', OURS)]
+  const { joiner, asked } = joinerOf(['b:2'])
+  joiner.dialAnswered(member)
+  joiner.peerUp(copy.nodeId, copy)
+  joiner.dialReached('b:2', copy.nodeId)
+  joiner.tick(0)
+  t.deepEqual(asked, [])
+  joiner.peerDown(copy.nodeId)
+  joiner.peerUp(member.nodeId, member)
+  joiner.dialReached('b:2', member.nodeId)
+  joiner.tick(1)
+  t.deepEqual(asked, [member.nodeId])
+})
+
 test('a warning of data loss pauses the join once, whatever connects meanwhile', (t) => {
   const { joiner, asked, warnings } = joinerOf(['b:2'])
   const hello = callOf('b:2', OURS)

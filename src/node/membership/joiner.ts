@@ -133,6 +133,11 @@ export class Joiner {
     this.#bootstrap.peerDown(peer)
   }
 
+  /** The handshake of a dial, whether or not a link follows. */
+  dialAnswered(hello: Hello): void {
+    this.#seen.answered(hello)
+  }
+
   dialReached(address: string, peer: string): void {
     this.#untried.delete(address)
     this.#seen.listed(peer)

@@ -23,6 +23,8 @@ interface Sighting {
 export class SeenClusters {
   /** By peer address. */
   readonly #sightings = new Map<string, Sighting>()
+  /** The peer address of the process that a dial has reached, by its id. */
+  readonly #answeredAt = new Map<string, string>()
 
   met(hello: Hello): void {
     const before = this.#sightings.get(hello.peerAddress)
@@ -32,9 +34,18 @@ export class SeenClusters {
       this.#sightings.set(hello.peerAddress, { hello, isLinked: true, isListed })
   }
 
+  /** This process has answered a dial. Another one with its id, which a copy has, is not listed for that. */
+  answered({ nodeId, peerAddress }: Hello): void {
+    if (this.#answeredAt.size < limits.members) this.#answeredAt.set(nodeId, peerAddress)
+  }
+
   listed(peer: string): void {
-    for (const sighting of this.#sightings.values())
-      if (sighting.hello.nodeId === peer) sighting.isListed = true
+    for (const sighting of this.#sightings.values()) {
+      const { hello, isLinked } = sighting
+      if (hello.nodeId !== peer || !isLinked) continue
+      if (!this.#answeredAt.has(peer)) this.answered(hello)
+      sighting.isListed = this.#answeredAt.get(peer) === hello.peerAddress
+    }
   }
 
   /** True if an address that this node dialled leads to this peer. */
