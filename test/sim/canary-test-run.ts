@@ -1,4 +1,4 @@
-/** Runs the test that a canary names, with its bug. */
+/** Runs the tests that canaries name, with and without their bugs. */
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import type { TestCanary } from './canaries/index.js'
@@ -8,14 +8,30 @@ import { CANARY_VARIABLE } from './plant-canary.js'
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 const PLANTER = new URL('./plant-canary.js', import.meta.url).href
 
-/** True if that very test fails. A file that does not load is no catch. That it passes without the bug, `npm test` shows. */
-export function failsItsTest({ name, test }: TestCanary): Promise<boolean> {
+/** True if that very test fails. A file that does not load is no catch. */
+export async function failsItsTest(canary: TestCanary): Promise<boolean> {
+  return has(await results([canary], canary.name), 'not ok ', canary)
+}
+
+/** Those whose test passes without any bug. */
+export async function withPassingTests(canaries: readonly TestCanary[]): Promise<TestCanary[]> {
+  const lines = canaries.length === 0 ? [] : await results(canaries)
+  return canaries.filter((canary) => has(lines, 'ok ', canary))
+}
+
+function has(lines: readonly string[], result: string, { test }: TestCanary): boolean {
+  return lines.some((line) => line.startsWith(result) && line.includes(test.title))
+}
+
+/** Ava's report in TAP, with the bug `planted` if there is one. */
+function results(canaries: readonly TestCanary[], planted?: string): Promise<string[]> {
   const ava = ['node_modules/ava/entrypoints/cli.mjs', '--tap', `--node-arguments=--import=${PLANTER}`]
-  const args = [...ava, `--match=${test.title}`, `dist/test/${test.file}.test.js`]
-  const options = { cwd: ROOT, env: { ...process.env, [CANARY_VARIABLE]: name } }
+  const titles = canaries.map(({ test }) => `--match=${test.title}`)
+  const files = new Set(canaries.map(({ test }) => `dist/test/${test.file}.test.js`))
+  const options = { cwd: ROOT, env: { ...process.env, [CANARY_VARIABLE]: planted } }
   return new Promise((resolve) => {
-    execFile(process.execPath, args, options, (_error, stdout) =>
-      resolve(stdout.split('\n').some((line) => line.startsWith('not ok ') && line.includes(test.title))),
+    execFile(process.execPath, [...ava, ...titles, ...files], options, (_error, stdout) =>
+      resolve(stdout.split('\n')),
     )
   })
 }

@@ -1,10 +1,10 @@
 /** Plays the canaries: each with its test or its recorded seed, and with other seeds only if that one is stale. */
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
-import { CANARIES, type Canary, canaryNamed } from './canaries/index.js'
+import { CANARIES, canaryNamed, type SeedCanary, type TestCanary } from './canaries/index.js'
 import type { Search } from './canary-search.js'
 import { digestOf, lastCatches, recordCatch } from './canary-seeds.js'
-import { failsItsTest } from './canary-test-run.js'
+import { failsItsTest, withPassingTests } from './canary-test-run.js'
 import type { SearchJob } from './canary-worker.js'
 import { inWords } from './cli-replay.js'
 import { YOUNG } from './pool.js'
@@ -34,11 +34,17 @@ export async function playCanaries({ only, changed, check, processes }: CanaryOp
   const named = only?.map(canaryNamed) ?? CANARIES
   const last = lastCatches()
   const due = named.filter((canary) => !changed || last[canary.name]?.digest !== digestOf(canary))
+  const passing = await withPassingTests(due.filter((canary) => canary.test !== undefined))
   const waiting = due.values()
   const outcomes: Outcome[] = []
   const work = async (): Promise<void> => {
     const worker = new Worker()
-    for (const canary of waiting) outcomes.push(await play(canary, worker, check))
+    for (const canary of waiting)
+      outcomes.push(
+        await (canary.test === undefined
+          ? playSeeds(canary, worker, check)
+          : playTest(canary, passing.includes(canary), check)),
+      )
     worker.end()
   }
   await Promise.all(Array.from({ length: processes }, work))
@@ -51,16 +57,20 @@ export async function playCanaries({ only, changed, check, processes }: CanaryOp
   return count('got away') === 0 && !outcomes.some(({ isUnsound }) => isUnsound) ? 0 : 1
 }
 
-async function play(canary: Canary, worker: Worker, check: boolean): Promise<Outcome> {
+async function playTest(canary: TestCanary, passesWithout: boolean, check: boolean): Promise<Outcome> {
   const { name, test } = canary
-  if (test !== undefined) {
-    const fails = await failsItsTest(canary)
-    console.log(
-      fails ? `${name}: ${test.file}` : `Error: canary ${name} got away: no failure of "${test.title}"`,
-    )
-    if (fails && !check) recordCatch(canary, undefined)
-    return { verdict: fails ? 'caught' : 'got away', isUnsound: false }
+  if (!(passesWithout && (await failsItsTest(canary)))) {
+    const why = passesWithout ? 'does not fail with it' : 'does not pass without it'
+    console.log(`Error: canary ${name} got away: "${test.title}" ${why}`)
+    return { verdict: 'got away', isUnsound: false }
   }
+  console.log(`${name}: ${test.file}`)
+  if (!check) recordCatch(canary, undefined)
+  return { verdict: 'caught', isUnsound: false }
+}
+
+async function playSeeds(canary: SeedCanary, worker: Worker, check: boolean): Promise<Outcome> {
+  const { name } = canary
   const recorded = lastCatches()[name]?.seed
   const all = Array.from({ length: MOST_SEEDS }, (_, index) => index + 1)
   const startedMs = performance.now()

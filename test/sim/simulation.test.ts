@@ -6,7 +6,7 @@ import test from 'ava'
 import { canaryNamed, type SeedCanary, type TestCanary } from './canaries/index.js'
 import { simulatorWith } from './canary-loader.js'
 import { search } from './canary-search.js'
-import { failsItsTest } from './canary-test-run.js'
+import { failsItsTest, withPassingTests } from './canary-test-run.js'
 import { runPool } from './pool.js'
 import { runSeed } from './run-seed.js'
 
@@ -75,6 +75,8 @@ test('a seed catches no canary by a promise that it is not meant to break, or th
 test('a canary is caught only by a test that fails with it', async (t) => {
   const canary = canaryNamed('actors-begin-again') as TestCanary
   const other = canaryNamed('dropped-tombstone-stays-counted') as TestCanary
+  const missing = { ...canary, test: { ...canary.test, title: 'no such test' } }
+  t.deepEqual(await withPassingTests([canary, missing]), [canary])
   t.true(await failsItsTest(canary))
   t.false(await failsItsTest({ ...canary, test: other.test }))
 })

@@ -79,6 +79,21 @@ test('a forwarded write that waited in a cut connection beyond its deadline is n
   t.deepEqual(valuesOf(get(cluster, a, key)), [])
 })
 
+test('a replica neither stores nor reads for a coordinator that goes by other owners', (t) => {
+  const cluster = ScriptedCluster.formed(2, { n: 2, exchangeEveryMs: 0, hintBytes: 0 })
+  const [a] = cluster.hosts as Three
+  cluster.filter((message, _from, _to, send) => {
+    if (message.type !== 'replicaWrite' && message.type !== 'replicaRead') return false
+    Object.assign(message, { ring: { high: 1, low: 2 } })
+    send()
+    return true
+  })
+  t.is(put(cluster, a, 'k', 'one', { w: 'all', sloppy: false }), 'error')
+  t.is(typeof cluster.has(a, 'k'), 'string')
+  cluster.filter()
+  t.is(put(cluster, a, 'k', 'two', { w: 'all', sloppy: false }), 'ok')
+})
+
 test('the first node starts again wherever its first start was killed, in mode buffered', (t) => {
   for (let steps = 1, wasUp = false; !wasUp; steps++) {
     const cluster = new ScriptedCluster(1, { durability: 'buffered' })
@@ -193,6 +208,43 @@ test('a counter keeps the increments of a fallback that becomes an owner before 
   cluster.wait(60_000)
   const [shown] = versionsOf(get(cluster, a, key)).live
   t.deepEqual(JSON.parse(Buffer.from(shown!.value).toString()), { count: 50_505 })
+})
+
+test('an atomic write in mode memory survives a kill of all nodes right after its answer', (t) => {
+  const cluster = ScriptedCluster.formed(3, { durability: 'memory' })
+  const increment = () =>
+    cluster.ask<AtomicDone>(cluster.hosts[0]!, (node, deadlineMs, done) => {
+      const operation = { kind: 'increment', by: 1, ttlMs: 0 } as const
+      node.atomic({ bucket: BUCKET, key: Buffer.from('k'), operation, deadlineMs }, done)
+    })
+  t.like(increment(), { count: 1 })
+  cluster.wait(1_000)
+  t.like(increment(), { count: 2 })
+  cluster.kill(cluster.hosts)
+  cluster.start(cluster.hosts)
+  cluster.settle()
+  t.like(increment(), { count: 3 })
+})
+
+test('an older value does not come back when the newest of a cache has expired', (t) => {
+  const cluster = ScriptedCluster.formed(2, { n: 2, expiryGraceMs: 100 })
+  const [a, b] = cluster.hosts as Three
+  b.clock.jump(a.clock.wallMs() - b.clock.wallMs())
+  cluster.ask(a, (node, deadlineMs, done) =>
+    node.setBucket({ bucket: BUCKET, properties: { newest: true }, deadlineMs }, done),
+  )
+  cluster.wait(2_000)
+  // Each keeps its own write, until anti-entropy brings the other.
+  cluster.filter(({ type }) => type === 'replicaWrite')
+  t.is(put(cluster, a, 'k', 'older', { w: 1, context: NOTHING }), 'ok')
+  cluster.wait(10)
+  const expiryMs = Math.floor(b.clock.wallMs()) + 10_000
+  t.is(put(cluster, b, 'k', 'newest', { w: 1, context: NOTHING, expiryMs }), 'ok')
+  cluster.filter()
+  cluster.wait(5_000)
+  t.true(cluster.has(a, 'k'))
+  cluster.wait(30_000)
+  t.false(cluster.has(a, 'k'))
 })
 
 function watchAt(cluster: ScriptedCluster, host: SimHost, bucket: Uint8Array, cursor?: Uint8Array) {

@@ -259,6 +259,16 @@ test('a watch takes no state before it has a position in the logs', (t) => {
   t.deepEqual(taken(early), ['ready'])
 })
 
+test('a watch without initial shows ready before its first change', (t) => {
+  const { watches, tell } = world()
+  const range = { bucket, prefix: Buffer.from('k'), exact: false }
+  const watch = watches.begin({ ...range, initial: false, cursor: undefined }, () => {}) as Watch
+  t.deepEqual(taken(watch), [])
+  for (const member of MEMBERS) tell(member)
+  for (const member of MEMBERS) tell(member, { kind: 'object', bytes: FIRST })
+  t.deepEqual(taken(watch), ['ready', '1'])
+})
+
 test('a scan gets half of each batch, however many changes wait', (t) => {
   const { begin, scans, write } = world()
   const slow = begin(true)

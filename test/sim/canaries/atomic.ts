@@ -99,12 +99,6 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
     patch(ELECTORATE, 'facts[at]?.incomplete !== false', 'false'),
   ),
   canary(
-    'unsynced',
-    'An owner in a buffered mode votes before its row is on the disk.',
-    plus(HOT, ['memory', 'blackout', 'slow-disk'], { roundFaults: 0.1 }),
-    patch(VOTER, 'durable: true,', 'durable: false,'),
-  ),
-  canary(
     'no-boots',
     'Requests for votes do not name the boots and revisions of the owners.',
     clusterFor('late-accept'),
@@ -152,4 +146,13 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
     { only: ['minority-removal'], atomicKeys: 3 },
     patch('src/protocol/atomic/removals.js', 'if (!usesAtomicKeys(state))', 'if (true)'),
   ),
+  {
+    name: 'unsynced',
+    description: 'An owner in a buffered mode votes before its row is on the disk.',
+    test: {
+      file: 'unit/cluster-races',
+      title: 'an atomic write in mode memory survives a kill of all nodes right after its answer',
+    },
+    patches: [patch(VOTER, 'durable: true,', 'durable: false,')],
+  },
 ]

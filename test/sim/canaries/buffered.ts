@@ -35,19 +35,11 @@ export const BUFFERED_CANARIES: readonly Canary[] = [
     name: 'killed-buffered-node-counts',
     description:
       'A node that was killed counts towards R at once: its log is whole, and what it had acknowledged from memory is not looked for.',
-    breaks: ['A1', 'A2', 'A3'],
-    focus: plus(BUFFERED, ['odd-quorums', 'kill'], {
-      nodes: 2,
-      n: 2,
-      keys: 32,
-      clients: 8,
-      writes: 150,
-      thinkMs: 10,
-      oddQuorums: 1,
-      linkMs: 0.2,
-      calmMs: 600,
-      spanMs: 300,
-    }),
+    test: {
+      file: 'unit/guard-buffered',
+      title:
+        'a kill takes what was in memory; the next start says so, in whatever mode, until it is recorded',
+    },
     patches: [
       {
         file: 'src/node/storage/opening.js',

@@ -3,7 +3,8 @@ import { type Canary, CROWD, type Focus, type Patch, plus } from './canary.js'
 
 const at = (name: string) => `src/protocol/documents/${name}.js`
 
-const CALM = plus(CROWD, ['documents'], {
+/** Three nodes that are often cut off and go on writing. */
+const APART = plus(CROWD, ['documents', 'weak-writes', 'partition-single', 'reset'], {
   clients: 0,
   writes: 0,
   thinkMs: 100,
@@ -11,8 +12,6 @@ const CALM = plus(CROWD, ['documents'], {
   documentRequests: 120,
   documentOperations: 256,
 })
-/** Three nodes that are often cut off and go on writing. */
-const APART = plus(CALM, ['weak-writes', 'partition-single', 'reset'])
 const REPEATS = plus(APART, ['retries'], { retries: 0.9 })
 const DELETES = plus(APART, ['deletes'], { deletes: 0.6 })
 /** Increments go into totals at once. */
@@ -33,12 +32,6 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
       replace: 'readsMajority = false',
     },
     { file: 'src/node/requests/change-writer.js', find: ': { r: needed };', replace: ': { r: 1 };' },
-  ),
-  canary(
-    'stamp-is-bare-clock',
-    'A value is stamped with the wall time, also below the value that it replaces.',
-    plus(CALM, ['clock-skew'], { clocksApartMs: 3_600_000 }),
-    { file: at('apply'), find: 'cells.reduce(above, this.#wallMs)', replace: 'this.#wallMs' },
   ),
   canary(
     'greater-total-stays',
@@ -87,17 +80,6 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     'A version carries the name of its change, so the kernel takes it for a copy of another attempt.',
     REPEATS,
     { file: at('document-write'), find: 'operation: NOTHING,', replace: 'operation: applied[0].operation,' },
-  ),
-  canary(
-    'term-survives-crash',
-    'A node goes on in its term after a crash, and gives the dot of a lost write to another change.',
-    {
-      ...APART,
-      only: ['documents', 'weak-writes', 'power-cut', 'slow-sync', 'partition-bridge'],
-      thinkMs: 20,
-      documentRequests: 400,
-    },
-    { file: at('terms'), find: 'writer.mark === lastMark', replace: 'true' },
   ),
   canary(
     'counts-folded-by-any-node',
@@ -171,5 +153,24 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
       file: 'unit/document-tombstones',
       title: 'a restored document stays beside the import of its own export, which holds the same counts',
     },
+  },
+  {
+    name: 'stamp-is-bare-clock',
+    description: 'A value is stamped with the wall time, also below the value that it replaces.',
+    test: {
+      file: 'unit/document-changes',
+      title: 'a value from a slow clock is later than those that it replaced',
+    },
+    patches: [{ file: at('apply'), find: 'cells.reduce(above, this.#wallMs)', replace: 'this.#wallMs' }],
+  },
+  {
+    name: 'term-survives-crash',
+    description:
+      'A node goes on in its term after a crash, and gives the dot of a lost write to another change.',
+    test: {
+      file: 'unit/document-changes',
+      title: 'a write that its node lost in a crash counts once when it turns up',
+    },
+    patches: [{ file: at('terms'), find: 'writer.mark === lastMark', replace: 'true' }],
   },
 ]

@@ -84,17 +84,6 @@ export const EXPIRY_CANARIES: readonly Canary[] = [
     [{ file: 'src/node/tombstone-gc/gc-responder.js', find: 'expiry.expiryMs > pastMs', replace: 'false' }],
     skewed(3_600_000),
   ),
-  canary(
-    'older-outlives-newest',
-    'Expiry removes the newest value of a cache and leaves the one hidden behind it.',
-    [
-      {
-        file: 'src/node/expiry/expired-rows.js',
-        find: 'resolvesNewest(membership, rowKey)',
-        replace: 'false',
-      },
-    ],
-  ),
   canary('expiry-index-never-rewinds', 'A key that was busy when its turn came stays on the disks.', [
     { file: 'src/node/expiry/expiry-index.js', find: 'this.#rewindsLeft === 0', replace: 'true' },
   ]),
@@ -128,4 +117,19 @@ export const EXPIRY_CANARIES: readonly Canary[] = [
     ],
     ABSENCE,
   ),
+  {
+    name: 'older-outlives-newest',
+    description: 'Expiry removes the newest value of a cache and leaves the one hidden behind it.',
+    test: {
+      file: 'unit/cluster-races',
+      title: 'an older value does not come back when the newest of a cache has expired',
+    },
+    patches: [
+      {
+        file: 'src/node/expiry/expired-rows.js',
+        find: 'resolvesNewest(membership, rowKey)',
+        replace: 'false',
+      },
+    ],
+  },
 ]

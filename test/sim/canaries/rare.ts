@@ -95,7 +95,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     'A hint that comes in the turn in which the last one goes replaces the old record in one commit.',
     [
       'hint-queues',
-      'what is kept anew in the turn in which the last hint goes does not replace what went: two commits, one after the other',
+      'removing the last hint of a key and adding a new one in the same turn makes two commits',
     ],
     {
       file: 'src/protocol/hints/hint-queues.js',

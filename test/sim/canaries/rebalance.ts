@@ -108,7 +108,18 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     description:
       'A node that was removed or replaced comes back, hears of it, and goes on as if it were a member.',
     breaks: ['A1', 'A2', 'A3', 'A4'],
-    focus: plus(CROWD, ['death'], { n: 2, clients: 1, writes: 6, spanMs: 30_000 }),
+    focus: plus(CROWD, ['death', 'deletes', 'tombstone-gc'], {
+      n: 2,
+      keys: 8,
+      clients: 3,
+      writes: 60,
+      thinkMs: 40,
+      deletes: 0.5,
+      blindness: 0.05,
+      gcEveryMs: 100,
+      gcAfterMs: 0,
+      spanMs: 20_000,
+    }),
     patches: [
       {
         file: 'src/node/membership/membership-service.js',
@@ -121,7 +132,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     name: 'tallies-one-list',
     description: 'While a key moves, a write counts among those who are read, and need not be anywhere else.',
     breaks: ['A1', 'A2', 'A3', 'A4'],
-    focus: plus(MOVES, ['reset', 'flapping']),
+    focus: plus(MOVES, ['reset'], { calmMs: 40, linkMs: 8, hintBytes: 0, thinkMs: 10, spanMs: 600 }),
     patches: [
       {
         file: 'src/protocol/coordinator/quorum.js',
@@ -217,16 +228,10 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     name: 'handed-over-by-old-numbers',
     description:
       'What was handed over of a partition is said, after a split, of the partition that has its number now.',
-    breaks: ['A1', 'A2', 'A3', 'A4'],
-    focus: plus(SPLITS, ['slow-disk'], {
-      partitions: 16,
-      changes: 1,
-      splits: 0,
-      splitApart: true,
-      keys: 30,
-      linkMs: 1,
-      spanMs: 4_000,
-    }),
+    test: {
+      file: 'unit/split-moves',
+      title: 'after a split, what was transferred of a partition holds for its parts and no others',
+    },
     patches: [
       {
         file: 'src/protocol/membership/moves.js',
@@ -267,8 +272,10 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     name: 'answers-by-any-list',
     description:
       'A node answers requests also of those who count in other lists of owners than those in force.',
-    breaks: ['A1', 'A2', 'A3', 'A4', 'reaping'],
-    focus: plus(MOVES, ['clog'], { nodes: 4, clogsAll: true }),
+    test: {
+      file: 'unit/cluster-races',
+      title: 'a replica neither stores nor reads for a coordinator that goes by other owners',
+    },
     patches: [
       {
         file: 'src/node/requests/replica-handler.js',

@@ -66,7 +66,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
   {
     name: 'old-copy-goes-on',
     description: 'A directory restored from an old copy works on, though peers have seen later boots of it.',
-    breaks: ['A1', 'A2', 'A3', 'A7'],
+    breaks: ['A1', 'A2', 'A3', 'A4', 'A7'],
     focus: plus(PAIR, ['old-copy'], { writes: 60, spanMs: 12_000 }),
     patches: [
       {
@@ -127,7 +127,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     name: 'trusts-bytes',
     description: 'Rows are served without looking at their checksum.',
     breaks: ['A12', 'A7', 'A1', 'A2', 'crash'],
-    focus: plus(CROWD, ['damaged-row', 'kill']),
+    focus: plus(PAIR, ['damaged-row'], { keys: 4, calmMs: 200 }),
     patches: [
       {
         file: 'src/node/storage/read-queue.js',

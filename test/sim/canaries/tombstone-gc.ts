@@ -50,13 +50,16 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
     description:
       'Only the owners are asked; a hint that another member keeps brings the value back (riak_kv#1094).',
     breaks: ['A3', 'A1', 'A2'],
-    focus: plus(ABSENT, ['sloppy'], {
+    focus: plus(TOMBSTONES, ['sloppy', 'reset', 'late-reads'], {
+      without: ['anti-entropy'],
+      exchangeEveryMs: 0,
       nodes: 4,
       n: 2,
       sloppiness: 1,
       hintBytes: 64 * 1024 * 1024,
-      calmMs: 1_000,
-      spanMs: 8_000,
+      calmMs: 100,
+      spanMs: 2_000,
+      writes: 150,
     }),
     patches: [
       {

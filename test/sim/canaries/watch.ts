@@ -191,16 +191,6 @@ export const WATCH_CANARIES: readonly Canary[] = [
     },
   ),
   canary(
-    'change-before-ready',
-    'A watch without `initial` shows a change before it has a cursor.',
-    { with: ['clog'], watchers: 20, calmMs: 200, spanMs: 3_000, clogsAll: false },
-    {
-      file: WATCHER,
-      find: "initial ? 'restarting' : 'opening'",
-      replace: "initial ? 'restarting' : 'catching-up'",
-    },
-  ),
-  canary(
     'former-members-are-forgotten',
     'A cursor does not notice a member that has joined, deleted a key and left.',
     { ...COLLECTS, with: ['tombstone-gc', 'join-leave'], nodes: 1, n: 1, changes: 2, spanMs: 16_000 },
@@ -235,5 +225,17 @@ export const WATCH_CANARIES: readonly Canary[] = [
       title: 'a gap is in doubt until a later report, and ends the watch if the member has lost rows',
     },
     patches: [{ file: GAPS, find: '!covers(report.history, gap.mark)', replace: 'false' }],
+  },
+  {
+    name: 'change-before-ready',
+    description: 'A watch without `initial` shows a change before it has a cursor.',
+    test: { file: 'unit/watch-races', title: 'a watch without initial shows ready before its first change' },
+    patches: [
+      {
+        file: WATCHER,
+        find: "initial ? 'restarting' : 'opening'",
+        replace: "initial ? 'restarting' : 'catching-up'",
+      },
+    ],
   },
 ]
