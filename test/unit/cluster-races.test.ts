@@ -229,21 +229,20 @@ test('an atomic write in mode memory survives a kill of all nodes right after it
 test('an older value does not come back when the newest of a cache has expired', (t) => {
   const cluster = ScriptedCluster.formed(2, { n: 2, expiryGraceMs: 100 })
   const [a, b] = cluster.hosts as Three
-  b.clock.jump(a.clock.wallMs() - b.clock.wallMs())
   cluster.ask(a, (node, deadlineMs, done) =>
     node.setBucket({ bucket: BUCKET, properties: { newest: true }, deadlineMs }, done),
   )
   cluster.wait(2_000)
   // Each keeps its own write, until anti-entropy brings the other.
   cluster.filter(({ type }) => type === 'replicaWrite')
-  t.is(put(cluster, a, 'k', 'older', { w: 1, context: NOTHING }), 'ok')
+  t.is(put(cluster, a, 'k', 'older', { w: 1, context: NOTHING, wallMs: 1 }), 'ok')
   cluster.wait(10)
-  const expiryMs = Math.floor(b.clock.wallMs()) + 10_000
+  const expiryMs = Math.floor(Math.max(a.clock.wallMs(), b.clock.wallMs())) + 10_000
   t.is(put(cluster, b, 'k', 'newest', { w: 1, context: NOTHING, expiryMs }), 'ok')
   cluster.filter()
   cluster.wait(5_000)
   t.true(cluster.has(a, 'k'))
-  cluster.wait(30_000)
+  cluster.wait(expiryMs + 10_000 - Math.min(a.clock.wallMs(), b.clock.wallMs()))
   t.false(cluster.has(a, 'k'))
 })
 

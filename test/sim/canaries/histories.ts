@@ -33,13 +33,19 @@ export const HISTORY_CANARIES: readonly Canary[] = [
     name: 'history-outlives-lost-rows',
     description:
       'A directory that lost the end of its log goes on with the history that is left of it, under the same name.',
-    breaks: ['histories', 'A3'],
+    breaks: ['histories'],
     focus: plus(BACKED, ['lost-tail'], { thinkMs: 300, calmMs: 3_000, spanMs: 8_000 }),
     patches: [
       {
         file: 'src/node/startup.js',
         find: "if (report.lost === 'nothing')",
         replace: 'if (true)',
+      },
+      // The marks of GC rounds would have most such directories set aside.
+      {
+        file: 'src/node/membership/progress-book.js',
+        find: 'rounds: this.#nextMark.rounds + 1',
+        replace: 'rounds: this.#nextMark.rounds',
       },
     ],
   },
