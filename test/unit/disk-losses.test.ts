@@ -412,3 +412,22 @@ test('records of losses merge in any order, and are counted across a split', (t)
   const kept = mergeDiskLosses(merged, many)
   t.true(kept.length < 100 && kept.includes(second) && kept.includes(many.at(-1)!))
 })
+
+test('a damaged table beside a power failure in mode buffered is repaired, and no loss is reported', (t) => {
+  const cluster = new Cluster(t, { durability: 'buffered' })
+  const [n1, n2, n3] = cluster.hosts
+  cluster.wait(1_000)
+  cluster.spoilTable(n1, cluster.keys.keys.slice(0, 20))
+  // The others stay incomplete for as long as they cannot compare their trees.
+  filterMessages(
+    cluster.world.fabric,
+    (message, from, to) => /^tree/.test(message.type) && ![from, to].includes(n1.identity.peerAddress),
+  )
+  for (const host of [n2, n3]) host.crash(true)
+  for (const host of cluster.hosts) cluster.world.start(host)
+  cluster.wait(40_000)
+  filterMessages(cluster.world.fabric, undefined)
+  cluster.untilWhole()
+  t.deepEqual(cluster.keys.read(10_000), ALL_THERE)
+  cluster.reports(0)
+})

@@ -228,8 +228,18 @@ export class Rebuilder implements Service {
 
   #checkRefill(): void {
     if (this.#refill === undefined) return
-    if (this.#refill.isComplete) this.#complete()
+    if (this.#refill.isComplete) this.#endRefill(this.#refill)
     else if (!this.#deps.mayCompare()) this.#begin(undefined)
+  }
+
+  /** An exchange does not tell whether an incomplete owner has a partition whole. A scan does, so it comes before a report. */
+  #endRefill(refill: TreeRefill): void {
+    const { ring, self } = this.#deps.membership
+    const isInDoubt = (owners: readonly string[], partition: number) =>
+      owners.includes(self) && this.copies.of(partition) !== Copy.whole && refill.soundOwners(partition) === 0
+    if (!ring.owners.some(isInDoubt)) return this.#complete()
+    this.#byTrees = false
+    this.#begin(undefined)
   }
 
   #run(step: (out: RebuildEffect[]) => void): void {

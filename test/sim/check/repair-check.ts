@@ -108,16 +108,13 @@ export class RepairCheck {
         )
   }
 
-  /** One disk lost data at most, or none. A clone takes writes that its original never gets, and crashes those in memory. */
+  /** One disk lost data at most, or none. A clone takes writes that its original never gets. */
   #checkNoLoss(): void {
     const { world, violations } = this.#deps
     // An old release that is being refilled does not say what it has. To an emptied node that is no copy.
     const mayWarn = world.config.mixed && losesData(world.config)
     for (const { name, byDisks, byDamage } of this.#reports())
-      if (
-        (byDisks > 0 && !mayWarn) ||
-        (byDamage > 0 && world.config.clones === 'none' && !world.mayHaveLostWrites)
-      )
+      if ((byDisks > 0 && !mayWarn) || (byDamage > 0 && world.config.clones === 'none'))
         violations.add(
           'losses',
           `${name} reports ${byDisks} lost and ${byDamage} damaged partitions, and none is`,
