@@ -282,6 +282,8 @@ export class Nemesis {
   }
 
   #cut(side: Side, cut: boolean): void {
+    // All ways are healed at the stop. Later cuts belong to a scenario.
+    if (this.#stopped) return
     for (const [from, to] of side.ways) {
       this.#world.fabric.setCut(from.identity.peerAddress, to.identity.peerAddress, cut)
     }
