@@ -24,7 +24,7 @@ import type { SocketHandoff } from '../ports/network.js'
 import { type Api, createApi } from '../server/api.js'
 import { clientAddressText } from '../wire/client-address.js'
 import type { CoreProcesses } from './core-processes.js'
-import { storagePorts } from './storage.js'
+import { storagePorts, unmergedDirectories } from './storage.js'
 
 export interface ComposedNode {
   readonly node: RotundaNode
@@ -104,6 +104,7 @@ export async function composeNode(
     transfers: config.transfers,
     ...(config.transferRate !== undefined && { transferRate: share(config.transferRate) }),
     exposure: exposure(config),
+    unmerged: unmergedDirectories(config.dataDirectory),
     build: VERSION,
   }
   const node = makeNode(ports, options, config)

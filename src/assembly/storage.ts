@@ -1,9 +1,9 @@
 /** Creates a node's storage ports, importing only the engine in use, and sets aside data that must no longer be used. */
 
 import { X509Certificate } from 'node:crypto'
-import { mkdirSync, readdirSync, renameSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs'
 import { statfs } from 'node:fs/promises'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { limits } from '../common/limits.js'
 import { Fault, UsageError } from '../config/errors.js'
 import type { MysqlSettings, NodeConfig } from '../config/node-config.js'
@@ -148,14 +148,24 @@ const NODE_FILES = ['rows', 'rows-damaged', 'boots', 'reserve', 'engine', 'cores
 
 /**
  * Moves the node's files into a timestamped subdirectory, and returns its path. A MySQL table is renamed. Nothing is
- * deleted, since it may be the last copy of a write.
+ * deleted, since it may be the last copy of a write. `isUnmerged`: it holds acknowledged writes that no member has.
  */
-export async function setAside(config: NodeConfig, wallMs: number): Promise<string> {
+export async function setAside(config: NodeConfig, wallMs: number, isUnmerged = false): Promise<string> {
   if (config.engine === 'mysql') {
     const { setTableAside } = await import('../io/engines/mysql-table.js')
     await setTableAside(mysqlTable(config), wallMs)
   }
-  return setFilesAside(config.dataDirectory, wallMs)
+  return setFilesAside(config.dataDirectory, wallMs, isUnmerged)
+}
+
+const UNMERGED = 'unmerged'
+
+/** Lists the directories that were set aside with such writes, until the operator has removed them. */
+export function unmergedDirectories(dataDirectory: string): () => string[] {
+  const isUnmerged = (directory: string) => existsSync(join(directory, UNMERGED))
+  const names = existsSync(dataDirectory) ? readdirSync(dataDirectory) : []
+  const found = names.map((name) => resolve(dataDirectory, name)).filter(isUnmerged)
+  return () => found.filter(isUnmerged)
 }
 
 /** When a directory of this name was set aside; undefined for other names. */
@@ -164,10 +174,11 @@ export function setAsideAtMs(name: string): number | undefined {
   return hour === undefined ? undefined : Date.parse(`${hour}:${minute}:${second}.${ms}Z`)
 }
 
-function setFilesAside(dataDirectory: string, wallMs: number): string {
+function setFilesAside(dataDirectory: string, wallMs: number, isUnmerged: boolean): string {
   const stamp = new Date(wallMs).toISOString().replace(/[:.]/g, '-')
   const aside = join(dataDirectory, `set-aside-${stamp}`)
   mkdirSync(aside, { mode: 0o700 })
+  if (isUnmerged) writeFileSync(join(aside, UNMERGED), '', { mode: 0o600, flush: true })
   const present = new Set(readdirSync(dataDirectory))
   for (const name of NODE_FILES.filter((each) => present.has(each))) {
     renameSync(join(dataDirectory, name), join(aside, name))

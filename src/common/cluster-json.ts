@@ -134,6 +134,8 @@ export interface ConditionJson {
   readonly knownElsewhere: string | null
   /** Sentences on what others on the network can do to the node or its clients. */
   readonly exposure?: readonly string[] | null
+  /** Directories that it has set aside with the writes of a cluster that began by mistake. */
+  readonly unmerged?: readonly string[] | null
   readonly storage: {
     readonly state: string
     /** How long an overdue write has been running. */

@@ -14,7 +14,7 @@ import {
 } from './configuration.js'
 import { expiry } from './expiry.js'
 import { type Check, type Finding, URGENCIES } from './finding.js'
-import { clones, splitCluster } from './identity.js'
+import { clones, splitCluster, unmergedWrites } from './identity.js'
 import { lostData } from './losses.js'
 import { joinNames } from './members.js'
 import {
@@ -58,7 +58,7 @@ const CHECKS: Readonly<Record<string, readonly Check[]>> = {
   disks: [freeSpace, disk],
   requests: [unansweredRequests, failingClients],
   'atomic keys': [atomicKeys],
-  'lost data': [lostData],
+  'lost data': [lostData, unmergedWrites],
   memory: [memory],
   'processor cores': [processor],
   'open files': [openFiles],

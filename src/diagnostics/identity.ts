@@ -1,7 +1,7 @@
 /** Checks for clones of members, and for a second cluster. */
 
 import { hostName } from '../common/core-names.js'
-import type { Check } from './finding.js'
+import { type Check, perMember } from './finding.js'
 import type { Survey } from './survey.js'
 
 function refusals({ members }: Survey, wanted: 'clone' | 'split') {
@@ -40,3 +40,13 @@ export const clones: Check = (survey) =>
       remedy: `Make sure that the second process has stopped. If it was the original ${name}, frozen or cut off, restore its writes: docs/backup.md#from-a-data-directory. Make staging clusters from backups`,
     }
   })
+
+export const unmergedWrites = perMember(({ name }, { unmerged }) => {
+  const directory = unmerged?.[0]
+  if (directory === undefined) return false
+  return {
+    urgency: 'now',
+    problem: `${name} took writes in a second cluster that began by mistake. They are set aside, and reads do not show them`,
+    remedy: `On its machine, run "rotunda backup --data ${directory} OUT" and "rotunda restore OUT --allow-reaped". Then delete that directory`,
+  }
+})

@@ -636,7 +636,12 @@ export class RotundaNode implements Database {
       if (!running.isIdle && clock.monotonicMs() < untilMs) scheduler.after(DRAIN_STEP_MS, drain)
       else if (running.requests.replica.isEmpty) this.#switchCluster(caller, running)
       else if (this.#options.join.length > 0 && isYoung(running.membership.state, clock.wallMs()))
-        this.#fatal({ kind: 'superseded', message: `${mistake}.`, join: [caller.peerAddress] })
+        this.#fatal({
+          kind: 'superseded',
+          message: `${mistake}.`,
+          join: [caller.peerAddress],
+          isUnmerged: true,
+        })
       else this.#failPermanently(recoveryAdvice(mistake, caller.peerAddress))
     }
     drain()

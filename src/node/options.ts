@@ -100,6 +100,8 @@ export interface NodeOptions {
   readonly watchPageBytes?: number
   /** Warnings about what others on the network can do. Reported in the node's condition. */
   readonly exposure?: readonly string[]
+  /** Directories that were set aside with writes that no member has. Reported likewise. */
+  readonly unmerged?: () => readonly string[]
   /** The replication factor and number of partitions (a power of two). Used only to found a cluster. */
   readonly n?: number
   readonly partitions?: number
@@ -134,4 +136,6 @@ export interface StartFailure {
   /** One sentence or two for the operator. */
   readonly message: string
   readonly join?: readonly string[]
+  /** With `superseded`: the directory holds acknowledged writes that no member has. */
+  readonly isUnmerged?: boolean
 }

@@ -243,7 +243,7 @@ interface ConditionDeps extends Pick<Condition, 'reasons' | 'knownElsewhere'> {
   readonly running: RunningNode
   readonly guard: StorageGuard
   readonly ports: Pick<NodePorts, 'clock' | 'host' | 'certificate' | 'network'>
-  readonly options: Pick<NodeOptions, 'build' | 'exposure' | 'hintBytes' | 'minFreeBytes'>
+  readonly options: Pick<NodeOptions, 'build' | 'exposure' | 'unmerged' | 'hintBytes' | 'minFreeBytes'>
 }
 
 export function conditionOf(deps: ConditionDeps): Condition {
@@ -258,6 +258,7 @@ export function conditionOf(deps: ConditionDeps): Condition {
     unsettled: running.settling.reasons,
     knownElsewhere,
     exposure,
+    unmerged: options.unmerged?.() ?? [],
     storage: {
       state: guard.state,
       stalledSeconds: Math.round(guard.stalledMs / 1_000),

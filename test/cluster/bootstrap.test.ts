@@ -1,6 +1,7 @@
 /** Bootstrap, and nodes that lose their disks, with real processes and the usual commands. */
 import { rmSync } from 'node:fs'
 import { createServer, connect as dial } from 'node:net'
+import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { TestCluster } from './cluster.js'
 import { freePorts } from './free-ports.js'
@@ -12,6 +13,7 @@ import { until } from './until.js'
 interface View {
   readonly clusterId: string
   readonly waitsFor: string | null
+  readonly transfers: number
   readonly members: readonly { readonly id: string; readonly name: string; readonly incomplete: boolean }[]
 }
 
@@ -249,3 +251,60 @@ test.serial('a balancer’s address finds the cluster, and begins none', async (
   })
   await isOne(t, nodes)
 })
+
+test.serial(
+  'founders that lost their disks return, and the doctor names the writes that they took meanwhile',
+  async (t) => {
+    t.timeout(240_000)
+    const cluster = await TestCluster.prepare(t)
+    const list = cluster.nodes.slice(0, 2).map(({ setup }) => `127.0.0.1:${setup.peerPort}`)
+    const nodes = cluster.nodes.map((node) =>
+      again(t, node, '--join', list.join(), '--cores', '2', '--partitions', '16'),
+    )
+    const [n1, n2, later] = nodes as [TestNode, TestNode, TestNode]
+    const untilWhole = (some: readonly TestNode[]) =>
+      until(
+        'all processes are members and settled',
+        async () => {
+          const answers = await Promise.all(
+            some.map((node) => node.request('GET', '/health/settled').catch(() => undefined)),
+          )
+          if (answers.some((answer) => answer?.status !== 200)) return false
+          const views = await Promise.all(some.map((node) => view(node).catch(() => undefined)))
+          return views.every((one) => one?.members.length === 2 * some.length && one.transfers === 0)
+        },
+        90_000,
+      )
+    for (const node of nodes) node.launch()
+    await untilWhole(nodes)
+    t.is((await http('PUT', kv(n1.url, 'birth', 'old', '?w=all'), { body: 'o' })).status, 204)
+
+    await Promise.all(nodes.map((node) => node.stop()))
+    for (const node of [n1, n2]) {
+      rmSync(node.setup.directory, { recursive: true })
+      node.launch()
+    }
+    await untilWhole([n1, n2])
+    t.is(await put(n1, 'new', 'n'), 204)
+    later.launch()
+    await untilWhole(nodes)
+    t.deepEqual([await get(n1, 'old'), await get(n1, 'new')], ['o', 'status 404'])
+
+    const named = async () => {
+      const { stdout } = await rotunda(['doctor', '--json', '--url', later.url])
+      return Array.from(`${stdout}`.matchAll(/rotunda backup --data (.+?) OUT/g), ([, path]) =>
+        JSON.parse(`"${path}"`),
+      )
+    }
+    const directories = await named()
+    t.is(directories.length, 2)
+    for (const [index, directory] of directories.entries()) {
+      const backup = join(cluster.directory, `backup-${index}`)
+      t.like(await rotunda(['backup', '--data', directory, backup]), { code: 0 })
+      t.like(await rotunda(['restore', backup, '--allow-reaped', '--url', later.url]), { code: 0 })
+      rmSync(directory, { recursive: true })
+    }
+    t.is(await get(later, 'new'), 'n')
+    t.deepEqual(await named(), [])
+  },
+)

@@ -56,7 +56,7 @@ export async function runNode(run: Run): Promise<'asked' | 'left'> {
     case 'stuck':
       throw new Fault(end.message)
     case 'superseded': {
-      const directory = await setAside(config, Date.now())
+      const directory = await setAside(config, Date.now(), end.isUnmerged)
       const advice = `it may hold writes that the cluster lacks: "rotunda backup --data ${directory} OUT" reads them, and "rotunda restore OUT" merges them`
       log.warn('set-aside', { reason: end.message, directory, advice })
       return runNode({ ...run, config: { ...config, join: end.join?.map(hostPort) ?? config.join } })

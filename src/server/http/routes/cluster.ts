@@ -165,6 +165,10 @@ const CONDITION = new NamedSchema(
       description: 'Describes another cluster that counts this node as its member.',
     },
     exposure: listOf(TEXT, 'Security warnings: how the node or its clients are exposed on the network.'),
+    unmerged: listOrNull(
+      TEXT,
+      'Directories that it has set aside with the writes of a cluster that began by mistake.',
+    ),
     storage: STORAGE,
     hints: HINTS,
     reapingStillSeconds: described(
