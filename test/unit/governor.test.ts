@@ -181,3 +181,15 @@ test('a window in which it listens is silent, also for a task that asks now and 
   t.is(taken, 0)
   t.true(governor.quietMs > 15, `${governor.quietMs} ms are quiet now`)
 })
+
+test('work that cannot use a raised limit keeps its pace', (t) => {
+  const world = new World()
+  const unitsPerTick = 75
+  const run = (seconds: number) => {
+    for (let ms = 0; ms < seconds * 1_000; ms += TICK_MS) world.run(TICK_MS / 1_000, 0, 0, 0, unitsPerTick)
+  }
+  run(5)
+  const before = world.units
+  run(20)
+  t.true(world.units - before >= (0.95 * unitsPerTick * 20_000) / TICK_MS, `${world.units - before} units`)
+})

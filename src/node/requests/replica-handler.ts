@@ -244,7 +244,7 @@ export class ReplicaHandler {
     const first = start.length < 2 ? 0 : membership.ring.partitionOf(start)
     // Taken before the scan, which may miss what is copied meanwhile.
     const copies = membership.own.incomplete ? this.#deps.copiesFrom(first) : undefined
-    guard.scan({ from: start, ...limit }, (page) => {
+    guard.scan({ from: nextHeldBy(from, membership.ring, first) ?? start, ...limit }, (page) => {
       const over = () => {
         this.#bulk.delete(from)
         reads.leave(begun)
@@ -393,6 +393,13 @@ function copiesOn({ rows, next, damaged }: ScanPage, { first, copies }: BeforeSc
     const isHurt = hurt.size === 0 ? damaged : hurt.has(first + index)
     return Math.min(copies?.[index] ?? Copy.whole, isHurt ? Copy.part : Copy.whole)
   })
+}
+
+/** Where a scan for `asker` goes on, if that does not hold the partition. In a large cluster it holds few of ours. */
+function nextHeldBy(asker: string, ring: Ring, partition: number): Uint8Array | undefined {
+  let next = partition
+  while (next < ring.partitions - 1 && !ring.holders[next]!.includes(asker)) next++
+  return next === partition ? undefined : ring.rangeOf(next).from
 }
 
 function rowObjectOf(row: Uint8Array | 'unreadable'): Uint8Array {

@@ -6,7 +6,7 @@
  *     after each window:   p99 ≤ 1.25 × quiet     the limit grows by a quarter
  *                          p99 > 1.5 × quiet      it shrinks in proportion, at most to a quarter
  *                          hardly any requests    it grows fourfold
- *                          limit not used         it returns to its start, so new work begins gently
+ *                          limit not used         it falls to twice the actual rate, or to its start, so new work begins gently
  *
  * The quiet p99 is learned from windows with almost no background work. It changes over the day, so after thirty
  * windows without a quiet one, a probe pauses background work for a window. At the lowest limit that happens after
@@ -172,11 +172,12 @@ export class Governor {
     const quiet = this.#spent <= (QUIET_SHARE * this.#options.least * lastedMs) / 1_000
     if (known && quiet) this.#updateBaseline()
     else if (known) this.#noisyWindows++
-    const used = this.#spent >= (this.rateLimit * lastedMs) / 4_000
+    const spentRate = (this.#spent * 1_000) / lastedMs
+    const used = spentRate >= this.rateLimit / 4
     const hasProbed = this.#probing
     if (hasProbed) this.#noisyWindows = 0
-    else if (known && !quiet && this.#isTooSlow) this.#cut((this.#spent * 1_000) / lastedMs)
-    else if (!used) this.#set(Math.min(this.#rateLimit, this.#start))
+    else if (known && !quiet && this.#isTooSlow) this.#cut(spentRate)
+    else if (!used) this.#set(Math.min(this.#rateLimit, Math.max(this.#start, 2 * spentRate)))
     else if (isIdle) this.#set(this.#rateLimit * 4)
     else if (known && this.#p99Ms <= FAST_ENOUGH * this.#quietMs) this.#set(this.#rateLimit * GROWTH)
     const every = this.#rateLimit > this.#options.least ? PROBE_EVERY : PROBE_EVERY_AT_MIN_RATE

@@ -1,0 +1,32 @@
+import test from 'ava'
+import { ReplicaStatus } from '../../src/wire/messages.js'
+import { ScriptedCluster } from './scripted-cluster.js'
+
+const PARTITIONS = 8
+
+test('a refill passes over the partitions that its node does not hold', (t) => {
+  const cluster = ScriptedCluster.formed(4, { n: 2, partitions: PARTITIONS })
+  const [wiped, other] = [cluster.hosts[3]!, cluster.hosts[0]!]
+  // Long keys, so that a partition takes several pages.
+  const keys = Array.from({ length: 1_600 }, (_, number) => `${number}`.padEnd(1_000, '.'))
+  for (const key of keys) cluster.write(other, 'put', key)
+
+  let [pages, emptyPages] = [0, 0]
+  cluster.filter((message) => {
+    if (message.type !== 'rangeRows' || message.status !== ReplicaStatus.ok) return false
+    // The last partition is always scanned, since its end is the end of the scan.
+    const isLast = message.next.length === 0 || message.next[0]! >= 256 - 256 / PARTITIONS
+    pages++
+    if (message.rows.length === 0 && !isLast) emptyPages++
+    return false
+  })
+  cluster.kill([wiped])
+  wiped.disk.wipe()
+  cluster.start([wiped])
+  cluster.settle()
+
+  t.true(pages > PARTITIONS)
+  // A page is empty only if the peer itself lacks the partition to which it has skipped.
+  t.true(emptyPages <= 3, `${emptyPages} of ${pages} pages were empty`)
+  t.true(keys.every((key, number) => number % 10 !== 0 || cluster.has(wiped, key) === true))
+})
