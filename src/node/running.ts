@@ -480,7 +480,7 @@ export class RunningNode implements NodeServices {
 
   /** Whether to link with this peer. */
   admits(hello: Hello, isDialled: boolean): boolean {
-    return this.identity.admits(hello, isDialled) && this.rollback.admits(hello)
+    return this.identity.admits(hello, isDialled) && this.rollback.admits(hello, isDialled)
   }
 
   get nowMs(): number {

@@ -1,9 +1,11 @@
 /** Machines that are reverted to a snapshot, and logs that lose their end, on whole simulated clusters. */
 import test from 'ava'
+import type { Hello } from '../../src/common/hello.js'
 import { isLiveRow } from '../../src/kernel/index.js'
+import { RollbackCheck } from '../../src/node/membership/rollback-check.js'
 import type { AtomicDone } from '../../src/node/requests.js'
 import type { Durability } from '../../src/node/storage/index.js'
-import { adviceFor, type OtherCopy } from '../../src/protocol/membership/rollback.js'
+import { adviceFor, NO_PROGRESS, type OtherCopy } from '../../src/protocol/membership/rollback.js'
 import { ABSENT, type AtomicOperation } from '../../src/wire/atomic-operation.js'
 import { SPEAKS } from '../../src/wire/versions.js'
 import type { SimHost } from '../sim/host.js'
@@ -271,6 +273,28 @@ test('a member that lost its disk while it ran 0.2.0 is no old copy after the up
     cluster.settle()
   }
   t.deepEqual(cluster.logged('old-copy-refused'), [])
+})
+
+test('a staging copy that calls with later marks does not stop a member', (t) => {
+  const member = { id: 'b'.repeat(32), peerAddress: 'n2:7500' }
+  const birth = { clusterId: 'c'.repeat(32), n: 3, partitions: 8, bornMs: 1 }
+  const [own, later] = [NO_PROGRESS, { ...NO_PROGRESS, rounds: 1 }]
+  const doubtAfter = (peerAddress: string, isDialled: boolean) => {
+    const check = new RollbackCheck({
+      clock: { monotonicMs: () => 0 },
+      membership: { state: { birth, changes: [], facts: [member] } },
+      book: { mark: own, heardOf: () => own },
+      hasMajority: () => false,
+    } as unknown as ConstructorParameters<typeof RollbackCheck>[0])
+    const marks = { mark: later, heard: later, advice: 'set-aside' }
+    t.false(
+      check.admits({ nodeId: member.id, name: 'n2', peerAddress, marks } as unknown as Hello, isDialled),
+    )
+    return check.doubt
+  }
+  t.is(doubtAfter('staging2:7500', false), undefined)
+  t.regex(doubtAfter('n2:7500', false)!, /n2 says that this data directory is an old copy/)
+  t.regex(doubtAfter('moved2:7500', true)!, /old copy/)
 })
 
 test('an old copy is set aside only if each of its partitions has a sound copy elsewhere', (t) => {

@@ -7,7 +7,7 @@ import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { adviceFor, isBehind, type OtherCopy } from '../../protocol/membership/rollback.js'
-import { presentMembers } from '../../protocol/membership/state.js'
+import { factsOf, presentMembers, removed } from '../../protocol/membership/state.js'
 import { speaksOf } from '../../protocol/membership/versions.js'
 import { WIRE_OF_PROGRESS } from '../../wire/versions.js'
 import type { StartFailure } from '../options.js'
@@ -67,11 +67,14 @@ export class RollbackCheck implements Service {
   }
 
   /** Ask only about a process that the identity rules admit: the marks of a clone say nothing about its member. */
-  admits({ nodeId, name, marks }: Hello): boolean {
+  admits(hello: Hello, isDialled: boolean): boolean {
+    const { nodeId, name, marks } = hello
     const { book, log, refill } = this.#deps
     if (marks === undefined) return this.#objection === undefined
-    if (isBehind(book.mark, marks.heard)) this.#noteObjection(name, marks)
-    else if (book.noticesLoss(marks.heard)) {
+    if (isBehind(book.mark, marks.heard)) {
+      if (!this.#isHeeded(hello, isDialled)) return false
+      this.#noteObjection(name, marks)
+    } else if (book.noticesLoss(marks.heard)) {
       log.warn('rebuilding', { reason: `${name} has heard of writes that this directory has lost` })
       refill()
     }
@@ -95,6 +98,16 @@ export class RollbackCheck implements Service {
       this.#keep(marks, `${found}. It has served with a majority of the members since`)
     else if (marks.advice === 'set-aside' && (!hadMajority || nowMs - firstMs >= MAJORITY_MS))
       fatal(oldCopyFailure(membership, `${found}.`))
+  }
+
+  /**
+   * A staging cluster runs rounds of its own, and so has later marks of every member. Any copy can dial in, so a caller
+   * is heeded only from its member's address.
+   */
+  #isHeeded({ nodeId, peerAddress }: Hello, isDialled: boolean): boolean {
+    const { state } = this.#deps.membership
+    if (removed(state).includes(nodeId)) return false
+    return isDialled || factsOf(state, nodeId)?.peerAddress === peerAddress
   }
 
   #noteObjection(name: string, marks: HelloMarks): void {
