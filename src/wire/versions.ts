@@ -40,8 +40,7 @@ export interface SupportedVersions {
  *   Changes of documents. Cluster-wide.
  *   A node that replaces the last copy of a partition is warned first. Pairwise.
  *   A write tells an owner that its quorum can do without it (message 18). Pairwise.
- * - 13: that of 0.3.0.
- *   A node says whether it has hints for a peer, and tells its member's processes if it is settled (message 170). Pairwise.
+ * - 13: a node says whether it has hints for a peer, and tells its member's processes if it is settled (message 170). Pairwise.
  *   Deletes and touches of documents merge with concurrent changes, and changes can replace. Cluster-wide.
  *   Members remember each other's progress, and so notice a directory that went back (messages 160 and 161). Pairwise.
  *   A second member confirms an operator's change (messages 162 and 163). Pairwise.

@@ -52,7 +52,7 @@ export function commandsPage(): string {
   const renamed = keys.filter((key) => setting(key).longName !== undefined)
   return COMMANDS_PAGE.replace('TABLE', table(['command', 'does', 'its own flags'], rows))
     .replace('COMMON', settingsTable(common))
-    .replace('RENAMED', renamed.map((key) => `${flagList([key])} (${otherNames(key)})`).join(' and '))
+    .replace('RENAMED', renamed.map((key) => `${flagList([key])} (${otherNames(key)})`).join(', '))
 }
 
 const SETTINGS = `# Settings
