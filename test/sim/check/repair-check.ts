@@ -94,7 +94,9 @@ export class RepairCheck {
       new Set(keys.map((key) => resting.partitionOf(key, partitions)))
     const lost = partitionsOf(found.missing.filter((key) => !exists(key))).size
     counters.count('partitions with lost keys', lost)
-    const silent = () => this.#reports().filter(({ all }) => all < lost)
+    // A move that leaves unreadable rows behind has an alert of its own, on the node that keeps their bytes.
+    const leftBehind = counters.counts.get('log rows-left-behind') ?? 0
+    const silent = () => this.#reports().filter(({ all }) => all + leftBehind < lost)
     if (this.#tellsOfLosses() && !this.#within(SPREAD_MS, () => silent().length === 0))
       for (const { name, all } of silent())
         violations.add('losses', `${lost} partitions have lost keys, and ${name} reports ${all}`)
