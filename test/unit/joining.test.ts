@@ -243,6 +243,15 @@ test('a host that was let in twice, without its disk the second time, gives up t
   t.is(staleReservation(withFacts(TWICE, elsewhere), AGAIN), undefined, 'it may be another machine')
 })
 
+test('a process that is leaving keeps the place that is reserved for the next one of its name', (t) => {
+  const withCore = (state: ClusterState, facts: MemberFacts) => {
+    const act = { kind: 'cores', member: N1, weight: 1, zone: '', cores: [facts.id] } as const
+    return withFacts(withChange(state, nextChange(state, N1, act, 1)), facts)
+  }
+  const state = withCore(withCore(THREE, factsOf(ONCE, 'n1/2')), placeholderFacts(AGAIN, 'n1/2'))
+  t.is(staleReservation(state, ONCE), undefined)
+})
+
 test('the last member that owns anything is not given up', (t) => {
   const going = [N1, N2, N3, AGAIN].reduce((state, member) => {
     const act = { kind: 'leave', member, weight: 1, zone: '' } as const

@@ -110,7 +110,8 @@ export function placeholderFacts(id: string, name: string): MemberFacts {
  * - The host lost its disk and asked a sponsor that did not know of its first join. The earlier member then has this
  *   node's address.
  *
- * The last member that owns partitions is never returned, because the cluster would end with it.
+ * The last member that owns partitions is never returned, because the cluster would end with it. Nor is a place that
+ * waits while this node leaves: it is for the next process of this name, and its member would reserve it again.
  */
 export function staleReservation(state: ClusterState, self: string): MemberFacts | undefined {
   const own = factsOf(state, self)
@@ -120,8 +121,9 @@ export function staleReservation(state: ClusterState, self: string): MemberFacts
   if (others.length === 0) return undefined
   const present = presentMembers(state)
   if (!present.some(({ id }) => id === self)) return undefined
-  const { members } = tableOf(state.birth, state.changes)
-  return others.find((one) => present.includes(one) && members.some((id) => id !== one.id))
+  const { members, gone } = tableOf(state.birth, state.changes)
+  const isStale = (one: MemberFacts) => present.includes(one) && !(isAwaited(one) && gone.includes(self))
+  return others.find((one) => isStale(one) && members.some((id) => id !== one.id))
 }
 
 /**
