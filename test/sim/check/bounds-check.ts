@@ -18,6 +18,9 @@ const MAX_IDLE_TIMERS = 64
 /** A client's write is refused beyond the cap; merges of replicas may pass it, but not by much more than there are nodes. */
 const SIBLING_SLACK = 128
 
+/** Far more than the hosts of a seed can have been. Beyond it, members add and remove each other in a loop. */
+const MAX_MEMBERS_EVER = 100
+
 export class BoundsCheck {
   readonly #world: World
   readonly #book: RowBook
@@ -49,6 +52,9 @@ export class BoundsCheck {
         const count = counts?.get(what) ?? 0
         if (count > most) this.#violations.add('A11', `${name} has ${what} ${count}, and may have ${most}`)
       }
+      const members = node?.cluster().members.length ?? 0
+      if (members > MAX_MEMBERS_EVER)
+        this.#violations.add('A11', `${name} knows ${members} members, past and present`)
       within('hints_bytes', hintBytes + RECORD_SLACK_BYTES)
       within('replica_operations', limits.replicaOperations)
       within('requests_in_flight', limits.requestsInFlight + limits.requestsAnswered)
