@@ -1,6 +1,8 @@
 import test from 'ava'
 import type { ClusterJson, MemberJson } from '../../src/common/cluster-json.js'
 import { judgeStop, type OwnerLists } from '../../src/diagnostics/ok-to-stop.js'
+import { rotunda } from '../cluster/run.js'
+import { errorBody, isOneLine, json, node, type Reply } from './answering-server.js'
 
 interface Told {
   /** What the asked node, a, has heard of each member. Ids are names. */
@@ -101,4 +103,21 @@ test('the pending owners of a moving partition must keep a majority that takes w
     (await judge(['a'], { lists, own: { d: { condition: { unsettled: ['it is joining'] } } } })).okToStop,
   )
   t.false((await judge(['a'], { lists, gossip: { d: { liveness: 'down' } } })).okToStop)
+})
+
+test('--wait asks again after a node or its proxy was unavailable', async (t) => {
+  t.timeout(120_000)
+  const stopping = { status: 503, headers: json, body: errorBody('NOT_READY') }
+  const verdict = JSON.stringify({ okToStop: true, members: ['a'], reasons: [], waitingHelps: true })
+  const replies: Reply[] = [
+    stopping,
+    stopping,
+    { status: 502 },
+    { status: 200, headers: json, body: verdict },
+  ]
+  const { url } = await node(() => replies.shift()!)
+  isOneLine(t, await rotunda(['ok-to-stop', 'a', '--url', url]), 1, /NOT_READY/)
+  const { code, stderr } = await rotunda(['ok-to-stop', 'a', '--wait', '--url', url])
+  t.is(code, 0, stderr)
+  t.is(replies.length, 0)
 })

@@ -6,15 +6,17 @@ import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { joinNames, urlOf } from '../../diagnostics/members.js'
 import { judgeStop, type StopRequest } from '../../diagnostics/ok-to-stop.js'
-import { ask, errorBody, type HttpResponse, json, withAdvice } from '../remote/http.js'
+import { ask, errorBody, type HttpResponse, json, refusal, withAdvice } from '../remote/http.js'
 import { view } from '../remote/member-routes.js'
 import { oneLine, printJson, printLine } from '../terminal.js'
 
 const POLL_MS = 500
 /** While it waits, it says why at most this often. */
 const LINE_MS = 5_000
-/** How long --wait bears with a node that is unreachable: it may just have been restarted. */
+/** How long --wait retries a node that is unreachable or unavailable: it may be restarting. */
 const UNREACHABLE_MS = 15_000
+/** From a node that is stopping or overloaded, or from a proxy in front of it. */
+const UNAVAILABLE = [429, 502, 503, 504]
 
 export async function okToStop({ settings, operands: members }: Invocation): Promise<number> {
   const { url, timeout, stopZones: zones, waitToStop } = settings
@@ -54,12 +56,13 @@ async function verdictOf(
   const untilMs = performance.now() + patienceMs
   let answer: HttpResponse | undefined
   while (answer === undefined)
-    answer = await ask(url, { method: 'GET', path: '/v1/cluster/ok-to-stop', query, timeoutMs }).catch(
-      (error: unknown) => {
-        if (!(error instanceof Fault) || performance.now() >= untilMs) throw error
-        return sleep(POLL_MS, undefined)
-      },
-    )
+    try {
+      answer = await ask(url, { method: 'GET', path: '/v1/cluster/ok-to-stop', query, timeoutMs })
+      if (UNAVAILABLE.includes(answer.status)) throw refusal(answer, url)
+    } catch (error) {
+      if (!(error instanceof Fault) || performance.now() >= untilMs) throw error
+      answer = await sleep(POLL_MS, undefined)
+    }
   const { code, message } = errorBody(answer) ?? {}
   if (message === NOTHING_AT_PATH || message === ERRORS.NOT_FOUND.sentence)
     return judgeHere(request, url, timeoutMs)
