@@ -11,7 +11,7 @@ const SAYS = {
   maybe: /may (still|or may not|have (been|\w+ed))/,
 }
 
-/** Takes out the clauses that say the opposite, such as those of a last attempt, and adds one if none is left. */
+/** Makes the message agree with `written`: removes clauses that contradict it, and adds one that states it if needed. */
 export function sayingWritten(message: string, written: WrittenState): string {
   const isNo = written === 'no'
   const opposite = SAYS[isNo ? 'maybe' : 'no'].source

@@ -81,7 +81,7 @@ test('every operation that writes, failing with every code, over HTTP, WebSocket
     }
 })
 
-test('a write that is refused before its handler says no, on every route', async (t) => {
+test('a write that is refused before its handler has written: no, on every route', async (t) => {
   const open = await TestServer.during(t, { valueBytes: 10 })
   const closed = await TestServer.during(t, { requireAuth: true })
   for (const { method, path } of ROUTES.filter(({ method }) => !/GET|HEAD|OPTIONS/.test(method))) {
@@ -102,7 +102,7 @@ test('a write that is refused before its handler says no, on every route', async
   t.is((await open.get('/v1/kv/b/k?x=1')).json.error.written, undefined)
 })
 
-test('a 412 that has forgotten says maybe, if the write has a name', async (t) => {
+test('a 412 with forgotten has written: maybe if the write names its operation', async (t) => {
   const server = await TestServer.during(t)
   const socket = await SocketClient.open(server.port)
   server.database.atomic = (_, done) =>

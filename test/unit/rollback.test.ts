@@ -251,7 +251,7 @@ test('a reverted majority that has served without the rest keeps its writes', (t
   t.deepEqual([cluster.setAside, cluster.has(n3, 'later')], [[], true])
 })
 
-test('machines that are all reverted together are the cluster as it was', (t) => {
+test('a cluster whose machines are all reverted together serves its earlier state', (t) => {
   const cluster = ScriptedCluster.formed(3)
   deletedSince(cluster, cluster.hosts)()
   cluster.start(cluster.hosts)

@@ -1,8 +1,8 @@
 /**
  * Tells whether this member is settled: it is ready and holds all rows that it should, so that another one may go.
  *
- * Nothing here rests on gossip, which still calls a member complete that has just come back empty. A process judges
- * itself, and believes another only what that has said on their present connection.
+ * Gossip is not used, because it still lists a member as complete just after that has come back empty. Each process
+ * checks itself, and trusts only what a peer has reported on their present connection.
  *
  * Orchestrators take a node that is not settled away from clients, so no common event may unsettle all at once. That
  * is why members stay settled while they take over partitions of others, and why hints count only after a start.

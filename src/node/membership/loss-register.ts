@@ -112,7 +112,7 @@ export class LossRegister implements Service {
     return [...removals, ...disks].sort((one, other) => one.atMs - other.atMs)
   }
 
-  /** This node goes on although no owner had these partitions whole. */
+  /** Records a loss: no owner had a whole copy of these partitions. */
   found(cause: DiskCause, found: readonly number[]): void {
     const { clock, membership } = this.#deps
     const { self: by, state, ring } = membership

@@ -113,7 +113,7 @@ export class RollbackCheck implements Service {
   #noteObjection(name: string, marks: HelloMarks): void {
     const { clock, hasMajority } = this.#deps
     const { firstMs = clock.monotonicMs(), hadMajority = hasMajority() } = this.#objection ?? {}
-    // A member that cannot tell does not overrule one that can.
+    // The advice to wait does not replace an earlier objection.
     if (this.#objection === undefined || marks.advice !== 'wait')
       this.#objection = { name, marks, firstMs, hadMajority }
   }

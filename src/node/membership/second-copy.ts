@@ -115,7 +115,7 @@ export class SecondCopy implements Service {
     end(isConfirmed)
   }
 
-  /** What came before the question is being written already. The barrier is synced, also with durability `os`. */
+  /** Confirms once the records sent before `saveAsk` are on the disk. The barrier is synced, also with durability `os`. */
   #save(asker: string, id: number): void {
     const { guard, membership, registers, send } = this.#deps
     const heard = membership.latest

@@ -131,7 +131,7 @@ export class Rebuilder implements Service {
     this.#byTrees = this.copies.hasAll
   }
 
-  /** A single member has no other to ask. */
+  /** A sole member cannot be refilled, so it reports its loss at once. */
   #lostAlone(): void {
     const { guard, losses } = this.#deps
     this.#report(() => 0)
@@ -290,7 +290,7 @@ export class Rebuilder implements Service {
     return [...new Set([...ring.owners[partition]!, ...this.#sources.lists[partition]!])]
   }
 
-  /** Reports the partitions that the refill could not make whole. From now on they count as they are. */
+  /** Reports the partitions that the refill could not make whole. They then count as whole. */
   #report(soundOwners: (partition: number) => number): void {
     const { membership, losses } = this.#deps
     const { ring, self } = membership

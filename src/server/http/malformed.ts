@@ -12,7 +12,7 @@ import type { ClientSocket } from './types.js'
 interface Refusal {
   readonly code: ErrorCode
   readonly message?: string
-  /** Its method is not known. */
+  /** True if the request's method is unknown, so that its error needs `written`. */
   readonly mayBeWrite?: boolean
 }
 
