@@ -7,7 +7,7 @@ import { canonicalText } from './merges.js'
 
 type Fields = Record<string, unknown>
 
-/** Strings are matched too, so that digits within them are passed over. */
+/** Strings are matched too, so that digits within them are skipped. */
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
 
 /**
@@ -17,13 +17,13 @@ const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
 export function updateText(
   fromBytes: Uint8Array | undefined,
   toBytes: Uint8Array,
-  seen?: unknown,
+  read: { readonly seen: unknown; readonly expiresAt: unknown },
 ): string | undefined {
   const stored = fromBytes ? decoder.decode(fromBytes) : '{}'
   const [from, to] = [JSON.parse(stored), JSON.parse(decoder.decode(toBytes))]
   if (!isObject(from) || !isObject(to)) return undefined
   dropEqualFields(from, to)
-  const text = jsonText({ update: { from, to, seen } })
+  const text = jsonText({ update: { from, to, ...read } })
   const long = longIntegersIn(stored).filter((digits) => `${+digits}` !== digits)
   const sent = new Set(long.length > 0 ? text.match(STRING_OR_NUMBER) : [])
   const rounded = long.find((digits) => sent.has(`${+digits}`))

@@ -92,8 +92,9 @@ export class Documents<Document extends object> extends Bucket<Document> {
     deadline: Deadline,
   ): Promise<string> {
     const [read, sibling] = base.versions
-    const text = sibling ? undefined : updateText(read?.value, draft.value, base.seen)
-    // The expiry that was read would undo a touch that has come since.
+    // As `ttl`, the expiry that was read would undo a later touch. In the operator it applies only if the document is gone.
+    const { expiresAt } = draft.expiry
+    const text = sibling ? undefined : updateText(read?.value, draft.value, { seen: base.seen, expiresAt })
     const how = { w, ...(draft.namesExpiry && draft.expiry) }
     return (
       (await this.#tryAsChange(key, text, how, deadline)) ?? super.writeUpdate(key, draft, base, w, deadline)
@@ -115,7 +116,7 @@ export class Documents<Document extends object> extends Bucket<Document> {
       return (await this.#request(key, text, how, deadline)).context as string
     } catch (error) {
       if (!(error instanceof RotundaError)) throw error
-      // An earlier attempt that got no answer has met the same older members.
+      // `needsUpgrade` also holds for an earlier attempt that got no answer, so that wrote nothing.
       if (needsUpgrade(error) || (error.code === 'TOO_LARGE' && !error.isIndeterminate)) return undefined
       throw error
     }
@@ -143,7 +144,7 @@ export class Documents<Document extends object> extends Bucket<Document> {
       return { ...read, context: read.context ?? reply.context, versions: [{ value: encoder.encode('{}') }] }
     } catch (error) {
       if (!(error instanceof RotundaError)) throw error
-      // The read has failed, but the caller must not take the change for undone.
+      // The change was applied, and only the read has failed.
       if (reply !== undefined) throw asIndeterminate(error)
       if (!needsUpgrade(error) || error.message === DOCUMENTS_NEED_UPGRADE) throw error
       const message = isUnknownChange(error) ? DOCUMENTS_NEED_UPGRADE : REPLACE_NEEDS_UPGRADE

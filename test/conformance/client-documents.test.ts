@@ -67,6 +67,27 @@ for (const [way, client] of Object.entries({ websocket: db, http: byHttp, embedd
     t.deepEqual([value, etag], [read.value, read.etag])
   })
 
+  test.serial(`${way}: replace gives a field exactly its value, before the other operators`, async (t) => {
+    const documents = client.documents(await newBucket())
+    await documents.change('k', { set: { address: { city: 'Ulm', zip: 1 }, kept: 1 }, ...MILK })
+    const replace = { address: { city: 'Bonn', floor: null }, items: { milk: 5 } }
+    const { value } = await documents.change('k', { ...MILK, replace }, { return: true })
+    t.deepEqual(value, { ...replace, items: { milk: 6 }, kept: 1 })
+  })
+
+  test.serial(`${way}: an update keeps the expiry that it read if the document is gone`, async (t) => {
+    const name = await newBucket()
+    const carts = client.documents<Cart>(name)
+    const other = (client === db ? node : db).documents(name)
+    await carts.change('k', MILK, { ttlMs: HOUR_MS })
+    await carts.update('k', async (cart) => {
+      await other.delete('k')
+      return { ...cart!, note: 'knock' }
+    })
+    const read = await carts.get('k')
+    t.deepEqual<unknown, unknown>([read.value, hoursLeft(read.expiresAt)], [{ note: 'knock' }, 1])
+  })
+
   test.serial(`${way}: a refused change names its field, and leaves no part behind`, async (t) => {
     const carts = await opened()
     await carts.change('k', { set: { note: 'knock' } })
@@ -118,6 +139,14 @@ for (const [way, client] of Object.entries({ websocket: db, http: byHttp, embedd
 
 test('the client knows the limit of a change', (t) => {
   t.is(MAX_CHANGE_BYTES, limits.changeBytes)
+})
+
+test.serial('an update whose read has expired leaves no document', async (t) => {
+  const update = { from: {}, to: { note: 'knock' }, expiresAt: new Date(Date.now() - HOUR_MS).toISOString() }
+  const bucket = await newBucket()
+  const value = Buffer.from(JSON.stringify({ update }))
+  t.like(await askNode({ op: 'change', bucket, key: 'k', value }), { status: 'written' })
+  t.false((await db.documents(bucket).get('k')).found)
 })
 
 test.serial('a thousand parallel changes all count, in two writes', async (t) => {

@@ -1,5 +1,6 @@
 /** A change of a document as clients send it, and its check against the limits. */
 import { RotundaError } from '../../common/errors.js'
+import { parseTime } from '../../common/iso-time.js'
 import { limits } from '../../common/limits.js'
 import { ExactNumber, isFloat, stringifyExact } from './exact-numbers.js'
 
@@ -14,12 +15,20 @@ export interface Mirror<Leaf> {
   readonly [field: string]: Leaf | Mirror<Leaf>
 }
 
+/** What a client has read, and what it has made of that. Fields that are equal in both may be left out. See update.ts. */
+interface Update {
+  readonly from: JsonObject
+  readonly to: JsonObject
+  readonly seen?: string
+  /** The expiry that was read, in ISO 8601. It applies only if the document has expired or was deleted since. */
+  readonly expiresAt?: string
+}
+
 /** The operators are applied in this order. */
 export interface Change {
   /** The whole document. Like a put, it replaces any value, and does not keep the expiry. */
   readonly replaceAll?: JsonObject
-  /** What a client has read, and what it has made of that. Fields that are equal in both may be left out. See update.ts. */
-  readonly update?: { readonly from: JsonObject; readonly to: JsonObject; readonly seen?: string }
+  readonly update?: Update
   /** Each of these fields of the document becomes exactly its value. */
   readonly replace?: JsonObject
   /** A JSON merge patch (RFC 7396). */
@@ -35,6 +44,12 @@ type Operator = (typeof OPERATORS)[number]
 /** True if the change has an operator that 0.2.0 does not know. */
 export function replacesFields({ replaceAll, update, replace }: Change): boolean {
   return (replaceAll ?? update ?? replace) !== undefined
+}
+
+/** The `expiresAt` of an update in wall milliseconds. Undefined if it is missing or invalid. */
+export function parseExpiry(expiresAt: unknown): number | undefined {
+  const timeMs = typeof expiresAt === 'string' ? parseTime(expiresAt) : undefined
+  return timeMs !== undefined && timeMs > 0 ? timeMs : undefined
 }
 
 /**
@@ -77,10 +92,12 @@ class ChangeCheck {
     })
   }
 
-  update({ from, to, seen = '', ...others }: JsonObject): void {
+  update({ from, to, seen = '', expiresAt, ...others }: JsonObject): void {
     const isSeen = typeof seen === 'string' && seen.length <= 32 * limits.seenTerms
     if (!isObject(from) || !isObject(to) || !isSeen || Object.keys(others).length > 0)
-      throw malformed('update takes the objects from and to, and may take the text seen of the read')
+      throw malformed('update takes the objects from and to, and may take the texts seen and expiresAt')
+    if (expiresAt !== undefined && parseExpiry(expiresAt) === undefined)
+      throw malformed('expiresAt of an update must be a time such as 2031-03-04T08:30:00Z')
     for (const side of [from, to]) this.mirror('update', side)
   }
 

@@ -15,7 +15,7 @@ import {
 } from '../../kernel/index.js'
 import type { DerivedWrite, Deriver } from '../effects.js'
 import { applyChange } from './apply.js'
-import { tooLarge } from './change.js'
+import { parseExpiry, tooLarge } from './change.js'
 import { type Document, EMPTY_DOCUMENT, hashOf, markOf, NEVER_MS } from './document.js'
 import { type Encoded, encodeDocument } from './format.js'
 import { fieldsOfPut, isJsonObject } from './json-text.js'
@@ -204,7 +204,11 @@ export class DocumentWrite implements Deriver {
     )?.expiryMs
     if (named !== undefined) return named
     if (versions.length > 0) return lastExpiryMs(versions) ?? 0
-    return ttlMs === undefined ? 0 : nowMs + ttlMs
+    const defaultMs = ttlMs === undefined ? NEVER_MS : nowMs + ttlMs
+    // An update keeps the expiry that it read, but must not end other changes of this write with it.
+    const wanted = applied.map(({ change }) => parseExpiry(change.update?.expiresAt) ?? defaultMs)
+    const lastMs = wanted.length === 0 ? defaultMs : Math.max(...wanted)
+    return lastMs === NEVER_MS ? 0 : lastMs
   }
 }
 
@@ -216,8 +220,8 @@ function liveIn(siblings: readonly Sibling[], nowMs: number, newest: boolean): r
 }
 
 /**
- * A coordinator that has read no majority may have missed a touch, so it does not replace what has expired here. Of what it
- * has written itself since then, the others know nothing. One version is therefore enough, and they cannot pile up.
+ * The oldest expired version. A coordinator that has read no majority may have missed a touch of it, and must not replace it.
+ * Later versions are its own, which no other node can have touched. So it keeps only one, and they cannot pile up.
  */
 function firstExpired(siblings: readonly Sibling[], nowMs: number): Sibling[] {
   const expired = siblings.filter(({ tombstone, expiryMs = NEVER_MS }) => !tombstone && expiryMs <= nowMs)

@@ -40,7 +40,7 @@ const CHANGE_SCHEMA = new NamedSchema(
         'The whole document. It replaces any value and its siblings, and has the expiry that a put would have.',
       ),
       update: operator(
-        'Has the objects `from`, the document as it was read, and `to`; `seen` is the Rotunda-Seen of that read. It writes only what differs, and keeps the changes since the read.',
+        'Has the objects `from`, the document as it was read, and `to`; `seen` and `expiresAt` are the Rotunda-Seen and Rotunda-Expires of that read. It writes only what differs, and keeps the changes since the read. `expiresAt` applies only if the document has expired or was deleted since.',
       ),
       replace: operator('Each of these fields of the document becomes exactly its value, null included.'),
       set: MERGE_PATCH,
