@@ -163,7 +163,7 @@ class LiveCopy<Value> implements Mirror<Value> {
     for (const [key, value] of this.#live) each.call(self, value, key, this)
   }
 
-  /** Node's `console.log` shows a Map with the entries, and what is amiss. */
+  /** Node's `console.log` shows a Map with the entries, the status and any errors. */
   [Symbol.for('nodejs.util.inspect.custom')]() {
     const { isCurrent, isComplete, errors, error, listenerError } = this
     const faults = Object.entries({ errors: errors.size > 0 && errors, error, listenerError })

@@ -150,7 +150,7 @@ class Edit {
     return this.#replaced(field, made, path)
   }
 
-  /** A counter with this value in place of what the client had seen. */
+  /** Replaces the counts that the client had seen with this value, and keeps the others. */
   #recounted(field: Field, value: Json | undefined, seen: Seen, path: number): Field {
     const kept = fieldOf(...field.cells.filter((cell) => seen.keeps(cell)))
     this.#noteCuts({ ...field, cells: field.cells.filter((cell) => !seen.keeps(cell)) }, path)
@@ -202,7 +202,7 @@ class Edit {
     return { cells: cells.filter(({ kind }) => kind === CELL.OBJECT), members: NO_FIELDS, fields }
   }
 
-  /** This writer's own later totals all build on this removal, so they need no cut. */
+  /** Notes cuts for the totals of other writers. This writer's later totals already lack what it removes. */
   #noteCuts(removed: Field, path: number): void {
     if (removed === EMPTY_FIELD) return
     const { writer } = termOf(this.#document, this.#dot.term)!

@@ -46,7 +46,7 @@ export function seenText({ terms }: Document): string | undefined {
 /** The stamps of wall clocks are above this, and those of updates of counters below. */
 const FIRST_WALL_MS = 2 ** 39
 
-/** What the client's read had seen. Any text is taken: a wrong one does no more than another change could. */
+/** What the client's read had seen. Any text is accepted: a wrong one can do no more harm than another change. */
 export class Seen {
   /**
    * The stamp for a counter's new value: the number of changes seen. That value stands for increments that are gone then.
@@ -72,7 +72,7 @@ export class Seen {
     return term === ORIGIN || number <= (this.#numbers.get(term) ?? 0)
   }
 
-  /** True for a counter whose cells tell what was seen. A total that has grown past the read does not. */
+  /** True for a counter in which each cell was seen whole or not at all. A total that has grown since the read was seen in part. */
   decides({ cells }: Field): boolean {
     const writerOf = (term: number) => termOf(this.#document, term)?.writer
     const isPartlySeen = (total: Cell) =>
