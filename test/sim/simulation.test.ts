@@ -17,12 +17,11 @@ async function sim(...args: string[]): Promise<string> {
 }
 
 test('writes that follow each other share syncs on their spare owners', (t) => {
-  const calm = { only: [], nodes: 3, n: 3, clients: 1, writes: 200, linkMs: 0.2, steadyMs: 0 } as const
-  const [hurried, slow] = [1, 150].map((thinkMs) => runSeed(9, { ...calm, thinkMs }))
-  t.deepEqual(hurried!.violations, [])
-  const commitsOf = ({ counts }: NonNullable<typeof slow>) => counts.get('storage_commits_total')!
-  t.true(hurried!.counts.get('writes_sparing_total')! > 0)
-  t.true(commitsOf(hurried!) < 0.95 * commitsOf(slow!))
+  const client = { clients: 1, writes: 200, keys: 8, blindness: 0.05, thinkMs: 1, spanMs: 400 }
+  const { violations, counts } = runSeed(9, { only: [], nodes: 3, n: 3, linkMs: 0.2, steadyMs: 0, ...client })
+  t.deepEqual(violations, [])
+  t.is(counts.get('acknowledged'), client.writes)
+  t.true(counts.get('storage_commits_total')! < 0.95 * 3 * client.writes)
 })
 
 test('the same seed gives the same trace, another one another', (t) => {
