@@ -7,6 +7,7 @@ import type { KeyRead, Page, Replay } from '../../src/node/watch/quorum-reads.js
 import { Topic } from '../../src/node/watch/topic.js'
 import { Watcher } from '../../src/node/watch/watcher.js'
 import { Watches, type WatchesDeps } from '../../src/node/watch/watches.js'
+import { decodeProgress, encodeProgress } from '../../src/protocol/watch/cursor.js'
 import type { ChangeNotice, Message } from '../../src/wire/messages.js'
 import { encodeExpiry } from '../../src/wire/watch.js'
 import { objectOf, type Put, valuesOf } from '../model/objects.js'
@@ -131,6 +132,8 @@ test('a slow read does not take a new watcher back behind its first listing', (t
   scans.shift()!({ status: 'ok', items: [{ rowKey, object: SECOND }] })
   t.deepEqual(taken(late), ['2', 'ready'])
   reads.shift()!({ object: FIRST, isQuorum: true })
+  t.deepEqual(taken(late), [])
+  reads.shift()!({ object: SECOND, isQuorum: true })
   t.deepEqual(taken(late), ['2'])
 })
 
@@ -322,6 +325,74 @@ test('a watch that resumes between a timer and the notices of an expiry is shown
   t.deepEqual(taken(resumed), ['ready'])
   for (const member of MEMBERS) tell(member, expiryOf(EXPIRING))
   t.deepEqual(taken(resumed), [''])
+})
+
+const marksAt = (seq: number) => new Map(MEMBERS.map((member) => [member, { log: 1, seq }]))
+
+/** The cursor that another node gives at this position of all logs. */
+function movedTo(cursor: Uint8Array, seq: number): Uint8Array {
+  return encodeProgress({ ...decodeProgress(cursor, MEMBERS)!, marks: marksAt(seq) })
+}
+
+test('a resumed watch is not shown a state without a majority from before its cursor', (t) => {
+  const { watch, cursor, begin, tell, pass, reads } = world()
+  tell('a', { kind: 'object', bytes: FIRST })
+  pass(250)
+  const resumed = begin(false, movedTo(cursor, 1))
+  t.deepEqual(taken(resumed), ['ready'])
+  reads.shift()!({ object: FIRST, isQuorum: false })
+  t.deepEqual([taken(watch), taken(resumed)], [['1'], []])
+  // A notice after the cursor leads to the key again, so its state needs no majority.
+  tell('a', { kind: 'object', bytes: SECOND })
+  pass(250)
+  reads.shift()!({ object: SECOND, isQuorum: false })
+  t.deepEqual(taken(resumed), ['2'])
+})
+
+test('a resumed watch is not shown what late notices or a slow read tell from before its cursor', (t) => {
+  for (const kind of ['object', 'digest'] as const) {
+    const { watch, cursor, begin, tell, write, reads } = world()
+    const bytes = kind === 'object' ? FIRST : digestOf(FIRST)
+    const resumed = begin(false, movedTo(cursor, 2))
+    t.deepEqual(taken(resumed), ['ready'])
+    for (const member of MEMBERS) tell(member, { kind, bytes })
+    reads.shift()?.({ object: FIRST, isQuorum: true })
+    t.deepEqual([taken(watch), taken(resumed)], [['1'], []])
+    write('k', SECOND)
+    taken(resumed)
+    write('later')
+    t.deepEqual(keysTaken(resumed), ['later'])
+  }
+})
+
+test('a cursor does not pass a change that a replay has left out for an older state', (t) => {
+  const { cursor, begin, write, replayed } = world()
+  write('other')
+  const resumed = begin(false, cursor)
+  taken(resumed)
+  write('k')
+  replayed[0]!({ status: 'ok', items: [{ rowKey, object: SECOND }], upTo: marksAt(3) })
+  t.like(resumed.next(), { object: FIRST })
+  const ready = resumed.next() as { cursor: Uint8Array }
+  t.deepEqual(decodeProgress(ready.cursor, MEMBERS)!.marks, marksAt(1))
+})
+
+test('a replay is repeated if a state without a majority from before the watch has overtaken it', (t) => {
+  const { cursor, begin, tell, pass, reads, replays, replayed } = world()
+  tell('a', { kind: 'object', bytes: FIRST })
+  pass(250)
+  const resumed = begin(false, cursor)
+  taken(resumed)
+  reads.shift()!({ object: FIRST, isQuorum: false })
+  const page = {
+    status: 'ok',
+    items: [{ rowKey, object: SECOND }],
+    upTo: new Map([['a', { log: 1, seq: 1 }]]),
+  } as const
+  replayed[0]!(page)
+  t.deepEqual([taken(resumed), replays], [['1'], [['a'], ['a']]])
+  replayed[1]!(page)
+  t.deepEqual(taken(resumed), ['2', 'ready'])
 })
 
 test.serial('quiet watches get no ticks', (t) => {

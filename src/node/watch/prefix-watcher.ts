@@ -6,11 +6,13 @@
  *
  * A client that falls too far behind keeps its progress. The watch goes back to its last cursor and takes no more states
  * from the topic. It finishes the two steps at the client's pace, then joins the topic again and replays the rest.
+ * So it does in place of a state that may be older than its cursor.
  *
  *     live ── the backlog is full ──▶ paused ── both steps are done ──▶ rejoined ── the replay is done ──▶ live
  */
 import { limits } from '../../common/limits.js'
 import { BEGINNING } from '../../protocol/watch/change-log.js'
+import type { Basis } from '../../protocol/watch/changed-keys.js'
 import { decodeProgress, encodeProgress, type Progress, sameRules } from '../../protocol/watch/cursor.js'
 import { Gaps } from '../../protocol/watch/gaps.js'
 import type { LogPosition } from '../../wire/messages.js'
@@ -41,6 +43,8 @@ export class PrefixWatcher extends Watcher {
   #awaitsMember = false
   /** What a page has added to the backlog, which does not count against a slow client. */
   #allowance = NO_ALLOWANCE
+  /** Since the last replay began, it took an open key's state whose notices came before it joined the feed. */
+  #tookEarlyState = false
 
   constructor(host: WatcherHost, topic: Topic, request: WatchRequest, wake: () => void) {
     super(host, topic, request, wake)
@@ -132,16 +136,32 @@ export class PrefixWatcher extends Watcher {
     )
   }
 
-  protected show(change: Change): void {
+  protected show(change: Change, basis: Basis): void {
     const { backlog, host } = this
     const isFull =
       backlog.waiting >= host.maxKeys + this.#allowance.keys ||
       backlog.bytes + sizeOf(change) > limits.watchQueueBytes + this.#allowance.bytes
     if (isFull) return this.dropWaiting()
+    if (this.#mayPredateCursor(basis)) return this.dropWaiting()
+    const { source, isOpen } = basis
+    if (isOpen && !this.#follows(source!.member, source!.after)) this.#tookEarlyState = true
     backlog.add(change)
     this.wake()
     // Pages get half of each batch. With one page a batch, a slow client would spend nearly all its time on changes.
     if (backlog.paged > 0 && backlog.waiting > 2 * backlog.paged) this.readAhead()
+  }
+
+  /**
+   * Marks from a cursor or a replay can be ahead of what the topic has heard. A client that took an older state and
+   * left would keep it. So a final state must include what its last teller held at the mark, and the state of an open
+   * key needs a notice after the mark, which leads a later watch to the key again.
+   */
+  #mayPredateCursor({ source, isOpen }: Basis): boolean {
+    if (source === undefined) return isOpen
+    const { member, after, upTo } = source
+    const mark = this.#progress!.marks.get(member)
+    if (mark?.log === upTo.log) return mark.seq > (isOpen ? after : upTo).seq
+    return mark !== undefined && this.#liveAfter.get(member)?.log !== upTo.log
   }
 
   #begin(): Progress {
@@ -197,14 +217,22 @@ export class PrefixWatcher extends Watcher {
   #replay(progress: Progress, from: ReadonlyMap<string, LogPosition>): Standing {
     const once =
       this.#intake !== 'live' ? { until: new Map(this.#liveAfter), read: this.backlog.noted } : undefined
+    this.#tookEarlyState = false
     return this.readPage(
       (done) => this.topic.replay({ from, once }, done),
       ({ items, upTo = [], lost = [] }, overtaken) => {
         this.#addPage(items, overtaken)
-        if (once !== undefined) this.backlog.note(once.read, items, this.host.maxKeys)
-        for (const [member, position] of upTo) progress.marks.set(member, position)
         // A page that was read before this one may have older states of its keys.
         if (this.#liveSince !== undefined) this.#liveSince = this.topic.moment()
+        // A state that won over the page's may be older, so marks stay before its notices.
+        const isPartial = items.some(({ name }) => overtaken.has(name))
+        if (isPartial && this.#tookEarlyState) return
+        if (once !== undefined) this.backlog.note(once.read, items, this.host.maxKeys)
+        for (const [member, position] of upTo) {
+          if (!isPartial || !this.#follows(member, position)) progress.marks.set(member, position)
+          else if (!this.#follows(member, from.get(member)!))
+            progress.marks.set(member, this.#liveAfter.get(member)!)
+        }
         if (lost.length > 0) this.#skipGaps(progress, lost)
       },
     )

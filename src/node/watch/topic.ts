@@ -17,7 +17,13 @@ import { quorum } from '../../protocol/coordinator/quorum.js'
 import { visibleVersions } from '../../protocol/documents/versions.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
 import { factsOf, removed } from '../../protocol/membership/state.js'
-import { type ChangedKey, type ChangedKeyEffect, ChangedKeys } from '../../protocol/watch/changed-keys.js'
+import {
+  type Basis,
+  type ChangedKey,
+  type ChangedKeyEffect,
+  ChangedKeys,
+  type Source,
+} from '../../protocol/watch/changed-keys.js'
 import { keyCursor, type ReadRules, sameRules } from '../../protocol/watch/cursor.js'
 import { awayMark, isSteady, logIdOf } from '../../protocol/watch/log-history.js'
 import { nameOfRow } from '../../protocol/watch/ranges.js'
@@ -39,7 +45,7 @@ export interface Change {
 }
 
 export interface TopicListener {
-  changed(change: Change): void
+  changed(change: Change, basis: Basis): void
   /** A feed has begun at this position, or has ended. */
   feedChanged(member: string, position: LogPosition | undefined): void
   /** All that the live feeds told up to these positions has been passed to `changed`. */
@@ -247,6 +253,7 @@ export class Topic {
     // A frame may come twice. One that is missing cannot be made up for.
     if (number < feed.number) return
     if (number > feed.number) return this.ended(feed)
+    const source = { member: feed.member, after: feed.position ?? upTo, upTo }
     feed.number++
     feed.state = 'live'
     feed.position = upTo
@@ -255,7 +262,7 @@ export class Topic {
       this.#news = notices.length > 0 ? 'notices' : 'positions'
     const { clock, startTicks } = this.#deps
     const nowMs = clock.monotonicMs()
-    for (const notice of notices) this.#tell(incomplete ? '' : feed.member, notice, nowMs)
+    for (const notice of notices) this.#tell(incomplete ? '' : feed.member, notice, nowMs, source)
     startTicks(this)
     if (this.#keys.size <= 2 * limits.watchOpenKeys) return
     this.#keys.forgetShown()
@@ -355,12 +362,12 @@ export class Topic {
     this.#deps.startTicks(this)
   }
 
-  #tell(by: string, sent: ChangeNotice, nowMs: number): void {
+  #tell(by: string, sent: ChangeNotice, nowMs: number, source?: Source): void {
     const { membership, clock } = this.#deps
     const notice: ChangeNotice = this.#isAtomic
       ? { rowKey: sent.rowKey, kind: 'digest', bytes: NOTHING }
       : sent
-    const told = { by, notice, placement: membership.ring.placementOf(notice.rowKey) }
+    const told = { by, notice, source, placement: membership.ring.placementOf(notice.rowKey) }
     if (notice.kind === 'expired') this.#keys.tellExpiry(told, nowMs, clock.wallMs(), this.#effects)
     else this.#keys.tell(told, nowMs, this.#effects)
     this.#drain()
@@ -368,8 +375,8 @@ export class Topic {
 
   /** Neither kind of effect comes back here before this returns. */
   #drain(): void {
-    for (const { kind, key, object, isWritten } of this.#effects) {
-      if (kind === 'show') this.#show(key, object, isWritten)
+    for (const { kind, key, object, isWritten, basis } of this.#effects) {
+      if (kind === 'show') this.#show(key, object, isWritten, basis!)
       else this.#read(key)
     }
     empty(this.#effects)
@@ -387,7 +394,7 @@ export class Topic {
     )
   }
 
-  #show(key: ChangedKey, object: Uint8Array | undefined, isWritten: boolean): void {
+  #show(key: ChangedKey, object: Uint8Array | undefined, isWritten: boolean, basis: Basis): void {
     const change = this.#changeOf(key.name, key.rowKey, object, !isWritten)
     // Two deletes are two states: a page may have shown a value between them.
     const state = change.object ?? NOTHING
@@ -397,7 +404,7 @@ export class Topic {
     key.shown = state
     if (this.#timers.size > 0 && !isFound(change)) this.#timers.delete(key.name)
     this.#pages.shown(key.name)
-    for (const listener of this.listeners) listener.changed(change)
+    for (const listener of this.listeners) listener.changed(change, basis)
   }
 
   /**

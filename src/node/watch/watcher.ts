@@ -14,6 +14,7 @@
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import { TOO_FEW_TO_READ } from '../../protocol/coordinator/read.js'
+import type { Basis } from '../../protocol/watch/changed-keys.js'
 import type { GapReport } from '../../protocol/watch/gaps.js'
 import type { LogPosition } from '../../wire/messages.js'
 import type { Failure, Watch, WatchEvent, WatchRequest } from '../requests.js'
@@ -110,7 +111,7 @@ export abstract class Watcher implements Watch, TopicListener {
   /** Covers all that has gone into the backlog. Undefined before the watch has begun. */
   protected abstract cursor(): Uint8Array | undefined
   /** Takes a state from the topic. */
-  protected abstract show(change: Change): void
+  protected abstract show(change: Change, basis: Basis): void
   /** All after this cursor was dropped from the backlog; without one, all since the beginning or the `restart`. */
   protected abstract rewind(cursor: Uint8Array | undefined): void
 
@@ -167,12 +168,12 @@ export abstract class Watcher implements Watch, TopicListener {
     this.advance()
   }
 
-  changed(change: Change): void {
+  changed(change: Change, basis: Basis): void {
     // A state that the watch does not take must not overtake a page, or the key would be in neither.
     if (this.#phase === 'restarting' || !this.takesStates) return
     const page = this.#page
     if (page.name === 'reading') page.overtaken.add(change.name)
-    this.show(change)
+    this.show(change, basis)
     // The page is given up, and asked for again when it arrives.
     if (page === this.#page && page.name === 'reading' && page.overtaken.size > limits.watchOpenKeys)
       this.#page = NO_PAGE

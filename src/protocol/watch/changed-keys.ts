@@ -15,7 +15,7 @@
  * notice of the last replica from showing it again.
  */
 import { checkObject, digestOf, joinObjects, liveCount } from '../../kernel/index.js'
-import type { ChangeNotice } from '../../wire/messages.js'
+import type { ChangeNotice, LogPosition } from '../../wire/messages.js'
 import { decodeExpiry } from '../../wire/watch.js'
 import { quorum } from '../coordinator/quorum.js'
 import { holdersOf, type Placement } from '../effects.js'
@@ -28,6 +28,19 @@ const GATHER_EXPIRY_MS = 300
 const RETRY_MS = 500
 const REMEMBER_MS = 1_000
 const CLOSED = Number.POSITIVE_INFINITY
+
+/** Where a notice is in its member's log: after `after`, and not after `upTo`. */
+export interface Source {
+  readonly member: string
+  readonly after: LogPosition
+  readonly upTo: LogPosition
+}
+
+/** What a state rests on. `source` is that of the key's last notice; a timer has none. */
+export interface Basis {
+  readonly source: Source | undefined
+  readonly isOpen: boolean
+}
 
 export interface ChangedKey {
   readonly name: string
@@ -42,6 +55,8 @@ export interface ChangedKey {
   unknown: Uint8Array[]
   /** The round of its oldest notice that is not shown yet, or CLOSED. */
   round: number
+  /** Of its last notice, while it is open. */
+  source: Source | undefined
   /** The read under way: the round in which it began, and how many of `unknown` it covers. */
   reading: { readonly round: number; readonly covers: number } | undefined
   /** A replica has written it since it was last shown. Otherwise only time has passed. */
@@ -70,6 +85,7 @@ export interface ChangedKeyEffect {
   /** For `show`: the state, and `ChangedKey.isWritten`. */
   readonly object: Uint8Array | undefined
   readonly isWritten: boolean
+  readonly basis?: Basis
 }
 
 /** A notice and its circumstances. */
@@ -78,6 +94,7 @@ export interface Told {
   readonly by: string
   readonly notice: ChangeNotice
   readonly placement: Placement
+  readonly source?: Source | undefined
 }
 
 export class ChangedKeys {
@@ -125,7 +142,7 @@ export class ChangedKeys {
     key.agreeing = 0
   }
 
-  tell({ by, notice, placement }: Told, nowMs: number, out: ChangedKeyEffect[]): void {
+  tell({ by, notice, placement, source }: Told, nowMs: number, out: ChangedKeyEffect[]): void {
     const key = this.#keyOf(notice.rowKey)
     // An expiry that was told is unknown here from now on, so the key is read.
     if (key.expiry !== undefined) key.unknown.push(NO_DIGEST)
@@ -137,6 +154,7 @@ export class ChangedKeys {
       key.dueMs = key.round === CLOSED ? nowMs + GATHER_MS : Math.min(key.dueMs, nowMs + GATHER_MS)
       key.round = Math.min(key.round, this.#round)
     }
+    if (key.round !== CLOSED) key.source = source ?? key.source
     if (key.round !== CLOSED && key.reading === undefined) {
       if (placement.owners.includes(by) && !key.tellers.includes(by)) key.tellers.push(by)
       const hasQuorum = key.tellers.length >= quorum(placement.owners.length)
@@ -172,6 +190,7 @@ export class ChangedKeys {
         atMs: 0,
       }
     }
+    key.source = told.source
     const expiry = key.expiry!
     expiry.atMs = Math.max(expiry.atMs, nowMs + expiryMs - wallMs)
     if (placement.owners.includes(by) && !expiry.tellers.includes(by)) {
@@ -253,6 +272,7 @@ export class ChangedKeys {
       agreeing: 0,
       unknown: [],
       round: CLOSED,
+      source: undefined,
       reading: undefined,
       isWritten: false,
       expiry: undefined,
@@ -299,7 +319,10 @@ export class ChangedKeys {
   }
 
   #show(key: ChangedKey, round: number, dueMs: number, out: ChangedKeyEffect[]): void {
-    out.push({ kind: 'show', key, object: key.object ?? key.expiry?.remainder, isWritten: key.isWritten })
+    const object = key.object ?? key.expiry?.remainder
+    const basis = { source: key.source, isOpen: round !== CLOSED }
+    out.push({ kind: 'show', key, object, isWritten: key.isWritten, basis })
+    if (round === CLOSED) key.source = undefined
     key.expiry = undefined
     key.round = round
     key.dueMs = dueMs

@@ -299,6 +299,22 @@ export const RARE_CANARIES: readonly Canary[] = [
     { file: 'src/node/watch/topic.js', find: 'this.#keys.showAgain();', replace: '' },
   ),
   canary(
+    'state-older-than-cursor',
+    'A resumed watch is shown a state from before its cursor, and a client that leaves then keeps it.',
+    ['watch-races', 'a resumed watch is not shown a state without a majority from before its cursor'],
+    {
+      file: 'src/node/watch/prefix-watcher.js',
+      find: 'if (this.#mayPredateCursor(basis))',
+      replace: 'if (false)',
+    },
+  ),
+  canary(
+    'cursor-passes-overtaken-key',
+    'A replay moves the cursor past a change that it has left out for an older state.',
+    ['watch-races', 'a cursor does not pass a change that a replay has left out for an older state'],
+    { file: 'src/node/watch/prefix-watcher.js', find: 'if (!isPartial ||', replace: 'if (true ||' },
+  ),
+  canary(
     'state-before-marks',
     'A watch takes a state before it has a position in the logs, so a later delete may never be replayed.',
     ['watch-races', 'a watch takes no state before it has a position in the logs'],
