@@ -161,7 +161,10 @@ export class ExpiryCheck {
       const stays = ends.length > 0 && ends.every((expiryMs) => expiryMs === NEVER)
       return stays ? [] : [`${rowNameOf(engineKey)!.key} on ${host.name}`]
     })
-    const indexed = this.#world.hosts.filter(({ disk }) => disk.keys().some((key) => key.startsWith('x')))
+    // Only of these buckets: a version of a document that meets one without an end is extended to the year 9999.
+    const indexed = this.#world.hosts.filter(({ disk }) =>
+      disk.keys().some((key) => key.startsWith('x') && isExpiring(key)),
+    )
     return [...rows, ...indexed.map(({ name }) => `the expiry index of ${name}`)]
   }
 
