@@ -115,8 +115,10 @@ export class RepairCheck {
     const { world, violations } = this.#deps
     // An old release that is being refilled does not say what it has. To an emptied node that is no copy.
     const mayWarn = world.config.mixed && losesData(world.config)
+    // An unreadable row may have been the one disk of a write that the other owners lost from memory. No node can tell.
+    const mayLackRow = world.mayHaveLostWrites && this.#deps.counters.counts.has('log storage-row-unreadable')
     for (const { name, byDisks, byDamage } of this.#reports())
-      if ((byDisks > 0 && !mayWarn) || (byDamage > 0 && world.config.clones === 'none'))
+      if ((byDisks > 0 && !mayWarn) || (byDamage > 0 && world.config.clones === 'none' && !mayLackRow))
         violations.add(
           'losses',
           `${name} reports ${byDisks} lost and ${byDamage} damaged partitions, and none is`,
