@@ -19,7 +19,7 @@ const NOTHING = new Uint8Array(0)
 function world() {
   const history = new GcHistory(NAME, false, 1)
   const state = {
-    history: history as GcHistory | undefined,
+    history,
     held: undefined as Uint8Array | undefined,
     reads: 0,
     readFails: false,
@@ -99,10 +99,8 @@ test('where it can, a value of which the cluster holds nothing is left out', (t)
   t.like(restored(DELETED)()!, { written: 1, held: 0 })
 })
 
-test('a member that cannot tell treats every key so', (t) => {
+test('a member whose history begins after the backup holds every key back', (t) => {
   const { state, restored } = world()
-  state.history = undefined
-  t.like(restored(VALUE)()!, { held: 1 })
   state.history = new GcHistory('ffffffffffffffff', false, 1)
   t.like(restored(VALUE)()!, { held: 1 })
   state.history = new GcHistory('ffffffffffffffff', true, 1)
