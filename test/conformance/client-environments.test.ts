@@ -56,8 +56,11 @@ async function behindProxies(
 
 test('the client retries the errors that the table calls retryable', (t) => {
   t.deepEqual(
-    new Set<string>(RETRYABLE),
-    new Set(Object.entries(ERRORS).flatMap(([code, { retry }]) => (retry ? code : []))),
+    // The client never asks whether a member may stop.
+    [...RETRYABLE, 'NOT_OK_TO_STOP'].sort(),
+    Object.entries(ERRORS)
+      .flatMap(([code, { retry }]) => (retry ? code : []))
+      .sort(),
   )
 })
 
@@ -217,8 +220,10 @@ for (const [status, body] of [
     ]
     const writes = [bucket.set('s', ''), bucket.delete('d'), bucket.touch('t', { ttlMs: 5 }), bucket.clear()]
     for (const [index, error] of (await Promise.all([...reads, ...writes].map(rejection))).entries()) {
-      t.is(error.message, `HTTP ${status} from a server that is not a Rotunda node`)
-      t.is(error.isIndeterminate, index >= reads.length)
+      const isWrite = index >= reads.length
+      const outcome = isWrite ? '; the write may or may not have happened' : ''
+      t.is(error.message, `HTTP ${status} from a server that is not a Rotunda node${outcome}`)
+      t.is(error.isIndeterminate, isWrite)
     }
   })
 

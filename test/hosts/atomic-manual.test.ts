@@ -103,7 +103,7 @@ onPosix('the requests with curl and the commands do what the page says', async (
     answers,
     /^\{"error":\{"code":"CONDITION_FAILED","message":"[^"]*","version":\d+,"value":"NDcxMQ==",.*\}\}1$/,
   )
-  const shown = await shell(blockAfter('Command line and page', 'sh'))
+  const shown = await shell(blockAfter('Command line', 'sh'))
   t.regex(shown, /^2\nhits\/10\.0\.0\.7 is in partition.*\nA {2}version \d+, 1 B/s)
   t.false((await cluster.atomic('jobs').get('report')).found)
 })
