@@ -58,9 +58,9 @@ for (const engine of ['rocksdb', 'lmdb', 'log'])
 
       for (const name of ['ballast', 'crumbs']) rmSync(join(directory, name))
       await until('there is room again', async () => {
-        const { ready, warnings = [] } = await n3.json<{ ready: boolean; warnings?: string[] }>(
-          '/health/ready',
-        )
+        // It answers 503 until its next attempt to reopen the database.
+        const { body } = await n3.request('GET', '/health/ready')
+        const { ready, warnings = [] } = JSON.parse(`${body}`) as { ready: boolean; warnings?: string[] }
         return ready && warnings.length === 0
       })
       const all = [...keysOf('before', 30), ...keysOf('below', 30), ...keysOf('through', 20)]
