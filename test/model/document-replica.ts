@@ -176,8 +176,8 @@ export class DocumentReplica {
   }
 
   /** Returns whether the key was there. */
-  touch(expiryMs: number): boolean {
-    return this.#run(TouchMachine, { expiryMs }, this.object)
+  touch(expiryMs: number, read = this.object): boolean {
+    return this.#run(TouchMachine, { expiryMs }, read)
   }
 
   /** Carries out what the machine decides after its read. */

@@ -150,6 +150,15 @@ test('a touch is not listed as a delete, and a later change can shorten the life
   t.is(a.shown[0]!.expiryMs, START_MS + MINUTE_MS)
 })
 
+test('a touch that a change has overtaken at its own node holds through the next change', (t) => {
+  const { a } = cart()
+  const read = a.object
+  a.change(GUM)
+  a.touch(START_MS + 60 * MINUTE_MS, read)
+  a.change(GUM)
+  t.is(a.shown[0]!.expiryMs, START_MS + 60 * MINUTE_MS)
+})
+
 test('a touch of a JSON object that was put holds beside its first change', (t) => {
   const [a, b] = [new DocumentReplica('a'), new DocumentReplica('b')]
   a.put('{}', { expiryMs: START_MS + MINUTE_MS })

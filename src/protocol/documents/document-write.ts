@@ -29,6 +29,7 @@ import {
   mayBeJsonObject,
   putOf,
 } from './origins.js'
+import { withSharedExpiry } from './shared-expiry.js'
 import { beginWrite } from './terms.js'
 import { isTouch, withSkips } from './tombstone.js'
 import { withTotals } from './totals.js'
@@ -97,7 +98,9 @@ export class DocumentWrite implements Deriver {
 
   #derive(orders: readonly ChangeOrder[], object: Uint8Array, actor: Uint8Array): DerivedWrite | number {
     const { node, nowMs, newest, prunable } = this.#rules
-    const { clock, siblings } = object.length === 0 ? { clock: NOTHING, siblings: [] } : decodeObject(object)
+    // A touch that this node has just written is not yet applied to the version of a change that overtook it.
+    const { clock, siblings } =
+      object.length === 0 ? { clock: NOTHING, siblings: [] } : decodeObject(withSharedExpiry(object))
     const live = liveIn(siblings, nowMs, newest)
     const tombstones = siblings.filter(({ tombstone }) => tombstone)
     // The queue lets `replaceAll` share a write only with others of its kind.

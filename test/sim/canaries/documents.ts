@@ -155,6 +155,16 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     },
   },
   {
+    name: 'change-drops-overtaken-touch',
+    description:
+      'A change takes its expiry from the versions alone, and replaces the touch that extends them.',
+    test: {
+      file: 'unit/document-tombstones',
+      title: 'a touch that a change has overtaken at its own node holds through the next change',
+    },
+    patches: [{ file: at('document-write'), find: 'withSharedExpiry(object)', replace: 'object' }],
+  },
+  {
     name: 'stamp-is-bare-clock',
     description: 'A value is stamped with the wall time, also below the value that it replaces.',
     test: {
