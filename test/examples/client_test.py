@@ -98,7 +98,9 @@ class Client(unittest.TestCase):
             waiting.result()
         self.fails("LOST", "maybe", lambda: stuck.put("b", "k", b"x"))
         self.fails("LOST", None, lambda: stuck.get("b", "k"))
-        self.fails("QUORUM_UNMET", "maybe", lambda: self.db.put("b", "k", b"x"))
+        # After this read the last node knows that it is alone, and begins no write.
+        self.fails("QUORUM_UNMET", None, lambda: self.db.get("b", "k"))
+        self.fails("QUORUM_UNMET", "no", lambda: self.db.put("b", "k", b"x"))
 
 
 unittest.main()
