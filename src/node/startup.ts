@@ -389,7 +389,8 @@ export class Startup {
         ]
       : []
     const records = [
-      { type: 'system', name: RECORDS.identity, value: encodeIdentity(identity) },
+      // A first node has no --join, and could not start again without this record.
+      { type: 'system', name: RECORDS.identity, value: encodeIdentity(identity), syncs: true },
       { type: 'system', name: RECORDS.membership, value: encodeState(mergeStates(state, state)) },
       ...old.map((name) => ({ type: 'system', name, value: undefined }) as const),
       ...(this.#isStandalone ? [STANDALONE] : []),
