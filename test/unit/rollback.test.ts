@@ -78,11 +78,6 @@ for (const durability of ['fsync', 'os', 'buffered', 'memory'] as const) {
 const cutsPower = test.macro((t, durability: Durability) => {
   const cluster = ScriptedCluster.formed(3, { durability })
   const [n1] = cluster.hosts as Three
-  // A start syncs the disk, so the node keeps its identity in every mode.
-  cluster.kill([n1])
-  cluster.start([n1])
-  cluster.wait(1_000)
-  cluster.settle()
   deletedSince(cluster, [])
   n1.crash(false)
   n1.disk.cutPower({ chance: () => true } as unknown as Prng)
@@ -96,6 +91,40 @@ test('a power cut after tombstone GC is no revert, and brings nothing back (fsyn
 test('a power cut after tombstone GC is no revert, and brings nothing back (os)', cutsPower, 'os')
 test('a power cut after tombstone GC is no revert, and brings nothing back (buffered)', cutsPower, 'buffered')
 test('a power cut after tombstone GC is no revert, and brings nothing back (memory)', cutsPower, 'memory')
+
+test('a first node without --join starts again after a power cut in its first second (os)', (t) => {
+  const cluster = new ScriptedCluster(3, { durability: 'os' })
+  const [n1, n2, n3] = cluster.hosts as Three
+  cluster.start([n1], [])
+  cluster.start([n2, n3], [n1])
+  cluster.settle()
+  cluster.write(n1, 'put', 'kept')
+  n1.crash(false)
+  t.true(n1.disk.cutPower({ chance: () => true } as unknown as Prng) > 0)
+  cluster.start([n1], [])
+  cluster.settle()
+  t.deepEqual([cluster.ended, cluster.has(n1, 'kept')], [[], true])
+})
+
+test('a reverted machine whose member was removed learns of it and ends, and brings nothing back', (t) => {
+  const cluster = ScriptedCluster.formed(4)
+  const [n1, n2] = cluster.hosts as Three
+  const others = cluster.hosts.slice(1)
+  deletedSince(cluster, [n1])()
+  cluster.wait(5_000)
+  t.like(
+    cluster.ask(n2, (node, deadlineMs, done) =>
+      node.change({ kind: 'remove', member: 'n1', deadlineMs }, done),
+    ),
+    { status: 'ok' },
+  )
+  cluster.settle(others)
+  cluster.start([n1])
+  cluster.until('ended', () => cluster.ended.length > 0)
+  t.like(cluster.ended, [{ kind: 'removed' }])
+  cluster.settle(others)
+  t.deepEqual(shown(cluster, n2), KEPT)
+})
 
 test('a crash costs no refill', (t) => {
   const cluster = ScriptedCluster.formed(3)

@@ -69,7 +69,9 @@ export class RollbackCheck implements Service {
   /** Ask only about a process that the identity rules admit: the marks of a clone say nothing about its member. */
   admits(hello: Hello, isDialled: boolean): boolean {
     const { nodeId, name, marks } = hello
-    const { book, log, refill } = this.#deps
+    const { book, log, membership, refill } = this.#deps
+    // Only a link tells a removed node of its removal, and it ends that node, old copy or not.
+    if (hello.view?.claim === 'removed' || removed(membership.state).includes(nodeId)) return true
     if (marks === undefined) return this.#objection === undefined
     if (isBehind(book.mark, marks.heard)) {
       if (!this.#isHeeded(hello, isDialled)) return false
@@ -105,9 +107,7 @@ export class RollbackCheck implements Service {
    * is heeded only from its member's address.
    */
   #isHeeded({ nodeId, peerAddress }: Hello, isDialled: boolean): boolean {
-    const { state } = this.#deps.membership
-    if (removed(state).includes(nodeId)) return false
-    return isDialled || factsOf(state, nodeId)?.peerAddress === peerAddress
+    return isDialled || factsOf(this.#deps.membership.state, nodeId)?.peerAddress === peerAddress
   }
 
   #noteObjection(name: string, marks: HelloMarks): void {
