@@ -92,20 +92,32 @@ export function highestCounter(clock: Uint8Array, actor: Uint8Array): number {
   return entry?.beyond.at(-1)?.last ?? entry?.contiguous ?? 0
 }
 
-/** The clock of exactly these dots. They must be sorted and distinct, like those of an object's siblings. */
-export function clockOf(dots: readonly Dot[]): Uint8Array {
+/** The clock of these dots and of those in `given`. Of each actor it keeps only the last `mostSpans` spans after a gap. */
+export function clockOf(
+  dots: readonly Dot[],
+  given: readonly ClockEntry[] = [],
+  mostSpans = Number.POSITIVE_INFINITY,
+): Uint8Array {
+  const runs = [
+    ...dots.map(({ actor, counter }) => ({ actor, first: counter, last: counter })),
+    ...given.flatMap(({ actor, contiguous, beyond }) =>
+      [{ first: 1, last: contiguous }, ...beyond].map((span) => ({ actor, ...span })),
+    ),
+  ].sort((a, b) => Buffer.compare(a.actor, b.actor) || a.first - b.first)
   const entries: { actor: Uint8Array; spans: { first: number; last: number }[] }[] = []
-  for (const { actor, counter } of dots) {
+  for (const { actor, first, last } of runs) {
     // The first span is the contiguous part, which may be empty.
     if (Buffer.compare(entries.at(-1)?.actor ?? NOTHING, actor) !== 0)
       entries.push({ actor, spans: [{ first: 1, last: 0 }] })
     const { spans } = entries.at(-1)!
-    if (spans.at(-1)!.last === counter - 1) spans.at(-1)!.last = counter
-    else spans.push({ first: counter, last: counter })
+    const open = spans.at(-1)!
+    if (first <= open.last + 1) open.last = Math.max(open.last, last)
+    else spans.push({ first, last })
   }
   const out = [CLOCK_VERSION]
   writeVarint(out, out.length, entries.length)
   for (const { actor, spans } of entries) {
+    spans.splice(1, Math.max(0, spans.length - 1 - mostSpans))
     out.push(...actor)
     writeVarint(out, out.length, spans[0]!.last)
     writeVarint(out, out.length, spans.length - 1)
@@ -256,6 +268,40 @@ export function writtenContext(
 /** Bytes that writtenContext may need: each dot taken out costs less than its sibling did. */
 export function writtenContextBound(object: Uint8Array): number {
   return object.length
+}
+
+/** A client that only writes, beside another one, adds a gap with each write. Its later writes have replaced the oldest. */
+const MOST_OWN_SPANS = 32
+
+/**
+ * A written context without the versions that other live siblings have replaced: only `given`, the write's own context,
+ * and the siblings that `written` covers. For a write that one node alone has acknowledged. The other siblings may
+ * exist on that node only, and if its disk is lost, what they replaced must stay.
+ */
+export function withoutOthersReplaced(
+  object: Uint8Array,
+  written: Uint8Array,
+  given: Uint8Array,
+): Uint8Array {
+  const { siblings } = decodeObject(object)
+  const covered = coveredBy(written, siblings)
+  if (covered.length === siblings.length) return written
+  const dots = covered.map(({ dot }) => dot)
+  let at = 0
+  const own = readContext(withSiblings(object, () => covered.includes(siblings[at++]!)))
+  const clock = clockOf(dots, clockIn(given), MOST_OWN_SPANS)
+  return Buffer.concat([own.subarray(0, fingerprintBytes(own)), clock])
+}
+
+/** The siblings whose dots are in the context. */
+export function coveredBy(context: Uint8Array, siblings: readonly Sibling[]): Sibling[] {
+  const clock = clockIn(context)
+  const entryOf = (actor: Uint8Array) => clock.find((entry) => Buffer.compare(entry.actor, actor) === 0)
+  return siblings.filter(({ dot }) => entryContains(entryOf(dot.actor), dot.counter))
+}
+
+function clockIn(context: Uint8Array): ClockEntry[] {
+  return decodeClock(context.subarray(fingerprintBytes(context)))
 }
 
 /** 1 if the object's clock contains every dot of the context, 0 if not; or CODES.BAD_OBJECT, CODES.BAD_CONTEXT. */

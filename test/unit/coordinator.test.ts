@@ -156,6 +156,46 @@ test('write: the context of its answer covers itself, not a sibling that it did 
   t.deepEqual(valuesOf(after), ['one', 'three'])
 })
 
+/** The context of the answer to the last write of `object`, at w=1. */
+function acknowledgedAlone(object: Uint8Array, given?: Uint8Array): Uint8Array {
+  const plan = { id: 1, self: 'a', placement: PLACEMENT, needed: 1, durableBy: 'self' } as const
+  const machine = new WriteMachine({ ...FIELDS, w: 1, context: given }, plan)
+  begin(machine)
+  step(machine, applied(NOTHING, object, 'x'))
+  return (outcome(step(machine, { kind: 'committed', fault: undefined })) as { context: Uint8Array }).context
+}
+
+for (const [kind, named] of Object.entries({
+  plain: {},
+  retriable: { prunable: { beforeMs: 0, table: NOTHING } },
+}))
+  test(`write: at w=1 its context spares what a sibling on that one disk has replaced (${kind})`, (t) => {
+    const put = (value: string, context: Uint8Array = NOTHING) => ({
+      value,
+      context,
+      operation: value,
+      ...named,
+    })
+    const old = objectOf('x', put('old'))
+    const [own, kept] = [objectClock(old), objectOf('x', put('old'), put('kept'))]
+    const lost = put('lost', acknowledgedAlone(kept))
+    const context = acknowledgedAlone(objectOf('x', put('old'), put('kept'), lost, put('mine', own)), own)
+    // The disk is lost, and the client writes again on a replica that has neither `lost` nor `mine`.
+    const replica = putRow(putRow(NOTHING, 'x', put('old')), 'x', put('kept'))
+    t.deepEqual(valuesOf(rowObject(putRow(replica, 'y', put('next', context)))), ['kept', 'next'])
+  })
+
+test('write: at w=1 the contexts of two clients that never read stay small, and make no further siblings', (t) => {
+  const contexts: Uint8Array[] = [NOTHING, NOTHING]
+  let row: Uint8Array = NOTHING
+  for (let at = 0; at < 400; at++) {
+    row = putRow(row, 'x', { value: `${at}`, context: contexts[at % 2]! })
+    contexts[at % 2] = acknowledgedAlone(rowObject(row), contexts[at % 2])
+  }
+  t.deepEqual(valuesOf(rowObject(row)), ['398', '399'])
+  t.true(contexts[0]!.length < 100)
+})
+
 test('write: unmet as soon as too few are left, indeterminate when the deadline passes', (t) => {
   const machine = writing(2)
   begin(machine)

@@ -4,11 +4,9 @@
  */
 import type { Failure } from '../../common/errors.js'
 import {
+  coveredBy,
   coversContext,
-  decodeClock,
   decodeObject,
-  entryContains,
-  fingerprintBytes,
   liveCount,
   liveCovered,
   readContext,
@@ -185,12 +183,6 @@ export class DeleteMachine extends ReadThenWriteMachine {
   #removes(object: Uint8Array, context: Uint8Array): boolean {
     return liveCovered(object, context) > 0 || coversContext(object, context) !== 1
   }
-}
-
-function coveredBy(context: Uint8Array, siblings: readonly Sibling[]): Sibling[] {
-  const clock = decodeClock(context.subarray(fingerprintBytes(context)))
-  const entryOf = (actor: Uint8Array) => clock.find((entry) => Buffer.compare(entry.actor, actor) === 0)
-  return siblings.filter(({ dot }) => entryContains(entryOf(dot.actor), dot.counter))
 }
 
 /**

@@ -26,6 +26,7 @@ import {
   isExtended,
   readContext,
   siblingCount,
+  withoutOthersReplaced,
   writtenContext,
 } from '../../kernel/index.js'
 import {
@@ -122,6 +123,8 @@ export class WriteMachine implements StateMachine<Written | Failure> {
   readonly rowKey: Uint8Array
   readonly #tally: QuorumTally
   readonly #task: WriteTask
+  /** The versions that the write replaces. */
+  readonly #given: Uint8Array
   readonly #returnObject: boolean
   #placement: Placement
   #object: Uint8Array | undefined
@@ -147,6 +150,7 @@ export class WriteMachine implements StateMachine<Written | Failure> {
     this.#self = self
     this.rowKey = write.rowKey
     this.#task = task ?? { kind: 'write', write, context: write.context ?? NOTHING }
+    this.#given = this.#task.kind === 'write' ? this.#task.context : (write.context ?? NOTHING)
     this.#placement = placement
     this.#returnObject = write.returnObject
     this.deadlineMs = write.deadlineMs
@@ -425,14 +429,17 @@ export class WriteMachine implements StateMachine<Written | Failure> {
 
   /**
    * The context for the client. It covers this write and all replaced versions. It covers other live versions only if
-   * they are copies of this write.
+   * they are copies of this write. If one of several owners has acknowledged it alone, it covers only what this write has
+   * replaced.
    */
   #context(object: Uint8Array): Uint8Array {
     if (this.#actor !== undefined && siblingCount(object) === 1) return readContext(object)
     const dot = this.#ownDot(object)
     const out = Buffer.allocUnsafe(object.length + 64)
     const length = writtenContext(object, dot.actor, dot.counter, out)
-    return out.subarray(0, Math.max(0, length))
+    const context = out.subarray(0, Math.max(0, length))
+    const isOnOneNode = this.#tally.needed === 1 && this.#holders.length > 1
+    return isOnOneNode ? withoutOthersReplaced(object, context, this.#given) : context
   }
 
   /** This write's dot: the newest of the local actor or, for a retry, that of the sibling with its operation id. */

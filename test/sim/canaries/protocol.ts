@@ -289,9 +289,9 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
       },
       {
         file: `${COORDINATOR}/write.js`,
-        find: 'return out.subarray(0, Math.max(0, length));',
+        find: 'const context = out.subarray(0, Math.max(0, length));',
         replace:
-          'const all = readContext(object); const own = out.subarray(0, length); return Buffer.concat([all.subarray(0, fingerprintBytes(all)), own.subarray(fingerprintBytes(own))]);',
+          'const all = readContext(object); const own = out.subarray(0, length); const context = Buffer.concat([all.subarray(0, fingerprintBytes(all)), own.subarray(fingerprintBytes(own))]);',
       },
     ],
   },
