@@ -68,6 +68,17 @@ export class AtomicKey {
     return this.#ask('atomic.delete', { version, operation: this.caller.operation() }, deadline)
   }
 
+  /**
+   * A write that the node applies to whichever version the key has. Undefined if the node is of 0.2.0, which has none.
+   * It is never repeated: a busy key forgets within milliseconds whether the first attempt was applied.
+   */
+  unconditional(op: string, fields: Fields, deadline: Deadline): Promise<AtomicReply | undefined> {
+    return this.#ask(op, { unconditional: true, ...fields }, deadline).catch((error) => {
+      if (!/^Unknown \w+ "(unconditional|return)"/.test(error?.message)) throw error
+      return undefined
+    })
+  }
+
   increment(fields: Fields, deadline: Deadline): Promise<AtomicReply> {
     return this.#ask('atomic.increment', fields, deadline)
   }

@@ -148,8 +148,11 @@ export class AtomicBucket<Value> {
     const version = 'version' in options ? checkedVersion(options.version) : undefined
     return await this.#call(key, options, async (it, deadline) => {
       const reply = await (version === undefined
-        ? this.#overwrite(it, deadline, (state) =>
-            state.version ? it.delete(state.version, deadline) : undefined,
+        ? this.#overwrite(
+            it,
+            deadline,
+            (state) => (state.version ? it.delete(state.version, deadline) : undefined),
+            () => it.unconditional('atomic.delete', {}, deadline),
           )
         : it.delete(version, deadline))
       return this.#toOutcome(key, reply, deadline)
@@ -160,8 +163,11 @@ export class AtomicBucket<Value> {
   set(key: Key, value: Value, options: AtomicWriteOptions = {}): Promise<AtomicWritten> {
     return this.#call(key, options, async (it, deadline) => {
       const content = await this.#content(key, value, ttlField(options.ttlMs), deadline)
-      const reply = await this.#overwrite(it, deadline, ({ version }) =>
-        writeOnce(it, version, content, deadline),
+      const reply = await this.#overwrite(
+        it,
+        deadline,
+        ({ version }) => writeOnce(it, version, content, deadline),
+        () => it.unconditional('atomic.replace', content, deadline),
       )
       return { written: true, ...versionIn(reply) }
     })
@@ -180,11 +186,14 @@ export class AtomicBucket<Value> {
     return await this.#call(key, options, async (it, deadline) => {
       const ttl = ttlField(options.ttlMs)
       let value!: Value
-      const reply = await this.#readAndWrite(it, deadline, async (state) => {
+      const attempt = async (state: AtomicReply): Promise<AtomicReply> => {
         value = await deadline.holds(change((await this.#toRead(key, state, deadline)).value))
         const expiry = ttl ?? { expiresAt: state.expiresAt ?? undefined }
         return writeOnce(it, state.version, await this.#content(key, value, expiry, deadline), deadline)
-      })
+      }
+      const reply = await it.inTurn('write ', deadline, async () =>
+        it.untilWritten(await it.read(deadline), deadline, attempt),
+      )
       return { value, ...versionIn(reply) }
     })
   }
@@ -198,10 +207,15 @@ export class AtomicBucket<Value> {
         taken = await this.#toRead(key, state, deadline)
         return it.delete(state.version!, deadline)
       }
-      const reply = await this.#readAndWrite(it, deadline, (state) =>
-        state.version ? remove(state) : undefined,
+      const reply = await this.#overwrite(
+        it,
+        deadline,
+        (state) => (state.version ? remove(state) : undefined),
+        () => it.unconditional('atomic.delete', { return: 'body' }, deadline),
+        () => it.read(deadline),
       )
-      return isWritten(reply) ? taken : { found: false }
+      // The value is gone by now, so a timeout of its check would lose it.
+      return isWritten(reply) ? taken : this.#toRead(key, reply, this.#caller.deadline({}))
     })
   }
 
@@ -292,22 +306,23 @@ export class AtomicBucket<Value> {
     })
   }
 
-  #readAndWrite(
-    it: AtomicKey,
-    deadline: Deadline,
-    attempt: (state: AtomicReply) => Promise<AtomicReply> | undefined,
-    read = () => it.read(deadline),
-  ): Promise<AtomicReply> {
-    return it.inTurn('write ', deadline, async () => it.untilWritten(await read(), deadline, attempt, read))
-  }
-
-  /** Like `#readAndWrite`, for an attempt that needs only the version. */
+  /**
+   * A write that needs no condition. It first names the version that it has read, because such a write can be repeated
+   * safely if a node dies. After a refusal the node decides, so that other writers cannot starve it.
+   */
   #overwrite(
     it: AtomicKey,
     deadline: Deadline,
-    attempt: (state: AtomicReply) => Promise<AtomicReply> | undefined,
+    conditional: (state: AtomicReply) => Promise<AtomicReply> | undefined,
+    atNode: () => Promise<AtomicReply | undefined>,
+    read = () => readVersion(it, deadline),
   ): Promise<AtomicReply> {
-    return this.#readAndWrite(it, deadline, attempt, () => readVersion(it, deadline))
+    return it.inTurn('write ', deadline, async () => {
+      const state = await read()
+      const reply = await conditional(state)
+      if (reply === undefined || isWritten(reply)) return reply ?? state
+      return (await atNode()) ?? it.untilWritten(reply, deadline, conditional, read)
+    })
   }
 
   async #content(key: Key, value: Value, expiry: Fields | undefined, deadline: Deadline): Promise<Fields> {

@@ -3,8 +3,8 @@
  *
  * A late read is hedged: a second node gets it too, and the first answer wins. A write goes to a second node only
  * after the first attempt has failed or been abandoned. It keeps its operation id, value and context, so the cluster
- * treats all attempts as one write. The increment of an atomic key has no id, so it ends with the first attempt that may
- * have begun.
+ * treats all attempts as one write. An increment or an unconditional write of an atomic key has no id, so it ends with
+ * the first attempt that may have begun.
  */
 import { backoffMs, jittered } from '../common/backoff.js'
 import type { ErrorCode } from '../common/errors.js'
@@ -137,7 +137,8 @@ export class Call {
   }
 
   get #isRepeatable(): boolean {
-    return this.#request.fields.op !== 'atomic.increment'
+    const { op, unconditional } = this.#request.fields
+    return op !== 'atomic.increment' && !unconditional
   }
 
   #choose(): Target | undefined {
@@ -280,7 +281,7 @@ export class Call {
     else if (mayBeWritten && !this.#isRepeatable)
       this.#fail(
         error?.code ?? 'UNREACHABLE',
-        'the increment may have counted, so it was not repeated',
+        `the ${this.#request.fields.unconditional ? 'write' : 'increment'} may have counted, so it was not repeated`,
         this.attempts,
       )
     else if (this.#tries.length === 0 && !this.#askAnother()) this.#backOff(error)

@@ -182,7 +182,7 @@ async function replyOf(response: Response, fields: Fields, arriving: () => void)
   // Strips the quotes, and anything added for the representation or by a compressing proxy.
   const etag = /"([\w-]{22})/.exec(headers.get('ETag') ?? '')?.[1]
   if (!response.ok && status !== MULTIPLE_CHOICES) return errorOf(response, op, context)
-  if (operationNamed(op)?.path === 'atomic') return atomicReplyOf(response, op, arriving)
+  if (operationNamed(op)?.path === 'atomic') return atomicReplyOf(response, fields, arriving)
   if (op === 'ping' || op === 'list' || op === 'clear' || op === 'buckets') {
     const json = await jsonOf(response, arriving)
     if (op === 'ping') return json?.live === true ? { status: 'pong' } : foreignReply(response)
@@ -219,19 +219,22 @@ async function replyOf(response: Response, fields: Fields, arriving: () => void)
   }
 }
 
-async function atomicReplyOf(response: Response, op: unknown, arriving: () => void): Promise<Reply> {
+async function atomicReplyOf(response: Response, fields: Fields, arriving: () => void): Promise<Reply> {
+  const { op } = fields
   const { status, headers } = response
   const version = Number(/"(\d+)/.exec(headers.get('ETag') ?? '')?.[1])
-  const hasBody = op === 'atomic.get' || op === 'atomic.increment'
+  const isValue = op === 'atomic.get' || fields.return !== undefined
+  const hasBody = isValue || op === 'atomic.increment'
+  const isMarked = headers.has('Rotunda-Api')
+  if (isMarked && !version && status === NO_CONTENT) return { status: 'missing' }
   // A redirect can turn a write into a GET.
-  if (!version || !headers.has('Rotunda-Api') || hasBody !== (status === OK)) {
+  if (!version || !isMarked || hasBody !== (status === OK)) {
     await response.body?.cancel()
     return foreignReply(response)
   }
   const value = await bodyOf(response, arriving)
   const written = { status: 'written', version, expiresAt: headers.get('Rotunda-Expires') }
-  if (op === 'atomic.get')
-    return { ...written, status: 'value', value, contentType: textOf(headers.get('Content-Type')) }
+  if (isValue) return { ...written, status: 'value', value, contentType: textOf(headers.get('Content-Type')) }
   return hasBody ? { ...written, count: Number(decoder.decode(value)) } : written
 }
 

@@ -136,7 +136,8 @@ export const ERRORS = {
     status: 428,
     retry: false,
     mayBeWritten: false,
-    sentence: 'A write of an atomic key needs If-None-Match: * or If-Match: "VERSION"; nothing was written.',
+    sentence:
+      'A write of an atomic key needs If-None-Match: *, If-Match: "VERSION" or ?unconditional=true; nothing was written.',
   },
   HEADERS_TOO_LARGE: {
     status: 431,

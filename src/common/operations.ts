@@ -151,12 +151,16 @@ export const OPERATIONS = {
   },
   /** Over HTTP these two share a route, and differ by their condition. */
   'atomic.create': ATOMIC_PUT,
-  'atomic.replace': { ...ATOMIC_PUT, fields: [...ATOMIC_PUT.fields, 'version'] },
+  'atomic.replace': {
+    ...ATOMIC_PUT,
+    parameters: [...ATOMIC_PUT.parameters, 'unconditional'],
+    fields: [...ATOMIC_PUT.fields, 'version'],
+  },
   'atomic.delete': {
     ...ATOMIC_WRITE,
     method: 'DELETE',
     label: 'atomic_delete',
-    parameters: ['timeout'],
+    parameters: ['timeout', 'unconditional', 'return'],
     fields: ['bucket', 'key', 'version', 'operation'],
   },
   'atomic.increment': {

@@ -2,7 +2,7 @@
 import { type Failure, RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import type { AtomicDone, AtomicRequest } from '../node/requests.js'
-import type { AtomicOperation, AtomicResult, AtomicValue } from '../wire/atomic-operation.js'
+import { ANY, type AtomicOperation, type AtomicResult, type AtomicValue } from '../wire/atomic-operation.js'
 import type { Caller } from './access.js'
 import { attributeFields } from './attribute-fields.js'
 import type { Start } from './buckets.js'
@@ -11,13 +11,18 @@ import { expiresAt, refuseTwoExpiries } from './values.js'
 
 export type AtomicKey = Omit<AtomicRequest, 'operation'>
 
-export interface AtomicDelete extends AtomicKey {
-  /** The version that the key must have, or ABSENT. */
+interface AtomicWrite extends AtomicKey {
+  /** The version that the key must have, ABSENT or ANY. */
   readonly expects: number
   readonly operation: Uint8Array | undefined
 }
 
-export interface AtomicPut extends AtomicDelete {
+export interface AtomicDelete extends AtomicWrite {
+  /** The answer is to show the removed value. */
+  readonly takes: boolean
+}
+
+export interface AtomicPut extends AtomicWrite {
   readonly value: Uint8Array
   readonly attributes: Uint8Array
   readonly ttlMs: number | 'none' | undefined
@@ -45,6 +50,12 @@ export interface ConditionFailed {
 }
 
 export type AtomicWritten = Done<'written'> | ConditionFailed
+
+/** `missing`: an unconditional delete found no value. */
+export type AtomicDeleted =
+  | AtomicWritten
+  | Done<'taken'>
+  | { readonly status: 'ok'; readonly result: 'missing' }
 
 /** The largest value of an atomic key that this node takes. */
 export function atomicValueBytes({ valueBytes }: ServerState): number {
@@ -93,8 +104,22 @@ export function atomicDelete(
   server: ServerState,
   caller: Caller | undefined,
   given: AtomicDelete,
-): Start<AtomicWritten> {
-  return conditional(server, caller, given, { kind: 'delete', expects: given.expects, name: given.operation })
+): Start<AtomicDeleted> {
+  const { expects, operation: name, takes } = given
+  if (takes && expects !== ANY)
+    throw new RotundaError('BAD_PARAM', 'Only an unconditional delete takes return. Nothing was written.')
+  if (expects !== ANY) return conditional(server, caller, given, { kind: 'delete', expects, name })
+  if (takes && caller !== undefined) server.access.authorize(caller, 'read', given.bucket)
+  return write<AtomicDeleted>(server, given, { kind: 'delete', expects, name, takes }, (outcome) => {
+    if (outcome.result === 'refused') return { status: 'ok', result: 'missing' }
+    return takes && outcome.result === 'written' ? TAKEN_BEFORE : (outcome as Done<'written' | 'taken'>)
+  })
+}
+
+const TAKEN_BEFORE: Failure = {
+  status: 'error',
+  code: 'REPEAT_TOO_LATE',
+  message: 'An earlier attempt of this operation has removed the value, which cannot be shown again.',
 }
 
 const UNCOUNTABLE = {

@@ -9,6 +9,7 @@ import type { Change } from '../protocol/documents/change.js'
 import type { Caller } from './access.js'
 import {
   type AtomicDelete,
+  type AtomicDeleted,
   type AtomicIncrement,
   type AtomicKey,
   type AtomicPut,
@@ -81,7 +82,7 @@ export interface Results {
   'atomic.get': AtomicRead
   'atomic.create': AtomicWritten
   'atomic.replace': AtomicWritten
-  'atomic.delete': AtomicWritten
+  'atomic.delete': AtomicDeleted
   'atomic.increment': Counted
 }
 

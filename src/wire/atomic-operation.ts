@@ -3,11 +3,14 @@
 /** The version that a condition names for a key that is missing, deleted or expired. */
 export const ABSENT = 0
 
+/** Stands for the version in a write that has no condition. */
+export const ANY = -1
+
 export type AtomicOperation =
   | { readonly kind: 'get' }
   | {
       readonly kind: 'put'
-      /** The version that the key must have; ABSENT for a create. */
+      /** The version that the key must have; ABSENT for a create, ANY for a set. */
       readonly expects: number
       readonly value: Uint8Array
       /** From the kernel's encodeAttributes. */
@@ -19,7 +22,14 @@ export type AtomicOperation =
       /** The client's operation id (1 to 64 bytes), by which a repeat counts once. */
       readonly name: Uint8Array | undefined
     }
-  | { readonly kind: 'delete'; readonly expects: number; readonly name: Uint8Array | undefined }
+  | {
+      readonly kind: 'delete'
+      /** With ANY it is refused only if the key is missing. */
+      readonly expects: number
+      readonly name: Uint8Array | undefined
+      /** Only with ANY. The result is `taken`, unless it is a repeat. */
+      readonly takes?: boolean
+    }
   /** `by` is a safe integer. `ttlMs` applies only if the key is missing. */
   | { readonly kind: 'increment'; readonly by: number; readonly ttlMs: number }
 
@@ -36,6 +46,8 @@ export type AtomicResult =
   | { readonly result: 'read'; readonly current: AtomicValue | undefined; readonly asOf?: number }
   /** The put or delete succeeded, now or in an earlier attempt. `expiryMs` is 0 if there is none, or if the value was replaced since. */
   | { readonly result: 'written'; readonly version: number; readonly expiryMs: number }
+  /** A delete that `takes` has removed this value. */
+  | { readonly result: 'taken'; readonly version: number; readonly removed: AtomicValue }
   /** The condition failed. `forgotten`: the key no longer knows whether an earlier attempt of this write succeeded. */
   | { readonly result: 'refused'; readonly current: AtomicValue | undefined; readonly forgotten: boolean }
   /** Of an increment. */
@@ -47,3 +59,8 @@ export type AtomicResult =
     }
   /** Of an increment: the value is no safe integer, or the sum would be none. Nothing was written. */
   | { readonly result: 'uncountable'; readonly why: 'no-integer' | 'overflow' }
+
+/** True if the operation can be forwarded only to a node that speaks WIRE_OF_LOCKS. */
+export function needsWireOfLocks(operation: AtomicOperation): boolean {
+  return 'expects' in operation && operation.expects === ANY
+}

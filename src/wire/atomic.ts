@@ -1,7 +1,7 @@
 /** Messages for atomic keys (types 130 to 135 and 140, wire version 12), and their codecs. */
 import { LAST_TIME_MS } from '../common/iso-time.js'
 import { limits } from '../common/limits.js'
-import type { AtomicOperation, AtomicResult, AtomicValue } from './atomic-operation.js'
+import { ANY, type AtomicOperation, type AtomicResult, type AtomicValue } from './atomic-operation.js'
 import {
   asFlag,
   type ByteReader,
@@ -101,8 +101,8 @@ export type AtomicMessage =
 
 /** The orders are the wire's: append only. */
 const PHASES = ['read', 'prepare', 'accept'] as const
-const KINDS = ['get', 'put', 'delete', 'increment'] as const
-const RESULTS = ['read', 'written', 'refused', 'counted', 'uncountable'] as const
+const KINDS = ['get', 'put', 'delete', 'increment', 'set', 'remove', 'take'] as const
+const RESULTS = ['read', 'written', 'refused', 'counted', 'uncountable', 'taken'] as const
 const REASONS = ['no-integer', 'overflow'] as const
 
 const FAILURE = 255
@@ -208,15 +208,20 @@ function readVote(id: number, body: ByteReader): AtomicVote {
   }
 }
 
+function kindOf(operation: AtomicOperation): (typeof KINDS)[number] {
+  if (!('expects' in operation) || operation.expects !== ANY) return operation.kind
+  return operation.kind === 'put' ? 'set' : operation.takes ? 'take' : 'remove'
+}
+
 function writeOperation(writer: ByteWriter, operation: AtomicOperation): void {
-  writer.u8(KINDS.indexOf(operation.kind))
+  writer.u8(KINDS.indexOf(kindOf(operation)))
   if (operation.kind === 'get') return
   if (operation.kind === 'increment') {
     writer.f64(operation.by)
     writer.u53(Math.ceil(operation.ttlMs))
     return
   }
-  writer.u53(operation.expects)
+  if (operation.expects !== ANY) writer.u53(operation.expects)
   writeShortBytes(writer, operation.name ?? NOTHING)
   if (operation.kind === 'delete') return
   writer.u53(Math.ceil(operation.ttlMs))
@@ -229,14 +234,15 @@ function readOperation(body: ByteReader): AtomicOperation {
   const kind = readChoice(body, KINDS)
   if (kind === 'get') return { kind }
   if (kind === 'increment') return { kind, by: readInteger(body), ttlMs: readTtl(body) }
-  const expects = body.u53()
+  const expects = kind === 'put' || kind === 'delete' ? body.u53() : ANY
   const given = bounded(body.raw(body.u16()), limits.operationBytes)
   const name = given.length > 0 ? given : undefined
-  if (kind === 'delete') return { kind, expects, name }
+  if (kind === 'take') return { kind: 'delete', expects, name, takes: true }
+  if (kind === 'delete' || kind === 'remove') return { kind: 'delete', expects, name }
   const ttlMs = readTtl(body)
   const expiryMs = body.u53()
   if (expiryMs > LAST_TIME_MS) throw new WireError('an expiry is out of range')
-  return { kind, expects, name, ttlMs, ...(expiryMs > 0 && { expiryMs }), ...readContent(body) }
+  return { kind: 'put', expects, name, ttlMs, ...(expiryMs > 0 && { expiryMs }), ...readContent(body) }
 }
 
 function writeResult(writer: ByteWriter, outcome: AtomicResult): void {
@@ -250,6 +256,9 @@ function writeResult(writer: ByteWriter, outcome: AtomicResult): void {
       return writeValue(writer, outcome.current)
     case 'uncountable':
       return writer.u8(REASONS.indexOf(outcome.why))
+    case 'taken':
+      writer.u53(outcome.version)
+      return writePresent(writer, outcome.removed)
     default:
       writer.u53(outcome.version)
       writer.u53(outcome.expiryMs)
@@ -268,6 +277,8 @@ function readOutcome(body: ByteReader): ForwardAtomicDone['outcome'] {
       return { status, result, forgotten: asFlag(body.u8()), current: readValue(body) }
     case 'uncountable':
       return { status, result, why: readChoice(body, REASONS) }
+    case 'taken':
+      return { status, result, version: body.u53(), removed: readPresent(body) }
     case 'written':
       return { status, result, version: body.u53(), expiryMs: body.u53() }
     case 'counted':
@@ -279,7 +290,10 @@ function readOutcome(body: ByteReader): ForwardAtomicDone['outcome'] {
 
 function writeValue(writer: ByteWriter, current: AtomicValue | undefined): void {
   writer.u8(Number(current !== undefined))
-  if (current === undefined) return
+  if (current !== undefined) writePresent(writer, current)
+}
+
+function writePresent(writer: ByteWriter, current: AtomicValue): void {
   writer.u53(current.version)
   writer.u53(current.expiryMs)
   writer.bytes(current.attributes)
@@ -287,7 +301,11 @@ function writeValue(writer: ByteWriter, current: AtomicValue | undefined): void 
 }
 
 function readValue(body: ByteReader): AtomicValue | undefined {
-  return asFlag(body.u8()) ? { version: body.u53(), expiryMs: body.u53(), ...readContent(body) } : undefined
+  return asFlag(body.u8()) ? readPresent(body) : undefined
+}
+
+function readPresent(body: ByteReader): AtomicValue {
+  return { version: body.u53(), expiryMs: body.u53(), ...readContent(body) }
 }
 
 function readContent(body: ByteReader): Pick<AtomicValue, 'attributes' | 'value'> {
@@ -314,5 +332,6 @@ export function atomicValueBytes(
   if (message.type === 'forwardAtomic')
     return message.operation.kind === 'put' ? message.operation.value.length : 0
   if (message.type !== 'forwardAtomicDone') return message.object.length
+  if ('removed' in message.outcome) return message.outcome.removed.value.length
   return 'current' in message.outcome ? (message.outcome.current?.value.length ?? 0) : 0
 }

@@ -45,6 +45,7 @@ export interface SupportedVersions {
  *   Members remember each other's progress, and so notice a directory that went back (messages 160 and 161). Pairwise.
  *   A second member confirms an operator's change (messages 162 and 163). Pairwise.
  *   Losses of data by disks are told (message 150), and answers say what a replica lacks. Pairwise.
+ *   Unconditional writes of atomic keys and the steps of locks can be forwarded. Pairwise.
  */
 export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 13 }, storage: { min: 1, max: 1 } }
 
@@ -123,6 +124,9 @@ export const WIRE_OF_SECOND_COPIES = 13
 
 /** From this wire version on members tell of losses by disks, pages have `copies`, and a row can be `damaged`. */
 export const WIRE_OF_DISK_LOSSES = 13
+
+/** From this wire version on a forwarded atomic request can be an unconditional write or the step of a lock. */
+export const WIRE_OF_LOCKS = 13
 
 /** The versions of the first release. Assumed for a member that has announced none. */
 export const FIRST: SupportedVersions = { wire: { min: 2, max: 2 }, storage: { min: 1, max: 1 } }

@@ -320,3 +320,34 @@ test('an allowed page may send conditions and read the version', async (t) => {
   t.is(counted.status, 200)
   t.regex(`${counted.headers['access-control-expose-headers']}`, /ETag/)
 })
+
+test('an unconditional write sets, deletes or takes whichever version the key has', async (t) => {
+  const server = await TestServer.during(t)
+  const any = `${KEY}?unconditional=true`
+  t.like(await server.delete(any), { status: 204, headers: { etag: undefined } })
+  t.like(await server.delete(`${any}&return=body`), { status: 404 })
+  t.is((await server.put(any, 'one')).status, 204)
+  const { status, headers } = await server.put(`${any}&ttl=60`, 'two', { 'content-type': 'text/plain' })
+  t.is(status, 204)
+  const named = { 'rotunda-operation': 'first' }
+  t.like(await server.delete(`${any}&return=body`, named), {
+    status: 200,
+    text: 'two',
+    headers: {
+      etag: headers.etag,
+      'rotunda-expires': headers['rotunda-expires'],
+      'content-type': 'text/plain',
+    },
+  })
+  const { etag } = (await server.put(any, 'three')).headers
+  t.like((await server.delete(`${any}&return=body`, named)).json.error, { code: 'REPEAT_TOO_LATE' })
+  for (const refused of [
+    await server.put(any, 'x', CREATE),
+    await server.delete(any, { 'if-match': etag! }),
+    await server.delete(`${KEY}?return=body`, { 'if-match': etag! }),
+  ])
+    t.like(refused.json.error, { code: 'BAD_PARAM', written: 'no' })
+  t.is((await server.put(`${KEY}?unconditional=false`, 'x')).status, 428)
+  t.like(await server.get(KEY), { text: 'three' })
+  t.true(versionIn((await server.delete(any)).headers.etag) > versionIn(etag))
+})

@@ -93,6 +93,34 @@ test('set and delete work with a token that may only write', async (t) => {
   t.like(await keys.delete('k'), { written: false })
 })
 
+test('set, take and delete succeed although every conditional write is refused', async (t) => {
+  const busy: Line = async ({ version }, pass) => {
+    if (version !== undefined) await direct.increment('k')
+    return pass()
+  }
+  const { keys, direct, sent } = await behind(t, busy)
+  await direct.increment('k')
+  t.like(await keys.set('k', 10), { written: true })
+  t.like(await keys.take('k'), { found: true, value: 11 })
+  await direct.increment('k')
+  t.like(await keys.delete('k'), { written: true })
+  t.like(await direct.get('k'), { found: false })
+  t.is(sent.length, 9)
+})
+
+test('an unconditional write is never repeated, and a node of 0.2.0 gets conditional ones', async (t) => {
+  const unknown = { status: 'error', code: 'BAD_PARAM', message: 'Unknown field "unconditional"; it takes…' }
+  const replies = [LOST, unknown]
+  let rivals = 4
+  const { keys, direct } = await behind(t, async ({ version, unconditional }, pass) => {
+    if (version !== undefined && rivals-- > 0) await direct.increment('k')
+    return unconditional ? replies.shift()! : pass()
+  })
+  await direct.increment('k')
+  t.like(await rejection(keys.set('k', 10)), { isIndeterminate: true, isRetryable: false })
+  t.like(await keys.take('k'), { value: 5 })
+})
+
 test('an increment is repeated only while it cannot have begun', async (t) => {
   const timeout = { status: 'error', code: 'TIMEOUT', message: 'late' }
   for (const last of [LOST, { ...timeout, written: 'maybe' }]) {

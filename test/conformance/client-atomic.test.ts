@@ -56,6 +56,22 @@ for (const [transport, open] of Object.entries(TRANSPORTS)) {
     for await (const event of watch) if (event.type === 'change' && !event.found) break
   })
 
+  test.serial(`${transport}: takes of a busy counter lose no increment`, async (t) => {
+    const name = await newBucket()
+    const hits = (await open(t)).atomic<number>(name)
+    let counted = 0
+    let isOver = false
+    const counting = times(4, async () => {
+      for (; !isOver; counted++) await db.atomic(name).increment('ip', 1, PATIENT)
+    })
+    await until('the key counts', async () => counted > 0)
+    let taken = 0
+    for (let turn = 0; turn < 5; turn++) taken += (await hits.take('ip', PATIENT)).value ?? 0
+    isOver = true
+    await counting
+    t.is(taken + ((await hits.get('ip')).value ?? 0), counted)
+  })
+
   // test/manual/atomic.test.ts has rivals and locks over WebSocket, on three nodes.
   if (transport === 'websocket') continue
 

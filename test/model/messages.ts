@@ -1,5 +1,6 @@
 /** Generators for every type of peer message. */
 import fc from 'fast-check'
+import { ANY } from '../../src/wire/atomic-operation.js'
 import { type Message, ReplicaStatus } from '../../src/wire/messages.js'
 import { objectOf } from './objects.js'
 
@@ -63,16 +64,26 @@ const atomicOperation = fc.oneof(
     attributes: bytes(20),
     value: bytes(60),
   }),
+  record({
+    kind: is('put'),
+    ...condition,
+    expects: is(ANY),
+    ttlMs: u32,
+    attributes: bytes(20),
+    value: bytes(60),
+  }),
+  record({ kind: is('delete'), ...condition, expects: is(ANY) }),
+  record({ kind: is('delete'), ...condition, expects: is(ANY), takes: is(true) }),
   record({ kind: is('increment'), by: fc.maxSafeInteger(), ttlMs: u32 }),
 )
-const current = fc.option(record({ version, expiryMs: u48, attributes: bytes(20), value: bytes(60) }), {
-  nil: undefined,
-})
+const present = record({ version, expiryMs: u48, attributes: bytes(20), value: bytes(60) })
+const current = fc.option(present, { nil: undefined })
 const ok = is('ok')
 const atomicResult = fc.oneof(
   record({ status: ok, result: is('read'), asOf: version, current }),
   record({ status: ok, result: is('refused'), forgotten: fc.boolean(), current }),
   record({ status: ok, result: is('written'), version, expiryMs: u48 }),
+  record({ status: ok, result: is('taken'), version, removed: present }),
   record({ status: ok, result: is('counted'), version, expiryMs: u48, count: fc.maxSafeInteger() }),
   record({ status: ok, result: is('uncountable'), why: fc.constantFrom('no-integer', 'overflow') }),
 )

@@ -5,7 +5,7 @@ import type { AtomicOperation, AtomicValue } from '../../src/wire/atomic-operati
 import { Caller, type ClientWorld } from './caller.js'
 import { ATOMIC_BUCKET, type AtomicCheck } from './check/atomic-check.js'
 import type { Attempt, Change, Heard, Operation } from './check/atomic-history.js'
-import { MISSING, type Shown } from './check/linearizability.js'
+import { ANY, MISSING, type Shown } from './check/linearizability.js'
 import type { SimHost } from './host.js'
 import type { Prng } from './prng.js'
 
@@ -69,9 +69,9 @@ export class AtomicClient {
     })
   }
 
-  /** Replaces the version that it knows, or creates the key. */
-  put(key: string, value: string, ttlMs: number, done: Write['done']): void {
-    const expects = this.#known.get(key)?.version ?? MISSING
+  /** Replaces the version that it knows, or creates the key. A set takes any version. */
+  put(key: string, value: string, ttlMs: number, done: Write['done'], isSet = false): void {
+    const expects = isSet ? ANY : (this.#known.get(key)?.version ?? MISSING)
     const fields = { expects, value: Buffer.from(value), attributes: NOTHING, ttlMs, name: this.#nextName() }
     this.#write(key, { kind: 'put', ...fields }, { kind: 'write', expects, value, hasTtl: ttlMs > 0 }, done)
   }
@@ -81,6 +81,12 @@ export class AtomicClient {
     const expects = this.#known.get(key)!.version
     const request = { kind: 'delete', expects, name: this.#nextName() } as const
     this.#write(key, request, { kind: 'write', expects, hasTtl: false }, done)
+  }
+
+  /** Deletes any version. */
+  remove(key: string, takes: boolean, done: Write['done']): void {
+    const request = { kind: 'delete', expects: ANY, name: this.#nextName(), takes } as const
+    this.#write(key, request, { kind: 'write', expects: ANY, hasTtl: false }, done)
   }
 
   increment(key: string, by: number, ttlMs: number, done: Write['done']): void {
@@ -126,6 +132,9 @@ export class AtomicClient {
         else this.#known.set(key, { value, version })
         return { is: 'done', ...answer, version, expiryMs: expiryMs === 0 ? undefined : expiryMs }
       }
+      case 'taken':
+        this.#known.delete(key)
+        return { is: 'done', ...answer, version: outcome.version, removed: shownOf(outcome.removed)! }
       case 'counted': {
         const { count, version, expiryMs } = outcome
         this.#known.set(key, { value: String(count), version })
@@ -224,15 +233,19 @@ export function shownInWords(shown: Shown | undefined): string {
   return `'${shown.value}' of version ${shown.version}${shown.expiryMs === 0 ? '' : ` until ${shown.expiryMs}`}`
 }
 
+function versionInWords({ expects }: { readonly expects: number }): string {
+  return expects === ANY ? 'any version' : `version ${expects}`
+}
+
 function requestInWords(operation: AtomicOperation): string {
   const ttl = 'ttlMs' in operation && operation.ttlMs > 0 ? ` for ${operation.ttlMs} ms` : ''
   switch (operation.kind) {
     case 'get':
       return 'get'
     case 'put':
-      return `put '${Buffer.from(operation.value)}'${ttl} over version ${operation.expects}`
+      return `put '${Buffer.from(operation.value)}'${ttl} over ${versionInWords(operation)}`
     case 'delete':
-      return `delete of version ${operation.expects}`
+      return `${operation.takes ? 'take' : 'delete'} of ${versionInWords(operation)}`
     case 'increment':
       return `increment by ${operation.by}${ttl}`
   }
@@ -246,6 +259,8 @@ function outcomeInWords(outcome: Outcome): string {
       return shownInWords(shownOf(outcome.current))
     case 'written':
       return `written as version ${outcome.version}`
+    case 'taken':
+      return `took ${shownInWords(shownOf(outcome.removed))} as version ${outcome.version}`
     case 'refused':
       return `refused${outcome.forgotten ? ' (forgotten)' : ''}, found ${shownInWords(shownOf(outcome.current))}`
     case 'counted':

@@ -4,7 +4,7 @@ import { limits } from '../../src/common/limits.js'
 import { encodeAttributes } from '../../src/kernel/index.js'
 import { type Decision, decide, idOf, type Proposal } from '../../src/protocol/atomic/decide.js'
 import { NO_REGISTER, type Register } from '../../src/protocol/atomic/register.js'
-import { ABSENT, type AtomicOperation } from '../../src/wire/atomic-operation.js'
+import { ABSENT, ANY, type AtomicOperation } from '../../src/wire/atomic-operation.js'
 import { NOTHING } from './state-machines.js'
 
 const GET: AtomicOperation = { kind: 'get' }
@@ -49,6 +49,17 @@ test('one decision has one write, and those that would follow it wait', (t) => {
   t.deepEqual(results(key.at(5, [put(ABSENT, 'a'), put(ABSENT, 'b'), GET])), ['written', 'refused', 'read'])
   const deleting = key.at(6, [{ kind: 'delete', expects: 5, name: undefined }, put(ABSENT, 'c'), add(1)])
   t.deepEqual(results(deleting), ['written', 'later', 'later'])
+})
+
+test('an unconditional write takes any version, and waits at most one decision for increments', (t) => {
+  const key = new Key()
+  const take: AtomicOperation = { kind: 'delete', expects: ANY, name: undefined, takes: true }
+  t.like(key.at(3, [take]), { verdicts: [{ result: 'refused', forgotten: false }], isChanged: false })
+  t.deepEqual(results(key.at(5, [add(1), put(ANY, '7')])), ['counted', 'later'])
+  t.deepEqual(results(key.at(7, [put(ANY, '7'), add(1)])), ['written', 'later'])
+  const { verdicts, state } = key.at(9, [take, take])
+  t.like(verdicts, [{ version: 9, removed: { version: 7, value: Buffer.from('7') } }, { result: 'refused' }])
+  t.is(state.value, undefined)
 })
 
 test('gets and refusals change nothing, so a read can answer them', (t) => {

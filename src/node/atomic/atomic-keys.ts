@@ -21,9 +21,9 @@ import {
 } from '../../protocol/atomic/round.js'
 import { ForwardMachine, remoteFailure } from '../../protocol/coordinator/forward.js'
 import type { ForwardAtomic, ForwardAtomicDone } from '../../wire/atomic.js'
-import type { AtomicOperation } from '../../wire/atomic-operation.js'
+import { type AtomicOperation, needsWireOfLocks } from '../../wire/atomic-operation.js'
 import { WireError } from '../../wire/bytes.js'
-import { WIRE_OF_ATOMIC_KEYS } from '../../wire/versions.js'
+import { WIRE_OF_ATOMIC_KEYS, WIRE_OF_LOCKS } from '../../wire/versions.js'
 import type { Peers } from '../membership/peers.js'
 import type { Conversations } from '../requests/conversations.js'
 import type { ForwardHandler } from '../requests/forward-handler.js'
@@ -163,7 +163,7 @@ export class AtomicKeys implements Service {
     }
     if (this.#unanswered >= limits.requestsInFlight) return done({ ...OVERLOADED, begun: false })
     this.#unanswered++
-    const mayPropose = leads || this.#deps.allLead || this.#ownersAhead(rowKey).length === 0
+    const mayPropose = leads || this.#deps.allLead || this.#ownersAhead(rowKey, operation).length === 0
     const request = { rowKey, operation, id: idOf(operation), proposals: NONE, deadlineMs, mayPropose, done }
     const mayBeRead = operation.kind !== 'increment' && holders.includes(membership.self)
     if (mayPropose || mayBeRead) this.#enqueue(request)
@@ -174,13 +174,14 @@ export class AtomicKeys implements Service {
   readonly #isOlder = (node: string): boolean =>
     this.#deps.peers.isConnected(node) && this.#deps.wireWith(node) < WIRE_OF_ATOMIC_KEYS
 
-  /** The reachable owners that come before this node in the preference list. */
-  #ownersAhead(rowKey: Uint8Array): readonly string[] {
-    const { membership, peers } = this.#deps
+  /** The reachable owners that come before this node in the preference list, and know the operation. */
+  #ownersAhead(rowKey: Uint8Array, operation: AtomicOperation): readonly string[] {
+    const { membership, peers, wireWith } = this.#deps
     const owners = membership.ring.ownersOf(rowKey)
     const place = owners.indexOf(membership.self)
     if (place === 0) return NONE
-    return (place < 0 ? owners : owners.slice(0, place)).filter((owner) => peers.isUp(owner))
+    const ahead = (place < 0 ? owners : owners.slice(0, place)).filter((owner) => peers.isUp(owner))
+    return needsWireOfLocks(operation) ? ahead.filter((owner) => wireWith(owner) >= WIRE_OF_LOCKS) : ahead
   }
 
   /** If no owner ahead can serve the request, this node runs it. */
@@ -188,7 +189,7 @@ export class AtomicKeys implements Service {
     const { conversations, peers, clock, membership } = this.#deps
     const { rowKey, operation, deadlineMs } = request
     const nowMs = clock.monotonicMs()
-    const targets = peers.willing(this.#ownersAhead(rowKey), nowMs).map((id) => {
+    const targets = peers.willing(this.#ownersAhead(rowKey, operation), nowMs).map((id) => {
       return { id, fresh: peers.isFresh(id, nowMs), lateAfterMs: peers.lateAfterMs(id) }
     })
     const body = { type: 'forwardAtomic', rowKey, operation } as const

@@ -4,7 +4,7 @@
  */
 import { limits } from '../../common/limits.js'
 import { decodeAttributes, digestOf, encodeAttributes } from '../../kernel/index.js'
-import { ABSENT, type AtomicOperation, type AtomicResult } from '../../wire/atomic-operation.js'
+import { ABSENT, ANY, type AtomicOperation, type AtomicResult } from '../../wire/atomic-operation.js'
 import { ByteWriter } from '../../wire/bytes.js'
 import { NAME_BYTES, type Register, type RegisterState, valueIn } from './register.js'
 
@@ -59,7 +59,7 @@ export function idOf(operation: AtomicOperation): Uint8Array | undefined {
   const value = operation.kind === 'put' ? operation.value : undefined
   const writer = new ByteWriter(16 + operation.name.length + (value?.length ?? 0))
   writer.bytes(operation.name)
-  writer.u53(operation.expects)
+  writer.u53(operation.expects === ANY ? Number.MAX_SAFE_INTEGER : operation.expects)
   if (value !== undefined) writer.bytes(value)
   return digestOf(writer.take()).subarray(0, NAME_BYTES)
 }
@@ -78,11 +78,12 @@ export function decide(register: Register, candidates: readonly Candidate[], mom
       if (writers.length === 0) counters.push(index)
       return 'later'
     }
-    if (operation.expects !== (state.value === undefined ? ABSENT : state.version))
-      return refusal(operation, state)
+    if (!holds(operation, state)) return refusal(operation, state)
     if (writers.length + counters.length > 0) return 'later'
     writers.push(index)
+    const removed = operation.kind === 'delete' && operation.takes ? valueIn(state) : undefined
     state = written(state, operation, candidate.id, moment)
+    if (removed !== undefined) return { result: 'taken', version: state.version, removed }
     return { result: 'written', version: state.version, expiryMs: state.expiryMs }
   })
   if (counters.length > 0) {
@@ -127,8 +128,13 @@ function earlierOutcome({ id, proposals }: Candidate, state: RegisterState): Ver
   return proposals.length > 0 && state.horizon >= proposals[0]!.ballot ? 'unknown' : undefined
 }
 
+function holds({ kind, expects }: Conditional, { value, version }: RegisterState): boolean {
+  if (expects === ANY) return kind === 'put' || value !== undefined
+  return expects === (value === undefined ? ABSENT : version)
+}
+
 function refusal({ expects }: Conditional, state: RegisterState): AtomicResult {
-  const forgotten = expects !== ABSENT && state.horizon > expects
+  const forgotten = expects > ABSENT && state.horizon > expects
   return { result: 'refused', current: valueIn(state), forgotten }
 }
 

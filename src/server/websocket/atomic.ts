@@ -1,5 +1,6 @@
 /** The operations of rotunda.v1 for atomic keys. */
-import { ABSENT } from '../../wire/atomic-operation.js'
+import { RotundaError } from '../../common/errors.js'
+import { ABSENT, ANY } from '../../wire/atomic-operation.js'
 import {
   type AtomicKey,
   type AtomicWritten,
@@ -13,9 +14,12 @@ import {
   attributesField,
   bucketField,
   expiresAtField,
+  type Fields,
+  flagField,
   incrementField,
   keyField,
   operationField,
+  returnField,
   timeoutField,
   ttlField,
   valueField,
@@ -25,13 +29,19 @@ import {
 export const ATOMIC_OPS = {
   'atomic.get': get,
   'atomic.create': (call: OpContext) => put(call, 'atomic.create', ABSENT),
-  'atomic.replace': (call: OpContext) => put(call, 'atomic.replace', versionField(call.fields)),
+  'atomic.replace': (call: OpContext) => put(call, 'atomic.replace', conditionOf(call.fields)),
   'atomic.delete': remove,
   'atomic.increment': increment,
 }
 
 function keyOf({ fields, startMs }: OpContext): AtomicKey {
   return { bucket: bucketField(fields), key: keyField(fields), deadlineMs: startMs + timeoutField(fields) }
+}
+
+function conditionOf(fields: Fields): number {
+  if (!flagField(fields, 'unconditional', false)) return versionField(fields)
+  if ((fields.version ?? undefined) === undefined) return ANY
+  throw new RotundaError('BAD_PARAM', 'An unconditional write takes no version. Nothing was written.')
 }
 
 function get(call: OpContext): void {
@@ -56,8 +66,17 @@ function put(call: OpContext, name: 'atomic.create' | 'atomic.replace', expects:
 
 function remove(call: OpContext): void {
   const { fields } = call
-  const given = { expects: versionField(fields), operation: operationField(fields), ...keyOf(call) }
-  ask(call, 'atomic.delete', given, (outcome) => writtenAnswer(fields.op, outcome))
+  const given = {
+    expects: conditionOf(fields),
+    operation: operationField(fields),
+    takes: returnField(fields),
+    ...keyOf(call),
+  }
+  ask(call, 'atomic.delete', given, (outcome) => {
+    if (outcome.result === 'missing') return { status: 'missing' }
+    if (outcome.result === 'taken') return { status: 'value', ...valueFields(outcome.removed) }
+    return writtenAnswer(fields.op, outcome)
+  })
 }
 
 function writtenAnswer(op: unknown, outcome: AtomicWritten): Answer {

@@ -138,7 +138,7 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
     'no-horizon',
     'A write whose name is forgotten counts as refused.',
     HOT,
-    patch(DECIDE, 'expects !== ABSENT && state.horizon > expects', 'false'),
+    patch(DECIDE, 'expects > ABSENT && state.horizon > expects', 'false'),
   ),
   canary(
     'remove-two',

@@ -5,6 +5,7 @@
  */
 import {
   type Action,
+  ANY,
   type Answer,
   type Call,
   MISSING,
@@ -76,9 +77,9 @@ export class AtomicHistory {
     const first = (unknown[0] ?? last).start
     const maybe = (start: number): Call[] =>
       start < NEVER ? [{ words, action, start, answer: undefined }] : []
-    const isCreate = action.kind === 'write' && action.expects === MISSING
-    // Once its name is forgotten, each further attempt of a create may succeed again.
-    const forgottenAt = isCreate ? this.#forgottenAt(first) : NEVER
+    const namesNoVersion = action.kind === 'write' && (action.expects === MISSING || action.expects === ANY)
+    // Once its name is forgotten, each further attempt of such a write may succeed again.
+    const forgottenAt = namesNoVersion ? this.#forgottenAt(first) : NEVER
     const isForgotten = 'end' in heard && forgottenAt < heard.end
     const again = (times: number) =>
       Array.from({ length: times }, () => maybe(isForgotten ? first : forgottenAt)).flat()
@@ -90,10 +91,10 @@ export class AtomicHistory {
     const read = { words, action: seen, start: last.start, answer: heard }
     if (unknown.length === 0) return [read]
     const mayHaveCounted = (heard.is === 'refused' && heard.forgotten) || isForgotten
-    // An earlier attempt of a create may still be under way, and the key may become free for it.
+    // An earlier attempt may still be under way, and the key may come to fit it.
     return [
       read,
-      ...maybe(mayHaveCounted ? first : isCreate ? last.start : NEVER),
+      ...maybe(mayHaveCounted ? first : namesNoVersion ? last.start : NEVER),
       ...again(unknown.length - 1),
     ]
   }
@@ -110,9 +111,9 @@ export class AtomicHistory {
 
 function isRefusedWrongly({ change, attempts }: Operation): boolean {
   const heard = attempts.at(-1)?.heard
-  return (
-    change.kind === 'write' && heard?.is === 'refused' && (heard.found?.version ?? MISSING) === change.expects
-  )
+  if (change.kind !== 'write' || heard?.is !== 'refused') return false
+  if (change.expects === ANY) return (change.value ?? heard.found) !== undefined
+  return (heard.found?.version ?? MISSING) === change.expects
 }
 
 function wordsOf({ attempts }: Operation): string {

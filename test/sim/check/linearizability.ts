@@ -15,6 +15,8 @@ export interface Shown {
 
 /** The version that a condition names for a missing key. */
 export const MISSING = 0
+/** Stands for the version in a write without a condition. */
+export const ANY = -1
 
 export type Action =
   | { readonly kind: 'read'; readonly found: Shown | undefined }
@@ -42,6 +44,8 @@ export interface Answer {
   /** Of writes and increments. */
   readonly version?: number
   readonly count?: number
+  /** What a take has removed. */
+  readonly removed?: Shown
   /** Undefined if the answer does not tell it. */
   readonly expiryMs?: number | undefined
 }
@@ -177,7 +181,10 @@ function stateAfter(state: State, { action, answer }: Call): State | undefined {
       return countIn(state) === undefined ? state : undefined
     case 'write': {
       const top = Math.max(state.top, action.expects)
-      if (!mayHave(state, action.expects) || (answer?.version ?? Number.POSITIVE_INFINITY) <= top) return
+      const holds =
+        action.expects === ANY ? (action.value ?? state.value) !== undefined : mayHave(state, action.expects)
+      if (!holds || (answer?.version ?? Number.POSITIVE_INFINITY) <= top) return
+      if (answer?.removed !== undefined && afterRead(state, answer.removed) === undefined) return
       if (action.value === undefined) return missing(answer?.version ?? top)
       const expiryMs = action.hasTtl ? undefined : 0
       return told({ value: action.value, version: undefined, expiryMs, top }, answer)

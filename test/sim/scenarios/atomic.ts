@@ -182,14 +182,28 @@ export class AtomicScenario {
     if (prng.chance(0.3)) return client.get(name, done)
     if (prng.chance(use === 'counter' ? 0.85 : 0.03))
       return client.increment(name, prng.pick(AMOUNTS), ttlMs, done)
+    const isUnconditional = prng.chance(use === 'counter' ? 0.6 : 0.15)
+    if (isUnconditional && prng.chance(0.5)) return client.remove(name, prng.chance(0.5), done)
     if (client.known(name) !== undefined && prng.chance(0.3)) return client.delete(name, done)
-    this.#put(client, name, use === 'lease' || prng.chance(0.1) ? prng.pick(TTLS_MS) : 0, done)
+    this.#put(
+      client,
+      name,
+      use === 'lease' || prng.chance(0.1) ? prng.pick(TTLS_MS) : 0,
+      done,
+      isUnconditional,
+    )
   }
 
   /** Each value is written once. Those of counters are integers that increments do not reach. */
-  #put(client: AtomicClient, key: string, ttlMs: number, done: (isWritten: boolean) => void): void {
+  #put(
+    client: AtomicClient,
+    key: string,
+    ttlMs: number,
+    done: (isWritten: boolean) => void,
+    isSet = false,
+  ): void {
     const number = ++this.#values
-    client.put(key, key.startsWith('counter') ? `${number}000000` : `v${number}`, ttlMs, done)
+    client.put(key, key.startsWith('counter') ? `${number}000000` : `v${number}`, ttlMs, done, isSet)
   }
 
   #end(key: string, done: (isWritten: boolean) => void): void {

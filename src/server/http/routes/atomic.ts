@@ -1,8 +1,8 @@
-/** The routes of one atomic key. Its version is its entity tag, and every write names one as its condition. */
+/** The routes of one atomic key. Its version is its entity tag, which a write names as its condition. */
 
 import { RotundaError } from '../../../common/errors.js'
 import { limits } from '../../../common/limits.js'
-import { ABSENT, type AtomicValue } from '../../../wire/atomic-operation.js'
+import { ABSENT, ANY, type AtomicValue } from '../../../wire/atomic-operation.js'
 import { type AtomicWritten, atomicExpiry, atomicValueBytes } from '../../atomic.js'
 import { attributesOf } from '../../values.js'
 import { withBase64 } from '../../websocket/formats.js'
@@ -20,7 +20,7 @@ import { sendBuffered } from '../response-budget.js'
 import { defineRoute, inJson, ofOperation, sendJson } from '../route.js'
 import { TEXT } from '../schema.js'
 import type { HeaderList } from '../types.js'
-import { badParameter, EXPIRES_AT, INCREMENT, TIMEOUT, TTL } from '../url.js'
+import { badParameter, EXPIRES_AT, INCREMENT, TIMEOUT, TTL, word } from '../url.js'
 import {
   attributesFrom,
   CONTENT_ENCODING,
@@ -56,11 +56,15 @@ function refuseOtherConditions({ request: { fields } }: Exchange): void {
   if (fields['content-range'] !== undefined) refuseHeader('Content-Range', why)
 }
 
-/** The version that a PUT or DELETE expects; ABSENT for a create. Throws BAD_PARAM, CONDITION_REQUIRED. */
-function conditionOf(exchange: Exchange): number {
+/** The version that a PUT or DELETE expects; ABSENT for a create, or ANY. Throws BAD_PARAM, CONDITION_REQUIRED. */
+function conditionOf(exchange: Exchange, unconditional: 'true' | 'false'): number {
   refuseOtherConditions(exchange)
   const { method, fields } = exchange.request
   const { 'if-match': match, 'if-none-match': noneMatch } = fields
+  if (unconditional === 'true') {
+    if (match === undefined && noneMatch === undefined) return ANY
+    throw badParameter('An unconditional write takes neither If-Match nor If-None-Match. Nothing was written')
+  }
   if (noneMatch !== undefined) {
     if (noneMatch === '*' && match === undefined && method === 'PUT') return ABSENT
     refuseHeader('If-None-Match', 'takes only *, with a PUT that has no If-Match. Nothing was written.')
@@ -85,6 +89,16 @@ function answerWrite(exchange: Exchange, status: number, outcome: AtomicWritten)
   }
 }
 
+function sendValue(exchange: Exchange, value: AtomicValue): void {
+  const headers = [...versionHeaders(value), ...VALUE_HEADERS, ...attributeHeaders(attributesOf(value))]
+  sendBuffered(exchange, OK, headers, value.value)
+}
+
+const UNCONDITIONAL = word(
+  'true: write whichever version the key has, however busy it is.',
+  ['true', 'false'],
+  'false',
+)
 const ETAG = { description: 'The version in double quotes. It grows with every write.', schema: TEXT }
 const VERSIONED = { ETag: ETAG, 'Rotunda-Expires': EXPIRES }
 const IF_MATCH = { description: 'The version that the key must have, as its ETag.', schema: TEXT }
@@ -113,11 +127,10 @@ export const getAtomic = defineRoute({
       refuseHeader('Rotunda-Context', 'is not taken with an atomic key, which has a version instead.')
     exchange.carryOut('atomic.get', { bucket, key, deadlineMs: sinceMs + query.timeout }, ({ current }) => {
       if (current === undefined) return exchange.fail('NOT_FOUND')
-      const headers = [...versionHeaders(current), ...VALUE_HEADERS]
       const noneMatch = exchange.request.fields['if-none-match']
       if (noneMatch !== undefined && matchesIfNoneMatch(noneMatch, etagOf(current.version)))
-        return exchange.send(NOT_MODIFIED, headers)
-      sendBuffered(exchange, OK, [...headers, ...attributeHeaders(attributesOf(current))], current.value)
+        return exchange.send(NOT_MODIFIED, [...versionHeaders(current), ...VALUE_HEADERS])
+      sendValue(exchange, current)
     })
   },
 })
@@ -127,9 +140,10 @@ export const putAtomic = defineRoute({
     timeout: TIMEOUT,
     ttl: { ...TTL, description: 'The value expires after this many seconds. Default: never.' },
     expiresAt: EXPIRES_AT,
+    unconditional: UNCONDITIONAL,
   }),
-  summary: 'Create an atomic key, or replace one version of it',
-  description: 'It needs one of the headers If-None-Match and If-Match.',
+  summary: 'Create, replace or set an atomic key',
+  description: 'It needs If-None-Match, If-Match or unconditional=true.',
   headers: {
     'If-None-Match': {
       description: 'Create the key only if it is missing.',
@@ -147,14 +161,14 @@ export const putAtomic = defineRoute({
   },
   answers: {
     201: { description: 'Created.', headers: VERSIONED },
-    204: { description: 'Replaced.', headers: VERSIONED },
+    204: { description: 'Replaced, or set.', headers: VERSIONED },
   },
   errors: WRITE_ERRORS,
   besideErrors: REFUSED,
   work({ exchange, bucket, key, query, body: value, sinceMs }) {
     const limitBytes = atomicValueBytes(exchange.server)
     if (value.length > limitBytes) throw tooLarge('A value', limitBytes, value.length)
-    const expects = conditionOf(exchange)
+    const expects = conditionOf(exchange, query.unconditional)
     const given = {
       bucket,
       key,
@@ -174,17 +188,32 @@ export const putAtomic = defineRoute({
 })
 
 export const deleteAtomic = defineRoute({
-  ...ofOperation('atomic.delete', { timeout: TIMEOUT }),
-  summary: 'Delete one version of an atomic key',
-  headers: { 'If-Match': { ...IF_MATCH, required: true }, 'Rotunda-Operation': OPERATION },
-  answers: { 204: { description: 'Deleted.', headers: { ETag: ETAG } } },
-  errors: WRITE_ERRORS,
+  ...ofOperation('atomic.delete', {
+    timeout: TIMEOUT,
+    unconditional: UNCONDITIONAL,
+    return: word('With unconditional=true. body: answer with the removed value. Needs the scope read.', [
+      'body',
+    ]),
+  }),
+  summary: 'Delete an atomic key',
+  description: 'It needs If-Match or unconditional=true.',
+  headers: { 'If-Match': IF_MATCH, 'Rotunda-Operation': OPERATION },
+  answers: {
+    200: { description: 'The removed value, as GET showed it.', headers: VERSIONED, content: ANY_BYTES },
+    204: { description: 'Deleted. Without an ETag, the key was missing.', headers: { ETag: ETAG } },
+  },
+  errors: [...WRITE_ERRORS, 'NOT_FOUND', 'REPEAT_TOO_LATE'],
   besideErrors: REFUSED,
   work({ exchange, bucket, key, query, sinceMs }) {
-    const expects = conditionOf(exchange)
-    const operation = operationOf(exchange)
-    const given = { bucket, key, expects, operation, deadlineMs: sinceMs + query.timeout }
-    exchange.carryOut('atomic.delete', given, (outcome) => answerWrite(exchange, NO_CONTENT, outcome))
+    const expects = conditionOf(exchange, query.unconditional)
+    const [operation, takes] = [operationOf(exchange), query.return === 'body']
+    const given = { bucket, key, expects, operation, takes, deadlineMs: sinceMs + query.timeout }
+    exchange.carryOut('atomic.delete', given, (outcome) => {
+      if (outcome.result === 'taken') sendValue(exchange, outcome.removed)
+      else if (outcome.result !== 'missing') answerWrite(exchange, NO_CONTENT, outcome)
+      else if (takes) exchange.fail('NOT_FOUND')
+      else exchange.send(NO_CONTENT, [])
+    })
   },
 })
 
