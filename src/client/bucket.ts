@@ -23,7 +23,7 @@ import { creditFor, type Fields, type RawVersion, type Reply, versionsOf } from 
 import { ValueCoder, type ValueOptions } from './value-coder.js'
 import type { EndlessWatch, Watch, WatchEvent, WatchOptions } from './watch.js'
 
-export type Quorum = number | 'one' | 'quorum' | 'all'
+export type Quorum = number | 'one' | 'quorum' | 'all' | 'local' | 'zones'
 
 export interface BucketOptions<Value> extends ValueOptions<Value> {
   /** Merges siblings into one value. Without it, reading a key with siblings rejects with SiblingsError. */

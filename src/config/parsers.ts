@@ -7,6 +7,7 @@ import { existsSync } from 'node:fs'
 import { BlockList, isIP } from 'node:net'
 import { parseTime } from '../common/iso-time.js'
 import { LABEL_PATTERN, limits } from '../common/limits.js'
+import { QUORUM_WORDS, quorumWord } from '../common/quorum-words.js'
 import type { MysqlServer } from '../io/engines/mysql-session.js'
 import { usableCores } from '../io/resources.js'
 import { parseScope } from '../protocol/membership/tokens.js'
@@ -225,10 +226,11 @@ export function toggle(text: string): boolean {
 }
 
 /** R or W of one request. The node checks it against N. */
-export function quorum(text: string): string {
-  return /^([1-9]\d?|one|quorum|all)$/.test(text)
-    ? text
-    : wants('a number of nodes, or one, quorum, all', text)
+export function quorum(name: 'r' | 'w'): (text: string) => string {
+  return (text) =>
+    /^[1-9]\d?$/.test(text) || quorumWord(name, text) !== undefined
+      ? text
+      : wants(`a number of nodes, or ${QUORUM_WORDS[name].join(', ')}`, text)
 }
 
 /** Also accepts `host:port`. Refuses typos that would otherwise be looked up as hosts: a bare port, `http:/host`. */

@@ -436,15 +436,15 @@ export const SETTINGS = {
   r: {
     flag: 'r',
     shape: 'NODES',
-    help: 'How many nodes must answer: a number, one, quorum or all.',
-    parse: quorum,
+    help: 'How many nodes must answer: a number, one, quorum, all or local.',
+    parse: quorum('r'),
     without: 'quorum',
   },
   w: {
     flag: 'w',
     shape: 'NODES',
-    help: 'How many nodes must store the write: a number, one, quorum or all.',
-    parse: quorum,
+    help: 'How many nodes must store the write: a number, one, quorum, all, local or zones.',
+    parse: quorum('w'),
     without: 'quorum',
   },
   context: {

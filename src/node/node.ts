@@ -6,6 +6,7 @@ import { limits } from '../common/limits.js'
 import { keyHash, makeRowKey } from '../kernel/index.js'
 import type { Channel, Hello, NetworkSink } from '../ports/network.js'
 import { isAtomicBucket } from '../protocol/atomic/key-space.js'
+import { isSiteQuorum } from '../protocol/coordinator/quorum.js'
 import { isYoung } from '../protocol/membership/bootstrap.js'
 import { TokenSet } from '../protocol/membership/tokens.js'
 import { admittedVersions, speaksOf } from '../protocol/membership/versions.js'
@@ -39,7 +40,7 @@ import { ForeignClusterCheck, Joiner, recoveryAdvice } from './membership/joiner
 import type { NodeOptions, NodePorts, StartFailure } from './options.js'
 import { plan } from './rebalance/planning.js'
 import { encodeStandalone, RECORDS } from './records.js'
-import { NO_EXPIRY } from './requests/refusals.js'
+import { NO_EXPIRY, NO_SITES } from './requests/refusals.js'
 import type {
   AtomicDone,
   AtomicRequest,
@@ -309,6 +310,8 @@ export class RotundaNode implements Database {
     running.enter()
     const needsExpiry = request.properties?.newest === true || request.properties?.ttlMs !== undefined
     if (needsExpiry && !running.membershipService.versions.hasExpiry) return done(NO_EXPIRY)
+    const needsSites = isSiteQuorum(request.properties?.r) || isSiteQuorum(request.properties?.w)
+    if (needsSites && !running.membershipService.versions.hasSites) return done(NO_SITES)
     running.buckets.put(request, running.secondCopy.after('membership', request, done))
   }
 

@@ -203,10 +203,16 @@ export function reasonsNotReady(
   return [...storage, ...joining, ...small, ...tooFew(membership, peers)]
 }
 
-function tooFew({ ring, self }: Membership, peers: Peers): string[] {
-  const reachable = ring.members.filter((id) => id === self || peers.isUp(id)).length
+function tooFew({ ring, self, buckets }: Membership, peers: Peers): string[] {
+  const isUp = (id: string) => id === self || peers.isUp(id)
+  const reachable = ring.members.filter(isUp).length
   const needed = quorum(ring.n)
-  return reachable >= needed
+  if (reachable >= needed) return []
+  // A site that is cut off still serves buckets with `local`, so its balancer must keep sending.
+  const site = ring.zones.within(ring.members, ring.zones.of(self))
+  const servesSite =
+    site.filter(isUp).length >= quorum(site.length) && [...buckets.values()].some(({ w }) => w === 'local')
+  return servesSite
     ? []
     : [`only ${reachable} of ${ring.members.length} members can be reached, and a quorum needs ${needed}`]
 }

@@ -5,6 +5,7 @@
 import type { Failure } from '../common/errors.js'
 import type { Write } from '../kernel/index.js'
 import type { Digest64, Message } from '../wire/messages.js'
+import type { Zones } from './membership/zones.js'
 
 /** Why local storage did not keep a row. */
 export type LocalFault = 'unavailable' | 'full' | 'overloaded'
@@ -20,6 +21,8 @@ export interface Placement {
   readonly holders?: readonly string[]
   /** The fallbacks: the rest of the preference list. Computed on demand. */
   readonly beyond: readonly string[]
+  /** Absent: all nodes are in one zone. */
+  readonly zones?: Zones
 }
 
 /** The nodes that take a key's writes: its owners, and during a move its next owners too. */

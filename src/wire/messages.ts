@@ -226,7 +226,7 @@ export interface ForwardRead {
   readonly id: number
   readonly leftMs: number
   readonly rowKey: Uint8Array
-  /** 0 = the default quorum; 255 = all (from wire version 2 on). */
+  /** 0 = the default quorum; 255 = all; from wire version 13 on, 254 = local and 253 = zones. */
   readonly r: number
   /** Only owners count. */
   readonly strict: boolean
@@ -257,7 +257,7 @@ export interface ForwardWrite {
   readonly id: number
   readonly leftMs: number
   readonly rowKey: Uint8Array
-  /** 0 = the default quorum; 255 = all (from wire version 2 on). */
+  /** 0 = the default quorum; 255 = all; from wire version 13 on, 254 = local and 253 = zones. */
   readonly w: number
   readonly kind: WriteKind
   /** It has no context. */

@@ -300,6 +300,7 @@ test.serial('while one member runs an older build, nothing with an end is taken'
     'watch',
     'atomic',
     'document-replace',
+    'sites',
   ])
   for (const [method, path, body] of [
     ['PUT', 'kv/g/k?ttl=1', 'v'],

@@ -92,6 +92,12 @@ export class Fabric {
     return true
   }
 
+  /** Puts the hosts of different zones this far apart, one way. */
+  setSites(zones: ReadonlyMap<string, string>, farMs: number): void {
+    for (const [from, zone] of zones)
+      for (const [to, other] of zones) if (zone !== other) this.link(from, to).farMs = farMs
+  }
+
   setClog(from: string, to: string, clogMs: number): void {
     this.link(from, to).clogMs = clogMs
   }

@@ -17,6 +17,8 @@ export class Link {
   cut = false
   /** Extra delay of a clogged way. */
   clogMs = 0
+  /** Extra delay between two sites. */
+  farMs = 0
   /** The share of frames that get a flipped bit. */
   damageChance = 0
 
@@ -28,7 +30,13 @@ export class Link {
   /** Bytes cost time too: a large frame takes longer, and small ones of other connections pass it. */
   delayMs(bytes: number): number {
     const wireMs = bytes / 12_500
-    return this.linkProfile.minMs + this.prng.exponential(this.linkProfile.meanMs) + this.clogMs + wireMs
+    return (
+      this.linkProfile.minMs +
+      this.prng.exponential(this.linkProfile.meanMs) +
+      this.clogMs +
+      this.farMs +
+      wireMs
+    )
   }
 
   damages(): boolean {

@@ -4,8 +4,8 @@ import { limits } from '../../src/common/limits.js'
 import { classify, number, Query, quorum, TIMEOUT, word } from '../../src/server/http/url.js'
 
 const KNOWN = new Query({
-  r: quorum('Reads.'),
-  w: quorum('Writes.'),
+  r: quorum('r', 'Reads.'),
+  w: quorum('w', 'Writes.'),
   timeout: TIMEOUT,
   limit: number('Keys.', 1, 1000, 100),
   versions: word('All of them.', ['true', 'false'], 'false'),

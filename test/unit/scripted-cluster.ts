@@ -18,7 +18,6 @@ const WINDOW_BYTES = 4 * 1024 * 1024
 const REQUEST_MS = 5_000
 
 const DEFAULTS = {
-  zone: '',
   weight: 1,
   partitions: 8,
   durability: 'fsync',
@@ -38,6 +37,8 @@ export class ScriptedCluster {
   /** The names of the hosts whose directories were set aside, as `runNode` does it. */
   readonly setAside: string[] = []
   readonly ended: StartFailure[] = []
+  /** By host name. Read at each start. */
+  readonly zones = new Map<string, string>()
   readonly #lines: LogLine[] = []
   readonly #timeline: Timeline
   readonly #fabric: Fabric
@@ -66,7 +67,8 @@ export class ScriptedCluster {
       const name = `n${at + 1}`
       const identity = { name, address: `${name}:7400`, peerAddress: `${name}:7500` }
       return new SimHost(identity, this.#fabric, prng.split(name), watcher, (ports, _, join) => {
-        return new RotundaNode(ports, { ...identity, ...DEFAULTS, join, ...this.options })
+        const zone = this.zones.get(name) ?? ''
+        return new RotundaNode(ports, { ...identity, ...DEFAULTS, zone, join, ...this.options })
       })
     })
   }
@@ -78,6 +80,29 @@ export class ScriptedCluster {
     cluster.start(hosts, hosts)
     cluster.settle(hosts)
     return cluster
+  }
+
+  /** As `formed`, with a host for each letter of `zones`. Zones are `farMs` apart, one way. */
+  static inSites(
+    zones: string,
+    farMs: number,
+    options: Partial<NodeOptions> = {},
+    members = zones.length,
+  ): ScriptedCluster {
+    const cluster = new ScriptedCluster(zones.length, options)
+    for (const [at, { name }] of cluster.hosts.entries()) cluster.zones.set(name, zones[at]!)
+    cluster.#fabric.setSites(
+      new Map(cluster.hosts.map(({ identity }, at) => [identity.peerAddress, zones[at]!])),
+      farMs,
+    )
+    const hosts = cluster.hosts.slice(0, members)
+    cluster.start(hosts, hosts)
+    cluster.settle(hosts)
+    return cluster
+  }
+
+  site(zone: string): SimHost[] {
+    return this.hosts.filter(({ name }) => this.zones.get(name) === zone)
   }
 
   start(hosts: readonly SimHost[], listed: readonly SimHost[] = this.hosts): void {

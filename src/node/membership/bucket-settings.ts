@@ -82,7 +82,7 @@ function exceeds(choice: QuorumChoice | undefined, n: number): boolean {
 }
 
 function tooMany(n: number): Failure {
-  const message = `r and w are 1 to ${n}, or one, quorum or all; nothing was changed.`
+  const message = `r and w are 1 to ${n}, or one, quorum, all or local, and w may be zones; nothing was changed.`
   return { status: 'error', code: 'BAD_PARAM', message, numbers: { n } }
 }
 

@@ -21,6 +21,7 @@ import {
   WIRE_OF_DOCUMENT_REMOVALS,
   WIRE_OF_DOCUMENTS,
   WIRE_OF_EXPIRY,
+  WIRE_OF_SITES,
 } from '../../wire/versions.js'
 import type { StartFailure } from '../options.js'
 import { encodeIdentity, RECORDS } from '../records.js'
@@ -64,6 +65,10 @@ export class VersionNegotiation {
 
   get hasDocumentRemovals(): boolean {
     return this.#inUse.wire >= WIRE_OF_DOCUMENT_REMOVALS
+  }
+
+  get hasSites(): boolean {
+    return this.#inUse.wire >= WIRE_OF_SITES
   }
 
   get hasDocuments(): boolean {

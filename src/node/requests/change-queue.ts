@@ -113,7 +113,9 @@ function shareable(waiting: readonly QueuedChange[]): number {
     if (!order.change.replaceAll !== !waiting[0]!.order.change.replaceAll) return true
     bytes += write.value.length
     const fits = at < limits.changesInWrite && bytes <= limits.changeBytes
-    return at > 0 && !(fits && write.w === first.w && write.sloppy === first.sloppy)
+    return (
+      at > 0 && !(fits && write.w === first.w && write.zone === first.zone && write.sloppy === first.sloppy)
+    )
   })
   return end < 0 ? waiting.length : end
 }

@@ -1,7 +1,7 @@
 /** Coordinates the changes of documents: one state machine for the changes that the queue has gathered. */
 import { readContext, splitRowKey } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
-import { quorum, quorumOf } from '../../protocol/coordinator/quorum.js'
+import { quorum, quorumOf, withinZone } from '../../protocol/coordinator/quorum.js'
 import type { Written } from '../../protocol/coordinator/write.js'
 import { ChangeMachine } from '../../protocol/documents/change-machine.js'
 import { hashOf } from '../../protocol/documents/document.js'
@@ -44,7 +44,10 @@ export class ChangeWriter extends ChangeQueue {
     this.#coordination = coordination
   }
 
-  /** It reads a majority if it can. With a lower W it goes on without one, so that a node that is cut off can write. */
+  /**
+   * It reads a majority if it can: with `local` or a W of one, that of a zone. With a lower W it goes on without one, so
+   * that a node that is cut off can write.
+   */
   protected override begin(changes: readonly QueuedChange[], ended: Ended, readsMajority = true): void {
     const { conversations, membership, clock } = this.#deps
     const { replicaSelector, durableBy, flushOnAnswer } = this.#coordination
@@ -52,13 +55,16 @@ export class ChangeWriter extends ChangeQueue {
     const write = { ...changes[0]!.write, deadlineMs, returnObject: true }
     const placement = membership.ring.placementOf(write.rowKey)
     const needed = quorumOf(write.w, placement.owners.length)
-    const majority = quorum(placement.owners.length)
+    const zone = write.zone ?? (needed === 1 ? zoneAmongSeveral(membership.self, placement) : undefined)
+    const read = withinZone(placement, zone)
+    const majority = quorum(read.owners.length)
     const [id, nowMs] = [conversations.nextId(), clock.monotonicMs()]
     const firstRead = readsMajority
       ? ({
           r: majority,
           readChoice: 'quorum',
-          skipped: replicaSelector.of(id, placement, majority, nowMs),
+          zone,
+          skipped: replicaSelector.of(id, read, majority, nowMs),
           lateAfterMs: replicaSelector.lateAfterMs,
         } as const)
       : { r: needed }
@@ -68,7 +74,8 @@ export class ChangeWriter extends ChangeQueue {
     const answer = flushOnAnswer((outcome) => {
       if (outcome.status === 'ok') return ended(writtenFor(outcome, document))
       if (machine.hasRead) return ended(({ order }) => document.refusals.get(order) ?? outcome)
-      if (readsMajority && needed < majority && outcome.code === 'QUORUM_UNMET')
+      const mayReadLess = write.zone === undefined && (needed < majority || zone !== undefined)
+      if (readsMajority && mayReadLess && outcome.code === 'QUORUM_UNMET')
         return this.begin(changes, ended, false)
       ended(() => ({ ...outcome, message: NOT_READ, begun: false }))
     })
@@ -98,6 +105,10 @@ export class ChangeWriter extends ChangeQueue {
  */
 function authorOf(self: string, placement: Placement): number {
   return hashOf(Buffer.from(holdersOf(placement).includes(self) ? self : `${self} as a fallback`))
+}
+
+function zoneAmongSeveral(self: string, { owners, zones }: Placement): string | undefined {
+  return zones?.span(owners) ? zones.of(self) : undefined
 }
 
 const NOT_READ = 'A change reads the document first, and too few nodes answered; nothing was written.'

@@ -6,6 +6,8 @@ import type { Failure, Found, QuorumChoice, Written } from '../requests.js'
 export interface CoordinatedRead {
   readonly rowKey: Uint8Array
   readonly r: QuorumChoice | undefined
+  /** With `local`: the zone of the node that the client asked. */
+  readonly zone?: string | undefined
   readonly sloppy: boolean
   readonly deadlineMs: number
   /** Another node forwarded it, so it is not forwarded again. */

@@ -7,7 +7,7 @@
 import { limits } from '../../common/limits.js'
 import { makeRowKey } from '../../kernel/index.js'
 import { ExplainMachine, type ReplicaAnswer } from '../../protocol/coordinator/explain.js'
-import { quorumOf } from '../../protocol/coordinator/quorum.js'
+import { isSiteQuorum, type QuorumChoice, quorumOf, withinZone } from '../../protocol/coordinator/quorum.js'
 import { ReadMachine } from '../../protocol/coordinator/read.js'
 import { contextToReplace } from '../../protocol/coordinator/read-then-write.js'
 import type { CoordinatedWrite } from '../../protocol/coordinator/write.js'
@@ -16,11 +16,13 @@ import { encodeOrder } from '../../protocol/documents/order.js'
 import { visibleVersions } from '../../protocol/documents/versions.js'
 import type { Placement } from '../../protocol/effects.js'
 import { clampQuorum, propertiesOf } from '../../protocol/membership/membership.js'
+import { standIn } from '../../protocol/membership/site-quorums.js'
 import {
   WIRE_OF_DOCUMENT_REMOVALS,
   WIRE_OF_DOCUMENTS,
   WIRE_OF_EXPIRY,
   WIRE_OF_REPLACING,
+  WIRE_OF_SITES,
 } from '../../wire/versions.js'
 import type { StartupMembers } from '../membership/startup-members.js'
 import type { Counts } from '../metrics.js'
@@ -34,6 +36,9 @@ import {
   NO_DOCUMENTS,
   NO_EXPIRY,
   NO_REPLACE,
+  NO_SITES,
+  noSecondZone,
+  ONE_COPY,
   OVERLOADED,
   outOfRange,
   unreachable,
@@ -82,10 +87,10 @@ export class Coordinator {
     const { deadlineMs } = request
     const { membership } = this.#deps
     const set = propertiesOf(membership, request.bucket)
-    const r = request.r ?? clampQuorum(set?.r, membership.ring.n)
+    const r = request.r ?? this.#defaultOf(set?.r)
     const sloppy = request.sloppy ?? set?.sloppy ?? true
     const rowKey = makeRowKey(request.bucket, request.key)
-    this.read({ rowKey, r, sloppy, deadlineMs, forwarded: false }, (outcome) =>
+    this.read({ rowKey, r, zone: this.zoneFor(r), sloppy, deadlineMs, forwarded: false }, (outcome) =>
       done(asVisible(outcome, this.#deps.clock.wallMs(), set?.newest === true)),
     )
   }
@@ -100,6 +105,7 @@ export class Coordinator {
     const kind = isPut ? (mayReplace ? 'replace' : 'put') : request.kind
     const expiryMs = request.expiryMs ?? (isPut && set?.ttlMs !== undefined ? wallMs + set.ttlMs : 0)
     if (expiryMs > 0 && !this.#deps.node.membershipService.versions.hasExpiry) return done(NO_EXPIRY)
+    const w = request.w ?? this.#defaultOf(set?.w) ?? 'quorum'
     const answer: WriteDone =
       expiryMs > 0 ? (outcome) => done(outcome.status === 'ok' ? { ...outcome, expiryMs } : outcome) : done
     this.route(
@@ -116,7 +122,8 @@ export class Coordinator {
         value: request.value,
         prunable: undefined,
         context: request.context,
-        w: request.w ?? clampQuorum(set?.w, membership.ring.n) ?? 'quorum',
+        w,
+        zone: this.zoneFor(w),
         sloppy: request.sloppy ?? set?.sloppy ?? true,
         returnObject: request.returnObject,
         preferred: request.preferred,
@@ -136,6 +143,9 @@ export class Coordinator {
     const set = propertiesOf(membership, request.bucket)
     const rowKey = makeRowKey(request.bucket, request.key)
     const order = { change, operation, wallMs, expiryMs, maxValueBytes, ageMs }
+    const w = request.w ?? this.#defaultOf(set?.w) ?? 'quorum'
+    const zone = this.zoneFor(w)
+    const nearZone = w === 'one' || w === 1 ? this.zoneFor('local') : zone
     this.route(
       {
         rowKey,
@@ -150,11 +160,12 @@ export class Coordinator {
         value: encodeOrder(order),
         prunable: undefined,
         context: undefined,
-        w: request.w ?? clampQuorum(set?.w, membership.ring.n) ?? 'quorum',
+        w,
+        zone,
         sloppy: request.sloppy ?? set?.sloppy ?? true,
         returnObject: request.returnObject,
         // Changes that meet at one owner share a write, and leave no versions to join.
-        preferred: this.placement(rowKey).owners[0] ?? '',
+        preferred: withinZone(this.placement(rowKey), nearZone).owners[0] ?? '',
         deadlineMs: request.deadlineMs,
         forwarded: false,
         order,
@@ -163,12 +174,37 @@ export class Coordinator {
     )
   }
 
+  /** A bucket's R or W, as far as this cluster can follow it now. */
+  #defaultOf(choice: QuorumChoice | undefined): QuorumChoice | undefined {
+    const { membership, node } = this.#deps
+    return clampQuorum(node.membershipService.versions.hasSites ? choice : standIn(choice), membership.ring.n)
+  }
+
+  /** For `local`: the zone of the node that the client asked. */
+  zoneFor(choice: QuorumChoice | undefined, asked?: string): string | undefined {
+    const { ring, self } = this.#deps.membership
+    return choice === 'local' ? ring.zones.of(asked ?? self) : undefined
+  }
+
+  /** An owner may have gone back to an older build before gossip has told so. */
+  #lacksSites(
+    choice: QuorumChoice | undefined,
+    { forwarded }: { forwarded: boolean },
+    { owners }: Placement,
+  ): boolean {
+    if (!isSiteQuorum(choice) || forwarded) return false
+    return (
+      !this.#deps.node.membershipService.versions.hasSites || !this.forwarder.allSpeak(owners, WIRE_OF_SITES)
+    )
+  }
+
   read(order: CoordinatedRead, done: ReadDone): void {
     const { membership } = this.#deps
     if (isOutOfRange(order.r, order, membership.ring.n)) return done(outOfRange('r', membership.ring.n))
     if (this.#isFull) return done(OVERLOADED)
     const placement = this.placement(order.rowKey)
-    const r = quorumOf(order.r, placement.owners.length)
+    if (this.#lacksSites(order.r, order, placement)) return done(NO_SITES)
+    const r = quorumOf(order.r, withinZone(placement, order.zone).owners.length)
     // Never forward twice: the sender may know different owners.
     if (placement.owners.includes(membership.self) || order.forwarded)
       return this.#coordinateRead(order, r, placement, done)
@@ -180,15 +216,16 @@ export class Coordinator {
     const { conversations, membership, clock } = this.#deps
     const id = conversations.nextId()
     const nowMs = clock.monotonicMs()
-    const { rowKey, sloppy, deadlineMs } = order
+    const { rowKey, zone, sloppy, deadlineMs } = order
     const selector = this.#replicaSelector
-    const skipped = selector.of(id, placement, needed, nowMs)
+    const skipped = selector.of(id, withinZone(placement, zone), needed, nowMs)
     const machine = new ReadMachine({
       id,
       self: membership.self,
       rowKey,
       needed,
       choice: order.r ?? 'quorum',
+      zone,
       sloppy,
       placement,
       deadlineMs,
@@ -270,17 +307,32 @@ export class Coordinator {
       return
     }
     const placement = this.placement(write.rowKey)
+    if (this.#lacksSites(write.w, write, placement)) return done(NO_SITES)
+    if (write.w === 'zones' && n === 1 && membership.ring.zones.span(membership.ring.members))
+      return done(ONE_COPY)
     const w = quorumOf(write.w, placement.owners.length)
     if (!placement.owners.includes(membership.self)) {
       if (write.forwarded) return this.#writes.run(write, w, placement, done)
       return this.#forwardWrite(this.forwarder.withOperationId(write), w, placement, done)
     }
-    const got = this.#reachable(placement.owners)
-    if (got < w && !(write.sloppy && this.#reachable(membership.ring.members) >= w))
-      return done(unreachable(w, got, placement.owners.length))
+    const unmet = this.#unmetAtOnce(write, placement)
+    if (unmet !== undefined) return done(unmet)
     if (this.#cannotStoreHere(write))
       this.#forwardWrite(this.forwarder.withOperationId(write), w, placement, done)
     else this.#writes.run(write, w, placement, done)
+  }
+
+  /** Refuses a write for which too few nodes are up, before anything is written. */
+  #unmetAtOnce({ w, zone, sloppy }: CoordinatedWrite, placement: Placement): Failure | undefined {
+    const { zones, members } = this.#deps.membership.ring
+    const counted = withinZone(placement, zone)
+    const { owners } = counted
+    const [needed, got] = [quorumOf(w, owners.length), this.#reachable(owners)]
+    if (got === owners.length) return undefined
+    const able = !sloppy ? owners : counted === placement ? members : zones.within(members, zone!)
+    if (got < needed && this.#reachable(able) < needed) return unreachable(needed, got, owners.length)
+    if (w !== 'zones' || !zones.span(owners) || zones.span(able.filter(this.#isUp))) return undefined
+    return noSecondZone(needed, got, owners.length)
   }
 
   /** True if this owner cannot store the write but another might. Overload does not count, so that it does not spread. */
@@ -320,11 +372,13 @@ export class Coordinator {
   }
 
   #reachable(nodes: readonly string[]): number {
-    const { peers, membership } = this.#deps
     let reachable = 0
-    for (const node of nodes) if (node === membership.self || peers.isUp(node)) reachable++
+    for (const node of nodes) if (this.#isUp(node)) reachable++
     return reachable
   }
+
+  readonly #isUp = (node: string): boolean =>
+    node === this.#deps.membership.self || this.#deps.peers.isUp(node)
 }
 
 /** Time decides only what clients are shown. Replicas, repair and deletes work on all that is stored. */

@@ -89,7 +89,8 @@ export class ForwardHandler {
 
   read(from: string, { id, leftMs, r, strict, rowKey }: ForwardRead): void {
     const deadlineMs = this.#deadline(from, leftMs)
-    const order = { rowKey, r: choiceOf(r), sloppy: !strict, deadlineMs, forwarded: true }
+    const zone = this.#deps.coordinator.zoneFor(choiceOf(r), from)
+    const order = { rowKey, r: choiceOf(r), zone, sloppy: !strict, deadlineMs, forwarded: true }
     if (this.#hasTooManyForwards) {
       this.#deps.reply(from, { type: 'forwardReadDone', id, outcome: remoteFailure(OVERLOADED, false) })
       return
@@ -132,6 +133,7 @@ export class ForwardHandler {
       prunable: undefined,
       context: message.blind ? undefined : message.context,
       w: choiceOf(w) ?? 'quorum',
+      zone: this.#deps.coordinator.zoneFor(choiceOf(w), from),
       sloppy: !message.strict,
       returnObject: message.returnObject,
       preferred: '',

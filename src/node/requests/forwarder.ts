@@ -12,6 +12,7 @@ import {
   type ForwardedWrite,
   ForwardMachine,
 } from '../../protocol/coordinator/forward.js'
+import { withinZone } from '../../protocol/coordinator/quorum.js'
 import type { CoordinatedWrite } from '../../protocol/coordinator/write.js'
 import type { Placement } from '../../protocol/effects.js'
 import type { Membership } from '../../protocol/membership/membership.js'
@@ -53,13 +54,13 @@ export class Forwarder {
     const { rowKey, sloppy, deadlineMs } = read
     const r = forwardedChoice(read.r)
     const body = { type: 'forwardRead', r, strict: !sloppy, rowKey } as const
-    this.#forward(body, placement, '', deadlineMs, done, fallback)
+    this.#forward(body, withinZone(placement, read.zone), '', deadlineMs, done, fallback)
   }
 
   write(write: CoordinatedWrite, placement: Placement, done: WriteDone, fallback: Fallback): void {
     const context = write.context && this.contextFor(placement.owners, write.context)
     const body = forwardBody(write, context, forwardedChoice(write.w))
-    this.#forward(body, placement, write.preferred, write.deadlineMs, done, fallback)
+    this.#forward(body, withinZone(placement, write.zone), write.preferred, write.deadlineMs, done, fallback)
   }
 
   /** Notes an owner that refused a forwarded write, so that others are tried first. */
@@ -126,23 +127,24 @@ export class Forwarder {
   }
 }
 
-/** Encodes `all` in a forwarded request, whatever N the receiver has. */
-const ALL = 255
+/** The words in a forwarded request, from `FIRST_WORD` up. `local` is meant in the sender's zone. */
+const WORDS = ['zones', 'local', 'all'] as const
+const FIRST_WORD = 253
 
 /**
- * Encodes R or W for a forwarded request. `quorum` and `all` stay symbolic, because the receiver may know another N
+ * Encodes R or W for a forwarded request. Words stay symbolic, because the receiver may know another N
  * and resolves them for each owner list.
  */
 export function forwardedChoice(choice: QuorumChoice | undefined): number {
   if (choice === undefined || choice === 'quorum') return 0
   if (choice === 'one') return 1
-  return choice === 'all' ? ALL : choice
+  return typeof choice === 'number' ? choice : FIRST_WORD + WORDS.indexOf(choice)
 }
 
 /** The inverse of `forwardedChoice`. */
 export function choiceOf(forwarded: number): QuorumChoice | undefined {
   if (forwarded === 0) return undefined
-  return forwarded === ALL ? 'all' : forwarded
+  return forwarded < FIRST_WORD ? forwarded : WORDS[forwarded - FIRST_WORD]
 }
 
 function forwardBody(write: CoordinatedWrite, context: Uint8Array | undefined, w: number): ForwardedWrite {

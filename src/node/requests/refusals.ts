@@ -33,7 +33,7 @@ export function outOfRange(name: string, n: number): Failure {
   return {
     status: 'error',
     code: 'BAD_PARAM',
-    message: `${name} must be 1 to ${n}, or one, quorum or all${name === 'w' ? '; nothing was written' : ''}.`,
+    message: `${name} must be 1 to ${n}, or one, quorum, all${name === 'w' ? ', local or zones; nothing was written' : ' or local'}.`,
     numbers: { n },
   }
 }
@@ -41,6 +41,25 @@ export function outOfRange(name: string, n: number): Failure {
 export function unreachable(needed: number, got: number, n: number): Failure {
   const message = `A write needs ${needed} of ${n} nodes, and ${got} can be reached; nothing was written.`
   return { status: 'error', code: 'QUORUM_UNMET', message, numbers: { needed, got, n }, begun: false }
+}
+
+export function noSecondZone(needed: number, got: number, n: number): Failure {
+  const message =
+    'A write with w=zones needs nodes in two zones, and only one zone can be reached; nothing was written.'
+  return { ...unreachable(needed, got, n), message }
+}
+
+export const ONE_COPY: Failure = {
+  status: 'error',
+  code: 'BAD_PARAM',
+  message: 'w=zones needs two copies of a key, and N is 1; nothing was written.',
+}
+
+export const NO_SITES: Failure = {
+  status: 'error',
+  code: 'BAD_PARAM',
+  message:
+    'The quorums local and zones work once every member is upgraded, and one still runs an older build.',
 }
 
 export const NO_EXPIRY: Failure = {

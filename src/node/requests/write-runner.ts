@@ -6,7 +6,7 @@
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
-import { quorum, quorumOf } from '../../protocol/coordinator/quorum.js'
+import { isSiteQuorum, quorum, quorumOf, withinZone } from '../../protocol/coordinator/quorum.js'
 import {
   DeleteMachine,
   type FirstRead,
@@ -128,16 +128,16 @@ export class WriteRunner {
     })
   }
 
-  /** Under load, and in the buffered modes, writes share syncs anyway. */
+  /** Under load, and in the buffered modes, writes share syncs anyway. Where zones count, any owner may be needed. */
   #spared(
-    { value }: CoordinatedWrite,
+    { value, w }: CoordinatedWrite,
     needed: number,
     placement: Placement,
     nowMs: number,
   ): Spared | undefined {
     const isLight = this.#deps.conversations.unanswered < limits.fewRequests
     if (!isLight || this.#durableBy !== 'self' || value.length > limits.gatheredValueBytes) return undefined
-    return this.#spareOwners.of(placement, needed, nowMs)
+    return isSiteQuorum(w) ? undefined : this.#spareOwners.of(placement, needed, nowMs)
   }
 
   /**
@@ -171,15 +171,15 @@ export class WriteRunner {
 
   /** `findsContext`: the read decides what is replaced, so it needs a majority even if W is less. */
   #firstRead(
-    { rowKey }: CoordinatedWrite,
+    { rowKey, zone }: CoordinatedWrite,
     { needed, placement }: WritePlan,
     findsContext: boolean,
   ): FirstRead {
-    const majority = quorum(placement.owners.length)
+    const majority = quorum(withinZone(placement, zone).owners.length)
     const r = findsContext ? majority : Math.min(needed, majority)
     const newest = resolvesNewest(this.#deps.membership, rowKey)
     const keepsRemains = this.#deps.node.membershipService.versions.hasDocumentRemovals
-    return { r, readChoice: r === majority ? 'quorum' : r, newest, keepsRemains }
+    return { r, readChoice: r === majority ? 'quorum' : r, zone, newest, keepsRemains }
   }
 
   get #durableBy(): DurableBy {

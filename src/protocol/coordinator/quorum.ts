@@ -1,12 +1,36 @@
 /**
  * Quorum sizes, the tally of replies, and the fallbacks of a sloppy quorum. N, R and W count members whether they are
  * up or down. With fewer members than N, N is their number.
+ *
+ * Two words look at zones. `local` is a majority of the owners in one zone, the *voters*. `zones` is a quorum that is
+ * not all in one zone. Both only change what is counted: a write still goes to every owner.
  */
 
-import type { Placement } from '../effects.js'
+import { holdersOf, type Placement } from '../effects.js'
+import type { Zones } from '../membership/zones.js'
 
 /** R or W of a request: a number of distinct nodes, or a name that is resolved against the current N. */
-export type QuorumChoice = number | 'one' | 'quorum' | 'all'
+export type QuorumChoice = number | 'one' | 'quorum' | 'all' | 'local' | 'zones'
+
+export function isSiteQuorum(choice: QuorumChoice | undefined): choice is 'local' | 'zones' {
+  return choice === 'local' || choice === 'zones'
+}
+
+/** A placement as a read at `local` sees it: only the zone's owners and fallbacks. Unchanged if it has no owner. */
+export function withinZone(placement: Placement, zone: string | undefined): Placement {
+  const { ring, zones, others = NONE } = placement
+  if (zone === undefined || zones === undefined) return placement
+  const owners = zones.within(placement.owners, zone)
+  if (owners.length === 0) return placement
+  return {
+    ring,
+    owners,
+    others,
+    get beyond() {
+      return zones.within(placement.beyond, zone)
+    },
+  }
+}
 
 export function quorum(n: number): number {
   return Math.floor(n / 2) + 1
@@ -14,7 +38,7 @@ export function quorum(n: number): number {
 
 /** The number of nodes that `choice` asks for among `n`, or undefined when it is out of 1 … n. */
 export function resolveQuorum(choice: QuorumChoice | undefined, n: number): number | undefined {
-  if (choice === undefined || choice === 'quorum') return quorum(n)
+  if (choice === undefined || choice === 'quorum' || isSiteQuorum(choice)) return quorum(n)
   if (choice === 'one') return 1
   if (choice === 'all') return n
   return Number.isInteger(choice) && choice >= 1 && choice <= n ? choice : undefined
@@ -53,6 +77,10 @@ export class QuorumTally {
   readonly #failed: string[] = []
   readonly #sloppy: boolean
   #fallbacks: Fallbacks | undefined
+  /** Set for `local` and `zones`, the latter without a zone. */
+  #sites: { readonly zones: Zones; readonly zone?: string } | undefined
+  /** The lists whose quorum must reach a second zone. */
+  #spanning: readonly (readonly string[])[] = NONE
   /** Cached numbers of counted and open owners. Every step reads them and few change them. */
   #got = 0
   #open: number
@@ -69,16 +97,52 @@ export class QuorumTally {
     this.#others = lists.map((owners) => ({ owners, needed: quorumOf(choice, owners.length) }))
   }
 
-  /** Picks the next node of the preference list as fallback for `owner`. Undefined if none is left. */
-  nextFallback(owner: string, placement: Placement, self: string): string | undefined {
-    this.#fallbacks ??= new Fallbacks(placement, self)
-    return this.#fallbacks.next(owner)
+  /** `local`: in each list, counts a majority of the zone's voters instead. */
+  requireLocal(placement: Placement, zone: string): void {
+    const { zones } = placement
+    const holders = holdersOf(placement)
+    if (zones === undefined || zones.within(holders, zone).length === 0) return
+    const [first, ...others] = this.#lists.map(({ owners }) => {
+      const voters = zones.voters(owners, zone)
+      return { owners: voters, needed: quorum(voters.length) }
+    })
+    this.place(first!.owners, first!.needed)
+    // The other owners are not needed, but each gets a hint unless it answers.
+    this.#others = [...others, { owners: holders, needed: 0 }]
+    this.#sites = { zones, zone }
   }
 
-  /** Makes this node, which is no owner, the fallback for the first owner. */
+  /** `zones`: each list that has owners in several zones must count nodes of two. */
+  requireTwoZones({ zones }: Placement): void {
+    if (zones === undefined) return
+    this.#spanning = this.#lists.map(({ owners }) => owners).filter((owners) => zones.span(owners))
+    this.#sites = { zones }
+  }
+
+  /** The owners that count, of those that reads ask. */
+  get voters(): readonly string[] {
+    return this.#owners
+  }
+
+  /**
+   * Picks the next node of the preference list as fallback for `owner`. Undefined if none is left. With `local`, the
+   * zone's nodes stand in for its owners and for no others. With `zones`, a node of the owner's zone comes first.
+   */
+  nextFallback(owner: string, placement: Placement, self: string): string | undefined {
+    this.#fallbacks ??= new Fallbacks(placement, self)
+    if (this.#sites === undefined) return this.#fallbacks.next(owner)
+    const { zones, zone: local } = this.#sites
+    const zone = local ?? zones.of(owner)
+    const isAlike = (node: string) => (zones.of(node) === zone) === (zones.of(owner) === zone)
+    const alike = this.#fallbacks.next(owner, isAlike)
+    return alike ?? (local === undefined ? this.#fallbacks.next(owner) : undefined)
+  }
+
+  /** Makes this node, which is no owner, the fallback for the first owner; where zones count, the first of its own. */
   useSelfAsFallback(self: string, placement: Placement): void {
+    const zones = this.#sites?.zones
     this.#fallbacks = new Fallbacks(placement, self)
-    this.#fallbacks.ask(self, placement.owners[0]!)
+    this.#fallbacks.ask(self, (zones?.voters(placement.owners, zones.of(self)) ?? placement.owners)[0]!)
   }
 
   countFallback(node: string): void {
@@ -128,6 +192,8 @@ export class QuorumTally {
     this.#needed = needed
     this.#others = NONE
     this.#fallbacks = undefined
+    this.#sites = undefined
+    this.#spanning = NONE
     this.#sum()
   }
 
@@ -157,6 +223,7 @@ export class QuorumTally {
 
   get enough(): boolean {
     const { got } = this
+    if (this.#spanning.length > 0 && !this.#spansZones(false)) return false
     if (this.#others.length > 0) return this.#lists.every((list) => this.#isEnough(list))
     if (got >= this.#needed || this.#fallbacks === undefined || !this.#sloppy) return got >= this.#needed
     return got + this.open < this.#needed && got + this.#fallbacks.counted >= this.#needed
@@ -179,7 +246,26 @@ export class QuorumTally {
 
   /** True if the outstanding replies cannot complete the quorum. */
   get hopeless(): boolean {
-    return this.reachable < this.#needed
+    return this.reachable < this.#needed || this.lacksSecondZone
+  }
+
+  /** True if the outstanding replies cannot take the quorum to a second zone. */
+  get lacksSecondZone(): boolean {
+    return this.#spanning.length > 0 && !this.#spansZones(true)
+  }
+
+  /**
+   * `orOpen`: counts the nodes that may still answer too. A fallback counts only in its owner's zone, because its copy
+   * moves there.
+   */
+  #spansZones(orOpen: boolean): boolean {
+    const { zones } = this.#sites!
+    const fallbacks = this.#sloppy ? this.#fallbacks : undefined
+    const isHeld = (owner: string) =>
+      this.hasCounted(owner) ||
+      (orOpen && this.isOpen(owner)) ||
+      fallbacks?.holding(owner, orOpen).some((node) => zones.of(node) === zones.of(owner))
+    return this.#spanning.every((owners) => zones.span(owners.filter(isHeld)))
   }
 
   /** True if every node asked has answered or failed. */
@@ -223,7 +309,6 @@ export class QuorumTally {
 export class Fallbacks {
   readonly #beyond: readonly string[]
   readonly #self: string
-  #walked = 0
 
   /** Fallback → the owner that it was asked for. */
   readonly #asked = new Map<string, string>()
@@ -240,10 +325,11 @@ export class Fallbacks {
     this.#self = self
   }
 
-  /** Assigns the next node of the preference list to this owner. */
-  next(owner: string): string | undefined {
-    let node = this.#beyond[this.#walked++]
-    if (node === this.#self) node = this.#beyond[this.#walked++]
+  /** Assigns the next node of the preference list to this owner, of those that `fits` admits. */
+  next(owner: string, fits?: (node: string) => boolean): string | undefined {
+    const node = this.#beyond.find(
+      (one) => one !== this.#self && !this.#asked.has(one) && (fits?.(one) ?? true),
+    )
     if (node !== undefined) this.ask(node, owner)
     return node
   }
@@ -279,6 +365,12 @@ export class Fallbacks {
   cover(owner: string): boolean {
     for (const [node, asked] of this.#asked) if (asked === owner && !this.#failed.has(node)) return true
     return false
+  }
+
+  /** The fallbacks that have stored a hint for this owner, or with `orOpen` still may. */
+  holding(owner: string, orOpen: boolean): string[] {
+    const holds = (node: string) => (orOpen ? !this.#failed.has(node) : this.#counted.has(node))
+    return [...this.#asked.keys()].filter((node) => this.ownerOf(node) === owner && holds(node))
   }
 
   /** The number of fallbacks that count for these owners. */

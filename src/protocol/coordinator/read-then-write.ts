@@ -32,6 +32,8 @@ export interface FirstRead {
   readonly r: number
   /** Resolved again if the owners change. Default: `r`. */
   readonly readChoice?: QuorumChoice
+  /** As in `ReadRequest`; `r` is of that zone's owners. */
+  readonly zone?: string | undefined
   /** The bucket has `resolve: newest`. */
   readonly newest?: boolean
   /** All members read what a tombstone carries for a document (documents/tombstone.ts). */
@@ -81,7 +83,7 @@ export abstract class ReadThenWriteMachine implements StateMachine<Written | Fai
   }
 
   start(nowMs: number, out: Effects): void {
-    const { r: needed, readChoice: choice, skipped = [], lateAfterMs = 0 } = this.firstRead
+    const { r: needed, readChoice: choice, zone, skipped = [], lateAfterMs = 0 } = this.firstRead
     const { id, self } = this.#plan
     const { rowKey, sloppy, deadlineMs } = this.write
     this.#reading = new ReadMachine({
@@ -90,6 +92,7 @@ export abstract class ReadThenWriteMachine implements StateMachine<Written | Fai
       rowKey,
       needed,
       choice,
+      zone,
       sloppy,
       placement: this.#placement,
       deadlineMs,

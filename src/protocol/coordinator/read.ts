@@ -16,6 +16,8 @@
  * merged, and counts in a sloppy quorum if the owners are too few. If no owner is reachable, a fallback coordinates
  * and starts with its own hints.
  *
+ * A read at `local` knows only the owners and fallbacks of its zone. It asks and repairs no others.
+ *
  * The reply of a rebuilding replica is merged but not counted, because its "missing" means "unknown". The same holds
  * for a row that cannot be trusted.
  */
@@ -30,7 +32,7 @@ import {
 } from '../../kernel/index.js'
 import { type ReplicaRow, ReplicaStatus } from '../../wire/messages.js'
 import type { Effect, Input, Placement, StateMachine } from '../effects.js'
-import { type QuorumChoice, QuorumTally, quorumOf } from './quorum.js'
+import { type QuorumChoice, QuorumTally, quorumOf, withinZone } from './quorum.js'
 
 export interface Found {
   readonly status: 'ok'
@@ -46,6 +48,8 @@ export interface ReadRequest {
   readonly needed: number
   /** R as requested, resolved again if the owners change. Default: `needed`. */
   readonly choice?: QuorumChoice | undefined
+  /** Only the nodes of this zone are asked, if it has an owner. */
+  readonly zone?: string | undefined
   /** Fallbacks count towards R. */
   readonly sloppy: boolean
   readonly placement: Placement
@@ -79,6 +83,7 @@ export class ReadMachine implements StateMachine<Found | Failure> {
   readonly rowKey: Uint8Array
   readonly #tally: QuorumTally
   readonly #choice: QuorumChoice
+  readonly #zone: string | undefined
   readonly #answers: Answer[] = []
   readonly #pending = new PendingObjects()
   #placement: Placement
@@ -94,7 +99,9 @@ export class ReadMachine implements StateMachine<Found | Failure> {
   readonly #lateAfterMs: number
 
   constructor(request: ReadRequest) {
-    const { placement, self } = request
+    const { self, zone } = request
+    const placement = withinZone(request.placement, zone)
+    this.#zone = zone
     this.id = request.id
     this.#self = self
     this.rowKey = request.rowKey
@@ -140,7 +147,7 @@ export class ReadMachine implements StateMachine<Found | Failure> {
         this.#unavailable(input.to, nowMs, out)
         break
       case 'placement':
-        this.#updatePlacement(input.placement, nowMs, out)
+        this.#updatePlacement(withinZone(input.placement, this.#zone), nowMs, out)
         break
       case 'late':
         this.#lateMs = Number.POSITIVE_INFINITY
@@ -156,6 +163,10 @@ export class ReadMachine implements StateMachine<Found | Failure> {
     }
     this.#resolvePending(nowMs, out)
     if (this.#skipped.length > 0 && this.#asked && !this.#canSkip) this.#askSkipped(nowMs, out)
+    // A zone may have no owner to spare, so one that is being refilled needs a fallback too.
+    if (this.#zone !== undefined && this.#asked && this.#tally.hopeless)
+      for (const owner of this.#placement.owners)
+        if (this.#tally.hasFailed(owner)) this.#askFallback(owner, nowMs, out)
     this.#conclude(out)
   }
 
@@ -322,8 +333,13 @@ export class ReadMachine implements StateMachine<Found | Failure> {
 
   #conclude(out: Effects): void {
     if (!this.#replied && this.#answers.length > 0) {
-      if (this.#tally.enough) this.#reply(out, { status: 'ok', object: this.#merged, fastest: this.#self })
-      else if (this.#tally.hopeless) this.#reply(out, unmetRead(this.#tally, this.#placement.owners.length))
+      const { enough, hopeless, got, open, needed } = this.#tally
+      const n = this.#placement.owners.length
+      // One restart can take a zone's only owner away. That its fallbacks have nothing does not make the key missing.
+      const isUnknown = this.#zone !== undefined && got === 0 && this.#merged === undefined
+      if (enough && !isUnknown) this.#reply(out, { status: 'ok', object: this.#merged, fastest: this.#self })
+      else if (enough && open === 0) this.#reply(out, { ...NO_LOCAL_OWNER, numbers: { needed, got, n } })
+      else if (hopeless) this.#reply(out, unmetRead(this.#tally, n))
     }
     if (this.#replied && this.#isOver) this.#close(out)
   }
@@ -379,6 +395,12 @@ function pooledDigestOf(object: Uint8Array): Uint8Array {
 
 /** Replaces the default message of QUORUM_UNMET, which is about writes. */
 export const TOO_FEW_TO_READ = 'Fewer nodes than the read needs could be reached.'
+
+const NO_LOCAL_OWNER = {
+  status: 'error',
+  code: 'QUORUM_UNMET',
+  message: 'No owner of the key in this zone can tell what it holds. Ask with r=quorum, or in another zone.',
+} as const
 
 function unmetRead(tally: QuorumTally, n: number): Failure {
   const numbers = { needed: tally.needed, got: tally.reachable, n }

@@ -81,6 +81,8 @@ export interface CoordinatedWrite extends WriteFields {
   readonly kind: WriteKind
   /** Resolved again if the owners change during the write. */
   readonly w: QuorumChoice
+  /** With `local`: the zone of the node that the client asked. */
+  readonly zone?: string | undefined
   /** Fallbacks count towards W. */
   readonly sloppy: boolean
   readonly returnObject: boolean
@@ -110,6 +112,9 @@ export interface WritePlan {
 /** The refusal of a key at its limit of siblings, if some of them have expired. See `MakeRoomMachine`. */
 export const FULL_OF_EXPIRED: Failure = { status: 'error', code: 'TOO_MANY_SIBLINGS' }
 
+const NO_SECOND_ZONE =
+  'The write needs nodes in two zones, and has not reached a second one. It may still survive.'
+
 const NO_ACTOR = new Uint8Array(14)
 const NOTHING = new Uint8Array(0)
 const NO_NODES: readonly string[] = []
@@ -131,6 +136,7 @@ export class WriteMachine implements StateMachine<Written | Failure> {
   #actor: Uint8Array | undefined
   #isOwner: boolean
   readonly #choice: QuorumChoice
+  readonly #zone: string | undefined
   /** The local copy goes into this node's own row, not into a hint. */
   #ownRow: boolean
   #pendingCommits = 1
@@ -157,8 +163,9 @@ export class WriteMachine implements StateMachine<Written | Failure> {
     this.#sloppy = sloppy
     this.#spared = plan.spared
     this.#choice = write.w
+    this.#zone = write.zone
     this.#tally = new QuorumTally(placement.owners, needed, sloppy)
-    if (placement.others !== undefined) this.#tally.requireAlsoIn(placement.others, this.#choice)
+    this.#require(placement)
     this.#isOwner = this.#holders.includes(self)
     this.#ownRow = this.#isOwner
     // A fallback stores a hint. Hints are never acknowledged from memory, and do not count in a strict quorum.
@@ -171,12 +178,12 @@ export class WriteMachine implements StateMachine<Written | Failure> {
   }
 
   get isPatient(): boolean {
-    return (this.#spared?.owners.length ?? 0) > 0
+    return (this.#spared?.owners.length ?? 0) > 0 || this.#zone !== undefined
   }
 
   start(nowMs: number, out: Effects): void {
     if (nowMs >= this.deadlineMs) {
-      this.#refuse({ ...timedOut(this.#tally, this.#placement.owners.length), begun: false }, out)
+      this.#refuse({ ...timedOut(this.#tally, this.#tally.voters.length), begun: false }, out)
       return
     }
     const { id: conversation, rowKey } = this
@@ -221,7 +228,7 @@ export class WriteMachine implements StateMachine<Written | Failure> {
   }
 
   expire(_nowMs: number, out: Effects): void {
-    if (!this.#answered) this.#reply(timedOut(this.#tally, this.#placement.owners.length), out)
+    if (!this.#answered) this.#reply(timedOut(this.#tally, this.#tally.voters.length), out)
     this.#close(out)
   }
 
@@ -229,10 +236,16 @@ export class WriteMachine implements StateMachine<Written | Failure> {
     return holdersOf(this.#placement)
   }
 
+  #require(placement: Placement): void {
+    if (placement.others !== undefined) this.#tally.requireAlsoIn(placement.others, this.#choice)
+    if (this.#zone !== undefined) this.#tally.requireLocal(placement, this.#zone)
+    else if (this.#choice === 'zones') this.#tally.requireTwoZones(placement)
+  }
+
   #updatePlacement(placement: Placement, out: Effects): void {
     this.#placement = placement
     this.#tally.place(placement.owners, quorumOf(this.#choice, placement.owners.length))
-    if (placement.others !== undefined) this.#tally.requireAlsoIn(placement.others, this.#choice)
+    this.#require(placement)
     this.#durable.place()
     this.#isOwner = this.#holders.includes(this.#self)
     if (!this.#isOwner) this.#tally.useSelfAsFallback(this.#self, placement)
@@ -269,7 +282,7 @@ export class WriteMachine implements StateMachine<Written | Failure> {
   /** Sends the object to each owner that has not answered, or to a fallback if the owner has failed. */
   #replicate(nowMs: number, out: Effects): void {
     const isOpen = (owner: string) => owner !== this.#self && this.#tally.isOpen(owner)
-    const asked = this.#durable.isOpen ? this.#durable.ask(this.#placement.owners.filter(isOpen)) : undefined
+    const asked = this.#durable.isOpen ? this.#durable.ask(this.#tally.voters.filter(isOpen)) : undefined
     const spare = this.#spared?.owners ?? NO_NODES
     // Those that the client waits for come first.
     const inOrder =
@@ -286,9 +299,7 @@ export class WriteMachine implements StateMachine<Written | Failure> {
   /** Asks the next owner for the durable copy after one has failed, even if it has the write in memory already. */
   #askAgain(nowMs: number, out: Effects): void {
     if (this.#object === undefined || !this.#durable.isOpen) return
-    const able = this.#placement.owners.filter(
-      (owner) => owner !== this.#self && !this.#tally.hasFailed(owner),
-    )
+    const able = this.#tally.voters.filter((owner) => owner !== this.#self && !this.#tally.hasFailed(owner))
     const to = this.#durable.ask(this.#writtenHere ? [...able, this.#self] : able)
     const { id: conversation, rowKey } = this
     if (to === this.#self)
@@ -460,8 +471,10 @@ export class WriteMachine implements StateMachine<Written | Failure> {
     const numbers = {
       needed: this.#tally.needed,
       got: this.#tally.reachable,
-      n: this.#placement.owners.length,
+      n: this.#tally.voters.length,
     }
+    if (this.#full === 0 && this.#tally.lacksSecondZone)
+      return { status: 'error', code: 'QUORUM_UNMET', message: NO_SECOND_ZONE, numbers }
     return { status: 'error', code: this.#full > 0 ? 'STORAGE_FULL' : 'QUORUM_UNMET', numbers }
   }
 

@@ -33,6 +33,7 @@ export class ChangeMachine extends ReadThenWriteMachine {
   protected override task(object: Uint8Array | undefined): WriteTask {
     this.hasRead = true
     this.#document.isInformed = this.ownersRead >= this.#majority
+    this.#document.hasOwnWrites = this.write.zone !== undefined && this.ownersRead >= this.firstRead.r
     // Storage reserves room by the value, and the new one is about as large as the old object.
     const write = {
       ...this.write,

@@ -72,6 +72,8 @@ export class DocumentWrite implements Deriver {
   expiryMs = 0
   /** Set it when a majority of the owners has been read. */
   isInformed = false
+  /** Set it when a `local` write has read a majority of its zone, where this node's earlier ones are. */
+  hasOwnWrites = false
   /** What `derive` has caught and did not expect. */
   bug: unknown
   readonly #orders: () => readonly ChangeOrder[]
@@ -114,7 +116,7 @@ export class DocumentWrite implements Deriver {
       node,
       lastMark,
       mark,
-      isInformed: this.isInformed,
+      isInformed: this.isInformed || this.hasOwnWrites,
     })
     const late = orders.filter((order) => isTooLate(order, base, siblings, this.#rules.keptNames))
     const timely = late.length === 0 ? orders : orders.filter((order) => !late.includes(order))

@@ -6,6 +6,7 @@
 import { limits } from '../../common/limits.js'
 import { type ByteReader, type ByteWriter, WireError } from '../../wire/bytes.js'
 import type { QuorumChoice } from '../coordinator/quorum.js'
+import { settingsIn } from './site-quorums.js'
 
 /** The defaults for requests to a bucket. */
 export interface BucketProperties {
@@ -31,7 +32,7 @@ export interface BucketRegister {
 
 /** Quorums in a byte: 0 = not set, then the number, or a name from here on. */
 const NAMED_FROM = 253
-const NAMES = ['one', 'quorum', 'all'] as const
+const NAMES: readonly QuorumChoice[] = ['one', 'quorum', 'all']
 const SLOPPY: readonly (boolean | undefined)[] = [undefined, false, true]
 /** Flags in the byte of `SLOPPY`, from wire version 9 on. With `HAS_TTL` the time to live follows the quorums. */
 const NEWEST = 16
@@ -84,7 +85,8 @@ export function bucketProperties(
   registers: readonly BucketRegister[],
 ): ReadonlyMap<string, BucketProperties> {
   const set = new Map<string, BucketProperties>()
-  for (const { bucket, properties } of registers) if (properties !== undefined) set.set(bucket, properties)
+  for (const { bucket, properties } of settingsIn(registers))
+    if (properties !== undefined) set.set(bucket, properties)
   return set
 }
 

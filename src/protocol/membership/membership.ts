@@ -25,6 +25,7 @@ import {
   summaryOf,
 } from './gossip.js'
 import { Ring, sameDigest } from './ring.js'
+import { storedRegisters } from './site-quorums.js'
 import {
   type ClusterState,
   factsOf,
@@ -164,7 +165,7 @@ export class Membership {
   setBucket(bucket: string, properties: BucketProperties | undefined, out: MembershipEffect[]): number {
     const known = this.latest
     const register = nextRegister(known.buckets, this.self, bucket, properties)
-    this.offer(withBucket(known, register), out)
+    this.offer(storedRegisters(register, known.buckets).reduce(withBucket, known), out)
     return register.stamp
   }
 

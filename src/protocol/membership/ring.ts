@@ -20,6 +20,7 @@ import {
 } from './moves.js'
 import { type ClusterState, movesOf, removed } from './state.js'
 import { digest64, hostOf, type Table, tableOf } from './table.js'
+import { Zones } from './zones.js'
 
 /** How far the preference list goes beyond the owners. */
 const MAX_FALLBACKS = 32
@@ -31,11 +32,13 @@ class PartitionPlacement implements Placement {
   readonly owners: readonly string[]
   readonly holders: readonly string[]
   readonly others: readonly (readonly string[])[]
+  readonly zones: Zones
   readonly #table: Table
   readonly #partition: number
 
-  constructor(ring: Digest64, lists: Lists, table: Table, partition: number) {
+  constructor(ring: Digest64, lists: Lists, { table, zones }: Ring, partition: number) {
     this.ring = ring
+    this.zones = zones
     this.owners = lists.owners
     this.holders = lists.holders
     this.others = lists.others
@@ -75,6 +78,7 @@ export class Ring {
   /** Differs between two rings in which any partition has different holders. */
   readonly holdersDigest: Digest64
   readonly table: Table
+  readonly zones: Zones
   readonly partitions: number
   /** The effective N: as configured, but at most the number of members. */
   readonly n: number
@@ -103,6 +107,7 @@ export class Ring {
     const moves = movesOf(state)
     const known = before?.table === table ? before : undefined
     this.table = table
+    this.zones = Zones.of(state.changes)
     this.#moves = moves
     this.partitions = table.partitions
     this.n = table.n || Math.max(...moves.current.map(({ list }) => list.length))
@@ -163,7 +168,7 @@ export class Ring {
       const digest = digests.get(p) ?? table.digest
       const placement = base === undefined ? undefined : base.#placements[p]!
       if (placement !== undefined && sameDigest(placement.ring, digest)) return placement
-      return new PartitionPlacement(digest, lists[p]!, table, p)
+      return new PartitionPlacement(digest, lists[p]!, this, p)
     })
   }
 

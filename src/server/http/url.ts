@@ -7,6 +7,7 @@ import { isUtf8 } from 'node:buffer'
 import { coreIn } from '../../common/core-address.js'
 import { RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
+import { QUORUM_WORDS, quorumSyntax, quorumWord } from '../../common/quorum-words.js'
 import type { QuorumChoice } from '../../node/requests.js'
 import { atomicBucket } from '../../protocol/atomic/key-space.js'
 import { refuseReservedBucket, TIME_SYNTAX, TTL_SECONDS, TTL_SYNTAX, timeMsOf, ttlMsOf } from '../values.js'
@@ -457,20 +458,17 @@ export function names(description: string): Parameter<readonly string[]> {
   return { ...list, repeats: true }
 }
 
-const QUORUMS = ['one', 'quorum', 'all'] as const
-export const QUORUM: Json = {
-  anyOf: [
-    { enum: QUORUMS },
-    { type: 'integer', minimum: 1, maximum: limits.replicas, description: 'Up to N.' },
-  ],
+/** The schema of `r` or `w`. */
+export function quorumSchema(name: 'r' | 'w'): Json {
+  const count = { type: 'integer', minimum: 1, maximum: limits.replicas, description: 'Up to N.' }
+  return { anyOf: [{ enum: QUORUM_WORDS[name] }, count] }
 }
-export const QUORUM_SYNTAX = 'one, quorum, all or a number from 1 to N'
 
 /** `r` or `w`. The node checks a number against the current N. */
-export function quorum(description: string): Parameter<QuorumChoice | undefined> {
+export function quorum(name: 'r' | 'w', description: string): Parameter<QuorumChoice | undefined> {
   const of = (text: string): QuorumChoice | undefined =>
-    QUORUMS.find((one) => one === text) ?? numberWithin(text, 1, limits.replicas)
-  return parameter(description, QUORUM, QUORUM_SYNTAX, of)
+    quorumWord(name, text) ?? numberWithin(text, 1, limits.replicas)
+  return parameter(description, quorumSchema(name), quorumSyntax(name), of)
 }
 
 export const TIMEOUT = number(

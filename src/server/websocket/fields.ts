@@ -2,9 +2,11 @@
  * Validates the fields of a WebSocket request. The functions throw BAD_PARAM or BAD_KEY with a message that names the
  * field.
  */
+
 import { type ErrorCode, RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import { isAtomicRequest } from '../../common/operations.js'
+import { quorumSyntax, quorumWord } from '../../common/quorum-words.js'
 import { isBytes } from '../../common/realms.js'
 import { encodeAttributes } from '../../kernel/index.js'
 import type { QuorumChoice } from '../../node/requests.js'
@@ -147,9 +149,10 @@ export function timeoutField(fields: Fields): number {
 /** `r` or `w`. The node checks a number against the current N. */
 export function quorumField(fields: Fields, name: 'r' | 'w'): QuorumChoice | undefined {
   const value = fields[name] ?? undefined
-  if (value === undefined || value === 'one' || value === 'quorum' || value === 'all') return value
+  const word = quorumWord(name, value)
+  if (value === undefined || word !== undefined) return word
   if (typeof value !== 'number' || !Number.isInteger(value) || value < 1 || value > limits.replicas)
-    refuse(name, 'one, quorum, all or a number from 1 to N')
+    refuse(name, quorumSyntax(name))
   return value
 }
 

@@ -144,7 +144,7 @@ const msgpack: Target = {
 }
 
 const QUERY = new Query({
-  r: quorum(''),
+  r: quorum('r', ''),
   timeout: TIMEOUT,
   limit: number('', 1, 1000, 100),
   return: word('', ['body']),

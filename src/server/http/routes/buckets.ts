@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { backoffMs } from '../../../common/backoff.js'
 import { ERRORS, writtenOf } from '../../../common/errors.js'
 import { limits } from '../../../common/limits.js'
+import { quorumSyntax } from '../../../common/quorum-words.js'
 import { clearInterval, setInterval } from '../../../common/real-timers.js'
 import type { BucketSet, BucketView } from '../../../node/administration.js'
 import type { Failure, QuorumChoice } from '../../../node/requests.js'
@@ -31,9 +32,8 @@ import {
   decodeBase64urlComponent,
   decodePercent,
   number,
-  QUORUM,
-  QUORUM_SYNTAX,
   quorum,
+  quorumSchema,
   rawText,
   storedBucketOf,
   TIMEOUT,
@@ -123,8 +123,8 @@ const BUCKET_SCHEMA = new NamedSchema(
   'Bucket',
   closedObject(
     {
-      r: QUORUM,
-      w: QUORUM,
+      r: quorumSchema('r'),
+      w: quorumSchema('w'),
       sloppy: FLAG,
       resolve: RESOLVE,
       ttlSeconds: { anyOf: [TTL_SECONDS, { type: 'null' }] },
@@ -150,10 +150,9 @@ function property<Value>(schema: Json, is: string, description: string): Field<V
   return optional(field<Value | null>({ anyOf: [schema, { type: 'null' }], description }, is))
 }
 
-const IS_QUORUM = `is ${QUORUM_SYNTAX}`
 const PROPERTIES = {
-  r: property<QuorumChoice>(QUORUM, IS_QUORUM, 'The default r for reads.'),
-  w: property<QuorumChoice>(QUORUM, IS_QUORUM, 'The default w for writes.'),
+  r: property<QuorumChoice>(quorumSchema('r'), `is ${quorumSyntax('r')}`, 'The default r for reads.'),
+  w: property<QuorumChoice>(quorumSchema('w'), `is ${quorumSyntax('w')}`, 'The default w for writes.'),
   sloppy: property<boolean>(
     FLAG,
     'is true or false',
@@ -327,7 +326,7 @@ export const clearBucket = defineRoute({
       'Bytes with which the keys begin: percent-encoded UTF-8, or base64url on a buckets64 path.',
     ),
     cursor: rawText('Do a single step: empty for the first, then the cursor of the answer before.'),
-    w: quorum('How many nodes must store each delete.'),
+    w: quorum('w', 'How many nodes must store each delete.'),
     timeout: { ...TIMEOUT, description: 'How long each step may take, in milliseconds.' },
   }),
   answers: { 200: { description: 'How many keys were deleted.', content: inJson(CLEARED) } },

@@ -152,8 +152,14 @@ export function attributesFrom(exchange: Exchange): Uint8Array {
 
 const NO_CONTENT = 204
 
-const R = quorum('How many distinct nodes must have answered, at most N. Default: quorum.')
-export const W = quorum('How many distinct nodes must hold the write, at most N. Default: quorum.')
+const R = quorum(
+  'r',
+  'How many distinct nodes must have answered, at most N. local: a majority of the owners in the zone of this node. Default: quorum.',
+)
+export const W = quorum(
+  'w',
+  'How many distinct nodes must hold the write, at most N. local: a majority of the owners in the zone of this node. zones: a quorum with nodes in two zones. Default: quorum.',
+)
 
 const ACCEPT = {
   description: 'The form of a list of versions: application/json unless multipart/mixed is preferred.',

@@ -1,0 +1,62 @@
+/**
+ * Stores `local` and `zones` as properties of a bucket, in a form that 0.2.0 can read and gossip.
+ *
+ * The bucket's own register holds a stand-in that promises no less: `quorum` for `local`, `all` for `zones`. A second
+ * register under a reserved name says which words they stand for. It counts only while both have the same stamp and
+ * author, so any later setting by any build ends it.
+ */
+import { digestOf } from '../../kernel/index.js'
+import { atomicBucket } from '../atomic/key-space.js'
+import { isSiteQuorum, type QuorumChoice } from '../coordinator/quorum.js'
+import type { BucketProperties, BucketRegister } from './buckets.js'
+
+const PREFIX = Buffer.from(atomicBucket(Buffer.from('sites '))).toString('latin1')
+/** In the second register, by number. */
+const WORDS = [undefined, 'local', 'zones'] as const
+
+/** The word itself, or what replaces it while a member does not know it. */
+export function standIn(choice: QuorumChoice | undefined): QuorumChoice | undefined {
+  return choice === 'local' ? 'quorum' : choice === 'zones' ? 'all' : choice
+}
+
+/** The registers that record a setting. `known` are the present ones. */
+export function storedRegisters(setting: BucketRegister, known: readonly BucketRegister[]): BucketRegister[] {
+  const { properties } = setting
+  const bucket = secondName(setting.bucket)
+  if (properties === undefined || !(isSiteQuorum(properties.r) || isSiteQuorum(properties.w))) {
+    const hadWords = known.some((one) => one.bucket === bucket && one.properties !== undefined)
+    return hadWords ? [setting, { ...setting, bucket, properties: undefined }] : [setting]
+  }
+  const { r, w } = properties
+  return [
+    { ...setting, properties: { ...properties, r: standIn(r), w: standIn(w) } },
+    { ...setting, bucket, properties: { r: numberOf(r), w: numberOf(w), sloppy: undefined } },
+  ]
+}
+
+/** The inverse of `storedRegisters`: the settings, without the second registers. */
+export function settingsIn(registers: readonly BucketRegister[]): readonly BucketRegister[] {
+  const isSecond = ({ bucket }: BucketRegister) => bucket.startsWith(PREFIX)
+  const seconds = new Map(registers.filter(isSecond).map((one) => [`${one.stamp} ${one.author}`, one]))
+  if (seconds.size === 0) return registers
+  return registers.flatMap((own) => {
+    if (isSecond(own)) return []
+    const second = seconds.get(`${own.stamp} ${own.author}`)
+    if (!own.properties || !second?.properties || second.bucket !== secondName(own.bucket)) return own
+    const [r, w] = [wordOf(second.properties, 'r'), wordOf(second.properties, 'w')]
+    return { ...own, properties: { ...own.properties, r: r ?? own.properties.r, w: w ?? own.properties.w } }
+  })
+}
+
+/** A bucket's name may be as long as a register's, so it is hashed. */
+function secondName(bucket: string): string {
+  return PREFIX + Buffer.from(digestOf(Buffer.from(bucket, 'latin1'))).toString('latin1')
+}
+
+function numberOf(choice: QuorumChoice | undefined): number | undefined {
+  return isSiteQuorum(choice) ? WORDS.indexOf(choice) : undefined
+}
+
+function wordOf(second: BucketProperties, name: 'r' | 'w'): QuorumChoice | undefined {
+  return WORDS[Number(second[name])]
+}
