@@ -77,6 +77,7 @@ function isTextOrBytes(value: unknown): boolean {
 
 function canBeSent(name: string, value: unknown): boolean {
   if (name === 'bucket' || name === 'key') return isTextOrBytes(value)
+  if (name === 'allow') return Array.isArray(value) && value.every((entry) => canBeSent('meta', entry))
   if (name === 'meta') return Object.values(value ?? {}).every((text) => canBeSent('', text))
   if (typeof value === 'number' || typeof value === 'boolean') return !/^(prefix|context|value)$/.test(name)
   return value === undefined || isTextOrBytes(value)

@@ -39,7 +39,7 @@ export interface ClientOptions {
   readonly timeoutMs?: number
   /**
    * An API token, or a function that returns one. The function is called for each connection, and when a node rejects
-   * the token.
+   * the token; with `transport: 'http'` for each request.
    */
   readonly token?: string | (() => string | Promise<string>)
   /** Also connect to the addresses that nodes advertise, straight to the owners of keys. Default: not in browsers. */
@@ -54,6 +54,18 @@ export interface ClientOptions {
 export interface CallOptions {
   readonly timeoutMs?: number
   readonly signal?: AbortSignal
+}
+
+export interface NarrowTokenOptions extends CallOptions {
+  /** The user. Each gets a fair share under overload. */
+  readonly subject?: string | undefined
+  /** Default 15 minutes, at most a day. */
+  readonly ttlMs?: number | undefined
+  /** Each entry allows reads, listings and watches of a key or a prefix, and with `write` the writes. */
+  readonly allow: readonly ({ readonly bucket: string; readonly write?: boolean } & (
+    | { readonly key: string; readonly prefix?: undefined }
+    | { readonly prefix: string; readonly key?: undefined }
+  ))[]
 }
 
 /** A client, a node of `startNode`, or a test cluster or one of its nodes: for code that works with any of them. */
@@ -153,6 +165,20 @@ export class Client implements Caller {
   /** The names of the buckets that hold keys and that the token may read, in byte order. */
   buckets(options: BucketsOptions = {}): AsyncGenerator<string, void, undefined> {
     return bucketNames(this, options)
+  }
+
+  /** Makes a short-lived token for some keys, to give to a browser. It ends with this client's token at the latest. */
+  async narrowToken(options: NarrowTokenOptions): Promise<{ token: string; expiresAt: Date }> {
+    const deadline = this.deadline(options)
+    const { subject, ttlMs, allow } = options
+    const fields = {
+      op: 'narrow',
+      subject,
+      ttlSeconds: ttlMs === undefined ? undefined : ttlMs / 1_000,
+      allow,
+    }
+    const { token, expiresAt } = await this.call(fields, false, deadline)
+    return { token: token as string, expiresAt: new Date(expiresAt as string) }
   }
 
   deadline(options: CallOptions): Deadline {

@@ -30,7 +30,14 @@ export type {
   Written,
 } from './bucket.js'
 export type { BucketsOptions, ClearOptions, EntriesOptions } from './bulk.js'
-export type { CallOptions, Client, ClientEvent, ClientOptions, Database } from './client.js'
+export type {
+  CallOptions,
+  Client,
+  ClientEvent,
+  ClientOptions,
+  Database,
+  NarrowTokenOptions,
+} from './client.js'
 export type { Codec, CodecName, Schema } from './codecs.js'
 export type { Change, Increments, Members, MergePatch } from './document-change.js'
 export type { ChangeOptions, Documents, DocumentsOptions } from './documents.js'

@@ -87,6 +87,7 @@ function pathOf(fields: Fields): string {
   const { op, bucket, key, prefix } = fields
   const path = operationNamed(op)?.path
   if (path === undefined) return '/health/live'
+  if (path === 'narrow') return '/v1/tokens/narrow'
   if (path === 'buckets') return `/v1/buckets?prefix=${encodeURIComponent(String(prefix ?? ''))}`
   const name = base64url(bytesOf(bucket))
   const keys = `/v1/${isAtomicRequest(fields) ? 'atomic' : 'kv'}64/${name}`
@@ -183,7 +184,7 @@ async function replyOf(response: Response, fields: Fields, arriving: () => void)
   const etag = /"([\w-]{22})/.exec(headers.get('ETag') ?? '')?.[1]
   if (!response.ok && status !== MULTIPLE_CHOICES) return errorOf(response, op, context)
   if (operationNamed(op)?.path === 'atomic') return atomicReplyOf(response, fields, arriving)
-  if (op === 'ping' || op === 'list' || op === 'clear' || op === 'buckets') {
+  if (op === 'ping' || op === 'list' || op === 'clear' || op === 'buckets' || op === 'narrow') {
     const json = await jsonOf(response, arriving)
     if (op === 'ping') return json?.live === true ? { status: 'pong' } : foreignReply(response)
     if (op !== 'list') return isMarked && json ? { status: 'ok', ...json } : foreignReply(response)
@@ -423,6 +424,8 @@ class HttpTarget implements Target {
     // An authenticated request must not be redirected to another address.
     if (token !== undefined) request.redirect = 'manual'
     if (fields.value !== undefined) request.body = fields.value as NonNullable<RequestInit['body']>
+    if (fields.op === 'narrow')
+      request.body = JSON.stringify({ ...fields, op: undefined, timeout: undefined })
     return this.#fetchUncached(urlOf(this.address, fields), request)
   }
 

@@ -111,7 +111,7 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
   #isEnded = false
   #hasRun = false
   #isReady = false
-  /** The targets that have failed since the last `ready`, and the addresses that have refused a token since then. */
+  /** The targets that have failed since the last `ready`, and the addresses that have refused a token since the last answer. */
   #tried: Target[] = []
   #renewed: string[] = []
   #pauses = 0
@@ -237,6 +237,8 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
         return this.#reasonToRetry(reply as ErrorReply, target)
       }
       this.#hasRun = true
+      // The token was accepted. It may end again before the watch has caught up.
+      this.#renewed = []
       if (reply.isolated) {
         targets.lookBehind?.(target)
         // Another request to the same address may reach another node.
@@ -281,7 +283,6 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
     const isFirst = !this.#isReady
     this.#isReady = true
     this.#tried = []
-    this.#renewed = []
     this.#pauses = 0
     return isFirst
   }

@@ -173,6 +173,8 @@ export interface ConditionJson {
   readonly busyPercent?: number | null
   /** The kinds of clients' requests of which some have failed here in the last minute. */
   readonly clients?: readonly ClientsJson[] | null
+  /** Callers that were refused here in the last minute while they had the most requests under way. */
+  readonly floods?: readonly FloodJson[] | null
   /** Members that answer this node's probes, but few of its requests. */
   readonly unanswered?: readonly UnansweredJson[] | null
   /** Members that have restarted in the last hour, as far as this node has seen. */
@@ -210,6 +212,15 @@ export interface ClientsJson {
   readonly lastFailedSeconds: number
   /** Requests served since the last failure. */
   readonly servedSince: number
+}
+
+export interface FloodJson {
+  /** Such as `token shop`, `subject "alice" of token shop` or `address 10.0.0.7`. */
+  readonly caller: string
+  /** Since the flood began: its refused requests, and the most that it had under way. */
+  readonly refused: number
+  readonly underWay: number
+  readonly lastRefusedSeconds: number
 }
 
 /** Reads and writes of replicas that were sent to one member in the last 20 seconds or so. */

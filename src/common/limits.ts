@@ -99,11 +99,19 @@ export const limits = {
   tokensBytes: 512 * KiB,
   /** Tokens that ended long ago stay on the disk in case the clock is wrong. More than `tokensBytes`, so that all valid ones fit. */
   retiredTokensBytes: 768 * KiB,
-  /** Verified tokens that the server caches. */
+  /** Verified tokens that the server caches, of each kind. */
   tokenCacheEntries: 1_024,
   /** Scopes per token, each with a prefix. */
   tokenScopes: 16,
   tokenNameBytes: 64,
+  /** The life of a narrow token. It cannot be revoked by itself, so it must end soon. */
+  narrowSeconds: 86_400,
+  narrowSecondsDefault: 900,
+  /** Its entries are searched linearly, and it must fit a header line of 8 KiB, the limit of common proxies. */
+  narrowEntries: 32,
+  narrowTermsBytes: 3 * KiB,
+  /** Enough for an e-mail address. */
+  subjectBytes: 256,
   /** Token changes queued for the local disk. */
   tokenChanges: 256,
   /** If tokens are required, a WebSocket client must authenticate within this time. */
@@ -161,6 +169,9 @@ export const limits = {
   queueIntervalMs: 250,
   /** This many client requests are always admitted: too few to be the cause of a delay. */
   minAdmittedRequests: 256,
+  /** A refused caller with this many requests under way is named as flooding. A node keeps the latest few. */
+  floodRequests: 32,
+  floodsNamed: 8,
   /**
    * While requests are held back, new connections wait unread about this long, which must not fail a health check.
    * Then `acceptsPerPoll` are read at a time.

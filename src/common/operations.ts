@@ -5,9 +5,11 @@
 
 export interface OperationEntry {
   readonly method: 'GET' | 'PUT' | 'PATCH' | 'POST' | 'DELETE'
-  /** What its URL names: one value, an atomic key, the keys of a bucket, the clearing of a bucket, or all buckets. */
-  readonly path: 'value' | 'atomic' | 'keys' | 'clear' | 'buckets'
+  /** What its URL names: one value, an atomic key, the keys of a bucket, the clearing of a bucket, all buckets, or narrow tokens. */
+  readonly path: 'value' | 'atomic' | 'keys' | 'clear' | 'buckets' | 'narrow'
   readonly scope: 'status' | 'read' | 'write'
+  /** The keys that it reaches: that of `key`, or those of `prefix`, `start` and `end`. Without this, narrow tokens are refused. */
+  readonly keys?: 'key' | 'range'
   /** A failure then says whether something may have been written. */
   readonly writes: boolean
   /** Its label in metrics. */
@@ -20,7 +22,7 @@ export interface OperationEntry {
   readonly fields: readonly string[]
 }
 
-const ATOMIC_WRITE = { path: 'atomic', scope: 'write', writes: true } as const
+const ATOMIC_WRITE = { path: 'atomic', scope: 'write', keys: 'key', writes: true } as const
 const ATOMIC_PUT = {
   ...ATOMIC_WRITE,
   method: 'PUT',
@@ -34,6 +36,7 @@ export const OPERATIONS = {
     method: 'GET',
     path: 'value',
     scope: 'read',
+    keys: 'key',
     writes: false,
     label: 'get',
     parameters: ['r', 'timeout'],
@@ -43,6 +46,7 @@ export const OPERATIONS = {
     method: 'PUT',
     path: 'value',
     scope: 'write',
+    keys: 'key',
     writes: true,
     label: 'put',
     parameters: ['replace', 'w', 'timeout', 'ttl', 'expiresAt'],
@@ -62,6 +66,7 @@ export const OPERATIONS = {
     method: 'DELETE',
     path: 'value',
     scope: 'write',
+    keys: 'key',
     writes: true,
     label: 'delete',
     parameters: ['w', 'timeout'],
@@ -71,6 +76,7 @@ export const OPERATIONS = {
     method: 'PATCH',
     path: 'value',
     scope: 'write',
+    keys: 'key',
     writes: true,
     label: 'touch',
     feature: { name: 'expiry', wire: 9 },
@@ -82,6 +88,7 @@ export const OPERATIONS = {
     method: 'PATCH',
     path: 'value',
     scope: 'write',
+    keys: 'key',
     writes: true,
     label: 'change',
     feature: { name: 'documents', wire: 12 },
@@ -105,6 +112,7 @@ export const OPERATIONS = {
     method: 'GET',
     path: 'keys',
     scope: 'read',
+    keys: 'range',
     writes: false,
     label: 'list',
     parameters: ['prefix', 'limit', 'cursor', 'conflicts', 'timeout'],
@@ -114,6 +122,7 @@ export const OPERATIONS = {
     method: 'POST',
     path: 'clear',
     scope: 'write',
+    keys: 'range',
     writes: true,
     label: 'clear',
     parameters: ['prefix', 'cursor', 'w', 'timeout'],
@@ -128,11 +137,22 @@ export const OPERATIONS = {
     parameters: ['prefix', 'limit', 'cursor', 'timeout', 'atomic'],
     fields: [],
   },
+  /** Over HTTP its fields are those of a JSON body. */
+  narrow: {
+    method: 'POST',
+    path: 'narrow',
+    scope: 'status',
+    writes: false,
+    label: 'narrow',
+    parameters: ['timeout'],
+    fields: ['subject', 'ttlSeconds', 'allow'],
+  },
   /** Its answer is a stream. Over HTTP it shares the routes of `get` and `list`. */
   watch: {
     method: 'GET',
     path: 'keys',
     scope: 'read',
+    keys: 'range',
     writes: false,
     label: 'watch',
     feature: { name: 'watch', wire: 10 },
@@ -143,6 +163,7 @@ export const OPERATIONS = {
     method: 'GET',
     path: 'atomic',
     scope: 'read',
+    keys: 'key',
     writes: false,
     label: 'atomic_get',
     feature: { name: 'atomic', wire: 12 },

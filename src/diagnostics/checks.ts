@@ -26,7 +26,7 @@ import {
   unableToServe,
   unknown,
 } from './reachability.js'
-import { failingClients, unansweredRequests } from './requests.js'
+import { failingClients, floodingCallers, unansweredRequests } from './requests.js'
 import {
   certificates,
   clientAuthorities,
@@ -56,7 +56,7 @@ const CHECKS: Readonly<Record<string, readonly Check[]>> = {
   ],
   restarts: [restartLoops],
   disks: [freeSpace, disk],
-  requests: [unansweredRequests, failingClients],
+  requests: [unansweredRequests, floodingCallers, failingClients],
   'atomic keys': [atomicKeys],
   'lost data': [lostData, unmergedWrites],
   memory: [memory],

@@ -90,6 +90,33 @@ export const failingClients: Check = (survey) =>
     }
   })
 
+/** One finding for each caller that is refused because it has the most requests under way. The worst comes first. */
+export const floodingCallers: Check = ({ members }) => {
+  const floods = members
+    .flatMap(({ name, report }) =>
+      (report?.condition?.floods ?? []).map((one) => ({ ...one, at: hostName(name) })),
+    )
+    .sort((one, other) => other.refused - one.refused)
+  return [...new Set(floods.map(({ caller }) => caller))].map((caller) => {
+    const own = floods.filter((one) => one.caller === caller)
+    const names = [...new Set(own.map(({ at }) => at))].sort()
+    const refused = own.reduce((total, one) => total + one.refused, 0)
+    const underWay = Math.max(...own.map((one) => one.underWay))
+    const lastSeconds = Math.min(...own.map((one) => one.lastRefusedSeconds))
+    const isOver = lastSeconds >= OVER_SECONDS
+    const verb = isOver
+      ? `flooded ${joinNames(names)} until ${duration(lastSeconds)} ago`
+      : `floods ${joinNames(names)}`
+    return {
+      urgency: isOver ? 'later' : 'now',
+      members: names,
+      problem: `${caller} ${verb}: up to ${underWay} requests at a time, ${refused} refused`,
+      remedy:
+        'It is refused first. Make it send fewer requests at a time, or add a node: docs/operations.md#overload',
+    }
+  })
+}
+
 export const PROBES_ONLY_REMEDY =
   'Look for a link between the peer ports that drops large packets (MTU), and for an overloaded machine'
 

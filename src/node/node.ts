@@ -212,8 +212,12 @@ export class RotundaNode implements Database {
     return this.#guard.largest.bytes
   }
 
-  admits(inProgress: number): boolean {
-    return this.#running?.requests.admission.admits(inProgress) ?? true
+  admits(inProgress: number, headroom: number): boolean {
+    return this.#running?.requests.admission.admits(inProgress, headroom) ?? true
+  }
+
+  flooded(caller: string, underWay: number): void {
+    this.#running?.clientOutcomes.flooded(caller, underWay)
   }
 
   retryAfterSeconds(): number {

@@ -184,9 +184,11 @@ export interface DataRequests {
   readonly largestRowBytes: number
   /**
    * True if another request may start beside `inProgress` unanswered ones. Call it once for each request, before any
-   * other work.
+   * other work. The limit is multiplied by `headroom`.
    */
-  admits(inProgress: number): boolean
+  admits(inProgress: number, headroom: number): boolean
+  /** Notes that a caller with many requests under way was refused. */
+  flooded(caller: string, underWay: number): void
   /** The Retry-After for a refused client. It varies, so that clients do not return together. */
   retryAfterSeconds(): number
   /** Notes the answer to a client's request for keys, also of one that the server refused by itself. */

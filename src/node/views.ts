@@ -289,6 +289,7 @@ export function conditionOf(deps: ConditionDeps): Condition {
     means: ports.host?.resources(),
     busyPercent: trends.busy.percent,
     clients: running.clientOutcomes.failing,
+    floods: running.clientOutcomes.floods,
     unanswered: running.replicaAnswers.unanswered,
     restarts: running.restarts.recent,
     losses: running.losses.open,

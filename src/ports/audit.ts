@@ -2,7 +2,7 @@
 
 /** The caller, identified by token, certificate name or the cluster's secret; null if unknown. */
 export type Principal =
-  | { readonly token: string; readonly id: string }
+  | { readonly token: string; readonly id: string; readonly subject?: string }
   | { readonly certificate: string }
   | { readonly secret: true }
   | null

@@ -8,6 +8,9 @@
  *
  * A valid client certificate only opens the connection, unless its name was given scopes. If the client also sends a
  * token, the token counts. An invalid certificate is always refused.
+ *
+ * A narrow token (narrow-token.ts) passes only a check that names a bucket and keys. So a route that says nothing about
+ * its keys is closed to it.
  */
 import { createHash, createHmac, hkdfSync, timingSafeEqual } from 'node:crypto'
 import { BlockList, isIP, isIPv4, isIPv6 } from 'node:net'
@@ -18,8 +21,19 @@ import type { Administration } from '../node/administration.js'
 import type { DataRequests } from '../node/requests.js'
 import type { Principal } from '../ports/audit.js'
 import type { Clock } from '../ports/clock.js'
-import { allows, type Grant, type Scope, type TokenRecord } from '../protocol/membership/tokens.js'
+import { allows, type Grant, idOf, type Scope, type TokenRecord } from '../protocol/membership/tokens.js'
+import { WireError } from '../wire/bytes.js'
 import { quoted } from './http/url.js'
+import {
+  covers,
+  decodeTerms,
+  encodeTerms,
+  type Keys,
+  NARROW_PREFIX,
+  type NarrowRequest,
+  type NarrowTerms,
+} from './narrow-token.js'
+import type { TokenSealer } from './sealed-token.js'
 
 /**
  * - `nothing`: public.
@@ -37,12 +51,22 @@ const BEARER = /^bearer +(\S+) *$/i
 const PROOF = /^rotunda-secret +([A-Za-z0-9_-]{43}) *$/i
 /** Replaces the hash of a malformed token. It matches no record. */
 const MALFORMED = 'malformed'
-const ID_DIGITS = 16
 const PROOF_INFO = 'rotunda operator v1'
 
-/** The sender of a request. `hash` is that of its token, once it has sent one. */
+const NARROW_DOT_AT = `Bearer ${NARROW_PREFIX}`.length - 1
+const DOT = 46
+const NO_BYTES = new Uint8Array(0)
+
+/** A narrow token whose seal was checked. */
+interface Narrow extends NarrowTerms {
+  /** The hash of its parent. */
+  readonly parent: string
+}
+
+/** The sender of a request. `hash` is that of its token, once it has sent one, or of the parent of its narrow token. */
 export class Caller {
   hash: string | undefined = undefined
+  narrow: Narrow | undefined = undefined
   readonly certificate: ClientCertificate | undefined
   /** True for the program that embeds this node. */
   readonly isOwner: boolean
@@ -59,11 +83,6 @@ export class Caller {
 }
 
 export const OWNER = new Caller(undefined, true)
-
-/** A token's public id: the start of its hash. */
-export function idOf({ hash }: Pick<TokenRecord, 'hash'>): string {
-  return hash.slice(0, ID_DIGITS)
-}
 
 export function hashOf(token: string): string {
   return createHash('sha256').update(token).digest('hex')
@@ -82,6 +101,7 @@ export interface AccessDeps {
   readonly database: Pick<Administration & DataRequests, 'tokenBook'>
   readonly clock: Pick<Clock, 'wallMs'>
   readonly secrets: readonly Uint8Array[]
+  readonly sealer: TokenSealer
   /** Clients need a valid token. */
   readonly required: boolean
   /** Clients need a valid certificate. */
@@ -96,6 +116,8 @@ export class Access {
    * Clients cannot steer the Map's own hash, so lookup time leaks nothing.
    */
   readonly #verified = new Map<string, string>()
+  /** Kept apart, so that many users do not push the stored tokens out. */
+  readonly #verifiedNarrow = new Map<string, Narrow>()
 
   constructor(parts: AccessDeps) {
     this.#parts = parts
@@ -116,22 +138,28 @@ export class Access {
   callerBy(certificate: ClientCertificate | undefined, authorization: string | undefined): Caller {
     const caller = new Caller(certificate)
     if (authorization === undefined) return caller
-    caller.hash = this.#verified.get(authorization)
+    // Only a narrow token has a dot there.
+    if (authorization.charCodeAt(NARROW_DOT_AT) === DOT)
+      caller.narrow = this.#verifiedNarrow.get(authorization)
+    caller.hash = caller.narrow?.parent ?? this.#verified.get(authorization)
     if (caller.hash !== undefined) return caller
     const [, token] = BEARER.exec(authorization) ?? []
     if (token !== undefined) this.authenticate(caller, token)
     else if (this.required) throw unauthenticated(NO_BEARER)
-    if (caller.hash !== undefined) this.#remember(authorization, caller.hash)
+    if (caller.narrow !== undefined) remember(this.#verifiedNarrow, authorization, caller.narrow)
+    else if (caller.hash !== undefined) remember(this.#verified, authorization, caller.hash)
     return caller
   }
 
   /** Makes this the caller's token. Throws UNAUTHENTICATED if it is not valid; later requests of the caller then fail for the same reason. */
   authenticate(caller: Caller, shown: string): void {
     caller.hash = undefined
+    caller.narrow = undefined
     // A token that was read from a file has a line end.
     const token = shown.trim()
     // If tokens are optional, a foreign one may belong to a proxy in front of the node.
     if (this.isOpen || (!this.required && !token.startsWith(TOKEN_PREFIX))) return
+    if (token.startsWith(NARROW_PREFIX)) return this.#authenticateNarrow(caller, token)
     const hash = TOKEN.test(token) ? hashOf(token) : undefined
     if (token !== '') caller.hash = hash ?? MALFORMED
     const record = hash && this.#find(hash)
@@ -140,14 +168,67 @@ export class Access {
       throw unauthenticated(INVALID_TOKEN)
   }
 
+  #authenticateNarrow(caller: Caller, token: string): void {
+    caller.hash = MALFORMED
+    const { database, sealer } = this.#parts
+    const [, id = '', sealed = '', surplus] = token.split('.', 4)
+    const parent = surplus === undefined ? database.tokenBook.withId(id) : undefined
+    const opened = parent && sealer.open('narrow', Buffer.from(parent.hash), NO_BYTES, sealed)
+    if (parent === undefined || opened === undefined) throw unauthenticated(INVALID_NARROW)
+    try {
+      // A copy outside Buffer's pool, since the terms are kept.
+      const { subject, endsMs, entries } = decodeTerms(new Uint8Array(opened.payload))
+      caller.narrow = { parent: parent.hash, subject, endsMs, entries }
+    } catch (error) {
+      throw error instanceof WireError ? unauthenticated(INVALID_NARROW) : error
+    }
+    caller.hash = parent.hash
+    if (!this.#isValid(caller.narrow)) throw unauthenticated(INVALID_NARROW)
+  }
+
+  /** Makes a narrow token for a caller that was authorized. Throws UNAUTHENTICATED or FORBIDDEN. */
+  narrow(
+    caller: Caller | undefined,
+    { subject, ttlMs, entries }: NarrowRequest,
+  ): { token: string; endsMs: number } {
+    const records = caller === undefined ? [] : this.#credentialsOf(caller)
+    if (records.length === 0) throw unauthenticated(NO_PARENT)
+    const lacks = (record: TokenRecord) =>
+      entries.find(
+        ({ bucket, write }) => !allows(record, 'read', bucket) || (write && !allows(record, 'write', bucket)),
+      )
+    const parent = records.find((record) => lacks(record) === undefined)
+    if (parent === undefined) {
+      const { bucket, write } = lacks(records[0]!)!
+      const scopes = write ? 'the scopes read and write' : 'the scope read'
+      throw new RotundaError(
+        'FORBIDDEN',
+        `The entry for ${quoted(bucket.toString())} needs ${scopes} for that bucket; no token was made.`,
+      )
+    }
+    const { clock, sealer } = this.#parts
+    const endsMs = Math.min(Math.floor(clock.wallMs() + ttlMs), parent.endsMs || Number.POSITIVE_INFINITY)
+    const sealed = sealer.seal(
+      'narrow',
+      Buffer.from(parent.hash),
+      NO_BYTES,
+      '',
+      encodeTerms({ subject, endsMs, entries }),
+    )
+    return { token: `${NARROW_PREFIX}${idOf(parent)}.${sealed}`, endsMs }
+  }
+
   /** The caller as the audit log names it. */
   principalOf(caller: Caller): Principal {
     if (caller.hash === undefined) {
       const name = caller.certificate?.name
       return name === undefined ? null : { certificate: name }
     }
-    const record = this.#find(caller.hash)
-    return record === undefined ? null : { token: record.name, id: idOf(record) }
+    const { database, clock } = this.#parts
+    const { hash, narrow } = caller
+    const record = narrow === undefined ? this.#find(hash) : database.tokenBook.parent(hash, clock.wallMs())
+    if (record === undefined) return null
+    return { token: record.name, id: idOf(record), ...(narrow && { subject: narrow.subject }) }
   }
 
   /** Throws UNAUTHENTICATED if the certificate is invalid, or required and missing. */
@@ -156,10 +237,11 @@ export class Access {
     if (objection !== undefined) throw unauthenticated(objection)
   }
 
-  /** Throws UNAUTHENTICATED or FORBIDDEN. It runs for every request, so a revocation applies at once. */
-  authorize(caller: Caller, needs: Permission, bucket?: Uint8Array): void {
+  /** Throws UNAUTHENTICATED or FORBIDDEN. It runs for every request, so a revocation applies at once. Only narrow tokens need `keys`. */
+  authorize(caller: Caller, needs: Permission, bucket?: Uint8Array, keys?: Keys): void {
     if (needs === 'nothing' || caller.isOwner) return
     this.requireCertificate(caller.certificate)
+    if (caller.narrow !== undefined) return this.#authorizeNarrow(caller.narrow, needs, bucket, keys)
     const scope = needs === 'operator' ? 'admin' : needs
     if (caller.hash !== undefined) {
       const record = this.#find(caller.hash)
@@ -178,14 +260,25 @@ export class Access {
     throw new RotundaError('FORBIDDEN', `The ${shown} has no scope ${scope} for ${where}; nothing was done.`)
   }
 
+  #authorizeNarrow(narrow: Narrow, needs: Permission, bucket?: Uint8Array, keys?: Keys): void {
+    if (!this.#isValid(narrow)) throw unauthenticated(INVALID_NARROW)
+    if (bucket === undefined || keys === undefined || (needs !== 'read' && needs !== 'write'))
+      throw new RotundaError(
+        'FORBIDDEN',
+        'A narrow token allows only requests for its keys; nothing was done.',
+      )
+    if (covers(narrow, needs === 'write', bucket, keys)) return
+    const what = ArrayBuffer.isView(keys) ? 'this key' : 'all keys of this range'
+    throw new RotundaError('FORBIDDEN', `The narrow token may not ${needs} ${what}; nothing was done.`)
+  }
+
   /** The grants by which the caller may read; undefined if it may read all buckets without any. */
   readGrantsOf(caller: Caller): readonly Grant[] | undefined {
     if (caller.isOwner || this.isOpenTo(caller.certificate)) return undefined
-    const records =
-      caller.hash === undefined ? this.#recordsOf(caller.certificate) : [this.#find(caller.hash)]
-    if (records.length === 0 && !this.required) return undefined
+    const records = this.#credentialsOf(caller)
+    if (records.length === 0 && caller.hash === undefined && !this.required) return undefined
     return records
-      .flatMap((record) => record?.grants ?? [])
+      .flatMap((record) => record.grants)
       .filter(({ scope }) => scope === 'read' || scope === 'admin')
   }
 
@@ -194,9 +287,14 @@ export class Access {
     if (caller.isOwner) return false
     if (this.#certificateError(caller.certificate) !== undefined) return true
     if (!this.required) return false
-    return caller.hash === undefined
-      ? this.#recordsOf(caller.certificate).length === 0
-      : this.#find(caller.hash) === undefined
+    return caller.narrow === undefined
+      ? this.#credentialsOf(caller).length === 0
+      : !this.#isValid(caller.narrow)
+  }
+
+  /** True if the caller may be told about members. */
+  showsStatus(caller: Caller): boolean {
+    return caller.narrow === undefined && !this.isUnauthenticated(caller)
   }
 
   /** True if a request with these credentials may see the cluster's status. For public routes. */
@@ -242,10 +340,23 @@ export class Access {
     return database.tokenBook.find(hash, clock.wallMs())
   }
 
-  #remember(authorization: string, hash: string): void {
-    if (this.#verified.size >= limits.tokenCacheEntries) this.#verified.clear()
-    this.#verified.set(authorization, hash)
+  /** The valid records whose scopes the caller has. A narrow token has none. */
+  #credentialsOf({ hash, narrow, certificate }: Caller): readonly TokenRecord[] {
+    if (hash === undefined) return this.#recordsOf(certificate)
+    const record = narrow === undefined ? this.#find(hash) : undefined
+    return record === undefined ? [] : [record]
   }
+
+  #isValid({ parent, endsMs }: Narrow): boolean {
+    const { database, clock } = this.#parts
+    const wallMs = clock.wallMs()
+    return wallMs < endsMs && database.tokenBook.parent(parent, wallMs) !== undefined
+  }
+}
+
+function remember<Value>(cache: Map<string, Value>, authorization: string, value: Value): void {
+  if (cache.size >= limits.tokenCacheEntries) cache.clear()
+  cache.set(authorization, value)
 }
 
 /** True if the header holds a proof of the cluster secret, which can only be checked once the body has arrived. */
@@ -259,6 +370,10 @@ const NO_SCOPES =
 const NO_CERTIFICATE = 'This node requires a client certificate, and none was shown; nothing was done.'
 const NO_BEARER = 'An API token must be sent in the header Authorization: Bearer TOKEN; nothing was done.'
 const INVALID_TOKEN = 'The API token is unknown, was revoked, or has expired; nothing was done.'
+const INVALID_NARROW =
+  'The narrow token has expired, is damaged, or the token that made it is no longer valid; nothing was done.'
+const NO_PARENT =
+  'A narrow token is made from an API token, and this request has no valid one: see rotunda token create. No token was made.'
 
 function unauthenticated(message: string): RotundaError {
   return new RotundaError('UNAUTHENTICATED', message)

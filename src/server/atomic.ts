@@ -109,7 +109,7 @@ export function atomicDelete(
   if (takes && expects !== ANY)
     throw new RotundaError('BAD_PARAM', 'Only an unconditional delete takes return. Nothing was written.')
   if (expects !== ANY) return conditional(server, caller, given, { kind: 'delete', expects, name })
-  if (takes && caller !== undefined) server.access.authorize(caller, 'read', given.bucket)
+  if (takes && caller !== undefined) server.access.authorize(caller, 'read', given.bucket, given.key)
   return write<AtomicDeleted>(server, given, { kind: 'delete', expects, name, takes }, (outcome) => {
     if (outcome.result === 'refused') return { status: 'ok', result: 'missing' }
     return takes && outcome.result === 'written' ? TAKEN_BEFORE : (outcome as Done<'written' | 'taken'>)
@@ -133,7 +133,7 @@ export function atomicIncrement(
   given: AtomicIncrement,
 ): Start<Counted> {
   // The answer tells the value, so an increment is a read too.
-  if (caller !== undefined) server.access.authorize(caller, 'read', given.bucket)
+  if (caller !== undefined) server.access.authorize(caller, 'read', given.bucket, given.key)
   return write<Counted>(
     server,
     given,
@@ -154,7 +154,7 @@ function conditional(
   return write<AtomicWritten>(server, given, operation, (outcome) => {
     if (outcome.result !== 'refused') return outcome as Done<'written'>
     const { current, forgotten } = outcome
-    const shown = current && (mayRead(server, caller, given.bucket) ? valueFields : versionFields)(current)
+    const shown = current && (mayRead(server, caller, given) ? valueFields : versionFields)(current)
     return {
       status: 'ok',
       result: 'refused',
@@ -182,9 +182,9 @@ function write<Result>(
     )
 }
 
-function mayRead({ access }: ServerState, caller: Caller | undefined, bucket: Uint8Array): boolean {
+function mayRead({ access }: ServerState, caller: Caller | undefined, { bucket, key }: AtomicKey): boolean {
   try {
-    if (caller !== undefined) access.authorize(caller, 'read', bucket)
+    if (caller !== undefined) access.authorize(caller, 'read', bucket, key)
     return true
   } catch (error) {
     if (error instanceof RotundaError) return false

@@ -3,9 +3,11 @@
  * encode its result. What lies between is here.
  */
 import { type Failure, RotundaError } from '../common/errors.js'
-import type { RequestName } from '../common/operations.js'
+import { OPERATIONS, type OperationEntry, type RequestName } from '../common/operations.js'
 import type { Found, GetRequest, Listed, Written } from '../node/requests.js'
+import { atomicBucketName, isAtomicBucket } from '../protocol/atomic/key-space.js'
 import type { Change } from '../protocol/documents/change.js'
+import { WIRE_OF_NARROW_TOKENS } from '../wire/versions.js'
 import type { Caller } from './access.js'
 import {
   type AtomicDelete,
@@ -32,6 +34,7 @@ import {
   type Start,
   withCallback,
 } from './buckets.js'
+import type { NarrowRequest, Range } from './narrow-token.js'
 import type { ServerState } from './state.js'
 import { expiryOf, latestExpiryMs, type WriteArguments, writeRequest } from './values.js'
 
@@ -62,6 +65,7 @@ export interface Arguments {
   list: Paged & { readonly limit: number; readonly conflicts: boolean }
   clear: Paged & Pick<ClearStep, 'w'>
   buckets: BucketQuery
+  narrow: NarrowRequest
   'atomic.get': AtomicKey
   'atomic.create': AtomicPut
   'atomic.replace': AtomicPut
@@ -79,6 +83,7 @@ export interface Results {
   list: Page & Pick<Listed, 'keys'>
   clear: Page & { readonly deleted: number }
   buckets: BucketList
+  narrow: { readonly status: 'ok'; readonly token: string; readonly expiresAt: string }
   'atomic.get': AtomicRead
   'atomic.create': AtomicWritten
   'atomic.replace': AtomicWritten
@@ -96,12 +101,33 @@ type Handler<Name extends RequestName> = (
   given: Arguments[Name],
 ) => Start<Results[Name]>
 
-export const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
+/** Runs an operation's handler. The transport has checked a single key; a range is checked here, as it was parsed. */
+export function handle<Name extends RequestName>(
+  name: Name,
+  server: ServerState,
+  caller: Caller | undefined,
+  given: Arguments[Name],
+): Start<Results[Name]> {
+  if (caller?.narrow !== undefined) {
+    const { scope, keys }: OperationEntry = OPERATIONS[name]
+    const range = given as Paged
+    if (keys !== 'key') server.access.authorize(caller, scope, keys && clientBucket(range.bucket), range)
+  }
+  return HANDLERS[name](server, caller, given)
+}
+
+/** The name that clients use for a stored bucket. */
+function clientBucket(stored: Uint8Array): Uint8Array {
+  return isAtomicBucket(stored) ? atomicBucketName(stored) : stored
+}
+
+const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
   get: (server, _, request) => (done) => server.database.get(request, done),
 
   put(server, caller, given) {
     // The answer may include siblings that others wrote.
-    if (given.returnObject && caller !== undefined) server.access.authorize(caller, 'read', given.bucket)
+    if (given.returnObject && caller !== undefined)
+      server.access.authorize(caller, 'read', given.bucket, given.key)
     if (given.replaces && given.context !== undefined)
       throw new RotundaError('BAD_PARAM', REPLACE_WITH_CONTEXT)
     const request = writeRequest(server, given.replaces ? 'replace' : 'put', given)
@@ -129,7 +155,7 @@ export const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
     const { bucket, key, change, operation, ageMs, ttlMs, w, deadlineMs, returnObject = false } = given
     if (ageMs !== undefined && operation === undefined)
       throw new RotundaError('BAD_PARAM', AGE_WITHOUT_OPERATION)
-    if (returnObject && caller !== undefined) server.access.authorize(caller, 'read', bucket)
+    if (returnObject && caller !== undefined) server.access.authorize(caller, 'read', bucket, key)
     const wallMs = server.clock.wallMs()
     const request = {
       bucket,
@@ -158,7 +184,7 @@ export const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
 
   /** One step. The client asks for the next one with the cursor. */
   clear(server, caller, { bucket, prefix, cursor, w, deadlineMs }) {
-    authorizeClear(server, caller, bucket)
+    authorizeClear(server, caller, { bucket, prefix })
     const after = cursor ? afterCursor(server, bucket, prefix, cursor) : undefined
     return mapped(
       withCallback(server, 'clear', () => clearStep(server, { bucket, prefix, after, w, deadlineMs })),
@@ -167,6 +193,13 @@ export const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
   },
 
   buckets: (server, caller, query) => withCallback(server, 'bucket', () => bucketList(server, caller, query)),
+
+  narrow({ access, database }, caller, request) {
+    const { token, endsMs } = access.narrow(caller, request)
+    if (database.cluster().versions.wire < WIRE_OF_NARROW_TOKENS)
+      throw new RotundaError('NOT_READY', 'Narrow tokens work once every member is upgraded.')
+    return (done) => done({ status: 'ok', token, expiresAt: new Date(endsMs).toISOString() })
+  },
 
   'atomic.get': atomicGet,
   'atomic.create': atomicPut,
@@ -186,11 +219,11 @@ const AGE_WITHOUT_OPERATION =
 export function authorizeClear(
   { access }: ServerState,
   caller: Caller | undefined,
-  bucket: Uint8Array,
+  range: Range & { readonly bucket: Uint8Array },
 ): void {
   if (caller === undefined) return
-  access.authorize(caller, 'write', bucket)
-  access.authorize(caller, 'read', bucket)
+  access.authorize(caller, 'write', range.bucket, range)
+  access.authorize(caller, 'read', range.bucket, range)
 }
 
 function mapped<Outcome extends { readonly status: 'ok' }, Result>(

@@ -1,5 +1,5 @@
 /**
- * Signed tokens that clients get and send back: contexts, and the cursors of listings and watches.
+ * Signed tokens that clients get and send back: contexts, the cursors of listings and watches, and narrow tokens.
  *
  * A context says which versions a write replaces, so a forged one could delete versions that were never read. Every
  * token therefore has a MAC over its content, bucket and key. The MAC key is derived from the cluster's secret and its
@@ -51,9 +51,9 @@ const FINGERPRINTS = 0
 const MAX_FINGERPRINT_BYTES = LONGEST_TEXT_HINT - NODE_ID_BYTES
 
 /** The MAC covers the purpose, so a cursor never passes for a context. */
-export type Purpose = 'context' | 'cursor' | 'watch'
+export type Purpose = 'context' | 'cursor' | 'watch' | 'narrow'
 
-const PURPOSES: Record<Purpose, number> = { context: 1, cursor: 2, watch: 3 }
+const PURPOSES: Record<Purpose, number> = { context: 1, cursor: 2, watch: 3, narrow: 4 }
 
 /** The payload is a copy. */
 export interface TokenContent {

@@ -7,6 +7,7 @@ import { keptRange } from '../protocol/watch/ranges.js'
 import type { KeyRange } from '../wire/messages.js'
 import type { Caller } from './access.js'
 import { valueFields } from './atomic.js'
+import type { Keys } from './narrow-token.js'
 import type { ServerState } from './state.js'
 import type { Permit, PermitHolder } from './watch-access.js'
 import { type Answer, errorAnswer, textOrBytes, thrown, versionsAnswer } from './websocket/answers.js'
@@ -24,6 +25,7 @@ const NO_CURSOR = new Uint8Array(0)
 const shared = new WeakMap<WatchEvent, Answer>()
 
 export class ServedWatch implements PermitHolder {
+  readonly keys: Keys
   readonly #server: ServerState
   readonly #permit: Permit
   readonly #range: KeyRange
@@ -31,10 +33,13 @@ export class ServedWatch implements PermitHolder {
   readonly #wake: () => void
   #failure: Omit<Failure, 'status'> | undefined
 
-  /** The caller must be authorized. `wake` is as for `DataRequests.watch`. Throws the node's refusal. */
+  /** The caller must be authorized for the bucket. `wake` is as for `DataRequests.watch`. Throws the node's refusal. */
   constructor(server: ServerState, caller: Caller, query: WatchQuery, wake: () => void) {
     const { initial } = query
     const range = keptRange(query)
+    const name = isAtomicBucket(range.bucket) ? Buffer.from(atomicBucketName(range.bucket)) : range.bucket
+    this.keys = range.exact ? range.prefix : range
+    if (caller.narrow !== undefined) server.access.authorize(caller, 'read', name, this.keys)
     const opened = query.cursor && server.tokens.open('watch', range.bucket, range.prefix, query.cursor)
     const cursor = query.cursor ? (opened ? opened.payload : NO_CURSOR) : undefined
     const watch = server.database.watch({ ...range, initial, cursor }, wake)
@@ -43,7 +48,6 @@ export class ServedWatch implements PermitHolder {
     this.#range = range
     this.#watch = watch
     this.#wake = wake
-    const name = isAtomicBucket(range.bucket) ? Buffer.from(atomicBucketName(range.bucket)) : range.bucket
     this.#permit = server.watchAccess.add(this, caller, name)
   }
 
@@ -124,7 +128,7 @@ export class ServedWatch implements PermitHolder {
 
   #checkAccess(): void {
     if (this.#failure !== undefined) return
-    this.#failure = this.#server.watchAccess.refusalOf(this.#permit)
+    this.#failure = this.#server.watchAccess.refusalOf(this.#permit, this.keys)
     if (this.hasFailed) this.close()
   }
 }

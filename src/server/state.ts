@@ -11,8 +11,9 @@ import type { Clock } from '../ports/clock.js'
 import type { Log } from '../ports/log.js'
 import type { SocketHandoff } from '../ports/network.js'
 import type { Random } from '../ports/random.js'
-import { Access, Hosts } from './access.js'
+import { Access, type Caller, Hosts } from './access.js'
 import { Connections } from './connections.js'
+import { FairShares, type Share } from './fair-shares.js'
 import { keyAccessOf, type MetricFamily, type Operation, RequestMetrics } from './request-metrics.js'
 import { TokenSealer } from './sealed-token.js'
 import { WatchAccess } from './watch-access.js'
@@ -127,6 +128,7 @@ export class ServerState {
   responseBytes = 0
   /** The open streams of server-sent events. */
   readonly eventStreams = new Set<{ fail(error: RotundaError): void }>()
+  readonly #shares = new FairShares()
   readonly #awaitingRoom = new Set<() => void>()
   readonly #allowedHosts: readonly string[]
   readonly #requestIdPrefix: string
@@ -141,7 +143,7 @@ export class ServerState {
     this.tokens = new TokenSealer(options.secrets, () => options.database.clusterId)
     const { database, clock, secrets, requireAuth: required = false } = options
     const { requireClientCertificate: certificateRequired = false } = options
-    this.access = new Access({ database, clock, secrets, required, certificateRequired })
+    this.access = new Access({ database, clock, secrets, sealer: this.tokens, required, certificateRequired })
     this.watchAccess = new WatchAccess(this.access, this.watchSlices)
     this.bounds = { ...limits, ...options.bounds }
     this.connections = new Connections(this.bounds, this.clock, this.log)
@@ -186,11 +188,37 @@ export class ServerState {
     if (access !== undefined) this.database.answered(access, error)
   }
 
-  /** Takes an in-flight slot, which the caller gives back. False if there is none. */
-  admit(): boolean {
-    if (this.inFlight >= this.bounds.requestsInFlight || !this.database.admits(this.inProgress)) return false
-    this.inFlight++
-    return true
+  /**
+   * Takes an in-flight slot, which `release` gives back. Undefined if there is none. `from` is the client's address,
+   * which stands for a caller without credentials.
+   */
+  admit(caller: Caller | undefined, from: string | null | undefined): Share | undefined {
+    const { database, bounds } = this
+    const id = caller?.hash ?? caller?.certificate?.name ?? from ?? ''
+    const subject = caller?.narrow?.subject ?? ''
+    const isFull = this.inProgress >= database.requestLimit || this.inFlight >= bounds.requestsInFlight
+    const headroom = isFull ? this.#shares.headroom(id, subject) : 1
+    if (this.inFlight < bounds.requestsInFlight * headroom && database.admits(this.inProgress, headroom)) {
+      this.inFlight++
+      return this.#shares.take(id, subject)
+    }
+    const flooder = this.#shares.flooder(id, subject)
+    if (flooder === undefined) return undefined
+    flooder.name ??= this.#nameOf(caller, flooder)
+    database.flooded(flooder.name, flooder.underWay)
+    return undefined
+  }
+
+  release(share: Share): void {
+    this.inFlight--
+    this.#shares.release(share)
+  }
+
+  #nameOf(caller: Caller | undefined, { id, parent }: Share): string {
+    const by = caller && this.access.principalOf(caller)
+    if (by && 'token' in by) return `${parent ? `subject ${JSON.stringify(id)} of ` : ''}token ${by.token}`
+    if (by && 'certificate' in by) return `certificate ${JSON.stringify(by.certificate)}`
+    return id === '' ? 'the program that runs the node' : `address ${id}`
   }
 
   /** Adds the listen address to the allowed hosts. */

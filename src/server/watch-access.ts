@@ -1,7 +1,8 @@
-/** Ends watches whose callers may no longer read their bucket, also watches that show nothing. */
+/** Ends watches whose callers may no longer read their keys, also watches that show nothing. */
 import { RotundaError } from '../common/errors.js'
 import { clearInterval, setInterval } from '../common/real-timers.js'
 import type { Access, Caller } from './access.js'
+import type { Keys } from './narrow-token.js'
 import type { WatchSlices } from './watch-slices.js'
 
 /** The right by which some watches run. It is checked once for all of them. */
@@ -11,9 +12,12 @@ export interface Permit {
   /** No tokens existed when they began. Otherwise they end with their token, even if that was the last one. */
   readonly beganOpen: boolean
   readonly holders: Set<PermitHolder>
+  /** The caller's narrow token at the last check. Another one may allow only some of the watches. */
+  narrow: Caller['narrow']
 }
 
 export interface PermitHolder {
+  readonly keys: Keys
   refused(error: RotundaError): void
 }
 
@@ -39,6 +43,7 @@ export class WatchAccess {
       bucket,
       beganOpen: this.#access.isOpenTo(caller.certificate),
       holders: new Set([holder]),
+      narrow: caller.narrow,
     }
     if (caller.isOwner) return fresh
     const permits = this.#permits.get(caller) ?? new Map<string, Permit>()
@@ -56,11 +61,11 @@ export class WatchAccess {
     if (permits?.size === 0) this.#permits.delete(permit.caller)
   }
 
-  /** Why the permit holds no longer; undefined if it does. */
-  refusalOf({ caller, bucket, beganOpen }: Permit): RotundaError | undefined {
+  /** Why the permit holds no longer for these keys; undefined if it does. */
+  refusalOf({ caller, bucket, beganOpen }: Permit, keys: Keys): RotundaError | undefined {
     if (beganOpen && this.#access.isOpenTo(caller.certificate)) return undefined
     try {
-      this.#access.authorize(caller, 'read', bucket)
+      this.#access.authorize(caller, 'read', bucket, keys)
       return undefined
     } catch (error) {
       if (error instanceof RotundaError) return error
@@ -72,10 +77,13 @@ export class WatchAccess {
   #checkAll(): void {
     for (const permits of this.#permits.values())
       for (const permit of permits.values()) {
-        const refusal = this.refusalOf(permit)
-        if (refusal === undefined) continue
+        const [first] = permit.holders
+        if (permit.narrow === permit.caller.narrow && this.refusalOf(permit, first!.keys) === undefined)
+          continue
+        permit.narrow = permit.caller.narrow
         this.#slices.drain([...permit.holders], (holder) => {
-          if (permit.holders.has(holder)) holder.refused(refusal)
+          const refusal = permit.holders.has(holder) ? this.refusalOf(permit, holder.keys) : undefined
+          if (refusal !== undefined) holder.refused(refusal)
         })
       }
     if (this.#permits.size > 0) return

@@ -47,6 +47,7 @@ export interface SupportedVersions {
  *   Losses of data by disks are told (message 150), and answers say what a replica lacks. Pairwise.
  *   Unconditional writes of atomic keys and the steps of locks can be forwarded. Pairwise.
  *   The quorums `local` and `zones`. Cluster-wide.
+ *   Narrow tokens are checked. Cluster-wide.
  */
 export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 13 }, storage: { min: 1, max: 1 } }
 
@@ -130,6 +131,9 @@ export const WIRE_OF_DISK_LOSSES = 13
 export const WIRE_OF_LOCKS = 13
 /** From this wire version on R and W can be `local` or `zones`. */
 export const WIRE_OF_SITES = 13
+
+/** From this wire version on members accept narrow tokens. */
+export const WIRE_OF_NARROW_TOKENS = 13
 
 /** The versions of the first release. Assumed for a member that has announced none. */
 export const FIRST: SupportedVersions = { wire: { min: 2, max: 2 }, storage: { min: 1, max: 1 } }

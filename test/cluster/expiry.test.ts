@@ -301,6 +301,7 @@ test.serial('while one member runs an older build, nothing with an end is taken'
     'atomic',
     'document-replace',
     'sites',
+    'narrow',
   ])
   for (const [method, path, body] of [
     ['PUT', 'kv/g/k?ttl=1', 'v'],

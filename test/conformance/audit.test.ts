@@ -31,6 +31,8 @@ function database(): MemoryDatabase {
  */
 function changesCluster(method: string, path: string): boolean {
   if (/^\/(v1\/kv|v1\/atomic|health)/.test(path)) return false
+  // It stores nothing, and runs at every page load.
+  if (path === '/v1/tokens/narrow') return false
   const isChange = !['GET', 'HEAD', 'OPTIONS'].includes(method)
   return isChange || path === '/v1/cluster/backup' || path === '/v1/tokens'
 }

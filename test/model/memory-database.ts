@@ -134,8 +134,15 @@ export class MemoryDatabase implements Database {
   /** Refusals so far. */
   shed = 0
 
-  admits(inProgress: number): boolean {
-    if (inProgress < this.requestLimit) return true
+  /** The callers that were refused as flooding. */
+  readonly flooders = new Set<string>()
+
+  flooded(caller: string): void {
+    this.flooders.add(caller)
+  }
+
+  admits(inProgress: number, headroom: number): boolean {
+    if (inProgress < this.requestLimit * headroom) return true
     this.shed++
     return false
   }

@@ -114,7 +114,7 @@ export class Caller {
 
   /** Applies admission control first, as the server does. */
   #isLetIn(host: SimHost, process: SimProcess): boolean {
-    const admitted = host.node?.admits(process.requests) ?? true
+    const admitted = host.node?.admits(process.requests, 1) ?? true
     const most = limits.requestsInFlight
     if (process.requests > most)
       this.#deps.violations.add('A11', `${host.name} has more than ${most} requests in progress`)

@@ -139,6 +139,18 @@ test('the failures of a member are summed over its processes, by cause', (t) => 
   t.regex(found[0]!.remedy, /^Make room/)
 })
 
+test('a caller that floods is named once, with its members', (t) => {
+  const flood = (caller: string, refused: number, lastRefusedSeconds: number) => {
+    return { caller, refused, underWay: refused / 10, lastRefusedSeconds }
+  }
+  const n1 = well('n1', { floods: [flood('address 10.0.0.7', 400, 30), flood('token noisy', 3_000, 0)] })
+  const found = findingsOf(survey(n1, well('n2', { floods: [flood('token noisy', 5_000, 20)] }), well('n3')))
+  t.like(found, [
+    { urgency: 'now', problem: 'token noisy floods n1 and n2: up to 500 requests at a time, 8000 refused' },
+    { urgency: 'later', members: ['n1'] },
+  ])
+})
+
 test('a member that answers only probes is urgent, unless the asked node passes nothing on', (t) => {
   const unanswered = [{ id: 'id-n3', requests: 10, unanswered: 9 }]
   t.deepEqual(

@@ -1,5 +1,5 @@
 /** What this node's clients get: their requests for keys, counted by kind and by cause of failure. */
-import type { ClientsJson, RequestKind } from '../../common/cluster-json.js'
+import type { ClientsJson, FloodJson, RequestKind } from '../../common/cluster-json.js'
 import type { ErrorCode } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
@@ -27,6 +27,8 @@ export class ClientOutcomes implements Service {
   readonly #lastFailure: Partial<Record<RequestKind, { readonly atMs: number; readonly ok: number }>> = {}
   /** Earlier counts, oldest first. The first one is where the window begins. */
   readonly #samples: { readonly atMs: number; readonly read: number[]; readonly write: number[] }[] = []
+  /** By caller. An entry ends `limits.clientOutcomesMs` after its last refusal. */
+  readonly #floods = new Map<string, { refused: number; underWay: number; lastMs: number }>()
 
   constructor(clock: Pick<Clock, 'monotonicMs'>) {
     this.#clock = clock
@@ -40,9 +42,24 @@ export class ClientOutcomes implements Service {
     if (outcome > 0) this.#lastFailure[kind] = { atMs: this.#clock.monotonicMs(), ok: counts[0]! }
   }
 
+  flooded(caller: string, underWay: number): void {
+    const floods = this.#floods
+    const flood = floods.get(caller) ?? { refused: 0, underWay, lastMs: 0 }
+    if (flood.refused++ === 0) {
+      // The caller that was refused longest ago makes room. One that floods now is refused all the time.
+      if (floods.size >= limits.floodsNamed)
+        floods.delete([...floods].reduce((one, other) => (other[1].lastMs < one[1].lastMs ? other : one))[0])
+      floods.set(caller, flood)
+    }
+    flood.underWay = Math.max(flood.underWay, underWay)
+    flood.lastMs = this.#clock.monotonicMs()
+  }
+
   tick(nowMs: number): void {
     const samples = this.#samples
     if (nowMs - (samples.at(-1)?.atMs ?? Number.NEGATIVE_INFINITY) < SAMPLE_MS) return
+    for (const [caller, { lastMs }] of this.#floods)
+      if (nowMs - lastMs >= limits.clientOutcomesMs) this.#floods.delete(caller)
     samples.push({ atMs: nowMs, read: [...this.#counts.read], write: [...this.#counts.write] })
     while (samples.length > 1 && nowMs - samples[1]!.atMs >= limits.clientOutcomesMs) samples.shift()
   }
@@ -52,6 +69,16 @@ export class ClientOutcomes implements Service {
     return KINDS.flatMap((kind) =>
       OUTCOMES.map((outcome, index) => [kind, outcome, this.#counts[kind][index]!] as const),
     )
+  }
+
+  get floods(): readonly FloodJson[] {
+    const nowMs = this.#clock.monotonicMs()
+    return [...this.#floods].map(([caller, { refused, underWay, lastMs }]) => ({
+      caller,
+      refused,
+      underWay,
+      lastRefusedSeconds: Math.round((nowMs - lastMs) / 1_000),
+    }))
   }
 
   /** The kinds of request that have failed within about `limits.clientOutcomesMs`. */

@@ -46,9 +46,9 @@ export class Admission {
     return this.#behindMs
   }
 
-  /** True if one more client request may start. */
-  admits(inProgress: number): boolean {
-    const admitted = this.#limiter.admits(inProgress)
+  /** True if one more client request may start. A light caller may exceed the limit by the factor `headroom`. */
+  admits(inProgress: number, headroom = 1): boolean {
+    const admitted = this.#limiter.admits(inProgress) || inProgress < this.limit * headroom
     if (admitted) this.counts.admitted++
     else this.counts.shed++
     return admitted

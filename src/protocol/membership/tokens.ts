@@ -42,6 +42,7 @@ export interface TokenRecord {
 const STATES = ['live', 'revoked', 'byCertificate'] as const
 
 const HASH_BYTES = 32
+const ID_DIGITS = 16
 /** The smallest record: a hash, two times, a flag, an empty name and no scopes. */
 const LEAST_BYTES = HASH_BYTES + 8 + 8 + 1 + 2 + 1
 /** Far more than the clock skew between members. */
@@ -73,6 +74,11 @@ export function parseScope(text: string): Grant | undefined {
 
 export function scopeText({ scope, prefix, exact }: Grant): string {
   return prefix === '' ? scope : `${scope}${exact ? '=' : ':'}${prefix}`
+}
+
+/** A token's public id: the start of its hash. */
+export function idOf({ hash }: Pick<TokenRecord, 'hash'>): string {
+  return hash.slice(0, ID_DIGITS)
 }
 
 /** The revoked form of a record, which keeps just enough to recognise it. */
@@ -211,6 +217,7 @@ export class TokenSet {
   /** The records that are not revoked. */
   readonly live: readonly TokenRecord[]
   readonly #byHash: ReadonlyMap<string, TokenRecord>
+  #byId: ReadonlyMap<string, TokenRecord> | undefined
   readonly #byCertificate = new Map<string, readonly TokenRecord[]>()
 
   constructor(records: readonly TokenRecord[] = []) {
@@ -227,6 +234,18 @@ export class TokenSet {
   find(hash: string, wallMs: number): TokenRecord | undefined {
     const record = this.#byHash.get(hash)
     return record === undefined || record.byCertificate || hasEnded(record, wallMs) ? undefined : record
+  }
+
+  /** Like `find`, for the parent of a narrow token, which may also be the record of a certificate. */
+  parent(hash: string, wallMs: number): TokenRecord | undefined {
+    const record = this.#byHash.get(hash)
+    return record === undefined || hasEnded(record, wallMs) ? undefined : record
+  }
+
+  /** The record with this id that is not revoked. */
+  withId(id: string): TokenRecord | undefined {
+    this.#byId ??= new Map(this.live.map((record) => [idOf(record), record]))
+    return this.#byId.get(id)
   }
 
   /** The valid records for a certificate name. Concurrent requests to two nodes may have made several. */

@@ -15,7 +15,8 @@ import {
 import type { RequestName } from '../../common/operations.js'
 import { clearTimeout, setTimeout } from '../../common/real-timers.js'
 import type { Caller } from '../access.js'
-import { type Arguments, HANDLERS, type Results } from '../handlers.js'
+import type { Share } from '../fair-shares.js'
+import { type Arguments, handle, type Results } from '../handlers.js'
 import type { Operation } from '../request-metrics.js'
 import type { ServerState } from '../state.js'
 import type { AuditEntry } from './audit.js'
@@ -90,7 +91,7 @@ export class Exchange implements PipelinedRequest, SocketExchange {
   variesByAccept = false
   /** Its route has server-sent events, and the request asks for them. */
   wantsEvents = false
-  #admitted = false
+  #slot: Share | undefined
   /** Set once the request has begun. */
   #pipeline: Pipeline | undefined
   #work: ((exchange: Exchange) => void) | undefined
@@ -124,8 +125,8 @@ export class Exchange implements PipelinedRequest, SocketExchange {
    * as in progress yet, or slow senders would crowd out fast ones.
    */
   admit(): void {
-    if (!this.server.admit()) throw new RotundaError('OVERLOADED')
-    this.#admitted = true
+    this.#slot = this.server.admit(this.caller, this.request.socket.remoteAddress)
+    if (this.#slot === undefined) throw new RotundaError('OVERLOADED')
   }
 
   /** Reserves buffer space for body bytes. False if the server's limit is reached. */
@@ -142,8 +143,8 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     const { server } = this
     server.requestBytes -= this.#heldBytes
     this.#heldBytes = 0
-    if (this.#admitted) server.inFlight--
-    this.#admitted = false
+    if (this.#slot !== undefined) server.release(this.#slot)
+    this.#slot = undefined
   }
 
   /** Runs the operation's handler, then passes its result to `then` or answers with the failure. */
@@ -152,7 +153,7 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     given: Arguments[Name],
     then: (result: Results[Name]) => void,
   ): void {
-    this.ask(HANDLERS[name](this.server, this.caller, given), then)
+    this.ask(handle(name, this.server, this.caller, given), then)
   }
 
   /** Calls the database through `start`, then passes the outcome to `then` or answers with the failure. */

@@ -24,7 +24,7 @@ const TOKEN: Json = {
   type: 'http',
   scheme: 'bearer',
   description:
-    'An API token: `rotunda_` and 43 characters. Without `--require-auth`, nodes also serve requests that have no token, except those that manage tokens.',
+    'An API token: `rotunda_` and 43 characters. Requests for keys also take a narrow token. Without `--require-auth`, nodes also serve requests that have no token, except those that manage tokens.',
 }
 
 export function openapiDocument(routes: readonly RouteAt[], version: string): Json {

@@ -21,6 +21,8 @@ interface RouteDescription {
   /** Its label in metrics. */
   readonly operation: Operation
   readonly needs: Permission
+  /** As in the table of operations. Without it, narrow tokens are refused. */
+  readonly keys?: OperationEntry['keys']
   readonly summary: string
   readonly description?: string
   /** Request headers by name. */
@@ -87,9 +89,10 @@ export function ofOperation<
 >(
   name: Name,
   query: Known,
-): Pick<Route, 'method' | 'operation' | 'needs' | 'admits'> & { readonly query: Known } {
+): Pick<Route, 'method' | 'operation' | 'needs' | 'keys' | 'admits'> & { readonly query: Known } {
   const { method, label, scope } = OPERATIONS[name]
-  return { method, operation: label, needs: scope, admits: true, query }
+  const { keys }: OperationEntry = OPERATIONS[name]
+  return { method, operation: label, needs: scope, keys, admits: true, query }
 }
 
 const NONE = new Uint8Array(0)
@@ -195,11 +198,12 @@ interface JsonBody<Known extends Fields> {
   readonly fields: Known
   /** The error message for an unknown field. */
   readonly surplus: (name: string) => string
+  readonly maxBytes?: number
 }
 
 /** A body that is an object of these fields, and of no others. */
 export function jsonBody<Known extends Fields>(body: JsonBody<Known>): Body<FieldValues<Known>> {
-  const { name, what, example, fields, surplus } = body
+  const { name, what, example, fields, surplus, maxBytes = MAX_BYTES } = body
   const all = Object.entries(fields)
   const schema = new NamedSchema(name, {
     type: 'object',
@@ -209,7 +213,7 @@ export function jsonBody<Known extends Fields>(body: JsonBody<Known>): Body<Fiel
   })
   return {
     what,
-    maxBytes: MAX_BYTES,
+    maxBytes,
     content: { 'application/json': { schema, example } },
     audited: (content) =>
       Object.fromEntries(Object.entries(content).filter(([of]) => fields[of]?.isRedacted !== true)),

@@ -12,6 +12,7 @@ import type { Socket } from 'node:net'
 import fastify, { type FastifyInstance } from 'fastify'
 import { NOTHING_AT_PATH, RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
+import type { OperationEntry } from '../../common/operations.js'
 import { clearTimeout, setImmediate, setTimeout } from '../../common/real-timers.js'
 import { type Access, Caller, claimsProof, hostRefusal, type Permission } from '../access.js'
 import { isBusy } from '../connections.js'
@@ -29,7 +30,7 @@ import { acceptPlain } from './plain-acceptor.js'
 import { HttpRequest } from './request.js'
 import { methodsOf, ROUTES } from './routes/index.js'
 import type { ClientSocket } from './types.js'
-import { ATOMIC_PATH, ATOMIC64_PATH, bucketOf, classify, VALUE_PATH, VALUE64_PATH } from './url.js'
+import { ATOMIC_PATH, ATOMIC64_PATH, bucketOf, classify, keyOf, VALUE_PATH, VALUE64_PATH } from './url.js'
 
 const OK = 200
 const NO_ROUTE = '/no-such-route'
@@ -289,6 +290,7 @@ function refuseClosing(exchange: Exchange): void {
 
 export interface Guarded {
   readonly needs: Permission
+  readonly keys?: OperationEntry['keys']
   /** A proof of the cluster secret may replace a token. route.ts checks it once the body has arrived. */
   readonly takesProof?: boolean
 }
@@ -297,7 +299,7 @@ export interface Guarded {
 export const UNKNOWN: Guarded = { needs: 'status' }
 
 /** Throws UNAUTHENTICATED, FORBIDDEN, or BAD_KEY for an invalid bucket. */
-export function authorize(exchange: Exchange, { needs, takesProof = false }: Guarded): void {
+export function authorize(exchange: Exchange, { needs, keys, takesProof = false }: Guarded): void {
   const { server, request, target } = exchange
   const { access }: { access: Access } = server
   if (needs === 'nothing') return
@@ -316,7 +318,11 @@ export function authorize(exchange: Exchange, { needs, takesProof = false }: Gua
   // Record the caller now, because the request may revoke its own token.
   if (audited !== undefined) audited.by = access.principalOf(caller)
   const isOfBucket = caller.isNamed && target.path.includes('{bucket}')
-  access.authorize(caller, needs, isOfBucket ? bucketOf(target) : undefined)
+  const bucket = isOfBucket ? bucketOf(target) : undefined
+  if (caller.narrow === undefined || keys === undefined) return access.authorize(caller, needs, bucket)
+  // A user's clear of its own keys is no administrative act, and browsers must not fill the audit log.
+  exchange.audited = undefined
+  access.authorize(caller, needs, bucket, keys === 'key' ? keyOf(target) : 'some')
 }
 
 // Shutdown

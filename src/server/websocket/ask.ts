@@ -2,7 +2,7 @@
 import { RotundaError } from '../../common/errors.js'
 import type { RequestName } from '../../common/operations.js'
 import type { Caller } from '../access.js'
-import { type Arguments, HANDLERS, type Results } from '../handlers.js'
+import { type Arguments, handle, type Results } from '../handlers.js'
 import type { ServerState } from '../state.js'
 import { type Answer, errorAnswer, thrown } from './answers.js'
 import type { Fields } from './fields.js'
@@ -27,19 +27,20 @@ export interface OpContext {
 
 /** Runs the operation's handler in an in-flight slot, and answers with the result of `then` or with the failure. */
 export function ask<Name extends RequestName>(
-  { server, caller, fields, answer }: OpContext,
+  { server, caller, fields, link, answer }: OpContext,
   name: Name,
   given: Arguments[Name],
   then: (result: Results[Name]) => Answer,
 ): void {
-  const start = HANDLERS[name](server, server.access.isOpenTo(caller.certificate) ? undefined : caller, given)
-  if (!server.admit()) {
+  const start = handle(name, server, server.access.isOpenTo(caller.certificate) ? undefined : caller, given)
+  const slot = server.admit(caller, link.from)
+  if (slot === undefined) {
     const retryAfterSeconds = server.database.retryAfterSeconds()
     throw new RotundaError('OVERLOADED', undefined, { retryAfterSeconds })
   }
   server.inProgress++
   start((outcome) => {
-    server.inFlight--
+    server.release(slot)
     server.inProgress--
     let encoded: Answer
     try {

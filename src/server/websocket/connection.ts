@@ -115,13 +115,13 @@ export class ClientConnection {
     this.#socket.terminate()
   }
 
-  get isUnauthenticated(): boolean {
-    return this.#server.access.isUnauthenticated(this.#caller)
+  get seesStatus(): boolean {
+    return this.#server.access.showsStatus(this.#caller)
   }
 
   /** Checks the timeouts. Called about once a second. */
   tick(nowMs: number): void {
-    this.#unauthenticatedSinceMs = this.isUnauthenticated
+    this.#unauthenticatedSinceMs = this.#server.access.isUnauthenticated(this.#caller)
       ? (this.#unauthenticatedSinceMs ?? nowMs)
       : undefined
     if (nowMs - (this.#unauthenticatedSinceMs ?? nowMs) >= limits.socketAuthTimeoutMs)

@@ -6,12 +6,18 @@
 import type { ClusterJson, MemberJson, RingJson } from '../../common/cluster-json.js'
 import { ERRORS, type ErrorCode, RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
-import { OPERATION_NAMES, OPERATIONS, type OperationName } from '../../common/operations.js'
+import {
+  OPERATION_NAMES,
+  OPERATIONS,
+  type OperationEntry,
+  type OperationName,
+} from '../../common/operations.js'
 import { isBytes } from '../../common/realms.js'
 import { liveCount } from '../../kernel/index.js'
 import type { Database, Written } from '../../node/requests.js'
 import type { Caller, Permission } from '../access.js'
 import { auditedName } from '../http/audit.js'
+import { narrowRequestOf } from '../narrow-token.js'
 import type { Operation } from '../request-metrics.js'
 import type { ServerState } from '../state.js'
 import { contextOf, expiresAt, featuresOf } from '../values.js'
@@ -48,6 +54,7 @@ interface Op {
   readonly operation: Operation
   /** Checked against the request's bucket, if it has one. */
   readonly needs: Permission
+  readonly keys?: OperationEntry['keys']
   readonly fields: ReadonlySet<string>
   readonly run: (call: OpContext) => void
 }
@@ -65,6 +72,7 @@ const RUN: Readonly<Record<OperationName, Op['run']>> = {
   list,
   clear,
   buckets,
+  narrow: (call) => ask(call, 'narrow', narrowRequestOf(call.fields), (made) => made),
   watch,
   ...ATOMIC_OPS,
 }
@@ -73,9 +81,10 @@ const RUN: Readonly<Record<OperationName, Op['run']>> = {
 export const OPS: ReadonlyMap<string, Op> = new Map<string, Op>([
   ...OPERATION_NAMES.map((name): [string, Op] => {
     const { label, scope, fields, parameters } = OPERATIONS[name]
+    const { keys }: OperationEntry = OPERATIONS[name]
     return [
       name,
-      { operation: label, needs: scope, fields: fieldsOf(...fields, ...parameters), run: RUN[name] },
+      { operation: label, needs: scope, keys, fields: fieldsOf(...fields, ...parameters), run: RUN[name] },
     ]
   }),
   ['unwatch', { operation: 'other', needs: 'nothing', fields: fieldsOf('watch'), run: unwatch }],
@@ -118,12 +127,14 @@ export function perform(
 ): void {
   const startMs = server.clock.monotonicMs()
   let operation: Operation = 'other'
+  const isNarrow = caller.narrow !== undefined
   const answerOnce = (given: Answer): void => {
     const error = given.status === 'error' ? (given.code as ErrorCode) : undefined
     const status = error === undefined ? 200 : ERRORS[error].status
     server.noteOutcome(operation, error)
     server.socketMetrics.record(operation, status, server.clock.monotonicMs() - startMs)
-    if (operation === 'clear') auditClear(server, caller, link.from, fields, given)
+    // A user's clear of its own keys is no administrative act, and browsers must not fill the audit log.
+    if (operation === 'clear' && !isNarrow) auditClear(server, caller, link.from, fields, given)
     answer(given)
   }
   try {
@@ -133,7 +144,9 @@ export function perform(
     refuseUnknown(fields, op.fields)
     if (!server.access.isOpenTo(caller.certificate)) {
       const isOfBucket = caller.isNamed && op.fields.has('bucket')
-      server.access.authorize(caller, op.needs, isOfBucket ? bucketField(fields) : undefined)
+      const bucket = isOfBucket ? bucketField(fields) : undefined
+      const keys = isNarrow ? op.keys && (op.keys === 'key' ? keyField(fields) : 'some') : undefined
+      server.access.authorize(caller, op.needs, bucket, keys)
     }
     op.run({ server, caller, fields, startMs, link, answer: answerOnce })
   } catch (error) {
@@ -150,11 +163,7 @@ function authenticate({ server, caller, fields, answer }: OpContext): void {
   const { access, nodeName } = server
   if (!access.isOpen) access.authenticate(caller, textField(fields, 'token') ?? '')
   // The hello has withheld the name.
-  answer(
-    access.required && !access.isUnauthenticated(caller)
-      ? { status: 'ok', name: nodeName }
-      : { status: 'ok' },
-  )
+  answer(access.required && access.showsStatus(caller) ? { status: 'ok', name: nodeName } : { status: 'ok' })
 }
 
 function get(call: OpContext): void {

@@ -160,7 +160,7 @@ export class ClientSockets {
     const { access, nodeName } = this.#server
     if (access.rejectsCertificate(caller.certificate))
       return { node: WITHHELD, name: WITHHELD, cluster: WITHHELD }
-    return { node, name: access.isUnauthenticated(caller) ? node : nodeName, cluster }
+    return { node, name: access.showsStatus(caller) ? nodeName : node, cluster }
   }
 
   #startPolling(): void {
@@ -181,7 +181,7 @@ export class ClientSockets {
   /** Pushes a changed topology to the clients that have asked for it before. */
   #pushTopology(): void {
     const wanting = [...this.#connections].filter(
-      ({ wantsTopology, isUnauthenticated }) => wantsTopology && !isUnauthenticated,
+      ({ wantsTopology, seesStatus }) => wantsTopology && seesStatus,
     )
     if (wanting.length === 0) {
       this.#topologySignature = ''

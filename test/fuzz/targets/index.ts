@@ -3,6 +3,7 @@ import type { Target } from '../target.js'
 import { DOCUMENTS } from './documents.js'
 import { FILES } from './files.js'
 import { MEMBERSHIP } from './membership.js'
+import { NARROW_TOKENS } from './narrow-tokens.js'
 import { OBJECTS } from './objects.js'
 import { RECORDS } from './records.js'
 import { REQUESTED } from './requests.js'
@@ -15,6 +16,7 @@ export const TARGETS: readonly Target[] = [
   ...RECORDS,
   ...OBJECTS,
   ...REQUESTED,
+  ...NARROW_TOKENS,
   ...FILES,
   ...WATCHES,
   ...DOCUMENTS,

@@ -339,7 +339,7 @@ export const clearBucket = defineRoute({
       audited.isPart = Boolean(cursor)
     }
     if (cursor === undefined) {
-      authorizeClear(server, caller, bucket)
+      authorizeClear(server, caller, { bucket, prefix })
       return new FullClear(exchange, { bucket, prefix, w }, timeout).start()
     }
     exchange.carryOut('clear', { bucket, prefix, cursor, w, deadlineMs: sinceMs + timeout }, (step) =>
@@ -381,7 +381,7 @@ class FullClear {
     let failures = 0
     while (!server.closing && !request.socket.destroyed) {
       // Revoking the token stops its clear.
-      authorizeClear(server, this.#exchange.caller, this.#range.bucket)
+      authorizeClear(server, this.#exchange.caller, this.#range)
       const deadlineMs = server.clock.monotonicMs() + this.#stepMs
       const step = await clearStep(server, { ...this.#range, after, deadlineMs })
       if (step.status === 'ok') {

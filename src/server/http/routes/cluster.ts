@@ -198,6 +198,10 @@ const CONDITION = new NamedSchema(
       CLIENTS,
       'The kinds of requests for keys of which some failed here in the last minute.',
     ),
+    floods: listOrNull(
+      object({ caller: TEXT, refused: COUNT, underWay: COUNT, lastRefusedSeconds: COUNT }),
+      'Callers that were refused here in the last minute while they had the most requests under way.',
+    ),
     unanswered: listOrNull(UNANSWERED, 'Members that answer its probes, but few of its requests.'),
     restarts: listOrNull(RESTARTS, 'Members that have restarted in the last hour, as far as it has seen.'),
     losses: listOrNull(LOSS, 'Losses of data that have not been acknowledged.'),

@@ -41,7 +41,7 @@ import { explainKey } from './explain.js'
 import { forHaproxy, showLive, showReady, showSettled } from './health.js'
 import { showMetrics } from './metrics.js'
 import { showOkToStop } from './ok-to-stop.js'
-import { listTokens, makeToken, revokeToken } from './tokens.js'
+import { listTokens, makeToken, narrowToken, revokeToken } from './tokens.js'
 import { deleteValue, getValue, putValue, touchValue } from './values.js'
 import { withWatch } from './watch.js'
 
@@ -83,6 +83,7 @@ const OF_OPERATIONS: Readonly<Record<Exclude<RequestName, 'change'>, Route>> = {
   list: withWatch(listKeys, false),
   clear: clearBucket,
   buckets: listBuckets,
+  narrow: narrowToken,
   'atomic.get': withWatch(getAtomic, true),
   'atomic.create': putAtomic,
   'atomic.replace': putAtomic,
@@ -127,6 +128,7 @@ const BY_PATH: Readonly<Record<string, readonly Route[]>> = {
   '/v1/cluster/restore': [restoreRows],
   '/v1/tokens': [listTokens, makeToken],
   '/v1/tokens/revoke': [revokeToken],
+  '/v1/tokens/narrow': operationsAt('narrow'),
   [SOCKET_PATH]: [askForUpgrade],
   '/metrics': [showMetrics],
   '/health/live': [showLive, forHaproxy(showLive)],

@@ -1,5 +1,5 @@
 /**
- * Routes that create, list and revoke API tokens. A token appears in one response at most; the cluster stores its
+ * Routes that create, list and revoke API tokens, and make narrow ones. A token appears in one response at most; the cluster stores its
  * hash.
  */
 
@@ -9,12 +9,15 @@ import { limits } from '../../../common/limits.js'
 import type { TokenChanged } from '../../../node/administration.js'
 import {
   type Grant,
+  idOf,
   parseScope,
   SCOPE_PATTERN,
   scopeText,
   type TokenRecord,
 } from '../../../protocol/membership/tokens.js'
-import { hashOf, idOf, TOKEN_PREFIX } from '../../access.js'
+import { hashOf, TOKEN_PREFIX } from '../../access.js'
+import { narrowRequestOf } from '../../narrow-token.js'
+import { TTL_SECONDS } from '../../values.js'
 import type { Exchange } from '../exchange.js'
 import {
   badBody,
@@ -23,12 +26,13 @@ import {
   field,
   inJson,
   jsonBody,
+  ofOperation,
   optional,
   sendJson,
   WARNING_HEADER,
   warningHeader,
 } from '../route.js'
-import { FLAG, type Json, listOf, NamedSchema, object, TEXT, TIME } from '../schema.js'
+import { closedObject, FLAG, type Json, listOf, NamedSchema, object, TEXT, TIME } from '../schema.js'
 import { TIMEOUT } from '../url.js'
 
 const TOKEN_BYTES = 32
@@ -244,3 +248,51 @@ function tokenNamed({ server }: Exchange, named: string): TokenRecord {
   if (found[0] === undefined) throw new RotundaError('NOT_FOUND', 'No token has this name or id.')
   return found[0]
 }
+
+/** `narrowRequestOf` checks the values, for both transports. */
+function described(schema: Json, isOptional: boolean): Field<unknown> {
+  return { schema, read: (value) => value, isOptional }
+}
+
+const ENTRY = closedObject(
+  { bucket: TEXT },
+  {
+    key: TEXT,
+    prefix: { ...TEXT, description: 'Instead of key. Empty: all keys of the bucket.' },
+    write: { ...FLAG, description: 'Allow writes too. Default: false.' },
+  },
+)
+
+export const narrowToken = defineRoute({
+  ...ofOperation('narrow', { timeout: TIMEOUT }),
+  summary: 'Make a short-lived token for some keys',
+  description:
+    "Nothing is stored. The caller's own token must have the scopes for every entry, and the new one ends with it at the latest. A narrow token cannot make another.",
+  body: jsonBody({
+    name: 'NarrowTokenWanted',
+    what: 'A description of a narrow token',
+    example: { subject: 'alice', allow: [{ bucket: 'carts', key: 'alice', write: true }] },
+    fields: {
+      subject: described({ ...TEXT, description: 'The user. Each gets a fair share under overload.' }, true),
+      ttlSeconds: described(
+        {
+          type: 'number',
+          minimum: TTL_SECONDS.minimum,
+          maximum: limits.narrowSeconds,
+          description: `Default: ${limits.narrowSecondsDefault}.`,
+        },
+        true,
+      ),
+      allow: described({ type: 'array', minItems: 1, maxItems: limits.narrowEntries, items: ENTRY }, false),
+    },
+    surplus: (name) => `A narrow token has no property ${name}, only subject, ttlSeconds and allow`,
+    // JSON may take six bytes for one.
+    maxBytes: 8 * limits.narrowTermsBytes,
+  }),
+  answers: { 200: { content: inJson(object({ token: TEXT, expiresAt: TIME })) } },
+  work({ exchange, body }) {
+    exchange.carryOut('narrow', narrowRequestOf(body), ({ token, expiresAt }) =>
+      sendJson(exchange, { token, expiresAt }),
+    )
+  },
+})
