@@ -2,7 +2,7 @@
 import { type SessionData, Store } from 'express-session'
 import type { Client } from '../client/client.js'
 import { answer, type Callback } from './callbacks.js'
-import { type SessionOptions, Sessions } from './sessions.js'
+import { type DestroyAllOptions, type SessionOptions, Sessions, type User } from './sessions.js'
 
 export interface RotundaStoreOptions extends SessionOptions<SessionData> {}
 
@@ -72,6 +72,16 @@ export class RotundaStore extends Store {
   override clear(done: Done | undefined): void
   override clear(done?: Done): unknown {
     return answer(this.#sessions.clear(), done)
+  }
+
+  /** The live sessions of a user, each with its `id`. Needs the option `userOf`. */
+  allOf(user: User): Promise<ListedSession[]> {
+    return this.#sessions.allOf(user)
+  }
+
+  /** Logs a user out everywhere. Resolves with the number of sessions that `allOf` had. Needs the option `userOf`. */
+  destroyAllOf(user: User, options?: DestroyAllOptions): Promise<number> {
+    return this.#sessions.destroyAllOf(user, options)
   }
 
   /** Removes expired sessions that an older store wrote, or that were written to a cluster without expiry. Resolves with their number. */

@@ -2,7 +2,7 @@
 import type { Client } from '../client/client.js'
 import { answer, type Callback, eitherStyle } from './callbacks.js'
 import type { SessionData } from './session-records.js'
-import { type SessionOptions, Sessions } from './sessions.js'
+import { type DestroyAllOptions, type SessionOptions, Sessions, type User } from './sessions.js'
 
 export interface RotundaStoreOptions<Data = SessionData> extends SessionOptions<Data> {}
 
@@ -53,6 +53,16 @@ export class RotundaStore<Data extends SessionData = SessionData> {
   readonly length = eitherStyle(() => this.#sessions.length())
   /** Destroys every session. */
   readonly clear = eitherStyle(() => this.#sessions.clear())
+
+  /** The live sessions of a user, each with its `id`. Needs the option `userOf`. */
+  allOf(user: User): Promise<(Data & { id: string })[]> {
+    return this.#sessions.allOf(user)
+  }
+
+  /** Logs a user out everywhere. Resolves with the number of sessions that `allOf` had. Needs the option `userOf`. */
+  destroyAllOf(user: User, options?: DestroyAllOptions): Promise<number> {
+    return this.#sessions.destroyAllOf(user, options)
+  }
 
   /** Removes expired sessions that an older store wrote, or that were written to a cluster without expiry. Resolves with their number. */
   purge(): Promise<number> {

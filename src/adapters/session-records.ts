@@ -1,20 +1,26 @@
 /**
  * How sessions are stored, and why a logout holds.
  *
- * A delete does not remove a concurrent write, so a request that saves its session during a logout would bring it back. A logout therefore leaves a mark
- * in a second bucket, and a session with a mark does not exist:
+ * A delete does not remove a concurrent write, so a request that saves its session during a logout would bring it back. But a save has the context of
+ * a read from before the logout, which does not cover the delete's tombstone. **A session beside a tombstone is logged out.** So a load is one read, and a
+ * save one write.
+ *
+ * That rule cannot see everything. Older nodes do not count tombstones, older stores cover them when they save, and tombstone GC removes them. So a
+ * logout first leaves a mark in a second bucket, and a session with a mark does not exist:
  *
  *     logout:  write the mark,     then delete the session
  *     save:    write the session,  then read the mark; if it is there, delete the session
  *
- * With quorums one of the two sees the other's write, and the session is removed. Every read checks the mark too, which covers the moment in between and
- * a process that dies there. The mark has its own key so that no save can replace it: not one by an older store, nor one in a bucket with `resolve: newest`.
+ * With quorums one of the two sees the other's write. A save reads the mark where it may not have met a tombstone, and a load where the record does not
+ * say `keepsTombstones`. Older stores know only the marks, and always read them.
  */
 import type { Bucket } from '../client/bucket.js'
 import type { Client } from '../client/client.js'
 import type { Version } from '../client/errors.js'
 import { type Merge, newest } from '../client/merges.js'
+import { limits } from '../common/limits.js'
 import { type Expiring, ExpirySupport, pagesOf, purge } from './expiring.js'
+import { type Listing, SessionUsers } from './session-users.js'
 
 /** What the stores need of a session. */
 export interface SessionData {
@@ -26,10 +32,13 @@ export interface SessionData {
 
 /** Older stores know `value` and `until` only. Their touch changes `until` and keeps the other fields. */
 interface SessionRecord extends Expiring<SessionData> {
-  /** Counts the saves. A write that only extends the session keeps it, and so loses against a concurrent save. */
+  /** Grows with each save. A write that only extends the session keeps it, and so loses against a concurrent save. */
   readonly revision?: number
   /** Where the cluster expires the record: its expiry when it was written. `until` is then GRACE_MS later. */
   readonly expires?: number
+  /** Its write has covered no tombstone of a logout. */
+  readonly keepsTombstones?: boolean
+  readonly listing?: Listing | undefined
 }
 
 export interface StoredSession {
@@ -42,6 +51,11 @@ export interface StoredSession {
 export interface LiveSession extends StoredSession {
   /** It has one version, which the cluster expires. Any other session is extended by writing it again. */
   readonly isTouchable: boolean
+  /** Absent without `userOf`. */
+  readonly user: string | undefined
+  /** It can be found by its user until then; 0 if it has no entry. */
+  readonly listedUntilMs: number
+  readonly savedAt: Date
 }
 
 export interface SessionRead {
@@ -50,11 +64,32 @@ export interface SessionRead {
   readonly context: string | null
   /** The context of the logout mark, if there is one. */
   readonly logout: string | undefined
+  /** When the read began. */
+  readonly atMs: number
+}
+
+export interface RecordOptions {
+  readonly bucket: string
+  readonly merge: Merge<Expiring<SessionData>> | undefined
+  readonly userOf: ((session: SessionData) => unknown) | undefined
 }
 
 const HOUR_MS = 60 * 60 * 1_000
 /** A touch does not change `until`. Without this margin, an older store beside this one would end or purge sessions that are in use. */
 const GRACE_MS = 24 * HOUR_MS
+
+/** Well within the time for which a cluster keeps every tombstone. */
+const RECENT_MS = limits.gcAfterMs / 3
+
+/** Whether a logout since this read still has its tombstone. */
+function isRecent({ atMs }: SessionRead): boolean {
+  return Math.abs(Date.now() - atMs) < RECENT_MS
+}
+
+/** Whether a save can go on from this read without another: the session is not about to expire, and a logout would hold. */
+export function isBaseForSave(read: SessionRead): boolean {
+  return isRecent(read) && read.session !== undefined && read.session.expiryMs > Date.now() + RECENT_MS
+}
 
 function hasGrace({ expires, until }: SessionRecord): boolean {
   return expires !== undefined && until === expires + GRACE_MS
@@ -62,6 +97,11 @@ function hasGrace({ expires, until }: SessionRecord): boolean {
 
 function expiresByCluster({ value, expiresAt }: Version<SessionRecord>): boolean {
   return expiresAt !== undefined && hasGrace(value)
+}
+
+/** The first stores keep unknown fields when they touch, but not the grace. */
+function keepsTombstones(version: Version<SessionRecord>): boolean {
+  return version.value.keepsTombstones === true && expiresByCluster(version)
 }
 
 function endOf({ value, expiresAt }: Version<SessionRecord>): number {
@@ -82,53 +122,65 @@ function lastSaved(versions: readonly Version<SessionRecord>[]): SessionRecord {
 export class SessionRecords {
   readonly #sessions: Bucket<SessionRecord>
   readonly #logouts: Bucket<Expiring<true>>
-  readonly #merge: Merge<Expiring<SessionData>> | undefined
+  readonly #options: RecordOptions
   readonly #expiry = new ExpirySupport()
+  readonly users: SessionUsers
 
-  constructor(db: Pick<Client, 'bucket'>, bucket: string, merge: Merge<Expiring<SessionData>> | undefined) {
+  constructor(db: Pick<Client, 'bucket'>, options: RecordOptions) {
+    const { bucket } = options
     // Only `purge` reads through this merge: a session is over when all its versions are.
     const longestLived: Merge<SessionRecord> = (_, versions) =>
       versions.reduce((best, version) => (endOf(version) > endOf(best) ? version : best)).value
     this.#sessions = db.bucket(bucket, { merge: longestLived })
     this.#logouts = db.bucket<Expiring<true>>(`${bucket}-logouts`, { merge: newest })
-    this.#merge = merge
+    this.users = new SessionUsers(db, bucket, this.#expiry)
+    this.#options = options
   }
 
-  async read(id: string): Promise<SessionRead> {
-    const [{ versions, context }, mark] = await Promise.all([
-      this.#sessions.versions(id),
-      this.#logouts.get(id),
-    ])
-    if (!mark.found) return { session: this.#live(versions), context, logout: undefined }
-    // If this delete fails, the mark still hides the session.
-    if (versions.length > 0) await this.#sessions.delete(id, { context: context! }).catch(() => {})
-    return { session: undefined, context, logout: mark.context }
-  }
-
-  /** Does not look for a logout. That is enough before changing an existing session, since `write` looks afterwards. */
-  async readForChange(id: string): Promise<SessionRead> {
-    const { versions, context } = await this.#sessions.versions(id)
-    return { session: this.#live(versions), context, logout: undefined }
+  /** `mayBegin`: a new session may be written next, so a logout is looked for even if there is no session. */
+  async read(id: string, mayBegin = false): Promise<SessionRead> {
+    const atMs = Date.now()
+    const { versions, context, tombstones } = await this.#sessions.versions(id)
+    const isSettled = versions.length === 0 || (tombstones === 0 && versions.every(keepsTombstones))
+    const isEnded = Boolean(tombstones) && versions.some(keepsTombstones)
+    // Only now: a mark is written before its tombstone, so without a mark the context covers no logout.
+    const needsMark = !isSettled || (mayBegin && versions.length === 0)
+    const mark = needsMark ? await this.#logouts.get(id) : undefined
+    const logout = mark?.found ? mark.context : undefined
+    const read = { session: undefined, context, logout, atMs }
+    if (logout === undefined && !isEnded) {
+      const session = this.#live(versions)
+      if (!(await this.#hasUserEnded(session))) return { ...read, session }
+    }
+    // If this delete fails, the next read comes to the same result.
+    const deleted =
+      versions.length > 0 && (await this.#sessions.delete(id, { context: context! }).catch(() => {}))
+    return deleted ? { ...read, context: deleted.context } : read
   }
 
   /** Replaces what `read` found. If it found a logout, this begins a new session under the same id. */
   async write(id: string, { data, revision, expiryMs }: StoredSession, read: SessionRead): Promise<void> {
     if (read.logout !== undefined) await this.#logouts.delete(id, { context: read.logout })
-    const { context } = read
+    const { context, session } = read
     const ttlMs = expiryMs - Date.now()
     if (ttlMs <= 0) return await this.destroy(id, 0)
-    const record = { value: data, revision, until: expiryMs }
+    const user = this.#userOf(data)
+    let listing = user === undefined ? undefined : { user, untilMs: session?.listedUntilMs ?? 0 }
+    if (user !== undefined && (user !== session?.user || expiryMs > session.listedUntilMs)) {
+      listing = await this.users.add(user, id, ttlMs)
+      // As with a mark: either all of the user's sessions are ended with this entry in sight, or that is seen here.
+      if (user === session?.user && (await this.#hasUserEnded(session))) return await this.destroy(id, ttlMs)
+    }
+    const record = { value: data, revision, until: expiryMs, listing }
+    const expiring = { ...record, expires: expiryMs, until: expiryMs + GRACE_MS, keepsTombstones: true }
     await this.#expiry.attempt(
       ttlMs,
-      () =>
-        this.#sessions.put(
-          id,
-          { ...record, expires: expiryMs, until: expiryMs + GRACE_MS },
-          { context, ttlMs },
-        ),
+      () => this.#sessions.put(id, expiring, { context, ttlMs }),
       () => this.#sessions.put(id, record, { context, ttlMs: Number.POSITIVE_INFINITY }),
     )
-    if (read.session !== undefined && (await this.#logouts.get(id)).found) await this.#sessions.delete(id)
+    // The logout of a session that was not yet written has left no tombstone.
+    const meetsTombstone = session !== undefined && isRecent(read)
+    if (!meetsTombstone && (await this.#logouts.get(id)).found) await this.#sessions.delete(id)
   }
 
   /** Extends a touchable session. Calls `otherwise` if the cluster cannot. */
@@ -152,7 +204,18 @@ export class SessionRecords {
   async purge(): Promise<number> {
     const purged = await purge(this.#sessions)
     await purge(this.#logouts)
+    if (this.#options.userOf !== undefined) await this.users.purge()
     return purged
+  }
+
+  #userOf(data: SessionData): string | undefined {
+    const user = this.#options.userOf?.(data)
+    return user === undefined || user === null ? undefined : userText(user)
+  }
+
+  async #hasUserEnded(session: LiveSession | undefined): Promise<boolean> {
+    if (session?.user === undefined || session.listedUntilMs > 0) return false
+    return await this.users.hasEnded(session.user, session.savedAt)
   }
 
   #live(stored: readonly Version<SessionRecord>[]): LiveSession | undefined {
@@ -160,12 +223,26 @@ export class SessionRecords {
     const versions = stored.filter((version) => expiresByCluster(version) || endOf(version) > Date.now())
     if (versions.length === 0) return undefined
     const records = versions.map(({ value }) => value)
-    const merged = this.#merge && versions.length > 1 ? this.#merge(records, versions) : lastSaved(versions)
+    const { merge } = this.#options
+    const { value: data } = merge && versions.length > 1 ? merge(records, versions) : lastSaved(versions)
+    const user = this.#userOf(data)
+    const listedUntil = ({ listing }: SessionRecord) =>
+      listing && listing.user === user ? listing.untilMs : 0
     return {
-      data: merged.value,
+      data,
       revision: Math.max(...records.map(({ revision = 0 }) => revision)),
       expiryMs: Math.max(...versions.map(endOf)),
       isTouchable: stored.length === 1 && expiresByCluster(stored[0]!),
+      user,
+      listedUntilMs: user === undefined ? Number.POSITIVE_INFINITY : Math.max(...records.map(listedUntil)),
+      savedAt: new Date(Math.min(...versions.map(({ writtenAt }) => writtenAt.getTime()))),
     }
   }
+}
+
+/** An object would become "[object Object]", and all users one. */
+export function userText(user: unknown): string {
+  const text = String(user)
+  if (user !== undefined && user !== null && !text.startsWith('[object ')) return text
+  throw new TypeError(`A user of a session is a text or a number, not ${text}`)
 }

@@ -1,8 +1,17 @@
 /** What the session stores share: it orders the loads, saves and logouts of a process, and knows which stored session each save is based on. */
 import type { Client } from '../client/client.js'
+import type { RotundaError } from '../client/errors.js'
 import type { Merge } from '../client/merges.js'
 import type { Expiring } from './expiring.js'
-import { type LiveSession, type SessionData, SessionRecords, type StoredSession } from './session-records.js'
+import {
+  isBaseForSave,
+  type LiveSession,
+  type SessionData,
+  type SessionRead,
+  SessionRecords,
+  type StoredSession,
+  userText,
+} from './session-records.js'
 
 export interface SessionOptions<Data> {
   /** Default `sessions`. Logouts are noted in a second bucket, whose name has `-logouts` appended. */
@@ -13,12 +22,25 @@ export interface SessionOptions<Data> {
   readonly touchAfterMs?: number
   /** Merges concurrent saves of a session. Default: the last save wins. */
   readonly merge?: Merge<Expiring<Data>>
+  /** Names the user of a session, if it has one, for `allOf` and `destroyAllOf`. They use a third bucket, with `-users` appended. */
+  readonly userOf?: (session: Data) => User | null | undefined
+}
+
+export type User = string | number
+
+export interface DestroyAllOptions {
+  /** The id of a session that stays, such as that of the request. */
+  readonly except?: string
 }
 
 /** The stored session that a session object was made from. */
-interface Origin extends Omit<LiveSession, 'data'> {
+interface Origin extends Pick<LiveSession, 'revision' | 'expiryMs' | 'isTouchable' | 'listedUntilMs'> {
   readonly id: string
   readonly lifeMs: number
+  /** Its cookie outlives the browser. */
+  readonly isPersistent: boolean
+  /** The load, and how many batches had ended when it began. Absent once the object has been saved. */
+  readonly load?: { readonly read: SessionRead; readonly batches: number }
 }
 
 /** A save, or a touch that has to write. */
@@ -45,6 +67,8 @@ const DAY_MS = 24 * 60 * MINUTE_MS
 const DRIFT_MS = 100
 /** A handler sees at least this much of `cookie.maxAge` left: its request is about to extend the session. */
 const LEAST_MAX_AGE_MS = 1_000
+/** The store remembers this many sessions that it has written last. */
+const WRITES_REMEMBERED = 4_096
 
 /**
  * A session of @fastify/session may look like a new one although it was loaded, as after a `reload` that found nothing.
@@ -63,9 +87,11 @@ function milliseconds(name: string, given: number): number {
 
 /** A touch leaves the stored cookie as it was saved. This gives it the session's present expiry. */
 function withPresentExpiry({ data, expiryMs }: StoredSession): SessionData {
-  if (!data.cookie?.expires || !Number.isFinite(expiryMs)) return data
-  const savedMs = new Date(data.cookie.expires).getTime()
-  const leastMs = Date.now() + Math.min(data.cookie.originalMaxAge ?? LEAST_MAX_AGE_MS, LEAST_MAX_AGE_MS)
+  const { expires, originalMaxAge } = data.cookie ?? {}
+  // Without `originalMaxAge` the expiry is fixed.
+  if (!expires || originalMaxAge === null || !Number.isFinite(expiryMs)) return data
+  const savedMs = new Date(expires).getTime()
+  const leastMs = Date.now() + Math.min(originalMaxAge ?? LEAST_MAX_AGE_MS, LEAST_MAX_AGE_MS)
   const expiresMs = Math.max(Math.abs(expiryMs - savedMs) < DRIFT_MS ? savedMs : expiryMs, leastMs)
   // Text, as JSON has it: the middleware makes the Date.
   return {
@@ -83,15 +109,26 @@ export class Sessions<Data extends SessionData> {
   readonly #origins = new WeakMap<object, Origin>()
   /** The last batch of each session that is being written. It holds one change for each request that waits. */
   readonly #batches = new Map<string, Batch>()
+  #batchesEnded = 0
+  /** For the sessions that were written last, `#batchesEnded` after that, in this order. */
+  readonly #lastBatches = new Map<string, number>()
+  readonly #knowsUsers: boolean
 
   constructor(
     db: Pick<Client, 'bucket'>,
-    { bucket = 'sessions', ttlMs = DAY_MS, touchAfterMs, merge }: SessionOptions<Data>,
+    { bucket = 'sessions', ttlMs = DAY_MS, touchAfterMs, merge, userOf }: SessionOptions<Data>,
   ) {
     this.#ttlMs = milliseconds('ttlMs', ttlMs)
     this.#touchAfterMs = touchAfterMs === undefined ? undefined : milliseconds('touchAfterMs', touchAfterMs)
     this.#merge = merge as Merge<Expiring<SessionData>> | undefined
-    this.#records = new SessionRecords(db, bucket, this.#merge)
+    if (userOf !== undefined && typeof userOf !== 'function')
+      throw new TypeError('userOf must be a function, such as (session) => session.userId')
+    this.#knowsUsers = userOf !== undefined
+    this.#records = new SessionRecords(db, {
+      bucket,
+      merge: this.#merge,
+      userOf: userOf as (session: SessionData) => unknown,
+    })
   }
 
   all(): Promise<(Data & { id: string })[]> {
@@ -108,6 +145,41 @@ export class Sessions<Data extends SessionData> {
     return length
   }
 
+  async allOf(user: User): Promise<(Data & { id: string })[]> {
+    const all: (Data & { id: string })[] = []
+    for await (const page of this.#sessionsOf(this.#named(user)))
+      all.push(...page.map(({ id, session }) => ({ ...(withPresentExpiry(session) as Data), id })))
+    return all
+  }
+
+  async destroyAllOf(user: User, { except }: DestroyAllOptions = {}): Promise<number> {
+    const name = this.#named(user)
+    const kept = except === undefined ? null : await this.get(except)
+    // A touch gives it an entry, if it has none.
+    if (kept !== null) await this.touch(except!, kept)
+    await this.#records.users.endUnlisted(name)
+    let destroyed = 0
+    for await (const page of this.#sessionsOf(name)) {
+      const ended = page.filter(({ id }) => id !== except)
+      await Promise.all(ended.map(({ id }) => this.destroy(id)))
+      destroyed += ended.length
+    }
+    return destroyed
+  }
+
+  #named(user: User): string {
+    if (this.#knowsUsers) return userText(user)
+    throw new TypeError('The store needs the option userOf to find the sessions of a user')
+  }
+
+  async *#sessionsOf(user: string): AsyncGenerator<{ id: string; session: LiveSession }[]> {
+    await this.#idle()
+    for await (const ids of this.#records.users.ids(user)) {
+      const reads = await Promise.all(ids.map((id) => this.#records.read(id)))
+      yield reads.flatMap(({ session }, at) => (session?.user === user ? [{ id: ids[at]!, session }] : []))
+    }
+  }
+
   purge(): Promise<number> {
     return this.#records.purge()
   }
@@ -121,10 +193,11 @@ export class Sessions<Data extends SessionData> {
   async get(id: string): Promise<Data | null> {
     // A save that fails is reported to its own caller.
     await this.#batches.get(id)?.written.catch(() => {})
-    const { session } = await this.#records.read(id)
-    if (session === undefined) return null
-    const data = withPresentExpiry(session)
-    this.#remember(data, this.#originFrom(id, session))
+    const batches = this.#batchesEnded
+    const read = await this.#records.read(id)
+    if (read.session === undefined) return null
+    const data = withPresentExpiry(read.session)
+    this.#remember(data, { ...this.#originFrom(id, read.session), load: { read, batches } })
     return data as Data
   }
 
@@ -133,11 +206,21 @@ export class Sessions<Data extends SessionData> {
     const revision = await this.#enqueue(id, session, true)
     // A request may save again after a logout. A plain object that a program sets again is a new session.
     if ('save' in session)
-      this.#remember(session, this.#originFrom(id, { data: session, revision, expiryMs, isTouchable: false }))
+      this.#remember(
+        session,
+        this.#originFrom(id, {
+          data: session,
+          revision,
+          expiryMs,
+          isTouchable: false,
+          listedUntilMs: expiryMs,
+        }),
+      )
   }
 
   async touch(id: string, session: SessionData): Promise<void> {
-    let origin = this.#originOf(id, session)
+    const known = this.#originOf(id, session)
+    let origin = known
     if (origin === undefined) {
       const { session: stored } = await this.#records.read(id)
       if (stored === undefined) return
@@ -147,12 +230,13 @@ export class Sessions<Data extends SessionData> {
     const expiryMs = this.#endOf(session)
     const ttlMs = expiryMs - Date.now()
     const lifeMs = this.#lifeOf(session)
-    // The handler has lowered `cookie.maxAge`, and the cluster's touch shortens nothing.
-    if (ttlMs <= 0 || lifeMs < origin.lifeMs - DRIFT_MS) return await rewrite()
+    if (ttlMs <= 0 || this.#changesLife(session, known, origin.lifeMs) || origin.listedUntilMs === 0)
+      return await rewrite()
     // An expiry far beyond the new one may come from a clock that is ahead of ours, and is no reason to skip.
     if (Math.abs(expiryMs - origin.expiryMs) < (this.#touchAfterMs ?? Math.min(lifeMs / 10, MINUTE_MS)))
       return
-    await (origin.isTouchable ? this.#records.touch(id, ttlMs, rewrite) : rewrite())
+    const isTouchable = origin.isTouchable && expiryMs <= origin.listedUntilMs
+    await (isTouchable ? this.#records.touch(id, ttlMs, rewrite) : rewrite())
   }
 
   async destroy(id: string): Promise<void> {
@@ -163,6 +247,8 @@ export class Sessions<Data extends SessionData> {
         id,
         stored === undefined ? this.#ttlMs : Math.max(0, this.#lifeOf(stored.data)),
       )
+      // An entry that stays is skipped, and expires.
+      if (stored?.user !== undefined) await this.#records.users.remove(stored.user, id).catch(() => {})
       return 0
     }
     await this.#addBatch(id, undefined, logOut)
@@ -170,8 +256,12 @@ export class Sessions<Data extends SessionData> {
 
   /** The stored ids in pages, with those of the sessions that this store is saving now. */
   async *#ids(): AsyncGenerator<string[]> {
-    await Promise.allSettled([...this.#batches.values()].map(({ written }) => written))
+    await this.#idle()
     yield* this.#records.ids()
+  }
+
+  #idle(): Promise<unknown> {
+    return Promise.allSettled([...this.#batches.values()].map(({ written }) => written))
   }
 
   /** Not the cluster's `clear`: its deletes would lose against concurrent saves. */
@@ -217,6 +307,10 @@ export class Sessions<Data extends SessionData> {
       })
       .finally(() => {
         if (this.#batches.get(id) === batch) this.#batches.delete(id)
+        this.#lastBatches.delete(id)
+        this.#lastBatches.set(id, ++this.#batchesEnded)
+        if (this.#lastBatches.size > WRITES_REMEMBERED)
+          this.#lastBatches.delete(this.#lastBatches.keys().next().value!)
       })
     const batch: Batch = { gathering, written }
     this.#batches.set(id, batch)
@@ -224,8 +318,29 @@ export class Sessions<Data extends SessionData> {
   }
 
   async #write(id: string, changes: readonly Change[]): Promise<number> {
+    const load = this.#sharedLoad(id, changes)
+    try {
+      if (load !== undefined) return await this.#writeAfter(load, id, changes)
+    } catch (error) {
+      // Saves from many processes have gone on from the same load. A new read covers them.
+      if ((error as RotundaError).code !== 'TOO_MANY_SIBLINGS') throw error
+    }
     const mayBeNew = changes.some(({ origin }) => origin === undefined)
-    const read = await (mayBeNew ? this.#records.read(id) : this.#records.readForChange(id))
+    return await this.#writeAfter(await this.#records.read(id, mayBeNew), id, changes)
+  }
+
+  /** The load that all these saves began with, if it can stand for a new read: this store has not written the session since. */
+  #sharedLoad(id: string, changes: readonly Change[]): SessionRead | undefined {
+    const load = changes[0]!.origin?.load
+    if (load === undefined || (this.#lastBatches.get(id) ?? 0) > load.batches) return undefined
+    const { read } = load
+    const isShared = changes.every(
+      ({ isSave, origin }) => isSave && origin?.load?.read.context === read.context,
+    )
+    return isShared && isBaseForSave(read) ? read : undefined
+  }
+
+  async #writeAfter(read: SessionRead, id: string, changes: readonly Change[]): Promise<number> {
     const stored = read.session
     const saves = changes.filter(
       ({ isSave, origin, mayReuseId }) =>
@@ -240,7 +355,8 @@ export class Sessions<Data extends SessionData> {
 
   #saved(saves: readonly Change[], stored: StoredSession | undefined): StoredSession {
     const { data, expiryMs } = saves.at(-1)!
-    const revision = (stored?.revision ?? 0) + 1
+    // With the time in it, the later of two saves from different loads wins.
+    const revision = Math.max((stored?.revision ?? 0) + 1, Date.now())
     const isUnseen =
       stored !== undefined && saves.every(({ origin }) => origin && origin.revision !== stored.revision)
     const concurrent = isUnseen ? [stored, ...saves] : saves
@@ -257,22 +373,31 @@ export class Sessions<Data extends SessionData> {
     return { data: this.#merge(values, versions).value, expiryMs, revision }
   }
 
-  /** The stored data with a new expiry. It comes sooner only if a handler has shortened the cookie's life. */
+  /** The stored data with a new expiry. It comes sooner only if a handler has changed the cookie's life. */
   #touched(touches: readonly Change[], stored: StoredSession): StoredSession {
-    const shortened = touches.findLast(
-      ({ data, origin }) => this.#lifeOf(data) < (origin?.lifeMs ?? this.#lifeOf(stored.data)) - DRIFT_MS,
+    const changed = touches.findLast(({ data, origin }) =>
+      this.#changesLife(data, origin, this.#lifeOf(stored.data)),
     )
-    if (shortened === undefined)
+    if (changed === undefined)
       return { ...stored, expiryMs: Math.max(stored.expiryMs, touches.at(-1)!.expiryMs) }
     return {
       ...stored,
-      data: { ...stored.data, cookie: shortened.data.cookie },
-      expiryMs: shortened.expiryMs,
+      data: { ...stored.data, cookie: changed.data.cookie },
+      expiryMs: changed.expiryMs,
     }
   }
 
-  #originFrom(id: string, { data, ...stored }: LiveSession): Origin {
-    return { ...stored, id, lifeMs: this.#lifeOf(data) }
+  /** Whether a handler has set `cookie.maxAge` or `expires`. Of an object that was not loaded, only a shorter life counts. */
+  #changesLife(session: SessionData, origin: Origin | undefined, storedLifeMs: number): boolean {
+    const lifeMs = this.#lifeOf(session)
+    if (origin === undefined) return lifeMs < storedLifeMs - DRIFT_MS
+    return (
+      Math.abs(lifeMs - origin.lifeMs) > DRIFT_MS || Boolean(session.cookie?.expires) !== origin.isPersistent
+    )
+  }
+
+  #originFrom(id: string, { data, ...stored }: Omit<LiveSession, 'user' | 'savedAt'>): Origin {
+    return { ...stored, id, lifeMs: this.#lifeOf(data), isPersistent: Boolean(data.cookie?.expires) }
   }
 
   #remember(session: SessionData, origin: Origin): void {

@@ -83,6 +83,8 @@ export interface Versions<Value> {
   readonly etag?: string
   /** Covers all versions. Null if the key is unknown. */
   readonly context: string | null
+  /** The deletes that were concurrent with these versions, and so left them. Absent without versions, and from older nodes. */
+  readonly tombstones?: number
 }
 
 export interface Written {
@@ -232,7 +234,9 @@ export class Bucket<Value> {
   /** Reads all siblings without merging them. A missing key has no versions. */
   async versions(key: Key, options: ReadOptions = {}): Promise<Versions<Value>> {
     const deadline = this.#caller.deadline(options)
-    return await this.#versions(key, await this.#readInTurn(key, options.r, deadline), deadline)
+    const reply = await this.#readInTurn(key, options.r, deadline)
+    const all = await this.#versions(key, reply, deadline)
+    return reply.tombstones === undefined ? all : { ...all, tombstones: reply.tombstones as number }
   }
 
   /** Replaces the current value. Concurrent sets by two clients become siblings. */

@@ -198,9 +198,11 @@ async function replyOf(response: Response, fields: Fields, arriving: () => void)
     return foreignReply(response)
   }
   if (status === NO_CONTENT) return { status: 'written', context }
+  const counted = headers.get('Rotunda-Tombstones')
+  const tombstones = counted === null ? undefined : Number(counted)
   if (status === MULTIPLE_CHOICES) {
     const versions = versionsIn((await jsonOf(response, arriving)) ?? {})
-    return versions ? { status: 'siblings', context, etag, versions } : foreignReply(response)
+    return versions ? { status: 'siblings', context, etag, versions, tombstones } : foreignReply(response)
   }
   const value = await bodyOf(response, arriving)
   const meta = [...headers].filter(([name]) => name.startsWith(META))
@@ -216,6 +218,7 @@ async function replyOf(response: Response, fields: Fields, arriving: () => void)
     context,
     etag,
     versions: [version],
+    tombstones,
     seen: headers.get('Rotunda-Seen') ?? undefined,
   }
 }

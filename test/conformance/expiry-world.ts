@@ -16,6 +16,7 @@ export const node = await startNode({
   peerListen: '127.0.0.1:0',
 })
 export const db = await connect(node.url, PATIENT)
+export const overHttp = await connect(node.url, { ...PATIENT, transport: 'http' })
 
 /** Refuses what a cluster refuses while one of its members runs a build without expiry. */
 export const withoutExpiry = new Client(
@@ -31,7 +32,7 @@ export const withoutExpiry = new Client(
 )
 
 test.after.always(async () => {
-  await db.close()
+  await Promise.all([db.close(), overHttp.close()])
   await node.stop()
 })
 

@@ -8,11 +8,13 @@ import session, { type SessionData } from 'express-session'
 import { RotundaStore, type RotundaStoreOptions } from '../../src/adapters/express-session.js'
 import { RotundaStore as FastifyStore } from '../../src/adapters/fastify-session.js'
 import type { Client } from '../../src/client/client.js'
-import { db, HOUR_MS, hoursLeft, newBucket, withoutExpiry } from './expiry-world.js'
+import { limits } from '../../src/common/limits.js'
+import { db, HOUR_MS, hoursLeft, newBucket, overHttp, withoutExpiry } from './expiry-world.js'
 
 declare module 'express-session' {
   interface SessionData {
     cart?: string[]
+    user?: string | number
   }
 }
 
@@ -23,8 +25,16 @@ function sessionFor(ms: number, ...cart: string[]): SessionData {
 /** The store of one process. `hooks` run between its read and its write of a session, and after that write. */
 function storeOn(Store: typeof RotundaStore, client: Client, options: RotundaStoreOptions) {
   const hooks: { beforePut?: () => Promise<unknown>; afterPut?: () => Promise<unknown> } = {}
+  const calls: string[] = []
   const bucket: Client['bucket'] = (name, bucketOptions) => {
     const hooked = client.bucket(name, bucketOptions)
+    for (const method of ['get', 'versions', 'put', 'set', 'touch', 'delete'] as const) {
+      const call = hooked[method].bind(hooked) as (...given: unknown[]) => never
+      hooked[method] = (...given: unknown[]) => {
+        calls.push(`${method}${String(name).replace(options.bucket!, '')}`)
+        return call(...given)
+      }
+    }
     const put = hooked.put.bind(hooked)
     hooked.put = async (...given) => {
       await hooks.beforePut?.()
@@ -38,6 +48,8 @@ function storeOn(Store: typeof RotundaStore, client: Client, options: RotundaSto
   return {
     store,
     hooks,
+    /** The calls of the client since the last look, with the suffix of their bucket. */
+    calls: () => calls.splice(0),
     get: promisify(store.get.bind(store)),
     set: promisify(store.set.bind(store)),
     touch: promisify(store.touch.bind(store)),
@@ -58,7 +70,7 @@ async function opened(
     storeOn(Store, client, { bucket, ...options }),
   ]
   await a.set('s', sessionFor(HOUR_MS))
-  return { a, b, raw: db.bucket<{ value: SessionData; until: number }>(bucket) }
+  return { a, b, bucket, raw: db.bucket<{ value: SessionData; until: number }>(bucket) }
 }
 
 /** An application that puts the path of each request into the cart, and shows the cart. */
@@ -113,6 +125,7 @@ for (const [name, Store] of STORES)
         const { a, b, raw } = await opened(Store, client, {}, { resolve })
         a.hooks.beforePut = () => b.destroy('s')
         await a.set('s', { ...(await a.get('s'))!, cart: ['milk'] })
+        t.is(await a.get('s'), null)
         t.false((await raw.get('s')).found)
       })
 
@@ -230,5 +243,157 @@ for (const [name, Store] of STORES) {
     t.is(await a.store.get('s'), null)
     void a.store.destroy('')
     await t.throwsAsync(a.store.get(''), { code: 'BAD_KEY' })
+  })
+}
+
+for (const [transport, client] of Object.entries({ WebSocket: db, HTTP: overHttp })) {
+  test(`over ${transport}, a load is one read and a save one write`, async (t) => {
+    const { a, raw } = await opened(RotundaStore, client)
+    a.calls()
+    for (const item of ['milk', 'eggs']) {
+      await a.set('s', { ...(await a.get('s'))!, cart: [item] })
+      t.deepEqual(a.calls(), ['versions', 'put'])
+    }
+    t.like((await raw.versions('s')).versions, [{ value: { value: { cart: ['eggs'] } } }])
+  })
+
+  test(`over ${transport}, a logout holds after its mark has expired`, async (t) => {
+    const { a, b, bucket } = await opened(RotundaStore, client)
+    const loaded = (await a.get('s'))!
+    await b.destroy('s')
+    await a.set('s', loaded)
+    await db.bucket(`${bucket}-logouts`).delete('s')
+    t.is(await b.get('s'), null)
+  })
+}
+
+test('of two saves from two processes the later one wins, whichever has loaded first', async (t) => {
+  const { a, b } = await opened(RotundaStore, db)
+  const slow = (await a.get('s'))!
+  for (const item of ['milk', 'eggs']) await b.set('s', { ...(await b.get('s'))!, cart: [item] })
+  await sleep(3)
+  await a.set('s', { ...slow, cart: ['tea'] })
+  t.deepEqual((await b.get('s'))?.cart, ['tea'])
+})
+
+test('more processes than a key has siblings can save after one load each', async (t) => {
+  const { a, bucket } = await opened(RotundaStore, db)
+  const stores = Array.from({ length: limits.siblings + 2 }, () => new RotundaStore(db, { bucket }))
+  const loaded = await Promise.all(stores.map((store) => store.get('s')))
+  for (const [at, store] of stores.entries()) await store.set('s', { ...loaded[at]!, cart: [`${at}`] })
+  t.truthy(await a.get('s'))
+})
+
+test('a logout holds against the first save of a session, which it leaves no tombstone for', async (t) => {
+  const { a, b } = await opened(RotundaStore, db)
+  a.hooks.beforePut = () => b.destroy('new')
+  await a.set('new', sessionFor(HOUR_MS))
+  t.is(await b.get('new'), null)
+})
+
+test('a logout holds beside a store of 0.2.0, whose save covers the tombstone', async (t) => {
+  const { a, b, raw } = await opened(RotundaStore, db)
+  const loaded = (await a.get('s'))!
+  await b.destroy('s')
+  await a.set('s', loaded)
+  const expires = Date.now() + HOUR_MS
+  const record = { value: loaded, revision: 2, expires, until: expires + 24 * HOUR_MS }
+  await raw.put('s', record, { context: (await raw.get('s')).context, ttlMs: HOUR_MS })
+  t.is(await a.get('s'), null)
+})
+
+/** Lets the time pass after which tombstone GC may remove a tombstone. */
+function outwaitTombstones(t: ExecutionContext): void {
+  const { now } = Date
+  t.teardown(() => Object.assign(Date, { now }))
+  Date.now = () => now() + limits.gcAfterMs
+}
+
+test.serial(
+  'a slow request reads again before it saves, since the tombstone of a logout may be gone',
+  async (t) => {
+    const { a, b } = await opened(RotundaStore, db)
+    const loaded = (await a.get('s'))!
+    await b.destroy('s')
+    outwaitTombstones(t)
+    a.calls()
+    await a.set('s', loaded)
+    t.deepEqual(a.calls(), ['versions'])
+  },
+)
+
+test.serial('a logout holds if its tombstone is collected during a slow write', async (t) => {
+  const { a, b, bucket } = await opened(RotundaStore, db)
+  a.hooks.beforePut = async () => {
+    await db.bucket(`${bucket}-logouts`).set('s', { value: true, until: null })
+    outwaitTombstones(t)
+  }
+  await a.set('s', (await a.get('s'))!)
+  t.is(await b.get('s'), null)
+})
+
+test('a request that only changes the life of the cookie keeps that life for the next one', async (t) => {
+  const { a } = await opened(RotundaStore, db, { ttlMs: 24 * HOUR_MS })
+  for (const hours of [24, undefined, 24, 720]) {
+    const loaded = (await a.get('s'))!
+    const { cookie } = hours
+      ? sessionFor(hours * HOUR_MS)
+      : { cookie: { originalMaxAge: null, expires: null } }
+    await a.touch('s', Object.assign(loaded, { cookie: Object.assign(loaded.cookie, cookie) }))
+    t.is((await a.get('s'))!.cookie.originalMaxAge, hours ? hours * HOUR_MS : null)
+  }
+})
+
+const BY_USER: RotundaStoreOptions = { userOf: ({ user }) => user }
+const sessionOf = (user: string | number, ms = HOUR_MS) => ({ ...sessionFor(ms), user })
+const idsOf = async (store: RotundaStore, user: string | number) =>
+  (await store.allOf(user)).map(({ id }) => id)
+
+for (const [name, Store] of STORES) {
+  test(`${name}: a user's sessions are listed and ended, and no other's`, async (t) => {
+    const { a, b } = await opened(Store, db, BY_USER)
+    const users = { phone: 'al', laptop: 'al', shared: 'al', other: 'al"/x', numbered: 7 }
+    for (const [id, user] of Object.entries(users)) await a.set(id, sessionOf(user))
+    await a.set('shared', { ...(await a.get('shared'))!, user: 7 })
+    t.deepEqual(
+      [await idsOf(b.store, 'al'), await idsOf(b.store, '7')],
+      [
+        ['laptop', 'phone'],
+        ['numbered', 'shared'],
+      ],
+    )
+    const underWay = (await a.get('phone'))!
+    t.is(await b.store.destroyAllOf('al', { except: 'laptop' }), 1)
+    await a.set('phone', underWay)
+    await a.set('tablet', sessionOf('al'))
+    t.deepEqual(await a.store.ids(), ['laptop', 'numbered', 'other', 's', 'shared', 'tablet'])
+  })
+
+  test(`${name}: logging out everywhere also ends sessions that were saved without userOf`, async (t) => {
+    const { a, b, bucket } = await opened(Store, db, BY_USER)
+    const older = storeOn(Store, db, { bucket })
+    for (const id of ['idle', 'busy', 'used', 'here']) await older.set(id, sessionOf('al'))
+    await a.touch('used', (await a.get('used'))!)
+    t.deepEqual(await idsOf(a.store, 'al'), ['used'])
+    const underWay = (await a.get('busy'))!
+    await b.store.destroyAllOf('al', { except: 'here' })
+    await a.set('busy', underWay)
+    await sleep(3)
+    await older.set('later', sessionOf('al'))
+    t.deepEqual(await a.store.ids(), ['here', 'later', 's'])
+    await t.throwsAsync(older.store.allOf('al'), { message: /needs the option userOf/ })
+    await t.throwsAsync(a.store.destroyAllOf(undefined as never), { message: /a text or a number/ })
+  })
+
+  test(`${name}: a session's entry costs its requests nothing, and is renewed before a touch outlives it`, async (t) => {
+    const { a, bucket } = await opened(Store, db, BY_USER)
+    await a.set('s', sessionOf('al'))
+    a.calls()
+    await a.set('s', { ...(await a.get('s'))!, cart: ['milk'] })
+    t.deepEqual(a.calls(), ['versions', 'put'])
+    await a.touch('s', sessionOf('al', 10 * HOUR_MS))
+    t.is(hoursLeft((await db.bucket(`${bucket}-users`).get('"al"/s')).expiresAt), 21)
+    await a.destroy('s')
+    t.true((await db.bucket(`${bucket}-users`).keys().next()).done)
   })
 }

@@ -262,6 +262,10 @@ const LIST_HEADERS: Json = {
     schema: TEXT,
   },
   'Rotunda-Context': CONTEXT,
+  'Rotunda-Tombstones': {
+    description: 'The number of deletes that were concurrent with the live versions, and so left them.',
+    schema: TEXT,
+  },
   'Last-Modified': {
     description: "When the (latest) version was written, by its coordinator's clock; for display only.",
     schema: TEXT,
@@ -388,6 +392,7 @@ export function answerVersions(exchange: Exchange, reading: ReadResult, options:
   const etag = etagFor(digest, shapeOf(form, options.versions))
   const context = exchange.server.tokens.seal('context', bucket, key, fastest, versions.context)
   const headers = ['ETag', etag, 'Rotunda-Context', context, ...VALUE_HEADERS]
+  headers.push('Rotunda-Tombstones', `${versions.tombstones.length}`)
   if (options.noneMatch !== undefined && matchesIfNoneMatch(options.noneMatch, etag)) {
     // A touch changes the expiry but not the ETag.
     exchange.send(NOT_MODIFIED, form === undefined ? withExpires(headers, first.expiryMs) : headers)

@@ -49,13 +49,13 @@ export function versionsAnswer(
   showsValues: boolean,
 ): Answer {
   if (object === undefined || object.length === 0) return { status: 'missing' }
-  const { live, context: seen } = versionsOf(object)
+  const { live, tombstones, context: seen } = versionsOf(object)
   const context = server.tokens.seal('context', bucket, key, fastest, seen)
   if (live.length === 0) return { status: 'missing', context }
   const status = live.length === 1 ? 'value' : 'siblings'
   const etag = digestText(object)
   if (!showsValues) return { status, context, etag }
-  const answer = { status, context, etag, versions: live.map(versionOf) }
+  const answer = { status, context, etag, versions: live.map(versionOf), tombstones: tombstones.length }
   const dots = live.length === 1 ? live[0]!.seen : undefined
   return dots === undefined ? answer : { ...answer, seen: dots }
 }
