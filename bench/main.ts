@@ -8,6 +8,10 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
   peers: ['peers/main', 'puts and gets by WebSocket, beside NATS, etcd or another build'],
   requests: ['peers/requests', 'the cost of a request at full load and at 300 a second, beside NATS'],
   atomic: ['atomic/main', 'atomic keys, beside the conditional writes of NATS and etcd'],
+  'page-view': [
+    'page-view/main',
+    'an Express request with a session and a rate limit, beside Valkey or Redis',
+  ],
   tails: ['tails/main', 'the slowest requests with a slow, returning or dead node'],
   background: ['background/main', 'what handoff, repair and rebalancing cost the clients'],
   overload: ['overload/main', 'more clients than the nodes can serve'],
