@@ -25,6 +25,14 @@ export const limits = {
   atomicNames: 32,
   /** The tombstone of an atomic key keeps those names for twice as long as a request may be under way. */
   atomicRestMs: 120_000,
+  /** Open increments of one key at a node. They share writes, and leave other keys a part of `requestsInFlight`. */
+  keyIncrements: 8_192,
+  /** An atomic key keeps receipts for this many writes in flight, about 40 bytes each, and results up to this size. */
+  atomicReceipts: 256,
+  receiptResultBytes: 256,
+  /** The states that a node keeps to skip their keys' next prepare: about 20,000 small ones, each this long at most. */
+  streakBytes: 32 * MiB,
+  streakMs: 120_000,
   /** A change of a document is parsed and applied in one turn of the event loop: its JSON, and its fields and members. */
   changeBytes: MiB,
   changeFields: 20_000,

@@ -173,6 +173,8 @@ function watchMeasurements(
   out.set('watch_reads_total', watchReads.reads)
   out.set('atomic_rounds_total', atomicKeys.counts.rounds)
   out.set('atomic_collisions_total', atomicKeys.counts.collisions)
+  out.set('atomic_prepares_skipped_total', atomicKeys.counts.preparesSkipped)
+  out.set('atomic_inquiries_total', atomicKeys.counts.inquiries)
   out.set('watch_queued_bytes', watches.memory.bytes)
 }
 

@@ -125,6 +125,10 @@ export const METRICS = {
     'Refills and row repairs after a quorum of the owners had lost rows: writes that the others had missed are gone',
   atomic_rounds_total: 'Atomic keys: rounds run here, each for all requests that waited for one key',
   atomic_collisions_total: 'Atomic keys: attempts that the ballot of another coordinator ended',
+  atomic_prepares_skipped_total:
+    'Atomic keys: writes in one round trip, because this node also made the one before',
+  atomic_inquiries_total:
+    'Atomic keys: forwarded writes that lost their answer, so the key was asked for their outcome',
   watches: 'Watches that this node serves',
   watch_subscriptions: 'Watched keys and prefixes of all nodes whose changes this replica reports',
   watch_changes_total: 'Changes that watches have shown',

@@ -213,7 +213,8 @@ export class RotundaNode implements Database {
   }
 
   admits(inProgress: number, headroom: number): boolean {
-    return this.#running?.requests.admission.admits(inProgress, headroom) ?? true
+    const sharing = this.#running?.atomicKeys.sharing ?? 0
+    return this.#running?.requests.admission.admits(inProgress - sharing, headroom) ?? true
   }
 
   flooded(caller: string, underWay: number): void {

@@ -356,7 +356,10 @@ export class RunningNode implements NodeServices {
       reply,
       perform,
       ...gcTimings(options),
-      isRemembered: (rowKey) => this.watches.remembers(rowKey),
+      isRemembered: (rowKey) => {
+        atomicKeys.endStreak(rowKey)
+        return this.watches.remembers(rowKey)
+      },
       begun: history,
       progress,
       raiseFloor,

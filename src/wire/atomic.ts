@@ -4,8 +4,8 @@ import { limits } from '../common/limits.js'
 import { ANY, type AtomicOperation, type AtomicResult, type AtomicValue } from './atomic-operation.js'
 import {
   asFlag,
-  type ByteReader,
-  type ByteWriter,
+  ByteReader,
+  ByteWriter,
   bounded,
   type Digest64,
   type RemoteFailure,
@@ -56,12 +56,25 @@ export interface AtomicVote {
   readonly object: Uint8Array
 }
 
+/** Names one forwarding of a write. See src/protocol/atomic/receipts.ts. */
+export interface Ticket {
+  /** Drawn at each start of the forwarder. */
+  readonly node: number
+  readonly number: number
+  /** The forwarder will not ask about its tickets below this number. */
+  readonly oldestOpen: number
+  /** In wall milliseconds. */
+  readonly sentMs: number
+}
+
 export interface ForwardAtomic {
   readonly type: 'forwardAtomic'
   readonly id: number
   readonly leftMs: number
   readonly rowKey: Uint8Array
   readonly operation: AtomicOperation
+  /** From WIRE_OF_STREAKS on. With a get it asks for the outcome of the write that had this ticket. */
+  readonly ticket?: Ticket
 }
 
 export interface ForwardAtomicDone {
@@ -117,7 +130,8 @@ export function encodeAtomic(writer: ByteWriter, message: AtomicMessage): void {
     case 'forwardAtomic':
       writer.u32(message.leftMs)
       writeShortBytes(writer, message.rowKey)
-      return writeOperation(writer, message.operation)
+      writeOperation(writer, message.operation)
+      return writeTicket(writer, message.ticket)
     case 'forwardAtomicDone':
       if (message.outcome.status === 'error') return writeFailure(writer, message.outcome)
       return writeResult(writer, message.outcome)
@@ -147,6 +161,7 @@ export function decodeAtomic(type: AtomicMessage['type'], id: number, body: Byte
         leftMs: body.u32(),
         rowKey: readRowKey(body, body.u16()),
         operation: readOperation(body),
+        ...(body.left > 0 && { ticket: readTicket(body) }),
       }
     case 'forwardAtomicDone':
       return { type, id, outcome: readOutcome(body) }
@@ -205,6 +220,33 @@ function readVote(id: number, body: ByteReader): AtomicVote {
     floor: body.u53(),
     hasState: asFlag(body.u8()),
     object: readRest(body),
+  }
+}
+
+function writeTicket(writer: ByteWriter, ticket: Ticket | undefined): void {
+  if (ticket === undefined) return
+  for (const field of [ticket.node, ticket.number, ticket.oldestOpen, ticket.sentMs]) writer.u53(field)
+}
+
+function readTicket(body: ByteReader): Ticket {
+  return { node: body.u53(), number: body.u53(), oldestOpen: body.u53(), sentMs: body.u53() }
+}
+
+/** A result as `forwardAtomicDone` has it. Receipts store it in this form too. */
+export function encodeResult(result: AtomicResult): Uint8Array {
+  const writer = new ByteWriter(64)
+  writeResult(writer, result)
+  return writer.take()
+}
+
+/** Undefined if the bytes are no result. */
+export function decodeResult(bytes: Uint8Array): AtomicResult | undefined {
+  try {
+    const outcome = readOutcome(new ByteReader(bytes))
+    return outcome.status === 'ok' ? outcome : undefined
+  } catch (error) {
+    if (!(error instanceof WireError)) throw error
+    return undefined
   }
 }
 

@@ -48,6 +48,7 @@ export interface SupportedVersions {
  *   Unconditional writes of atomic keys and the steps of locks can be forwarded. Pairwise.
  *   The quorums `local` and `zones`. Cluster-wide.
  *   Narrow tokens are checked. Cluster-wide.
+ *   An atomic key that is written again skips the prepare, and a forwarded atomic write has a ticket. Cluster-wide.
  */
 export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 13 }, storage: { min: 1, max: 1 } }
 
@@ -105,6 +106,9 @@ export const WIRE_OF_JOIN_WARNINGS = 12
 
 /** From this wire version on members vote on atomic keys, and tombstone GC keeps their promises. */
 export const WIRE_OF_ATOMIC_KEYS = 12
+
+/** From this wire version on an owner grants one prepare for each block of ballots, and rounds keep receipts. */
+export const WIRE_OF_STREAKS = 13
 
 /** From this wire version on members change documents, and show their versions joined. */
 export const WIRE_OF_DOCUMENTS = 12

@@ -363,6 +363,20 @@ export const message = fc.oneof(
     object: bytes(60),
   }),
   of('forwardAtomic', { leftMs: u32, rowKey, operation: atomicOperation }),
+  of('forwardAtomic', {
+    leftMs: u32,
+    rowKey,
+    operation: atomicOperation,
+    ticket: fc.record(
+      {
+        node: fc.maxSafeNat(),
+        number: fc.maxSafeNat(),
+        oldestOpen: fc.maxSafeNat(),
+        sentMs: fc.maxSafeNat(),
+      },
+      { noNullPrototype: true },
+    ),
+  }),
   of('forwardAtomicDone', { outcome: fc.oneof(failure, atomicResult) }),
   of('adoptionAsk', {}),
   of('neverVotes', {}),

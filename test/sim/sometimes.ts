@@ -74,6 +74,8 @@ const OF_ATOMIC_KEYS: Readonly<Record<string, string>> = {
   'atomic rows dropped between lives': 'the row of an atomic key was dropped while clients worked',
   'atomic watch events': 'a watch showed an atomic key',
   atomic_collisions_total: 'the rounds of two coordinators collided',
+  atomic_prepares_skipped_total: 'an atomic write skipped its prepare',
+  atomic_inquiries_total: 'a node asked for the outcome of a forwarded atomic write',
 }
 
 /** Those that never happened, in words. */

@@ -41,6 +41,7 @@ class Script {
       voters: holders.filter((id) => !down.includes(id)),
       floor: 2,
       lateAfterMs: 10,
+      hasStreaks: true,
     }
     this.request = { operation, id: undefined, proposals: [], deadlineMs: 5_000 }
     const context = {
@@ -50,7 +51,17 @@ class Script {
       clockBallot: () => 1,
       chance: () => 0,
     }
-    this.#round = new AtomicRound({ id: 1, rowKey: KEY, requests: [this.request], mayPropose }, context)
+    this.#round = new AtomicRound(
+      {
+        id: 1,
+        rowKey: KEY,
+        requests: [this.request],
+        mayPropose,
+        signature: { node: 1, sentMs: 1 },
+        streak: undefined,
+      },
+      context,
+    )
     this.first = this.#run((out) => this.#round.start(0, out))
   }
 

@@ -19,11 +19,12 @@ import {
   type RoundOutcome,
   type RoundRequest,
 } from '../../protocol/atomic/round.js'
+import { Streaks } from '../../protocol/atomic/streak.js'
 import { ForwardMachine, remoteFailure } from '../../protocol/coordinator/forward.js'
-import type { ForwardAtomic, ForwardAtomicDone } from '../../wire/atomic.js'
+import type { ForwardAtomic, ForwardAtomicDone, Ticket } from '../../wire/atomic.js'
 import { type AtomicOperation, needsWireOfLocks } from '../../wire/atomic-operation.js'
 import { WireError } from '../../wire/bytes.js'
-import { WIRE_OF_ATOMIC_KEYS, WIRE_OF_LOCKS } from '../../wire/versions.js'
+import { WIRE_OF_ATOMIC_KEYS, WIRE_OF_LOCKS, WIRE_OF_STREAKS } from '../../wire/versions.js'
 import type { Peers } from '../membership/peers.js'
 import type { Conversations } from '../requests/conversations.js'
 import type { ForwardHandler } from '../requests/forward-handler.js'
@@ -31,6 +32,7 @@ import { OVERLOADED } from '../requests/refusals.js'
 import type { AtomicDone, AtomicRequest, Failure } from '../requests.js'
 import type { MessageHandlers, Service } from '../service.js'
 import { advanceFirstUse, type FirstUseDeps } from './first-use.js'
+import { Tickets } from './tickets.js'
 import { Voter, type VoterDeps } from './voter.js'
 
 export interface AtomicKeysDeps extends VoterDeps, FirstUseDeps {
@@ -51,6 +53,10 @@ type Done = (outcome: AtomicDone | Failure) => void
 
 interface Waiting extends RoundRequest {
   readonly rowKey: Uint8Array
+  /** The row key as the key of a Map. */
+  readonly name: string
+  /** It counts in `sharing`. */
+  isSharing: boolean
   /** False while another owner is to lead the key. */
   mayPropose: boolean
   /** Undefined once it is answered. */
@@ -75,6 +81,9 @@ const FORGOTTEN: Failure = {
   message:
     'The write was interrupted, and the key has changed too often since to tell. It may or may not have happened.',
 }
+/** Only the forwarder sees it. */
+const FENCED: Failure = { status: 'error', code: 'REPEAT_TOO_LATE', begun: false }
+const GET: AtomicOperation = { kind: 'get' }
 const NONE: readonly never[] = []
 
 export class AtomicKeys implements Service {
@@ -82,20 +91,26 @@ export class AtomicKeys implements Service {
     atomicAsk: (from, message) => this.#voter.ask(from, message),
     forwardAtomic: (from, message) => this.#forwarded(from, message),
   }
-  readonly counts = { rounds: 0, collisions: 0 }
+  readonly counts = { rounds: 0, collisions: 0, preparesSkipped: 0, inquiries: 0 }
   readonly #deps: AtomicKeysDeps
   readonly #voter: Voter
   readonly #context: RoundContext
   readonly #queues = new Map<string, KeyQueue>()
+  /** Unanswered increments by key, also those that this node has forwarded. */
+  readonly #increments = new Map<string, number>()
+  readonly #streaks = new Streaks()
+  readonly #tickets: Tickets
   /** Writes that wait for the cluster's members, or for the record of the first use. */
   #held: Waiting[] = []
   #unanswered = 0
+  #sharing = 0
   #lastClockBallot = 0
 
   constructor(deps: AtomicKeysDeps) {
     this.#deps = deps
     this.#voter = new Voter(deps)
     const { membership, clock, random } = deps
+    this.#tickets = new Tickets(clock, random)
     this.#context = {
       self: membership.self,
       outlook: (rowKey) => this.#outlook(rowKey),
@@ -112,13 +127,21 @@ export class AtomicKeys implements Service {
     return this.#unanswered > 0
   }
 
+  /**
+   * Increments of this node's clients that came while another of their key was open. They share writes and cost little
+   * more than a refusal would, so admission control does not count them.
+   */
+  get sharing(): number {
+    return this.#sharing
+  }
+
   request({ bucket, key, operation, deadlineMs }: AtomicRequest, done: Done): void {
-    this.#take(makeRowKey(atomicBucket(bucket), key), operation, deadlineMs, false, done)
+    this.#take(makeRowKey(atomicBucket(bucket), key), operation, deadlineMs, done)
   }
 
   /** A get, for watches. */
   read(rowKey: Uint8Array, deadlineMs: number, done: Done): void {
-    this.#take(rowKey, { kind: 'get' }, deadlineMs, false, done)
+    this.#take(rowKey, GET, deadlineMs, done)
   }
 
   /** For restores. Records the first use and raises the floor. Call it until it returns true or a failure. */
@@ -134,8 +157,19 @@ export class AtomicKeys implements Service {
     this.#releaseHeld()
   }
 
+  /** The others may go on without this node: remove an expired value, or admit a build that knows no streaks. */
+  away(): void {
+    this.#streaks.clear()
+  }
+
+  /** Call it before this node agrees to GC of the key. The removal of an expired value leaves the ballots as they are. */
+  endStreak(rowKey: Uint8Array): void {
+    if (isAtomicRowKey(rowKey)) this.#streaks.end(latin1(rowKey))
+  }
+
   /** With an infinite time, it answers all requests. */
   tick(nowMs: number): void {
+    this.#streaks.tick(nowMs)
     if (this.#unanswered === 0) return
     const expire = (requests: readonly Waiting[]) => {
       for (const request of requests) if (nowMs >= request.deadlineMs) this.#fail(request, TIMEOUT)
@@ -152,21 +186,57 @@ export class AtomicKeys implements Service {
     rowKey: Uint8Array,
     operation: AtomicOperation,
     deadlineMs: number,
-    leads: boolean,
     done: Done,
+    forwarded?: Pick<ForwardAtomic, 'ticket'>,
   ): void {
-    const { wireInUse, electorates, membership } = this.#deps
+    const { wireInUse, electorates } = this.#deps
     const { holders } = electorates.of(rowKey)
     if (wireInUse() < WIRE_OF_ATOMIC_KEYS || holders.some(this.#isOlder)) {
       this.#deps.refusedForUpgrade()
       return done(NOT_UPGRADED)
     }
     if (this.#unanswered >= limits.requestsInFlight) return done({ ...OVERLOADED, begun: false })
+    const request = this.#open(rowKey, operation, forwarded?.ticket, deadlineMs, done)
+    request.mayPropose = forwarded !== undefined
+    if (operation.kind === 'increment') {
+      const others = this.#increments.get(request.name) ?? 0
+      this.#increments.set(request.name, others + 1)
+      if (others >= limits.keyIncrements) return this.#fail(request, OVERLOADED)
+      request.isSharing = others > 0 && forwarded === undefined
+      if (request.isSharing) this.#sharing++
+    }
+    this.#route(request)
+  }
+
+  #open(
+    rowKey: Uint8Array,
+    operation: AtomicOperation,
+    ticket: Ticket | undefined,
+    deadlineMs: number,
+    done: Done,
+  ): Waiting {
     this.#unanswered++
-    const mayPropose = leads || this.#deps.allLead || this.#ownersAhead(rowKey, operation).length === 0
-    const request = { rowKey, operation, id: idOf(operation), proposals: NONE, deadlineMs, mayPropose, done }
-    const mayBeRead = operation.kind !== 'increment' && holders.includes(membership.self)
-    if (mayPropose || mayBeRead) this.#enqueue(request)
+    return {
+      rowKey,
+      name: latin1(rowKey),
+      isSharing: false,
+      operation,
+      id: idOf(operation),
+      ticket,
+      proposals: NONE,
+      deadlineMs,
+      mayPropose: false,
+      done,
+    }
+  }
+
+  #route(request: Waiting): void {
+    const { allLead, electorates, membership } = this.#deps
+    const { rowKey, operation } = request
+    request.mayPropose ||= allLead || this.#ownersAhead(request).length === 0
+    const mayBeRead = () =>
+      operation.kind !== 'increment' && electorates.of(rowKey).holders.includes(membership.self)
+    if (request.mayPropose || mayBeRead()) this.#enqueue(request)
     else this.#forward(request)
   }
 
@@ -174,45 +244,80 @@ export class AtomicKeys implements Service {
   readonly #isOlder = (node: string): boolean =>
     this.#deps.peers.isConnected(node) && this.#deps.wireWith(node) < WIRE_OF_ATOMIC_KEYS
 
-  /** The reachable owners that come before this node in the preference list, and know the operation. */
-  #ownersAhead(rowKey: Uint8Array, operation: AtomicOperation): readonly string[] {
-    const { membership, peers, wireWith } = this.#deps
+  #hasStreaks(rowKey: Uint8Array): boolean {
+    const { wireInUse, wireWith, electorates, peers } = this.#deps
+    const isOlder = (node: string) => peers.isConnected(node) && wireWith(node) < WIRE_OF_STREAKS
+    return wireInUse() >= WIRE_OF_STREAKS && !electorates.of(rowKey).holders.some(isOlder)
+  }
+
+  /** The owners that come before this node in the preference list, are reachable and not stopping, and know the operation. */
+  #ownersAhead({ rowKey, operation }: Waiting): readonly string[] {
+    const { membership, peers, clock, wireWith } = this.#deps
     const owners = membership.ring.ownersOf(rowKey)
     const place = owners.indexOf(membership.self)
     if (place === 0) return NONE
-    const ahead = (place < 0 ? owners : owners.slice(0, place)).filter((owner) => peers.isUp(owner))
-    return needsWireOfLocks(operation) ? ahead.filter((owner) => wireWith(owner) >= WIRE_OF_LOCKS) : ahead
+    const nowMs = clock.monotonicMs()
+    const wire = needsWireOfLocks(operation) ? WIRE_OF_LOCKS : 0
+    const isAble = (owner: string) =>
+      peers.isUp(owner) && peers.isWilling(owner, nowMs) && wireWith(owner) >= wire
+    return (place < 0 ? owners : owners.slice(0, place)).filter(isAble)
   }
 
   /** If no owner ahead can serve the request, this node runs it. */
-  #forward(request: Waiting): void {
+  #forward(request: Waiting, takesTicket = request.operation.kind !== 'get'): void {
     const { conversations, peers, clock, membership } = this.#deps
     const { rowKey, operation, deadlineMs } = request
     const nowMs = clock.monotonicMs()
-    const targets = peers.willing(this.#ownersAhead(rowKey, operation), nowMs).map((id) => {
+    const targets = this.#ownersAhead(request).map((id) => {
       return { id, fresh: peers.isFresh(id, nowMs), lateAfterMs: peers.lateAfterMs(id) }
     })
-    const body = { type: 'forwardAtomic', rowKey, operation } as const
+    const hasReceipts = this.#hasStreaks(rowKey)
+    if (request.ticket !== undefined && !hasReceipts) return this.#answer(request, FENCED)
+    const issued = takesTicket && hasReceipts ? this.#tickets.issue() : undefined
+    const ticket = issued ?? request.ticket
+    const body = { type: 'forwardAtomic', rowKey, operation, ...(ticket && { ticket }) } as const
     const machine = new ForwardMachine(conversations.nextId(), body, targets, membership.ring.n, deadlineMs)
     conversations.begin(machine, nowMs, (outcome) => {
+      if (issued !== undefined) {
+        if (outcome.status === 'error' && isInDoubt(outcome)) return this.#inquire(request, issued, outcome)
+        this.#tickets.close(issued)
+        if (outcome.status === 'error' && outcome.code === FENCED.code) return this.#forward(request, false)
+      }
       if (outcome.status !== 'unreached' && !isCutOff(outcome)) return this.#answer(request, outcome)
       request.mayPropose = true
       this.#enqueue(request)
     })
   }
 
-  #forwarded(from: string, { id, leftMs, rowKey, operation }: ForwardAtomic): void {
+  /** Asks the key whether a forwarded write was applied, and sends it anew if not. Otherwise `failure` stands. */
+  #inquire(request: Waiting, ticket: Ticket, failure: Failure): void {
+    const { rowKey, deadlineMs } = request
+    const told: Done = (outcome) => {
+      this.#tickets.close(ticket)
+      if (outcome.status === 'error') this.#answer(request, failure)
+      else if (outcome.result === 'read') this.#route(request)
+      else this.#answer(request, outcome)
+    }
+    if (this.#deps.clock.monotonicMs() >= deadlineMs) return told(failure)
+    this.counts.inquiries++
+    this.#route(this.#open(rowKey, GET, ticket, deadlineMs, told))
+  }
+
+  #forwarded(from: string, message: ForwardAtomic): void {
+    const { id, leftMs, rowKey, operation } = message
     if (!isAtomicRowKey(rowKey)) throw new WireError('a forwarded atomic request names a plain key')
     const { forwards, reply } = this.#deps
     const answer = (outcome: ForwardAtomicDone['outcome']) =>
       reply(from, { type: 'forwardAtomicDone', id, outcome })
-    const forward = forwards.takeForward(from, id, leftMs)
+    const isShared = operation.kind === 'increment' && this.#increments.has(latin1(rowKey))
+    const forward = forwards.takeForward(from, id, leftMs, isShared)
     if (forward === undefined) return
     if (forward.status === 'error') return answer(remoteFailure(forward, false))
-    this.#take(rowKey, operation, forward.deadlineMs, true, (outcome) => {
+    const done: Done = (outcome) => {
       forward.ended()
       answer(outcome.status === 'ok' ? outcome : remoteFailure(outcome, outcome.begun !== false))
-    })
+    }
+    this.#take(rowKey, operation, forward.deadlineMs, done, message)
   }
 
   get #holdsWrites(): boolean {
@@ -237,10 +342,12 @@ export class AtomicKeys implements Service {
       if (this.#held.push(request) === 1) this.#releaseHeld()
       return
     }
-    const name = latin1(request.rowKey)
+    const { name } = request
     const queue = this.#queues.get(name)
-    if (queue === undefined) this.#run(name, { running: NONE, waiting: [request] })
-    else if (queue.waiting.length < limits.keyQueueOperations) queue.waiting.push(request)
+    if (queue === undefined) return this.#run(name, { running: NONE, waiting: [request] })
+    // Increments have a bound of their own, and must not keep out the write that resets their counter.
+    const others = queue.waiting.length - (this.#increments.get(name) ?? 0)
+    if (others < limits.keyQueueOperations) queue.waiting.push(request)
     else this.#fail(request, OVERLOADED)
   }
 
@@ -253,11 +360,18 @@ export class AtomicKeys implements Service {
     queue.running = requests
     queue.waiting = []
     const mayPropose = requests.some((request) => request.mayPropose)
-    const task = { id: conversations.nextId(), rowKey: requests[0]!.rowKey, requests, mayPropose }
-    const round = new AtomicRound(task, this.#context)
+    const mayWrite =
+      mayPropose && requests.some(({ operation, ticket }) => operation.kind !== 'get' || ticket)
+    const streak = mayWrite ? this.#streaks.of(name) : undefined
+    const [id, { rowKey }, signature] = [conversations.nextId(), requests[0]!, this.#tickets.signature()]
+    const round = new AtomicRound({ id, rowKey, requests, mayPropose, signature, streak }, this.#context)
     this.counts.rounds++
     conversations.begin(round, clock.monotonicMs(), (outcome) => {
       this.counts.collisions += round.collisions
+      this.counts.preparesSkipped += round.preparesSkipped
+      // A kept state serves one accept. Two that went on from it would share a ballot.
+      if (round.streak === undefined && streak !== undefined) this.#streaks.end(name)
+      else if (round.streak !== undefined && round.streak !== streak) this.#streaks.keep(name, round.streak)
       this.#ended(queue, outcome)
       this.#run(name, queue)
     })
@@ -274,6 +388,7 @@ export class AtomicKeys implements Service {
         const request = outcome.requests[index] as Waiting
         if (verdict === 'later') later.add(request)
         else if (verdict === 'unknown') this.#fail(request, FORGOTTEN)
+        else if (verdict === 'fenced') this.#answer(request, FENCED)
         else this.#answer(request, { status: 'ok', ...verdict })
       })
       for (const request of running) if (!later.has(request)) this.#fail(request, TIMEOUT)
@@ -293,6 +408,12 @@ export class AtomicKeys implements Service {
     if (done === undefined) return
     request.done = undefined
     this.#unanswered--
+    if (request.isSharing) this.#sharing--
+    if (request.operation.kind === 'increment') {
+      const left = this.#increments.get(request.name)! - 1
+      if (left === 0) this.#increments.delete(request.name)
+      else this.#increments.set(request.name, left)
+    }
     done(outcome)
   }
 
@@ -307,8 +428,14 @@ export class AtomicKeys implements Service {
     const near = peers.near(able.filter((holder) => holder !== self))
     const first = near[this.counts.rounds % near.length]
     const voters = first === undefined ? able : [first, ...able.filter((holder) => holder !== first)]
-    return { electorate, voters, floor: electorates.floor, lateAfterMs: peers.lateAfterMs(first ?? self) }
+    const lateAfterMs = peers.lateAfterMs(first ?? self)
+    return { electorate, voters, floor: electorates.floor, lateAfterMs, hasStreaks: this.#hasStreaks(rowKey) }
   }
+}
+
+/** True if the owner may have applied the write, and has lost its connections or its majority. */
+function isInDoubt({ code, begun }: Failure): boolean {
+  return begun !== false && (code === 'TIMEOUT' || code === 'QUORUM_UNMET')
 }
 
 /** True if the owner lacked a majority before it proposed anything. This node may reach more. */

@@ -6,6 +6,7 @@
 import { liveCount } from '../../kernel/index.js'
 import { isAtomicRowKey } from '../../protocol/atomic/key-space.js'
 import { ballotsIn, encodePromise } from '../../protocol/atomic/register.js'
+import { endOfBlock } from '../../protocol/atomic/streak.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { sameDigest } from '../../protocol/membership/ring.js'
 import type { PendingVote } from '../../protocol/replica/key-operation.js'
@@ -102,7 +103,9 @@ export class Voter {
     if (abstention !== undefined) return this.#decline(to, ask, abstention)
     const ballots = ballotsIn(before.object)
     if (ballots === undefined) return this.#decline(to, ask, ReplicaStatus.unknown)
-    const { promised, accepted, hasState } = ballots
+    const { accepted, hasState } = ballots
+    // One prepare for each block, even if 0.2.0 asks, whose ballots may lie in the middle of a streak.
+    const promised = ask.phase === 'prepare' ? endOfBlock(ballots.promised) : ballots.promised
     const isNews = hasState && ask.phase !== 'accept' && accepted !== ask.known
     const [{ id, step }, { floor }, status] = [ask, electorates, ReplicaStatus.ok]
     const object = isNews ? before.object! : NOTHING

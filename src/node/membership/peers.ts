@@ -160,11 +160,13 @@ export class Peers {
 
   /** The peers that have not refused a forwarded write lately, or all if each has. */
   willing(ids: readonly string[], nowMs: number): readonly string[] {
-    const willing = ids.filter((id) => {
-      const { unwillingMs = Number.NEGATIVE_INFINITY } = this.#connected.get(id) ?? {}
-      return nowMs - unwillingMs > UNWILLING_MS
-    })
+    const willing = ids.filter((id) => this.isWilling(id, nowMs))
     return willing.length === 0 ? ids : willing
+  }
+
+  isWilling(id: string, nowMs: number): boolean {
+    const { unwillingMs = Number.NEGATIVE_INFINITY } = this.#connected.get(id) ?? {}
+    return nowMs - unwillingMs > UNWILLING_MS
   }
 
   /** The peers about as close as the nearest. Another region or a slow node costs more than it gains. */

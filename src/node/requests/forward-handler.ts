@@ -157,14 +157,23 @@ export class ForwardHandler {
     })
   }
 
-  /** Admits a forwarded write, or refuses it before it begins. Undefined for a duplicate, which gets no answer. */
-  takeForward(from: string, id: number, leftMs: number): TakenForward | Failure | undefined {
+  /**
+   * Admits a forwarded write, or refuses it before it begins. Undefined for a duplicate, which gets no answer. One
+   * that `isShared` with a write under way does not count against the limit.
+   */
+  takeForward(
+    from: string,
+    id: number,
+    leftMs: number,
+    isShared = false,
+  ): TakenForward | Failure | undefined {
     if (!this.#isNew(`${from} ${id}`)) return undefined
     if (this.#refusingForwards !== undefined) {
       this.#refusingForwards.lastMs = this.#deps.clock.monotonicMs()
       return STOPPING
     }
     if (this.#deps.peers.owesRoundTrip(from)) return WAS_OUT_OF_REACH
+    if (isShared) return { status: 'ok', deadlineMs: this.#deadline(from, leftMs), ended: () => {} }
     if (this.#hasTooManyForwards) return OVERLOADED
     this.#forwarded++
     return { status: 'ok', deadlineMs: this.#deadline(from, leftMs), ended: this.#forwardEnded }

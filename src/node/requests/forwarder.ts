@@ -16,7 +16,7 @@ import { withinZone } from '../../protocol/coordinator/quorum.js'
 import type { CoordinatedWrite } from '../../protocol/coordinator/write.js'
 import type { Placement } from '../../protocol/effects.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import type { ForwardWriteDone } from '../../wire/messages.js'
+import type { ForwardAtomicDone, ForwardWriteDone } from '../../wire/messages.js'
 import { WIRE_OF_FINGERPRINTS } from '../../wire/versions.js'
 import type { MembershipService } from '../membership/membership-service.js'
 import type { Peers } from '../membership/peers.js'
@@ -64,7 +64,7 @@ export class Forwarder {
   }
 
   /** Notes an owner that refused a forwarded write, so that others are tried first. */
-  writeDone(from: string, { outcome }: ForwardWriteDone): void {
+  writeDone(from: string, { outcome }: ForwardWriteDone | ForwardAtomicDone): void {
     if (outcome.status === 'error' && outcome.code === 'NOT_READY' && !outcome.begun)
       this.#deps.peers.turnedAway(from, this.#deps.clock.monotonicMs())
   }

@@ -338,6 +338,7 @@ export class RequestPath {
         this.forwards.write(from, message)
         return
       case 'forwardWriteDone':
+      case 'forwardAtomicDone':
         this.coordinator.forwarder.writeDone(from, message)
         this.#routeAnswer(from, message)
         return

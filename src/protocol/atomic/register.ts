@@ -38,9 +38,11 @@ export interface Register {
   readonly accepted: number
   /** Undefined if the key was never written, or if its expired value was removed. */
   readonly state: RegisterState | undefined
+  /** Stored with the state, and encoded as in receipts.ts. 0.2.0 skips them, and drops them where it writes. */
+  readonly receipts?: Uint8Array | undefined
 }
 
-export interface Ballots extends Omit<Register, 'state'> {
+export interface Ballots extends Pick<Register, 'promised' | 'accepted'> {
   readonly hasState: boolean
 }
 
@@ -57,6 +59,7 @@ const TOMBSTONE = 1
 const HAS_EXPIRY = 4
 const HAS_EXTENSIONS = 8
 const REGISTER_EXTENSION = 3
+const RECEIPTS_EXTENSION = 4
 const NOTHING = new Uint8Array(0)
 
 /** The value in a register's object, whether or not it has expired. */
@@ -115,9 +118,11 @@ function readRegister(object: Uint8Array | undefined, withNames: boolean): Regis
   const promised = readBallot(reader, PROMISED)
   const siblings = reader.varint()
   if (siblings > 1 || accepted > promised) notARegister()
-  const state = siblings === 1 ? readState(reader.within(reader.varint()), accepted, withNames) : undefined
+  const sibling = siblings === 1 ? reader.within(reader.varint()) : undefined
   if (reader.left > 0) notARegister()
-  return { promised, accepted, state }
+  return sibling
+    ? readSibling(sibling, promised, accepted, withNames)
+    : { promised, accepted, state: undefined }
 }
 
 function readBallot(reader: Reader, actor: Uint8Array): number {
@@ -131,7 +136,7 @@ function readActor(reader: Reader, actor: Uint8Array): void {
   for (let at = 0; at < ACTOR_BYTES; at++) if (reader.byte() !== actor[at]) notARegister()
 }
 
-function readState(reader: Reader, accepted: number, withNames: boolean): RegisterState {
+function readSibling(reader: Reader, promised: number, accepted: number, withNames: boolean): Register {
   const flags = reader.byte()
   if ((flags & ~(TOMBSTONE | HAS_EXPIRY)) !== HAS_EXTENSIONS) notARegister()
   readActor(reader, ACCEPTED)
@@ -149,7 +154,11 @@ function readState(reader: Reader, accepted: number, withNames: boolean): Regist
   while (withNames && fields.left > 0) names.push({ id: fields.take(NAME_BYTES), version: fields.varint() })
   const value = flags & TOMBSTONE ? undefined : reader.take(reader.left)
   if (reader.left > 0) notARegister()
-  return { version, value, attributes, expiryMs, wallMs, names, horizon }
+  const state = { version, value, attributes, expiryMs, wallMs, names, horizon }
+  const hasReceipts = withNames && extensions.left > 0 && extensions.varint() === RECEIPTS_EXTENSION
+  return hasReceipts
+    ? { promised, accepted, state, receipts: extensions.sized() }
+    : { promised, accepted, state }
 }
 
 function notARegister(): never {
@@ -169,11 +178,11 @@ export function encodeRemoved(ballot: number): Uint8Array {
 }
 
 /** The object that accepts `state` at `ballot` when it is merged into a row. */
-export function encodeAccepted(ballot: number, state: RegisterState): Uint8Array {
+export function encodeAccepted(ballot: number, state: RegisterState, receipts?: Uint8Array): Uint8Array {
   const { value = NOTHING, attributes, expiryMs, names } = state
   let fields = varintLength(state.version) + varintLength(state.horizon)
   for (const { version } of names) fields += NAME_BYTES + varintLength(version)
-  const extensions = 1 + sizedBytes(fields)
+  const extensions = 1 + sizedBytes(fields) + (receipts === undefined ? 0 : 1 + sizedBytes(receipts.length))
   const head = 1 + ACTOR_BYTES + varintLength(ballot) + 6 + 1 + (expiryMs > 0 ? 6 : 0)
   const sibling = head + sizedBytes(attributes.length) + sizedBytes(extensions) + value.length
   const flags = HAS_EXTENSIONS | (state.value === undefined ? TOMBSTONE : 0) | (expiryMs > 0 ? HAS_EXPIRY : 0)
@@ -185,6 +194,7 @@ export function encodeAccepted(ballot: number, state: RegisterState): Uint8Array
   out.varint(attributes.length).raw(attributes)
   out.varint(extensions).varint(REGISTER_EXTENSION).varint(fields).varint(state.version).varint(state.horizon)
   for (const { id, version } of names) out.raw(id).varint(version)
+  if (receipts !== undefined) out.varint(RECEIPTS_EXTENSION).varint(receipts.length).raw(receipts)
   return out.raw(value).bytes
 }
 

@@ -6,7 +6,9 @@
  *       └────────┴──▶ prepare ──▶ accept ──▶ answers
  *                        └───────────┴──▶ pause ──▶ look          after a rival's ballot, or a change of voters
  *
- * The look is this node's own vote for a read. It tells which way to go, and spares the others sending the value.
+ * A write in a streak (streak.ts) begins at the accept. The look is this node's own vote for a read. It tells which
+ * way to go, and spares the others sending the value.
+ *
  * Every answer rests on a state that a majority has accepted, also a refusal: a state that only one owner has accepted
  * may yet be dropped.
  */
@@ -15,11 +17,20 @@ import type { AtomicAsk, AtomicVote } from '../../wire/atomic.js'
 import { ReplicaStatus } from '../../wire/bytes.js'
 import { quorum } from '../coordinator/quorum.js'
 import type { Effect, Input, StateMachine } from '../effects.js'
-import { type Candidate, type Decision, decide, type Proposal, type Verdict } from './decide.js'
+import type { Proposal } from './decide.js'
 import { type Electorate, shortList } from './electorate.js'
+import {
+  decideWithReceipts,
+  encodeReceipts,
+  type Signature,
+  type TicketedCandidate,
+  type TicketedDecision,
+  type TicketedVerdict,
+} from './receipts.js'
 import { decodeRegister, encodeAccepted, joinRegisters, NO_REGISTER, type Register } from './register.js'
+import { mayGoOn, preparedBallot, type Streak } from './streak.js'
 
-export interface RoundRequest extends Candidate {
+export interface RoundRequest extends TicketedCandidate {
   readonly deadlineMs: number
   /** The round adds to them. While there are none, the write cannot take effect. */
   proposals: readonly Proposal[]
@@ -33,6 +44,8 @@ export interface Outlook {
   readonly floor: number
   /** How long a voter usually takes at most. */
   readonly lateAfterMs: number
+  /** True if all members keep out of each other's streaks. */
+  readonly hasStreaks: boolean
 }
 
 /** Reads the node's knowledge, clock and randomness. It changes nothing outside. */
@@ -52,6 +65,9 @@ export interface RoundTask {
   readonly requests: readonly RoundRequest[]
   /** False if another owner leads the key. The round then only reads. */
   readonly mayPropose: boolean
+  readonly signature: Signature
+  /** The key's streak, which no other round may have. */
+  readonly streak: Streak | undefined
 }
 
 export type RoundOutcome =
@@ -59,7 +75,7 @@ export type RoundOutcome =
       readonly status: 'decided'
       /** Those that were within their deadline. */
       readonly requests: readonly RoundRequest[]
-      readonly verdicts: readonly Verdict[]
+      readonly verdicts: readonly TicketedVerdict[]
     }
   /** A read was not enough, and the round may not propose. */
   | { readonly status: 'unsettled' }
@@ -88,8 +104,13 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
   lateMs = NEVER
   /** Attempts that a rival's ballot has ended. */
   collisions = 0
+  /** Accepts that needed no prepare. */
+  preparesSkipped = 0
+  /** What the key's next round may go on from: the given streak while it is unused, or the state last accepted. */
+  streak: Streak | undefined
   readonly #context: RoundContext
   readonly #mayPropose: boolean
+  readonly #signature: Signature
   #requests: readonly RoundRequest[]
   #outlook: Outlook
   #phase: Phase = 'look'
@@ -100,19 +121,22 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
   #promised = 0
   #floor = 0
   #own: Register = NO_REGISTER
-  #decision: Decision | undefined
+  #decision: TicketedDecision | undefined
+  #proposed: Uint8Array = NOTHING
   readonly #awaited = new Set<string>()
   readonly #votes = new Map<string, Register>()
   readonly #dissents = new Map<string, Dissent>()
   #phaseMs = PHASE_MS
   #patientUntilMs = NEVER
 
-  constructor({ id, rowKey, requests, mayPropose }: RoundTask, context: RoundContext) {
+  constructor({ id, rowKey, requests, mayPropose, signature, streak }: RoundTask, context: RoundContext) {
     this.id = id
     this.rowKey = rowKey
     this.deadlineMs = requests.reduce((latest, { deadlineMs }) => Math.max(latest, deadlineMs), 0)
     this.#context = context
     this.#mayPropose = mayPropose
+    this.#signature = signature
+    this.streak = streak
     this.#requests = requests
     this.#outlook = context.outlook(rowKey)
   }
@@ -122,8 +146,9 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
     this.#enter('look', nowMs + LOOK_MS)
     this.#own = NO_REGISTER
     this.#floor = Math.max(this.#floor, floor)
-    if (!this.#hasMajority((node) => voters.includes(node))) this.#noMajority(nowMs, out)
-    else if (voters.includes(this.#context.self)) this.#ask([this.#context.self], out)
+    if (!this.#hasMajority((node) => voters.includes(node))) return this.#noMajority(nowMs, out)
+    if (this.#skipsPrepare(nowMs, out)) return
+    if (voters.includes(this.#context.self)) this.#ask([this.#context.self], out)
     else this.#looked(nowMs, out)
   }
 
@@ -200,12 +225,34 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
     return this.#awaited.has(node) || this.#votes.has(node) || this.#dissents.has(node)
   }
 
+  /** Goes on with the streak, if there is a write. Like a prepare, it leaves room for a version for each request. */
+  #skipsPrepare(nowMs: number, out: Effects): boolean {
+    const { streak } = this
+    const { hasStreaks, electorate } = this.#outlook
+    if (streak === undefined || !hasStreaks || !this.#mayPropose) return false
+    const ballot = streak.ballot + this.#requests.length
+    if (!mayGoOn(streak, ballot, electorate.digest, this.#floor)) return false
+    if (this.#requests.some(({ deadlineMs }) => nowMs >= deadlineMs)) return false
+    const decision = this.#decideAt(ballot, decodeRegister(streak.object))
+    if (!decision.isChanged) return false
+    this.preparesSkipped++
+    this.#takeBallot(ballot)
+    this.#propose(decision, nowMs, out)
+    return true
+  }
+
+  #takeBallot(ballot: number): void {
+    this.streak = undefined
+    this.#ballot = ballot
+    this.#promised = Math.max(this.#promised, ballot)
+  }
+
   /** The ballot leaves room for a version for each increment. */
   #prepare(nowMs: number, out: Effects): void {
     if (!this.#mayPropose) return this.#finish({ status: 'unsettled' }, out)
     const count = this.#requests.length
-    this.#ballot = Math.max(Math.max(this.#promised, this.#floor) + count, this.#context.clockBallot(count))
-    this.#promised = this.#ballot
+    const least = Math.max(Math.max(this.#promised, this.#floor) + count, this.#context.clockBallot(count))
+    this.#takeBallot(preparedBallot(least))
     this.#enter('prepare', nowMs + this.#phaseMs)
     this.#ask(this.#outlook.electorate.holders, out)
   }
@@ -213,8 +260,11 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
   #accept(register: Register, nowMs: number, out: Effects): void {
     this.#requests = this.#requests.filter(({ deadlineMs }) => nowMs < deadlineMs)
     if (this.#requests.length === 0) return this.expire(nowMs, out)
+    this.#propose(this.#decideAt(this.#ballot, register), nowMs, out)
+  }
+
+  #propose(decision: TicketedDecision, nowMs: number, out: Effects): void {
     const ballot = this.#ballot
-    const decision = this.#decideAt(ballot, register)
     for (const index of decision.writers) {
       const request = this.#requests[index]!
       request.proposals = [
@@ -224,11 +274,13 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
     }
     this.#decision = decision
     this.#enter('accept', nowMs + this.#phaseMs)
-    this.#ask(this.#outlook.electorate.holders, out, encodeAccepted(ballot, decision.state))
+    this.#proposed = encodeAccepted(ballot, decision.state, encodeReceipts(decision.receipts))
+    this.#ask(this.#outlook.electorate.holders, out, this.#proposed)
   }
 
-  #decideAt(ballot: number, register: Register): Decision {
-    return decide(register, this.#requests, { ballot, wallMs: this.#context.wallMs(), floor: this.#floor })
+  #decideAt(ballot: number, register: Register): TicketedDecision {
+    const moment = { ballot, wallMs: this.#context.wallMs(), floor: this.#floor }
+    return decideWithReceipts(register, this.#requests, moment, this.#signature)
   }
 
   #ask(nodes: readonly string[], out: Effects, object: Uint8Array = NOTHING): void {
@@ -272,8 +324,9 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
 
   /** A vote leaves out the state that this node has itself. */
   #registerIn({ promised, accepted, hasState, object }: AtomicVote): Register {
-    const { state } = object.length > 0 ? decodeRegister(object) : this.#own
-    return { promised, accepted, state: hasState ? state : undefined }
+    if (!hasState) return { promised, accepted, state: undefined }
+    const { state, receipts } = object.length > 0 ? decodeRegister(object) : this.#own
+    return { promised, accepted, state, receipts }
   }
 
   #tally(nowMs: number, out: Effects): void {
@@ -281,7 +334,7 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
     if (this.#phase === 'read') return this.#tallyRead(nowMs, out)
     const votes = this.#votes
     if (this.#hasMajority((node) => votes.has(node))) {
-      if (this.#phase === 'accept') this.#decided(this.#decision!, out)
+      if (this.#phase === 'accept') this.#chosen(out)
       else this.#accept([...votes.values()].reduce(joinRegisters), nowMs, out)
     } else if (this.#hasMajority((node) => votes.has(node) || this.#awaited.has(node))) this.#hurry(nowMs)
     else if (this.#hasMajority((node) => this.#mayVoteLater(node))) this.#retry(nowMs, out)
@@ -347,7 +400,14 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
     this.#finish(refusal(dissents, list.filter(mayVote).length), out)
   }
 
-  #decided({ verdicts }: Decision, out: Effects): void {
+  #chosen(out: Effects): void {
+    const { hasStreaks, electorate } = this.#outlook
+    if (hasStreaks)
+      this.streak = { ballot: this.#ballot, object: this.#proposed, electorate: electorate.digest }
+    this.#decided(this.#decision!, out)
+  }
+
+  #decided({ verdicts }: TicketedDecision, out: Effects): void {
     this.#finish({ status: 'decided', requests: this.#requests, verdicts }, out)
   }
 

@@ -100,9 +100,9 @@ export class ForwardMachine<Body extends ForwardBody>
         return
       case 'suspected':
         if (!this.#asked.has(input.to)) return
-        // A suspected owner may still apply a write that it has. Wait for it, unless the client can safely repeat.
+        // A suspected owner may still apply a write that it has. Wait for it, unless a repeat can count only once.
         if (!this.#isWriteSent) this.#tryNext(input.to, nowMs, out)
-        else if (isNamedAtomic(this.#body)) this.#finish(out, { ...indeterminate(), message: OWNER_SILENT })
+        else if (isRecognizable(this.#body)) this.#finish(out, { ...indeterminate(), message: OWNER_SILENT })
         return
       case 'lost':
         if (!this.#asked.has(input.to)) return
@@ -184,8 +184,10 @@ export class ForwardMachine<Body extends ForwardBody>
   }
 
   #failed(from: string, failure: RemoteFailure, nowMs: number, out: Effects<Body>): void {
-    // A busy owner still leads its atomic key. The rounds of a second one would collide with its own until they time out.
-    const isLeading = this.#body.type === 'forwardAtomic' && failure.code === 'OVERLOADED'
+    // An owner that is busy, or has refused a ticket, still leads its atomic key. A second one's rounds would collide.
+    const isLeading =
+      this.#body.type === 'forwardAtomic' &&
+      (failure.code === 'OVERLOADED' || failure.code === 'REPEAT_TOO_LATE')
     const hasOther = this.#asked.size > 1 || (this.#targets.length > 0 && !isLeading)
     if (!failure.begun && hasOther) this.#tryNext(from, nowMs, out)
     else if (!failure.begun && failure.code === 'NOT_READY')
@@ -209,8 +211,10 @@ function isWrite(body: ForwardBody): boolean {
   return body.type === 'forwardAtomic' ? body.operation.kind !== 'get' : body.type === 'forwardWrite'
 }
 
-function isNamedAtomic(body: ForwardBody): boolean {
-  return body.type === 'forwardAtomic' && 'name' in body.operation && body.operation.name !== undefined
+/** True for an atomic write that its key knows again, by the client's name for it or by the forwarder's ticket. */
+function isRecognizable(body: ForwardBody): boolean {
+  if (body.type !== 'forwardAtomic') return false
+  return body.ticket !== undefined || ('name' in body.operation && body.operation.name !== undefined)
 }
 
 function isAnswer(message: Message): message is Message & { type: `forward${string}Done` } {

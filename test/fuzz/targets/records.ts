@@ -12,6 +12,7 @@ import {
 import * as boot from '../../../src/node/storage/format.js'
 import { openPayload, openRecord, sealRecord } from '../../../src/node/storage/format.js'
 import { decodeView } from '../../../src/node/views.js'
+import { decodeReceipts, encodeReceipts } from '../../../src/protocol/atomic/receipts.js'
 import {
   decodeRegister,
   encodeAccepted,
@@ -21,6 +22,7 @@ import {
 import * as hints from '../../../src/protocol/hints/record.js'
 import { OwnCopies } from '../../../src/protocol/replica/own-copies.js'
 import { decodeProgress } from '../../../src/protocol/replica/rebuild.js'
+import { decodeResult, encodeResult } from '../../../src/wire/atomic.js'
 import { WireError } from '../../../src/wire/bytes.js'
 import { decoded, roundTrip, type Target } from '../target.js'
 
@@ -93,6 +95,23 @@ const sealed: Target = {
   },
 }
 
+function someReceipts(): Uint8Array {
+  const result = encodeResult({ result: 'counted', count: 3, version: 299, expiryMs: 0 })
+  const list = [{ node: 2 ** 40, number: 7, sentMs: 1_000, result }]
+  return encodeReceipts({ fenceMs: 900, forgottenMs: 800, lostBallot: 0, list })
+}
+
+const receipts: Target = {
+  name: 'atomic-receipts',
+  seeds: () => [someReceipts()],
+  run(bytes) {
+    const found = decodeReceipts(bytes)
+    if (found === undefined) return
+    for (const { result } of found.list) decodeResult(result)
+    if (Buffer.compare(encodeReceipts(found), bytes) !== 0) throw new Error('receipts have two encodings')
+  },
+}
+
 const registers: Target = {
   name: 'atomic-registers',
   seeds: () => {
@@ -102,7 +121,7 @@ const registers: Target = {
       encodePromise(300),
       encodeRemoved(300),
       encodeAccepted(300, { ...state, value: Buffer.from('12'), expiryMs: 1_000 }),
-      encodeAccepted(300, { ...state, value: undefined, expiryMs: 0 }),
+      encodeAccepted(300, { ...state, value: undefined, expiryMs: 0 }, someReceipts()),
     ]
   },
   run(bytes) {
@@ -114,4 +133,4 @@ const registers: Target = {
   },
 }
 
-export const RECORDS: readonly Target[] = [hintRecords, notes, sealed, registers]
+export const RECORDS: readonly Target[] = [hintRecords, notes, sealed, registers, receipts]

@@ -5,6 +5,9 @@ import { type Canary, type Focus, type Patch, plus } from './canary.js'
 const ROUND = 'src/protocol/atomic/round.js'
 const DECIDE = 'src/protocol/atomic/decide.js'
 const ELECTORATE = 'src/protocol/atomic/electorate.js'
+const STREAK = 'src/protocol/atomic/streak.js'
+const RECEIPTS = 'src/protocol/atomic/receipts.js'
+const KEYS = 'src/node/atomic/atomic-keys.js'
 const VOTER = 'src/node/atomic/voter.js'
 
 /** Three nodes that all lead one hot key. */
@@ -29,6 +32,13 @@ function canary(name: string, description: string, focus: Focus, ...patches: Pat
 }
 
 const patch = (file: string, find: string, replace: string): Patch => ({ file, find, replace })
+
+/** A bug that a test in test/unit/atomic-handover.test.ts catches. */
+function scripted(name: string, description: string, title: string, ...patches: Patch[]): Canary {
+  return { name, description, patches, test: { file: 'unit/atomic-handover', title } }
+}
+
+const KEEPS_STREAK_IN_GC = patch(KEYS, 'this.#streaks.end(latin1(rowKey));', ';')
 
 const FIND_SETTLED = 'const settled = [...votes.values()].find('
 
@@ -145,6 +155,50 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
     'A majority of the owners of a key is removed while it is only cut off.',
     { only: ['minority-removal'], atomicKeys: 3 },
     patch('src/protocol/atomic/removals.js', 'if (!usesAtomicKeys(state))', 'if (true)'),
+  ),
+  scripted(
+    'streak-unaligned',
+    'A prepare may take a ballot that a streak may take too.',
+    'a rival with a slow clock prepares above the whole streak',
+    patch(STREAK, 'Math.ceil(least / BLOCK) * BLOCK', 'least'),
+    patch(VOTER, 'endOfBlock(ballots.promised)', 'ballots.promised'),
+  ),
+  scripted(
+    'streak-too-long',
+    'A streak goes on into the next prepared ballot.',
+    'a streak ends with its block of ballots',
+    patch(STREAK, 'ballot <= endOfBlock(streak.ballot)', 'true'),
+  ),
+  scripted(
+    'streak-twice',
+    'Two rounds go on from one kept state.',
+    'a streak ends with a write that got no majority',
+    patch(KEYS, 'this.#streaks.end(name);', ';'),
+  ),
+  scripted(
+    'streak-below-floor',
+    'A streak goes on although the row may have been collected.',
+    'a streak does not bring back a key that was deleted and collected',
+    patch(STREAK, 'streak.ballot >= floor && ', ''),
+    KEEPS_STREAK_IN_GC,
+  ),
+  scripted(
+    'streak-after-removal',
+    'A streak goes on from an expired value that was removed.',
+    'a streak does not bring back an expired value when the clocks go back',
+    KEEPS_STREAK_IN_GC,
+  ),
+  scripted(
+    'no-fence',
+    'An owner applies a forwarded write after its forwarder was told that it was not applied.',
+    'a forwarded increment that reaches its owner after it was sent anew counts once',
+    patch(RECEIPTS, 'ticket.sentMs > receipts.fenceMs', 'true'),
+  ),
+  scripted(
+    'forgotten-receipt',
+    'A write whose receipt is forgotten counts as not applied.',
+    'forwarded increments beyond the receipts of their key are in doubt, and count once',
+    patch(RECEIPTS, 'ticket.sentMs > receipts.forgottenMs', 'true'),
   ),
   {
     name: 'unsynced',
