@@ -110,7 +110,7 @@ export async function composeNode(
   const node = makeNode(ports, options, config)
   const api = createApi({
     database: node,
-    clock: systemClock,
+    clock: node.clock,
     random: systemRandom,
     log,
     audit,

@@ -462,6 +462,10 @@ export const limits = {
   ttlSeconds: 3_653 * 24 * 3_600,
   /** An expired value stays on the disks this long: twice as long as a touch may be under way (`maxTimeoutMs`). */
   expiryGraceMs: 120_000,
+  /** Clocks that are further apart disagree. NTP keeps them within milliseconds. */
+  clockSkewMs: 1_000,
+  /** After the cluster's time has stepped, older leases keep their length this long: four default leases. */
+  clockStepGraceMs: 120_000,
   /** Approximate interval of tombstone GC rounds, while there are tombstones. */
   gcEveryMs: 5_000,
   /** Minimum age of a tombstone before GC. Until then the row still recognises a retried write. */

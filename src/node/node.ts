@@ -37,7 +37,7 @@ import type {
 import type { ClusterView, Condition, Health, RingView } from './cluster-view.js'
 import { measurements } from './collect-metrics.js'
 import { ForeignClusterCheck, Joiner, recoveryAdvice } from './membership/joiner.js'
-import type { NodeOptions, NodePorts, StartFailure } from './options.js'
+import type { InnerPorts, NodeOptions, NodePorts, StartFailure } from './options.js'
 import { plan } from './rebalance/planning.js'
 import { encodeStandalone, RECORDS } from './records.js'
 import { NO_EXPIRY, NO_SITES } from './requests/refusals.js'
@@ -61,6 +61,7 @@ import type {
 import { RunningNode } from './running.js'
 import { type Started, Startup } from './startup.js'
 import { type OpenReport, StorageGuard } from './storage/index.js'
+import { ClusterClock } from './time/cluster-clock.js'
 import {
   clusterView,
   conditionOf,
@@ -90,6 +91,13 @@ const WAS_PAUSED: Failure = {
   message: 'The node was paused for a while; nothing was written.',
 }
 
+const CHECKS_CLOCK: Failure = {
+  status: 'error',
+  code: 'NOT_READY',
+  message:
+    "The node's clock has just jumped, and it asks the other members for the time; nothing was written.",
+}
+
 const NO_WATCHES: Failure = {
   status: 'error',
   code: 'BAD_PARAM',
@@ -107,7 +115,9 @@ export class RotundaNode implements Database {
   onFatal: (failure: StartFailure) => void = () => {}
   /** Called with the names of the extra processes that this member should run, whenever they change. */
   onCores: (names: readonly string[]) => void = () => {}
-  readonly #ports: NodePorts
+  /** Shows the cluster's time. The server stamps requests by it. */
+  readonly clock: ClusterClock
+  readonly #ports: InnerPorts
   readonly #options: NodeOptions
   readonly #guard: StorageGuard
   #running: RunningNode | undefined
@@ -130,7 +140,8 @@ export class RotundaNode implements Database {
   #startDone: (failure?: StartFailure) => void = () => {}
 
   constructor(ports: NodePorts, options: NodeOptions) {
-    this.#ports = ports
+    this.clock = new ClusterClock(ports.clock, ports.log, options.sharesClock)
+    this.#ports = { ...ports, clock: this.clock }
     this.#options = options
     this.#foreignCluster = new ForeignClusterCheck(ports)
     const { durability, minFreeBytes, cacheBytes, name, peerAddress } = options
@@ -244,6 +255,7 @@ export class RotundaNode implements Database {
     // Clients retry a write with an operation id on another node. Applied here after a pause, it could replace newer
     // values.
     if (request.operation !== undefined && running.mayReadBacklog()) return done(WAS_PAUSED)
+    if (this.#cannotStamp(request)) return done(CHECKS_CLOCK)
     running.requests.coordinator.write(request, this.#timed(running, done))
   }
 
@@ -251,6 +263,7 @@ export class RotundaNode implements Database {
     const running = this.#serving()
     if (running === undefined) return done(this.#notReady)
     if (request.operation !== undefined && running.mayReadBacklog()) return done(WAS_PAUSED)
+    if (this.#cannotStamp(request)) return done(CHECKS_CLOCK)
     running.requests.coordinator.changeDocument(request, this.#timed(running, done))
   }
 
@@ -260,6 +273,8 @@ export class RotundaNode implements Database {
     // The request may have waited through the pause, beyond its client's deadline.
     if (request.operation.kind !== 'get' && running.mayReadBacklog())
       return done({ ...WAS_PAUSED, begun: false })
+    if (request.operation.kind !== 'get' && this.clock.isChecking)
+      return done({ ...CHECKS_CLOCK, begun: false })
     running.atomicKeys.request(request, this.#timed(running, done))
   }
 
@@ -460,6 +475,11 @@ export class RotundaNode implements Database {
     }
   }
 
+  /** True if the write stores an expiry, and the time is in doubt for a moment. */
+  #cannotStamp({ bucket, expiryMs }: Pick<WriteRequest, 'bucket' | 'expiryMs'>): boolean {
+    return expiryMs !== 0 && this.clock.isChecking && (expiryMs ?? this.bucket(bucket)?.ttlMs) !== undefined
+  }
+
   #serving(): RunningNode | undefined {
     if (this.#stopping || this.#ended || this.#mistake !== undefined) return undefined
     return this.#running?.lacksMembership || this.#awaitsPeers ? undefined : this.#running
@@ -477,16 +497,16 @@ export class RotundaNode implements Database {
   /**
    * After a start the node may have been removed, so it serves no requests until it has heard from a member or has
    * waited long enough. It must also have tried each member: unconnected owners would count as down, and this node as
-   * their fallback would report keys as missing.
+   * their fallback would report keys as missing. And its own clock may be wrong, so it waits for theirs.
    */
   get #awaitsPeers(): boolean {
     if (this.#running === undefined) return false
-    const { membership, peers, doubt } = this.#running
+    const { membership, peers, doubt, clocks } = this.#running
     if (membership.isOut || doubt !== undefined) return true
     if (this.#ports.clock.monotonicMs() >= this.#awaitPeersUntilMs) return false
     const isUntried = (id: string) =>
       id !== membership.self && !peers.isConnected(id) && !this.#unreachable.has(id)
-    if (!membership.confirmed || membership.ring.members.some(isUntried)) return true
+    if (!membership.confirmed || membership.ring.members.some(isUntried) || clocks.awaitsAnswers) return true
     // From here on the failure detector judges connections.
     this.#awaitPeersUntilMs = Number.NEGATIVE_INFINITY
     this.#unreachable.clear()

@@ -11,6 +11,7 @@ import type { Scheduler } from '../ports/scheduler.js'
 import type { ReplacedMember } from '../wire/messages.js'
 import type { SupportedVersions } from '../wire/versions.js'
 import type { Durability } from './storage/index.js'
+import type { ClusterClock } from './time/cluster-clock.js'
 
 export type { ReplacedMember }
 
@@ -31,6 +32,11 @@ export interface NodePorts {
   readonly certificate?:
     | { readonly endsMs: number; readonly clientAuthoritiesEndMs?: number | undefined }
     | undefined
+}
+
+/** The ports within a node, whose clock shows the cluster's time. */
+export interface InnerPorts extends NodePorts {
+  readonly clock: ClusterClock
 }
 
 export interface NodeOptions {
@@ -83,6 +89,8 @@ export interface NodeOptions {
   readonly atomicAllLead?: boolean
   /** An expired value stays on the disks this long; default `limits.expiryGraceMs`. */
   readonly expiryGraceMs?: number
+  /** All nodes read one wall clock, as in a test cluster. It is the cluster's time then, with every jump. */
+  readonly sharesClock?: boolean
   /** How many version vector entries without a surviving version are tolerated. Default `limits.unusedEntries`. */
   readonly unusedEntries?: number
   /** How many named changes a document remembers. Default `limits.documentOperations`. */

@@ -35,7 +35,7 @@ import { SecondCopy } from './membership/second-copy.js'
 import { StartupMembers } from './membership/startup-members.js'
 import { TokenService } from './membership/tokens.js'
 import { newCounts } from './metrics.js'
-import type { NodeOptions, NodePorts, StartFailure } from './options.js'
+import type { InnerPorts, NodeOptions, StartFailure } from './options.js'
 import { Rebalancer } from './rebalance/rebalancer.js'
 import { DiskStallMonitor } from './replica/disk-stall-monitor.js'
 import { Rebuilder } from './replica/rebuilder.js'
@@ -47,6 +47,7 @@ import { type NodeServices, RequestPath } from './requests/request-path.js'
 import { Services } from './service.js'
 import type { Started } from './startup.js'
 import type { ReopenReport, StorageGuard } from './storage/index.js'
+import { ClockComparison } from './time/clock-comparison.js'
 import { gcTimings, TombstoneGc } from './tombstone-gc/tombstone-gc.js'
 import { Trends } from './trends.js'
 import type { Publisher } from './watch/publisher.js'
@@ -101,8 +102,9 @@ export class RunningNode implements NodeServices {
   readonly losses: LossRegister
   readonly secondCopy: SecondCopy
   readonly settling: Settling
+  readonly clocks: ClockComparison
   readonly #peerMonitor: PeerMonitor
-  readonly #ports: NodePorts
+  readonly #ports: InnerPorts
   readonly #guard: StorageGuard
   readonly #started: Started
   #stopped = false
@@ -111,7 +113,7 @@ export class RunningNode implements NodeServices {
 
   /** `founders` is the number of nodes that have just founded the cluster together. */
   constructor(
-    ports: NodePorts,
+    ports: InnerPorts,
     guard: StorageGuard,
     started: Started,
     options: NodeOptions,
@@ -248,6 +250,8 @@ export class RunningNode implements NodeServices {
       outbox.post(to, 'control', message)
       wake()
     }
+    const lacksMembership = () => this.lacksMembership
+    this.clocks = new ClockComparison({ clock, membership, peers, lacksMembership, wireWith, send })
     const { durability } = options
     this.atomicAvailability = new AtomicAvailability({ clock, membership, peers, durability, wireWith, send })
     this.losses = new LossRegister({ clock, log, guard, membership, peers, send, wireWith })
@@ -404,6 +408,7 @@ export class RunningNode implements NodeServices {
     this.services = new Services(guard.slices, [
       // Failure detection comes first, so that the others know whether to keep waiting.
       this.#peerMonitor,
+      this.clocks,
       new DiskStallMonitor(guard, ports.log),
       this.tableRepair,
       requests.inFlight,
@@ -443,6 +448,7 @@ export class RunningNode implements NodeServices {
   }
 
   begin(): void {
+    this.clocks.begin()
     this.requests.conversations.place(this.membership.ring, this.#ports.clock.monotonicMs())
     this.membershipService.begin(this.#started.freshlyJoined, this.#started.forgotOthers)
     this.#tickIn(BUSY_TICK_MS)
@@ -450,6 +456,7 @@ export class RunningNode implements NodeServices {
 
   stop(): void {
     this.#stopped = true
+    this.clocks.stop()
     this.membershipService.stop()
     this.watches.stop()
     this.requests.stop()

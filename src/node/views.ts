@@ -21,7 +21,7 @@ import { clientAddress } from '../wire/client-address.js'
 import type { Explained } from './administration.js'
 import type { ClusterView, Condition, MemberView, RingView } from './cluster-view.js'
 import type { Peers } from './membership/peers.js'
-import type { NodeOptions, NodePorts } from './options.js'
+import type { InnerPorts, NodeOptions } from './options.js'
 import type { RunningNode } from './running.js'
 import type { StorageGuard } from './storage/index.js'
 
@@ -248,7 +248,7 @@ function expiryOf({ expiryBacklog, membership }: RunningNode): Condition['expiry
 interface ConditionDeps extends Pick<Condition, 'reasons' | 'knownElsewhere'> {
   readonly running: RunningNode
   readonly guard: StorageGuard
-  readonly ports: Pick<NodePorts, 'clock' | 'host' | 'certificate' | 'network'>
+  readonly ports: Pick<InnerPorts, 'clock' | 'host' | 'certificate' | 'network'>
   readonly options: Pick<NodeOptions, 'build' | 'exposure' | 'unmerged' | 'hintBytes' | 'minFreeBytes'>
 }
 
@@ -259,7 +259,7 @@ export function conditionOf(deps: ConditionDeps): Condition {
   const { stats } = guard
   return {
     build,
-    wallMs: ports.clock.wallMs(),
+    wallMs: ports.clock.hostMs(),
     reasons,
     unsettled: running.settling.reasons,
     knownElsewhere,

@@ -10,6 +10,7 @@ export const LOG_EVENTS = {
   'certificate-not-renewed': 'the new certificate files cannot be used',
   'certificate-renewed': 'the renewed certificate is in use',
   'clients-refused': 'client connections were refused: there is no room for more',
+  'clock-jumped': "this host's wall clock has jumped, or the host was suspended",
   'clone-refused': 'a second process of a member was refused: it runs on a copy of the data directory',
   'cluster-split':
     'a second cluster has the same id or addresses: the two exchange nothing until an operator merges them',
@@ -37,6 +38,7 @@ export const LOG_EVENTS = {
   'membership-not-written': 'the membership could not be written to disk; the node tries again',
   'mending-put-off': 'table repair is postponed: the disk refused a write',
   'mending-waits': 'table repair waits for other members',
+  'time-stepped': "the cluster's time has stepped: most clocks have jumped, or this node had it wrong",
   'must-stop': 'this node cannot go on and must stop',
   'old-copy-kept': 'the data directory is an old copy that cannot be replaced: deleted values may be back',
   'old-copy-refused': 'a member was started on an old copy of its data directory, and gets no link',

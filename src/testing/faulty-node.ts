@@ -59,7 +59,7 @@ export class FaultyNode {
               scheduler: this.#scheduler,
               network: this.#network,
             },
-            { ...options, exchangeEveryMs: EXCHANGE_EVERY_MS },
+            { ...options, exchangeEveryMs: EXCHANGE_EVERY_MS, sharesClock: true },
           )
           return this.#node
         },

@@ -35,6 +35,7 @@ import { PROXY_CODEC, type ProxyMessage } from './member-proxy.js'
 import { MEMBERSHIP_CODEC, type MembershipMessage } from './membership.js'
 import { SCAN_CODEC, type ScanMessage } from './scans.js'
 import { STANDING_CODEC, type Standing } from './standing.js'
+import { TIME_CODEC, type TimeMessage } from './time.js'
 import { GC_CODEC, type GcMessage } from './tombstone-gc.js'
 import { WATCH_CODEC, type WatchMessage } from './watch.js'
 
@@ -148,6 +149,7 @@ const CODECS: readonly Codec[] = [
     },
   ),
   family(STANDING_CODEC, { standing: 170 }),
+  family(TIME_CODEC, { timeAsk: 190, timeAnswer: 191 }),
 ].flat()
 
 interface Codec {
@@ -342,6 +344,7 @@ export type Message =
   | WatchMessage
   | AtomicMessage
   | Standing
+  | TimeMessage
 
 /** Appends one message with its head. Each peer has one writer for a turn, so bytes are copied only once. */
 export function encodeMessage(writer: ByteWriter, message: Message): void {

@@ -49,6 +49,7 @@ export interface SupportedVersions {
  *   The quorums `local` and `zones`. Cluster-wide.
  *   Narrow tokens are checked. Cluster-wide.
  *   An atomic key that is written again skips the prepare, and a forwarded atomic write has a ticket. Cluster-wide.
+ *   Members compare their clocks (messages 190 and 191). Pairwise.
  */
 export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 13 }, storage: { min: 1, max: 1 } }
 
@@ -135,6 +136,8 @@ export const WIRE_OF_DISK_LOSSES = 13
 export const WIRE_OF_LOCKS = 13
 /** From this wire version on R and W can be `local` or `zones`. */
 export const WIRE_OF_SITES = 13
+/** From this wire version on members tell their clocks, for the cluster's time. */
+export const WIRE_OF_CLUSTER_TIME = 13
 
 /** From this wire version on members accept narrow tokens. */
 export const WIRE_OF_NARROW_TOKENS = 13

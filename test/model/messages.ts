@@ -381,6 +381,14 @@ export const message = fc.oneof(
   of('adoptionAsk', {}),
   of('neverVotes', {}),
   of('standing', { hasHints: fc.boolean(), reason: fc.string({ maxLength: 40 }) }),
+  ...(['timeAsk', 'timeAnswer'] as const).map((type) =>
+    of(type, {
+      hostMs: fc.maxSafeNat(),
+      clusterMs: fc.maxSafeNat(),
+      basis: fc.constantFrom('unknown', 'carried', 'agreed'),
+      hasStepped: fc.boolean(),
+    }),
+  ),
   of('adoptionAnswer', { boot: fc.maxSafeNat(), revision: fc.maxSafeNat(), floor: fc.maxSafeNat() }),
   of('watchGap', { ring, member: fc.string({ maxLength: 32 }) }),
   of('watchGapAnswer', {

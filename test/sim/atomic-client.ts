@@ -30,6 +30,8 @@ interface Write {
   readonly key: string
   readonly request: AtomicOperation
   readonly operation: Operation
+  /** No right clock was earlier when it began. */
+  readonly earliestMs: number
   readonly done: (isWritten: boolean) => void
 }
 
@@ -98,7 +100,8 @@ export class AtomicClient {
   }
 
   #write(key: string, request: AtomicOperation, change: Change, done: Write['done']): void {
-    this.#attempt({ key, request, operation: this.#check.history(key).begin(change), done })
+    const { earliestMs } = this.#deps.world.time
+    this.#attempt({ key, request, operation: this.#check.history(key).begin(change), earliestMs, done })
   }
 
   #attempt(write: Write): void {
@@ -109,6 +112,8 @@ export class AtomicClient {
     this.#send(this.#anyHost(), key, request, (outcome, said) => {
       attempt.words = said
       attempt.heard = this.#heard(write, outcome)
+      if (outcome?.status === 'ok' && outcome.result === 'written')
+        this.#checkLease(write, outcome.expiryMs, said)
       const { is } = attempt.heard
       const isNamed = 'name' in request && request.name !== undefined
       const mayRepeat = is === 'not-written' || (is === 'unknown' && isNamed)
@@ -193,10 +198,10 @@ export class AtomicClient {
     if (this.#prng.chance(this.#habits.givesUp))
       timeline.after(this.#prng.pick([3, 30, 300]), 'atomic client gives up', () => end(undefined))
     const isLost = operation.kind !== 'get' && this.#prng.chance(this.#habits.losesAnswers)
-    const earliestWallMs = Math.min(...world.allHosts.map(({ clock }) => clock.wallMs()))
+    const { earliestMs } = world.time
     const answered = (outcome: AtomicDone | Failure): void => {
-      if (outcome.status === 'ok' && 'current' in outcome)
-        this.#checkExpiry(what, outcome.current, earliestWallMs)
+      if (outcome.status === 'ok' && 'current' in outcome && !world.time.wasDoubted(sentMs))
+        this.#checkExpiry(what, outcome.current, earliestMs)
       end(isLost ? undefined : outcome)
     }
     const timeoutMs = this.host === undefined ? this.#prng.pick(TIMEOUTS_MS) : Math.max(...TIMEOUTS_MS)
@@ -207,10 +212,18 @@ export class AtomicClient {
     )
   }
 
-  /** No value is shown that had expired on every clock when the request was sent, unless clocks are set back. */
-  #checkExpiry(what: string, shown: AtomicValue | undefined, earliestWallMs: number): void {
+  /** With the check of its end, this shows that a lease lasts its time to live in true time. */
+  #checkLease({ request, earliestMs }: Write, expiryMs: number, words: string): void {
     const { world, violations } = this.#deps
-    if (shown === undefined || shown.expiryMs === 0 || world.config.faults.has('clock-jump')) return
+    if (expiryMs === 0 || !('ttlMs' in request) || !world.time.isWitnessed) return
+    const shortMs = Math.floor(earliestMs + request.ttlMs - expiryMs)
+    if (shortMs > 1) violations.add('time', `a lease is ${shortMs} ms short: ${words}`)
+  }
+
+  /** No value is shown that had expired on every right clock when the request was sent. */
+  #checkExpiry(what: string, shown: AtomicValue | undefined, earliestWallMs: number): void {
+    const { violations } = this.#deps
+    if (shown === undefined || shown.expiryMs === 0) return
     if (shown.expiryMs < earliestWallMs)
       violations.add(
         'atomic',

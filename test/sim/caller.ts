@@ -67,7 +67,7 @@ export class Caller {
   ): void {
     const { key } = fields
     this.ask<Written>({ ...asked, host, what: `write of ${key} at ${host.name}` }, (deadlineMs, done) => {
-      const wallMs = host.clock.wallMs()
+      const wallMs = host.timeMs()
       const w = typeof fields.w === 'number' ? this.#deps.world.replicationFactors.choice(fields.w) : fields.w
       const request = { ...fields, ...(w === undefined ? {} : { w }), wallMs, deadlineMs }
       host.node?.write({ ...request, bucket: bytes(BUCKET), key: bytes(key) }, done)

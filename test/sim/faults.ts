@@ -19,6 +19,7 @@ export const FAULTS = [
   'harsh-network',
   'clock-jump',
   'clock-drift',
+  'wrong-clock',
   'crowd',
   'slow-disk',
   'slow-sync',

@@ -225,6 +225,7 @@ const OF_FAULTS: Partial<Record<Fault, Partial<Feature>>> = {
   'harsh-network': { effect: ['harsh network'], weight: 1.5 },
   'damaged-frames': { effect: ['damaged frames'] },
   crowd: { effect: ['reads of a crowd'], weight: 0.7 },
+  'wrong-clock': { nodes: 2, weight: 1.3 },
   'io-error': { effect: ['log storage-fenced'] },
   'damaged-row': { effect: ['storage_rows_damaged_total'], weight: 1.4 },
   'old-copy': { effect: ['old copies restored'] },

@@ -1,6 +1,7 @@
 /** A simulated host: a disk, clocks and an address that outlive its processes, and the process that now runs a node. */
 import type { NodePorts, StartFailure } from '../../src/node/options.js'
 import type { Database } from '../../src/node/requests.js'
+import type { ClusterClock } from '../../src/node/time/cluster-clock.js'
 import { Counters } from './counters.js'
 import { type DiskImage, SimDisk } from './disk.js'
 import { type DiskWatcher, SimEngine } from './engine.js'
@@ -13,6 +14,7 @@ import { SimSideFile, SimSpace } from './side-file.js'
 
 /** A node as the simulator drives it. */
 export interface SimulatedNode extends Database {
+  readonly clock: ClusterClock
   start(done: (failure?: StartFailure) => void): void
   stop(done: () => void): void
   /** The root of each partition's hash tree, '' while it is being built. */
@@ -48,6 +50,8 @@ export interface HostWatcher {
   /** The disk has lost something durable. */
   dataLost(host: SimHost): void
   disk(host: SimHost): DiskWatcher
+  /** Its node has computed the cluster's time. */
+  timeUpdated?(host: SimHost): void
 }
 
 /** `up`: its `start` reported success. */
@@ -94,6 +98,16 @@ export class SimHost {
     this.#make = make
     this.disk = new SimDisk(() => fabric.timeline.nowMs)
     this.clock = new SimClock(fabric.timeline, 0)
+    this.clock.shownMs = () => {
+      const time = this.node?.clock.time
+      // The node rounds, and its host's clock has whole milliseconds.
+      return time && Math.ceil(this.clock.monotonicMs() + time.offsetMs) + (time.correctionMs === 0 ? -1 : 1)
+    }
+  }
+
+  /** The time with which its server would stamp a request now. */
+  timeMs(): number {
+    return (this.node?.clock ?? this.clock).wallMs()
   }
 
   get identity(): Identity {
@@ -226,7 +240,14 @@ export class SimHost {
     const log = new SimLog(timeline, this.name, (line) => this.#watcher.log(line))
     const random = prng.split('node')
     const ports = { clock: this.clock, random, scheduler, log, engine, sideFile, space, network }
-    return { process, engine, sideFile, network, node: this.#make(ports, this.identity, join, place) }
+    const node = this.#make(ports, this.identity, join, place)
+    const update = node.clock.update.bind(node.clock)
+    node.clock.update = (voters) => {
+      this.clock.noteLatest()
+      update(voters)
+      if (this.node === node) this.#watcher.timeUpdated?.(this)
+    }
+    return { process, engine, sideFile, network, node }
   }
 
   #sink(): ProcessSink {
@@ -253,6 +274,7 @@ export class SimHost {
   }
 
   #abandon(running: Running, dark: boolean): void {
+    this.clock.noteLatest()
     this.earlierCounts.add(running.node.measurements())
     this.#running = undefined
     this.#state = 'off'

@@ -165,6 +165,8 @@ export class Nemesis {
         return
       case 'clock-jump':
         return this.#jump(this.#randomHost())
+      case 'wrong-clock':
+        return this.#setWrong(this.#prng.whole(1, 4))
       case 'clock-drift':
         return this.#drift(this.#randomHost())
       case 'slow-disk':
@@ -347,6 +349,19 @@ export class Nemesis {
     const byMs = this.#prng.pick([-3_600_000, -60_000, -500, 500, 60_000, 3_600_000])
     this.#act(`${host.name}'s wall clock jumps by ${byMs} ms`)
     host.clock.jump(byMs)
+    this.#world.time.note()
+  }
+
+  /** One member's clock jumps several times. It may be right again in between, or stay wrong. */
+  #setWrong(times: number): void {
+    const yearMs = 365 * 86_400_000
+    const sizeMs = this.#prng.pick([5_000, 300_000, 300_000, yearMs])
+    const byMs = this.#prng.pick([sizeMs, sizeMs, -sizeMs, ...(times % 2 === 0 ? [] : [0])])
+    this.#act(`${this.#world.setWrongClock(this.#prng, byMs).name}'s wall clock is wrong by ${byMs} ms`)
+    if (times === 1) return
+    this.#later(this.#prng.between(50, 2_000), () => {
+      if (!this.#stopped) this.#setWrong(times - 1)
+    })
   }
 
   #drift(host: SimHost): void {

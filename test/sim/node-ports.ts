@@ -15,6 +15,11 @@ export class SimClock implements Clock {
   #wallOffsetMs: number
   /** The delay of this host's timers and turns, as on a busy CPU. */
   lateMs = 0
+  /** The part of the wall clock's error that the cluster's time must not follow. Set it by `setWrong`. */
+  wrongByMs = 0
+  /** The cluster's time at the node that runs here, if any. Reading it changes nothing. */
+  shownMs: () => number | undefined = () => undefined
+  #driftMs = 0
   #rate = 1
   #beforeJumpsMs = 0
   #rateSinceMs = 0
@@ -30,22 +35,38 @@ export class SimClock implements Clock {
   }
 
   wallMs(): number {
-    return Math.max(0, Math.floor(EPOCH_MS + this.#wallOffsetMs + this.monotonicMs()))
+    return Math.max(0, Math.floor(EPOCH_MS + this.#wallOffsetMs + this.wrongByMs + this.monotonicMs()))
   }
 
-  /** The latest time that the wall clock has ever shown. */
+  /** The latest time that the wall clock or a node of this host has ever shown. */
   get latestWallMs(): number {
-    return Math.max(this.#beforeJumpsMs, this.wallMs())
+    return Math.max(this.#beforeJumpsMs, this.wallMs(), this.shownMs() ?? 0)
+  }
+
+  /** How much the monotonic clock has gained and lost in all. */
+  get driftMs(): number {
+    return this.#driftMs + (this.#timeline.nowMs - this.#rateSinceMs) * Math.abs(this.#rate - 1)
+  }
+
+  /** Call before a time may go back. */
+  noteLatest(): void {
+    this.#beforeJumpsMs = this.latestWallMs
+  }
+
+  setWrong(byMs: number): void {
+    this.noteLatest()
+    this.wrongByMs = byMs
   }
 
   /** The wall clock jumps; monotonic time does not notice. */
   jump(byMs: number): void {
-    this.#beforeJumpsMs = this.latestWallMs
+    this.noteLatest()
     this.#wallOffsetMs += byMs
   }
 
   /** Sets the speed of this host's clocks relative to true time. */
   setRate(rate: number): void {
+    this.#driftMs = this.driftMs
     this.#elapsedMs = this.monotonicMs()
     this.#rateSinceMs = this.#timeline.nowMs
     this.#rate = rate

@@ -123,7 +123,7 @@ export class QuietKeys implements WriteHistory {
         },
         silence: () => {},
       },
-      (deadlineMs, done) => host.node?.write({ ...fields, wallMs: host.clock.wallMs(), deadlineMs }, done),
+      (deadlineMs, done) => host.node?.write({ ...fields, wallMs: host.timeMs(), deadlineMs }, done),
     )
   }
 }

@@ -201,7 +201,11 @@ export class Simulation {
   #roughStart(prng: Prng): void {
     // These faults meet no client, so they count for no pair.
     const counters = new Counters()
-    const nemesis = new Nemesis(this.#world, prng.split('nemesis'), counters, [...DISASTERS, 'long-pause'])
+    const nemesis = new Nemesis(this.#world, prng.split('nemesis'), counters, [
+      ...DISASTERS,
+      'long-pause',
+      'wrong-clock',
+    ])
     nemesis.start()
     this.#runUntil(ROUGH_MS)
     nemesis.stop()

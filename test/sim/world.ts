@@ -7,6 +7,7 @@ import { isExpiring } from './check/expiry-check.js'
 import { HintCheck, type HintDisk } from './check/hint-check.js'
 import { type RowBook, rowNameOf } from './check/row-book.js'
 import { isShared } from './check/shared-key-check.js'
+import { TimeCheck } from './check/time-check.js'
 import { type GcDisk, ownersRead, TombstoneGcCheck } from './check/tombstone-gc-check.js'
 import type { Violations } from './check/violation.js'
 import type { Counters } from './counters.js'
@@ -58,6 +59,7 @@ export class World {
   readonly copiesInDoubt: number[] = []
   readonly logLines: LogLine[] = []
   readonly gcCheck: TombstoneGcCheck
+  readonly time: TimeCheck
   /** The process on this host has ended otherwise than by a stop that wrote everything out: what was in its memory is gone. */
   onMemoryLost: (host: SimHost) => void = () => {}
   /** This host has lost something durable, or is no member any more. */
@@ -79,6 +81,7 @@ export class World {
   /** Hosts that have lost rows which they had acknowledged from memory. */
   readonly #forgetful = new Set<SimHost>()
   readonly #failedStarts = new Map<string, number>()
+  #wrongHost: SimHost | undefined
   #founded = false
   /** Some node goes by another ring than the one that was there when the cluster had formed. */
   #hasChanged = false
@@ -101,6 +104,7 @@ export class World {
     this.#violations = violations
     this.#counters = counters
     this.#prng = prng.split('clocks')
+    this.time = new TimeCheck(this, violations)
     this.gcCheck = new TombstoneGcCheck(
       book,
       violations,
@@ -139,7 +143,20 @@ export class World {
   setClocks(aheadMs: number, apartMs = 0): void {
     const clocks = this.allHosts.map(({ clock }) => clock)
     const wallMs = Math.max(...clocks.map((clock) => clock.latestWallMs)) + aheadMs
-    for (const clock of clocks) clock.jump(wallMs + this.#prng.pick([0, 0.5, 1]) * apartMs - clock.wallMs())
+    for (const clock of clocks) {
+      clock.setWrong(0)
+      clock.jump(wallMs + this.#prng.pick([0, 0.5, 1]) * apartMs - clock.wallMs())
+    }
+    this.time.note()
+  }
+
+  /** Sets the clock of one member, in all its processes, this far from the right time. Always the same member's. */
+  setWrongClock(prng: Prng, byMs: number): SimHost {
+    this.#wrongHost ??= prng.pick(this.hosts.filter(({ name }) => !name.includes('/')))
+    const host = this.#wrongHost
+    for (const { clock } of [host, ...(this.cores.get(host) ?? [])]) clock.setWrong(byMs)
+    this.time.note()
+    return host
   }
 
   /** The delay of an operator's act. There is time left to play it out. */
@@ -353,6 +370,7 @@ export class World {
       crashed: (host, reason) => this.#violations.add('crash', `${host.name}: ${reason}`),
       memoryLost: (host) => this.#memoryLost(host),
       dataLost: (host) => this.#dataLost(host),
+      timeUpdated: (host) => this.time.updated(host),
       disk: (host) => watchDisk(host, book, hints, this),
     }
   }

@@ -30,7 +30,7 @@ function coordinator() {
     everyMs: 10,
     afterMs: 0,
     pruneAfterMs: 0,
-    clock: { monotonicMs: () => nowMs, wallMs: () => nowMs },
+    clock: { monotonicMs: () => nowMs, wallMs: () => nowMs, earliestMs: () => nowMs },
     random: { below: () => 0, bytes: () => new Uint8Array(8) },
     log: { debug: () => {} },
     peers: { isUp: () => true },

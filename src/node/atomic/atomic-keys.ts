@@ -7,7 +7,6 @@
 import { latin1 } from '../../common/bytes.js'
 import { limits } from '../../common/limits.js'
 import { makeRowKey } from '../../kernel/index.js'
-import type { Clock } from '../../ports/clock.js'
 import type { Random } from '../../ports/random.js'
 import { idOf } from '../../protocol/atomic/decide.js'
 import { clockBallot, IN_USE } from '../../protocol/atomic/floor.js'
@@ -31,12 +30,13 @@ import type { ForwardHandler } from '../requests/forward-handler.js'
 import { OVERLOADED } from '../requests/refusals.js'
 import type { AtomicDone, AtomicRequest, Failure } from '../requests.js'
 import type { MessageHandlers, Service } from '../service.js'
+import type { ClusterClock } from '../time/cluster-clock.js'
 import { advanceFirstUse, type FirstUseDeps } from './first-use.js'
 import { Tickets } from './tickets.js'
 import { Voter, type VoterDeps } from './voter.js'
 
 export interface AtomicKeysDeps extends VoterDeps, FirstUseDeps {
-  readonly clock: Clock
+  readonly clock: ClusterClock
   readonly random: Random
   readonly peers: Peers
   readonly conversations: Conversations
@@ -114,7 +114,8 @@ export class AtomicKeys implements Service {
     this.#context = {
       self: membership.self,
       outlook: (rowKey) => this.#outlook(rowKey),
-      wallMs: () => clock.wallMs(),
+      wallMs: () => clock.latestMs(),
+      leases: clock,
       clockBallot: (count) => {
         this.#lastClockBallot = Math.max(this.#lastClockBallot, clockBallot(clock.wallMs())) + count
         return this.#lastClockBallot

@@ -2,7 +2,7 @@
  * Finds the rows whose expired values this node should propose to remove. They leave the disks in two steps:
  *
  *   1. In a round like that of tombstone GC, all members but at most one confirm that they hold nothing newer of the key, not
- *      even a hint with a touch, and that the end is past by their own clocks. Rows and hints then lose those versions.
+ *      even a hint with a touch, and that the end is past as far as each can tell. Rows and hints then lose those versions.
  *   2. A row without any value is left to tombstone GC, which needs no clock, and every member.
  *
  * The first owner that takes part proposes a key when the cursor of the expiry index reaches it. What is left behind the cursor
@@ -12,7 +12,6 @@
 
 import { limits } from '../../common/limits.js'
 import { decodeObject, digestOf, earliestExpiryMs } from '../../kernel/index.js'
-import type { Clock } from '../../ports/clock.js'
 import type { Governor } from '../../protocol/background/governor.js'
 import { removalOf } from '../../protocol/hints/expiry.js'
 import { type Membership, resolvesNewest } from '../../protocol/membership/membership.js'
@@ -22,10 +21,11 @@ import { Urgency } from '../../protocol/tombstone-gc/urgency.js'
 import { type LocalRow, type Replica, readEach } from '../replica/replica.js'
 import { indexedExpiryMs } from '../storage/format.js'
 import type { StorageGuard } from '../storage/index.js'
+import type { ClusterClock } from '../time/cluster-clock.js'
 import type { ExpiryEntry } from './expiry-index.js'
 
 export interface ExpiredRowsDeps {
-  readonly clock: Clock
+  readonly clock: ClusterClock
   readonly guard: StorageGuard
   readonly membership: Membership
   readonly replica: Replica
@@ -62,10 +62,10 @@ export class ExpiredRows {
     this.#clock = new ExpiryClock(deps.expiryGraceMs)
   }
 
-  /** Values that end at this wall time or before may be removed, as far as this node's clock can tell. */
+  /** Values that end at this wall time or before may be removed, as far as this node can tell. */
   pastMs(): number {
     const { clock } = this.#deps
-    this.#clock.tick(clock.monotonicMs(), clock.wallMs())
+    this.#clock.tick(clock.monotonicMs(), clock.wallMs(), clock.earliestMs())
     return this.#clock.pastMs
   }
 

@@ -6,7 +6,6 @@
 
 import { limits } from '../../common/limits.js'
 import { digestOf, liveCount } from '../../kernel/index.js'
-import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { Random } from '../../ports/random.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'
@@ -33,6 +32,7 @@ import type { NodeOptions } from '../options.js'
 import { type LocalRow, readEach } from '../replica/replica.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { ReopenReport } from '../storage/index.js'
+import type { ClusterClock } from '../time/cluster-clock.js'
 import { GcResponder, type GcResponderDeps } from './gc-responder.js'
 import type { Tombstone } from './tombstones.js'
 
@@ -52,7 +52,7 @@ const LEFT_OUT_FOR = 12
 
 export interface TombstoneGcDeps
   extends Omit<GcResponderDeps, 'batchKeys' | 'flush' | 'now' | 'pastMs' | 'history'> {
-  readonly clock: Clock
+  readonly clock: ClusterClock
   readonly random: Random
   readonly log: Log
   readonly peers: { isUp(id: string): boolean }

@@ -25,10 +25,21 @@ export interface Candidate {
 /** `later`: it has to wait for the next decision. `unknown`: the key has forgotten whether a proposal was applied. */
 export type Verdict = AtomicResult | 'later' | 'unknown'
 
+/** Judges a value's expiry. `writtenMs` is when that was set. */
+export interface LeaseClock {
+  /** False in doubt. */
+  hasEnded(expiryMs: number, writtenMs: number): boolean
+  /** True if that time is surely far in the future, so the clock that gave it was wrong. */
+  isFuture(writtenMs: number): boolean
+}
+
 export interface Moment {
   /** The version that a write gets. */
   readonly ballot: number
+  /** Where a time to live begins. */
   readonly wallMs: number
+  /** Default: `wallMs` is not in doubt. */
+  readonly leases?: LeaseClock | undefined
   /** See floor.ts. */
   readonly floor: number
 }
@@ -66,7 +77,7 @@ export function idOf(operation: AtomicOperation): Uint8Array | undefined {
 
 export function decide(register: Register, candidates: readonly Candidate[], moment: Moment): Decision {
   const stored = stateOf(register, moment)
-  let state = withoutExpired(stored, moment.wallMs)
+  let state = withoutExpired(stored, moment)
   const writers: number[] = []
   const counters: number[] = []
   const verdicts = candidates.map((candidate, index): Verdict => {
@@ -109,9 +120,16 @@ function stateOf({ state, accepted }: Register, { floor, wallMs }: Moment): Regi
   return { version: accepted, value: undefined, attributes: NOTHING, expiryMs: 0, wallMs, names: [], horizon }
 }
 
-/** An expired value is deleted, not hidden. Otherwise a node with a slower clock could renew it. */
-function withoutExpired(state: RegisterState, wallMs: number): RegisterState {
-  if (state.expiryMs === 0 || state.expiryMs > wallMs) return state
+/**
+ * An expired value is deleted, not hidden. Otherwise a node with a slower clock could renew it. A value that a clock
+ * far ahead has stamped begins its time to live again.
+ */
+function withoutExpired(state: RegisterState, { wallMs, leases }: Moment): RegisterState {
+  const { expiryMs, wallMs: writtenMs } = state
+  if (expiryMs === 0) return state
+  if (expiryMs > writtenMs && leases?.isFuture(writtenMs))
+    return { ...state, expiryMs: wallMs + expiryMs - writtenMs, wallMs }
+  if (!(leases?.hasEnded(expiryMs, writtenMs) ?? expiryMs <= wallMs)) return state
   return { ...state, value: undefined, attributes: NOTHING, expiryMs: 0, wallMs }
 }
 
@@ -154,8 +172,9 @@ function successor(
   before: RegisterState,
   { value, attributes, expiryMs }: Pick<RegisterState, 'value' | 'attributes' | 'expiryMs'>,
   id: Uint8Array | undefined,
-  { ballot: version, wallMs }: Moment,
+  { ballot: version, wallMs: nowMs }: Moment,
 ): RegisterState {
+  const wallMs = expiryMs !== 0 && expiryMs === before.expiryMs ? before.wallMs : nowMs
   const names = [...before.names, { id: id ?? UNNAMED, version }]
   const dropped = names.length > limits.atomicNames ? names.shift()!.version : 0
   const horizon = Math.max(before.horizon, dropped)

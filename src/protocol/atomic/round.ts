@@ -17,7 +17,7 @@ import type { AtomicAsk, AtomicVote } from '../../wire/atomic.js'
 import { ReplicaStatus } from '../../wire/bytes.js'
 import { quorum } from '../coordinator/quorum.js'
 import type { Effect, Input, StateMachine } from '../effects.js'
-import type { Proposal } from './decide.js'
+import type { LeaseClock, Proposal } from './decide.js'
 import { type Electorate, shortList } from './electorate.js'
 import {
   decideWithReceipts,
@@ -53,6 +53,7 @@ export interface RoundContext {
   readonly self: string
   outlook(rowKey: Uint8Array): Outlook
   wallMs(): number
+  readonly leases?: LeaseClock
   /** A ballot from the clock, `count` above the last one. */
   clockBallot(count: number): number
   /** A random integer below `bound`. */
@@ -279,7 +280,8 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
   }
 
   #decideAt(ballot: number, register: Register): TicketedDecision {
-    const moment = { ballot, wallMs: this.#context.wallMs(), floor: this.#floor }
+    const { leases } = this.#context
+    const moment = { ballot, wallMs: this.#context.wallMs(), leases, floor: this.#floor }
     return decideWithReceipts(register, this.#requests, moment, this.#signature)
   }
 

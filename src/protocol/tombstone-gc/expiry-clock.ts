@@ -13,6 +13,7 @@ const LONG_GAP = 30
 export class ExpiryClock {
   readonly #graceMs: number
   #wallMs = 0
+  #earliestMs = 0
   #monotonicMs = Number.NaN
   #steadyForMs = 0
 
@@ -20,7 +21,9 @@ export class ExpiryClock {
     this.#graceMs = graceMs
   }
 
-  tick(monotonicMs: number, wallMs: number): void {
+  /** `earliestMs` is before `wallMs` while the members' clocks leave the time in doubt. */
+  tick(monotonicMs: number, wallMs: number, earliestMs = wallMs): void {
+    this.#earliestMs = earliestMs
     const passedMs = monotonicMs - this.#monotonicMs
     const isSteady = Math.abs(wallMs - this.#wallMs - passedMs) <= this.#graceMs * JUMP_SHARE
     this.#steadyForMs = isSteady ? this.#steadyForMs + passedMs : 0
@@ -30,7 +33,7 @@ export class ExpiryClock {
 
   /** Values that end at this wall time or before have been hidden here for a whole grace period. Below 0: none. */
   get pastMs(): number {
-    return this.#steadyForMs >= this.#graceMs ? Math.floor(this.#wallMs - this.#graceMs) : -1
+    return this.#steadyForMs >= this.#graceMs ? this.agreedMs : -1
   }
 
   /**
@@ -38,7 +41,7 @@ export class ExpiryClock {
    * has to agree. Otherwise a node that restarts often would stop all removal.
    */
   get agreedMs(): number {
-    return Math.floor(this.#wallMs - this.#graceMs)
+    return Math.floor(this.#earliestMs - this.#graceMs)
   }
 
   /**

@@ -63,8 +63,8 @@ export class AtomicCheck {
 
   /** For an answer that arrives now. */
   answered(): Answer {
-    const latestWallMs = Math.max(...this.#world.allHosts.map(({ clock }) => clock.latestWallMs))
-    return { end: this.step(), latestWallMs }
+    const { latestMs, futureMs } = this.#world.time
+    return { end: this.step(), latestWallMs: latestMs, futureMs }
   }
 
   history(key: string): AtomicHistory {

@@ -39,8 +39,10 @@ export interface Call {
 
 export interface Answer {
   readonly end: number
-  /** No clock has shown a later time by then. */
+  /** No right clock has shown a later time by then. */
   readonly latestWallMs: number
+  /** A later expiry came from a clock far ahead, and may have been set anew. */
+  readonly futureMs?: number
   /** Of writes and increments. */
   readonly version?: number
   readonly count?: number
@@ -129,6 +131,8 @@ class Search {
   *#optionalSteps({ state, used }: Position, due: Answer): Generator<Position> {
     const mayEnd = state.expiryMs !== 0 && (state.expiryMs ?? 0) <= due.latestWallMs
     if (mayEnd) yield { state: missing(state.top), used }
+    if ((state.expiryMs ?? 0) > (due.futureMs ?? Number.POSITIVE_INFINITY))
+      yield { state: { ...state, expiryMs: undefined }, used }
     // Of equal calls, the earliest stands for all.
     const tried = new Set<string>()
     for (const [number, call] of this.#unanswered.entries()) {

@@ -239,7 +239,12 @@ export class AtomicScenario {
   /** Reads all keys once no value is about to expire. Watchers must come to know the same. */
   #awaitWatchers(runUntil: RunUntil): boolean {
     const { keys } = this.#check
-    if (this.#watchers.length > 0) this.#deps.world.setClocks(Math.max(...TTLS_MS))
+    const { world } = this.#deps
+    if (this.#watchers.length > 0) {
+      world.setClocks(Math.max(...TTLS_MS))
+      // Leases from before the step keep their length.
+      runUntil(world.timeline.nowMs + Math.max(...TTLS_MS), () => false)
+    }
     if (!keys.every((key) => this.#serves(runUntil, `a get of ${key}`, (done) => this.#last.get(key, done))))
       return false
     const differences = this.#await(runUntil, SERVE_MS, () =>

@@ -253,12 +253,12 @@ export class DocumentScenario {
         : namesExpiry && document.shortening()
     this.#ask<Written>(
       what,
-      ({ node, clock }, deadlineMs, answer) => {
-        change.wallMs = clock.wallMs()
+      (host, deadlineMs, answer) => {
+        change.wallMs = host.timeMs()
         const ageMs = hasAge ? Math.ceil(world.timeline.nowMs - change.begunMs) : undefined
         const expiryMs = namesExpiry ? change.wallMs + lifeOf(document) : undefined
         const times = { wallMs: change.wallMs, ageMs, expiryMs, deadlineMs }
-        node?.changeDocument({ ...fields, ...nameOf(document), ...times }, answer)
+        host.node?.changeDocument({ ...fields, ...nameOf(document), ...times }, answer)
       },
       (outcome) => {
         if (outcome?.status === 'error' && (outcome.begun === false || !ERRORS[outcome.code].mayBeWritten))
@@ -289,17 +289,15 @@ export class DocumentScenario {
         const shown = this.#shown(document, outcome, what)
         if (r === 'all' && !this.#deps.world.mayHaveLostWrites) document.isComplete(shown, what)
         else document.isFresh(shown, begunMs, what)
-        document.keepsTouches(shown, begunMs, this.#latestClockMs(document), what)
+        document.keepsTouches(shown, begunMs, this.#latestClockMs(), what)
         done(true)
       },
     )
   }
 
-  /** A clock that has jumped may have been anywhere. */
-  #latestClockMs({ kind }: DocumentCheck): number {
-    const { hosts, config } = this.#deps.world
-    if (kind.isShortLived && config.faults.has('clock-jump')) return Number.POSITIVE_INFINITY
-    return Math.max(...hosts.map(({ clock }) => clock.wallMs()))
+  #latestClockMs(): number {
+    const { hosts } = this.#deps.world
+    return Math.max(...hosts.map(({ clock }) => clock.latestWallMs))
   }
 
   #delete(document: DocumentCheck, quorum: Quorum, done: (isOk: boolean) => void): void {
@@ -314,8 +312,8 @@ export class DocumentScenario {
     const acknowledged = document.removing(timeline.nowMs, quorum.w !== 1 && !quorum.sloppy)
     this.#ask<Written>(
       'a delete',
-      ({ node, clock }, deadlineMs, answer) =>
-        node?.write({ ...fields, wallMs: clock.wallMs(), deadlineMs }, answer),
+      (host, deadlineMs, answer) =>
+        host.node?.write({ ...fields, wallMs: host.timeMs(), deadlineMs }, answer),
       (outcome) => {
         if (outcome?.status === 'ok') acknowledged(timeline.nowMs)
         done(outcome?.status === 'ok')
@@ -330,9 +328,9 @@ export class DocumentScenario {
     let expiryMs = 0
     this.#ask<Written>(
       'a touch',
-      ({ node, clock }, deadlineMs, answer) => {
-        expiryMs = clock.wallMs() + 2 * lifeOf(document)
-        node?.write({ ...fields, wallMs: clock.wallMs(), expiryMs, deadlineMs }, answer)
+      (host, deadlineMs, answer) => {
+        expiryMs = host.timeMs() + 2 * lifeOf(document)
+        host.node?.write({ ...fields, wallMs: host.timeMs(), expiryMs, deadlineMs }, answer)
       },
       (outcome) => {
         const shown = outcome?.status === 'ok' ? this.#shown(document, outcome, 'a touch') : undefined

@@ -155,6 +155,7 @@ export class ExpiryScenario {
         if (world.config.faults.has('clock-jump') && prng.chance(0.005)) {
           counters.count('clocks set back')
           host.clock.jump(-prng.pick([100, 2_000, 10_000]))
+          world.time.note()
         }
         const isNew = this.#sessions.length === 0 || prng.chance(0.07)
         if (isNew)
@@ -178,7 +179,7 @@ export class ExpiryScenario {
 
   #put(turn: Turn): void {
     const { host, session, sloppy } = turn
-    const expiryMs = this.#prng.chance(0.1) ? 0 : host.clock.wallMs() + this.#prng.pick(TTLS_MS)
+    const expiryMs = this.#prng.chance(0.1) ? 0 : host.timeMs() + this.#prng.pick(TTLS_MS)
     // In a cache, a put that has not seen an earlier one may lose to it.
     const mayBeReplaced = session.removers > 0 || (session.bucket === CACHE && session.values.length > 0)
     const removed = session.bucket === CACHE ? this.#removing(turn) : undefined
@@ -206,7 +207,7 @@ export class ExpiryScenario {
   #touch(turn: Turn): void {
     const { host, session, sloppy } = turn
     const { counters, violations } = this.#deps
-    const expiryMs = host.clock.wallMs() + this.#prng.pick(TTLS_MS)
+    const expiryMs = host.timeMs() + this.#prng.pick(TTLS_MS)
     const judge = this.#check.reading(session, !sloppy && this.#deps.world.quorumsMeet)
     session.touchEnds.add(expiryMs)
     this.#write(turn, { kind: 'touch', expiryMs, returnObject: true }, ({ object }, wallMs) => {
@@ -228,7 +229,7 @@ export class ExpiryScenario {
         what: `get of ${session.key} at ${host.name}`,
         timeoutMs: TIMEOUT_MS,
         answered: (outcome) => {
-          if (outcome.status === 'ok') judge(outcome.object, host.clock.wallMs())
+          if (outcome.status === 'ok') judge(outcome.object, host.timeMs())
           next()
         },
         silence: next,
@@ -263,7 +264,7 @@ export class ExpiryScenario {
         silence: next,
       },
       (deadlineMs, done) => {
-        wallMs = host.clock.wallMs()
+        wallMs = host.timeMs()
         host.node?.write({ ...BLIND, ...namesOf(session), ...fields, sloppy, wallMs, deadlineMs }, done)
       },
     )

@@ -135,14 +135,14 @@ export class SharedKeyScenario {
     this.#ask<Found>(
       `get of ${key.key} at r=${r}`,
       ({ node }, deadlineMs, answer) => node?.get({ ...nameOf(key), r, sloppy: false, deadlineMs }, answer),
-      (outcome, { clock }, where) => {
+      (outcome, host, where) => {
         if (outcome?.status !== 'ok') return done(false)
         const { live, context } = versionsOf(outcome.object)
         const shown = live.flatMap(({ value }) => writesIn(value))
         world.timeline.trace.detail(world.timeline.nowMs, () => `${where} shows [${shown}]`)
-        if (live.some(({ expiryMs = NEVER }) => expiryMs <= clock.wallMs()))
+        if (live.some(({ expiryMs = NEVER }) => expiryMs <= host.timeMs()))
           violations.add('expiry', `${where} shows a value after its end`)
-        const latestWallMs = Math.max(...world.allHosts.map((host) => host.clock.latestWallMs))
+        const latestWallMs = Math.max(...world.allHosts.map(({ clock }) => clock.latestWallMs))
         const owes = mayBeOld || !world.quorumsMeet ? 'none' : r === 'all' ? 'all' : 'strict'
         key.read({ shown, begunMs, latestWallMs, owes }, where)
         if (context.length > 0) this.#held.set(key, { context: Uint8Array.from(context), shown })
@@ -155,9 +155,9 @@ export class SharedKeyScenario {
     const ttlMs = this.#prng.pick(TTLS_MS)
     this.#ask<Written>(
       `touch of ${key.key}`,
-      ({ node, clock }, deadlineMs, answer) => {
-        const times = { wallMs: clock.wallMs(), expiryMs: clock.wallMs() + ttlMs, deadlineMs }
-        node?.write({ ...BLIND, ...nameOf(key), ...times, kind: 'touch' }, answer)
+      (host, deadlineMs, answer) => {
+        const times = { wallMs: host.timeMs(), expiryMs: host.timeMs() + ttlMs, deadlineMs }
+        host.node?.write({ ...BLIND, ...nameOf(key), ...times, kind: 'touch' }, answer)
       },
       done,
     )
@@ -179,24 +179,24 @@ export class SharedKeyScenario {
     const operation = prng.chance(0.5) ? Buffer.from(`shared-${id}`) : undefined
     this.#ask<Written>(
       `${sloppy ? 'sloppy ' : ''}${kind} ${id} of ${key.key}${ttlMs ? ` for ${ttlMs} ms` : ''}`,
-      ({ node, clock }, deadlineMs, answer) => {
-        const wallMs = clock.wallMs()
+      (host, deadlineMs, answer) => {
+        const wallMs = host.timeMs()
         write.expiryMs = wallMs + (ttlMs ?? NEVER)
         const expiry = ttlMs === undefined ? {} : { expiryMs: write.expiryMs }
         const request = { ...BLIND, ...nameOf(key), ...expiry, operation, sloppy, wallMs, deadlineMs }
         if (kind === 'change')
-          return node?.changeDocument(
+          return host.node?.changeDocument(
             { ...request, change: { set: fields }, maxValueBytes: limits.valueBytes },
             answer,
           )
-        if (kind === 'delete') return node?.write({ ...request, kind }, answer)
+        if (kind === 'delete') return host.node?.write({ ...request, kind }, answer)
         const attributes = encodeAttributes({
           contentType: 'application/json',
           contentEncoding: '',
           meta: [],
         })
         const value = { value: Buffer.from(JSON.stringify(fields)), attributes, context: held?.context }
-        node?.write({ ...request, ...value, kind: kind === 'set' ? 'replace' : 'put' }, answer)
+        host.node?.write({ ...request, ...value, kind: kind === 'set' ? 'replace' : 'put' }, answer)
       },
       (outcome) => {
         if (outcome?.status === 'error') write.isRefused = writtenOf(outcome) === 'no'

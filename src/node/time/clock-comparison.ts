@@ -1,0 +1,157 @@
+/** Measures the clocks of the other members for the cluster's time: on each new connection, after a jump, and now and then. */
+import { limits } from '../../common/limits.js'
+import type { Membership } from '../../protocol/membership/membership.js'
+import { isAwaited, presentMembers } from '../../protocol/membership/state.js'
+import { hostOf } from '../../protocol/membership/table.js'
+import { speaksOf } from '../../protocol/membership/versions.js'
+import type { TimeAnswer, TimeAsk, TimeMessage } from '../../wire/time.js'
+import { WIRE_OF_CLUSTER_TIME } from '../../wire/versions.js'
+import type { Peers } from '../membership/peers.js'
+import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
+import type { ClusterClock } from './cluster-clock.js'
+
+/** How often a peer is measured. Large clusters measure less often, so that the total rate stays the same. */
+const EVERY_MS = 2_000
+const EVERY_MS_PER_PEER = 50
+/** Up to this many peers, each answer counts at once. With more, the next tick takes them together. */
+const FEW_PEERS = 32
+
+export interface ClockComparisonDeps {
+  readonly clock: ClusterClock
+  readonly membership: Pick<Membership, 'self' | 'state'>
+  readonly peers: Pick<Peers, 'ids' | 'isUp'>
+  /** True while this node has lost its list of members, and would take itself for the only one. */
+  lacksMembership(): boolean
+  wireWith(peer: string): number
+  send(to: string, message: TimeMessage): void
+}
+
+interface Question {
+  readonly id: number
+  readonly askedMs: number
+  isOpen: boolean
+  /** The peer's clock has changed since, so the answer may be old. */
+  isOutdated: boolean
+}
+
+export class ClockComparison implements Service {
+  readonly handlers: MessageHandlers = { timeAsk: (from, message) => this.#asked(from, message) }
+  readonly replyHandlers: MessageHandlers = { timeAnswer: (from, message) => this.#answered(from, message) }
+  readonly #deps: ClockComparisonDeps
+  /** The last one to each connected peer. */
+  readonly #questions = new Map<string, Question>()
+  /** The member of each process. */
+  #memberOf = new Map<string, string>()
+  /** The members whose builds tell their clocks. */
+  #voters = 0
+  #lastId = 0
+
+  constructor(deps: ClockComparisonDeps) {
+    this.#deps = deps
+  }
+
+  begin(): void {
+    this.#deps.clock.onChange = () => {
+      for (const peer of this.#deps.peers.ids) this.#ask(peer)
+    }
+    this.adopted()
+  }
+
+  stop(): void {
+    const { clock } = this.#deps
+    clock.onChange = () => {}
+    clock.time.forgetAll()
+  }
+
+  /** True while the node does not know the time, and a peer is about to tell. */
+  get awaitsAnswers(): boolean {
+    if (this.#deps.clock.time.basis !== 'unknown') return false
+    return [...this.#questions].some(([peer, { isOpen }]) => isOpen && this.#deps.peers.isUp(peer))
+  }
+
+  adopted(): void {
+    const { state } = this.#deps.membership
+    const present = presentMembers(state)
+    this.#memberOf = new Map(present.map(({ id }) => [id, hostOf(state, id)]))
+    const members = new Set(this.#memberOf.values())
+    const older = present.filter(
+      (facts) =>
+        members.has(facts.id) && !isAwaited(facts) && speaksOf(facts).wire.max < WIRE_OF_CLUSTER_TIME,
+    )
+    const voters = members.size - older.length
+    // The first member to be upgraded must not pass its own clock on as the cluster's time.
+    this.#voters = members.size > 1 && voters < 2 ? Number.POSITIVE_INFINITY : Math.max(1, voters)
+    for (const peer of this.#questions.keys()) if (!this.#memberOf.has(peer)) this.#forget(peer)
+    for (const peer of this.#deps.peers.ids) if (!this.#questions.has(peer)) this.#ask(peer)
+    this.#update()
+  }
+
+  peerUp(peer: string): void {
+    this.#forget(peer)
+    this.#ask(peer)
+  }
+
+  away({ to }: PeerUnavailable): void {
+    this.#forget(to)
+  }
+
+  tick(nowMs: number): void {
+    const { peers } = this.#deps
+    this.#update()
+    const everyMs = Math.max(EVERY_MS, peers.ids.length * EVERY_MS_PER_PEER)
+    for (const peer of peers.ids) {
+      const last = this.#questions.get(peer)
+      if (last === undefined || nowMs - last.askedMs >= everyMs) this.#ask(peer)
+    }
+  }
+
+  #update(): void {
+    const { clock, membership, peers, lacksMembership, wireWith } = this.#deps
+    const self = this.#memberOf.get(membership.self) ?? membership.self
+    const count = lacksMembership() ? Number.POSITIVE_INFINITY : this.#voters
+    const hasOlder = peers.ids.some((peer) => peers.isUp(peer) && wireWith(peer) < WIRE_OF_CLUSTER_TIME)
+    clock.update({ self, count, hasOlder })
+  }
+
+  #forget(peer: string): void {
+    this.#questions.delete(peer)
+    this.#deps.clock.time.forget(peer)
+  }
+
+  #ask(peer: string): void {
+    const { clock, wireWith, send } = this.#deps
+    if (clock.isTrusted || !this.#memberOf.has(peer) || wireWith(peer) < WIRE_OF_CLUSTER_TIME) return
+    const { reading } = clock
+    this.#lastId = (this.#lastId + 1) >>> 0
+    const id = this.#lastId
+    this.#questions.set(peer, { id, askedMs: clock.monotonicMs(), isOpen: true, isOutdated: false })
+    send(peer, { type: 'timeAsk', id, ...reading })
+  }
+
+  #asked(from: string, ask: TimeAsk): void {
+    const { clock, send } = this.#deps
+    send(from, { type: 'timeAnswer', id: ask.id, ...clock.reading })
+    if (!clock.time.isNews(from, ask, clock.monotonicMs())) return
+    const last = this.#questions.get(from)
+    if (last?.isOpen) last.isOutdated = true
+    else this.#ask(from)
+  }
+
+  #answered(from: string, answer: TimeAnswer): void {
+    const { clock, peers } = this.#deps
+    // Reading the clock notices a jump, which replaces all open questions.
+    const clusterMs = clock.wallMs()
+    const question = this.#questions.get(from)
+    if (question?.id !== answer.id || !question.isOpen) return
+    question.isOpen = false
+    const nowMs = clock.monotonicMs()
+    const isAhead = answer.basis !== 'unknown' && answer.clusterMs > clusterMs + limits.clockSkewMs
+    const isNews = clock.time.isNews(from, answer, nowMs)
+    const isMeasured = clock.time.measured(from, this.#memberOf.get(from)!, answer, question.askedMs, nowMs)
+    if (question.isOutdated || !isMeasured) this.#ask(from)
+    // This host may have been suspended with both its clocks. The other measurements are off then.
+    if (isAhead && isNews)
+      for (const [peer, { isOpen }] of this.#questions) if (!isOpen && peer !== from) this.#ask(peer)
+    if (peers.ids.length <= FEW_PEERS) this.#update()
+  }
+}

@@ -1,0 +1,105 @@
+/**
+ * Knows true time, and judges the cluster's time by it.
+ *
+ * The *right* clocks are all but the one that the fault `wrong-clock` has set. They may be apart, jump and drift, which
+ * widens the bounds. A node that claims to know the time must stay within them, and so must the ends of leases,
+ * wherever the wrong clock is.
+ */
+import type { SimHost } from '../host.js'
+import type { World } from '../world.js'
+import type { Violations } from './violation.js'
+
+/** A measurement may take a second, and clocks that are a second apart count as equal. */
+const MARGIN_MS = 1_200
+/** Nodes restart the time to live of an atomic value that was stamped so far ahead. */
+const FUTURE_MS = 30_000
+/** Nodes compute their time at each tick. */
+const TICK_MS = 300
+
+export class TimeCheck {
+  readonly #world: World
+  readonly #violations: Violations
+  /** The lowest and highest that a right clock has been, minus true time. */
+  #lowMs = Number.POSITIVE_INFINITY
+  #highMs = Number.NEGATIVE_INFINITY
+  #doubtedAtMs = Number.NEGATIVE_INFINITY
+  /** The wrong clock counts as a right one, because it has been the only one of a cluster. */
+  #isExcused = false
+  #hasErred = false
+
+  constructor(world: World, violations: Violations) {
+    this.#world = world
+    this.#violations = violations
+  }
+
+  /** No node that knows the time has ever been behind this, by its own time or that of its older leases. */
+  get earliestMs(): number {
+    this.note()
+    return this.#world.timeline.nowMs + this.#lowMs - this.#allowanceMs
+  }
+
+  /** No lease that ends later may have ended. */
+  get latestMs(): number {
+    const { allHosts, timeline, config } = this.#world
+    const shownMs = Math.max(...allHosts.map(({ clock }) => clock.latestWallMs))
+    // An older release goes by its own clock.
+    if (config.mixed) return shownMs
+    this.note()
+    return Math.min(shownMs, timeline.nowMs + this.#highMs + this.#allowanceMs)
+  }
+
+  /** A lease that ends later may be stamped anew. */
+  get futureMs(): number {
+    return this.earliestMs + FUTURE_MS
+  }
+
+  /** True if every lease is stamped with a second clock in view. */
+  get isWitnessed(): boolean {
+    const { config, replicationFactors } = this.#world
+    return !config.mixed && replicationFactors.least >= 2
+  }
+
+  /** True if a node has been unsure of the time since then, and may have ended leases late. */
+  wasDoubted(sinceMs: number): boolean {
+    return this.#doubtedAtMs + TICK_MS >= sinceMs
+  }
+
+  /** Call before and after clocks are set. */
+  note(): void {
+    const { allHosts, timeline } = this.#world
+    for (const { clock } of allHosts) {
+      const rightMs = clock.wallMs() - clock.wrongByMs - timeline.nowMs
+      const wrongMs = rightMs + (this.#isExcused ? clock.wrongByMs : 0)
+      this.#lowMs = Math.min(this.#lowMs, rightMs, wrongMs)
+      this.#highMs = Math.max(this.#highMs, rightMs, wrongMs)
+      this.#hasErred ||= clock.wrongByMs !== 0
+    }
+  }
+
+  /** A node has computed its time. */
+  updated(host: SimHost): void {
+    const { timeline } = this.#world
+    const { time, members } = host.node!.clock
+    const isWrong = host.clock.wrongByMs !== 0
+    if (members === 1 && isWrong) this.#isExcused = true
+    if (time.basis === 'unknown') {
+      if (isWrong || time.earliestOffsetMs < time.offsetMs - 1) this.#doubtedAtMs = timeline.nowMs
+      return
+    }
+    const shownMs = host.clock.monotonicMs() + time.offsetMs
+    const lateMs = this.earliestMs - shownMs
+    const earlyMs = shownMs - (timeline.nowMs + this.#highMs + this.#allowanceMs)
+    const offMs = Math.round(Math.max(lateMs, earlyMs))
+    if (offMs > 1)
+      this.#violations.add(
+        'time',
+        `${host.name}'s ${time.basis} time is ${offMs} ms ${lateMs > 0 ? 'behind' : 'ahead of'} all right clocks`,
+      )
+  }
+
+  /** None while all clocks have been alike. */
+  get #allowanceMs(): number {
+    const driftMs = this.#world.allHosts.reduce((sum, { clock }) => sum + clock.driftMs, 0)
+    return driftMs + (this.#hasErred || this.#highMs - this.#lowMs > 2 ? MARGIN_MS : 0)
+  }
+}
