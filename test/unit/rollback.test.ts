@@ -126,6 +126,23 @@ test('a reverted machine whose member was removed learns of it and ends, and bri
   t.deepEqual(shown(cluster, n2), KEPT)
 })
 
+test('hints whose index is lost with a damaged table are still handed off', (t) => {
+  const cluster = ScriptedCluster.formed(3, { exchangeEveryMs: 600_000 })
+  const [n1, , n3] = cluster.hosts as Three
+  const stored = (kind: string) => n1.disk.keys().filter((key) => key.startsWith(kind))
+  n3.crash(false)
+  cluster.wait(3_000)
+  for (const key of KEPT) cluster.write(n1, 'put', key, 2)
+  cluster.wait(1_000)
+  n1.crash(false)
+  t.true(stored('f').length > 0)
+  n1.disk.damageTable(stored('h'))
+  cluster.start([n1, n3])
+  cluster.until('repaired', () => cluster.logged('storage-mended').length > 0)
+  cluster.until('handed off', () => stored('f').length === 0)
+  t.deepEqual(stored('h'), [])
+})
+
 test('a crash costs no refill', (t) => {
   const cluster = ScriptedCluster.formed(3)
   const [n1] = cluster.hosts as Three

@@ -47,6 +47,8 @@ const START = new Uint8Array(0)
 /** What the two records of a hint take on the disk beside the row key, which each has, and the row. */
 const OVERHEAD_BYTES = 64
 const MARK = Uint8Array.of(1)
+/** The mark while a damaged table is removed: fallback records may lose the hints that point to them. */
+export const HINTS_HAVE_GAPS = Uint8Array.of(2)
 
 /** The result of reading a key's fallback record. */
 export type FallbackRead = FallbackRecord | undefined | 'unreadable' | 'damaged'
@@ -84,6 +86,7 @@ export class Hints {
   #mayCountTooMany = false
   /** True if the system record `hints` is set. A start without it skips the scan for hints. */
   #marked = false
+  #hasGaps = false
 
   constructor(deps: HintsDeps, actors: ActorSource, listener: HintsListener) {
     this.#deps = deps
@@ -208,15 +211,14 @@ export class Hints {
     const { rowKey, before, record, gone } = commit
     const isKept = record.targets.length > 0
     const kept = isKept ? encodeFallback(record) : undefined
-    const entry = encodeHint({ holdsRow: record.row.length > 0, bytes: kept?.length ?? 0 })
     const replacedBytes = before.targets.length > 0 ? fallbackBytes(before) : 0
     const operations: WriteOperation[] = [
       { type: 'record', space: 'fallback', key: rowKey, value: kept, replacedBytes },
     ]
-    const hint = (target: string, value: Uint8Array | undefined) =>
-      operations.push({ type: 'record', space: 'hint', key: hintKey(target, rowKey), value })
-    for (const target of record.targets) hint(target, entry)
-    for (const target of gone) hint(target, undefined)
+    operations.push(
+      ...hintWrites(rowKey, record),
+      ...gone.map((target) => hintWrite(target, rowKey, undefined)),
+    )
     if (!this.#marked) operations.push({ type: 'system', name: RECORDS.hints, value: MARK })
     this.#marked = true
     this.#deps.guard.write(operations, (fault) => this.#committed(commit, fault), true)
@@ -246,7 +248,7 @@ export class Hints {
     this.#mayCountTooMany = false
     this.#generation++
     this.count.clear()
-    this.#load(START, this.#generation)
+    this.#loadAll(this.#generation)
   }
 
   /** Clears the mark after the last hint. If this write fails, the next start only scans needlessly. */
@@ -290,8 +292,36 @@ export class Hints {
     this.#deps.guard.readSystem(RECORDS.hints, (mark) => {
       if (generation !== this.#generation) return
       this.#marked = mark !== undefined
-      if (this.#marked || lost !== 'nothing') this.#load(START, generation)
+      this.#hasGaps = mark === 'unreadable' || mark?.[0] === HINTS_HAVE_GAPS[0]
+      if (this.#marked || lost !== 'nothing') this.#loadAll(generation)
       else this.#loaded()
+    })
+  }
+
+  #loadAll(generation: number): void {
+    if (this.#hasGaps) this.#fillGaps(START, generation)
+    else this.#load(START, generation)
+  }
+
+  /** Writes the hints of all fallback records again. After a failure it counts what is there, and the next start tries again. */
+  #fillGaps(from: Uint8Array, generation: number): void {
+    const { guard } = this.#deps
+    guard.scanRecords('fallback', { from, maxRows: PAGE_ROWS }, ({ records, next, failed }) => {
+      if (generation !== this.#generation) return
+      if (failed) return this.#load(START, generation)
+      const operations = records.flatMap(({ key, value }) => {
+        const record = decoded(value)
+        return typeof record === 'object' ? hintWrites(key, record) : []
+      })
+      this.#marked = from !== START || records.length > 0 || next !== undefined
+      if (next === undefined)
+        operations.push({ type: 'system', name: RECORDS.hints, value: this.#marked ? MARK : undefined })
+      guard.write(operations, (fault) => {
+        if (generation !== this.#generation) return
+        if (fault === undefined && next !== undefined) return this.#fillGaps(next, generation)
+        this.#hasGaps = false
+        this.#load(START, generation)
+      })
     })
   }
 
@@ -319,6 +349,16 @@ export class Hints {
     const { hints, bytes } = this.count
     if (hints > 0) this.#deps.log.info('hints-found', { hints, bytes })
   }
+}
+
+/** One hint for each target of the record. */
+function hintWrites(rowKey: Uint8Array, record: FallbackRecord): WriteOperation[] {
+  const entry = encodeHint({ holdsRow: record.row.length > 0, bytes: fallbackBytes(record) })
+  return record.targets.map((target) => hintWrite(target, rowKey, entry))
+}
+
+function hintWrite(target: string, rowKey: Uint8Array, value: Uint8Array | undefined): WriteOperation {
+  return { type: 'record', space: 'hint', key: hintKey(target, rowKey), value }
 }
 
 /** The hints on a page whose keys can be parsed. One with a damaged value still counts. */

@@ -23,6 +23,7 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf, removed } from '../../protocol/membership/state.js'
 import { speaksOf } from '../../protocol/membership/versions.js'
 import { INDEX_HAS_GAPS } from '../anti-entropy/tree-store.js'
+import { HINTS_HAVE_GAPS } from '../hints/hints.js'
 import { encodeIdentity, RECORDS } from '../records.js'
 import type { Service } from '../service.js'
 import type { StorageGuard, WriteOperation } from '../storage/index.js'
@@ -137,6 +138,7 @@ export class TableRepair implements Service {
       { type: 'system', name: RECORDS.identity, value: identity },
       { type: 'system', name: RECORDS.membership, value: encoded },
       { type: 'system', name: RECORDS.trees, value: INDEX_HAS_GAPS },
+      { type: 'system', name: RECORDS.hints, value: HINTS_HAVE_GAPS },
     ]
     guard.write(records, (fault) => {
       if (fault === undefined) {
