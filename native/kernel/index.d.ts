@@ -77,7 +77,7 @@ export declare function logGetNow(handle: number, keys: Array<Uint8Array>): (Buf
 export declare function logOpen(directory: string, readOnly: boolean, floorBytes: number): Promise<number>
 
 /** Rows as `[length of the key u32][length of the value u32][key][value]`, little endian, and whether nothing follows them. */
-export declare function logScan(handle: number, from: Uint8Array, to: Uint8Array | undefined | null, maxRows: number, maxBytes: number): Promise<[Buffer, boolean]>
+export declare function logScan(handle: number, from: Uint8Array, to: Uint8Array | undefined | null, reverse: boolean, maxRows: number, maxBytes: number): Promise<[Buffer, boolean]>
 
 /** Why compaction fails; `null`: it does not. */
 export declare function logTrouble(handle: number): string | null

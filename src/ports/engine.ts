@@ -40,6 +40,8 @@ export interface ScanRange {
   readonly from: Uint8Array
   /** Where to stop, excluded; absent = the end. */
   readonly to?: Uint8Array
+  /** Begin with the last key before `to`, and go down to `from`. */
+  readonly reverse?: boolean
   readonly maxRows: number
   /** Stop after the row that reaches this many bytes of keys and values. */
   readonly maxBytes: number
@@ -51,7 +53,7 @@ export interface ScanRow {
 }
 
 export interface ScanResult {
-  /** In byte order of the keys. */
+  /** In byte order of the keys, or its reverse. */
   readonly rows: readonly ScanRow[]
   /** True when the range holds nothing after the last row given. */
   readonly done: boolean

@@ -152,6 +152,30 @@ function scanTests({ opened }: Declare): void {
     t.deepEqual(await scan({ ...ALL, from: Uint8Array.of(255, 255, 0) }), { keys: [], done: true })
   })
 
+  opened('scans in reverse, with the same bounds', async (t, { batch, scan }) => {
+    const keys = Array.from({ length: 1_500 }, (_, i) => `key-${1000 + i}`)
+    await batch(keys.map((key) => put(key, '12345678')))
+    const back = (range: Partial<ScanRange>) => scan({ ...ALL, maxRows: 2_000, reverse: true, ...range })
+    t.deepEqual(await back({}), { keys: keys.toReversed(), done: true })
+    t.deepEqual(await back({ to: bytes('z'), maxRows: 2 }), { keys: ['key-2499', 'key-2498'], done: false })
+    t.deepEqual(await back({ maxBytes: 17 }), { keys: ['key-2499', 'key-2498'], done: false })
+    for (const [from, to] of [
+      ['key-1001', 'key-2400'],
+      ['key-1000x', 'key-2399x'],
+    ])
+      t.deepEqual(await back({ from: bytes(from!), to: bytes(to!) }), {
+        keys: keys.slice(1, 1_400).reverse(),
+        done: true,
+      })
+    for (const [from, to] of [
+      ['a', 'key-1000'],
+      ['key-1200', 'key-1200'],
+      ['key-1300', 'key-1200'],
+      ['x', 'z'],
+    ])
+      t.deepEqual(await back({ from: bytes(from!), to: bytes(to!) }), { keys: [], done: true })
+  })
+
   opened('a scan stops at maxRows, and says whether anything follows', async (t, { put, scan }) => {
     await put(['a', '1'], ['b', '2'], ['c', '3'])
     t.deepEqual(await scan({ ...ALL, maxRows: 2 }), { keys: ['a', 'b'], done: false })
@@ -334,8 +358,10 @@ async function modelStep(
     const [from, to] = [name(), name()].sort() as [string, string]
     const maxRows = 1 + below(30)
     const inRange = [...model.keys()].filter((key) => key >= from && key < to).sort()
-    const expected = { keys: inRange.slice(0, maxRows), done: inRange.length <= maxRows }
-    t.deepEqual(await bench.scan({ from: bytes(from), to: bytes(to), maxRows, maxBytes: 1 << 20 }), expected)
+    const range = { from: bytes(from), to: bytes(to), maxRows, maxBytes: 1 << 20 }
+    const pageOf = (keys: string[]) => ({ keys: keys.slice(0, maxRows), done: keys.length <= maxRows })
+    t.deepEqual(await bench.scan(range), pageOf(inRange))
+    t.deepEqual(await bench.scan({ ...range, reverse: true }), pageOf(inRange.toReversed()))
   } else {
     await bench.close()
     await bench.open()

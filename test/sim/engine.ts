@@ -119,7 +119,7 @@ export class SimEngine implements Engine {
     const to = range.to === undefined ? undefined : nameOf(range.to)
     this.#begin()
     this.#later(READ_MS, 'scan', () => {
-      const result = this.#collect(from, to, range.maxRows, range.maxBytes)
+      const result = this.#collect(from, to, range)
       // An iterator reads a snapshot, and does not see later writes.
       this.#later(READ_MS * 2, 'scan', () => {
         this.#toldLate('scan', () => {
@@ -254,13 +254,13 @@ export class SimEngine implements Engine {
     return spoiled
   }
 
-  #collect(from: string, to: string | undefined, maxRows: number, maxBytes: number): ScanResult {
+  #collect(from: string, to: string | undefined, { reverse, maxRows, maxBytes }: ScanRange): ScanResult {
     const rows: ScanRow[] = []
     const keys = this.#disk.keys()
     let bytes = 0
-    for (let index = lowerBound(keys, from); index < keys.length; index += 1) {
-      const key = keys[index] as string
-      if (to !== undefined && key >= to) break
+    const [first, end] = [lowerBound(keys, from), to === undefined ? keys.length : lowerBound(keys, to)]
+    for (let taken = 0; taken < end - first; taken += 1) {
+      const key = keys[reverse ? end - 1 - taken : first + taken] as string
       if (rows.length >= maxRows || bytes >= maxBytes) return { rows, done: false }
       const value = this.#read(key) as Uint8Array
       rows.push({ key: Buffer.from(key, 'latin1'), value })

@@ -198,6 +198,7 @@ export class ScriptedEngine implements Engine {
     const names = [...this.#disk.rows.keys()]
       .filter((name) => name >= from && (to === undefined || name < to))
       .sort()
+    if (range.reverse) names.reverse()
     const rows = names
       .slice(0, range.maxRows)
       .map((name) => ({ key: bytesOf(name), value: this.#disk.rows.get(name)! }))

@@ -180,12 +180,13 @@ pub fn log_scan(
     handle: u32,
     from: &[u8],
     to: Option<&[u8]>,
+    reverse: bool,
     max_rows: f64,
     max_bytes: f64,
 ) -> napi::Result<AsyncTask<Work<Page>>> {
     let log = log_of(handle)?;
     let (from, to) = (from.to_vec(), to.map(<[u8]>::to_vec));
-    Ok(work(move || log.scan(&from, to.as_deref(), max_rows as usize, max_bytes as u64)))
+    Ok(work(move || log.scan(&from, to.as_deref(), reverse, max_rows as usize, max_bytes as u64)))
 }
 
 #[cfg(not(target_vendor = "apple"))]

@@ -119,6 +119,29 @@ impl Index {
             }
         }
     }
+
+    /// Visits the keys before `to`, or all, from the last to the first, while `each` returns true.
+    pub fn walk_back(&self, to: Option<&[u8]>, mut each: impl FnMut(&[u8], Entry) -> bool) {
+        let end = to.map_or(Bound::Unbounded, Bound::Excluded);
+        let (mut key, mut keys) = (Vec::new(), Vec::new());
+        for (_, leaf) in self.leaves.range::<[u8], _>((Bound::Unbounded, end)).rev() {
+            // A leaf can only be decoded from its start.
+            let mut found = Vec::new();
+            let mut at = 0;
+            keys.clear();
+            while at < leaf.bytes.len() {
+                at = leaf.step(at, &mut key);
+                if to.is_some_and(|to| *key >= *to) {
+                    break;
+                }
+                found.push((keys.len()..keys.len() + key.len(), leaf.entry_before(at)));
+                keys.extend_from_slice(&key);
+            }
+            if !found.into_iter().rev().all(|(span, entry)| each(&keys[span], entry)) {
+                return;
+            }
+        }
+    }
 }
 
 /// Makes an index of keys that come in byte order, each once.

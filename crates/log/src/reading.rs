@@ -4,7 +4,7 @@
 use crate::Log;
 use crate::batch::{RECORD_HEAD, checked, size_of};
 use crate::fault::{Fault, Kind};
-use crate::index::Place;
+use crate::index::{Entry, Place};
 use crate::segment::Segment;
 use crate::state::State;
 use std::sync::Arc;
@@ -71,7 +71,7 @@ impl Log {
     }
 
     /// Rows from `from` on, up to `to`: at most `max_rows`, and none after the one that reaches `max_bytes` of keys and
-    /// values.
+    /// values. With `reverse` the page begins at the last row of the range.
     ///
     /// A damaged value is returned as it is, and an unreadable one as zeros, so that neither hides other rows. Callers
     /// keep their own checksums in the values.
@@ -79,6 +79,7 @@ impl Log {
         &self,
         from: &[u8],
         to: Option<&[u8]>,
+        reverse: bool,
         max_rows: usize,
         max_bytes: u64,
     ) -> Result<Page, Fault> {
@@ -87,9 +88,9 @@ impl Log {
         let mut taken = 0;
         {
             let state = self.state();
-            state.index.walk(from, |key, entry| {
+            let visit = |key: &[u8], entry: Entry| {
                 let place = entry.place;
-                if to.is_some_and(|to| key >= to) {
+                if key < from || to.is_some_and(|to| key >= to) {
                     return false;
                 }
                 if !place.is_value() {
@@ -108,7 +109,8 @@ impl Log {
                 page.bytes.resize(start + place.length as usize, 0);
                 wanted.push((part.segment.clone(), place, key.len(), start));
                 true
-            });
+            };
+            if reverse { state.index.walk_back(to, visit) } else { state.index.walk(from, visit) }
         }
         // In the order of the disk.
         wanted.sort_unstable_by_key(|(_, place, ..)| (place.segment, place.offset));

@@ -50,6 +50,15 @@ proptest! {
             shown.push((key.to_vec(), entry));
             true
         });
+        for to in [None, Some(&*from)] {
+            let mut back = Vec::new();
+            index.walk_back(to, |key, entry| {
+                back.push((key.to_vec(), entry));
+                true
+            });
+            let before = model.iter().rev().filter(|(key, _)| to.is_none_or(|to| key.as_slice() < to));
+            prop_assert_eq!(back, before.map(|(key, entry)| (key.clone(), *entry)).collect::<Vec<_>>());
+        }
         let expected: Vec<_> = model.range(from..).map(|(key, entry)| (key.clone(), *entry)).collect();
         prop_assert_eq!(shown, expected);
     }

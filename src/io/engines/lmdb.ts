@@ -178,7 +178,11 @@ async function collect(database: LmdbDatabase, range: ScanRange): Promise<ScanRe
   const { from, to, maxRows, maxBytes } = range
   const rows: ScanRow[] = []
   if (to !== undefined && Buffer.compare(from, to) >= 0) return { rows, done: true }
-  const bounds = { ...(from.length > 0 && { start: from }), ...(to !== undefined && { end: to }) }
+  // In reverse the package starts at the upper bound.
+  const lower = from.length > 0 ? from : undefined
+  const bounds = range.reverse
+    ? { start: to, end: lower, reverse: true, exclusiveStart: to !== undefined, inclusiveEnd: true }
+    : { start: lower, end: to }
   let bytes = 0
   let sliceEndMs = performance.now() + SCAN_SLICE_MS
   try {
@@ -339,6 +343,14 @@ interface LmdbRow {
   readonly value: Uint8Array
 }
 
+interface LmdbRange {
+  readonly start: Uint8Array | undefined
+  readonly end: Uint8Array | undefined
+  readonly reverse?: boolean
+  readonly exclusiveStart?: boolean
+  readonly inclusiveEnd?: boolean
+}
+
 interface PageCounts {
   readonly treeBranchPageCount: number
   readonly treeLeafPageCount: number
@@ -363,7 +375,7 @@ interface LmdbDatabase {
   /** Loads the pages of these keys on another thread. `keys` must not be empty. */
   prefetch(keys: readonly Uint8Array[], done: () => void): void
   /** Iterates over one snapshot, however long that takes. */
-  getRange(range: { start?: Uint8Array; end?: Uint8Array }): Iterable<LmdbRow>
+  getRange(range: LmdbRange): Iterable<LmdbRow>
   getStats(): LmdbStats
   /** Makes the next read see the newest state. After a damaged page, all reads fail until this is called. */
   resetReadTxn(): void

@@ -77,9 +77,9 @@ export class LogEngine implements Engine {
     this.#gate.commit(() => this.#commit(operations, sync), done)
   }
 
-  scan({ from, to, maxRows, maxBytes }: ScanRange, done: Completion<ScanResult>): void {
+  scan({ from, to, reverse = false, maxRows, maxBytes }: ScanRange, done: Completion<ScanResult>): void {
     if (!this.#gate.enter()) return refuse(done)
-    const page = logScan(this.#log, from, to, maxRows, maxBytes)
+    const page = logScan(this.#log, from, to, reverse, maxRows, maxBytes)
     this.#gate.follow(
       native(page).then(([rows, ended]) => ({ rows: rowsOf(rows), done: ended })),
       done,

@@ -101,8 +101,9 @@ export class MemoryEngine implements Engine, Space {
   #collect(range: ScanRange): ScanResult {
     const rows: ScanRow[] = []
     let bytes = 0
-    for (const offset of this.#offsets.from(range.from)) {
-      if (range.to !== undefined && this.#rows.compare(offset, range.to) >= 0) break
+    const { from, to, reverse } = range
+    for (const offset of reverse ? this.#offsets.before(to) : this.#offsets.from(from)) {
+      if (reverse ? this.#rows.compare(offset, from) < 0 : to && this.#rows.compare(offset, to) >= 0) break
       if (rows.length === range.maxRows || bytes >= range.maxBytes) return { rows, done: false }
       const key = new Uint8Array(this.#rows.key(offset))
       const value = new Uint8Array(this.#rows.value(offset))
@@ -444,6 +445,16 @@ export class SortedOffsets {
     for (; index < this.#blocks.length; index++, at = 0) {
       const { offsets, count } = this.#blocks[index]!
       for (; at < count; at++) yield offsets[at]!
+    }
+  }
+
+  /** Like `from`, for the keys before `key`, or all, from the last to the first. */
+  *before(key: Uint8Array | undefined): Generator<number> {
+    const last = key === undefined ? this.#blocks.length - 1 : this.#blockOf(key)
+    for (let index = last; index >= 0; index--) {
+      const block = this.#blocks[index]!
+      const end = key !== undefined && index === last ? this.#position(block, key) : block.count
+      for (let at = end - 1; at >= 0; at--) yield block.offsets[at]!
     }
   }
 

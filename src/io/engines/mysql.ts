@@ -169,18 +169,20 @@ export class MysqlEngine implements Engine, Space {
   }
 
   /** Reads one snapshot in several queries, because rows may be large. A row that is too large for its piece is read alone. */
-  async #collect(scanner: MysqlSession, { from, to, maxRows, maxBytes }: ScanRange): Promise<ScanResult> {
+  async #collect(scanner: MysqlSession, range: ScanRange): Promise<ScanResult> {
+    const { reverse, maxRows, maxBytes } = range
     const rows: ScanRow[] = []
-    const end = to === undefined ? '' : 'AND k < ?'
-    const sql = (isFirst: boolean) =>
-      `SELECT k, IF(LENGTH(v) <= ?, v, NULL) FROM ${this.#table} WHERE k ${isFirst ? '>=' : '>'} ? ${end} ORDER BY k LIMIT ?`
-    let [bytesSoFar, wanted, after] = [0, Math.min(FIRST_ROWS, maxRows + 1), from]
+    let { from, to } = range
+    const sql = () =>
+      `SELECT k, IF(LENGTH(v) <= ?, v, NULL) FROM ${this.#table} WHERE k ${reverse || rows.length === 0 ? '>=' : '>'} ? ` +
+      `${to === undefined ? '' : 'AND k < ?'} ORDER BY k ${reverse ? 'DESC' : ''} LIMIT ?`
+    let [bytesSoFar, wanted] = [0, Math.min(FIRST_ROWS, maxRows + 1)]
     await scanner.query('START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY')
     try {
       for (;;) {
-        const bounds = [after, ...(to === undefined ? [] : [to])].map(asBuffer)
+        const bounds = [from, ...(to === undefined ? [] : [to])].map(asBuffer)
         const parameters = [String(Math.floor(PIECE_BYTES / wanted)), ...bounds, String(wanted)]
-        const piece = rowsOf(await scanner.execute(sql(rows.length === 0), parameters))
+        const piece = rowsOf(await scanner.execute(sql(), parameters))
         for (const { key, value: inPiece } of piece) {
           if (rows.length === maxRows || bytesSoFar >= maxBytes) return { rows, done: false }
           const value = inPiece ?? (await this.#lookUp(scanner, [key]))[0]!
@@ -188,7 +190,8 @@ export class MysqlEngine implements Engine, Space {
           bytesSoFar += key.length + value.length
         }
         if (piece.length < wanted) return { rows, done: true }
-        after = rows.at(-1)!.key
+        if (reverse) to = rows.at(-1)!.key
+        else from = rows.at(-1)!.key
         const fitting = Math.ceil(((maxBytes - bytesSoFar) * rows.length) / Math.max(1, bytesSoFar))
         wanted = Math.max(1, Math.min(fitting, wanted * GROWTH, maxRows - rows.length + 1))
       }

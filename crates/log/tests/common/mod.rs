@@ -86,7 +86,7 @@ pub fn all(log: &Log) -> Model {
     let mut rows = Model::new();
     let mut from = Vec::new();
     loop {
-        let page = log.scan(&from, None, 7, 1000).unwrap();
+        let page = log.scan(&from, None, false, 7, 1000).unwrap();
         let mut bytes = &*page.bytes;
         while !bytes.is_empty() {
             let length = |at: usize| u32::from_le_bytes(bytes[at..at + 4].try_into().unwrap()) as usize;

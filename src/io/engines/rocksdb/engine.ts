@@ -282,6 +282,7 @@ function iterate(database: RocksDatabase, range: ScanRange, done: Completion<Sca
   const iterator = database.iterator({
     gte: asBuffer(range.from),
     ...(range.to === undefined ? {} : { lt: asBuffer(range.to) }),
+    reverse: range.reverse === true,
     limit: range.maxRows + 1,
     fillCache: false,
     highWaterMark: Math.min(range.maxBytes, SCAN_AHEAD_BYTES),
@@ -393,6 +394,7 @@ interface RocksOpenOptions {
 interface RocksIteratorOptions {
   readonly gte?: Buffer
   readonly lt?: Buffer
+  readonly reverse: boolean
   readonly limit: number
   readonly fillCache: boolean
   readonly highWaterMark: number
