@@ -19,6 +19,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
   soak: ['soak/main', 'an hour of load and restarts: errors, and memory that grows'],
   absence: ['expiry/absence', 'what expired keys leave on the disks while a member is away'],
   expiry: ['expiry/main', 'a million values that expire within a minute'],
+  ranges: ['ranges', 'pages of a million keys, beside single gets; the list of many buckets'],
   watch: ['watch/main', 'what watches cost, and how fast they are'],
   documents: ['documents/cost', 'a change of a document, beside a put of it'],
   bookkeeping: ['documents/size', 'the size of documents after a million changes and a hundred kills'],

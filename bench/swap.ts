@@ -2,12 +2,11 @@
  * Swaps every machine of a cluster in turn, under load: kill, an empty directory, start. The next one goes as soon as
  * `/health/settled` of the last one answers 200. Then all keys are counted.
  */
-import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from '../src/client/node.js'
-import type { RingJson } from '../src/common/cluster-json.js'
 import { freePorts } from '../test/cluster/free-ports.js'
-import { FILLED_BUCKET, fillBelow, filledKey } from './full-node/fill.js'
+import { FILLED_BUCKET, filledKey } from './full-node/fill.js'
+import { fillCluster } from './full-node/filled-cluster.js'
 import { Cluster } from './harness/cluster.js'
 import * as option from './harness/options.js'
 import { printRow, printTable } from './harness/report.js'
@@ -42,22 +41,8 @@ const peers = ports.slice(nodes).map((port) => `127.0.0.1:${port}`)
 const cluster = await Cluster.start({ nodes, ports, moreArguments: ['--join', peers.join()] })
 const all = [...cluster.urls.keys()]
 
-// Each node gets the rows of its partitions straight into its database, which is many times faster than puts.
 const fillingMs = performance.now()
-await fetch(`${cluster.urls[0]}/v1/kv/first/key?w=all`, { method: 'PUT', body: '' })
-const ring = (await (await fetched(0, '/v1/cluster/ring')).json()) as RingJson
-await Promise.all(all.map((node) => cluster.stopNode(node)))
-for (const node of all) {
-  const name = `n${node + 1}`
-  const own = ring.members.findIndex((member) => member.name === name)
-  const holds = (hash: number) => ring.partitions[Math.floor((hash * ring.q) / 2 ** 16)]!.includes(own)
-  await fillBelow(join(cluster.directory, name, 'rows'), {
-    name: 'rocksdb',
-    keys,
-    valueBytes: VALUE_BYTES,
-    holds,
-  })
-}
+await fillCluster(cluster, keys, VALUE_BYTES)
 for (const node of all) cluster.launchNode(node)
 await Promise.all(all.map(untilSettled))
 console.log(`${keys} keys on ${nodes} nodes after ${secondsSince(fillingMs)} s`)

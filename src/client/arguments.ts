@@ -8,7 +8,7 @@ export function badArgument(message: string): TypeError {
 }
 
 /** The options of clients, buckets and calls. Programs share one object between them, so each is allowed everywhere. */
-const OPTIONS = new Set(
+export const OPTIONS = new Set(
   'timeoutMs signal r w context ttlMs prefix merge codec schema token tls direct transport maxPending onEvent'.split(
     ' ',
   ),
@@ -20,6 +20,9 @@ export const WATCH_OPTIONS = new Set([...OPTIONS, 'key', 'initial', 'cursor'])
 /** For the delete of an atomic key, which is unconditional if the name of its version is mistyped. */
 export const VERSION_OPTIONS = new Set([...OPTIONS, 'version'])
 
+/** What a call for many keys may be thought to take. One that does not must say so: its result would be another. */
+const OF_RANGES = 'start end reverse limit cursor offset filter values'.split(' ')
+
 /** What other libraries call our options. */
 const SYNONYMS: Readonly<Record<string, RegExp>> = {
   ttlMs: /^(ex|px|maxage|expir(e|y|esin|esat|ation|ationttl))$/,
@@ -28,6 +31,13 @@ const SYNONYMS: Readonly<Record<string, RegExp>> = {
   version: /^(if(match|version)|expectedversion|etag|revision)$/,
   tls: /^(ssl|ca)$/,
   token: /^(api|auth)token$/,
+  start: /^(gte?|from|after|since|begin|min|start(at|after|key))$/,
+  end: /^(lte?|to|before|until|stop|end(at|before|key))$/,
+  reverse: /^(order(by)?|sort(by)?|direction|(a|de)sc(ending)?|backward)$/,
+  limit: /^(count|take|first|last|top|max(key|result|item)?|(page)?size|perpage)$/,
+  cursor: /^(next|(continuation|page|next)token)$/,
+  offset: /^(skip|page)$/,
+  filter: /^(where|match|pattern|suffix|range)$/,
 }
 
 /** A name without case, separators and unit. */
@@ -48,8 +58,11 @@ function isTypo(one: string, other: string): boolean {
   )
 }
 
-/** Refuses an option that resembles one of ours: ignoring `{ ttl: 5 }` would keep the value for ever. Other names pass. */
-export function checkOptions(options: unknown, known = OPTIONS): void {
+/**
+ * Refuses an option that resembles one of ours: ignoring `{ ttl: 5 }` would keep the value for ever. Other names pass.
+ * `call` names a call for many keys, which also refuses the options of ranges that it lacks.
+ */
+export function checkOptions(options: unknown, known = OPTIONS, call?: string): void {
   if (typeof options !== 'object' || options === null)
     throw badArgument(`options must be an object, not ${options === null ? null : `a ${typeof options}`}`)
   for (const name in options) {
@@ -57,10 +70,14 @@ export function checkOptions(options: unknown, known = OPTIONS): void {
     if (name === 'expiresAt' && 'found' in options) continue
     if (known.has(name) || options[name as never] === undefined) continue
     const stem = stemOf(name)
-    for (const option of known) {
+    for (const option of call ? [...known, ...OF_RANGES] : known) {
       const ours = stemOf(option)
       if (stem === ours || SYNONYMS[option]?.test(stem) || (stem.length > 4 && isTypo(stem, ours)))
-        throw badArgument(`there is no option ${name}; did you mean ${option}?`)
+        throw badArgument(
+          known.has(option)
+            ? `there is no option ${name}; did you mean ${option}?`
+            : `${call} has no option ${name}`,
+        )
     }
   }
 }
@@ -79,7 +96,8 @@ function canBeSent(name: string, value: unknown): boolean {
   if (name === 'bucket' || name === 'key') return isTextOrBytes(value)
   if (name === 'allow') return Array.isArray(value) && value.every((entry) => canBeSent('meta', entry))
   if (name === 'meta') return Object.values(value ?? {}).every((text) => canBeSent('', text))
-  if (typeof value === 'number' || typeof value === 'boolean') return !/^(prefix|context|value)$/.test(name)
+  if (typeof value === 'number' || typeof value === 'boolean')
+    return !/^(prefix|start|end|context|value)$/.test(name)
   return value === undefined || isTextOrBytes(value)
 }
 

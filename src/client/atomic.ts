@@ -2,11 +2,18 @@
 import { badArgument, checkOption, checkOptions, VERSION_OPTIONS } from './arguments.js'
 import { AtomicKey, type AtomicReply, isWritten } from './atomic-key.js'
 import { asOneCall, ttlField, watchFields } from './bucket.js'
-import { keyText, listKeys } from './bulk.js'
 import type { Caller, CallOptions } from './client.js'
 import { CODECS } from './codecs.js'
 import type { Deadline } from './deadline.js'
 import { RotundaError } from './errors.js'
+import {
+  keyText,
+  Listing,
+  type ListOptions,
+  type Page,
+  type PageOptions,
+  type RangeOptions,
+} from './listing.js'
 import { acquireLock, type Lock } from './lock.js'
 import type { Fields } from './target.js'
 import { ValueCoder, type ValueOptions } from './value-coder.js'
@@ -250,10 +257,32 @@ export class AtomicBucket<Value> {
     })
   }
 
-  /** Iterates over the live keys in byte order. A listing is not linearizable. */
-  keys(options: { readonly prefix?: string } & CallOptions = {}): AsyncGenerator<string, void, undefined> {
-    checkOptions(options)
-    return listKeys(this.#caller, { bucket: this.#name, atomic: true }, options)
+  /** Iterates over the live keys of a range in byte order. A listing is not linearizable. */
+  keys(options: ListOptions = {}): AsyncGenerator<string, void, undefined> {
+    return this.#listing().keys(options)
+  }
+
+  /** Keys with their values, in the order of `keys`. Each value is one that `get` could have given. */
+  entries(options: ListOptions = {}): AsyncGenerator<[key: string, value: Value], void, undefined> {
+    return this.#listing().entries(options)
+  }
+
+  /** The next `limit` of `entries`, and the cursor to go on with. */
+  page(options: PageOptions = {}): Promise<Page<Value>> {
+    return this.#listing().page(options)
+  }
+
+  /** The number of live keys in a range. It lists them, so it takes as long as `keys`. */
+  count(options: RangeOptions = {}): Promise<number> {
+    return this.#listing().count(options)
+  }
+
+  #listing(): Listing<Value> {
+    return new Listing(this.#caller, {
+      fields: { bucket: this.#name, atomic: true },
+      get: (key, options) => this.get(key, options),
+      readOf: (key, reply, deadline) => this.#toRead(key, reply as AtomicReply, deadline),
+    })
   }
 
   /** As the watch of a plain bucket. It shows only states that `get` could have given. */

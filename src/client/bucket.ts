@@ -2,21 +2,20 @@
 import { decoder } from '../common/msgpack.js'
 import { isPromise } from '../common/realms.js'
 import { badArgument, checkFields, checkOption, checkOptions, WATCH_OPTIONS } from './arguments.js'
-import {
-  type ClearOptions,
-  clearKeys,
-  type EntriesOptions,
-  entriesOf,
-  forMany,
-  keyText,
-  listKeys,
-  type Many,
-} from './bulk.js'
+import { type ClearOptions, clearKeys, forMany, type Many } from './bulk.js'
 import type { Caller, CallOptions } from './client.js'
 import type { Deadline } from './deadline.js'
 import { RotundaError, SiblingsError, type Version } from './errors.js'
 import type { KeyQueue } from './key-queue.js'
 import type { Base, DocumentChange, Draft, Update, Work } from './key-work.js'
+import {
+  keyText,
+  Listing,
+  type ListOptions,
+  type Page,
+  type PageOptions,
+  type RangeOptions,
+} from './listing.js'
 import type { Merge } from './merges.js'
 import { type Mirror, type MirrorOptions, openMirror } from './mirror.js'
 import { creditFor, type Fields, type RawVersion, type Reply, versionsOf } from './target.js'
@@ -34,6 +33,8 @@ export interface ReadOptions extends CallOptions {
   /** Nodes that must answer. Default: as set for the bucket, else a quorum. */
   readonly r?: Quorum
 }
+
+export interface EntriesOptions extends ListOptions, ReadOptions {}
 
 export interface WriteOptions extends CallOptions {
   /** Nodes that must have it on their disks. Default: as set for the bucket, else a quorum. */
@@ -139,7 +140,7 @@ export async function asOneCall<Result>(
 
 /** The fields of the op `watch`, without the bucket. */
 export function watchFields(options: WatchOptions<Key>): Fields {
-  checkOptions(options, WATCH_OPTIONS)
+  checkOptions(options, WATCH_OPTIONS, 'watch')
   const { key, prefix, initial, cursor } = options
   checkOption('prefix', prefix, key === undefined, 'left out with a key')
   // A key that is undefined by mistake must not widen the watch to the whole bucket.
@@ -325,15 +326,33 @@ export class Bucket<Value> {
     return { context: await this.#inTurn(key, { kind: 'overwrite', options: shared, send }, deadline) }
   }
 
-  /** Iterates over the live keys in byte order, fetching pages as needed. */
-  keys(options: { readonly prefix?: string } & CallOptions = {}): AsyncGenerator<string, void, undefined> {
-    checkOptions(options)
-    return listKeys(this.#caller, { bucket: this.#name }, options)
+  /** Iterates over the live keys of a range in byte order, fetching pages as needed. */
+  keys(options: EntriesOptions = {}): AsyncGenerator<string, void, undefined> {
+    return this.#listing().keys(options)
   }
 
   /** Keys with their values, in the order of `keys`. It rejects where `get` would. */
   entries(options: EntriesOptions = {}): AsyncGenerator<[key: string, value: Value], void, undefined> {
-    return entriesOf(this.#caller, this, options, () => this.#bytesRead)
+    return this.#listing().entries(options)
+  }
+
+  /** The next `limit` of `entries`, and the cursor to go on with. It costs the same anywhere in the range. */
+  page(options: PageOptions & ReadOptions = {}): Promise<Page<Value>> {
+    return this.#listing().page(options)
+  }
+
+  /** The number of live keys in a range. It lists them, so it takes as long as `keys`. */
+  count(options: RangeOptions & ReadOptions = {}): Promise<number> {
+    return this.#listing().count(options)
+  }
+
+  #listing(): Listing<Value> {
+    return new Listing(this.#caller, {
+      fields: { bucket: this.#name },
+      get: (key, options) => this.get(key, options),
+      readOf: (key, reply, deadline) => this.readOf(key, reply, deadline),
+      bytesRead: () => this.#bytesRead,
+    })
   }
 
   /**
@@ -365,7 +384,7 @@ export class Bucket<Value> {
    * where `watch` throws, and with TIMEOUT if no key arrives for `timeoutMs` before that. See also `wait`.
    */
   async mirror(options: MirrorOptions = {}): Promise<Mirror<Value>> {
-    checkOptions(options, WATCH_OPTIONS)
+    checkOptions(options, WATCH_OPTIONS, 'mirror')
     const { key, initial, cursor, ...rest } = options as WatchOptions
     checkOption(
       'key, initial and cursor',

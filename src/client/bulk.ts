@@ -1,21 +1,15 @@
-/** Listings and calls for many keys. The timeout applies to each key or step, not to the whole. */
-import { badArgument } from './arguments.js'
-import type { Bucket, ReadOptions, WriteOptions } from './bucket.js'
+/** Calls for many keys, and the listing of buckets. The timeout applies to each key or step, not to the whole. */
+import { badArgument, checkOptions, OPTIONS } from './arguments.js'
+import type { Bucket, WriteOptions } from './bucket.js'
 import type { Caller, CallOptions } from './client.js'
-import { onAbort } from './deadline.js'
 import { asIndeterminate, CodecError, type RotundaError } from './errors.js'
-import type { Fields, Reply } from './target.js'
+import type { Reply } from './target.js'
 
 export interface ClearOptions extends WriteOptions {
   /** Only keys that begin with this. */
   readonly prefix?: string | undefined
   /** Called after each step with the number of keys deleted so far. */
   readonly onProgress?: (deleted: number) => void
-}
-
-export interface EntriesOptions extends ReadOptions {
-  /** Only keys that begin with this. */
-  readonly prefix?: string
 }
 
 export interface BucketsOptions extends CallOptions {
@@ -36,7 +30,7 @@ const QUICK_SHARE = 0.1
 const BATCH_BYTES = 16 * 1024 * 1024
 
 /** The results of each batch. After a failure no further batch begins, and no call is under way when it rejects. */
-async function* inBatches<Item, Result>(
+export async function* inBatches<Item, Result>(
   caller: Caller,
   options: CallOptions,
   items: Many<Item>,
@@ -89,21 +83,11 @@ export async function forMany<Item>(
   }
 }
 
-export async function* entriesOf<Value>(
-  caller: Caller,
-  bucket: Bucket<Value>,
-  options: EntriesOptions,
-  bytesRead: () => number,
-): AsyncGenerator<[key: string, value: Value], void, undefined> {
-  const get = async (key: string) => [key, await bucket.get(key, options)] as const
-  for await (const reads of inBatches(caller, options, bucket.keys(options), get, bytesRead))
-    for (const [key, read] of reads) if (read.found) yield [key, read.value]
-}
-
 export async function* bucketNames(
   caller: Caller,
   options: BucketsOptions,
 ): AsyncGenerator<string, void, undefined> {
+  checkOptions(options, OPTIONS, 'buckets')
   let cursor: unknown
   do {
     const page = await caller.call(
@@ -152,48 +136,4 @@ export async function clearKeys<Value>(
     cursor = step.cursor
   } while (cursor)
   return deleted
-}
-
-const PAGE_KEYS = 500
-
-/** `bucket`: the fields that name it. */
-export async function* listKeys(
-  caller: Caller,
-  bucket: Fields,
-  { prefix, signal, ...options }: { readonly prefix?: string } & CallOptions,
-): AsyncGenerator<string, void, undefined> {
-  // The next page is prefetched, so ending the iteration must abort that request.
-  const ended = new AbortController()
-  const abort = (): void => ended.abort(signal?.reason)
-  if (signal?.aborted === true) abort()
-  const stopListening = onAbort(signal, abort)
-  /** Holds a rejection back until the page is needed. */
-  const page = (cursor: unknown): Promise<Reply | { readonly error: unknown }> =>
-    caller
-      .call(
-        { op: 'list', ...bucket, prefix, limit: PAGE_KEYS, cursor },
-        false,
-        caller.deadline({ ...options, signal: ended.signal }),
-      )
-      .catch((error: unknown) => ({ error }))
-  try {
-    let next = page(undefined)
-    for (;;) {
-      const reply = await next
-      if (!('status' in reply)) throw reply.error
-      const { keys, cursor } = reply as Reply & { readonly keys: readonly (string | Uint8Array)[] }
-      const isLast = typeof cursor !== 'string'
-      if (!isLast) next = page(cursor)
-      for (const key of keys) yield keyText(key)
-      if (isLast) return
-    }
-  } finally {
-    stopListening?.()
-    ended.abort()
-  }
-}
-
-export function keyText(key: string | Uint8Array): string {
-  if (typeof key === 'string') return key
-  throw new CodecError('a key of this bucket is not valid UTF-8; list it by HTTP or the command line', key)
 }

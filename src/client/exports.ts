@@ -17,6 +17,7 @@ export type {
   Absent,
   Bucket,
   BucketOptions,
+  EntriesOptions,
   Present,
   PutOptions,
   Quorum,
@@ -29,7 +30,7 @@ export type {
   WriteOptions,
   Written,
 } from './bucket.js'
-export type { BucketsOptions, ClearOptions, EntriesOptions } from './bulk.js'
+export type { BucketsOptions, ClearOptions } from './bulk.js'
 export type {
   CallOptions,
   Client,
@@ -49,6 +50,7 @@ export {
   SiblingsError,
   type Version,
 } from './errors.js'
+export type { ListOptions, Page, PageOptions, RangeOptions } from './listing.js'
 export type { Lock } from './lock.js'
 export { type Merge, maximum, newest, perField, union } from './merges.js'
 export type { Mirror, MirrorOptions } from './mirror.js'

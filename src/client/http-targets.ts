@@ -100,7 +100,11 @@ function pathOf(fields: Fields): string {
 function urlOf(address: string, fields: Fields): string {
   const url = new URL(address.replace(/\/$/, '') + pathOf(fields))
   for (const name of operationNamed(fields.op)?.parameters ?? [])
-    if (name !== 'prefix' && fields[name] !== undefined) url.searchParams.set(name, String(fields[name]))
+    if (name !== 'prefix' && fields[name] !== undefined)
+      url.searchParams.set(
+        name,
+        /^(start|end)$/.test(name) ? base64url(bytesOf(fields[name])) : String(fields[name]),
+      )
   return url.href
 }
 
@@ -134,11 +138,13 @@ function textOf(header: string | null): string {
 }
 
 interface VersionsJson {
-  readonly versions?: readonly { readonly value: string }[]
+  readonly versions?: readonly { readonly value: string; readonly deleted?: true; readonly repeat?: true }[]
 }
 
 function versionsIn({ versions }: VersionsJson): unknown {
-  return versions?.map((one) => ({ ...one, value: fromBase64(one.value) }))
+  return versions?.flatMap((one) =>
+    one.deleted || one.repeat ? [] : { ...one, value: fromBase64(one.value) },
+  )
 }
 
 function lostBy({ message, cause }: Error): Lost {
@@ -190,7 +196,12 @@ async function replyOf(response: Response, fields: Fields, arriving: () => void)
     if (op !== 'list') return isMarked && json ? { status: 'ok', ...json } : foreignReply(response)
     if (!Array.isArray(json?.keys) || json.cursor === undefined) return foreignReply(response)
     const keys = json.keys.map((key) => (typeof key === 'string' ? key : fromBase64(key.key64)))
-    return { status: 'ok', cursor: json.cursor, keys }
+    const entries = (json.entries as (VersionsJson & { value?: string })[] | undefined)?.map((entry) => ({
+      ...entry,
+      versions: versionsIn(entry),
+      value: atomicValueIn(entry),
+    }))
+    return { status: 'ok', cursor: json.cursor, keys, entries }
   }
   // A redirect can turn a write into a GET, or lead to another page of a node.
   if (op === 'get' || fields.return ? context === undefined : !isMarked || status !== NO_CONTENT) {

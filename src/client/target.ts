@@ -28,10 +28,14 @@ export function versionsOf(reply: Reply): readonly RawVersion[] {
   return (reply.versions ?? []) as readonly RawVersion[]
 }
 
+export function valueBytesIn(reply: Reply): number {
+  const atomicBytes = (reply.value as Uint8Array | undefined)?.length ?? 0
+  return versionsOf(reply).reduce((bytes, { value }) => bytes + value.length, atomicBytes)
+}
+
 /** The bytes of a watch's window that a `change` uses up. */
 export function creditFor(change: Reply): number {
-  const atomicBytes = (change.value as Uint8Array | undefined)?.length ?? 0
-  return versionsOf(change).reduce((bytes, { value }) => bytes + value.length, 256 + atomicBytes)
+  return 256 + valueBytesIn(change)
 }
 
 /** A node without atomic keys knows neither their ops nor their paths. This gives the error that upgraded members give. */

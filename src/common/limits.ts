@@ -79,7 +79,11 @@ export const limits = {
   listPageMs: 3_000,
   /** Concurrent quorum reads of one page, for keys whose replicas differ. Each brings a whole value. */
   listPageReads: 32,
-  /** Each bucket of a page costs every member a seek and a short listing. */
+  /** The stored objects of a page with values, unless a single one is larger. */
+  listValueBytes: 4 * MiB,
+  /** Rounds to fill one page. The last ones pass over `listPageKeys` deleted keys of each member. */
+  listPageRounds: 6,
+  /** Each bucket of a page costs every member a seek and a read, and a short listing if its first key is deleted. */
   listPageBuckets: 100,
   /** Concurrent listings for that page. A member runs its scans one after another. */
   bucketProbes: 8,
@@ -466,6 +470,8 @@ export const limits = {
   clockSkewMs: 1_000,
   /** After the cluster's time has stepped, older leases keep their length this long: four default leases. */
   clockStepGraceMs: 120_000,
+  /** Expired values wait this long for several members, such as a zone. Most cuts between sites are shorter. */
+  expiryPatienceMs: 3_600_000,
   /** Approximate interval of tombstone GC rounds, while there are tombstones. */
   gcEveryMs: 5_000,
   /** Minimum age of a tombstone before GC. Until then the row still recognises a retried write. */

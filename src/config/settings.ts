@@ -513,6 +513,30 @@ export const SETTINGS = {
     help: 'Only keys with this prefix.',
     parse: (text: string) => text,
   },
+  start: {
+    flag: 'start',
+    shape: 'KEY',
+    help: 'Only this key and higher ones, also in reverse.',
+    parse: (text: string) => text,
+  },
+  end: {
+    flag: 'end',
+    shape: 'KEY',
+    help: 'Only keys below this one, also in reverse.',
+    parse: (text: string) => text,
+  },
+  reverse: {
+    flag: 'reverse',
+    help: 'From the highest key to the lowest.',
+    parse: toggle,
+    fallback: 'false',
+  },
+  values: {
+    flag: 'values',
+    help: 'Also show the values.',
+    parse: toggle,
+    fallback: 'false',
+  },
   conflicts: {
     flag: 'conflicts',
     help: 'Only keys that have siblings.',
@@ -552,7 +576,7 @@ export const SETTINGS = {
   limit: {
     flag: 'limit',
     shape: 'COUNT',
-    help: 'The most keys to list.',
+    help: 'The most keys to take.',
     parse: integer(1, Number.MAX_SAFE_INTEGER),
   },
   seconds: {

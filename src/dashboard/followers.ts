@@ -15,6 +15,7 @@ import {
   type Key,
   type Keys,
   listKeys,
+  type Range,
   read,
   watchBucket,
   watchKey,
@@ -158,19 +159,21 @@ function isSettled({ replicas }: Explained): boolean {
 /** One page of a bucket's keys. Its watch only tells when to list again, and never replays the bucket. */
 export class ListFollower extends Follower {
   readonly bucket: Bucket
+  readonly range: Range
   keys: Keys | undefined
   readonly #cursor: string | undefined
 
-  constructor(bucket: Bucket, cursor: string | undefined, changed: () => void) {
+  constructor(bucket: Bucket, range: Range, cursor: string | undefined, changed: () => void) {
     super(changed)
     this.bucket = bucket
+    this.range = range
     this.#cursor = cursor
   }
 
   protected async follow(signal: AbortSignal): Promise<void> {
     await this.#list(signal, false)
     for (;;) {
-      const { changed } = await watchBucket(this.bucket, signal)
+      const { changed } = await watchBucket(this.bucket, this.range.prefix, signal)
       const startMs = performance.now()
       await this.#list(signal, true)
       const pauseMs = Math.max(LIST_PAUSE_MS, LIST_PAUSE_FACTOR * (performance.now() - startMs))
@@ -179,7 +182,7 @@ export class ListFollower extends Follower {
   }
 
   async #list(signal: AbortSignal, isWatching: boolean): Promise<void> {
-    const keys = await listKeys(this.bucket, this.#cursor)
+    const keys = await listKeys(this.bucket, this.range, this.#cursor)
     this.succeeded(signal, isWatching)
     this.keys = keys
     this.changed()

@@ -14,7 +14,8 @@ import {
 import { button, type Child, columnHead, html, timeText } from './dom.js'
 import { KeyFollower, ListFollower } from './followers.js'
 import { type Intent, KeyAction } from './key-action.js'
-import { type Bucket, type Found, type Key, type Keys, nameOf, type Version } from './keys.js'
+import { keyList, rangeForm } from './key-list.js'
+import { type Bucket, type Found, type Key, type Keys, nameOf, type Range, type Version } from './keys.js'
 import { readable, textIn } from './value-text.js'
 
 /** What changes by itself is not read aloud; the summary above it is. */
@@ -76,9 +77,12 @@ export class KeysPanel {
   }
 
   panel(): Child[] {
+    const shown = this.#shown
     return [
       html('h2', {}, 'Look up a key'),
       this.#form(),
+      shown instanceof ListFollower &&
+        rangeForm(shown.bucket, shown.range, (range) => this.#list(shown.bucket, range)),
       html('div', { class: 'looked-up', 'aria-live': 'polite' }, this.#result()),
     ]
   }
@@ -129,7 +133,7 @@ export class KeysPanel {
     const content =
       shown instanceof KeyFollower
         ? shown.found && this.#found(shown.found, shown.explained)
-        : shown.keys && this.#keys(shown.bucket, shown.keys)
+        : shown.keys && this.#keys(shown, shown.keys)
     if (content !== undefined) return [...content, this.#liveness(shown)]
     return [
       shown.failure === undefined
@@ -155,22 +159,10 @@ export class KeysPanel {
     )
   }
 
-  #keys(bucket: Bucket, { keys, cursor }: Keys): Child[] {
-    const item = (key: Key) =>
-      html(
-        'li',
-        { id: `key-${nameOf(key)}` },
-        button(nameOf(key), () => this.#lookUp(bucket, key)),
-      )
+  #keys({ bucket, range }: ListFollower, page: Keys): Child[] {
     return [
-      keys.length === 0
-        ? html(
-            'p',
-            { class: 'note' },
-            `${bucket.atomic ? 'Atomic bucket' : 'Bucket'} ${bucket.bucket} has no keys.`,
-          )
-        : html('ul', { class: 'keys', ...QUIET }, keys.map(item)),
-      cursor != null && button('More keys', () => this.#list(bucket, cursor)),
+      keyList(bucket, range, page, (key) => this.#lookUp(bucket, key)),
+      page.cursor != null && button('More keys', () => this.#list(bucket, range, page.cursor)),
     ]
   }
 
@@ -287,9 +279,9 @@ export class KeysPanel {
     this.#follow(new KeyFollower(bucket, key, () => this.#arrived()))
   }
 
-  #list(bucket: Bucket, cursor?: string): void {
+  #list(bucket: Bucket, range: Range = {}, cursor?: string): void {
     showInAddress(bucket)
-    this.#follow(new ListFollower(bucket, cursor, () => this.#arrived()))
+    this.#follow(new ListFollower(bucket, range, cursor, () => this.#arrived()))
   }
 
   #follow(follower: KeyFollower | ListFollower): void {

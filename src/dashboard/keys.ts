@@ -31,7 +31,18 @@ export interface Found {
 
 export interface Keys {
   readonly keys: readonly Key[]
+  /** If values were asked for: the versions of each key. */
+  readonly values: readonly (readonly Version[])[] | undefined
   readonly cursor: string | undefined
+}
+
+/** Which keys a list shows, as the fields of its request. Older nodes refuse all but `prefix`, so none is empty or false. */
+export interface Range {
+  readonly prefix?: string
+  readonly start?: string
+  readonly end?: string
+  readonly reverse?: true
+  readonly values?: true
 }
 
 const KEYS_PER_PAGE = 60
@@ -83,8 +94,10 @@ export async function explain(bucket: Bucket, key: Key, signal: AbortSignal): Pr
   })
 }
 
-export async function listKeys(bucket: Bucket, cursor: string | undefined): Promise<Keys> {
-  return (await callNode({ op: 'list', ...bucket, limit: KEYS_PER_PAGE, cursor })) as unknown as Keys
+export async function listKeys(bucket: Bucket, range: Range, cursor: string | undefined): Promise<Keys> {
+  const page = await callNode({ op: 'list', ...bucket, ...range, limit: KEYS_PER_PAGE, cursor })
+  const values = (page.entries as Reply[] | undefined)?.map((entry) => foundIn(entry, bucket, '').versions)
+  return { ...(page as unknown as Keys), values }
 }
 
 /** The state of a key now and after each change. Unlike a bucket's own `watch`, it leaves values as they are stored. */
@@ -103,9 +116,10 @@ export async function* watchKey(bucket: Bucket, key: Key, signal: AbortSignal): 
 /** Resolves once the watch has begun. `changed` resolves at the first sign of a change, which ends the watch. */
 export async function watchBucket(
   bucket: Bucket,
+  prefix: string | undefined,
   signal: AbortSignal,
 ): Promise<{ readonly changed: Promise<unknown> }> {
-  const watch = database().watch({ ...bucket, initial: false }, { signal }, () => undefined)
+  const watch = database().watch({ ...bucket, prefix, initial: false }, { signal }, () => undefined)
   const first = await watch.next()
   // After a `restart` the whole bucket would follow.
   const sign = first.value?.type === 'ready' ? watch.next() : Promise.resolve()

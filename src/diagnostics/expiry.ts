@@ -87,8 +87,10 @@ function partialFinding(backlog: Backlog): Finding {
   const { name, leftOut, tombstones } = backlog
   const least = tombstones >= limits.tombstones ? 'at least ' : ''
   const held = tombstones === 0 ? '' : `: ${name} holds ${least}${count(tombstones, 'key')} without a value`
-  const problem = `expired values are removed without ${namesOf(leftOut)}, but their keys wait for it${held}`
-  return findingOf(backlog, problem, 'Bring the member back, or replace it, before the disk is full')
+  const [members, them] =
+    new Set(leftOut.map((one) => one.name)).size > 1 ? ['members', 'them'] : ['member', 'it']
+  const problem = `expired values are removed without ${namesOf(leftOut)}, but their keys wait for ${them}${held}`
+  return findingOf(backlog, problem, `Bring the ${members} back, or replace ${them}, before the disk is full`)
 }
 
 function findingOf(

@@ -11,6 +11,7 @@ function copyBytes<Value>(value: Value): Value {
 }
 
 function copyReply(answer: Reply): Reply {
+  if (Array.isArray(answer.entries)) return { ...answer, entries: answer.entries.map(copyReply) }
   const { versions } = answer as { readonly versions?: readonly { readonly value: Uint8Array }[] }
   if (versions === undefined)
     return 'value' in answer ? { ...answer, value: copyBytes(answer.value) } : answer

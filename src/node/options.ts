@@ -91,6 +91,8 @@ export interface NodeOptions {
   readonly expiryGraceMs?: number
   /** All nodes read one wall clock, as in a test cluster. It is the cluster's time then, with every jump. */
   readonly sharesClock?: boolean
+  /** How long expired values wait for several members; default `limits.expiryPatienceMs`. */
+  readonly expiryPatienceMs?: number
   /** How many version vector entries without a surviving version are tolerated. Default `limits.unusedEntries`. */
   readonly unusedEntries?: number
   /** How many named changes a document remembers. Default `limits.documentOperations`. */

@@ -105,6 +105,15 @@ export type AtomicDone = { readonly status: 'ok' } & AtomicResult
 export interface ListRequest {
   readonly bucket: Uint8Array
   readonly prefix: Uint8Array
+  /** Of the keys with the prefix, those from `start` (included) to `end` (excluded). Empty is like absent. */
+  readonly start?: Uint8Array
+  readonly end?: Uint8Array
+  /** From the last key of the range to its first. */
+  readonly reverse?: boolean
+  /** Also give the objects. */
+  readonly values?: boolean
+  /** How many owners of every key must answer. Default: a quorum. */
+  readonly r?: QuorumChoice | undefined
   /** The last key of the page before, or undefined at the start. */
   readonly after: Uint8Array | undefined
   /** 1 … limits.listPageKeys */
@@ -118,8 +127,10 @@ export interface ListRequest {
 
 export interface Listed {
   readonly status: 'ok'
-  /** Live keys in byte order. */
+  /** Live keys in the order asked for. Fewer than the limit: at the end, or after many bytes or many deleted keys. */
   readonly keys: readonly Uint8Array[]
+  /** With `values`: the object of each key, as in `Found`. */
+  readonly objects?: readonly Uint8Array[]
   /** False when there may be more after the last key looked at, which is `next`. */
   readonly done: boolean
   /**
@@ -137,6 +148,8 @@ export interface BucketsFound {
   readonly status: 'ok'
   /** Buckets with rows, live or not, in byte order. Fewer than the limit: the range has no more. */
   readonly names: readonly Uint8Array[]
+  /** Those of them that are known to have a live key. */
+  readonly live?: ReadonlySet<Uint8Array>
 }
 
 export interface WatchRequest extends KeyRange {
@@ -160,7 +173,7 @@ export type WatchEvent =
       readonly cursor: Uint8Array | undefined
     }
   | { readonly type: 'ready' | 'cursor'; readonly cursor: Uint8Array }
-  /** This node reaches no majority of the members, so another node may know more. */
+  /** This node reaches no majority of the members, nor of every partition's owners, so another node may know more. */
   | { readonly type: 'isolated' }
   /** The last event. */
   | { readonly type: 'error'; readonly failure: Failure }

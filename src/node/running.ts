@@ -40,7 +40,9 @@ import { Rebalancer } from './rebalance/rebalancer.js'
 import { DiskStallMonitor } from './replica/disk-stall-monitor.js'
 import { Rebuilder } from './replica/rebuilder.js'
 import { TableRepair } from './replica/table-repair.js'
-import { BucketNames, Listing } from './requests/listing.js'
+import { BucketNames } from './requests/bucket-names.js'
+import { KeyLister } from './requests/key-lister.js'
+import { Listing } from './requests/listing.js'
 import { MemberProxy } from './requests/member-proxy.js'
 import { PrunableFingerprints } from './requests/prunable-fingerprints.js'
 import { type NodeServices, RequestPath } from './requests/request-path.js'
@@ -190,7 +192,6 @@ export class RunningNode implements NodeServices {
       reclaim: (boot) => this.#reclaim(boot),
     })
     const wireInUse = () => membershipService.versions.inUse.wire
-    this.listing = new Listing({ clock, membership, coordinator, conversations, perform, wireInUse })
     this.buckets = new BucketSettings(membership, (bucket, properties) =>
       membershipService.setBucket(bucket, properties),
     )
@@ -205,15 +206,7 @@ export class RunningNode implements NodeServices {
       hasMajority: (heardAfterMs) => this.identity.hasMajority(heardAfterMs),
       refill: () => this.#reclaim(membership.own.boot),
     })
-    this.bucketNames = new BucketNames({
-      guard,
-      membership,
-      conversations,
-      perform,
-      reply,
-      wireInUse,
-      wireWith,
-    })
+    this.bucketNames = new BucketNames({ membership, conversations, perform, wireInUse, wireWith })
     this.tokens = new TokenService({
       clock,
       log,
@@ -242,6 +235,10 @@ export class RunningNode implements NodeServices {
       holdsWrites: () => membershipService.holdsWrites,
       suspect: (rowKey) => this.rebuilder.suspect(rowKey),
       refusedForUpgrade: () => this.atomicAvailability.refused(),
+    })
+    this.listing = new Listing({
+      ...{ clock, membership, peers, coordinator, atomicKeys, conversations },
+      ...{ perform, wireInUse, wireWith },
     })
     this.atomicKeys = atomicKeys
     this.clientOutcomes = new ClientOutcomes(clock)
@@ -414,6 +411,7 @@ export class RunningNode implements NodeServices {
       requests.inFlight,
       this.listing,
       this.bucketNames,
+      new KeyLister({ clock, guard, replica, membership, reply }),
       this.buckets,
       this.tokens,
       this.clientOutcomes,

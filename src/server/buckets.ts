@@ -6,11 +6,12 @@
 import { isUtf8 } from 'node:buffer'
 import { RotundaError, writtenOf } from '../common/errors.js'
 import { limits } from '../common/limits.js'
-import type { BucketsFound, Failure, Listed, QuorumChoice, Written } from '../node/requests.js'
+import type { BucketsFound, Failure, Listed, ListRequest, QuorumChoice, Written } from '../node/requests.js'
 import { afterPrefix, successor } from '../node/storage/format.js'
 import { atomicBucket, atomicBucketName, isAtomicBucket } from '../protocol/atomic/key-space.js'
 import type { Caller } from './access.js'
 import { badParameter } from './http/url.js'
+import type { Purpose } from './sealed-token.js'
 import type { ServerState } from './state.js'
 import { openToken, writeRequest } from './values.js'
 
@@ -93,7 +94,17 @@ const NO_BYTES = new Uint8Array(0)
 /** Fails only if it deleted nothing. Otherwise it ends before the first key that failed, and the next step tries that again. */
 export async function clearStep(server: ServerState, step: ClearStep): Promise<Cleared | Failure> {
   const { bucket, prefix, after, deadlineMs } = step
-  const listing = { bucket, prefix, after, limit: limits.clearStepKeys, deadlineMs, precedesWrites: true }
+  // Like the read that each delete begins with.
+  const r = (step.w ?? server.database.bucket(bucket)?.w) === 'local' ? 'local' : 'quorum'
+  const listing = {
+    bucket,
+    prefix,
+    after,
+    limit: limits.clearStepKeys,
+    r,
+    deadlineMs,
+    precedesWrites: true,
+  } as const
   const page = await call<Listed>((done) => server.database.list(listing, done))
   if (page.status === 'error') return { ...page, begun: false }
   const fitting = Math.ceil(limits.clearBytesAtOnce / server.database.largestRowBytes)
@@ -139,6 +150,7 @@ export type BucketList = {
 }
 
 const NO_KEYS: Listed = { status: 'ok', keys: [], done: true, next: undefined }
+const SOME_KEYS: Listed = { ...NO_KEYS, done: false }
 
 /** Sorts after every name. */
 const END = Buffer.alloc(limits.bucketBytes + 1, 0xff)
@@ -152,12 +164,15 @@ export async function bucketList(
   const { atomic, limit, deadlineMs } = query
   const found = await readableNames(server, caller, query)
   if (found.status === 'error') return found
-  const { names } = found
+  const { names, live } = found
   const probes = await inBatches(
     server,
     names,
     deadlineMs,
-    async (name) => (isAtomicBucket(name) === atomic ? probe(server, name, deadlineMs) : NO_KEYS),
+    async (name) => {
+      if (isAtomicBucket(name) !== atomic) return NO_KEYS
+      return live?.has(name) ? SOME_KEYS : probe(server, name, deadlineMs)
+    },
     limits.bucketProbes,
   )
   const buckets = []
@@ -169,7 +184,11 @@ export async function bucketList(
   }
   const isLast = names.length < limit && probes.length === names.length
   const next = isLast ? undefined : names[probes.length - 1]
-  return { status: 'ok', buckets, cursor: cursorAt(server, NO_BYTES, storedName(query, query.prefix), next) }
+  return {
+    status: 'ok',
+    buckets,
+    cursor: cursorAt(server, { bucket: NO_BYTES, prefix: storedName(query, query.prefix) }, next),
+  }
 }
 
 function storedName({ atomic }: BucketQuery, name: Uint8Array): Buffer {
@@ -190,8 +209,10 @@ async function readableNames(
     return { from, to: grant.exact ? successor(from) : (afterPrefix(from) ?? END) }
   })
   const end = afterPrefix(prefix) ?? END
-  let start = cursor ? successor(afterCursor(server, NO_BYTES, prefix, cursor)) : prefix
+  const after = afterCursor(server, { bucket: NO_BYTES, prefix }, cursor)
+  let start = after === undefined ? prefix : successor(after)
   const names: Uint8Array[] = []
+  const live = new Set<Uint8Array>()
   for (const range of ranges.sort((a, b) => a.from.compare(b.from))) {
     const from = range.from.compare(start) > 0 ? range.from : start
     const to = range.to.compare(end) < 0 ? range.to : end
@@ -200,42 +221,56 @@ async function readableNames(
     const found = await call<BucketsFound>((done) => server.database.bucketNames(request, done))
     if (found.status === 'error') return found
     names.push(...found.names)
+    for (const name of found.live ?? []) live.add(name)
     start = to
   }
-  return { status: 'ok', names }
+  return { status: 'ok', names, live }
 }
 
-/** Looks for a live key, which is usually the first. It gives up after a bounded number of tombstones, with a page that is not done. */
-async function probe(server: ServerState, bucket: Uint8Array, deadlineMs: number): Promise<Listed | Failure> {
-  for (let limit = 1; ; limit *= 10) {
-    const request = { bucket, prefix: NO_BYTES, after: undefined, limit, deadlineMs }
-    const page = await call<Listed>((done) => server.database.list(request, done))
-    if (page.status === 'error' || page.keys.length > 0 || page.done || limit >= limits.listPageKeys)
-      return page
-  }
+/** Looks for a live key. It gives up after a bounded number of tombstones, with a page that is not done. */
+function probe(server: ServerState, bucket: Uint8Array, deadlineMs: number): Promise<Listed | Failure> {
+  const r = isAtomicBucket(bucket) ? undefined : 'quorum'
+  const request = { bucket, prefix: NO_BYTES, after: undefined, limit: 1, r, deadlineMs } as const
+  return call((done) => server.database.list(request, done))
 }
 
-/** The key after which the next page begins. */
+/** The keys that a cursor belongs to. */
+type Bounds = Pick<ListRequest, 'bucket' | 'prefix' | 'start' | 'end' | 'reverse'>
+
+/** What a cursor is sealed with. That of a bare prefix is as earlier releases make it, so any node takes it. */
+function bindingOf({ prefix, start = NO_BYTES, end = NO_BYTES, reverse }: Bounds): [Purpose, Uint8Array] {
+  if (start.length === 0 && end.length === 0 && !reverse) return ['cursor', prefix]
+  const head = Buffer.alloc(5, reverse ? 1 : 0)
+  head.writeUInt16BE(prefix.length, 1)
+  head.writeUInt16BE(start.length, 3)
+  return ['range', Buffer.concat([head, prefix, start, end])]
+}
+
+/** The key after which the next page begins; undefined for an empty cursor. Throws BAD_PARAM. */
 export function afterCursor(
   server: ServerState,
-  bucket: Uint8Array,
-  prefix: Uint8Array,
-  cursor: string,
-): Uint8Array {
-  const opened = openToken(server, 'cursor', bucket, prefix, cursor)
+  bounds: Bounds,
+  cursor: string | undefined,
+): Uint8Array | undefined {
+  if (!cursor) return undefined
+  const [purpose, bound] = bindingOf(bounds)
+  const opened = openToken(server, purpose, bounds.bucket, bound, cursor)
   if (opened !== undefined) return opened.payload
-  throw badParameter('The cursor is damaged, or belongs to another bucket or prefix; start again without one')
+  throw badParameter(
+    'The cursor is damaged, or belongs to another bucket or prefix, range or direction; start again without one',
+  )
 }
 
 /**
- * A cursor is a sealed token that holds the last key of a page. It is bound to bucket and prefix, cannot be forged,
- * and works on every node. Null after the last page.
+ * A cursor is a sealed token that holds the last key of a page, so it shows no key outside its range. It is bound to
+ * range and direction, cannot be forged, and works on every node. Null after the last page.
  */
 export function cursorAt(
-  server: ServerState,
-  bucket: Uint8Array,
-  prefix: Uint8Array,
+  server: Pick<ServerState, 'tokens'>,
+  bounds: Bounds,
   next: Uint8Array | undefined,
 ): string | null {
-  return next === undefined ? null : server.tokens.seal('cursor', bucket, prefix, '', next)
+  if (next === undefined) return null
+  const [purpose, bound] = bindingOf(bounds)
+  return server.tokens.seal(purpose, bounds.bucket, bound, '', next)
 }

@@ -4,7 +4,7 @@
  */
 import { type Failure, RotundaError } from '../common/errors.js'
 import { OPERATIONS, type OperationEntry, type RequestName } from '../common/operations.js'
-import type { Found, GetRequest, Listed, Written } from '../node/requests.js'
+import type { Found, GetRequest, Listed, ListRequest, Written } from '../node/requests.js'
 import { atomicBucketName, isAtomicBucket } from '../protocol/atomic/key-space.js'
 import type { Change } from '../protocol/documents/change.js'
 import { WIRE_OF_NARROW_TOKENS } from '../wire/versions.js'
@@ -62,7 +62,8 @@ export interface Arguments {
     readonly change: Change
     readonly ageMs: number | undefined
   }
-  list: Paged & { readonly limit: number; readonly conflicts: boolean }
+  list: Paged &
+    Required<Pick<ListRequest, 'start' | 'end' | 'reverse' | 'values' | 'limit' | 'conflicts' | 'r'>>
   clear: Paged & Pick<ClearStep, 'w'>
   buckets: BucketQuery
   narrow: NarrowRequest
@@ -80,7 +81,7 @@ export interface Results {
   /** `expiryMs`: when the last live version expires; undefined if one never does. */
   touch: { readonly status: 'ok'; readonly isLive: boolean; readonly expiryMs: number | undefined }
   change: Written
-  list: Page & Pick<Listed, 'keys'>
+  list: Page & Pick<Listed, 'keys'> & { readonly objects: Listed['objects'] }
   clear: Page & { readonly deleted: number }
   buckets: BucketList
   narrow: { readonly status: 'ok'; readonly token: string; readonly expiresAt: string }
@@ -174,21 +175,21 @@ const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
     return (done) => server.database.changeDocument(request, done)
   },
 
-  list(server, _, { bucket, prefix, cursor, limit, conflicts, deadlineMs }) {
-    const after = cursor ? afterCursor(server, bucket, prefix, cursor) : undefined
+  list(server, _, { cursor, ...range }) {
+    const after = afterCursor(server, range, cursor)
     return mapped<Listed, Results['list']>(
-      (done) => server.database.list({ bucket, prefix, after, limit, conflicts, deadlineMs }, done),
-      ({ keys, next }) => ({ status: 'ok', keys, cursor: cursorAt(server, bucket, prefix, next) }),
+      (done) => server.database.list({ ...range, after }, done),
+      ({ keys, objects, next }) => ({ status: 'ok', keys, objects, cursor: cursorAt(server, range, next) }),
     )
   },
 
   /** One step. The client asks for the next one with the cursor. */
   clear(server, caller, { bucket, prefix, cursor, w, deadlineMs }) {
     authorizeClear(server, caller, { bucket, prefix })
-    const after = cursor ? afterCursor(server, bucket, prefix, cursor) : undefined
+    const after = afterCursor(server, { bucket, prefix }, cursor)
     return mapped(
       withCallback(server, 'clear', () => clearStep(server, { bucket, prefix, after, w, deadlineMs })),
-      ({ deleted, next }) => ({ status: 'ok', deleted, cursor: cursorAt(server, bucket, prefix, next) }),
+      ({ deleted, next }) => ({ status: 'ok', deleted, cursor: cursorAt(server, { bucket, prefix }, next) }),
     )
   },
 

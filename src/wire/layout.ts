@@ -27,6 +27,8 @@ export interface Field<Value> {
   read(body: ByteReader): Value
 }
 
+const NODE_ID_BYTES = 16
+
 type Layout<Value> = { readonly [Name in keyof Value]-?: Field<Value[Name]> }
 
 export const u8: Field<number> = { write: (writer, value) => writer.u8(value), read: (body) => body.u8() }
@@ -47,6 +49,14 @@ export const rowKey: Field<Uint8Array> = {
 
 /** All bytes up to the end of the message. */
 export const rest: Field<Uint8Array> = { write: (writer, value) => writer.raw(value), read: readRest }
+
+export const nodeIds: Field<readonly string[]> = {
+  write(writer, ids) {
+    writer.u16(ids.length)
+    for (const id of ids) writer.raw(Buffer.from(id, 'hex'))
+  },
+  read: (body) => Array.from({ length: body.u16() }, () => body.raw(NODE_ID_BYTES).toString('hex')),
+}
 
 export function fixed(length: number): Field<Uint8Array> {
   return { write: rest.write, read: (body) => body.raw(length) }

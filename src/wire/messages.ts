@@ -76,6 +76,9 @@ const CODECS: readonly Codec[] = [
     keyPage: 12,
     listBuckets: 80,
     bucketPage: 81,
+    listRange: 205,
+    listFirstKeys: 206,
+    firstKeys: 207,
   }),
   family(MEMBERSHIP_CODEC, {
     gossipDigest: 20,

@@ -16,8 +16,10 @@ import {
   bytes,
   counted,
   digest64,
+  type Field,
   familyCodec,
   flag,
+  nodeIds,
   record,
   rest,
   rowKey,
@@ -58,20 +60,37 @@ export interface ListKeys {
   readonly after: Uint8Array
   readonly limit: number
 }
+/** Like `ListKeys`, and answered like it. Wire version 13. */
+export interface ListRange extends Omit<ListKeys, 'type'> {
+  readonly type: 'listRange'
+  /** Included and excluded; empty = no bound. */
+  readonly start: Uint8Array
+  readonly end: Uint8Array
+  readonly reverse: boolean
+  /** 0: no values. Otherwise the page ends with the live row that reaches this many bytes, sent or not. */
+  readonly valueBytes: number
+  /** Ids of the members that are not expected to answer. Others send their values. */
+  readonly skipped: readonly string[]
+}
+/** What one member holds of a key. */
+export interface KeyState {
+  readonly key: Uint8Array
+  /** A live version is in its object. */
+  readonly live: boolean
+  /** 16 bytes over its versions, or with values over the whole object; empty = unreadable. */
+  readonly digest: Uint8Array
+  /** A reader is shown several values. Before wire version 9 the bit is never set, and ignored. */
+  readonly conflict?: boolean
+  /** Only if values were asked for, and this member is the one to send it. */
+  readonly object?: Uint8Array
+}
 export interface KeyPage {
   readonly type: 'keyPage'
   readonly id: number
   readonly status: ReplicaStatus
   readonly incomplete: boolean
   readonly state: Uint8Array
-  /** Keys with the 16-byte version digest of their object, and whether a live version is in it; an empty digest = unreadable. */
-  readonly keys: readonly {
-    readonly key: Uint8Array
-    readonly live: boolean
-    readonly digest: Uint8Array
-    /** A reader is shown several values. Before wire version 9 the bit is never set, and ignored. */
-    readonly conflict?: boolean
-  }[]
+  readonly keys: readonly KeyState[]
   readonly done: boolean
 }
 /** The first `limit` names of buckets from `from` (included) to `to` (excluded), in byte order. */
@@ -93,20 +112,55 @@ export interface BucketPage {
   readonly names: readonly Uint8Array[]
 }
 
-export type ScanMessage = RangeRead | RangeRows | ListKeys | KeyPage | ListBuckets | BucketPage
+/** Like `ListBuckets`. Wire version 13. */
+export interface ListFirstKeys extends BucketRange {
+  readonly type: 'listFirstKeys'
+  readonly id: number
+  readonly ring: Digest64
+}
+export interface FirstKeys extends Pick<BucketPage, 'id' | 'incomplete'> {
+  readonly type: 'firstKeys'
+  /** Each with the sender's first key in it. */
+  readonly buckets: readonly { readonly bucket: Uint8Array; readonly first: KeyState }[]
+}
+
+export type ScanMessage =
+  | RangeRead
+  | RangeRows
+  | ListKeys
+  | ListRange
+  | KeyPage
+  | ListBuckets
+  | BucketPage
+  | ListFirstKeys
+  | FirstKeys
 
 const NOTHING = new Uint8Array(0)
 
 const keyBytes = bytes(limits.keyBytes)
 const bucketBytes = bytes(limits.bucketBytes)
 const rangePage = record({ next: shortBytes(), rows: counted(record({ rowKey, object: bytes() }), 9) })
+const keyState: Field<KeyState> = { write: writeKeyState, read: readKeyState }
+const keyStates = counted(keyState, 4)
+const ofPrefix = { ring: digest64, limit: u32, bucket: bucketBytes, prefix: keyBytes, after: keyBytes }
+const ofBuckets = { limit: u32, from: keyBytes, to: keyBytes }
 
 export const SCAN_CODEC = familyCodec<ScanMessage>({
   rangeRead: { ring: digest64, maxRows: u32, maxBytes: u32, from: rest },
   rangeRows: { write: encodeRangeRows, read: decodeRangeRows },
-  listKeys: { ring: digest64, limit: u32, bucket: bucketBytes, prefix: keyBytes, after: keyBytes },
+  listKeys: ofPrefix,
+  listRange: {
+    ...ofPrefix,
+    start: keyBytes,
+    end: keyBytes,
+    reverse: flag,
+    valueBytes: u32,
+    skipped: nodeIds,
+  },
   keyPage: { write: encodeKeyPage, read: decodeKeyPage },
-  listBuckets: { limit: u32, from: keyBytes, to: keyBytes },
+  listBuckets: ofBuckets,
+  listFirstKeys: { ...ofBuckets, ring: digest64 },
+  firstKeys: { incomplete: flag, buckets: counted(record({ bucket: bucketBytes, first: keyState }), 8) },
   bucketPage: { incomplete: flag, names: counted(bucketBytes, 4) },
 })
 
@@ -129,12 +183,7 @@ function encodeKeyPage(writer: ByteWriter, message: Body<KeyPage>): void {
   writer.u8(message.status)
   writer.u8((message.incomplete ? 1 : 0) | (message.done ? 2 : 0))
   writer.bytes(message.state)
-  writer.u32(message.keys.length)
-  for (const entry of message.keys) {
-    writeShortBytes(writer, entry.key)
-    writer.u8((entry.live ? 1 : 0) | (entry.digest.length === 16 ? 2 : 0) | (entry.conflict ? 4 : 0))
-    writer.raw(entry.digest.length === 16 ? entry.digest : NOTHING)
-  }
+  keyStates.write(writer, message.keys)
 }
 
 function decodeKeyPage(body: ByteReader): Body<KeyPage> {
@@ -142,16 +191,21 @@ function decodeKeyPage(body: ByteReader): Body<KeyPage> {
   const flags = body.u8()
   if (flags > 3) throw new WireError('an unknown flag is set')
   const state = body.bytes()
-  const keys = []
-  for (let left = body.count(4); left > 0; left--) {
-    const key = bounded(body.raw(body.u16()), limits.keyBytes)
-    const bits = body.u8()
-    keys.push({
-      key,
-      live: (bits & 1) !== 0,
-      conflict: (bits & 4) !== 0,
-      digest: body.raw((bits & 2) !== 0 ? 16 : 0),
-    })
-  }
+  const keys = keyStates.read(body)
   return { status: code, incomplete: (flags & 1) !== 0, state, keys, done: (flags & 2) !== 0 }
+}
+
+function writeKeyState(writer: ByteWriter, { key, live, digest, conflict, object }: KeyState): void {
+  writeShortBytes(writer, key)
+  writer.u8((live ? 1 : 0) | (digest.length === 16 ? 2 : 0) | (conflict ? 4 : 0) | (object ? 8 : 0))
+  writer.raw(digest.length === 16 ? digest : NOTHING)
+  if (object !== undefined) writer.bytes(object)
+}
+
+function readKeyState(body: ByteReader): KeyState {
+  const key = bounded(body.raw(body.u16()), limits.keyBytes)
+  const bits = body.u8()
+  const digest = body.raw((bits & 2) !== 0 ? 16 : 0)
+  const state = { key, live: (bits & 1) !== 0, conflict: (bits & 4) !== 0, digest }
+  return (bits & 8) === 0 ? state : { ...state, object: body.bytes() }
 }

@@ -8,6 +8,7 @@ import {
   type Field,
   familyCodec,
   fixed,
+  nodeIds,
   record,
   repeated,
   rest,
@@ -57,7 +58,7 @@ export interface GcAsk {
 export interface ExpiryAsk extends Omit<GcAsk, 'type'> {
   readonly type: 'expiryAsk'
 }
-/** The question for expired values alone. Hints may agree, and one member may be left out. Wire version 11. */
+/** The question for expired values alone. Hints may agree, and members may be left out. Wire version 11. */
 export interface RemovalAsk extends Omit<GcAsk, 'type'> {
   readonly type: 'removalAsk'
   /** Ids of the processes that take no part. */
@@ -112,7 +113,6 @@ export type GcMessage =
   | GcFlushed
 
 const DIGEST_BYTES = 16
-const ID_BYTES = 16
 
 /** The byte after each key of an `expiryAsk`. The last two are followed by an expiry time. */
 const KIND = { plain: 0, skipsHistory: 1, expiry: 2, expiryOfNewest: 3 } as const
@@ -148,14 +148,6 @@ const keyWithRemoval: Field<GcKey> = {
     if (left.length > 0 && checkObject(left) !== 0) throw new WireError('a removal leaves a malformed object')
     return key
   },
-}
-
-const nodeIds: Field<readonly string[]> = {
-  write(writer, ids) {
-    writer.u16(ids.length)
-    for (const id of ids) writer.raw(Buffer.from(id, 'hex'))
-  },
-  read: (body) => Array.from({ length: body.u16() }, () => body.raw(ID_BYTES).toString('hex')),
 }
 
 export const GC_CODEC = familyCodec<GcMessage>({

@@ -50,6 +50,7 @@ export interface SupportedVersions {
  *   Narrow tokens are checked. Cluster-wide.
  *   An atomic key that is written again skips the prepare, and a forwarded atomic write has a ticket. Cluster-wide.
  *   Members compare their clocks (messages 190 and 191). Pairwise.
+ *   Listings have ranges and values, and the names of buckets come with their first keys (messages 205 to 207). Cluster-wide.
  */
 export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 13 }, storage: { min: 1, max: 1 } }
 
@@ -138,6 +139,8 @@ export const WIRE_OF_LOCKS = 13
 export const WIRE_OF_SITES = 13
 /** From this wire version on members tell their clocks, for the cluster's time. */
 export const WIRE_OF_CLUSTER_TIME = 13
+/** From this wire version on members list ranges of keys, in both directions and with values. */
+export const WIRE_OF_RANGES = 13
 
 /** From this wire version on members accept narrow tokens. */
 export const WIRE_OF_NARROW_TOKENS = 13

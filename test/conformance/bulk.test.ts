@@ -5,6 +5,7 @@ import test from 'ava'
 import { Client } from '../../src/client/client.js'
 import { nodePlatform } from '../../src/client/node-platform.js'
 import { limits } from '../../src/common/limits.js'
+import { RANGES_NEED_UPGRADE } from '../../src/common/ranges.js'
 import { LocalTargets } from '../../src/embedded/local-targets.js'
 import { type Scope, TokenSet } from '../../src/protocol/membership/tokens.js'
 import { hashOf } from '../../src/server/access.js'
@@ -64,12 +65,43 @@ for (const transport of ['websocket', 'http', 'in-process'] as const) {
   })
 }
 
-test('entries leaves out a key that is deleted after it was listed', async (t) => {
-  const bucket = await filled(await TestServer.during(t), 102)
+test('with an older node, entries reads each key, and a range is refused in one sentence', async (t) => {
+  const server = await TestServer.during(t)
+  await filled(server, 102)
+  const older = new LocalTargets((fields, answer) => {
+    const unknown = ['start', 'end', 'reverse', 'values'].find((name) => fields[name] !== undefined)
+    if (unknown === undefined) server.api.perform(fields, answer)
+    else
+      answer({
+        status: 'error',
+        code: 'BAD_PARAM',
+        message: `Unknown field "${unknown}"; list takes prefix.`,
+      })
+  })
+  const bucket = new Client(nodePlatform, older, { timeoutMs: 60_000 }).bucket('b')
   const entries = bucket.entries()
   await entries.next()
   await bucket.delete('k0101')
-  t.deepEqual((await all(entries)).at(-1), ['k0100', 100])
+  t.deepEqual(
+    (await all(entries)).at(-1),
+    ['k0100', 100],
+    'a key that is deleted after it was listed is left out',
+  )
+  t.deepEqual((await bucket.page({ limit: 2, reverse: false })).entries, pairs(2))
+  for (const range of [{ start: 'k' }, { end: 'k' }, { reverse: true }])
+    t.like(await rejection(bucket.page(range)), { code: 'BAD_PARAM', message: RANGES_NEED_UPGRADE })
+})
+
+test('entries makes no read of single keys', async (t) => {
+  const server = await TestServer.during(t)
+  await filled(server, 3)
+  const asked: unknown[] = []
+  const counted = new LocalTargets((fields, answer) => {
+    asked.push(fields.op)
+    server.api.perform(fields, answer)
+  })
+  t.deepEqual(await all(new Client(nodePlatform, counted, {}).bucket('b').entries()), pairs(3))
+  t.deepEqual(asked, ['list'])
 })
 
 test('setMany finishes its batch after a failure, and begins no other', async (t) => {

@@ -203,7 +203,12 @@ test('parameters of the listing, at their bounds', async (t) => {
     'limit=x',
     `prefix=${'x'.repeat(1025)}`,
     'prefix=%ff',
-    'r=1',
+    `start=${'x'.repeat(1025)}`,
+    'end=%ff',
+    'reverse=1',
+    'values=',
+    'r=0',
+    'r=zones',
     'after=x',
     'timeout=0',
   ])

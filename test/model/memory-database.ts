@@ -484,19 +484,22 @@ export class MemoryDatabase implements Database {
     }
   }
 
-  #list({ bucket, prefix, after, limit }: ListRequest): Listed {
+  #list({ bucket, prefix, start, end, reverse, values, after, limit }: ListRequest): Listed {
     const keys: Buffer[] = []
     for (const [latin1, row] of this.#rows) {
       const split = splitRowKey(Buffer.from(latin1, 'latin1'))
       if (Buffer.compare(split.bucket, bucket) !== 0 || liveCount(rowObject(row)) === 0) continue
       const key = Buffer.from(split.key)
+      if ((start && key.compare(start) < 0) || (end?.length && key.compare(end) >= 0)) continue
       if (Buffer.compare(key.subarray(0, prefix.length), prefix) === 0) keys.push(key)
     }
-    keys.sort(Buffer.compare)
-    const rest = after === undefined ? keys : keys.filter((key) => Buffer.compare(key, after) > 0)
+    const order = (one: Uint8Array, other: Uint8Array) => Buffer.compare(one, other) * (reverse ? -1 : 1)
+    keys.sort(order)
+    const rest = after === undefined ? keys : keys.filter((key) => order(key, after) > 0)
     const page = rest.slice(0, limit)
     const done = page.length === rest.length
-    return { status: 'ok', keys: page, done, next: done ? undefined : page.at(-1) }
+    const objects = values ? { objects: page.map((key) => rowObject(this.#row(bucket, key))) } : {}
+    return { status: 'ok', keys: page, ...objects, done, next: done ? undefined : page.at(-1) }
   }
 
   #explain({ bucket, key }: ExplainRequest): Explained {

@@ -103,6 +103,14 @@ function of<const T extends string, R>(type: T, rest: { [K in keyof R]: fc.Arbit
   return record({ type: fc.constant(type), id: u32, ...rest })
 }
 
+const ofKey = {
+  key: bytes(60, 1),
+  live: fc.boolean(),
+  conflict: fc.boolean(),
+  digest: fc.oneof(bytes(16, 16), fc.constant(NOTHING)),
+}
+const keyState = fc.oneof(record(ofKey), record({ ...ofKey, object: bytes(100) }))
+
 export const message = fc.oneof(
   of('replicaWrite', {
     leftMs: u32,
@@ -191,15 +199,20 @@ export const message = fc.oneof(
     incomplete: fc.boolean(),
     done: fc.boolean(),
     state: bytes(40),
-    keys: fc.array(
-      record({
-        key: bytes(60, 1),
-        live: fc.boolean(),
-        conflict: fc.boolean(),
-        digest: fc.oneof(bytes(16, 16), fc.constant(NOTHING)),
-      }),
-      { maxLength: 5 },
+    keys: fc.array(keyState, { maxLength: 5 }),
+  }),
+  of('listRange', {
+    ...{ ring, limit: u32, bucket: bytes(255), prefix: bytes(100), after: bytes(100) },
+    ...{ start: bytes(100), end: bytes(100), reverse: fc.boolean(), valueBytes: u32 },
+    skipped: fc.array(
+      bytes(16, 16).map((id) => Buffer.from(id).toString('hex')),
+      { maxLength: 3 },
     ),
+  }),
+  of('listFirstKeys', { ring, limit: u32, from: bytes(100), to: bytes(100) }),
+  of('firstKeys', {
+    incomplete: fc.boolean(),
+    buckets: fc.array(record({ bucket: bytes(60, 1), first: keyState }), { maxLength: 5 }),
   }),
   of('ping', {}),
   of('pong', {}),

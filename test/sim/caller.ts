@@ -1,7 +1,15 @@
 /** Sends client requests to simulated nodes. Each ends exactly once, with an answer or with silence. */
 
 import { limits } from '../../src/common/limits.js'
-import type { Failure, Found, Listed, QuorumChoice, WriteRequest, Written } from '../../src/node/requests.js'
+import type {
+  Failure,
+  Found,
+  Listed,
+  ListRequest,
+  QuorumChoice,
+  WriteRequest,
+  Written,
+} from '../../src/node/requests.js'
 import type { AnswerCheck } from './check/answer-check.js'
 import type { RowBook } from './check/row-book.js'
 import type { Violations } from './check/violation.js'
@@ -76,12 +84,11 @@ export class Caller {
 
   list(
     host: SimHost,
-    after: Uint8Array | undefined,
-    limit: number,
+    request: Omit<ListRequest, 'bucket' | 'deadlineMs'>,
     asked: Omit<Asked<Listed>, 'host' | 'what'>,
   ): void {
     this.ask<Listed>({ ...asked, host, what: `listing at ${host.name}` }, (deadlineMs, done) => {
-      host.node?.list({ bucket: bytes(BUCKET), prefix: new Uint8Array(0), after, limit, deadlineMs }, done)
+      host.node?.list({ ...request, bucket: bytes(BUCKET), deadlineMs }, done)
     })
   }
 

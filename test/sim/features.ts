@@ -47,6 +47,7 @@ const OF_CLIENTS = {
     draw: () => ({ weakWrites: true }),
   },
   'large-values': { effect: ['large values acknowledged'], weight: 0.7, draw: () => ({ largeValues: true }) },
+  listings: { effect: ['pages listed'], draw: () => ({ lists: true }) },
   'spare-owners': {
     effect: ['writes_sparing_total'],
     n: 3,

@@ -20,6 +20,7 @@ import type { BackupScenario } from './scenarios/backups.js'
 import type { DocumentScenario } from './scenarios/documents.js'
 import type { ExpiryScenario } from './scenarios/expiry.js'
 import { removeNamesakes } from './scenarios/join-leave.js'
+import { drawRange, inRange, requestOf, type SimRange, textOf } from './scenarios/listings.js'
 import type { SharedKeyScenario } from './scenarios/shared-keys.js'
 import type { WatchScenario } from './scenarios/watches.js'
 
@@ -408,10 +409,15 @@ export class FinalPhase {
     const live = [...ledger.keys.keys()].filter((key) => this.#final.isLive(this.#rows(key))).sort()
     const waiting = new Set(this.#prng.shuffled(world.hosts).slice(0, 3))
     for (const host of waiting) {
-      this.#page(host, undefined, [], (keys) => {
+      // The first lists the whole bucket.
+      const isFirst = host === [...waiting][0]
+      const drawn = drawRange(this.#prng, host, world.config.keys)
+      const range = isFirst ? { ...drawn, prefix: '', start: '', end: '' } : drawn
+      const expected = inRange(live, range)
+      this.#page(host, range, undefined, [], (keys) => {
         waiting.delete(host)
-        if (keys.join() !== live.join())
-          violations.add('listing', `${host.name} lists [${keys}], and live are [${live}]`)
+        if (keys.join() !== expected.join())
+          violations.add('listing', `${host.name} lists [${keys}], and live are [${expected}]`)
       })
     }
     if (this.#within(SERVE_MS, () => waiting.size === 0)) return true
@@ -421,21 +427,24 @@ export class FinalPhase {
 
   #page(
     host: SimHost,
-    after: Uint8Array | undefined,
+    range: SimRange,
+    after: string | undefined,
     listed: readonly string[],
     done: (keys: readonly string[]) => void,
   ): void {
     const limit = this.#prng.whole(1, 4)
     const again = (): void => {
-      this.#deps.world.timeline.after(300, 'final listing', () => this.#page(host, after, listed, done))
+      this.#deps.world.timeline.after(300, 'final listing', () =>
+        this.#page(host, range, after, listed, done),
+      )
     }
-    this.#caller.list(host, after, limit, {
+    this.#caller.list(host, requestOf(range, after, limit), {
       timeoutMs: 5_000,
       answered: (outcome) => {
         if (outcome.status === 'error') return again()
-        const keys = [...listed, ...outcome.keys.map((key) => Buffer.from(key).toString('latin1'))]
+        const keys = [...listed, ...outcome.keys.map(textOf)]
         if (outcome.next === undefined) done(keys)
-        else this.#page(host, Uint8Array.from(outcome.next), keys, done)
+        else this.#page(host, range, textOf(outcome.next), keys, done)
       },
       silence: again,
     })

@@ -38,6 +38,7 @@ import { DiskLossScenario } from './scenarios/disk-losses.js'
 import { DocumentScenario } from './scenarios/documents.js'
 import { ExpiryScenario } from './scenarios/expiry.js'
 import { JoinLeaveScenario } from './scenarios/join-leave.js'
+import { ListingScenario } from './scenarios/listings.js'
 import { loseFounders } from './scenarios/lost-founders.js'
 import { MinorityRemovalScenario } from './scenarios/minority-removal.js'
 import { ReplicationFactorScenario } from './scenarios/replication-factor.js'
@@ -264,6 +265,7 @@ export class Simulation {
       mover,
       divider,
       this.#backupScenario,
+      ...(this.#config.lists ? [new ListingScenario(this.#deps, this.#prng.split('listings'))] : []),
       ...lasting,
     ]
     const clones = this.#clones

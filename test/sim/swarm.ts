@@ -144,6 +144,8 @@ export interface Config {
   readonly removesMinority: boolean
   /** Extra clients use all operations on the same keys. */
   readonly sharesKeys: boolean
+  /** A client pages through ranges of the plain keys. */
+  readonly lists: boolean
   /** Clients of documents, and their requests in all. They use `keys`, `thinkMs`, `retries` and `deletes`. */
   readonly documentClients: number
   readonly documentRequests: number
@@ -218,6 +220,7 @@ const NO_FEATURES = {
   atomicRace: 'none',
   removesMinority: false,
   sharesKeys: false,
+  lists: false,
   documentClients: 0,
   documentRequests: 0,
   documentOperations: limits.documentOperations,

@@ -1,17 +1,28 @@
-/** `rotunda list [BUCKET]`: the buckets, or the live keys of one, in byte order. One page of them is held at a time, so that the bucket may have any size. */
+/** `rotunda list [BUCKET]`: the buckets, or a range of the live keys of one. One page of them is held at a time, so that the bucket may have any size. */
 
+import { isUtf8 } from 'node:buffer'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { backoffMs } from '../../common/backoff.js'
 import { limits } from '../../common/limits.js'
+import { lacksRanges, RANGES_NEED_UPGRADE } from '../../common/ranges.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
+import { bytesText } from '../../diagnostics/amounts.js'
 import { plainJson } from '../../io/plain-json.js'
-import { ask, codeOf, type HttpRequest, type HttpResponse, json } from '../remote/http.js'
-import { base64, bucketPath, checked64, refuseOldNode } from '../remote/keys.js'
+import { ask, codeOf, errorBody, type HttpRequest, type HttpResponse, json } from '../remote/http.js'
+import { base64, bucketPath, checked64, rangeText, refuseOldNode } from '../remote/keys.js'
 import { isInteractive, print, printError } from '../terminal.js'
 
 /** A key in a response: text, or base64url if it is binary. */
 type Key = string | { readonly key64: string }
+
+/** A plain key has `versions`, and an atomic one `value`. Values are in base64. */
+interface Entry {
+  readonly key?: string
+  readonly key64?: string
+  readonly value?: string
+  readonly versions?: readonly { readonly value?: string; readonly deleted?: true; readonly repeat?: true }[]
+}
 
 type BucketName = string | { readonly bucket64: string }
 
@@ -19,7 +30,7 @@ type Settings = Invocation['settings']
 
 interface Listing<Item> {
   /** The member of a page that holds the items. */
-  readonly member: 'keys' | 'buckets'
+  readonly member: 'keys' | 'entries' | 'buckets'
   readonly path: string
   readonly query: HttpRequest['query']
   /** The `limit` to ask for when this many items are still wanted. */
@@ -31,30 +42,55 @@ interface Listing<Item> {
 export async function list({ settings, operands: [bucket] }: Invocation): Promise<number> {
   if (settings.atomic && settings.conflicts) throw new UsageError('atomic keys have no conflicts')
   if (bucket === undefined) await printAll(bucketListing(settings), settings)
+  else if (settings.values) await printAll(entryListing(keyListing(bucket, settings), settings), settings)
   else await printAll(keyListing(bucket, settings), settings)
   return 0
 }
 
-function keyListing(
-  bucket: string,
-  { json: asJson, key64, prefix, conflicts, atomic }: Settings,
-): Listing<Key> {
-  const begins = prefix === undefined ? undefined : key64 ? checked64(prefix, '--prefix') : base64(prefix)
+function keyListing(bucket: string, settings: Settings): Listing<Key> {
+  const { json: asJson, key64, reverse, conflicts, atomic, r } = settings
+  const bound = (name: 'prefix' | 'start' | 'end') => {
+    const text = settings[name]
+    return text && (key64 ? checked64(text, `--${name}`) : base64(text))
+  }
   const inJson = (key: Key) => plainJson(JSON.stringify(key64 ? { key64: bytesOf(key) } : key))
   return {
     member: 'keys',
     path: bucketPath(bucket, atomic ? 'atomic' : 'kv'),
-    query: { prefix: begins, conflicts: conflicts ? 'true' : undefined },
+    query: {
+      ...{ prefix: bound('prefix'), start: bound('start'), end: bound('end'), r },
+      reverse: reverse ? 'true' : undefined,
+      conflicts: conflicts ? 'true' : undefined,
+    },
     // A search for conflicts examines this many keys, however few it finds.
     pageSize: (wanted) => (conflicts ? limits.listPageKeys : Math.min(wanted, limits.listPageKeys)),
     shown: asJson ? inJson : key64 ? bytesOf : lineOf,
-    whenEmpty: `no keys ${conflicts ? 'with siblings ' : ''}in ${bucket}${prefix ? ' with that prefix' : ''}`,
+    whenEmpty: `no keys ${conflicts ? 'with siblings ' : ''}in ${bucket}${rangeText(settings)}`,
   }
 }
 
-function bucketListing({ json: asJson, key64, prefix, conflicts, atomic }: Settings): Listing<BucketName> {
-  if (key64 || conflicts)
-    throw new UsageError(`--${key64 ? 'key64' : 'conflicts'} needs a BUCKET; "rotunda list" shows them`)
+function entryListing(keys: Listing<Key>, { json: asJson }: Settings): Listing<Entry> {
+  const lines = (entry: Entry) => {
+    const key = keys.shown(entry.key ?? { key64: entry.key64! })
+    const versions = entry.versions?.filter(({ deleted, repeat }) => !deleted && !repeat) ?? [entry]
+    return versions.map(({ value }) => `${key}\t${valueText(Buffer.from(value!, 'base64'))}`).join('\n')
+  }
+  const shown = asJson ? (entry: Entry) => plainJson(JSON.stringify(entry)) : lines
+  return { ...keys, member: 'entries', query: { ...keys.query, values: 'true' }, shown }
+}
+
+function valueText(value: Buffer): string {
+  if (!isUtf8(value)) return `(${bytesText(value.length)} that are no text)`
+  const text = value.toString()
+  return UNPRINTABLE.test(text) ? plainJson(JSON.stringify(text)) : text
+}
+
+const OF_KEYS = ['key64', 'conflicts', 'start', 'end', 'reverse', 'values', 'r'] as const
+
+function bucketListing(settings: Settings): Listing<BucketName> {
+  const { json: asJson, prefix, atomic } = settings
+  const misplaced = OF_KEYS.find((name) => settings[name])
+  if (misplaced) throw new UsageError(`--${misplaced} needs a BUCKET; "rotunda list" shows them`)
   return {
     member: 'buckets',
     path: '/v1/buckets',
@@ -95,6 +131,7 @@ async function* pages<Item>(
       const query = { ...listing.query, cursor, limit: `${pageSize(left)}`, timeout: timeout?.toString() }
       const answer = await askWithRetries(url, { method: 'GET', path, query, timeoutMs: timeout, agent })
       if (atomic) refuseOldNode(answer, url)
+      if (lacksRanges(errorBody(answer)?.message ?? '')) throw new Fault(RANGES_NEED_UPGRADE)
       if (member === 'buckets' && codeOf(answer) === 'NOT_FOUND' && url.pathname === '/')
         throw new Fault(`${url.origin} runs a version that cannot list buckets: upgrade it, or name a BUCKET`)
       const page = json<Record<typeof member, Item[]> & { cursor: string | null }>(answer, url, [

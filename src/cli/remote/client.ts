@@ -2,7 +2,9 @@
 import type { Client, ClientOptions } from '../../client/client.js'
 import { RotundaError } from '../../client/errors.js'
 import { connect } from '../../client/node.js'
+import { lacksRanges, RANGES_NEED_UPGRADE } from '../../common/ranges.js'
 import { Fault } from '../../config/errors.js'
+import type { Settings } from '../../config/settings.js'
 import { tlsOptions, tokenOption } from './credentials.js'
 import { ask, withAdvice } from './http.js'
 
@@ -24,7 +26,8 @@ export async function connectClient(
 
 /** Turns a client error into a Fault. Other errors are bugs and stay unchanged. */
 export function faultOf(error: unknown): unknown {
-  return error instanceof RotundaError ? new Fault(withAdvice(error.code, error.message)) : error
+  if (!(error instanceof RotundaError)) return error
+  return new Fault(lacksRanges(error.message) ? RANGES_NEED_UPGRADE : withAdvice(error.code, error.message))
 }
 
 const PAGE_KEYS = 1_000
@@ -34,13 +37,23 @@ interface Page {
   readonly cursor: string | null
 }
 
-/** All keys of a bucket in byte order, including binary ones. */
-export async function* listKeys(client: Client, bucket: string, prefix?: string): AsyncGenerator<Uint8Array> {
+export type KeyRange = Partial<Pick<Settings, 'prefix' | 'start' | 'end' | 'reverse' | 'limit'>>
+
+/** The keys of a range, including binary ones. */
+export async function* listKeys(
+  client: Client,
+  bucket: string,
+  range: KeyRange = {},
+): AsyncGenerator<Uint8Array> {
+  const { prefix, start, end, reverse } = range
+  let left = range.limit ?? Number.POSITIVE_INFINITY
   let cursor: string | undefined
   do {
-    const fields = { op: 'list', bucket, prefix, limit: PAGE_KEYS, cursor }
+    const limit = Math.min(left, PAGE_KEYS)
+    const fields = { op: 'list', bucket, prefix, start, end, reverse: reverse || undefined, limit, cursor }
     const page = (await client.call(fields, false, client.deadline({}))) as unknown as Page
     for (const key of page.keys) yield Buffer.from(key)
+    left -= page.keys.length
     cursor = page.cursor ?? undefined
-  } while (cursor !== undefined)
+  } while (cursor !== undefined && left > 0)
 }

@@ -42,6 +42,11 @@ export function refuseOldNode(answer: HttpResponse, url: URL): void {
     throw new Fault(`${url.origin} runs a version without atomic keys: upgrade all members first`)
 }
 
+/** Ends a sentence that says that there are no keys. */
+export function rangeText({ prefix, start, end }: Settings): string {
+  return start || end ? ' in that range' : prefix ? ' with that prefix' : ''
+}
+
 export function checked64(text: string, name: string): string {
   if (/^[\w-]*$/.test(text)) return text
   throw new UsageError(

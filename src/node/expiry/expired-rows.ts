@@ -1,7 +1,7 @@
 /**
  * Finds the rows whose expired values this node should propose to remove. They leave the disks in two steps:
  *
- *   1. In a round like that of tombstone GC, all members but at most one confirm that they hold nothing newer of the key, not
+ *   1. In a round like that of tombstone GC, the members (attendance.ts) confirm that they hold nothing newer of the key, not
  *      even a hint with a touch, and that the end is past as far as each can tell. Rows and hints then lose those versions.
  *   2. A row without any value is left to tombstone GC, which needs no clock, and every member.
  *

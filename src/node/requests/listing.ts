@@ -1,59 +1,101 @@
 /**
- * Lists keys and buckets across all members. Each page of keys is a ListMachine. It runs here and not in
- * `Conversations` because it also starts quorum reads of single keys.
+ * Lists keys across all members. A page usually takes one round, which is a ListMachine. Where deleted keys leave it
+ * short, further rounds look ever further ahead. It runs here and not in `Conversations` because it also starts quorum
+ * reads of single keys.
  */
 
-import { latin1 } from '../../common/bytes.js'
 import { limits } from '../../common/limits.js'
+import { RANGES_NEED_UPGRADE } from '../../common/ranges.js'
 import { makeRowKey } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
-import { type ListEffect, ListMachine } from '../../protocol/coordinator/list.js'
-import { quorum } from '../../protocol/coordinator/quorum.js'
-import { TOO_FEW_TO_READ } from '../../protocol/coordinator/read.js'
+import { isAtomicBucket } from '../../protocol/atomic/key-space.js'
+import { objectOfRead } from '../../protocol/atomic/register.js'
+import {
+  type ListEffect,
+  type ListedPart,
+  ListMachine,
+  type ListTask,
+} from '../../protocol/coordinator/list.js'
+import { resolveQuorum } from '../../protocol/coordinator/quorum.js'
+import { visibleVersions } from '../../protocol/documents/versions.js'
 import type { Input, IoEffect } from '../../protocol/effects.js'
-import type { Membership } from '../../protocol/membership/membership.js'
-import type { ListBuckets, Message } from '../../wire/messages.js'
-import { WIRE_OF_BUCKET_NAMES, WIRE_OF_CONFLICT_MARKS } from '../../wire/versions.js'
-import type { BucketNamesRequest, BucketsFound, Failure, Listed, ListRequest } from '../requests.js'
-import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
-import type { StorageGuard } from '../storage/index.js'
+import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
+import type { Ring } from '../../protocol/membership/ring.js'
+import type { ListKeys, ListRange } from '../../wire/messages.js'
+import { WIRE_OF_CONFLICT_MARKS, WIRE_OF_RANGES, WIRE_OF_SITES } from '../../wire/versions.js'
+import type { AtomicKeys } from '../atomic/atomic-keys.js'
+import type { Failure, Listed, ListRequest, QuorumChoice } from '../requests.js'
+import type { PeerUnavailable, Service } from '../service.js'
 import type { Conversations } from './conversations.js'
 import type { Coordinator } from './coordinator.js'
+import { NO_SITES, outOfRange } from './refusals.js'
 
 export interface ListingDeps {
   readonly clock: Clock
   readonly membership: Membership
+  readonly peers: { isUp(id: string): boolean }
   readonly coordinator: Coordinator
+  readonly atomicKeys: Pick<AtomicKeys, 'read'>
   readonly conversations: Pick<Conversations, 'nextId'>
   wireInUse(): number
+  wireWith(peer: string): number
   perform(effect: IoEffect): void
 }
 
-type Done = (outcome: Listed | Failure) => void
-
+/** A page that is being filled. */
 interface Page {
-  readonly machine: ListMachine
   readonly request: ListRequest
-  readonly done: Done
+  readonly r: QuorumChoice
+  readonly done: (outcome: Listed | Failure) => void
+  /** No further round begins after this time. */
+  readonly halfTimeMs: number
+  readonly keys: Uint8Array[]
+  readonly objects: Uint8Array[]
+  bytes: number
+  /** The rounds that have ended well, and the last key that they examined. */
+  rounds: number
+  after: Uint8Array | undefined
 }
 
-/** How many members may be missing while every key still has a quorum of its owners. */
-function spareMembers({ owners, n }: Membership['ring']): number {
-  return owners.reduce((least, { length }) => Math.min(least, length - quorum(length)), n - quorum(n))
+/** The members that a listing asks. At `local` these are the zone's, and all owners of the partitions that it lacks. */
+interface Asked extends Pick<ListTask, 'members' | 'voters'> {
+  /** The part of all keys that each of them holds. */
+  readonly share: number
+}
+
+function askedOf(members: Asked['members'], voters: Asked['voters'], copies: number): Asked {
+  return { members, voters, share: Math.min(1, copies / members.length) }
+}
+
+const NOTHING = new Uint8Array(0)
+/** Each further round asks for so many times as many keys. */
+const ROUND_GROWTH = 4
+
+const NO_RANGES: Failure = { status: 'error', code: 'BAD_PARAM', message: RANGES_NEED_UPGRADE }
+const NO_ATOMIC_R: Failure = {
+  status: 'error',
+  code: 'BAD_PARAM',
+  message: 'A listing of atomic keys takes no r: it needs a majority of all owners.',
+}
+
+/** True if members of earlier releases cannot answer it. */
+function needsRanges({ start, end, reverse, values }: ListRequest): boolean {
+  return Boolean(start?.length || end?.length || reverse || values)
 }
 
 export class Listing implements Service {
   readonly #deps: ListingDeps
-  readonly #pages = new Map<number, Page>()
-  /** Pages that failed because members had different rings. The next tick retries them. */
-  #again: { readonly request: ListRequest; readonly done: Done }[] = []
+  readonly #rounds = new Map<number, { readonly machine: ListMachine; readonly page: Page }>()
+  /** Pages whose round failed because members had different rings. The next tick retries them. */
+  #again: Page[] = []
+  #local: (Asked & { readonly ring: Ring }) | undefined
 
   constructor(deps: ListingDeps) {
     this.#deps = deps
   }
 
   get size(): number {
-    return this.#pages.size + this.#again.length
+    return this.#rounds.size + this.#again.length
   }
 
   get isBusy(): boolean {
@@ -61,199 +103,165 @@ export class Listing implements Service {
   }
 
   owns(id: number): boolean {
-    return this.#pages.has(id)
+    return this.#rounds.has(id)
   }
 
-  begin(request: ListRequest, nowMs: number, done: Done): void {
-    const { membership } = this.#deps
-    const { ring, self } = membership
-    const { bucket, prefix, after, limit, deadlineMs } = request
-    const id = this.#deps.conversations.nextId()
-    const placement = { ring: ring.digest, owners: ring.members, beyond: [] }
-    const ownersOf = (key: Uint8Array) => ring.ownersOf(makeRowKey(bucket, key))
-    const r = quorum(ring.n)
-    const task = {
-      id,
-      self,
-      members: ring.members,
-      bucket,
-      prefix,
-      after,
-      limit,
-      r,
-      n: ring.n,
-      spare: spareMembers(ring),
-      conflicts: request.conflicts
-        ? { areMarked: this.#deps.wireInUse() >= WIRE_OF_CONFLICT_MARKS }
-        : undefined,
-      placement,
-      deadlineMs,
-      ownersOf,
-    }
-    const machine = new ListMachine(task)
-    this.#pages.set(id, { machine, request, done })
-    this.#run(id, (out) => machine.start(nowMs, out))
+  begin(request: ListRequest, nowMs: number, done: Page['done']): void {
+    const { membership, wireInUse } = this.#deps
+    const { n } = membership.ring
+    if (needsRanges(request) && wireInUse() < WIRE_OF_RANGES) return done(NO_RANGES)
+    if (request.r !== undefined && isAtomicBucket(request.bucket)) return done(NO_ATOMIC_R)
+    // A bucket's r=one is for single reads: a listing that rests on one owner would miss keys.
+    const isLocal = !isAtomicBucket(request.bucket) && propertiesOf(membership, request.bucket)?.r === 'local'
+    const r = request.r ?? (isLocal ? 'local' : 'quorum')
+    if (r === 'local' && wireInUse() < WIRE_OF_SITES) return done(NO_SITES)
+    if (resolveQuorum(r, n) === undefined) return done(outOfRange('r', n))
+    const { after, deadlineMs } = request
+    const halfTimeMs = (nowMs + deadlineMs) / 2
+    this.#beginRound({ request, r, done, halfTimeMs, keys: [], objects: [], bytes: 0, rounds: 0, after })
   }
 
   step(id: number, input: Input): void {
-    const nowMs = this.#deps.clock.monotonicMs()
-    const machine = this.#pages.get(id)?.machine
-    if (machine !== undefined) this.#run(id, (out) => machine.step(input, nowMs, out))
+    this.#run(id, (machine, out) => machine.step(input, out))
   }
 
   away(input: PeerUnavailable): void {
-    for (const id of [...this.#pages.keys()]) this.step(id, input)
+    for (const id of [...this.#rounds.keys()]) this.step(id, input)
   }
 
   tick(nowMs: number): void {
     const again = this.#again
     this.#again = []
-    for (const { request, done } of again) this.begin(request, nowMs, done)
-    for (const [id, { machine }] of [...this.#pages]) {
-      if (nowMs >= machine.deadlineMs) this.#run(id, (out) => machine.expire(nowMs, out))
+    for (const page of again) {
+      if (nowMs < page.request.deadlineMs) this.#beginRound(page)
+      else page.done({ status: 'error', code: 'TIMEOUT' })
     }
+    for (const [id, { machine }] of [...this.#rounds])
+      if (nowMs >= machine.deadlineMs) this.#run(id, (_, out) => machine.expire(out))
   }
 
-  #run(id: number, step: (out: ListEffect[]) => void): void {
-    const out: ListEffect[] = []
-    step(out)
-    for (const effect of out) this.#perform(id, effect)
-  }
-
-  #perform(id: number, effect: ListEffect): void {
-    const page = this.#pages.get(id)
-    if (page === undefined) return
-    if (effect.kind === 'done') this.#ended(page, effect.outcome)
-    else if (effect.kind === 'close') this.#pages.delete(id)
-    else if (effect.kind === 'read-key') this.#readKey(page.machine, id, effect.key, effect.bucket)
-    else this.#deps.perform(effect)
-  }
-
-  #ended({ machine, request, done }: Page, outcome: Listed | Failure): void {
-    const isOver = outcome.status === 'ok' || outcome.code !== 'QUORUM_UNMET' || !machine.isStale
-    if (isOver) done(outcome)
-    else this.#again.push({ request, done })
-  }
-
-  #readKey(machine: ListMachine, id: number, key: Uint8Array, bucket: Uint8Array): void {
-    this.#deps.coordinator.get({ bucket, key, r: 'quorum', deadlineMs: machine.deadlineMs }, (outcome) => {
-      this.#run(id, (out) => machine.keyRead(key, outcome, out))
-    })
-  }
-}
-
-export interface BucketNamesDeps
-  extends Pick<ListingDeps, 'membership' | 'conversations' | 'perform' | 'wireInUse'> {
-  readonly guard: Pick<StorageGuard, 'scanBuckets'>
-  wireWith(peer: string): number
-  reply(to: string, message: Message): void
-}
-
-interface Question {
-  readonly request: BucketNamesRequest
-  readonly done: (outcome: BucketsFound | Failure) => void
-  readonly awaited: Set<string>
-  /** By `latin1`, which sorts like the bytes. */
-  readonly names: Set<string>
-  /** Members that may still fail to give a complete answer. */
-  spare: number
-}
-
-const OLD_MEMBERS: Failure = {
-  status: 'error',
-  code: 'BAD_PARAM',
-  message: 'Buckets can be listed once all members are upgraded to this version.',
-}
-
-/** Asks all members which buckets they have rows of, and answers that question. The rows may all be tombstones. */
-export class BucketNames implements Service {
-  readonly handlers: MessageHandlers = { listBuckets: (from, message) => this.#answer(from, message) }
-  readonly #deps: BucketNamesDeps
-  readonly #questions = new Map<number, Question>()
-
-  constructor(deps: BucketNamesDeps) {
-    this.#deps = deps
-  }
-
-  ask(request: BucketNamesRequest, done: Question['done']): void {
-    const { membership, conversations, perform, wireInUse, wireWith } = this.#deps
-    if (wireInUse() < WIRE_OF_BUCKET_NAMES) return done(OLD_MEMBERS)
-    const { ring, self } = membership
+  #beginRound(page: Page): void {
+    const { membership, conversations, clock, wireInUse } = this.#deps
+    const { ring } = membership
+    const { bucket, reverse = false, values, conflicts, deadlineMs } = page.request
     const id = conversations.nextId()
-    this.#questions.set(id, {
-      request,
-      done,
-      awaited: new Set(ring.members),
-      names: new Set(),
-      spare: spareMembers(ring),
-    })
-    const message = {
-      type: 'listBuckets',
+    const newest = propertiesOf(membership, bucket)?.newest === true
+    const asked = this.#asked(ring, page.r)
+    const { members, voters } = asked
+    const machine = new ListMachine({
       id,
-      from: request.from,
-      to: request.to,
-      limit: request.limit,
-    } as const
-    for (const to of ring.members) {
-      // A member that has just gone back to an earlier build would hang up on this message.
-      if (to !== self && wireWith(to) < WIRE_OF_BUCKET_NAMES) this.step(id, { kind: 'unsent', to })
-      else perform({ kind: 'send', conversation: id, to, message })
+      members,
+      question: this.#question(id, page, asked),
+      reverse,
+      limit: wantedBy(page),
+      r: page.r,
+      voters,
+      conflicts: conflicts ? { areMarked: wireInUse() >= WIRE_OF_CONFLICT_MARKS } : undefined,
+      visible: values ? (stored) => visibleVersions(stored, clock.wallMs(), newest) : undefined,
+      deadlineMs,
+      partitionOf: (key) => ring.partitionOf(makeRowKey(bucket, key)),
+    })
+    this.#rounds.set(id, { machine, page })
+    this.#run(id, (_, out) => machine.start(out))
+  }
+
+  #asked(ring: Ring, r: QuorumChoice): Asked {
+    const zone = this.#deps.coordinator.zoneFor(r)
+    if (zone === undefined) return askedOf(ring.members, ring.owners, ring.n)
+    if (this.#local?.ring !== ring) {
+      const voters = ring.owners.map((owners) => ring.zones.voters(owners, zone))
+      const all = voters.flat()
+      this.#local = { ring, ...askedOf([...new Set(all)], voters, all.length / voters.length) }
+    }
+    return this.#local
+  }
+
+  #question(id: number, page: Page, { members, share }: Asked): ListKeys | ListRange {
+    const { membership, peers } = this.#deps
+    const { ring, self } = membership
+    const { request, rounds, after = NOTHING } = page
+    const { bucket, prefix, start = NOTHING, end = NOTHING, reverse = false, values, conflicts } = request
+    // Three standard deviations more than a member's share seldom leave a page short.
+    const wanted = wantedBy(page)
+    const expected = wanted * share
+    const first = conflicts ? wanted : Math.min(wanted, expected + 3 * Math.sqrt(expected) + 1)
+    const limit = Math.min(limits.listPageKeys + 1, Math.ceil(first * ROUND_GROWTH ** rounds))
+    const common = { id, ring: ring.digest, bucket, prefix, after, limit }
+    if (!needsRanges(request)) return { type: 'listKeys', ...common }
+    const isThere = (member: string) => members.includes(member) && (member === self || peers.isUp(member))
+    const valueBytes = values ? Math.ceil(limits.listValueBytes * share) : 0
+    const skipped = values ? ring.members.filter((member) => !isThere(member)) : []
+    return { type: 'listRange', ...common, start, end, reverse, valueBytes, skipped }
+  }
+
+  #run(id: number, step: (machine: ListMachine, out: ListEffect[]) => void): void {
+    const round = this.#rounds.get(id)
+    if (round === undefined) return
+    const { machine, page } = round
+    const out: ListEffect[] = []
+    step(machine, out)
+    for (const effect of out) {
+      if (!this.#rounds.has(id)) return
+      if (effect.kind === 'done') this.#ended(machine, page, effect.outcome)
+      else if (effect.kind === 'read-key') this.#readKey(id, page, effect.key)
+      else if (effect.kind === 'send' && !this.#understands(effect))
+        this.step(id, { kind: 'unsent', to: effect.to })
+      else if (effect.kind !== 'close') this.#deps.perform(effect)
     }
   }
 
-  owns(id: number): boolean {
-    return this.#questions.has(id)
+  /** A member that has just gone back to an earlier build would hang up on a `listRange`. */
+  #understands({ to, message }: ListEffect & { kind: 'send' }): boolean {
+    const { membership, wireWith } = this.#deps
+    return message.type === 'listKeys' || to === membership.self || wireWith(to) >= WIRE_OF_RANGES
   }
 
-  step(id: number, input: Input): void {
-    if (input.kind === 'answer' && input.message.type === 'bucketPage')
-      this.#heard(id, input.from, input.message.names, input.message.incomplete)
-    else if (input.kind === 'unsent') this.#heard(id, input.to, [], true)
+  #ended(machine: ListMachine, page: Page, outcome: ListedPart | Failure): void {
+    this.#rounds.delete(machine.id)
+    if (outcome.status === 'ok') this.#add(page, outcome)
+    // The next page meets the failure again, if it lasts.
+    else if (page.rounds > 0) answer(page, page.after)
+    else if (outcome.code === 'QUORUM_UNMET' && machine.isStale) this.#again.push(page)
+    else page.done(outcome)
   }
 
-  away({ to }: PeerUnavailable): void {
-    for (const id of [...this.#questions.keys()]) this.#heard(id, to, [], true)
-  }
-
-  tick(nowMs: number): void {
-    for (const [id, { request, done }] of this.#questions) {
-      if (nowMs < request.deadlineMs) continue
-      this.#questions.delete(id)
-      done({ status: 'error', code: 'TIMEOUT' })
+  #add(page: Page, { entries, next }: ListedPart): void {
+    const { request, keys, objects } = page
+    for (const { key, object } of entries) {
+      page.bytes += object?.length ?? 0
+      const isOver = keys.length === request.limit || (page.bytes > limits.listValueBytes && keys.length > 0)
+      if (isOver) return answer(page, keys.at(-1))
+      keys.push(key)
+      if (object !== undefined) objects.push(object)
     }
+    page.after = next
+    page.rounds++
+    const isFull = page.bytes > limits.listValueBytes / 2
+    const isLate = page.rounds === limits.listPageRounds || this.#deps.clock.monotonicMs() >= page.halfTimeMs
+    if (next === undefined || isFull || isLate || request.conflicts) answer(page, next)
+    else this.#beginRound(page)
   }
 
-  #heard(id: number, member: string, names: readonly Uint8Array[], incomplete: boolean): void {
-    const question = this.#questions.get(id)
-    if (!question?.awaited.delete(member)) return
-    for (const name of names) question.names.add(latin1(name))
-    if (incomplete) question.spare--
-    if (question.awaited.size > 0) return
-    this.#questions.delete(id)
-    question.done(this.#outcome(question))
-  }
-
-  #outcome({ spare, names, request }: Question): BucketsFound | Failure {
-    if (spare < 0) {
-      const { n } = this.#deps.membership.ring
-      const numbers = { needed: quorum(n), got: Math.max(0, quorum(n) + spare), n }
-      return { status: 'error', code: 'QUORUM_UNMET', message: TOO_FEW_TO_READ, numbers }
-    }
-    const first = [...names].sort().slice(0, request.limit)
-    return { status: 'ok', names: first.map((name) => Buffer.from(name, 'latin1')) }
-  }
-
-  #answer(asker: string, { id, from, to, limit }: ListBuckets): void {
-    const { guard, membership, reply } = this.#deps
-    // Copies: the scan outlives the frame.
-    const range = {
-      from: Buffer.from(from),
-      to: Buffer.from(to),
-      limit: Math.min(limit, limits.listPageBuckets),
-    }
-    guard.scanBuckets(range, (names) => {
-      const incomplete = names === undefined || membership.own.incomplete
-      reply(asker, { type: 'bucketPage', id, incomplete, names: names ?? [] })
+  /** A fallback's "missing" would leave a key out, so the read is strict. */
+  #readKey(id: number, { request: { bucket, values, deadlineMs }, r }: Page, key: Uint8Array): void {
+    const { coordinator, atomicKeys } = this.#deps
+    const done = (outcome: Parameters<ListMachine['keyRead']>[1]) =>
+      this.#run(id, (machine, out) => machine.keyRead(key, outcome, out))
+    if (!values || !isAtomicBucket(bucket))
+      return coordinator.get({ bucket, key, r, sloppy: false, deadlineMs }, done)
+    // The newest state among differing owners may never be chosen.
+    atomicKeys.read(makeRowKey(bucket, key), deadlineMs, (outcome) => {
+      if (outcome.status === 'error') return done(outcome)
+      done({ status: 'ok', object: outcome.result === 'read' ? objectOfRead(outcome.current, 0) : undefined })
     })
   }
+}
+
+/** One key more than the page has room for tells whether it is the last. */
+function wantedBy({ request: { limit, conflicts }, keys }: Page): number {
+  return conflicts ? limit : limit - keys.length + 1
+}
+
+function answer({ request, keys, objects, done }: Page, next: Uint8Array | undefined): void {
+  done({ status: 'ok', keys, ...(request.values && { objects }), done: next === undefined, next })
 }

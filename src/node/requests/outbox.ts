@@ -465,7 +465,7 @@ export function valueBytesOf(message: Message): number {
     case 'watchRows':
       return message.rows.reduce((sum, { rowKey, object }) => sum + rowKey.length + object.length, 0)
     case 'keyPage':
-      return message.keys.reduce((sum, { key }) => sum + key.length, 0)
+      return message.keys.reduce((sum, { key, object }) => sum + key.length + (object?.length ?? 0), 0)
     case 'segmentKeysFound':
       return message.keys.reduce((sum, { rowKey }) => sum + rowKey.length, 0)
     case 'segmentRowsFound':

@@ -1,27 +1,17 @@
-/** The replica's side of peer requests: writes, hints, reads, range scans and key listings. */
+/** The replica's side of peer requests: writes, hints, reads and range scans. */
 
 import { limits } from '../../common/limits.js'
-import {
-  liveCount,
-  makeRowKey,
-  metadataOf,
-  objectDigest,
-  rowObject,
-  versionDigest,
-} from '../../kernel/index.js'
+import { liveCount, metadataOf, objectDigest, rowObject } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import { type Governor, REFILL_PAGE_ROWS, REFILL_PAGE_UNITS } from '../../protocol/background/governor.js'
-import { showsConflict, visibleVersions } from '../../protocol/documents/versions.js'
 import { holdersOf, type LocalFault } from '../../protocol/effects.js'
 import { isNodeId } from '../../protocol/hints/record.js'
-import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
+import type { Membership } from '../../protocol/membership/membership.js'
 import { type Ring, sameDigest } from '../../protocol/membership/ring.js'
 import {
   type Digest64,
   type HintedWrite,
-  type KeyPage,
-  type ListKeys,
   type Message,
   type RangeRead,
   type ReplicaRead,
@@ -32,8 +22,8 @@ import {
 import { Copy } from '../../wire/scans.js'
 import { WIRE_OF_DISK_LOSSES } from '../../wire/versions.js'
 import type { StreamThrottle } from '../rebalance/stream-throttle.js'
-import { type LocalRow, lacksVersions, type Replica, readEach } from '../replica/replica.js'
-import type { IndexPage, ScanPage, StorageGuard } from '../storage/index.js'
+import { type LocalRow, lacksVersions, type Replica } from '../replica/replica.js'
+import type { ScanPage, StorageGuard } from '../storage/index.js'
 import type { Admission } from './admission.js'
 import { DeferredRequests } from './deferred-requests.js'
 import { GatheredWrites } from './gathered-writes.js'
@@ -278,46 +268,6 @@ export class ReplicaHandler {
     this.#deps.throttle.send('pages', rows, { leave })
   }
 
-  list(from: string, { id, ring, bucket, prefix, after, limit }: ListKeys): void {
-    const { guard, membership } = this.#deps
-    if (!sameDigest(ring, membership.ring.digest)) {
-      this.#refuseList(from, id, ReplicaStatus.stale, membership.encoded)
-      return
-    }
-    const start = after.length > 0 ? { after } : {}
-    guard.scanIndex(
-      { bucket, prefix, ...start, maxRows: Math.max(1, Math.min(limit, PAGE_ROWS * 2)) },
-      (page) => {
-        if (page.failed) this.#refuseList(from, id, ReplicaStatus.unavailable, NOTHING)
-        else this.#listed(from, id, bucket, page)
-      },
-    )
-  }
-
-  /** Keeps no rows. A page of large values ends early, so that it is answered in time. */
-  #listed(from: string, id: number, bucket: Uint8Array, page: IndexPage): void {
-    const { clock, membership, reply } = this.#deps
-    const rowKeys = page.keys.map((key) => makeRowKey(bucket, key))
-    const newest = propertiesOf(membership, bucket)?.newest === true
-    const [wallMs, untilMs] = [clock.wallMs(), clock.monotonicMs() + limits.listPageMs]
-    const keys: KeyPage['keys'][number][] = []
-    let bytes = 0
-    readEach(this.#deps, rowKeys, {
-      kind: 'scan',
-      bytesAtOnce: limits.listStepBytes,
-      each: (row, index) => {
-        keys.push({ key: page.keys[index]!, ...summary(row, wallMs, newest) })
-        bytes += row.object?.length ?? 0
-        return bytes < limits.listPageBytes || clock.monotonicMs() < untilMs
-      },
-      done: () => {
-        const incomplete = membership.own.incomplete || page.damaged
-        const done = page.next === undefined && keys.length === rowKeys.length
-        reply(from, { type: 'keyPage', id, status: ReplicaStatus.ok, incomplete, state: NOTHING, keys, done })
-      },
-    })
-  }
-
   #overload(): LocalFault | undefined {
     return this.#deps.admission.isFlooded() ? 'overloaded' : undefined
   }
@@ -340,10 +290,6 @@ export class ReplicaHandler {
 
   #refuseRange(to: string, id: number, status: ReplicaStatus): void {
     this.#deps.reply(to, { type: 'rangeRows', id, status, incomplete: true, next: NOTHING, rows: [] })
-  }
-
-  #refuseList(to: string, id: number, status: ReplicaStatus, state: Uint8Array): void {
-    this.#deps.reply(to, { type: 'keyPage', id, status, incomplete: true, state, keys: [], done: true })
   }
 
   #readReply(id: number, row: LocalRow, asked: Uint8Array): ReplicaRow {
@@ -404,18 +350,6 @@ function nextHeldBy(asker: string, ring: Ring, partition: number): Uint8Array | 
 
 function rowObjectOf(row: Uint8Array | 'unreadable'): Uint8Array {
   return row === 'unreadable' ? NOTHING : rowObject(row)
-}
-
-function summary(
-  { object, known }: LocalRow,
-  wallMs: number,
-  newest: boolean,
-): { live: boolean; conflict?: boolean; digest: Uint8Array } {
-  if (!known || object === undefined) return { live: false, digest: NOTHING }
-  const digest = new Uint8Array(16)
-  versionDigest(object, digest)
-  const visible = visibleVersions(object, wallMs, newest)
-  return { live: liveCount(visible) > 0, conflict: showsConflict(visible), digest }
 }
 
 export function statusOf(fault: LocalFault | 'refused'): ReplicaStatus {

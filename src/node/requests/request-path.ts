@@ -348,9 +348,6 @@ export class RequestPath {
       case 'rangeRead':
         replicaHandler.range(from, message)
         return
-      case 'listKeys':
-        replicaHandler.list(from, message)
-        return
       default:
         // Some of these confirm all that came before them.
         if (channel === 'data') replicaHandler.gathered.release()

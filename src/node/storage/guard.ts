@@ -30,6 +30,7 @@ import { type CommitState, Recovery, TABLE_REPAIR } from './recovery.js'
 import { RowCache } from './row-cache.js'
 import { ScanQueue } from './scan-queue.js'
 import {
+  type FirstKey,
   type GuardListener,
   type GuardOptions,
   type GuardPorts,
@@ -318,8 +319,8 @@ export class StorageGuard {
     this.whenDurable((durable) => this.#scans.index(range, done, durable))
   }
 
-  /** Names of buckets that have rows here; undefined if the scan failed or met damage. */
-  scanBuckets(range: BucketRange, done: (names: Uint8Array[] | undefined) => void): void {
+  /** The buckets that have rows here; undefined if the scan failed or met damage. */
+  scanBuckets(range: BucketRange, done: (found: FirstKey[] | undefined) => void): void {
     this.whenDurable((durable) => (durable ? this.#scans.buckets(range, done) : done(undefined)))
   }
 

@@ -8,7 +8,7 @@
 
 import { limits } from '../../common/limits.js'
 import { checkRow, makeRowKey, ROW_FLAGS, rowCommit, rowFlags } from '../../kernel/index.js'
-import type { ScanRange, ScanResult } from '../../ports/engine.js'
+import type { ScanRange, ScanResult, ScanRow } from '../../ports/engine.js'
 import type { BucketRange } from '../../wire/messages.js'
 import type { Slices } from '../slices.js'
 import type { CommitQueue } from './commit-queue.js'
@@ -31,6 +31,7 @@ import {
 import type { OwnedEngine } from './owned-engine.js'
 import type { DamageLog } from './read-queue.js'
 import type {
+  FirstKey,
   IndexPage,
   IndexRange,
   RecordPage,
@@ -55,6 +56,7 @@ interface ScanQueueDeps {
 interface Bounds {
   readonly from: Uint8Array
   readonly to: Uint8Array
+  readonly reverse?: boolean
 }
 
 /** A queued engine scan. */
@@ -65,6 +67,8 @@ interface Waiting {
 
 /** The limit per page. Later listings rewrite the rest. */
 const INDEX_ROWS_HEALED = 64
+/** Reading so many index rows costs about as much as a second seek. */
+const BUCKET_ROWS_AHEAD = 48
 
 const NOTHING = new Uint8Array(0)
 const FAILED = { next: undefined, damaged: true, failed: true } as const
@@ -93,11 +97,8 @@ export class ScanQueue {
   }
 
   index(asked: IndexRange, done: (page: IndexPage) => void, whole: boolean): void {
-    const { bucket, maxRows } = asked
-    const prefix = indexPrefix(bucket, asked.prefix)
-    const after = asked.after === undefined ? prefix : successor(indexPrefix(bucket, asked.after))
-    const from = Buffer.compare(after, prefix) > 0 ? after : prefix
-    const range = { from, to: afterPrefix(prefix)!, maxRows, maxBytes: limits.storageScanBytes }
+    const { bucket, maxRows, reverse = false } = asked
+    const range = { ...indexBounds(asked), reverse, maxRows, maxBytes: limits.storageScanBytes }
     this.#enqueue(whole ? range : undefined, (result) =>
       done(result === undefined ? { keys: [], ...FAILED } : this.#indexPage(bucket, range, result)),
     )
@@ -120,19 +121,30 @@ export class ScanQueue {
     return page
   }
 
-  /** Each seek is queued separately, so other scans run in between. */
-  buckets(asked: BucketRange, done: (names: Uint8Array[] | undefined) => void): void {
+  /** Each read is queued separately, so other scans run in between. One read serves the seeks of several small buckets. */
+  buckets(asked: BucketRange, done: (found: FirstKey[] | undefined) => void): void {
     const scan = bucketScan(asked)
     const to = endOfIndex()
-    const advance = (found: Uint8Array | undefined): void => {
-      const step = scan.next(found)
-      if (step.done) return done(step.value)
-      const range = { from: step.value, to, maxRows: 1, maxBytes: limits.storageScanBytes }
+    /** By the length of the names, since each length is a run of its own: the rows after the last seek. */
+    const ahead = new Map<number, readonly ScanRow[]>()
+    const firstKeys = new Map<Uint8Array, Uint8Array>()
+    const advance = (row: ScanRow | undefined): void => {
+      if (row !== undefined && openRecord(row.key, row.value) === 'damaged') return done(undefined)
+      const name = row && bucketInIndex(row.key)
+      if (row && name) firstKeys.set(name, keyInIndex(name, row.key))
+      const step = scan.next(name)
+      if (step.done) return done(step.value.map((bucket) => ({ bucket, key: firstKeys.get(bucket)! })))
+      const from = step.value
+      const known = ahead.get(from[1]!)?.find(({ key }) => Buffer.compare(key, from) >= 0)
+      if (known !== undefined) return advance(known)
+      const range = { from, to, maxRows: BUCKET_ROWS_AHEAD, maxBytes: limits.storageScanBytes }
       this.#enqueue(range, (result) => {
         if (result === undefined || !inOrder(range, result)) return done(undefined)
-        const [row] = result.rows
-        if (row === undefined ? !result.done : openRecord(row.key, row.value) === 'damaged') done(undefined)
-        else advance(row && bucketInIndex(row.key))
+        if (result.rows.length === 0 && !result.done) return done(undefined)
+        // A damaged row may have a wrong key, so no seek may pass over it.
+        const damaged = result.rows.findIndex(({ key, value }) => openRecord(key, value) === 'damaged')
+        ahead.set(from[1]!, damaged < 0 ? result.rows : result.rows.slice(0, damaged))
+        advance(result.rows[0])
       })
     }
     advance(undefined)
@@ -248,6 +260,14 @@ function pageEnd(range: Bounds, result: ScanResult, hasUnreadable: boolean): Omi
   }
 }
 
+function indexBounds({ bucket, prefix, start, end, after, reverse }: IndexRange): Bounds {
+  const inIndex = (key: Uint8Array | undefined) => (key === undefined ? [] : [indexPrefix(bucket, key)])
+  const first = indexPrefix(bucket, prefix)
+  const lower = [first, ...inIndex(start), ...(reverse ? [] : inIndex(after).map(successor))]
+  const upper = [afterPrefix(first)!, ...inIndex(end), ...(reverse ? inIndex(after) : [])]
+  return { from: lower.sort(Buffer.compare).at(-1)!, to: upper.sort(Buffer.compare)[0]! }
+}
+
 function indexPage(bucket: Uint8Array, range: Bounds, result: ScanResult): IndexPage {
   const intact = result.rows.filter(({ key, value }) => openRecord(key, value) !== 'damaged')
   const last = result.rows.at(-1)?.key
@@ -270,8 +290,9 @@ function nextKey(range: Bounds, result: ScanResult): Buffer | undefined {
 }
 
 function inOrder(range: Bounds, result: ScanResult): boolean {
-  return result.rows.every(({ key }, index) => {
-    const before = result.rows[index - 1]?.key
+  const rows = range.reverse ? result.rows.toReversed() : result.rows
+  return rows.every(({ key }, index) => {
+    const before = rows[index - 1]?.key
     const follows =
       before === undefined ? Buffer.compare(key, range.from) >= 0 : Buffer.compare(key, before) > 0
     return follows && Buffer.compare(key, range.to) < 0

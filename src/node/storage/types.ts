@@ -232,14 +232,24 @@ export interface RecordPage extends Page {
 export interface IndexRange {
   readonly bucket: Uint8Array
   readonly prefix: Uint8Array
-  /** Keys after this one only. */
+  /** Of the keys with the prefix, those from `start` (included) to `end` (excluded). */
+  readonly start?: Uint8Array
+  readonly end?: Uint8Array
+  readonly reverse?: boolean
+  /** Only keys that come after this one, in the direction of the scan. */
   readonly after?: Uint8Array
   readonly maxRows: number
 }
 
 export interface IndexPage extends Page {
-  /** Keys of the bucket in byte order. The index names keys that have a row, which may be all tombstones. */
+  /** Keys of the bucket in the order of the scan. The index names keys that have a row, which may be all tombstones. */
   readonly keys: readonly Uint8Array[]
+}
+
+/** A bucket that has rows here, and the first of their keys. */
+export interface FirstKey {
+  readonly bucket: Uint8Array
+  readonly key: Uint8Array
 }
 
 /** Counters since the start, and gauges. */

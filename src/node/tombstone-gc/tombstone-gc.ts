@@ -16,7 +16,7 @@ import type { Governor } from '../../protocol/background/governor.js'
 import type { Effect, Input } from '../../protocol/effects.js'
 import { isOnlyVersionExpired } from '../../protocol/hints/expiry.js'
 import { presentMembers } from '../../protocol/membership/state.js'
-import { mayLeaveOut, RecentBlockers } from '../../protocol/tombstone-gc/attendance.js'
+import { mayLeaveOut, Patience, RecentBlockers } from '../../protocol/tombstone-gc/attendance.js'
 import { GcHistory } from '../../protocol/tombstone-gc/history.js'
 import {
   FlushBarrier,
@@ -69,6 +69,9 @@ export interface TombstoneGcDeps
   raiseFloor(floor: number): void
   /** See `limits.expiryGraceMs`. */
   readonly expiryGraceMs: number
+  /** See `limits.expiryPatienceMs`. */
+  readonly expiryPatienceMs: number
+  readonly minFreeBytes: number
   /** True if all members can take part in removing expired values. */
   hasExpiry(): boolean
   /** True if all members understand `removalAsk`. */
@@ -126,6 +129,7 @@ export class TombstoneGc implements Service {
   #stoppedBy: readonly StoppedBy[] = []
   #expiryStoppedBy: readonly ExpiryStoppedBy[] = []
   readonly #blockers: RecentBlockers<StoppedBy>
+  readonly #patience: Patience
   #history: GcHistory
 
   constructor(deps: TombstoneGcDeps) {
@@ -134,6 +138,7 @@ export class TombstoneGc implements Service {
     const { clock, guard, membership, conversations, replica, reads, reply, progress } = deps
     this.expiredRows = new ExpiredRows(deps)
     this.#blockers = new RecentBlockers(LEFT_OUT_FOR * deps.everyMs)
+    this.#patience = new Patience(deps.expiryPatienceMs)
     this.#responder = new GcResponder({
       guard,
       membership,
@@ -186,7 +191,8 @@ export class TombstoneGc implements Service {
     const all = [...absent, ...this.#blockers.at(clock.monotonicMs()).filter((one) => !isAbsent(one))]
     return [all, absent].find((members) => {
       const ids = members.map(({ member }) => member)
-      return !ids.includes(membership.self) && mayLeaveOut(membership.state, ids)
+      if (ids.includes(membership.self)) return false
+      return mayLeaveOut(membership.state, ids) || this.#patience.mayLeaveOut(membership.ring, ids)
     })
   }
 
@@ -227,6 +233,11 @@ export class TombstoneGc implements Service {
     if (flush !== undefined) this.#runFlush((out) => flush.tick(nowMs, out))
     if (round !== undefined) this.#run((out) => round.tick(nowMs, out))
     if (everyMs === 0) return
+    this.#patience.tick(
+      nowMs,
+      this.#absent().map(({ member }) => member),
+      this.#roomBytes,
+    )
     replica.tombstones.tick(
       nowMs,
       () => trees.stale === 0 && governor.take('reaping', SCAN_UNITS),
@@ -244,6 +255,12 @@ export class TombstoneGc implements Service {
     // Jitter keeps members out of step. It is drawn only when there is work.
     this.#nextMs = nowMs + everyMs * (0.5 + random.below(1024) / 1024)
     this.#begin()
+  }
+
+  get #roomBytes(): number {
+    const { guard, minFreeBytes } = this.#deps
+    const { freeBytes } = guard.stats
+    return freeBytes < 0 ? Number.POSITIVE_INFINITY : freeBytes - minFreeBytes
   }
 
   /** Keys of a moving partition wait until the move is over. */
@@ -461,9 +478,30 @@ function reasonOf(refusal: GcRefusal): StoppedBy['reason'] {
 
 export function gcTimings(
   options: NodeOptions,
-): Pick<TombstoneGcDeps, 'everyMs' | 'afterMs' | 'pruneAfterMs' | 'expiryGraceMs' | 'atomicRestMs'> {
+): Pick<
+  TombstoneGcDeps,
+  | 'everyMs'
+  | 'afterMs'
+  | 'pruneAfterMs'
+  | 'expiryGraceMs'
+  | 'expiryPatienceMs'
+  | 'atomicRestMs'
+  | 'minFreeBytes'
+> {
   const { gcEveryMs = limits.gcEveryMs, gcAfterMs = limits.gcAfterMs } = options
   const { pruneAfterMs = limits.pruneAfterMs, expiryGraceMs = limits.expiryGraceMs } = options
-  const { atomicRestMs = limits.atomicRestMs } = options
-  return { everyMs: gcEveryMs, afterMs: gcAfterMs, pruneAfterMs, expiryGraceMs, atomicRestMs }
+  const {
+    atomicRestMs = limits.atomicRestMs,
+    expiryPatienceMs = limits.expiryPatienceMs,
+    minFreeBytes,
+  } = options
+  return {
+    everyMs: gcEveryMs,
+    afterMs: gcAfterMs,
+    pruneAfterMs,
+    expiryGraceMs,
+    expiryPatienceMs,
+    atomicRestMs,
+    minFreeBytes,
+  }
 }

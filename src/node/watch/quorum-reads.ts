@@ -11,10 +11,9 @@ import type { Scheduler } from '../../ports/scheduler.js'
 import { isAtomicBucket, isAtomicRowKey } from '../../protocol/atomic/key-space.js'
 import { objectOfRead } from '../../protocol/atomic/register.js'
 import { ExplainMachine } from '../../protocol/coordinator/explain.js'
-import { quorum } from '../../protocol/coordinator/quorum.js'
 import { type Effect, holdersOf, type Input } from '../../protocol/effects.js'
+import { hasMajorities } from '../../protocol/membership/majorities.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import type { Ring } from '../../protocol/membership/ring.js'
 import { joined } from '../../protocol/watch/changed-keys.js'
 import { nameOfRow } from '../../protocol/watch/ranges.js'
 import {
@@ -311,11 +310,6 @@ export class QuorumReads implements Service {
     this.#questions.delete(id)
     question.done(question.answers)
   }
-}
-
-/** True if a majority of the owners of every partition is there. */
-export function hasMajorities({ members, owners }: Ring, isThere: (member: string) => boolean): boolean {
-  return members.every(isThere) || owners.every((list) => list.filter(isThere).length >= quorum(list.length))
 }
 
 function always(): boolean {

@@ -15,6 +15,7 @@ import type { Clock } from '../../ports/clock.js'
 import { isAtomicBucket } from '../../protocol/atomic/key-space.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import { visibleVersions } from '../../protocol/documents/versions.js'
+import { hasMajorities } from '../../protocol/membership/majorities.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
 import { factsOf, removed } from '../../protocol/membership/state.js'
 import {
@@ -29,7 +30,7 @@ import { awayMark, isSteady, logIdOf } from '../../protocol/watch/log-history.js
 import { nameOfRow } from '../../protocol/watch/ranges.js'
 import type { ChangeNotice, KeyRange, LogPosition, WatchChanges } from '../../wire/messages.js'
 import { ANSWER_MS, type Feed, type Feeds } from './feeds.js'
-import { hasMajorities, type QuorumReads, type Replay } from './quorum-reads.js'
+import type { QuorumReads, Replay } from './quorum-reads.js'
 import { type PageRead, type PageTaker, SharedPages } from './shared-pages.js'
 
 /** A state to show. All watchers of the topic get the same one. */

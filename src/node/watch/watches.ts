@@ -6,6 +6,7 @@
  */
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
+import { hasMajorities } from '../../protocol/membership/majorities.js'
 import type { GapReport } from '../../protocol/watch/gaps.js'
 import { keptRange, nameOfRange, RangeIndex } from '../../protocol/watch/ranges.js'
 import type { KeyRange, WatchChanges } from '../../wire/messages.js'
@@ -253,8 +254,13 @@ export class Watches implements Service, WatcherHost {
   }
 
   #checkIsolation(nowMs: number): void {
-    const { members } = this.#deps.membership.ring
-    const isIsolated = this.size > 0 && members.filter((id) => this.#isUp(id)).length * 2 <= members.length
+    const { ring } = this.#deps.membership
+    const isUp = (id: string) => this.#isUp(id)
+    // Few members are enough if the others were all in one large zone.
+    const isIsolated =
+      this.size > 0 &&
+      ring.members.filter(isUp).length * 2 <= ring.members.length &&
+      !hasMajorities(ring, isUp)
     this.#isolatedDueMs = isIsolated
       ? Math.min(this.#isolatedDueMs, nowMs + ISOLATED_EVERY_MS)
       : Number.POSITIVE_INFINITY

@@ -1,77 +1,110 @@
 /**
- * Lists one page of a bucket's live keys in byte order. The keys are spread over all members, so each is asked for its
- * next keys. The page ends where the shortest unfinished answer ends. If R owners hold the same versions of a key,
- * they decide whether it is live. If they differ, a quorum read does.
+ * Lists the next live keys of a range, in byte order or its reverse. The keys are spread over all members, so each is
+ * asked for its next keys. They are merged up to the *horizon*, where the shortest unfinished answer ends:
  *
- * The result is exact as long as R owners of every key answer. Otherwise it is QUORUM_UNMET.
+ *     n1   a  b     d  e │ (more)
+ *     n2   a     c  d    │ f  g  (more)
+ *     n3      b  c     e │ f     (no more)
+ *
+ * If R owners hold the same versions of a key, they decide whether it is live. If they differ, a quorum read does. A
+ * value comes with the answer of one owner, and the digests of the others vouch for it.
+ *
+ * The result is exact as long as R owners of every partition answer. Otherwise it is QUORUM_UNMET.
  */
 
 import { latin1 } from '../../common/bytes.js'
 import type { Failure } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
-import { liveCount } from '../../kernel/index.js'
-import { type KeyPage, ReplicaStatus } from '../../wire/messages.js'
+import { checkObject, liveCount } from '../../kernel/index.js'
+import { type KeyPage, type KeyState, type Message, ReplicaStatus } from '../../wire/messages.js'
 import { showsConflict } from '../documents/versions.js'
-import type { Effect, Input, Placement } from '../effects.js'
-import { type Found, TOO_FEW_TO_READ } from './read.js'
+import type { Effect, Input } from '../effects.js'
+import { shortfallOf } from '../membership/majorities.js'
+import { type QuorumChoice, quorumOf } from './quorum.js'
+import { TOO_FEW_TO_READ } from './read.js'
 
-export interface Listed {
+export interface ListedKey {
+  readonly key: Uint8Array
+  /** As readers see it. It is there if values were asked for. */
+  readonly object: Uint8Array | undefined
+}
+
+export interface ListedPart {
   readonly status: 'ok'
-  readonly keys: readonly Uint8Array[]
-  readonly done: boolean
+  readonly entries: readonly ListedKey[]
+  /** The last key that was examined; undefined if the range has no more. */
   readonly next: Uint8Array | undefined
 }
 
 /** Adds one effect: a quorum read of a key. Its outcome comes back through `keyRead`. */
 export type ListEffect =
-  | Effect<Listed | Failure>
-  | {
-      readonly kind: 'read-key'
-      readonly conversation: number
-      readonly bucket: Uint8Array
-      readonly key: Uint8Array
-    }
+  | Effect<ListedPart | Failure>
+  | { readonly kind: 'read-key'; readonly conversation: number; readonly key: Uint8Array }
 
 export interface ListTask {
   readonly id: number
-  readonly self: string
+  /** The members to ask, and what. */
   readonly members: readonly string[]
-  readonly bucket: Uint8Array
-  readonly prefix: Uint8Array
-  readonly after: Uint8Array | undefined
+  readonly question: Message
+  readonly reverse: boolean
+  /** The most keys to list. */
   readonly limit: number
-  readonly r: number
-  readonly n: number
-  /** Members that may be missing without leaving a key fewer than R of its owners; absent: n − r. */
-  readonly spare?: number
-  /** List only keys with siblings. Unless all members mark them in their pages, every key is read. */
+  readonly r: QuorumChoice
+  /** By partition: the owners that count towards R. */
+  readonly voters: readonly (readonly string[])[]
+  /** Examine `limit` keys, and list those with siblings. Unless all members mark them in their pages, every key is read. */
   readonly conflicts?: { readonly areMarked: boolean } | undefined
-  readonly placement: Placement
+  /** Given if values are wanted: what readers see of a stored object. */
+  readonly visible?: ((stored: Uint8Array) => Uint8Array) | undefined
   readonly deadlineMs: number
-  /** Owners of a key of this bucket, in order. */
-  ownersOf(key: Uint8Array): readonly string[]
+  partitionOf(key: Uint8Array): number
 }
 
-interface Seen {
+interface Candidate {
   readonly key: Uint8Array
-  /** Owners that hold it: by node id, its version digest as text and whether it belongs in the list. */
-  readonly by: Map<string, { digest: string; live: boolean }>
+  /** The members that hold it. */
+  readonly by: Map<string, KeyState>
+  /** Undefined until a read has decided. */
+  isListed: boolean | undefined
+  object: Uint8Array | undefined
 }
 
-const NOTHING = new Uint8Array(0)
+/** The owner that sends a key's value with its page: the asker if it can, which costs no traffic. */
+export function senderOf(
+  owners: readonly string[],
+  asker: string,
+  skipped: readonly string[],
+): string | undefined {
+  const able = skipped.length === 0 ? owners : owners.filter((owner) => !skipped.includes(owner))
+  return able.includes(asker) ? asker : able[0]
+}
+
+/**
+ * What the owners hold of a key, if enough of them have answered and all of those agree. `held` has an item for each of
+ * them, undefined where it lacks the key.
+ */
+export function agreedState(held: readonly (KeyState | undefined)[], needed: number): KeyState | undefined {
+  const [first] = held
+  if (first === undefined || first.digest.length === 0 || held.length < needed) return undefined
+  // A digest of versions omits expiry times: an owner that missed a touch sees the same versions as expired.
+  const agrees = (other: KeyState | undefined) =>
+    other?.live === first.live &&
+    other.conflict === first.conflict &&
+    Buffer.compare(other.digest, first.digest) === 0
+  return held.every(agrees) ? first : undefined
+}
 
 export class ListMachine {
   readonly id: number
   readonly deadlineMs: number
   readonly #task: ListTask
   readonly #pages = new Map<string, KeyPage>()
-  readonly #failed = new Set<string>()
-  /** Keys that need a quorum read, and whether to list each; undefined until it is read. */
-  readonly #reading = new Map<string, boolean | undefined>()
-  /** Those of them whose read has not started. */
+  readonly #awaited: Set<string>
+  readonly #candidates: Candidate[] = []
+  /** The candidates that need a quorum read, by `latin1`, and those whose read has not started. */
+  readonly #undecided = new Map<string, Candidate>()
   readonly #unread: Uint8Array[] = []
-  #candidates: readonly Seen[] = []
-  #gathered = false
+  #isLast = false
   #closed = false
   #isStale = false
 
@@ -79,6 +112,7 @@ export class ListMachine {
     this.id = task.id
     this.deadlineMs = task.deadlineMs
     this.#task = task
+    this.#awaited = new Set(task.members)
   }
 
   /** True if a member has a different ring. A failed page may succeed with that ring. */
@@ -86,42 +120,33 @@ export class ListMachine {
     return this.#isStale
   }
 
-  start(_nowMs: number, out: ListEffect[]): void {
-    const { members, placement, bucket, prefix, after, limit } = this.#task
-    const message = {
-      type: 'listKeys',
-      id: this.id,
-      ring: placement.ring,
-      bucket,
-      prefix,
-      after: after ?? NOTHING,
-      limit,
-    } as const
+  start(out: ListEffect[]): void {
+    const { members, question: message } = this.#task
     for (const to of members) out.push({ kind: 'send', conversation: this.id, to, message })
   }
 
-  step(input: Input, _nowMs: number, out: ListEffect[]): void {
-    if (this.#closed || this.#gathered) return
+  step(input: Input, out: ListEffect[]): void {
+    if (this.#closed || this.#awaited.size === 0) return
     if (input.kind === 'answer' && input.message.type === 'keyPage')
       this.#page(input.from, input.message, out)
-    else if (isGone(input)) this.#failed.add(input.to)
-    else return
-    if (this.#task.members.every((member) => this.#pages.has(member) || this.#failed.has(member)))
-      this.#gather(out)
+    else if (isGone(input)) this.#awaited.delete(input.to)
+    if (this.#awaited.size === 0) this.#gather(out)
   }
 
-  keyRead(key: Uint8Array, outcome: Found | Failure, out: ListEffect[]): void {
+  keyRead(
+    key: Uint8Array,
+    outcome: { readonly status: 'ok'; readonly object: Uint8Array | undefined } | Failure,
+    out: ListEffect[],
+  ): void {
     if (this.#closed) return
     if (outcome.status === 'error') return this.#finish(out, outcome)
-    const { object } = outcome
-    const isListed =
-      object !== undefined && (this.#task.conflicts ? showsConflict(object) : liveCount(object) > 0)
-    this.#reading.set(latin1(key), isListed)
+    const name = latin1(key)
+    this.#decideBy(this.#undecided.get(name)!, outcome.object)
+    this.#undecided.delete(name)
     this.#readNext(1, out)
-    this.#conclude(out)
   }
 
-  expire(_nowMs: number, out: ListEffect[]): void {
+  expire(out: ListEffect[]): void {
     this.#finish(out, { status: 'error', code: 'TIMEOUT' })
   }
 
@@ -133,96 +158,103 @@ export class ListMachine {
     // A page that goes on but shows no key (its records are damaged) does not tell how far it reaches.
     const isUsable = page.done || page.keys.length > 0
     if (page.status === ReplicaStatus.ok && isUsable) this.#pages.set(from, page)
-    else this.#failed.add(from)
+    this.#awaited.delete(from)
   }
 
+  readonly #counts = (member: string): boolean => this.#pages.get(member)?.incomplete === false
+
   #gather(out: ListEffect[]): void {
-    this.#gathered = true
-    const unmet = this.#placeWithoutQuorum()
-    if (unmet !== undefined) return this.#finish(out, unmet)
-    this.#candidates = this.#merge().slice(0, this.#task.limit)
-    for (const seen of this.#candidates) {
-      if (this.#verdict(seen) !== undefined) continue
-      this.#reading.set(latin1(seen.key), undefined)
-      this.#unread.push(seen.key)
+    const { members, voters, r, limit, conflicts } = this.#task
+    const numbers = members.every(this.#counts) ? undefined : shortfallOf(voters, r, this.#counts)
+    if (numbers !== undefined)
+      return this.#finish(out, { status: 'error', code: 'QUORUM_UNMET', message: TOO_FEW_TO_READ, numbers })
+    const horizon = this.#horizon()
+    this.#isLast = horizon === undefined
+    let room = limit
+    for (const candidate of this.#merge(horizon)) {
+      if (room === 0) {
+        this.#isLast = false
+        break
+      }
+      this.#take(candidate)
+      // Deleted keys take no room.
+      if (candidate.isListed !== false || conflicts !== undefined) room--
     }
     this.#readNext(limits.listPageReads, out)
-    this.#conclude(out)
+  }
+
+  #take(candidate: Candidate): void {
+    this.#decide(candidate)
+    this.#candidates.push(candidate)
+    if (candidate.isListed !== undefined) return
+    this.#undecided.set(latin1(candidate.key), candidate)
+    this.#unread.push(candidate.key)
+  }
+
+  readonly #order = (one: Uint8Array, other: Uint8Array): number =>
+    this.#task.reverse ? Buffer.compare(other, one) : Buffer.compare(one, other)
+
+  #horizon(): Uint8Array | undefined {
+    const ends = [...this.#pages.values()].filter(({ done }) => !done).map(({ keys }) => keys.at(-1)!.key)
+    return ends.sort(this.#order)[0]
+  }
+
+  #merge(horizon: Uint8Array | undefined): Candidate[] {
+    const seen = new Map<string, Candidate>()
+    const last = horizon && latin1(horizon)
+    const { reverse } = this.#task
+    for (const [member, page] of this.#pages) {
+      for (const state of page.keys) {
+        // These names sort like the bytes.
+        const name = latin1(state.key)
+        if (last !== undefined && (reverse ? name < last : name > last)) break
+        const known = seen.get(name) ?? {
+          key: state.key,
+          by: new Map(),
+          isListed: undefined,
+          object: undefined,
+        }
+        seen.set(name, known)
+        known.by.set(member, state)
+      }
+    }
+    const names = [...seen.keys()].sort()
+    return (reverse ? names.reverse() : names).map((name) => seen.get(name)!)
+  }
+
+  /** Decides by the pages, if they suffice. */
+  #decide(candidate: Candidate): void {
+    const { conflicts, visible, voters, r, partitionOf } = this.#task
+    if (conflicts?.areMarked === false) return
+    const owners = voters[partitionOf(candidate.key)]!
+    const held = owners.filter(this.#counts).map((owner) => candidate.by.get(owner))
+    const agreed = agreedState(held, quorumOf(r, owners.length))
+    if (agreed === undefined) return
+    const isListed = conflicts === undefined ? agreed.live : agreed.conflict === true
+    const sent = held.find((state) => state?.object !== undefined)?.object
+    if (visible === undefined || !isListed) candidate.isListed = isListed
+    else if (sent !== undefined && checkObject(sent) === 0) this.#decideBy(candidate, visible(sent))
+  }
+
+  #decideBy(candidate: Candidate, object: Uint8Array | undefined): void {
+    const { conflicts, visible } = this.#task
+    candidate.isListed = object !== undefined && (conflicts ? showsConflict(object) : liveCount(object) > 0)
+    if (visible !== undefined) candidate.object = object
   }
 
   #readNext(count: number, out: ListEffect[]): void {
     for (const key of this.#unread.splice(0, count))
-      out.push({ kind: 'read-key', conversation: this.id, bucket: this.#task.bucket, key })
+      out.push({ kind: 'read-key', conversation: this.id, key })
+    if (this.#undecided.size > 0) return
+    const entries = this.#candidates.flatMap(({ key, object, isListed }) => (isListed ? { key, object } : []))
+    const next = this.#isLast ? undefined : this.#candidates.at(-1)!.key
+    this.#finish(out, { status: 'ok', entries, next })
   }
 
-  /** With members away, every set of owners must still have R among those that answered. */
-  #placeWithoutQuorum(): Failure | undefined {
-    const { n, r, members } = this.#task
-    const got = members.length - this.#failed.size
-    const complete = [...this.#pages.values()].filter(({ incomplete }) => !incomplete).length
-    const missing = members.length - complete
-    if (missing <= (this.#task.spare ?? n - r)) return undefined
-    const numbers = { needed: r, got: Math.min(got, r - 1), n }
-    return { status: 'error', code: 'QUORUM_UNMET', message: TOO_FEW_TO_READ, numbers }
-  }
-
-  /** Every key up to where the shortest unfinished page ends. */
-  #merge(): Seen[] {
-    const horizon = this.#horizon()
-    const seen = new Map<string, Seen>()
-    for (const [member, page] of this.#pages) {
-      for (const { key, live, conflict = false, digest } of page.keys) {
-        if (horizon !== undefined && Buffer.compare(key, horizon) > 0) continue
-        const name = latin1(key)
-        const entry = seen.get(name) ?? { key, by: new Map() }
-        seen.set(name, entry)
-        entry.by.set(member, { digest: latin1(digest), live: this.#task.conflicts ? conflict : live })
-      }
-    }
-    return [...seen.values()].sort((a, b) => Buffer.compare(a.key, b.key))
-  }
-
-  #horizon(): Uint8Array | undefined {
-    const ends = [...this.#pages.values()].filter(({ done }) => !done).map(({ keys }) => keys.at(-1)!.key)
-    return ends.sort(Buffer.compare)[0]
-  }
-
-  /** Whether the key is live, if R complete owners agree; else undefined. */
-  #verdict(seen: Seen): boolean | undefined {
-    if (this.#task.conflicts?.areMarked === false) return undefined
-    const agreeing = new Map<string, number>()
-    let differs = 0
-    const owners = this.#task.ownersOf(seen.key)
-    for (const owner of owners) {
-      const page = this.#pages.get(owner)
-      if (page === undefined || page.incomplete) continue
-      const held = seen.by.get(owner)
-      const digest = held?.digest ?? ''
-      if (digest === '') differs++
-      agreeing.set(digest, (agreeing.get(digest) ?? 0) + 1)
-    }
-    if (agreeing.size !== 1 || differs > 0) return undefined
-    const [[digest, count]] = agreeing as unknown as [[string, number]]
-    if (count < Math.min(this.#task.r, owners.length)) return undefined
-    // The digest omits expiry times: an owner that missed a touch sees the same versions as expired.
-    const [first, ...others] = [...seen.by.values()].filter((held) => held.digest === digest)
-    return others.every(({ live }) => live === first?.live) ? first?.live : undefined
-  }
-
-  #conclude(out: ListEffect[]): void {
-    if ([...this.#reading.values()].includes(undefined)) return
-    const live = this.#candidates.filter(
-      (seen) => this.#reading.get(latin1(seen.key)) ?? this.#verdict(seen) === true,
-    )
-    const finished = this.#horizon() === undefined && this.#candidates.length === this.#merge().length
-    const next = finished ? undefined : this.#candidates.at(-1)?.key
-    this.#finish(out, { status: 'ok', keys: live.map(({ key }) => key), done: next === undefined, next })
-  }
-
-  #finish(out: ListEffect[], outcome: Listed | Failure): void {
+  #finish(out: ListEffect[], outcome: ListedPart | Failure): void {
     if (this.#closed) return
     this.#closed = true
-    out.push({ kind: 'done', conversation: this.id, outcome }, { kind: 'close', conversation: this.id })
+    out.push({ kind: 'done', conversation: this.id, outcome })
   }
 }
 

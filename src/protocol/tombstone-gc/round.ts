@@ -17,7 +17,7 @@
  * has already answered. The flush ensures that such messages arrive before the second question, and a member then
  * withdraws any key touched since its check. docs/internals/correctness.md has the whole argument.
  *
- * A round for expired values may leave one member out (attendance.ts), and its last step also goes to members that
+ * A round for expired values may leave members out (attendance.ts), and its last step also goes to members that
  * may hold hints (hints/expiry.ts).
  *
  * A member that does not answer stops the round. Nothing is lost, and the next round starts over. Riak asks only the

@@ -160,21 +160,30 @@ export function versionsJson(
   context: string,
   siblings: readonly Version[],
 ): StreamedBody {
+  return new StreamedBody(versionsParts(bucket, key, context, siblings))
+}
+
+export function versionsParts(
+  bucket: Uint8Array,
+  key: Uint8Array,
+  context: string,
+  siblings: readonly Version[],
+): BodyPart[] {
   const around = JSON.stringify(tombstonesJson(bucket, key, context, []))
   const parts: BodyPart[] = [Buffer.from(around.slice(0, -END_OF_LIST.length))]
   siblings.forEach((sibling, index) => {
     const fields = JSON.stringify(versionJson(sibling))
     const before = index === 0 ? '' : ','
     if (sibling.tombstone) parts.push(Buffer.from(before + fields))
-    else
-      parts.push(
-        Buffer.from(`${before}${fields.slice(0, -1)},"value":"`),
-        { base64Of: sibling.value },
-        Buffer.from('"}'),
-      )
+    else parts.push(...withValue(before + fields, sibling.value))
   })
   parts.push(Buffer.from(END_OF_LIST))
-  return new StreamedBody(parts)
+  return parts
+}
+
+/** Adds `value` in base64 to the text of a JSON object that is not empty. */
+export function withValue(json: string, value: Uint8Array): BodyPart[] {
+  return [Buffer.from(`${json.slice(0, -1)},"value":"`), { base64Of: value }, Buffer.from('"}')]
 }
 
 /** Finds a boundary that occurs in no value. A writer could predict the digest alone. */

@@ -79,9 +79,13 @@ export function textOrBytes(key: Uint8Array): string | Uint8Array {
 }
 
 /** The bytes of an answer's values, plus `overhead` for each. */
-export function valueBytesOf({ versions, value }: Readonly<Record<string, unknown>>, overhead = 0): number {
+export function valueBytesOf(
+  { versions, value, entries }: Readonly<Record<string, unknown>>,
+  overhead = 0,
+): number {
   let bytes = (value as Uint8Array | undefined)?.length ?? 0
   if (Array.isArray(versions))
     for (const { value } of versions) bytes += (value as Uint8Array).length + overhead
+  if (Array.isArray(entries)) for (const entry of entries) bytes += valueBytesOf(entry, overhead) + overhead
   return bytes
 }

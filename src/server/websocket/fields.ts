@@ -76,8 +76,9 @@ export function keyField({ key }: Fields): Uint8Array {
   return boundedKey(key, 'key', 1, limits.keyBytes)
 }
 
-export function prefixField({ prefix }: Fields): Uint8Array {
-  return boundedKey(prefix ?? '', 'prefix', 0, limits.keyBytes)
+/** The prefix, or a bound of a range. Empty if it is absent. */
+export function prefixField(fields: Fields, name = 'prefix'): Uint8Array {
+  return boundedKey(fields[name] ?? '', name, 0, limits.keyBytes)
 }
 
 /** The value of a put. Text is its UTF-8. */

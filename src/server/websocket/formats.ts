@@ -156,7 +156,7 @@ function hasManyCommas(frame: Buffer): boolean {
 }
 
 /** Fields that have a base64 variant, such as `key64`. */
-const BYTE_FIELDS = ['bucket', 'key', 'prefix'] as const
+const BYTE_FIELDS = ['bucket', 'key', 'prefix', 'start', 'end'] as const
 
 const NO_BASE64 = /[^A-Za-z0-9+/]/
 
@@ -190,11 +190,16 @@ function withBytes(request: unknown): unknown {
 
 /** A message as JSON can hold it. */
 export function withBase64(message: Message | Answer): Message {
-  const { versions, keys, key, value } = message as Fields
+  const { versions, keys, entries, key, value } = message as Fields
   if (isBytes(key)) return withBase64({ ...message, key: undefined, ...(keyWithBase64(key) as Message) })
   if (isBytes(value)) return versionWithBase64(message)
   if (Array.isArray(versions)) return { ...message, versions: versions.map(versionWithBase64) }
-  return Array.isArray(keys) ? { ...message, keys: keys.map(keyWithBase64) } : message
+  if (!Array.isArray(keys)) return message
+  return {
+    ...message,
+    keys: keys.map(keyWithBase64),
+    entries: (entries as Message[] | undefined)?.map(withBase64),
+  }
 }
 
 function versionWithBase64(version: Fields): Message {

@@ -15,7 +15,10 @@ import {
 import { isBytes } from '../../common/realms.js'
 import { liveCount } from '../../kernel/index.js'
 import type { Database, Written } from '../../node/requests.js'
+import { isAtomicBucket } from '../../protocol/atomic/key-space.js'
+import { atomicValueOf } from '../../protocol/atomic/register.js'
 import type { Caller, Permission } from '../access.js'
+import { valueFields } from '../atomic.js'
 import { auditedName } from '../http/audit.js'
 import { narrowRequestOf } from '../narrow-token.js'
 import type { Operation } from '../request-metrics.js'
@@ -260,16 +263,35 @@ function change(call: OpContext): void {
 }
 
 function list(call: OpContext): void {
-  const { fields, startMs } = call
+  const { server, fields, startMs } = call
+  const bucket = storedBucketField(fields)
   const given = {
-    bucket: storedBucketField(fields),
+    bucket,
     prefix: prefixField(fields),
+    start: prefixField(fields, 'start'),
+    end: prefixField(fields, 'end'),
+    reverse: flagField(fields, 'reverse', false),
+    values: flagField(fields, 'values', false),
+    r: quorumField(fields, 'r'),
     limit: numberField(fields, 'limit', 1, limits.listPageKeys, limits.listPageKeysDefault),
     cursor: textField(fields, 'cursor'),
     deadlineMs: startMs + timeoutField(fields),
     conflicts: flagField(fields, 'conflicts', false),
   }
-  ask(call, 'list', given, ({ keys, cursor }) => ({ status: 'ok', keys: keys.map(textOrBytes), cursor }))
+  ask(call, 'list', given, ({ keys, objects, cursor }) => {
+    const names = keys.map(textOrBytes)
+    const entries = objects?.map((object, at) => ({
+      key: names[at],
+      ...readAnswer(server, bucket, keys[at]!, object),
+    }))
+    return { status: 'ok', keys: names, entries, cursor }
+  })
+}
+
+/** As a get of the key is answered. */
+function readAnswer(server: ServerState, bucket: Uint8Array, key: Uint8Array, object: Uint8Array): Answer {
+  if (!isAtomicBucket(bucket)) return versionsAnswer(server, bucket, key, object, '', true)
+  return { status: 'value', ...valueFields(atomicValueOf(object)!) }
 }
 
 function buckets(call: OpContext): void {

@@ -13,6 +13,7 @@ import { EXPIRY_CANARIES } from './expiry.js'
 import { HINT_CANARIES } from './hints.js'
 import { HISTORY_CANARIES } from './histories.js'
 import { IDENTITY_CANARIES } from './identity.js'
+import { LISTING_CANARIES } from './listings.js'
 import { PROTOCOL_CANARIES } from './protocol.js'
 import { RARE_CANARIES } from './rare.js'
 import { REBALANCE_CANARIES } from './rebalance.js'
@@ -40,6 +41,7 @@ export const CANARIES: readonly Canary[] = [
   ...ROLLBACK_CANARIES,
   ...ATOMIC_CANARIES,
   ...DOCUMENT_CANARIES,
+  ...LISTING_CANARIES,
   ...RARE_CANARIES,
 ]
 

@@ -4,7 +4,8 @@ import type { Client } from '../../../client/client.js'
 import { limits } from '../../../common/limits.js'
 import type { Invocation } from '../../../config/settings.js'
 import { bytesText, duration } from '../../../diagnostics/amounts.js'
-import { connectClient, faultOf, listKeys } from '../../remote/client.js'
+import { connectClient, faultOf, type KeyRange, listKeys } from '../../remote/client.js'
+import { rangeText } from '../../remote/keys.js'
 import { jsonText, LiveLine, oneLine, print, printError } from '../../terminal.js'
 import { type Entry, InvalidEntry, SkippedEntries } from './entry.js'
 import { isDirectoryMeant, type Sink, toDirectory, toLines } from './sinks.js'
@@ -29,7 +30,7 @@ export async function exportEntries({ settings, operands }: Invocation): Promise
   }
   process.once('SIGINT', stopped)
   try {
-    await reader.read(settings.prefix)
+    await reader.read(settings)
     await sink.end()
   } catch (error) {
     sink.abandon()
@@ -41,8 +42,7 @@ export async function exportEntries({ settings, operands }: Invocation): Promise
   }
   const { keys, bytes, leftOut } = reader
   leftOut.printError()
-  if (keys + leftOut.count === 0)
-    printError(`${bucket} has no keys${settings.prefix ? ' with that prefix' : ''}`)
+  if (keys + leftOut.count === 0) printError(`${bucket} has no keys${rangeText(settings)}`)
   const told = settings.json
     ? jsonText({
         ...{ bucket, exported: keys, bytes, notExported: leftOut.count, reasons: leftOut.told },
@@ -88,9 +88,9 @@ class Reader {
   }
 
   /** Throws the client's errors. */
-  async read(prefix: string | undefined): Promise<void> {
+  async read(range: KeyRange): Promise<void> {
     const ahead: Promise<() => Promise<void>>[] = []
-    for await (const key of listKeys(this.#client, this.#bucket, prefix)) {
+    for await (const key of listKeys(this.#client, this.#bucket, range)) {
       ahead.push(this.#made(key))
       while (ahead.length >= Math.min(MAX_CONCURRENCY, MAX_BYTES_IN_FLIGHT / this.#largestBytes))
         await (await ahead.shift()!)()

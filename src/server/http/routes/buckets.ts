@@ -1,4 +1,4 @@
-/** Routes for buckets: listing keys and buckets, a bucket's properties, and clearing it. */
+/** Routes for buckets: listing them, a bucket's properties, and clearing it. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { backoffMs } from '../../../common/backoff.js'
@@ -28,90 +28,8 @@ import {
   warningHeader,
 } from '../route.js'
 import { BASE64URL, COUNT, closedObject, FLAG, type Json, listOf, NamedSchema, TEXT } from '../schema.js'
-import {
-  decodeBase64urlComponent,
-  decodePercent,
-  number,
-  quorum,
-  quorumSchema,
-  rawText,
-  storedBucketOf,
-  TIMEOUT,
-  type UrlComponent,
-  word,
-} from '../url.js'
-
-const KEYS = new NamedSchema(
-  'Keys',
-  closedObject({
-    keys: listOf(
-      { oneOf: [TEXT, { ...closedObject({ key64: BASE64URL }), description: 'A key that is not UTF-8.' }] },
-      'In byte order.',
-    ),
-    cursor: {
-      type: ['string', 'null'],
-      description: 'For the next page; null after the last. A page may be empty and not the last.',
-    },
-  }),
-)
-
-function keyEntry(key: Uint8Array): string | Record<string, string> {
-  const member = bytesMember('key', key)
-  return member.key ?? member
-}
-
-const PREFIX: UrlComponent = {
-  name: 'parameter prefix',
-  minBytes: 0,
-  maxBytes: limits.keyBytes,
-  code: 'BAD_PARAM',
-  form: true,
-}
-
-/** The bytes that listed keys begin with: percent-encoded UTF-8, or base64url on a kv64 path. */
-export function prefixIn(raw: string, base64: boolean): Uint8Array {
-  return base64
-    ? decodeBase64urlComponent(raw, 0, raw.length, PREFIX)
-    : decodePercent(raw, 0, raw.length, PREFIX)
-}
-
-export const listKeys = defineRoute({
-  summary: 'List the live keys of a bucket, in byte order',
-  ...ofOperation('list', {
-    prefix: rawText(
-      'Bytes with which the keys begin: percent-encoded UTF-8, or base64url on a kv64 or atomic64 path.',
-      TEXT,
-    ),
-    limit: number('How many keys a page has at most.', 1, limits.listPageKeys, limits.listPageKeysDefault),
-    cursor: rawText(
-      'From the page before; opaque, and bound to bucket and prefix. Empty: from the start.',
-      TEXT,
-    ),
-    conflicts: word(
-      'Only keys with siblings. A page examines `limit` keys, so most pages are empty.',
-      ['true', 'false'],
-      'false',
-    ),
-    timeout: TIMEOUT,
-  }),
-  answers: { 200: { description: 'A page of live keys.', content: inJson(KEYS) } },
-  errors: ['QUORUM_UNMET'],
-  work({ exchange, query, sinceMs }) {
-    const { cursor, limit, timeout } = query
-    const prefix = prefixIn(query.prefix ?? '', exchange.target.base64)
-    const given = {
-      bucket: storedBucketOf(exchange.target),
-      prefix,
-      cursor,
-      limit,
-      conflicts: query.conflicts === 'true',
-      deadlineMs: sinceMs + timeout,
-    }
-    exchange.carryOut('list', given, (page) =>
-      sendJson(exchange, { keys: page.keys.map(keyEntry), cursor: page.cursor }),
-    )
-  },
-})
+import { number, quorum, quorumSchema, rawText, TIMEOUT, word } from '../url.js'
+import { prefixIn } from './keys.js'
 
 // The list of buckets, and their properties
 

@@ -22,7 +22,7 @@ import {
 } from '../url.js'
 import { deleteAtomic, getAtomic, incrementAtomic, putAtomic } from './atomic.js'
 import { readBackupPage, restoreRows } from './backup.js'
-import { clearBucket, dropBucket, listBuckets, listKeys, putBucket, showBucket } from './buckets.js'
+import { clearBucket, dropBucket, listBuckets, putBucket, showBucket } from './buckets.js'
 import { showRing } from './cluster.js'
 import {
   acknowledgeLoss,
@@ -39,6 +39,7 @@ import { showOrFollowCluster } from './cluster-events.js'
 import { withChange } from './documents.js'
 import { explainKey } from './explain.js'
 import { forHaproxy, showLive, showReady, showSettled } from './health.js'
+import { listKeys } from './keys.js'
 import { showMetrics } from './metrics.js'
 import { showOkToStop } from './ok-to-stop.js'
 import { listTokens, makeToken, narrowToken, revokeToken } from './tokens.js'

@@ -6,7 +6,7 @@ import { type ErrorCode, RotundaError } from '../../../common/errors.js'
 import { setImmediate } from '../../../common/real-timers.js'
 import { Caller } from '../../access.js'
 import { ServedWatch, type WatchQuery } from '../../served-watch.js'
-import { type Answer } from '../../websocket/answers.js'
+import type { Answer } from '../../websocket/answers.js'
 import { withBase64 } from '../../websocket/formats.js'
 import { EVENT_STREAM } from '../accept.js'
 import { refuseBody } from '../body-reader.js'
@@ -17,7 +17,7 @@ import type { Route } from '../route.js'
 import { type Json, TEXT } from '../schema.js'
 import type { ClientSocket } from '../types.js'
 import { keyOf, Query, rawText, storedBucketOf, word } from '../url.js'
-import { prefixIn } from './buckets.js'
+import { prefixIn } from './keys.js'
 
 const PARAMETERS = {
   initial: word('For a watch. false: show only changes, not the existing keys.', ['true', 'false'], 'true'),

@@ -1,0 +1,161 @@
+/** A member's side of listings, including this node's own: its next keys of a range, and the names of its buckets. */
+
+import { limits } from '../../common/limits.js'
+import { digestOf, liveCount, makeRowKey, versionDigest } from '../../kernel/index.js'
+import type { Clock } from '../../ports/clock.js'
+import { senderOf } from '../../protocol/coordinator/list.js'
+import { showsConflict, visibleVersions } from '../../protocol/documents/versions.js'
+import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
+import { sameDigest } from '../../protocol/membership/ring.js'
+import {
+  type BucketRange,
+  type Digest64,
+  type KeyState,
+  type ListFirstKeys,
+  type ListRange,
+  type Message,
+  ReplicaStatus,
+} from '../../wire/messages.js'
+import { type LocalRow, type Replica, readEach } from '../replica/replica.js'
+import type { MessageHandlers, Service } from '../service.js'
+import type { FirstKey, IndexPage, StorageGuard } from '../storage/index.js'
+
+export interface KeyListerDeps {
+  readonly clock: Clock
+  readonly guard: StorageGuard
+  readonly replica: Replica
+  readonly membership: Membership
+  reply(to: string, message: Message): void
+}
+
+const NOTHING = new Uint8Array(0)
+const WHOLE_PREFIX = { start: NOTHING, end: NOTHING, reverse: false, valueBytes: 0, skipped: [] } as const
+/** See `digestOf` for why it is shared. */
+const VERSION_DIGEST = new Uint8Array(16)
+
+export class KeyLister implements Service {
+  readonly handlers: MessageHandlers = {
+    listKeys: (asker, message) => this.#list(asker, { ...message, ...WHOLE_PREFIX }),
+    listRange: (asker, message) => this.#list(asker, message),
+    listBuckets: (asker, message) =>
+      this.#scanBuckets(message, (found, incomplete) => {
+        const names = found.map(({ bucket }) => bucket)
+        this.#deps.reply(asker, { type: 'bucketPage', id: message.id, incomplete, names })
+      }),
+    listFirstKeys: (asker, message) =>
+      this.#scanBuckets(message, (found, incomplete) => this.#firstKeys(asker, message, found, incomplete)),
+  }
+  readonly #deps: KeyListerDeps
+
+  constructor(deps: KeyListerDeps) {
+    this.#deps = deps
+  }
+
+  #list(asker: string, question: Question): void {
+    const { id, ring, bucket, prefix, start, end, reverse, after, limit } = question
+    if (this.#isStale(ring)) return this.#refuse(asker, id, ReplicaStatus.stale)
+    const bounds = { ...(end.length > 0 && { end }), ...(after.length > 0 && { after }) }
+    const maxRows = Math.max(1, Math.min(limit, limits.listPageKeys + 1))
+    this.#deps.guard.scanIndex({ bucket, prefix, start, ...bounds, reverse, maxRows }, (page) => {
+      if (page.failed) this.#refuse(asker, id, ReplicaStatus.unavailable)
+      else this.#readRows(asker, question, page)
+    })
+  }
+
+  /** A page of large values ends early, so that it is answered in time. */
+  #readRows(asker: string, { id, ring, bucket, valueBytes, skipped }: Question, page: IndexPage): void {
+    const { clock, membership, reply } = this.#deps
+    const rowKeys = page.keys.map((key) => makeRowKey(bucket, key))
+    const sends = (rowKey: Uint8Array) =>
+      valueBytes > 0 && senderOf(membership.ring.ownersOf(rowKey), asker, skipped) === membership.self
+    const untilMs = clock.monotonicMs() + limits.listPageMs
+    const keys: KeyState[] = []
+    let [bytes, liveBytes] = [0, 0]
+    readEach(this.#deps, rowKeys, {
+      kind: 'scan',
+      bytesAtOnce: limits.listStepBytes,
+      each: (row, index) => {
+        const state = this.#stateOf({ bucket, key: page.keys[index]! }, row, valueBytes > 0)
+        const { object = NOTHING } = row
+        // Larger ones are read by key, and only if the page has room for them.
+        const isSent = state.live && object.length <= limits.largeValueBytes && sends(rowKeys[index]!)
+        keys.push(isSent ? { ...state, object } : state)
+        bytes += object.length
+        if (state.live) liveBytes += object.length
+        if (valueBytes > 0 && liveBytes >= Math.min(valueBytes, limits.listValueBytes)) return false
+        return bytes < limits.listPageBytes || clock.monotonicMs() < untilMs
+      },
+      done: () => {
+        // Under a newer ring, rows may have been dropped meanwhile.
+        if (this.#isStale(ring)) return this.#refuse(asker, id, ReplicaStatus.stale)
+        const incomplete = membership.own.incomplete || page.damaged
+        const done = page.next === undefined && keys.length === rowKeys.length
+        reply(asker, {
+          type: 'keyPage',
+          id,
+          status: ReplicaStatus.ok,
+          incomplete,
+          state: NOTHING,
+          keys,
+          done,
+        })
+      },
+    })
+  }
+
+  #scanBuckets(asked: BucketRange, done: (found: readonly FirstKey[], incomplete: boolean) => void): void {
+    const { guard, membership } = this.#deps
+    // Copies: the scan outlives the frame.
+    const [from, to] = [Buffer.from(asked.from), Buffer.from(asked.to)]
+    guard.scanBuckets({ from, to, limit: Math.min(asked.limit, limits.listPageBuckets) }, (found) =>
+      done(found ?? [], found === undefined || membership.own.incomplete),
+    )
+  }
+
+  #firstKeys(
+    asker: string,
+    { id, ring }: ListFirstKeys,
+    found: readonly FirstKey[],
+    incomplete: boolean,
+  ): void {
+    const buckets = found.map(({ bucket, key }) => ({ bucket, first: unknownState(key) }))
+    const untilMs = this.#deps.clock.monotonicMs() + limits.listPageMs / 2
+    const rowKeys = found.map(({ bucket, key }) => makeRowKey(bucket, key))
+    readEach(this.#deps, rowKeys, {
+      kind: 'scan',
+      bytesAtOnce: limits.listStepBytes,
+      each: (row, index) => {
+        // The asker lists the buckets whose first keys stay unknown.
+        if (this.#isStale(ring) || this.#deps.clock.monotonicMs() >= untilMs) return false
+        buckets[index]!.first = this.#stateOf(found[index]!, row, false)
+        return true
+      },
+      done: () => this.#deps.reply(asker, { type: 'firstKeys', id, incomplete, buckets }),
+    })
+  }
+
+  /** `isExact`: the digest covers the whole object, so that it vouches for the expiry times of one that is sent. */
+  #stateOf({ bucket, key }: FirstKey, { object, known, incomplete }: LocalRow, isExact: boolean): KeyState {
+    if (!known || incomplete || object === undefined) return unknownState(key)
+    const { clock, membership } = this.#deps
+    const visible = visibleVersions(object, clock.wallMs(), propertiesOf(membership, bucket)?.newest === true)
+    if (!isExact) versionDigest(object, VERSION_DIGEST)
+    const digest = isExact ? digestOf(object) : VERSION_DIGEST.slice()
+    return { key, live: liveCount(visible) > 0, conflict: showsConflict(visible), digest }
+  }
+
+  #isStale(ring: Digest64): boolean {
+    return !sameDigest(ring, this.#deps.membership.ring.digest)
+  }
+
+  #refuse(to: string, id: number, status: ReplicaStatus): void {
+    const state = status === ReplicaStatus.stale ? this.#deps.membership.encoded : NOTHING
+    this.#deps.reply(to, { type: 'keyPage', id, status, incomplete: true, state, keys: [], done: true })
+  }
+}
+
+type Question = Omit<ListRange, 'type'>
+
+function unknownState(key: Uint8Array): KeyState {
+  return { key, live: false, conflict: false, digest: NOTHING }
+}
