@@ -4,7 +4,8 @@ import { cpuTime } from '../measure/cpu.js'
 import { CONNECTIONS, type Window } from '../peers/subject.js'
 import type { Peer, PeerClient, Registers } from '../peers/system.js'
 
-export const ROWS = ['read', 'refused', 'replace', 'create', 'increment'] as const
+/** `count` increments a key of the worker's own, and `increment` one key for all. */
+export const ROWS = ['read', 'refused', 'replace', 'create', 'count', 'increment'] as const
 export type Row = (typeof ROWS)[number]
 export type Measured = Pick<Window, 'operations' | 'seconds' | 'serverUs' | 'latencies'>
 
@@ -22,6 +23,7 @@ export class Contender {
   readonly #clients: readonly PeerClient[]
   readonly #value: Uint8Array
   readonly #versions: Float64Array
+  readonly #counts: Float64Array
   #created = 0
   #counted = 0
 
@@ -31,6 +33,7 @@ export class Contender {
     this.#load = load
     this.#value = crypto.getRandomValues(new Uint8Array(load.valueBytes))
     this.#versions = new Float64Array(load.keys)
+    this.#counts = new Float64Array(load.keys)
   }
 
   /** Connects, and creates the keys. Each client knows all nodes, and picks one as it does by default. */
@@ -76,7 +79,10 @@ export class Contender {
   async #once(row: Exclude<Row, 'increment'>, registers: Registers, key: number): Promise<void> {
     const [name, version] = [`a${key}`, this.#versions[key]!]
     if (row === 'create') this.#won(await registers.create(`new${this.#created++}`, this.#value))
-    else if (row === 'replace')
+    else if (row === 'count') {
+      const count = await registers.increment(`c${key}`)
+      if (count !== ++this.#counts[key]!) throw new Error(`${this.peer.name} counted ${count} at c${key}`)
+    } else if (row === 'replace')
       this.#versions[key] = this.#won(await registers.replace(name, this.#value, version))
     else if (row === 'refused') {
       if ((await registers.create(name, this.#value)) !== undefined)

@@ -6,7 +6,8 @@ export const MAX_VARINT_BYTES = 8
 export function writeVarint(out: Uint8Array | number[], start: number, number: number): number {
   let at = start
   let rest = number
-  for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) out[at++] = (rest % 0x80) | 0x80
+  // `&` keeps the low bits of any safe integer, and `%` is slow beyond 2^31.
+  for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) out[at++] = (rest & 0x7f) | 0x80
   out[at] = rest
   return at + 1
 }

@@ -9,6 +9,8 @@ import {
   RELATION,
   withoutExpired,
 } from '../../src/kernel/index.js'
+import { type Names, withName } from '../../src/protocol/atomic/names.js'
+import { encodeReceipts } from '../../src/protocol/atomic/receipts.js'
 import {
   ballotsIn,
   decodeRegister,
@@ -18,6 +20,7 @@ import {
   joinRegisters,
   type RegisterState,
 } from '../../src/protocol/atomic/register.js'
+import { encodeResult } from '../../src/wire/atomic.js'
 import { bytes } from '../model/messages.js'
 import { objectOf } from '../model/objects.js'
 
@@ -32,7 +35,11 @@ const state = fc.record(
     attributes: bytes(200),
     expiryMs: u48,
     wallMs: u48,
-    names: fc.array(fc.record({ id: bytes(8, 8), version: fc.maxSafeNat() }, plain), { maxLength: 32 }),
+    names: fc
+      .array(fc.tuple(bytes(8, 8), fc.maxSafeNat()), { maxLength: 40 })
+      .map((writes) =>
+        writes.reduce<Names>((names, [id, version]) => withName(names, id, version).names, Buffer.alloc(0)),
+      ),
     horizon: fc.maxSafeNat(),
   },
   plain,
@@ -42,7 +49,15 @@ const state = fc.record(
 function stateAt(version: number): RegisterState {
   const value = version % 3 === 0 ? undefined : Buffer.from(`v${version}`)
   const expiryMs = value === undefined ? 0 : 1_000
-  return { version, value, attributes: Buffer.alloc(0), expiryMs, wallMs: 5, names: [], horizon: 0 }
+  return {
+    version,
+    value,
+    attributes: Buffer.alloc(0),
+    expiryMs,
+    wallMs: 5,
+    names: Buffer.alloc(0),
+    horizon: 0,
+  }
 }
 
 const piece = fc.oneof(
@@ -96,11 +111,22 @@ test('an ordinary object is no register', (t) => {
 test('the stored bytes are frozen', (t) => {
   const [accepted, promised] = ['6163636570746564ffffffffffff', '70726f6d69736564ffffffffffff']
   t.is(Buffer.from(encodePromise(300)).toString('hex'), `01000101${promised}ac020000`)
-  const names = [{ id: Buffer.from('0102030405060708', 'hex'), version: 299 }]
+  const names = withName(Buffer.alloc(0), Buffer.from('0102030405060708', 'hex'), 299).names
   const given = { ...stateAt(299), value: Buffer.from('hi'), names, horizon: 7 }
   const sibling = `0c${accepted}ac02000000000005000000000003e800` + '0f030dab02070102030405060708ab026869'
   t.is(
     Buffer.from(encodeAccepted(300, given)).toString('hex'),
     `01000102${accepted}ac0200${promised}ac02000131${sibling}`,
   )
+})
+
+test('the stored bytes of receipts are frozen, and follow the extension that 0.2.0 reads', (t) => {
+  const result = encodeResult({ result: 'counted', count: 2, version: 299, expiryMs: 0 })
+  const list = [{ node: 4, number: 5, sentMs: 6, result }]
+  const receipts = encodeReceipts({ fenceMs: 1, forgottenMs: 2, lostBallot: 3, list })
+  const object = encodeAccepted(300, { ...stateAt(299), value: Buffer.from('hi') }, receipts)
+  const counted = '03' + '2b01000000000000' + '0000000000000000' + '0000000000000040'
+  t.true(Buffer.from(object).toString('hex').endsWith(`0303ab0200042001020304050619${counted}6869`))
+  t.is(checkObject(object), 0)
+  t.deepEqual(decodeRegister(object).receipts, receipts)
 })

@@ -20,7 +20,7 @@ const CREATE: AtomicOperation = {
 /** The fields of a vote whose row has accepted a value at this ballot. */
 function holding(ballot: number, promised = ballot): Partial<AtomicVote> {
   const state = { version: ballot, value: Buffer.from('old'), attributes: NOTHING, expiryMs: 0, wallMs: 0 }
-  const object = encodeAccepted(ballot, { ...state, names: [], horizon: 0 })
+  const object = encodeAccepted(ballot, { ...state, names: NOTHING, horizon: 0 })
   return { promised, accepted: ballot, hasState: true, object }
 }
 

@@ -178,7 +178,7 @@ const register = (version: number, value: Uint8Array | undefined) =>
     attributes: NOTHING,
     expiryMs: 0,
     wallMs: 1,
-    names: [],
+    names: new Uint8Array(0),
     horizon: 0,
   })
 

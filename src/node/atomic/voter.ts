@@ -5,7 +5,7 @@
 
 import { liveCount } from '../../kernel/index.js'
 import { isAtomicRowKey } from '../../protocol/atomic/key-space.js'
-import { ballotsIn, encodePromise } from '../../protocol/atomic/register.js'
+import { ballotsIn, decodeRegister, encodePromise } from '../../protocol/atomic/register.js'
 import { endOfBlock } from '../../protocol/atomic/streak.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { sameDigest } from '../../protocol/membership/ring.js'
@@ -46,9 +46,10 @@ export class Voter {
   }
 
   ask(from: string, ask: AtomicAsk): void {
-    const { replica, admission, holdsWrites } = this.#deps
+    const { replica, admission, holdsWrites, membership } = this.#deps
     const { phase, rowKey, ballot } = ask
-    const isWrong = phase === 'accept' && ballotsIn(ask.object)?.accepted !== ballot
+    const isWrong =
+      phase === 'accept' && from !== membership.self && decodeRegister(ask.object).accepted !== ballot
     if (isWrong || !isAtomicRowKey(rowKey) || (phase !== 'read' && ballot === 0))
       throw new WireError('a request for a vote is malformed')
     if (this.#isStale(ask) || holdsWrites()) return this.#decline(from, ask, ReplicaStatus.stale)

@@ -2,11 +2,11 @@
  * Decides what the requests that wait for an atomic key get, given its state. They are concurrent, so any order is
  * linearizable. One decision has at most one write: a put, a delete, or all increments together.
  */
-import { limits } from '../../common/limits.js'
 import { decodeAttributes, digestOf, encodeAttributes } from '../../kernel/index.js'
 import { ABSENT, ANY, type AtomicOperation, type AtomicResult } from '../../wire/atomic-operation.js'
 import { ByteWriter } from '../../wire/bytes.js'
-import { NAME_BYTES, type Register, type RegisterState, valueIn } from './register.js'
+import { hasVersion, NAME_BYTES, NO_NAMES, versionNamed, withName } from './names.js'
+import { type Register, type RegisterState, valueIn } from './register.js'
 
 /** A write that was sent for acceptance at this ballot. If the key names the ballot, this is its result. */
 export interface Proposal {
@@ -117,7 +117,15 @@ function stateOf({ state, accepted }: Register, { floor, wallMs }: Moment): Regi
   if (state !== undefined)
     return state.value === undefined && accepted <= floor ? { ...state, horizon: floor } : state
   const horizon = Math.max(accepted, floor)
-  return { version: accepted, value: undefined, attributes: NOTHING, expiryMs: 0, wallMs, names: [], horizon }
+  return {
+    version: accepted,
+    value: undefined,
+    attributes: NOTHING,
+    expiryMs: 0,
+    wallMs,
+    names: NO_NAMES,
+    horizon,
+  }
 }
 
 /**
@@ -136,13 +144,11 @@ function withoutExpired(state: RegisterState, { wallMs, leases }: Moment): Regis
 /** The result of an earlier attempt, by this coordinator or another. Undefined if the write is still to be tried. */
 function earlierOutcome({ id, proposals }: Candidate, state: RegisterState): Verdict | undefined {
   const { names } = state
-  const applied = proposals.find(({ ballot }) => names.some(({ version }) => version === ballot))
+  const applied = proposals.find(({ ballot }) => hasVersion(names, ballot))
   if (applied !== undefined) return applied.result
-  const named = id && names.find((name) => Buffer.compare(name.id, id) === 0)
-  if (named !== undefined) {
-    const { version } = named
-    return { result: 'written', version, expiryMs: version === state.version ? state.expiryMs : 0 }
-  }
+  const named = id && versionNamed(names, id)
+  if (named !== undefined)
+    return { result: 'written', version: named, expiryMs: named === state.version ? state.expiryMs : 0 }
   return proposals.length > 0 && state.horizon >= proposals[0]!.ballot ? 'unknown' : undefined
 }
 
@@ -175,8 +181,7 @@ function successor(
   { ballot: version, wallMs: nowMs }: Moment,
 ): RegisterState {
   const wallMs = expiryMs !== 0 && expiryMs === before.expiryMs ? before.wallMs : nowMs
-  const names = [...before.names, { id: id ?? UNNAMED, version }]
-  const dropped = names.length > limits.atomicNames ? names.shift()!.version : 0
+  const { names, dropped } = withName(before.names, id ?? UNNAMED, version)
   const horizon = Math.max(before.horizon, dropped)
   return { version, value, attributes, expiryMs, wallMs, names, horizon }
 }

@@ -188,7 +188,8 @@ export function encodeReceipts({ fenceMs, forgottenMs, lostBallot, list }: Recei
   let at = 0
   for (const field of [fenceMs, forgottenMs, lostBallot]) at = writeVarint(bytes, at, field)
   for (const { node, number, sentMs, result } of list) {
-    for (const field of [node, number, sentMs, result.length]) at = writeVarint(bytes, at, field)
+    at = writeVarint(bytes, writeVarint(bytes, at, node), number)
+    at = writeVarint(bytes, writeVarint(bytes, at, sentMs), result.length)
     if (result.length > 0) bytes.set(result, at)
     at += result.length
   }

@@ -10,12 +10,7 @@
 import { varintLength, writeVarint } from '../../common/varint.js'
 import { ACTOR_BYTES, KernelError, Reader } from '../../kernel/index.js'
 import type { AtomicValue } from '../../wire/atomic-operation.js'
-
-/** A write that a client named, with the version that it got. `id` has `NAME_BYTES`. */
-export interface NamedWrite {
-  readonly id: Uint8Array
-  readonly version: number
-}
+import { type Names, NO_NAMES, readNames } from './names.js'
 
 export interface RegisterState {
   /** The ballot of the last write. */
@@ -27,8 +22,7 @@ export interface RegisterState {
   readonly expiryMs: number
   /** When the value was written or deleted. */
   readonly wallMs: number
-  /** The latest named writes, oldest first. */
-  readonly names: readonly NamedWrite[]
+  readonly names: Names
   /** Writes up to this version may be missing from `names`. */
   readonly horizon: number
 }
@@ -45,8 +39,6 @@ export interface Register {
 export interface Ballots extends Pick<Register, 'promised' | 'accepted'> {
   readonly hasState: boolean
 }
-
-export const NAME_BYTES = 8
 
 export const NO_REGISTER: Register = { promised: 0, accepted: 0, state: undefined }
 
@@ -76,7 +68,7 @@ export function valueIn(state: RegisterState | undefined): AtomicValue | undefin
 /** The result of a get as an object, for watches. Equal results have equal bytes, and a merge keeps the later one. */
 export function objectOfRead(current: AtomicValue | undefined, asOf: number): Uint8Array | undefined {
   if (current === undefined) return asOf > 0 ? encodeRemoved(asOf) : undefined
-  return encodeAccepted(current.version, { ...current, wallMs: 0, names: [], horizon: 0 })
+  return encodeAccepted(current.version, { ...current, wallMs: 0, names: NO_NAMES, horizon: 0 })
 }
 
 /** The promise in a row's object; 0 if it is no register. */
@@ -87,9 +79,8 @@ export function promiseIn(object: Uint8Array): number {
 /** Undefined for an ordinary object. Only a build without atomic keys can have stored one under such a name. */
 export function ballotsIn(object: Uint8Array | undefined): Ballots | undefined {
   try {
-    // The names take most of the time of decoding, and a vote needs none.
-    const { promised, accepted, state } = readRegister(object, false)
-    return { promised, accepted, hasState: state !== undefined }
+    const { promised, accepted, sibling } = readHead(object)
+    return { promised, accepted, hasState: sibling !== undefined }
   } catch (error) {
     if (!(error instanceof KernelError)) throw error
     return undefined
@@ -105,10 +96,15 @@ export function joinRegisters(a: Register, b: Register): Register {
 
 /** Throws KernelError `bad-object` for an object that is no register. No bytes are a register without ballots. */
 export function decodeRegister(object: Uint8Array | undefined): Register {
-  return readRegister(object, true)
+  const { promised, accepted, sibling } = readHead(object)
+  return sibling ? readSibling(sibling, promised, accepted) : { promised, accepted, state: undefined }
 }
 
-function readRegister(object: Uint8Array | undefined, withNames: boolean): Register {
+function readHead(object: Uint8Array | undefined): {
+  promised: number
+  accepted: number
+  sibling?: Reader | undefined
+} {
   if (object === undefined || object.length === 0) return NO_REGISTER
   const reader = new Reader(object, 'bad-object')
   if (reader.byte() !== FORMAT || reader.byte() !== 0 || reader.byte() !== FORMAT) notARegister()
@@ -120,9 +116,7 @@ function readRegister(object: Uint8Array | undefined, withNames: boolean): Regis
   if (siblings > 1 || accepted > promised) notARegister()
   const sibling = siblings === 1 ? reader.within(reader.varint()) : undefined
   if (reader.left > 0) notARegister()
-  return sibling
-    ? readSibling(sibling, promised, accepted, withNames)
-    : { promised, accepted, state: undefined }
+  return { promised, accepted, sibling }
 }
 
 function readBallot(reader: Reader, actor: Uint8Array): number {
@@ -136,7 +130,7 @@ function readActor(reader: Reader, actor: Uint8Array): void {
   for (let at = 0; at < ACTOR_BYTES; at++) if (reader.byte() !== actor[at]) notARegister()
 }
 
-function readSibling(reader: Reader, promised: number, accepted: number, withNames: boolean): Register {
+function readSibling(reader: Reader, promised: number, accepted: number): Register {
   const flags = reader.byte()
   if ((flags & ~(TOMBSTONE | HAS_EXPIRY)) !== HAS_EXTENSIONS) notARegister()
   readActor(reader, ACCEPTED)
@@ -150,12 +144,19 @@ function readSibling(reader: Reader, promised: number, accepted: number, withNam
   const fields = extensions.within(extensions.varint())
   const version = fields.varint()
   const horizon = fields.varint()
-  const names: NamedWrite[] = []
-  while (withNames && fields.left > 0) names.push({ id: fields.take(NAME_BYTES), version: fields.varint() })
+  const names = readNames(fields)
   const value = flags & TOMBSTONE ? undefined : reader.take(reader.left)
   if (reader.left > 0) notARegister()
-  const state = { version, value, attributes, expiryMs, wallMs, names, horizon }
-  const hasReceipts = withNames && extensions.left > 0 && extensions.varint() === RECEIPTS_EXTENSION
+  const state = {
+    version,
+    value,
+    attributes,
+    expiryMs,
+    wallMs,
+    names,
+    horizon,
+  }
+  const hasReceipts = extensions.left > 0 && extensions.varint() === RECEIPTS_EXTENSION
   return hasReceipts
     ? { promised, accepted, state, receipts: extensions.sized() }
     : { promised, accepted, state }
@@ -180,8 +181,7 @@ export function encodeRemoved(ballot: number): Uint8Array {
 /** The object that accepts `state` at `ballot` when it is merged into a row. */
 export function encodeAccepted(ballot: number, state: RegisterState, receipts?: Uint8Array): Uint8Array {
   const { value = NOTHING, attributes, expiryMs, names } = state
-  let fields = varintLength(state.version) + varintLength(state.horizon)
-  for (const { version } of names) fields += NAME_BYTES + varintLength(version)
+  const fields = varintLength(state.version) + varintLength(state.horizon) + names.length
   const extensions = 1 + sizedBytes(fields) + (receipts === undefined ? 0 : 1 + sizedBytes(receipts.length))
   const head = 1 + ACTOR_BYTES + varintLength(ballot) + 6 + 1 + (expiryMs > 0 ? 6 : 0)
   const sibling = head + sizedBytes(attributes.length) + sizedBytes(extensions) + value.length
@@ -193,7 +193,7 @@ export function encodeAccepted(ballot: number, state: RegisterState, receipts?: 
   if (expiryMs > 0) out.u48(expiryMs)
   out.varint(attributes.length).raw(attributes)
   out.varint(extensions).varint(REGISTER_EXTENSION).varint(fields).varint(state.version).varint(state.horizon)
-  for (const { id, version } of names) out.raw(id).varint(version)
+  out.raw(names)
   if (receipts !== undefined) out.varint(RECEIPTS_EXTENSION).varint(receipts.length).raw(receipts)
   return out.raw(value).bytes
 }

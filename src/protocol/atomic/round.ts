@@ -182,9 +182,10 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
     this.#phase = phase
     this.lateMs = lateMs
     this.#step++
-    this.#awaited.clear()
-    this.#votes.clear()
-    this.#dissents.clear()
+    // `clear` allocates, even if there is nothing to clear.
+    if (this.#awaited.size > 0) this.#awaited.clear()
+    if (this.#votes.size > 0) this.#votes.clear()
+    if (this.#dissents.size > 0) this.#dissents.clear()
   }
 
   #again(nowMs: number, out: Effects): void {

@@ -12,6 +12,7 @@ import {
 import * as boot from '../../../src/node/storage/format.js'
 import { openPayload, openRecord, sealRecord } from '../../../src/node/storage/format.js'
 import { decodeView } from '../../../src/node/views.js'
+import { NO_NAMES, withName } from '../../../src/protocol/atomic/names.js'
 import { decodeReceipts, encodeReceipts } from '../../../src/protocol/atomic/receipts.js'
 import {
   decodeRegister,
@@ -115,7 +116,7 @@ const receipts: Target = {
 const registers: Target = {
   name: 'atomic-registers',
   seeds: () => {
-    const names = [{ id: Buffer.alloc(8, 1), version: 299 }]
+    const { names } = withName(NO_NAMES, Buffer.alloc(8, 1), 299)
     const state = { version: 299, attributes: Buffer.of(1, 0, 0), wallMs: 5, names, horizon: 7 }
     return [
       encodePromise(300),
