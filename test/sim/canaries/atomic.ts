@@ -38,6 +38,7 @@ function scripted(name: string, description: string, title: string, ...patches: 
   return { name, description, patches, test: { file: 'unit/atomic-handover', title } }
 }
 
+const GRANTS_BLOCK_AGAIN = patch(VOTER, 'endOfBlock(ballots.promised)', 'ballots.promised')
 const KEEPS_STREAK_IN_GC = patch(KEYS, 'this.#streaks.end(latin1(rowKey));', ';')
 
 const FIND_SETTLED = 'const settled = [...votes.values()].find('
@@ -75,6 +76,7 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
     'An owner promises one ballot twice.',
     plus(RIVALS, ['clock-skew'], { clocksApartMs: 3_600_000 }),
     patch(ROUND, 'Math.max(promised, floor) < this.#ballot', 'Math.max(promised, floor + 1) <= this.#ballot'),
+    GRANTS_BLOCK_AGAIN,
   ),
   canary(
     'local-promise',
@@ -161,7 +163,7 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
     'A prepare may take a ballot that a streak may take too.',
     'a rival with a slow clock prepares above the whole streak',
     patch(STREAK, 'Math.ceil(least / BLOCK) * BLOCK', 'least'),
-    patch(VOTER, 'endOfBlock(ballots.promised)', 'ballots.promised'),
+    GRANTS_BLOCK_AGAIN,
   ),
   scripted(
     'streak-too-long',
