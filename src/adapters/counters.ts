@@ -1,10 +1,17 @@
-/** Counters with a fixed window, for rate limits. They are atomic keys, so no two hits of a window get the same number. */
-import type { AtomicBucket } from '../client/atomic.js'
-import type { CallOptions, Client } from '../client/client.js'
+/**
+ * Counters with a fixed window, for rate limits. They are atomic keys, so no two hits of a window get the same number.
+ *
+ * A hit is one increment. The hits, refunds and reads that come while one is under way share the next: it adds their sum,
+ * and each gets the number that it would have got alone.
+ */
+import type { AtomicBucket, AtomicValue } from '../client/atomic.js'
+import type { Client } from '../client/client.js'
 import type { RotundaError } from '../client/errors.js'
+import { limits } from '../common/limits.js'
 import { boundedTtlMs } from './durations.js'
 import { pagesOf } from './expiring.js'
 import { anyKey } from './keys.js'
+import { type Perform, type TimeLeft, Turns, timeoutMsOf } from './turns.js'
 
 export interface RateLimitOptions {
   /** A bucket of atomic keys. Default `rate-limits`. */
@@ -19,60 +26,135 @@ export interface Count {
   readonly resetAt: Date
 }
 
-/** The version is that of the hit. */
-type Hit = Count & { readonly version: number }
+/** Of the hits that shared an increment, the last has the key's state after it. */
+type Hit = Count & { readonly stored?: AtomicValue<number> | undefined }
+
+/** A hit, a read or a refund. */
+type Step = { readonly by: 1; readonly windowMs: number } | { readonly by: 0 | -1 }
+
+interface Outcome {
+  /** Empty if the key is missing. */
+  readonly counts: ReadonlyMap<Step, Hit>
+  /** Why the refunds may not have counted. */
+  readonly refundError?: RotundaError | undefined
+}
+
+/** Each attempt may count. A third is for when the second has met the same dying node. */
+const MAX_ATTEMPTS = 3
+/** A refund takes a window for open if it has this long to go. */
+const OPEN_MARGIN_MS = 1_000
 
 export class Counters {
+  /** Other calls of these keys take their turns here too. */
+  readonly turns: Turns
   readonly #bucket: AtomicBucket<number>
-  readonly #options: CallOptions
+  readonly #options: { readonly timeoutMs: number }
+  /** When the windows of recent hits end. A refund in one of them needs no read first. */
+  readonly #endsMs = new Map<string, number>()
 
   constructor(db: Pick<Client, 'atomic'>, { bucket = 'rate-limits', timeoutMs }: RateLimitOptions) {
     this.#bucket = db.atomic<number>(bucket)
-    this.#options = timeoutMs === undefined ? {} : { timeoutMs }
+    this.#options = { timeoutMs: timeoutMsOf(db, timeoutMs) }
+    this.turns = new Turns(this.#options.timeoutMs)
   }
 
   /** Counts a hit. The first one begins a window. */
   async hit(name: string, windowMs: number): Promise<Hit> {
-    const key = await anyKey(name)
-    const add = () => this.#bucket.increment(key, 1, { ...this.#options, ttlMs: boundedTtlMs(windowMs) })
-    const { value, version, expiresAt } = await add().catch((error: RotundaError) => {
-      // Its node has died. Counting a hit twice lets no more through, and is better than failing the request.
-      if (error.isIndeterminate && error.code !== 'TIMEOUT') return add()
-      throw error
-    })
-    return { hits: Math.max(value, 1), resetAt: expiresAt ?? new Date(), version }
+    return (await this.#take(name, { by: 1, windowMs }))!
   }
 
-  /** Lets the window end `ms` from now. If another hit has come since `hit`, that one does it. */
-  async prolong(name: string, { hits, version }: Hit, ms: number): Promise<Count> {
-    const ttlMs = boundedTtlMs(ms)
-    await this.#bucket.replace(await anyKey(name), hits, { ...this.#options, version, ttlMs })
-    return { hits, resetAt: new Date(Date.now() + ttlMs) }
-  }
-
-  async read(name: string): Promise<Count | undefined> {
-    const { value, expiresAt } = await this.#bucket.get(await anyKey(name), this.#options)
-    return value === undefined ? undefined : { hits: Math.max(value, 0), resetAt: expiresAt ?? new Date() }
+  read(name: string): Promise<Count | undefined> {
+    return this.#take(name, { by: 0 })
   }
 
   /** Takes a hit back. It leaves no credit, in this window or the next. */
-  async refund(name: string): Promise<Count | undefined> {
-    const before = await this.read(name)
-    if (!before?.hits) return before
-    const key = await anyKey(name)
-    // Not a conditional write, which a stream of hits would starve. If the window has just ended, this key ends at once.
-    const options = { ...this.#options, ttlMs: 1 }
-    const { value } = await this.#bucket.increment(key, -1, options)
-    if (value < 0) await this.#bucket.increment(key, 1, options)
-    return { ...before, hits: Math.max(value, 0) }
+  refund(name: string): Promise<Count | undefined> {
+    return this.#take(name, { by: -1 })
   }
 
-  async reset(name: string): Promise<void> {
-    await this.#bucket.delete(await anyKey(name), this.#options)
+  /** Lets the window end `ms` from now. If another hit has come since `hit`, that one does it. */
+  async prolong(name: string, { hits, stored }: Hit, ms: number): Promise<Count> {
+    const options = { ...this.#options, ttlMs: boundedTtlMs(ms) }
+    if (stored)
+      await this.#bucket.replace(anyKey(name), stored.value, { ...options, version: stored.version })
+    return { hits, resetAt: new Date(Date.now() + options.ttlMs) }
+  }
+
+  reset(name: string): Promise<void> {
+    return this.#delete(anyKey(name))
   }
 
   async resetAll(prefix: string): Promise<void> {
-    for await (const keys of pagesOf(this.#bucket.keys(prefix ? { prefix } : {})))
-      await Promise.all(keys.map((key) => this.#bucket.delete(key, this.#options)))
+    await this.turns.settled()
+    for await (const keys of pagesOf(this.keys(prefix)))
+      await Promise.all(keys.map((key) => this.#delete(key)))
+  }
+
+  /** The stored keys that begin with `prefix`. */
+  keys(prefix: string): AsyncIterable<string> {
+    return this.#bucket.keys(prefix ? { prefix } : {})
+  }
+
+  #delete(key: string): Promise<void> {
+    return this.turns.alone(key, async (left) => {
+      this.#endsMs.delete(key)
+      await this.#bucket.delete(key, left())
+    })
+  }
+
+  async #take(name: string, step: Step): Promise<Hit | undefined> {
+    const { counts, refundError } = await this.turns.shared(anyKey(name), step, this.#perform)
+    if (refundError && step.by < 0) throw refundError
+    return counts.get(step)
+  }
+
+  readonly #perform: Perform<Step, Outcome> = async (key, steps, left) => {
+    const hits = steps.filter((step) => step.by === 1)
+    const refunds = steps.filter(({ by }) => by < 0).length
+    const isOpen = (this.#endsMs.get(key) ?? 0) > Date.now() + OPEN_MARGIN_MS
+    if (hits.length === 0 && !(refunds > 0 && isOpen)) {
+      const { value, expiresAt: resetAt = new Date() } = await this.#bucket.get(key, left())
+      if (value === undefined) return { counts: new Map() }
+      if (refunds === 0 || value <= 0)
+        return { counts: new Map(steps.map((step) => [step, { hits: Math.max(value, 0), resetAt }])) }
+    }
+    // Not a conditional write, which a stream of hits would starve. A key that refunds alone have made ends at once.
+    const ttlMs = boundedTtlMs(hits[0]?.windowMs ?? 1)
+    let { stored, refundError } = await this.#add(key, hits.length, refunds, ttlMs, left)
+    const resetAt = stored.expiresAt ?? new Date()
+    // Below 0 while another process has a refund to undo.
+    let count = Math.max(stored.value - hits.length + (refundError ? 0 : refunds), 0)
+    let excess = 0
+    const counts = new Map<Step, Hit>()
+    for (const step of steps) {
+      const by = refundError && step.by < 0 ? 0 : step.by
+      if (count + by < 0) excess++
+      else count += by
+      counts.set(step, { hits: count, resetAt })
+    }
+    if (excess > 0) ({ stored } = await this.#add(key, excess, 0, 1, left))
+    const last = hits.at(-1)
+    if (last) counts.set(last, { ...counts.get(last)!, stored })
+    if (this.#endsMs.size >= limits.storeWindows) this.#endsMs.clear()
+    this.#endsMs.set(key, resetAt.getTime())
+    return { counts, refundError }
+  }
+
+  /**
+   * If a node dies with the increment, the hits are sent again: counting one twice lets no more through, and is better than
+   * failing its request. The refunds are not.
+   */
+  async #add(key: string, hits: number, refunds: number, ttlMs: number, left: TimeLeft) {
+    let lost: RotundaError | undefined
+    for (let attempt = 1; ; attempt++) {
+      try {
+        const stored = await this.#bucket.increment(key, lost ? hits : hits - refunds, { ...left(), ttlMs })
+        return { stored, refundError: lost }
+      } catch (error) {
+        if (!(error as RotundaError).isIndeterminate) throw lost ?? error
+        lost = error as RotundaError
+        if (hits === 0 || attempt === MAX_ATTEMPTS || left().timeoutMs === 1) throw lost
+      }
+    }
   }
 }

@@ -1,11 +1,12 @@
 /**
  * `rotunda/express-rate-limit`: one exact limit for all replicas: `rateLimit({ store: new RotundaStore(db), … })`.
- * Without a majority the calls reject, and the middleware's `passOnStoreError` decides.
+ * Without a majority a hit rejects, and the middleware's `passOnStoreError` decides.
  */
 import type { Client } from '../client/client.js'
 import { type Count, Counters, type RateLimitOptions } from './counters.js'
+import { type ReportOptions, reported, reporter } from './report.js'
 
-export interface RotundaStoreOptions extends RateLimitOptions {
+export interface RotundaStoreOptions extends RateLimitOptions, ReportOptions {
   /** Limiters with the same prefix share their counters. Default: the limiter's limit and window, as in `5/60000:`. */
   readonly prefix?: string
 }
@@ -24,11 +25,13 @@ export class RotundaStore {
   readonly localKeys = false
   prefix: string
   readonly #counters: Counters
+  readonly #report: (error: unknown) => void
   readonly #hasPrefix: boolean
   #windowMs = 60_000
 
   constructor(db: Pick<Client, 'atomic'>, options: RotundaStoreOptions = {}) {
     this.#counters = new Counters(db, options)
+    this.#report = reporter(options)
     this.#hasPrefix = options.prefix !== undefined
     this.prefix = options.prefix ?? ''
   }
@@ -48,17 +51,17 @@ export class RotundaStore {
     return count && infoOf(count)
   }
 
-  /** Never goes below 0. */
+  /** Never goes below 0, and never rejects: version 7 of the middleware calls it from an event, and catches nothing. */
   async decrement(key: string): Promise<void> {
-    await this.#counters.refund(this.prefix + key)
+    await this.#counters.refund(this.prefix + key).catch(this.#report)
   }
 
   resetKey(key: string): Promise<void> {
-    return this.#counters.reset(this.prefix + key)
+    return reported(this.#counters.reset(this.prefix + key), this.#report)
   }
 
   /** Resets every key with this store's prefix. */
   resetAll(): Promise<void> {
-    return this.#counters.resetAll(this.prefix)
+    return reported(this.#counters.resetAll(this.prefix), this.#report)
   }
 }

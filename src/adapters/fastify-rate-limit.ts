@@ -4,8 +4,9 @@
  */
 import type { Client } from '../client/client.js'
 import { type Count, Counters, type RateLimitOptions } from './counters.js'
+import { type ReportOptions, reported, reporter } from './report.js'
 
-export interface RotundaStoreOptions extends RateLimitOptions {
+export interface RotundaStoreOptions extends RateLimitOptions, ReportOptions {
   /** Stands before each key. Applications that share a bucket need different ones. */
   readonly prefix?: string
 }
@@ -23,8 +24,16 @@ export interface RateLimitStore {
 
 export interface RateLimitStoreClass {
   new (settings: object): RateLimitStore
-  /** Forgets the hits of `key` under the global limit, or under that of a route (`'POST /login'`) or a `groupId`. */
-  reset(key: string, scope?: { readonly route?: string; readonly groupId?: string }): Promise<void>
+  /**
+   * Forgets the hits of `key` under the global limit, or under that of a route (`'POST /login'`) or a `groupId`.
+   * Rejects for a route that has no limit of its own.
+   */
+  reset(key: string, target?: Target): Promise<void>
+}
+
+interface Target {
+  readonly route?: string
+  readonly groupId?: string
 }
 
 /** The plugin's options, or those of a route. */
@@ -38,12 +47,33 @@ interface Settings {
   readonly routeInfo?: { readonly method?: string | string[]; readonly url?: string }
 }
 
-/** Limits with the same scope share their counters. */
+/** A global limit, or that of a route. */
+interface Limit {
+  readonly scope: string
+  /** `global`, or methods and URL as in `GET,POST /login`. */
+  readonly route: string
+  readonly groupId?: string | undefined
+}
+
+/** For the options of each route, the number of registrations of the plugin that limit it. */
+const registrations = new WeakMap<object, number>()
+
+/** Limits with the same scope share their counters. The plugin does not tell a store its `nameSpace`. */
 function scopeOf({ groupId, routeInfo, max, timeWindow }: Settings): string {
-  if (routeInfo === undefined) return 'global'
-  if (groupId) return `group ${groupId}`
-  if (routeInfo.url !== undefined) return `${routeInfo.method} ${routeInfo.url}`
-  return [max, timeWindow].map((value) => (typeof value === 'number' ? value : '')).join('/')
+  const rate = [max, timeWindow].map((value) => (typeof value === 'number' ? value : '')).join('/')
+  if (routeInfo === undefined) return `global ${rate}`
+  if (routeInfo.url === undefined) return groupId ? `group ${groupId}` : rate
+  const count = (registrations.get(routeInfo) ?? 0) + 1
+  registrations.set(routeInfo, count)
+  return (
+    (groupId ? `group ${groupId}` : `${routeInfo.method} ${routeInfo.url}`) + (count > 1 ? `#${count}` : '')
+  )
+}
+
+/** True if `route` has the URL of `asked`, and its methods among others. */
+function covers(route: string, asked: string): boolean {
+  const [[methods, url], [askedMethods, askedUrl]] = [route.split(/ (.*)/), asked.split(/ (.*)/)]
+  return url === askedUrl && askedMethods!.split(',').every((method) => methods!.split(',').includes(method))
 }
 
 function settle(work: Promise<Count | undefined>, done: Done): void {
@@ -60,11 +90,34 @@ export function rotundaStore(
 ): RateLimitStoreClass {
   const counters = new Counters(db, options)
   const nameOf = (scope: string, key: string) => `${options.prefix ?? ''}${scope} ${key}`
+  const report = reporter(options)
+  /** The limits that the plugin has made of this class. */
+  const registered = new Map<string, Limit>()
+
+  /** For a process that only resets, such as a script: the limits that have counters now. */
+  async function storedLimits(): Promise<Limit[]> {
+    const prefix = options.prefix ?? ''
+    const scopes = new Set<string>()
+    for await (const name of counters.keys(prefix))
+      scopes.add(name.slice(prefix.length).split(' ', 2).join(' '))
+    return [...scopes].map((scope) => ({ scope, route: scope.replace(/(?<=^global) .*|#\d+$/, '') }))
+  }
+
+  async function reset(key: string, { route = 'global', groupId }: Target = {}): Promise<void> {
+    const known = registered.size > 0 || groupId ? [...registered.values()] : await storedLimits()
+    const meant = known.filter((limit) => (groupId ? limit.groupId === groupId : covers(limit.route, route)))
+    if (registered.size > 0 && meant.length === 0 && !groupId)
+      throw new TypeError(
+        `there is no limit for the route "${route}"; name one with its own, as in "POST /login"`,
+      )
+    // The plugin appends the group to the key for a route, but not for `rateLimit()` and `createRateLimit()`.
+    const names = meant.map((limit) => nameOf(limit.scope, key + (limit.groupId ?? '')))
+    if (groupId) names.push(nameOf(`group ${groupId}`, key), nameOf(`group ${groupId}`, key + groupId))
+    await Promise.all([...new Set(names)].map((name) => counters.reset(name)))
+  }
 
   return class RotundaStore implements RateLimitStore {
-    static reset: RateLimitStoreClass['reset'] = (key, { route = 'global', groupId } = {}) =>
-      // The plugin appends the group to the key.
-      counters.reset(groupId ? nameOf(`group ${groupId}`, key + groupId) : nameOf(route, key))
+    static reset: RateLimitStoreClass['reset'] = (key, target) => reported(reset(key, target), report)
 
     readonly #settings: Settings
     readonly #scope: string
@@ -72,6 +125,10 @@ export function rotundaStore(
     constructor(settings: Settings) {
       this.#settings = settings
       this.#scope = scopeOf(settings)
+      const { routeInfo, groupId } = settings
+      if (routeInfo !== undefined && routeInfo.url === undefined) return
+      const route = routeInfo ? `${routeInfo.method} ${routeInfo.url}` : 'global'
+      registered.set(`${route} ${this.#scope}`, { scope: this.#scope, route, groupId })
     }
 
     /** Older versions of the plugin give window and limit only to the constructor. */

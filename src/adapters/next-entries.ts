@@ -10,6 +10,7 @@ import { limits } from '../common/limits.js'
 import { isBytes, isMap } from '../common/realms.js'
 import { anyKey } from './keys.js'
 import type { Line } from './next-line.js'
+import { Turns } from './turns.js'
 
 /** Fields hold bytes, a Map of bytes, or what JSON can. */
 export type Entry = Readonly<Record<string, unknown>>
@@ -20,6 +21,8 @@ interface Part {
   readonly count: number
   readonly bytes: Uint8Array
 }
+
+type Copy = Pick<Part, 'id' | 'bytes'>
 
 function mapFields(entry: Entry, change: (value: unknown) => unknown): Entry {
   const defined = Object.entries(entry).filter(([, value]) => value !== undefined)
@@ -40,8 +43,10 @@ function revived(value: unknown): unknown {
 
 export class Entries {
   readonly #line: Line
+  /** No time limit: the line stops waiting for a cluster that is away. */
+  readonly #turns = new Turns(Number.POSITIVE_INFINITY)
   /** Least recently used first. */
-  readonly #copies = new Map<string, Pick<Part, 'id' | 'bytes'>>()
+  readonly #copies = new Map<string, Copy>()
   #copiedBytes = 0
 
   constructor(line: Line) {
@@ -50,31 +55,40 @@ export class Entries {
 
   /** Null if the cluster has no such entry. Undefined if it cannot say, and there is no copy. */
   async get(name: string): Promise<Entry | null | undefined> {
-    const key = await anyKey(name)
-    const stored = await this.#line.attempt(() => this.#read(key))
-    const found = stored === undefined ? this.#copies.get(key) : stored
-    this.#keep(key, found ?? undefined)
+    const found = await this.#turns.shared(anyKey(name), undefined, this.#find)
     return found && mapFields(CODECS.msgpack.decode(found.bytes) as Entry, revived)
   }
 
-  async set(name: string, entry: Entry, ttlMs: number): Promise<void> {
-    const key = await anyKey(name)
-    const [id, bytes] = [crypto.randomUUID(), encoded(entry)]
-    if (bytes.length > limits.nextEntryBytes) {
+  set(name: string, entry: Entry, ttlMs: number): Promise<void> {
+    return this.#turns.shared(anyKey(name), { bytes: encoded(entry), ttlMs }, this.#write)
+  }
+
+  readonly #find = async (key: string): Promise<Copy | null | undefined> => {
+    const stored = await this.#line.attempt(() => this.#read(key))
+    const found = stored === undefined ? this.#copies.get(key) : stored
+    this.#keep(key, found ?? undefined)
+    return found
+  }
+
+  /** Of writes that have waited together, the last stands for all. */
+  readonly #write = async (key: string, writes: { bytes: Uint8Array; ttlMs: number }[]): Promise<void> => {
+    const { bytes, ttlMs } = writes.at(-1)!
+    const id = crypto.randomUUID()
+    if (bytes.length > limits.storeEntryBytes) {
       this.#line.report(
-        new Error(`${key} has ${bytes.length} bytes, and only ${limits.nextEntryBytes} are cached`),
+        new Error(`${key} has ${bytes.length} bytes, and only ${limits.storeEntryBytes} are cached`),
       )
       this.#keep(key, undefined)
       return void (await this.#line.attempt(() => this.#bucket.delete(key)))
     }
     this.#keep(key, { id, bytes })
-    const count = Math.ceil(bytes.length / limits.nextPartBytes)
+    const count = Math.ceil(bytes.length / limits.storePartBytes)
     const write = (at: string, index: number) => {
-      const part = bytes.subarray(index * limits.nextPartBytes, (index + 1) * limits.nextPartBytes)
+      const part = bytes.subarray(index * limits.storePartBytes, (index + 1) * limits.storePartBytes)
       return this.#bucket.set(at, { id, count, bytes: part }, { ttlMs })
     }
     await this.#line.attempt(async () => {
-      await Promise.all((await this.#laterKeys(key, count)).map((at, index) => write(at, index + 1)))
+      await Promise.all(this.#laterKeys(key, count).map((at, index) => write(at, index + 1)))
       await write(key, 0)
     })
   }
@@ -85,21 +99,21 @@ export class Entries {
     return this.#line.bucket<Part>({ codec: 'msgpack', merge })
   }
 
-  #laterKeys(key: string, count: number): Promise<string[]> {
-    return Promise.all(Array.from({ length: count - 1 }, (_, index) => anyKey(`part/${index + 1}/${key}`)))
+  #laterKeys(key: string, count: number): string[] {
+    return Array.from({ length: count - 1 }, (_, index) => anyKey(`part/${index + 1}/${key}`))
   }
 
-  async #read(key: string): Promise<Pick<Part, 'id' | 'bytes'> | null | undefined> {
+  async #read(key: string): Promise<Copy | null | undefined> {
     const { value: first } = await this.#bucket.get(key)
     if (first === undefined) return null
     const copy = this.#copies.get(key)
     if (copy?.id === first.id) return copy
-    const later = await this.#bucket.getMany(await this.#laterKeys(key, first.count))
+    const later = await this.#bucket.getMany(this.#laterKeys(key, first.count))
     if (later.some(({ value }) => value?.id !== first.id)) return undefined
     return { id: first.id, bytes: concatBytes([first.bytes, ...later.map(({ value }) => value!.bytes)]) }
   }
 
-  #keep(key: string, copy: Pick<Part, 'id' | 'bytes'> | undefined): void {
+  #keep(key: string, copy: Copy | undefined): void {
     const forget = (gone: string): void => {
       const bytes = this.#copies.get(gone)?.bytes
       if (this.#copies.delete(gone)) this.#copiedBytes -= bytes!.length + gone.length

@@ -3,6 +3,12 @@ export interface ReportOptions {
   readonly onError?: (error: unknown) => void
 }
 
+/** For a call that is often not awaited: its failure is reported, and is no unhandled rejection. A caller that awaits it gets it too. */
+export function reported(call: Promise<void>, report: (error: unknown) => void): Promise<void> {
+  call.catch(report)
+  return call
+}
+
 /** Returns a function that reports an error, and never throws. */
 export function reporter({ onError }: ReportOptions): (error: unknown) => void {
   return (error) => {

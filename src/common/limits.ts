@@ -564,10 +564,14 @@ export const limits = {
   lossAcknowledgements: 64,
   /** Records of losses by disks that are kept for each cause. An incident makes one for each owner at most. */
   diskLosses: 64,
-  /** An entry of the Next.js cache is stored in parts of this size, so that 32 siblings of one fit into a key. */
-  nextPartBytes: MiB / 4,
-  /** A larger entry is not cached: each request would move it between the cluster and the application. */
-  nextEntryBytes: 32 * MiB,
+  /** A large entry of Next.js or unstorage is stored in parts of this size, so that 32 siblings of one fit into a key. */
+  storePartBytes: MiB / 4,
+  /** A larger entry is not stored: each request would move it between the cluster and the application. */
+  storeEntryBytes: 32 * MiB,
+  /** Calls of one store that wait for earlier calls of their keys. */
+  storeWaitingCalls: 100_000,
+  /** Windows whose end a rate limit's store remembers. A refund in another one costs a read more. */
+  storeWindows: 10_000,
   /** Entries that a Next.js process keeps for when the cluster is away. Next.js's own cache has 50 MB. */
   nextCopiesBytes: 64 * MiB,
   /** Revalidated tags that wait for the cluster, and recent ones that a process keeps beside its mirror. */

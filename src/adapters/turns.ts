@@ -1,0 +1,86 @@
+/**
+ * Keeps a store's calls of one key in order, as a connection to Redis does. The client does that for single requests of
+ * plain keys, but not for atomic keys, or for a call that takes several requests.
+ *
+ * A key has one turn under way. Calls of one kind that wait next to each other share the next, so a busy key builds no backlog.
+ */
+import type { Client } from '../client/client.js'
+import { checkedTimeout } from '../client/deadline.js'
+import { RotundaError } from '../client/errors.js'
+import { limits } from '../common/limits.js'
+
+/** The options for a turn's next request: what is left of its first call's time, at least 1 ms. */
+export type TimeLeft = () => { readonly timeoutMs: number }
+
+export type Perform<Item, Result> = (key: string, items: Item[], left: TimeLeft) => Promise<Result>
+
+interface Turn {
+  /** Undefined once the turn has begun. */
+  gathers: unknown
+  readonly items: unknown[]
+  readonly result: Promise<unknown>
+}
+
+const DEFAULT_TIMEOUT_MS = 5_000
+/** On Cloudflare Workers a request must not wait for the I/O of another. */
+const ISOLATES_REQUESTS = 'WebSocketPair' in globalThis
+
+/** The time limit of a store's calls: `given`, else the client's. */
+export function timeoutMsOf(db: object | undefined, given?: number): number {
+  return checkedTimeout(given ?? (db as Partial<Client>)?.deadline?.({}).timeoutMs ?? DEFAULT_TIMEOUT_MS)
+}
+
+export class Turns {
+  readonly #timeoutMs: number
+  /** The last turn of each key that has one. */
+  readonly #last = new Map<string, Turn>()
+  #waiting = 0
+
+  /** A turn that has not begun within `timeoutMs` rejects with TIMEOUT. */
+  constructor(timeoutMs: number) {
+    this.#timeoutMs = timeoutMs
+  }
+
+  /** Resolves when the calls so far have ended. */
+  async settled(): Promise<void> {
+    if (!ISOLATES_REQUESTS) await Promise.allSettled([...this.#last.values()].map(({ result }) => result))
+  }
+
+  /** Runs `work` after the earlier calls of the key, whether they fail or not. */
+  alone<Result>(key: string, work: (left: TimeLeft) => Promise<Result>): Promise<Result> {
+    return this.shared(key, undefined, (_key, _items, left) => work(left))
+  }
+
+  /** Like `alone`. Adjacent calls with the same `perform` get the result of one run for all their items. */
+  shared<Item, Result>(key: string, item: Item, perform: Perform<Item, Result>): Promise<Result> {
+    const before = ISOLATES_REQUESTS ? undefined : this.#last.get(key)
+    if (before !== undefined) {
+      if (this.#waiting >= limits.storeWaitingCalls)
+        return refusal('OVERLOADED', `${this.#waiting} calls of this store wait for their turn`)
+      this.#waiting++
+    }
+    if (before?.gathers === perform) {
+      before.items.push(item)
+      return before.result as Promise<Result>
+    }
+    const items = [item]
+    const endMs = performance.now() + this.#timeoutMs
+    const left = () => ({ timeoutMs: Math.max(Math.ceil(endMs - performance.now()), 1) })
+    const afterWait = (): Promise<Result> => {
+      turn.gathers = undefined
+      this.#waiting -= items.length
+      if (performance.now() < endMs) return perform(key, items, left)
+      return refusal('TIMEOUT', `the call did not get its turn within ${this.#timeoutMs} ms`)
+    }
+    const result = before ? before.result.then(afterWait, afterWait) : perform(key, items, left)
+    const turn: Turn = { gathers: before && perform, items, result }
+    const forget = () => this.#last.get(key) === turn && this.#last.delete(key)
+    this.#last.set(key, turn)
+    result.then(forget, forget)
+    return result
+  }
+}
+
+function refusal(code: 'OVERLOADED' | 'TIMEOUT', reason: string): Promise<never> {
+  return Promise.reject(new RotundaError({ code, message: `${reason}; nothing was sent`, isRetryable: true }))
+}
