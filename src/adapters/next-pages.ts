@@ -1,12 +1,15 @@
 /**
  * Pages, route handlers and fetched data, as the `cacheHandler` of Next.js stores them. Pages belong to a build, and
  * data outlives it. A page that no process has rendered yet comes from the build's files.
+ *
+ * A page of the build has a tag of its own, which is revalidated when a render replaces it. So it does not come back
+ * when that entry has expired, or cannot be read.
  */
 import { limits } from '../common/limits.js'
 import { boundedTtlMs } from './durations.js'
 import type { Entries } from './next-entries.js'
 import { nowMs } from './next-line.js'
-import type { Stamp, Tags } from './next-tags.js'
+import type { Freshness, Stamp, Tags } from './next-tags.js'
 
 /** What Next.js gives to a new handler. The edge runtime has no files. */
 export interface HandlerContext {
@@ -46,6 +49,7 @@ export interface Shared {
 
 const TAGS_HEADER = 'x-next-cache-tags'
 const STALE_TAG = 'rotunda-stale'
+const BUILT_TAG = 'rotunda-built:'
 
 function tagsOf(value: CacheValue): string[] {
   const header = value?.headers?.[TAGS_HEADER]
@@ -57,8 +61,8 @@ export class Pages {
   readonly #shared: Shared
   readonly #context: HandlerContext
   readonly #files: () => Promise<Handler | undefined>
-  /** When each key was last read, which is before its render begins. */
-  readonly #readMs = new Map<string, number>()
+  /** The last read of each key, which is before its render begins. */
+  readonly #reads = new Map<string, { readonly atMs: number; readonly context: CallContext }>()
 
   /** `files` gives Next.js's own handler. */
   constructor(shared: Shared, context: HandlerContext, files: () => Promise<Handler | undefined>) {
@@ -69,25 +73,25 @@ export class Pages {
 
   async get(key: string, context: CallContext): Promise<Cached | null> {
     const found = await this.#find(key, context)
-    const asked = [...(context.tags ?? []), ...(context.softTags ?? []), ...tagsOf(found?.value ?? null)]
-    const freshness = found && (await this.#shared.tags.freshness(found.stamp, asked))
-    if (this.#readMs.size >= limits.nextTags) this.#readMs.clear()
-    this.#readMs.set(key, nowMs())
-    if (!found || freshness === 'expired') return null
-    const { stamp: _, ...cached } = found
-    return freshness === 'fresh' ? cached : await this.#asStale(cached)
+    if (this.#reads.size >= limits.nextTags) this.#reads.clear()
+    this.#reads.set(key, { atMs: nowMs(), context })
+    if (!found || found.freshness === 'expired') return null
+    return found.freshness === 'fresh' ? found.cached : await this.#asStale(found.cached)
   }
 
-  async set(key: string, value: CacheValue, { tags = [], cacheControl }: CallContext): Promise<void> {
-    const { entries, ttlMs } = this.#shared
+  async set(key: string, value: CacheValue, context: CallContext): Promise<void> {
+    const { entries, tags, ttlMs } = this.#shared
     const lastModified = nowMs()
-    const stamp = await this.#shared.tags.stamp(
-      [...tags, ...tagsOf(value)],
-      this.#readMs.get(key) ?? lastModified,
-    )
-    // Not `cacheControl.expire`: an older page of the build would take the place of this one.
-    const entry = { ...value, $: { lastModified, cacheControl, stamp } }
-    await entries.set(await this.#nameOf(key, value?.kind), entry, boundedTtlMs(ttlMs))
+    const read = this.#reads.get(key)
+    const stamp = await tags.stamp([...(context.tags ?? []), ...tagsOf(value)], read?.atMs ?? lastModified)
+    const entry = { ...value, $: { lastModified, cacheControl: context.cacheControl, stamp } }
+    const name = await this.#nameOf(key, value?.kind)
+    await entries.set(name, entry, boundedTtlMs(ttlMs))
+    const kind = value?.kind.startsWith('APP_') ? value.kind : 'PAGES'
+    const built = await this.#built(name, key, read?.context ?? { ...context, kind })
+    // Only once for a build. Each later render would outdate the page of the next build, too.
+    if (built && (await tags.freshnessOfBuilt(built.lastModified, [BUILT_TAG + key])) === 'fresh')
+      await tags.revalidate([BUILT_TAG + key], 0)
   }
 
   async #nameOf(key: string, kind: string | undefined): Promise<string> {
@@ -102,20 +106,34 @@ export class Pages {
     }
   }
 
-  async #find(key: string, context: CallContext): Promise<(Cached & { stamp: Stamp }) | undefined> {
+  async #find(
+    key: string,
+    context: CallContext,
+  ): Promise<{ cached: Cached; freshness: Freshness } | undefined> {
+    const { entries, tags } = this.#shared
     const name = await this.#nameOf(key, context.kind)
-    const stored = await this.#shared.entries.get(name)
+    const asked = ({ value }: Cached) => [
+      ...(context.tags ?? []),
+      ...(context.softTags ?? []),
+      ...tagsOf(value),
+    ]
+    const stored = await entries.get(name)
     if (stored) {
       const { $: facts, ...value } = stored
-      return {
-        ...(facts as Cached & { stamp: Stamp }),
-        value: 'kind' in value ? (value as CacheValue) : null,
-      }
+      const { stamp, ...times } = facts as Cached & { stamp: Stamp }
+      const cached = { ...times, value: 'kind' in value ? (value as CacheValue) : null }
+      return { cached, freshness: await tags.freshness(stamp, asked(cached)) }
     }
-    // While the cluster is away, the build's page may have been replaced long ago.
-    if (stored === undefined || !name.startsWith('page/')) return undefined
-    const built = await (await this.#files())?.get(key, context)
-    return built ? { ...built, stamp: { startedMs: built.lastModified, seen: [] } } : undefined
+    const cached = await this.#built(name, key, context)
+    if (!cached) return undefined
+    return {
+      cached,
+      freshness: await tags.freshnessOfBuilt(cached.lastModified, [...asked(cached), BUILT_TAG + key]),
+    }
+  }
+
+  async #built(name: string, key: string, context: CallContext): Promise<Cached | null | undefined> {
+    return name.startsWith('page/') ? await (await this.#files())?.get(key, context) : undefined
   }
 
   /** Makes Next.js serve the entry once more, and renew it in the background. */

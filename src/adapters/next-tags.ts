@@ -4,10 +4,15 @@
  * Clocks differ, and a process may render just before it hears of a revalidation. So an entry notes which mark of each
  * of its tags was known when its render began, and any other mark outdates it. Times decide only for tags that an entry
  * cannot know: those of the paths that read cached data, and those of pages from the build.
+ *
+ * Marks expire with the entries, which keeps the mirror small. The pages of a build do not expire, so each revalidation also
+ * leaves its time in a lasting record. Only a build that is older than the marks reads these.
  */
 import type { Bucket } from '../client/bucket.js'
+import { maximum } from '../client/merges.js'
 import type { Mirror } from '../client/mirror.js'
 import { limits } from '../common/limits.js'
+import { boundedTtlMs } from './durations.js'
 import { anyKey } from './keys.js'
 import { type Line, nowMs } from './next-line.js'
 
@@ -31,6 +36,7 @@ export interface Stamp {
 export type Freshness = 'fresh' | 'stale' | 'expired'
 
 const PREFIX = 'tag/'
+const RECORD_PREFIX = 'last-'
 /** Marks outlive the entries that they outdate by this much, for clocks that differ. */
 const MARGIN_MS = 3_600_000
 
@@ -48,6 +54,10 @@ function after(before: Mark | undefined, mark: Mark): Mark {
   return merged([before, { ...mark, revalidatedMs, expiredMs }])
 }
 
+function recordKey(markKey: string): string {
+  return anyKey(RECORD_PREFIX + markKey)
+}
+
 export class Tags {
   readonly #line: Line
   readonly #ttlMs: number
@@ -57,6 +67,8 @@ export class Tags {
   readonly #unsent = new Map<string, Mark>()
   /** The latest marks that this process has made or heard of, with the time of that by its own clock. Oldest first. */
   readonly #recent = new Map<string, { readonly mark: Mark; readonly heardMs: number }>()
+  /** Records that were read, by the key of their mark. Later revalidations have marks for `ttlMs` from then. */
+  readonly #records = new Map<string, { readonly revalidatedMs: number; readonly readMs: number }>()
 
   /** `ttlMs`: how long entries live at most. */
   constructor(line: Line, ttlMs: number) {
@@ -67,7 +79,7 @@ export class Tags {
 
   /** Entries with these tags are served stale for `staleMs`. It holds here at once; what cannot be written now is written later. */
   async revalidate(tags: readonly string[], staleMs: number): Promise<void> {
-    const keys = await Promise.all(tags.map((tag) => anyKey(PREFIX + tag)))
+    const keys = tags.map((tag) => anyKey(PREFIX + tag))
     if (this.#unsent.size + keys.filter((key) => !this.#unsent.has(key)).length > limits.nextTags)
       throw new Error(`more than ${limits.nextTags} revalidated tags would wait for the cluster`)
     const revalidatedMs = nowMs()
@@ -93,6 +105,32 @@ export class Tags {
   async freshness(stamp: Stamp, moreTags: readonly string[]): Promise<Freshness> {
     // The marks that would outdate it may have expired.
     if (stamp.startedMs + this.#ttlMs <= nowMs()) return 'expired'
+    return await this.#byMarks(stamp, moreTags)
+  }
+
+  /** Judges a page of the build, however old. Without the cluster, it goes by what this process knows. */
+  async freshnessOfBuilt(builtMs: number, tags: readonly string[]): Promise<Freshness> {
+    const marksSinceMs = nowMs() - this.#ttlMs
+    const recordedMs = builtMs <= marksSinceMs ? await this.#recordsOf(tags) : []
+    if (recordedMs.some((ms) => ms > builtMs && ms <= marksSinceMs)) return 'expired'
+    return await this.#byMarks({ startedMs: builtMs, seen: [] }, tags)
+  }
+
+  async #recordsOf(tags: readonly string[]): Promise<number[]> {
+    const keys = tags.map((tag) => anyKey(PREFIX + tag))
+    const readMs = nowMs()
+    const known = new Map(keys.map((key) => [key, this.#records.get(key)]))
+    const due = keys.filter(
+      (key) => (known.get(key)?.readMs ?? Number.NEGATIVE_INFINITY) + this.#ttlMs <= readMs,
+    )
+    const reads = await this.#line.attempt(() => this.#recordBucket.getMany(due.map(recordKey)))
+    if (this.#records.size + due.length > limits.nextTags) this.#records.clear()
+    for (const [index, { value = 0 }] of (reads ?? []).entries())
+      for (const records of [known, this.#records]) records.set(due[index]!, { revalidatedMs: value, readMs })
+    return [...known.values()].map((record) => record?.revalidatedMs ?? 0)
+  }
+
+  async #byMarks(stamp: Stamp, moreTags: readonly string[]): Promise<Freshness> {
     const seen = new Map([...moreTags.map((tag) => [tag, stamp.startedMs] as const), ...stamp.seen])
     const seenMs = [...seen.values()]
     let freshness: Freshness = 'fresh'
@@ -106,6 +144,10 @@ export class Tags {
 
   get #bucket(): Bucket<Mark> {
     return this.#line.bucket<Mark>({ merge: merged })
+  }
+
+  get #recordBucket(): Bucket<number> {
+    return this.#line.bucket<number>({ merge: maximum })
   }
 
   #known(key: string, stored?: Mark): Mark | undefined {
@@ -124,7 +166,7 @@ export class Tags {
   /** Reads the marks from the cluster while the mirror is loading or behind. */
   async #marksOf(tags: readonly string[]): Promise<[key: string, mark: Mark | undefined][]> {
     void this.#startMirror()
-    const keys = await Promise.all(tags.map((tag) => anyKey(PREFIX + tag)))
+    const keys = tags.map((tag) => anyKey(PREFIX + tag))
     const reads = this.#mirror?.isCurrent ? [] : await this.#line.attempt(() => this.#bucket.getMany(keys))
     for (const [index, { value }] of (reads ?? []).entries()) this.#hear(keys[index]!, value)
     return keys.map((key, index) => [key, this.#known(key, reads?.[index]?.value)])
@@ -147,6 +189,8 @@ export class Tags {
       const ttlMs = this.#ttlMs + MARGIN_MS
       const { value } = await this.#bucket.update(key, (stored) => after(stored, mark), { ttlMs })
       this.#hear(key, value)
+      const longest = { ttlMs: boundedTtlMs(Number.POSITIVE_INFINITY) }
+      await this.#recordBucket.set(recordKey(key), value.revalidatedMs, longest)
       if (this.#unsent.get(key) === mark) this.#unsent.delete(key)
     }
     await this.#line.attempt(() => Promise.all(keys.map(send)))

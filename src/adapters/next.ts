@@ -16,7 +16,7 @@ import { type ReportOptions, reporter } from './report.js'
 export interface CacheHandlerOptions extends ReportOptions {
   /** Default `next`. Each application needs its own. */
   readonly bucket?: string
-  /** Nothing older than this is served, and nothing is stored for longer. Default: a week. */
+  /** How long rendered pages and data are kept. Pages of the build do not expire. Default: a week. */
   readonly ttlMs?: number
 }
 
@@ -35,6 +35,7 @@ type HandlerClass = new (context: HandlerContext) => Handler
 
 const WEEK_MS = 7 * 24 * 3_600_000
 
+/** This is no public API of Next.js, so the peer range admits only major versions that test/frameworks has run. */
 async function importFileSystemCache(): Promise<HandlerClass | undefined> {
   if (process.env.NEXT_RUNTIME === 'edge') return undefined
   // biome-ignore-start lint/style/noRestrictedImports: this `server` is a folder of Next.js
@@ -50,8 +51,10 @@ export function createCacheHandler(
   db: Database | (() => Database),
   options: CacheHandlerOptions = {},
 ): CacheHandlerClass {
-  const ttlMs = boundedTtlMs(Math.min(Number(options.ttlMs ?? WEEK_MS), 260 * WEEK_MS))
-  if (Number.isNaN(ttlMs)) throw new TypeError(`ttlMs must be a number of milliseconds, not ${options.ttlMs}`)
+  const givenMs = Number(options.ttlMs ?? WEEK_MS)
+  if (!(givenMs > 0))
+    throw new TypeError(`ttlMs must be a number of milliseconds above 0, not ${options.ttlMs}`)
+  const ttlMs = boundedTtlMs(Math.min(givenMs, 260 * WEEK_MS))
   const isLocal =
     process.env.NEXT_PHASE === 'phase-production-build' || process.env.NODE_ENV === 'development'
   const report = reporter(options)

@@ -5,7 +5,9 @@ import {
   type CacheHandlerOptions,
   createCacheHandler,
 } from '../../src/adapters/next.js'
+import { Entries } from '../../src/adapters/next-entries.js'
 import { Line, nowMs } from '../../src/adapters/next-line.js'
+import { type Handler, Pages } from '../../src/adapters/next-pages.js'
 import { Tags } from '../../src/adapters/next-tags.js'
 import { Client } from '../../src/client/client.js'
 import type { RotundaError } from '../../src/client/errors.js'
@@ -104,7 +106,7 @@ test('a large page is cached, and writing it again leaves no more keys', async (
 test('a page above the limit is reported, and the one before it is not served', async (t) => {
   const { a, b } = await replicas()
   await a.request().set('/shop', page('small'), {})
-  await a.request().set('/shop', { ...page(''), rscData: Buffer.alloc(limits.nextEntryBytes) } as never, {})
+  await a.request().set('/shop', { ...page(''), rscData: Buffer.alloc(limits.storeEntryBytes) } as never, {})
   t.regex(a.errors.join(), /only 33554432 are cached/)
   t.is(await b.html(), undefined)
 })
@@ -209,4 +211,60 @@ test('without the cluster a replica caches by itself, and its revalidations are 
   await t.throwsAsync(a.request().revalidateTag(many), { message: /would wait for the cluster/ })
   line.isAway = false
   await until('the revalidation has arrived', async () => (await b.html()) === undefined)
+})
+
+/** A process whose build, made at `builtMs`, has the page `/shop`. */
+function withBuild(client: Pick<Client, 'bucket'>, bucket: string, builtMs: number, ttlMs = 24 * HOUR_MS) {
+  const line = new Line(
+    () => client,
+    bucket,
+    () => {},
+  )
+  const shared = { entries: new Entries(line), tags: new Tags(line, ttlMs), ttlMs }
+  const files = {
+    get: async (key: string) => (key === '/shop' ? { lastModified: builtMs, value: page('built') } : null),
+  } as unknown as Handler
+  const context = { fs: { readFile: async () => `${builtMs}` }, serverDistDir: '' }
+  const pages = new Pages(shared, context, async () => files)
+  const html = async () => ((await pages.get('/shop', PAGE))?.value as { html?: string } | undefined)?.html
+  return { pages, tags: shared.tags, html }
+}
+
+test('a page of the build is served without the cluster, unless it is known to be outdated', async (t) => {
+  const [line, bucket] = [unreliable(), await newBucket()]
+  const [running, started] = [withBuild(line, bucket, 0), withBuild(line, bucket, 0)]
+  t.is(await running.html(), 'built')
+  line.isAway = true
+  t.deepEqual([await running.html(), await started.html()], ['built', 'built'])
+  await running.tags.revalidate(['prices'], 0)
+  t.is(await running.html(), undefined)
+})
+
+for (const change of ['revalidated', 'rendered again'])
+  test(`a page of an old build is served until it is ${change}, and stays outdated when marks and entries have expired`, async (t) => {
+    const bucket = await newBucket()
+    const builtMs = nowMs() - 1_000 * HOUR_MS
+    const { html, tags, pages } = withBuild(db, bucket, builtMs)
+    t.is(await html(), 'built')
+    await (change === 'revalidated' ? tags.revalidate(['prices'], 0) : pages.set('/shop', page('new'), {}))
+    const laterMs = nowMs()
+    await db.bucket(bucket).clear({ prefix: 'page/' })
+    t.is(await html(), undefined)
+    await db.bucket(bucket).clear({ prefix: 'tag/' })
+    await until('a short time to live has passed', () => nowMs() > laterMs + 2)
+    t.is(await withBuild(db, bucket, builtMs, 1).html(), undefined)
+    t.is(await withBuild(db, bucket, laterMs + 1, 1).html(), 'built', 'a later build is not outdated')
+  })
+
+test('renders outdate a page of the build once, and leave no marks for other pages', async (t) => {
+  const bucket = await newBucket()
+  const { pages } = withBuild(db, bucket, 0)
+  await pages.set('/shop', page('first'), {})
+  const next = withBuild(db, bucket, nowMs())
+  await pages.set('/shop', page('second'), {})
+  await pages.set('/dynamic', page(''), {})
+  t.deepEqual(
+    [await next.html(), (await db.bucket(bucket).get('tag/rotunda-built:/dynamic')).found],
+    ['built', false],
+  )
 })
