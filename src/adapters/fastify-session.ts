@@ -6,21 +6,30 @@ import { type DestroyAllOptions, type SessionOptions, Sessions, type User } from
 
 export interface RotundaStoreOptions<Data = SessionData> extends SessionOptions<Data> {}
 
-/** The text of a session, without the times that each request moves. */
-function contentOf(session: SessionData): string {
-  const cookie = {
-    ...JSON.parse(JSON.stringify(session.cookie ?? {})),
-    expires: undefined,
-    originalExpires: undefined,
-  }
-  return JSON.stringify({ ...session, cookie })
+/**
+ * The text of a session. For a cookie with a `maxAge`, it lacks the expiry that the plugin has computed from that since
+ * `sinceMs`, because each request moves it. Any other expiry was set by the application.
+ */
+function contentOf(session: SessionData, sinceMs?: number): string {
+  const { originalExpires: _, expires, ...cookie } = JSON.parse(JSON.stringify(session.cookie ?? {}))
+  const computedMs = new Date(expires).getTime() - cookie.originalMaxAge
+  const isComputed =
+    cookie.originalMaxAge && (sinceMs === undefined || (computedMs >= sinceMs && computedMs <= Date.now()))
+  return JSON.stringify({ ...session, cookie: isComputed ? cookie : { ...cookie, expires } })
+}
+
+interface Content {
+  readonly id: string
+  readonly text: string
+  /** When the session was loaded. */
+  readonly sinceMs: number
 }
 
 /** Each method takes a callback, or returns a promise without one. `Data` is the application's `Session` of Fastify. */
 export class RotundaStore<Data extends SessionData = SessionData> {
   readonly #sessions: Sessions<Data>
   /** For each session object of the plugin, its content when it was loaded or last saved. */
-  readonly #contents = new WeakMap<object, { readonly id: string; readonly text: string }>()
+  readonly #contents = new WeakMap<object, Content>()
 
   constructor(db: Pick<Client, 'bucket'>, options: RotundaStoreOptions<Data> = {}) {
     this.#sessions = new Sessions(db, options)
@@ -75,10 +84,10 @@ export class RotundaStore<Data extends SessionData = SessionData> {
    * gets to see it, and then removes itself.
    */
   #lend(id: string, loaded: Data, done: Callback<Data>): void {
-    const text = contentOf(loaded)
+    const content = { id, text: contentOf(loaded), sinceMs: Date.now() }
     const adopt = (copy: Data): void => {
       this.#sessions.adopt(copy, loaded)
-      this.#contents.set(copy, { id, text })
+      this.#contents.set(copy, content)
     }
     function toJSON(this: Data): Data {
       Reflect.deleteProperty(this, 'toJSON')
@@ -95,11 +104,12 @@ export class RotundaStore<Data extends SessionData = SessionData> {
   /** With `rolling` the plugin saves after every request. As a write, a slow request would undo the changes of a quicker one. */
   async #set(id: string, session: Data): Promise<void> {
     if (!('save' in session)) return await this.#sessions.set(id, session)
-    const text = contentOf(session)
     const before = this.#contents.get(session)
+    const sinceMs = before?.sinceMs ?? 0
+    const text = contentOf(session, sinceMs)
     if (before?.id === id && before.text === text) return await this.#sessions.touch(id, session)
     this.#contents.delete(session)
     await this.#sessions.set(id, session)
-    this.#contents.set(session, { id, text })
+    this.#contents.set(session, { id, text, sinceMs })
   }
 }

@@ -45,3 +45,28 @@ test('any token from a request is simply not found', async (t) => {
   for (const key of ['', '\ud800', 'x'.repeat(5_000)])
     t.deepEqual([await a.get(key), await a.getAndDelete(key)], [null, null])
 })
+
+for (const [size, image] of Object.entries({ small: '', large: 'A'.repeat(100_000) }))
+  test(`a ${size} session is changed until its sign-out, and not written again after it`, async (t) => {
+    const { a, b, bucket } = await storages()
+    for (const token of ['t'.repeat(32), 'made by a hook']) {
+      const session = (name: string) => JSON.stringify({ session: { token }, user: { name, image } })
+      await Promise.all([a, b].map(({ set }) => set(token, session('alice'), 36_000)))
+      await b.set(token, session('Alice'), 36_000)
+      t.true((await a.get(token)) === session('Alice'))
+      await Promise.all([a.delete(token), b.set(token, session('beside'), 36_000)])
+      await a.delete(token)
+      await b.set(token, session('late'), 36_000)
+      t.deepEqual([await a.get(token), (await db.bucket(bucket).get(token)).found], [null, false])
+      t.is(hoursLeft((await db.atomic(bucket).get(token)).expiresAt), 1)
+    }
+  })
+
+test('other deleted keys leave no mark, and can be written again', async (t) => {
+  const { a, bucket } = await storages()
+  await a.set('active-sessions-alice', '[]')
+  await a.delete('active-sessions-alice')
+  t.false((await db.atomic(bucket).get('active-sessions-alice')).found)
+  await a.set('active-sessions-alice', '[1]')
+  t.is(await a.get('active-sessions-alice'), '[1]')
+})
