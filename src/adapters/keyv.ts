@@ -16,6 +16,7 @@ import type { Client } from '../client/client.js'
 import { newest } from '../client/merges.js'
 import { type Expiring, ExpirySupport, isExpired, purge } from './expiring.js'
 import { storedKey } from './keys.js'
+import { Outage } from './outage.js'
 
 export interface KeyvRotundaOptions {
   /** Default `keyv`. */
@@ -94,6 +95,7 @@ export class KeyvRotunda {
   readonly opts: KeyvRotundaOptions & { readonly dialect: 'redis'; readonly url: '' }
   readonly #bucket: Bucket<Entry>
   readonly #expiry = new ExpirySupport()
+  readonly #outage = new Outage((options) => this.#bucket.get('probe', options))
   readonly #errorListeners: ((error: unknown) => void)[] = []
   #namespace: string | undefined
   /** The major version of the Keyv that has taken the store. */
@@ -183,13 +185,14 @@ export class KeyvRotunda {
 
   /** True if the key had a live value. */
   async delete(key: string): Promise<boolean> {
-    const place = await this.#placeOf(key)
+    const place = this.#placeOf(key)
     // The client keeps these in order, so a later call of the key sees the delete.
-    const [read, , former] = await Promise.all([
+    const calls = [
       this.#bucket.get(place.stored),
       this.#bucket.delete(place.stored),
       this.#deleteFormer(place),
-    ])
+    ] as const
+    const [read, , former] = await this.#outage.write(Promise.all(calls))
     const entry = read.value ?? former
     return entry !== undefined && !isExpired(entry)
   }
@@ -210,7 +213,7 @@ export class KeyvRotunda {
   /** Removes the keys of the namespace, or all of the bucket where there is none. */
   async clear(): Promise<void> {
     this.#refuseIfShared('clear()')
-    await this.#bucket.clear({ prefix: this.#prefixOf(this.#namespace) || undefined })
+    await this.#outage.write(this.#bucket.clear({ prefix: this.#prefixOf(this.#namespace) || undefined }))
   }
 
   /** Removes expired values that an older store wrote, or that were written to a cluster without expiry. Resolves with their number. */
@@ -238,16 +241,20 @@ export class KeyvRotunda {
     return false
   }
 
-  async #placeOf(key: string): Promise<Place> {
+  #placeOf(key: string): Place {
     const isWhole = this.#version !== 6 && this.#hasNamespace(key)
     if (!isWhole) this.#refuseIfShared('a key without its namespace')
     const whole = isWhole ? key : this.#prefixOf(this.#namespace) + key
-    const former = isWhole || this.#version === 6 || key === '' ? undefined : await storedKey(key)
-    return { whole, stored: await storedKey(whole), former }
+    const former = isWhole || this.#version === 6 || key === '' ? undefined : storedKey(key)
+    return { whole, stored: storedKey(whole), former }
   }
 
-  async #set({ key, value, expires, ttl }: SetEntry): Promise<boolean> {
-    const place = await this.#placeOf(key)
+  #set(entry: SetEntry): Promise<boolean> {
+    return this.#outage.write(this.#write(entry))
+  }
+
+  async #write({ key, value, expires, ttl }: SetEntry): Promise<boolean> {
+    const place = this.#placeOf(key)
     const { whole, stored, former } = place
     const isBare = former !== undefined
     const content = { value: value as string, isBare, ...(stored !== whole && { key: whole }) }
@@ -279,9 +286,11 @@ export class KeyvRotunda {
 
   async #read(keys: readonly string[], throws = this.opts.throwOnErrors): Promise<(string | undefined)[]> {
     try {
-      const places = await Promise.all(keys.map((key) => this.#placeOf(key)))
+      const places = keys.map((key) => this.#placeOf(key))
       const formerKeys = places.flatMap(({ former }) => former ?? [])
-      const reads = await this.#bucket.getMany([...places.map(({ stored }) => stored), ...formerKeys])
+      const reads = await this.#outage.read(
+        this.#bucket.getMany([...places.map(({ stored }) => stored), ...formerKeys]),
+      )
       let formerAt = places.length
       return places.map((place, index) => {
         const former = place.former === undefined ? undefined : formerEntry(reads[formerAt++])

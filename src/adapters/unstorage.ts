@@ -2,23 +2,25 @@
  * `rotunda/unstorage`: a driver for unstorage (https://unstorage.unjs.io), the storage of Nuxt and Nitro:
  * `createStorage({ driver: rotundaDriver(db) })`, or `{ driver: 'rotunda/unstorage', url }` in their configuration.
  */
-import type { Bucket } from '../client/bucket.js'
 import type { Client } from '../client/client.js'
 import { CODECS } from '../client/codecs.js'
-import { newest } from '../client/merges.js'
+import { RotundaError } from '../client/errors.js'
 import { open } from '../client/node.js'
 import type { Watch, WatchEvent } from '../client/watch.js'
 import { clearTimeout, setTimeout } from '../common/real-timers.js'
 import { ttlMsOfSeconds } from './durations.js'
 import { storedKey } from './keys.js'
+import { Outage } from './outage.js'
 import { type ReportOptions, reporter } from './report.js'
+import { timeoutMsOf } from './turns.js'
+import { Items, isPart } from './unstorage-items.js'
 
 export interface RotundaDriverOptions extends ReportOptions {
   /** Default `unstorage`. */
   readonly bucket?: string
   /** Stands before each key, with a colon. */
   readonly base?: string
-  /** Seconds to live, for writes that name no `ttl`. Default: the bucket's `ttlSeconds`, else for ever. */
+  /** Seconds to live, for writes that name no `ttl`; -1: for ever. Default: the bucket's `ttlSeconds`, else for ever. */
   readonly ttl?: number
 }
 
@@ -47,12 +49,24 @@ function openFrom({ url, token = process.env.ROTUNDA_TOKEN, timeoutMs }: Rotunda
   return open(list, { ...(token && { token }), ...(timeoutMs && { timeoutMs: Number(timeoutMs) }) })
 }
 
+/** A copy, since the write may wait for its turn. */
 function bytesOf(value: unknown): Uint8Array {
   if (typeof value === 'string') return CODECS.text.encode(value)
-  if (ArrayBuffer.isView(value)) return new Uint8Array(value.buffer, value.byteOffset, value.byteLength)
+  if (ArrayBuffer.isView(value))
+    return new Uint8Array(value.buffer, value.byteOffset, value.byteLength).slice()
   if (Object.prototype.toString.call(value) === '[object ArrayBuffer]')
-    return new Uint8Array(value as ArrayBuffer)
+    return new Uint8Array(value as ArrayBuffer).slice()
   throw new TypeError('a raw value must be bytes or text')
+}
+
+/** Modules of Nuxt write with -1 for "for ever". Any other time that has passed would drop the item without a word. */
+function ttlMsOf(ttl: unknown): number | undefined {
+  if (Number(ttl) === -1) return Number.POSITIVE_INFINITY
+  if (!ttl || Number(ttl) >= 0) return ttlMsOfSeconds(ttl)
+  throw new RotundaError({
+    code: 'BAD_PARAM',
+    message: `ttl must be seconds, or -1 for no expiry, not ${ttl}`,
+  })
 }
 
 /** Resolves once changes are shown: the caller may write next, and expects to hear of it. Later errors are reported. */
@@ -69,7 +83,7 @@ function follow(changes: Changes, listener: Listener, report: (error: unknown) =
     const run = async (): Promise<void> => {
       for await (const change of changes)
         if (change.type === 'ready') started()
-        else if (change.type === 'change' && typeof change.key === 'string')
+        else if (change.type === 'change' && typeof change.key === 'string' && !isPart(change.key))
           tell(change.found, change.key).catch(report)
     }
     run()
@@ -83,31 +97,45 @@ export function rotundaDriver(from: Database | RotundaDriverConfig = {}, given: 
   const options: RotundaDriverConfig = db ? given : (from as RotundaDriverConfig)
   const base = options.base ? `${options.base.replace(/:$/, '')}:` : ''
   const watches = new Set<Changes>()
+  const report = reporter(options)
   let own: Client | undefined
+  let opened: Items | undefined
 
-  function bucket(contentType = CODECS.bytes.contentType): Bucket<Uint8Array> {
+  function items(): Items {
     if (db === undefined) own ??= openFrom(options)
-    const codec = { contentType, encode: bytesOf, decode: (bytes: Uint8Array) => bytes }
-    return (db ?? own!).bucket<Uint8Array>(options.bucket ?? 'unstorage', { codec, merge: newest })
+    opened ??= new Items(db ?? own!, options.bucket ?? 'unstorage', timeoutMsOf(db ?? own), report)
+    return opened
   }
 
   const keyOf = (key: string) => storedKey(base + key)
-  const read = async (key: string) => await bucket().get(await keyOf(key))
   const under = (prefix = '') => (base + prefix ? { prefix: base + prefix } : {})
+  const outage = new Outage(async (how) => await opened?.bucket().get(keyOf('probe'), how))
+  const read = (key: string) => outage.read(items().get(keyOf(key)))
+  const factsOf = (key: string) => outage.read(items().facts(keyOf(key)))
 
   async function write(key: string, value: unknown, ttl: unknown): Promise<void> {
-    const into = bucket(typeof value === 'string' ? CODECS.text.contentType : undefined)
-    await into.set(await keyOf(key), bytesOf(value), { ttlMs: ttlMsOfSeconds(ttl ?? options.ttl) })
+    const { contentType } = typeof value === 'string' ? CODECS.text : CODECS.bytes
+    const item = { bytes: bytesOf(value), contentType, ttlMs: ttlMsOf(ttl ?? options.ttl) }
+    await outage.write(items().set(keyOf(key), item))
+  }
+
+  async function listKeys(prefix: string | undefined): Promise<string[]> {
+    const keys: string[] = []
+    for await (const key of items().bucket().keys(under(prefix)))
+      if (!isPart(key)) keys.push(key.slice(base.length))
+    return keys
   }
 
   async function watch(listener: Listener): Promise<() => Promise<void>> {
-    const changes = bucket().watch({ ...under(), initial: false })
+    const changes = items()
+      .bucket()
+      .watch({ ...under(), initial: false })
     const unwatch = async (): Promise<void> => {
       watches.delete(changes)
       await changes.return()
     }
     watches.add(changes)
-    await follow(changes, (event, key) => listener(event, key.slice(base.length)), reporter(options))
+    await follow(changes, (event, key) => listener(event, key.slice(base.length)), report)
     return unwatch
   }
 
@@ -115,37 +143,34 @@ export function rotundaDriver(from: Database | RotundaDriverConfig = {}, given: 
     name: 'rotunda',
     flags: { ttl: true },
     watch,
-    hasItem: async (key: string) => (await read(key)).found,
+    hasItem: async (key: string) => (await factsOf(key)) !== undefined,
     async getItem(key: string) {
-      const { value } = await read(key)
-      return value ? decoder.decode(value) : null
+      const bytes = await read(key)
+      return bytes ? decoder.decode(bytes) : null
     },
     async getItemRaw(key: string): Promise<Uint8Array | null> {
-      const { value } = await read(key)
-      return value ? Buffer.from(value.buffer, value.byteOffset, value.length) : null
+      const bytes = await read(key)
+      return bytes ? Buffer.from(bytes) : null
     },
     async getMeta(key: string) {
-      const { versions } = await bucket().versions(await keyOf(key))
-      if (versions.length === 0) return null
-      const value = newest([], versions)
-      const { writtenAt, expiresAt } = versions.find((version) => version.value === value)!
+      const facts = await factsOf(key)
+      if (facts === undefined) return null
+      const { writtenAt, expiresAt, size } = facts
       const ttl = expiresAt && { ttl: Math.ceil((expiresAt.getTime() - Date.now()) / 1_000) }
-      return { mtime: writtenAt, size: value.length, ...ttl }
+      return { mtime: writtenAt, size, ...ttl }
     },
     setItem: (key: string, value: string, how?: WriteOptions) => write(key, value, how?.ttl),
     setItemRaw: (key: string, value: unknown, how?: WriteOptions) => write(key, value, how?.ttl),
-    removeItem: async (key: string) => void (await bucket().delete(await keyOf(key))),
-    async getKeys(prefix?: string) {
-      const keys: string[] = []
-      for await (const key of bucket().keys(under(prefix))) keys.push(key.slice(base.length))
-      return keys
-    },
-    clear: async (prefix?: string) => void (await bucket().clear(under(prefix))),
+    removeItem: async (key: string) => await outage.write(items().set(keyOf(key), undefined)),
+    getKeys: (prefix?: string) => outage.read(listKeys(prefix)),
+    clear: async (prefix?: string) => await outage.write(items().clear(base + (prefix ?? ''))),
     async dispose(): Promise<void> {
       await Promise.all([...watches].map((changes) => changes.return()))
       watches.clear()
+      await opened?.settled()
       await own?.close()
       own = undefined
+      opened = undefined
     },
   }
 }

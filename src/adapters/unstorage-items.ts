@@ -1,0 +1,194 @@
+/**
+ * The items of the unstorage driver, of any size. Of concurrent values the later one counts.
+ *
+ * An item that is too large for one value is cut into parts, and its key holds a head that names them. Each write has parts
+ * of its own and stores its head last, so one that fails leaves the old item whole. A write deletes the parts of the heads
+ * that it has replaced, and so begins with a read.
+ */
+import type { Bucket } from '../client/bucket.js'
+import type { CallOptions, Client } from '../client/client.js'
+import { CODECS, concatBytes } from '../client/codecs.js'
+import { RotundaError, type Version } from '../client/errors.js'
+import { newest } from '../client/merges.js'
+import { limits } from '../common/limits.js'
+import { boundedTtlMs } from './durations.js'
+import { type Perform, Turns } from './turns.js'
+
+export interface Item {
+  readonly bytes: Uint8Array
+  readonly contentType: string
+  readonly ttlMs: number | undefined
+}
+
+export interface ItemFacts {
+  readonly size: number
+  readonly writtenAt: Date
+  readonly expiresAt: Date | undefined
+}
+
+interface Head {
+  readonly id: string
+  readonly size: number
+  readonly count: number
+}
+
+const HEAD_TYPE = 'application/vnd.rotunda.parts+json'
+/** No item has such a key: unstorage turns slashes into colons. */
+const PARTS = '/parts/'
+/** The keys of parts have this much of the item's, so that they can be cleared by prefix. */
+const KEY_CHARACTERS = 200
+const PARTS_AT_ONCE = 16
+/** Parts are written before their head, and must not expire before it. */
+const PARTS_MARGIN_MS = 600_000
+
+export function isPart(key: string): boolean {
+  return key.startsWith(PARTS)
+}
+
+function headOf({ contentType, value }: Version<Uint8Array>): Head | undefined {
+  return contentType === HEAD_TYPE ? (CODECS.json.decode(value) as Head) : undefined
+}
+
+function partKeys(key: string, { id, count }: Head): string[] {
+  const prefix = PARTS + [...key].slice(0, KEY_CHARACTERS).join('')
+  return Array.from({ length: count }, (_, index) => `${prefix}/${id}/${index}`)
+}
+
+export class Items {
+  readonly #db: Pick<Client, 'bucket'>
+  readonly #name: string
+  readonly #turns: Turns
+  readonly #report: (error: unknown) => void
+
+  constructor(
+    db: Pick<Client, 'bucket'>,
+    bucket: string,
+    timeoutMs: number,
+    report: (error: unknown) => void,
+  ) {
+    this.#db = db
+    this.#name = bucket
+    this.#turns = new Turns(timeoutMs)
+    this.#report = report
+  }
+
+  bucket(contentType = CODECS.bytes.contentType): Bucket<Uint8Array> {
+    const same = (bytes: Uint8Array) => bytes
+    return this.#db.bucket(this.#name, { codec: { contentType, encode: same, decode: same }, merge: newest })
+  }
+
+  /** Concurrent callers get the same bytes. */
+  get(key: string): Promise<Uint8Array | undefined> {
+    return this.#turns.shared(key, undefined, this.#read)
+  }
+
+  facts(key: string): Promise<ItemFacts | undefined> {
+    return this.#turns.shared(key, undefined, this.#readFacts)
+  }
+
+  /** Without `item`, removes the key. */
+  async set(key: string, item: Item | undefined): Promise<void> {
+    const [gotBytes, limitBytes] = [item?.bytes.length ?? 0, limits.storeEntryBytes]
+    if (gotBytes <= limitBytes) return await this.#turns.shared(key, item, this.#write)
+    const message = `an item has at most ${limitBytes} bytes, this one ${gotBytes}; nothing was sent`
+    throw new RotundaError({ code: 'TOO_LARGE', message, numbers: { limitBytes, gotBytes } })
+  }
+
+  /** Resolves when the calls so far have ended. */
+  settled(): Promise<unknown> {
+    return this.#turns.settled()
+  }
+
+  async clear(prefix: string): Promise<void> {
+    await this.settled()
+    await this.bucket().clear(prefix ? { prefix } : {})
+    if (prefix && prefix.length <= KEY_CHARACTERS) await this.bucket().clear({ prefix: PARTS + prefix })
+  }
+
+  async #latest(key: string, options: CallOptions): Promise<Version<Uint8Array> | undefined> {
+    const { versions } = await this.bucket().versions(key, options)
+    const value = versions.length > 0 && newest([], versions)
+    return versions.find((version) => version.value === value)
+  }
+
+  readonly #readFacts: Perform<undefined, ItemFacts | undefined> = async (key, _, left) => {
+    const version = await this.#latest(key, left())
+    if (version === undefined) return undefined
+    const { value, writtenAt, expiresAt } = version
+    return { size: headOf(version)?.size ?? value.length, writtenAt, expiresAt }
+  }
+
+  readonly #read: Perform<undefined, Uint8Array | undefined> = async (key, _, left) => {
+    for (let incomplete: string | undefined; ; ) {
+      const version = await this.#latest(key, left())
+      const head = version && headOf(version)
+      if (head === undefined) return version?.value
+      // No write has replaced it, so its parts have expired or were cleared.
+      if (head.id === incomplete) return undefined
+      const parts = await this.bucket().getMany(partKeys(key, head))
+      if (parts.every(({ found }) => found)) return concatBytes(parts.map(({ value }) => value!))
+      incomplete = head.id
+    }
+  }
+
+  /** Of writes that have waited together, the last stands for all. */
+  readonly #write: Perform<Item | undefined, void> = async (key, items, left) => {
+    const item = items.at(-1)
+    const old = await this.bucket().versions(key, left()).catch(unless('FORBIDDEN'))
+    if (item === undefined) await this.bucket().delete(key, left())
+    else if (item.bytes.length <= limits.valueBytes) await this.#put(key, item, old?.context, left())
+    else await this.#put(key, await this.#writeParts(key, item), old?.context, {})
+    const heads = old?.versions.flatMap((version) => headOf(version) ?? []) ?? []
+    for (const head of heads) await this.bucket().deleteMany(partKeys(key, head)).catch(this.#report)
+  }
+
+  /** `context` is undefined for a token that may not read. */
+  async #put(key: string, item: Item, context: string | null | undefined, options: CallOptions) {
+    const bucket = this.bucket(item.contentType)
+    const how = { ...options, ttlMs: item.ttlMs }
+    const written =
+      context !== undefined &&
+      (await bucket.put(key, item.bytes, { ...how, context }).catch(unless('TOO_MANY_SIBLINGS')))
+    if (!written) await bucket.set(key, item.bytes, how)
+  }
+
+  /** Resolves with their head. */
+  async #writeParts(key: string, { bytes, ttlMs }: Item): Promise<Item> {
+    const { storePartBytes } = limits
+    const head = {
+      id: crypto.randomUUID(),
+      size: bytes.length,
+      count: Math.ceil(bytes.length / storePartBytes),
+    }
+    const keys = partKeys(key, head)
+    const how = {
+      context: null,
+      ttlMs: Number.isFinite(ttlMs) ? boundedTtlMs(ttlMs! + PARTS_MARGIN_MS) : ttlMs,
+    }
+    const write = (index: number) =>
+      this.bucket().put(
+        keys[index]!,
+        bytes.subarray(index * storePartBytes, (index + 1) * storePartBytes),
+        how,
+      )
+    try {
+      for (let at = 0; at < keys.length; at += PARTS_AT_ONCE)
+        await Promise.all(keys.slice(at, at + PARTS_AT_ONCE).map((_, index) => write(at + index)))
+    } catch (error) {
+      // The caller hears why the cluster takes no writes.
+      this.bucket()
+        .deleteMany(keys)
+        .catch(() => {})
+      throw error
+    }
+    return { bytes: CODECS.json.encode(head), contentType: HEAD_TYPE, ttlMs }
+  }
+}
+
+/** For `catch`: turns an error with this code into undefined. */
+function unless(code: RotundaError['code']): (error: RotundaError) => undefined {
+  return (error) => {
+    if (error?.code !== code) throw error
+    return undefined
+  }
+}
