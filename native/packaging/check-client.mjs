@@ -1,10 +1,10 @@
 /**
- * Packs the browser client and installs it into an empty folder. Checks that it has no dependencies, that its types
- * pass the strictest settings, and that it reads and writes on a real node.
+ * Packs `rotunda-client` and installs it into an empty folder. Checks that it is small and has no dependencies, that its
+ * types pass the strictest settings, and that its clients and stores read and write on a real node.
  *
  *   node native/packaging/check-client.mjs [TARBALL]
  */
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -17,8 +17,12 @@ import { packClient } from './pack.mjs'
 const scratch = mkdtempSync(path.join(os.tmpdir(), 'rotunda-client-'))
 const folder = path.join(scratch, 'a user')
 const installed = path.join(folder, 'node_modules', 'rotunda-client')
+const TSC = path.join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc')
 
-const EXPECTED = /^(package\.json|LICENSE|README\.md|client\.md|((client|common)\/)?[\w-]+\.(js|d\.ts))$/
+const EXPECTED =
+  /^(package\.json|LICENSE|(README|client|stores)\.md|dist\/src\/(client|common|adapters|commonjs)\/[\w-]+\.(c?js|d\.c?ts))$/
+/** What ioredis takes on a disk, with its dependencies. Files count in blocks of 4 KiB. */
+const MAX_BYTES = 1_700_000
 
 const PROGRAM = `import { connect, union } from 'rotunda-client'
 const db = await connect('http://127.0.0.1:7400')
@@ -27,10 +31,26 @@ const read = await lists.get('k')
 export const first: string | undefined = read.found ? read.value[0] : undefined
 `
 
+/** Loads every entry point in both ways, and uses a store. It must end without `close`. */
+const SERVICE = `import assert from 'node:assert/strict'
+import { createRequire } from 'node:module'
+import { connect } from 'rotunda-client'
+import { RotundaStore } from 'rotunda-client/express-rate-limit'
+const require = createRequire(import.meta.url)
+for (const subpath of Object.keys(require('rotunda-client/package.json').exports)) {
+  const name = 'rotunda-client' + subpath.slice(1)
+  if (subpath.endsWith('.json')) continue
+  for (const [key, value] of Object.entries(await import(name))) assert.equal(require(name)[key], value)
+}
+const store = new RotundaStore(await connect(process.argv[2]))
+assert.equal((await store.increment('alice')).totalHits, 1)
+`
+
 const CHECKS = [
   ['it is all that is installed, and nothing in it runs', alone],
-  ['its types hold in a strict program for browsers', types],
-  ['it reads and writes on a node', uses],
+  ['it is smaller than a client of Redis', small],
+  ['its types hold in strict programs for browsers and for Node', types],
+  ['its clients and stores read and write on a node', uses],
 ]
 
 async function install(tarball) {
@@ -62,7 +82,28 @@ function alone() {
   return strange.length > 0 ? `not expected: ${strange}` : undefined
 }
 
-function types() {
+function small() {
+  const sizes = filesUnder('.', installed).map((file) => statSync(path.join(installed, file)).size)
+  const bytes = sizes.reduce((sum, size) => sum + Math.ceil(size / 4_096) * 4_096, 0)
+  say(`        ${sizes.length} files, ${sizes.reduce((sum, size) => sum + size)} bytes, ${bytes} in blocks`)
+  return bytes < MAX_BYTES ? undefined : `it may take ${MAX_BYTES} bytes`
+}
+
+async function types() {
+  // What an application has beside the package.
+  for (const name of ['@types', 'express-session'])
+    symlinkSync(path.join(ROOT, 'node_modules', name), path.join(folder, 'node_modules', name), 'junction')
+  const subpaths = Object.keys(JSON.parse(readIfThere(path.join(installed, 'package.json'))).exports)
+  const imports = subpaths
+    .filter((subpath) => !subpath.endsWith('.json'))
+    .map((subpath, index) => `export * as entry${index} from 'rotunda-client${subpath.slice(1)}'\n`)
+  const files = ['service.mts', 'service.cts']
+  for (const file of files) writeFileSync(path.join(folder, file), imports.join(''))
+  const options = '--noEmit --strict --module nodenext --target es2022 --types node'.split(' ')
+  return (await output([TSC, ...options, ...files])) ?? (await browserTypes())
+}
+
+function browserTypes() {
   writeFileSync(path.join(folder, 'program.ts'), PROGRAM)
   const compilerOptions = {
     ...{ strict: true, noEmit: true, types: [], lib: ['es2022', 'dom', 'dom.iterable'] },
@@ -72,7 +113,7 @@ function types() {
     path.join(folder, 'tsconfig.json'),
     JSON.stringify({ compilerOptions, files: ['program.ts'] }),
   )
-  return output([path.join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc')])
+  return output([TSC])
 }
 
 async function uses() {
@@ -87,12 +128,14 @@ async function uses() {
   try {
     // Node 20 has none.
     globalThis.WebSocket ??= WebSocket
-    const { connect } = await import(pathToFileURL(path.join(installed, 'client', 'browser.js')).href)
+    const { connect } = await import(pathToFileURL(path.join(installed, 'dist/src/client/browser.js')).href)
     const db = await connect(url)
     await db.bucket('b').set('k', ['a value'])
     const { value } = await db.bucket('b').get('k')
     await db.close()
     if (value?.[0] !== 'a value') return `it read ${value}`
+    writeFileSync(path.join(folder, 'service.mjs'), SERVICE)
+    return await output(['service.mjs', url])
   } finally {
     await node.stop()
   }

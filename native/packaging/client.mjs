@@ -1,49 +1,73 @@
 /**
- * Stages the client as a separate package for front ends: JavaScript, types and its manual page, without the database
- * or any dependency.
+ * Stages `rotunda-client`: the client for Node and browsers and all stores, without the database or any dependency.
+ * Its files and entry points are where `rotunda` has them.
  */
-import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { ROOT } from '../prepare/run.mjs'
 import { relinked } from './pages.mjs'
 
-const ENTRY = 'client/browser'
+/** Entry points and peers of `rotunda` that belong to the database. */
+const OF_DATABASE = ['.', './testing', 'testing', 'lmdb', 'mysql2']
 const PAGES = new Map([
   ['native/packaging/client-readme.md', 'README.md'],
   ['docs/client.md', 'client.md'],
+  ['docs/stores.md', 'stores.md'],
   ['LICENSE', 'LICENSE'],
 ])
 
 export function stageClient(folder) {
-  for (const file of reachedFrom([`${ENTRY}.js`, `${ENTRY}.d.ts`])) {
+  const manifest = manifestOf(JSON.parse(read('package.json')))
+  const write = (file, text) => {
     mkdirSync(path.dirname(path.join(folder, file)), { recursive: true })
-    cpSync(path.join(ROOT, 'dist', 'src', file), path.join(folder, file))
+    writeFileSync(path.join(folder, file), text)
   }
-  for (const [from, to] of PAGES)
-    writeFileSync(path.join(folder, to), relinked(readFileSync(path.join(ROOT, from), 'utf8'), from, PAGES))
-  const { version, license, repository } = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8'))
-  const manifest = {
+  const entries = filesIn(manifest.exports).filter((file) => file.startsWith('dist/'))
+  for (const file of reachedFrom([...entries, 'dist/src/commonjs/sandbox.cjs']))
+    write(file, read(file).replace(/^\/\/# sourceMappingURL=.*$/m, ''))
+  for (const [from, to] of PAGES) write(to, relinked(read(from), from, PAGES))
+  write('package.json', `${JSON.stringify(manifest, null, 2)}\n`)
+}
+
+function manifestOf({ version, license, repository, exports, typesVersions, ...rest }) {
+  const ofClient = (all) =>
+    Object.fromEntries(Object.entries(all).filter(([name]) => !OF_DATABASE.includes(name)))
+  const { browser, ...node } = exports['./client']
+  return {
     name: 'rotunda-client',
     version,
-    description: 'The client library of the key-value database Rotunda, for browsers',
+    description:
+      'The client of the key-value database Rotunda, with stores for sessions, caches and rate limits',
     license,
     repository,
     type: 'module',
+    engines: rest.engines,
     sideEffects: false,
-    exports: { '.': { types: `./${ENTRY}.d.ts`, default: `./${ENTRY}.js` } },
+    // A runtime that is neither a browser nor Node gets the build that needs only a `WebSocket`.
+    exports: { '.': { browser, node, default: browser }, ...ofClient(exports) },
+    types: node.types.default,
+    typesVersions: { '*': ofClient(typesVersions['*']) },
+    peerDependencies: ofClient(rest.peerDependencies),
+    peerDependenciesMeta: ofClient(rest.peerDependenciesMeta),
   }
-  writeFileSync(path.join(folder, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`)
 }
 
-/** These files below dist/src and their transitive imports. Declarations lead to declarations, code to code. */
+function read(file) {
+  return readFileSync(path.join(ROOT, file), 'utf8')
+}
+
+function filesIn(conditions) {
+  if (typeof conditions === 'string') return [path.posix.normalize(conditions)]
+  return Object.values(conditions).flatMap(filesIn)
+}
+
+/** These files and their transitive imports. Declarations lead to declarations, code to code. */
 function reachedFrom(entries) {
   const reached = new Set(entries)
-  for (const file of reached) {
-    const text = readFileSync(path.join(ROOT, 'dist', 'src', file), 'utf8')
-    for (const [, specifier] of text.matchAll(/\bfrom\s*["'](\.[^"']+)["']/g)) {
+  for (const file of reached)
+    for (const [, specifier] of read(file).matchAll(/\b(?:from\s*|import\()["'](\.[^"']+)["']/g)) {
       const target = path.posix.join(path.posix.dirname(file), specifier)
-      reached.add(file.endsWith('.d.ts') ? target.replace(/\.js$/, '.d.ts') : target)
+      reached.add(/\.d\.c?ts$/.test(file) ? target.replace(/\.js$/, '.d.ts') : target)
     }
-  }
   return reached
 }

@@ -2,13 +2,14 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import fastifyCookie from '@fastify/cookie'
 import fastifySession from '@fastify/session'
 import fastify from 'fastify'
-import { RotundaStore as ExpressStore } from 'rotunda/express-session'
-import { RotundaStore } from 'rotunda/fastify-session'
+import { RotundaStore as ExpressStore } from 'rotunda-client/express-session'
+import { RotundaStore } from 'rotunda-client/fastify-session'
 import { expect, test } from 'vitest'
 import { startedNode } from './node.mjs'
 
 const node = await startedNode()
 const HOUR_MS = 3_600_000
+const IN_A_MONTH = new Date(Date.now() + 720 * HOUR_MS)
 
 /** One process of an application. `during` runs in the middle of the requests that are slow. */
 function application(store, during, maxAge) {
@@ -34,6 +35,12 @@ function application(store, during, maxAge) {
     session.user = 'alice'
     return 'done'
   })
+  app.get('/remember', async ({ session }) => session.options({ expires: IN_A_MONTH }) ?? '')
+  app.get('/expire/:ms', async ({ session, params }) => {
+    session.cookie.expires = params.ms === 'never' ? null : new Date(Number(params.ms))
+    return ''
+  })
+  app.get('/expiry', async ({ session }) => `${session.cookie.originalExpires?.getTime()}`)
   app.get('/slow', during)
   app.get('/slow-reload', async (request) => {
     const said = await during()
@@ -86,6 +93,24 @@ test('a request that changes nothing extends the session, and does not write it'
   const after = await stored.get(id)
   expect(after.value).toEqual(before.value)
   expect(after.expiresAt > before.expiresAt).toBe(true)
+})
+
+const hoursOf = async (browse) => Math.round(((await browse('/expiry')) - Date.now()) / HOUR_MS)
+
+test('a request that only gives the cookie an expiry, moves it or takes it away is saved', async () => {
+  const [one, other] = await loggedIn()
+  const hours = []
+  for (const url of ['/remember', `/expire/${Date.now() + 2 * HOUR_MS}`, '/expire/never']) {
+    await one(url)
+    hours.push(await hoursOf(other))
+  }
+  expect(hours).toEqual([720, 2, Number.NaN])
+})
+
+test('a request that brings the expiry of a cookie with a maxAge forward is saved', async () => {
+  const [one, other] = await loggedIn(() => {}, { maxAge: 24 * HOUR_MS })
+  await one(`/expire/${Date.now() + 2 * HOUR_MS}`)
+  expect(await hoursOf(other)).toBe(2)
 })
 
 test('a request during which the session expired does not save it again', async () => {

@@ -1,7 +1,7 @@
 /** Keyv's own test suite for stores. */
 import suite, { keyvIteratorTests } from '@keyv/test-suite'
 import Keyv from 'keyv'
-import { KeyvRotunda } from 'rotunda/keyv'
+import { KeyvRotunda } from 'rotunda-client/keyv'
 import * as vitest from 'vitest'
 import { startedNode } from './node.mjs'
 

@@ -1,7 +1,7 @@
 import Keyv5 from 'keyv'
 import Keyv from 'keyv6'
-import { open } from 'rotunda/client'
-import { KeyvRotunda } from 'rotunda/keyv'
+import { open } from 'rotunda-client/client'
+import { KeyvRotunda } from 'rotunda-client/keyv'
 import { expect, test } from 'vitest'
 import { startedNode } from './node.mjs'
 

@@ -3,9 +3,9 @@ import fastifyRateLimit from '@fastify/rate-limit'
 import express from 'express'
 import { rateLimit } from 'express-rate-limit'
 import fastify from 'fastify'
-import { open } from 'rotunda/client'
-import { RotundaStore } from 'rotunda/express-rate-limit'
-import { rotundaStore } from 'rotunda/fastify-rate-limit'
+import { open } from 'rotunda-client/client'
+import { RotundaStore } from 'rotunda-client/express-rate-limit'
+import { rotundaStore } from 'rotunda-client/fastify-rate-limit'
 import { limiter } from './flexible-recipe.mjs'
 
 const db = open(process.env.ROTUNDA_URL.split(','))

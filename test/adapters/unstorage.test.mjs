@@ -1,9 +1,9 @@
 import { startTestCluster } from 'rotunda/testing'
-import rotundaDriver from 'rotunda/unstorage'
+import rotundaDriver from 'rotunda-client/unstorage'
 import { createStorage, prefixStorage, restoreSnapshot, snapshot } from 'unstorage'
 import memory from 'unstorage/drivers/memory'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { PATIENT, startedNode } from './node.mjs'
+import { IS_OLDEST, PATIENT, startedNode } from './node.mjs'
 
 const node = await startedNode()
 let buckets = 0
@@ -24,11 +24,12 @@ describe.each([
 ])('%s', (_, storageOf) => {
   test('an item comes and goes', async () => {
     const storage = storageOf()
-    const state = () => Promise.all([storage.has('s:a'), storage.get('s/a'), storage.getItemRaw('s:a')])
+    const state = () =>
+      Promise.all([storage.hasItem('s:a'), storage.getItem('s/a'), storage.getItemRaw('s:a')])
     expect(await state()).toEqual([false, null, null])
-    await storage.set('s:a', 'text')
+    await storage.setItem('s:a', 'text')
     expect((await state()).slice(0, 2)).toEqual([true, 'text'])
-    await storage.remove('s:a')
+    await storage.removeItem('s:a')
     expect(await state()).toEqual([false, null, null])
   })
 
@@ -36,8 +37,8 @@ describe.each([
     '%j comes back',
     async (value) => {
       const storage = storageOf()
-      await storage.set('k', value)
-      expect([await storage.has('k'), await storage.get('k')]).toEqual([true, value])
+      await storage.setItem('k', value)
+      expect([await storage.hasItem('k'), await storage.getItem('k')]).toEqual([true, value])
     },
   )
 
@@ -51,13 +52,13 @@ describe.each([
     const storage = storageOf()
     await restoreSnapshot(storage, { a: 1, 's:a': 2, 's:b:c': 3, 'st:a': 4 })
     await storage.setMeta('s:a', { note: 'n' })
-    expect((await storage.keys()).sort()).toEqual(['a', 's:a', 's:b:c', 'st:a'])
-    expect(await storage.keys('', { maxDepth: 0 })).toEqual(['a'])
+    expect((await storage.getKeys()).sort()).toEqual(['a', 's:a', 's:b:c', 'st:a'])
+    if (!IS_OLDEST) expect(await storage.getKeys('', { maxDepth: 0 })).toEqual(['a'])
     expect(await snapshot(storage, 's')).toEqual({ a: 2, 'b:c': 3 })
-    expect(await prefixStorage(storage, 's:b').keys()).toEqual(['c'])
+    expect(await prefixStorage(storage, 's:b').getKeys()).toEqual(['c'])
     expect(await storage.getMeta('s:a')).toMatchObject({ note: 'n' })
     await storage.clear()
-    expect(await storage.keys()).toEqual([])
+    expect(await storage.getKeys()).toEqual([])
   })
 
   test('items are written and read together, also under a long key', async () => {
@@ -70,9 +71,9 @@ describe.each([
 
 test('bases in one bucket do not see or clear each other', async () => {
   const [one, other] = ['a', 'ab'].map((base) => fresh({ bucket: 'bases', base }))
-  await Promise.all([one.set('k', 1), other.set('k', 2)])
+  await Promise.all([one.setItem('k', 1), other.setItem('k', 2)])
   await one.clear()
-  expect([await one.keys(), await other.keys()]).toEqual([[], ['k']])
+  expect([await one.getKeys(), await other.getKeys()]).toEqual([[], ['k']])
 })
 
 test('ttl is seconds, from the call or else from the driver', async () => {
@@ -88,8 +89,70 @@ test('ttl is seconds, from the call or else from the driver', async () => {
   expect(await hoursOf(0)).toBe(undefined)
   expect(await hoursOf(Number.POSITIVE_INFINITY)).toBe(undefined)
   expect(await hoursOf(Number.MAX_SAFE_INTEGER)).toBeGreaterThan(9 * 365 * 24)
+  expect(await hoursOf(-1)).toBe(undefined)
+  await expect(hoursOf(-5)).rejects.toMatchObject({ code: 'BAD_PARAM' })
+  expect(await storage.hasItem('k')).toBe(true)
   await expect(hoursOf('soon')).rejects.toMatchObject({ code: 'BAD_PARAM' })
   await expect(storage.setItemRaw('k', {})).rejects.toThrow('bytes or text')
+})
+
+const LARGE = 'é'.repeat(700_000)
+
+async function storedKeys(bucket) {
+  const keys = []
+  for await (const key of node.bucket(bucket).keys()) keys.push(key)
+  return keys.length
+}
+
+test.each(['', 'app'])(
+  'base %j: an item above the limit of a value is one item, and leaves no parts behind',
+  async (base) => {
+    const bucket = `large${base}`
+    const [one, other] = [0, 1].map(() => fresh({ bucket, base }))
+    const events = new Set()
+    await other.watch((_, key) => events.add(key))
+    const key = 'k'.repeat(900)
+    for (const end of [() => one.setItem(key, 'small'), () => one.removeItem(key), () => one.clear()]) {
+      await one.setItem(key, `${LARGE}old`)
+      await one.setItem(key, LARGE, { ttl: 3_600 })
+      expect((await other.getItem(key)) === LARGE).toBe(true)
+      expect(await other.getMeta(key)).toMatchObject({ size: 1_400_000, ttl: expect.any(Number) })
+      expect([await other.getKeys(), await storedKeys(bucket)]).toEqual([[key], 7])
+      await end()
+      expect(await storedKeys(bucket)).toBe((await one.getKeys()).length)
+    }
+    await vi.waitFor(() => expect([...events]).toEqual([key]), PATIENT)
+    await expect(one.setItemRaw(key, new Uint8Array(2 ** 25 + 1))).rejects.toMatchObject({
+      code: 'TOO_LARGE',
+    })
+  },
+)
+
+/** A storage whose buckets call `before` with the name and key of each `put` and `getMany`. */
+function intercepted(bucket, before) {
+  const bucketOf = (...given) => {
+    const real = node.bucket(...given)
+    for (const name of ['put', 'getMany']) {
+      const call = real[name].bind(real)
+      real[name] = async (key, ...rest) => (await before(name, key)) ?? call(key, ...rest)
+    }
+    return real
+  }
+  return storageOn(rotundaDriver({ bucket: bucketOf }, { bucket }))
+}
+
+test('a large write that fails leaves the old item, and a read beside a write finds the new one', async () => {
+  const storage = fresh({ bucket: 'beside' })
+  await storage.setItem('k', `${LARGE}old`)
+  const failing = intercepted('beside', (_, key) =>
+    key.endsWith('/3') ? Promise.reject(new Error('away')) : undefined,
+  )
+  await expect(failing.setItem('k', LARGE)).rejects.toThrow('away')
+  expect((await storage.getItem('k')).slice(-3)).toBe('old')
+  await vi.waitFor(async () => expect(await storedKeys('beside')).toBe(7), PATIENT)
+  let write
+  const overtaken = intercepted('beside', () => (write ??= storage.setItem('k', `${LARGE}new`)))
+  expect((await overtaken.getItem('k')).slice(-3)).toBe('new')
 })
 
 test("a watch shows another process's writes, removals and expiries, and outlives a failing listener", async () => {
@@ -97,17 +160,17 @@ test("a watch shows another process's writes, removals and expiries, and outlive
   const [one, other] = [0, 1].map(() =>
     fresh({ bucket: 'watched', base: 'app', onError: (e) => errors.push(e) }),
   )
-  await other.set('before', 1)
+  await other.setItem('before', 1)
   const events = []
   await one.watch((event, key) => {
     if (events.push(`${event} ${key}`) === 1) throw new Error('of the listener')
   })
   const seen = (last) => vi.waitFor(() => expect(events.at(-1)).toBe(last), PATIENT)
-  await other.set('s:a', 1)
+  await other.setItem('s:a', 1)
   await seen('update s:a')
-  await other.remove('s:a')
+  await other.removeItem('s:a')
   await seen('remove s:a')
-  await other.set('brief', 1, { ttl: 0.05 })
+  await other.setItem('brief', 1, { ttl: 0.05 })
   await seen('remove brief')
   expect(events).not.toContain('update before')
   expect(errors.map(({ message }) => message)).toEqual(['of the listener'])
@@ -117,14 +180,14 @@ test('it works without one node, and rejects without the cluster', async () => {
   const cluster = await startTestCluster()
   onTestFinished(() => cluster.stop())
   const storage = storageOn(rotundaDriver({ url: cluster.urls.join(', '), timeoutMs: 2_000 }))
-  await storage.set('k', 1)
+  await storage.setItem('k', 1)
   await cluster.stop('n1')
-  expect(await storage.get('k')).toBe(1)
+  expect(await storage.getItem('k')).toBe(1)
   await cluster.stop('n2', 'n3')
-  await expect(storage.get('k')).rejects.toMatchObject({ isRetryable: true })
+  await expect(storage.getItem('k')).rejects.toMatchObject({ isRetryable: true })
 })
 
 test('without a URL, the first call says what is missing', async () => {
   vi.stubEnv('ROTUNDA_URL', '')
-  await expect(storageOn(rotundaDriver({})).get('k')).rejects.toThrow('ROTUNDA_URL')
+  await expect(storageOn(rotundaDriver({})).getItem('k')).rejects.toThrow('ROTUNDA_URL')
 })

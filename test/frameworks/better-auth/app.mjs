@@ -4,8 +4,8 @@ import { betterAuth } from 'better-auth'
 import { memoryAdapter } from 'better-auth/adapters/memory'
 import { toNodeHandler } from 'better-auth/node'
 import { magicLink } from 'better-auth/plugins/magic-link'
-import { rotundaStorage } from 'rotunda/better-auth'
-import { open } from 'rotunda/client'
+import { rotundaStorage } from 'rotunda-client/better-auth'
+import { open } from 'rotunda-client/client'
 
 const userOf = (name, image) => {
   const times = { createdAt: new Date(0), updatedAt: new Date(0) }

@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
+import { betterAuth } from 'better-auth'
+import { memoryAdapter } from 'better-auth/adapters/memory'
+import { rotundaStorage } from 'rotunda/better-auth'
 import { startTestCluster } from 'rotunda/testing'
 import { burst, startReplicas } from './replicas.mjs'
 
@@ -34,6 +37,28 @@ test('a magic link that is used at three replicas at once makes one session', as
 
 test('three replicas let exactly 5 of 30 requests pass', async () => {
   assert.deepEqual(await burst(urls, '/api/auth/ok', { headers: FROM }), { 200: 5, 429: 25 })
+})
+
+test('a change of the user that is under way at another replica does not undo a sign-out', async () => {
+  const database = memoryAdapter({ user: [], account: [], session: [], verification: [] })
+  const options = {
+    baseURL: urls[0],
+    secret: 'f3Kq9vXz7Lm2Rt8Wb5Nc1Hy6Jd4Ps0Ga',
+    emailAndPassword: { enabled: true },
+  }
+  const replica = (secondaryStorage) => betterAuth({ ...options, database, secondaryStorage }).api
+  const [quick, storage] = [replica(rotundaStorage(cluster)), rotundaStorage(cluster)]
+  const body = { name: 'carol', email: 'carol@example.com', password: 'long enough' }
+  const answer = await quick.signUpEmail({ body, returnHeaders: true })
+  const headers = new Headers({ cookie: answer.headers.getSetCookie()[0].split(';')[0] })
+  let signOut
+  const set = async (...given) => {
+    signOut ??= quick.signOut({ headers })
+    await signOut
+    await storage.set(...given)
+  }
+  await replica({ ...storage, set }).updateUser({ headers, body: { name: 'Carol' } })
+  assert.deepEqual([await signOut, await quick.getSession({ headers })], [{ success: true }, null])
 })
 
 for (const name of ['alice', 'bob'])

@@ -1,7 +1,7 @@
 /** Two replicas of a standalone build, which is made without a cluster. Files named .jsx need Next.js 16. */
 import assert from 'node:assert/strict'
 import { execSync } from 'node:child_process'
-import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { cpSync, mkdtempSync, readFileSync, rmSync, utimesSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
@@ -16,6 +16,8 @@ execSync('npx next build', { stdio: 'inherit' })
 // Away from the node_modules of the build, as in an image.
 const image = mkdtempSync(join(tmpdir(), 'rotunda-next-'))
 cpSync('.next/standalone', image, { recursive: true })
+// As old as in an image with fixed file times.
+utimesSync(join(image, '.next/server/pages/fixed.html'), 1, 1)
 const cluster = await startTestCluster()
 const [a, b] = await startReplicas(after, join(image, 'server.js'), cluster, ['a', 'b'])
 after(() => cluster.stop().then(() => rmSync(image, { recursive: true })))
@@ -57,7 +59,7 @@ async function agreed(page) {
 }
 
 test('pages come from the build', async () => {
-  for (const page of [...STATIC, 'big', 'old']) assert.match(await shown(b, page), /^made:build:/)
+  for (const page of [...STATIC, 'big', 'old', 'fixed']) assert.match(await shown(b, page), /^made:build:/)
 })
 
 for (const page of [...STATIC, ...DYNAMIC])
@@ -106,6 +108,7 @@ test('without the cluster pages are served, and a revalidation arrives when it i
   const old = await agreed('data')
   cluster.pause('n1', 'n2', 'n3')
   assert.deepEqual(await Promise.all([shown(a, 'data'), shown(b, 'data')]), [old, old])
+  for (const url of [a, b]) assert.equal(await shown(url, 'fixed'), 'made:build:;')
   await revalidate(a, 'tag=data')
   const { text } = await renewed(a, 'data', old)
   assert.deepEqual([await shown(a, 'data'), await shown(b, 'data')], [text, old])

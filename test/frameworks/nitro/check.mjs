@@ -21,13 +21,25 @@ test('a cached handler runs at one replica, and its entry expires', async () => 
   assert.equal(Math.round(((await stored.get(await key())).expiresAt - Date.now()) / 3_600_000), 1)
 })
 
+test('an entry above the limit of a value is cached', async () => {
+  const large = async (url) => (await (await fetch(`${url}/large`)).text()).slice(0, 2)
+  assert.equal(await large(a), 'a ')
+  const key = async () =>
+    (await cluster.bucket('unstorage').keys({ prefix: 'cache:nitro:handlers:large' }).next()).value
+  await until('the entry is written', key)
+  assert.equal(await large(b), 'a ')
+})
+
 test('raw bytes reach the other replica without one node', async () => {
   await cluster.stop('n1')
   await fetch(`${a}/note`, { method: 'PUT', body: Uint8Array.of(0, 255) })
   assert.deepEqual([...new Uint8Array(await (await fetch(`${b}/note`)).arrayBuffer())], [0, 255])
 })
 
-test('without the cluster, the handler runs', async () => {
+test('without the cluster, the handler runs, and only the first request waits', async () => {
   await cluster.stop('n2', 'n3')
   assert.match(await price(b), /^b /)
+  const sinceMs = performance.now()
+  for (let count = 0; count < 5; count++) assert.match(await price(b), /^b /)
+  assert.ok(performance.now() - sinceMs < 4_000, 'five requests take less than one timeout')
 })

@@ -1,7 +1,7 @@
 export default {
   compatibilityDate: '2025-01-01',
   storage: {
-    cache: { driver: 'rotunda/unstorage', base: 'cache' },
-    data: { driver: 'rotunda/unstorage', base: 'data' },
+    cache: { driver: 'rotunda-client/unstorage', base: 'cache' },
+    data: { driver: 'rotunda-client/unstorage', base: 'data' },
   },
 }

@@ -1,0 +1,13 @@
+/** The versions that the stores are tested with: both ends of the peer ranges in package.json, such as `^7.0.0 || ^8.0.0`. */
+import { readFileSync } from 'node:fs'
+
+const { peerDependencies } = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8'))
+
+/** What to install for the `oldest` or `newest` end of a package's range, or of one major version in it. */
+export function versionOf(name, end, major) {
+  const ranges = peerDependencies[name]
+    .split(' || ')
+    .filter((range) => major === undefined || range.startsWith(`^${major}.`))
+  const version = (end === 'oldest' ? ranges[0] : ranges.at(-1)).slice(1)
+  return `${name}@${end === 'oldest' ? version : version.split('.')[0]}`
+}
