@@ -2,14 +2,14 @@
 const ALONE = { r: 'one', w: 'one' }
 
 /** Each call resolves with the cart in `value`. */
-export function cartOf(db) {
+export function cartOf(db, user) {
   const carts = db.documents('carts')
-  const change = (operators) => carts.change('ours', operators, { ...ALONE, return: true })
+  const change = (operators) => carts.change(user, operators, { ...ALONE, return: true })
   return {
-    read: () => carts.get('ours', ALONE),
+    read: () => carts.get(user, ALONE),
     putIn: (product) => change({ increment: { items: { [product]: 1 } } }),
     // With `increment: -1`, a double click on the last piece would leave -1, which swallows the next add.
-    takeOneOut: (product) => carts.update('ours', (cart) => withOneLess(cart, product), ALONE),
+    takeOneOut: (product) => carts.update(user, (cart) => withOneLess(cart, product), ALONE),
     takeOut: (product) => change({ set: { items: { [product]: null } } }),
     takeAllOut: () => change({ set: { items: null } }),
   }

@@ -1,7 +1,7 @@
-/** The page: the line between the nodes, and both shoppers. `?shopper=anna` shows one of them alone, for a tab or a browser of its own. */
+/** The page: sign-in, the line between the nodes, and the cart on two devices. `?device=phone` shows one of them alone. */
 import { Shopper } from './shopper.js'
 
-const NAMES = ['Anna', 'Ben']
+const NAMES = ['Laptop', 'Phone']
 const LOOK_MS = 400
 
 const line = document.querySelector('#line')
@@ -28,14 +28,21 @@ function show({ isCut }, shoppers) {
   else tell('The nodes are telling each other what they missed …')
 }
 
-const only = new URLSearchParams(location.search).get('shopper')
+const query = new URLSearchParams(location.search)
+const only = query.get('device')
+const { user } = await (await fetch('/user')).json()
+document.querySelector(user === null ? '#sign-in' : '#shop').hidden = false
+document.querySelector('#refused').hidden = !query.has('refused')
+document.querySelector('#user').textContent = user
 const { nodes } = await lineIs()
 const shoppers = NAMES.flatMap((name, place) =>
-  only === null || only === name.toLowerCase() ? new Shopper(name, nodes[place]) : [],
+  user !== null && (only === null || only === name.toLowerCase())
+    ? new Shopper(name, nodes[place], user)
+    : [],
 )
 button.onclick = async () => show(await lineIs(`/line?cut=${!line.classList.contains('cut')}`), shoppers)
 
-for (;;) {
+while (user !== null) {
   try {
     const [state] = await Promise.all([lineIs(), ...shoppers.map((shopper) => shopper.look())])
     show(state, shoppers)

@@ -1,10 +1,17 @@
-/** The cart as one person sees it, through a client and a node of their own. */
+/** The cart as one device sees it, through a client and a node of its own. */
 import { open } from 'rotunda/client'
 import { cartOf } from './cart.js'
 
 const PRODUCTS = ['bread', 'milk', 'cheese', 'tomatoes', 'olives', 'lemons']
 
 const copyOf = (template) => document.querySelector(template).content.firstElementChild.cloneNode(true)
+
+/** The client calls this for each connection, and again when the token has ended. */
+async function token() {
+  const response = await fetch('/token', { method: 'POST' })
+  if (response.status === 401) location.reload()
+  return (await response.json()).token
+}
 
 export class Shopper {
   /** The count of each product in the cart. */
@@ -13,15 +20,15 @@ export class Shopper {
   #section = copyOf('#shopper')
   #rows = new Map()
 
-  constructor(name, node) {
-    this.#cart = cartOf(open(node.url, { timeoutMs: 2_000 }))
+  constructor(name, node, user) {
+    this.#cart = cartOf(open(node.url, { token, timeoutMs: 2_000 }), user)
     const section = this.#section
     section.dataset.node = node.name
-    section.ariaLabel = `What ${name} sees`
+    section.ariaLabel = `What the ${name.toLowerCase()} shows`
     section.querySelector('.face').textContent = name[0]
     section.querySelector('h2').textContent = name
     section.querySelector('.at').textContent = `at ${node.name}`
-    section.querySelector('a').href = `?shopper=${name.toLowerCase()}`
+    section.querySelector('a').href = `?device=${name.toLowerCase()}`
     section.querySelector('a').ariaLabel = `${name} in a tab of its own`
     section.querySelector('footer button').onclick = () => this.#show(this.#cart.takeAllOut())
     for (const product of PRODUCTS) section.querySelector('ul').append(this.#row(product))
