@@ -10,7 +10,7 @@ import {
   nextRegister,
 } from '../../src/protocol/membership/buckets.js'
 import { Membership, type MembershipEffect } from '../../src/protocol/membership/membership.js'
-import { type ClusterState, mergeStates } from '../../src/protocol/membership/state.js'
+import { type ClusterState, mergeStates, movesOf } from '../../src/protocol/membership/state.js'
 import { decodeState, encodeState } from '../../src/protocol/membership/state-codec.js'
 import { WireError } from '../../src/wire/bytes.js'
 
@@ -134,7 +134,9 @@ test('the state stays readable when more members have come and gone than a clust
     ...state.facts[0]!,
     id: String(i).padStart(32, '0'),
   }))
-  t.is(decodeState(encodeState({ ...state, facts })).facts.length, facts.length)
+  const moves = { ...movesOf(state), left: facts.map(({ id }) => id) }
+  const decoded = decodeState(encodeState({ ...state, facts, moves }))
+  t.deepEqual([decoded.facts.length, decoded.moves?.left.length], [facts.length, facts.length])
 })
 
 test('a setting is in force once it is persisted; two at once are two stamps, and the later one stays', (t) => {

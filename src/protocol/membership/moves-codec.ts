@@ -20,6 +20,8 @@ import {
   transferOrder,
 } from './moves.js'
 
+/** An id is referred to by two bytes. */
+const MAX_IDS = 0xffff
 const TABLE = /^[0-9a-f]{16}$/
 const TRANSFERRED_BYTES = 8
 const ACKED_BYTES = 4
@@ -307,7 +309,8 @@ function readDictionary(reader: ByteReader, partitions: number): Dictionary {
   const from = reader.at
   const ids: string[] = []
   for (let left = reader.count(16); left > 0; left--) ids.push(reader.raw(16).toString('hex'))
-  if (ids.length > limits.members || new Set(ids).size < ids.length)
+  // Not `limits.members`: the ids include every process that has ever left.
+  if (ids.length > MAX_IDS || new Set(ids).size < ids.length)
     throw new WireError('members are named twice, or there are too many')
   const listed: (readonly string[])[] = []
   for (let left = reader.count(4); left > 0; left--) listed.push(readList(reader, ids))

@@ -36,7 +36,10 @@ export class SeenClusters {
 
   /** This process has answered a dial. Another one with its id, which a copy has, is not listed for that. */
   answered({ nodeId, peerAddress }: Hello): void {
-    if (this.#answeredAt.size < limits.members) this.#answeredAt.set(nodeId, peerAddress)
+    const known = this.#answeredAt
+    known.delete(nodeId)
+    known.set(nodeId, peerAddress)
+    if (known.size > limits.members) known.delete(known.keys().next().value!)
   }
 
   listed(peer: string): void {
