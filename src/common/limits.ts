@@ -99,17 +99,22 @@ export const limits = {
   clearProgressMs: 1_000,
   partitions: 65_536,
   replicas: 15,
-  /** Buckets that properties were ever set for, dropped ones included: with a thousand members the gossiped state still fits its frame. */
+  /** Buckets with properties, and dropped ones until they are freed: with a thousand members the gossiped state still fits its frame. */
   buckets: 2_048,
   /** Bucket changes queued for the local disk. */
   bucketChanges: 256,
-  /**
-   * API tokens, revoked ones included, and their encoded size. They must fit one peer frame, even if several nodes
-   * create tokens at once.
-   */
+  /** Valid API tokens, and their encoded size. */
   tokens: 4_096,
   tokensBytes: 512 * KiB,
-  /** Tokens that ended long ago stay on the disk in case the clock is wrong. More than `tokensBytes`, so that all valid ones fit. */
+  /**
+   * With the revoked and expired ones that are still gossiped. They must fit one peer frame, even if several nodes
+   * create tokens at once.
+   */
+  gossipedTokensBytes: 720 * KiB,
+  /**
+   * Retired tokens stay on the disk, in case the clock is wrong or an old copy of a revoked one returns: about 14,000
+   * revocations. More than `gossipedTokensBytes`, so that a wrong clock drops none of those.
+   */
   retiredTokensBytes: 768 * KiB,
   /** Verified tokens that the server caches, of each kind. */
   tokenCacheEntries: 1_024,

@@ -8,6 +8,7 @@ import type { Channel, Hello } from '../ports/network.js'
 import { withFloor } from '../protocol/atomic/floor.js'
 import { Governor } from '../protocol/background/governor.js'
 import { Membership } from '../protocol/membership/membership.js'
+import { presentMembers } from '../protocol/membership/state.js'
 import { ActorSource } from '../protocol/replica/actor-source.js'
 import type { Message } from '../wire/messages.js'
 import { WIRE_OF_PROGRESS, WIRE_OF_REMOVALS } from '../wire/versions.js'
@@ -214,6 +215,7 @@ export class RunningNode implements NodeServices {
       peers,
       membership,
       outbox,
+      others: () => presentMembers(membership.latest).flatMap(({ id }) => (id === membership.self ? [] : id)),
       wake,
       wireWith,
       wireInUse,

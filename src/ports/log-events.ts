@@ -3,6 +3,7 @@ export const LOG_EVENTS = {
   audit: 'an entry of the audit log',
   'audit-not-written': 'the audit log cannot be written; its lines are in this log meanwhile',
   'bad-frame': 'another member sent a malformed message; the connection is closed',
+  'bucket-properties-freed': 'dropped properties of buckets that all members know of no longer take room',
   bug: 'a bug in Rotunda: a request or a task has failed, and the node goes on',
   certificate: 'the certificate needs attention',
   'certificate-expired': 'a certificate has expired: new connections of clients fail',

@@ -47,10 +47,10 @@ export interface SupportedVersions {
  *   Losses of data by disks are told (message 150), and answers say what a replica lacks. Pairwise.
  *   Unconditional writes of atomic keys and the steps of locks can be forwarded. Pairwise.
  *   The quorums `local` and `zones`. Cluster-wide.
- *   Narrow tokens are checked. Cluster-wide.
  *   An atomic key that is written again skips the prepare, and a forwarded atomic write has a ticket. Cluster-wide.
  *   Members compare their clocks (messages 190 and 191). Pairwise.
  *   Listings have ranges and values, and the names of buckets come with their first keys (messages 205 to 207). Cluster-wide.
+ *   Narrow tokens are checked, and dropped bucket properties are freed. Cluster-wide.
  */
 export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 13 }, storage: { min: 1, max: 1 } }
 
@@ -144,6 +144,12 @@ export const WIRE_OF_RANGES = 13
 
 /** From this wire version on members accept narrow tokens. */
 export const WIRE_OF_NARROW_TOKENS = 13
+
+/** From this wire version on members obey the horizon of bucket properties. */
+export const WIRE_OF_FREED_BUCKETS = 13
+
+/** From this wire version on a member retires revoked tokens. Earlier builds follow it. */
+export const WIRE_OF_FREED_TOKENS = 13
 
 /** The versions of the first release. Assumed for a member that has announced none. */
 export const FIRST: SupportedVersions = { wire: { min: 2, max: 2 }, storage: { min: 1, max: 1 } }

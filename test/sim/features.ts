@@ -173,6 +173,12 @@ const OF_OPERATORS = {
     draw: (prng) => ({ absence: prng.pick(['dead', 'dead', 'dead', 'restarting'] as const) }),
   },
   islands: { effect: ['islands'], nodes: 2, weight: 0.7, draw: () => ({ islands: true }) },
+  tenants: {
+    effect: ['log bucket-properties-freed'],
+    wire: 9,
+    weight: 0.8,
+    draw: (prng) => ({ tenants: prng.pick([140, 200]) }),
+  },
   reweight: {
     effect: ['change weight', 'change zone'],
     nodes: 2,

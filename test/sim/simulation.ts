@@ -45,6 +45,7 @@ import { ReplicationFactorScenario } from './scenarios/replication-factor.js'
 import { ReweightScenario } from './scenarios/reweight.js'
 import { RingSplitScenario } from './scenarios/ring-split.js'
 import { SharedKeyScenario } from './scenarios/shared-keys.js'
+import { TenantScenario } from './scenarios/tenants.js'
 import { WatchScenario } from './scenarios/watches.js'
 import { type Config, losesData } from './swarm.js'
 import { Timeline } from './timeline.js'
@@ -88,6 +89,7 @@ export class Simulation {
   readonly #atomic: AtomicScenario | undefined
   readonly #documents: DocumentScenario | undefined
   readonly #shared: SharedKeyScenario | undefined
+  readonly #tenants: TenantScenario
   readonly #diskLosses: DiskLossScenario | undefined
 
   constructor(config: Config, keepTranscript = false) {
@@ -133,6 +135,7 @@ export class Simulation {
     this.#shared = config.sharesKeys
       ? new SharedKeyScenario(this.#deps, this.#prng.split('shared'))
       : undefined
+    this.#tenants = new TenantScenario(this.#deps, this.#prng.split('tenants'))
     const expiring = [...(this.#sessions?.histories ?? []), ...(this.#shared ? [this.#shared.history] : [])]
     this.#diskLosses = config.unbudgeted
       ? new DiskLossScenario(this.#deps, this.#prng.split('disk losses'), (untilMs, done) =>
@@ -172,6 +175,7 @@ export class Simulation {
         this.#runUntil(untilMs, done),
       ).run(this.#sessions, this.#watches, this.#atomic, this.#documents, this.#shared)
     this.#atomic?.judge()
+    if (!this.#violations.any) this.#tenants.judge((untilMs, done) => this.#runUntil(untilMs, done))
     if (!this.#violations.any)
       new RepairCheck(this.#deps, (untilMs, done) => this.#runUntil(untilMs, done)).judge(this.#diskLosses)
     if (!this.#violations.any) this.#bounds.atRest()
@@ -260,6 +264,7 @@ export class Simulation {
       operator,
       undertaker,
       reshaper,
+      this.#tenants,
       splitter,
       copier,
       mover,

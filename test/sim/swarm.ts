@@ -81,6 +81,8 @@ export interface Config {
   readonly islands: boolean
   /** How often members get other weights or zones. */
   readonly reshapes: number
+  /** Buckets that get properties, most of which are dropped again. */
+  readonly tenants: number
   /** How often the ring is split. */
   readonly splits: number
   /** The ring is split through a member that is cut off and has not heard that partitions move. */
@@ -191,6 +193,7 @@ const NO_FEATURES = {
   mistaken: false,
   islands: false,
   reshapes: 0,
+  tenants: 0,
   splits: 0,
   splitApart: false,
   copies: [],

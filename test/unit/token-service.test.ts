@@ -2,10 +2,13 @@
 import test from 'ava'
 import { limits } from '../../src/common/limits.js'
 import { TokenService, type TokenServiceDeps } from '../../src/node/membership/tokens.js'
+import type { Hello } from '../../src/ports/network.js'
 import {
   decodeTokens,
   encodeTokens,
   parseScope,
+  recordBytes,
+  revoked,
   type TokenRecord,
 } from '../../src/protocol/membership/tokens.js'
 import type { Message } from '../../src/wire/messages.js'
@@ -48,6 +51,15 @@ class Members {
   /** What each member lists. */
   get live(): (readonly TokenRecord[])[] {
     return [...this.#services.values()].map(({ book }) => book.live)
+  }
+
+  /** The records that each member gossips. */
+  get gossiped(): number[] {
+    return [...this.#services.values()].map(({ book }) => book.records.length)
+  }
+
+  connect(from: string, to: string): void {
+    this.#services.get(from)!.peerUp(to, {} as Hello)
   }
 
   restart(): void {
@@ -95,6 +107,7 @@ class Members {
       membership: { self },
       peers: { ids: this.#ids.filter((id) => id !== self), isUp: () => true },
       outbox: { post: (to, _channel, message) => this.#sent.push([self, to, message]) > 0 },
+      others: () => this.#ids.filter((id) => id !== self),
       wake: ignore,
       wireWith: () => this.wire,
       wireInUse: () => this.wire,
@@ -191,4 +204,61 @@ test('beside earlier builds tokens are made, but none for a whole name', (t) => 
   members.wire = 8
   t.regex(members.ask({ b: token(1, { grants: grants('read=a') }) })[0]!, /once all members are upgraded/)
   t.deepEqual(members.ask({ b: token(1) }), ['ok'])
+})
+
+const many = (count: number, more: Partial<TokenRecord> = {}) =>
+  Array.from({ length: count }, (_, at) => token(at + 1, { name: `t${at}`, ...more }))
+
+test('revocations stay in the gossip while a member is away', (t) => {
+  const members = new Members('a', 'b', 'c')
+  members.disks.set('a', encodeTokens(many(300).map(revoked)))
+  members.disks.set('c', encodeTokens(many(300)))
+  members.silent.add('c')
+  members.restart()
+  members.run()
+  t.deepEqual(members.gossiped, [300, 300, 300])
+  members.silent.clear()
+  members.run()
+  members.run()
+  t.deepEqual(members.gossiped, [0, 0, 0])
+})
+
+test('a token whose revocation was retired comes back neither by an old copy nor by a repeated request', (t) => {
+  const members = new Members('a', 'b', 'c')
+  members.disks.set('a', encodeTokens(many(300).map(revoked)))
+  members.restart()
+  members.run()
+  t.deepEqual(members.gossiped, [0, 0, 0])
+  members.disks.set('b', encodeTokens(many(300)))
+  members.disks.delete('c')
+  members.restart()
+  members.silent.add('b')
+  members.connect('a', 'c')
+  members.run()
+  members.silent.add('a')
+  t.regex(members.ask({ c: many(1)[0]! })[0]!, /was revoked/)
+  members.silent.delete('b')
+  members.run()
+  t.deepEqual(members.live, [[], [], []])
+})
+
+test('only valid tokens count against the limit, and a refusal names the limit that was reached', (t) => {
+  const next = (records: readonly TokenRecord[]): string => {
+    const members = new Members('a', 'b')
+    members.silent.add('b')
+    members.disks.set('a', encodeTokens(records))
+    members.restart()
+    return members.ask({ a: token(0) })[0]!
+  }
+  t.is(next(many(limits.tokens - 1)), 'ok')
+  t.regex(next(many(limits.tokens)), /at most 4096 valid tokens/)
+  t.is(next(many(limits.tokens).map(revoked)), 'ok')
+  t.is(next(many(limits.tokens, { endsMs: TODAY_MS })), 'ok')
+  const long = many(2_000, { grants: grants(`read=${'é'.repeat(110)}`, 'write') })
+  t.is(recordBytes(long[0]!), encodeTokens([long[0]!]).length - encodeTokens([]).length)
+  t.regex(next(long), /2000 valid tokens fill the 512 KiB/)
+  t.regex(
+    next(many(14_500).map(revoked)),
+    /0 valid ones, 14500 revoked ones, which are freed once every member is up/,
+  )
 })

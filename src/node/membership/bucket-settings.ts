@@ -5,7 +5,9 @@
 import { limits } from '../../common/limits.js'
 import type { QuorumChoice } from '../../protocol/coordinator/quorum.js'
 import type { BucketProperties } from '../../protocol/membership/buckets.js'
+import { countSettings, membersWithoutHorizon } from '../../protocol/membership/dropped-buckets.js'
 import { bucketText, type Membership, propertiesOf } from '../../protocol/membership/membership.js'
+import type { ClusterState } from '../../protocol/membership/state.js'
 import type { BucketRequest, BucketSet, BucketView } from '../administration.js'
 import type { Failure } from '../requests.js'
 import type { Service } from '../service.js'
@@ -39,14 +41,15 @@ export class BucketSettings implements Service {
   }
 
   put({ bucket, properties, deadlineMs }: BucketRequest, done: Waiting['done']): void {
-    const { state, ring } = this.#membership
-    const { buckets } = state
+    const { latest, ring } = this.#membership
+    const { buckets } = latest
     const { copies } = ring.table
     const name = bucketText(bucket)
     if (exceeds(properties?.r, copies) || exceeds(properties?.w, copies)) return done(tooMany(copies))
     const known = buckets.some((register) => register.bucket === name)
     if (properties === undefined && !known) return done({ status: 'ok' })
-    if (!known && buckets.length >= limits.buckets) return done(tooManyBuckets())
+    const full = known ? undefined : whyFull(latest)
+    if (full !== undefined) return done(full)
     if (this.#waiting.length >= limits.bucketChanges) return done({ status: 'error', code: 'OVERLOADED' })
     const stamp = this.#set(name, properties === undefined ? undefined : { ...UNSET, ...properties })
     this.#waiting.push({ bucket: name, stamp, deadlineMs, done })
@@ -86,7 +89,19 @@ function tooMany(n: number): Failure {
   return { status: 'error', code: 'BAD_PARAM', message, numbers: { n } }
 }
 
-function tooManyBuckets(): Failure {
-  const message = `A cluster keeps properties for at most ${limits.buckets} buckets, dropped ones included; nothing was changed.`
-  return { status: 'error', code: 'BAD_PARAM', message, numbers: { limit: limits.buckets } }
+/** Undefined if there is room for the properties of another bucket. */
+function whyFull(state: ClusterState): Failure | undefined {
+  const { live, dropped } = countSettings(state.buckets)
+  if (live + dropped < limits.buckets) return undefined
+  const numbers = { limit: limits.buckets }
+  const limit = `A cluster keeps properties for at most ${limits.buckets} buckets`
+  if (live >= limits.buckets) {
+    const message = `${limit}, and one with local or zones counts twice; nothing was changed.`
+    return { status: 'error', code: 'BAD_PARAM', message, numbers }
+  }
+  const [old] = membersWithoutHorizon(state)
+  const when =
+    old === undefined ? 'seconds after every member is up' : `once every member is upgraded (${old} is not)`
+  const message = `${limit}. ${dropped} of them were dropped, and are freed ${when}; nothing was changed.`
+  return { status: 'error', code: 'NOT_READY', message, numbers }
 }

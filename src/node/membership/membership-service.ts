@@ -264,6 +264,9 @@ export class MembershipService implements Service {
       case 'overtaken':
         this.#deps.overtaken(effect.from, effect.rival)
         return
+      case 'freed':
+        this.#deps.log.info('bucket-properties-freed', { buckets: effect.buckets })
+        return
       case 'confirmed':
         this.#deps.confirmed()
         return

@@ -19,6 +19,7 @@ import { digestOf } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { Hello } from '../../ports/network.js'
+import { RevokedTokens } from '../../protocol/membership/revoked-tokens.js'
 import {
   decodeTokens,
   encodeTokens,
@@ -29,11 +30,17 @@ import {
   revoked,
   type TokenRecord,
   TokenSet,
+  whyNoRoom,
   wins,
 } from '../../protocol/membership/tokens.js'
 import { WireError } from '../../wire/bytes.js'
 import type { TokensKnown } from '../../wire/messages.js'
-import { WIRE_OF_EXACT_SCOPES, WIRE_OF_TOKEN_PROPOSALS, WIRE_OF_TOKENS } from '../../wire/versions.js'
+import {
+  WIRE_OF_EXACT_SCOPES,
+  WIRE_OF_FREED_TOKENS,
+  WIRE_OF_TOKEN_PROPOSALS,
+  WIRE_OF_TOKENS,
+} from '../../wire/versions.js'
 import type { TokenChange, TokenChanged } from '../administration.js'
 import { RECORDS } from '../records.js'
 import type { Outbox } from '../requests/outbox.js'
@@ -52,6 +59,8 @@ export interface TokenServiceDeps {
   readonly peers: Pick<Peers, 'ids' | 'isUp'>
   readonly membership: { readonly self: string }
   readonly outbox: Pick<Outbox, 'post'>
+  /** The ids of all other members' processes, connected or not. */
+  others(): readonly string[]
   wake(): void
   wireWith(peer: string): number
   /** The wire version that all members speak. */
@@ -90,12 +99,14 @@ export class TokenService implements Service {
   #compareAtMs = 0
   #turn = 0
   #waiting: Waiting[] = []
+  readonly #revoked = new RevokedTokens()
   readonly #proposals = new Set<Proposal>()
 
   constructor(deps: TokenServiceDeps) {
     this.#deps = deps
     this.handlers = {
       tokensDigest: (from, { digest }) => {
+        this.#revoked.shown(from, digest)
         if (Buffer.compare(digest, this.#digest) !== 0) this.#tell([from], this.#book.records, true)
       },
       tokensKnown: (from, message) => this.#hear(from, message),
@@ -130,10 +141,14 @@ export class TokenService implements Service {
   }
 
   tellAll(peer: string): void {
-    this.#tell([peer], this.#stored, false)
+    this.#tell([peer], this.#book.records, false)
   }
 
   peerUp(peer: string, _hello: Hello): void {
+    // Gossip leaves retired revocations out, and the peer may be new or have lost its disk.
+    const wallMs = this.#deps.clock.wallMs()
+    const retired = this.#stored.filter((record) => record.revoked && isRetired(record, wallMs))
+    if (retired.length > 0 && this.#collector(peer) === undefined) this.#tell([peer], retired, false)
     this.#compare(peer)
   }
 
@@ -158,6 +173,27 @@ export class TokenService implements Service {
     this.#compareAtMs = nowMs + COMPARE_EVERY_MS
     this.#updateBook()
     if (peers.ids.length > 0) this.#compare(peers.ids[this.#turn++ % peers.ids.length]!)
+    this.#retireRevoked()
+  }
+
+  /** The connected member that retires revocations: the one with the lowest id that can. Undefined if it is this node. */
+  #collector(except?: string): string | undefined {
+    const { peers, membership, wireWith } = this.#deps
+    const ids = peers.ids.filter(
+      (id) => id < membership.self && id !== except && wireWith(id) >= WIRE_OF_FREED_TOKENS,
+    )
+    return ids.sort()[0]
+  }
+
+  #retireRevoked(): void {
+    if (!this.#revoked.isDue) return
+    const { peers, others, clock } = this.#deps
+    const collector = this.#collector()
+    if (collector !== undefined) return this.#compare(collector)
+    const retired = this.#revoked.retire(this.#book.records, others(), clock.wallMs())
+    if (retired.length === 0) return
+    this.#learn(retired)
+    this.#tell(peers.ids, retired, false)
   }
 
   #advanceProposals(nowMs: number): void {
@@ -213,8 +249,9 @@ export class TokenService implements Service {
         'The name, scopes and expiry of a token cannot be changed: create another token and revoke this one',
       )
     if (live.some(({ name }) => name === record.name)) return refusal('There is a token of this name already')
-    if (records.length < limits.tokens && encodeTokens(records).length < limits.tokensBytes) return 'new'
-    return refusal(`A cluster knows at most ${limits.tokens} tokens, revoked ones without an expiry included`)
+    const full = whyNoRoom(records, this.#deps.clock.wallMs())
+    if (full === undefined) return 'new'
+    return { ...refusal(full.reason), code: full.passes ? 'NOT_READY' : 'BAD_PARAM' }
   }
 
   #publish(record: TokenRecord): void {
@@ -272,7 +309,9 @@ export class TokenService implements Service {
     const before = this.#book.records
     if (records.length === before.length && records.every((record, at) => record === before[at])) return
     this.#book = new TokenSet(records)
-    this.#digest = digestOf(encodeTokens(records))
+    const encoded = encodeTokens(records)
+    this.#digest = digestOf(encoded)
+    this.#revoked.changed(records, encoded.length, this.#digest)
   }
 
   #resume(value: Uint8Array | 'unreadable' | undefined): void {

@@ -3,10 +3,11 @@
  * than all that its author had seen, so a setting beats every one that its author knew of. Of concurrent settings, the
  * same one wins on every node.
  */
+import { ATOMIC_PREFIX } from '../../common/atomic-prefix.js'
 import { limits } from '../../common/limits.js'
 import { type ByteReader, type ByteWriter, WireError } from '../../wire/bytes.js'
 import type { QuorumChoice } from '../coordinator/quorum.js'
-import { settingsIn } from './site-quorums.js'
+import { isSecond, settingsIn } from './site-quorums.js'
 
 /** The defaults for requests to a bucket. */
 export interface BucketProperties {
@@ -40,6 +41,24 @@ const HAS_TTL = 32
 const DROPPED = 255
 const ID = /^[0-9a-f]{32}$/
 
+/** No client can name a bucket that begins so and goes on. */
+const RESERVED = String.fromCharCode(...ATOMIC_PREFIX)
+/** The register that ends all settings up to its stamp (dropped-buckets.ts). */
+export const HORIZON = `${RESERVED}horizon`
+/** The author of the settings that were issued again with it. It wins against every member at the same stamp. */
+export const HORIZON_AUTHOR = 'f'.repeat(32)
+
+/** False for the reserved registers whose stamp is a gossiped maximum, such as the horizon. */
+export function isSetting(register: BucketRegister): boolean {
+  const { bucket } = register
+  return !bucket.startsWith(RESERVED) || bucket === RESERVED || isSecond(register)
+}
+
+/** 0 if nothing was ever freed. */
+export function horizonOf(registers: readonly BucketRegister[]): number {
+  return registers.findLast(({ bucket }) => bucket === HORIZON)?.stamp ?? 0
+}
+
 /** The inputs and the result are sorted by bucket. */
 export function mergeBuckets(
   a: readonly BucketRegister[],
@@ -52,7 +71,10 @@ export function mergeBuckets(
     const known = latest.get(register.bucket)
     if (known === undefined || isLater(register, known)) latest.set(register.bucket, register)
   }
-  return [...latest.values()].sort((x, y) => (x.bucket < y.bucket ? -1 : 1))
+  const horizon = latest.get(HORIZON)?.stamp ?? 0
+  const counts = (one: BucketRegister) =>
+    one.stamp > horizon || (one.stamp === horizon && one.author === HORIZON_AUTHOR) || !isSetting(one)
+  return [...latest.values()].filter(counts).sort((x, y) => (x.bucket < y.bucket ? -1 : 1))
 }
 
 /** An author repeats a stamp only if its directory is an old copy. Any fixed tie-break will do then. */

@@ -19,7 +19,7 @@
 import { limits } from '../../common/limits.js'
 import { ByteReader, ByteWriter, readDigest64, WireError, writeDigest64 } from '../../wire/bytes.js'
 import type { Digest64 } from '../../wire/messages.js'
-import { type BucketRegister, decodeBuckets, encodeBuckets } from './buckets.js'
+import { type BucketRegister, decodeBuckets, encodeBuckets, horizonOf } from './buckets.js'
 import { decodeChange, encodeChange, isPartitionCount } from './change-codec.js'
 import type { Moves } from './moves.js'
 import { decodeMoves, encodeMoves } from './moves-codec.js'
@@ -63,7 +63,9 @@ export function rumour(before: ClusterState, after: ClusterState): GossipDelta {
   const isNew = (one: Entry) => !old.has(one)
   const changes = after.changes.filter(isNew)
   const facts = after.facts.filter(isNew)
-  const buckets = after.buckets.filter(isNew)
+  // A new horizon ends old settings, also those whose replacement the peer has not heard of yet.
+  const hasMoved = horizonOf(before.buckets) !== horizonOf(after.buckets)
+  const buckets = hasMoved ? after.buckets : after.buckets.filter(isNew)
   const same = changes.length === 0 && sameMoves(before.moves, after.moves)
   return { complete: false, facts, buckets, ring: same ? undefined : ringDelta(before, after, changes) }
 }

@@ -12,6 +12,7 @@ import { WireError } from '../../wire/bytes.js'
 import type { GossipNews, Message } from '../../wire/messages.js'
 import type { QuorumChoice } from '../coordinator/quorum.js'
 import { type BucketProperties, bucketProperties, nextRegister } from './buckets.js'
+import { countSettings, DroppedBuckets } from './dropped-buckets.js'
 import {
   applyDelta,
   decodeDelta,
@@ -53,6 +54,8 @@ export type MembershipEffect =
   | { readonly kind: 'spread'; readonly news: () => Message }
   /** A peer knows a later start of this member (identity.ts). Its message was not merged. */
   | { readonly kind: 'overtaken'; readonly from: string; readonly rival: MemberFacts }
+  /** The registers of dropped bucket properties are being freed. */
+  | { readonly kind: 'freed'; readonly buckets: number }
   /** A peer has confirmed that it knows no later boot of this node. */
   | { readonly kind: 'confirmed' }
 
@@ -74,6 +77,7 @@ export class Membership {
   #gossipAtMs = 0
   /** The same rumour arrives from several peers, and is merged only once. */
   readonly #rumours = new SeenRumours()
+  readonly #dropped: DroppedBuckets
 
   constructor(adopted: ClusterState, own: MemberFacts) {
     this.self = own.id
@@ -84,6 +88,8 @@ export class Membership {
     this.#encoded = encodeState(adopted)
     this.#digest = stateDigest(adopted)
     this.#heard.own(this.#encoded, adopted)
+    this.#dropped = new DroppedBuckets(own.id)
+    this.#dropped.adopted(adopted, this.#digest)
   }
 
   get state(): ClusterState {
@@ -180,6 +186,7 @@ export class Membership {
     this.#encoded = encodeState(this.#adopted)
     this.#digest = stateDigest(this.#adopted)
     this.#heard.own(this.#encoded, this.#adopted)
+    this.#dropped.adopted(this.#adopted, this.#digest)
     const ringChanged = before.high !== this.#ring.digest.high || before.low !== this.#ring.digest.low
     out.push({ kind: 'adopted', ringChanged })
     out.push({ kind: 'spread', news: () => deltaMessage(rumour(old, now)) })
@@ -202,9 +209,23 @@ export class Membership {
 
   /** Call often; `chance` is a random integer, `peers` are those connected. */
   tick(nowMs: number, peers: readonly string[], chance: number, out: MembershipEffect[]): void {
+    this.#freeDropped(out)
     if (nowMs < this.#gossipAtMs || peers.length === 0) return
     this.#gossipAtMs = nowMs + GOSSIP_EVERY_MS
     this.greet(peers[chance % peers.length]!, out)
+    const { collector } = this.#dropped
+    if (collector !== undefined && peers.includes(collector)) this.greet(collector, out)
+  }
+
+  #freeDropped(out: MembershipEffect[]): void {
+    const before = this.latest
+    const freed = this.#confirmed ? this.#dropped.free(before) : undefined
+    if (freed === undefined) return
+    out.push({
+      kind: 'freed',
+      buckets: countSettings(before.buckets).dropped - countSettings(freed.buckets).dropped,
+    })
+    this.offer(freed, out)
   }
 
   /** Starts a gossip exchange with one peer. This is also the first message on a new connection. */
@@ -215,6 +236,7 @@ export class Membership {
   /** Throws WireError for a malformed message. */
   message(from: string, message: Message, out: MembershipEffect[]): void {
     if (message.type === 'gossipDigest') {
+      this.#dropped.shown(from, message.digest)
       const same = Buffer.compare(message.digest, this.#digest) === 0
       if (same) this.#peerKnowsNothingLater(from, this.#adopted, out)
       else this.#ask(from, out)

@@ -34,15 +34,21 @@ export function storedRegisters(setting: BucketRegister, known: readonly BucketR
   ]
 }
 
+export function isSecond({ bucket }: BucketRegister): boolean {
+  return bucket.startsWith(PREFIX)
+}
+
 /** The inverse of `storedRegisters`: the settings, without the second registers. */
 export function settingsIn(registers: readonly BucketRegister[]): readonly BucketRegister[] {
-  const isSecond = ({ bucket }: BucketRegister) => bucket.startsWith(PREFIX)
-  const seconds = new Map(registers.filter(isSecond).map((one) => [`${one.stamp} ${one.author}`, one]))
+  const seconds = new Map(registers.filter(isSecond).map((one) => [one.bucket, one]))
   if (seconds.size === 0) return registers
+  // Saves hashing the names of most buckets.
+  const authors = new Set([...seconds.values()].map(({ stamp, author }) => `${stamp} ${author}`))
   return registers.flatMap((own) => {
     if (isSecond(own)) return []
-    const second = seconds.get(`${own.stamp} ${own.author}`)
-    if (!own.properties || !second?.properties || second.bucket !== secondName(own.bucket)) return own
+    if (!own.properties || !authors.has(`${own.stamp} ${own.author}`)) return own
+    const second = seconds.get(secondName(own.bucket))
+    if (!second?.properties || second.stamp !== own.stamp || second.author !== own.author) return own
     const [r, w] = [wordOf(second.properties, 'r'), wordOf(second.properties, 'w')]
     return { ...own, properties: { ...own.properties, r: r ?? own.properties.r, w: w ?? own.properties.w } }
   })

@@ -6,7 +6,7 @@
  * - changes (join, remove, split, …), each with a Lamport stamp and an author. They come from operators, never from
  *   failure detectors;
  * - each member's facts (addresses, boot, incarnation), of which the later (boot, revision) wins;
- * - the latest properties of each configured bucket;
+ * - the latest properties of each configured bucket (dropped ones are freed: dropped-buckets.ts);
  * - the progress of moving partitions (moves.ts).
  *
  * The placement table follows from birth and changes alone, so new facts move no data.

@@ -4,7 +4,7 @@
  * - A record is keyed by the SHA-256 of its token. The token has 256 random bits and is not stored, so a slow hash
  *   would add nothing.
  * - The only change to a record is its revocation, which wins every merge. An old copy cannot bring a token back.
- * - Revoked records stay, so that they can win.
+ * - Revoked records stay, so that they can win. Those that all members have can be retired (revoked-tokens.ts).
  * - A day after its end a record is *retired*: it is not listed or gossiped, and its name is free. It stays on the
  *   disk, because the clock may be wrong.
  */
@@ -43,10 +43,12 @@ const STATES = ['live', 'revoked', 'byCertificate'] as const
 
 const HASH_BYTES = 32
 const ID_DIGITS = 16
+/** The version and the count of an encoded set. */
+const HEAD_BYTES = 5
 /** The smallest record: a hash, two times, a flag, an empty name and no scopes. */
 const LEAST_BYTES = HASH_BYTES + 8 + 8 + 1 + 2 + 1
 /** Far more than the clock skew between members. */
-const RETIRED_AFTER_MS = 24 * 3_600_000
+export const RETIRED_AFTER_MS = 24 * 3_600_000
 /**
  * An exact grant is encoded as a `status` grant whose prefix is the scope's first letter and the bucket. Earlier builds reject the whole set for an unknown scope,
  * but they keep this form and grant nothing for it.
@@ -113,9 +115,9 @@ export function isRetired({ endsMs }: TokenRecord, wallMs: number): boolean {
 export function pruneRetired(records: readonly TokenRecord[], wallMs: number): readonly TokenRecord[] {
   const retired = records.filter((record) => isRetired(record, wallMs)).sort((x, y) => y.endsMs - x.endsMs)
   const dropped = new Set<TokenRecord>()
-  let bytes = 0
+  let bytes = HEAD_BYTES
   for (const record of retired) {
-    bytes += encodeTokens([record]).length
+    bytes += recordBytes(record)
     if (bytes > limits.retiredTokensBytes) dropped.add(record)
   }
   return dropped.size === 0 ? records : records.filter((record) => !dropped.has(record))
@@ -153,6 +155,37 @@ export function encodeTokens(records: readonly TokenRecord[]): Buffer {
     }
   }
   return writer.take()
+}
+
+/** The size of a record within `encodeTokens`. */
+export function recordBytes({ name, grants }: TokenRecord): number {
+  let bytes = LEAST_BYTES + Buffer.byteLength(name)
+  for (const { prefix, exact } of grants) bytes += 3 + Buffer.byteLength(prefix) + (exact ? 1 : 0)
+  return bytes
+}
+
+/** Why the gossiped `records` leave no room for another token; undefined if they do. */
+export function whyNoRoom(
+  records: readonly TokenRecord[],
+  wallMs: number,
+): { reason: string; passes: boolean } | undefined {
+  const bytesOf = (some: readonly TokenRecord[]) => some.reduce((bytes, one) => bytes + recordBytes(one), 0)
+  const valid = records.filter((record) => !record.revoked && !hasEnded(record, wallMs))
+  const advice = 'Revoke some, and give users narrow tokens, which are not stored'
+  if (valid.length >= limits.tokens)
+    return { reason: `A cluster holds at most ${limits.tokens} valid tokens. ${advice}`, passes: false }
+  if (bytesOf(valid) >= limits.tokensBytes) {
+    const size = `${limits.tokensBytes / 1_024} KiB`
+    return {
+      reason: `The names and scopes of ${valid.length} valid tokens fill the ${size} that a cluster has for them. ${advice}`,
+      passes: false,
+    }
+  }
+  if (bytesOf(records) < limits.gossipedTokensBytes) return undefined
+  const revocations = records.filter((record) => record.revoked).length
+  const expired = records.length - valid.length - revocations
+  const reason = `The room for tokens is taken by ${valid.length} valid ones, ${revocations} revoked ones, which are freed once every member is up, and ${expired} expired ones, which are freed a day after their end`
+  return { reason, passes: true }
 }
 
 /** Throws WireError for anything that encodeTokens does not write. */

@@ -20,6 +20,7 @@ import { REBALANCE_CANARIES } from './rebalance.js'
 import { REPAIR_CANARIES } from './repairs.js'
 import { ROLLBACK_CANARIES } from './rollback.js'
 import { STORAGE_CANARIES } from './storage.js'
+import { TENANT_CANARIES } from './tenants.js'
 import { TOMBSTONE_GC_CANARIES } from './tombstone-gc.js'
 import { WATCH_CANARIES } from './watch.js'
 
@@ -42,6 +43,7 @@ export const CANARIES: readonly Canary[] = [
   ...ATOMIC_CANARIES,
   ...DOCUMENT_CANARIES,
   ...LISTING_CANARIES,
+  ...TENANT_CANARIES,
   ...RARE_CANARIES,
 ]
 

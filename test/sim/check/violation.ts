@@ -23,6 +23,7 @@ export const INVARIANTS = {
   documents: 'a document does not show exactly the changes that it holds, or has lost one',
   repairs: 'with all members up, a repair did not end or a row that exists did not become readable',
   losses: 'lost keys were not reported, or a loss was reported that was none',
+  properties: 'a member lacks the properties of a bucket, or has dropped ones again',
   listing: 'a listing does not show exactly the live keys',
   crash: 'a node crashed or gave up',
 } as const
