@@ -245,7 +245,7 @@ export const ATOMIC_COMMANDS: readonly Command[] = [
   },
   {
     name: 'atomic create',
-    synonyms: ['setnx', 'lock'],
+    synonyms: ['setnx'],
     summary: 'Store an atomic key, only if it is missing.',
     operands: [BUCKET, KEY, { name: 'VALUE', optional: true }],
     settings: ['file', 'ttl', 'contentType', 'operation', 'key64', 'timeout', 'json', 'url', 'config'],
@@ -295,6 +295,23 @@ export const ATOMIC_COMMANDS: readonly Command[] = [
       'rotunda atomic increment stock milk -- -3',
     ],
     load: async () => (await import('./commands/atomic.js')).increment,
+  },
+  {
+    name: 'lock',
+    synonyms: ['flock', 'mutex', 'elect'],
+    summary: 'Run a command under a lock.',
+    operands: [BUCKET, KEY, { name: 'COMMAND', repeats: true, followsDashes: true }],
+    settings: ['noWait', 'lockTimeout', 'lease', 'label', 'key64', 'url', 'config'],
+    notes: [
+      'The command gets the fencing token in ROTUNDA_LOCK_VERSION. It runs in a process group of its own, without a controlling terminal, and signals are passed on to that group.',
+      'If the lock is lost, the group gets SIGTERM, and SIGKILL before the lease ends. So do processes that are left when the command has ended, or when this one is killed.',
+      "The exit code is the command's, and never 0 if the lock was lost. If it was not run: 75, another holds the lock; 69, the cluster cannot serve it; 126 or 127, it cannot be started.",
+    ],
+    examples: [
+      'rotunda lock jobs report --no-wait -- ./report.sh',
+      'rotunda lock deploys web --timeout 600000 -- make deploy',
+    ],
+    load: async () => (await import('./commands/lock.js')).lock,
   },
 ]
 
@@ -355,6 +372,8 @@ interface Operand {
   readonly optional?: true
   /** Any number of them may follow. Only for the last operand. */
   readonly repeats?: true
+  /** It has flags of its own, so the usage shows it after `--`. */
+  readonly followsDashes?: true
 }
 
 export interface Command {

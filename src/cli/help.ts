@@ -28,7 +28,8 @@ const NOTES = [
 
 export function commandHelp(command: Command): string {
   const operands = operandText(command.operands)
-  const usage = ['rotunda', command.name, operands, '[FLAGS]'].filter((part) => part !== '').join(' ')
+  const [own, passedOn] = operands.split(/ (?=-- )/)
+  const usage = ['rotunda', command.name, own, '[FLAGS]', passedOn].filter(Boolean).join(' ')
   const notes = command.notes.map((note) => `${wrapped(note, '')}\n`).join('')
   const examples = command.examples.map((example) => `${typed(example)}\n`).join('')
   return `${command.summary}\n\nUsage: ${usage}\n\nExamples:\n${examples}\n${flagLines(command.settings)}\n${notes === '' ? '' : `\n${notes}`}`

@@ -10,6 +10,7 @@ import { nearest } from '../config/nearest.js'
 import {
   environmentVariable,
   type Invocation,
+  LOCK_VERSION_VARIABLE,
   type SettingKey,
   setting,
   settingKeys,
@@ -144,8 +145,8 @@ function surplus(name: string, wanted: Command['operands'], operand: string): st
 }
 
 export function operandText(operands: Command['operands']): string {
-  const texts = operands.map(({ name, optional, repeats }) => {
-    const text = repeats ? `${name}...` : name
+  const texts = operands.map(({ name, optional, repeats, followsDashes }) => {
+    const text = `${followsDashes ? '-- ' : ''}${name}${repeats ? '...' : ''}`
     return optional ? `[${text}]` : text
   })
   return texts.join(' ')
@@ -166,7 +167,11 @@ function fromEnvironment(keys: readonly SettingKey[], env: Environment): Map<Set
 
 /** A warning for each ROTUNDA_ variable that matches no setting. */
 function unknownVariables(env: Environment): string[] {
-  const known = [TOKEN_VARIABLE, ...settingKeys.map((key) => environmentVariable(setting(key)))]
+  const known = [
+    TOKEN_VARIABLE,
+    LOCK_VERSION_VARIABLE,
+    ...settingKeys.map((key) => environmentVariable(setting(key))),
+  ]
   // Names of variables have no case on Windows.
   const isKnown = (name: string) => known.includes(process.platform === 'win32' ? name.toUpperCase() : name)
   return Object.entries(env)

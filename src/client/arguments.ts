@@ -23,6 +23,8 @@ export const VERSION_OPTIONS = new Set([...OPTIONS, 'version'])
 /** What a call for many keys may be thought to take. One that does not must say so: its result would be another. */
 const OF_RANGES = 'start end reverse limit cursor offset filter values'.split(' ')
 
+export const LOCK_OPTIONS = new Set([...OPTIONS, 'label'])
+
 /** What other libraries call our options. */
 const SYNONYMS: Readonly<Record<string, RegExp>> = {
   ttlMs: /^(ex|px|maxage|expir(e|y|esin|esat|ation|ationttl))$/,

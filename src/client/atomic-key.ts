@@ -45,7 +45,7 @@ export class AtomicKey {
   }
 
   read(deadline: Deadline): Promise<AtomicReply> {
-    return this.#ask('atomic.get', {}, deadline)
+    return this.ask('atomic.get', {}, deadline)
   }
 
   /** A conditional write: a replace of `version`, or without one a create. `content` has value, content type and expiry. */
@@ -60,12 +60,12 @@ export class AtomicKey {
       })
     const fields = { operation: this.caller.operation(), ...content }
     return await (version === undefined
-      ? this.#ask('atomic.create', fields, deadline)
-      : this.#ask('atomic.replace', { version, ...fields }, deadline))
+      ? this.ask('atomic.create', fields, deadline)
+      : this.ask('atomic.replace', { version, ...fields }, deadline))
   }
 
   delete(version: number, deadline: Deadline): Promise<AtomicReply> {
-    return this.#ask('atomic.delete', { version, operation: this.caller.operation() }, deadline)
+    return this.ask('atomic.delete', { version, operation: this.caller.operation() }, deadline)
   }
 
   /**
@@ -73,14 +73,14 @@ export class AtomicKey {
    * It is never repeated: a busy key forgets within milliseconds whether the first attempt was applied.
    */
   unconditional(op: string, fields: Fields, deadline: Deadline): Promise<AtomicReply | undefined> {
-    return this.#ask(op, { unconditional: true, ...fields }, deadline).catch((error) => {
+    return this.ask(op, { unconditional: true, ...fields }, deadline).catch((error) => {
       if (!/^Unknown \w+ "(unconditional|return)"/.test(error?.message)) throw error
       return undefined
     })
   }
 
   increment(fields: Fields, deadline: Deadline): Promise<AtomicReply> {
-    return this.#ask('atomic.increment', fields, deadline)
+    return this.ask('atomic.increment', fields, deadline)
   }
 
   /**
@@ -122,7 +122,7 @@ export class AtomicKey {
     return result
   }
 
-  #ask(op: string, fields: Fields, deadline: Deadline): Promise<AtomicReply> {
+  ask(op: string, fields: Fields, deadline: Deadline): Promise<AtomicReply> {
     return this.caller.call(
       { op, ...this.fields, ...fields },
       op !== 'atomic.get',
@@ -131,6 +131,6 @@ export class AtomicKey {
   }
 }
 
-export function timedOut(message: string): RotundaError {
-  return new RotundaError({ code: 'TIMEOUT', message, isRetryable: true })
+export function timedOut(message: string, options?: ErrorOptions): RotundaError {
+  return new RotundaError({ code: 'TIMEOUT', message, isRetryable: true }, options)
 }

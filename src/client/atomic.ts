@@ -1,5 +1,6 @@
 /** The client's API for a bucket of atomic keys: linearizable reads and conditional writes. See docs/atomic.md. */
-import { badArgument, checkOption, checkOptions, VERSION_OPTIONS } from './arguments.js'
+import { lockIn } from '../common/lock-value.js'
+import { badArgument, checkOption, checkOptions, LOCK_OPTIONS, VERSION_OPTIONS } from './arguments.js'
 import { AtomicKey, type AtomicReply, isWritten } from './atomic-key.js'
 import { asOneCall, ttlField, watchFields } from './bucket.js'
 import type { Caller, CallOptions } from './client.js'
@@ -14,18 +15,13 @@ import {
   type PageOptions,
   type RangeOptions,
 } from './listing.js'
-import { acquireLock, type Lock } from './lock.js'
+import { acquireLock, type Lock, type LockHolder, type LockOptions } from './lock.js'
 import type { Fields } from './target.js'
 import { ValueCoder, type ValueOptions } from './value-coder.js'
 import type { Watch, WatchError, WatchMark, WatchOptions } from './watch.js'
 
 export interface AtomicWriteOptions extends CallOptions {
   /** The value expires after this time: from 1 ms to ten years, or `Infinity` for never. Default: never. */
-  readonly ttlMs?: number | undefined
-}
-
-export interface LockOptions extends CallOptions {
-  /** How long the lock outlives a holder that has died: 100 ms or more. Default 30,000. */
   readonly ttlMs?: number | undefined
 }
 
@@ -76,8 +72,8 @@ export type AtomicWatchEvent<Value, Key = string> = WatchMark | AtomicChange<Val
 
 type Key = string | Uint8Array
 
-const DEFAULT_LOCK_MS = 30_000
-const SHORTEST_LOCK_MS = 100
+/** An endless wait is a series of these, which timers can count. */
+const LONGEST_WAIT_MS = 2e9
 
 function versionIn({ version, expiresAt }: AtomicReply): Versioned {
   return expiresAt ? { version: version!, expiresAt: new Date(expiresAt) } : { version: version! }
@@ -241,19 +237,43 @@ export class AtomicBucket<Value> {
   }
 
   /**
-   * Waits for its turn until `timeoutMs`, and holds the lock until it is released or lost. `signal` of the options ends
-   * only the wait. The key's value belongs to the lock, whichever codec and schema the bucket has.
+   * Waits for its turn until `timeoutMs`, which may be `Infinity`, and holds the lock until it is released or lost. If
+   * another holds it for so long, the error is TIMEOUT; without a majority it is QUORUM_UNMET or UNREACHABLE. `signal` of
+   * the options ends only the wait. The key's value belongs to the lock, whichever codec and schema the bucket has.
    */
-  lock(key: Key, options: LockOptions = {}): Promise<Lock> {
-    return this.#call(key, options, (it, deadline) => {
-      const ttlMs = options.ttlMs ?? DEFAULT_LOCK_MS
-      checkOption(
-        'ttlMs',
-        ttlMs,
-        Number.isFinite(ttlMs) && ttlMs >= SHORTEST_LOCK_MS,
-        '100 or more, and finite',
+  async lock(key: Key, options: LockOptions = {}): Promise<Lock> {
+    checkOptions(options, LOCK_OPTIONS)
+    const isEndless = options.timeoutMs === Number.POSITIVE_INFINITY
+    const given = isEndless ? { ...options, timeoutMs: LONGEST_WAIT_MS } : options
+    for (;;) {
+      const lock = await this.#call(key, given, (it, deadline) =>
+        it
+          .inTurn('lock ', deadline, () => acquireLock(it, options, true, deadline))
+          .catch((error) =>
+            isEndless && error?.isRetryable && !deadline.signal?.aborted ? undefined : Promise.reject(error),
+          ),
       )
-      return it.inTurn('lock ', deadline, () => acquireLock(it, ttlMs, deadline))
+      if (lock !== undefined) return lock
+    }
+  }
+
+  /** Like `lock`, but resolves with undefined at once if another holds the lock. */
+  async tryLock(key: Key, options: LockOptions = {}): Promise<Lock | undefined> {
+    checkOptions(options, LOCK_OPTIONS)
+    return await this.#call(key, options, (it, deadline) => acquireLock(it, options, false, deadline))
+  }
+
+  /** Who holds the lock; undefined if it is free. */
+  holder(key: Key, options: CallOptions = {}): Promise<LockHolder | undefined> {
+    return this.#call(key, options, async (it, deadline) => {
+      const reply = await it.read(deadline)
+      const holder = lockIn(reply.value)?.holder
+      return (
+        holder && {
+          label: holder.label,
+          ...versionIn({ ...reply, version: holder.version || reply.version! }),
+        }
+      )
     })
   }
 

@@ -55,6 +55,8 @@ const RACE_SHARE = 0.2
 const MAX_REQUEUES = 8
 /** Before an increment goes to a node that has been silent this long, a ping shows that the node is still there. */
 const QUIET_MS = 100
+/** A node is probed this often while a request waits there. It ends the wait at the deadline, and its answer may take this long. */
+const WAIT_PROBE_MS = 1_500
 const FIRST_BACKOFF_MS = 10
 const MAX_BACKOFF_MS = 1_000
 
@@ -141,6 +143,10 @@ export class Call {
     return op !== 'atomic.increment' && !unconditional
   }
 
+  get #probeMs(): number {
+    return this.#request.fields.wait ? WAIT_PROBE_MS : this.#hedgeMs
+  }
+
   #choose(): Target | undefined {
     const { fields, isWrite } = this.#request
     return this.#targets.choose({ fields, isWrite, tried: this.#tried })
@@ -186,7 +192,7 @@ export class Call {
     const leftMs = this.#leftMs
     const timeout = Math.max(
       Math.min(leftMs * SHARE_OF_TIME, LONGEST_TRY_MS),
-      Math.min(leftMs, SHORTEST_TRY_MS),
+      this.#request.fields.wait ? WAIT_PROBE_MS : Math.min(leftMs, SHORTEST_TRY_MS),
     )
     const one: Try = { target, sinceMs: this.#platform.monotonicMs(), forget: () => {} }
     this.#tries.push(one)
@@ -201,12 +207,15 @@ export class Call {
         one.arrivingMs = this.#platform.monotonicMs()
       },
     )
-    this.#wakeIn(Math.min(leftMs, this.#hedgeMs))
+    // Waiters must not fill the window, or the renewals of the client's locks would wait too.
+    if (fields.wait) this.#request.callWindow?.leave(this)
+    this.#wakeIn(Math.min(leftMs, this.#probeMs))
   }
 
   /** A document remembers only its latest changes. The age of a repeat lets the node refuse one that might count twice. */
   #fieldsAt(nowMs: number): Fields {
     const { fields } = this.#request
+    if (fields.wait) return { ...fields, wait: Math.max(1, Math.ceil(this.#leftMs)) }
     if (fields.op !== 'change' || this.#writtenSinceMs === undefined) return fields
     return { age: Math.ceil(nowMs - this.#writtenSinceMs), ...fields }
   }
@@ -221,7 +230,9 @@ export class Call {
   #wake(): void {
     const leftMs = this.#leftMs
     const lateMs = this.#platform.monotonicMs() - this.#dueMs
-    if (leftMs <= 0 && this.#tries.length > 0)
+    const isWaitEnding = this.#request.fields.wait && leftMs <= 0 && leftMs > -WAIT_PROBE_MS
+    if (isWaitEnding && this.#tries.length > 0) this.#wakeIn(leftMs + WAIT_PROBE_MS)
+    else if (leftMs <= 0 && this.#tries.length > 0)
       this.#timer = afterInput(this.#platform, lateMs, () => this.#expire())
     else if (leftMs <= 0) this.#expire()
     else if (this.#tries.length > 0) this.#probeAndHedge()
@@ -231,9 +242,9 @@ export class Call {
 
   #probeAndHedge(): void {
     const nowMs = this.#platform.monotonicMs()
-    this.#wakeIn(Math.min(this.#leftMs, this.#hedgeMs))
+    this.#wakeIn(Math.min(this.#leftMs, this.#probeMs))
     for (const { target, sinceMs } of this.#tries)
-      if (nowMs - Math.max(sinceMs, target.lastHeardMs) >= this.#hedgeMs / 2) target.probe()
+      if (nowMs - Math.max(sinceMs, target.lastHeardMs) >= this.#probeMs / 2) target.probe()
     if (this.#request.isWrite) return
     // A second copy of a long answer would take half of a slow line.
     if (
@@ -261,7 +272,7 @@ export class Call {
     const { code, forgotten } = reply as Reply
     // A failed condition is an answer, unless the key has forgotten whether an earlier attempt caused it.
     const isRefusal = code === 'CONDITION_FAILED' && !(forgotten && this.#mayBeWritten)
-    if (isRefusal || (reply.status !== 'lost' && reply.status !== 'error')) {
+    if (isRefusal || code === 'LOCK_HELD' || (reply.status !== 'lost' && reply.status !== 'error')) {
       this.#end({ reply: (isRefusal && this.#mayBeWritten ? { ...reply, isRepeat: true } : reply) as Reply })
       return
     }

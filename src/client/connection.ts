@@ -82,6 +82,8 @@ export class Connection implements Target {
   readonly #writer = new MsgpackWriter()
   readonly #pending = new Map<number, Pending>()
   readonly #watches = new Map<number, (reply: Reply | Lost) => void>()
+  /** The pending requests that wait for a lock. The node does not count them against `maxInFlight`. */
+  readonly #waits = new Set<number>()
   #watchTimer: Timer | undefined
   readonly #timeoutMs: number
   #opening: Timer
@@ -144,7 +146,7 @@ export class Connection implements Target {
   get hasCapacity(): boolean {
     return (
       this.isUsable &&
-      this.#pending.size < this.hello!.maxInFlight &&
+      this.#pending.size - this.#waits.size < this.hello!.maxInFlight &&
       this.#socket.unsentBytes + this.#queuedBytes < UNSENT_BYTES
     )
   }
@@ -164,8 +166,14 @@ export class Connection implements Target {
       sinceMs: this.#platform.monotonicMs(),
     }
     this.#pending.set(id, request)
+    if (fields.wait) this.#waits.add(id)
     this.#post(request)
     return () => {
+      // Only this node can end the wait.
+      if (this.#waits.delete(id) && request.isSent) {
+        const { bucket, key, operation } = fields
+        this.ask({ op: 'lock.release', bucket, key, lease: operation }, () => {})
+      }
       // A sent request keeps its slot until it is answered, because the server counts it too.
       if (request.isSent) request.done = () => {}
       else this.#pending.delete(id)
@@ -348,6 +356,7 @@ export class Connection implements Target {
     const done = request?.done ?? this.#watches.get(message.id as number)
     if (request !== undefined) {
       this.#pending.delete(request.id)
+      this.#waits.delete(request.id)
       this.#recordLatency(request, message)
     }
     if (done !== undefined) {

@@ -13,8 +13,6 @@ export type ClientErrorCode =
   | 'SIBLINGS'
   /** A value that the codec or the schema of the bucket refuses. */
   | 'CODEC'
-  /** The reason of a lock's signal: its lease may end, or has ended. */
-  | 'LOCK_LOST'
 
 /** One failed attempt of a call. */
 export interface Attempt {

@@ -10,7 +10,6 @@ export type {
   AtomicWatchEvent,
   AtomicWriteOptions,
   AtomicWritten,
-  LockOptions,
   Versioned,
 } from './atomic.js'
 export type {
@@ -51,7 +50,7 @@ export {
   type Version,
 } from './errors.js'
 export type { ListOptions, Page, PageOptions, RangeOptions } from './listing.js'
-export type { Lock } from './lock.js'
+export type { Lock, LockHolder, LockOptions } from './lock.js'
 export { type Merge, maximum, newest, perField, union } from './merges.js'
 export type { Mirror, MirrorOptions } from './mirror.js'
 export type { ValueOptions } from './value-coder.js'

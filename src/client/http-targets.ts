@@ -90,7 +90,7 @@ function pathOf(fields: Fields): string {
   if (path === 'narrow') return '/v1/tokens/narrow'
   if (path === 'buckets') return `/v1/buckets?prefix=${encodeURIComponent(String(prefix ?? ''))}`
   const name = base64url(bytesOf(bucket))
-  const keys = `/v1/${isAtomicRequest(fields) ? 'atomic' : 'kv'}64/${name}`
+  const keys = `/v1/${path === 'lock' ? 'locks' : isAtomicRequest(fields) ? 'atomic' : 'kv'}64/${name}`
   if (key !== undefined) return `${keys}/${base64url(bytesOf(key))}`
   const query = `?prefix=${base64url(bytesOf(prefix ?? ''))}`
   // With a cursor, also an empty one, a clear does one step.
@@ -190,6 +190,13 @@ async function replyOf(response: Response, fields: Fields, arriving: () => void)
   const etag = /"([\w-]{22})/.exec(headers.get('ETag') ?? '')?.[1]
   if (!response.ok && status !== MULTIPLE_CHOICES) return errorOf(response, op, context)
   if (operationNamed(op)?.path === 'atomic') return atomicReplyOf(response, fields, arriving)
+  if (operationNamed(op)?.path === 'lock') {
+    const json = await jsonOf(response)
+    // A redirect can turn a write into a GET, whose answer has no lease.
+    return isMarked && (json?.lease || status === NO_CONTENT)
+      ? { status: 'ok', ...json }
+      : foreignReply(response)
+  }
   if (op === 'ping' || op === 'list' || op === 'clear' || op === 'buckets' || op === 'narrow') {
     const json = await jsonOf(response, arriving)
     if (op === 'ping') return json?.live === true ? { status: 'pong' } : foreignReply(response)
@@ -327,10 +334,18 @@ class HttpTarget implements Target {
   /** The time limit begins again with each piece of a long answer. `fetch` does not show how far a request has got. */
   ask(fields: Fields, done: (reply: Reply | Lost) => void, arriving?: () => void): () => void {
     const aborter = new AbortController()
+    const giveUp = () => aborter.abort(new Error('no answer in time'))
+    // A wait for a lock goes on while the node answers pings.
+    const ping = () =>
+      this.ask({ op: 'ping' }, ({ status }) => {
+        if (status === 'lost') giveUp()
+        else if (!isOver) late = startTimer()
+      })
     const startTimer = () =>
-      answerTimer(this.#platform, Number(fields.timeout ?? PING_MS) * TIMEOUT_FACTOR, () =>
-        aborter.abort(new Error('no answer in time')),
-      )
+      fields.wait
+        ? answerTimer(this.#platform, PING_MS, ping)
+        : answerTimer(this.#platform, Number(fields.timeout ?? PING_MS) * TIMEOUT_FACTOR, giveUp)
+    let isOver = false
     let late = startTimer()
     let isForgotten = false
     this.#send(fields, aborter.signal, () => {
@@ -340,6 +355,7 @@ class HttpTarget implements Target {
     })
       .catch(lostBy)
       .then((reply) => {
+        isOver = true
         late.cancel()
         if (!isForgotten) done(reply)
       })

@@ -1,24 +1,21 @@
 // An application's tsconfig may lack Symbol.asyncDispose.
 /// <reference lib="esnext.disposable" preserve="true" />
 /**
- * A lock in one atomic key. The value names the holder and those who wait, and its expiry is the holder's lease:
+ * A lock as its caller has it: the request that waits for it, then the renewals of its lease. The node decides each
+ * step (src/common/lock-value.ts), unless it is of 0.2.0 (lock-by-writes.ts).
  *
- *   (missing)  ── a creates ──▶  { holder: a, waiting: [] }  ── b joins, keeping the expiry ──▶  { holder: a, waiting: [b] }
- *              ── a releases ──▶  { holder: b, waiting: [] }, for HANDOVER_MS  ── b renews ──▶  b has the lock
- *
- * So waiters are served in order, and a holder that asks again goes to the back. If the holder or the next waiter has
- * died, the key expires with its queue, and the others race for it. Every step is a conditional write.
- *
- * A lease is counted from before its write was sent, so it ends here before it ends on the nodes.
+ * A lease is counted from before its request was sent, so it ends here before it ends on the nodes.
  */
-import { backoffMs } from '../common/backoff.js'
-import { decoder, encoder } from '../common/msgpack.js'
-import { type AtomicKey, type AtomicReply, isWritten, timedOut } from './atomic-key.js'
+import { DEFAULT_LEASE_MS, isGrantedTo, lockIn, NO_ATTEMPT } from '../common/lock-value.js'
+import { encoder } from '../common/msgpack.js'
+import { checkOption } from './arguments.js'
+import { type AtomicKey, isWritten, timedOut } from './atomic-key.js'
 import { asOneCall, ttlField } from './bucket.js'
+import type { CallOptions } from './client.js'
 import { type Deadline, onAbort } from './deadline.js'
 import { RotundaError } from './errors.js'
+import { acquireByWrites, stepByWrites } from './lock-by-writes.js'
 import type { Timer } from './platform.js'
-import type { Fields } from './target.js'
 
 export interface Lock extends AsyncDisposable {
   /** A fencing token: greater than that of every earlier holder. Give it to what the lock protects. */
@@ -29,43 +26,52 @@ export interface Lock extends AsyncDisposable {
   release(): Promise<void>
 }
 
-interface Queue {
-  readonly holder: string
-  readonly waiting: readonly string[]
+export interface LockOptions extends CallOptions {
+  /** How long the lock outlives a holder that has died: 100 ms or more. Default 30,000. */
+  readonly ttlMs?: number | undefined
+  /** Tells others who holds the lock: text of at most 256 bytes. */
+  readonly label?: string | undefined
 }
 
-/** The next waiter has this long to take a lock that was handed to it. */
-const HANDOVER_MS = 2_000
-/** A waiter reads the key this often, in case its watch is late. */
-const POLL_MS = 500
-/** Further clients wait for a place in the queue. An id has some 30 bytes. */
-const MAX_WAITING = 256
+export interface LockHolder {
+  /** Empty if the holder gave none. */
+  readonly label: string
+  /** The holder's fencing token. */
+  readonly version: number
+  /** When the lease ends unless it is renewed. */
+  readonly expiresAt?: Date
+}
+
+const SHORTEST_LEASE_MS = 100
+const LABEL_BYTES = 256
 /** The share of a lease that the holder uses. The rest allows for clocks that differ. */
 const USED_SHARE = 0.9
 const RENEW_SHARE = 1 / 3
 /** Long leases are renewed at least this often, so that a lock that was deleted by hand is noticed. */
 const MAX_RENEW_MS = 60_000
 const RETRY_MS = 100
-/** Waiters that refuse each other pause up to this long. A crowd of them would otherwise starve the holder's writes. */
-const MAX_YIELD_MS = 2_000
 
-/** Undefined if the key is missing, or holds another program's value. */
-function queueIn({ value }: AtomicReply): Queue | undefined {
-  try {
-    const queue = JSON.parse(decoder.decode(value))
-    return Array.isArray(queue.waiting) ? queue : undefined
-  } catch {
-    return undefined
-  }
-}
-
-/** Resolves with the lock. After a failure it leaves the queue in the background. */
-export async function acquireLock(key: AtomicKey, ttlMs: number, deadline: Deadline): Promise<Lock> {
+/**
+ * Resolves with the lock, or if it does not wait perhaps with undefined. After a failure it leaves the queue in the
+ * background.
+ */
+export async function acquireLock(
+  key: AtomicKey,
+  options: LockOptions,
+  waits: boolean,
+  deadline: Deadline,
+): Promise<Lock | undefined> {
+  const [ttlMs, label] = [options.ttlMs ?? DEFAULT_LEASE_MS, options.label ?? '']
+  checkOption('ttlMs', ttlMs, Number.isFinite(ttlMs) && ttlMs >= SHORTEST_LEASE_MS, '100 or more, and finite')
+  const isLabel = typeof label === 'string' && encoder.encode(label).length <= LABEL_BYTES
+  checkOption('label', label, isLabel, 'text of at most 256 bytes')
   if (deadline.signal?.aborted) throw deadline.signal.reason
-  const claim = new Claim(key, ttlMs)
+  const claim = new Claim(key, Math.ceil(ttlMs), label)
   const stopListening = onAbort(deadline.signal, () => claim.end(deadline.signal!.reason))
   try {
-    return await claim.acquire(deadline.withSignal(claim.signal))
+    const lock = await claim.acquire(waits, deadline.withSignal(claim.signal))
+    if (lock === undefined) void claim.end(undefined)
+    return lock
   } catch (error) {
     void claim.end(error)
     throw error
@@ -74,71 +80,64 @@ export async function acquireLock(key: AtomicKey, ttlMs: number, deadline: Deadl
   }
 }
 
+/** TIMEOUT says that another holds the lock, so a majority that does not answer gets another code. */
+function asUnserved(error: unknown): never {
+  if (!(error instanceof RotundaError) || error.code !== 'TIMEOUT' || error.attempts.length === 0) throw error
+  const message = `no majority of the lock's owners has answered: ${error.message}`
+  throw new RotundaError({ ...error, code: 'QUORUM_UNMET', message })
+}
+
 /** One caller's way through the queue, and then its lease. */
 class Claim {
   readonly #aborter = new AbortController()
   readonly signal = this.#aborter.signal
   readonly #key: AtomicKey
-  readonly #id: string
+  readonly #lease: string
   readonly #ttlMs: number
+  readonly #label: string
   readonly #forgetClose: () => void
-  /** The key as last seen. It is taken to be missing at first, so a free lock costs one request. */
-  #state = { status: 'missing' } as AtomicReply
-  /** When the last write of a lease was sent, by both clocks: the monotonic one stands still while a machine sleeps. */
+  /** When the last request for a lease was sent, by both clocks: the monotonic one stands still while a machine sleeps. */
   #since = { monotonicMs: 0, wallMs: 0 }
   #renewTimer: Timer | undefined
   #leaseTimer: Timer | undefined
   /** Why the last renewal failed. */
   #failure: unknown
-  /** The key may name this claim: one of its writes may have succeeded, or is under way. */
+  /** The key may name this claim, as its holder or in its queue. */
   #mayBeNamed = false
-  #writes = 0
   #isOver = false
   #released: Promise<void> | undefined
 
   /** Throws CLOSED. */
-  constructor(key: AtomicKey, ttlMs: number) {
+  constructor(key: AtomicKey, ttlMs: number, label: string) {
     this.#key = key
-    this.#id = key.caller.operation()
+    this.#lease = key.caller.operation()
     this.#ttlMs = ttlMs
+    this.#label = label
     this.#forgetClose = key.caller.onClose(
       () => void this.end(new RotundaError({ code: 'CLOSED', message: 'the client was closed' })),
     )
   }
 
-  async acquire(deadline: Deadline): Promise<Lock> {
-    const { caller, fields } = this.#key
-    let wake: (() => void) | undefined
-    let isDue = false
-    // It starts only when it is iterated.
-    const watch = caller.watch({ ...fields, atomic: true }, {}, (reply) => {
-      isDue ||= this.#stepFor(reply as AtomicReply) !== undefined
-      if (isDue) wake?.()
-    })
-    const follow = async (): Promise<void> => {
-      for await (const _ of watch);
-    }
-    let isWatching = false
-    try {
-      for (;;) {
-        await this.#writeUntil(deadline, (state) => this.#stepFor(state)?.(deadline))
-        if (this.#isHolder(this.#state)) {
-          // If the answer came late, the lease is renewed first.
-          if (this.#ageMs < this.#ttlMs / 2) return this.#held()
-        } else {
-          // Without the watch, reads still find the turn.
-          if (!isWatching) follow().catch(() => {})
-          isWatching = true
-          await deadline.pause(isDue ? 0 : POLL_MS, (end) => (wake = end))
-          isDue = false
-          if (deadline.leftMs > 0) this.#state = await this.#key.read(deadline)
-        }
-        if (deadline.leftMs <= 0)
-          throw timedOut(`the lock did not become free within ${deadline.timeoutMs} ms`)
+  async acquire(waits: boolean, deadline: Deadline): Promise<Lock | undefined> {
+    do {
+      this.#since = this.#now
+      const { version, label } = await this.#request(waits, deadline)
+      if (version === undefined) {
+        if (!waits) return undefined
+        const cause = new RotundaError({ code: 'LOCK_HELD', message: `it is held by ${label || 'another'}` })
+        throw timedOut(`the lock did not become free within ${deadline.timeoutMs} ms: ${cause.message}`, {
+          cause,
+        })
       }
-    } finally {
-      void watch.return()
-    }
+      // The wait counts as part of the lease, so after a long one it is renewed first.
+      const isHeld = this.#isFresh || (await this.#renewed({}).catch(asUnserved))
+      if (isHeld && this.#isFresh) return this.#held(version)
+    } while (deadline.leftMs > 0)
+    throw timedOut(`every grant of the lock came after half of its lease of ${this.#ttlMs} ms`)
+  }
+
+  get #isFresh(): boolean {
+    return this.#ageMs < this.#ttlMs / 2
   }
 
   /** Aborts the signal, and gives up the lock or the place in its queue. */
@@ -148,80 +147,60 @@ class Claim {
     return this.#released
   }
 
-  #isHolder(state: AtomicReply): boolean {
-    return queueIn(state)?.holder === this.#id
-  }
-
-  /** The write that brings a waiter nearer to the lock. Undefined if it can only wait. */
-  #stepFor(state: AtomicReply): ((deadline: Deadline) => Promise<AtomicReply>) | undefined {
-    if (state.version === undefined || this.#isHolder(state))
-      return (deadline) => this.#lease(state, deadline)
-    const queue = queueIn(state)
-    if (queue === undefined || queue.waiting.includes(this.#id) || queue.waiting.length >= MAX_WAITING)
-      return undefined
-    const joined = { ...queue, waiting: [...queue.waiting, this.#id] }
-    return (deadline) => this.#write(state, joined, undefined, deadline)
-  }
-
-  async #lease(state: AtomicReply, deadline: Deadline): Promise<AtomicReply> {
-    const { platform } = this.#key.caller
-    const since = { monotonicMs: platform.monotonicMs(), wallMs: platform.wallMs() }
-    const queue = { holder: this.#id, waiting: queueIn(state)?.waiting ?? [] }
-    const reply = await this.#write(state, queue, this.#ttlMs, deadline)
-    if (isWritten(reply)) this.#since = since
-    return reply
-  }
-
-  /** Without `ttlMs` the key keeps its expiry. The answer to a write shows the new value, as that to a read does. */
-  async #write(
-    state: AtomicReply,
-    queue: Queue,
-    ttlMs: number | undefined,
-    deadline: Deadline,
-  ): Promise<AtomicReply> {
-    const content = { value: encoder.encode(JSON.stringify(queue)), contentType: 'application/json' }
-    const expiry: Fields = ttlField(ttlMs) ?? { expiresAt: state.expiresAt ?? undefined }
-    this.#writes++
-    try {
-      const reply = await this.#key.write(state.version, { ...content, ...expiry }, deadline)
-      this.#mayBeNamed ||= isWritten(reply) || reply.isRepeat === true
-      return isWritten(reply) ? { ...reply, ...content } : reply
-    } catch (error) {
-      const { code, isIndeterminate } = Object(error)
-      this.#mayBeNamed ||= isIndeterminate
-      if (code !== 'CONDITION_FAILED') throw error
-      // The key has forgotten whether the write succeeded, but its value tells.
-      return this.#key.read(deadline)
-    } finally {
-      this.#writes--
-    }
-  }
-
-  async #writeUntil(
-    deadline: Deadline,
-    attempt: (state: AtomicReply) => Promise<AtomicReply> | undefined,
-  ): Promise<void> {
-    // The holder never pauses: all others wait for its renewal or release.
-    this.#state = await this.#key.untilWritten(
-      this.#state,
+  /** Resolves with the version of the grant, or else with the label of the holder. */
+  async #request(waits: boolean, deadline: Deadline): Promise<{ version?: number; label?: unknown }> {
+    const [lease, label, ttlMs] = [this.#lease, this.#label, this.#ttlMs]
+    const wasNamed = this.#mayBeNamed
+    this.#mayBeNamed = true
+    const fields = { operation: lease, label: label || undefined, wait: Number(waits), ...ttlField(ttlMs) }
+    const reply = await this.#key.ask('lock.acquire', fields, deadline).catch((error) => {
+      this.#mayBeNamed = wasNamed || error?.isIndeterminate
+      return asUnserved(error)
+    })
+    if (reply.status === 'ok') return { version: reply.version! }
+    this.#mayBeNamed = reply.status === 'unsupported'
+    if (!this.#mayBeNamed) return { label: reply.label }
+    const state = await acquireByWrites(
+      this.#key,
+      { lease, attempt: NO_ATTEMPT, label, ttlMs },
+      waits,
       deadline,
-      attempt,
-      undefined,
-      (refusals, state) => (this.#isHolder(state) ? 0 : backoffMs(refusals, 4, MAX_YIELD_MS)),
     )
+    const lock = lockIn(state.value)
+    const { version, label: held } = lock?.holder ?? {}
+    return isGrantedTo(lock, lease) ? { version: version || state.version! } : { label: held }
+  }
+
+  /** False if the lock is lost. It counts as admitted, so that a client with too many calls does not lose its locks. */
+  async #renewed(options: CallOptions): Promise<boolean> {
+    const [key, lease, since] = [this.#key, this.#lease, this.#now]
+    const deadline = key.caller.deadline(options).withSignal(this.signal)
+    const reply = await key.ask('lock.renew', { lease }, deadline).catch((error) => {
+      if (error?.code !== 'LOCK_LOST') throw error
+    })
+    const isRenewed =
+      reply?.status === 'unsupported'
+        ? isWritten(await stepByWrites(key, { step: 'renew', lease, ttlMs: 0 }, deadline))
+        : reply !== undefined
+    if (isRenewed) this.#since = since
+    return isRenewed
+  }
+
+  get #now() {
+    const { platform } = this.#key.caller
+    return { monotonicMs: platform.monotonicMs(), wallMs: platform.wallMs() }
   }
 
   get #ageMs(): number {
-    const { platform } = this.#key.caller
-    const { monotonicMs, wallMs } = this.#since
-    return Math.max(platform.monotonicMs() - monotonicMs, platform.wallMs() - wallMs)
+    const { monotonicMs, wallMs } = this.#now
+    return Math.max(monotonicMs - this.#since.monotonicMs, wallMs - this.#since.wallMs)
   }
 
   get #leftMs(): number {
     return this.#ttlMs * USED_SHARE - this.#ageMs
   }
 
-  #held(): Lock {
+  #held(version: number): Lock {
     const { signal } = this
     // After a pause of the process, the program may run before any timer does.
     const check = (): boolean => {
@@ -240,7 +219,7 @@ class Claim {
     this.#guardLease()
     const release = (): Promise<void> =>
       this.end(new RotundaError({ code: 'CLOSED', message: 'the lock was released' }))
-    return { version: this.#state.version!, signal, release, [Symbol.asyncDispose]: release }
+    return { version, signal, release, [Symbol.asyncDispose]: release }
   }
 
   /** Asking the signal aborts it if the lease is over. */
@@ -258,17 +237,10 @@ class Claim {
   }
 
   async #renew(): Promise<void> {
-    const { signal } = this
-    if (signal.aborted) return
-    const { caller } = this.#key
+    if (this.signal.aborted) return
     const timeoutMs = Math.min(Math.max(1, this.#leftMs), MAX_RENEW_MS)
     try {
-      // It counts as admitted, so that a client with too many calls does not lose its locks.
-      const deadline = caller.deadline({ timeoutMs }).withSignal(signal)
-      await this.#writeUntil(deadline, (state) =>
-        this.#isHolder(state) ? this.#lease(state, deadline) : undefined,
-      )
-      if (this.#isHolder(this.#state)) this.#renewIn(this.#ttlMs * RENEW_SHARE - this.#ageMs)
+      if (await this.#renewed({ timeoutMs })) this.#renewIn(this.#ttlMs * RENEW_SHARE - this.#ageMs)
       else this.#lose('its key has expired, or was changed by another program')
     } catch (error) {
       this.#failure = error
@@ -291,23 +263,12 @@ class Claim {
   }
 
   async #leave(): Promise<void> {
-    if (!this.#mayBeNamed && this.#writes === 0) return
-    const key = this.#key
+    if (!this.#mayBeNamed) return
+    const [key, lease] = [this.#key, this.#lease]
     const deadline = key.caller.deadline({})
     await asOneCall(key.caller, deadline, async () => {
-      // A write that has failed may have changed the key.
-      if (!this.#isHolder(this.#state)) this.#state = await key.read(deadline)
-      await this.#writeUntil(deadline, (state) => {
-        const { holder, waiting = [] } = queueIn(state) ?? {}
-        const others = waiting.filter((id) => id !== this.#id)
-        if (holder !== this.#id)
-          return others.length < waiting.length
-            ? this.#write(state, { holder: holder!, waiting: others }, undefined, deadline)
-            : undefined
-        const [next, ...rest] = others
-        if (next === undefined) return key.delete(state.version!, deadline)
-        return this.#write(state, { holder: next, waiting: rest }, HANDOVER_MS, deadline)
-      })
+      const { status } = await key.ask('lock.release', { lease }, deadline)
+      if (status === 'unsupported') await stepByWrites(key, { step: 'release', lease }, deadline)
     })
   }
 }

@@ -1,5 +1,5 @@
 /** The interface between calls and transports. A target is a node that a request can be sent to. */
-import { isAtomicRequest } from '../common/operations.js'
+import { isAtomicRequest, operationNamed } from '../common/operations.js'
 
 /** Request fields, named as in the WebSocket protocol. The transport adds `id`. */
 export type Fields = Readonly<Record<string, unknown>>
@@ -44,6 +44,8 @@ export function asUpgradeError<Answer extends Reply | Lost>(fields: Fields, repl
   const isUnknown =
     code === 'NOT_FOUND' || (code === 'BAD_PARAM' && /^(No op|Unknown \w+ "atomic")/.test(`${message}`))
   if (!isUnknown || !isAtomicRequest(fields)) return reply
+  // A node of 0.2.0 has the atomic key of a lock, which the caller can write itself.
+  if (operationNamed(fields.op)?.path === 'lock') return { status: 'unsupported' } as Answer
   return { ...reply, code: 'NOT_READY', message: 'Atomic keys work once every member is upgraded.' }
 }
 

@@ -84,6 +84,18 @@ export const ERRORS = {
     sentence:
       'This repeat was not applied, but the first attempt may have been: the document has changed too much since then to tell.',
   },
+  LOCK_HELD: {
+    status: 409,
+    retry: false,
+    mayBeWritten: false,
+    sentence: 'The lock has another holder.',
+  },
+  LOCK_LOST: {
+    status: 409,
+    retry: false,
+    mayBeWritten: false,
+    sentence: 'This lease does not hold the lock: it has expired or was released, or the key was changed.',
+  },
   NOT_OK_TO_STOP: {
     status: 409,
     retry: true,

@@ -33,6 +33,12 @@ export const limits = {
   /** The states that a node keeps to skip their keys' next prepare: about 20,000 small ones, each this long at most. */
   streakBytes: 32 * MiB,
   streakMs: 120_000,
+  /** Requests that wait for locks at one node. Over HTTP they leave half of `clientConnections` to the holders. */
+  lockWaiters: 5_000,
+  /** The longest timer. A waiter that asks again loses its place, so a wait must be able to outlast any queue. */
+  lockWaitMs: 2 ** 31 - 1,
+  /** A label is written with every step of its lock. */
+  lockLabelBytes: 256,
   /** A change of a document is parsed and applied in one turn of the event loop: its JSON, and its fields and members. */
   changeBytes: MiB,
   changeFields: 20_000,

@@ -5,8 +5,8 @@
 
 export interface OperationEntry {
   readonly method: 'GET' | 'PUT' | 'PATCH' | 'POST' | 'DELETE'
-  /** What its URL names: one value, an atomic key, the keys of a bucket, the clearing of a bucket, all buckets, or narrow tokens. */
-  readonly path: 'value' | 'atomic' | 'keys' | 'clear' | 'buckets' | 'narrow'
+  /** What its URL names: one value, an atomic key, a lock, the keys of a bucket, the clearing of a bucket, all buckets, or narrow tokens. */
+  readonly path: 'value' | 'atomic' | 'lock' | 'keys' | 'clear' | 'buckets' | 'narrow'
   readonly scope: 'status' | 'read' | 'write'
   /** The keys that it reaches: that of `key`, or those of `prefix`, `start` and `end`. Without this, narrow tokens are refused. */
   readonly keys?: 'key' | 'range'
@@ -29,6 +29,13 @@ const ATOMIC_PUT = {
   label: 'atomic_put',
   parameters: ['timeout', 'ttl', 'expiresAt'],
   fields: ['bucket', 'key', 'value', 'contentType', 'contentEncoding', 'meta', 'operation'],
+} as const
+const LOCK_WRITE = {
+  path: 'lock',
+  scope: 'write',
+  writes: true,
+  fields: ['bucket', 'key'],
+  keys: 'key',
 } as const
 
 export const OPERATIONS = {
@@ -202,6 +209,33 @@ export const OPERATIONS = {
     parameters: ['increment', 'ttl', 'timeout'],
     fields: ['bucket', 'key'],
   },
+  'lock.acquire': {
+    ...LOCK_WRITE,
+    method: 'POST',
+    label: 'lock_acquire',
+    parameters: ['ttl', 'wait', 'label', 'timeout'],
+    fields: ['bucket', 'key', 'operation'],
+  },
+  'lock.renew': {
+    ...LOCK_WRITE,
+    method: 'PUT',
+    label: 'lock_renew',
+    parameters: ['lease', 'ttl', 'timeout'],
+  },
+  'lock.release': {
+    ...LOCK_WRITE,
+    method: 'DELETE',
+    label: 'lock_release',
+    parameters: ['lease', 'timeout'],
+  },
+  'lock.holder': {
+    ...LOCK_WRITE,
+    method: 'GET',
+    scope: 'read',
+    writes: false,
+    label: 'lock_holder',
+    parameters: ['timeout'],
+  },
 } as const satisfies Readonly<Record<string, OperationEntry>>
 
 export type OperationName = keyof typeof OPERATIONS
@@ -218,7 +252,8 @@ export function operationNamed(name: unknown): OperationEntry | undefined {
     : undefined
 }
 
-/** True if a request with these fields is about atomic keys. */
+/** True if a request with these fields is about atomic keys, which locks are too. */
 export function isAtomicRequest({ op, atomic }: Readonly<Record<string, unknown>>): boolean {
-  return atomic === true || operationNamed(op)?.path === 'atomic'
+  const path = operationNamed(op)?.path
+  return atomic === true || path === 'atomic' || path === 'lock'
 }

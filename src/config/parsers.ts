@@ -194,6 +194,17 @@ export function timeToLive(text: string): number | 'none' {
     : wants(`a time from 1ms to ten years, such as 90s, 30m or 12h, or none`, text)
 }
 
+/** The lease of a lock, in milliseconds. */
+export function leaseMs(text: string): number {
+  const ms = Math.round(Number(timeToLive(text)) * 1_000)
+  return ms >= 100 ? ms : wants('a time of 100ms or more, such as 90s or 30m', text)
+}
+
+export function lockLabel(text: string): string {
+  const fits = Buffer.byteLength(text) <= limits.lockLabelBytes && !/\p{Cc}/u.test(text)
+  return fits ? text : wants(`at most ${limits.lockLabelBytes} bytes without control characters`, text)
+}
+
 /** Ignores case, since LOG_LEVEL=INFO is common elsewhere. The choices must be lower case. */
 export function oneOf<const T extends string>(...choices: readonly T[]): Parser<T> {
   return (text) =>

@@ -16,7 +16,9 @@ import {
   hostPortList,
   integer,
   label,
+  leaseMs,
   listenHost,
+  lockLabel,
   memberName,
   metaPair,
   mysqlUrl,
@@ -468,6 +470,36 @@ export const SETTINGS = {
     parse: timeToLive,
     without: "put uses the bucket's ttlSeconds, change keeps the expiry, and an atomic key has none",
   },
+  noWait: {
+    flag: 'no-wait',
+    help: 'Do not wait if another holds the lock.',
+    parse: toggle,
+    fallback: 'false',
+  },
+  lockTimeout: {
+    flag: 'timeout',
+    longName: 'lock-timeout',
+    shape: 'MS',
+    help: 'How long to wait for the lock, in milliseconds.',
+    parse: integer(1, limits.lockWaitMs),
+    without: 'no limit',
+  },
+  lease: {
+    flag: 'ttl',
+    longName: 'lock-ttl',
+    shape: 'TIME',
+    help: 'How long the lock outlives a holder that has died: 100ms or more, such as 90s or 30m.',
+    parse: leaseMs,
+    without: '30s',
+  },
+  label: {
+    flag: 'label',
+    longName: 'lock-label',
+    shape: 'TEXT',
+    help: 'Tells others who holds the lock.',
+    parse: lockLabel,
+    without: 'host name and process id',
+  },
   showContext: {
     flag: 'show-context',
     help: 'Also print the context (get: on standard error).',
@@ -716,3 +748,6 @@ export function setting(key: SettingKey): Setting {
 export function environmentVariable({ flag, longName = flag }: Pick<Setting, 'flag' | 'longName'>): string {
   return `ROTUNDA_${longName.toUpperCase().replaceAll('-', '_')}`
 }
+
+/** `rotunda lock` sets it for its command, which may run `rotunda` too. */
+export const LOCK_VERSION_VARIABLE = 'ROTUNDA_LOCK_VERSION'

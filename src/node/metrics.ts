@@ -123,6 +123,7 @@ export const METRICS = {
   damaged_partitions: 'Partitions of which every copy had lost some rows, until the loss is acknowledged',
   repairs_without_quorum_total:
     'Refills and row repairs after a quorum of the owners had lost rows: writes that the others had missed are gone',
+  lock_waiters: 'Requests that wait for a lock at this node',
   atomic_rounds_total: 'Atomic keys: rounds run here, each for all requests that waited for one key',
   atomic_collisions_total: 'Atomic keys: attempts that the ballot of another coordinator ended',
   atomic_prepares_skipped_total:

@@ -34,6 +34,7 @@ import type {
   Viewed,
   ViewRequest,
 } from './administration.js'
+import { LockWaiters } from './atomic/lock-waiters.js'
 import type { ClusterView, Condition, Health, RingView } from './cluster-view.js'
 import { measurements } from './collect-metrics.js'
 import { ForeignClusterCheck, Joiner, recoveryAdvice } from './membership/joiner.js'
@@ -115,6 +116,7 @@ export class RotundaNode implements Database {
   onFatal: (failure: StartFailure) => void = () => {}
   /** Called with the names of the extra processes that this member should run, whenever they change. */
   onCores: (names: readonly string[]) => void = () => {}
+  readonly locks: LockWaiters
   /** Shows the cluster's time. The server stamps requests by it. */
   readonly clock: ClusterClock
   readonly #ports: InnerPorts
@@ -143,6 +145,7 @@ export class RotundaNode implements Database {
     this.clock = new ClusterClock(ports.clock, ports.log, options.sharesClock)
     this.#ports = { ...ports, clock: this.clock }
     this.#options = options
+    this.locks = new LockWaiters({ ...this.#ports, database: this })
     this.#foreignCluster = new ForeignClusterCheck(ports)
     const { durability, minFreeBytes, cacheBytes, name, peerAddress } = options
     this.#guard = new StorageGuard(
@@ -199,6 +202,8 @@ export class RotundaNode implements Database {
 
   /** Refuses new requests, lets those in flight finish, writes what is queued, closes storage and network. */
   stop(done: () => void): void {
+    // First, so that the waiters can still leave their queues.
+    this.locks.interrupt()
     this.#stopping = true
     this.#joiner?.close()
     this.#running?.hintReplay.stop()
@@ -426,7 +431,8 @@ export class RotundaNode implements Database {
   }
 
   measurements(): Measurements {
-    return measurements(this.#guard, this.#running, this.#ports.network)
+    const all = measurements(this.#guard, this.#running, this.#ports.network)
+    return new Map(all).set('lock_waiters', this.locks.size)
   }
 
   /** The root of each partition's hash tree as hex, '' while it is being built: nodes that hold the same rows have the same. */

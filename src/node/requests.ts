@@ -6,9 +6,10 @@
 
 import type { RequestKind } from '../common/cluster-json.js'
 import type { ErrorCode, Failure } from '../common/errors.js'
+import type { LockClaim, LockValue } from '../common/lock-value.js'
 import type { QuorumChoice } from '../protocol/coordinator/quorum.js'
 import type { Change } from '../protocol/documents/change.js'
-import type { AtomicOperation, AtomicResult } from '../wire/atomic-operation.js'
+import type { AtomicOperation, AtomicResult, AtomicValue } from '../wire/atomic-operation.js'
 import type { BucketRange, KeyRange, WriteKind } from '../wire/messages.js'
 import type { Administration } from './administration.js'
 
@@ -101,6 +102,35 @@ export interface AtomicRequest {
 
 /** A failure of a write has `begun: false` if the write can never take effect. */
 export type AtomicDone = { readonly status: 'ok' } & AtomicResult
+
+export type LockName = Pick<AtomicRequest, 'bucket' | 'key'>
+
+export interface LockRequest extends LockName, Omit<LockClaim, 'attempt'> {
+  readonly waitMs: number
+  /** For each of its rounds. */
+  readonly timeoutMs: number
+}
+
+/** A lock's key as of a version, and what its value means. */
+export interface LockSeen {
+  readonly status: 'ok'
+  readonly current: AtomicValue | undefined
+  readonly lock: LockValue | undefined
+  readonly asOf: number
+}
+
+/** The steps of locks that concern waiters. Renewals and reads go through `atomic`. */
+export interface Locks {
+  /** Answers with the lock's holder once that is the caller, or after the wait. Returns a function that ends the wait. */
+  acquire(request: LockRequest, done: (outcome: LockSeen | Failure) => void): () => void
+  /** Gives up the lock, or the place in its queue. */
+  release(
+    request: LockName & { readonly lease: string; readonly deadlineMs: number },
+    done: (outcome: LockSeen | Failure) => void,
+  ): void
+  /** Ends all waits with NOT_READY. */
+  interrupt(): void
+}
 
 export interface ListRequest {
   readonly bucket: Uint8Array
@@ -210,6 +240,7 @@ export interface DataRequests {
   write(request: WriteRequest, done: (outcome: Written | Failure) => void): void
   changeDocument(request: DocumentRequest, done: (outcome: Written | Failure) => void): void
   atomic(request: AtomicRequest, done: (outcome: AtomicDone | Failure) => void): void
+  readonly locks: Locks
   list(request: ListRequest, done: (outcome: Listed | Failure) => void): void
   bucketNames(request: BucketNamesRequest, done: (outcome: BucketsFound | Failure) => void): void
   /** Call `next` first. `wake` is called in a later step of the event loop, never from within `watch` or `next`. */

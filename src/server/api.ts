@@ -111,6 +111,7 @@ export function createApi(options: ApiOptions): Api {
       server.draining = true
       server.closing = true
       certificate?.stop()
+      server.database.locks.interrupt()
       for (const stream of server.eventStreams)
         stream.fail(new RotundaError('NOT_READY', 'This node is stopping.'))
       closed ??= Promise.all([clientSockets.close(graceMs), closeServer(app, server, graceMs)]).then(() => {})

@@ -1,7 +1,7 @@
 /** Atomic keys, for HTTP and WebSocket alike: the handlers of their operations, and a value as answers show it. */
 import { type Failure, RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
-import type { AtomicDone, AtomicRequest } from '../node/requests.js'
+import type { AtomicDone, AtomicRequest, LockName } from '../node/requests.js'
 import { ANY, type AtomicOperation, type AtomicResult, type AtomicValue } from '../wire/atomic-operation.js'
 import type { Caller } from './access.js'
 import { attributeFields } from './attribute-fields.js'
@@ -174,15 +174,19 @@ function write<Result>(
 ): Start<Result> {
   return (done) =>
     server.database.atomic({ bucket, key, operation, deadlineMs }, (outcome) =>
-      done(
-        outcome.status === 'ok'
-          ? resultOf(outcome)
-          : { ...outcome, written: outcome.begun === false ? 'no' : 'maybe' },
-      ),
+      done(outcome.status === 'ok' ? resultOf(outcome) : failedAtomicWrite(outcome)),
     )
 }
 
-function mayRead({ access }: ServerState, caller: Caller | undefined, { bucket, key }: AtomicKey): boolean {
+export function failedAtomicWrite(failure: Failure): Failure {
+  return { ...failure, written: failure.begun === false ? 'no' : 'maybe' }
+}
+
+export function mayRead(
+  { access }: ServerState,
+  caller: Caller | undefined,
+  { bucket, key }: LockName,
+): boolean {
   try {
     if (caller !== undefined) access.authorize(caller, 'read', bucket, key)
     return true

@@ -34,6 +34,16 @@ import {
   type Start,
   withCallback,
 } from './buckets.js'
+import {
+  type LockAcquire,
+  type LockAnswer,
+  type LockRelease,
+  type LockRenew,
+  lockAcquire,
+  lockHolder,
+  lockRelease,
+  lockRenew,
+} from './locks.js'
 import type { NarrowRequest, Range } from './narrow-token.js'
 import type { ServerState } from './state.js'
 import { expiryOf, latestExpiryMs, type WriteArguments, writeRequest } from './values.js'
@@ -72,6 +82,10 @@ export interface Arguments {
   'atomic.replace': AtomicPut
   'atomic.delete': AtomicDelete
   'atomic.increment': AtomicIncrement
+  'lock.acquire': LockAcquire
+  'lock.renew': LockRenew
+  'lock.release': LockRelease
+  'lock.holder': AtomicKey
 }
 
 export interface Results {
@@ -90,6 +104,10 @@ export interface Results {
   'atomic.replace': AtomicWritten
   'atomic.delete': AtomicDeleted
   'atomic.increment': Counted
+  'lock.acquire': LockAnswer
+  'lock.renew': LockAnswer
+  'lock.release': LockAnswer
+  'lock.holder': LockAnswer
 }
 
 /**
@@ -207,6 +225,10 @@ const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
   'atomic.replace': atomicPut,
   'atomic.delete': atomicDelete,
   'atomic.increment': atomicIncrement,
+  'lock.acquire': lockAcquire,
+  'lock.renew': lockRenew,
+  'lock.release': lockRelease,
+  'lock.holder': lockHolder,
 }
 
 /** Both say which versions to replace, and they may disagree. */

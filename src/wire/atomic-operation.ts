@@ -1,4 +1,5 @@
 /** What a client asks of an atomic key, and what it is told (docs/atomic.md). */
+import type { LockStep } from '../common/lock-value.js'
 
 /** The version that a condition names for a key that is missing, deleted or expired. */
 export const ABSENT = 0
@@ -32,6 +33,7 @@ export type AtomicOperation =
     }
   /** `by` is a safe integer. `ttlMs` applies only if the key is missing. */
   | { readonly kind: 'increment'; readonly by: number; readonly ttlMs: number }
+  | ({ readonly kind: 'lock' } & LockStep)
 
 export interface AtomicValue {
   readonly version: number
@@ -48,6 +50,8 @@ export type AtomicResult =
   | { readonly result: 'written'; readonly version: number; readonly expiryMs: number }
   /** A delete that `takes` has removed this value. */
   | { readonly result: 'taken'; readonly version: number; readonly removed: AtomicValue }
+  /** The key after the step of a lock, and after those that were decided with it. */
+  | { readonly result: 'stepped'; readonly current: AtomicValue | undefined; readonly asOf: number }
   /** The condition failed. `forgotten`: the key no longer knows whether an earlier attempt of this write succeeded. */
   | { readonly result: 'refused'; readonly current: AtomicValue | undefined; readonly forgotten: boolean }
   /** Of an increment. */
@@ -62,5 +66,5 @@ export type AtomicResult =
 
 /** True if the operation can be forwarded only to a node that speaks WIRE_OF_LOCKS. */
 export function needsWireOfLocks(operation: AtomicOperation): boolean {
-  return 'expects' in operation && operation.expects === ANY
+  return operation.kind === 'lock' || ('expects' in operation && operation.expects === ANY)
 }

@@ -1,6 +1,7 @@
 /** Messages for atomic keys (types 130 to 135 and 140, wire version 12), and their codecs. */
 import { LAST_TIME_MS } from '../common/iso-time.js'
 import { limits } from '../common/limits.js'
+import { isLease, type LockClaim, type LockStep } from '../common/lock-value.js'
 import { ANY, type AtomicOperation, type AtomicResult, type AtomicValue } from './atomic-operation.js'
 import {
   asFlag,
@@ -114,8 +115,9 @@ export type AtomicMessage =
 
 /** The orders are the wire's: append only. */
 const PHASES = ['read', 'prepare', 'accept'] as const
-const KINDS = ['get', 'put', 'delete', 'increment', 'set', 'remove', 'take'] as const
-const RESULTS = ['read', 'written', 'refused', 'counted', 'uncountable', 'taken'] as const
+const KINDS = ['get', 'put', 'delete', 'increment', 'set', 'remove', 'take', 'lock'] as const
+const STEPS = ['acquire', 'renew', 'release'] as const
+const RESULTS = ['read', 'written', 'refused', 'counted', 'uncountable', 'taken', 'stepped'] as const
 const REASONS = ['no-integer', 'overflow'] as const
 
 const FAILURE = 255
@@ -258,6 +260,7 @@ function kindOf(operation: AtomicOperation): (typeof KINDS)[number] {
 function writeOperation(writer: ByteWriter, operation: AtomicOperation): void {
   writer.u8(KINDS.indexOf(kindOf(operation)))
   if (operation.kind === 'get') return
+  if (operation.kind === 'lock') return writeStep(writer, operation)
   if (operation.kind === 'increment') {
     writer.f64(operation.by)
     writer.u53(Math.ceil(operation.ttlMs))
@@ -275,6 +278,7 @@ function writeOperation(writer: ByteWriter, operation: AtomicOperation): void {
 function readOperation(body: ByteReader): AtomicOperation {
   const kind = readChoice(body, KINDS)
   if (kind === 'get') return { kind }
+  if (kind === 'lock') return { kind, ...readStep(body) }
   if (kind === 'increment') return { kind, by: readInteger(body), ttlMs: readTtl(body) }
   const expects = kind === 'put' || kind === 'delete' ? body.u53() : ANY
   const given = bounded(body.raw(body.u16()), limits.operationBytes)
@@ -291,6 +295,7 @@ function writeResult(writer: ByteWriter, outcome: AtomicResult): void {
   writer.u8(RESULTS.indexOf(outcome.result))
   switch (outcome.result) {
     case 'read':
+    case 'stepped':
       writer.u53(outcome.asOf ?? 0)
       return writeValue(writer, outcome.current)
     case 'refused':
@@ -314,6 +319,7 @@ function readOutcome(body: ByteReader): ForwardAtomicDone['outcome'] {
   const [status, result] = ['ok', RESULTS[mark]] as const
   switch (result) {
     case 'read':
+    case 'stepped':
       return { status, result, asOf: body.u53(), current: readValue(body) }
     case 'refused':
       return { status, result, forgotten: asFlag(body.u8()), current: readValue(body) }
@@ -328,6 +334,47 @@ function readOutcome(body: ByteReader): ForwardAtomicDone['outcome'] {
     default:
       throw new WireError('the result of an atomic request is unknown')
   }
+}
+
+function writeStep(writer: ByteWriter, step: LockStep): void {
+  writer.u8(STEPS.indexOf(step.step))
+  if (step.step === 'acquire') {
+    writer.u8(Number(step.queues))
+    return writeClaim(writer, step)
+  }
+  writer.text(step.lease)
+  if (step.step === 'renew') return writer.u53(step.ttlMs)
+  writer.u8(Number(step.attempt !== undefined))
+  if (step.attempt !== undefined) writer.text(step.attempt)
+  writer.u8(Number(step.heir !== undefined))
+  if (step.heir !== undefined) writeClaim(writer, step.heir)
+}
+
+function readStep(body: ByteReader): LockStep {
+  const step = readChoice(body, STEPS)
+  if (step === 'acquire') return { step, queues: asFlag(body.u8()), ...readClaim(body) }
+  const lease = readLease(body)
+  if (step === 'renew') return { step, lease, ttlMs: readTtl(body) }
+  const attempt = asFlag(body.u8()) ? readLease(body) : undefined
+  return { step, lease, attempt, heir: asFlag(body.u8()) ? readClaim(body) : undefined }
+}
+
+function writeClaim(writer: ByteWriter, { lease, attempt, label, ttlMs }: LockClaim): void {
+  for (const text of [lease, attempt, label]) writer.text(text)
+  writer.u53(ttlMs)
+}
+
+function readClaim(body: ByteReader): LockClaim {
+  const [lease, attempt, label] = [readLease(body), readLease(body), body.text(limits.lockLabelBytes)]
+  const ttlMs = readTtl(body)
+  if (ttlMs === 0) throw new WireError('a lock has no lease')
+  return { lease, attempt, label, ttlMs }
+}
+
+function readLease(body: ByteReader): string {
+  const text = body.text(limits.operationBytes)
+  if (!isLease(text)) throw new WireError('the name of a lease is malformed')
+  return text
 }
 
 function writeValue(writer: ByteWriter, current: AtomicValue | undefined): void {

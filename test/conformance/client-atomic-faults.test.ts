@@ -194,6 +194,16 @@ test('a node without atomic keys is reported as NOT_READY', async (t) => {
 
 const LEASE_MS = 60_000
 
+/** A node of 0.2.0, which has no ops for locks. */
+function old(line: Line): Line {
+  const unknown = {
+    status: 'error',
+    code: 'BAD_PARAM',
+    message: 'No op is called "lock.acquire"; there are get.',
+  }
+  return async (fields, pass) => (`${fields.op}`.startsWith('lock.') ? unknown : line(fields, pass))
+}
+
 /** A lock whose client has clocks that the test moves. */
 async function locked(t: ExecutionContext) {
   const clock = manualClock()
@@ -215,8 +225,9 @@ test('a lock renews itself three times a lease, and keeps its version', async (t
   const { clock, sent, lock, direct } = await locked(t)
   await clock.passUntil(() => clock.monotonicMs() > 2.1 * LEASE_MS)
   t.false(lock.signal.aborted)
-  t.deepEqual(sent, ['atomic.create', ...Array(6).fill('atomic.replace')])
+  t.deepEqual(sent, ['lock.acquire', ...Array(6).fill('lock.renew')])
   t.true((await direct.get('job')).version! > lock.version)
+  t.like(await direct.holder('job'), { version: lock.version })
   await lock.release()
   t.like(await direct.get('job'), { found: false })
 })
@@ -249,12 +260,12 @@ test('a lock whose answer came after its lease is renewed before it is granted',
   }
   const { keys, sent } = await behind(t, late, { monotonicMs })
   const lock = await keys.lock('job', { ttlMs: 30_000 })
-  t.deepEqual(sent, ['atomic.create', 'atomic.replace'])
+  t.deepEqual(sent, ['lock.acquire', 'lock.renew'])
   t.false(lock.signal.aborted)
   await lock.release()
 })
 
-test('waiters that are refused pause ever longer, and the holder never does', async (t) => {
+test('with a node of 0.2.0, waiters that are refused pause ever longer, and the holder never does', async (t) => {
   const clock = manualClock()
   let refusals = 0
   const crowded: Line = async ({ op }, pass) => {
@@ -264,7 +275,7 @@ test('waiters that are refused pause ever longer, and the holder never does', as
     await direct.update('job', (queue) => queue!)
     return pass()
   }
-  const { keys, direct } = await behind(t, crowded, { ...clock, random: () => 0.5 })
+  const { keys, direct } = await behind(t, old(crowded), { ...clock, random: () => 0.5 })
   const held = await keys.lock('job')
   refusals = 20
   // The clock stands still, so a pause would not end.
@@ -279,14 +290,51 @@ test('waiters that are refused pause ever longer, and the holder never does', as
   t.true(1_000 - refusals <= 20, `${1_000 - refusals} writes`)
 })
 
-test('many waiters of one client ask as one, and find their turn without a watch', async (t) => {
-  const { db, keys, sent, direct } = await behind(t, (_, pass) => pass())
+test('with a node of 0.2.0, waiters of one client ask as one, and find their turn without a watch', async (t) => {
+  const { db, keys, sent, direct } = await behind(
+    t,
+    old((_, pass) => pass()),
+  )
   const held = await direct.lock('job')
   const turns = Array.from({ length: 100 }, () => keys.lock('job'))
-  await until(() => sent.length >= 3)
-  t.deepEqual(sent, ['atomic.create', 'atomic.replace', 'atomic.get'])
+  await until(() => sent.length >= 4)
+  t.deepEqual(sent, ['lock.acquire', 'atomic.get', 'atomic.replace', 'atomic.get'])
   await held.release()
   const first = await turns[0]!
   t.true(first.version > held.version)
   await Promise.allSettled([db.close(), ...turns])
+})
+
+test('with a node of 0.2.0, a lock is tried, labelled, renewed and released', async (t) => {
+  const { keys, direct, sent } = await behind(
+    t,
+    old((_, pass) => pass()),
+  )
+  const lock = (await keys.tryLock('job', { label: 'first', ttlMs: 3_000 }))!
+  t.like(await direct.holder('job'), { label: 'first', version: lock.version })
+  t.is(await keys.tryLock('job'), undefined)
+  t.is(await direct.tryLock('job'), undefined)
+  const next = direct.lock('job', { timeoutMs: 60_000 })
+  await until(() => sent.includes('atomic.replace'))
+  await lock.release()
+  t.true((await next).version > lock.version)
+})
+
+test('a grant whose answer was lost is found by its repeat', async (t) => {
+  const { keys, direct, sent } = await behind(t, losing('lock.acquire'))
+  const lock = await keys.lock('job')
+  t.deepEqual(sent, ['lock.acquire', 'lock.acquire'])
+  t.like(await direct.holder('job'), { version: lock.version })
+})
+
+test('a held lock and a missing majority are different errors', async (t) => {
+  const timeout = { status: 'error', code: 'TIMEOUT', message: 'late', written: 'no' }
+  const { keys, direct } = await behind(t, async () => timeout)
+  for (const call of [keys.lock('job', { timeoutMs: 50 }), keys.tryLock('job', { timeoutMs: 50 })].map(
+    rejection,
+  ))
+    t.like(await call, { code: 'QUORUM_UNMET' })
+  await direct.lock('job', { label: 'cron' })
+  const error = await rejection(direct.lock('job', { timeoutMs: 200 }))
+  t.like(error, { code: 'TIMEOUT', cause: { code: 'LOCK_HELD', message: 'it is held by cron' } })
 })

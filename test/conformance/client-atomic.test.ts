@@ -72,6 +72,34 @@ for (const [transport, open] of Object.entries(TRANSPORTS)) {
     t.is(taken + ((await hits.get('ip')).value ?? 0), counted)
   })
 
+  test.serial(
+    `${transport}: a lock tells its holder, and an endless wait ends with its signal or its turn`,
+    async (t) => {
+      const name = await newBucket()
+      const locks = (await open(t)).atomic(name)
+      t.is(await locks.holder('job'), undefined)
+      const held = (await locks.tryLock('job', { label: 'Zoë + 1', ttlMs: HOUR_MS }))!
+      t.is(await locks.tryLock('job'), undefined)
+      const holder = await locks.holder('job')
+      t.deepEqual(
+        [holder?.label, holder?.version, hoursLeft(holder?.expiresAt)],
+        ['Zoë + 1', held.version, 1],
+      )
+      const [aborter, timeoutMs] = [new AbortController(), Number.POSITIVE_INFINITY]
+      const aborted = rejection(locks.lock('job', { timeoutMs, signal: aborter.signal }))
+      await until('it waits', async () => (await waiters(name)) === 1)
+      aborter.abort()
+      t.is(await aborted, aborter.signal.reason)
+      await until('it has left', async () => (await waiters(name)) === 0)
+      const next = locks.lock('job', { timeoutMs })
+      await until('it waits', async () => (await waiters(name)) === 1)
+      await held.release()
+      t.true((await next).version > held.version)
+      await (await next).release()
+      t.is(await locks.holder('job'), undefined)
+    },
+  )
+
   // test/manual/atomic.test.ts has rivals and locks over WebSocket, on three nodes.
   if (transport === 'websocket') continue
 
@@ -181,6 +209,8 @@ test.serial('wrong arguments are refused, and change nothing', async (t) => {
     db.atomic(name, { codec: 'msgpack' }).increment('n'),
     names.update('a', 'two' as never),
     names.lock('a', { ttlMs: Number.POSITIVE_INFINITY }),
+    names.tryLock('a', { label: 'x'.repeat(257) }),
+    names.tryLock('a', { labels: 'x' } as never),
   ]
   for (const error of await Promise.all(calls.map(rejection))) t.is(error.code, 'BAD_PARAM', error.message)
   t.like(await rejection(names.get(undefined as never)), { code: 'BAD_KEY' })

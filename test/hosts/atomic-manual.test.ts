@@ -1,5 +1,6 @@
 /** The recipes and commands of docs/atomic.md, taken from the page and run through three nodes. */
-import { exec } from 'node:child_process'
+import { exec, execFile, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -8,6 +9,7 @@ import { transform } from 'esbuild'
 import { open } from '../../src/client/node.js'
 import { startTestCluster } from '../../src/testing/index.js'
 import { cleanEnvironment, LAUNCHER, rotunda } from '../cluster/run.js'
+import { until } from '../cluster/until.js'
 import { rejection } from '../conformance/client-world.js'
 import { ROOT } from '../house/repository.js'
 
@@ -87,6 +89,42 @@ test.serial('reports are built one at a time, and a holder that lost its lock is
   t.like(await latest(), { value: { report: 7 } })
 })
 
+test.serial('one of three processes leads, and another when it has lost its lock', async (t) => {
+  const processes = await recipe('Leader election', 'campaign')
+  const terms: AbortSignal[] = []
+  const lead = async (signal: AbortSignal) => {
+    terms.push(signal)
+    await once(signal, 'abort')
+    throw new Error('the term is over')
+  }
+  for (const [index, { campaign }] of processes.entries()) campaign!(`process ${index}`, lead).catch(() => {})
+  const locks = cluster.atomic<{ waiting: string[] }>('locks')
+  await until(
+    'two wait',
+    async () => terms.length > 0 && (await locks.get('leader')).value?.waiting.length === 2,
+  )
+  const first = await locks.holder('leader')
+  t.regex(first!.label, /^process \d$/)
+  t.is(terms.length, 1)
+  await locks.delete('leader')
+  await until('another leads', async () => terms.length === 2)
+  t.not((await locks.holder('leader'))!.label, first!.label)
+})
+
+const withPython = spawnSync('python3', ['--version']).status === 0 ? test.serial : test.skip
+
+withPython('the lock in Python waits for its turn, gives its token, and is released', async (t) => {
+  const held = await cluster.atomic('jobs').lock('python')
+  const recipe = blockAfter('Locks over HTTP', 'python').replace('http://localhost:7400', cluster.urls[1]!)
+  const program = `publish = print\n${recipe.replace('/report', '/python')}`
+  const ran = promisify(execFile)('python3', ['-c', program])
+  const jobs = cluster.atomic<{ waiting: string[] }>('jobs')
+  await until('Python waits', async () => (await jobs.get('python')).value?.waiting.length === 1, 60_000)
+  await held.release()
+  t.true(Number((await ran).stdout) > held.version)
+  t.is(await jobs.holder('python'), undefined)
+})
+
 const onPosix = process.platform === 'win32' ? test.skip : test.serial
 
 async function shell(script: string): Promise<string> {
@@ -133,12 +171,68 @@ test.serial(
   },
 )
 
+/** Resolves once all processes that have its standard output have ended. */
+async function underLock(
+  flags: string,
+  script: string,
+  signalWhen?: (stdout: string) => NodeJS.Signals | false,
+) {
+  const args = ['lock', 'cron', ...flags.split(' '), '--', 'sh', '-c', script]
+  const { code, stdout, stderr } = await rotunda(args, {
+    env: { ROTUNDA_URL: cluster.urls[0]! },
+    ...(signalWhen && { signalWhen }),
+  })
+  return { code, stdout: stdout.toString(), stderr }
+}
+
+onPosix(
+  'rotunda lock waits for its turn, passes the token and the exit code, and tells a held lock',
+  async (t) => {
+    const locks = cluster.atomic<{ waiting: string[] }>('cron')
+    const held = await locks.lock('a', { label: 'the test' })
+    const waiting = underLock('a', 'echo $ROTUNDA_LOCK_VERSION; sleep 600 & exit 7')
+    const stderr = 'rotunda: LOCK_HELD: the lock cron/a is not free: it is held by the test\n'
+    for (const refused of await Promise.all([
+      underLock('a --no-wait', 'echo ran'),
+      underLock('a --timeout 200', 'echo ran'),
+    ]))
+      t.deepEqual(refused, { code: 75, stdout: '', stderr })
+    await until('it waits', async () => (await locks.get('a')).value?.waiting.length === 1, 60_000)
+    await held.release()
+    const { code, stdout } = await waiting
+    t.deepEqual([code, Number(stdout) > held.version, await locks.holder('a')], [7, true, undefined])
+  },
+)
+
+onPosix(
+  'rotunda lock stops the processes of its command at a signal, a lost lock, or its own death',
+  async (t) => {
+    const script = 'sleep 600 & echo ready; wait'
+    const takeAway = (): false => {
+      void cluster.atomic('cron').delete('lost')
+      return false
+    }
+    const [signalled, killed, lost] = await Promise.all([
+      underLock('signalled', script, () => 'SIGTERM'),
+      underLock('killed', `sleep 1; ${script}`, () => 'SIGKILL'),
+      underLock('lost --ttl 5s', `trap '' TERM; ${script}`, takeAway),
+    ])
+    t.deepEqual([signalled.code, killed.code, lost.code], [143, null, 137])
+    t.regex(lost.stderr, /LOCK_LOST: the lock was lost: .*; stopping sh/)
+    t.is(await cluster.atomic('cron').holder('signalled'), undefined)
+  },
+)
+
 test.serial('one node may be away; a node without a majority refuses, and takes plain writes', async (t) => {
   cluster.cut('n3')
   t.like(await cluster.node('n1').atomic('names').create('bob', 1, { timeoutMs: 30_000 }), { written: true })
   const error = await rejection(cluster.node('n3').atomic('names').create('bob', 2, { timeoutMs: 1_000 }))
   t.regex(error.code, /^(QUORUM_UNMET|TIMEOUT)$/)
   await cluster.node('n3').bucket('names').put('bob', 2, { context: null, w: 1 })
+  cluster.cut('n2')
+  t.like(await rotunda(['lock', 'cron', 'a', '--timeout', '500', '--url', cluster.urls[2]!, '--', 'true']), {
+    code: 69,
+  })
   await cluster.heal()
   t.like(await cluster.node('n3').atomic('names').get('bob'), { value: 1 })
 })

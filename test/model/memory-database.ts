@@ -2,8 +2,10 @@
  * An in-memory `Database` for testing the server: one replica, real causality (the kernel's applyWrite), no network
  * and no disk. Like a node, it answers in a later turn, unless `immediate` is set.
  */
+import { randomBytes as bytes } from 'node:crypto'
 import { ERRORS, type ErrorCode } from '../../src/common/errors.js'
 import { limits } from '../../src/common/limits.js'
+import { eventLoopScheduler, systemClock } from '../../src/io/clock.js'
 import {
   applyWrite,
   applyWriteBound,
@@ -47,6 +49,7 @@ import type {
   Viewed,
   ViewRequest,
 } from '../../src/node/administration.js'
+import { LockWaiters } from '../../src/node/atomic/lock-waiters.js'
 import type { ClusterView, Health, RingView } from '../../src/node/cluster-view.js'
 import type { Series } from '../../src/node/metrics.js'
 import type {
@@ -95,6 +98,12 @@ export class MemoryDatabase implements Database {
   #actors = 0
   clusterId = 'c0ffee00c0ffee00c0ffee00c0ffee00'
   readonly nodeId = NODE_ID
+  readonly locks = new LockWaiters({
+    clock: systemClock,
+    scheduler: eventLoopScheduler,
+    random: { bytes },
+    database: this,
+  })
   /** Requests that were proxied to another member. */
   readonly passedOn: (ViewRequest | CopyRequest | RestoreRequest)[] = []
   #operations = 0

@@ -52,6 +52,8 @@ const written = record({
 const is = <const T>(value: T) => fc.constant(value)
 const version = fc.maxSafeNat()
 const condition = { expects: version, name: fc.option(bytes(64, 1), { nil: undefined }) }
+const lease = fc.stringMatching(/^[!-~]{1,64}$/)
+const claim = { lease, attempt: lease, label: shortText, ttlMs: fc.integer({ min: 1 }) }
 const atomicOperation = fc.oneof(
   record({ kind: is('get') }),
   record({ kind: is('put'), ...condition, ttlMs: u32, attributes: bytes(20), value: bytes(60) }),
@@ -74,6 +76,15 @@ const atomicOperation = fc.oneof(
   }),
   record({ kind: is('delete'), ...condition, expects: is(ANY) }),
   record({ kind: is('delete'), ...condition, expects: is(ANY), takes: is(true) }),
+  record({ kind: is('lock'), step: is('acquire'), queues: fc.boolean(), ...claim }),
+  record({ kind: is('lock'), step: is('renew'), lease, ttlMs: u32 }),
+  record({
+    kind: is('lock'),
+    step: is('release'),
+    lease,
+    attempt: fc.option(lease, { nil: undefined }),
+    heir: fc.option(record(claim), { nil: undefined }),
+  }),
   record({ kind: is('increment'), by: fc.maxSafeInteger(), ttlMs: u32 }),
 )
 const present = record({ version, expiryMs: u48, attributes: bytes(20), value: bytes(60) })
@@ -83,6 +94,7 @@ const atomicResult = fc.oneof(
   record({ status: ok, result: is('read'), asOf: version, current }),
   record({ status: ok, result: is('refused'), forgotten: fc.boolean(), current }),
   record({ status: ok, result: is('written'), version, expiryMs: u48 }),
+  record({ status: ok, result: is('stepped'), asOf: version, current }),
   record({ status: ok, result: is('taken'), version, removed: present }),
   record({ status: ok, result: is('counted'), version, expiryMs: u48, count: fc.maxSafeInteger() }),
   record({ status: ok, result: is('uncountable'), why: fc.constantFrom('no-integer', 'overflow') }),

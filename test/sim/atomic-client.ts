@@ -156,6 +156,7 @@ export class AtomicClient {
       case 'uncountable':
         return { is: 'uncountable', ...answer }
       case 'read':
+      case 'stepped':
         throw new Error(`a write of ${key} was answered as a get`)
     }
   }
@@ -261,6 +262,8 @@ function requestInWords(operation: AtomicOperation): string {
       return `${operation.takes ? 'take' : 'delete'} of ${versionInWords(operation)}`
     case 'increment':
       return `increment by ${operation.by}${ttl}`
+    case 'lock':
+      return `${operation.step} by ${operation.lease}${ttl}`
   }
 }
 
@@ -269,6 +272,7 @@ function outcomeInWords(outcome: Outcome): string {
   if (outcome.status === 'error') return `${outcome.code}${outcome.begun === false ? ', not begun' : ''}`
   switch (outcome.result) {
     case 'read':
+    case 'stepped':
       return shownInWords(shownOf(outcome.current))
     case 'written':
       return `written as version ${outcome.version}`

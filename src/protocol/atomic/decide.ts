@@ -1,7 +1,8 @@
 /**
  * Decides what the requests that wait for an atomic key get, given its state. They are concurrent, so any order is
- * linearizable. One decision has at most one write: a put, a delete, or all increments together.
+ * linearizable. One decision has at most one write: a put, a delete, all increments, or all steps of a lock.
  */
+import { afterStep, type LockStep, lockIn, lockText } from '../../common/lock-value.js'
 import { decodeAttributes, digestOf, encodeAttributes } from '../../kernel/index.js'
 import { ABSENT, ANY, type AtomicOperation, type AtomicResult } from '../../wire/atomic-operation.js'
 import { ByteWriter } from '../../wire/bytes.js'
@@ -58,6 +59,7 @@ type Conditional = Extract<AtomicOperation, { kind: 'put' | 'delete' }>
 type Increment = Extract<AtomicOperation, { kind: 'increment' }>
 
 const NOTHING = new Uint8Array(0)
+const DELETED = { value: undefined, attributes: NOTHING, expiryMs: 0 }
 const UNNAMED = new Uint8Array(NAME_BYTES)
 const JSON_TYPE = encodeAttributes({ contentType: 'application/json', contentEncoding: '', meta: [] })
 const JSON_NUMBER = /^[ \t\r\n]*-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?[ \t\r\n]*$/
@@ -65,8 +67,7 @@ const LONGEST_NUMBER = 64
 
 /** Identifies a named write. A name that is used again for another write is no repeat. */
 export function idOf(operation: AtomicOperation): Uint8Array | undefined {
-  if (operation.kind === 'get' || operation.kind === 'increment' || operation.name === undefined)
-    return undefined
+  if (!('name' in operation) || operation.name === undefined) return undefined
   const value = operation.kind === 'put' ? operation.value : undefined
   const writer = new ByteWriter(16 + operation.name.length + (value?.length ?? 0))
   writer.bytes(operation.name)
@@ -80,17 +81,22 @@ export function decide(register: Register, candidates: readonly Candidate[], mom
   let state = withoutExpired(stored, moment)
   const writers: number[] = []
   const counters: number[] = []
+  const steppers: number[] = []
   const verdicts = candidates.map((candidate, index): Verdict => {
     const { operation } = candidate
     const known = earlierOutcome(candidate, state)
     if (known !== undefined) return known
     if (operation.kind === 'get') return { result: 'read', current: valueIn(state), asOf: state.version }
     if (operation.kind === 'increment') {
-      if (writers.length === 0) counters.push(index)
+      if (writers.length + steppers.length === 0) counters.push(index)
+      return 'later'
+    }
+    if (operation.kind === 'lock') {
+      if (writers.length + counters.length === 0) steppers.push(index)
       return 'later'
     }
     if (!holds(operation, state)) return refusal(operation, state)
-    if (writers.length + counters.length > 0) return 'later'
+    if (writers.length + counters.length + steppers.length > 0) return 'later'
     writers.push(index)
     const removed = operation.kind === 'delete' && operation.takes ? valueIn(state) : undefined
     state = written(state, operation, candidate.id, moment)
@@ -105,6 +111,12 @@ export function decide(register: Register, candidates: readonly Candidate[], mom
       verdicts[counters[at]!] = result
       if (result.result === 'counted') writers.push(counters[at]!)
     })
+  }
+  if (steppers.length > 0) {
+    const steps = steppers.map((index) => [index, candidates[index]!.operation as LockStep] as const)
+    state = stepped(state, steps, moment, writers)
+    const result = { result: 'stepped', current: valueIn(state), asOf: state.version } as const
+    for (const index of steppers) verdicts[index] = result
   }
   return { state, verdicts, writers, isChanged: state !== stored }
 }
@@ -168,8 +180,7 @@ function written(
   id: Uint8Array | undefined,
   moment: Moment,
 ): RegisterState {
-  if (operation.kind === 'delete')
-    return successor(state, { value: undefined, attributes: NOTHING, expiryMs: 0 }, id, moment)
+  if (operation.kind === 'delete') return successor(state, DELETED, id, moment)
   const { value, attributes, ttlMs, expiryMs = expiryAfter(ttlMs, moment) } = operation
   return successor(state, { value, attributes, expiryMs }, id, moment)
 }
@@ -223,6 +234,31 @@ function count(
   const attributes = isMissing ? JSON_TYPE : state.attributes
   const content = { value: Buffer.from(String(sum), 'latin1'), attributes, expiryMs }
   return { state: successor(state, content, undefined, moment), results }
+}
+
+/**
+ * Applies the steps of a lock as one write, and adds the indexes of those that change it to `writers`. All are told
+ * only the last state. Acquisitions come last, so that this state has a holder for them.
+ */
+function stepped(
+  state: RegisterState,
+  steps: readonly (readonly [index: number, step: LockStep])[],
+  moment: Moment,
+  writers: number[],
+): RegisterState {
+  let lock = lockIn(state.value)
+  let { expiryMs } = state
+  for (const acquires of [false, true])
+    for (const [index, step] of steps) {
+      const change = (step.step === 'acquire') === acquires && afterStep(lock, step, moment.ballot)
+      if (!change) continue
+      writers.push(index)
+      lock = change.lock
+      if (change.ttlMs !== undefined) expiryMs = expiryAfter(change.ttlMs, moment)
+    }
+  if (writers.length === 0) return state
+  const content = lock && { value: Buffer.from(lockText(lock)), attributes: JSON_TYPE, expiryMs }
+  return successor(state, content ?? DELETED, undefined, moment)
 }
 
 /** MessagePack writes the numbers 48 to 57 as the bytes of digits, so the content type has a say. */

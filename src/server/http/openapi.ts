@@ -119,7 +119,7 @@ function pieceOf(name: string, path: string): Json {
   const inBase64 = path.includes('64/{bucket}')
   const bytes = inBase64
     ? 'any kind in base64url without padding.'
-    : `UTF-8, percent-encoded, decoded once; a slash is written %2F. URL parsers remove "." and "..": use ${isAtomic ? 'atomic64' : 'kv64'} for those.`
+    : `UTF-8, percent-encoded, decoded once; a slash is written %2F. URL parsers remove "." and "..": use ${isAtomic ? path.split('/')[2] : 'kv'}64 for those.`
   return {
     name,
     in: 'path',

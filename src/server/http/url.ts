@@ -21,6 +21,8 @@ export const ATOMIC_PATH = '/v1/atomic/{bucket}/{key}'
 export const ATOMIC64_PATH = '/v1/atomic64/{bucket}/{key}'
 export const ATOMIC_BUCKET_PATH = '/v1/atomic/{bucket}'
 export const ATOMIC_BUCKET64_PATH = '/v1/atomic64/{bucket}'
+export const LOCK_PATH = '/v1/locks/{bucket}/{key}'
+export const LOCK64_PATH = '/v1/locks64/{bucket}/{key}'
 export const EXPLAIN_PATH = '/v1/explain/{bucket}/{key}'
 export const PROPERTIES_PATH = '/v1/buckets/{bucket}'
 export const CLEAR_PATH = '/v1/buckets/{bucket}/clear'
@@ -101,6 +103,8 @@ const ATOMIC64: Prefix = { text: '/v1/atomic64/', keyed: ATOMIC64_PATH, bare: AT
 const OTHERS: readonly Prefix[] = [
   { text: '/v1/atomic/', keyed: ATOMIC_PATH, bare: ATOMIC_BUCKET_PATH },
   ATOMIC64,
+  { text: '/v1/locks/', keyed: LOCK_PATH, bare: LOCK_PATH },
+  { text: '/v1/locks64/', keyed: LOCK64_PATH, bare: LOCK64_PATH },
   { text: '/v1/explain/', keyed: EXPLAIN_PATH, bare: EXPLAIN_PATH },
   { text: '/v1/buckets/', keyed: BEYOND_PROPERTIES, bare: PROPERTIES_PATH, clear: CLEAR_PATH },
   BUCKETS64,
@@ -151,15 +155,15 @@ export function classify(raw: string): Target {
     pathEnd,
     bucketAt,
     bucketEnd,
-    base64: prefix === VALUES64 || prefix === BUCKETS64 || prefix === ATOMIC64,
+    base64: prefix.text.endsWith('64/'),
     core,
     authority,
   }
 }
 
-/** True for the routes of atomic keys. */
+/** True for the routes of atomic keys and locks. */
 export function isAtomicPath(path: string): boolean {
-  return path.startsWith('/v1/atomic')
+  return path.startsWith('/v1/atomic') || path.startsWith('/v1/locks')
 }
 
 /** The bucket's bytes, as clients name it; throws BAD_KEY. */

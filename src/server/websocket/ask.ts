@@ -13,6 +13,8 @@ export interface Link {
   /** The client's address, for the audit log. */
   readonly from: string | null
   readonly watches?: SocketWatches
+  /** By request id, the functions that end its waits for locks. */
+  readonly waits?: Map<number, () => void>
 }
 
 export interface OpContext {
@@ -25,12 +27,16 @@ export interface OpContext {
   readonly answer: (answer: Answer) => void
 }
 
-/** Runs the operation's handler in an in-flight slot, and answers with the result of `then` or with the failure. */
+/**
+ * Runs the operation's handler in an in-flight slot, and answers with the result of `then` or with the failure. A request
+ * that `waits` gives its slot back at once, or a crowd of waiters would keep the holder of their lock out.
+ */
 export function ask<Name extends RequestName>(
   { server, caller, fields, link, answer }: OpContext,
   name: Name,
   given: Arguments[Name],
   then: (result: Results[Name]) => Answer,
+  waits = false,
 ): void {
   const start = handle(name, server, server.access.isOpenTo(caller.certificate) ? undefined : caller, given)
   const slot = server.admit(caller, link.from)
@@ -38,10 +44,13 @@ export function ask<Name extends RequestName>(
     const retryAfterSeconds = server.database.retryAfterSeconds()
     throw new RotundaError('OVERLOADED', undefined, { retryAfterSeconds })
   }
-  server.inProgress++
+  if (waits) server.release(slot)
+  else server.inProgress++
   start((outcome) => {
-    server.release(slot)
-    server.inProgress--
+    if (!waits) {
+      server.release(slot)
+      server.inProgress--
+    }
     let encoded: Answer
     try {
       encoded = outcome.status === 'error' ? errorAnswer(fields.op, outcome) : then(outcome)

@@ -34,7 +34,7 @@ export const ATOMIC_OPS = {
   'atomic.increment': increment,
 }
 
-function keyOf({ fields, startMs }: OpContext): AtomicKey {
+export function keyOf({ fields, startMs }: OpContext): AtomicKey {
   return { bucket: bucketField(fields), key: keyField(fields), deadlineMs: startMs + timeoutField(fields) }
 }
 

@@ -45,6 +45,8 @@ export class ClientConnection {
   #unauthenticatedSinceMs: number | undefined
   /** Ids of requests that are not answered yet. */
   readonly #pending = new Set<number>()
+  /** Those of them that wait for a lock, with the function that ends each wait. They leave room for other requests. */
+  readonly #waits = new Map<number, () => void>()
   /** Requests that have begun or closed a watch since the connection last waited for a turn. */
   #watchRequests = 0
   /** Set while it waits for a turn: the frames that ws had read before the socket was paused. */
@@ -82,8 +84,8 @@ export class ClientConnection {
       send: (id, answer) => this.#add({ id, ...answer }, true),
     })
     this.#watches = watches
-    this.#link = { from, watches }
-    socket.on('close', () => watches.endAll())
+    this.#link = { from, watches, waits: this.#waits }
+    socket.on('close', () => this.#endWatchesAndWaits())
     this.lastHeardMs = server.clock.monotonicMs()
     socket.on('message', (frame: Buffer, isBinary: boolean) => this.#received(frame, isBinary))
     socket.on('pong', () => this.#heard())
@@ -93,6 +95,15 @@ export class ClientConnection {
   }
 
   readonly #resumeWatches = (): void => this.#watches.resume()
+
+  #endWatchesAndWaits(): void {
+    this.#watches.endAll()
+    for (const end of this.#waits.values()) end()
+  }
+
+  get #isFull(): boolean {
+    return this.#pending.size - this.#waits.size >= limits.socketRequests
+  }
 
   get isIdle(): boolean {
     return this.#pending.size === 0 && !this.#flushIsDue
@@ -107,7 +118,7 @@ export class ClientConnection {
   end(code: number, reason: string): void {
     if (this.#ending !== undefined) return
     this.#ending = { code, reason: reason.slice(0, LONGEST_REASON) }
-    this.#watches.endAll()
+    this.#endWatchesAndWaits()
     this.#closeWhenIdle()
   }
 
@@ -184,8 +195,8 @@ export class ClientConnection {
     let begun = 0
     for (; begun < requests.length && !this.#hasEnded; begun++) {
       const op = opOf(requests[begun])
-      // The socket has closed while it waited, and nothing would end this watch.
-      if (op === 'watch' && this.#socket.readyState !== this.#socket.OPEN) continue
+      // The socket has closed while it waited, and nothing would end this watch or wait.
+      if ((op === 'watch' || op === 'lock.acquire') && this.#socket.readyState !== this.#socket.OPEN) continue
       if ((op === 'watch' || op === 'unwatch') && this.#watchRequests++ >= this.#server.watchSlices.size)
         break
       this.#begin(requests[begun])
@@ -236,7 +247,7 @@ export class ClientConnection {
       })
       return
     }
-    const isFull = fields.op !== 'watch' && this.#pending.size >= limits.socketRequests
+    const isFull = fields.op !== 'watch' && this.#isFull
     if (!steersWatch && (isFull || !this.#canBuffer(0))) {
       this.#refuse(id, request, { code: 'OVERLOADED', message: this.#busy() })
       return
@@ -255,7 +266,7 @@ export class ClientConnection {
   }
 
   #busy(): string {
-    return this.#pending.size >= limits.socketRequests
+    return this.#isFull
       ? `This connection has ${limits.socketRequests} requests under way; this one did nothing.`
       : 'This connection has not taken its answers yet; this request did nothing.'
   }

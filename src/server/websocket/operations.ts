@@ -48,6 +48,7 @@ import {
   ttlField,
   valueField,
 } from './fields.js'
+import { LOCK_OPS } from './locks.js'
 
 /** For a request that has succeeded and is not answered. */
 export const NO_ANSWER: Answer = { status: 'none' }
@@ -78,6 +79,7 @@ const RUN: Readonly<Record<OperationName, Op['run']>> = {
   narrow: (call) => ask(call, 'narrow', narrowRequestOf(call.fields), (made) => made),
   watch,
   ...ATOMIC_OPS,
+  ...LOCK_OPS,
 }
 
 /** The operations of the table, and those that only a connection has. */

@@ -2,6 +2,7 @@
 import type { Target } from '../target.js'
 import { DOCUMENTS } from './documents.js'
 import { FILES } from './files.js'
+import { LOCKS } from './locks.js'
 import { MEMBERSHIP } from './membership.js'
 import { NARROW_TOKENS } from './narrow-tokens.js'
 import { OBJECTS } from './objects.js'
@@ -20,4 +21,5 @@ export const TARGETS: readonly Target[] = [
   ...FILES,
   ...WATCHES,
   ...DOCUMENTS,
+  ...LOCKS,
 ]

@@ -227,6 +227,11 @@ const KEY_REQUESTS = new NamedSchema(
   }),
 )
 
+/** The time that a lock is waited for says nothing about the node. */
+function showsLatency(operation: unknown): boolean {
+  return keyAccessOf(operation) !== undefined && operation !== 'lock_acquire'
+}
+
 export function keyRequests({ measurements, socketMetrics }: ServerState): KeyRequestsJson {
   let [reads, writes, failures] = [0, 0, 0]
   const counts = new Array<number>(BUCKETS_SECONDS.length + 1).fill(0)
@@ -239,8 +244,7 @@ export function keyRequests({ measurements, socketMetrics }: ServerState): KeyRe
       if (status >= FAILED) failures += requests
     }
     for (const { operation, counts: ofOperation } of transport.histograms())
-      if (keyAccessOf(operation) !== undefined)
-        for (const [index, count] of ofOperation.entries()) counts[index]! += count
+      if (showsLatency(operation)) for (const [index, count] of ofOperation.entries()) counts[index]! += count
   }
   return { reads, writes, failures, limitsSeconds: BUCKETS_SECONDS, counts }
 }
@@ -256,7 +260,7 @@ export function keyRequestsIn(families: readonly MetricFamily[]): KeyRequestsJso
   const isWrite = ({ operation }: Labels) => keyAccessOf(operation) === 'write'
   const isOfKey = (labels: Labels) => isRead(labels) || isWrite(labels)
   const upTo = [...BUCKETS_SECONDS, '+Inf'].map((le) =>
-    sum(DURATIONS, (labels) => isOfKey(labels) && labels.le === le),
+    sum(DURATIONS, (labels) => showsLatency(labels.operation) && labels.le === le),
   )
   return {
     reads: sum(TOTALS, isRead),

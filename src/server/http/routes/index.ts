@@ -15,6 +15,8 @@ import {
   CLEAR_PATH,
   CLEAR64_PATH,
   EXPLAIN_PATH,
+  LOCK_PATH,
+  LOCK64_PATH,
   PROPERTIES_PATH,
   SOCKET_PATH,
   VALUE_PATH,
@@ -40,6 +42,7 @@ import { withChange } from './documents.js'
 import { explainKey } from './explain.js'
 import { forHaproxy, showLive, showReady, showSettled } from './health.js'
 import { listKeys } from './keys.js'
+import { acquireLock, releaseLock, renewLock, showLockHolder } from './locks.js'
 import { showMetrics } from './metrics.js'
 import { showOkToStop } from './ok-to-stop.js'
 import { listTokens, makeToken, narrowToken, revokeToken } from './tokens.js'
@@ -90,6 +93,10 @@ const OF_OPERATIONS: Readonly<Record<Exclude<RequestName, 'change'>, Route>> = {
   'atomic.replace': putAtomic,
   'atomic.delete': deleteAtomic,
   'atomic.increment': incrementAtomic,
+  'lock.acquire': acquireLock,
+  'lock.renew': renewLock,
+  'lock.release': releaseLock,
+  'lock.holder': showLockHolder,
 }
 
 function operationsAt(path: OperationEntry['path']): readonly Route[] {
@@ -108,6 +115,8 @@ const BY_PATH: Readonly<Record<string, readonly Route[]>> = {
   [ATOMIC64_PATH]: operationsAt('atomic'),
   [ATOMIC_BUCKET_PATH]: operationsAt('keys'),
   [ATOMIC_BUCKET64_PATH]: operationsAt('keys'),
+  [LOCK_PATH]: operationsAt('lock'),
+  [LOCK64_PATH]: operationsAt('lock'),
   [EXPLAIN_PATH]: [explainKey],
   '/v1/buckets': operationsAt('buckets'),
   [PROPERTIES_PATH]: [showBucket, putBucket, dropBucket],

@@ -1,0 +1,109 @@
+/** `rotunda lock BUCKET KEY -- COMMAND…`: runs a command while it holds a lock. */
+import { constants, hostname } from 'node:os'
+import type { AtomicBucket } from '../../client/atomic.js'
+import { RotundaError } from '../../client/errors.js'
+import type { Lock } from '../../client/lock.js'
+import { DEFAULT_LEASE_MS } from '../../common/lock-value.js'
+import { Fault } from '../../config/errors.js'
+import { type Invocation, LOCK_VERSION_VARIABLE } from '../../config/settings.js'
+import { ProcessGroup } from '../process-group.js'
+import { connectClient, faultOf } from '../remote/client.js'
+import { checked64, shownKey } from '../remote/keys.js'
+import { printError } from '../terminal.js'
+
+/** EX_TEMPFAIL and EX_UNAVAILABLE of sysexits.h. */
+const HELD = 75
+const UNAVAILABLE = 69
+/** As in a shell. */
+const NOT_EXECUTABLE = 126
+const NOT_FOUND = 127
+const SIGNALLED = 128
+
+const PASSED_SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const
+/** A lock counts as lost a tenth of its lease before it ends. The command gets most of that time to stop. */
+const STOP_SHARE = 0.08
+const LONGEST_STOP_MS = 10_000
+
+export async function lock(invocation: Invocation): Promise<number> {
+  const { settings, operands } = invocation
+  const [bucket, name, ...command] = operands as [string, string, ...string[]]
+  const key = settings.key64 ? Buffer.from(checked64(name, 'KEY'), 'base64url') : name
+  const interrupted = new AbortController()
+  let group: ProcessGroup | undefined
+  for (const signal of PASSED_SIGNALS)
+    process.on(signal, () => (group === undefined ? interrupted.abort(signal) : group.signal(signal)))
+  let client: Awaited<ReturnType<typeof connectClient>> | undefined
+  let held: Lock
+  try {
+    client = await connectClient(settings.url, {})
+    held = await acquire(client.atomic(bucket), key, invocation, interrupted.signal)
+  } catch (error) {
+    await client?.close()
+    if (interrupted.signal.aborted) return codeOf(interrupted.signal.reason)
+    const fault = faultOf(error)
+    if (!(fault instanceof Fault)) throw fault
+    const { code, cause } = error as RotundaError
+    const holder = cause instanceof RotundaError && cause.code === 'LOCK_HELD' ? cause : undefined
+    printError(
+      holder ? `LOCK_HELD: the lock ${shownKey(bucket, name)} is not free: ${holder.message}` : fault.message,
+    )
+    return holder !== undefined || code === 'TIMEOUT' ? HELD : UNAVAILABLE
+  }
+  // Suspended, this process could not renew the lease, while the command would go on.
+  process.on('SIGTSTP', () => {})
+  const stopMs = Math.min((settings.lease ?? DEFAULT_LEASE_MS) * STOP_SHARE, LONGEST_STOP_MS)
+  try {
+    group = new ProcessGroup(command, { ...process.env, [LOCK_VERSION_VARIABLE]: `${held.version}` }, stopMs)
+    return await run(group, held, command[0]!)
+  } finally {
+    await client.close()
+  }
+}
+
+/** A first request that does not wait finds out whether the cluster can serve the lock at all. */
+async function acquire(
+  locks: AtomicBucket<unknown>,
+  key: string | Uint8Array,
+  { settings }: Invocation,
+  signal: AbortSignal,
+): Promise<Lock> {
+  const { noWait, lockTimeout: timeoutMs, lease: ttlMs, label = `${hostname()}:${process.pid}` } = settings
+  const options = { ttlMs, label, signal }
+  if (timeoutMs !== undefined && !noWait) return locks.lock(key, { ...options, timeoutMs })
+  const free = await locks.tryLock(key, { ...options, ...(timeoutMs && { timeoutMs }) })
+  if (free !== undefined) return free
+  const holder = await locks.holder(key, { signal }).catch(() => undefined)
+  const cause = new RotundaError({
+    code: 'LOCK_HELD',
+    message: `it is held by ${holder?.label || 'another'}`,
+  })
+  if (noWait) throw new RotundaError(cause, { cause })
+  if (process.stderr.isTTY) printError(`waiting for the lock: ${cause.message}`)
+  return locks.lock(key, { ...options, timeoutMs: Number.POSITIVE_INFINITY })
+}
+
+/** The lock is kept until all processes of the command have ended. */
+async function run(group: ProcessGroup, { signal }: Lock, program: string): Promise<number> {
+  const lost = (): void => {
+    printError(`LOCK_LOST: ${signal.reason.message}; stopping ${program}`)
+    void group.stop()
+  }
+  if (signal.aborted) lost()
+  else signal.addEventListener('abort', lost)
+  try {
+    const end = await group.ended
+    // A command that was stopped halfway has not succeeded, whatever it says.
+    return typeof end === 'string' ? codeOf(end) : end || Number(signal.aborted)
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException
+    printError(code === 'ENOENT' ? `there is no command ${program}` : `${program} cannot be run: ${message}`)
+    return code === 'ENOENT' ? NOT_FOUND : NOT_EXECUTABLE
+  } finally {
+    await group.stop()
+    signal.removeEventListener('abort', lost)
+  }
+}
+
+function codeOf(signal: NodeJS.Signals): number {
+  return SIGNALLED + constants.signals[signal]
+}
