@@ -26,6 +26,9 @@ const WRITES: Record<string, [target: string, sent: Sent, fields: object]> = {
   ],
   'atomic.delete': ['/v1/atomic/b/k', { headers: { 'if-match': '"5"' } }, { ...KEY, version: 5 }],
   'atomic.increment': ['/v1/atomic/b/k?increment=1', { body: '' }, { ...KEY, increment: 1 }],
+  'lock.acquire': ['/v1/locks/b/k', { body: '' }, KEY],
+  'lock.renew': ['/v1/locks/b/k?lease=a', { body: '' }, { ...KEY, lease: 'a' }],
+  'lock.release': ['/v1/locks/b/k?lease=a', {}, { ...KEY, lease: 'a' }],
   clear: ['/v1/buckets/b/clear', { body: '' }, { bucket: 'b' }],
 }
 
@@ -65,7 +68,10 @@ test('every operation that writes, failing with every code, over HTTP, WebSocket
       const { method, path }: OperationEntry = OPERATIONS[op]
       const [target, sent, fields] = WRITES[op]!
       // A clear fails here in its listing. Atomic keys always know whether a write has begun.
-      const mayBe = begun !== false && op !== 'clear' && (ERRORS[code].mayBeWritten || path === 'atomic')
+      const mayBe =
+        begun !== false &&
+        op !== 'clear' &&
+        (ERRORS[code].mayBeWritten || path === 'atomic' || path === 'lock')
       const written = mayBe || code === 'REPEAT_TOO_LATE' ? 'maybe' : 'no'
       server.database.failing = failure
       const local = { op, ...fields, ...('value' in fields && { value: Buffer.from('v') }) }

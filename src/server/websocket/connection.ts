@@ -284,7 +284,8 @@ export class ClientConnection {
   #answer(id: number, { op }: Fields, answer: Answer): void {
     const fits =
       (answer.versions ?? answer.value ?? answer.entries) === undefined || this.#canBuffer(sizeOf(answer))
-    if (fits) this.#add({ id, ...answer })
+    // A value that was taken is nowhere else any more.
+    if (fits || (op === 'atomic.delete' && answer.status === 'value')) this.#add({ id, ...answer })
     // The write has succeeded, so send its context without the versions.
     else if (op === 'put' || op === 'change') this.#add({ id, status: 'written', context: answer.context })
     else {

@@ -89,9 +89,8 @@ function answerWrite(exchange: Exchange, status: number, outcome: AtomicWritten)
   }
 }
 
-function sendValue(exchange: Exchange, value: AtomicValue): void {
-  const headers = [...versionHeaders(value), ...VALUE_HEADERS, ...attributeHeaders(attributesOf(value))]
-  sendBuffered(exchange, OK, headers, value.value)
+function valueHeaders(value: AtomicValue): HeaderList {
+  return [...versionHeaders(value), ...VALUE_HEADERS, ...attributeHeaders(attributesOf(value))]
 }
 
 const UNCONDITIONAL = word(
@@ -130,7 +129,7 @@ export const getAtomic = defineRoute({
       const noneMatch = exchange.request.fields['if-none-match']
       if (noneMatch !== undefined && matchesIfNoneMatch(noneMatch, etagOf(current.version)))
         return exchange.send(NOT_MODIFIED, [...versionHeaders(current), ...VALUE_HEADERS])
-      sendValue(exchange, current)
+      sendBuffered(exchange, OK, valueHeaders(current), current.value)
     })
   },
 })
@@ -209,7 +208,8 @@ export const deleteAtomic = defineRoute({
     const [operation, takes] = [operationOf(exchange), query.return === 'body']
     const given = { bucket, key, expects, operation, takes, deadlineMs: sinceMs + query.timeout }
     exchange.carryOut('atomic.delete', given, (outcome) => {
-      if (outcome.result === 'taken') sendValue(exchange, outcome.removed)
+      // It is never refused for lack of memory: the value is nowhere else any more.
+      if (outcome.result === 'taken') exchange.send(OK, valueHeaders(outcome.removed), outcome.removed.value)
       else if (outcome.result !== 'missing') answerWrite(exchange, NO_CONTENT, outcome)
       else if (takes) exchange.fail('NOT_FOUND')
       else exchange.send(NO_CONTENT, [])
