@@ -193,6 +193,10 @@ export interface ReplicaWrite {
   readonly durable: boolean
   /** The quorum can do without this owner, so it may take its time (from wire version 12 on). Never with `durable`. */
   readonly spare?: boolean
+  /** A bit for each place in the list of owners: pass the write on to those. From wire version 13 on, like `origin`. */
+  readonly onward?: number
+  /** It was passed on, and this coordinator gets the answer. Neither comes with `durable` or `spare`. */
+  readonly origin?: string
 }
 /** The sender waits for the answers to its `spare` writes after all. It gets no answer of its own. */
 export interface ReplicaHurry {
@@ -461,23 +465,34 @@ function readDigest(body: ByteReader): Buffer {
 
 /** The first byte of a `replicaWrite`, beside 0 and 1 for `durable`. */
 const SPARE = 2
+const ONWARD = 3
+const PASSED_ON = 4
 
 function decodeReplicaWrite(id: number, body: ByteReader): ReplicaWrite {
   const mode = body.u8()
-  return {
+  const relayed =
+    mode === ONWARD ? { onward: body.u16() } : mode === PASSED_ON ? { origin: body.text(64) } : undefined
+  const write: ReplicaWrite = {
     type: 'replicaWrite',
     id,
-    durable: mode !== SPARE && asFlag(mode),
+    durable: mode !== SPARE && relayed === undefined && asFlag(mode),
     spare: mode === SPARE,
     leftMs: body.u32(),
     ring: readDigest64(body),
     rowKey: readRowKey(body, body.u16()),
     object: readRest(body),
   }
+  return relayed === undefined ? write : { ...write, ...relayed }
 }
 
 function encodeReplicaWrite(writer: ByteWriter, message: ReplicaWrite): void {
-  writer.u8(message.durable ? 1 : message.spare === true ? SPARE : 0)
+  if (message.onward !== undefined) {
+    writer.u8(ONWARD)
+    writer.u16(message.onward)
+  } else if (message.origin !== undefined) {
+    writer.u8(PASSED_ON)
+    writer.text(message.origin)
+  } else writer.u8(message.durable ? 1 : message.spare === true ? SPARE : 0)
   writer.u32(message.leftMs)
   writeDigest64(writer, message.ring)
   writeShortBytes(writer, message.rowKey)

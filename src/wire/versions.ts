@@ -46,7 +46,7 @@ export interface SupportedVersions {
  *   A second member confirms an operator's change (messages 162 and 163). Pairwise.
  *   Losses of data by disks are told (message 150), and answers say what a replica lacks. Pairwise.
  *   Unconditional writes of atomic keys and the steps of locks can be forwarded. Pairwise.
- *   The quorums `local` and `zones`. Cluster-wide.
+ *   The quorums `local` and `zones`, and writes that an owner passes on within its zone. Cluster-wide.
  *   An atomic key that is written again skips the prepare, and a forwarded atomic write has a ticket. Cluster-wide.
  *   Members compare their clocks (messages 190 and 191). Pairwise.
  *   Listings have ranges and values, and the names of buckets come with their first keys (messages 205 to 207). Cluster-wide.

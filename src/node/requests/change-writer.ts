@@ -30,6 +30,7 @@ interface Coordination {
     readonly lateAfterMs: number
     of(id: number, placement: Placement, needed: number, nowMs: number): readonly string[]
   }
+  canRelay(owner: string): boolean
   durableBy(): DurableBy
   flushOnAnswer(done: WriteDone): WriteDone
 }
@@ -69,7 +70,8 @@ export class ChangeWriter extends ChangeQueue {
         } as const)
       : { r: needed }
     const document = this.#documentWrite(write.rowKey, placement, changes)
-    const plan = { id, self: membership.self, placement, needed, durableBy: durableBy() }
+    const canRelay = write.zone === undefined ? undefined : this.#coordination.canRelay
+    const plan = { id, self: membership.self, placement, needed, durableBy: durableBy(), canRelay }
     const machine = new ChangeMachine(write, plan, firstRead, document)
     const answer = flushOnAnswer((outcome) => {
       if (outcome.status === 'ok') return ended(writtenFor(outcome, document))

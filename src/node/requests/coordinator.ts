@@ -308,8 +308,7 @@ export class Coordinator {
     }
     const placement = this.placement(write.rowKey)
     if (this.#lacksSites(write.w, write, placement)) return done(NO_SITES)
-    if (write.w === 'zones' && n === 1 && membership.ring.zones.span(membership.ring.members))
-      return done(ONE_COPY)
+    if (write.w === 'zones' && n === 1 && membership.ring.hasZones) return done(ONE_COPY)
     const w = quorumOf(write.w, placement.owners.length)
     if (!placement.owners.includes(membership.self)) {
       if (write.forwarded) return this.#writes.run(write, w, placement, done)

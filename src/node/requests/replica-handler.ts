@@ -20,7 +20,7 @@ import {
   type ReplicaWrite,
 } from '../../wire/messages.js'
 import { Copy } from '../../wire/scans.js'
-import { WIRE_OF_DISK_LOSSES } from '../../wire/versions.js'
+import { WIRE_OF_DISK_LOSSES, WIRE_OF_SITES } from '../../wire/versions.js'
 import type { StreamThrottle } from '../rebalance/stream-throttle.js'
 import { type LocalRow, lacksVersions, type Replica } from '../replica/replica.js'
 import type { ScanPage, StorageGuard } from '../storage/index.js'
@@ -90,7 +90,7 @@ export class ReplicaHandler {
   write(from: string, message: ReplicaWrite): void {
     const mayWait =
       message.spare === true && message.id !== 0 && message.object.length <= limits.gatheredValueBytes
-    if (!mayWait || !this.gathered.hold(from, message)) this.#store(from, message)
+    if (!mayWait || !this.gathered.hold(from, message)) this.#store(message.origin ?? from, message)
   }
 
   /** The peer waits for the answers to its spare writes. */
@@ -122,6 +122,18 @@ export class ReplicaHandler {
     if (!durable) this.#latency.began(from, id)
     const merge = { kind: 'merge', conversation: 0, peer: from, messageId: id, object, durable } as const
     this.#deps.replica.submit(rowKey, merge)
+    if (message.onward !== undefined) this.#passOn(from, message, placement.owners)
+  }
+
+  /**
+   * Only a write that this replica has taken is passed on, and in the same turn. Tombstone GC then notices it here, or
+   * its flush follows it. The coordinator sends directly what does not arrive.
+   */
+  #passOn(origin: string, { onward = 0, ...message }: ReplicaWrite, owners: readonly string[]): void {
+    const { outbox, reply, wireWith } = this.#deps
+    for (const [at, owner] of owners.entries())
+      if ((onward & (1 << at)) !== 0 && wireWith(owner) >= WIRE_OF_SITES && !outbox.isCongested(owner))
+        reply(owner, { ...message, origin })
   }
 
   /** Stores a hint for an unavailable owner, and replies once it is durable. */

@@ -23,6 +23,7 @@ import {
 import type { DurableBy, Placement, StateMachine } from '../../protocol/effects.js'
 import { type Membership, resolvesNewest } from '../../protocol/membership/membership.js'
 import type { Message } from '../../wire/messages.js'
+import { WIRE_OF_SITES } from '../../wire/versions.js'
 import type { MembershipService } from '../membership/membership-service.js'
 import type { Peers } from '../membership/peers.js'
 import type { Counts } from '../metrics.js'
@@ -72,6 +73,7 @@ export class WriteRunner {
     this.largeWrites = new LargeWriteQueue(() => deps.clock.monotonicMs())
     this.changes = new ChangeWriter(deps, {
       replicaSelector,
+      canRelay: this.#canRelay,
       durableBy: () => this.#durableBy,
       flushOnAnswer: (done) => this.#flushOnAnswer(done),
     })
@@ -117,6 +119,7 @@ export class WriteRunner {
       needed,
       durableBy: this.#durableBy,
       spared,
+      canRelay: write.zone === undefined ? undefined : this.#canRelay,
     }
     const machine = this.#machineFor(write, plan, attempt)
     const answer = this.#flushOnAnswer(done)
@@ -127,6 +130,10 @@ export class WriteRunner {
       this.#begin(write, quorumOf(write.w, now.owners.length), now, done, attempt + 1)
     })
   }
+
+  readonly #canRelay = (owner: string): boolean =>
+    this.#deps.peers.isUp(owner) &&
+    this.#deps.node.membershipService.versions.wireWith(owner) >= WIRE_OF_SITES
 
   /** Under load, and in the buffered modes, writes share syncs anyway. Where zones count, any owner may be needed. */
   #spared(

@@ -75,7 +75,8 @@ export abstract class ReadThenWriteMachine implements StateMachine<Written | Fai
   }
 
   get lateMs(): number {
-    return (this.#readOpen ? this.#reading?.lateMs : undefined) ?? Number.POSITIVE_INFINITY
+    const ofRead = (this.#readOpen ? this.#reading?.lateMs : undefined) ?? Number.POSITIVE_INFINITY
+    return Math.min(ofRead, this.#writing?.lateMs ?? ofRead)
   }
 
   get heldBytes(): number {
@@ -132,10 +133,10 @@ export abstract class ReadThenWriteMachine implements StateMachine<Written | Fai
       return this.#end(noOwnerRead(this.#placement.owners.length), out)
     if (task === undefined)
       return this.#end({ status: 'ok', context: NOTHING, object: undefined, fastest: this.#plan.self }, out)
-    const { id, self, needed, durableBy } = this.#plan
+    const { id, self, needed, durableBy, canRelay } = this.#plan
     this.#writing = new WriteMachine(
       this.write,
-      { id, self, placement: this.#placement, needed, durableBy },
+      { id, self, placement: this.#placement, needed, durableBy, canRelay },
       task,
     )
     this.#writing.start(nowMs, out)

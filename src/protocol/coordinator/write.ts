@@ -49,6 +49,7 @@ import {
 } from '../effects.js'
 import { type QuorumChoice, QuorumTally, quorumOf } from './quorum.js'
 import { timedOut } from './read.js'
+import { Relays } from './relays.js'
 
 export interface Written {
   readonly status: 'ok'
@@ -107,6 +108,8 @@ export interface WritePlan {
   readonly durableBy: DurableBy
   /** The owners that may take their time, as of when the write is sent. */
   readonly spared?: { readonly owners: readonly string[] } | undefined
+  /** With `local`: true if this owner of another zone can pass the write on now, or get it that way. */
+  readonly canRelay?: ((owner: string) => boolean) | undefined
 }
 
 /** The refusal of a key at its limit of siblings, if some of them have expired. See `MakeRoomMachine`. */
@@ -144,6 +147,8 @@ export class WriteMachine implements StateMachine<Written | Failure> {
   readonly #durable: DurableCopy
   readonly #sloppy: boolean
   readonly #spared: WritePlan['spared']
+  #canRelay: WritePlan['canRelay']
+  #relays: Relays | undefined
   #full = 0
   #answered = false
   #closed = false
@@ -162,6 +167,7 @@ export class WriteMachine implements StateMachine<Written | Failure> {
     this.deadlineMs = write.deadlineMs
     this.#sloppy = sloppy
     this.#spared = plan.spared
+    this.#canRelay = plan.canRelay
     this.#choice = write.w
     this.#zone = write.zone
     this.#tally = new QuorumTally(placement.owners, needed, sloppy)
@@ -175,6 +181,10 @@ export class WriteMachine implements StateMachine<Written | Failure> {
 
   get heldBytes(): number {
     return this.#object?.length ?? 0
+  }
+
+  get lateMs(): number {
+    return this.#relays?.lateMs ?? Number.POSITIVE_INFINITY
   }
 
   get isPatient(): boolean {
@@ -221,9 +231,12 @@ export class WriteMachine implements StateMachine<Written | Failure> {
         this.#updatePlacement(input.placement, out)
         if (this.#object !== undefined) this.#replicate(nowMs, out)
         break
+      case 'late':
+        break
       default:
         return
     }
+    if (this.#relays !== undefined) this.#checkRelays(this.#relays, nowMs, out)
     this.#conclude(nowMs, out)
   }
 
@@ -284,6 +297,8 @@ export class WriteMachine implements StateMachine<Written | Failure> {
     const isOpen = (owner: string) => owner !== this.#self && this.#tally.isOpen(owner)
     const asked = this.#durable.isOpen ? this.#durable.ask(this.#tally.voters.filter(isOpen)) : undefined
     const spare = this.#spared?.owners ?? NO_NODES
+    this.#relays = this.#firstRelays(nowMs)
+    const behind = this.#relays?.behind ?? NO_NODES
     // Those that the client waits for come first.
     const inOrder =
       spare.length === 0
@@ -292,8 +307,25 @@ export class WriteMachine implements StateMachine<Written | Failure> {
     for (const owner of inOrder) {
       if (owner === this.#self) continue
       if (!this.#tally.isOpen(owner)) this.#askFallback(owner, nowMs, out)
-      else this.#send(owner, owner === asked, nowMs, out)
+      else if (!behind.includes(owner)) this.#send(owner, owner === asked, nowMs, out)
     }
+  }
+
+  /** Only the first sending uses relays, and only for owners that the quorum does not count. */
+  #firstRelays(nowMs: number): Relays | undefined {
+    const canRelay = this.#canRelay
+    if (canRelay === undefined) return undefined
+    this.#canRelay = undefined
+    const isAble = (owner: string) =>
+      !this.#tally.voters.includes(owner) && this.#tally.isOpen(owner) && canRelay(owner)
+    return new Relays(this.#placement, this.#placement.owners.filter(isAble), nowMs, this.deadlineMs)
+  }
+
+  #checkRelays(relays: Relays, nowMs: number, out: Effects): void {
+    const hasFailed = (owner: string) => this.#tally.hasFailed(owner) && relays.isRelay(owner)
+    if (nowMs < relays.lateMs && !this.#placement.owners.some(hasFailed)) return
+    this.#relays = undefined
+    for (const owner of relays.behind) if (this.#tally.isOpen(owner)) this.#send(owner, false, nowMs, out)
   }
 
   /** Asks the next owner for the durable copy after one has failed, even if it has the write in memory already. */
@@ -320,7 +352,8 @@ export class WriteMachine implements StateMachine<Written | Failure> {
       rowKey,
       object: this.#object!,
     }
-    out.push({ kind: 'send', conversation: id, to, message })
+    const onward = this.#relays?.onwardOf(to) ?? 0
+    out.push({ kind: 'send', conversation: id, to, message: onward === 0 ? message : { ...message, onward } })
   }
 
   #hinted(nowMs: number, target: string): HintedWrite {
