@@ -88,6 +88,7 @@ export async function composeNode(
     peerAddress: coreAddress(hostPortText(config.peerAdvertise), config.core),
     zone: config.zone,
     weight: config.weight,
+    given: config.given,
     join: config.join.map(hostPortText),
     newCluster: config.newCluster,
     awaitMembers: config.awaitMembers,

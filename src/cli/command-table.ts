@@ -497,7 +497,7 @@ const TABLE: readonly Command[] = [
     name: 'ring copies',
     summary: 'Change the replication factor (N): how many members hold each key.',
     operands: [{ name: 'COPIES' }],
-    settings: ['json', 'url', 'timeout', 'config'],
+    settings: ['wait', 'json', 'url', 'timeout', 'config'],
     notes: [
       'New owners are filled first, then quorums follow. Owners that are no longer needed are cleaned up.',
     ],
@@ -515,6 +515,7 @@ const TABLE: readonly Command[] = [
     settings: ['weight', 'zone', 'partitions', 'json', 'url', 'timeout', 'config'],
     notes: [
       'CHANGE is join NAME, leave NAME, remove NAME, replace OLD NEW, weight NAME WEIGHT, zone NAME ZONE, split or copies N.',
+      'For join, leave and zone, NAME may be several names with commas.',
       '--weight and --zone describe a new machine, --partitions is for a split. Nothing is changed.',
       'Bytes are an estimate, from the partitions that the asked node holds.',
     ],
@@ -530,8 +531,9 @@ const TABLE: readonly Command[] = [
     notes: [
       'No request fails because of it. "rotunda status" shows the progress. The member can never rejoin under the same identity.',
       'With --wait the command ends when its process has stopped. Keep its directory until then.',
+      'Name all members of a site at once, with commas. One by one, the last would get a copy of everything.',
     ],
-    examples: ['rotunda leave n3 --wait'],
+    examples: ['rotunda leave n3 --wait', 'rotunda leave n4,n5,n6 --wait'],
     load: async () => (await import('./commands/membership.js')).leave,
   },
   {
@@ -589,8 +591,10 @@ const TABLE: readonly Command[] = [
     summary: "Change a member's zone.",
     operands: [MEMBER, { name: 'ZONE', check: cleanText }],
     settings: ['wait', 'json', 'url', 'timeout', 'config'],
-    notes: [],
-    examples: ['rotunda zone n3 east'],
+    notes: [
+      'Name all members of a new zone at once, with commas. One by one, the first would get a copy of everything.',
+    ],
+    examples: ['rotunda zone n3 east', 'rotunda zone n4,n5,n6 west'],
     load: async () => (await import('./commands/membership.js')).zone,
   },
   {

@@ -149,7 +149,8 @@ export class Call {
 
   #choose(): Target | undefined {
     const { fields, isWrite } = this.#request
-    return this.#targets.choose({ fields, isWrite, tried: this.#tried })
+    const areBusy = this.#tries.length > 0 || this.#error?.code === 'OVERLOADED'
+    return this.#targets.choose({ fields, isWrite, tried: this.#tried, areBusy })
   }
 
   /** Asks the next node, or waits for one. */

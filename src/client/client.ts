@@ -2,9 +2,10 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 /** The client of one cluster. It admits calls, gives each a deadline, and creates buckets. */
 
+import { isAtomicRequest, operationNamed } from '../common/operations.js'
 import { checkFields, checkOptions } from './arguments.js'
 import { AtomicBucket } from './atomic.js'
-import { Bucket, type BucketOptions } from './bucket.js'
+import { Bucket, type BucketOptions, type Quorum } from './bucket.js'
 import { type BucketsOptions, bucketNames } from './bulk.js'
 import { Call, CallWindow, type Outcome } from './call.js'
 import { checkedTimeout, Deadline } from './deadline.js'
@@ -44,6 +45,11 @@ export interface ClientOptions {
   readonly token?: string | (() => string | Promise<string>)
   /** Also connect to the addresses that nodes advertise, straight to the owners of keys. Default: not in browsers. */
   readonly direct?: boolean
+  /** Calls go to the nodes of this zone while one of them answers. Default: the nearest zone. */
+  readonly zone?: string | undefined
+  /** For calls that name none, in place of their bucket's. Atomic keys take neither. */
+  readonly r?: Quorum | undefined
+  readonly w?: Quorum | undefined
   /** `http`: one `fetch` a call, and nothing kept between calls. Default `websocket`. */
   readonly transport?: 'websocket' | 'http'
   /** Calls at a time, waiting or under way; more are refused with OVERLOADED. Default: as many as fit into 256 MiB. */
@@ -198,11 +204,21 @@ export class Client implements Caller {
     checkFields(fields)
     const isAdmitted = deadline.heldBytes > 0
     if (!isAdmitted) this.admit(deadline, (fields.value as Uint8Array | undefined)?.length)
-    const outcome = await this.#outcome(fields, isWrite, deadline)
+    const outcome = await this.#outcome(this.#withQuorum(fields, isWrite), isWrite, deadline)
     if (!isAdmitted) this.release(deadline)
     // The error is created here, so that its stack includes the caller.
     if ('reply' in outcome) return outcome.reply
     throw 'aborted' in outcome ? outcome.aborted : new RotundaError(outcome.failure)
+  }
+
+  #withQuorum(fields: Fields, isWrite: boolean): Fields {
+    const name = isWrite ? 'w' : 'r'
+    const choice = this.#options[name]
+    if (choice === undefined || fields[name] !== undefined || isAtomicRequest(fields)) return fields
+    // A listing knows no other choice.
+    const takesIt =
+      operationNamed(fields.op)?.parameters.includes(name) && (fields.op !== 'list' || choice === 'local')
+    return takesIt ? { ...fields, [name]: choice } : fields
   }
 
   watch<Change>(fields: Fields, options: CallOptions, changeOf: ChangeOf<Change>): Watch<WatchMark | Change> {

@@ -3,10 +3,12 @@
  * discovers further nodes from the topology. It uses an advertised address only if the expected member answers there:
  * behind a port mapping or load balancer it may lead elsewhere, or nowhere.
  */
+
 import { backoffMs, jittered } from '../common/backoff.js'
 import { isAtomicRequest } from '../common/operations.js'
 import type { ClientEvent } from './client.js'
 import { Connection, type ConnectionEvents, type Hello } from './connection.js'
+import { HomeZone } from './home-zone.js'
 import type { Platform, Timer } from './platform.js'
 import type { Fields, Reply, Target, TargetQuery, Targets } from './target.js'
 import { type Member, Topology, type TopologyMessage } from './topology.js'
@@ -15,6 +17,7 @@ export interface PoolOptions {
   readonly urls: readonly string[]
   /** Also connect to addresses that members advertise. */
   readonly direct: boolean
+  readonly zone?: string | undefined
   readonly timeoutMs: number
   readonly token: (() => Promise<string>) | undefined
   readonly emit: (event: ClientEvent) => void
@@ -43,6 +46,8 @@ const MAX_RACING = 4
 const CALLS_PER_CONNECTION = 1_024
 const LOOK_BEHIND_MS = 1_000
 const DIAL_POLL_MS = 50
+/** After the first connection, calls wait for one in the given zone for this share of the timeout. */
+const HOME_WAIT_SHARE = 0.2
 /** How long a node may take to close a connection. */
 const CLOSE_MS = 1_000
 
@@ -59,6 +64,9 @@ export class ConnectionPool implements Targets, ConnectionEvents {
   #topology: Topology | undefined
   /** The connection that receives topology updates. */
   #topologySource: Connection | undefined
+  #awaitsTopology = false
+  readonly #home: HomeZone
+  #homeDueMs: number | undefined
   #turn = 0
   #whenClosed: (() => void) | undefined
   cluster = ''
@@ -66,6 +74,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
   constructor(platform: Platform, options: PoolOptions) {
     this.#platform = platform
     this.#options = options
+    this.#home = new HomeZone(options.zone)
     this.#endpoints = options.urls.map((address) => newEndpoint(address, undefined))
   }
 
@@ -89,9 +98,21 @@ export class ConnectionPool implements Targets, ConnectionEvents {
   }
 
   get capacity(): number {
-    let open = 0
-    for (const { state } of this.#connections) if (state === 'open') open++
-    return CALLS_PER_CONNECTION * Math.max(1, open)
+    return CALLS_PER_CONNECTION * Math.max(1, this.#home.among(this.open).length)
+  }
+
+  /** The connections in the client's zone. Calls wait for them while they are busy: another zone may lack its latest writes. */
+  get #preferred(): readonly Connection[] {
+    const home = this.#home.among(this.open)
+    return this.#awaitsHome(home) ? [] : home
+  }
+
+  /** True at the start, while the given zone is not reached but soon may be. */
+  #awaitsHome(home: readonly Connection[]): boolean {
+    const { given } = this.#home
+    if (given === undefined || home.some(({ zone = given }) => zone === given)) return false
+    const isLooking = this.#awaitsTopology || [...this.#connections].some(({ wasOpen }) => !wasOpen)
+    return isLooking && this.#platform.monotonicMs() < this.#homeDueMs!
   }
 
   /** Resolves when all sockets have closed. */
@@ -109,7 +130,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     terminate.cancel()
   }
 
-  choose({ fields, isWrite, tried }: TargetQuery): Target | undefined {
+  choose({ fields, isWrite, tried, areBusy }: TargetQuery): Target | undefined {
     const nowMs = this.#platform.monotonicMs()
     const connections: Connection[] = []
     for (const connection of this.#connections) {
@@ -118,16 +139,19 @@ export class ConnectionPool implements Targets, ConnectionEvents {
       else connections.push(connection)
     }
     if (connections.length < this.#endpoints.length) this.#dialDue()
-    if (connections.length === 0) return undefined
-    const fresh =
-      tried.length === 0 ? connections : connections.filter((connection) => !tried.includes(connection))
+    const home = this.#preferred
+    const hasFailed = (one: Connection) => one.isStalled || (!areBusy && tried.includes(one))
+    const staysHome = home.length < this.#connections.size && !(tried.length > 0 && home.every(hasFailed))
+    const allowed = staysHome ? connections.filter((one) => home.includes(one)) : connections
+    if (allowed.length === 0) return undefined
+    const fresh = tried.length === 0 ? allowed : allowed.filter((one) => !tried.includes(one))
     const owners = this.#preferNear(this.#ownersAmong(fresh, fields), isWrite)
     // The requests of an atomic key queue at its first owner.
     if (owners.length > 0 && (isWrite || fields.op === 'atomic.get')) return owners[0]
     // Watches of the same keys share their work on one node.
-    if (fields.op === 'watch') return fresh[0] ?? connections[0]
+    if (fields.op === 'watch') return fresh[0] ?? allowed[0]
     return this.#leastBusy(
-      owners.length > 0 ? owners : fresh.length > 0 ? this.#preferNear(fresh, isWrite) : connections,
+      owners.length > 0 ? owners : fresh.length > 0 ? this.#preferNear(fresh, isWrite) : allowed,
     )
   }
 
@@ -168,6 +192,8 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     if (endpoint !== undefined) Object.assign(endpoint, { failures: 0, lastError: '' })
     this.#options.emit({ type: 'connected', address: connection.address, node: connection.hello!.name })
     for (const other of endpoint?.connections ?? []) if (other !== connection) other.retire()
+    this.#homeDueMs ??= this.#platform.monotonicMs() + this.#options.timeoutMs * HOME_WAIT_SHARE
+    connection.locate(connection.hello!.zone ?? this.#topology?.zoneOf(connection.hello!.node))
     this.#topologySource ??= this.#askTopology(connection)
     this.capacityChanged()
   }
@@ -207,8 +233,10 @@ export class ConnectionPool implements Targets, ConnectionEvents {
   }
 
   capacityChanged(): void {
+    // A call that has to wait again joins the end.
+    let left = this.#waiting.size
     for (const again of this.#waiting) {
-      if (!this.open.some(({ hasCapacity }) => hasCapacity)) return
+      if (left-- === 0 || !this.#preferred.some(({ hasCapacity }) => hasCapacity)) return
       this.#waiting.delete(again)
       again()
     }
@@ -225,7 +253,9 @@ export class ConnectionPool implements Targets, ConnectionEvents {
   }
 
   #askTopology(connection: Connection): Connection {
+    this.#awaitsTopology = true
     connection.ask({ op: 'topology' }, (reply) => {
+      this.#awaitsTopology = false
       if (reply.status === 'ok') this.#updateTopology(reply as unknown as TopologyMessage)
     })
     return connection
@@ -234,6 +264,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
   #updateTopology(message: TopologyMessage): void {
     const before = this.#topology
     this.#topology = new Topology(message)
+    for (const connection of this.open) connection.locate(this.#topology.zoneOf(connection.hello!.node))
     if (before?.ringDigest !== message.ringDigest)
       this.#options.emit({ type: 'topology', members: message.members.map(({ name }) => name) })
     if (!this.#options.direct) return
@@ -251,6 +282,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
       )
       if (!isKnown) this.#endpoints.push(newEndpoint(url, member.id))
     }
+    if (this.#home.given !== undefined) this.#dialDue()
   }
 
   /**
@@ -334,6 +366,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     this.#dialDue()
     this.#dialTimer ??= this.#platform.later(DIAL_POLL_MS, () => {
       this.#dialTimer = undefined
+      this.capacityChanged()
       if (this.#waiting.size > 0) this.#keepDialing()
     })
   }

@@ -13,6 +13,8 @@ export interface Hello {
   readonly node: string
   readonly name: string
   readonly cluster: string
+  /** Only in a cluster of several zones. */
+  readonly zone?: string
   readonly maxFrameBytes: number
   readonly maxInFlight: number
   readonly maxValueBytes: number
@@ -73,6 +75,8 @@ const LONGEST_OPENING_MS = 5_000
 const SILENT_SHARE = 0.4
 const MAX_SILENT_MS = 1_100
 const PROBE_CHECKS = 4
+/** The first answers may be slow for other reasons than distance. */
+const DISTANCE_PINGS = 3
 
 export class Connection implements Target {
   readonly address: string
@@ -103,6 +107,9 @@ export class Connection implements Target {
   /** `greeted`: authenticating. `closing`: waiting for the answers in flight. */
   state: 'opening' | 'greeted' | 'open' | 'closing' | 'closed' = 'opening'
   lastHeardMs: number
+  #zone: string | undefined
+  #quickestMs = Number.POSITIVE_INFINITY
+  #pingsLeft = DISTANCE_PINGS
   readonly #reads = new LatencyTracker()
   readonly #writes = new LatencyTracker()
   /** Set while a probe is unanswered. */
@@ -149,6 +156,24 @@ export class Connection implements Target {
       this.#pending.size - this.#waits.size < this.hello!.maxInFlight &&
       this.#socket.unsentBytes + this.#queuedBytes < UNSENT_BYTES
     )
+  }
+
+  get zone(): string | undefined {
+    return this.#zone
+  }
+
+  /** Unlike a latency, it does not include a quorum. Infinity until the pings are answered. */
+  get roundTripMs(): number {
+    return this.#pingsLeft > 0 ? Number.POSITIVE_INFINITY : this.#quickestMs
+  }
+
+  /** Notes the zone of an open connection's node, and measures how far it is. */
+  locate(zone: string | undefined): void {
+    const ping = (): void => {
+      if (this.state === 'open') this.ask({ op: 'ping' }, () => --this.#pingsLeft > 0 && ping())
+    }
+    if (this.#zone === undefined && zone !== undefined) ping()
+    this.#zone = zone
   }
 
   latencyOf(isWrite: boolean): LatencyTracker {
@@ -371,6 +396,7 @@ export class Connection implements Target {
 
   /** Skips errors, which come quickly and would make the node look fast. */
   #recordLatency({ fields: { op }, sinceMs }: Pending, { status }: Reply): void {
+    this.#quickestMs = Math.min(this.#quickestMs, this.lastHeardMs - sinceMs)
     if (status === 'error' || (op !== 'get' && op !== 'put')) return
     this.latencyOf(op === 'put').record(this.lastHeardMs - sinceMs, this.lastHeardMs)
   }
@@ -395,9 +421,9 @@ export class Connection implements Target {
     try {
       const token = await tokenNow()
       this.ask({ op: 'auth', token }, (reply) => {
-        // A node that demands tokens tells its name only now.
-        const { name } = reply as Partial<Hello>
-        if (name !== undefined) this.hello = { ...this.hello!, name }
+        // A node that demands tokens tells its name and zone only now.
+        const { name, zone } = reply as Partial<Hello>
+        if (name !== undefined) this.hello = { ...this.hello!, name, ...(zone !== undefined && { zone }) }
         this.#opened()
       })
     } catch (error) {

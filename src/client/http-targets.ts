@@ -2,11 +2,13 @@
  * The HTTP transport: one stateless `fetch` for each request. It is for runtimes that cannot keep a WebSocket, such as
  * workers and edge functions.
  */
+
 import type { ErrorCode } from '../common/errors.js'
 import { encoder } from '../common/msgpack.js'
 import { isAtomicRequest, operationNamed } from '../common/operations.js'
 import { concatBytes } from './codecs.js'
 import { answerTimer } from './deadline.js'
+import { HomeZone } from './home-zone.js'
 import { md5Top32 } from './md5.js'
 import { LONG_BODY_BYTES, type Platform } from './platform.js'
 import {
@@ -321,6 +323,9 @@ class HttpTarget implements Target {
   /** There is nothing to probe: a request that takes too long is given up by its own deadline. */
   readonly lastHeardMs = Number.POSITIVE_INFINITY
   readonly hasPool = true
+  /** Both are learned from its answers. */
+  zone: string | undefined
+  roundTripMs = Number.POSITIVE_INFINITY
   #knowsCacheOption = true
   readonly #platform: Platform
   readonly #token: (() => Promise<string>) | undefined
@@ -456,7 +461,11 @@ class HttpTarget implements Target {
     if (fields.value !== undefined) request.body = fields.value as NonNullable<RequestInit['body']>
     if (fields.op === 'narrow')
       request.body = JSON.stringify({ ...fields, op: undefined, timeout: undefined })
-    return this.#fetchUncached(urlOf(this.address, fields), request)
+    const sinceMs = this.#platform.monotonicMs()
+    const response = await this.#fetchUncached(urlOf(this.address, fields), request)
+    this.zone = response.headers.get('Rotunda-Zone') ?? this.zone
+    this.roundTripMs = Math.min(this.roundTripMs, this.#platform.monotonicMs() - sinceMs)
+    return response
   }
 
   /** A cursor that cannot be sent, or that a proxy refuses for its length, leads to a `restart`. */
@@ -481,20 +490,29 @@ class HttpTarget implements Target {
 }
 
 export class HttpTargets implements Targets {
-  readonly #targets: readonly Target[]
+  readonly #targets: readonly HttpTarget[]
+  readonly #home: HomeZone
   #turn = 0
   readonly connectErrors = []
   readonly capacity = MAX_FETCHES
 
-  constructor(platform: Platform, urls: readonly string[], token: (() => Promise<string>) | undefined) {
+  constructor(
+    platform: Platform,
+    urls: readonly string[],
+    token: (() => Promise<string>) | undefined,
+    zone?: string,
+  ) {
+    this.#home = new HomeZone(zone)
     this.#targets = urls.map((url) => new HttpTarget(platform, url, token))
   }
 
-  choose({ fields, tried }: TargetQuery): Target {
+  choose({ fields, tried, areBusy }: TargetQuery): Target {
     // Watches of the same keys share their work on one node.
     const first = fields.op === 'watch' ? md5Top32(bytesOf(pathOf(fields))) : this.#turn++
-    const inTurn = this.#targets.map((_, index, all) => all[(first + index) % all.length]!)
-    return inTurn.find((target) => !tried.includes(target)) ?? inTurn[0]!
+    const inTurn = this.#home.among(this.#targets).map((_, index, all) => all[(first + index) % all.length]!)
+    return (
+      [...inTurn, ...(areBusy ? [] : this.#targets)].find((target) => !tried.includes(target)) ?? inTurn[0]!
+    )
   }
 
   wait(): () => void {

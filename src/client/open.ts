@@ -1,4 +1,5 @@
 /** Creates a client on any platform: checks URLs and options, and picks the transport. */
+import { quorumSyntax, quorumWord } from '../common/quorum-words.js'
 import { badArgument, checkOption, checkOptions } from './arguments.js'
 import { Client, type ClientEvent, type ClientOptions, type Transport } from './client.js'
 import { ConnectionPool } from './connection-pool.js'
@@ -37,7 +38,17 @@ function tokenOf({ token }: ClientOptions): (() => Promise<string>) | undefined 
 
 function checkClientOptions(options: ClientOptions): void {
   checkOptions(options)
-  const { token, transport, maxPending, onEvent } = options
+  const { token, transport, maxPending, onEvent, zone } = options
+  checkOption('zone', zone, typeof zone === 'string' && zone !== '', 'the name of a zone')
+  for (const name of ['r', 'w'] as const) {
+    const choice = options[name]
+    checkOption(
+      name,
+      choice,
+      !!quorumWord(name, choice) || (Number.isInteger(choice) && Number(choice) > 0),
+      quorumSyntax(name),
+    )
+  }
   checkOption('token', token, /string|function/.test(typeof token), 'a string or a function')
   checkOption('transport', transport, /^(websocket|http)$/.test(transport!), "'websocket' or 'http'")
   checkOption('ttlMs', (options as { ttlMs?: unknown }).ttlMs, false, 'given to each write')
@@ -58,10 +69,11 @@ export function openOn(
   let client: Client | undefined
   const transport: Transport =
     options.transport === 'http'
-      ? new HttpTargets(platform, urls, token)
+      ? new HttpTargets(platform, urls, token, options.zone)
       : new ConnectionPool(platform, {
           urls,
           direct: options.direct ?? directByDefault,
+          zone: options.zone,
           timeoutMs: options.timeoutMs ?? 5_000,
           token,
           emit: (event: ClientEvent) => client?.tell(event),

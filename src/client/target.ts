@@ -85,6 +85,8 @@ export interface TargetQuery {
   readonly isWrite: boolean
   /** The targets that this call has already tried. */
   readonly tried: readonly Target[]
+  /** They are only slow or busy, which is no reason to leave their zone. */
+  readonly areBusy?: boolean
 }
 
 export interface Targets {

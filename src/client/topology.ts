@@ -9,6 +9,7 @@ export interface Member {
   readonly address: string
   /** True if the address uses TLS. Older nodes omit this, and append a slash to the address instead. */
   readonly tls?: boolean
+  readonly zone?: string
   readonly status: string
   readonly liveness: string
 }
@@ -42,6 +43,12 @@ export class Topology {
     this.members = members
     this.#partitions = partitions.map((places) => places.flatMap((place) => members[place] ?? []))
     this.#shift = 32 - Math.log2(Math.max(partitions.length, 1))
+  }
+
+  /** Undefined in a cluster of one zone. */
+  zoneOf(node: string): string | undefined {
+    const zone = this.members.find(({ id }) => id === node)?.zone
+    return this.members.some((other) => other.zone !== zone) ? zone : undefined
   }
 
   /** In the order of the preference list. */

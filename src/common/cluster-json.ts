@@ -4,6 +4,7 @@
  *
  * Unless noted, a field is optional because earlier builds do not send it. Null means unknown or not applicable.
  */
+import type { ZoneCopies } from './zone-copies.js'
 
 export interface ClusterJson {
   readonly clusterId: string
@@ -136,6 +137,8 @@ export interface ConditionJson {
   readonly exposure?: readonly string[] | null
   /** Directories that it has set aside with the writes of a cluster that began by mistake. */
   readonly unmerged?: readonly string[] | null
+  /** Flags that it ignores, and its zone if that is too small. */
+  readonly placement?: readonly PlacementWarning[] | null
   readonly storage: {
     readonly state: string
     /** How long an overdue write has been running. */
@@ -262,6 +265,9 @@ export interface LossForecastJson {
 
 /** The answer of `GET /v1/cluster/plan`. The route's schema describes the fields. */
 export interface PlanJson {
+  /** Only if there are several zones, before or after. */
+  readonly zones?: Readonly<Record<'before' | 'after', readonly ZoneCopies[]>>
+  readonly warnings?: readonly PlacementWarning[]
   readonly q: { readonly before: number; readonly after: number }
   readonly n: { readonly before: number; readonly after: number }
   readonly moving: number
@@ -281,6 +287,11 @@ export interface PlanJson {
     readonly before: ShareJson | null
     readonly after: ShareJson | null
   }[]
+}
+
+export interface PlacementWarning {
+  readonly problem: string
+  readonly remedy: string
 }
 
 /** The partition copies that a member owns, and its target by weight. */

@@ -50,6 +50,8 @@ export interface NodeConfig {
   readonly zone: string
   readonly awaitMembers: number
   readonly weight: number
+  /** Those of the two that are no defaults. */
+  readonly given: { readonly zone?: string; readonly weight?: number }
   /** The process number, in a worker. */
   readonly core?: number
   /** The wanted number of processes. Undefined keeps the current one. */
@@ -105,6 +107,10 @@ export function nodeConfig({ settings, given }: Pick<Invocation, 'settings' | 'g
     awaitMembers: settings.awaitMembers,
     zone: settings.zone,
     weight: settings.weight,
+    given: {
+      ...(given.has('zone') && { zone: settings.zone }),
+      ...(given.has('weight') && { weight: settings.weight }),
+    },
     cores: settings.cores,
     secretFile: absolute(settings.secretFile),
     engine: settings.engine,

@@ -203,7 +203,7 @@ export const SETTINGS = {
   zone: {
     flag: 'zone',
     shape: 'ZONE',
-    help: 'The rack or data centre. Copies of a key are spread over zones.',
+    help: 'The rack or data centre. Copies of a key are spread over zones. Counts when the node first joins.',
     parse: label,
     fallback: 'default',
   },

@@ -4,6 +4,7 @@
  */
 
 import type { ClusterJson, PlanJson, ShareJson } from '../common/cluster-json.js'
+import { zoneCopiesText } from '../common/zone-copies.js'
 import { bytesText, count } from '../diagnostics/amounts.js'
 import { forecastText, lossText, majorityLossForecast, wayBackText } from '../diagnostics/losses.js'
 import { currentMembers, isUp } from '../diagnostics/members.js'
@@ -187,7 +188,12 @@ export class ChangesPanel {
           { class: 'refused' },
           html('strong', {}, majorityLossForecast(`${values.member}`, plan.majorityLoss)),
         ),
+      ...(plan.warnings ?? []).map(({ problem }) =>
+        html('p', { class: 'refused' }, html('strong', {}, `Afterwards: ${problem}.`)),
+      ),
       html('p', {}, html('strong', {}, moved(plan))),
+      plan.zones !== undefined &&
+        html('p', {}, `Copies of each key then: ${zoneCopiesText(plan.zones.after)}.`),
       plan.moving > 0 &&
         html(
           'p',

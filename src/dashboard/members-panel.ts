@@ -2,7 +2,7 @@
 
 import type { MemberJson } from '../common/cluster-json.js'
 import { bytesText, duration } from '../diagnostics/amounts.js'
-import { currentMembers, isUp, partitionsOwned } from '../diagnostics/members.js'
+import { copiesByZone, currentMembers, isUp, partitionsOwned } from '../diagnostics/members.js'
 import type { SurveyedMember as SeenMember } from '../diagnostics/survey.js'
 import type { Snapshot } from './cluster-state.js'
 import { type Child, columnHead, html } from './dom.js'
@@ -24,6 +24,7 @@ export function membersPanel({ cluster, ring }: HostView, look: Snapshot['look']
     (one, other) => Number(isUp(one)) - Number(isUp(other)),
   )
   const hasZones = new Set(present.map(({ zone }) => zone)).size > 1
+  const copies = copiesByZone(present, ring)
   const rows = present.map((member) => {
     const said = look?.members.find(({ id }) => id === member.id)
     return html(
@@ -48,6 +49,7 @@ export function membersPanel({ cluster, ring }: HostView, look: Snapshot['look']
   return html(
     'table',
     { class: 'members' },
+    copies !== false && html('caption', {}, html('small', {}, copies)),
     html(
       'thead',
       {},

@@ -9,6 +9,7 @@ import {
   clusters,
   duplicateNames,
   links,
+  placement,
   refusedNodes,
   secrets,
 } from './configuration.js'
@@ -67,6 +68,7 @@ const CHECKS: Readonly<Record<string, readonly Check[]>> = {
   'links between nodes': [links],
   clocks: [clocks],
   addresses: [addresses, duplicateNames, refusedNodes],
+  zones: [placement],
   builds: [builds],
   'hinted handoff': [hints],
   'anti-entropy': [antiEntropy],

@@ -85,6 +85,15 @@ export const addresses: Check = ({ members }) =>
     remedy: 'Start each with an address of its own: --advertise HOST:PORT',
   }))
 
+export const placement: Check = ({ members }) =>
+  members.flatMap(({ name, report }) =>
+    (report?.condition?.placement ?? []).map((warning) => ({
+      urgency: 'later',
+      members: [name],
+      ...warning,
+    })),
+  )
+
 /** Two sides of a network partition can admit two hosts under one name. If one of them is down, `away` reports it. */
 export const duplicateNames: Check = ({ members }) => {
   const there = members.filter(isUp)

@@ -2,8 +2,10 @@
  * Groups and names members. The API lists a multi-core member as one process per core (n1, n1/2, n1/3), but users mean
  * all of them by n1.
  */
+
 import type { MemberJson, RingJson } from '../common/cluster-json.js'
 import { hostName, isCoreName } from '../common/core-names.js'
+import { zoneCopies, zoneCopiesText } from '../common/zone-copies.js'
 
 /** The member is the node whose view this is, or answers it. */
 export function isUp({ liveness }: Pick<MemberJson, 'liveness'>): boolean {
@@ -72,4 +74,12 @@ export function partitionsOwned({ members, partitions }: RingJson): Map<string, 
   const counts = members.map(() => 0)
   for (const owners of partitions) for (const index of owners) counts[index]!++
   return new Map(members.map(({ id }, index) => [id, counts[index]!]))
+}
+
+/** A sentence on the copies in each zone. False with a single zone. */
+export function copiesByZone(members: readonly MemberJson[], ring: RingJson): string | false {
+  const zoneOf = new Map(members.map(({ id, zone }) => [id, zone]))
+  const zones = ring.members.map(({ id }) => zoneOf.get(id) ?? '')
+  const copies = zoneCopies(ring.partitions.map((owners) => owners.map((index) => zones[index]!)))
+  return copies.length > 1 && `Copies of each key: ${zoneCopiesText(copies)}`
 }

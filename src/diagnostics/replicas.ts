@@ -25,7 +25,11 @@ export interface Replica {
 
 export interface Explained {
   readonly partition: number
-  readonly preferenceList: readonly { readonly name: string; readonly owner: boolean }[]
+  readonly preferenceList: readonly {
+    readonly name: string
+    readonly zone?: string
+    readonly owner: boolean
+  }[]
   readonly replicas: readonly Replica[]
 }
 

@@ -2,7 +2,7 @@
  * The node's interface for operators: bucket properties, cluster changes, plans, backups and health. As in
  * requests.ts, failures are values and `done` is called once.
  */
-import type { LossForecastJson, PartitionShareJson } from '../common/cluster-json.js'
+import type { LossForecastJson, PartitionShareJson, PlanJson } from '../common/cluster-json.js'
 import type { Failure } from '../common/errors.js'
 import type { ReplicaAnswer } from '../protocol/coordinator/explain.js'
 import type { QuorumChoice } from '../protocol/coordinator/quorum.js'
@@ -50,7 +50,7 @@ export type TokenChanged = Recorded
 /** A change to one member. */
 export interface ChangeRequest {
   readonly kind: 'leave' | 'remove' | 'replace' | 'weight' | 'zone'
-  /** Its name or its id. */
+  /** Its name or its id. For `leave` and `zone` there may be several, with commas: their data then moves only once. */
   readonly member: string
   readonly weight?: number | undefined
   readonly zone?: string | undefined
@@ -123,6 +123,8 @@ export interface Planned {
   readonly loss?: LossForecastJson | undefined
   /** Set for a removal or replacement that takes the majority of the owners of atomic keys. */
   readonly majorityLoss?: PartitionShareJson | undefined
+  readonly zones?: PlanJson['zones']
+  readonly warnings?: PlanJson['warnings']
 }
 
 export interface Changed extends Recorded {
@@ -216,6 +218,7 @@ export interface Explained {
   readonly preferenceList: readonly {
     readonly nodeId: string
     readonly name: string
+    readonly zone?: string
     readonly owner: boolean
   }[]
   readonly replicas: readonly ReplicaExplanation[]

@@ -325,6 +325,11 @@ export class RotundaNode implements Database {
     return this.#hello.nodeId
   }
 
+  get zone(): string | undefined {
+    const membership = this.#running?.membership
+    return membership?.ring.hasZones ? membership.ring.zones.of(membership.self) : undefined
+  }
+
   bucket(bucket: Uint8Array): BucketView | undefined {
     return this.#running?.buckets.view(bucket)
   }

@@ -49,6 +49,8 @@ export interface NodeOptions {
   readonly zone: string
   /** Share of the data relative to others; 1 is usual. */
   readonly weight: number
+  /** Those of the two that the operator has named. After the first join they are only compared. */
+  readonly given?: { readonly zone?: string; readonly weight?: number }
   /**
    * Seed addresses. With none and an empty directory, the node founds a cluster. If its own address is listed, a
    * cluster is founded once all other seeds are up and have none (see protocol/membership). A member also dials the

@@ -221,6 +221,8 @@ export interface DataRequests {
   readonly clusterId: string
   /** 32 hex digits, or '' before the node has an id. */
   readonly nodeId: string
+  /** This node's zone, if the cluster has several. */
+  readonly zone?: string | undefined
   /** The current concurrency limit for client requests. */
   readonly requestLimit: number
   /** The largest row that this node has read or written since its start. */

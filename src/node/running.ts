@@ -21,6 +21,7 @@ import type { Condition } from './cluster-view.js'
 import { ExpiryBacklog } from './expiry/expiry-backlog.js'
 import { AtomicAvailability } from './health/atomic-availability.js'
 import { ClientOutcomes } from './health/client-outcomes.js'
+import { PlacementWarnings } from './health/placement-warnings.js'
 import { ReplicaAnswers } from './health/replica-answers.js'
 import { Restarts } from './health/restarts.js'
 import { Settling } from './health/settling.js'
@@ -101,6 +102,7 @@ export class RunningNode implements NodeServices {
   readonly clientOutcomes: ClientOutcomes
   readonly replicaAnswers = new ReplicaAnswers(this.peers)
   readonly restarts: Restarts
+  readonly placementWarnings: PlacementWarnings
   readonly atomicAvailability: AtomicAvailability
   readonly losses: LossRegister
   readonly secondCopy: SecondCopy
@@ -130,6 +132,7 @@ export class RunningNode implements NodeServices {
     const membership = new Membership(started.state, started.own)
     this.membership = membership
     this.startupMembers = new StartupMembers(ports.clock, membership, options.awaitMembers, founders)
+    this.placementWarnings = new PlacementWarnings(membership, options.given, ports.log)
     this.governor = new Governor(nowMs, limits.background)
     const requests = new RequestPath(ports, guard, this, started, options)
     this.requests = requests
@@ -419,6 +422,7 @@ export class RunningNode implements NodeServices {
       this.clientOutcomes,
       this.replicaAnswers,
       this.restarts,
+      this.placementWarnings,
       this.atomicAvailability,
       this.losses,
       this.secondCopy,

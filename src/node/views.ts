@@ -179,7 +179,7 @@ export function explainPlacement(
   const nameOf = (id: string) => factsOf(state, id)?.name ?? id
   const owners = ring.ownersOf(rowKey)
   const preferenceList = ring.preferenceList(rowKey).map((nodeId) => {
-    return { nodeId, name: nameOf(nodeId), owner: owners.includes(nodeId) }
+    return { nodeId, name: nameOf(nodeId), zone: ring.zones.of(nodeId), owner: owners.includes(nodeId) }
   })
   const partition = ring.partitionOf(rowKey)
   return (hash, answers) => {
@@ -265,6 +265,7 @@ export function conditionOf(deps: ConditionDeps): Condition {
     knownElsewhere,
     exposure,
     unmerged: options.unmerged?.() ?? [],
+    placement: running.placementWarnings.found,
     storage: {
       state: guard.state,
       stalledSeconds: Math.round(guard.stalledMs / 1_000),

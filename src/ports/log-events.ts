@@ -50,6 +50,7 @@ export const LOG_EVENTS = {
   'peer-refused': 'a connection from another node was refused',
   'peer-suspected': 'a member is connected but does not answer',
   'peer-up': 'connected to a member',
+  placement: 'a restart has ignored --zone or --weight, or this zone has too few members for its share',
   'place-given-up':
     'a place that was still kept for this machine is removed: it joined again as a new member',
   ready: 'this node serves clients',

@@ -90,6 +90,12 @@ export class FaultyNode {
     return this.#node.cluster().members.some(({ name, liveness }) => name === other.name && liveness === 'up')
   }
 
+  /** The names of each partition's owners. */
+  owners(): string[][] {
+    const { members, owners } = this.#node.ring()
+    return owners.map((indices) => indices.map((index) => members[index]!.name))
+  }
+
   treeRoots(): string[] {
     return this.#node.treeRoots()
   }

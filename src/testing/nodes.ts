@@ -1,4 +1,4 @@
-/** The three nodes of a test cluster: how they start, and when they have recovered from faults. */
+/** The nodes of a test cluster: how they start, and when they have recovered from faults. */
 import { randomBytes } from 'node:crypto'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -7,10 +7,10 @@ import { sleep } from '../common/real-timers.js'
 import { FaultyNode } from './faulty-node.js'
 import type { NodeName, TestClusterSettings } from './test-cluster.js'
 
-const NAMES: readonly NodeName[] = ['n1', 'n2', 'n3']
-const SETTINGS: readonly (keyof TestClusterSettings)[] = ['log', 'allowOrigin', 'valueBytes']
+const MOST_NODES = 9
+const SETTINGS: readonly (keyof TestClusterSettings)[] = ['log', 'allowOrigin', 'valueBytes', 'sites', 'n']
 
-/** Few partitions move and compare quickly. With three nodes and three replicas, their number changes nothing else. */
+/** Few partitions move and compare quickly. */
 const PARTITIONS = 16
 
 const POLL_MS = 2
@@ -21,9 +21,9 @@ export async function startNodes(settings: TestClusterSettings, wallMs: () => nu
   const isKnown = (name: string) => SETTINGS.some((known) => known === name)
   if (typeof settings !== 'object' || settings === null || !Object.keys(settings).every(isKnown))
     throw new TypeError(
-      `startTestCluster starts three nodes, and takes only the settings ${SETTINGS.join(', ')}`,
+      `startTestCluster starts three nodes or those of its sites, and takes only the settings ${SETTINGS.join(', ')}`,
     )
-  const nodes = new Nodes()
+  const nodes = new Nodes(zonesOf(settings))
   try {
     await nodes.start(settings, wallMs)
     return nodes
@@ -33,23 +33,46 @@ export async function startNodes(settings: TestClusterSettings, wallMs: () => nu
   }
 }
 
+/** The zone of each node. */
+function zonesOf({ sites = { default: 3 } }: TestClusterSettings): string[] {
+  const sizes = typeof sites === 'object' && !Array.isArray(sites) ? Object.entries(sites ?? {}) : []
+  const total = sizes.reduce((sum, [, size]) => sum + size, 0)
+  if (sizes.some(([, size]) => !Number.isInteger(size) || size < 1) || total < 1 || total > MOST_NODES)
+    throw new TypeError(
+      `sites gives the nodes of each zone, such as { east: 2, west: 2 }, and at most ${MOST_NODES} in all`,
+    )
+  return sizes.flatMap(([zone, size]) => Array.from({ length: size }, () => zone))
+}
+
 export class Nodes {
-  readonly #all = NAMES.map((name) => new FaultyNode(name))
+  readonly #zones: readonly string[]
+  readonly #names: readonly NodeName[]
+  readonly #all: readonly FaultyNode[]
   readonly #folder = mkdtempSync(join(tmpdir(), 'rotunda-test-'))
+
+  constructor(zones: readonly string[]) {
+    this.#zones = zones
+    this.#names = zones.map((_, at) => `n${at + 1}` as NodeName)
+    this.#all = this.#names.map((name) => new FaultyNode(name))
+  }
 
   get urls(): string[] {
     return this.#all.map(({ url }) => url)
   }
 
-  async start(settings: TestClusterSettings, wallMs: () => number): Promise<void> {
+  async start({ sites: _, n, ...settings }: TestClusterSettings, wallMs: () => number): Promise<void> {
     // A separate secret isolates the cluster from others on this host, and leaves the user's home directory alone.
     const secretFile = join(this.#folder, 'secret')
     writeFileSync(secretFile, randomBytes(32).toString('base64'), { mode: 0o600 })
     let seed: string | undefined
-    for (const node of this.#all) {
-      const cluster = seed === undefined ? { partitions: PARTITIONS } : { join: seed }
+    const shape = { partitions: PARTITIONS, n: n ?? (new Set(this.#zones).size === 2 ? 4 : 3) }
+    for (const [at, node] of this.#all.entries()) {
+      const cluster = seed === undefined ? shape : { join: seed }
       const data = join(this.#folder, node.name)
-      const { peerAddress } = await node.start({ ...settings, ...cluster, secretFile, data }, wallMs)
+      const { peerAddress } = await node.start(
+        { ...settings, ...cluster, zone: this.#zones[at], secretFile, data },
+        wallMs,
+      )
       seed ??= peerAddress
     }
     await until(
@@ -61,8 +84,16 @@ export class Nodes {
   named(name: NodeName): FaultyNode {
     const node = this.#all.find((each) => each.name === name)
     if (node === undefined)
-      throw new TypeError(`a test cluster has the nodes ${NAMES.join(', ')}, and no ${String(name)}`)
+      throw new TypeError(`a test cluster has the nodes ${this.#names.join(', ')}, and no ${String(name)}`)
     return node
+  }
+
+  inZone(zone: string): NodeName[] {
+    if (!this.#zones.includes(zone))
+      throw new TypeError(
+        `the test cluster has the sites ${[...new Set(this.#zones)].join(', ')}, and no ${String(zone)}`,
+      )
+    return this.#names.filter((_, at) => this.#zones[at] === zone)
   }
 
   pause(names: readonly NodeName[]): void {
@@ -70,8 +101,14 @@ export class Nodes {
   }
 
   cut(names: readonly NodeName[]): void {
-    for (const node of this.#some(names)) {
-      for (const other of this.#all.filter((each) => each !== node)) {
+    for (const { name } of this.#some(names)) this.cutTogether([name as NodeName])
+  }
+
+  /** Cuts these nodes off from the others, but not from each other. */
+  cutTogether(names: readonly NodeName[]): void {
+    const apart = this.#some(names)
+    for (const node of apart) {
+      for (const other of this.#all.filter((each) => !apart.includes(each))) {
         node.cutFrom(other)
         other.cutFrom(node)
       }
@@ -88,10 +125,13 @@ export class Nodes {
     // Each partition has to agree once, not all at one moment: the test may go on writing.
     const agreed = new Set<number>()
     await until('its replicas still differ', () => {
-      const [first = [], ...others] = this.#running().map((node) => node.treeRoots())
-      for (const [partition, root] of first.entries())
-        if (root !== '' && others.every((roots) => roots[partition] === root)) agreed.add(partition)
-      return agreed.size >= first.length
+      const roots = new Map(this.#running().map((node) => [node.name, node.treeRoots()]))
+      const owners = this.#running()[0]?.owners() ?? []
+      for (const [partition, names] of owners.entries()) {
+        const held = new Set(names.flatMap((name) => roots.get(name)?.[partition] ?? []))
+        if (held.size <= 1 && !held.has('')) agreed.add(partition)
+      }
+      return agreed.size >= owners.length
     })
   }
 
@@ -100,12 +140,12 @@ export class Nodes {
   }
 
   async stopAll(): Promise<void> {
-    await this.stop(NAMES)
+    await this.stop(this.#names)
     rmSync(this.#folder, { recursive: true, force: true, maxRetries: 3 })
   }
 
   #some(names: readonly NodeName[]): FaultyNode[] {
-    if (names.length === 0) throw new TypeError(`name one or more of the nodes ${NAMES.join(', ')}`)
+    if (names.length === 0) throw new TypeError(`name one or more of the nodes ${this.#names.join(', ')}`)
     return names.map((name) => this.named(name))
   }
 

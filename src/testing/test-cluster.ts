@@ -10,9 +10,25 @@ import type { ValueOptions } from '../client/value-coder.js'
 import type { NodeSettings } from '../embedded/settings.js'
 import type { Nodes } from './nodes.js'
 
-export type NodeName = 'n1' | 'n2' | 'n3'
+/** n1, n2 and n3, and more in a cluster with sites. */
+export type NodeName = `n${1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9}`
 
-export type TestClusterSettings = Pick<NodeSettings, 'log' | 'allowOrigin' | 'valueBytes'>
+export interface TestClusterSettings extends Pick<NodeSettings, 'log' | 'allowOrigin' | 'valueBytes'> {
+  /** The number of nodes in each zone, such as `{ east: 2, west: 2 }`; nine at most. They are named in this order. */
+  readonly sites?: Readonly<Record<string, number>>
+  /** The copies of each key. Default: two for each site if there are two, else three. */
+  readonly n?: number
+}
+
+export interface TestSite extends Pick<TestNode, 'bucket' | 'documents' | 'atomic'> {
+  readonly zone: string
+  readonly nodes: readonly NodeName[]
+  readonly urls: readonly string[]
+  /** Cuts the site off from all others until `heal()`. Its nodes still reach each other, and clients reach them. */
+  cut(): void
+  /** Stops its nodes for good. */
+  stop(): Promise<void>
+}
 
 export interface TestNode {
   readonly name: NodeName
@@ -26,7 +42,7 @@ export interface TestNode {
 }
 
 export class TestCluster {
-  /** The URLs of n1, n2 and n3, for the application's own `connect`. */
+  /** The URLs of n1, n2 and so on, for the application's own `connect`. */
   readonly urls: readonly string[]
   readonly #nodes: Nodes
   /** By the URLs that they use. */
@@ -47,20 +63,30 @@ export class TestCluster {
   documents = ((name: string, options?: object) =>
     this.#client(this.urls).documents(name, options)) as Client['documents']
 
-  /** A bucket of atomic keys whose calls go to any node that answers. They need two of the three nodes. */
+  /** A bucket of atomic keys whose calls go to any node that answers. They need a majority of their owners. */
   atomic<Value = unknown>(name: string | Uint8Array, options?: ValueOptions<Value>): AtomicBucket<Value> {
     return this.#client(this.urls).atomic(name, options)
   }
 
   node(name: NodeName): TestNode {
     const { url } = this.#nodes.named(name)
+    return { name, url, ...this.#through([url]) }
+  }
+
+  /** One of the `sites`. The calls of its buckets go to its nodes only. */
+  site(zone: string): TestSite {
+    const nodes = this.#nodes.inZone(zone)
+    const urls = nodes.map((name) => this.#nodes.named(name).url)
+    const [cut, stop] = [() => this.#nodes.cutTogether(nodes), () => this.#nodes.stop(nodes)]
+    return { zone, nodes, urls, cut, stop, ...this.#through(urls) }
+  }
+
+  #through(urls: readonly string[]): Pick<TestNode, 'bucket' | 'documents' | 'atomic'> {
     return {
-      name,
-      url,
-      bucket: (bucket, options) => this.#client([url]).bucket(bucket, options),
+      bucket: (bucket, options) => this.#client(urls).bucket(bucket, options),
       documents: ((bucket: string, options?: object) =>
-        this.#client([url]).documents(bucket, options)) as Client['documents'],
-      atomic: (bucket, options) => this.#client([url]).atomic(bucket, options),
+        this.#client(urls).documents(bucket, options)) as Client['documents'],
+      atomic: (bucket, options) => this.#client(urls).atomic(bucket, options),
     }
   }
 
@@ -112,7 +138,7 @@ export class TestCluster {
 
   #client(urls: readonly string[]): Client {
     if (this.#stopped !== undefined) throw new Error('the test cluster was stopped')
-    const client = this.#clients.get(urls.join()) ?? open(urls, { direct: urls.length > 1 })
+    const client = this.#clients.get(urls.join()) ?? open(urls, { direct: urls === this.urls })
     this.#clients.set(urls.join(), client)
     return client
   }

@@ -72,7 +72,9 @@ test.serial('values expire by the clock of the test', async (t) => {
 })
 
 test.serial('mistakes are named', async (t) => {
-  await t.throwsAsync(startTestCluster({ nodes: 5 } as never), { message: /three nodes, and takes only/ })
+  await t.throwsAsync(startTestCluster({ nodes: 5 } as never), {
+    message: /three nodes or those of its sites, and takes only/,
+  })
   await t.throwsAsync(startTestCluster({ valueBytes: 'much' }), { message: /valueBytes/ })
   const cluster = await started(t)
   t.throws(() => cluster.pause(0 as never), { message: /n1, n2, n3, and no 0/ })

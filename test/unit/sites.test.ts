@@ -1,9 +1,12 @@
 /** The quorums `local` and `zones`, in clusters whose zones are far apart. */
+
 import test from 'ava'
 import { writtenOf } from '../../src/common/errors.js'
 import { limits } from '../../src/common/limits.js'
-import type { BucketView, Explained } from '../../src/node/administration.js'
+import type { BucketView, Changed, Explained, Planned } from '../../src/node/administration.js'
+import type { RotundaNode } from '../../src/node/node.js'
 import type { Failure, QuorumChoice, WriteRequest, Written } from '../../src/node/requests.js'
+import { QuorumTally } from '../../src/protocol/coordinator/quorum.js'
 import {
   bucketProperties,
   decodeBuckets,
@@ -11,6 +14,7 @@ import {
   mergeBuckets,
 } from '../../src/protocol/membership/buckets.js'
 import { storedRegisters } from '../../src/protocol/membership/site-quorums.js'
+import { Zones } from '../../src/protocol/membership/zones.js'
 import { ByteReader, ByteWriter } from '../../src/wire/bytes.js'
 import { SPEAKS } from '../../src/wire/versions.js'
 import type { SimHost } from '../sim/host.js'
@@ -164,15 +168,40 @@ test('a local read goes on while an owner of its zone is being refilled', (t) =>
   for (const host of cluster.site('a')) t.true(cluster.has(host, 'k', 'local'))
 })
 
-test('a write with w=zones survives the loss of the zone that took it', (t) => {
-  for (const key of KEYS.slice(0, 3)) {
-    const cluster = ScriptedCluster.inSites('aab', FAR_MS)
-    t.is(told(write(cluster, cluster.hosts[0]!, key, { w: 'zones' })), 'ok')
-    cluster.cut(cluster.site('a'), cluster.site('b'))
-    cluster.wait(10_000)
-    t.true(cluster.has(cluster.site('b')[0]!, key, 'local'))
-    t.is(told(write(cluster, cluster.hosts[0]!, key, { w: 'zones' })), 'QUORUM_UNMET, written: no')
-  }
+test('writes with w=zones survive the loss of the zone that took them, and its removal', (t) => {
+  const cluster = ScriptedCluster.inSites('aaabb', FAR_MS)
+  const [lost, left] = [cluster.site('a'), cluster.site('b')]
+  for (const key of KEYS) t.is(told(write(cluster, lost[0]!, key, { w: 'zones' })), 'ok')
+  cluster.cut(lost, left)
+  cluster.wait(10_000)
+  t.is(told(write(cluster, lost[0]!, 'late', { w: 'zones' })), 'QUORUM_UNMET, written: no')
+  cluster.kill(lost)
+  for (const { name: member } of lost)
+    cluster.ask(left[0]!, (node, deadlineMs, done) =>
+      node.change({ kind: 'remove', member, force: true, deadlineMs }, done),
+    )
+  cluster.settle(left)
+  for (const key of KEYS) t.true(cluster.has(left[1]!, key, 'one'))
+})
+
+test('while a key moves, a local write needs the majority of its zone in each list', (t) => {
+  const join = (member: string) =>
+    ({ kind: 'join', member, zone: member[0]!, weight: 1, stamp: 1, author: '', atMs: 0 }) as const
+  const [owners, next] = [
+    ['a1', 'b1', 'b2'],
+    ['a2', 'b1', 'b2'],
+  ]
+  const holders = [...owners, 'a2']
+  const tally = new QuorumTally(owners, 2)
+  tally.requireAlsoIn([next], 'local')
+  tally.requireLocal(
+    { ring: { high: 0, low: 0 }, owners, holders, beyond: [], zones: Zones.of(holders.map(join)) },
+    'a',
+  )
+  for (const node of owners) tally.count(node)
+  t.false(tally.enough)
+  tally.count('a2')
+  t.true(tally.enough)
 })
 
 test('w=zones counts a hint only in the zone of its owner', (t) => {
@@ -234,5 +263,109 @@ test('the words of a bucket are stored as quorums that 0.2.0 knows, and end with
   t.deepEqual(
     storedRegisters(byOldBuild, stored).map(({ properties }) => properties),
     [byOldBuild.properties, undefined],
+  )
+})
+
+test('a local write crosses the link once, and reaches every owner although the relay cannot pass it on', (t) => {
+  const cluster = ScriptedCluster.inSites('aabb', 20, { n: 4, exchangeEveryMs: 0 })
+  const [host] = cluster.hosts as [SimHost]
+  const isWhole = () =>
+    new Set(cluster.hosts.map(({ node }) => (node as RotundaNode).treeRoots().join())).size === 1
+  let [crossed, losesRelayed] = [0, false]
+  cluster.filter((message, from, to) => {
+    if (message.type !== 'replicaWrite') return false
+    if (cluster.zones.get(from.name) !== cluster.zones.get(to.name)) crossed++
+    return losesRelayed && message.origin !== undefined
+  })
+  for (losesRelayed of [false, true]) {
+    crossed = 0
+    for (const kind of KINDS)
+      t.is(told(write(cluster, host, `${kind === 'change'}`, { kind, w: 'local' })), 'ok')
+    cluster.wait(losesRelayed ? 1_000 : 90)
+    t.is(crossed, KINDS.length * (losesRelayed ? 2 : 1))
+    t.true(isWhole())
+  }
+})
+
+function warnings({ hosts }: ScriptedCluster): string[] {
+  return hosts.flatMap(({ node }) => node?.cluster().condition?.placement ?? []).map(({ problem }) => problem)
+}
+
+test('the first node of a new zone is warned of, in its plan and afterwards', (t) => {
+  const cluster = ScriptedCluster.inSites('aaaaaab', 1, {}, 6)
+  const plan = (member: string) =>
+    cluster.hosts[0]!.node!.plan({ kind: 'join', member, zone: 'b' }) as Planned
+  const expected =
+    'n7 is alone in zone b and holds a copy of every key, 3.0 times as much as a member of another zone'
+  t.like(plan('n7'), {
+    warnings: [{ problem: expected }],
+    zones: {
+      after: [
+        { least: 2, most: 2 },
+        { zone: 'b', least: 1 },
+      ],
+    },
+  })
+  t.deepEqual(plan('n7,n8,n9').warnings, [])
+  cluster.write(cluster.hosts[0]!, 'put', 'k')
+  cluster.start(cluster.site('b'))
+  cluster.settle()
+  cluster.wait(500)
+  t.deepEqual([warnings(cluster), cluster.logged('placement')], [[expected], ['n7']])
+})
+
+test('a site joins and leaves as a whole: no node of it gets every partition, and local reads miss nothing', (t) => {
+  const cluster = ScriptedCluster.inSites('aaabbb', 20, { partitions: 32 }, 3)
+  const [host] = cluster.hosts as [SimHost]
+  let [most, written] = [0, 0]
+  const work = () => {
+    const { members, owners } = host.node!.ring()
+    for (const { name } of cluster.site('b'))
+      most = Math.max(most, owners.filter((list) => list.some((at) => members[at]!.name === name)).length)
+    cluster.write(host, 'put', `k${written++}`, 'local')
+    t.true(cluster.has(cluster.hosts[1]!, `k${written - 1}`, 'local'))
+    t.true(cluster.has(cluster.hosts[2]!, `k${written >> 1}`, 'local'))
+    return host.node!.cluster()
+  }
+  work()
+  // Large partitions take their time.
+  cluster.filter(({ type }) => type === 'treeRoots')
+  cluster.start(cluster.site('b'), cluster.site('a'))
+  cluster.until('admitted', () => work().members.length === 6, 20_000)
+  cluster.filter()
+  cluster.until('moved', () => work().transfers === 0)
+  cluster.settle()
+  const leave = (member: string) =>
+    cluster.ask<Changed>(host, (node, deadlineMs, done) =>
+      node.change({ kind: 'leave', member, deadlineMs }, done),
+    )
+  t.like(leave('n1,n2,n3,n4,n5,n6'), { code: 'BAD_PARAM' })
+  t.like(leave('n4,n9'), { code: 'NOT_FOUND' })
+  t.is(told(leave('n4,n5,n6')), 'ok')
+  cluster.until('left', () => work().transfers === 0 && cluster.ended.length === 3)
+  t.is(most, 16)
+})
+
+test('a restart with another zone or weight changes nothing, and says so until the change is made', (t) => {
+  const cluster = ScriptedCluster.inSites('aaa', 1)
+  const [host] = cluster.hosts as [SimHost]
+  cluster.kill([host])
+  cluster.options = { zone: 'b', weight: 1, given: { zone: 'b', weight: 1 } }
+  cluster.start([host])
+  cluster.until('warned', () => cluster.logged('placement').length > 0)
+  t.deepEqual(warnings(cluster), [
+    'n1 was started with --zone b, but its zone is a: the flag counts only when a node first joins',
+  ])
+  cluster.ask(host, (node, deadlineMs, done) =>
+    node.change({ kind: 'zone', member: 'n1,n2', zone: 'b', deadlineMs }, done),
+  )
+  cluster.wait(1_000)
+  t.deepEqual(warnings(cluster), [])
+  t.deepEqual(
+    host
+      .node!.cluster()
+      .members.map(({ zone }) => zone)
+      .sort(),
+    ['a', 'b', 'b'],
   )
 })

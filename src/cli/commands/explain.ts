@@ -3,6 +3,7 @@
 import { UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { answerText, type Explained, lettered, verdict, versionText } from '../../diagnostics/replicas.js'
+import { quorum } from '../../protocol/coordinator/quorum.js'
 import { ask, json } from '../remote/http.js'
 import { refuseOldNode, shownKey } from '../remote/keys.js'
 import { oneLine, printJson, printLine, table } from '../terminal.js'
@@ -31,6 +32,16 @@ function encoded(text: string): string {
   )
 }
 
+function localQuorums(preferenceList: Explained['preferenceList']): string {
+  const owners = preferenceList.filter(({ owner }) => owner)
+  const needs = [...new Set(preferenceList.map(({ zone }) => zone))].sort().map((zone) => {
+    const local = owners.filter((owner) => owner.zone === zone)
+    const names = (local.length === 0 ? owners : local).map(({ name }) => name)
+    return `in zone ${zone} ${quorum(names.length)} of ${names.join(', ')}`
+  })
+  return `The quorum local needs ${needs.join('; ')}`
+}
+
 function explainedText(
   key: string,
   { partition, preferenceList, replicas }: Explained,
@@ -40,16 +51,20 @@ function explainedText(
   const owners = preferenceList.filter(({ owner }) => owner).map(({ name }) => name)
   const rest = preferenceList.filter(({ owner }) => !owner).map(({ name }) => name)
   const then = rest.length === 0 || isAtomic ? '' : `; fallbacks, where they are away: ${rest.join(', ')}`
+  const zoneOf = new Map(preferenceList.map(({ name, zone = '' }) => [name, zone]))
+  const hasZones = new Set(zoneOf.values()).size > 1
   const rows = replicas.map((replica, index) => [
     replica.name,
+    ...(hasZones ? [zoneOf.get(replica.name) ?? ''] : []),
     replica.hint ? 'holds a hint' : owners.includes(replica.name) ? 'owner' : '',
     replica.tookMs === null ? '' : `${replica.tookMs.toFixed(1)} ms`,
     replica.answer === 'ok' ? held[index]!.join(' ') : oneLine(answerText(replica)),
   ])
   return [
     `${key} is in partition ${partition}. Its owners are ${owners.join(', ')}${then}`,
+    ...(hasZones && !isAtomic ? [localQuorums(preferenceList)] : []),
     '',
-    table(['NODE', 'AS', 'TOOK', 'HOLDS'], rows),
+    table(['NODE', ...(hasZones ? ['ZONE'] : []), 'AS', 'TOOK', 'HOLDS'], rows),
     '',
     ...versions.map(({ letter, version }) => `${letter}  ${oneLine(versionText(version))}`),
     verdict(replicas, held),

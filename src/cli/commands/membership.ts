@@ -8,7 +8,7 @@ import type { Invocation } from '../../config/settings.js'
 import { count } from '../../diagnostics/amounts.js'
 import { forecastText, lossText, majorityLossForecast, wayBackText } from '../../diagnostics/losses.js'
 import { isAway, joinNames, urlOf } from '../../diagnostics/members.js'
-import { ask, type HttpResponse, json } from '../remote/http.js'
+import { ask, json } from '../remote/http.js'
 import { blockingDiskLines, look, untilMoved } from '../remote/rebalance-progress.js'
 import { lastChanceMs, printError, printJson, printLine } from '../terminal.js'
 
@@ -30,7 +30,12 @@ const DONE: Readonly<Record<string, string>> = {
 
 async function change(kind: string, invocation: Invocation, further: object): Promise<number> {
   const [member] = invocation.operands as [string]
-  return record(kind, invocation, { member, ...further }, () => `${member} ${DONE[kind]}.`)
+  return record(kind, invocation, { member, ...further }, () =>
+    member
+      .split(',')
+      .map((one) => `${one} ${DONE[kind]}.`)
+      .join('\n'),
+  )
 }
 
 /** Asks the --url node to record a change. `told` describes the result. */
@@ -151,34 +156,53 @@ const EXIT_MS = 600
 const UNWATCHED_MS = 3_000
 const STOP_TIMEOUT_MS = 60_000
 
-/** `member`: a name or id. Throws Fault if the cluster cannot be asked, or the process does not stop. */
+/** `members`: names or ids, with commas. Throws Fault if the cluster cannot be asked, or the process does not stop. */
 async function untilLeft(
-  member: string,
+  members: string,
   recordedBy: string | undefined,
-  { url, timeout, json: isSilent }: Invocation['settings'],
+  settings: Invocation['settings'],
 ): Promise<void> {
-  const tell = (line: string) => (isSilent ? undefined : printLine(line))
-  const read = (answer: HttpResponse) => json<ClusterJson>(answer, url, ['self', 'members'])
-  let cluster = read(await look(url, recordedBy, timeout))
-  const meant = cluster.members.filter(({ id, name }) => id === member || name === member)
-  const leaver = meant.find(({ status }) => status === 'leaving') ?? meant.at(-1)
-  if (leaver === undefined) return untilMoved(url, recordedBy, timeout, isSilent)
-  const { name } = leaver
-  const processes = cluster.members
-    .filter((one) => one === leaver || (hostName(one.name) === name && one.status === 'leaving'))
-    .map(({ id }) => id)
-  const isWatched = (await probe(leaver)) === 'running'
+  const { url, timeout, json: isSilent } = settings
+  const cluster = json<ClusterJson>(await look(url, recordedBy, timeout), url, ['self', 'members'])
+  const leavers = [...new Set(members.split(','))].flatMap((member) => {
+    const meant = cluster.members.filter(({ id, name }) => id === member || name === member)
+    return meant.find(({ status }) => status === 'leaving') ?? meant.at(-1) ?? []
+  })
+  if (leavers.length === 0) return untilMoved(url, recordedBy, timeout, isSilent)
+  const processesOf = (leaver: MemberJson) =>
+    cluster.members
+      .filter((one) => one === leaver || (hostName(one.name) === leaver.name && one.status === 'leaving'))
+      .map(({ id }) => id)
+  const watched = await Promise.all(
+    leavers.map(async (leaver) => ({
+      leaver,
+      processes: processesOf(leaver),
+      isWatched: (await probe(leaver)) === 'running',
+    })),
+  )
   // The leaving node stops answering before all is done.
-  const isAsked = processes.includes(cluster.self)
+  const isAsked = watched.some(({ processes }) => processes.includes(cluster.self))
   const other = isAsked ? await otherMember(cluster) : undefined
   const asked = other ?? url
   await untilMoved(asked, recordedBy, timeout, isSilent)
+  for (const one of watched) await untilStopped(one, asked, isAsked && other === undefined, settings)
+}
 
+/** `mayVanish`: the node at `asked` leaves too. */
+async function untilStopped(
+  { leaver, processes, isWatched }: { leaver: MemberJson; processes: readonly string[]; isWatched: boolean },
+  asked: URL,
+  mayVanish: boolean,
+  { timeout, json: isSilent }: Invocation['settings'],
+): Promise<void> {
+  const { name } = leaver
+  const tell = (line: string) => (isSilent ? undefined : printLine(line))
+  let cluster: ClusterJson
   for (let toldMs = performance.now(); ; await sleep(POLL_MS)) {
     try {
-      cluster = read(await look(asked, leaver.id, timeout))
+      cluster = json<ClusterJson>(await look(asked, leaver.id, timeout), asked, ['self', 'members'])
     } catch (error) {
-      if (!(error instanceof Fault) || !isAsked || other !== undefined) throw error
+      if (!(error instanceof Fault) || !mayVanish) throw error
       return tell(`${name} no longer answers. Keep its directory until another member shows it as removed.`)
     }
     if (cluster.members.every(({ id, status }) => !processes.includes(id) || status === 'removed')) break

@@ -1,4 +1,5 @@
 import type { PlanJson, RingJson, ShareJson } from '../../common/cluster-json.js'
+import { zoneCopiesText } from '../../common/zone-copies.js'
 import { UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { bytesText } from '../../diagnostics/amounts.js'
@@ -136,8 +137,11 @@ function planText(plan: PlanJson, member: string): string {
   const lines = [
     loss,
     majority,
+    ...(plan.warnings ?? []).map(({ problem, remedy }) => `Warning, afterwards: ${problem}.\n${remedy}`),
     already,
     summary(plan),
+    plan.zones !== undefined &&
+      `Copies of each key: now ${zoneCopiesText(plan.zones.before)}; then ${zoneCopiesText(plan.zones.after)}.`,
     moves.length > 0 && `\n${moved}`,
     `\n${shares}`,
     balance(plan),

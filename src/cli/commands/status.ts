@@ -3,10 +3,16 @@ import type { ClusterJson, MemberJson, RingJson } from '../../common/cluster-jso
 import { isCoreName } from '../../common/core-names.js'
 import type { Invocation } from '../../config/settings.js'
 import { count } from '../../diagnostics/amounts.js'
-import { clocks } from '../../diagnostics/configuration.js'
+import { clocks, placement } from '../../diagnostics/configuration.js'
 import { expiry } from '../../diagnostics/expiry.js'
 import { lostData } from '../../diagnostics/losses.js'
-import { joinNames, partitionsOwned, processesByHost, sharedAddresses } from '../../diagnostics/members.js'
+import {
+  copiesByZone,
+  joinNames,
+  partitionsOwned,
+  processesByHost,
+  sharedAddresses,
+} from '../../diagnostics/members.js'
 import { diskLines, moveLines, TransferMeter, type TransferProgress } from '../../diagnostics/rebalance.js'
 import { ask, json } from '../remote/http.js'
 import { ignoreFault, MemberRoutes, surveyCluster } from '../remote/member-routes.js'
@@ -55,12 +61,12 @@ async function statusNow({
   // Users with several saved clusters need to see which one this is.
   const which = name === undefined ? '' : `${name} at ${url.origin}\n`
   if (cluster.waitsFor != null) return `${which}Not a member of a cluster yet: ${cluster.waitsFor}`
-  const owned = partitionsOwned(json<RingJson>(answers[1], url, ['members', 'partitions']))
+  const ring = json<RingJson>(answers[1], url, ['members', 'partitions'])
   const [arrived, warnings] = await Promise.all([
     measureMove(url, cluster, timeoutMs).catch(ignoreFault),
     warningLines(url, cluster).catch(ignoreFault),
   ])
-  return which + statusText(cluster, owned, arrived, warnings ?? [])
+  return which + statusText(cluster, ring, arrived, warnings ?? [])
 }
 
 /** Large partitions all arrive at the very end, so the pace is measured in bytes. */
@@ -88,18 +94,21 @@ async function warningLines(url: URL, { condition, move, members }: ClusterJson)
   const look = await surveyCluster(url, CLOCK_MS)
   if (typeof look === 'string') return []
   const isChanging = move != null || members.some(({ status }) => status === 'leaving')
-  const problems = [...lostData(look), ...clocks(look), ...expiry(look)].map(({ problem }) => problem)
+  const problems = [...lostData(look), ...clocks(look), ...expiry(look), ...placement(look)].map(
+    ({ problem }) => problem,
+  )
   return [...(isChanging ? diskLines(look) : []), ...problems]
 }
 
 function statusText(
   cluster: ClusterJson,
-  owned: ReadonlyMap<string, number>,
+  ring: RingJson,
   arrived: TransferProgress | undefined,
   warnings: readonly string[],
 ): string {
   const { members, n, r, w, q, self, pendingHints, transfers, tombstones, reapingStoppedBy } = cluster
   const asked = members.find(({ id }) => id === self)
+  const owned = partitionsOwned(ring)
   const hosts = processesByHost(members)
   const hasCores = hosts.some((cores) => cores.length > 1)
   const rows = hosts.map((cores) => {
@@ -117,6 +126,7 @@ function statusText(
   })
   const settings = `N ${n}, R ${r}, W ${w}, ${q} partitions${inUse(cluster)}`
   const work = [
+    copiesByZone(members, ring),
     pendingHints > 0 && `${count(pendingHints, 'hint')} waiting`,
     ...(cluster.move == null ? [] : moveLines(cluster.move, arrived)),
     transfers > 0 && `${asked?.name ?? 'this node'} has ${cluster.toHandOver ?? 0} to transfer`,

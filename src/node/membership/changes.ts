@@ -93,15 +93,26 @@ export class MembershipChanges {
     if (request.kind === 'split' || request.kind === 'copies') return this.#recordOfCluster(request, done)
     if (request.kind === 'replace') return this.#replace(request, done)
     const { membership, peers } = this.#deps
-    const member = resolveMember(request, membership, peers)
-    if ('status' in member) return done(member)
-    const { id } = member
-    const refusal = this.#refusal(request, id)
-    if (refusal !== undefined) return done(refusal)
-    if (request.kind === 'remove' && request.force !== true) return this.#beginVote(request, id, done)
-    const { weight, zone } = { ...weightAndZone(membership.state, id), ...given(request) }
-    const answer = request.kind === 'remove' ? this.#withLoss(id, done) : done
-    this.#write({ kind: request.kind, member: id, weight, zone }, request.deadlineMs, answer)
+    const acts = new Map<string, Act>()
+    for (const name of namesIn(request)) {
+      const one = { ...request, member: name }
+      const member = resolveMember(one, membership, peers)
+      if ('status' in member) return done(member)
+      const { id } = member
+      const refusal = this.#refusal(one, id)
+      if (refusal !== undefined) return done(refusal)
+      if (request.kind === 'remove' && request.force !== true) return this.#beginVote(request, id, done)
+      acts.set(id, {
+        kind: request.kind,
+        member: id,
+        ...weightAndZone(membership.state, id),
+        ...given(request),
+      })
+    }
+    if (request.kind === 'leave' && acts.size === membership.ring.table.hosts.length)
+      return done(refused(LAST))
+    const answer = request.kind === 'remove' ? this.#withLoss([...acts.keys()][0]!, done) : done
+    this.#write([...acts.values()], request.deadlineMs, answer)
   }
 
   /** Adds the cost of removing the member to the answer. Call it before the removal. */
@@ -117,7 +128,7 @@ export class MembershipChanges {
       this.#isBusy() ?? this.#unconfirmed() ?? (ring.moving.size > 0 ? notReady(MOVING) : undefined)
     const refusal = isBusy ?? amountRefusal(request.kind, amount, ring.table)
     if (refusal !== undefined) done(refusal)
-    else this.#write(clusterAct(request.kind, amount), request.deadlineMs, done)
+    else this.#write([clusterAct(request.kind, amount)], request.deadlineMs, done)
   }
 
   /** Reserves the member's place for a host named `by`, which has not joined yet. */
@@ -210,14 +221,15 @@ export class MembershipChanges {
       .filter((id) => hostOf(state, id) !== hostOf(state, self) && peers.isConnected(id))
   }
 
-  #write(act: Act, deadlineMs: number, done: Waiting['done']): void {
+  /** The acts take effect together, so no partition moves to owners that it has only in between. */
+  #write(acts: readonly Act[], deadlineMs: number, done: Waiting['done']): void {
     const { membership, clock } = this.#deps
-    const { state, self } = membership
-    const change = nextChange(state, self, act, clock.wallMs())
-    const { stamp, author } = change
+    let { state } = membership
+    for (const act of acts) state = withChange(state, nextChange(state, membership.self, act, clock.wallMs()))
+    const { stamp, author } = state.changes.at(-1)!
     const isIn = ({ changes }: ClusterState) =>
       changes.some((one) => one.stamp === stamp && one.author === author)
-    this.#offer(withChange(state, change), { isIn, deadlineMs, done })
+    this.#offer(state, { isIn, deadlineMs, done })
   }
 
   #offer(state: ClusterState, waiting: Waiting): void {
@@ -303,7 +315,7 @@ export class MembershipChanges {
     if (unconfirmed !== undefined) return unconfirmed
     if (ring.moving.size > 0) return notReady(MOVING)
     if (departed(state).has(id)) return refused(`${member} is leaving already.`)
-    return kind === 'leave' && ring.table.hosts.length === 1 ? refused(LAST) : undefined
+    return undefined
   }
 }
 
@@ -331,6 +343,17 @@ function refused(message: string): Failure {
 
 function notReady(message: string): Failure {
   return { status: 'error', code: 'NOT_READY', message }
+}
+
+/** The members that a request names. Those of a site join, leave or change their zone together. */
+export function namesIn({
+  kind,
+  member,
+}: {
+  readonly kind: string
+  readonly member: string
+}): readonly string[] {
+  return kind === 'join' || kind === 'leave' || kind === 'zone' ? [...new Set(member.split(','))] : [member]
 }
 
 /**

@@ -5,6 +5,7 @@
  * Bytes are an estimate. This node knows the sizes of its own partitions and assumes their mean for the others. That
  * is close, because hashing spreads keys evenly, unless a few keys hold most of the bytes.
  */
+import { zoneCopies } from '../../common/zone-copies.js'
 import { type Act, digestOf, KernelError, type Move } from '../../kernel/index.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'
 import { partitionsLosingMajority } from '../../protocol/atomic/removals.js'
@@ -12,7 +13,8 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { departed, factsOf, presentMembers, weightAndZone } from '../../protocol/membership/state.js'
 import { type ChangePreview, previewChange } from '../../protocol/membership/table.js'
 import type { Planned, PlannedShare, PlanRequest, Share } from '../administration.js'
-import { amountOf, amountRefusal, lossOfRemoval, resolveMember } from '../membership/changes.js'
+import { crowdedZones } from '../health/placement-warnings.js'
+import { amountOf, amountRefusal, lossOfRemoval, namesIn, resolveMember } from '../membership/changes.js'
 import type { Peers } from '../membership/peers.js'
 import type { Failure } from '../requests.js'
 
@@ -24,23 +26,34 @@ export function plan(
   trees: Trees,
   peers: Connected,
 ): Planned | Failure {
-  const act = actOf(request, membership, peers)
-  if ('status' in act) return act
   const { state, ring, self } = membership
+  const requests =
+    'member' in request ? namesIn(request).map((member) => ({ ...request, member })) : [request]
+  const acts: Act[] = []
+  for (const one of requests) {
+    const act = actOf(one, membership, peers)
+    if ('status' in act) return act
+    acts.push(act)
+  }
+  const act = acts[0]!
   // No member records its own removal: another one would.
   const gone = act.kind === 'replace' ? act.replaced : act.kind === 'remove' ? act.member : undefined
   const isOwn = gone === ring.table.cores.hostOf(self)
   const author = isOwn ? (ring.table.hosts.find((id) => id !== gone) ?? self) : self
   let preview: ChangePreview
   try {
-    preview = previewChange(state.birth, state.changes, author, act)
+    preview = previewChange(state.birth, state.changes, author, acts)
   } catch (error) {
     if (!(error instanceof KernelError)) throw error
     return refused(error.message)
   }
-  const nameOf = (id: string) => factsOf(state, id)?.name ?? newcomerOf(request) ?? id
+  const newcomers = new Map(
+    requests.flatMap((one) => newcomerOf(one) ?? []).map((name) => [idOfNewcomer(name), name]),
+  )
+  const nameOf = (id: string) => factsOf(state, id)?.name ?? newcomers.get(id) ?? id
   const sizes = sizesOf(trees, (partition) => ring.holders[partition]!.includes(self))
   const { after } = preview
+  if (after.members.length === 0) return refused('The last member cannot leave or be removed')
   const losing = gone === undefined ? 0 : partitionsLosingMajority(membership, gone)
   return {
     status: 'ok',
@@ -52,8 +65,33 @@ export function plan(
     ),
     members: sharesOf(membership, preview, nameOf),
     known: sizes.known,
+    ...zonesOf(membership, preview, nameOf),
     ...(gone !== undefined && { loss: lossOfRemoval(gone, membership, peers) }),
     ...(losing > 0 && { majorityLoss: { partitions: losing, of: ring.partitions } }),
+  }
+}
+
+/** Empty if there is one zone before and after. */
+function zonesOf(
+  { ring }: Membership,
+  { after }: ChangePreview,
+  nameOf: (id: string) => string,
+): Pick<Planned, 'zones' | 'warnings'> {
+  const { members, zones, weights, dues, table, copies, partitions } = after
+  if (!ring.hasZones && new Set(zones).size === 1) return {}
+  const before = ring.table.lists.map((owners) => owners.map((id) => ring.zones.of(id)))
+  const then = Array.from({ length: partitions }, (_, p) =>
+    Array.from(table.subarray(p * copies, (p + 1) * copies), (at) => zones[at]!),
+  )
+  const holders = members.map((id, at) => ({
+    name: nameOf(id),
+    zone: zones[at]!,
+    weight: weights[at]!,
+    due: dues[at]!,
+  }))
+  return {
+    zones: { before: zoneCopies(before), after: zoneCopies(then) },
+    warnings: [...crowdedZones(holders, partitions).values()],
   }
 }
 

@@ -97,6 +97,7 @@ export class Ring {
   readonly #placements: readonly Placement[]
   readonly #moves: Moves
   readonly #shift: number
+  #hasZones: boolean | undefined
 
   /**
    * `before`: the previous ring, whose unchanged parts are reused. Most transfer records change no routing, and
@@ -170,6 +171,12 @@ export class Ring {
       if (placement !== undefined && sameDigest(placement.ring, digest)) return placement
       return new PartitionPlacement(digest, lists[p]!, this, p)
     })
+  }
+
+  /** True if the members are in several zones. */
+  get hasZones(): boolean {
+    this.#hasZones ??= this.zones.span(this.members)
+    return this.#hasZones
   }
 
   placementOf(rowKey: Uint8Array): Placement {

@@ -7,12 +7,14 @@
  * gossiping it.
  *
  * In a cluster with data, no member is asked and no write is held back. The sponsor records the join, and the new node
- * receives its partitions before it serves reads (docs/internals/correctness.md).
+ * receives its partitions before it serves reads (docs/internals/correctness.md). Others wait for that, except
+ * the nodes of a new zone: alone, its first one would receive a copy of everything.
  *
  * A known name with an empty directory is a member that lost its disk, provided that no member still reaches the old
  * process. It gets its old identity, continues the boot count, and is marked incomplete until it is rebuilt from the
  * other owners. A node that replaces a dead member gets a new identity (replacement.ts).
  */
+
 import { isCoreName } from '../../common/core-names.js'
 import { limits } from '../../common/limits.js'
 import { objectDigest } from '../../kernel/index.js'
@@ -46,6 +48,7 @@ import {
 } from './state.js'
 import { hostsByProcess } from './table.js'
 import { asFacts } from './versions.js'
+import { isBeingAdded } from './zones.js'
 
 const ROUND_MS = 3000
 const PREPARED_MS = 10_000
@@ -254,8 +257,10 @@ export class Sponsor {
     const { ring, confirmed, own } = this.#membership
     // It may have lost part of the membership too. With new members it would become a second cluster.
     if (own.incomplete && !confirmed) return decline(out, from, request, 'later', UNHEARD)
-    if (ring.moving.size > 0) return decline(out, from, request, 'later', MOVING)
-    if (!view.empty) return this.#begin('moving', attempt, undefined, [], out)
+    const isMoving = ring.moving.size > 0
+    if (isMoving && !isBeingAdded(this.#membership.state, request.zone))
+      return decline(out, from, request, 'later', MOVING)
+    if (isMoving || !view.empty) return this.#begin('moving', attempt, undefined, [], out)
     const others = present.filter(({ id }) => id !== this.#membership.self)
     const away = others.find(({ id }) => !view.isUp(id))
     if (away !== undefined)

@@ -72,17 +72,20 @@ export interface ChangePreview {
   readonly after: Placement
 }
 
-/** A dry run: the moves and the placement if `author` recorded this act now. The result is not cached. */
+/** A dry run: the moves and the placement if `author` recorded these acts now. The result is not cached. */
 export function previewChange(
   birth: Birth,
   changes: readonly Change[],
   author: string,
-  act: Act,
+  acts: readonly Act[],
 ): ChangePreview {
   const { checkpoint, table } = computed(birth, changes)
   const stamp = changes.reduce((highest, one) => Math.max(highest, one.stamp), 0) + 1
-  const change = { stamp, author, after: [...table.heads], ...act }
-  const packed = encodeChanges([...changes.map(kernelChange), change])
+  const added = acts.map((act, at) => {
+    const after = at === 0 ? [...table.heads] : [{ stamp: stamp + at - 1, author }]
+    return { stamp: stamp + at, author, after, ...act }
+  })
+  const packed = encodeChanges([...changes.map(kernelChange), ...added])
   return { plan: checkpoint.plan(packed), after: checkpoint.after(packed).placement }
 }
 

@@ -1,6 +1,6 @@
 /** The zone of every process that is or was a member. Nodes with the same table have the same zones. */
-import type { Change } from './state.js'
-import { hostsByProcess } from './table.js'
+import type { Change, ClusterState } from './state.js'
+import { hostsByProcess, tableOf } from './table.js'
 
 const KNOWN = new WeakMap<readonly Change[], Zones>()
 
@@ -37,4 +37,15 @@ export class Zones {
   span(nodes: readonly string[]): boolean {
     return nodes.some((node) => this.of(node) !== this.of(nodes[0]!))
   }
+}
+
+/** True if the latest changes are the joins that began this zone, beside zones that were there before. */
+export function isBeingAdded({ birth, changes }: ClusterState, zone: string): boolean {
+  const isPart = (change: Change) =>
+    change.kind === 'cores' || (change.kind === 'join' && change.zone === zone)
+  const latest = changes.slice(changes.findLastIndex((change) => !isPart(change)) + 1)
+  const isNew = (host: string) => latest.some(({ kind, member }) => kind === 'join' && member === host)
+  const { hosts } = tableOf(birth, changes)
+  const inside = Zones.of(changes).within(hosts, zone)
+  return inside.length > 0 && inside.length < hosts.length && inside.every(isNew)
 }

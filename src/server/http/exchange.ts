@@ -276,6 +276,11 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     addCorsHeaders(this, headers)
     // Tells clients that a node has answered, and not a gateway in front of it.
     headers.push('Rotunda-Api', '1')
+    const { access, database } = this.server
+    const { zone } = database
+    // Zones that were set through the API may hold what no header can.
+    if (zone !== undefined && (this.caller === undefined ? access.isOpen : access.showsStatus(this.caller)))
+      headers.push('Rotunda-Zone', encodeURIComponent(zone))
     return headers
   }
 

@@ -167,8 +167,10 @@ function ping({ answer }: OpContext): void {
 function authenticate({ server, caller, fields, answer }: OpContext): void {
   const { access, nodeName } = server
   if (!access.isOpen) access.authenticate(caller, textField(fields, 'token') ?? '')
-  // The hello has withheld the name.
-  answer(access.required && access.showsStatus(caller) ? { status: 'ok', name: nodeName } : { status: 'ok' })
+  const { zone } = server.database
+  // The hello has withheld the name and the zone.
+  const told = { name: nodeName, ...(zone !== undefined && { zone }) }
+  answer(access.required && access.showsStatus(caller) ? { status: 'ok', ...told } : { status: 'ok' })
 }
 
 function get(call: OpContext): void {

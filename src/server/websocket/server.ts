@@ -160,7 +160,9 @@ export class ClientSockets {
     const { access, nodeName } = this.#server
     if (access.rejectsCertificate(caller.certificate))
       return { node: WITHHELD, name: WITHHELD, cluster: WITHHELD }
-    return { node, name: access.showsStatus(caller) ? nodeName : node, cluster }
+    if (!access.showsStatus(caller)) return { node, name: node, cluster }
+    const { zone } = this.#server.database
+    return { node, name: nodeName, cluster, ...(zone !== undefined && { zone }) }
   }
 
   #startPolling(): void {

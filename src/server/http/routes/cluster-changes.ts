@@ -175,7 +175,8 @@ function change({ kind, summary, description, schema, example, fields }: Change)
 export const leave = change({
   kind: 'leave',
   summary: 'A member leaves',
-  description: 'Its partitions are transferred to other members, and it stops by itself.',
+  description:
+    'Its partitions are transferred to other members, and it stops by itself. Several members, with commas, leave together.',
   schema: 'MemberNamed',
   example: { member: 'n2' },
   fields: MEMBER,
@@ -213,7 +214,7 @@ export const weight = change({
 export const zone = change({
   kind: 'zone',
   summary: "Change a member's zone",
-  description: 'Replicas are spread over zones.',
+  description: 'Replicas are spread over zones. Several members, with commas, change together.',
   schema: 'MemberZone',
   example: { member: 'n2', zone: 'a' },
   fields: { ...MEMBER, zone: ZONE },
@@ -326,7 +327,9 @@ function text<Value>(
 const NAME = { type: 'string', minLength: 1, maxLength: 64 } as const
 
 function nameIn(name: string, parameter: string): string {
-  if (name !== '' && name.length <= NAME.maxLength) return name
+  const names = parameter === 'member' ? name.split(',') : [name]
+  if (names.length <= limits.members && names.every((one) => one !== '' && one.length <= NAME.maxLength))
+    return name
   throw badParameter(`${parameter} is the name of a machine`)
 }
 
@@ -342,6 +345,11 @@ const BYTES: Json = {
   minimum: 0,
   description: 'An estimate, of objects without keys and overhead; null: this node cannot tell.',
 }
+
+const ZONES = listOf(
+  object({ zone: TEXT, least: COUNT, most: COUNT }),
+  'The fewest and the most copies of a key in each zone.',
+)
 
 const PLAN = new NamedSchema(
   'Plan',
@@ -371,7 +379,15 @@ const PLAN = new NamedSchema(
       },
       members: listOf(object({ name: TEXT, before: SHARE, after: SHARE })),
     },
-    { loss: LOSS, majorityLoss: MAJORITY_LOSS },
+    {
+      loss: LOSS,
+      majorityLoss: MAJORITY_LOSS,
+      zones: object({ before: ZONES, after: ZONES }),
+      warnings: listOf(
+        object({ problem: TEXT, remedy: TEXT }),
+        'Zones that would have too few members for their share.',
+      ),
+    },
   ),
 )
 
@@ -393,7 +409,11 @@ export const showPlan = defineRoute({
   summary: 'Preview what a change would move',
   query: {
     change: CHANGE,
-    member: text('The member, by name or id; for a join, the name of the new machine.', NAME, nameIn),
+    member: text(
+      'The member, by name or id; for a join, the name of the new machine. For join, leave and zone there may be several, with commas.',
+      { type: 'string', minLength: 1 },
+      nameIn,
+    ),
     by: text('For a replacement: the name of the new machine.', NAME, nameIn),
     weight: text("The weight of a new member, or a member's new weight.", WEIGHT.schema, (weight, name) =>
       WEIGHT.read(weight.trim() === '' ? weight : Number(weight), name),

@@ -169,6 +169,10 @@ const CONDITION = new NamedSchema(
       TEXT,
       'Directories that it has set aside with the writes of a cluster that began by mistake.',
     ),
+    placement: listOrNull(
+      object({ problem: TEXT, remedy: TEXT }),
+      'Flags that it ignores, and its zone if that has too few members.',
+    ),
     storage: STORAGE,
     hints: HINTS,
     reapingStillSeconds: described(

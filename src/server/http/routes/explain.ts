@@ -67,7 +67,7 @@ const EXPLAINED = new NamedSchema(
     {
       hash: { type: 'string', pattern: '^[0-9a-f]{16}$' },
       partition: COUNT,
-      preferenceList: listOf(object({ node: TEXT, name: TEXT, owner: FLAG })),
+      preferenceList: listOf(object({ node: TEXT, name: TEXT, owner: FLAG }, { zone: TEXT })),
       replicas: listOf(REPLICA),
     },
     NAMED_KEY,
@@ -126,7 +126,7 @@ function explainedJson(
     ...bytesMember('key', key),
     hash: explained.hash.toString(16).padStart(16, '0'),
     partition: explained.partition,
-    preferenceList: explained.preferenceList.map(({ nodeId: node, name, owner }) => ({ node, name, owner })),
+    preferenceList: explained.preferenceList.map(({ nodeId: node, ...rest }) => ({ node, ...rest })),
     replicas: explained.replicas.map((replica) => replicaJson(replica, isAtomic)),
   }
 }

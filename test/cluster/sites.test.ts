@@ -1,0 +1,112 @@
+/** The client and `rotunda/testing` in a cluster of two sites. */
+
+import { once } from 'node:events'
+import { type AddressInfo, createServer, connect as dial } from 'node:net'
+import test, { type ExecutionContext } from 'ava'
+import { RotundaStore } from '../../src/adapters/express-session.js'
+import { type Client, type ClientOptions, connect } from '../../src/client/node.js'
+import { startTestCluster, type TestCluster } from '../../src/testing/index.js'
+
+let cluster: TestCluster
+const LOCAL = { r: 'local', w: 'local' } as const
+const VALUE = 'v'.repeat(4_000)
+
+test.before(async () => {
+  cluster = await startTestCluster({ sites: { east: 3, west: 2 } })
+})
+test.after.always(() => cluster.stop())
+
+async function client(t: ExecutionContext, urls: readonly string[], options: ClientOptions): Promise<Client> {
+  const db = await connect(urls, { timeoutMs: 30_000, ...options })
+  t.teardown(() => db.close())
+  return db
+}
+
+/** A way to a node that delays what is sent, and counts the values. */
+async function wayTo(t: ExecutionContext, url: string, delayMs: number) {
+  let bytes = 0
+  const server = createServer({ noDelay: true }, (near) => {
+    const far = dial({ host: '127.0.0.1', port: Number(new URL(url).port), noDelay: true })
+    near.on('data', (data) => {
+      bytes += data.length
+      setTimeout(() => far.write(data), delayMs)
+    })
+    far.pipe(near)
+    near.on('close', () => far.destroy())
+    for (const socket of [near, far]) socket.on('error', () => near.destroy())
+  })
+  await once(server.listen(0, '127.0.0.1').unref(), 'listening')
+  t.teardown(() => void server.close())
+  return {
+    url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    values: () => Math.floor(bytes / VALUE.length),
+  }
+}
+
+test.serial('sites that are cut off go on with local, and have siblings afterwards', async (t) => {
+  const [east, west] = [cluster.site('east'), cluster.site('west')]
+  t.deepEqual(west.nodes, ['n4', 'n5'])
+  west.cut()
+  for (const site of [east, west]) {
+    await site.bucket('b').set('k', site.zone, LOCAL)
+    t.is((await site.bucket('b').get('k', LOCAL)).value, site.zone)
+    await site.documents('d').change('k', { increment: { count: 1 } }, LOCAL)
+  }
+  await t.throwsAsync(east.bucket('b').set('safe', 1, { w: 'zones', timeoutMs: 1_000 }), {
+    code: 'QUORUM_UNMET',
+  })
+  await cluster.heal()
+  t.deepEqual((await west.bucket('b').versions('k', LOCAL)).versions.map(({ value }) => value).sort(), [
+    'east',
+    'west',
+  ])
+  t.deepEqual((await east.documents('d').get('k', LOCAL)).value, { count: 2 })
+  t.throws(() => cluster.site('north'), { message: /sites east, west, and no north/ })
+  await t.throwsAsync(startTestCluster({ sites: { east: 0 } }), { instanceOf: TypeError })
+})
+
+test.serial('a client with a zone finds it from a URL of another, and stays there in a burst', async (t) => {
+  const [east, west] = [cluster.site('east'), cluster.site('west')]
+  west.cut()
+  const bucket = (await client(t, [east.urls[0]!], { zone: 'west' })).bucket('burst')
+  const keys = Array.from({ length: 2_500 }, (_, at) => `k${at}`)
+  await Promise.all(keys.map((key) => bucket.put(key, 1, { context: null, w: 'local' })))
+  const strays = await Promise.all(
+    keys.map((key) => east.bucket('burst').get(key, { r: 'local', timeoutMs: 30_000 })),
+  )
+  t.is(strays.filter(({ found }) => found).length, 0)
+  await cluster.heal()
+})
+
+test.serial("a client's r and w reach its stores, and a call's own come first", async (t) => {
+  const west = cluster.site('west')
+  west.cut()
+  const db = await client(t, west.urls, { zone: 'west', direct: false, ...LOCAL })
+  const store = new RotundaStore(db)
+  await store.set('id', { cookie: { originalMaxAge: 60_000 } })
+  t.truthy(await store.get('id'))
+  await store.destroy('id')
+  t.is(await store.get('id'), null)
+  await t.throwsAsync(db.bucket('b').get('k', { r: 'quorum', timeoutMs: 1_000 }), { code: 'QUORUM_UNMET' })
+  await t.throwsAsync(connect(west.urls, { r: 'zones' }), { message: /one, quorum, all, local or a number/ })
+  await cluster.heal()
+})
+
+for (const transport of ['websocket', 'http'] as const)
+  test.serial(`a client without a zone settles in the nearest, by ${transport}`, async (t) => {
+    const far = await wayTo(t, cluster.site('east').urls[0]!, 400)
+    const near = await wayTo(t, cluster.site('west').urls[0]!, 0)
+    const bucket = (await client(t, [far.url, near.url], { transport, direct: false })).bucket(transport)
+    const put = (key: string) => bucket.put(key, VALUE, { context: null, w: 'local' })
+    for (let at = 0; at < 10 && near.values() < 3; at++) await put(`first ${at}`)
+    const before = far.values()
+    for (let at = 0; at < 20; at++) await put(`k${at}`)
+    t.is(far.values(), before)
+  })
+
+test.serial('a client leaves its zone when no node there answers', async (t) => {
+  const bucket = (await client(t, cluster.urls, { zone: 'west' })).bucket('moved')
+  await cluster.site('west').stop()
+  await bucket.set('k', 1, LOCAL)
+  t.is((await bucket.get('k', LOCAL)).value, 1)
+})
