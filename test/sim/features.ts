@@ -144,6 +144,16 @@ const OF_NODES = {
     nodes: 2,
     draw: (prng) => ({ clocksApartMs: prng.pick([200, 2_000, 60_000, 3_600_000]) }),
   },
+  sites: {
+    effect: ['local writes acknowledged', 'site quorums refused'],
+    nodes: 2,
+    n: 2,
+    draw: (prng) => ({
+      sites: prng.pick([2, 2, 3]),
+      sitesApartMs: prng.pick([2, 20, 60]),
+      siteOutages: prng.pick([0, 1, 1, 2]),
+    }),
+  },
   'old-wires': {
     effect: ['starts of an old release'],
     nodes: 2,

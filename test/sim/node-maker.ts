@@ -1,8 +1,10 @@
 /** Makes the real node on simulated ports. */
+
 import { limits } from '../../src/common/limits.js'
 import { RotundaNode } from '../../src/node/node.js'
 import { SPEAKS } from '../../src/wire/versions.js'
 import { EXPIRY_GRACE_MS } from './check/expiry-check.js'
+import { siteOf } from './check/site-check.js'
 import type { NodeMaker } from './host.js'
 import { Prng } from './prng.js'
 import type { Config } from './swarm.js'
@@ -30,10 +32,10 @@ export function makeNode(config: Config, onOldRelease: () => void): NodeMaker {
     if (isOld) onOldRelease()
     return new RotundaNode(ports, {
       ...identity,
-      zone: '',
+      zone: siteOf(identity.name, config.sites),
       weight: 1,
       join,
-      ...(place === undefined ? {} : { place: { of: place, weight: true, zone: true } }),
+      ...(place === undefined ? {} : { place: { of: place, weight: true, zone: config.sites === 0 } }),
       ...(isOld && { speaks: { ...SPEAKS, wire: { min: SPEAKS.wire.min, max: config.oldWire } } }),
       ...(!config.asShipped && cutDown),
       n: config.n,

@@ -46,6 +46,7 @@ import { ReweightScenario } from './scenarios/reweight.js'
 import { RingSplitScenario } from './scenarios/ring-split.js'
 import { SharedKeyScenario } from './scenarios/shared-keys.js'
 import { TenantScenario } from './scenarios/tenants.js'
+import { SiteScenario } from './scenarios/sites.js'
 import { WatchScenario } from './scenarios/watches.js'
 import { type Config, losesData } from './swarm.js'
 import { Timeline } from './timeline.js'
@@ -90,6 +91,7 @@ export class Simulation {
   readonly #documents: DocumentScenario | undefined
   readonly #shared: SharedKeyScenario | undefined
   readonly #tenants: TenantScenario
+  readonly #sites: SiteScenario | undefined
   readonly #diskLosses: DiskLossScenario | undefined
 
   constructor(config: Config, keepTranscript = false) {
@@ -136,6 +138,7 @@ export class Simulation {
       ? new SharedKeyScenario(this.#deps, this.#prng.split('shared'))
       : undefined
     this.#tenants = new TenantScenario(this.#deps, this.#prng.split('tenants'))
+    this.#sites = config.sites > 0 ? new SiteScenario(this.#deps, this.#prng.split('sites')) : undefined
     const expiring = [...(this.#sessions?.histories ?? []), ...(this.#shared ? [this.#shared.history] : [])]
     this.#diskLosses = config.unbudgeted
       ? new DiskLossScenario(this.#deps, this.#prng.split('disk losses'), (untilMs, done) =>
@@ -256,6 +259,7 @@ export class Simulation {
       this.#atomic,
       this.#documents,
       this.#shared,
+      this.#sites,
       this.#diskLosses,
       remover,
     ].filter((scenario) => scenario !== undefined)

@@ -144,6 +144,10 @@ export interface Config {
   readonly atomicRace: AtomicRace | 'none'
   /** Two members are cut off, and the others are asked to remove them. */
   readonly removesMinority: boolean
+  /** The number of zones that hosts start in, or 0; one way between two of them; how often one is cut off or lost. */
+  readonly sites: number
+  readonly sitesApartMs: number
+  readonly siteOutages: number
   /** Extra clients use all operations on the same keys. */
   readonly sharesKeys: boolean
   /** A client pages through ranges of the plain keys. */
@@ -224,6 +228,9 @@ const NO_FEATURES = {
   removesMinority: false,
   sharesKeys: false,
   lists: false,
+  sites: 0,
+  sitesApartMs: 0,
+  siteOutages: 0,
   documentClients: 0,
   documentRequests: 0,
   documentOperations: limits.documentOperations,

@@ -7,6 +7,7 @@ import { isExpiring } from './check/expiry-check.js'
 import { HintCheck, type HintDisk } from './check/hint-check.js'
 import { type RowBook, rowNameOf } from './check/row-book.js'
 import { isShared } from './check/shared-key-check.js'
+import { isOfSites } from './check/site-check.js'
 import { TimeCheck } from './check/time-check.js'
 import { type GcDisk, ownersRead, TombstoneGcCheck } from './check/tombstone-gc-check.js'
 import type { Violations } from './check/violation.js'
@@ -73,6 +74,8 @@ export class World {
   keptOff: SimHost | undefined
   /** The member that stays away, or restarts all the time, for most of the run. */
   absentHost: SimHost | undefined
+  /** A member was asked to change its zone. */
+  hasOtherZones = false
   /** Replaces the operator, who would start the node again. */
   onEnded: ((host: SimHost, failure: StartFailure) => void) | undefined
   readonly #violations: Violations
@@ -85,6 +88,7 @@ export class World {
   #founded = false
   /** Some node goes by another ring than the one that was there when the cluster had formed. */
   #hasChanged = false
+  #hasLost = false
   #tended = true
   #sound = false
 
@@ -256,6 +260,18 @@ export class World {
     return this.config.durability === 'os' ? host.disk.get(engineKey) : host.disk.durable(engineKey)
   }
 
+  /** The ring is no longer the one that the cluster formed with. */
+  get hasChanged(): boolean {
+    return this.#hasChanged
+  }
+
+  /** True once any host has lost something that it had acknowledged, or is taken for dead. */
+  get hasLostAnything(): boolean {
+    const hasLost = (host: SimHost) =>
+      host.lostSomethingAtMs > Number.NEGATIVE_INFINITY || this.deadHosts.hasDied(host)
+    return this.#hasLost || this.#forgetful.size > 0 || this.allHosts.some(hasLost)
+  }
+
   /** The largest, where there are several. */
   get n(): number {
     return this.replicationFactors.most
@@ -381,6 +397,7 @@ export class World {
   }
 
   #dataLost(host: SimHost): void {
+    this.#hasLost ||= this.#founded
     if (this.isBuffered && this.#founded) this.#forgetful.add(host)
     this.onDataLost(host)
   }
@@ -495,7 +512,8 @@ function watchDisk(host: SimHost, book: RowBook, hints: HintCheck, world: World)
       for (const [index, change] of changes.entries()) {
         const row = within.has(change.key) ? within.get(change.key) : before[index]
         within.set(change.key, change.value)
-        if (isQuiet(change.key) || isShared(change.key) || isDocumentRow(change.key)) continue
+        if (isQuiet(change.key) || isShared(change.key) || isOfSites(change.key) || isDocumentRow(change.key))
+          continue
         if (isExpiring(change.key)) {
           world.onExpiringRow(host, change.key, row, change.value)
           continue

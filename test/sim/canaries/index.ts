@@ -19,6 +19,7 @@ import { RARE_CANARIES } from './rare.js'
 import { REBALANCE_CANARIES } from './rebalance.js'
 import { REPAIR_CANARIES } from './repairs.js'
 import { ROLLBACK_CANARIES } from './rollback.js'
+import { SITE_CANARIES } from './sites.js'
 import { STORAGE_CANARIES } from './storage.js'
 import { TENANT_CANARIES } from './tenants.js'
 import { TOMBSTONE_GC_CANARIES } from './tombstone-gc.js'
@@ -44,6 +45,7 @@ export const CANARIES: readonly Canary[] = [
   ...DOCUMENT_CANARIES,
   ...LISTING_CANARIES,
   ...TENANT_CANARIES,
+  ...SITE_CANARIES,
   ...RARE_CANARIES,
 ]
 

@@ -2,12 +2,14 @@
  * A8: a hint is removed only when its target holds the data durably. This is checked from the disks alone, at the
  * batch that removes the hint. No hint may be left in the end.
  */
+
 import { fallbackKey, hintOf, readFallback } from '../fallback-reader.js'
 import type { ReadObject } from '../object-reader.js'
 import { isQuiet } from '../quiet-keys.js'
 import { isExpiring } from './expiry-check.js'
 import { type RowBook, rowNameOf } from './row-book.js'
 import { isShared } from './shared-key-check.js'
+import { isOfSites } from './site-check.js'
 import type { Violations } from './violation.js'
 
 /** A disk that lost data within this time may have held the write. */
@@ -56,7 +58,7 @@ export class HintCheck {
   written(holder: string, changes: readonly HintChange[], before: readonly (Uint8Array | undefined)[]): void {
     changes.forEach(({ key, value }, index) => {
       const hint = value === undefined && before[index] !== undefined ? hintOf(key) : undefined
-      if (hint === undefined || isExpiring(key) || isQuiet(key) || isShared(key)) return
+      if (hint === undefined || isExpiring(key) || isQuiet(key) || isShared(key) || isOfSites(key)) return
       const record = changes.findIndex((change) => change.key === fallbackKey(hint.rowKey))
       const kept = this.#kept(holder, hint.target, before[record])
       if (kept !== undefined) this.#mustBeThere(holder, hint, kept)

@@ -25,6 +25,7 @@ export const INVARIANTS = {
   losses: 'lost keys were not reported, or a loss was reported that was none',
   properties: 'a member lacks the properties of a bucket, or has dropped ones again',
   listing: 'a listing does not show exactly the live keys',
+  sites: 'a site does not read its own local writes, or a write with w=zones would be lost with a site',
   crash: 'a node crashed or gave up',
 } as const
 

@@ -40,7 +40,9 @@ export class ReweightScenario {
   #change(): Omit<ChangeRequest, 'deadlineMs'> {
     const member = this.#prng.pick(this.#world.hosts).name
     if (this.#prng.chance(0.6)) return { kind: 'weight', member, weight: this.#prng.pick([0.5, 1, 2, 3]) }
-    return { kind: 'zone', member, zone: this.#prng.pick(['a', 'b']) }
+    this.#world.hasOtherZones = true
+    const second = this.#prng.chance(0.3) ? `,${this.#prng.pick(this.#world.hosts).name}` : ''
+    return { kind: 'zone', member: member + second, zone: this.#prng.pick(['a', 'b']) }
   }
 
   #reshape(host: SimHost, change: Omit<ChangeRequest, 'deadlineMs'>): void {
