@@ -33,7 +33,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
   footprint: ['footprint', 'bytes on the disk for each value'],
   engines: ['engines/main', 'the storage engines, without a node'],
   sizes: ['sizes/main', 'a put in one large cluster and in several small ones'],
-  'two-sites': ['two-sites', 'latencies with nodes in two sites'],
+  'two-sites': ['two-sites', 'local quorums in two sites: latencies, and bytes over the link'],
   scale: ['scale/main', 'gossip and failure detection by cluster size; rewrites docs/internals/scale.md'],
   membership: ['membership/main', 'a change of membership in a large cluster'],
   entropy: ['anti-entropy/main', 'finding a few differing keys among many'],

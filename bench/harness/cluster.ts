@@ -29,6 +29,8 @@ export interface ClusterOptions {
   readonly ports?: readonly number[] | undefined
   /** The ports to advertise instead, if the nodes are behind a proxy. */
   readonly told?: readonly number[] | undefined
+  /** The zone of each node. */
+  readonly zones?: readonly string[]
   /** Extra arguments of `rotunda start`, for all nodes. */
   readonly moreArguments?: readonly string[]
   /** The folder of another build of Rotunda, to be compared with this one. */
@@ -220,7 +222,13 @@ function commandOf(
       const advertise = ['--advertise', `127.0.0.1:${told?.[number]}`]
       const peerAdvertise = ['--peer-advertise', `127.0.0.1:${told?.[clientPorts.length + number]}`]
       const more = [...(told ? [...advertise, ...peerAdvertise] : []), ...(options.moreArguments ?? [])]
-      const name = ['--name', `n${number + 1}`, '--data', data]
+      const name = [
+        '--name',
+        `n${number + 1}`,
+        '--data',
+        data,
+        ...(options.zones ? ['--zone', options.zones[number]!] : []),
+      ]
       const program = options.build ? resolve(options.build, 'native/rotunda.cjs') : entry(ROTUNDA)
       return [program, 'start', ...name, ...rest, ...more]
     }

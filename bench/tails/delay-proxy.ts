@@ -1,8 +1,8 @@
-/** Controls a proxy in front of three nodes, which can add latency to any one of them. */
+/** Controls a proxy in front of the nodes, which can add latency to one of them, or to a site. */
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
-import type { ProxyCommand, SlowNode } from './proxy-process.js'
+import type { Crossed, ProxyCommand, SlowNode } from './proxy-process.js'
 
 export class DelayProxy {
   readonly #process: ChildProcess
@@ -25,13 +25,17 @@ export class DelayProxy {
     await this.#order({ slow })
   }
 
+  async crossed(): Promise<Crossed> {
+    return (await this.#order('crossed')) as Crossed
+  }
+
   close(): void {
     this.#process.disconnect()
   }
 
-  async #order(order: ProxyCommand): Promise<void> {
+  async #order(order: ProxyCommand): Promise<unknown> {
     const done = once(this.#process, 'message')
     this.#process.send(order)
-    await done
+    return (await done)[0]
   }
 }

@@ -37,8 +37,16 @@ function filesOf(pid: number): string[] {
 /** The slow node's number, its processes, and the delay in each direction. */
 export interface SlowNode {
   readonly node: number
+  /** The other nodes of its site. `pids` then includes theirs, and traffic among them is not delayed. */
+  readonly beside?: readonly number[]
   readonly pids: readonly number[]
   readonly delayMs: number
+}
+
+/** Bytes so far, to the slow side and from it. */
+export interface Crossed {
+  there: number
+  back: number
 }
 
 interface Route {
@@ -49,15 +57,21 @@ interface Route {
 }
 
 /** `slow: null` ends the delay. */
-export type ProxyCommand = { readonly ways: readonly Route[] } | { readonly slow: SlowNode | null }
+export type ProxyCommand =
+  | { readonly ways: readonly Route[] }
+  | { readonly slow: SlowNode | null }
+  | 'crossed'
 
 const connections = new Set<ProxiedConnection>()
 let slow: SlowNode | null = null
+const crossed: Crossed = { there: 0, back: 0 }
 
 class ProxiedConnection {
   readonly #node: number
   readonly #near: Socket
   readonly #far: Socket
+  /** Its end on the slow side, if only one is. */
+  #slowEnd: Socket | undefined
   delayMs = 0
 
   constructor(near: Socket, { node, target }: Route) {
@@ -70,15 +84,27 @@ class ProxiedConnection {
   }
 
   look(): void {
-    if (slow === null) this.delayMs = 0
-    else if (slow.node === this.#node || holdsPort(slow.pids, this.#near.remotePort!))
-      this.delayMs = slow.delayMs
+    this.delayMs = 0
+    if (slow === null) return
+    const leadsThere = slow.node === this.#node || slow.beside?.includes(this.#node) === true
+    if (leadsThere === holdsPort(slow.pids, this.#near.remotePort ?? 0)) return
+    this.#slowEnd = leadsThere ? this.#far : this.#near
+    this.delayMs = slow.delayMs
   }
 
-  /** Bytes stay in order: a connection has one delay, and timers of equal length fire in order. */
+  /** Bytes stay in order: whichever timer fires, it passes on the oldest. */
   #join(from: Socket, to: Socket): void {
-    const pass = (act: () => void) => (this.delayMs === 0 ? act() : setTimeout(act, this.delayMs))
-    from.on('data', (bytes) => pass(() => to.write(bytes)))
+    const waiting: (() => void)[] = []
+    const next = () => waiting.shift()!()
+    const pass = (act: () => void) => {
+      waiting.push(act)
+      if (this.delayMs === 0) next()
+      else setTimeout(next, this.delayMs)
+    }
+    from.on('data', (bytes) => {
+      if (this.#slowEnd !== undefined) crossed[to === this.#slowEnd ? 'there' : 'back'] += bytes.length
+      pass(() => to.write(bytes))
+    })
     from.on('error', () => {})
     from.on('close', () => {
       connections.delete(this)
@@ -96,7 +122,8 @@ async function open(way: Route): Promise<void> {
 }
 
 process.on('message', (order: ProxyCommand) => {
-  if ('slow' in order) {
+  if (order === 'crossed') process.send!(crossed)
+  else if ('slow' in order) {
     slow = order.slow
     for (const connection of connections) connection.look()
     process.send!('done')

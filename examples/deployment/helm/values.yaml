@@ -31,6 +31,7 @@ allowHosts: []
 drainSeconds: 10
 
 # Copies of a key are spread over the zones of the machines. Kubernetes tells a pod its zone from 1.35 on (feature gate PodTopologyLabelsAdmission).
+# It counts when a pod first joins. Members that exist warn, and keep their zone until `rotunda zone` changes it.
 zones: false
 
 # Has the Prometheus Operator ask the nodes for their metrics (a PodMonitor).
