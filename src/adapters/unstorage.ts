@@ -2,7 +2,7 @@
  * `rotunda/unstorage`: a driver for unstorage (https://unstorage.unjs.io), the storage of Nuxt and Nitro:
  * `createStorage({ driver: rotundaDriver(db) })`, or `{ driver: 'rotunda/unstorage', url }` in their configuration.
  */
-import type { Client } from '../client/client.js'
+import type { Client, ClientOptions } from '../client/client.js'
 import { CODECS } from '../client/codecs.js'
 import { RotundaError } from '../client/errors.js'
 import { open } from '../client/node.js'
@@ -25,7 +25,7 @@ export interface RotundaDriverOptions extends ReportOptions {
 }
 
 /** For a configuration that must be plain data. The driver opens a client at its first call, and closes it in `dispose`. */
-export interface RotundaDriverConfig extends RotundaDriverOptions {
+export interface RotundaDriverConfig extends RotundaDriverOptions, Pick<ClientOptions, 'zone' | 'r' | 'w'> {
   /** The URLs of nodes, as a list or separated by commas. Default: the environment's ROTUNDA_URL. */
   readonly url?: string | readonly string[]
   /** Default: the environment's ROTUNDA_TOKEN. */
@@ -42,11 +42,24 @@ type Listener = (event: 'update' | 'remove', key: string) => unknown
 const WATCH_START_MS = 5_000
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 
-function openFrom({ url, token = process.env.ROTUNDA_TOKEN, timeoutMs }: RotundaDriverConfig): Client {
+function openFrom({
+  url,
+  token = process.env.ROTUNDA_TOKEN,
+  timeoutMs,
+  zone,
+  r,
+  w,
+}: RotundaDriverConfig): Client {
   const urls = url ?? process.env.ROTUNDA_URL
   if (!urls) throw new TypeError('the driver needs a client, the option url, or the variable ROTUNDA_URL')
   const list = typeof urls === 'string' ? urls.split(/\s*,\s*/) : urls
-  return open(list, { ...(token && { token }), ...(timeoutMs && { timeoutMs: Number(timeoutMs) }) })
+  return open(list, {
+    zone,
+    r,
+    w,
+    ...(token && { token }),
+    ...(timeoutMs && { timeoutMs: Number(timeoutMs) }),
+  })
 }
 
 /** A copy, since the write may wait for its turn. */

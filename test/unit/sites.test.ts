@@ -1,5 +1,6 @@
 /** The quorums `local` and `zones`, in clusters whose zones are far apart. */
 
+import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { writtenOf } from '../../src/common/errors.js'
 import { limits } from '../../src/common/limits.js'
@@ -367,5 +368,57 @@ test('a restart with another zone or weight changes nothing, and says so until t
       .members.map(({ zone }) => zone)
       .sort(),
     ['a', 'b', 'b'],
+  )
+})
+
+test('docs/sites.md says which calls work while a site is away', (t) => {
+  const page = readFileSync(new URL('../../../docs/sites.md', import.meta.url), 'utf8')
+  const rows = [...page.matchAll(/^\| (.+?) \| (yes|no) \| (yes|no) \| (yes|no) \|$/gm)]
+  const two = ScriptedCluster.inSites('aaabbb', 1, { n: 4 })
+  const three = ScriptedCluster.inSites('aaabbbccc', 1, { n: 6 })
+  for (const cluster of [two, three]) {
+    cluster.cut(cluster.site('a'), cluster.hosts.slice(3))
+    cluster.wait(10_000)
+  }
+  const columns = [
+    [two, 'a'],
+    [three, 'b'],
+    [three, 'a'],
+  ] as const
+  const found = columns.map(([cluster, zone]) => {
+    const host = cluster.site(zone)[0]!
+    const names = { bucket: BUCKET, key: Buffer.from('k') }
+    const works = (call: Parameters<typeof cluster.ask<{ status: string }>>[1]) =>
+      cluster.ask(host, call).status === 'ok'
+    const writes = (w: QuorumChoice, sloppy = true) =>
+      KINDS.map((kind) => write(cluster, host, `${kind === 'change'}`, { kind, w, sloppy }).status === 'ok')
+    const both = (r: QuorumChoice, sloppy = true) => [
+      ...writes(r, sloppy),
+      works((node, deadlineMs, done) => node.get({ ...names, r, sloppy, deadlineMs }, done)),
+    ]
+    const lists = (r: 'local' | 'quorum') => {
+      const range = { bucket: BUCKET, prefix: new Uint8Array(0), after: undefined, limit: 10, r }
+      return [works((node, deadlineMs, done) => node.list({ ...range, deadlineMs }, done))]
+    }
+    return {
+      'reads and writes with `local`': both('local'),
+      'reads and writes with `quorum`': both('quorum'),
+      'the same with `sloppy: false`': both('quorum', false),
+      'writes with `zones`': writes('zones'),
+      'listings with `r=local`': lists('local'),
+      'other listings, watches, `clear`, export, backup': lists('quorum'),
+      'atomic keys and locks': [
+        works((node, deadlineMs, done) =>
+          node.atomic({ ...names, operation: { kind: 'get' }, deadlineMs }, done),
+        ),
+      ],
+    }
+  })
+  const said = (results: boolean[]) =>
+    [...new Set(results.map((isOk) => (isOk ? 'yes' : 'no')))].join(' and ')
+  const calls = Object.keys(found[0]!) as (keyof (typeof found)[number])[]
+  t.deepEqual(
+    rows.map((row) => row.slice(1)),
+    calls.map((call) => [call, ...found.map((column) => said(column[call]))]),
   )
 })

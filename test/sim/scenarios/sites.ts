@@ -185,8 +185,7 @@ export class SiteScenario {
     this.#ask<Written>(
       host,
       `${how.sloppy ? 'sloppy ' : ''}write ${number} of ${key} with w=${how.w}`,
-      (deadlineMs, answer) =>
-        host.node?.write({ ...request, wallMs: host.clock.wallMs(), deadlineMs }, answer),
+      (deadlineMs, answer) => host.node?.write({ ...request, wallMs: host.timeMs(), deadlineMs }, answer),
       (outcome) => {
         if (outcome !== undefined) this.#deps.counters.count(`${how.w} writes acknowledged`)
         done(outcome !== undefined)
