@@ -200,6 +200,12 @@ groups:
         labels: { severity: page }
         annotations:
           summary: 'what waits for removal fills the disk of {{ $labels.instance }} in {{ $value | humanizeDuration }}'
+      - alert: RotundaBackupOverdue
+        expr: min(time() - rotunda_last_backup_timestamp_seconds - (rotunda_backup_overdue_after_seconds > 0)) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'backups have stopped: the next one is overdue by {{ $value | humanizeDuration }}'
       - alert: RotundaVersionsMixed
         expr: count(count by (version) (rotunda_node_info)) > 1
         for: 6h

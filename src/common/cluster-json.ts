@@ -186,6 +186,14 @@ export interface ConditionJson {
   readonly losses?: readonly LossJson[] | null
   /** Null if the cluster does not use atomic keys. */
   readonly atomic?: AtomicKeysJson | null
+  /** Null if the cluster has never had a whole backup. */
+  readonly lastBackup?: LastBackupJson | null
+}
+
+export interface LastBackupJson {
+  readonly endedMs: number
+  /** The age at which it counts as overdue; 0: never. */
+  readonly overdueSeconds: number
 }
 
 export interface AtomicKeysJson {

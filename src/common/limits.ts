@@ -520,6 +520,8 @@ export const limits = {
   restoredRows: 4_096,
   restoredBytes: 16 * MiB,
   restoresAtOnce: 8,
+  /** The default age at which the last backup counts as overdue: a day, and time for the next one to run. */
+  backupOverdueSeconds: 26 * 3_600,
   /**
    * Backup and restore bytes, and requests, being proxied to one member. A quarter of the send window, which leaves
    * capacity for client requests.

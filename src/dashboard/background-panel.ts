@@ -1,6 +1,7 @@
-/** The state of background work: hints, rebalancing, anti-entropy, tombstones, expired values and free space. */
+/** The state of background work: hints, rebalancing, anti-entropy, tombstones, expired values, backups and free space. */
 import { bytesText, duration } from '../diagnostics/amounts.js'
-import type { Report } from '../diagnostics/survey.js'
+import { lastBackupIn } from '../diagnostics/backups.js'
+import type { Report, Survey } from '../diagnostics/survey.js'
 import type { Snapshot } from './cluster-state.js'
 import { html } from './dom.js'
 
@@ -42,6 +43,7 @@ export function backgroundPanel({ cluster, look }: Snapshot): Node {
       tombstones === 0 ? 'No tombstone is left' : 'Tombstone GC removes them once all members have confirmed',
     ),
     expiryItem(reports),
+    backupItem(look?.members ?? []),
     item(
       'Disk space',
       least === undefined ? '–' : bytesText(least.bytes),
@@ -56,6 +58,14 @@ function expiryItem(reports: readonly Report[]): Node {
   if (bytes === 0) return item('Expired values', 'none', 'None is overdue for removal')
   const growing = growth === 0 ? '' : `, growing by ${bytesText(growth)} an hour`
   return item('Expired values', bytesText(bytes), `Overdue for removal${growing}`)
+}
+
+function backupItem(members: Survey['members']): Node {
+  const last = lastBackupIn({ members })
+  if (last === undefined) return item('Last backup', 'none', 'No whole backup is recorded')
+  const { ageSeconds, overdueSeconds } = last
+  const limit = overdueSeconds === 0 ? 'Never counts as overdue' : `Overdue after ${duration(overdueSeconds)}`
+  return item('Last backup', `${duration(ageSeconds)} ago`, limit)
 }
 
 function sum(reports: readonly Report[], of: (report: Report) => number): number {

@@ -2,6 +2,7 @@
 
 import { atomicKeys } from './atomic-keys.js'
 import { antiEntropy, hints, tombstoneGc } from './background.js'
+import { overdueBackup } from './backups.js'
 import {
   addresses,
   builds,
@@ -74,6 +75,7 @@ const CHECKS: Readonly<Record<string, readonly Check[]>> = {
   'anti-entropy': [antiEntropy],
   'tombstone GC': [tombstoneGc],
   expiry: [expiry],
+  backups: [overdueBackup],
 }
 
 export const CHECK_TOPICS = Object.keys(CHECKS)

@@ -4,6 +4,7 @@
  */
 import type { LossForecastJson, PartitionShareJson, PlanJson } from '../common/cluster-json.js'
 import type { Failure } from '../common/errors.js'
+import type { SavedBucket } from '../protocol/backup/bucket-list.js'
 import type { ReplicaAnswer } from '../protocol/coordinator/explain.js'
 import type { QuorumChoice } from '../protocol/coordinator/quorum.js'
 import type { TokenRecord, TokenSet } from '../protocol/membership/tokens.js'
@@ -183,6 +184,8 @@ export interface RestoreRequest {
   readonly mark: HistoryMark | undefined
   /** Also restore values that may have been deleted since. */
   readonly allowReaped: boolean
+  /** Write nothing, and count as held each key of which something may have been deleted since. */
+  readonly isDryRun?: boolean
   /** The floor of atomic keys in the backup's cluster. It is not passed on to another member. */
   readonly atomicFloor?: number | undefined
   readonly deadlineMs: number
@@ -198,6 +201,13 @@ export interface Restored {
   readonly held: number
   /** Not written, or only in part; they may be sent again. */
   readonly failed: number
+}
+
+/** A whole backup has just ended. */
+export interface BackupRecord {
+  /** The age at which it counts as overdue; 0: never. Default: as before. */
+  readonly overdueSeconds: number | undefined
+  readonly deadlineMs: number
 }
 
 export interface ExplainRequest {
@@ -242,6 +252,9 @@ export interface Administration {
   copy(request: CopyRequest, done: (outcome: CopiedRange | Failure) => void): void
   /** Writes rows from a backup into the cluster. */
   restore(request: RestoreRequest, done: (outcome: Restored | Failure) => void): void
+  recordBackup(request: BackupRecord, done: (outcome: Recorded | Failure) => void): void
+  /** The buckets that have properties. Undefined for a node that has no cluster yet. */
+  savedBuckets(): readonly SavedBucket[] | undefined
   /** Records an operator's change. */
   change(request: ChangeRequest | ClusterChangeRequest, done: (outcome: Changed | Failure) => void): void
   /** Ends the reports of a loss of data, on all members. */

@@ -1,7 +1,9 @@
 /** Collects the current values of the metrics that metrics.ts declares. */
+
 import { limits } from '../common/limits.js'
 import type { Network } from '../ports/network.js'
 import { TASKS } from '../protocol/background/governor.js'
+import { lastBackupOf } from '../protocol/backup/last-backup.js'
 import { presentMembers } from '../protocol/membership/state.js'
 import type { Measurements } from './administration.js'
 import type { MetricName, Series } from './metrics.js'
@@ -125,6 +127,9 @@ function healthMeasurements(running: RunningNode, out: Map<Series, number>): voi
   for (const { cause, partitions } of losses.open)
     if (cause === 'damage') damaged += partitions
     else lost += partitions
+  const lastBackup = lastBackupOf(membership.state)
+  out.set('last_backup_timestamp_seconds', (lastBackup?.endedMs ?? 0) / 1_000)
+  out.set('backup_overdue_after_seconds', lastBackup?.overdueSeconds ?? 0)
   out.set('lost_partitions', lost)
   out.set('damaged_partitions', damaged)
   out.set('repairs_without_quorum_total', losses.repairsWithoutQuorum)

@@ -118,6 +118,8 @@ export const METRICS = {
   member_restarts: 'Restarts of a member in the last hour, as far as this node has seen',
   member_crashes: 'Restarts of a member in the last hour that followed no clean stop',
   atomic_unserved_partitions: 'Partitions whose atomic keys this node cannot serve now',
+  last_backup_timestamp_seconds: 'When the last whole backup ended, in Unix time; 0 if there was none',
+  backup_overdue_after_seconds: 'The age at which the last backup counts as overdue; 0 if it never does',
   lost_partitions:
     'Partitions that removals or empty disks left without any copy, until the loss is acknowledged',
   damaged_partitions: 'Partitions of which every copy had lost some rows, until the loss is acknowledged',

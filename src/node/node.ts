@@ -6,12 +6,14 @@ import { limits } from '../common/limits.js'
 import { keyHash, makeRowKey } from '../kernel/index.js'
 import type { Channel, Hello, NetworkSink } from '../ports/network.js'
 import { isAtomicBucket } from '../protocol/atomic/key-space.js'
+import { type SavedBucket, savedBuckets } from '../protocol/backup/bucket-list.js'
 import { isSiteQuorum } from '../protocol/coordinator/quorum.js'
 import { isYoung } from '../protocol/membership/bootstrap.js'
 import { TokenSet } from '../protocol/membership/tokens.js'
 import { admittedVersions, speaksOf } from '../protocol/membership/versions.js'
 import { announced, SPEAKS, WIRE_OF_WATCHES } from '../wire/versions.js'
 import type {
+  BackupRecord,
   BucketRequest,
   BucketSet,
   BucketView,
@@ -27,6 +29,7 @@ import type {
   Measurements,
   Planned,
   PlanRequest,
+  Recorded,
   Restored,
   RestoreRequest,
   TokenChange,
@@ -372,6 +375,16 @@ export class RotundaNode implements Database {
     const running = this.#serving()
     if (running === undefined) done(this.#notReady)
     else running.backups.restore(request, done)
+  }
+
+  recordBackup(request: BackupRecord, done: (outcome: Recorded | Failure) => void): void {
+    const running = this.#serving()
+    if (running === undefined) done(this.#notReady)
+    else running.backups.record(request, done)
+  }
+
+  savedBuckets(): readonly SavedBucket[] | undefined {
+    return this.#running && savedBuckets(this.#running.membership.buckets)
   }
 
   change(request: ChangeRequest | ClusterChangeRequest, done: (outcome: Changed | Failure) => void): void {

@@ -443,6 +443,7 @@ export class RunningNode implements NodeServices {
       tombstoneGc,
       this.expiryBacklog,
       this.settling,
+      this.backups,
       publisher,
       watchReads,
       watches,

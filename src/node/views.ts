@@ -1,6 +1,7 @@
 /** Builds the reports of a running node: cluster, ring, key placement, health and condition. */
 
 import { limits } from '../common/limits.js'
+import { lastBackupOf } from '../protocol/backup/last-backup.js'
 import type { ReplicaAnswer } from '../protocol/coordinator/explain.js'
 import { quorum } from '../protocol/coordinator/quorum.js'
 import type { Membership } from '../protocol/membership/membership.js'
@@ -295,5 +296,6 @@ export function conditionOf(deps: ConditionDeps): Condition {
     restarts: running.restarts.recent,
     losses: running.losses.open,
     atomic: running.atomicAvailability.report,
+    lastBackup: lastBackupOf(running.membership.state),
   }
 }

@@ -10,7 +10,7 @@ import {
   WireError,
   writeFailure,
 } from './bytes.js'
-import { type Field, familyCodec, flag, record, rest, shortBytes, text, u32, u53 } from './layout.js'
+import { choice, type Field, familyCodec, record, rest, shortBytes, text, u32, u53 } from './layout.js'
 
 /** The requests that can be addressed to one member. */
 export type MemberRequest =
@@ -30,7 +30,8 @@ export type MemberRequest =
       readonly history: string
       /** The rounds in that history at the time. */
       readonly rounds: number
-      readonly allowReaped: boolean
+      /** What to do with keys that may have been deleted since. `count` is a dry run, from wire version 13 on. */
+      readonly reaped: 'hold' | 'allow' | 'count'
       /** As encodeRows has them. */
       readonly rows: Uint8Array
     }
@@ -64,7 +65,12 @@ const HISTORY_BYTES = 16
 const BOUND_BYTES = ROW_KEY_BYTES + 1
 
 const range = record({ from: shortBytes(BOUND_BYTES), to: rest })
-const restore = record({ history: text(HISTORY_BYTES), rounds: u53, allowReaped: flag, rows: rest })
+const restore = record({
+  history: text(HISTORY_BYTES),
+  rounds: u53,
+  reaped: choice('hold', 'allow', 'count'),
+  rows: rest,
+})
 
 const request: Field<MemberRequest> = {
   write(writer, asked) {

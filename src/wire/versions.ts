@@ -51,6 +51,7 @@ export interface SupportedVersions {
  *   Members compare their clocks (messages 190 and 191). Pairwise.
  *   Listings have ranges and values, and the names of buckets come with their first keys (messages 205 to 207). Cluster-wide.
  *   Narrow tokens are checked, and dropped bucket properties are freed. Cluster-wide.
+ *   A proxied restore can be a dry run. Pairwise.
  */
 export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 13 }, storage: { min: 1, max: 1 } }
 
@@ -144,6 +145,8 @@ export const WIRE_OF_RANGES = 13
 
 /** From this wire version on members accept narrow tokens. */
 export const WIRE_OF_NARROW_TOKENS = 13
+/** From this wire version on a restore can be a dry run, and nodes have the other routes for going back to a backup. */
+export const WIRE_OF_DRY_RESTORES = 13
 
 /** From this wire version on members obey the horizon of bucket properties. */
 export const WIRE_OF_FREED_BUCKETS = 13

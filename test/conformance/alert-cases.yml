@@ -87,3 +87,24 @@ tests:
             exp_annotations:
               summary: 'a quorum of the owners of some keys had lost rows: writes that the other owners had missed are gone'
       - { eval_time: 70m, alertname: RotundaRepairedWithoutQuorum }
+  - name: a backup is overdue by the newest record of any node
+    interval: 1m
+    input_series:
+      - { series: 'rotunda_last_backup_timestamp_seconds{instance="a"}', values: 3600x300 }
+      - { series: 'rotunda_backup_overdue_after_seconds{instance="a"}', values: 7200x300 }
+      - { series: 'rotunda_last_backup_timestamp_seconds{instance="b"}', values: 60x300 }
+      - { series: 'rotunda_backup_overdue_after_seconds{instance="b"}', values: 7200x300 }
+    alert_rule_test:
+      - { eval_time: 179m, alertname: RotundaBackupOverdue }
+      - eval_time: 4h
+        alertname: RotundaBackupOverdue
+        exp_alerts:
+          - exp_labels: { severity: ticket }
+            exp_annotations: { summary: 'backups have stopped: the next one is overdue by 1h 0m 0s' }
+  - name: a cluster that has never had a backup
+    interval: 1m
+    input_series:
+      - { series: 'rotunda_last_backup_timestamp_seconds{instance="a"}', values: 0x60 }
+      - { series: 'rotunda_backup_overdue_after_seconds{instance="a"}', values: 0x60 }
+    alert_rule_test:
+      - { eval_time: 1h, alertname: RotundaBackupOverdue }

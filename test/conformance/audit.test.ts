@@ -34,7 +34,7 @@ function changesCluster(method: string, path: string): boolean {
   // It stores nothing, and runs at every page load.
   if (path === '/v1/tokens/narrow') return false
   const isChange = !['GET', 'HEAD', 'OPTIONS'].includes(method)
-  return isChange || path === '/v1/cluster/backup' || path === '/v1/tokens'
+  return isChange || path.startsWith('/v1/cluster/backup') || path === '/v1/tokens'
 }
 
 test('every route × the audit log: a line for each administrative one, whatever becomes of it, and none for others', async (t) => {

@@ -126,3 +126,23 @@ test('unknown and senseless parameters are refused', async (t) => {
   t.is((await server.send('POST', PAGE, { body: '' })).status, 405)
   t.is((await server.get(TAKE)).status, 405)
 })
+
+test('a write between the read and the write of an overwrite stays as a sibling', async (t) => {
+  const server = await TestServer.during(t)
+  const { database } = server
+  await server.put('/v1/kv/b/k', 'good')
+  const body = encodeRows(decodePage((await server.get(PAGE)).body).rows)
+  await server.put('/v1/kv/b/k?replace=true', 'bad')
+  const get = database.get.bind(database)
+  database.get = (request, done) => {
+    database.get = get
+    t.like(request, { r: 'quorum', sloppy: false })
+    get(request, (found) => void server.put('/v1/kv/b/k?replace=true', 'meanwhile').then(() => done(found)))
+  }
+  const answer = await server.send('POST', '/v1/cluster/overwrite?bucket=b', { body })
+  t.deepEqual(answer.json, { effects: ['changed'] })
+  const versions = (await server.get('/v1/kv/b/k')).json.versions as { value: string }[]
+  t.deepEqual(versions.map(({ value }) => atob(value)).sort(), ['good', 'meanwhile'])
+  for (const query of ['', 'bucket=', 'bucket=b&writtenAfter=soon', 'bucket=b&backup=x'])
+    t.is((await server.send('POST', `/v1/cluster/overwrite?${query}`, { body })).status, 400, query)
+})

@@ -264,6 +264,14 @@ export class MemoryDatabase implements Database {
     done({ status: 'ok', written: request.rows.length, known: 0, held: 0, failed: 0 })
   }
 
+  recordBackup(_request: unknown, done: Done<{ readonly status: 'ok' }>): void {
+    done({ status: 'ok' })
+  }
+
+  savedBuckets(): [] {
+    return []
+  }
+
   change(request: ChangeRequest | ClusterChangeRequest, done: Done<Changed>): void {
     this.changes.push(request)
     done({ status: 'ok', moving: 0, partitions: 2 ** PARTITION_BITS, copies: this.n })

@@ -339,7 +339,7 @@ export const message = fc.oneof(
         kind: fc.constant('restore' as const),
         history: fc.string({ maxLength: 16, unit: 'binary-ascii' }),
         rounds: fc.maxSafeNat(),
-        allowReaped: fc.boolean(),
+        reaped: fc.constantFrom('hold' as const, 'allow' as const, 'count' as const),
         rows: bytes(200),
       }),
     ),

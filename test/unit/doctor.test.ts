@@ -181,6 +181,23 @@ test('a loss of data is reported once, if any member knows it', (t) => {
   t.regex(found[0]!.remedy, /rotunda restore .* rotunda acknowledge-loss n5$/)
 })
 
+test('a backup is overdue by the newest record, and only in a cluster that has had one', (t) => {
+  const HOUR = 3_600_000
+  const at = (hours: number, overdueSeconds = 7_200) =>
+    findingsOf(
+      survey(
+        well('n1', { wallMs: hours * HOUR, lastBackup: { endedMs: 0, overdueSeconds } }),
+        well('n2', { wallMs: hours * HOUR, lastBackup: { endedMs: HOUR, overdueSeconds } }),
+      ),
+    )
+  t.deepEqual(at(3), [])
+  t.deepEqual(problems(at(4)), [
+    'A backup is overdue: the last whole one ended 3 h ago, at 1970-01-01 01:00:00 UTC',
+  ])
+  t.deepEqual(at(4_000, 0), [])
+  t.deepEqual(findingsOf(survey(well('n1', { wallMs: 4_000 * HOUR }), well('n2'))), [])
+})
+
 test('a rebalance names the disks that hold it up', (t) => {
   const lines = (storage: Partial<ConditionJson['storage']>) => diskLines(stored(storage)).join()
   t.is(lines({}), '')

@@ -17,7 +17,7 @@ import {
 const VIEW: MemberRequest = { kind: 'view' }
 const PAGE: MemberRequest = { kind: 'rows', from: new Uint8Array(0), to: new Uint8Array(0) }
 const rows = (bytes: number): MemberRequest => {
-  return { kind: 'restore', history: '', rounds: 0, allowReaped: false, rows: Buffer.alloc(bytes) }
+  return { kind: 'restore', history: '', rounds: 0, reaped: 'hold', rows: Buffer.alloc(bytes) }
 }
 
 type Done = (outcome: Answered | Failure) => void

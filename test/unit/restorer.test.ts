@@ -33,7 +33,10 @@ function world() {
   const clock = { monotonicMs: () => state.nowMs, wallMs: () => 0 }
   const deps = {
     clock,
-    scheduler: { after: (_: number, work: () => void) => void timers.push(work) },
+    scheduler: {
+      after: (_: number, work: () => void) => void timers.push(work),
+      afterTurn: (work: () => void) => void timers.push(work),
+    },
     guard: { slices: new Slices(clock, { afterTurn: setImmediate }) },
     membership: { self: 'me', ring: { placementOf: () => ({ ring: {}, owners: ['me'], beyond: [] }) } },
     conversations: {

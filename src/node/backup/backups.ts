@@ -1,16 +1,20 @@
 /**
- * The node's side of backup and restore. It serves pages of rows, accepts restored rows, and proxies requests that
- * name another member.
+ * The node's side of backup and restore. It serves pages of rows, accepts restored rows, proxies requests that name
+ * another member, and records when a backup has ended.
  */
 import { limits } from '../../common/limits.js'
+import { knowsBackupOf, withBackup } from '../../protocol/backup/last-backup.js'
 import { presentMembers } from '../../protocol/membership/state.js'
 import { type CopiedRow, decodeRows, encodeRows, rowBytes } from '../../wire/backup-rows.js'
 import { WireError } from '../../wire/bytes.js'
 import { decodeRestored, encodeRestored, RESTORED } from '../../wire/member-proxy.js'
 import type { MemberRequest } from '../../wire/messages.js'
+import { WIRE_OF_DRY_RESTORES } from '../../wire/versions.js'
 import type {
+  BackupRecord,
   CopiedRange,
   CopyRequest,
+  Recorded,
   Restored,
   RestoreRequest,
   Viewed,
@@ -21,6 +25,7 @@ import type { NodePorts } from '../options.js'
 import type { Answered, MemberProxy } from '../requests/member-proxy.js'
 import type { Database, Failure } from '../requests.js'
 import type { RunningListener, RunningNode } from '../running.js'
+import type { Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
 import { clusterView, decodeView, encodeView } from '../views.js'
 import { BackupReader } from './backup-reader.js'
@@ -31,16 +36,27 @@ const NO_MEMBER: Failure = {
   code: 'NOT_READY',
   message: 'The node does not know yet whether it still is a member; nothing was done.',
 }
+const NO_DRY_RUN: Failure = {
+  status: 'error',
+  code: 'NOT_READY',
+  message: 'A dry run of a restore works once every member is upgraded, and one still runs an older build.',
+}
+const NOT_RECORDED: Failure = { status: 'error', code: 'TIMEOUT' }
 const NOTHING = new Uint8Array(0)
+/** The command's next request is expected for this long. */
+const BUSY_MS = 2_000
+const RETRY_MS = 25
 
 type Done<Outcome> = (outcome: Outcome | Failure) => void
 
-export class Backups implements Pick<Database, 'copy' | 'restore' | 'view'> {
+export class Backups implements Service, Pick<Database, 'copy' | 'restore' | 'view'> {
+  readonly #ports: Pick<NodePorts, 'clock' | 'scheduler'>
   readonly #running: RunningNode
   readonly #memberProxy: MemberProxy
   readonly #condition: () => Condition
   readonly #reader: BackupReader
   readonly #restorer: Restorer
+  #busyUntilMs = 0
 
   constructor(
     {
@@ -54,6 +70,7 @@ export class Backups implements Pick<Database, 'copy' | 'restore' | 'view'> {
   ) {
     const { membership, governor } = running
     const { replica, conversations, coordinator } = running.requests
+    this.#ports = { clock, scheduler }
     this.#running = running
     this.#memberProxy = memberProxy
     this.#condition = condition
@@ -72,6 +89,26 @@ export class Backups implements Pick<Database, 'copy' | 'restore' | 'view'> {
     })
   }
 
+  /** The rate limit is refilled by ticks, and the slow ticks of an idle node would lose more than half of it. */
+  get isBusy(): boolean {
+    return this.#restorer.isBusy || this.#ports.clock.monotonicMs() < this.#busyUntilMs
+  }
+
+  /** Answers once the record is on this node's disk. */
+  record({ overdueSeconds, deadlineMs }: BackupRecord, done: Done<Recorded>): void {
+    const { clock, scheduler } = this.#ports
+    const { membership, membershipService } = this.#running
+    this.#running.enter()
+    const recorded = withBackup(membership.latest, clock.wallMs(), overdueSeconds)
+    membershipService.offer(recorded)
+    const wait = (): void => {
+      if (knowsBackupOf(membership.state, recorded)) done({ status: 'ok' })
+      else if (clock.monotonicMs() >= deadlineMs) done(NOT_RECORDED)
+      else scheduler.after(RETRY_MS, wait)
+    }
+    wait()
+  }
+
   view({ member, deadlineMs }: ViewRequest, done: Done<Viewed>): void {
     this.#running.enter()
     const other = this.#other(member)
@@ -84,7 +121,7 @@ export class Backups implements Pick<Database, 'copy' | 'restore' | 'view'> {
 
   copy(request: CopyRequest, done: Done<CopiedRange>): void {
     const { of, from, to = NOTHING, deadlineMs } = request
-    this.#running.enter()
+    this.#busyUntilMs = this.#running.enter() + BUSY_MS
     const other = this.#other(request.member)
     if (other === undefined) this.#reader.begin(request, done)
     else
@@ -94,9 +131,14 @@ export class Backups implements Pick<Database, 'copy' | 'restore' | 'view'> {
   }
 
   restore(request: RestoreRequest, done: Done<Restored>): void {
-    this.#running.enter()
+    this.#busyUntilMs = this.#running.enter() + BUSY_MS
     const other = this.#other(request.member)
     if (other === undefined) this.#restore(request, done)
+    else if (
+      request.isDryRun &&
+      this.#running.membershipService.versions.wireWith(other) < WIRE_OF_DRY_RESTORES
+    )
+      done(NO_DRY_RUN)
     else this.#forwardRows(other, request, done)
   }
 
@@ -104,11 +146,13 @@ export class Backups implements Pick<Database, 'copy' | 'restore' | 'view'> {
   answer(request: MemberRequest, deadlineMs: number, done: Done<Answered>): void {
     if (request.kind === 'view') return done({ status: 'ok', body: encodeView(this.#view) })
     if (this.#running.lacksMembership || this.#running.membership.isOut) return done(NO_MEMBER)
+    this.#busyUntilMs = this.#ports.clock.monotonicMs() + BUSY_MS
     switch (request.kind) {
       case 'restore': {
-        const { history, rounds, allowReaped, rows } = request
+        const { history, rounds, reaped, rows } = request
         const mark = history === '' ? undefined : { history, rounds }
-        return this.#restore({ rows: decodeRows(rows), mark, allowReaped, deadlineMs }, (outcome) =>
+        const how = { mark, allowReaped: reaped === 'allow', isDryRun: reaped === 'count', deadlineMs }
+        return this.#restore({ rows: decodeRows(rows), ...how }, (outcome) =>
           done(outcome.status === 'error' ? outcome : { status: 'ok', body: encodeRestored(outcome) }),
         )
       }
@@ -141,7 +185,7 @@ export class Backups implements Pick<Database, 'copy' | 'restore' | 'view'> {
   /** Sends the rows batch by batch. After a failure, all remaining rows count as failed. */
   #forwardRows(
     member: string,
-    { rows, mark, allowReaped, deadlineMs }: RestoreRequest,
+    { rows, mark, allowReaped, isDryRun, deadlineMs }: RestoreRequest,
     done: Done<Restored>,
   ) {
     const sum = { written: 0, known: 0, held: 0, failed: 0 }
@@ -149,7 +193,7 @@ export class Backups implements Pick<Database, 'copy' | 'restore' | 'view'> {
       kind: 'restore',
       history: mark?.history ?? '',
       rounds: mark?.rounds ?? 0,
-      allowReaped,
+      reaped: isDryRun ? 'count' : allowReaped ? 'allow' : 'hold',
     } as const
     const next = (left: readonly (readonly CopiedRow[])[]): void => {
       const [piece = [], ...others] = left

@@ -69,7 +69,12 @@ export class Restorer {
     this.#deps = deps
   }
 
+  get isBusy(): boolean {
+    return this.#batches > 0
+  }
+
   begin(request: RestoreRequest, done: Done): void {
+    if (request.isDryRun) return done(this.#dryRun(request))
     if (this.#batches >= limits.restoresAtOnce) return done(OVERLOADED)
     this.#batches++
     const counts = { written: 0, known: 0, held: 0, failed: 0 }
@@ -78,6 +83,13 @@ export class Restorer {
     if (atomicFloor !== undefined || rows.some(({ rowKey }) => isAtomicRowKey(rowKey)))
       this.#awaitFloor(batch)
     else this.#advance(batch)
+  }
+
+  #dryRun({ rows, mark }: RestoreRequest): Restored {
+    const history = this.#deps.history()
+    const since = history.since(mark)
+    const held = rows.filter(({ rowKey }) => history.hasGone(rowKey, since)).length
+    return { status: 'ok', written: rows.length - held, known: 0, held, failed: 0 }
   }
 
   #awaitFloor(batch: Batch): void {
@@ -101,8 +113,9 @@ export class Restorer {
       counts.failed += request.rows.length - batch.next
       batch.next = request.rows.length
     }
+    let left: number = limits.restoredRowsInSlice
     guard.slices.run('restore', () => {
-      for (let left = limits.restoredRowsInSlice; left > 0 && this.#hasCapacity(batch); left--) {
+      for (; left > 0 && this.#hasCapacity(batch); left--) {
         if (!governor.take('restore', 1)) break
         const row = request.rows[batch.next++]!
         batch.open++
@@ -112,10 +125,13 @@ export class Restorer {
     if (batch.next >= request.rows.length) this.#endIfDone(batch)
     else if (this.#hasCapacity(batch)) {
       batch.waits = true
-      scheduler.after(RETRY_MS, () => {
+      const resume = () => {
         batch.waits = false
         this.#advance(batch)
-      })
+      }
+      // Only the rate limit is a reason to wait.
+      if (left === 0) scheduler.afterTurn(resume)
+      else scheduler.after(RETRY_MS, resume)
     }
   }
 

@@ -1,25 +1,50 @@
 /**
  * GET /v1/cluster/backup returns a page of a member's rows, and POST /v1/cluster/restore writes rows back. Each page
  * is a bounded request of its own, so a slow client holds no resources and an interrupted one can resume. Any node
- * proxies a request that names another member.
+ * proxies a request that names another member. POST /v1/cluster/overwrite takes the same rows, and makes new writes of them.
  */
 
-import { RotundaError } from '../../../common/errors.js'
+import { ERRORS, RotundaError } from '../../../common/errors.js'
+import { LAST_TIME_MS } from '../../../common/iso-time.js'
 import { limits } from '../../../common/limits.js'
 import { checkObject, KernelError, makeRowKey, splitRowKey } from '../../../kernel/index.js'
-import type { CopiedRange, Restored } from '../../../node/administration.js'
+import type { CopiedRange, Recorded, Restored } from '../../../node/administration.js'
 import { HIGHEST_RESTORED } from '../../../protocol/atomic/floor.js'
 import { isAtomicRowKey } from '../../../protocol/atomic/key-space.js'
 import { decodeRegister } from '../../../protocol/atomic/register.js'
 import { type CopiedRow, decodeRows, ROW_KEY_BYTES } from '../../../wire/backup-rows.js'
 import { WireError } from '../../../wire/bytes.js'
+import { withCallback } from '../../buckets.js'
+import { type Overwritten, overwrite } from '../../overwrite.js'
+import { EFFECTS } from '../../restore-effects.js'
+import { refuseReservedBucket } from '../../values.js'
+import { auditedName } from '../audit.js'
 import { sendBuffered } from '../response-budget.js'
-import { defineRoute, inJson, MEMBER_HEADER, memberHeader, sendJson, uncachedHeaders } from '../route.js'
-import { BYTES, COUNT, fits, NamedSchema, object, project } from '../schema.js'
-import { badParameter, MEMBER, number, type Parameter, rawText, TIMEOUT, word } from '../url.js'
+import {
+  defineRoute,
+  inJson,
+  jsonHeaders,
+  MEMBER_HEADER,
+  memberHeader,
+  sendJson,
+  uncachedHeaders,
+} from '../route.js'
+import { BYTES, COUNT, fits, listOf, NamedSchema, object, project, TEXT } from '../schema.js'
+import {
+  badParameter,
+  decodePercent,
+  MEMBER,
+  number,
+  type Parameter,
+  rawText,
+  TIMEOUT,
+  word,
+} from '../url.js'
 import { HISTORY } from './cluster.js'
+import { prefixIn } from './keys.js'
 
 const OK = 200
+const NO_CONTENT = 204
 const OBJECT_AT_LEAST = 2
 
 const ROWS_TYPE = 'application/octet-stream'
@@ -78,6 +103,93 @@ export const readBackupPage = defineRoute({
   },
 })
 
+export const listBucketProperties = defineRoute({
+  method: 'GET',
+  operation: 'backup',
+  needs: 'admin',
+  summary: 'The properties of all buckets that have some, for a backup',
+  answers: {
+    200: {
+      description: 'Each with the properties that are set, as `PUT /v1/buckets/{bucket}` takes them.',
+      content: inJson(object({ buckets: listOf(object({ bucket: TEXT, properties: { type: 'object' } })) })),
+    },
+  },
+  errors: ['NOT_READY'],
+  work({ exchange }) {
+    const buckets = exchange.server.database.savedBuckets()
+    if (buckets === undefined) exchange.fail('NOT_READY')
+    else sendJson(exchange, { buckets })
+  },
+})
+
+export const recordBackup = defineRoute({
+  method: 'POST',
+  operation: 'backup',
+  needs: 'admin',
+  summary: 'Record that a whole backup has just ended',
+  description: 'All members show it as `condition.lastBackup`, and in their metrics.',
+  query: {
+    overdue: number(
+      'The age in seconds at which it counts as overdue; 0: never. Default: as before, and at first 26 hours.',
+      0,
+      limits.ttlSeconds,
+      undefined,
+    ),
+    timeout: TIMEOUT,
+  },
+  admits: true,
+  answers: { 204: { description: 'Recorded.' } },
+  work({ exchange, query: { overdue: overdueSeconds, timeout }, sinceMs }) {
+    exchange.ask<Recorded>(
+      (done) =>
+        exchange.server.database.recordBackup({ overdueSeconds, deadlineMs: sinceMs + timeout }, done),
+      () => exchange.send(NO_CONTENT, jsonHeaders().slice(2)),
+    )
+  },
+})
+
+const BUCKET_NAME = {
+  name: 'parameter bucket',
+  minBytes: 1,
+  maxBytes: limits.bucketBytes,
+  code: 'BAD_PARAM',
+  form: true,
+} as const
+
+/** What both kinds of restore say about themselves. */
+const RESTORE_QUERY = {
+  backup: {
+    description: 'For the audit log: the id of the backup.',
+    schema: HEX,
+    read(text) {
+      if (text === undefined || /^[0-9a-f]{32}$/.test(text)) return text
+      throw badParameter('The parameter backup takes 32 hex digits')
+    },
+  } satisfies Parameter<string | undefined>,
+  prefix: rawText('For the audit log: the prefix to which the restore is limited, percent-encoded.'),
+  dryRun: word('Only count, and write nothing.', ['true', 'false'], 'false'),
+  timeout: TIMEOUT,
+}
+
+/** Equal for all requests of one restore, so that the audit log folds them into one line. */
+function auditedRestore(
+  query: { backup?: string | undefined; prefix?: string | undefined; dryRun: string },
+  bucket: Uint8Array | undefined,
+) {
+  return {
+    backup: query.backup,
+    bucket: bucket && auditedName(bucket),
+    prefix: query.prefix && auditedName(prefixIn(query.prefix, false)),
+    dryRun: query.dryRun === 'true' || undefined,
+  }
+}
+
+function bucketIn(text: string): Uint8Array {
+  const bucket = decodePercent(text, 0, text.length, BUCKET_NAME)
+  refuseReservedBucket(bucket)
+  return bucket
+}
+
 const RESTORED = new NamedSchema(
   'Restored',
   object({
@@ -129,9 +241,10 @@ export const restoreRows = defineRoute({
       HIGHEST_RESTORED,
       undefined,
     ),
-    timeout: TIMEOUT,
+    bucket: rawText('For the audit log: the bucket to which the restore is limited, percent-encoded.'),
+    ...RESTORE_QUERY,
   },
-  body: { what: 'A batch of rows', maxBytes: limits.restoredBytes, content: ROWS, read: rowsIn },
+  body: rowsBody(false),
   admits: true,
   answers: {
     200: {
@@ -145,7 +258,11 @@ export const restoreRows = defineRoute({
     const { member, history: mark, reaped, floor: atomicFloor, timeout } = query
     if (atomicFloor !== undefined && member !== undefined)
       throw badParameter('The parameter floor is for the whole cluster, and is not given with member')
+    const what = auditedRestore(query, query.bucket === undefined ? undefined : bucketIn(query.bucket))
+    if (exchange.audited !== undefined && query.backup !== undefined)
+      exchange.audited.what = { ...what, reaped }
     const request = {
+      ...(what.dryRun && { isDryRun: true }),
       member,
       rows,
       mark,
@@ -160,13 +277,90 @@ export const restoreRows = defineRoute({
   },
 })
 
+export const overwriteKeys = defineRoute({
+  method: 'POST',
+  operation: 'restore',
+  needs: 'admin',
+  isPart: true,
+  summary: 'Make keys read as in rows of a backup, by new writes',
+  description:
+    'Each key is read from a strict quorum, and written with that context if it differs. A row without an object deletes its key. The same rows may be sent again.',
+  query: {
+    bucket: rawText('The bucket to write to, percent-encoded. Required.'),
+    values: word('keep: write only keys that have no value.', ['replace', 'keep'], 'replace'),
+    writtenAfter: number(
+      'Only keys that were written or deleted after this time, in milliseconds since 1970, or are gone without a trace.',
+      0,
+      LAST_TIME_MS,
+      undefined,
+    ),
+    ...RESTORE_QUERY,
+  },
+  body: rowsBody(true),
+  admits: true,
+  answers: {
+    200: {
+      description: 'What has become of each row.',
+      content: inJson(
+        object(
+          {
+            effects: listOf(
+              { enum: [...EFFECTS, 'failed'] },
+              'In the order of the rows. Send those again that have failed.',
+            ),
+          },
+          {
+            reason: {
+              ...TEXT,
+              description: 'Why a row has failed. Absent if only the time was too short for it.',
+            },
+          },
+        ),
+      ),
+    },
+  },
+  work({ exchange, query, body: rows, sinceMs }) {
+    const { server, audited } = exchange
+    const { values, writtenAfter: writtenAfterMs } = query
+    const bucket = bucketIn(query.bucket ?? '')
+    if (bucket.length > limits.atomicBucketBytes && rows.some(({ rowKey }) => isAtomicRowKey(rowKey)))
+      throw badParameter(`The name of a bucket of atomic keys has at most ${limits.atomicBucketBytes} bytes`)
+    const what = {
+      ...auditedRestore(query, bucket),
+      values,
+      writtenAfter: writtenAfterMs === undefined ? undefined : new Date(writtenAfterMs).toISOString(),
+      prune: rows.some(({ object }) => object.length === 0) || undefined,
+      atomic: rows.some(({ rowKey }) => isAtomicRowKey(rowKey)) || undefined,
+    }
+    if (audited !== undefined) audited.what = what
+    const request = {
+      ...{ bucket, rows, writtenAfterMs },
+      keepsValues: values === 'keep',
+      isDryRun: query.dryRun === 'true',
+      deadlineMs: sinceMs + query.timeout,
+    }
+    exchange.ask<Overwritten>(
+      withCallback(server, 'restore', () => overwrite(server, request)),
+      ({ effects, failure }) => {
+        const reason = failure && `${failure.code}: ${failure.message ?? ERRORS[failure.code].sentence}`
+        sendJson(exchange, { effects, reason })
+      },
+    )
+  },
+})
+
+function rowsBody(takesDeletes: boolean) {
+  const read = (body: Uint8Array) => rowsIn(body, takesDeletes)
+  return { what: 'A batch of rows', maxBytes: limits.restoredBytes, content: ROWS, read }
+}
+
 /** Validates all rows before any is written. */
-function rowsIn(body: Uint8Array): readonly CopiedRow[] {
+function rowsIn(body: Uint8Array, takesDeletes: boolean): readonly CopiedRow[] {
   try {
     const rows = decodeRows(body)
     if (rows.length > limits.restoredRows)
       throw new WireError(`${rows.length} rows are more than ${limits.restoredRows}`)
-    for (const row of rows) checkRow(row)
+    for (const row of rows) checkRow(row, takesDeletes)
     return rows
   } catch (error) {
     if (!(error instanceof WireError)) throw error
@@ -177,7 +371,7 @@ function rowsIn(body: Uint8Array): readonly CopiedRow[] {
   }
 }
 
-function checkRow({ rowKey, object }: CopiedRow): void {
+function checkRow({ rowKey, object }: CopiedRow, takesDeletes: boolean): void {
   const { bucket, key } = isWhole(rowKey) ? splitRowKey(rowKey) : NO_KEY
   if (
     key.length === 0 ||
@@ -185,6 +379,7 @@ function checkRow({ rowKey, object }: CopiedRow): void {
     Buffer.compare(makeRowKey(bucket, key), rowKey) !== 0
   )
     throw new WireError('a row key is not that of its bucket and key')
+  if (takesDeletes && object.length === 0) return
   if (object.length < OBJECT_AT_LEAST || checkObject(object) !== 0)
     throw new WireError('an object is damaged')
   if (isAtomicRowKey(rowKey) && !isRegister(object))

@@ -11,6 +11,7 @@ import type {
   ConditionJson,
   ExpiryJson,
   KeyRequestsJson,
+  LastBackupJson,
   LossJson,
   MemberJson,
   MoveJson,
@@ -210,6 +211,14 @@ const CONDITION = new NamedSchema(
     restarts: listOrNull(RESTARTS, 'Members that have restarted in the last hour, as far as it has seen.'),
     losses: listOrNull(LOSS, 'Losses of data that have not been acknowledged.'),
     atomic: ATOMIC_KEYS,
+    lastBackup: {
+      ...object<keyof LastBackupJson>({
+        endedMs: described(COUNT, 'When it ended, in milliseconds since 1970.'),
+        overdueSeconds: described(COUNT, 'The age at which it counts as overdue; 0: never.'),
+      }),
+      type: ['object', 'null'],
+      description: 'The last whole backup. Null: the cluster has never had one.',
+    },
   }),
 )
 

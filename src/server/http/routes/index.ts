@@ -23,7 +23,7 @@ import {
   VALUE64_PATH,
 } from '../url.js'
 import { deleteAtomic, getAtomic, incrementAtomic, putAtomic } from './atomic.js'
-import { readBackupPage, restoreRows } from './backup.js'
+import { listBucketProperties, overwriteKeys, readBackupPage, recordBackup, restoreRows } from './backup.js'
 import { clearBucket, dropBucket, listBuckets, putBucket, showBucket } from './buckets.js'
 import { showRing } from './cluster.js'
 import {
@@ -135,7 +135,10 @@ const BY_PATH: Readonly<Record<string, readonly Route[]>> = {
   '/v1/cluster/copies': [copies],
   '/v1/cluster/acknowledge-loss': [acknowledgeLoss],
   '/v1/cluster/backup': [readBackupPage],
+  '/v1/cluster/backup/buckets': [listBucketProperties],
+  '/v1/cluster/backup/done': [recordBackup],
   '/v1/cluster/restore': [restoreRows],
+  '/v1/cluster/overwrite': [overwriteKeys],
   '/v1/tokens': [listTokens, makeToken],
   '/v1/tokens/revoke': [revokeToken],
   '/v1/tokens/narrow': operationsAt('narrow'),

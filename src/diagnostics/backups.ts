@@ -1,0 +1,30 @@
+/** Notices that backups have stopped, in a cluster that has ever had one. */
+import type { LastBackupJson } from '../common/cluster-json.js'
+import { duration } from './amounts.js'
+import type { Check } from './finding.js'
+import { timeText } from './replicas.js'
+import type { Survey } from './survey.js'
+
+/** The latest that any member knows of, with its age by that member's clock. */
+export function lastBackupIn({
+  members,
+}: Pick<Survey, 'members'>): (LastBackupJson & { readonly ageSeconds: number }) | undefined {
+  const known = members.flatMap(({ report }) => {
+    const { lastBackup, wallMs = 0 } = report?.condition ?? {}
+    return lastBackup == null ? [] : [{ ...lastBackup, ageSeconds: (wallMs - lastBackup.endedMs) / 1_000 }]
+  })
+  return known.sort((one, other) => one.ageSeconds - other.ageSeconds)[0]
+}
+
+export const overdueBackup: Check = (survey) => {
+  const last = lastBackupIn(survey)
+  if (last === undefined || last.overdueSeconds === 0 || last.ageSeconds <= last.overdueSeconds) return []
+  return [
+    {
+      urgency: 'soon',
+      members: [],
+      problem: `A backup is overdue: the last whole one ended ${duration(last.ageSeconds)} ago, at ${timeText(new Date(last.endedMs).toISOString())}`,
+      remedy: `Read the log of the job that runs rotunda backup. The limit is ${duration(last.overdueSeconds)}, and its --overdue-after sets another`,
+    },
+  ]
+}
