@@ -30,6 +30,8 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
     'swap',
     'every machine swapped for an empty one in turn: how long it takes, and whether keys are lost',
   ],
+  restore: ['backup/restore', 'a restore beside setMany, and the size of the second point of a series'],
+  backups: ['backup/memory', 'the memory of backup, restore and export with ten million keys'],
   footprint: ['footprint', 'bytes on the disk for each value'],
   engines: ['engines/main', 'the storage engines, without a node'],
   sizes: ['sizes/main', 'a put in one large cluster and in several small ones'],

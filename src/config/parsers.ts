@@ -205,6 +205,16 @@ export function lockLabel(text: string): string {
   return fits ? text : wants(`at most ${limits.lockLabelBytes} bytes without control characters`, text)
 }
 
+/** Like `timeToLive`, but with a unit: `--keep 7` must not mean seven seconds. */
+export function timeSpan(text: string): number | 'none' {
+  return /\d$/.test(text) ? wants('a time with its unit, such as 12h or 7d', text) : timeToLive(text)
+}
+
+export function bucketName(text: string): string {
+  const fits = text !== '' && Buffer.byteLength(text) <= limits.bucketBytes
+  return fits ? text : wants(`a name of 1 to ${limits.bucketBytes} bytes`, text)
+}
+
 /** Ignores case, since LOG_LEVEL=INFO is common elsewhere. The choices must be lower case. */
 export function oneOf<const T extends string>(...choices: readonly T[]): Parser<T> {
   return (text) =>

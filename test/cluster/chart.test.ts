@@ -136,6 +136,26 @@ withHelm('the chart limits memory, lets unready pods find each other, and render
   t.truthy(all.find('PodMonitor'))
 })
 
+withHelm('the CronJob adds a point with a token, and is not taken for a node', async (t) => {
+  t.is(render().find('CronJob', 'db-backup'), undefined)
+  t.truthy(render('backup.enabled=true', 'tlsSecretName=tls').find('CronJob', 'db-backup'))
+  const { find, set } = render('backup.enabled=true')
+  const { metadata, spec } = find('CronJob', 'db-backup').spec.jobTemplate.spec.template
+  t.notDeepEqual(metadata.labels, set.selector.matchLabels)
+  t.truthy(find('PersistentVolumeClaim', spec.volumes[0].persistentVolumeClaim.claimName))
+  const { nodes, directory } = await TestCluster.prepare(t, { nodes: 1, flags: ['--require-auth'] })
+  nodes[0]!.launch()
+  await nodes[0]!.untilReady()
+  const { url } = nodes[0]!
+  const secret = ['--secret-file', join(directory, 'secret'), '--out', join(directory, 'token')]
+  await rotunda(['token', 'create', 'backup', '--scope', 'admin', ...secret, '--url', url])
+  const args = (spec.containers[0].args as string[]).map((arg) =>
+    arg.replace(/\/backups|\/etc\/rotunda-token/, directory).replace('http://db-clients:7400', url),
+  )
+  const { code, stderr } = await rotunda(args)
+  t.deepEqual([code, stderr], [0, ''])
+})
+
 withHelm('install, upgrade, drains with lost volumes, a cold start and scaling lose no key', async (t) => {
   t.timeout(600_000)
   const set = new StatefulSet(t, await TestCluster.prepare(t, { nodes: 4 }))

@@ -44,5 +44,24 @@ monitor:
   # With tlsSecretName: the key of the CA certificate in that secret. Empty: a publicly trusted CA.
   caKey: ca.crt
 
+# A CronJob adds a point to a series of backups, in /backups/series on the volume claim RELEASE-backup (docs/backup.md#every-hour).
+# To restore, run a pod of the same image with that claim.
+backup:
+  enabled: false
+  schedule: '0 * * * *'
+  keep: 7d
+  # The doctor and the alert speak up when the last backup is older.
+  overdueAfter: 3h
+  # With requireAuth: a secret with an API token of scope `admin` as `token`. Make it like that of the monitor.
+  tokenSecretName: rotunda-backup
+  # With tlsSecretName: the key of the CA certificate in that secret. Empty: a publicly trusted CA.
+  caKey: ca.crt
+  storage:
+    size: 50Gi
+    className:
+  resources:
+    requests: { cpu: 250m, memory: 512Mi }
+    limits: { memory: 1Gi }
+
 # More flags of `rotunda start`, such as --cache-bytes=1GiB, or --tls-client-ca=/etc/rotunda-tls/ca.crt (docs/security.md#client-certificates).
 flags: []

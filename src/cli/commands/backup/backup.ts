@@ -1,37 +1,44 @@
 /**
- * `rotunda backup DIR`: copies every key of a live cluster, one file per 256th of the hash space. An interrupted
- * backup resumes when run again.
+ * `rotunda backup DIR`: copies every key of a live cluster, one file per 256th of the hash space.
+ *
+ * An interrupted backup continues when run again. Its finished files are compared with the cluster and brought up to
+ * date, so the result is as new as a backup into an empty directory, however long ago the first run was.
  */
 
 import { mkdir, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { Fault } from '../../../config/errors.js'
-import type { Invocation } from '../../../config/settings.js'
+import { Fault, UsageError } from '../../../config/errors.js'
+import type { Invocation, Settings } from '../../../config/settings.js'
+import { count } from '../../../diagnostics/amounts.js'
 import { syncDirectory } from '../../../io/files.js'
-import { forEachConcurrently } from '../../concurrency.js'
 import { printError, printJson, printLine } from '../../terminal.js'
+import { addPoint } from './add-point.js'
+import { copySince, copyWhole } from './copy-range.js'
+import { LiveBackup } from './live-backup.js'
 import * as manifests from './manifest.js'
 import { Members } from './members.js'
-import { keysOf, ProgressBar, size } from './progress-bar.js'
-import { PARTIAL, RANGES, type RangeEnd, rangeName, readRangeFile, writeRange } from './range-file.js'
-import { RangeSource } from './range-source.js'
-
-/** Ranges in flight: enough to keep the nodes busy. */
-const CONCURRENCY = 6
+import { keysOf, size } from './progress-bar.js'
+import { PARTIAL, RANGES, type RangeEnd, rangeName, readRangeFile } from './range-file.js'
+import { isSeries } from './series.js'
+import { StoredBackup } from './stored-backup.js'
 
 export async function backup({ settings, operands }: Invocation): Promise<number> {
   const [directory] = operands as [string]
+  if (settings.keep !== undefined && !settings.series) throw new UsageError('--keep needs --series')
   if (settings.data !== undefined) return await ofDataDirectory(settings.data, directory, settings)
   const members = await Members.find(settings.url)
   try {
-    const begun = await prepareManifest(directory, members)
-    const manifest = await copyRanges(directory, begun, members)
+    const { manifest, dropped = 0 } = settings.series
+      ? await addPoint(directory, members, settings.keep === 'none' ? undefined : settings.keep)
+      : { manifest: await copyCluster(directory, members) }
     const { absent } = manifest
-    if (settings.json) await printJson(manifest)
-    else await printLine(summary(directory, manifest))
+    if (absent.length === 0) await record(members, settings)
+    if (settings.json)
+      await printJson(settings.series ? { ...manifests.summaryOf(manifest), dropped } : manifest)
+    else await printLine(summary(directory, manifest, dropped))
     if (absent.length === 0) return 0
     printError(
-      `${absent.join(', ')} could not be asked for everything: keys that only they held are not in the backup. Take a new backup, into another directory, when they answer again`,
+      `${absent.join(', ')} could not be asked for everything: keys that only they held are not in the backup. Take a new backup${settings.series ? '' : ', into another directory,'} when they answer again`,
     )
     return 1
   } finally {
@@ -39,11 +46,8 @@ export async function backup({ settings, operands }: Invocation): Promise<number
   }
 }
 
-async function ofDataDirectory(
-  data: string,
-  directory: string,
-  settings: Invocation['settings'],
-): Promise<number> {
+async function ofDataDirectory(data: string, directory: string, settings: Settings): Promise<number> {
+  if (settings.series) throw new UsageError('--series is for a running cluster, and is not given with --data')
   const { backupDirectory } = await import('./from-directory.js')
   const manifest = await backupDirectory(data, directory, settings)
   if (settings.json) await printJson(manifest)
@@ -53,40 +57,72 @@ async function ofDataDirectory(
   return manifest.absent.length === 0 ? 0 : 1
 }
 
-function summary(directory: string, { rows, bytes, content }: manifests.Manifest): string {
-  return `${keysOf(rows)}, ${size(bytes)}, in ${directory}; content ${content}`
+function summary(
+  directory: string,
+  { rows, bytes, content, series }: manifests.Manifest,
+  dropped = 0,
+): string {
+  const added = series === undefined ? '' : `; ${size(series.addedBytes)} added`
+  const gone = dropped === 0 ? '' : `, ${count(dropped, 'old point')} dropped`
+  return `${keysOf(rows)}, ${size(bytes)}, in ${directory}${added}${gone}; content ${content}`
 }
 
-/** Returns the manifest of an unfinished backup in this directory, or creates one. */
-async function prepareManifest(directory: string, members: Members): Promise<manifests.Manifest> {
+/** Tells the cluster, for its metrics and the doctor. The backup is whole even if that fails. */
+async function record(members: Members, { overdueAfter }: Settings): Promise<void> {
+  if (!members.isUpgraded) return
+  const overdue = overdueAfter && String(overdueAfter === 'none' ? 0 : Math.ceil(overdueAfter))
+  try {
+    await members.askAny({
+      method: 'POST',
+      path: '/v1/cluster/backup/done',
+      query: { overdue: overdue || undefined },
+    })
+  } catch (error) {
+    if (!(error instanceof Fault)) throw error
+    printError(`the backup is whole, but the cluster has not recorded it: ${error.message}`)
+  }
+}
+
+async function copyCluster(directory: string, members: Members): Promise<manifests.Manifest> {
   await mkdir(directory, { recursive: true, mode: 0o700 })
-  const found = await manifests.load(directory)
-  if (found !== undefined) return checkResumable(directory, found, members)
-  const others = (await readdir(directory)).filter((name) => !name.endsWith(PARTIAL))
-  if (others.length > 0)
-    throw new Fault(`${directory} is not empty, and holds no backup: name another directory`)
-  const ring = await members.ring()
-  const { n } = members.settings
-  // Record the GC histories before reading: the backup may resurrect keys that are collected after this point.
-  const known = await Promise.all(
-    members.all.map(async (member) => ({ member, history: await members.history(member) })),
-  )
-  const manifest = manifests.begin({
-    cluster: members.clusterId,
-    n,
-    q: ring.q,
-    ring: ring.digest,
-    members: known.map(({ member: { id, name }, history }) => ({
-      id,
-      name,
-      reapHistory: history == null ? null : { history: history.history, rounds: history.rounds },
-    })),
+  const found = await unfinishedIn(directory, members)
+  const live = await LiveBackup.begin(members, found?.backup)
+  // An unfinished manifest keeps the GC marks of the first run, which are the right ones for a salvage of its files.
+  if (found === undefined) await manifests.save(directory, live.manifest)
+  const names = await readdir(directory)
+  for (const name of names) if (name.endsWith(PARTIAL)) await rm(join(directory, name), { force: true })
+  if (found !== undefined) {
+    const done = names.filter((name) => name.endsWith('.rows')).length
+    printError(
+      `continuing the backup begun at ${found.begun}: its ${done} of ${RANGES} files are brought up to date`,
+    )
+  }
+  const earlier = new StoredBackup(directory, live.manifest)
+  const ends = new Map<number, RangeEnd>()
+  const copied = await live.copy(directory, async (copy) => {
+    const name = rangeName(copy.head.range)
+    const { file } = names.includes(name)
+      ? await copySince(copy, earlier, 'all if changed')
+      : await copyWhole(copy, 'all if changed')
+    const end = file ?? (await readRangeFile(join(directory, name))).end
+    if (end === undefined)
+      throw new Fault(`${join(directory, name)} has changed meanwhile: run the backup again`)
+    ends.set(copy.head.range, end)
   })
+  const manifest = manifests.end(copied, ends, [])
+  await syncDirectory(directory)
   await manifests.save(directory, manifest)
   return manifest
 }
 
-function checkResumable(directory: string, found: manifests.Manifest, members: Members): manifests.Manifest {
+/** The manifest of an interrupted backup of this cluster; undefined if the directory is empty. Otherwise throws Fault. */
+async function unfinishedIn(directory: string, members: Members): Promise<manifests.Manifest | undefined> {
+  const found = await manifests.load(directory)
+  if (found === undefined) {
+    if (await isSeries(directory)) throw new Fault(`${directory} holds a series: --series adds a point to it`)
+    if ((await readdir(directory)).every((name) => name.endsWith(PARTIAL))) return undefined
+    throw new Fault(`${directory} is not empty, and holds no backup: name another directory`)
+  }
   if (found.ended !== null)
     throw new Fault(
       `${directory} holds the backup of ${found.begun}, which is complete: name another directory`,
@@ -98,52 +134,4 @@ function checkResumable(directory: string, found: manifests.Manifest, members: M
   if (found.cluster !== members.clusterId)
     throw new Fault(`the unfinished backup in ${directory} is of another cluster: name another directory`)
   return found
-}
-
-async function copyRanges(
-  directory: string,
-  begun: manifests.Manifest,
-  members: Members,
-): Promise<manifests.Manifest> {
-  const source = new RangeSource(members, await members.ring())
-  const bar = new ProgressBar('Backup', RANGES)
-  let absent: readonly string[] = begun.absent
-  const ends = new Map<number, RangeEnd>()
-  try {
-    await forEachConcurrently(Array(RANGES).keys(), CONCURRENCY, async (range) => {
-      const head = { backup: begun.backup, cluster: begun.cluster, range }
-      const end =
-        (await finishedRange(directory, begun, range)) ??
-        (await writeRange(directory, head, source.read(range), bar))
-      ends.set(range, end)
-      bar.step()
-      if (source.absent.size + begun.absent.length === absent.length) return
-      // Save it now, so that a resumed run knows too.
-      absent = [...begun.absent, ...source.absent]
-      await manifests.save(directory, { ...begun, absent })
-    })
-  } finally {
-    bar.stop()
-  }
-  // Read the floor last: it must cover the keys that were collected during the backup.
-  await members.ring()
-  const { atomicFloor } = members
-  const manifest = manifests.end({ ...begun, ...(atomicFloor > 0 && { atomicFloor }) }, ends, [
-    ...source.absent,
-  ])
-  await syncDirectory(directory)
-  await manifests.save(directory, manifest)
-  const partial = (await readdir(directory)).filter((name) => name.endsWith(PARTIAL))
-  for (const name of partial) await rm(join(directory, name), { force: true })
-  return manifest
-}
-
-/** The file from an earlier run, if it is intact and belongs to this backup. */
-async function finishedRange(
-  directory: string,
-  { backup: name }: manifests.Manifest,
-  range: number,
-): Promise<RangeEnd | undefined> {
-  const { head, end } = await readRangeFile(join(directory, rangeName(range)))
-  return head?.backup === name && head.range === range ? end : undefined
 }

@@ -11,16 +11,18 @@ import type { Invocation } from '../../../config/settings.js'
 import { syncDirectory } from '../../../io/files.js'
 import { type Engine, EngineError } from '../../../ports/engine.js'
 import { floorOf } from '../../../protocol/atomic/floor.js'
+import { savedBuckets } from '../../../protocol/backup/bucket-list.js'
+import { bucketProperties } from '../../../protocol/membership/buckets.js'
 import { digestText, Ring } from '../../../protocol/membership/ring.js'
 import { factsOf, presentMembers } from '../../../protocol/membership/state.js'
 import { runOf } from '../../../protocol/tombstone-gc/history.js'
-import type { CopiedRow } from '../../../wire/backup-rows.js'
 import { WireError } from '../../../wire/bytes.js'
 import { printError } from '../../terminal.js'
 import * as manifests from './manifest.js'
 import { ProgressBar } from './progress-bar.js'
 import { PARTIAL, RANGES, type RangeEnd, writeRange } from './range-file.js'
 import { join as mergeObjects } from './range-source.js'
+import { mergeSorted } from './sorted-rows.js'
 import { StoredRows } from './stored-rows.js'
 
 type Settings = Invocation['settings']
@@ -137,6 +139,7 @@ function clusterOf(stores: readonly StoredRows[]): manifests.BegunManifest {
     q: ring.partitions,
     ring: digestText(ring.digest),
     members,
+    buckets: savedBuckets(bucketProperties(state.buckets)),
     ...(atomicFloor > 0 && { atomicFloor }),
   }
 }
@@ -152,7 +155,10 @@ async function copy(
   const ends = new Map<number, RangeEnd>()
   try {
     for (let range = 0; range < RANGES; range++) {
-      const rows = merged(stores.flatMap((store) => [store.rows(range), store.hints(range)]))
+      const rows = mergeSorted(
+        stores.flatMap((store) => [store.rows(range), store.hints(range)]),
+        mergeObjects,
+      )
       ends.set(range, await writeRange(out, { backup, cluster, range }, rows, bar))
       bar.step()
     }
@@ -164,21 +170,4 @@ async function copy(
   await syncDirectory(out)
   await manifests.save(out, manifest)
   return manifest
-}
-
-/** Merges ordered sources into one row for each key, in order. */
-async function* merged(sources: readonly AsyncGenerator<CopiedRow>[]): AsyncGenerator<readonly CopiedRow[]> {
-  const heads = new Map<AsyncGenerator<CopiedRow>, CopiedRow>()
-  const advance = async (source: AsyncGenerator<CopiedRow>) => {
-    const next = await source.next()
-    if (next.done) heads.delete(source)
-    else heads.set(source, next.value)
-  }
-  for (const source of sources) await advance(source)
-  while (heads.size > 0) {
-    const { rowKey } = [...heads.values()].reduce((a, b) => (Buffer.compare(a.rowKey, b.rowKey) <= 0 ? a : b))
-    const holders = [...heads].filter(([, row]) => Buffer.compare(row.rowKey, rowKey) === 0)
-    yield [{ rowKey, object: holders.map(([, row]) => row.object).reduce(mergeObjects) }]
-    for (const [source] of holders) await advance(source)
-  }
 }

@@ -8,9 +8,10 @@ import { open, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Fault } from '../../../config/errors.js'
 import { syncDirectory, syncFile, withFile } from '../../../io/files.js'
+import type { SavedBucket } from '../../../protocol/backup/bucket-list.js'
 import type { HistoryMark } from '../../../protocol/tombstone-gc/history.js'
 import { jsonOrUndefined } from '../../json-object.js'
-import { RANGES, type RangeEnd, rangeName } from './range-file.js'
+import { RANGES, type RangeContent, type RangeEnd, rangeName } from './range-file.js'
 
 const NAME = 'manifest.json'
 const FORMAT = 1
@@ -53,9 +54,25 @@ export interface Manifest {
   readonly ranges: readonly RangeSummary[]
   /** No atomic key that the cluster has forgotten had a higher version. Absent if it has never used any. */
   readonly atomicFloor?: number
+  /** The buckets that have properties. Absent in backups of releases before 0.3.0. */
+  readonly buckets?: readonly SavedBucket[]
+  /** Present in a point of a series, whose `ranges` are empty. */
+  readonly series?: SeriesPoint
 }
 
-export type BegunManifest = Pick<Manifest, 'cluster' | 'n' | 'q' | 'ring' | 'members' | 'atomicFloor'>
+export interface SeriesPoint {
+  /** Bytes of the rows in the layers that this point wrote. */
+  readonly addedBytes: number
+  /** The names of the points that wrote its layers. */
+  readonly writers: readonly string[]
+  /** For each range its layers, oldest first: indices into `writers`, with spaces between them. */
+  readonly layers: readonly string[]
+}
+
+export type BegunManifest = Pick<
+  Manifest,
+  'cluster' | 'n' | 'q' | 'ring' | 'members' | 'atomicFloor' | 'buckets'
+>
 
 export function begin(found: BegunManifest): Manifest {
   const backup = randomBytes(16).toString('hex')
@@ -69,27 +86,52 @@ export function end(
   ends: ReadonlyMap<number, RangeEnd>,
   absent: readonly string[],
 ): Manifest {
-  const ranges = Array.from({ length: RANGES }, (_, range) => {
-    const found = ends.get(range)
-    if (found === undefined) throw new Error(`range ${range} is missing`)
+  const ranges = inOrder(ends).map((found, range) => {
     return { range: range.toString(16).padStart(2, '0'), name: rangeName(range), ...found }
   })
+  return { ...endPoint(manifest, ends), absent: [...new Set([...manifest.absent, ...absent])].sort(), ranges }
+}
+
+/** The same without a list of files. */
+export function endPoint(manifest: Manifest, contents: ReadonlyMap<number, RangeContent>): Manifest {
+  const ranges = inOrder(contents)
   const content = createHash('sha256')
   for (const range of ranges) content.update(Buffer.from(range.content, 'hex'))
   return {
     ...manifest,
-    absent: [...new Set([...manifest.absent, ...absent])].sort(),
     ended: new Date().toISOString(),
     rows: ranges.reduce((sum, { rows }) => sum + rows, 0),
     bytes: ranges.reduce((sum, { bytes }) => sum + bytes, 0),
     content: content.digest('hex'),
-    ranges,
+  }
+}
+
+function inOrder<Item>(byRange: ReadonlyMap<number, Item>): Item[] {
+  return Array.from({ length: RANGES }, (_, range) => {
+    const found = byRange.get(range)
+    if (found === undefined) throw new Error(`range ${range} is missing`)
+    return found
+  })
+}
+
+/** What --json shows of a point. */
+export function summaryOf({ backup, cluster, begun, ended, rows, bytes, content, absent, series }: Manifest) {
+  return {
+    backup,
+    cluster,
+    begun,
+    ended,
+    rows,
+    bytes,
+    addedBytes: series?.addedBytes ?? bytes,
+    content,
+    absent,
   }
 }
 
 /** Undefined if there is no manifest. Throws Fault if it is damaged. */
-export async function load(directory: string): Promise<Manifest | undefined> {
-  const path = join(directory, NAME)
+export async function load(directory: string, name = NAME): Promise<Manifest | undefined> {
+  const path = join(directory, name)
   let text: string
   try {
     text = await readFile(path, 'utf8')
@@ -110,8 +152,8 @@ export async function load(directory: string): Promise<Manifest | undefined> {
 }
 
 /** Atomic and durable. */
-export async function save(directory: string, manifest: Manifest): Promise<void> {
-  const path = join(directory, NAME)
+export async function save(directory: string, manifest: Manifest, name = NAME): Promise<void> {
+  const path = join(directory, name)
   const text = `${JSON.stringify({ ...manifest, checksum: checksum(manifest) }, undefined, 1)}\n`
   await replaceFile(path, text)
   await syncDirectory(directory)

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { backoffMs } from '../../../common/backoff.js'
 import type { ClusterJson, RingJson } from '../../../common/cluster-json.js'
 import { Fault } from '../../../config/errors.js'
-import { WIRE_OF_ATOMIC_KEYS } from '../../../wire/versions.js'
+import { WIRE_OF_ATOMIC_KEYS, WIRE_OF_DRY_RESTORES } from '../../../wire/versions.js'
 import { ask, type HttpRequest, type HttpResponse, json, refusal } from '../../remote/http.js'
 import { ignoreFault, type KnownMember, MemberRoutes, type Route } from '../../remote/member-routes.js'
 
@@ -40,6 +40,8 @@ export class Members {
   #members: readonly Member[] = []
   /** Ids of members that used up their retries. They get one attempt per request until they answer again. */
   readonly #silent = new Set<string>()
+  readonly #wallOffsetMs: number
+  #turn = 0
 
   private constructor(url: URL, cluster: ClusterJson) {
     this.#url = url
@@ -48,6 +50,7 @@ export class Members {
     this.#agents = [plain, secure]
     this.#routes = new MemberRoutes(url, ({ protocol }) => (protocol === 'https:' ? secure : plain))
     this.#cluster = cluster
+    this.#wallOffsetMs = (cluster.condition?.wallMs ?? Date.now()) - performance.now()
     this.#updateMembers(cluster)
   }
 
@@ -71,6 +74,16 @@ export class Members {
   /** False if a member runs a build without them. */
   get supportsAtomicKeys(): boolean {
     return (this.#cluster.versions?.wire ?? 1) >= WIRE_OF_ATOMIC_KEYS
+  }
+
+  /** False if a member runs a release before 0.3.0. */
+  get isUpgraded(): boolean {
+    return (this.#cluster.versions?.wire ?? 1) >= WIRE_OF_DRY_RESTORES
+  }
+
+  /** The cluster's wall time, by which values expire. */
+  get nowMs(): number {
+    return Math.round(this.#wallOffsetMs + performance.now())
   }
 
   get all(): readonly Member[] {
@@ -128,25 +141,37 @@ export class Members {
     throw new Fault(`the table of owners at ${url.origin} keeps changing`)
   }
 
-  /** The position of the member's tombstone GC history, if it has one and is reachable. */
-  async history(member: Member): Promise<ClusterJson['reapHistory'] | undefined> {
+  /** The member's own view, if it is reachable. */
+  async view(member: Member): Promise<ClusterJson | undefined> {
     const answer = await this.ask(member, { method: 'GET', path: '/v1/cluster' })
     if (answer === undefined) return undefined
     const found = json<ClusterJson>(answer, this.#url, ['clusterId', 'self'])
     // Another node may listen at its address by now.
-    return found.self === member.id && found.clusterId === this.clusterId ? found.reapHistory : undefined
+    return found.self === member.id && found.clusterId === this.clusterId ? found : undefined
+  }
+
+  /** For requests that any member can serve. They take turns. Throws Fault if none does. */
+  async askAny(httpRequest: HttpRequest): Promise<HttpResponse> {
+    const [members, first] = [this.#members, this.#turn++]
+    for (const index of members.keys()) {
+      const answer = await this.ask(members[(first + index) % members.length]!, httpRequest, false)
+      if (answer !== undefined) return answer
+    }
+    throw new Fault(`no member serves ${httpRequest.path}: check them with "rotunda status"`)
   }
 
   /** Retries while the member is busy or starting. Undefined if it is down. Other errors are thrown. */
-  async ask(member: Member, httpRequest: HttpRequest): Promise<HttpResponse | undefined> {
+  async ask(member: Member, httpRequest: HttpRequest, mayName = true): Promise<HttpResponse | undefined> {
     const untilMs = performance.now() + TIMEOUT_MS
     let unreached = 0
     for (let pauses = 0; ; pauses++) {
       const routes = await this.#routes.to(member)
       const route: Route | undefined = routes[unreached % routes.length]
-      const answer = route && (await this.#routes.ask(route, member, httpRequest))
+      const answer =
+        route &&
+        (await this.#routes.ask({ ...route, isNamed: route.isNamed && mayName }, member, httpRequest))
       if (answer === undefined) unreached++
-      else if (answer.status === 200) {
+      else if (answer.status === 200 || answer.status === 204) {
         this.#silent.delete(member.id)
         return answer
       } else if (!RETRY_STATUSES.includes(answer.status)) throw refusal(answer, this.#url)

@@ -1,15 +1,23 @@
 /** The progress bar of backup and restore, shown if standard error is a terminal. */
 import { SingleBar } from 'cli-progress'
+import { printError } from '../../terminal.js'
 
 export class ProgressBar {
   readonly #bar: SingleBar
+  readonly #logging: NodeJS.Timeout | undefined
+  #steps = 0
   #rows = 0
   #bytes = 0
 
-  constructor(title: string, total: number) {
+  /** With `logEveryMs` it writes a line at that interval where there is no terminal. */
+  constructor(title: string, total: number, logEveryMs?: number) {
     const format = `${title} [{bar}] {percentage} %, {rows} keys, {size}, {eta_formatted} left`
     this.#bar = new SingleBar({ format, stream: process.stderr, hideCursor: true, clearOnComplete: true })
     this.#bar.start(total, 0, this.#shown)
+    if (logEveryMs === undefined || process.stderr.isTTY) return
+    const log = () =>
+      printError(`${title}: ${Math.floor((100 * this.#steps) / total)} %, ${keysOf(this.#rows)}`)
+    this.#logging = setInterval(log, logEveryMs)
   }
 
   read(rows: number, bytes: number): void {
@@ -20,10 +28,12 @@ export class ProgressBar {
 
   /** One range is done. */
   step(): void {
+    this.#steps++
     this.#bar.increment(1, this.#shown)
   }
 
   stop(): void {
+    clearInterval(this.#logging)
     this.#bar.stop()
   }
 

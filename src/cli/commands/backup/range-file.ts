@@ -21,6 +21,7 @@ import { crc32c } from '../../../kernel/index.js'
 import { type CopiedRow, encodeRows, rowBytes } from '../../../wire/backup-rows.js'
 import { ByteReader, ByteWriter, WireError } from '../../../wire/bytes.js'
 import type { ProgressBar } from './progress-bar.js'
+import { PAGE_BYTES, PAGE_ROWS } from './sorted-rows.js'
 
 export const RANGES = 256
 const MAGIC = Buffer.from('RTNDBKUP')
@@ -35,7 +36,7 @@ const TEXT_BYTES = 64
 const MAX_HEAD_BYTES = 1024
 const MAX_BLOCK_BYTES = 64 * 1024 * 1024
 
-interface RangeHead {
+export interface RangeHead {
   /** Names of the backup and of the cluster, 32 hex digits each. */
   readonly backup: string
   readonly cluster: string
@@ -50,11 +51,15 @@ interface BlockHead {
   readonly checksum: number
 }
 
-export interface RangeEnd {
+export interface RangeContent {
   readonly rows: number
   readonly bytes: number
-  /** SHA-256 in hex: of all rows, and of the file before it. */
+  /** SHA-256 of all rows, in hex. */
   readonly content: string
+}
+
+export interface RangeEnd extends RangeContent {
+  /** SHA-256 of the file before it, in hex. */
   readonly file: string
 }
 
@@ -124,7 +129,7 @@ export function decodeBlockHead(bytes: Uint8Array, seed: number): BlockHead | 'e
 }
 
 /** Omits the file hash, which covers these bytes too. */
-export function encodeEnd({ rows, bytes, content }: Omit<RangeEnd, 'file'>): Buffer {
+export function encodeEnd({ rows, bytes, content }: RangeContent): Buffer {
   const writer = new ByteWriter(END_BYTES)
   writer.u8(END)
   writer.u53(rows)
@@ -143,9 +148,6 @@ export function decodeEnd(bytes: Uint8Array): RangeEnd {
 }
 
 export const PARTIAL = '.partial'
-/** A restore sends each block as one request, and the node checks all its rows in one turn. */
-const BLOCK_ROWS = 1024
-const BLOCK_BYTES = 512 * 1024
 
 export class RangeFileWriter {
   readonly #handle: FileHandle
@@ -180,7 +182,7 @@ export class RangeFileWriter {
   async add(rows: readonly CopiedRow[]): Promise<void> {
     for (const row of rows) {
       const bytes = rowBytes(row)
-      const isFull = this.#waiting.length >= BLOCK_ROWS || this.#waitingBytes + bytes > BLOCK_BYTES
+      const isFull = this.#waiting.length >= PAGE_ROWS || this.#waitingBytes + bytes > PAGE_BYTES
       if (isFull && this.#waiting.length > 0) await this.#putBlock()
       this.#waiting.push(row)
       this.#waitingBytes += bytes
@@ -269,54 +271,70 @@ export interface Verdict {
 
 const SHOWN_DAMAGE = 5
 const FILE_HASH_BYTES = 32
+const READ_AHEAD_BYTES = 4_096
 
 /** Verifies the whole file, and awaits `each` for every intact block in order. */
 export async function readRangeFile(
   path: string,
   each: (block: Block) => Promise<void> | void = () => {},
 ): Promise<Verdict> {
-  const damage: string[] = []
-  let handle: FileHandle
-  try {
-    handle = await open(path, 'r')
-  } catch (error) {
-    return { head: undefined, end: undefined, damage: [(error as Error).message], intact: 0 }
-  }
-  const reading = new Reading(handle, damage, each)
-  try {
-    await reading.run()
-  } catch (error) {
-    if (!(error instanceof WireError)) throw error
-    damage.push(error.message)
-  } finally {
-    await handle.close()
-  }
-  const { head, end, intact } = reading
-  return { head, intact, end: damage.length === 0 ? end : undefined, damage: damage.slice(0, SHOWN_DAMAGE) }
+  const reader = new RangeFileReader(path)
+  for await (const block of reader.blocks()) await each(block)
+  return reader.verdict
 }
 
-class Reading {
-  head: RangeHead | undefined
-  end: RangeEnd | undefined
-  intact = 0
-  readonly #handle: FileHandle
-  readonly #damage: string[]
-  readonly #each: (block: Block) => Promise<void> | void
+export class RangeFileReader {
+  readonly #path: string
+  readonly #damage: string[] = []
   readonly #file = createHash('sha256')
   readonly #content = createHash('sha256')
+  #handle!: FileHandle
+  #head: RangeHead | undefined
+  #end: RangeEnd | undefined
+  #intact = 0
   #at = 0
+  /** Bytes from `#at` on that have been read. */
+  #ahead: Buffer = Buffer.alloc(0)
+  #isAtEnd = false
   #blocks = 0
 
-  constructor(handle: FileHandle, damage: string[], each: (block: Block) => Promise<void> | void) {
-    this.#handle = handle
-    this.#damage = damage
-    this.#each = each
+  constructor(path: string) {
+    this.#path = path
+  }
+
+  /** Of what has been read so far. */
+  get verdict(): Verdict {
+    const damage = this.#damage.slice(0, SHOWN_DAMAGE)
+    return {
+      head: this.#head,
+      intact: this.#intact,
+      end: damage.length === 0 ? this.#end : undefined,
+      damage,
+    }
+  }
+
+  /** The intact blocks, in order. Damage is not thrown, but goes into the verdict. */
+  async *blocks(): AsyncGenerator<Block> {
+    try {
+      this.#handle = await open(this.#path, 'r')
+    } catch (error) {
+      this.#damage.push((error as Error).message)
+      return
+    }
+    try {
+      yield* this.#read()
+    } catch (error) {
+      if (!(error instanceof WireError) && (error as NodeJS.ErrnoException).code !== 'EIO') throw error
+      this.#damage.push((error as Error).message)
+    } finally {
+      await this.#handle.close()
+    }
   }
 
   /** Throws WireError if damage makes the rest of the file unreadable. */
-  async run(): Promise<void> {
+  async *#read(): AsyncGenerator<Block> {
     const { length, seed } = decodePrefix(await this.#take(PREFIX_BYTES))
-    this.head = decodeHead(await this.#take(length), seed)
+    this.#head = decodeHead(await this.#take(length), seed)
     for (;;) {
       const start = await this.#peek(BLOCK_HEAD_BYTES)
       const block = decodeBlockHead(start, seed)
@@ -328,8 +346,8 @@ class Reading {
       if (crc32c(rows, seed) !== block.checksum) this.#damage.push(`block ${block.number} is damaged`)
       else {
         this.#content.update(rows)
-        this.intact += block.rows
-        await this.#each({ count: block.rows, rows })
+        this.#intact += block.rows
+        yield { count: block.rows, rows }
       }
     }
     await this.#finish()
@@ -341,27 +359,31 @@ class Reading {
     const end = decodeEnd(Buffer.concat([hashed, await this.#take(FILE_HASH_BYTES)]))
     if ((await this.#peek(1)).length > 0) this.#damage.push('something follows its end')
     if (end.file !== file) this.#damage.push('its checksum does not match')
-    if (end.rows !== this.intact || end.content !== this.#content.digest('hex'))
+    if (end.rows !== this.#intact || end.content !== this.#content.digest('hex'))
       this.#damage.push('its rows do not match its trailer')
-    this.end = end
+    this.#end = end
   }
 
-  /** The next bytes, or as many of them as there are. */
+  /** The next bytes, or as many of them as there are. It reads ahead, so that a small file takes few calls. */
   async #peek(length: number): Promise<Buffer> {
-    const bytes = Buffer.allocUnsafe(length)
-    let got = 0
-    while (got < length) {
-      const { bytesRead } = await this.#handle.read(bytes, got, length - got, this.#at + got)
-      if (bytesRead === 0) break
-      got += bytesRead
+    if (this.#ahead.length < length && !this.#isAtEnd) {
+      const bytes = Buffer.allocUnsafe(length + READ_AHEAD_BYTES)
+      let got = this.#ahead.copy(bytes)
+      while (got < length && !this.#isAtEnd) {
+        const { bytesRead } = await this.#handle.read(bytes, got, bytes.length - got, this.#at + got)
+        this.#isAtEnd = bytesRead === 0
+        got += bytesRead
+      }
+      this.#ahead = bytes.subarray(0, got)
     }
-    return bytes.subarray(0, got)
+    return this.#ahead.subarray(0, length)
   }
 
   async #take(length: number): Promise<Buffer> {
     const bytes = await this.#peek(length)
     if (bytes.length < length) throw new WireError('it ends too early')
     this.#at += length
+    this.#ahead = this.#ahead.subarray(length)
     this.#file.update(bytes)
     return bytes
   }

@@ -8,21 +8,31 @@
  *
  * All pages of a chunk must be read under the ring that the owners came from. Otherwise the chunk is read again under
  * the newer ring.
+ *
+ * `compare` reads digests from all owners instead, and fetches only the rows that differ from an earlier copy.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Fault } from '../../../config/errors.js'
 import { digestOf, joinObjects, partitionOf } from '../../../kernel/index.js'
+import { successor } from '../../../node/storage/format.js'
 import { earlierEnd } from '../../../protocol/anti-entropy/exchange.js'
 import { quorum } from '../../../protocol/coordinator/quorum.js'
 import { type CopiedPage, type CopiedRow, decodePage } from '../../../wire/backup-rows.js'
+import { forEachConcurrently } from '../../concurrency.js'
 import type { Member, Members, RingSnapshot } from './members.js'
+import { ascending, PAGE_ROWS, type Pages, RowCursor } from './sorted-rows.js'
 
 const PAGE_MS = 20_000
 const TRIES = 60
 const RETRY_MS = 500
 const NOTHING = new Uint8Array(0)
 const HASH_BITS = 16
+/** Bytes of saved rows that a comparison holds, and its requests for changed rows in flight. */
+const COMPARED_BYTES = 4 * 1024 * 1024
+const FETCHES_AT_ONCE = 4
+/** With more runs of keys on which the owners differ, one read of all that lies between them is cheaper. */
+const MAX_DISPUTED_RUNS = 16
 
 /** Row keys in [from, to). An empty `to` means no upper bound. */
 interface Range {
@@ -34,6 +44,27 @@ interface Chunk extends Range {
   readonly rows: readonly CopiedRow[]
 }
 
+/** The keys of a chunk with the digest that all owners have. It is empty if they differ, or if a hint has the key. */
+interface Survey extends Chunk {
+  /** A complete owner, and the ring under which it was read. */
+  readonly owner: Member
+  readonly ring: RingSnapshot
+}
+
+export interface ComparedRow {
+  readonly rowKey: Uint8Array
+  /** Its object in the earlier copy, and in the cluster. Undefined where there is none. */
+  readonly saved: Uint8Array | undefined
+  present: Uint8Array | undefined
+  /** All owners that answered had the same. */
+  readonly isAgreed: boolean
+}
+
+/** The row keys that begin with this byte. */
+export function boundsOf(first: number): Range {
+  return { from: Uint8Array.of(first, 0), to: first === 0xff ? NOTHING : Uint8Array.of(first + 1, 0) }
+}
+
 /** One member's rows of a range. */
 interface MemberRows {
   readonly rows: readonly CopiedRow[]
@@ -43,39 +74,140 @@ interface MemberRows {
 /** The chunk is temporarily unreadable. */
 class RetryLater extends Error {}
 
+type Attempt<Part> = (from: Uint8Array, end: Uint8Array) => Promise<Part>
+
+function unlessRetry(error: unknown): undefined {
+  if (!(error instanceof RetryLater)) throw error
+}
+
+/** Compared rows whose changed objects are still to be fetched. */
+class Comparison {
+  readonly rows: ComparedRow[] = []
+  /** The rows to fetch. No other row of the cluster lies between those of one run. */
+  readonly runs: ComparedRow[][] = []
+  #run: ComparedRow[] | undefined
+  #bytes = 0
+
+  get isFull(): boolean {
+    return this.rows.length >= 2 * PAGE_ROWS || this.#bytes >= COMPARED_BYTES
+  }
+
+  /** `listed` is from a survey. */
+  add(known: CopiedRow | undefined, listed: CopiedRow | undefined): void {
+    const saved = known?.object
+    const isSame = saved && listed && Buffer.compare(digestOf(saved), listed.object) === 0
+    const isAgreed = listed?.object.length !== 0
+    const row = { rowKey: (known ?? listed!).rowKey, saved, present: isSame ? saved : undefined, isAgreed }
+    this.rows.push(row)
+    this.#bytes += saved?.length ?? 0
+    if (listed === undefined) return
+    if (isSame || this.#run?.[0]?.isAgreed !== isAgreed) this.endRun()
+    if (isSame) return
+    if (this.#run === undefined) {
+      this.#run = []
+      this.runs.push(this.#run)
+    }
+    this.#run.push(row)
+  }
+
+  endRun(): void {
+    this.#run = undefined
+  }
+}
+
 export class RangeSource {
   /** Names of members that were unreachable for at least one page. */
   readonly absent = new Set<string>()
   readonly #members: Members
+  readonly #only: ReadonlySet<string> | undefined
   #ring: RingSnapshot
   #turn = 0
 
-  constructor(members: Members, ring: RingSnapshot) {
+  /** With `only` it reads as a client would: from these members, without hints, and without waiting for a quorum. */
+  constructor(members: Members, ring: RingSnapshot, only?: ReadonlySet<string>) {
     this.#members = members
     this.#ring = ring
+    this.#only = only
   }
 
   /** All rows whose keys begin with this byte, in order. */
   async *read(first: number): AsyncGenerator<readonly CopiedRow[]> {
-    const end = first === 0xff ? NOTHING : Uint8Array.of(first + 1, 0)
-    let from: Uint8Array = Uint8Array.of(first, 0)
-    while (from.length > 0 && !isAtEnd(from, end)) {
-      const chunk = await this.#chunk(from, end)
-      if (chunk.rows.length > 0) yield chunk.rows
+    for await (const { rows } of this.#chunks(boundsOf(first), (from, to) => this.#attempt(from, to)))
+      if (rows.length > 0) yield rows
+  }
+
+  /** The keys of the range in order, with what `saved` and the cluster have of them. `saved` lies within the range. */
+  async *compare(
+    range: Range,
+    saved: Pages,
+    which: 'all keys' | 'saved keys' = 'all keys',
+  ): AsyncGenerator<readonly ComparedRow[]> {
+    const cursor = new RowCursor(saved)
+    try {
+      for await (const survey of this.#chunks(range, (from, to) => this.#survey(from, to))) {
+        let batch = new Comparison()
+        const isInChunk = isBefore(survey.to)
+        for (let at = 0; ; ) {
+          const next = cursor.row ?? (await cursor.fill())
+          const [known, listed] = [next && isInChunk(next) ? next : undefined, survey.rows[at]]
+          if (known === undefined && listed === undefined) break
+          const order = known === undefined ? 1 : listed === undefined ? -1 : ascending(known, listed)
+          if (order <= 0) cursor.advance()
+          if (order >= 0) at++
+          if (order > 0 && which === 'saved keys') batch.endRun()
+          else batch.add(order <= 0 ? known : undefined, order >= 0 ? listed : undefined)
+          if (!batch.isFull) continue
+          yield await this.#fetch(batch, survey)
+          batch = new Comparison()
+        }
+        yield await this.#fetch(batch, survey)
+      }
+    } finally {
+      await cursor.close()
+    }
+  }
+
+  /** One owner is enough for rows on which a quorum agreed. The others are read like any chunk. */
+  async #fetch({ rows, runs }: Comparison, { owner, ring }: Survey): Promise<readonly ComparedRow[]> {
+    const [agreed, disputed] = [true, false].map((is) => runs.filter((run) => run[0]!.isAgreed === is))
+    const all = [...agreed!, ...(disputed!.length > MAX_DISPUTED_RUNS ? [disputed!.flat()] : disputed!)]
+    await forEachConcurrently(all, FETCHES_AT_ONCE, async (run) => {
+      const range = { from: run[0]!.rowKey, to: successor(Buffer.from(run.at(-1)!.rowKey)) }
+      const wanted = new Map(run.map((row) => [nameOf(row), row]))
+      const take = (found: readonly CopiedRow[]) => {
+        for (const row of found) {
+          const compared = wanted.get(nameOf(row))
+          if (compared !== undefined) compared.present = row.object
+        }
+      }
+      const own = run[0]!.isAgreed
+        ? await this.#pages(owner, 'rows', range, ring).catch(unlessRetry)
+        : undefined
+      if (own?.incomplete === false) take(own.rows)
+      else
+        for await (const chunk of this.#chunks(range, (from, to) => this.#attempt(from, to))) take(chunk.rows)
+    })
+    return rows
+  }
+
+  async *#chunks<Part extends Chunk>(range: Range, attempt: Attempt<Part>): AsyncGenerator<Part> {
+    for (let { from } = range; from.length > 0 && !isAtEnd(from, range.to); ) {
+      const chunk = await this.#chunk(from, range.to, attempt)
+      yield chunk
       from = chunk.to
     }
   }
 
-  async #chunk(from: Uint8Array, end: Uint8Array): Promise<Chunk> {
+  async #chunk<Part extends Chunk>(from: Uint8Array, end: Uint8Array, attempt: Attempt<Part>): Promise<Part> {
     let why = ''
-    for (let tries = 0; tries < TRIES; tries++) {
+    for (let tries = 0; tries < (this.#only === undefined ? TRIES : 2); tries++) {
       try {
-        return await this.#attempt(from, end)
+        return await attempt(from, end)
       } catch (error) {
         if (!(error instanceof RetryLater)) throw error
         why = error.message
       }
-      if (tries > 0) await sleep(RETRY_MS)
+      if (tries > 0 && this.#only === undefined) await sleep(RETRY_MS)
       this.#ring = await this.#members.ring()
     }
     throw new Fault(
@@ -84,23 +216,42 @@ export class RangeSource {
   }
 
   async #attempt(from: Uint8Array, end: Uint8Array): Promise<Chunk> {
+    const { to, first, others, hints } = await this.#quorum({ from, to: end }, 'rows')
+    const further = [...others.flatMap(({ rows }) => rows), ...hints]
+    return { from, to, rows: further.length === 0 ? first.rows : joined(first.rows, further) }
+  }
+
+  async #survey(from: Uint8Array, end: Uint8Array): Promise<Survey> {
+    const { to, first, others, hints, owner, ring } = await this.#quorum({ from, to: end }, 'digests')
+    const lists = others
+      .map(({ rows }) => rows)
+      .filter((rows) => !isAlike(first.rows, rows, (digest) => digest))
+    const rows = lists.length + hints.length === 0 ? first.rows : agreedOn([first.rows, ...lists], hints)
+    return { from, to, rows, owner, ring }
+  }
+
+  /** Reads one chunk from the start of the range. Of `rows`, the other owners' are given only where they differ. */
+  async #quorum({ from, to: end }: Range, of: 'rows' | 'digests') {
     const ring = this.#ring
     const partition = partitionOf(from, Math.log2(ring.q))
     const whole = { from, to: earlierEnd(endOfPartition(partition, ring.q), end) }
-    const hints = await this.#hints(whole)
-    const owners = this.#ownersOf(ring, partition)
-    const first = await this.#firstPage(owners, { from, to: hints.to }, ring)
-    const { to } = first
-    const others = owners.filter((owner) => owner !== first.owner)
-    const shown = await Promise.all(
-      others.map((owner) => this.#compared(owner, { from, to }, ring, first.page)),
+    const hints = this.#only === undefined ? await this.#hints(whole) : { ...whole, rows: [] }
+    const owners = this.#ownersOf(ring, partition).filter(({ id }) => this.#only?.has(id) ?? true)
+    const { owner, page: first, to } = await this.#firstPage(owners, of, { from, to: hints.to }, ring)
+    const answers = await Promise.all(
+      owners.map(async (other) => {
+        if (other === owner) return first
+        return of === 'rows'
+          ? this.#compared(other, { from, to }, ring, first)
+          : this.#pages(other, of, { from, to }, ring)
+      }),
     )
-    const complete = shown.filter((one) => one !== undefined && !one.incomplete).length
+    const complete = owners.filter((_, index) => answers[index]?.incomplete === false)
     const needed = quorum(ring.owners[partition]!.length)
-    const got = complete + (first.page.incomplete ? 0 : 1)
-    if (got < needed) throw new RetryLater(`${got} of their owners can be read, and ${needed} are needed`)
-    const further = [...shown.flatMap((one) => one?.rows ?? []), ...hints.rows.filter(isBefore(to))]
-    return { from, to, rows: further.length === 0 ? first.page.rows : joined(first.page.rows, further) }
+    if (complete.length < needed)
+      throw new RetryLater(`${complete.length} of their owners can be read, and ${needed} are needed`)
+    const others = answers.flatMap((one) => (one === undefined || one === first ? [] : [one]))
+    return { to, first, others, hints: hints.rows.filter(isBefore(to)), owner: complete[0]!, ring }
   }
 
   /** Rotates the first owner, to spread the reads of full rows. */
@@ -130,9 +281,9 @@ export class RangeSource {
     return again
   }
 
-  async #firstPage(owners: readonly Member[], range: Range, ring: RingSnapshot) {
+  async #firstPage(owners: readonly Member[], of: string, range: Range, ring: RingSnapshot) {
     for (const owner of owners) {
-      const page = await this.#page(owner, 'rows', range)
+      const page = await this.#page(owner, of, range)
       if (page === undefined) continue
       if (page.ring !== ring.digest) throw new RetryLater('the table of owners keeps changing')
       return { owner, page, to: page.next.length === 0 ? range.to : page.next }
@@ -186,27 +337,43 @@ export class RangeSource {
   }
 }
 
-function isAlike(rows: readonly CopiedRow[], digests: readonly CopiedRow[]): boolean {
+function isAlike(rows: readonly CopiedRow[], digests: readonly CopiedRow[], digest = digestOf): boolean {
   return (
     rows.length === digests.length &&
     rows.every(({ rowKey, object }, index) => {
       const other = digests[index]!
-      return (
-        Buffer.compare(rowKey, other.rowKey) === 0 && Buffer.compare(digestOf(object), other.object) === 0
-      )
+      return Buffer.compare(rowKey, other.rowKey) === 0 && Buffer.compare(digest(object), other.object) === 0
     })
   )
+}
+
+/** The keys of all lists and hints in order, with an empty digest unless all lists have the same and no hint has the key. */
+function agreedOn(lists: readonly (readonly CopiedRow[])[], hints: readonly CopiedRow[]): CopiedRow[] {
+  const found = new Map<string, CopiedRow & { votes: number }>()
+  for (const row of lists.flat()) {
+    const known = found.get(nameOf(row))
+    if (known === undefined) found.set(nameOf(row), { ...row, votes: 1 })
+    else if (Buffer.compare(known.object, row.object) === 0) known.votes++
+  }
+  for (const hint of hints) found.set(nameOf(hint), { ...hint, votes: 0 })
+  return [...found.values()]
+    .map(({ rowKey, object, votes }) => ({ rowKey, object: votes === lists.length ? object : NOTHING }))
+    .sort(ascending)
+}
+
+function nameOf({ rowKey }: Pick<CopiedRow, 'rowKey'>): string {
+  return Buffer.from(rowKey).toString('latin1')
 }
 
 /** One row for each key, in order. */
 function joined(rows: readonly CopiedRow[], further: readonly CopiedRow[]): CopiedRow[] {
   const found = new Map<string, CopiedRow>()
   for (const row of [...rows, ...further]) {
-    const name = Buffer.from(row.rowKey).toString('latin1')
+    const name = nameOf(row)
     const known = found.get(name)
     found.set(name, known === undefined ? row : { ...row, object: join(known.object, row.object) })
   }
-  return [...found.values()].sort((one, other) => Buffer.compare(one.rowKey, other.rowKey))
+  return [...found.values()].sort(ascending)
 }
 
 export function join(one: Uint8Array, other: Uint8Array): Uint8Array {

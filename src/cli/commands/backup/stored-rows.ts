@@ -69,14 +69,14 @@ export class StoredRows {
   }
 
   /** The node's own rows whose row keys begin with the byte `range`, in order. */
-  rows(range: number): AsyncGenerator<CopiedRow> {
+  rows(range: number): AsyncGenerator<readonly CopiedRow[]> {
     return this.#scan(rowKeyToEngine(Uint8Array.of(range)), ({ key, value }) =>
       checkRow(engineToRowKey(key), value) === 0 ? rowObject(value) : undefined,
     )
   }
 
   /** The same of its hints: after a sloppy quorum they may be the only copies of a write. */
-  hints(range: number): AsyncGenerator<CopiedRow> {
+  hints(range: number): AsyncGenerator<readonly CopiedRow[]> {
     return this.#scan(recordKey('fallback', Uint8Array.of(range)), ({ key, value }) => {
       const payload = openPayload(key, value)
       return payload === 'damaged' ? undefined : fallbackObject(payload.value)
@@ -86,7 +86,7 @@ export class StoredRows {
   async *#scan(
     prefix: Buffer,
     objectOf: (row: ScanRow) => Uint8Array | undefined,
-  ): AsyncGenerator<CopiedRow> {
+  ): AsyncGenerator<readonly CopiedRow[]> {
     const bounds = {
       to: afterPrefix(prefix)!,
       maxRows: limits.backupPageRows,
@@ -94,11 +94,13 @@ export class StoredRows {
     }
     for (let from = prefix; ; ) {
       const page = await toPromise<ScanResult>((done) => this.#engine.scan({ ...bounds, from }, done))
+      const rows: CopiedRow[] = []
       for (const row of page.rows) {
         const object = objectOf(row)
         if (object === undefined) this.isDamaged = true
-        else if (object.length > 0) yield { rowKey: engineToRowKey(row.key), object }
+        else if (object.length > 0) rows.push({ rowKey: engineToRowKey(row.key), object })
       }
+      yield rows
       if (page.done) return
       const last = page.rows.at(-1)?.key
       if (last === undefined || Buffer.compare(last, from) < 0)

@@ -2,6 +2,7 @@
 
 import type { Client } from '../../../client/client.js'
 import { limits } from '../../../common/limits.js'
+import { UsageError } from '../../../config/errors.js'
 import type { Invocation } from '../../../config/settings.js'
 import { bytesText, duration } from '../../../diagnostics/amounts.js'
 import { connectClient, faultOf, type KeyRange, listKeys } from '../../remote/client.js'
@@ -15,10 +16,12 @@ const TIMEOUT_MS = 30_000
 const EXIT_INTERRUPTED = 130
 
 export async function exportEntries({ settings, operands }: Invocation): Promise<number> {
-  const [bucket, to] = operands as [string, string]
-  const client = await connectClient(settings.url, { timeoutMs: TIMEOUT_MS })
+  const [bucket, to = '-'] = operands as [string, string?]
+  if (settings.from === undefined && operands.length < 2)
+    throw new UsageError('export needs FILE|DIR|-; usage: rotunda export BUCKET FILE|DIR|-')
+  const source = await sourceOf(bucket, settings)
   const sink = (await isDirectoryMeant(to)) ? await toDirectory(to) : await toLines(to)
-  const reader = new Reader(client, bucket, sink)
+  const reader = new Reader(sink)
   const begunMs = performance.now()
   const seconds = () => (performance.now() - begunMs) / 1_000
   const line = new LiveLine(() => progress(reader, seconds()))
@@ -30,7 +33,7 @@ export async function exportEntries({ settings, operands }: Invocation): Promise
   }
   process.once('SIGINT', stopped)
   try {
-    await reader.read(settings)
+    await reader.read(source.entries)
     await sink.end()
   } catch (error) {
     sink.abandon()
@@ -38,7 +41,7 @@ export async function exportEntries({ settings, operands }: Invocation): Promise
   } finally {
     process.off('SIGINT', stopped)
     line.end()
-    await client.close()
+    await source.close()
   }
   const { keys, bytes, leftOut } = reader
   leftOut.printError()
@@ -53,6 +56,31 @@ export async function exportEntries({ settings, operands }: Invocation): Promise
   if (to !== '-') await print(`${told}\n`)
   else if (settings.json || process.stderr.isTTY) process.stderr.write(`${told}\n`)
   return leftOut.count === 0 ? 0 : 1
+}
+
+/** The versions may still be on their way. */
+interface PendingEntry {
+  readonly key: Uint8Array
+  readonly versions: Entry['versions'] | Promise<Entry['versions']>
+}
+
+async function sourceOf(bucket: string, settings: Invocation['settings']) {
+  if (settings.from !== undefined) {
+    const { StoredBackup } = await import('../backup/stored-backup.js')
+    const { entriesOfBackup } = await import('./from-backup.js')
+    const backup = await StoredBackup.open(settings.from, settings.at)
+    return { entries: entriesOfBackup(backup, bucket, settings), close: async () => {} }
+  }
+  if (settings.at !== undefined) throw new UsageError('--at needs --from')
+  const client = await connectClient(settings.url, { timeoutMs: TIMEOUT_MS })
+  return { entries: liveEntries(client, bucket, settings), close: () => client.close() }
+}
+
+async function* liveEntries(client: Client, bucket: string, range: KeyRange): AsyncGenerator<PendingEntry> {
+  for await (const key of listKeys(client, bucket, range)) {
+    const reply = client.call({ op: 'get', bucket, key }, false, client.deadline({}))
+    yield { key, versions: reply.then((found) => (found as Partial<Entry>).versions ?? []) }
+  }
 }
 
 function progress({ keys, bytes }: Reader, seconds: number): string {
@@ -72,8 +100,6 @@ const MAX_CONCURRENCY = 256
 const MAX_BYTES_IN_FLIGHT = 32 * 1024 * 1024
 
 class Reader {
-  readonly #client: Client
-  readonly #bucket: string
   readonly #sink: Sink
   readonly leftOut = new SkippedEntries()
   keys = 0
@@ -81,29 +107,25 @@ class Reader {
   /** Assumes large values until some have been seen. */
   #largestBytes: number = limits.valueBytes
 
-  constructor(client: Client, bucket: string, sink: Sink) {
-    this.#client = client
-    this.#bucket = bucket
+  constructor(sink: Sink) {
     this.#sink = sink
   }
 
   /** Throws the client's errors. */
-  async read(range: KeyRange): Promise<void> {
+  async read(entries: AsyncIterable<PendingEntry>): Promise<void> {
     const ahead: Promise<() => Promise<void>>[] = []
-    for await (const key of listKeys(this.#client, this.#bucket, range)) {
-      ahead.push(this.#made(key))
+    for await (const entry of entries) {
+      ahead.push(this.#made(entry))
       while (ahead.length >= Math.min(MAX_CONCURRENCY, MAX_BYTES_IN_FLIGHT / this.#largestBytes))
         await (await ahead.shift()!)()
     }
     for (const made of ahead) await (await made)()
   }
 
-  /** Fetches a key, and returns the step to run in key order. Never rejects, because it may not be awaited yet. */
-  async #made(key: Uint8Array): Promise<() => Promise<void>> {
+  /** Waits for a key's versions, and returns the step to run in key order. Never rejects, because it may not be awaited yet. */
+  async #made({ key, versions: pending }: PendingEntry): Promise<() => Promise<void>> {
     try {
-      const fields = { op: 'get', bucket: this.#bucket, key }
-      const reply = await this.#client.call(fields, false, this.#client.deadline({}))
-      const { versions = [] } = reply as Partial<Entry>
+      const versions = await pending
       // Deleted since it was listed.
       if (versions.length === 0) return async () => {}
       const bytes = versions.reduce((sum, { value }) => sum + value.length, 0)

@@ -21,6 +21,7 @@ import { ConcurrencyLimiter } from '../../concurrency.js'
 import { connectClient, faultOf } from '../../remote/client.js'
 import { LiveLine, oneLine, printError, printJson, printLine } from '../../terminal.js'
 import { load as backupIn } from '../backup/manifest.js'
+import { pointsIn } from '../backup/series.js'
 import { type Entry, entryIn, InvalidEntry, SkippedEntries, type Version } from './entry.js'
 import { linesOf } from './lines.js'
 
@@ -94,7 +95,10 @@ async function sourceOf(from: string): Promise<Source> {
     throw new Fault(`${from} ${whyUnreadable(error)}`)
   })
   if (there.isDirectory()) {
-    if ((await backupIn(from).catch(() => undefined)) !== undefined)
+    if (
+      (await backupIn(from).catch(() => undefined)) !== undefined ||
+      (await pointsIn(from).catch(() => [])).length > 0
+    )
       throw new Fault(`${from} is a backup: "rotunda restore" restores it, with all its buckets`)
     return { items: itemsOfFiles(from), share: () => undefined }
   }

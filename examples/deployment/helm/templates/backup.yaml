@@ -1,0 +1,86 @@
+{{- if .Values.backup.enabled }}
+{{- $name := printf "%s-backup" .Release.Name -}}
+{{- $scheme := ternary "https" "http" (not (empty .Values.tlsSecretName)) -}}
+{{- $hasCa := and .Values.tlsSecretName .Values.backup.caKey -}}
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: {{ $name }}
+  labels: { app: {{ $name }} }
+  # The backups outlive the release.
+  annotations: { helm.sh/resource-policy: keep }
+spec:
+  accessModes: [ReadWriteOnce]
+  {{- with .Values.backup.storage.className }}
+  storageClassName: {{ . }}
+  {{- end }}
+  resources: { requests: { storage: {{ .Values.backup.storage.size }} } }
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: {{ $name }}
+  labels: { app: {{ $name }} }
+spec:
+  schedule: {{ .Values.backup.schedule | quote }}
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      # The next run is the retry.
+      backoffLimit: 0
+      template:
+        metadata:
+          # Not the label of the nodes, by which the services and the disruption budget select.
+          labels: { app: {{ $name }} }
+        spec:
+          restartPolicy: Never
+          automountServiceAccountToken: false
+          enableServiceLinks: false
+          securityContext:
+            runAsNonRoot: true
+            runAsUser: 1000
+            fsGroup: 1000
+            fsGroupChangePolicy: OnRootMismatch
+            seccompProfile: { type: RuntimeDefault }
+          containers:
+            - name: backup
+              image: {{ .Values.image | quote }}
+              imagePullPolicy: {{ .Values.pullPolicy }}
+              args:
+                - backup
+                - /backups/series
+                - --series
+                - --keep={{ .Values.backup.keep }}
+                - --overdue-after={{ .Values.backup.overdueAfter }}
+                - --url={{ $scheme }}://{{ .Release.Name }}-clients:7400
+                {{- if .Values.requireAuth }}
+                - --token-file=/etc/rotunda-token/token
+                {{- end }}
+                {{- if $hasCa }}
+                - --ca=/etc/rotunda-tls/ca.crt
+                {{- end }}
+              resources: {{- toYaml .Values.backup.resources | nindent 16 }}
+              securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
+              volumeMounts:
+                - { name: backups, mountPath: /backups }
+                - { name: tmp, mountPath: /tmp }
+                {{- if .Values.requireAuth }}
+                - { name: token, mountPath: /etc/rotunda-token, readOnly: true }
+                {{- end }}
+                {{- if $hasCa }}
+                - { name: tls, mountPath: /etc/rotunda-tls, readOnly: true }
+                {{- end }}
+          volumes:
+            - name: backups
+              persistentVolumeClaim: { claimName: {{ $name }} }
+            - name: tmp
+              emptyDir: {}
+            {{- if .Values.requireAuth }}
+            - name: token
+              secret: { secretName: {{ .Values.backup.tokenSecretName }}, defaultMode: 0440 }
+            {{- end }}
+            {{- if $hasCa }}
+            - name: tls
+              secret: { secretName: {{ .Values.tlsSecretName }}, items: [{ key: {{ .Values.backup.caKey }}, path: ca.crt }] }
+            {{- end }}
+{{- end }}

@@ -1,0 +1,104 @@
+/** `rotunda backup DIR --series`: adds a point with what has changed since the last one, and drops old points. */
+
+import { stat } from 'node:fs/promises'
+import { join } from 'node:path'
+import { Fault } from '../../../config/errors.js'
+import { makeDirectory, syncDirectory } from '../../../io/files.js'
+import { printError } from '../../terminal.js'
+import { copySince, copyWhole } from './copy-range.js'
+import { LiveBackup } from './live-backup.js'
+import * as manifests from './manifest.js'
+import type { Members } from './members.js'
+import type { RangeContent } from './range-file.js'
+import * as series from './series.js'
+import { StoredBackup } from './stored-backup.js'
+
+/**
+ * Each range is written whole once in this many points, if it has changed. That bounds the files which a restore
+ * merges, and the ranges take turns, so that no point is much larger than the others.
+ */
+const MAX_LAYERS = 128
+
+export interface AddedPoint {
+  readonly manifest: manifests.Manifest
+  readonly dropped: number
+}
+
+/** `keepSeconds`: drop the points that are older. */
+export function addPoint(directory: string, members: Members, keepSeconds?: number): Promise<AddedPoint> {
+  return series.withSeries(directory, async () => {
+    const last = (await series.pointsIn(directory)).at(-1)
+    const earlier = last && (await earlierBackup(directory, last, members))
+    // Killed runs must not fill the disk.
+    await series.dropPoints(directory)
+    const before = () =>
+      keepSeconds === undefined ? '' : new Date(Date.now() - keepSeconds * 1_000).toISOString()
+    const manifest = await writePoint(directory, members, {
+      number: (last?.number ?? 0) + 1,
+      earlier,
+      before: before(),
+    })
+    return { manifest, dropped: keepSeconds === undefined ? 0 : await series.dropPoints(directory, before()) }
+  })
+}
+
+async function earlierBackup(directory: string, point: series.Point, members: Members) {
+  const manifest = await series.loadPoint(directory, point).catch((error: unknown) => {
+    if (!(error instanceof Fault)) throw error
+    printError(`${error.message}: all rows are read from the cluster again`)
+  })
+  if (manifest === undefined) return undefined
+  // The points of an empty new cluster would displace those that it is to be restored from.
+  if (manifest.cluster !== members.clusterId)
+    throw new Fault(`the series in ${directory} is of another cluster: name another directory`)
+  return new StoredBackup(directory, manifest)
+}
+
+interface NewPoint {
+  readonly number: number
+  readonly earlier: StoredBackup | undefined
+  /** Points that ended before this time are dropped. */
+  readonly before: string
+}
+
+async function writePoint(directory: string, members: Members, point: NewPoint): Promise<manifests.Manifest> {
+  const { number, earlier } = point
+  const live = await LiveBackup.begin(members)
+  const name = series.pointName(number, live.manifest)
+  const rows = join(directory, series.ROWS, name)
+  makeDirectory(rows)
+  const writers: string[][] = []
+  const contents = new Map<number, RangeContent>()
+  let addedBytes = 0
+  const ended = await live.copy(rows, async (copy) => {
+    const { range } = copy.head
+    const known = earlier === undefined ? [] : series.writersOf(earlier.manifest.series!, range)
+    const written = known.length === 0 || (await isDue(point, known, range)) ? 'all' : 'changes'
+    const { content, file, isAnew } =
+      known.length === 0 ? await copyWhole(copy, written) : await copySince(copy, earlier!, written)
+    writers[range] = [...(written === 'all' || isAnew ? [] : known), ...(file === undefined ? [] : [name])]
+    contents.set(range, content)
+    addedBytes += file?.bytes ?? 0
+  })
+  const all = [...new Set(writers.flat())].sort()
+  const layers = writers.map((names) => names.map((one) => all.indexOf(one)).join(' '))
+  const manifest = { ...manifests.endPoint(ended, contents), series: { addedBytes, writers: all, layers } }
+  await syncDirectory(rows)
+  await series.savePoint(directory, name, manifest)
+  return manifest
+}
+
+/** Whether a range is written whole, so that its old layers can go. That needs no values from the cluster. */
+async function isDue({ number, earlier, before }: NewPoint, writers: readonly string[], range: number) {
+  if (writers.length < 2) return false
+  // The second rule removes deleted values from the disk, at most twice the time of --keep after they were deleted.
+  if ((number + range) % MAX_LAYERS === 0 || series.pointNamed(writers[1]!)!.begun < before) return true
+  if (writers.length < 3) return false
+  const sizeOf = (name: string) =>
+    stat(join(earlier!.directory, name)).then(
+      ({ size }) => size,
+      () => 0,
+    )
+  const [whole, ...changes] = await Promise.all(earlier!.layers(range).map(({ name }) => sizeOf(name)))
+  return changes.reduce((sum, bytes) => sum + bytes, 0) > whole!
+}

@@ -1,0 +1,65 @@
+/** The steps that every backup of a running cluster takes, whether it is plain or a point of a series. */
+
+import { forEachConcurrently } from '../../concurrency.js'
+import { printError } from '../../terminal.js'
+import { propertiesIn } from './bucket-properties.js'
+import type { RangeCopy } from './copy-range.js'
+import * as manifests from './manifest.js'
+import type { Members } from './members.js'
+import { ProgressBar } from './progress-bar.js'
+import { RANGES } from './range-file.js'
+import { RangeSource } from './range-source.js'
+
+/** Ranges in flight: enough to keep the nodes busy. */
+const CONCURRENCY = 6
+
+export class LiveBackup {
+  /** Unfinished. */
+  readonly manifest: manifests.Manifest
+  readonly #members: Members
+
+  private constructor(members: Members, manifest: manifests.Manifest) {
+    this.#members = members
+    this.manifest = manifest
+  }
+
+  /** `backup`: the id of an interrupted backup that goes on. */
+  static async begin(members: Members, backup?: string): Promise<LiveBackup> {
+    const ring = await members.ring()
+    // Record the GC histories before reading: the backup may resurrect keys that are collected after this point.
+    const known = await Promise.all(
+      members.all.map(async (member) => {
+        const history = (await members.view(member))?.reapHistory
+        const reapHistory = history == null ? null : { history: history.history, rounds: history.rounds }
+        return { id: member.id, name: member.name, reapHistory }
+      }),
+    )
+    const buckets = await propertiesIn(members)
+    if (buckets === undefined)
+      printError('the properties of buckets are not included, because a member runs a release before 0.3.0')
+    const { clusterId: cluster, settings } = members
+    const found = { cluster, n: settings.n, q: ring.q, ring: ring.digest, members: known }
+    const manifest = manifests.begin({ ...found, ...(buckets && { buckets }) })
+    return new LiveBackup(members, { ...manifest, backup: backup ?? manifest.backup })
+  }
+
+  /** Calls `each` for every range. Returns the manifest with what is known after that, but still unfinished. */
+  async copy(directory: string, each: (copy: RangeCopy) => Promise<void>): Promise<manifests.Manifest> {
+    const members = this.#members
+    const { backup, cluster } = this.manifest
+    const source = new RangeSource(members, await members.ring())
+    const bar = new ProgressBar('Backup', RANGES)
+    try {
+      await forEachConcurrently(Array(RANGES).keys(), CONCURRENCY, async (range) => {
+        await each({ source, bar, directory, head: { backup, cluster, range } })
+        bar.step()
+      })
+    } finally {
+      bar.stop()
+    }
+    // Read the floor last: it must cover the keys that were collected during the backup.
+    await members.ring()
+    const { atomicFloor } = members
+    return { ...this.manifest, ...(atomicFloor > 0 && { atomicFloor }), absent: [...source.absent].sort() }
+  }
+}

@@ -1,0 +1,147 @@
+/** Sends the rows of one bucket to be written anew (src/server/overwrite.ts), and deletes the keys that the backup lacks. */
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import { backoffMs } from '../../../common/backoff.js'
+import { Fault } from '../../../config/errors.js'
+import type { Settings } from '../../../config/settings.js'
+import { count } from '../../../diagnostics/amounts.js'
+import { makeRowKey, splitRowKey } from '../../../kernel/index.js'
+import { atomicBucket } from '../../../protocol/atomic/key-space.js'
+import { type RestoreEffect, shownIn } from '../../../server/restore-effects.js'
+import { type CopiedRow, encodeRows } from '../../../wire/backup-rows.js'
+import { forEachConcurrently } from '../../concurrency.js'
+import { json } from '../../remote/http.js'
+import { base64, bucketPath } from '../../remote/keys.js'
+import type { Members } from './members.js'
+import { BATCH_MS, describingQuery, type RestoreTarget, TRIES } from './merge-target.js'
+import { RANGES } from './range-file.js'
+import type { Tally } from './restore-report.js'
+import { ascending, type Page, RowCursor, RowSorter } from './sorted-rows.js'
+import { rowsOfBucket, type StoredBackup } from './stored-backup.js'
+
+const NOTHING = new Uint8Array(0)
+const RETRY_MS = 250
+const LISTED_KEYS = 1_000
+const PRUNES_AT_ONCE = 4
+
+interface Answer {
+  readonly effects: readonly (RestoreEffect | 'failed')[]
+  readonly reason?: string
+}
+
+interface KeyPage {
+  readonly keys: readonly (string | { readonly key64: string })[]
+  readonly cursor: string | null
+}
+
+export class OverwriteTarget implements RestoreTarget {
+  readonly canTell = true
+  readonly #members: Members
+  readonly #backup: StoredBackup
+  readonly #settings: Settings
+
+  constructor(members: Members, backup: StoredBackup, settings: Settings) {
+    this.#members = members
+    this.#backup = backup
+    this.#settings = settings
+  }
+
+  async restore(rows: Page, tally: Tally): Promise<void> {
+    await this.#send(
+      rows.filter((row) => this.#hadValue(row)),
+      tally,
+    )
+  }
+
+  /** A sentence if versions may exist that no read of the owners sees. Ask before writing, which makes hints itself. */
+  async hiddenWrites(): Promise<string | undefined> {
+    const { all } = this.#members
+    const views = await Promise.all(all.map((member) => this.#members.view(member)))
+    const hints = views.reduce((sum, view) => sum + (view?.pendingHints ?? 0), 0)
+    const away = all.filter((_, index) => views[index] === undefined).map(({ name }) => name)
+    const reasons = [
+      ...(away.length > 0 ? [`${away.join(', ')} cannot be asked`] : []),
+      ...(hints > 0 ? [`members hold ${count(hints, 'hint')}`] : []),
+    ]
+    if (reasons.length === 0) return undefined
+    return `${reasons.join(', and ')}: a bad write that is only there will return as a sibling. Run this again when "rotunda status" shows all members up and no hints`
+  }
+
+  /** Lists the bucket, and compares that with the backup's keys in the same order. Throws DamageFault before it deletes. */
+  async prune(isAtomic: boolean, tally: Tally): Promise<void> {
+    const { bucket, prefix } = this.#settings
+    const isMeant = rowsOfBucket(bucket!, prefix, isAtomic)
+    const sorter = new RowSorter()
+    try {
+      for (let range = 0; range < RANGES; range++)
+        for await (const page of this.#backup.rows(range)) {
+          const rows = page.filter((row) => isMeant(row) && this.#hadValue(row))
+          await sorter.add(rows.map(({ rowKey }) => ({ rowKey: splitRowKey(rowKey).key, object: NOTHING })))
+        }
+      const lacking = this.#lacking(isAtomic, new RowCursor(sorter.sorted()))
+      await forEachConcurrently(lacking, PRUNES_AT_ONCE, (rows) => this.#send(rows, tally))
+    } finally {
+      await sorter.close()
+    }
+  }
+
+  /** A key that was deleted or had expired counts as lacking, whether or not its row had been collected yet. */
+  #hadValue({ object }: CopiedRow): boolean {
+    return shownIn(object, Date.parse(this.#backup.manifest.begun), false).length > 0
+  }
+
+  async *#lacking(isAtomic: boolean, saved: RowCursor): AsyncGenerator<Page> {
+    const { bucket, into = bucket!, prefix } = this.#settings
+    const stored = isAtomic ? atomicBucket(Buffer.from(into)) : Buffer.from(into)
+    const path = bucketPath(into, isAtomic ? 'atomic' : 'kv')
+    for (let cursor: string | null | undefined; cursor !== null; ) {
+      const query = { prefix: prefix && base64(prefix), limit: String(LISTED_KEYS), cursor }
+      const answer = await this.#members.askAny({ method: 'GET', path, query })
+      const page: KeyPage = json<KeyPage>(answer, this.#members.url, ['keys', 'cursor'])
+      const rows: CopiedRow[] = []
+      for (const listed of page.keys) {
+        const key = typeof listed === 'string' ? Buffer.from(listed) : Buffer.from(listed.key64, 'base64url')
+        while ((saved.row ?? (await saved.fill())) && key.compare(saved.row!.rowKey) > 0) saved.advance()
+        if (saved.row === undefined || !key.equals(saved.row.rowKey))
+          rows.push({ rowKey: makeRowKey(stored, key), object: NOTHING })
+      }
+      yield rows.sort(ascending)
+      cursor = page.cursor
+    }
+  }
+
+  async #send(rows: Page, tally: Tally): Promise<void> {
+    const { overwrite, writtenAfter, dryRun } = this.#settings
+    const query = {
+      ...describingQuery(this.#backup.manifest, this.#settings),
+      values: overwrite ? undefined : 'keep',
+      writtenAfter: writtenAfter && String(Math.max(0, Date.parse(writtenAfter))),
+      timeout: String(BATCH_MS),
+    }
+    const headers = { 'Content-Type': 'application/octet-stream' }
+    for (let [left, failures] = [rows, 0]; left.length > 0; ) {
+      const request = {
+        path: '/v1/cluster/overwrite',
+        query,
+        headers,
+        body: encodeRows(left),
+        timeoutMs: BATCH_MS,
+      }
+      const answer = await this.#members.askAny({ method: 'POST', ...request })
+      const { effects, reason } = json<Answer>(answer, this.#members.url, ['effects'])
+      for (const [index, effect] of effects.entries()) {
+        if (effect === 'failed') continue
+        tally.note(effect, left[index]!)
+        if (!dryRun && ['returned', 'changed', 'removed'].includes(effect)) tally.add('written', 1)
+      }
+      const failed = left.filter((_, index) => effects[index] === 'failed')
+      failures = failed.length < left.length ? 0 : failures + 1
+      if (failures >= TRIES)
+        throw new Fault(
+          `keys cannot be written (${reason?.replace(/\.$/, '')}): check the cluster with "rotunda status", and run the same command again to continue`,
+        )
+      if (reason !== undefined) await sleep(backoffMs(failures, RETRY_MS))
+      left = failed
+    }
+  }
+}

@@ -1,0 +1,228 @@
+/** Counts what a restore does to each key, and says what clients will see. */
+
+import { isUtf8 } from 'node:buffer'
+import type { Invocation } from '../../../config/settings.js'
+import { splitRowKey } from '../../../kernel/index.js'
+import { atomicBucketName, isAtomicBucket } from '../../../protocol/atomic/key-space.js'
+import { EFFECTS, type RestoreEffect } from '../../../server/restore-effects.js'
+import type { CopiedRow } from '../../../wire/backup-rows.js'
+import { shownKey } from '../../remote/keys.js'
+import { oneLine, printError, printJson, printLine } from '../../terminal.js'
+import type { RestoredProperties } from './bucket-properties.js'
+import { count, keysOf } from './progress-bar.js'
+import { type DamagedFile, damageText, type StoredBackup } from './stored-backup.js'
+
+/**
+ * Besides the effects on readers:
+ *
+ * - `keys`: read from the backup. `written`: sent, and now on a quorum. `known`: their owners had them already.
+ * - `held`: left out, because they may have been deleted since.
+ * - `unsupported`: atomic keys, left out because a member runs a build without them. `atomic`: left out without --atomic.
+ * - `notCompared`: restored while too few owners could be read, so that the effect is unknown.
+ */
+const COUNTS = [
+  'keys',
+  'written',
+  'known',
+  'held',
+  'unsupported',
+  'atomic',
+  'notCompared',
+  ...EFFECTS,
+] as const
+export type Counts = Partial<Record<(typeof COUNTS)[number], number>>
+
+const EXAMPLES = 5
+const SUGGESTED_BUCKETS = 3
+
+/** Some keys of each effect, and the buckets in which keys stay deleted. */
+export class Examples {
+  readonly keys = Object.fromEntries(EFFECTS.map((effect) => [effect, [] as string[]]))
+  /** By name: whether atomic keys are among them. */
+  readonly deletedIn = new Map<string, boolean>()
+
+  note(effect: RestoreEffect, { rowKey }: CopiedRow): void {
+    const keys = this.keys[effect]!
+    if (keys.length >= EXAMPLES && effect !== 'deleted') return
+    const { bucket, key } = splitRowKey(rowKey)
+    const isAtomic = isAtomicBucket(bucket)
+    const name = textOf(isAtomic ? atomicBucketName(bucket) : bucket)
+    if (keys.length < EXAMPLES) keys.push(`${shownKey(name, textOf(key))}${isAtomic ? ' (atomic)' : ''}`)
+    if (effect === 'deleted' && (this.deletedIn.has(name) || this.deletedIn.size < SUGGESTED_BUCKETS))
+      this.deletedIn.set(name, isAtomic || this.deletedIn.get(name) === true)
+  }
+}
+
+function textOf(bytes: Uint8Array): string {
+  return isUtf8(bytes)
+    ? Buffer.from(bytes).toString()
+    : `base64url:${Buffer.from(bytes).toString('base64url')}`
+}
+
+export class Tally {
+  readonly counts: Counts = {}
+  readonly examples: Examples
+
+  constructor(examples: Examples) {
+    this.examples = examples
+  }
+
+  add(name: keyof Counts, amount: number): void {
+    if (amount !== 0) this.counts[name] = (this.counts[name] ?? 0) + amount
+  }
+
+  addAll(counts: Counts): void {
+    for (const name of COUNTS) this.add(name, counts[name] ?? 0)
+  }
+
+  note(effect: RestoreEffect, row: CopiedRow): void {
+    this.add(effect, 1)
+    this.examples.note(effect, row)
+  }
+}
+
+export interface RestoreOutcome {
+  readonly backup: StoredBackup
+  readonly tally: Tally
+  /** Ranges that an earlier run had done. */
+  readonly skipped: number
+  /** A member could tell what may have been deleted since. */
+  readonly canTell: boolean
+  readonly damaged: readonly DamagedFile[]
+  readonly properties: RestoredProperties
+  readonly warnings: readonly string[]
+}
+
+type Totals = Required<Counts> & { readonly differ: number }
+
+/** Returns exit code 1 if part of the backup was not restored. */
+export async function report(outcome: RestoreOutcome, invocation: Invocation): Promise<number> {
+  const { backup, tally, skipped, canTell, properties, warnings } = outcome
+  const { json, dryRun, salvage, overwrite, into } = invocation.settings
+  const counts = Object.fromEntries(COUNTS.map((name) => [name, tally.counts[name] ?? 0])) as Required<Counts>
+  const totals = { ...counts, differ: counts.returned + counts.changed + counts.removed }
+  const damaged = outcome.damaged.map(({ isOurs, ...file }) => ({ ...file, restored: salvage && isOurs }))
+  const { ended } = backup.manifest
+  if (json)
+    await printJson({
+      ...totals,
+      skipped,
+      canTell,
+      damaged,
+      dryRun,
+      ended,
+      properties,
+      examples: tally.examples.keys,
+      warnings,
+    })
+  else for (const line of linesOf(outcome, totals, dryRun)) await printLine(oneLine(line))
+  for (const file of damaged) {
+    const what = file.restored
+      ? `${keysOf(file.intact)} of it ${file.intact === 1 ? 'was' : 'were'} restored`
+      : 'nothing of it was restored; --salvage restores what can be read'
+    printError(`${damageText(file)}: ${what}`)
+  }
+  for (const { bucket, reason } of properties.failed)
+    printError(`the properties of ${bucket} were not set: ${reason}`)
+  const { held, unsupported, atomic } = totals
+  if (held > 0) printError(heldText(held, canTell))
+  if (unsupported > 0)
+    printError(
+      `${atomicKeysWere(unsupported)} left out, because a member runs an older build: upgrade all members, and restore again`,
+    )
+  if (atomic > 0)
+    printError(
+      `${atomicKeysWere(atomic)} left out: --atomic writes them too, and spent tokens then come back`,
+    )
+  if (!overwrite && into === undefined) suggestOverwrite(outcome, totals, invocation)
+  for (const warning of warnings) printError(warning)
+  return held + unsupported + damaged.length + properties.failed.length > 0 ? 1 : 0
+}
+
+function atomicKeysWere(keys: number): string {
+  return `${count(keys)} atomic ${keys === 1 ? 'key was' : 'keys were'}`
+}
+
+const MEANINGS: Readonly<Record<Exclude<RestoreEffect, 'same'>, string>> = {
+  returned: 'come back',
+  changed: 'get other values',
+  removed: 'go',
+  deleted: 'stay deleted',
+  newer: 'stay newer',
+  expired: 'have expired',
+}
+
+function linesOf({ backup, tally, properties }: RestoreOutcome, totals: Totals, isDryRun: boolean): string[] {
+  const { keys, differ, same, deleted, newer, expired, notCompared } = totals
+  const unless0 = (amount: number, text: string) => (amount === 0 ? '' : `, ${count(amount)} ${text}`)
+  const restored = `${count(differ + notCompared)} ${isDryRun ? 'would be restored' : 'restored'}`
+  const reads = isDryRun ? 'would read differently' : `${differ === 1 ? 'reads' : 'read'} differently now`
+  const stay = `${count(deleted)} stay deleted, ${count(newer)} stay newer${unless0(expired, 'have expired')}`
+  const examples = Object.entries(MEANINGS).flatMap(([effect, meaning]) => {
+    const [amount, some] = [totals[effect as RestoreEffect], tally.examples.keys[effect]!]
+    return amount === 0
+      ? []
+      : `${count(amount)} ${meaning}: ${[...some, ...(amount > some.length ? ['…'] : [])].join(', ')}`
+  })
+  const buckets = [...properties.set.slice(0, 20), ...(properties.set.length > 20 ? ['…'] : [])].join(', ')
+  return [
+    `${keysOf(keys)} read, ${restored}${unless0(same, 'known already')}`,
+    `${keysOf(differ)} ${reads}; ${stay}${unless0(notCompared, 'could not be compared')}`,
+    ...(isDryRun ? examples : []),
+    ...(buckets === '' ? [] : [`Properties ${isDryRun ? 'would be' : 'were'} set for: ${buckets}`]),
+    ...(backup.manifest.series === undefined
+      ? []
+      : [`From the point that ended at ${backup.manifest.ended}`]),
+    ...(isDryRun ? ['Nothing was written: this was a dry run'] : []),
+  ]
+}
+
+function heldText(held: number, canTell: boolean): string {
+  const keys =
+    held === 1 ? '1 key was left out: its value' : `${count(held)} keys were left out: their values`
+  const why = canTell
+    ? 'may have been deleted since the backup started: tombstone GC has since removed tombstones near them'
+    : 'may have been deleted since the backup started: no member has been in the cluster long enough to tell'
+  return `${keys} ${why}. Nothing of them was written; --allow-reaped restores them too`
+}
+
+/** The commands that would bring back what a merge has left deleted or newer. They name the same point and cluster. */
+function suggestOverwrite(
+  { backup, tally }: RestoreOutcome,
+  totals: Totals,
+  { settings, given }: Invocation,
+): void {
+  const { bucket, prefix, cluster, url, tokenFile } = settings
+  const buckets = new Map(tally.examples.deletedIn)
+  if (buckets.size === 0 && (totals.deleted > 0 || (bucket !== undefined && totals.newer > 0)))
+    buckets.set(bucket ?? 'BUCKET', false)
+  const { ended, series } = backup.manifest
+  const flags = {
+    '--prefix': prefix,
+    '--at': series && ended,
+    ...(cluster === undefined
+      ? {
+          '--url': given.has('url') && url.origin + url.pathname.replace(/\/$/, ''),
+          '--token-file': tokenFile,
+        }
+      : { '--cluster': cluster }),
+  }
+  const rest = Object.entries(flags).flatMap(([flag, value]) => (value ? [flag, value] : []))
+  for (const [name, isAtomic] of buckets) {
+    const words = [
+      backup.directory,
+      '--bucket',
+      name,
+      '--overwrite',
+      ...(isAtomic ? ['--atomic'] : []),
+      ...rest,
+    ]
+    printError(
+      `to undo the deletes and writes since the backup: rotunda restore ${words.map(quoted).join(' ')}`,
+    )
+  }
+}
+
+function quoted(word: string): string {
+  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
+}

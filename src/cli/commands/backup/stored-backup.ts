@@ -1,0 +1,117 @@
+/** Reads a backup from its files: a plain one, or one point of a series. */
+
+import { join } from 'node:path'
+import { Fault } from '../../../config/errors.js'
+import { splitRowKey } from '../../../kernel/index.js'
+import { atomicBucket } from '../../../protocol/atomic/key-space.js'
+import { type CopiedRow, decodeRows } from '../../../wire/backup-rows.js'
+import * as manifests from './manifest.js'
+import { RangeFileReader, rangeName, readRangeFile, type Verdict } from './range-file.js'
+import { isSeries, layersOf, pointAt } from './series.js'
+import { mergeSorted, type Page } from './sorted-rows.js'
+
+export interface DamagedFile {
+  /** Its path within the backup's directory. */
+  readonly name: string
+  readonly damage: readonly string[]
+  /** The number of rows in intact blocks. */
+  readonly intact: number
+  /** Its head names this backup and range, so its intact blocks may be salvaged. */
+  readonly isOurs: boolean
+}
+
+/** One of the files that a range is read from. */
+export interface Layer {
+  readonly name: string
+  readonly range: number
+  /** The start of the id of the backup that wrote it. */
+  readonly backup: string
+  /** Its hash, if the manifest has it. */
+  readonly file?: string | undefined
+}
+
+export class DamageFault extends Fault {}
+
+export class StoredBackup {
+  readonly directory: string
+  readonly manifest: manifests.Manifest
+
+  constructor(directory: string, manifest: manifests.Manifest) {
+    this.directory = directory
+    this.manifest = manifest
+  }
+
+  /** Of a series it takes the last point that had ended by `at`, or else the newest. Throws Fault. */
+  static async open(directory: string, at?: string, takesUnfinished = false): Promise<StoredBackup> {
+    const manifest = (await isSeries(directory))
+      ? await pointAt(directory, at)
+      : await manifests.load(directory)
+    if (manifest === undefined) throw new Fault(`${directory} holds no backup: it has no manifest`)
+    const { ended } = manifest
+    if (ended === null && !takesUnfinished)
+      throw new Fault(
+        `the backup in ${directory} is unfinished: "rotunda backup" continues it, and "rotunda restore --salvage" restores what is there`,
+      )
+    if (at !== undefined && ended !== null && ended > at)
+      throw new Fault(`${directory} holds a single backup, which ended after ${at}, at ${ended}`)
+    return new StoredBackup(directory, manifest)
+  }
+
+  /** Oldest first. A later layer replaces the rows of earlier ones, and removes a key by a row without an object. */
+  layers(range: number): readonly Layer[] {
+    const { backup, ranges, series } = this.manifest
+    if (series !== undefined) return layersOf(series, range)
+    return [{ name: rangeName(range), range, backup, file: ranges[range]?.file }]
+  }
+
+  /** Reads the whole file. Undefined if it is intact. */
+  async check(layer: Layer): Promise<DamagedFile | undefined> {
+    return damageIn(layer, await readRangeFile(join(this.directory, layer.name)))
+  }
+
+  /** Throws DamageFault, perhaps after some pages. With `salvages` it leaves out what is damaged instead. */
+  async *rows(range: number, salvages = false): AsyncGenerator<Page> {
+    for await (const page of mergeSorted(this.layers(range).map((layer) => this.#pages(layer, salvages))))
+      yield page.filter(({ object }) => object.length > 0)
+  }
+
+  async *#pages(layer: Layer, salvages: boolean): AsyncGenerator<Page> {
+    const reader = new RangeFileReader(join(this.directory, layer.name))
+    for await (const { rows } of reader.blocks()) {
+      if (!isOurs(layer, reader.verdict) || (!salvages && reader.verdict.damage.length > 0)) break
+      yield decodeRows(rows)
+    }
+    const damaged = damageIn(layer, reader.verdict)
+    if (damaged !== undefined && !salvages) throw new DamageFault(damageText(damaged))
+  }
+}
+
+function isOurs({ backup, range }: Layer, { head }: Verdict): boolean {
+  return head?.range === range && head.backup.startsWith(backup)
+}
+
+function damageIn(layer: Layer, verdict: Verdict): DamagedFile | undefined {
+  const { head, end, intact } = verdict
+  const damage = [...verdict.damage]
+  if (head !== undefined && !isOurs(layer, verdict))
+    damage.push('it belongs to another backup or another range')
+  else if (end !== undefined && end.file !== (layer.file ?? end.file))
+    damage.push('it does not match the manifest')
+  return damage.length === 0
+    ? undefined
+    : { name: layer.name, damage, intact, isOurs: isOurs(layer, verdict) }
+}
+
+export function damageText({ name, damage }: Pick<DamagedFile, 'name' | 'damage'>): string {
+  return `${name} is damaged (${damage.join('; ')})`
+}
+
+/** A test for the rows of a bucket whose keys begin with `prefix`: the plain ones, or the atomic ones. */
+export function rowsOfBucket(name: string, prefix = '', isAtomic = false): (row: CopiedRow) => boolean {
+  const wanted = Buffer.from(isAtomic ? atomicBucket(Buffer.from(name)) : name)
+  const start = Buffer.from(prefix)
+  return ({ rowKey }) => {
+    const { bucket, key } = splitRowKey(rowKey)
+    return wanted.equals(bucket) && start.equals(key.subarray(0, start.length))
+  }
+}

@@ -1,0 +1,213 @@
+/** Taking a bucket back to a backup, on real nodes. The first test runs the commands of the manual. */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import test, { type ExecutionContext } from 'ava'
+import { connect } from '../../src/client/node.js'
+import { ROOT } from '../house/repository.js'
+import { TestCluster } from './cluster.js'
+import { cleanEnvironment, LAUNCHER, rotunda } from './run.js'
+import { until } from './until.js'
+
+async function world(t: ExecutionContext, nodes: number, flags: readonly string[] = []) {
+  const cluster = await TestCluster.start(t, { nodes, flags })
+  const node = cluster.nodes[0]!
+  const db = await connect(node.url, { timeoutMs: 30_000 })
+  t.teardown(() => db.close())
+  const backups = join(cluster.directory, 'backups')
+  const run = async (...args: string[]) => {
+    const { code, stdout, stderr } = await rotunda(args, { env: { ROTUNDA_URL: node.url } })
+    t.is(code, 0, `${args.join(' ')}: ${stderr}`)
+    return { said: stdout.toString(), stderr }
+  }
+  const restore = async (...flags: string[]) => {
+    const { said, stderr } = await run('restore', backups, '--json', ...flags)
+    return { ...(JSON.parse(said) as Record<string, unknown>), stderr }
+  }
+  const put = async (path: string, body: string, query = 'replace=true') =>
+    t.true((await node.request('PUT', `${path}?${query}`, { body })).status < 300, path)
+  /** All that a reader sees of a bucket, by key. */
+  const shown = async (bucket: string, ...flags: string[]) => {
+    const lines = (await run('export', bucket, '-', ...flags)).said.split('\n').slice(0, -1)
+    return Object.fromEntries(lines.map((line) => [JSON.parse(line).key as string, line]))
+  }
+  return { cluster, node, db, backups, run, restore, put, shown }
+}
+
+test.serial('the two accidents of the manual are taken back, and nothing else is touched', async (t) => {
+  const { node, db, backups, run, restore } = await world(t, 1)
+  const manual = readFileSync(join(ROOT, 'docs/backup.md'), 'utf8')
+  const section = manual.slice(0, manual.indexOf('### Object storage'))
+  const [look, undo, refill, backUp, verify] = section.match(/^rotunda .*/gm)!
+  let time = ''
+  const typed = (line = '') =>
+    run(
+      ...line
+        .split(' ')
+        .slice(1)
+        .map((word) => (word === '/backups' ? backups : word.replace(/^2030-.*/, time))),
+    )
+  const keys = Array.from({ length: 20 }, (_, index) => `k${index}`)
+  const [profiles, carts, sessions] = ['profiles', 'carts', 'sessions'].map((name) => db.bucket<string>(name))
+  for (const bucket of [profiles, carts, sessions]) await bucket!.setMany(keys.map((key) => [key, 'good']))
+  t.is(await node.metric('last_backup_timestamp_seconds'), 0)
+  await typed(backUp)
+  t.true(Math.abs((await node.metric('last_backup_timestamp_seconds')) - Date.now() / 1_000) < 60)
+  await profiles!.set('k0', 'edited by its user')
+  const editedMs = Date.now() + 5
+  await until('the clock has moved on', () => Date.now() > editedMs + 5)
+  time = new Date(editedMs).toISOString()
+  await profiles!.setMany([
+    ['k1', 'bad'],
+    ['k2', 'bad'],
+    ['new', 'new'],
+  ])
+  await carts!.clear()
+  await sessions!.delete('k0')
+  await run('backup', backups, '--series')
+  t.is(await node.metric('backup_overdue_after_seconds'), 3 * 3_600)
+  t.is((await typed(verify)).said.match(/whole, verified/g)?.length, 2)
+
+  const valuesOf = (bucket = profiles!) =>
+    Promise.all(['k0', 'k1', 'k2', 'new'].map(async (key) => (await bucket.get(key)).value))
+  t.regex((await typed(look)).said, /^2 get other values: profiles\/k[12], profiles\/k[12]$/m)
+  t.deepEqual(await valuesOf(), ['edited by its user', 'bad', 'bad', 'new'])
+  t.regex((await typed(undo)).said, /^2 keys read differently now; 0 stay deleted, 1 stay newer$/m)
+  t.deepEqual(await valuesOf(), ['edited by its user', 'good', 'good', 'new'])
+
+  // With the exit code 1 if the tombstones are gone already.
+  const merged = await rotunda(['restore', backups, '--at', time, '--bucket', 'carts', '--url', node.url])
+  t.regex(merged.stdout.toString(), /^20 keys read, 0 restored\n0 keys read differently now; 20 stay deleted/)
+  t.regex(merged.stderr, /rotunda restore \S+ --bucket carts --overwrite --at \S+ --url http/)
+  t.regex((await typed(refill)).said, /^20 keys read, 20 restored/)
+  t.deepEqual(await valuesOf(carts), ['good', 'good', 'good', undefined])
+  t.deepEqual(await valuesOf(sessions), [undefined, 'good', 'good', undefined])
+  t.like(await restore('--at', time, '--bucket', 'carts', '--overwrite'), { differ: 0, same: 20 })
+
+  const audited = () => node.lines.filter((line) => line.includes('/v1/cluster/overwrite')).join('\n')
+  await until('the audit log has it', () => /carts/.test(audited()))
+  t.regex(audited(), /profiles.*writtenAfter/)
+})
+
+test.serial('siblings, documents, expiries and atomic keys come back with a member away', async (t) => {
+  const { cluster, node, db, backups, run, restore, put, shown } = await world(t, 3)
+  const [bucket, documents, atomic] = [db.bucket<string>('b'), db.documents('b'), db.atomic<string>('b')]
+  await put('/v1/buckets/b', '{"ttlSeconds":7200}', '')
+  for (const value of ['one', 'two']) await put('/v1/kv/b/siblings', value, 'ttl=none')
+  await put('/v1/kv/b/lasting', 'good', 'ttl=none')
+  await put('/v1/kv/b/ending', 'good', 'ttl=3600')
+  await documents.change('doc', { increment: { count: 2 }, add: { labels: ['a'] } })
+  await documents.change('deleted doc', { set: { name: 'x' } })
+  await put('/v1/kv/b/expired', 'good', 'ttl=2')
+  await atomic.create('token', 'unspent')
+  await atomic.create('name', 'alice')
+  await run('backup', backups)
+  await until('the value has expired', async () => !(await bucket.get('expired')).found)
+  const before = await shown('b')
+  t.deepEqual(await shown('b', '--from', backups), before)
+  const range = ['--start', 'doc', '--end', 'siblings', '--reverse', '--limit', '2']
+  t.deepEqual(Object.keys(await shown('b', '--from', backups, ...range)), ['lasting', 'ending'])
+
+  await cluster.nodes[2]!.kill()
+  for (const key of ['siblings', 'lasting', 'ending', 'added']) await bucket.set(key, 'bad')
+  await documents.change('doc', { increment: { count: 40 }, set: { bad: true } })
+  await bucket.delete('deleted doc')
+  await atomic.take('token')
+  await atomic.set('name', 'mallory')
+  await atomic.create('added', 'bad')
+  const { version } = await atomic.get('name')
+
+  const first = await restore('--bucket', 'b', '--overwrite', '--prune')
+  t.like(first, { returned: 1, changed: 4, removed: 1, atomic: 2 })
+  t.regex(first.stderr, /n3 cannot be asked.*will return as a sibling/)
+  t.deepEqual(await shown('b'), before)
+  t.false((await atomic.get('token')).found)
+  await documents.change('doc', { increment: { count: 1 }, add: { labels: ['b'] } })
+  t.deepEqual((await documents.get('doc')).value, { count: 3, labels: ['a', 'b'] })
+
+  await bucket.set('expired', 'written since')
+  t.like(await restore('--bucket', 'b', '--overwrite', '--prefix', 'expired'), { differ: 0 })
+  t.like(await restore('--bucket', 'b', '--overwrite', '--prune', '--atomic'), {
+    returned: 1,
+    changed: 2,
+    atomic: 0,
+  })
+  t.like(await atomic.get('token'), { value: 'unspent' })
+  t.false((await atomic.get('added')).found)
+  const name = await atomic.get('name')
+  t.true(name.value === 'alice' && name.version! > version!)
+
+  await db.bucket('copy').set('lasting', 'its own')
+  t.like(await restore('--bucket', 'b', '--into', 'copy'), {
+    returned: 4,
+    newer: 1,
+    properties: { set: ['copy'] },
+  })
+  t.like(await node.json('/v1/buckets/copy'), { ttlSeconds: 7200 })
+  t.like(await restore('--bucket', 'b', '--into', 'copy', '--overwrite', '--prefix', 'last'), {
+    keys: 1,
+    changed: 1,
+  })
+  t.deepEqual(await shown('copy'), before)
+})
+
+test.serial(
+  'flags that contradict each other, or name nothing, are refused before anything is written',
+  async (t) => {
+    const { db, backups, node, run } = await world(t, 1)
+    await db.bucket('b').set('k', 1)
+    await run('backup', backups)
+    await db.bucket('typo').set('k', 1)
+    const refusals: readonly [string, number, RegExp][] = [
+      ['--overwrite', 2, /--overwrite needs --bucket/],
+      ['--bucket b --prune', 2, /--prune needs --overwrite/],
+      ['--bucket b --overwrite --prune --salvage', 2, /give only one/],
+      ['--bucket typo --overwrite --prune', 1, /no key of the bucket typo/],
+      ['--at 2001-01-01', 1, /single backup, which ended after/],
+    ]
+    for (const [flags, code, message] of refusals) {
+      const ended = await rotunda(['restore', backups, ...flags.split(' '), '--url', node.url])
+      t.is(ended.code, code, flags)
+      t.regex(ended.stderr, message)
+    }
+    t.true((await db.bucket('typo').get('k')).found)
+  },
+)
+
+/** Kills the command as soon as `when` holds. */
+async function killed(t: ExecutionContext, args: readonly string[], when: () => boolean): Promise<void> {
+  const child = spawn(process.execPath, [LAUNCHER, ...args], { env: cleanEnvironment(), stdio: 'ignore' })
+  const closed = once(child, 'close')
+  while (!when() && child.exitCode === null) await sleep(1)
+  child.kill('SIGKILL')
+  t.is((await closed)[1], 'SIGKILL', `${args[0]} had not ended`)
+}
+
+test.serial('killed, a backup goes on with the newest values, and an overwrite with the rest', async (t) => {
+  const { cluster, db, node, backups, run, restore, shown } = await world(t, 1)
+  const bucket = db.bucket<string>('b')
+  const setAll = (value: string) =>
+    bucket.setMany(Array.from({ length: 600 }, (_, key) => [`k${key}`, value]))
+  const count = (directory: string, end: string) =>
+    existsSync(directory)
+      ? readdirSync(directory, { recursive: true }).filter((name) => `${name}`.endsWith(end)).length
+      : 0
+  await setAll('last week')
+  await killed(t, ['backup', backups, '--url', node.url], () => count(backups, '.rows') > 20)
+  const series = join(cluster.directory, 'series')
+  await killed(t, ['backup', series, '--series', '--url', node.url], () => count(series, '.rows') > 20)
+  await setAll('this week')
+  const wanted = await shown('b')
+  t.regex((await run('backup', backups)).stderr, /continuing the backup/)
+  await run('backup', series, '--series')
+  for (const from of [backups, series]) t.deepEqual(await shown('b', '--from', from), wanted)
+  t.is(readdirSync(join(series, 'rows')).length, 1)
+
+  await bucket.clear()
+  const flags = ['--bucket', 'b', '--overwrite']
+  await killed(t, ['restore', backups, ...flags, '--url', node.url], () => count(backups, '.progress') > 0)
+  t.regex((await restore(...flags)).stderr, /continuing where it stopped/)
+  t.deepEqual(await shown('b'), wanted)
+})

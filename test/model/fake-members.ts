@@ -1,0 +1,71 @@
+/** Three owners of everything, which answer the page requests of a backup without HTTP. Tests change their rows. */
+import type { Member, Members } from '../../src/cli/commands/backup/members.js'
+import type { HttpRequest } from '../../src/cli/remote/http.js'
+import { digestOf } from '../../src/kernel/index.js'
+import { type CopiedRow, encodePage } from '../../src/wire/backup-rows.js'
+
+const RING = '0'.repeat(16)
+const PAGE_ROWS = 5
+
+/** Objects by row key in hex. */
+export type Rows = Map<string, Uint8Array>
+
+export class FakeMembers {
+  clusterId = 'c'.repeat(32)
+  readonly settings = { n: 3, q: 256 }
+  readonly atomicFloor = 0
+  readonly isUpgraded = true
+  readonly all = ['n1', 'n2', 'n3'].map((name) => ({
+    id: name,
+    name,
+    rows: new Map() as Rows,
+    hints: new Map() as Rows,
+    isAway: false,
+  }))
+  /** The row keys, in hex, whose objects were sent. */
+  readonly sent: string[] = []
+
+  get asMembers(): Members {
+    return this as unknown as Members
+  }
+
+  /** On all owners. Undefined removes the row, as tombstone GC does. */
+  set(rowKey: string, object: Uint8Array | undefined): void {
+    for (const { rows } of this.all) object === undefined ? rows.delete(rowKey) : rows.set(rowKey, object)
+  }
+
+  member(id: string) {
+    return this.all.find((member) => member.id === id)
+  }
+
+  async ring() {
+    return { q: 256, digest: RING, owners: Array(256).fill(this.all.map(({ id }) => id)) }
+  }
+
+  async view(): Promise<undefined> {}
+
+  async isThere(): Promise<boolean> {
+    return true
+  }
+
+  async askAny() {
+    return { status: 200, headers: {}, body: Buffer.from('{"buckets":[]}') }
+  }
+
+  async ask({ id }: Member, { query }: HttpRequest) {
+    const { rows, hints, isAway } = this.member(id)!
+    if (isAway) return undefined
+    const { of, from = '', to = 'g' } = query!
+    const objects = of === 'kept' ? hints : rows
+    const keys = [...objects.keys()].filter((key) => key >= from && key < to).sort()
+    const page = keys.slice(0, PAGE_ROWS).map((key): CopiedRow => {
+      if (of === 'rows') this.sent.push(key)
+      const object = objects.get(key)!
+      return { rowKey: Buffer.from(key, 'hex'), object: of === 'digests' ? digestOf(object) : object }
+    })
+    const next = Buffer.from(keys[PAGE_ROWS] ?? '', 'hex')
+    return {
+      body: encodePage({ incomplete: false, ring: RING, next, digests: of === 'digests', rows: page }),
+    }
+  }
+}
