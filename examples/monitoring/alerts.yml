@@ -86,6 +86,12 @@ groups:
         labels: { severity: page }
         annotations:
           summary: 'the atomic keys of {{ $value }} partitions cannot be served'
+      - alert: RotundaClockWrong
+        expr: max by (instance) (abs(rotunda_clock_offset_seconds)) > 30 or max by (instance) (rotunda_clock_in_doubt) == 1
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: 'the clock of {{ $labels.instance }} is far off, or it cannot tell the time'
       - alert: RotundaMemberKeepsStarting
         expr: max by (member) (rotunda_member_crashes) >= 3 or max by (member) (rotunda_member_restarts) >= 6
         labels: { severity: page }
@@ -206,6 +212,12 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: 'backups have stopped: the next one is overdue by {{ $value | humanizeDuration }}'
+      - alert: RotundaClockOff
+        expr: max by (instance) (abs(rotunda_clock_offset_seconds)) > 1 <= 30
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'the clock of {{ $labels.instance }} is {{ $value }} s off'
       - alert: RotundaVersionsMixed
         expr: count(count by (version) (rotunda_node_info)) > 1
         for: 6h

@@ -122,11 +122,23 @@ export interface MoveBlocker {
   readonly isThere: boolean
 }
 
+/** The cluster's time as one node has it. */
+export interface TimeJson {
+  /** `agreed`: most members' clocks confirm it now. `carried`: they did earlier. `unknown`: not since the node started. */
+  readonly basis: 'agreed' | 'carried' | 'unknown'
+  /** The clocks in view disagree, and none has a majority; or the basis is unknown and no other clock is in view. */
+  readonly isInDoubt: boolean
+  /** How far the clock of its host is ahead of that time. */
+  readonly hostAheadMs: number
+}
+
 /** A node's report on itself, for diagnostics. Times are milliseconds since the Unix epoch. */
 export interface ConditionJson {
   /** The package version, or '' if the node was given none. */
   readonly build: string
+  /** By its host's clock. */
   readonly wallMs: number
+  readonly time?: TimeJson | null
   /** Why it cannot coordinate requests now. */
   readonly reasons: readonly string[]
   /** Why its member is not settled: the reasons above, and rows that it lacks. */
@@ -332,6 +344,8 @@ export interface KeyRequestsJson {
   readonly reads: number
   readonly writes: number
   readonly failures: number
+  /** Reads of plain keys that showed one version, two, and more. Absent before 0.3.0. */
+  readonly versions?: readonly number[]
   /** Upper bounds of the latency histogram. `counts` has one more entry, for slower requests. */
   readonly limitsSeconds: readonly number[]
   readonly counts: readonly number[]

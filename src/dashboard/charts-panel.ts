@@ -1,6 +1,6 @@
 /** Charts of this node's request rate and latency over the last minutes. */
 import { html, svg } from './dom.js'
-import { SHOWN_MS, type Traffic } from './traffic.js'
+import { GOAL_MS, SHOWN_MS, serviceFigures, type Traffic } from './traffic.js'
 
 const [WIDTH, HEIGHT] = [300, 72]
 
@@ -8,7 +8,7 @@ interface Line {
   readonly name: string
   /** The CSS class. It sets a colour, and dashes for colour-blind users. */
   readonly style: 'first' | 'second' | 'failed'
-  readonly field: keyof Traffic
+  readonly field: keyof Traffic & `${string}${'PerSecond' | 'Ms'}`
 }
 
 interface Chart {
@@ -44,7 +44,32 @@ const CHARTS: readonly Chart[] = [
 ]
 
 export function chartsPanel(traffic: readonly Traffic[]): Node[] {
-  return CHARTS.map((one) => chart(traffic, one))
+  const { p999Ms, withinGoal, versions } = serviceFigures(traffic)
+  return [
+    ...CHARTS.map((one) => chart(traffic, one)),
+    figures('Answers in these 4 minutes', [
+      ['99.9 % within', milliseconds(p999Ms), ' ms'],
+      [`within ${GOAL_MS} ms`, percent(withinGoal), ' %'],
+    ]),
+    figures(
+      'Versions that reads saw',
+      ['one', 'two', 'more'].map((name, at) => [name, percent(versions[at]), ' %']),
+    ),
+  ]
+}
+
+function figures(title: string, all: readonly (readonly [name: string, text: string, unit: string])[]): Node {
+  const items = all.map(([name, text, unit]) =>
+    html('div', {}, html('dt', {}, name), html('dd', {}, text, text !== '–' && html('small', {}, unit))),
+  )
+  return html('section', { class: 'chart figures' }, html('h3', {}, title), html('dl', {}, items))
+}
+
+/** A share that is not quite none or all never looks so. */
+function percent(share: number | undefined): string {
+  if (share === undefined) return '–'
+  if (share === 0 || share === 1) return `${100 * share}`
+  return share < 0.000_1 ? '< 0.01' : Math.min(100 * share, 99.99).toFixed(2)
 }
 
 function rate(perSecond: number | undefined): string {

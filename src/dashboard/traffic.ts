@@ -8,6 +8,8 @@ export interface Reading extends KeyRequestsJson {
   readonly of: string
 }
 
+const NO_READS = [0, 0, 0]
+
 /** Sums over all processes of a member, since each serves clients. */
 export function readingOf(atMs: number, processes: ReadonlyMap<string, KeyRequestsJson>): Reading {
   const all = [...processes.values()]
@@ -19,12 +21,13 @@ export function readingOf(atMs: number, processes: ReadonlyMap<string, KeyReques
     reads: sum(({ reads }) => reads),
     writes: sum(({ writes }) => writes),
     failures: sum(({ failures }) => failures),
+    versions: NO_READS.map((_, index) => sum(({ versions = NO_READS }) => versions[index]!)),
     limitsSeconds,
     counts: all[0]!.counts.map((_, index) => sum(({ counts }) => counts[index]!)),
   }
 }
 
-export interface Traffic {
+export interface Traffic extends Required<Pick<KeyRequestsJson, 'limitsSeconds' | 'counts' | 'versions'>> {
   readonly atMs: number
   readonly readsPerSecond: number
   readonly writesPerSecond: number
@@ -44,13 +47,43 @@ export function trafficBetween(one: Reading, other: Reading): Traffic | undefine
   const [reads, writes] = [other.reads - one.reads, other.writes - one.writes]
   if (seconds <= 0 || reads < 0 || writes < 0) return undefined
   const counts = other.counts.map((count, index) => count - one.counts[index]!)
+  const { limitsSeconds, versions = NO_READS } = other
   return {
     atMs: other.atMs,
+    limitsSeconds,
+    counts,
+    versions: versions.map((count, index) => count - (one.versions?.[index] ?? 0)),
     readsPerSecond: reads / seconds,
     writesPerSecond: writes / seconds,
     failuresPerSecond: Math.max(0, other.failures - one.failures) / seconds,
-    p50Ms: percentile(other.limitsSeconds, counts, 0.5),
-    p99Ms: percentile(other.limitsSeconds, counts, 0.99),
+    p50Ms: percentile(limitsSeconds, counts, 0.5),
+    p99Ms: percentile(limitsSeconds, counts, 0.99),
+  }
+}
+
+/** The Dynamo paper's goal: 99.9 % of requests are answered within this time. */
+export const GOAL_MS = 300
+
+/** Shares are from 0 to 1. Each figure is undefined where there were no such requests. */
+export interface ServiceFigures {
+  readonly p999Ms: number | undefined
+  readonly withinGoal: number | undefined
+  /** Of the reads that found a value: those that saw one version, two, and more. */
+  readonly versions: readonly (number | undefined)[]
+}
+
+/** Over all that the charts show, because a second has too few requests for one in a thousand. */
+export function serviceFigures(traffic: readonly Traffic[]): ServiceFigures {
+  const total = (numbers: readonly number[]) => numbers.reduce((sum, one) => sum + one, 0)
+  const share = (part: number, all: readonly number[]) => (total(all) > 0 ? part / total(all) : undefined)
+  const limits = traffic.at(-1)?.limitsSeconds ?? []
+  const counts = [...limits, 0].map((_, index) => total(traffic.map((one) => one.counts[index] ?? 0)))
+  const versions = NO_READS.map((_, index) => total(traffic.map((one) => one.versions[index]!)))
+  const within = counts.slice(0, limits.filter((limit) => limit <= GOAL_MS / 1_000).length)
+  return {
+    p999Ms: percentile(limits, counts, 0.999),
+    withinGoal: share(total(within), counts),
+    versions: versions.map((count) => share(count, versions)),
   }
 }
 

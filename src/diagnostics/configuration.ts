@@ -1,18 +1,24 @@
 /** Checks that members agree on clocks, builds, encryption and secrets, and have unique names and addresses. */
 
 import { hostName } from '../common/core-names.js'
-import { type Check, perMember } from './finding.js'
+import { limits } from '../common/limits.js'
+import { duration } from './amounts.js'
+import { type Check, perHost, perMember } from './finding.js'
 import { isUp, joinNames, processesByHost, sharedAddresses } from './members.js'
 
-/** Requests and repairs do not depend on wall clocks. Expiry, logs, `writtenAt` and certificates do. */
-const MAX_SKEW_MS = 1_000
+/** Beyond a default lease, a second wrong clock would give locks a second holder. */
+const FAR_MS = 30_000
+
+const RUN_NTP = 'Run NTP on both machines: timedatectl set-ntp true'
 
 /** Compares with the median clock, so that only the outliers are reported. */
-export const clocks: Check = ({ members }) => {
+const wrongClocks: Check = ({ members }) => {
   const known = processesByHost(members).flatMap((host) => {
     const clocks = host.flatMap(({ report }) => report?.clock ?? [])
     const [surest] = clocks.toSorted((one, other) => one.uncertainMs - other.uncertainMs)
-    return surest === undefined ? [] : [{ name: host[0].name, ...surest }]
+    return surest === undefined
+      ? []
+      : [{ name: host[0].name, time: host.find(({ report }) => report)?.report?.condition?.time, ...surest }]
   })
   const sorted = known.toSorted((one, other) => one.aheadMs - other.aheadMs)
   // Of two medians, take the one closer to the local clock.
@@ -20,22 +26,41 @@ export const clocks: Check = ({ members }) => {
     .slice((known.length - 1) >> 1, (known.length >> 1) + 1)
     .sort((one, other) => Math.abs(one.aheadMs) - Math.abs(other.aheadMs))
   if (middle === undefined) return []
-  return known.flatMap(({ name, aheadMs, uncertainMs }) => {
+  return known.flatMap(({ name, time, aheadMs, uncertainMs }) => {
     const apartMs = aheadMs - middle.aheadMs
     const unsureMs = uncertainMs + middle.uncertainMs
-    if (Math.abs(apartMs) - unsureMs <= MAX_SKEW_MS) return []
+    if (Math.abs(apartMs) - unsureMs <= limits.clockSkewMs) return []
     const way = apartMs > 0 ? 'ahead of' : 'behind'
+    const follows = time == null || time.basis === 'unknown'
+    const isOutvoted = !follows && time.basis === 'agreed'
+    const effect = follows
+      ? `values with a TTL expire ${apartMs > 0 ? 'early' : 'late'} there`
+      : isOutvoted
+        ? 'it goes by the other clocks, as long as most of them agree'
+        : 'no majority of the clocks agrees, so the nodes keep the time that they had'
     return {
-      urgency: 'soon',
+      urgency: follows || Math.abs(apartMs) > FAR_MS ? 'now' : 'soon',
       members: [name, middle.name],
-      problem: `${name}'s clock is ${inSeconds(Math.abs(apartMs))} s ${way} ${middle.name}'s, give or take ${inSeconds(unsureMs)} s: values with a TTL expire ${apartMs > 0 ? 'early' : 'late'} there`,
-      remedy: 'Run NTP on both machines: timedatectl set-ntp true',
+      problem: `${name}'s clock is ${timeText(Math.abs(apartMs))} ${way} ${middle.name}'s, give or take ${timeText(unsureMs)}: ${effect}`,
+      remedy: RUN_NTP,
     }
   })
 }
 
-function inSeconds(ms: number): string {
-  return (Math.ceil(ms / 10) / 100).toFixed(2)
+const unknownTime = perHost(
+  ({ name }, { time }) =>
+    time?.basis === 'unknown' &&
+    time.isInDoubt && {
+      urgency: 'now',
+      problem: `${name} cannot tell the time, since no other clock confirms its own: locks and atomic values end late there, or not at all`,
+      remedy: 'Bring the other members back, and run NTP on all machines',
+    },
+)
+
+export const clocks: Check = (survey) => [...wrongClocks(survey), ...unknownTime(survey)]
+
+function timeText(ms: number): string {
+  return ms < 3_600_000 ? `${(Math.ceil(ms / 10) / 100).toFixed(2)} s` : duration(ms / 1_000)
 }
 
 export const builds: Check = ({ members }) => {

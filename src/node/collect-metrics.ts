@@ -130,6 +130,9 @@ function healthMeasurements(running: RunningNode, out: Map<Series, number>): voi
   const lastBackup = lastBackupOf(membership.state)
   out.set('last_backup_timestamp_seconds', (lastBackup?.endedMs ?? 0) / 1_000)
   out.set('backup_overdue_after_seconds', lastBackup?.overdueSeconds ?? 0)
+  const { hostAheadMs, isInDoubt } = running.clock.report
+  out.set('clock_offset_seconds', hostAheadMs / 1_000)
+  out.set('clock_in_doubt', isInDoubt ? 1 : 0)
   out.set('lost_partitions', lost)
   out.set('damaged_partitions', damaged)
   out.set('repairs_without_quorum_total', losses.repairsWithoutQuorum)

@@ -117,6 +117,9 @@ export const METRICS = {
   member_unresponsive: '1 while a member answers probes, but few of the requests that this node sends it',
   member_restarts: 'Restarts of a member in the last hour, as far as this node has seen',
   member_crashes: 'Restarts of a member in the last hour that followed no clean stop',
+  clock_offset_seconds:
+    "How far this host's clock is ahead of the cluster's time, the median of the members' clocks",
+  clock_in_doubt: '1 while this node cannot tell which clock is right',
   atomic_unserved_partitions: 'Partitions whose atomic keys this node cannot serve now',
   last_backup_timestamp_seconds: 'When the last whole backup ended, in Unix time; 0 if there was none',
   backup_overdue_after_seconds: 'The age at which the last backup counts as overdue; 0 if it never does',

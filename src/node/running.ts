@@ -498,6 +498,10 @@ export class RunningNode implements NodeServices {
     return this.identity.admits(hello, isDialled) && this.rollback.admits(hello, isDialled)
   }
 
+  get clock(): InnerPorts['clock'] {
+    return this.#ports.clock
+  }
+
   get nowMs(): number {
     return this.#ports.clock.monotonicMs()
   }

@@ -261,6 +261,7 @@ export function conditionOf(deps: ConditionDeps): Condition {
   return {
     build,
     wallMs: ports.clock.hostMs(),
+    time: ports.clock.report,
     reasons,
     unsettled: running.settling.reasons,
     knownElsewhere,

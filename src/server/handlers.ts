@@ -2,8 +2,10 @@
  * One handler for each operation of src/common/operations.ts. HTTP and WebSocket parse a request into its arguments, and
  * encode its result. What lies between is here.
  */
+
 import { type Failure, RotundaError } from '../common/errors.js'
 import { OPERATIONS, type OperationEntry, type RequestName } from '../common/operations.js'
+import { liveCount } from '../kernel/index.js'
 import type { Found, GetRequest, Listed, ListRequest, Written } from '../node/requests.js'
 import { atomicBucketName, isAtomicBucket } from '../protocol/atomic/key-space.js'
 import type { Change } from '../protocol/documents/change.js'
@@ -46,7 +48,7 @@ import {
 } from './locks.js'
 import type { NarrowRequest, Range } from './narrow-token.js'
 import type { ServerState } from './state.js'
-import { expiryOf, latestExpiryMs, type WriteArguments, writeRequest } from './values.js'
+import { expiryOf, latestExpiryMs, versionsOf, type WriteArguments, writeRequest } from './values.js'
 
 /** A range of keys, and the cursor of the answer before. An empty cursor is the start. */
 interface Paged {
@@ -140,8 +142,20 @@ function clientBucket(stored: Uint8Array): Uint8Array {
   return isAtomicBucket(stored) ? atomicBucketName(stored) : stored
 }
 
+/** Counts what the client sees: the versions of a document are one, and so are the repeats of a write. */
+function countVersions({ readVersions }: ServerState, object: Uint8Array | undefined): void {
+  if (object === undefined || object.length === 0) return
+  const stored = liveCount(object)
+  const shown = stored > 1 ? versionsOf(object).live.length : stored
+  if (shown > 0) readVersions[Math.min(shown, readVersions.length) - 1]!++
+}
+
 const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
-  get: (server, _, request) => (done) => server.database.get(request, done),
+  get: (server, _, request) => (done) =>
+    server.database.get(request, (outcome) => {
+      if (outcome.status === 'ok') countVersions(server, outcome.object)
+      done(outcome)
+    }),
 
   put(server, caller, given) {
     // The answer may include siblings that others wrote.

@@ -24,10 +24,13 @@ export function keyAccessOf(label: unknown): 'read' | 'write' | undefined {
   return KEY_ACCESS.get(label)
 }
 
-/** Upper bounds of the histogram's buckets, in seconds. */
+/** Upper bounds of the histogram's buckets, in seconds. 0.3 is the Dynamo paper's goal for 99.9 % of requests. */
 export const BUCKETS_SECONDS = [
-  0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
+  0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.3, 0.5, 1, 2.5, 5, 10,
 ] as const
+
+/** The classes of reads by the versions that they showed (the Dynamo paper, section 6.3). */
+export const READ_VERSIONS = ['1', '2', 'more'] as const
 
 const STATUSES = 600
 const WIDTH = BUCKETS_SECONDS.length + 1

@@ -14,7 +14,13 @@ import type { Random } from '../ports/random.js'
 import { Access, type Caller, Hosts } from './access.js'
 import { Connections } from './connections.js'
 import { FairShares, type Share } from './fair-shares.js'
-import { keyAccessOf, type MetricFamily, type Operation, RequestMetrics } from './request-metrics.js'
+import {
+  keyAccessOf,
+  type MetricFamily,
+  type Operation,
+  READ_VERSIONS,
+  RequestMetrics,
+} from './request-metrics.js'
 import { TokenSealer } from './sealed-token.js'
 import { WatchAccess } from './watch-access.js'
 import { WatchSlices } from './watch-slices.js'
@@ -97,6 +103,8 @@ export class ServerState {
   readonly measurements = new RequestMetrics()
   /** Counts WebSocket requests; `measurements` counts HTTP. */
   readonly socketMetrics = new RequestMetrics()
+  /** Reads that found a value, for each of READ_VERSIONS. */
+  readonly readVersions = new Float64Array(READ_VERSIONS.length)
   readonly bounds: ServerLimits
   readonly connections: Connections
   readonly valueBytes: number

@@ -60,18 +60,18 @@ test('one member is gone; then one has no room, and one a wrong clock', async (t
   await says(t, n1, [
     /^now {4}n3 has no room: .* are free, and it takes no rows below 107 TB$/,
     /^ {7}Make room/,
-    /^soon {3}n2's clock is (59|60)\.\d\d s ahead of n[13]'s, give or take 0\.\d\d s: .* expire early there$/,
+    /^now {4}n2's clock is (59|60)\.\d\d s ahead of n[13]'s, give or take 0\.\d\d s: it goes by the other clocks, .*$/,
     /^ {7}Run NTP/,
   ])
   await until('status names the clock', async () =>
-    /^n2's clock is .* expire early there$/m.test(`${(await rotunda(['status', '--url', n1.url])).stdout}`),
+    /^n2's clock is .* most of them agree$/m.test(`${(await rotunda(['status', '--url', n1.url])).stdout}`),
   )
   const { findings } = JSON.parse((await doctor(hurried, '--json')).said) as Answer
   t.deepEqual(
     findings.map(({ urgency, members }) => [urgency, members[0]]),
     [
       ['now', 'n3'],
-      ['soon', 'n2'],
+      ['now', 'n2'],
     ],
   )
 })

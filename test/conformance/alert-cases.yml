@@ -108,3 +108,24 @@ tests:
       - { series: 'rotunda_backup_overdue_after_seconds{instance="a"}', values: 0x60 }
     alert_rule_test:
       - { eval_time: 1h, alertname: RotundaBackupOverdue }
+  - name: wrong clocks
+    interval: 1m
+    input_series:
+      - { series: 'rotunda_clock_offset_seconds{instance="a"}', values: -300x20 }
+      - { series: 'rotunda_clock_offset_seconds{instance="b"}', values: 5x20 }
+      - { series: 'rotunda_clock_offset_seconds{instance="c"}', values: 0.2x20 }
+      - { series: 'rotunda_clock_in_doubt{instance="c"}', values: 1 0x20 }
+      - { series: 'rotunda_clock_in_doubt{instance="d"}', values: 1x20 }
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: RotundaClockWrong
+        exp_alerts:
+          - exp_labels: { severity: page, instance: a }
+            exp_annotations: { summary: 'the clock of a is far off, or it cannot tell the time' }
+          - exp_labels: { severity: page, instance: d }
+            exp_annotations: { summary: 'the clock of d is far off, or it cannot tell the time' }
+      - eval_time: 11m
+        alertname: RotundaClockOff
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: b }
+            exp_annotations: { summary: the clock of b is 5 s off }

@@ -57,6 +57,23 @@ test('explain tells of versions, tombstones and clocks, and shows no value', asy
   t.is((await server.get('/v1/explain/b/k?r=1')).json.error.code, 'BAD_PARAM')
 })
 
+test('metrics count the versions that reads showed, and the requests within 300 ms', async (t) => {
+  const own = await TestServer.during(t)
+  for (const value of ['x', 'y', 'z', 'z too']) {
+    await own.put('/v1/kv/b/k', value)
+    await own.get('/v1/kv/b/k')
+  }
+  await own.get('/v1/kv/b/missing')
+  const { text } = await own.get('/metrics')
+  t.deepEqual(text.match(/(?<=^rotunda_read_versions_total).*/gm), [
+    '{versions="1"} 1',
+    '{versions="2"} 1',
+    '{versions="more"} 2',
+  ])
+  t.regex(text, /^rotunda_http_request_duration_seconds_bucket\{le="0.3",operation="get"\} \d/m)
+  t.deepEqual((await own.get('/v1/cluster')).json.requests.versions, [1, 1, 2])
+})
+
 test('metrics are in Prometheus’ form and count what was asked', async (t) => {
   const own = await TestServer.during(t)
   await own.put('/v1/kv/b/k', 'x')

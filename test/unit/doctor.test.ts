@@ -229,7 +229,9 @@ test('expired values that wait are told once, with their growth and the time unt
 test('the most urgent comes first, whatever was looked at first', (t) => {
   const late = well('n1', { build: '0.9.0', means: { ...MEANS, openFilesLimit: 256 } })
   const full = well('n2', { storage: { ...STORAGE, freeBytes: 0 } })
-  const found = findingsOf(survey(late, full, well('n3', {}, { clock: { aheadMs: 9_000, uncertainMs: 1 } })))
+  const time = { basis: 'agreed', isInDoubt: false, hostAheadMs: 9_000 } as const
+  const ahead = well('n3', { time }, { clock: { aheadMs: 9_000, uncertainMs: 1 } })
+  const found = findingsOf(survey(late, full, ahead))
   t.deepEqual(
     found.map(({ urgency, members }) => [urgency, members.join()]),
     [
@@ -360,6 +362,21 @@ test('disk: the worst that is seen, alone', (t) => {
   t.regex(disk(survey({ ...well('n1'), incomplete: true }))[0]!.problem, /filled again/)
   // The free-space check reports this instead.
   t.deepEqual(disk(stored({ state: 'fenced', freeBytes: 0 })), [])
+})
+
+test('clocks: urgent if one is far off, or if its node follows it', (t) => {
+  const rated = (aheadMs: number, basis?: 'agreed' | 'carried' | 'unknown', isInDoubt = false) => {
+    const time = basis ? { basis, isInDoubt, hostAheadMs: aheadMs } : null
+    const wrong = well('n2', { time }, { clock: { aheadMs, uncertainMs: 1 } })
+    const found = clocks(survey(well('n1'), wrong, well('n3')))
+    return found.map(({ urgency, problem }) => `${urgency} ${problem}`).join('\n')
+  }
+  t.regex(rated(5_000, 'agreed'), /^soon .*: it goes by the other clocks/)
+  t.regex(rated(-300_000, 'agreed'), /^now .*: it goes by the other clocks/)
+  t.regex(rated(5_000, 'carried', true), /^soon .*: no majority of the clocks agrees/)
+  t.regex(rated(5_000), /^now .* expire early there$/)
+  t.regex(rated(0, 'unknown', true), /^now n2 cannot tell the time/)
+  t.is(rated(0, 'unknown') + rated(0, 'carried'), '')
 })
 
 test('clocks: told when they are apart for more than a second and what the way may take', (t) => {

@@ -2,6 +2,7 @@
  * The clock of a node and its server. Its wall time is the cluster's (protocol/time/cluster-time.ts), so no code that
  * reads it depends on this host's clock alone. It notices a jump of that clock when it is read.
  */
+import type { TimeJson } from '../../common/cluster-json.js'
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
@@ -89,6 +90,14 @@ export class ClusterClock implements Clock, LeaseClock {
 
   get members(): number {
     return this.#voters.count
+  }
+
+  /** For the doctor and the metrics. */
+  get report(): TimeJson {
+    this.hostMs()
+    const { basis, isInDoubt, correctionMs } = this.time
+    const hostAheadMs = Math.round(0 - correctionMs)
+    return { basis: this.isTrusted ? 'agreed' : basis, isInDoubt, hostAheadMs }
   }
 
   get reading(): ClockReading {

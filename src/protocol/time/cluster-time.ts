@@ -66,6 +66,8 @@ export class ClusterTime {
   basis: TimeBasis = 'unknown'
   /** The cluster's time minus this host's wall clock. Exactly 0 while that clock is right. */
   correctionMs = 0
+  /** True if no majority of the clocks agrees, and those in view disagree; or if the time is unknown and none is in view. */
+  isInDoubt = false
   #hostOffsetMs: number
   readonly #samples = new Map<string, Sample>()
   /** From the earliest to the latest time that the clocks in view make plausible. */
@@ -179,6 +181,8 @@ export class ClusterTime {
     this.correctionMs = offsetMs - hostOffsetMs
     this.#heard = clocks.size
     this.#doubt = this.#doubtAmong([...clocks.values()], informed, bounds, voters)
+    const isAlone = this.basis === 'unknown' && this.#doubt.low === Number.NEGATIVE_INFINITY
+    this.isInDoubt = isAlone || (!median.isAgreed && areApart([...clocks.values()]))
     this.#eras = this.#eras.filter(({ untilMs }) => nowMs < untilMs)
     if (Math.abs(offsetMs - beforeMs) <= STEP_MS) return 0
     // If a peer has had this time all along, this node was wrong, and no lease goes by its old time.
@@ -245,6 +249,11 @@ function medianOf(clocks: readonly Range[], count: number): { range: Range; isAg
   const highs = clocks.map(({ high }) => high).sort((a, b) => a - b)
   const range = { low: lows[clocks.length - majority]!, high: highs[majority - 1]! }
   return { range, isAgreed: range.high - range.low <= limits.clockSkewMs }
+}
+
+function areApart(clocks: readonly Range[]): boolean {
+  const spreadMs = Math.max(...clocks.map(({ low }) => low)) - Math.min(...clocks.map(({ high }) => high))
+  return spreadMs > limits.clockSkewMs
 }
 
 function widened({ low, high }: Range, byMs: number): Range {

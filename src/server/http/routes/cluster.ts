@@ -17,11 +17,18 @@ import type {
   MoveJson,
   RestartsJson,
   RingJson,
+  TimeJson,
   UnansweredJson,
 } from '../../../common/cluster-json.js'
 import type { Viewed } from '../../../node/administration.js'
 import type { ClusterView, RingView } from '../../../node/cluster-view.js'
-import { BUCKETS_SECONDS, keyAccessOf, type Labels, type MetricFamily } from '../../request-metrics.js'
+import {
+  BUCKETS_SECONDS,
+  keyAccessOf,
+  type Labels,
+  type MetricFamily,
+  READ_VERSIONS,
+} from '../../request-metrics.js'
 import type { ServerState } from '../../state.js'
 import { featuresOf } from '../../values.js'
 import { defineRoute, inJson, MEMBER_HEADER, memberHeader, sendJson } from '../route.js'
@@ -158,7 +165,20 @@ const CONDITION = new NamedSchema(
   'Condition',
   object<keyof ConditionJson>({
     build: described(TEXT, 'The version of its package.'),
-    wallMs: described(COUNT, 'Its wall clock, in milliseconds since 1970.'),
+    wallMs: described(COUNT, 'The wall clock of its host, in milliseconds since 1970.'),
+    time: {
+      ...object<keyof TimeJson>({
+        basis: {
+          enum: ['agreed', 'carried', 'unknown'],
+          description:
+            "Whether most members' clocks confirm it now, did earlier, or never have since the start.",
+        },
+        isInDoubt: { type: 'boolean', description: 'The node cannot tell which clock is right.' },
+        hostAheadMs: { type: 'integer', description: 'How far the clock of its host is ahead of that time.' },
+      }),
+      type: ['object', 'null'],
+      description: "The cluster's time as it has it: the median of the members' clocks.",
+    },
     reasons: listOf(TEXT, 'Why it cannot coordinate requests now.'),
     unsettled: listOrNull(TEXT, 'Why its member is not settled, as `/health/settled` says.'),
     knownElsewhere: {
@@ -227,6 +247,7 @@ const CONDITION = new NamedSchema(
 
 const FAILED = 500
 const TOTALS = /_(http|websocket)_requests_total$/
+const VERSIONS = /_read_versions_total$/
 const DURATIONS = /_(http|websocket)_request_duration_seconds$/
 
 const KEY_REQUESTS = new NamedSchema(
@@ -235,6 +256,7 @@ const KEY_REQUESTS = new NamedSchema(
     reads: COUNT,
     writes: COUNT,
     failures: { ...COUNT, description: 'Those that were answered with a status of 500 or more.' },
+    versions: listOf(COUNT, 'Reads of plain keys that showed one version, two, and more.'),
     limitsSeconds: listOf({ type: 'number' }, 'The bounds of the latency classes.'),
     counts: listOf(COUNT, 'How many are in each class; the last one has those that took longer.'),
   }),
@@ -245,7 +267,7 @@ function showsLatency(operation: unknown): boolean {
   return keyAccessOf(operation) !== undefined && operation !== 'lock_acquire'
 }
 
-export function keyRequests({ measurements, socketMetrics }: ServerState): KeyRequestsJson {
+export function keyRequests({ measurements, socketMetrics, readVersions }: ServerState): KeyRequestsJson {
   let [reads, writes, failures] = [0, 0, 0]
   const counts = new Array<number>(BUCKETS_SECONDS.length + 1).fill(0)
   for (const transport of [measurements, socketMetrics]) {
@@ -259,7 +281,7 @@ export function keyRequests({ measurements, socketMetrics }: ServerState): KeyRe
     for (const { operation, counts: ofOperation } of transport.histograms())
       if (showsLatency(operation)) for (const [index, count] of ofOperation.entries()) counts[index]! += count
   }
-  return { reads, writes, failures, limitsSeconds: BUCKETS_SECONDS, counts }
+  return { reads, writes, failures, versions: [...readVersions], limitsSeconds: BUCKETS_SECONDS, counts }
 }
 
 /** The same for another process of this member, of which only the metrics are known. */
@@ -279,6 +301,7 @@ export function keyRequestsIn(families: readonly MetricFamily[]): KeyRequestsJso
     reads: sum(TOTALS, isRead),
     writes: sum(TOTALS, isWrite),
     failures: sum(TOTALS, (labels) => isOfKey(labels) && Number(labels.status) >= FAILED),
+    versions: READ_VERSIONS.map((label) => sum(VERSIONS, ({ versions }) => versions === label)),
     limitsSeconds: BUCKETS_SECONDS,
     counts: upTo.map((count, index) => count - (upTo[index - 1] ?? 0)),
   }

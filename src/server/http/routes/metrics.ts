@@ -9,6 +9,7 @@ import {
   type Labels,
   type MetricFamily,
   type OperationHistogram,
+  READ_VERSIONS,
   type RequestMetrics,
   type Sample,
 } from '../../request-metrics.js'
@@ -84,6 +85,15 @@ function requestFamilies(transport: 'http' | 'websocket', measurements: RequestM
 function malformedFamily({ malformed }: RequestMetrics): MetricFamily {
   const help = 'Requests that the HTTP parser refused, or that did not arrive in time'
   return counter(`${PREFIX}http_malformed_total`, help, malformed)
+}
+
+function versionsFamily({ readVersions }: ServerState): MetricFamily {
+  return {
+    name: `${PREFIX}read_versions_total`,
+    help: 'Reads of plain keys that found a value, by the versions that they showed: 1, 2 or more',
+    type: 'counter',
+    values: READ_VERSIONS.map((versions, at) => ({ labels: { versions }, value: readVersions[at]! })),
+  }
 }
 
 function gauge(name: string, help: string, value: number, labels: Labels = {}): MetricFamily {
@@ -179,6 +189,7 @@ export function familiesOf(server: ServerState): MetricFamily[] {
     ...requestFamilies('http', server.measurements),
     malformedFamily(server.measurements),
     ...requestFamilies('websocket', server.socketMetrics),
+    versionsFamily(server),
     ...nodeFamilies(server.database.measurements()),
   ]
 }
