@@ -142,7 +142,10 @@ const OF_NODES = {
   'clock-skew': {
     effect: ['clocks apart'],
     nodes: 2,
-    draw: (prng) => ({ clocksApartMs: prng.pick([200, 2_000, 60_000, 3_600_000]) }),
+    draw: (prng) => ({
+      clocksApartMs: prng.pick([200, 2_000, 60_000, 3_600_000]),
+      ownClocks: prng.chance(0.3),
+    }),
   },
   sites: {
     effect: ['local writes acknowledged', 'site quorums refused'],

@@ -99,7 +99,7 @@ export class SimHost {
     this.disk = new SimDisk(() => fabric.timeline.nowMs)
     this.clock = new SimClock(fabric.timeline, 0)
     this.clock.shownMs = () => {
-      const time = this.node?.clock.time
+      const time = this.node?.clock.isTrusted ? undefined : this.node?.clock.time
       // The node rounds, and its host's clock has whole milliseconds.
       return time && Math.ceil(this.clock.monotonicMs() + time.offsetMs) + (time.correctionMs === 0 ? -1 : 1)
     }

@@ -51,6 +51,7 @@ export function makeNode(config: Config, onOldRelease: () => void): NodeMaker {
       unusedEntries: config.unusedEntries,
       prunableAfterMs: config.prunableAfterMs,
       documentOperations: config.documentOperations,
+      sharesClock: config.ownClocks,
       atomicAllLead: config.allLead,
       changeLogBytes: config.changeLogBytes,
       watchQueueKeys: config.watchQueueKeys,

@@ -114,6 +114,8 @@ export interface Config {
   readonly sessions: boolean
   /** The wall clocks start up to this far apart. */
   readonly clocksApartMs: number
+  /** Each node goes by its host's clock, as in 0.2.0. What needs no clock must hold even so. */
+  readonly ownClocks: boolean
   /** What one member does for most of the run. */
   readonly absence: 'none' | 'dead' | 'restarting'
   /** Copies of running members are started with a way to the originals, or first without one. */
@@ -208,6 +210,7 @@ const NO_FEATURES = {
   cores: 0,
   sessions: false,
   clocksApartMs: 0,
+  ownClocks: false,
   absence: 'none',
   clones: 'none',
   watchers: 0,
@@ -395,5 +398,5 @@ export const ONLY_ATOMIC_KEYS = {
 export function clusterFor(atomicRace: AtomicRace) {
   const n = atomicRace === 'lost-promise' ? 5 : 3
   const quiet = { exchangeEveryMs: 30_000, linkMs: 1, partitions: 8 }
-  return { ...ONLY_ATOMIC_KEYS, ...quiet, nodes: 5, n, allLead: true, atomicRace }
+  return { ...ONLY_ATOMIC_KEYS, ...quiet, nodes: 5, n, allLead: true, ownClocks: true, atomicRace }
 }

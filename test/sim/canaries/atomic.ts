@@ -74,7 +74,7 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
   canary(
     'shared-ballot',
     'An owner promises one ballot twice.',
-    plus(RIVALS, ['clock-skew'], { clocksApartMs: 3_600_000 }),
+    plus(RIVALS, ['clock-skew'], { ownClocks: true, clocksApartMs: 3_600_000 }),
     patch(ROUND, 'Math.max(promised, floor) < this.#ballot', 'Math.max(promised, floor + 1) <= this.#ballot'),
     GRANTS_BLOCK_AGAIN,
   ),
@@ -126,6 +126,7 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
     'no-floor',
     'Tombstone GC drops the row of an atomic key whose promise is above the floor.',
     plus(HOT, ['clock-skew', 'tombstone-gc'], {
+      ownClocks: true,
       clocksApartMs: 3_600_000,
       gcEveryMs: 100,
       gcAfterMs: 0,
@@ -137,7 +138,7 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
   canary(
     'hidden-expiry',
     'A read hides an expired value, and no round deletes it.',
-    plus(HOT, ['clock-skew'], { clocksApartMs: 2_000 }),
+    plus(HOT, ['clock-skew'], { ownClocks: true, clocksApartMs: 2_000 }),
     patch(DECIDE, 'isChanged: state !== stored', 'isChanged: writers.length > 0'),
   ),
   canary(

@@ -13,7 +13,11 @@ const SESSIONS = plus(CROWD, ['expiry', 'tombstone-gc', 'partition-single', 'res
   hintBytes: 0,
 })
 
-const skewed = (clocksApartMs: number): ConfigOverrides => ({ with: ['clock-skew'], clocksApartMs })
+const skewed = (clocksApartMs: number): ConfigOverrides => ({
+  with: ['clock-skew'],
+  ownClocks: true,
+  clocksApartMs,
+})
 
 /** Five nodes, of which one stays away. */
 const ABSENCE: ConfigOverrides = {

@@ -22,6 +22,7 @@ import { ROLLBACK_CANARIES } from './rollback.js'
 import { SITE_CANARIES } from './sites.js'
 import { STORAGE_CANARIES } from './storage.js'
 import { TENANT_CANARIES } from './tenants.js'
+import { TIME_CANARIES } from './time.js'
 import { TOMBSTONE_GC_CANARIES } from './tombstone-gc.js'
 import { WATCH_CANARIES } from './watch.js'
 
@@ -38,6 +39,7 @@ export const CANARIES: readonly Canary[] = [
   ...REBALANCE_CANARIES,
   ...HISTORY_CANARIES,
   ...EXPIRY_CANARIES,
+  ...TIME_CANARIES,
   ...WATCH_CANARIES,
   ...IDENTITY_CANARIES,
   ...ROLLBACK_CANARIES,

@@ -23,12 +23,13 @@ export class TimeCheck {
   #lowMs = Number.POSITIVE_INFINITY
   #highMs = Number.NEGATIVE_INFINITY
   #doubtedAtMs = Number.NEGATIVE_INFINITY
-  /** The wrong clock counts as a right one, because it has been the only one of a cluster. */
-  #isExcused = false
+  /** The wrong clock counts as a right one, because it has been the only one of a cluster, or its node goes by it. */
+  #isExcused: boolean
   #hasErred = false
 
   constructor(world: World, violations: Violations) {
     this.#world = world
+    this.#isExcused = world.config.ownClocks
     this.#violations = violations
   }
 
@@ -79,7 +80,8 @@ export class TimeCheck {
   /** A node has computed its time. */
   updated(host: SimHost): void {
     const { timeline } = this.#world
-    const { time, members } = host.node!.clock
+    const { time, members, isTrusted } = host.node!.clock
+    if (isTrusted) return
     const isWrong = host.clock.wrongByMs !== 0
     if (members === 1 && isWrong) this.#isExcused = true
     if (time.basis === 'unknown') {

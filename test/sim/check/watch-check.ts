@@ -128,14 +128,18 @@ export class Holdings {
   readonly #values = new Map<string, readonly ReadSibling[]>()
   readonly #earliestWallMs: number
   readonly #latestWallMs: number
-  /** With clocks that differ by seconds, an expiry may be shown only when the value leaves the disks (docs/watch.md). */
+  /** If the times of nodes differ by seconds, an expiry may be shown only when the value leaves the disks (docs/watch.md). */
   readonly #mayTellLate: boolean
 
   constructor({ hosts, allHosts, config }: World, bucket: string) {
+    const sharesTime =
+      !config.ownClocks && !config.mixed && hosts.every(({ node }) => node?.clock.time.basis !== 'unknown')
     this.#mayTellLate =
-      config.clocksApartMs > 2_000 || config.faults.has('clock-jump') || config.faults.has('clock-drift')
+      config.faults.has('clock-drift') ||
+      (!sharesTime &&
+        (config.clocksApartMs > 2_000 || config.faults.has('clock-jump') || config.faults.has('wrong-clock')))
     this.#latestWallMs = Math.max(...allHosts.map(({ clock }) => clock.latestWallMs))
-    this.#earliestWallMs = Math.min(...hosts.map(({ clock }) => clock.wallMs()))
+    this.#earliestWallMs = Math.min(...hosts.map((host) => host.timeMs()))
     const { node } = hosts[0]!
     const ring = node?.ring()
     const isNewest = node?.bucket(Buffer.from(bucket))?.newest === true

@@ -81,6 +81,7 @@ export class DocumentScenario {
       config.documentOperations < limits.documentOperations &&
       config.clocksApartMs < limits.repeatClockMarginMs &&
       !config.faults.has('clock-jump') &&
+      !config.faults.has('wrong-clock') &&
       !config.faults.has('clock-drift')
     this.#keepsAll = config.documentOperations === limits.documentOperations
     this.#left = config.documentRequests
