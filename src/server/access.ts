@@ -350,7 +350,10 @@ export class Access {
   #isValid({ parent, endsMs }: Narrow): boolean {
     const { database, clock } = this.#parts
     const wallMs = clock.wallMs()
-    return wallMs < endsMs && database.tokenBook.parent(parent, wallMs) !== undefined
+    const leftMs = endsMs - wallMs
+    // A node that could not tell the time may have made it by a clock far ahead.
+    const isInTime = leftMs > 0 && leftMs <= limits.narrowSeconds * 1_000 + limits.clockSkewMs
+    return isInTime && database.tokenBook.parent(parent, wallMs) !== undefined
   }
 }
 

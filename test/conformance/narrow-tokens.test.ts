@@ -288,6 +288,15 @@ test("another user's token on a connection ends only the watches that it does no
   t.deepEqual(ended().sort(), ['a', 'c'])
 })
 
+test('a token that a clock far ahead has made does not last until then', async (t) => {
+  const { narrow, status, time } = await start(t)
+  time.ms += 2 * 86_400_000
+  const token = await narrow(CART)
+  t.is(await status(token, '/v1/kv/carts/alice'), 404)
+  time.ms = START_MS
+  t.is(await status(token, '/v1/kv/carts/alice'), 401)
+})
+
 test('an allowed page can read the answers to a narrow token, and cannot make one', async (t) => {
   const origin = 'https://shop.example'
   const { server, narrow } = await start(t, { allowedOrigins: [origin] })
