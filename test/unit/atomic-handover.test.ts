@@ -257,6 +257,37 @@ test('a forwarded set is not applied again, and a take is told its value, when t
   }
 })
 
+test('a forwarded step of a lock is answered when its owner is killed, though no receipt holds its result', (t) => {
+  const stage = new Stage()
+  const label = 'x'.repeat(limits.receiptResultBytes)
+  const step = {
+    kind: 'lock',
+    step: 'acquire',
+    lease: 'one',
+    attempt: '1',
+    label,
+    ttlMs: 30_000,
+    queues: false,
+  } as const
+  const [outcome] = stage.killOwner('forwardAtomicDone', () => stage.begin(stage.c, step))
+  t.like(outcome, { result: 'stepped', current: { version: stage.ask(stage.b, GET).current.version } })
+})
+
+test('an owner that takes seconds to stop gets no forwarded write meanwhile', (t) => {
+  const stage = new Stage()
+  const { cluster, a, c } = stage
+  let forwards = 0
+  // A get without votes keeps it from stopping.
+  cluster.filter(({ type }, from, to) => {
+    if (type === 'forwardAtomic' && to === a) forwards++
+    return type === 'atomicAsk' && from === a
+  })
+  stage.begin(a, GET)
+  a.stop(() => {})
+  cluster.wait(3_000)
+  t.deepEqual([stage.ask(c).count, a.state, forwards], [1, 'stopping', 0])
+})
+
 test('forwarded increments beyond the receipts of their key are in doubt, and count once', (t) => {
   const stage = new Stage()
   const times = limits.atomicReceipts + 50

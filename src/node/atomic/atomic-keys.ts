@@ -251,7 +251,7 @@ export class AtomicKeys implements Service {
     return wireInUse() >= WIRE_OF_STREAKS && !electorates.of(rowKey).holders.some(isOlder)
   }
 
-  /** The owners that come before this node in the preference list, are reachable and not stopping, and know the operation. */
+  /** The owners before this node in the preference list that are reachable, not stopping, and know the operation. */
   #ownersAhead({ rowKey, operation }: Waiting): readonly string[] {
     const { membership, peers, clock, wireWith } = this.#deps
     const owners = membership.ring.ownersOf(rowKey)
@@ -292,14 +292,20 @@ export class AtomicKeys implements Service {
 
   /** Asks the key whether a forwarded write was applied, and sends it anew if not. Otherwise `failure` stands. */
   #inquire(request: Waiting, ticket: Ticket, failure: Failure): void {
-    const { rowKey, deadlineMs } = request
+    const { rowKey, operation, deadlineMs } = request
+    const isLate = () => this.#deps.clock.monotonicMs() >= deadlineMs
     const told: Done = (outcome) => {
       this.#tickets.close(ticket)
-      if (outcome.status === 'error') this.#answer(request, failure)
-      else if (outcome.result === 'read') this.#route(request)
-      else this.#answer(request, outcome)
+      if (outcome.status === 'ok')
+        return outcome.result === 'read' ? this.#route(request) : this.#answer(request, outcome)
+      if (operation.kind !== 'lock' || outcome.code !== 'TIMEOUT' || isLate())
+        return this.#answer(request, failure)
+      // The result of a lock's step is often too large for a receipt, but the step may be made twice.
+      const done = request.done!
+      request.done = (second) => done(second.status === 'error' ? failure : second)
+      this.#route(request)
     }
-    if (this.#deps.clock.monotonicMs() >= deadlineMs) return told(failure)
+    if (isLate()) return told(failure)
     this.counts.inquiries++
     this.#route(this.#open(rowKey, GET, ticket, deadlineMs, told))
   }

@@ -13,7 +13,7 @@ import type { MessageHandlers, Service } from '../service.js'
 /** A write is forwarded without a ping first if the peer was heard within this time. */
 const FRESH_MS = 1000
 
-/** A peer that refused a forwarded write is avoided this long. A stopping node is gone by then. */
+/** A peer that refused a forwarded write is avoided this long. */
 const UNWILLING_MS = 1000
 
 /** A peer is far if its round trip exceeds the nearest one's both by this factor and by this time. */
@@ -152,10 +152,10 @@ export class Peers {
     )
   }
 
-  /** Notes that the peer refused a forwarded write, because it is stopping or was paused. */
-  turnedAway(id: string, nowMs: number): void {
+  /** Notes that the peer refused a forwarded write, because it is stopping or was paused. Infinity: until it is gone. */
+  turnedAway(id: string, atMs: number): void {
     const peer = this.#connected.get(id)
-    if (peer !== undefined) peer.unwillingMs = nowMs
+    if (peer !== undefined) peer.unwillingMs = Math.max(atMs, peer.unwillingMs ?? atMs)
   }
 
   /** The peers that have not refused a forwarded write lately, or all if each has. */

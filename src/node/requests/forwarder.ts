@@ -63,10 +63,10 @@ export class Forwarder {
     this.#forward(body, withinZone(placement, write.zone), write.preferred, write.deadlineMs, done, fallback)
   }
 
-  /** Notes an owner that refused a forwarded write, so that others are tried first. */
-  writeDone(from: string, { outcome }: ForwardWriteDone | ForwardAtomicDone): void {
+  /** Notes an owner that refused a forwarded write, so that others are tried first. Unasked, it says that it stops. */
+  writeDone(from: string, { id, outcome }: ForwardWriteDone | ForwardAtomicDone): void {
     if (outcome.status === 'error' && outcome.code === 'NOT_READY' && !outcome.begun)
-      this.#deps.peers.turnedAway(from, this.#deps.clock.monotonicMs())
+      this.#deps.peers.turnedAway(from, id === 0 ? Number.POSITIVE_INFINITY : this.#deps.clock.monotonicMs())
   }
 
   /** True if each of the nodes that is up speaks this wire version. */
