@@ -45,7 +45,7 @@ function write(cluster: ScriptedCluster, host: SimHost, key: string, more: Parti
       operation: undefined,
       preferred: '',
       returnObject: false,
-      wallMs: host.clock.wallMs(),
+      wallMs: host.timeMs(),
     },
     ...more,
   }
@@ -180,7 +180,7 @@ function valuesOn({ disk }: SimHost): number {
 function expiringWithout(zones: string, away: (cluster: ScriptedCluster) => SimHost[]) {
   const cluster = ScriptedCluster.inSites(zones, 1, { expiryGraceMs: 400, expiryPatienceMs: 20_000 })
   const [n1] = cluster.hosts as [SimHost]
-  const expiryMs = n1.clock.wallMs() + 3_000
+  const expiryMs = n1.timeMs() + 3_000
   for (const key of KEYS) write(cluster, n1, key, { value: Buffer.from('expiring'), expiryMs, w: 'all' })
   cluster.kill(away(cluster))
   return { cluster, n1 }

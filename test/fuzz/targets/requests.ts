@@ -47,6 +47,7 @@ const REQUESTS = [
   { id: 20, op: 'atomic.replace', bucket: 'b', key: 'k', value: 'MQ==', version: 10, operation: 'o', ttl: 1 },
   { id: 21, op: 'atomic.increment', bucket: 'b', key: 'k', increment: -2 },
   { id: 3, op: 'list', bucket: 'b', prefix: 'p', limit: 10, cursor: 'x' },
+  { id: 3, op: 'list', bucket: 'b', start: 'a', end: 'z', reverse: true, values: true, r: 'local' },
 ]
 const WORDS = [
   ...[
