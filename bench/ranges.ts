@@ -2,7 +2,7 @@
  * Measures pages with values in a large bucket: the first and the last in both directions, and a page beside single
  * gets of as many keys. Calls go one at a time, through the client. Last comes the list of many buckets.
  */
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from '../src/client/node.js'
@@ -25,7 +25,7 @@ const { keys, nodes, limit, valueBytes, rounds, calls, buckets, data, port } = o
   limit: option.whole(20, 'keys of a page', 1, 500),
   valueBytes: option.valueBytes(100),
   rounds: option.whole(5, 'turns of each measurement; with 0 the nodes are only filled', 0),
-  calls: option.whole(150, 'calls in a turn'),
+  calls: option.whole(60, 'calls in a turn'),
   buckets: option.whole(4_700, 'further buckets, with a key each', 0),
   data: option.text(undefined, 'a folder that keeps the nodes for the next run'),
   port: option.whole(7_940, 'the first of two ports for each node', 1, 65_000),
@@ -50,15 +50,8 @@ if (!isFilled) {
   await Promise.all(all.map((node) => cluster.startNode(node)))
 }
 // Building the hash trees would count as the cost of pages. A clean stop saves them.
-for (const node of all) {
-  const ofThisStart = () =>
-    readFileSync(join(cluster.directory, `n${node + 1}.log`), 'utf8')
-      .split('"event":"ready"')
-      .at(-1)!
-  while (!existsSync(join(cluster.directory, 'trees')) && !ofThisStart().includes('trees-ready'))
-    await sleep(POLL_MS)
-}
-writeFileSync(join(cluster.directory, 'trees'), '')
+for (const url of cluster.urls)
+  while (!/^rotunda_trees_stale 0$/m.test(await (await fetch(`${url}/metrics`)).text())) await sleep(POLL_MS)
 
 const db = await connect(cluster.urls, { timeoutMs: 30_000 })
 atEnd(() => db.close())

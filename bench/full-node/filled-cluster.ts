@@ -5,7 +5,9 @@ import { fillBelow } from './fill.js'
 
 /** Stops the nodes, and writes the rows of its partitions straight into each one's database. */
 export async function fillCluster(cluster: Cluster, keys: number, valueBytes: number): Promise<void> {
-  await fetch(`${cluster.urls[0]}/v1/kv/first/key?w=all`, { method: 'PUT', body: '' })
+  // A node that has never stored a row would take its empty hash trees for right.
+  for (let key = 0; key < 10 * cluster.size; key++)
+    await fetch(`${cluster.urls[0]}/v1/kv/first/${key}?w=all`, { method: 'PUT', body: '' })
   const ring = (await (await fetch(`${cluster.urls[0]}/v1/cluster/ring`)).json()) as RingJson
   const all = [...cluster.urls.keys()]
   await Promise.all(all.map((node) => cluster.stopNode(node)))
