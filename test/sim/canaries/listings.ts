@@ -16,8 +16,10 @@ export const LISTING_CANARIES: readonly Canary[] = [
         replace: 'this.#task.reverse ? undefined : ends.sort(this.#order)[0]',
       },
     ],
-    breaks: ['listing', 'A1'],
-    focus: { only: ['listings'], nodes: 5, keys: 12 },
+    test: {
+      file: 'unit/list-machine',
+      title: 'a page ends where the shortest unfinished answer does, in both directions',
+    },
   },
   {
     name: 'listing-trusts-one-owner',
