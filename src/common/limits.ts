@@ -87,6 +87,8 @@ export const limits = {
   listPageReads: 32,
   /** The stored objects of a page with values, unless a single one is larger. */
   listValueBytes: 4 * MiB,
+  /** The keys and values of all pages that a node is gathering. */
+  listBytesHeld: 128 * MiB,
   /** Rounds to fill one page. The last ones pass over `listPageKeys` deleted keys of each member. */
   listPageRounds: 6,
   /** Each bucket of a page costs every member a seek and a read, and a short listing if its first key is deleted. */

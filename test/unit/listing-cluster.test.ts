@@ -135,6 +135,37 @@ test('values come with the pages, also with a member away, and never from an own
   t.true(readsOf('new') > 0)
 })
 
+test('large pages that wait for a slow member are bounded, and small ones go on', (t) => {
+  const cluster = ScriptedCluster.formed(3, { exchangeEveryMs: 0 })
+  const [n1, , n3] = cluster.hosts as [SimHost, SimHost, SimHost]
+  for (let at = 0; at < 60; at++) write(cluster, n1, `k${at}`, { value: Buffer.alloc(60_000), w: 'all' })
+  write(cluster, n1, 'small', { w: 'all' })
+  const late: (() => void)[] = []
+  cluster.filter(({ type }, from, _, send) => type === 'keyPage' && from === n3 && late.push(send) > 0)
+  const outcomes: string[] = []
+  const begin = (prefix: string) =>
+    n1.process!.enter('list', () => {
+      const request = {
+        bucket: BUCKET,
+        prefix: Buffer.from(prefix),
+        after: undefined,
+        limit: 100,
+        values: true,
+      }
+      n1.node!.list({ ...request, deadlineMs: n1.clock.monotonicMs() + 5_000 }, (page) => {
+        outcomes.push(`${prefix} ${page.status === 'ok' ? page.keys.length : page.code}`)
+      })
+    })
+  for (let count = 0; count < 40; count++) begin('k')
+  begin('s')
+  cluster.until('all have answered', () => late.length === 41)
+  cluster.filter()
+  for (const send of late) send()
+  cluster.until('all have ended', () => outcomes.length === 41)
+  t.deepEqual([...new Set(outcomes)].sort(), ['k 60', 'k OVERLOADED', 's 1'])
+  t.is(list(cluster, n1, { values: true }).length, 61)
+})
+
 test('a page is filled up behind deleted keys', (t) => {
   const cluster = ScriptedCluster.formed(3, { gcEveryMs: 0 })
   const n1 = filled(cluster)

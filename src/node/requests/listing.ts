@@ -28,7 +28,8 @@ import type { Failure, Listed, ListRequest, QuorumChoice } from '../requests.js'
 import type { PeerUnavailable, Service } from '../service.js'
 import type { Conversations } from './conversations.js'
 import type { Coordinator } from './coordinator.js'
-import { NO_SITES, outOfRange } from './refusals.js'
+import { valueBytesOf } from './outbox.js'
+import { NO_SITES, OVERLOADED, outOfRange } from './refusals.js'
 
 export interface ListingDeps {
   readonly clock: Clock
@@ -55,6 +56,13 @@ interface Page {
   /** The rounds that have ended well, and the last key that they examined. */
   rounds: number
   after: Uint8Array | undefined
+}
+
+interface Round {
+  readonly machine: ListMachine
+  readonly page: Page
+  /** The values that have arrived for its page. */
+  heldBytes: number
 }
 
 /** The members that a listing asks. At `local` these are the zone's, and all owners of the partitions that it lacks. */
@@ -85,7 +93,9 @@ function needsRanges({ start, end, reverse, values }: ListRequest): boolean {
 
 export class Listing implements Service {
   readonly #deps: ListingDeps
-  readonly #rounds = new Map<number, { readonly machine: ListMachine; readonly page: Page }>()
+  readonly #rounds = new Map<number, Round>()
+  /** The sum of their `heldBytes`. */
+  #heldBytes = 0
   /** Pages whose round failed because members had different rings. The next tick retries them. */
   #again: Page[] = []
   #local: (Asked & { readonly ring: Ring }) | undefined
@@ -122,6 +132,7 @@ export class Listing implements Service {
   }
 
   step(id: number, input: Input): void {
+    if (input.kind === 'answer') this.#hold(id, valueBytesOf(input.message))
     this.#run(id, (machine, out) => machine.step(input, out))
   }
 
@@ -161,7 +172,8 @@ export class Listing implements Service {
       deadlineMs,
       partitionOf: (key) => ring.partitionOf(makeRowKey(bucket, key)),
     })
-    this.#rounds.set(id, { machine, page })
+    this.#rounds.set(id, { machine, page, heldBytes: page.bytes })
+    this.#heldBytes += page.bytes
     this.#run(id, (_, out) => machine.start(out))
   }
 
@@ -194,6 +206,16 @@ export class Listing implements Service {
     return { type: 'listRange', ...common, start, end, reverse, valueBytes, skipped }
   }
 
+  /** Pages pile up while they wait for a slow member. Large ones are given up then. */
+  #hold(id: number, bytes: number): void {
+    const round = this.#rounds.get(id)
+    if (round === undefined) return
+    round.heldBytes += bytes
+    this.#heldBytes += bytes
+    if (this.#heldBytes > limits.listBytesHeld && round.heldBytes > limits.largeValueBytes)
+      this.#ended(round, OVERLOADED)
+  }
+
   #run(id: number, step: (machine: ListMachine, out: ListEffect[]) => void): void {
     const round = this.#rounds.get(id)
     if (round === undefined) return
@@ -202,7 +224,7 @@ export class Listing implements Service {
     step(machine, out)
     for (const effect of out) {
       if (!this.#rounds.has(id)) return
-      if (effect.kind === 'done') this.#ended(machine, page, effect.outcome)
+      if (effect.kind === 'done') this.#ended(round, effect.outcome)
       else if (effect.kind === 'read-key') this.#readKey(id, page, effect.key)
       else if (effect.kind === 'send' && !this.#understands(effect))
         this.step(id, { kind: 'unsent', to: effect.to })
@@ -216,8 +238,9 @@ export class Listing implements Service {
     return message.type === 'listKeys' || to === membership.self || wireWith(to) >= WIRE_OF_RANGES
   }
 
-  #ended(machine: ListMachine, page: Page, outcome: ListedPart | Failure): void {
+  #ended({ machine, page, heldBytes }: Round, outcome: ListedPart | Failure): void {
     this.#rounds.delete(machine.id)
+    this.#heldBytes -= heldBytes
     if (outcome.status === 'ok') this.#add(page, outcome)
     // The next page meets the failure again, if it lasts.
     else if (page.rounds > 0) answer(page, page.after)
@@ -245,8 +268,10 @@ export class Listing implements Service {
   /** A fallback's "missing" would leave a key out, so the read is strict. */
   #readKey(id: number, { request: { bucket, values, deadlineMs }, r }: Page, key: Uint8Array): void {
     const { coordinator, atomicKeys } = this.#deps
-    const done = (outcome: Parameters<ListMachine['keyRead']>[1]) =>
+    const done = (outcome: Parameters<ListMachine['keyRead']>[1]) => {
+      if (values && outcome.status === 'ok') this.#hold(id, outcome.object?.length ?? 0)
       this.#run(id, (machine, out) => machine.keyRead(key, outcome, out))
+    }
     if (!values || !isAtomicBucket(bucket))
       return coordinator.get({ bucket, key, r, sloppy: false, deadlineMs }, done)
     // The newest state among differing owners may never be chosen.
