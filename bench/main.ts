@@ -40,6 +40,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
   membership: ['membership/main', 'a change of membership in a large cluster'],
   entropy: ['anti-entropy/main', 'finding a few differing keys among many'],
   kernel: ['kernel/main', 'single calls of the native core'],
+  tokens: ['tokens', 'checking a stored and a narrow token, and counting a fair share'],
   paper: ['paper/main', "the Dynamo paper's figures; rewrites docs/internals/paper"],
   tour: ['tour/main', 'the pictures of the README; needs chromium'],
 }

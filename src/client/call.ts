@@ -57,6 +57,8 @@ const MAX_REQUEUES = 8
 const QUIET_MS = 100
 /** A node is probed this often while a request waits there. It ends the wait at the deadline, and its answer may take this long. */
 const WAIT_PROBE_MS = 1_500
+/** A bad token is refused sooner than this. */
+const ACCEPTED_MS = 1_000
 const FIRST_BACKOFF_MS = 10
 const MAX_BACKOFF_MS = 1_000
 
@@ -288,6 +290,8 @@ export class Call {
       reason: error === undefined ? reason : `${error.code}: ${error.message}`,
       ms: Math.round(this.#platform.monotonicMs() - one.sinceMs),
     })
+    // The token was accepted at first, and has ended during a long wait.
+    if (this.attempts.at(-1)!.ms >= ACCEPTED_MS) this.#renewed = undefined
     if (error !== undefined && this.#isFinal(error.code, one.target))
       this.#fail(error.code, forgotten ? FORGOTTEN : error.message)
     else if (mayBeWritten && !this.#isRepeatable)

@@ -55,6 +55,7 @@ const PROOF_INFO = 'rotunda operator v1'
 
 const NARROW_DOT_AT = `Bearer ${NARROW_PREFIX}`.length - 1
 const DOT = 46
+const MAC_CHARS = 22
 const NO_BYTES = new Uint8Array(0)
 
 /** A narrow token whose seal was checked. */
@@ -116,8 +117,8 @@ export class Access {
    * Clients cannot steer the Map's own hash, so lookup time leaks nothing.
    */
   readonly #verified = new Map<string, string>()
-  /** Kept apart, so that many users do not push the stored tokens out. */
-  readonly #verifiedNarrow = new Map<string, Narrow>()
+  /** Kept apart, so that many users do not push the stored tokens out. By the MAC at their end, which is quicker to hash. */
+  readonly #verifiedNarrow = new Map<string, { readonly authorization: string; readonly narrow: Narrow }>()
 
   constructor(parts: AccessDeps) {
     this.#parts = parts
@@ -139,14 +140,18 @@ export class Access {
     const caller = new Caller(certificate)
     if (authorization === undefined) return caller
     // Only a narrow token has a dot there.
-    if (authorization.charCodeAt(NARROW_DOT_AT) === DOT)
-      caller.narrow = this.#verifiedNarrow.get(authorization)
+    if (authorization.charCodeAt(NARROW_DOT_AT) === DOT) {
+      const known = this.#verifiedNarrow.get(authorization.slice(-MAC_CHARS))
+      if (known?.authorization === authorization) caller.narrow = known.narrow
+    }
     caller.hash = caller.narrow?.parent ?? this.#verified.get(authorization)
     if (caller.hash !== undefined) return caller
     const [, token] = BEARER.exec(authorization) ?? []
     if (token !== undefined) this.authenticate(caller, token)
     else if (this.required) throw unauthenticated(NO_BEARER)
-    if (caller.narrow !== undefined) remember(this.#verifiedNarrow, authorization, caller.narrow)
+    const { narrow } = caller
+    if (narrow !== undefined)
+      remember(this.#verifiedNarrow, authorization.slice(-MAC_CHARS), { authorization, narrow })
     else if (caller.hash !== undefined) remember(this.#verified, authorization, caller.hash)
     return caller
   }
@@ -176,8 +181,7 @@ export class Access {
     const opened = parent && sealer.open('narrow', Buffer.from(parent.hash), NO_BYTES, sealed)
     if (parent === undefined || opened === undefined) throw unauthenticated(INVALID_NARROW)
     try {
-      // A copy outside Buffer's pool, since the terms are kept.
-      const { subject, endsMs, entries } = decodeTerms(new Uint8Array(opened.payload))
+      const { subject, endsMs, entries } = decodeTerms(opened.payload)
       caller.narrow = { parent: parent.hash, subject, endsMs, entries }
     } catch (error) {
       throw error instanceof WireError ? unauthenticated(INVALID_NARROW) : error
@@ -194,16 +198,17 @@ export class Access {
     const records = caller === undefined ? [] : this.#credentialsOf(caller)
     if (records.length === 0) throw unauthenticated(NO_PARENT)
     const lacks = (record: TokenRecord) =>
-      entries.find(
-        ({ bucket, write }) => !allows(record, 'read', bucket) || (write && !allows(record, 'write', bucket)),
-      )
+      entries.find(({ bucket, write }) => {
+        const name = Buffer.from(bucket, 'latin1')
+        return !allows(record, 'read', name) || (write && !allows(record, 'write', name))
+      })
     const parent = records.find((record) => lacks(record) === undefined)
     if (parent === undefined) {
       const { bucket, write } = lacks(records[0]!)!
       const scopes = write ? 'the scopes read and write' : 'the scope read'
       throw new RotundaError(
         'FORBIDDEN',
-        `The entry for ${quoted(bucket.toString())} needs ${scopes} for that bucket; no token was made.`,
+        `The entry for ${quoted(Buffer.from(bucket, 'latin1').toString())} needs ${scopes} for that bucket; no token was made.`,
       )
     }
     const { clock, sealer } = this.#parts
@@ -357,9 +362,9 @@ export class Access {
   }
 }
 
-function remember<Value>(cache: Map<string, Value>, authorization: string, value: Value): void {
+function remember<Value>(cache: Map<string, Value>, key: string, value: Value): void {
   if (cache.size >= limits.tokenCacheEntries) cache.clear()
-  cache.set(authorization, value)
+  cache.set(key, value)
 }
 
 /** True if the header holds a proof of the cluster secret, which can only be checked once the body has arrived. */

@@ -89,9 +89,11 @@ export class FairShares {
   /** The share to name for a refused request. Undefined if its caller is not among the busiest, or has few requests. */
   flooder(id: string, subject: string): Share | undefined {
     const share = this.#callers.shares.get(id)
-    if (isLight(share?.underWay ?? 0, this.#callers.most)) return undefined
-    return [share?.subjects?.shares.get(subject), share].find(
-      (one) => one !== undefined && one.underWay >= limits.floodRequests,
-    )
+    if (share === undefined || isLight(share.underWay, this.#callers.most)) return undefined
+    const own = share.subjects?.shares.get(subject)
+    if (own !== undefined && own.underWay >= limits.floodRequests) return own
+    // A token is not blamed for one of its subjects.
+    const isSpread = 2 * (share.subjects?.most ?? 0) <= share.underWay
+    return isSpread && share.underWay >= limits.floodRequests ? share : undefined
   }
 }

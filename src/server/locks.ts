@@ -79,10 +79,22 @@ export function lockAcquire(
   const [label, ttlMs] = [checkedLabel(given.label), checkedTtl(given.ttlMs ?? DEFAULT_LEASE_MS)]
   return (done) => {
     if (waitMs > 0 && server.closing) return done(STOPPING)
+    // A wait can be longer than the life of its token.
+    let refusal: Pick<Failure, 'code' | 'message'> | undefined
+    const holder = {
+      keys: Buffer.from(key),
+      refused({ code, message }: RotundaError) {
+        refusal = { code, message }
+        end()
+      },
+    }
+    const permit =
+      caller && waitMs > 0 && server.watchAccess.add(holder, caller, Buffer.from(bucket), 'write')
     const end = server.database.locks.acquire(
       { bucket, key, lease, label, ttlMs, waitMs, timeoutMs },
       (outcome) => {
-        if (outcome.status === 'error') return done(failedAtomicWrite(outcome))
+        if (permit) server.watchAccess.delete(holder, permit)
+        if (outcome.status === 'error') return done(failedAtomicWrite({ ...outcome, ...refusal }))
         const [lock, current] = [outcome.lock!, outcome.current!]
         const shown = mayRead(server, caller, given) && { label: lock.holder.label }
         const held = {

@@ -19,10 +19,11 @@ import { ttlMsOf } from './values.js'
 /** No stored token has a dot. */
 export const NARROW_PREFIX = 'rotunda_narrow.'
 
+/** Names have one character for each byte. A buffer that is kept would hold on to its whole pool. */
 export interface NarrowEntry {
-  readonly bucket: Buffer
+  readonly bucket: string
   /** A key if `exact`, else a prefix. */
-  readonly keys: Buffer
+  readonly keys: string
   readonly exact: boolean
   readonly write: boolean
 }
@@ -63,8 +64,9 @@ function hasKey({ keys, exact }: NarrowEntry, key: Uint8Array): boolean {
   return (!exact || key.length === keys.length) && startsWith(key, keys)
 }
 
-function hasRange({ keys, exact }: NarrowEntry, { prefix, start, end }: Range): boolean {
-  if (!exact && startsWith(prefix, keys)) return true
+function hasRange({ keys: name, exact }: NarrowEntry, { prefix, start, end }: Range): boolean {
+  if (!exact && startsWith(prefix, name)) return true
+  const keys = Buffer.from(name, 'latin1')
   const limit = exact ? successor(keys) : afterPrefix(keys)
   const beginsWithin = [prefix, start].some((from) => from !== undefined && keys.compare(from) <= 0)
   const ends = [afterPrefix(prefix), end?.length ? end : undefined]
@@ -74,9 +76,9 @@ function hasRange({ keys, exact }: NarrowEntry, { prefix, start, end }: Range): 
 }
 
 /** A loop is cheaper than a native call for names this short. */
-function startsWith(bytes: Uint8Array, prefix: Uint8Array): boolean {
+function startsWith(bytes: Uint8Array, prefix: string): boolean {
   if (prefix.length > bytes.length) return false
-  for (let at = 0; at < prefix.length; at++) if (bytes[at] !== prefix[at]) return false
+  for (let at = 0; at < prefix.length; at++) if (bytes[at] !== prefix.charCodeAt(at)) return false
   return true
 }
 
@@ -92,7 +94,7 @@ export function encodeTerms({ subject, endsMs, entries }: NarrowTerms): Buffer {
     writer.u8((exact ? EXACT : 0) | (write ? WRITE : 0))
     for (const name of [bucket, keys]) {
       writer.u16(name.length)
-      writer.raw(name)
+      writer.raw(Buffer.from(name, 'latin1'))
     }
   }
   return writer.take()
@@ -102,11 +104,12 @@ export function encodeTerms({ subject, endsMs, entries }: NarrowTerms): Buffer {
 export function decodeTerms(bytes: Uint8Array): NarrowTerms {
   const reader = new ByteReader(bytes)
   const [endsMs, subject] = [reader.u53(), reader.text(limits.subjectBytes)]
+  const name = () => reader.raw(reader.u16()).toString('latin1')
   const entries: NarrowEntry[] = []
   for (let left = reader.u8(); left > 0; left--) {
     const flags = reader.u8()
     if (flags > (EXACT | WRITE)) throw new WireError('an entry has unknown flags')
-    const [bucket, keys] = [reader.raw(reader.u16()), reader.raw(reader.u16())]
+    const [bucket, keys] = [name(), name()]
     entries.push({ bucket, keys, exact: (flags & EXACT) !== 0, write: (flags & WRITE) !== 0 })
   }
   reader.end()
@@ -157,10 +160,11 @@ function entryOf(given: unknown, index: number): NarrowEntry {
   if (typeof write !== 'boolean') refuse(`${name}.write is true or false`)
   const exact = key !== undefined
   return {
-    bucket: bytesOf(`${name}.bucket`, bucket, 1, limits.bucketBytes),
-    keys: exact
+    bucket: bytesOf(`${name}.bucket`, bucket, 1, limits.bucketBytes).toString('latin1'),
+    keys: (exact
       ? bytesOf(`${name}.key`, key, 1, limits.keyBytes)
-      : bytesOf(`${name}.prefix`, prefix, 0, limits.keyBytes),
+      : bytesOf(`${name}.prefix`, prefix, 0, limits.keyBytes)
+    ).toString('latin1'),
     exact,
     write,
   }

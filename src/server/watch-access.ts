@@ -1,4 +1,4 @@
-/** Ends watches whose callers may no longer read their keys, also watches that show nothing. */
+/** Ends watches whose callers may no longer read their keys, also watches that show nothing, and waits for locks likewise. */
 import { RotundaError } from '../common/errors.js'
 import { clearInterval, setInterval } from '../common/real-timers.js'
 import type { Access, Caller } from './access.js'
@@ -9,6 +9,7 @@ import type { WatchSlices } from './watch-slices.js'
 export interface Permit {
   readonly caller: Caller
   readonly bucket: Buffer
+  readonly scope: 'read' | 'write'
   /** No tokens existed when they began. Otherwise they end with their token, even if that was the last one. */
   readonly beganOpen: boolean
   readonly holders: Set<PermitHolder>
@@ -37,10 +38,11 @@ export class WatchAccess {
   }
 
   /** The caller must be authorized, and `bucket` must not change. */
-  add(holder: PermitHolder, caller: Caller, bucket: Buffer): Permit {
+  add(holder: PermitHolder, caller: Caller, bucket: Buffer, scope: Permit['scope'] = 'read'): Permit {
     const fresh = {
       caller,
       bucket,
+      scope,
       beganOpen: this.#access.isOpenTo(caller.certificate),
       holders: new Set([holder]),
       narrow: caller.narrow,
@@ -62,10 +64,10 @@ export class WatchAccess {
   }
 
   /** Why the permit holds no longer for these keys; undefined if it does. */
-  refusalOf({ caller, bucket, beganOpen }: Permit, keys: Keys): RotundaError | undefined {
+  refusalOf({ caller, bucket, scope, beganOpen }: Permit, keys: Keys): RotundaError | undefined {
     if (beganOpen && this.#access.isOpenTo(caller.certificate)) return undefined
     try {
-      this.#access.authorize(caller, 'read', bucket, keys)
+      this.#access.authorize(caller, scope, bucket, keys)
       return undefined
     } catch (error) {
       if (error instanceof RotundaError) return error
@@ -92,6 +94,6 @@ export class WatchAccess {
   }
 }
 
-function nameOf({ bucket, beganOpen }: Permit): string {
-  return `${beganOpen} ${bucket.toString('latin1')}`
+function nameOf({ bucket, scope, beganOpen }: Permit): string {
+  return `${beganOpen} ${scope} ${bucket.toString('latin1')}`
 }

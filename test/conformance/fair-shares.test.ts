@@ -2,6 +2,8 @@
 import test, { type ExecutionContext } from 'ava'
 import { limits } from '../../src/common/limits.js'
 import { ClientOutcomes } from '../../src/node/health/client-outcomes.js'
+import { Admission } from '../../src/node/requests/admission.js'
+import type { GuardStats } from '../../src/node/storage/index.js'
 import { TokenSet } from '../../src/protocol/membership/tokens.js'
 import { hashOf } from '../../src/server/access.js'
 import { FairShares } from '../../src/server/fair-shares.js'
@@ -79,7 +81,23 @@ test('many subjects of one token do not crowd out another token', async (t) => {
   for (const user of users) await admitted(user, 300)
   t.is(database.waiting, LIMIT * 1.5)
   t.is(await admitted(tokenOf('quiet'), 10), 10)
-  t.true(database.flooders.has('token shop'))
+  t.false(database.flooders.has('token shop'))
+})
+
+test('a token is named if its flood is spread over many subjects', (t) => {
+  const shares = new FairShares()
+  for (let user = 0; user < 200; user++) shares.take('shop', `user${user}`)
+  t.like(shares.flooder('shop', 'new'), { id: 'shop', underWay: 200 })
+})
+
+test('requests from before a drop of the limit leave light callers their headroom', (t) => {
+  const admission = new Admission(0, { backlogWrites: 0, queuedReads: 0 } as GuardStats, () => 0)
+  t.true(admission.admits(999))
+  for (let nowMs = 100; admission.limit > 600; nowMs += 100) admission.sample(1_000, nowMs)
+  t.deepEqual(
+    [admission.admits(1_000), admission.admits(1_000, 1.5), admission.admits(1_500, 1.5)],
+    [false, true, false],
+  )
 })
 
 test('callers without a token count by their address', async (t) => {

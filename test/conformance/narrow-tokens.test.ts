@@ -146,6 +146,15 @@ test('a key is judged by its decoded bytes, and a listing by all that it could s
     '/v1/kv/orders': 403,
     '/v1/kv/orders?prefix=alice%2F&prefix=': 400,
     '/v1/kv/carts?prefix=alice': 403,
+    '/v1/kv/orders?start=alice%2F1&end=alice%2F2': 200,
+    '/v1/kv/orders?prefix=a&start=alice%2F&end=alice0&reverse=true': 200,
+    '/v1/kv/orders?start=alice%2F1': 403,
+    '/v1/kv/orders?start=alice%2F1&end=': 403,
+    '/v1/kv/orders?end=alice%2F2': 403,
+    '/v1/kv/orders?start=alice&end=alice%2F2': 403,
+    '/v1/kv/orders?start=alice%2F&end=alice0%00': 403,
+    '/v1/kv/carts?start=alice&end=alice%00': 200,
+    '/v1/kv/carts?start=alice&end=alice%01': 403,
     '/v1/no-such-path': 403,
   }
   for (const [path, wanted] of Object.entries(expected)) t.is(await status(token, path), wanted, path)
@@ -275,6 +284,23 @@ for (const cause of ['its time', 'the revocation of its parent'])
     t.regex(await events.text(), /event: error\n.*UNAUTHENTICATED/)
   })
 
+test('a wait for a lock ends with its token', async (t) => {
+  const { server, time, narrow, socket } = await start(t)
+  const [root, token] = [bearer(tokenOf('root')), await narrow(CART)]
+  const acquire = (query: string, headers: Record<string, string>) =>
+    server.send('POST', `/v1/locks/carts/alice?${query}`, { headers })
+  t.is((await acquire('ttl=3600', root)).status, 200)
+  const client = await socket(token)
+  const waits = [
+    client.ask({ op: 'lock.acquire', bucket: 'carts', key: 'alice', wait: 3_000_000 }),
+    acquire('wait=3000000', bearer(token)).then(({ json }) => json.error),
+  ]
+  while (server.database.locks.size < 2) await new Promise((resolve) => setImmediate(resolve))
+  time.ms += 900_000
+  for (const answer of await Promise.all(waits)) t.is(answer.code, 'UNAUTHENTICATED')
+  t.is(server.database.locks.size, 0)
+})
+
 test("another user's token on a connection ends only the watches that it does not allow", async (t) => {
   const { narrow, socket } = await start(t)
   const client = await socket(await narrow({ bucket: 'carts', prefix: '' }))
@@ -363,6 +389,8 @@ for (const transport of ['websocket', 'http'] as const)
     t.teardown(() => user.close())
     const carts = user.bucket<number>('carts')
     await t.throwsAsync(carts.get('bob/1'), { code: 'FORBIDDEN' })
+    const held = await shop.atomic('carts').lock('alice/lock')
+    const waiting = user.atomic('carts').lock('alice/lock', { timeoutMs: 60_000 })
     const seen: string[] = []
     for await (const event of carts.watch({ prefix: 'alice/' })) {
       if (event.type !== 'change') seen.push(event.type)
@@ -370,6 +398,8 @@ for (const transport of ['websocket', 'http'] as const)
       if (seen.includes('alice/2')) break
     }
     t.deepEqual(seen, ['restart', 'ready', 'alice/1', 'alice/2'])
+    await held.release()
+    await (await waiting).release()
     await carts.set('alice/3', 3)
     t.is(await carts.clear({ prefix: 'alice/' }), 3)
   })

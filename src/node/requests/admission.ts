@@ -17,6 +17,8 @@ export class Admission {
   #behindSinceMs: number | undefined
   #behindMs = 0
   #lateMs = 0
+  /** Requests in progress at the last admission within the limit. After the limit has dropped, they must not use up the headroom. */
+  #filledTo = 0
 
   /** `operations` counts the replica's operations that wait for their row or for the disk. */
   constructor(nowMs: number, stats: Readonly<GuardStats>, operations: () => number) {
@@ -48,7 +50,10 @@ export class Admission {
 
   /** True if one more client request may start. A light caller may exceed the limit by the factor `headroom`. */
   admits(inProgress: number, headroom = 1): boolean {
-    const admitted = this.#limiter.admits(inProgress) || inProgress < this.limit * headroom
+    const isWithinLimit = this.#limiter.admits(inProgress)
+    if (isWithinLimit) this.#filledTo = inProgress
+    const admitted =
+      isWithinLimit || (headroom > 1 && inProgress < Math.max(this.limit, this.#filledTo) * headroom)
     if (admitted) this.counts.admitted++
     else this.counts.shed++
     return admitted

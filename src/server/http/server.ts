@@ -322,7 +322,8 @@ export function authorize(exchange: Exchange, { needs, keys, takesProof = false 
   if (caller.narrow === undefined || keys === undefined) return access.authorize(caller, needs, bucket)
   // A user's clear of its own keys is no administrative act, and browsers must not fill the audit log.
   exchange.audited = undefined
-  access.authorize(caller, needs, bucket, keys === 'key' ? keyOf(target) : 'some')
+  if (keys === 'key') target.key = keyOf(target)
+  access.authorize(caller, needs, bucket, target.key ?? 'some')
 }
 
 // Shutdown

@@ -45,6 +45,8 @@ export interface Target {
   readonly core: number | undefined
   /** Host and port of a target in absolute form (`GET http://host/…`), which then counts instead of the Host header. */
   readonly authority: string | undefined
+  /** Set by the check of a narrow token, so that the route gets the very bytes that were checked. */
+  key?: Buffer
 }
 
 const BUCKET: UrlComponent = {
@@ -181,6 +183,7 @@ export function storedBucketOf(target: Target, isAtomic = isAtomicPath(target.pa
 
 /** The key's bytes: all after the bucket's slash, in which a raw slash is an error; throws BAD_KEY. */
 export function keyOf(target: Target): Buffer {
+  if (target.key !== undefined) return target.key
   const decode = target.base64 ? decodeBase64urlComponent : decodePercent
   return decode(target.url, Math.min(target.bucketEnd + 1, target.pathEnd), target.pathEnd, KEY)
 }

@@ -147,16 +147,22 @@ export function perform(
     // The dashboard searches for conflicts when it opens. That must not show as slow reads in its own charts.
     operation = op.operation === 'list' && fields.conflicts === true ? 'explain' : op.operation
     refuseUnknown(fields, op.fields)
-    if (!server.access.isOpenTo(caller.certificate)) {
-      const isOfBucket = caller.isNamed && op.fields.has('bucket')
-      const bucket = isOfBucket ? bucketField(fields) : undefined
-      const keys = isNarrow ? op.keys && (op.keys === 'key' ? keyField(fields) : 'some') : undefined
-      server.access.authorize(caller, op.needs, bucket, keys)
-    }
+    if (!server.access.isOpenTo(caller.certificate)) authorizeOp(server, caller, op, fields)
     op.run({ server, caller, fields, startMs, link, answer: answerOnce })
   } catch (error) {
     answerOnce(thrown(server, fields.op, error))
   }
+}
+
+/** Throws UNAUTHENTICATED, FORBIDDEN, or BAD_KEY. */
+export function authorizeOp({ access }: ServerState, caller: Caller, op: Op, fields: Fields): void {
+  const bucket = caller.isNamed && op.fields.has('bucket') ? bucketField(fields) : undefined
+  if (caller.narrow === undefined || op.keys === undefined) return access.authorize(caller, op.needs, bucket)
+  if (op.keys === 'range') return access.authorize(caller, op.needs, bucket, 'some')
+  const key = keyField(fields)
+  access.authorize(caller, op.needs, bucket, key)
+  // The operation gets the very bytes that were checked.
+  ;(fields as Record<string, unknown>).key = key
 }
 
 function ping({ answer }: OpContext): void {
