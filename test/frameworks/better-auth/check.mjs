@@ -58,7 +58,7 @@ test('a change of the user that is under way at another replica does not undo a 
     await storage.set(...given)
   }
   await replica({ ...storage, set }).updateUser({ headers, body: { name: 'Carol' } })
-  assert.deepEqual([await signOut, await quick.getSession({ headers })], [{ success: true }, null])
+  assert.deepEqual([(await signOut).success, await quick.getSession({ headers })], [true, null])
 })
 
 for (const name of ['alice', 'bob'])
