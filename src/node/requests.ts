@@ -121,6 +121,8 @@ export interface LockSeen {
 
 /** The steps of locks that concern waiters. Renewals and reads go through `atomic`. */
 export interface Locks {
+  /** The requests that wait here. */
+  readonly size: number
   /** Answers with the lock's holder once that is the caller, or after the wait. Returns a function that ends the wait. */
   acquire(request: LockRequest, done: (outcome: LockSeen | Failure) => void): () => void
   /** Gives up the lock, or the place in its queue. */

@@ -15,7 +15,7 @@ export interface Feature {
   /** The share of seeds that have it. Default: the seed's density, times `weight`. */
   readonly chance?: number
   readonly weight?: number
-  readonly needs?: readonly ('anti-entropy' | 'tombstone-gc' | 'odd-quorums' | 'expiry')[]
+  readonly needs?: readonly ('anti-entropy' | 'atomic' | 'tombstone-gc' | 'odd-quorums' | 'expiry')[]
   /** The smallest cluster, N and wire version that it makes sense in. */
   readonly nodes?: number
   readonly n?: number
@@ -88,6 +88,13 @@ const OF_CLIENTS = {
       troubledPhases: prng.pick([0, 0, 0.1, 0.3]),
       allLead: prng.chance(0.5),
     }),
+  },
+  locks: {
+    effect: ['locks granted'],
+    needs: ['anti-entropy', 'atomic'],
+    wire: 12,
+    weight: 0.7,
+    draw: (prng) => ({ lockWorkers: prng.pick([2, 5, 12]) }),
   },
   'shared-keys': {
     effect: ['shared change acknowledged'],
@@ -283,6 +290,7 @@ export const EXCLUSIONS: readonly Exclusion[] = [
   { names: ['spare-owners', 'buffered'], why: 'in this mode all owners gather writes, and none is spare' },
   { names: ['spare-owners', 'memory'], why: 'in this mode all owners gather writes, and none is spare' },
   { names: ['unsynced-os', 'blackout'], why: 'in this mode a power failure of all nodes may lose any write' },
+  { names: ['unsynced-os', 'locks'], why: 'a lock is an atomic key' },
   { names: ['unsynced-os', 'atomic'], why: 'nodes in this mode do not vote, so atomic keys are refused' },
   {
     names: ['death', 'mistaken-death'],

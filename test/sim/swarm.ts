@@ -136,6 +136,8 @@ export interface Config {
   readonly atomicRequests: number
   readonly atomicThinkMs: number
   readonly atomicWatchers: number
+  /** Workers that take turns at one lock, beside those clients. */
+  readonly lockWorkers: number
   /** The chance of a short fault when a node writes the row of an atomic key. */
   readonly roundFaults: number
   /** Share of the phases of rounds whose requests are lost or late. */
@@ -224,6 +226,7 @@ const NO_FEATURES = {
   atomicRequests: 0,
   atomicThinkMs: 0,
   atomicWatchers: 0,
+  lockWorkers: 0,
   roundFaults: 0,
   troubledPhases: 0,
   allLead: false,

@@ -203,6 +203,31 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
     'forwarded increments beyond the receipts of their key are in doubt, and count once',
     patch(RECEIPTS, 'ticket.sentMs > receipts.forgottenMs', 'true'),
   ),
+  canary(
+    'waiter-ends-lease',
+    'A waiter that joins or leaves the queue of a lock sets the expiry of its key.',
+    plus(HOT, ['locks'], { lockWorkers: 12, atomicRequests: 40 }),
+    patch(DECIDE, 'if (change.ttlMs !== undefined)', 'change.ttlMs ??= 1;'),
+  ),
+  {
+    name: 'hang-up-frees-repeat',
+    description: 'A waiter that hangs up releases the lock that its repeat was granted at another node.',
+    test: {
+      file: 'unit/lock-value',
+      title: 'an abandoned attempt frees its own grant, and none that a repeat was told of',
+    },
+    patches: [patch('src/common/lock-value.js', 'step.attempt !== holder.attempt', 'false')],
+  },
+  canary(
+    'take-leaves-value',
+    'A take shows the value, and does not remove it.',
+    HOT,
+    patch(
+      DECIDE,
+      'state = written(state, operation, candidate.id, moment);',
+      'state = written(state, removed ? { ...removed, ttlMs: 0 } : operation, candidate.id, moment);',
+    ),
+  ),
   {
     name: 'unsynced',
     description: 'An owner in a buffered mode votes before its row is on the disk.',

@@ -8,6 +8,9 @@ import { rowNameOf } from './row-book.js'
 import type { Violations } from './violation.js'
 
 export const ATOMIC_BUCKET = 'registers'
+/** The rows of the lock are checked here, and its answers in lock-check.ts. */
+export const LOCK_BUCKET = `${ATOMIC_BUCKET} of locks`
+export const LOCK_KEY = 'lock'
 
 /** Whether a row key or a database key is that of an atomic key. */
 export function isAtomic(engineKey: string): boolean {
@@ -77,7 +80,8 @@ export class AtomicCheck {
     const { timeline } = this.#world
     timeline.trace.detail(timeline.nowMs, () => `${node} writes ${key}: ${inWords(after)}`)
     const losesNames = after === undefined ? !before?.isLive : after.state === undefined
-    if (losesNames && before?.state !== undefined) this.history(key).collected(this.step())
+    if (losesNames && key !== LOCK_KEY && before?.state !== undefined)
+      this.history(key).collected(this.step())
     if (after === undefined) return
     if (before !== undefined && (after.promised < before.promised || after.accepted < before.accepted))
       this.#violations.add(

@@ -13,6 +13,7 @@ import type { SimHost } from '../host.js'
 import type { Prng } from '../prng.js'
 import { RoundFaults } from '../round-faults.js'
 import { AtomicRaceScenario } from './atomic-races.js'
+import { LockScenario } from './locks.js'
 import { ScenarioScheduler } from './scheduler.js'
 
 const TTLS_MS = [20, 100, 400, 2_000]
@@ -45,6 +46,7 @@ export class AtomicScenario {
   readonly #watchers: AtomicWatcher[] = []
   /** Makes the requests after the faults. */
   readonly #last: AtomicClient
+  #locks: LockScenario | undefined
   #race: AtomicRaceScenario | undefined
   #hot: readonly Key[]
   #resting: readonly Key[]
@@ -87,6 +89,9 @@ export class AtomicScenario {
     }
     this.#untilMs = this.#deps.world.timeline.nowMs + Math.max(LONGEST_MS, spanMs)
     this.#faults.start()
+    if (this.#deps.world.config.lockWorkers > 0)
+      this.#locks = new LockScenario(this.#deps, prng.split('locks'), this.#check)
+    this.#locks?.start()
     const habits: Habits = {
       givesUp: prng.pick([0, 0.05, 0.2]),
       losesAnswers: prng.pick([0, 0.05, 0.2]),
@@ -104,6 +109,7 @@ export class AtomicScenario {
   stop(): void {
     this.#scheduler.stop()
     this.#faults.stop()
+    this.#locks?.stop()
     for (const watcher of this.#watchers) watcher.leaves = 0
   }
 
@@ -115,6 +121,7 @@ export class AtomicScenario {
     const { world } = this.#deps
     runUntil(world.timeline.nowMs + GC_MS, () => this.#busy === 0)
     world.setClocks(0)
+    if (this.#locks?.finish(runUntil) === false) return false
     const [lasting, ...others] = this.#prng.shuffled(this.#check.keys)
     if (lasting === undefined) return true
     const isServed =
@@ -139,6 +146,7 @@ export class AtomicScenario {
 
   judge(): void {
     this.#check.judge()
+    this.#locks?.judge()
   }
 
   #written(host: SimHost, engineKey: string, before?: Uint8Array, after?: Uint8Array): void {
