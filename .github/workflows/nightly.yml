@@ -28,6 +28,8 @@ jobs:
           - { name: all canaries, command: 'npm run sim -- --canaries --check --processes "$(nproc)" | sed "s/^stale canary/::warning::&/"' }
           - { name: chaos, command: 'npm run chaos -- --minutes 30 --seed $DAY' }
           - { name: histories of atomic keys, command: 'npm run linearizability -- --minutes 20 --nodes 5 --seed $DAY' }
+          - { name: histories with cores, command: 'npm run linearizability -- --minutes 5 --cores 2 --only kill,pause,cut-off,cut-one-way --seed $DAY' }
+          - { name: histories of an upgrade, command: 'npm run linearizability -- --minutes 5 --upgrade --seed $DAY' }
           - { name: a million keys through a backup, command: 'npm run backup-round-trip -- --keys 1000000' }
           - { name: test runners and bundlers, command: 'npm run hosts' }
           - { name: frameworks, command: 'npm run frameworks' }
@@ -36,6 +38,7 @@ jobs:
       - uses: actions/checkout@34e114876b0b11c390a56381ad16ebd13914f8d5 # v4.3.1
         with:
           persist-credentials: false
+          fetch-depth: 0
       - uses: actions/setup-node@49933ea5288caeca8642d1e84afbd3f7d6820020 # v4.4.0
         with:
           node-version: 20

@@ -21,6 +21,10 @@ export interface ClusterWish {
   readonly nodes: number
   readonly engines: readonly ChaosEngine[]
   readonly canary: string | undefined
+  /** Processes of each member. Default 1. */
+  readonly cores?: number
+  /** The `rotunda` command of the release that the nodes run until they are upgraded. */
+  readonly launcher?: string | undefined
 }
 
 interface ClusterView {
@@ -54,7 +58,7 @@ export class ChaosCluster {
   static async start(
     runDirectory: string,
     host: HostCapabilities,
-    { nodes: count, engines, canary }: ClusterWish,
+    { nodes: count, engines, canary, cores = 1, launcher }: ClusterWish,
   ): Promise<ChaosCluster> {
     const ports = await freePorts(3 * count)
     const proxyOf = (index: number) => `127.0.0.1:${ports[2 * count + index]}`
@@ -72,6 +76,7 @@ export class ChaosCluster {
       '16MiB',
       '--await-members',
       `${count}`,
+      ...(cores > 1 ? ['--cores', `${cores}`] : []),
     ]
     const mysql = engines.includes('mysql') ? await MysqlServer.start() : undefined
     const server = mysql === undefined ? [] : ['--mysql-url', mysql.url]
@@ -92,6 +97,7 @@ export class ChaosCluster {
         runDirectory,
         host,
         canary,
+        launcher,
       })
     })
     const wires = new Wires()

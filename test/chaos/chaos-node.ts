@@ -3,7 +3,8 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { TestNode } from '../cluster/test-node.js'
+import { LAUNCHER } from '../cluster/run.js'
+import { type NodeSetup, TestNode } from '../cluster/test-node.js'
 import { CANARY_VARIABLE } from '../sim/plant-canary.js'
 import { NodeDisk } from './node-disk.js'
 import type { ChaosEngine } from './options.js'
@@ -19,6 +20,8 @@ export interface ChaosNodeSetup {
   readonly host: HostCapabilities
   /** One of the simulator's canary bugs, to plant in the node. */
   readonly canary: string | undefined
+  /** The `rotunda` command of the release that it runs until `upgrade`. */
+  readonly launcher?: string | undefined
 }
 
 /** A stop may have to wait for requests in flight and for a slow host. */
@@ -35,6 +38,7 @@ export class ChaosNode {
   readonly disk: NodeDisk
   /** Descriptions of unexpected exits. */
   readonly crashes: string[] = []
+  readonly #setup: NodeSetup & { launcher: string }
   readonly #clockFile: string
   #life = { endAsked: false }
   /** True if faults were injected into the system calls of the running process. */
@@ -52,7 +56,25 @@ export class ChaosNode {
     }
     const flags = ['--engine', engine, ...setup.flags]
     const logFile = join(runDirectory, `${name}.log`)
-    this.process = new TestNode({ name, port, peerPort, directory: this.disk.directory, flags, env, logFile })
+    const { directory } = this.disk
+    this.#setup = {
+      name,
+      port,
+      peerPort,
+      directory,
+      flags,
+      env,
+      logFile,
+      launcher: setup.launcher ?? LAUNCHER,
+    }
+    this.process = new TestNode(this.#setup)
+  }
+
+  /** Stops it, and starts it with this build. */
+  async upgrade(): Promise<void> {
+    await this.stop()
+    this.#setup.launcher = LAUNCHER
+    this.launch()
   }
 
   launch(): void {

@@ -14,6 +14,7 @@ import {
   WIRE_OF_ATOMIC_KEYS,
   WIRE_OF_DOCUMENT_REMOVALS,
   WIRE_OF_DOCUMENTS,
+  WIRE_OF_LOCKS,
 } from '../../src/wire/versions.js'
 import { buildRelease, checkoutOf, launcherOf } from '../releases/build.js'
 import { FIRST, isInHistory, notRun, PREVIOUS, RELEASES, type Release } from '../releases/table.js'
@@ -35,6 +36,7 @@ const WIRE = SPEAKS.wire.max
 const BEFORE_ATOMIC_KEYS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_ATOMIC_KEYS)!
 const BEFORE_DOCUMENTS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_DOCUMENTS)!
 const BEFORE_REPLACE = RELEASES.findLast(({ wire }) => wire < WIRE_OF_DOCUMENT_REMOVALS)!
+const BEFORE_LOCKS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_LOCKS)!
 const PLANTER = new URL('./plant-build.js', import.meta.url).href
 
 /** A release, or the name of a patched build in builds.ts. */
@@ -43,7 +45,7 @@ type Build = Release | string
 test.before('build the releases', async (t) => {
   t.timeout(30 * 60_000)
   for (const release of [
-    ...new Set([PREVIOUS, FIRST, BEFORE_ATOMIC_KEYS, BEFORE_DOCUMENTS, BEFORE_REPLACE]),
+    ...new Set([PREVIOUS, FIRST, BEFORE_ATOMIC_KEYS, BEFORE_DOCUMENTS, BEFORE_REPLACE, BEFORE_LOCKS]),
   ].filter(isInHistory))
     await buildRelease(release)
 })
@@ -436,6 +438,42 @@ testWith(
     t.true((await carts.get('kept')).expiresAt!.getTime() > Date.now() + 3_600_000)
   },
 )
+
+testWith(BEFORE_LOCKS, 'clients of both releases share one lock through old and new nodes', async (t) => {
+  const mixed = new MixedCluster(t, await TestCluster.prepare(t, { nodes: 2 }))
+  mixed.nodes[1] = as(mixed.nodes[1]!, BEFORE_LOCKS)
+  await mixed.start()
+  const entry = pathToFileURL(join(checkoutOf(BEFORE_LOCKS), 'dist', 'src', 'client', 'node.js'))
+  const released = (await import(entry.href)) as { connect: typeof connect }
+  const options = { direct: false, timeoutMs: 60_000 }
+  const clients = await Promise.all(
+    mixed.nodes.flatMap(({ url }) => [
+      released.connect(url, options),
+      connect(url, options),
+      connect(url, { ...options, transport: 'http' }),
+    ]),
+  )
+  // Several keys, so that either node is likely to lead one.
+  for (const key of ['a', 'b', 'c', 'd']) {
+    let [holders, token] = [0, 0]
+    const turns = clients.map(async (db) => {
+      await using lock = await db.atomic('locks').lock(key)
+      t.deepEqual([++holders, lock.version > token], [1, true])
+      token = lock.version
+      await db.atomic('locks').get(key)
+      holders--
+    })
+    await Promise.all(turns)
+    await Promise.all(clients.map((db, number) => db.atomic('values').set(key, number)))
+    t.is(
+      (await Promise.all(clients.map((db) => db.atomic('values').take(key)))).filter(({ found }) => found)
+        .length,
+      1,
+    )
+  }
+  await Promise.all(clients.map((db) => db.close()))
+  t.deepEqual(mixed.faults, [])
+})
 
 testWith(PREVIOUS, 'the doctor and the metrics show an unfinished upgrade', async (t) => {
   const mixed = new MixedCluster(t, await TestCluster.prepare(t, { nodes: 2 }))

@@ -2,15 +2,18 @@
 import { Agent } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { http, type Reply } from '../cluster/http.js'
+import { LAUNCHER } from '../cluster/run.js'
 import type { TestNode } from '../cluster/test-node.js'
 import type { Prng } from '../sim/prng.js'
 import { type Answer, type Call, MISSING, nowUs, type Request, type Shown } from './calls.js'
+import { lockAnswer, lockRequest } from './lock-calls.js'
 
 const TIMEOUT_MS = 800
 const GIVE_UP_MS = 1_200
+const LOCK_WAITS_MS = [0, 50, 300]
 const AFTER_FAILURE_MS = 30
 const ATTEMPTS = 3
-const KEYS = ['register-a', 'register-b', 'register-c', 'counter'] as const
+const KEYS = ['register-a', 'register-b', 'register-c', 'counter', 'lock'] as const
 /** The search takes exponential time in the writes without an answer, so a key is soon followed by a new one. */
 const CALLS_OF_KEY = 2_000
 const UNKNOWN_OF_KEY = 6
@@ -58,6 +61,8 @@ export class AtomicClient {
   readonly #agent = new Agent({ keepAlive: true })
   /** What it saw last of each key. */
   readonly #seen = new Map<string, Shown>()
+  /** The lock that it holds or may hold. */
+  #held: Pick<Request, 'key' | 'value'> | undefined
   #node: TestNode
 
   constructor(number: number, nodes: readonly TestNode[], recorder: Recorder, prng: Prng) {
@@ -82,7 +87,13 @@ export class AtomicClient {
     const answer = await this.#repeated(request)
     if (answer === undefined) return false
     const { name: node } = this.#node.setup
-    this.#recorder.add({ client: this.#number, node, ...request, ...answer, calledUs, returnedUs: nowUs() })
+    const call = { client: this.#number, node, ...request, ...answer, calledUs, returnedUs: nowUs() }
+    this.#recorder.add(call)
+    const { key, kind, value } = request
+    // The node releases a grant that it could not deliver.
+    if (kind === 'acquire' && answer === UNKNOWN) this.#recorder.add({ ...call, kind: 'release' })
+    if (kind === 'acquire' && answer.outcome !== 'refused') this.#held = { key, value }
+    if (kind === 'release' && answer !== UNKNOWN) this.#held = undefined
     if (answer.outcome !== 'unknown') this.#seen.set(request.key, answer.shown)
     return answer.outcome !== 'unknown'
   }
@@ -92,8 +103,17 @@ export class AtomicClient {
   }
 
   #nextRequest(): Request {
-    const key = this.#recorder.pickKey(this.#prng)
-    if (this.#prng.chance(0.35)) return { key, kind: 'get', expects: MISSING, value: 0 }
+    const prng = this.#prng
+    const key = this.#recorder.pickKey(prng)
+    const isLock = key.startsWith('lock')
+    if (this.#held !== undefined && (isLock || prng.chance(0.7)))
+      return { ...this.#held, kind: prng.chance(0.3) ? 'renew' : 'release', expects: MISSING }
+    if (prng.chance(0.35)) return { key, kind: 'get', expects: MISSING, value: 0 }
+    if (isLock) return { key, kind: 'acquire', expects: MISSING, value: this.#recorder.nextValue() }
+    if (prng.chance(0.2)) {
+      const kind = prng.pick(['set', 'set', 'remove', 'take'] as const)
+      return { key, kind, expects: MISSING, value: kind === 'set' ? this.#recorder.nextValue() : 0 }
+    }
     if (key.startsWith('counter'))
       return { key, kind: 'increment', expects: MISSING, value: this.#prng.pick([1, 2, 3]) }
     const expects = this.#seen.get(key) ?? MISSING
@@ -107,8 +127,8 @@ export class AtomicClient {
   }
 
   /**
-   * A write with `If-Match` is repeated through other nodes under its operation id, and must count once. A create is
-   * not: it may still succeed after its repeat was refused. Undefined if nothing was done.
+   * A write with `If-Match` is repeated through other nodes under its operation id, and must count once. Other writes
+   * are not: they may still succeed after their repeat. Undefined if nothing was done.
    */
   async #repeated(request: Request): Promise<Answer | undefined> {
     const operation = `write-${this.#recorder.nextValue()}`
@@ -123,7 +143,9 @@ export class AtomicClient {
   }
 
   async #attempt(request: Request, operation: string, isRepeat: boolean): Promise<Answer | undefined> {
-    const mayBeWritten = request.kind === 'get' ? undefined : UNKNOWN
+    const { key, kind } = request
+    const mayBeWritten = kind === 'get' || kind === 'renew' ? undefined : UNKNOWN
+    const isOld = this.#node.setup.launcher !== LAUNCHER
     let reply: Reply
     try {
       reply = await this.#send(request, operation)
@@ -133,8 +155,14 @@ export class AtomicClient {
       return code === 'ECONNREFUSED' ? undefined : mayBeWritten
     }
     const { status, body } = reply
+    if (isOld && /Unknown parameter|at this path/.test(body.toString()))
+      return void this.#recorder.failed('unknown to the last release')
+    const ofLock = key.startsWith('lock') ? lockAnswer(request, reply) : undefined
+    if (ofLock !== undefined) return ofLock
+    if (status === 404 && kind === 'take') return { outcome: 'refused', shown: MISSING }
     if (status < 300) {
-      if (request.kind === 'delete') return { outcome: 'ok', shown: MISSING }
+      if (kind === 'delete' || kind === 'remove')
+        return { outcome: reply.headers.etag ? 'ok' : 'refused', shown: MISSING }
       const value = body.length > 0 && status === 200 ? Number(body.toString()) : request.value
       return { outcome: 'ok', shown: { value, version: versionOf(reply) } }
     }
@@ -143,14 +171,24 @@ export class AtomicClient {
     if (status === 412)
       return isRepeat && error.forgotten ? UNKNOWN : { outcome: 'refused', shown: shownIn(error) }
     this.#recorder.failed(error.code)
-    if (status !== 503 && status !== 504) this.#recorder.surprises.push(`${request.kind}: ${status} ${body}`)
+    if (status !== 503 && status !== 504 && error.code !== 'LOCK_LOST')
+      this.#recorder.surprises.push(`${request.kind}: ${status} ${body}`)
     return error.written === 'no' ? undefined : mayBeWritten
   }
 
-  #send({ key, kind, expects, value }: Request, operation: string): Promise<Reply> {
+  #send(request: Request, operation: string): Promise<Reply> {
+    const { key, kind, expects, value } = request
     const url = `${this.#node.url}/v1/atomic/histories/${key}?timeout=${TIMEOUT_MS}`
     const ask = { agent: this.#agent, timeoutMs: GIVE_UP_MS }
+    if (key.startsWith('lock')) {
+      const [method, query] = lockRequest(request, this.#prng.pick(LOCK_WAITS_MS))
+      const headers = kind === 'acquire' ? { 'Rotunda-Operation': `${value}` } : {}
+      return http(method, url.replace('/atomic/', '/locks/') + query, { ...ask, headers })
+    }
     if (kind === 'get') return http('GET', url, ask)
+    if (kind === 'set') return http('PUT', `${url}&unconditional=true`, { ...ask, body: `${value}` })
+    if (kind === 'remove' || kind === 'take')
+      return http('DELETE', `${url}&unconditional=true${kind === 'take' ? '&return=body' : ''}`, ask)
     if (kind === 'increment') return http('POST', `${url}&increment=${value}`, ask)
     const condition = kind === 'create' ? { 'If-None-Match': '*' } : { 'If-Match': `"${expects.version}"` }
     const headers = { ...condition, 'Rotunda-Operation': operation, 'Content-Type': 'application/json' }

@@ -3,12 +3,16 @@
  *
  *   npm run linearizability -- --minutes 10 --nodes 5
  *
- * It takes the options of the chaos suite. Exit code 0: the history is linearizable; 1: it is not, or proves nothing;
+ * It takes the options of the chaos suite, and two more. `--cores N`: each member has N processes. `--upgrade`: the nodes
+ * begin with the last release and are upgraded one by one, in place of the faults of nodes.
+ *
+ * Exit code 0: the history is linearizable; 1: it is not, or proves nothing;
  * 2: the command line was not understood; 77: Go or Porcupine cannot be had here.
  */
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { ChaosCluster } from '../chaos/chaos-cluster.js'
 import { History } from '../chaos/history.js'
 import { canIsolate, isIsolated, runIsolated } from '../chaos/isolation.js'
@@ -16,9 +20,12 @@ import { type Options, optionsFrom, UsageError } from '../chaos/options.js'
 import { type HostCapabilities, probe } from '../chaos/probe.js'
 import { faultLines } from '../chaos/report.js'
 import { strikeFor } from '../chaos/run.js'
+import { NETWORK_FAULTS } from '../chaos/schedule.js'
 import { until } from '../cluster/until.js'
+import { buildRelease, launcherOf } from '../releases/build.js'
+import { isInHistory, notRun, PREVIOUS } from '../releases/table.js'
 import { Prng } from '../sim/prng.js'
-import { type Call, MISSING, plantedFaults } from './calls.js'
+import { type Call, MISSING, PLANTED_FAULTS, plantedFaults } from './calls.js'
 import { AtomicClient, Recorder } from './client.js'
 import { buildChecker, fetchPorcupine, judge } from './porcupine.js'
 
@@ -27,8 +34,32 @@ const HEALED_MS = 120_000
 const CALM_CALLS = 200
 const NOT_RUN = 77
 
+interface Run extends Options {
+  readonly cores: number
+  /** The command of the last release, in a run that upgrades from it. */
+  readonly launcher: string | undefined
+}
+
+/** Throws UsageError. */
+function runFrom(args: readonly string[]): Run {
+  const rest = args.filter((arg) => arg !== '--upgrade')
+  const upgrades = rest.length < args.length
+  const cores = rest.includes('--cores') ? Number(rest.splice(rest.indexOf('--cores'), 2)[1]) : 1
+  if (!Number.isInteger(cores) || cores < 1) throw new UsageError('--cores takes a whole number above 0')
+  const options = optionsFrom(rest, 'linearizability')
+  const only = options.only.filter((fault) => !upgrades || NETWORK_FAULTS.some((one) => one === fault))
+  return { ...options, only, cores, launcher: upgrades ? launcherOf(PREVIOUS) : undefined }
+}
+
 async function main(): Promise<number> {
-  const options = optionsFrom(process.argv.slice(2), 'linearizability')
+  const options = runFrom(process.argv.slice(2))
+  if (options.launcher !== undefined && !existsSync(options.launcher)) {
+    if (!isInHistory(PREVIOUS)) {
+      console.log(notRun(PREVIOUS))
+      return NOT_RUN
+    }
+    await buildRelease(PREVIOUS)
+  }
   if (!isIsolated() && canIsolate()) return runIsolated()
   const lack = await fetchPorcupine()
   if (lack !== undefined) {
@@ -48,7 +79,7 @@ async function main(): Promise<number> {
   return problems.length === 0 ? 0 : 1
 }
 
-async function record(directory: string, options: Options): Promise<{ calls: Call[]; problems: string[] }> {
+async function record(directory: string, options: Run): Promise<{ calls: Call[]; problems: string[] }> {
   const host = probe(directory)
   const cluster = await ChaosCluster.start(directory, host, options)
   for (const signal of ['SIGINT', 'SIGTERM'] as const)
@@ -75,7 +106,7 @@ async function exercise(
   recorder: Recorder,
   faults: History,
   host: HostCapabilities,
-  options: Options,
+  options: Run,
 ): Promise<void> {
   const prng = new Prng(`histories ${options.seed}`)
   const nodes = cluster.nodes.map(({ process }) => process)
@@ -90,13 +121,34 @@ async function exercise(
   await until('every kind of write has succeeded', isWarm, HEALED_MS).finally(() => warm.abort())
   await Promise.all(warming)
   const before = recorder.calls.length
-  const struck = await strikeFor({ cluster, history: faults }, host, options, work)
+  const upgrade = async (): Promise<void> => {
+    const startMs = performance.now()
+    for (const [index, node] of options.launcher === undefined ? [] : cluster.nodes.entries()) {
+      // Most of the time passes with both releases.
+      await sleep(
+        Math.max(
+          0,
+          startMs + (options.durationMs * (index + 0.3)) / (nodes.length + 0.3) - performance.now(),
+        ),
+      )
+      faults.nemesis(`${node.name} is upgraded`)
+      await node.upgrade()
+    }
+  }
+  const struck = await strikeFor({ cluster, history: faults }, host, options, (over) => [
+    ...work(over),
+    upgrade(),
+  ])
   faults.close()
   console.log(
     `seed ${options.seed}: ${nodes.length} nodes, ${clients.length} clients, ${recorder.calls.length - before} calls during the faults`,
   )
   for (const line of faultLines(options.only, host, struck)) console.log(line)
   await cluster.untilWhole(HEALED_MS)
+  if (options.cores > 1)
+    console.log(
+      `processes of the members: ${(await cluster.view('n1'))?.members.map(({ name }) => name).join(', ')}`,
+    )
   for (const [index, key] of [...new Set(recorder.calls.map(({ key }) => key))].entries()) {
     const read = () => clients[index % clients.length]!.call({ key, kind: 'get', expects: MISSING, value: 0 })
     await until(`${key} can be read after the faults`, read, HEALED_MS)
@@ -111,6 +163,10 @@ async function problemsOf(calls: readonly Call[], directory: string): Promise<st
     `judged: ${calls.length} calls of ${keys} keys (${count('refused')} refused, ${count('unknown')} without an answer); ` +
       `${keys - illegal.length - undecided.length} keys are linearizable`,
   )
+  const kinds = [...new Set(calls.map(({ kind }) => kind))].sort()
+  const succeeded = (wanted: string) =>
+    calls.filter(({ kind, outcome }) => kind === wanted && outcome === 'ok').length
+  console.log(`succeeded: ${kinds.map((kind) => `${succeeded(kind)} ${kind}`).join(', ')}`)
   const plantedIn = join(directory, 'planted')
   mkdirSync(plantedIn)
   const planted = await judge(plantedFaults(calls), plantedIn, 'calls')
@@ -118,7 +174,7 @@ async function problemsOf(calls: readonly Call[], directory: string): Promise<st
   return [
     ...illegal.map((key) => `${key} is not linearizable: see ${key}.html`),
     ...undecided.map((key) => `${key} could not be judged in time`),
-    ...(planted.keys === 0 ? ['too few writes succeeded to prove anything'] : []),
+    ...(planted.keys < PLANTED_FAULTS ? ['too few writes succeeded to prove anything'] : []),
     ...(planted.illegal.length < planted.keys ? ['the checker missed a planted fault'] : []),
   ]
 }

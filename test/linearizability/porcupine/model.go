@@ -25,7 +25,7 @@ type call struct {
 	ReturnedUs int64  `json:"returnedUs"`
 }
 
-// register is one atomic key, served by one process that never fails.
+// register is one atomic key, served by one process that never fails. The value of a lock is its holder's lease.
 type register struct {
 	value int64
 	// The highest version that any client was told.
@@ -54,6 +54,29 @@ func (r register) step(c call) (bool, register) {
 		return r.shows(c.Shown)
 	case c.Kind == "increment":
 		return r.increment(c)
+	case c.Kind == "renew" && c.Outcome == "refused":
+		return r.value != c.Value, r
+	case c.Kind == "renew":
+		isShown, next := r.shows(c.Shown)
+		return isShown && r.value == c.Value, next
+	case c.Kind == "release":
+		if r.value == c.Value {
+			return true, register{version: r.version}
+		}
+		return c.Outcome != "unknown", r
+	case c.Outcome == "refused" && (c.Kind == "acquire" || c.Kind == "remove" || c.Kind == "take"):
+		// A lock that is offered to a waiter has no holder yet, and is refused to others.
+		isShown, next := r.shows(c.Shown)
+		return isShown && (c.Kind != "acquire" || r.value != c.Value), next
+	case c.Kind == "set" && c.Outcome == "unknown":
+		return true, register{value: c.Value, version: r.version, unseen: true}
+	case c.Kind == "set":
+		return c.Shown.Version > r.version, register{value: c.Value, version: c.Shown.Version}
+	case c.Kind == "take" && c.Outcome == "ok":
+		isShown, before := r.shows(c.Shown)
+		return isShown && r.value != 0, register{version: before.version}
+	case c.Kind == "take" || c.Kind == "remove":
+		return r.value != 0, register{version: r.version}
 	case c.Outcome == "refused":
 		isShown, next := r.shows(c.Shown)
 		return isShown && c.Shown.Version != c.Expects.Version, next
@@ -76,7 +99,7 @@ func (r register) shows(s shown) (bool, register) {
 	}
 }
 
-// write is a create, a replace or a delete. A create expects the missing key, and a delete writes it.
+// write is a create, a replace, a delete or the acquisition of a lock. A create or an acquisition expects the missing key, and a delete writes it.
 func (r register) write(c call) (bool, register) {
 	holds, before := r.shows(c.Expects)
 	if c.Outcome == "unknown" || c.Kind == "delete" {
