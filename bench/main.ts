@@ -8,6 +8,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
   peers: ['peers/main', 'puts and gets by WebSocket, beside NATS, etcd or another build'],
   requests: ['peers/requests', 'the cost of a request at full load and at 300 a second, beside NATS'],
   atomic: ['atomic/main', 'atomic keys, beside the conditional writes of NATS and etcd'],
+  locks: ['atomic/locks', "turns of a lock among few and many workers, beside etcd's lock"],
   'page-view': [
     'page-view/main',
     'an Express request with a session and a rate limit, beside Valkey or Redis',
