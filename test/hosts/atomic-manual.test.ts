@@ -27,8 +27,8 @@ function blockAfter(heading: string, language: string): string {
 }
 
 /** The functions of a recipe, as three processes have them that each ask another node. */
-async function recipe(heading: string, names: string) {
-  const program = `export default (db) => {\n${blockAfter(heading, 'js')}\nreturn { ${names} } }`
+async function recipe(heading: string, names: string, wrap = (code: string) => code) {
+  const program = `export default (db) => {\n${wrap(blockAfter(heading, 'js'))}\nreturn { ${names} } }`
   const { code } = await transform(program, { target: 'node20' })
   const { default: make } = await import(`data:text/javascript,${encodeURIComponent(code)}`)
   return nodes.map(make) as Record<string, (...given: unknown[]) => Promise<unknown>>[]
@@ -90,7 +90,11 @@ test.serial('reports are built one at a time, and a holder that lost its lock is
 })
 
 test.serial('one of three processes leads, and another when it has lost its lock', async (t) => {
-  const processes = await recipe('Leader election', 'campaign')
+  const processes = await recipe(
+    'Leader election',
+    'campaign',
+    (code) => `async function campaign(label, lead) {${code}}`,
+  )
   const terms: AbortSignal[] = []
   const lead = async (signal: AbortSignal) => {
     terms.push(signal)
