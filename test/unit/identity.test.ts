@@ -151,6 +151,11 @@ const EXAMPLES: Record<HandshakeCaseName, Example> = {
     hello: helloOf(2, {}, LATER),
     effects: ['split'],
   },
+  'a calling objector that cannot be dialled': {
+    before: (n1) => n1.guard.unreachable(idOf(2)),
+    hello: helloOf(2, MOVED, LATER),
+    effects: ['unverified'],
+  },
   'a calling objector': { hello: helloOf(2, {}, LATER) },
   'an unverified caller that cannot be dialled': {
     before: (n1) => n1.guard.unreachable(idOf(2)),

@@ -81,6 +81,7 @@ const standsApart: Test = (p) => p.saysRemoved || p.saysApart
 const hasOwnMajority: Test = (p) => p.isEstablished && p.saysApart
 const isHeeded: Test = (p) => p.isDialled || p.here.heedsCallers
 const neitherGivesWay: Test = (p) => p.isEstablished && (p.here.isEstablished || !p.here.hadCompany)
+const isIgnored: Test = (p) => !isHeeded(p) && !neitherGivesWay(p)
 const onlyCallsFromElsewhere: Test = (p) => p.hasMoved && p.knownAddress === 'failed'
 /** It may have joined a cluster of copies. A real new member knows this node, and is heard of by gossip. */
 const mayBeOfCopies: Test = (p) => p.saysUnknown || p.here.copiesCall
@@ -107,7 +108,12 @@ export const HANDSHAKE_CASES = {
   objector: {
     'an objector that is believed': [isHeeded, 'note-objection'],
     'a calling objector of another cluster': [(p) => !isHeeded(p) && neitherGivesWay(p), 'report-split'],
-    'a calling objector': [(p) => !isHeeded(p) && !neitherGivesWay(p), 'refuse'],
+    'a calling objector that cannot be dialled': [
+      (p) => isIgnored(p) && onlyCallsFromElsewhere(p),
+      'report-unverified',
+    ],
+    // This node's own dial will bring the objection.
+    'a calling objector': [(p) => isIgnored(p) && !onlyCallsFromElsewhere(p), 'refuse'],
   },
   'unverified caller': {
     'an unverified caller that cannot be dialled': [onlyCallsFromElsewhere, 'report-unverified'],

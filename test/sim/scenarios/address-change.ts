@@ -69,8 +69,11 @@ export class AddressChangeScenario {
     this.#areApart = false
     if (moved.length === 0) return
     const host = this.#prng.pick(sound.length > 0 ? sound : moved)
-    this.#scheduler.tell(`${host.name} is given addresses of both islands`)
-    if (host.state !== 'off') host.crash(false)
-    this.#world.startLater(host, this.#prng.between(1, 1_000))
+    // An old copy believes no caller. If it can dial no member, it asks for a restart with their addresses.
+    for (const one of new Set([host, ...moved.filter(({ mayShowOldCopy }) => mayShowOldCopy)])) {
+      this.#scheduler.tell(`${one.name} is given addresses of both islands`)
+      if (one.state !== 'off') one.crash(false)
+      this.#world.startLater(one, this.#prng.between(1, 1_000))
+    }
   }
 }
