@@ -125,6 +125,22 @@ test('more waiters than a queue has places are served in order', async (t) => {
   t.deepEqual(await Promise.all(turns), order)
 })
 
+test('after many handovers at one node, a waiter still learns of a change that came another way', async (t) => {
+  const { server, ask, queued } = await served(t)
+  let { lease } = await ask('POST', 'ttl=3600')
+  const waiters = []
+  for (let count = 1; count <= 11; count++) {
+    waiters.push(ask('POST', `${LONG_WAIT}&ttl=3600`))
+    await queued(count)
+  }
+  for (const waiter of waiters.slice(0, -1)) {
+    await ask('DELETE', `lease=${lease}`)
+    lease = (await waiter).lease
+  }
+  await server.delete('/v1/atomic/jobs/report?unconditional=true')
+  t.like(await waiters.at(-1), { status: 200 })
+})
+
 test('waits that would fill a connection leave room for the holder', async (t) => {
   const { server } = await served(t)
   const db = await connected(t, urlOf(server), { timeoutMs: 60_000 })

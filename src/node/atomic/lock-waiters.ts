@@ -57,6 +57,8 @@ interface Line extends LockName {
   seen: LockSeen | undefined
   stepping: number
   isReviewDue: boolean
+  /** Releases in a row that came through this node and granted the lock to one of its waiters. */
+  handovers: number
   watch: Watch | undefined
   cancelTimer: (() => void) | undefined
 }
@@ -65,6 +67,9 @@ interface Line extends LockName {
 const RETRY_MS = 200
 /** A watch misses nothing, so this only bounds the timer. */
 const LONGEST_QUIET_MS = 60_000
+/** After this many handovers the results of steps tell all, and a watch would only add reads. It is back after a pause. */
+const HANDOVERS_WITHOUT_WATCH = 8
+const HANDOVER_PAUSE_MS = 100
 const LEAVE_ATTEMPTS = 5
 
 const TOO_MANY: Failure = {
@@ -143,7 +148,12 @@ export class LockWaiters implements Locks {
     const waiter = line?.waiters.get(lease)
     if (waiter !== undefined) this.#giveUp(line!, waiter, RELEASED)
     const heir = line?.waiters.get(line.seen?.lock?.waiting[0] ?? '')?.claim
-    this.#ask(request, { step: 'release', lease, heir }, deadlineMs, done)
+    this.#ask(request, { step: 'release', lease, heir }, deadlineMs, (outcome) => {
+      const isHandedOver =
+        outcome.status === 'ok' && heir !== undefined && isGrantedTo(outcome.lock, heir.lease)
+      if (line !== undefined) line.handovers = isHandedOver ? line.handovers + 1 : 0
+      done(outcome)
+    })
   }
 
   interrupt(): void {
@@ -162,6 +172,7 @@ export class LockWaiters implements Locks {
       seen: undefined,
       stepping: 0,
       isReviewDue: false,
+      handovers: 0,
       watch: undefined,
       cancelTimer: undefined,
     }
@@ -246,6 +257,7 @@ export class LockWaiters implements Locks {
   /** Watches the key, and reads it when its lease ends: only a round finds that out. */
   #follow(line: Line): void {
     const { clock, scheduler, database } = this.#deps
+    if (line.handovers >= HANDOVERS_WITHOUT_WATCH) return this.#readWithoutWatch(line, HANDOVER_PAUSE_MS)
     if (line.watch === undefined) {
       const range = { bucket: atomicBucket(line.bucket), prefix: line.key, exact: true }
       const watch = database.watch({ ...range, initial: true, cursor: undefined }, () => this.#drain(line))
@@ -267,13 +279,19 @@ export class LockWaiters implements Locks {
         const { state, accepted } = decodeRegister(event.object)
         this.#learn(line, valueIn(state), accepted)
       } else if (event.type === 'isolated') this.#read(line)
-      else if (event.type === 'error') {
-        line.watch?.close()
-        line.watch = undefined
-        line.cancelTimer?.()
-        line.cancelTimer = this.#deps.scheduler.after(RETRY_MS, () => this.#read(line))
-      }
+      else if (event.type === 'error') this.#readWithoutWatch(line, RETRY_MS)
     }
+  }
+
+  /** The review after that read begins a new watch. */
+  #readWithoutWatch(line: Line, afterMs: number): void {
+    line.watch?.close()
+    line.watch = undefined
+    line.cancelTimer?.()
+    line.cancelTimer = this.#deps.scheduler.after(afterMs, () => {
+      line.handovers = 0
+      this.#read(line)
+    })
   }
 
   /** If this node cannot serve the key, its waiters are told, so that they ask another. */
