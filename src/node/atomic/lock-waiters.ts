@@ -3,7 +3,7 @@
  * This class takes the steps for its own: it joins the queue, takes an offer, and leaves when a wait ends.
  *
  * It learns of a lock from the results of those steps, and from one watch of the key, whatever the number of waiters.
- * What it has learnt only suggests the next step, which a round decides. So old news cost a step, and break nothing.
+ * What it has learnt only suggests the next step, which a round decides. So an outdated state only costs a step.
  */
 import { latin1 } from '../../common/bytes.js'
 import { limits } from '../../common/limits.js'
@@ -22,6 +22,7 @@ import type { Random } from '../../ports/random.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import { atomicBucket } from '../../protocol/atomic/key-space.js'
 import { decodeRegister, valueIn } from '../../protocol/atomic/register.js'
+import { keyCursor } from '../../protocol/watch/cursor.js'
 import type { AtomicOperation, AtomicValue } from '../../wire/atomic-operation.js'
 import type { DataRequests, Failure, LockName, LockRequest, LockSeen, Locks, Watch } from '../requests.js'
 
@@ -260,7 +261,9 @@ export class LockWaiters implements Locks {
     if (line.handovers >= HANDOVERS_WITHOUT_WATCH) return this.#readWithoutWatch(line, HANDOVER_PAUSE_MS)
     if (line.watch === undefined) {
       const range = { bucket: atomicBucket(line.bucket), prefix: line.key, exact: true }
-      const watch = database.watch({ ...range, initial: true, cursor: undefined }, () => this.#drain(line))
+      // The key may have gone since the last step. Without this cursor, the watch would not show that.
+      const cursor = keyCursor(undefined)
+      const watch = database.watch({ ...range, initial: true, cursor }, () => this.#drain(line))
       if (watch.status === 'ok') line.watch = watch
       this.#drain(line)
       if (line.waiters.size === 0) return
