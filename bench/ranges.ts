@@ -19,7 +19,7 @@ import { atEnd, options } from './harness/run.js'
 import { cpuTime } from './measure/cpu.js'
 import { inTurns, median } from './measure/statistics.js'
 
-const { keys, nodes, limit, valueBytes, rounds, calls, buckets, data, port } = options({
+const { keys, nodes, limit, valueBytes, rounds, calls, buckets, treeSeconds, data, port } = options({
   keys: option.whole(1_000_000, 'keys in the bucket', 1_000),
   nodes: option.whole(5, 'members', 3, 9),
   limit: option.whole(20, 'keys of a page', 1, 500),
@@ -27,6 +27,7 @@ const { keys, nodes, limit, valueBytes, rounds, calls, buckets, data, port } = o
   rounds: option.whole(5, 'turns of each measurement; with 0 the nodes are only filled', 0),
   calls: option.whole(60, 'calls in a turn'),
   buckets: option.whole(4_700, 'further buckets, with a key each', 0),
+  treeSeconds: option.whole(600, 'the longest wait for the hash trees of the filled nodes', 0),
   data: option.text(undefined, 'a folder that keeps the nodes for the next run'),
   port: option.whole(7_940, 'the first of two ports for each node', 1, 65_000),
 })
@@ -50,8 +51,12 @@ if (!isFilled) {
   await Promise.all(all.map((node) => cluster.startNode(node)))
 }
 // Building the hash trees would count as the cost of pages. A clean stop saves them.
-for (const url of cluster.urls)
-  while (!/^rotunda_trees_stale 0$/m.test(await (await fetch(`${url}/metrics`)).text())) await sleep(POLL_MS)
+const untilMs = performance.now() + treeSeconds * 1_000
+for (const url of cluster.urls) {
+  const hasTrees = async () => /^rotunda_trees_stale 0$/m.test(await (await fetch(`${url}/metrics`)).text())
+  while (!(await hasTrees()) && performance.now() < untilMs) await sleep(POLL_MS)
+  if (!(await hasTrees())) console.log(`${url} still builds its hash trees, which adds to all figures`)
+}
 
 const db = await connect(cluster.urls, { timeoutMs: 30_000 })
 atEnd(() => db.close())
