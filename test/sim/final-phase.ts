@@ -6,7 +6,9 @@
 import { BUCKET, Caller, type ClientWorld } from './caller.js'
 import { FinalCheck, type FinalRow, partitionOfKey } from './check/final-check.js'
 import { rowNameOf } from './check/row-book.js'
+import { SITES } from './check/site-check.js'
 import { treeFault } from './check/tree-check.js'
+import { Holdings } from './check/watch-check.js'
 import { fallbackKey, hintOf, rowKeyOfFallback } from './fallback-reader.js'
 import { FinalDeletes } from './final-deletes.js'
 import { FinalRestores } from './final-restores.js'
@@ -32,6 +34,8 @@ const SERVE_MS = 60_000
 const ROUND_MS = 30_000
 const ROUNDS = 6
 const CONVERGE_MS = 120_000
+const SITES_MS = 180_000
+const LOOK_MS = 1_000
 const TREES_MS = 60_000
 const GC_MS = 60_000
 /** Long enough for every pair to compare again. */
@@ -85,6 +89,7 @@ export class FinalPhase {
       () => this.#awaitPruning(),
       () => atomic?.readAgain(this.#runUntil) ?? true,
       () => watches?.finish(this.#runUntil) ?? true,
+      () => this.#awaitSites(),
       () => this.#treesAreRight(),
       () => this.#agree(),
       () => this.#list(),
@@ -323,6 +328,19 @@ export class FinalPhase {
       const difference = this.#final.difference(key, this.#rows(key))
       if (difference !== undefined) yield difference
     }
+  }
+
+  /** What a site has written reaches the owners in all others, without a read. */
+  #awaitSites(): boolean {
+    const { world, violations } = this.#deps
+    const { sites, exchangeEveryMs } = world.config
+    if (sites === 0 || exchangeEveryMs === 0 || !world.hosts.every(hasNoDamage)) return true
+    const unsettled = () => new Holdings(world, SITES).unsettled
+    for (let waitedMs = 0; unsettled().length > 0 && !violations.any; waitedMs += LOOK_MS) {
+      if (waitedMs > SITES_MS) violations.add('A4', `the sites still differ in ${unsettled()}`)
+      else this.#within(LOOK_MS, () => false)
+    }
+    return !violations.any
   }
 
   /** Every tree is what a scan gives, and comparing them once more repairs nothing (A14). */

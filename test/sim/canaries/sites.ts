@@ -6,20 +6,16 @@ const SITES = plus(CROWD, ['sites'], { nodes: 6, n: 4, clients: 1, writes: 20, s
 
 export const SITE_CANARIES: readonly Canary[] = [
   {
-    name: 'local-forwards-anywhere',
-    description: 'A local request that is forwarded goes to any owner, and counts in the zone of that one.',
+    name: 'local-is-one',
+    description: 'A local read or write is answered by one owner of its zone, so the two need not meet.',
     breaks: ['sites'],
-    focus: SITES,
+    focus: plus(SITES, ['clog', 'partition-single', 'kill'], { hintBytes: 0 }),
     patches: [
+      { file: QUORUM, find: 'needed: quorum(voters.length)', replace: 'needed: 1' },
       {
         file: 'src/node/requests/coordinator.js',
-        find: 'ring.zones.of(asked ?? self)',
-        replace: 'ring.zones.of(self)',
-      },
-      {
-        file: 'src/node/requests/forwarder.js',
-        find: 'withinZone(placement, write.zone)',
-        replace: '{ owners: placement.owners.filter((one) => placement.zones.of(one) !== write.zone) }',
+        find: 'quorumOf(order.r, withinZone(placement, order.zone).owners.length)',
+        replace: 'order.zone === undefined ? quorumOf(order.r, placement.owners.length) : 1',
       },
     ],
   },
