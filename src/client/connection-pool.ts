@@ -140,7 +140,8 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     }
     if (connections.length < this.#endpoints.length) this.#dialDue()
     const home = this.#preferred
-    const hasFailed = (one: Connection) => one.isStalled || (!areBusy && tried.includes(one))
+    const hasFailed = (one: Connection) =>
+      areBusy ? !isWrite && one.isStalled : one.isStalled || tried.includes(one)
     const staysHome = home.length < this.#connections.size && !(tried.length > 0 && home.every(hasFailed))
     const allowed = staysHome ? connections.filter((one) => home.includes(one)) : connections
     if (allowed.length === 0) return undefined
