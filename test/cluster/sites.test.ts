@@ -72,7 +72,7 @@ test.serial('a client with a zone finds it from a URL of another, and stays ther
   // On a starved machine the nodes at home can fail, and calls may then leave.
   const failures = new Set<string>()
   const onEvent: ClientOptions['onEvent'] = (event) => {
-    if (event.type === 'disconnected') failures.add(event.reason)
+    if (event.type === 'disconnected' && !event.reason.includes('replaced')) failures.add(event.reason)
     for (const { reason } of event.type === 'retried' ? event.attempts : [])
       if (!reason.startsWith('OVERLOADED')) failures.add(reason)
   }
