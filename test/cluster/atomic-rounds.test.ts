@@ -23,6 +23,14 @@ const NOTHING = new Uint8Array(0)
 let aheadMs = 0
 systemClock.wallMs = () => Date.now() + aheadMs
 
+/** The cluster's time follows a jump only once the members have compared their clocks. */
+async function setClocksAhead(ms: number): Promise<void> {
+  aheadMs = ms
+  await until("the cluster's time has followed", () =>
+    nodes.every(({ clock }) => !clock.isChecking && Math.abs(clock.wallMs() - systemClock.wallMs()) < 500),
+  )
+}
+
 async function start(index: number): Promise<void> {
   const name = `n${index}`
   const peers = started.filter((_, at) => at !== index).map(({ peerAddress }) => peerAddress)
@@ -122,17 +130,17 @@ test.serial('a named write counts once, through any node', async (t) => {
 
 test.serial('an expired value stays gone when the clocks go back', async (t) => {
   const { version } = await ask(0, 'lease', put(ABSENT, 'x', { ttlMs: 30_000 }))
-  aheadMs = 31_000
+  await setClocksAhead(31_000)
   t.is((await ask(1, 'lease', { kind: 'get' })).current, undefined)
-  aheadMs = 0
+  await setClocksAhead(0)
   t.like(await ask(2, 'lease', put(version, 'renewed')), { result: 'refused', current: undefined })
 })
 
 test.serial('versions go on growing after tombstone GC, although the clocks went back', async (t) => {
-  aheadMs = 3_600_000
+  await setClocksAhead(3_600_000)
   const { version: first } = await ask(0, 'collected', put(ABSENT, 'x'))
   const { version: deleted } = await ask(0, 'collected', { kind: 'delete', expects: first, name: undefined })
-  aheadMs = 0
+  await setClocksAhead(0)
   await until('the rows are gone', async () =>
     (await replicasOf('collected')).replicas.every(({ object }: Said) => object === undefined),
   )
@@ -168,7 +176,7 @@ test.serial('a watch shows what is there, a new value and its end', async (t) =>
   await until('it is ready', () => story.includes('ready'))
   await ask(2, 'w/new', put(ABSENT, 'lease', { ttlMs: 30_000 }))
   await until('the value is shown', () => story.includes('w/new=lease'))
-  aheadMs = 31_000
+  await setClocksAhead(31_000)
   t.teardown(() => {
     aheadMs = 0
   })
