@@ -226,8 +226,9 @@ export class SessionRecords {
     const { merge } = this.#options
     const { value: data } = merge && versions.length > 1 ? merge(records, versions) : lastSaved(versions)
     const user = this.#userOf(data)
+    // A store without `userOf` may have extended the session beyond its entry.
     const listedUntil = ({ listing }: SessionRecord) =>
-      listing && listing.user === user ? listing.untilMs : 0
+      listing && listing.user === user && listing.untilMs > Date.now() ? listing.untilMs : 0
     return {
       data,
       revision: Math.max(...records.map(({ revision = 0 }) => revision)),

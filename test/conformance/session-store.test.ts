@@ -397,3 +397,20 @@ for (const [name, Store] of STORES) {
     t.true((await db.bucket(`${bucket}-users`).keys().next()).done)
   })
 }
+
+test.serial(
+  'logging out everywhere ends a session that a store without userOf has extended beyond its entry',
+  async (t) => {
+    const { a, bucket } = await opened(RotundaStore, db, BY_USER)
+    const older = storeOn(RotundaStore, db, { bucket })
+    await a.set('s', sessionOf('al'))
+    await older.touch('s', sessionOf('al', 10 * HOUR_MS))
+    // Four hours later the entry has expired.
+    const { now } = Date
+    t.teardown(() => Object.assign(Date, { now }))
+    await db.bucket(`${bucket}-users`).delete('"al"/s')
+    await a.store.destroyAllOf('al')
+    Date.now = () => now() + 4 * HOUR_MS
+    t.is(await a.get('s'), null)
+  },
+)
