@@ -1,10 +1,11 @@
 /** Taking a bucket back to a backup, on real nodes. The first test runs the commands of the manual. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
+import * as manifests from '../../src/cli/commands/backup/manifest.js'
 import { connect } from '../../src/client/node.js'
 import { ROOT } from '../house/repository.js'
 import { TestCluster } from './cluster.js'
@@ -164,6 +165,7 @@ test.serial(
       ['--overwrite', 2, /--overwrite needs --bucket/],
       ['--bucket b --prune', 2, /--prune needs --overwrite/],
       ['--bucket b --overwrite --prune --salvage', 2, /give only one/],
+      ['--bucket b --overwrite --prune --prefix=', 2, /--prefix is empty/],
       ['--bucket typo --overwrite --prune', 1, /no key of the bucket typo/],
       ['--at 2001-01-01', 1, /single backup, which ended after/],
     ]
@@ -175,6 +177,39 @@ test.serial(
     t.true((await db.bucket('typo').get('k')).found)
   },
 )
+
+test.serial('an overwrite destroys nothing that a flawed backup cannot speak for', async (t) => {
+  const { cluster, node, db, backups, run, restore, put, shown } = await world(t, 1)
+  const bucket = db.bucket<string>('b')
+  await put('/v1/kv/b/ending', 'good', 'ttl=3600')
+  await run('backup', backups)
+  const manifest = (await manifests.load(backups))!
+  const prune = ['--bucket', 'b', '--overwrite', '--prune']
+
+  // Its host's clock was a day ahead.
+  await manifests.save(backups, { ...manifest, begun: new Date(Date.now() + 86_400_000).toISOString() })
+  t.like(await restore(...prune), { same: 1, removed: 0 })
+
+  // A key was only on a member that it could not ask.
+  await bucket.set('missed', 'good')
+  const begunMs = Date.now() + 5
+  await until('the clock has moved on', () => Date.now() > begunMs + 5)
+  await manifests.save(backups, { ...manifest, begun: new Date(begunMs).toISOString(), absent: ['n2'] })
+  await bucket.set('added', 'bad')
+  t.regex((await restore(...prune)).stderr, /only n2 held/)
+  t.deepEqual(Object.keys(await shown('b')), ['ending', 'missed'])
+
+  // The changes of its last point are lost.
+  const series = join(cluster.directory, 'series')
+  await run('backup', series, '--series')
+  await bucket.set('missed', 'newer')
+  await run('backup', series, '--series')
+  rmSync(join(series, 'rows', readdirSync(join(series, 'rows')).sort()[1]!), { recursive: true })
+  const salvage = ['restore', series, '--bucket', 'b', '--salvage', '--url', node.url]
+  t.is((await rotunda([...salvage, '--overwrite'])).code, 1)
+  t.is((await bucket.get('missed')).value, 'newer')
+  t.regex((await rotunda(salvage)).stderr, /as in an earlier point/)
+})
 
 /** Kills the command as soon as `when` holds. */
 async function killed(t: ExecutionContext, args: readonly string[], when: () => boolean): Promise<void> {

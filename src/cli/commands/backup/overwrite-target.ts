@@ -39,11 +39,19 @@ export class OverwriteTarget implements RestoreTarget {
   readonly #members: Members
   readonly #backup: StoredBackup
   readonly #settings: Settings
+  /** When the backup began. Its host's clock may have been ahead, but it cannot be later than now. */
+  readonly #begunMs: number
 
   constructor(members: Members, backup: StoredBackup, settings: Settings) {
     this.#members = members
     this.#backup = backup
     this.#settings = settings
+    this.#begunMs = Math.min(Date.parse(backup.manifest.begun), members.nowMs)
+  }
+
+  /** True if the backup could not ask a member. An older key that it lacks may have been only there, and is not pruned. */
+  get sparesOlderKeys(): boolean {
+    return this.#backup.manifest.absent.length > 0 && this.#settings.into === undefined
   }
 
   async restore(rows: Page, tally: Tally): Promise<void> {
@@ -78,8 +86,9 @@ export class OverwriteTarget implements RestoreTarget {
           const rows = page.filter((row) => isMeant(row) && this.#hadValue(row))
           await sorter.add(rows.map(({ rowKey }) => ({ rowKey: splitRowKey(rowKey).key, object: NOTHING })))
         }
+      const afterMs = this.sparesOlderKeys ? this.#begunMs : undefined
       const lacking = this.#lacking(isAtomic, new RowCursor(sorter.sorted()))
-      await forEachConcurrently(lacking, PRUNES_AT_ONCE, (rows) => this.#send(rows, tally))
+      await forEachConcurrently(lacking, PRUNES_AT_ONCE, (rows) => this.#send(rows, tally, afterMs))
     } finally {
       await sorter.close()
     }
@@ -87,7 +96,7 @@ export class OverwriteTarget implements RestoreTarget {
 
   /** A key that was deleted or had expired counts as lacking, whether or not its row had been collected yet. */
   #hadValue({ object }: CopiedRow): boolean {
-    return shownIn(object, Date.parse(this.#backup.manifest.begun), false).length > 0
+    return shownIn(object, this.#begunMs, false).length > 0
   }
 
   async *#lacking(isAtomic: boolean, saved: RowCursor): AsyncGenerator<Page> {
@@ -110,12 +119,14 @@ export class OverwriteTarget implements RestoreTarget {
     }
   }
 
-  async #send(rows: Page, tally: Tally): Promise<void> {
+  /** With `afterMs` or --written-after, only keys that were written after both are changed. */
+  async #send(rows: Page, tally: Tally, afterMs?: number): Promise<void> {
     const { overwrite, writtenAfter, dryRun } = this.#settings
+    const timesMs = [afterMs ?? [], writtenAfter === undefined ? [] : Date.parse(writtenAfter)].flat()
     const query = {
       ...describingQuery(this.#backup.manifest, this.#settings),
       values: overwrite ? undefined : 'keep',
-      writtenAfter: writtenAfter && String(Math.max(0, Date.parse(writtenAfter))),
+      writtenAfter: timesMs.length === 0 ? undefined : String(Math.max(0, ...timesMs)),
       timeout: String(BATCH_MS),
     }
     const headers = { 'Content-Type': 'application/octet-stream' }

@@ -19,7 +19,7 @@ import { ProgressBar } from './progress-bar.js'
 import { RANGES } from './range-file.js'
 import { RestoreProgress } from './restore-progress.js'
 import { Examples, type RestoreOutcome, report, Tally } from './restore-report.js'
-import { inFullPages, type Page } from './sorted-rows.js'
+import { inFullPages, type Page, type Pages } from './sorted-rows.js'
 import { type DamagedFile, rowsOfBucket, StoredBackup } from './stored-backup.js'
 
 /** Ranges in flight, so that reading files overlaps with requests. */
@@ -59,6 +59,8 @@ function checkFlags(settings: Settings): void {
   if (!overwrite) needs('overwrite', { prune, 'written-after': writtenAfter })
   if (bucket === undefined) needs('bucket', { overwrite, into, prefix })
   if (into !== undefined && into === bucket) throw new UsageError('--into names another bucket than --bucket')
+  // An unset shell variable must not choose the whole bucket.
+  if (prefix === '') throw new UsageError('--prefix is empty; leave it out to restore all keys of the bucket')
   if (Buffer.byteLength(prefix ?? '') > limits.keyBytes)
     throw new UsageError(`--prefix has at most ${limits.keyBytes} bytes`)
   if (allowReaped && isRewrite(settings))
@@ -93,6 +95,8 @@ class Restore {
   readonly #damaged: DamagedFile[] = []
   readonly #isChosen: (row: CopiedRow) => boolean
   #floor: Promise<void> | undefined
+  /** A salvage has read layers below a damaged one. */
+  #hasOlderRows = false
 
   constructor(backup: StoredBackup, members: Members, settings: Settings) {
     this.#backup = backup
@@ -132,8 +136,15 @@ class Restore {
       })
       if (prune && this.#damaged.length > 0)
         warnings.push('nothing was pruned, because the backup is damaged')
-      else if (prune)
+      else if (prune) {
         for (const isAtomic of restoreAtomic ? [false, true] : [false]) await rewrite?.prune(isAtomic, tally)
+        if (rewrite?.sparesOlderKeys)
+          warnings.push(
+            `the backup lacks what only ${backup.manifest.absent.join(', ')} held, so keys that are older than the backup were not pruned`,
+          )
+      }
+      if (this.#hasOlderRows)
+        warnings.push('keys whose later changes are in a damaged file may be as in an earlier point')
     } finally {
       bar.stop()
       await progress.flush()
@@ -173,17 +184,23 @@ class Restore {
     progress: RestoreProgress,
     bar: ProgressBar,
   ): Promise<void> {
-    const { salvage } = this.#settings
+    const { salvage, overwrite } = this.#settings
     // Verify all its files before restoring any of them.
-    let isDamaged = false
-    for (const layer of this.#backup.layers(range)) {
+    let lastDamaged = -1
+    for (const [index, layer] of this.#backup.layers(range).entries()) {
       const damaged = await this.#backup.check(layer)
-      if (damaged !== undefined) this.#damaged.push(damaged)
-      isDamaged ||= damaged !== undefined
+      if (damaged === undefined) continue
+      this.#damaged.push(damaged)
+      lastDamaged = index
     }
+    const isDamaged = lastDamaged >= 0
     if (isDamaged && !salvage) return
+    // Rows below a damaged layer may be out of date. A merge can use them, but they must not replace newer values.
+    const firstLayer = overwrite ? Math.max(0, lastDamaged) : 0
+    this.#hasOlderRows ||= firstLayer < lastDamaged
+    const pages = this.#backup.rows(range, salvage, firstLayer)
     const tally = new Tally(this.#tally.examples)
-    for await (const rows of inFullPages(this.#chosen(range, tally, bar))) {
+    for await (const rows of inFullPages(this.#chosen(pages, tally, bar))) {
       if (rows.some(({ rowKey }) => isAtomicRowKey(rowKey))) await this.#raiseFloor()
       await target.restore(rows, tally)
     }
@@ -192,12 +209,12 @@ class Restore {
     if (!isDamaged && tally.counts.unsupported === undefined) progress.done(range, tally.counts)
   }
 
-  async *#chosen(range: number, tally: Tally, bar: ProgressBar): AsyncGenerator<Page> {
+  async *#chosen(pages: Pages, tally: Tally, bar: ProgressBar): AsyncGenerator<Page> {
     const settings = this.#settings
     const isUnasked = isRewrite(settings) && !settings.restoreAtomic
     // An older build would take atomic keys for plain ones.
     const takesAtomic = !isUnasked && this.#members.supportsAtomicKeys
-    for await (const page of this.#backup.rows(range, settings.salvage)) {
+    for await (const page of pages) {
       const chosen = page.filter(this.#isChosen)
       const rows = takesAtomic ? chosen : chosen.filter(({ rowKey }) => !isAtomicRowKey(rowKey))
       tally.add('keys', chosen.length)

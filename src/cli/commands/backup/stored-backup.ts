@@ -70,8 +70,9 @@ export class StoredBackup {
   }
 
   /** Throws DamageFault, perhaps after some pages. With `salvages` it leaves out what is damaged instead. */
-  async *rows(range: number, salvages = false): AsyncGenerator<Page> {
-    for await (const page of mergeSorted(this.layers(range).map((layer) => this.#pages(layer, salvages))))
+  async *rows(range: number, salvages = false, firstLayer = 0): AsyncGenerator<Page> {
+    const layers = this.layers(range).slice(firstLayer)
+    for await (const page of mergeSorted(layers.map((layer) => this.#pages(layer, salvages))))
       yield page.filter(({ object }) => object.length > 0)
   }
 
