@@ -326,6 +326,10 @@ class HttpTarget implements Target {
   /** Both are learned from its answers. */
   zone: string | undefined
   roundTripMs = Number.POSITIVE_INFINITY
+  /** It has missed a ping of `check`, and answered nothing since. */
+  isDown = false
+  #hasFailed = false
+  #nextCheckMs = 0
   #knowsCacheOption = true
   readonly #platform: Platform
   readonly #token: (() => Promise<string>) | undefined
@@ -362,12 +366,26 @@ class HttpTarget implements Target {
       .then((reply) => {
         isOver = true
         late.cancel()
-        if (!isForgotten) done(reply)
+        if (isForgotten) return
+        this.#hasFailed = reply.status === 'lost'
+        this.isDown &&= this.#hasFailed
+        done(reply)
       })
     return () => {
       isForgotten = true
       aborter.abort()
     }
+  }
+
+  /** Pings it now and then after a lost request. Otherwise every call would begin in a zone that is gone. */
+  check(): void {
+    if (!this.#hasFailed || this.zone === undefined) return
+    const nowMs = this.#platform.monotonicMs()
+    if (nowMs < this.#nextCheckMs) return
+    this.#nextCheckMs = nowMs + PING_MS
+    this.ask({ op: 'ping' }, () => {
+      this.isDown = this.#hasFailed
+    })
   }
 
   /** The window is kept here: while it is used up, the response is not read. */
@@ -509,10 +527,12 @@ export class HttpTargets implements Targets {
   choose({ fields, tried, areBusy }: TargetQuery): Target {
     // Watches of the same keys share their work on one node.
     const first = fields.op === 'watch' ? md5Top32(bytesOf(pathOf(fields))) : this.#turn++
-    const inTurn = this.#home.among(this.#targets).map((_, index, all) => all[(first + index) % all.length]!)
-    return (
-      [...inTurn, ...(areBusy ? [] : this.#targets)].find((target) => !tried.includes(target)) ?? inTurn[0]!
-    )
+    for (const target of this.#targets) target.check()
+    const up = this.#targets.filter(({ isDown }) => !isDown)
+    const home = this.#home.among(up.length > 0 ? up : this.#targets)
+    const inTurn = home.map((_, index) => home[(first + index) % home.length]!)
+    const others = areBusy ? [] : [...up, ...this.#targets]
+    return [...inTurn, ...others].find((target) => !tried.includes(target)) ?? inTurn[0]!
   }
 
   wait(): () => void {
