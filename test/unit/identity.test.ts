@@ -165,6 +165,14 @@ const EXAMPLES: Record<HandshakeCaseName, Example> = {
   'an unverified caller': { hello: helloOf(4, {}, UNRECORDED) },
   'an unknown node that may belong to copies': { hello: helloOf(4, {}, { boot: 0 }), isDialled: true },
   'a new member': { hello: helloOf(4), links: true },
+  'a member of a cluster of copies': {
+    before: (n1) => {
+      n1.link(helloOf(3))
+      n1.guard.unreachable(idOf(2))
+      n1.after(0)
+    },
+    hello: helloOf(2, { ...MOVED, boot: 2 }),
+  },
   'a member that calls from a new address': { hello: helloOf(2, MOVED) },
   'a member': { hello: helloOf(2), links: true },
 }
@@ -192,7 +200,7 @@ for (const name of Object.values(HANDSHAKE_CASES).flatMap(Object.keys))
 
 test('exactly one case fits every handshake', (t) => {
   const reached = new Set<string>()
-  for (let bits = 0; bits < 1 << 18; bits++) {
+  for (let bits = 0; bits < 1 << 19; bits++) {
     let at = 2
     const bit = () => ((bits >> at++) & 1) === 1
     const peer: Handshake = {
@@ -201,6 +209,7 @@ test('exactly one case fits every handshake', (t) => {
       isMember: bit(),
       isRemoved: bit(),
       isEstablished: bit(),
+      hasOtherMajority: bit(),
       isSecondProcess: bit(),
       isEarlierStart: bit(),
       hasMoved: bit(),

@@ -15,6 +15,8 @@ export interface Handshake {
   readonly isRemoved: boolean
   /** A majority has admitted its present start, by its own account. */
   readonly isEstablished: boolean
+  /** It claims a majority, and this node has one that has not heard of its start. Two majorities of one cluster share a member. */
+  readonly hasOtherMajority: boolean
   /** Another process of its member is linked, or has answered since this one first called. */
   readonly isSecondProcess: boolean
   /** This node knows a later start of its member. */
@@ -85,6 +87,7 @@ const isIgnored: Test = (p) => !isHeeded(p) && !neitherGivesWay(p)
 const onlyCallsFromElsewhere: Test = (p) => p.hasMoved && p.knownAddress === 'failed'
 /** It may have joined a cluster of copies. A real new member knows this node, and is heard of by gossip. */
 const mayBeOfCopies: Test = (p) => p.saysUnknown || p.here.copiesCall
+const isOfCopies: Test = (p) => !p.isDialled && p.hasMoved && p.hasOtherMajority
 const mayRunAtKnownAddress: Test = (p) => !p.isDialled && p.hasMoved && p.knownAddress === 'untried'
 
 export const HANDSHAKE_CASES = {
@@ -125,8 +128,13 @@ export const HANDSHAKE_CASES = {
     'a new member': [(p) => !mayBeOfCopies(p), 'link'],
   },
   member: {
-    'a member that calls from a new address': [mayRunAtKnownAddress, 'link-after-wait'],
-    'a member': [(p) => !mayRunAtKnownAddress(p), 'link'],
+    // If it is the member after all, gossip will say so.
+    'a member of a cluster of copies': [isOfCopies, 'refuse'],
+    'a member that calls from a new address': [
+      (p) => !isOfCopies(p) && mayRunAtKnownAddress(p),
+      'link-after-wait',
+    ],
+    'a member': [(p) => !isOfCopies(p) && !mayRunAtKnownAddress(p), 'link'],
   },
 } as const satisfies Record<Kind, Record<string, readonly [Test, Reaction]>>
 

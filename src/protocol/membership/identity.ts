@@ -204,6 +204,11 @@ export class IdentityGuard {
       isMember: facts !== undefined,
       isRemoved: removed(this.#membership.state).includes(id),
       isEstablished: hello.isEstablished === true,
+      hasOtherMajority:
+        hello.isEstablished === true &&
+        facts?.session !== session &&
+        this.#isEstablished &&
+        this.hasMajority(),
       isSecondProcess: isKnownClone || this.#holderInsteadOf(hello) !== undefined,
       isEarlierStart:
         facts !== undefined && session !== undefined && isOtherLaterStart(facts, { boot, session }),
