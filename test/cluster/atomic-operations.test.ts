@@ -43,9 +43,11 @@ test('a backup keeps atomic keys, and their versions go on growing wherever it i
   t.is((await rotunda(['backup', '--data', n1.setup.directory, offline], PATIENCE)).code, 0)
   const restores = [live, offline].map(async (backup, index) => {
     const [node] = others[index]!.nodes as [TestNode]
+    // The offline backup has the tombstone of `taken`.
+    const counts = backup === live ? '3 restored\n3' : '2 restored, 1 known already\n2'
     t.like(await run(node, 'restore', backup), {
       code: 0,
-      said: '3 keys read, 3 restored\n3 keys read differently now; 0 stay deleted, 0 stay newer\n',
+      said: `3 keys read, ${counts} keys read differently now; 0 stay deleted, 0 stay newer\n`,
     })
     t.deepEqual(await atomicKey(node, 'kept').get(), { value: '1', version: versions[0] })
     t.true((await atomicKey(node, 'kept').replace('5', versions[0]!)) > versions[0]!)

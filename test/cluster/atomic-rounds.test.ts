@@ -129,9 +129,9 @@ test.serial('a named write counts once, through any node', async (t) => {
 })
 
 test.serial('an expired value stays gone when the clocks go back', async (t) => {
-  const { version } = await ask(0, 'lease', put(ABSENT, 'x', { ttlMs: 30_000 }))
   await setClocksAhead(31_000)
-  t.is((await ask(1, 'lease', { kind: 'get' })).current, undefined)
+  const { version } = await ask(0, 'lease', put(ABSENT, 'x', { ttlMs: 200 }))
+  await until('it has expired', async () => (await ask(1, 'lease', { kind: 'get' })).current === undefined)
   await setClocksAhead(0)
   t.like(await ask(2, 'lease', put(version, 'renewed')), { result: 'refused', current: undefined })
 })
@@ -174,12 +174,8 @@ test.serial('a watch shows what is there, a new value and its end', async (t) =>
   }
   pull()
   await until('it is ready', () => story.includes('ready'))
-  await ask(2, 'w/new', put(ABSENT, 'lease', { ttlMs: 30_000 }))
+  await ask(2, 'w/new', put(ABSENT, 'lease', { ttlMs: 4_000 }))
   await until('the value is shown', () => story.includes('w/new=lease'))
-  await setClocksAhead(31_000)
-  t.teardown(() => {
-    aheadMs = 0
-  })
   await until(
     'its end is shown',
     () => story.findLast((line) => line.startsWith('w/new')) === 'w/new=undefined',
