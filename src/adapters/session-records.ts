@@ -12,7 +12,7 @@
  *     save:    write the session,  then read the mark; if it is there, delete the session
  *
  * With quorums one of the two sees the other's write. A save reads the mark where it may not have met a tombstone, and a load where the record does not
- * say `keepsTombstones`. Older stores know only the marks, and always read them.
+ * say `checkedMs`. Older stores know only the marks, and always read them.
  */
 import type { Bucket } from '../client/bucket.js'
 import type { Client } from '../client/client.js'
@@ -36,8 +36,8 @@ interface SessionRecord extends Expiring<SessionData> {
   readonly revision?: number
   /** Where the cluster expires the record: its expiry when it was written. `until` is then GRACE_MS later. */
   readonly expires?: number
-  /** Its write has covered no tombstone of a logout. */
-  readonly keepsTombstones?: boolean
+  /** The time of its write, which has covered no tombstone of a logout. */
+  readonly checkedMs?: number
   readonly listing?: Listing | undefined
 }
 
@@ -81,6 +81,9 @@ const GRACE_MS = 24 * HOUR_MS
 /** Well within the time for which a cluster keeps every tombstone. */
 const RECENT_MS = limits.gcAfterMs / 3
 
+/** Allows for the clocks of application and cluster. Beyond it, loads only cost a second read. */
+const SAME_WRITE_MS = 60_000
+
 /** Whether a logout since this read still has its tombstone. */
 function isRecent({ atMs }: SessionRead): boolean {
   return Math.abs(Date.now() - atMs) < RECENT_MS
@@ -91,6 +94,8 @@ export function isBaseForSave(read: SessionRead): boolean {
   return isRecent(read) && read.session !== undefined && read.session.expiryMs > Date.now() + RECENT_MS
 }
 
+const ENDED: SessionRecord = { value: { cookie: { originalMaxAge: 0 } }, until: 0 }
+
 function hasGrace({ expires, until }: SessionRecord): boolean {
   return expires !== undefined && until === expires + GRACE_MS
 }
@@ -99,9 +104,10 @@ function expiresByCluster({ value, expiresAt }: Version<SessionRecord>): boolean
   return expiresAt !== undefined && hasGrace(value)
 }
 
-/** The first stores keep unknown fields when they touch, but not the grace. */
+/** An import writes a record again, without the tombstones that were beside it. The first stores do so for a touch. */
 function keepsTombstones(version: Version<SessionRecord>): boolean {
-  return version.value.keepsTombstones === true && expiresByCluster(version)
+  const { value, writtenAt } = version
+  return Math.abs(writtenAt.getTime() - (value.checkedMs ?? 0)) < SAME_WRITE_MS && expiresByCluster(version)
 }
 
 function endOf({ value, expiresAt }: Version<SessionRecord>): number {
@@ -172,13 +178,13 @@ export class SessionRecords {
       if (user === session?.user && (await this.#hasUserEnded(session))) return await this.destroy(id, ttlMs)
     }
     const record = { value: data, revision, until: expiryMs, listing }
-    const expiring = { ...record, expires: expiryMs, until: expiryMs + GRACE_MS, keepsTombstones: true }
+    const expiring = { ...record, expires: expiryMs, until: expiryMs + GRACE_MS, checkedMs: Date.now() }
     await this.#expiry.attempt(
       ttlMs,
       () => this.#sessions.put(id, expiring, { context, ttlMs }),
       () => this.#sessions.put(id, record, { context, ttlMs: Number.POSITIVE_INFINITY }),
     )
-    // The logout of a session that was not yet written has left no tombstone.
+    // An older store's logout of a session that was not yet written has left no tombstone.
     const meetsTombstone = session !== undefined && isRecent(read)
     if (!meetsTombstone && (await this.#logouts.get(id)).found) await this.#sessions.delete(id)
   }
@@ -189,9 +195,11 @@ export class SessionRecords {
   }
 
   /** `lifeMs`: how long a concurrent save would live. The mark outlives that. */
-  async destroy(id: string, lifeMs: number): Promise<void> {
+  async destroy(id: string, lifeMs: number, isStored = true): Promise<void> {
     try {
       await this.#expiry.set(this.#logouts, id, { value: true }, lifeMs + HOUR_MS)
+      // A delete of nothing leaves no tombstone, and the session may be on the other side of a partition.
+      if (!isStored) await this.#sessions.put(id, ENDED, { context: null })
     } finally {
       await this.#sessions.delete(id)
     }

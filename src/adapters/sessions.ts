@@ -246,6 +246,7 @@ export class Sessions<Data extends SessionData> {
       await this.#records.destroy(
         id,
         stored === undefined ? this.#ttlMs : Math.max(0, this.#lifeOf(stored.data)),
+        stored !== undefined,
       )
       // An entry that stays is skipped, and expires.
       if (stored?.user !== undefined) await this.#records.users.remove(stored.user, id).catch(() => {})

@@ -284,11 +284,26 @@ test('more processes than a key has siblings can save after one load each', asyn
   t.truthy(await a.get('s'))
 })
 
-test('a logout holds against the first save of a session, which it leaves no tombstone for', async (t) => {
-  const { a, b } = await opened(RotundaStore, db)
-  a.hooks.beforePut = () => b.destroy('new')
+test('a logout holds against the first save of a session, also by a store that leaves no tombstone', async (t) => {
+  const { a, b, bucket } = await opened(RotundaStore, db)
+  a.hooks.beforePut = () => db.bucket(`${bucket}-logouts`).set('new', { value: true, until: null })
   await a.set('new', sessionFor(HOUR_MS))
   t.is(await b.get('new'), null)
+})
+
+test('a logout holds against a session that arrives later, as from another site', async (t) => {
+  const { b, raw } = await opened(RotundaStore, db)
+  await b.destroy('far')
+  await raw.put('far', (await raw.get('s')).value!, { context: null, ttlMs: HOUR_MS })
+  t.is(await b.get('far'), null)
+})
+
+test('a logout holds against a session that an import has written again', async (t) => {
+  const { b, raw } = await opened(RotundaStore, db)
+  const exported = { ...(await raw.get('s')).value!, checkedMs: Date.now() - HOUR_MS }
+  await b.destroy('s')
+  await raw.set('s', exported, { ttlMs: HOUR_MS })
+  t.is(await b.get('s'), null)
 })
 
 test('a logout holds beside a store of 0.2.0, whose save covers the tombstone', async (t) => {
