@@ -307,7 +307,7 @@ export const ATOMIC_COMMANDS: readonly Command[] = [
     notes: [
       'The command gets the fencing token in ROTUNDA_LOCK_VERSION. It runs in a process group of its own, without a controlling terminal, and signals are passed on to that group.',
       'If the lock is lost, the group gets SIGTERM, and SIGKILL before the lease ends. So do processes that are left when the command has ended, or when this one is killed.',
-      "The exit code is the command's, and never 0 if the lock was lost. If it was not run: 75, another holds the lock; 69, the cluster cannot serve it; 126 or 127, it cannot be started.",
+      "The exit code is the command's, and never 0 if the lock was lost. If it was not run: 75, another holds the lock; 69, the cluster cannot serve it; 1, the token is refused; 126 or 127, it cannot be started.",
     ],
     examples: [
       'rotunda lock jobs report --no-wait -- ./report.sh',

@@ -10,7 +10,7 @@ import { concatBytes } from './codecs.js'
 import { answerTimer } from './deadline.js'
 import { HomeZone } from './home-zone.js'
 import { md5Top32 } from './md5.js'
-import { LONG_BODY_BYTES, type Platform } from './platform.js'
+import { LONG_BODY_BYTES, type Platform, type Timer } from './platform.js'
 import {
   creditFor,
   type Fields,
@@ -38,6 +38,8 @@ const MAX_FETCHES = 256
 const PING_MS = 2_000
 /** A node writes to a stream every 15 seconds. One that is silent for this many pings is broken, though a node answers them. */
 const MAX_SILENT_PINGS = 20
+/** Node's `fetch` and some browsers end a request after 300 seconds without an answer. */
+const REPEAT_WAIT_MS = 240_000
 /** A live node answers within the timeout that it was sent, so a small margin is enough. */
 const TIMEOUT_FACTOR = 1.1
 
@@ -340,8 +342,41 @@ class HttpTarget implements Target {
     this.#token = token
   }
 
-  /** The time limit begins again with each piece of a long answer. `fetch` does not show how far a request has got. */
   ask(fields: Fields, done: (reply: Reply | Lost) => void, arriving?: () => void): () => void {
+    return Number(fields.wait) > REPEAT_WAIT_MS
+      ? this.#waitLong(fields, done)
+      : this.#askOnce(fields, done, arriving)
+  }
+
+  /**
+   * Repeats a wait for a lock while its last request is still open, so that the repeat inherits the place in the queue.
+   * Only the newest request counts: it also finds a grant that an earlier one got.
+   */
+  #waitLong(fields: Fields, done: (reply: Reply | Lost) => void): () => void {
+    const endMs = this.#platform.monotonicMs() + Number(fields.wait)
+    const open: (() => void)[] = []
+    let timer: Timer | undefined
+    const forgetAll = (): void => {
+      timer?.cancel()
+      for (const forget of open) forget()
+    }
+    const send = (): void => {
+      if (open.length > 1) open.shift()!()
+      const wait = Math.max(1, Math.ceil(endMs - this.#platform.monotonicMs()))
+      const forget = this.#askOnce({ ...fields, wait }, (reply) => {
+        if (forget !== open.at(-1)) return
+        forgetAll()
+        done(open.length > 1 ? { ...reply, written: 'maybe', mayHaveBegun: true } : reply)
+      })
+      open.push(forget)
+      if (wait > REPEAT_WAIT_MS) timer = this.#platform.later(REPEAT_WAIT_MS, send)
+    }
+    send()
+    return forgetAll
+  }
+
+  /** The time limit begins again with each piece of a long answer. `fetch` does not show how far a request has got. */
+  #askOnce(fields: Fields, done: (reply: Reply | Lost) => void, arriving?: () => void): () => void {
     const aborter = new AbortController()
     const giveUp = () => aborter.abort(new Error('no answer in time'))
     // A wait for a lock goes on while the node answers pings.

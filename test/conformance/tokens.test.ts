@@ -6,6 +6,7 @@ import { type Grant, TokenSet } from '../../src/protocol/membership/tokens.js'
 import { hashOf, type Permission, proofOf } from '../../src/server/access.js'
 import { ROUTES, type RouteAt } from '../../src/server/http/routes/index.js'
 import { OPS } from '../../src/server/websocket/operations.js'
+import { rotunda } from '../cluster/run.js'
 import { MemoryDatabase } from '../model/memory-database.js'
 import { SocketClient } from '../model/socket-client.js'
 import { codeOf, SECRET, TestServer } from '../model/test-server.js'
@@ -395,6 +396,19 @@ test('the client library shows its token to every node, and another one when tha
   const wrong = await connect(urls, { token: tokenOf('mistyped') })
   t.teardown(() => wrong.close())
   t.is((await t.throwsAsync<Error & { code: string }>(wrong.bucket('b').get('k'))).code, 'UNAUTHENTICATED')
+})
+
+test('rotunda lock ends with 1 for a token that is refused, like other commands', async (t) => {
+  const { port } = await TestServer.during(t, { requireAuth: true }, database())
+  const args = ['lock', 'jobs', 'a', '--url', `http://127.0.0.1:${port}`, '--', 'true']
+  for (const [name, said] of [
+    ['mistyped', /UNAUTHENTICATED/],
+    ['read', /FORBIDDEN/],
+  ] as const) {
+    const { code, stderr } = await rotunda(args, { env: { ROTUNDA_TOKEN: tokenOf(name) } })
+    t.regex(stderr, said)
+    t.is(code, 1)
+  }
 })
 
 test('a WebSocket that shows no token is closed after a while, one with a token is not', async (t) => {

@@ -41,8 +41,8 @@ export async function lock(invocation: Invocation): Promise<number> {
     await client?.close()
     if (interrupted.signal.aborted) return codeOf(interrupted.signal.reason)
     const fault = faultOf(error)
-    if (!(fault instanceof Fault)) throw fault
     const { code, cause } = error as RotundaError
+    if (!(fault instanceof Fault) || code === 'UNAUTHENTICATED' || code === 'FORBIDDEN') throw fault
     const holder = cause instanceof RotundaError && cause.code === 'LOCK_HELD' ? cause : undefined
     printError(
       holder ? `LOCK_HELD: the lock ${shownKey(bucket, name)} is not free: ${holder.message}` : fault.message,
