@@ -10,13 +10,15 @@ import { type Failure, RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import { decodeObject, encodeAttributes, type Sibling, splitRowKey } from '../kernel/index.js'
 import type { AtomicDone, Found, WriteRequest, Written } from '../node/requests.js'
+import { clockBallot } from '../protocol/atomic/floor.js'
 import { atomicBucket, isAtomicRowKey } from '../protocol/atomic/key-space.js'
+import { placeInBlock } from '../protocol/atomic/streak.js'
 import { type Change, checkChange } from '../protocol/documents/change.js'
 import { parseExact } from '../protocol/documents/exact-numbers.js'
 import { DOCUMENT_ATTRIBUTES, isDocument } from '../protocol/documents/origins.js'
 import { splitDocument } from '../protocol/documents/split.js'
 import { isTouch } from '../protocol/documents/tombstone.js'
-import { ABSENT, ANY, type AtomicOperation } from '../wire/atomic-operation.js'
+import { ABSENT, ANY, type AtomicOperation, type AtomicValue } from '../wire/atomic-operation.js'
 import type { CopiedRow } from '../wire/backup-rows.js'
 import { call, inBatches } from './buckets.js'
 import { changeOf, type RestoreEffect, readAlike, type ShownValue, shownIn } from './restore-effects.js'
@@ -46,6 +48,8 @@ export interface Overwritten {
 
 type Outcome = { readonly status: 'ok'; readonly effect: RestoreEffect } | Failure
 
+/** Between two writes of a streak: the time that it is kept, and as much again for the round and late timers. */
+const STREAK_GAP_MS = 2 * limits.streakMs
 const STRICT = { w: 'quorum', sloppy: false } as const
 const JSON_ATTRIBUTES = encodeAttributes({ contentType: 'application/json', contentEncoding: '', meta: [] })
 
@@ -103,7 +107,11 @@ class KeyOverwrite {
     // Only the stored row tells when it was written.
     const row = writtenAfterMs === undefined ? undefined : await this.#read(atomicBucket(bucket))
     if (row?.status === 'error') return row
-    const effect = this.#effect(current === undefined ? [] : [current], row?.object)
+    const effect = this.#effect(
+      current === undefined ? [] : [current],
+      row?.object,
+      unstampedWriteMs(current),
+    )
     if (!this.#isToWrite(effect)) return { status: 'ok', effect }
     const written = await this.#askAtomic(atomicWriteOf(this.#wanted[0], keepsValues ? ABSENT : ANY))
     if (written.status === 'error') return written
@@ -112,10 +120,11 @@ class KeyOverwrite {
     return { status: 'ok', effect: keepsValues ? 'newer' : 'same' }
   }
 
-  #effect(shown: readonly ShownValue[], object: Uint8Array | undefined): RestoreEffect {
+  #effect(shown: readonly ShownValue[], object: Uint8Array | undefined, unstampedMs = 0): RestoreEffect {
     const { keepsValues, writtenAfterMs } = this.#request
     if (readAlike(shown, this.#wanted)) return 'same'
-    const isOlder = writtenAfterMs !== undefined && lastWrittenMs(object) <= writtenAfterMs
+    const isOlder =
+      writtenAfterMs !== undefined && Math.max(lastWrittenMs(object), unstampedMs) <= writtenAfterMs
     if (isOlder || (keepsValues && shown.length > 0)) return shown.length === 0 ? 'deleted' : 'newer'
     return changeOf(shown, this.#wanted)
   }
@@ -198,6 +207,16 @@ function lastWrittenMs(object: Uint8Array | undefined): number {
   const siblings = object === undefined || object.length === 0 ? [] : decodeObject(object).siblings
   const times = siblings.flatMap((sibling) => (isTouch(sibling) ? [] : [sibling.wallMs]))
   return times.length === 0 ? Number.POSITIVE_INFINITY : Math.max(...times)
+}
+
+/**
+ * An atomic write that keeps the expiry also keeps the stored write time, which leases need. This is the latest time
+ * for such a write. Its version tells it: a prepared ballot is not below the clock, and each write of the streak after
+ * it adds at least one. 0 for a value without an expiry, whose write time is exact.
+ */
+function unstampedWriteMs(current: AtomicValue | undefined): number {
+  if (current === undefined || current.expiryMs === 0) return 0
+  return current.version / clockBallot(1) + placeInBlock(current.version) * STREAK_GAP_MS
 }
 
 /** Undefined for a document with siblings or meta, or one that is too large for a change. Those are put as JSON. */

@@ -25,6 +25,14 @@ export class FakeMembers {
   /** The row keys, in hex, whose objects were sent. */
   readonly sent: string[] = []
 
+  digestRows = PAGE_ROWS
+  /** How far the cluster's time is ahead of this host's clock. */
+  aheadMs = 0
+
+  get nowMs(): number {
+    return Date.now() + this.aheadMs
+  }
+
   get asMembers(): Members {
     return this as unknown as Members
   }
@@ -58,12 +66,13 @@ export class FakeMembers {
     const { of, from = '', to = 'g' } = query!
     const objects = of === 'kept' ? hints : rows
     const keys = [...objects.keys()].filter((key) => key >= from && key < to).sort()
-    const page = keys.slice(0, PAGE_ROWS).map((key): CopiedRow => {
+    const size = of === 'digests' ? this.digestRows : PAGE_ROWS
+    const page = keys.slice(0, size).map((key): CopiedRow => {
       if (of === 'rows') this.sent.push(key)
       const object = objects.get(key)!
       return { rowKey: Buffer.from(key, 'hex'), object: of === 'digests' ? digestOf(object) : object }
     })
-    const next = Buffer.from(keys[PAGE_ROWS] ?? '', 'hex')
+    const next = Buffer.from(keys[size] ?? '', 'hex')
     return {
       body: encodePage({ incomplete: false, ring: RING, next, digests: of === 'digests', rows: page }),
     }

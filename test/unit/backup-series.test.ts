@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import fc from 'fast-check'
 import { addPoint } from '../../src/cli/commands/backup/add-point.js'
+import { boundsOf, RangeSource } from '../../src/cli/commands/backup/range-source.js'
 import { loadPoint, pointsIn } from '../../src/cli/commands/backup/series.js'
 import { RowSorter } from '../../src/cli/commands/backup/sorted-rows.js'
 import { StoredBackup } from '../../src/cli/commands/backup/stored-backup.js'
@@ -148,6 +149,50 @@ test.serial('layers do not pile up, and dropped points free their room', async (
   t.deepEqual([...(await listed(directory)).values()], [now()])
   t.is([...filesIn(directory).keys()].filter((name) => name.endsWith('.rows')).length, RANGES.length)
 })
+
+test.serial('a point is dropped only when it is old by the host and by the cluster', async (t) => {
+  const { directory, cluster, add } = world(t)
+  const [hourMs, realNow] = [3_600_000, Date.now]
+  t.teardown(() => {
+    Date.now = realNow
+  })
+  const keptAt = async (hostHours: number, clusterHours: number) => {
+    Date.now = () => realNow() + hostHours * hourMs
+    cluster.aheadMs = (clusterHours - hostHours) * hourMs
+    await add(3_600)
+    return (await pointsIn(directory)).map(({ number }) => number)
+  }
+  await keptAt(0, 0)
+  t.deepEqual(await keptAt(48, 0), [1, 2])
+  t.deepEqual(await keptAt(0, 48), [1, 2, 3])
+  // By the cluster, the third has just ended.
+  t.deepEqual(await keptAt(48, 48), [3, 4])
+})
+
+for (const [which, lacks] of [
+  ['all owners have', () => false],
+  ['one owner lacks', () => true],
+  ['one owner lacks in turns', (index: number) => index % 2 === 0],
+] as const)
+  test.serial(`a comparison holds a bounded part of the large new values that ${which}`, async (t) => {
+    const cluster = new FakeMembers()
+    const object = objectOf('a', { value: 'x'.repeat(2 ** 20) })
+    const keys = Array.from({ length: 80 }, (_, index) => `00000162${10 + index}`)
+    for (const [index, key] of keys.entries()) {
+      cluster.set(key, object)
+      if (lacks(index)) cluster.all[1]!.rows.delete(key)
+    }
+    cluster.digestRows = keys.length
+    const source = new RangeSource(cluster.asMembers, await cluster.ring())
+    const seen: string[] = []
+    for await (const rows of source.compare(boundsOf(0), [])) {
+      // Four pages of five rows are in flight.
+      t.true(new Set(cluster.sent).size - seen.length <= 30)
+      t.true(rows.every(({ present }) => Buffer.compare(present!, object) === 0))
+      seen.push(...rows.map(({ rowKey }) => Buffer.from(rowKey).toString('hex')))
+    }
+    t.deepEqual(seen, keys)
+  })
 
 /** Calls `before` ahead of each operation that creates, renames or deletes a file. */
 async function withSteps(before: () => void, work: () => Promise<unknown>): Promise<void> {

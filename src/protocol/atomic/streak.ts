@@ -27,6 +27,11 @@ export function preparedBallot(least: number): number {
   return Math.ceil(least / BLOCK) * BLOCK
 }
 
+/** 0 for a prepared ballot. A streak has had at most this many further writes when it reaches `ballot`. */
+export function placeInBlock(ballot: number): number {
+  return ballot % BLOCK
+}
+
 /** The last ballot of the block that `ballot` is in. */
 export function endOfBlock(ballot: number): number {
   return ballot - (ballot % BLOCK) + BLOCK - 1

@@ -18,6 +18,7 @@ import { StoredBackup } from './stored-backup.js'
  * merges, and the ranges take turns, so that no point is much larger than the others.
  */
 const MAX_LAYERS = 128
+const CLOCKS_APART_MS = 5 * 60_000
 
 export interface AddedPoint {
   readonly manifest: manifests.Manifest
@@ -31,12 +32,20 @@ export function addPoint(directory: string, members: Members, keepSeconds?: numb
     const earlier = last && (await earlierBackup(directory, last, members))
     // Killed runs must not fill the disk.
     await series.dropPoints(directory)
-    const before = () =>
-      keepSeconds === undefined ? '' : new Date(Date.now() - keepSeconds * 1_000).toISOString()
+    const before = (): series.Cutoff => {
+      if (keepSeconds === undefined) return series.KEEP_ALL
+      const cutoff = (nowMs: number) => new Date(nowMs - keepSeconds * 1_000).toISOString()
+      return { host: cutoff(Date.now()), cluster: cutoff(members.nowMs) }
+    }
+    const apartMs = Math.abs(Date.now() - members.nowMs)
+    if (apartMs > CLOCKS_APART_MS)
+      printError(
+        `this host's clock and the cluster's time are ${Math.round(apartMs / 60_000)} minutes apart: set the wrong one. Points are dated by this host, and dropped only when they are old by both`,
+      )
     const manifest = await writePoint(directory, members, {
       number: (last?.number ?? 0) + 1,
       earlier,
-      before: before(),
+      before: before().host,
     })
     return { manifest, dropped: keepSeconds === undefined ? 0 : await series.dropPoints(directory, before()) }
   })
@@ -82,7 +91,11 @@ async function writePoint(directory: string, members: Members, point: NewPoint):
   })
   const all = [...new Set(writers.flat())].sort()
   const layers = writers.map((names) => names.map((one) => all.indexOf(one)).join(' '))
-  const manifest = { ...manifests.endPoint(ended, contents), series: { addedBytes, writers: all, layers } }
+  const clusterEnded = new Date(members.nowMs).toISOString()
+  const manifest = {
+    ...manifests.endPoint(ended, contents),
+    series: { addedBytes, clusterEnded, writers: all, layers },
+  }
   await syncDirectory(rows)
   await series.savePoint(directory, name, manifest)
   return manifest

@@ -63,6 +63,8 @@ export interface Manifest {
 export interface SeriesPoint {
   /** Bytes of the rows in the layers that this point wrote. */
   readonly addedBytes: number
+  /** When it ended by the cluster's time. `ended` is by the clock of the backup's host. */
+  readonly clusterEnded?: string
   /** The names of the points that wrote its layers. */
   readonly writers: readonly string[]
   /** For each range its layers, oldest first: indices into `writers`, with spaces between them. */

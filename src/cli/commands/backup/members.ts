@@ -50,7 +50,8 @@ export class Members {
     this.#agents = [plain, secure]
     this.#routes = new MemberRoutes(url, ({ protocol }) => (protocol === 'https:' ? secure : plain))
     this.#cluster = cluster
-    this.#wallOffsetMs = (cluster.condition?.wallMs ?? Date.now()) - performance.now()
+    const { wallMs = Date.now(), time } = cluster.condition ?? {}
+    this.#wallOffsetMs = wallMs - (time?.hostAheadMs ?? 0) - performance.now()
     this.#updateMembers(cluster)
   }
 

@@ -40,7 +40,7 @@ export const TRIES = 5
 export interface RestoreTarget {
   /** Some member has the needed GC history. Otherwise every key is treated as possibly deleted. */
   readonly canTell: boolean
-  /** Resolves once each row has reached a quorum or was left out. Otherwise throws Fault. */
+  /** Resolves once each row has reached a quorum or is counted as left out or failed. Otherwise throws Fault. */
   restore(rows: Page, tally: Tally): Promise<void>
 }
 
@@ -104,41 +104,37 @@ export class MergeTarget implements RestoreTarget {
   }
 
   async restore(rows: Page, tally: Tally): Promise<void> {
-    const compared = await this.#compare(rows)
-    if (compared === undefined) {
-      const held = await this.#send(rows, tally)
-      tally.add('deleted', held)
-      return tally.add('notCompared', rows.length - held)
-    }
     // A node only counts the rows that it holds back, so each kind goes in a request of its own.
     const [returned, changed, others]: [CopiedRow[], CopiedRow[], CopiedRow[]] = [[], [], []]
     const { nowMs } = this.#deps.members
-    for (const { rowKey, saved, present, isAgreed } of compared) {
-      const row = { rowKey, object: saved! }
-      const effect = effectOfMerge(row.object, present, nowMs, this.#resolvesNewest(rowKey))
-      if (effect === 'returned') returned.push(row)
-      else if (effect === 'changed') changed.push(row)
-      else {
-        tally.note(effect, row)
-        if (isAgreed && contains(present, row.object)) tally.add('known', 1)
-        else others.push(row)
+    let compared = 0
+    for await (const some of this.#compare(rows))
+      for (const { rowKey, saved, present, isAgreed } of some) {
+        compared++
+        const row = { rowKey, object: saved! }
+        const effect = effectOfMerge(row.object, present, nowMs, this.#resolvesNewest(rowKey))
+        if (effect === 'returned') returned.push(row)
+        else if (effect === 'changed') changed.push(row)
+        else {
+          tally.note(effect, row)
+          if (isAgreed && contains(present, row.object)) tally.add('known', 1)
+          else others.push(row)
+        }
       }
-    }
     await this.#sendNew(returned, tally, ['returned', 'deleted'])
     await this.#sendNew(changed, tally, ['changed', 'newer'])
     await this.#send(others, tally)
+    const held = await this.#send(rows.slice(compared), tally)
+    tally.addAll({ deleted: held, notCompared: rows.length - compared - held })
   }
 
-  /** Undefined if too few owners can be read. Owners that are being refilled still take rows. */
-  async #compare(rows: Page): Promise<ComparedRow[] | undefined> {
+  /** Ends early if too few owners can be read. Owners that are being refilled still take rows. */
+  async *#compare(rows: Page): AsyncGenerator<readonly ComparedRow[]> {
     const range = { from: rows[0]!.rowKey, to: successor(Buffer.from(rows.at(-1)!.rowKey)) }
-    const all: ComparedRow[] = []
     try {
-      for await (const some of this.#source.compare(range, [rows], 'saved keys')) all.push(...some)
-      return all
+      yield* this.#source.compare(range, [rows], 'saved keys')
     } catch (error) {
       if (!(error instanceof Fault) || this.#deps.settings.dryRun) throw error
-      return undefined
     }
   }
 

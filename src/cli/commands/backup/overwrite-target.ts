@@ -2,6 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { backoffMs } from '../../../common/backoff.js'
+import { ERRORS, type ErrorCode } from '../../../common/errors.js'
 import { Fault } from '../../../config/errors.js'
 import type { Settings } from '../../../config/settings.js'
 import { count } from '../../../diagnostics/amounts.js'
@@ -12,10 +13,11 @@ import { type CopiedRow, encodeRows } from '../../../wire/backup-rows.js'
 import { forEachConcurrently } from '../../concurrency.js'
 import { json } from '../../remote/http.js'
 import { base64, bucketPath } from '../../remote/keys.js'
+import { printError } from '../../terminal.js'
 import type { Members } from './members.js'
 import { BATCH_MS, describingQuery, type RestoreTarget, TRIES } from './merge-target.js'
 import { RANGES } from './range-file.js'
-import type { Tally } from './restore-report.js'
+import { shownRow, type Tally } from './restore-report.js'
 import { ascending, type Page, RowCursor, RowSorter } from './sorted-rows.js'
 import { rowsOfBucket, type StoredBackup } from './stored-backup.js'
 
@@ -23,9 +25,12 @@ const NOTHING = new Uint8Array(0)
 const RETRY_MS = 250
 const LISTED_KEYS = 1_000
 const PRUNES_AT_ONCE = 4
+/** If more keys than this keep failing with errors that may pass, the cluster is at fault, and the run ends. */
+const MAX_UNSERVED_KEYS = 16
 
 interface Answer {
   readonly effects: readonly (RestoreEffect | 'failed')[]
+  /** `CODE: message`, of the first row that has failed. The later ones may not have been tried. */
   readonly reason?: string
 }
 
@@ -41,6 +46,7 @@ export class OverwriteTarget implements RestoreTarget {
   readonly #settings: Settings
   /** When the backup began. Its host's clock may have been ahead, but it cannot be later than now. */
   readonly #begunMs: number
+  #unservedKeys = 0
 
   constructor(members: Members, backup: StoredBackup, settings: Settings) {
     this.#members = members
@@ -146,13 +152,26 @@ export class OverwriteTarget implements RestoreTarget {
         if (!dryRun && ['returned', 'changed', 'removed'].includes(effect)) tally.add('written', 1)
       }
       const failed = left.filter((_, index) => effects[index] === 'failed')
-      failures = failed.length < left.length ? 0 : failures + 1
-      if (failures >= TRIES)
-        throw new Fault(
-          `keys cannot be written (${reason?.replace(/\.$/, '')}): check the cluster with "rotunda status", and run the same command again to continue`,
-        )
-      if (reason !== undefined) await sleep(backoffMs(failures, RETRY_MS))
+      const isRefused = reason !== undefined && !mayPass(reason)
+      failures = isRefused || failed.length < left.length ? 0 : failures + 1
+      if (reason !== undefined && (isRefused || failures >= TRIES))
+        this.#giveUp(failed.shift()!, reason, tally)
+      else if (reason !== undefined) await sleep(backoffMs(failures, RETRY_MS))
       left = failed
     }
   }
+
+  #giveUp(row: CopiedRow, reason: string, tally: Tally): void {
+    const why = reason.replace(/\.$/, '')
+    printError(`${shownRow(row)} cannot be written: ${why}`)
+    tally.add('failed', 1)
+    if (mayPass(reason) && ++this.#unservedKeys > MAX_UNSERVED_KEYS)
+      throw new Fault(
+        `keys cannot be written (${why}): check the cluster with "rotunda status", and run the same command again to continue`,
+      )
+  }
+}
+
+function mayPass(reason: string): boolean {
+  return ERRORS[reason.split(':')[0] as ErrorCode]?.retry !== false
 }

@@ -28,7 +28,7 @@ const TRIES = 60
 const RETRY_MS = 500
 const NOTHING = new Uint8Array(0)
 const HASH_BITS = 16
-/** Bytes of saved rows that a comparison holds, and its requests for changed rows in flight. */
+/** A comparison holds this many bytes of saved rows, and as many of fetched ones beside the pages in flight. */
 const COMPARED_BYTES = 4 * 1024 * 1024
 const FETCHES_AT_ONCE = 4
 /** With more runs of keys on which the owners differ, one read of all that lies between them is cheaper. */
@@ -69,6 +69,8 @@ export function boundsOf(first: number): Range {
 interface MemberRows {
   readonly rows: readonly CopiedRow[]
   readonly incomplete: boolean
+  /** Where they end. Empty if they reach the end of the range. */
+  readonly next: Uint8Array
 }
 
 /** The chunk is temporarily unreadable. */
@@ -157,37 +159,68 @@ export class RangeSource {
           if (order > 0 && which === 'saved keys') batch.endRun()
           else batch.add(order <= 0 ? known : undefined, order >= 0 ? listed : undefined)
           if (!batch.isFull) continue
-          yield await this.#fetch(batch, survey)
+          yield* this.#fetch(batch, survey)
           batch = new Comparison()
         }
-        yield await this.#fetch(batch, survey)
+        yield* this.#fetch(batch, survey)
       }
     } finally {
       await cursor.close()
     }
   }
 
-  /** One owner is enough for rows on which a quorum agreed. The others are read like any chunk. */
-  async #fetch({ rows, runs }: Comparison, { owner, ring }: Survey): Promise<readonly ComparedRow[]> {
+  /** Digests tell no sizes. So it fetches by pages, and hands over the finished rows whenever enough bytes are held. */
+  async *#fetch({ rows, runs }: Comparison, survey: Survey): AsyncGenerator<readonly ComparedRow[]> {
     const [agreed, disputed] = [true, false].map((is) => runs.filter((run) => run[0]!.isAgreed === is))
-    const all = [...agreed!, ...(disputed!.length > MAX_DISPUTED_RUNS ? [disputed!.flat()] : disputed!)]
-    await forEachConcurrently(all, FETCHES_AT_ONCE, async (run) => {
-      const range = { from: run[0]!.rowKey, to: successor(Buffer.from(run.at(-1)!.rowKey)) }
-      const wanted = new Map(run.map((row) => [nameOf(row), row]))
-      const take = (found: readonly CopiedRow[]) => {
-        for (const row of found) {
-          const compared = wanted.get(nameOf(row))
-          if (compared !== undefined) compared.present = row.object
+    let left = [
+      ...agreed!,
+      ...(disputed!.length > MAX_DISPUTED_RUNS ? [disputed!.splice(0).flat()] : disputed!),
+    ]
+    // The runs that were joined would keep their rows after those are handed over.
+    runs.length = 0
+    let heldBytes = 0
+    while (rows.length > 0) {
+      left.sort((one, other) => Buffer.compare(one[0]!.rowKey, other[0]!.rowKey))
+      await forEachConcurrently(left, FETCHES_AT_ONCE, async (run) => {
+        // The first run always advances, because the rows that are held wait for it.
+        for (
+          let isDue = run === left[0];
+          run.length > 0 && (isDue || heldBytes < COMPARED_BYTES);
+          isDue = false
+        ) {
+          const fetched = await this.#fetchPage(run, survey)
+          heldBytes += fetchedBytes(fetched)
         }
-      }
-      const own = run[0]!.isAgreed
-        ? await this.#pages(owner, 'rows', range, ring).catch(unlessRetry)
-        : undefined
-      if (own?.incomplete === false) take(own.rows)
-      else
-        for await (const chunk of this.#chunks(range, (from, to) => this.#attempt(from, to))) take(chunk.rows)
-    })
-    return rows
+      })
+      left = left.filter((run) => run.length > 0)
+      const waiting = new Set(left.map((run) => run[0]))
+      const finished = takeWhile(rows, (row) => !waiting.has(row))
+      heldBytes -= fetchedBytes(finished)
+      yield finished
+    }
+  }
+
+  /**
+   * Fetches the first rows of a run, and takes them out of it. One owner is enough for rows on which a quorum agreed.
+   * The others are read like any chunk.
+   */
+  async #fetchPage(run: ComparedRow[], { owner, ring }: Survey): Promise<ComparedRow[]> {
+    const range = { from: run[0]!.rowKey, to: successor(Buffer.from(run.at(-1)!.rowKey)) }
+    const own = run[0]!.isAgreed
+      ? await this.#pages(owner, 'rows', range, ring).catch(unlessRetry)
+      : undefined
+    const { rows, to } =
+      own?.incomplete === false
+        ? { rows: own.rows, to: own.next }
+        : await this.#chunk(range.from, range.to, (from, to) => this.#attempt(from, to))
+    const found = new Map(rows.map((row) => [nameOf(row), row.object]))
+    const fetched = takeWhile(run, isBefore(to))
+    for (const row of fetched) {
+      const object = found.get(nameOf(row))
+      // A copy, or one small row would keep its whole page.
+      row.present = object && Buffer.from(object)
+    }
+    return fetched
   }
 
   async *#chunks<Part extends Chunk>(range: Range, attempt: Attempt<Part>): AsyncGenerator<Part> {
@@ -218,7 +251,8 @@ export class RangeSource {
   async #attempt(from: Uint8Array, end: Uint8Array): Promise<Chunk> {
     const { to, first, others, hints } = await this.#quorum({ from, to: end }, 'rows')
     const further = [...others.flatMap(({ rows }) => rows), ...hints]
-    return { from, to, rows: further.length === 0 ? first.rows : joined(first.rows, further) }
+    const rows = further.length === 0 ? first.rows : joined(first.rows, further)
+    return { from, to, rows: rows.filter(isBefore(to)) }
   }
 
   async #survey(from: Uint8Array, end: Uint8Array): Promise<Survey> {
@@ -251,7 +285,9 @@ export class RangeSource {
     if (complete.length < needed)
       throw new RetryLater(`${complete.length} of their owners can be read, and ${needed} are needed`)
     const others = answers.flatMap((one) => (one === undefined || one === first ? [] : [one]))
-    return { to, first, others, hints: hints.rows.filter(isBefore(to)), owner: complete[0]!, ring }
+    // An owner with more bytes than the first shortens the chunk.
+    const reach = others.flatMap(({ next }) => (next.length === 0 ? [] : [next])).reduce(earlierEnd, to)
+    return { to: reach, first, others, hints: hints.rows.filter(isBefore(reach)), owner: complete[0]!, ring }
   }
 
   /** Rotates the first owner, to spread the reads of full rows. */
@@ -303,6 +339,7 @@ export class RangeSource {
     return this.#pages(owner, 'rows', range, ring)
   }
 
+  /** All digests of the range, or one page of its rows. */
   async #pages(
     owner: Member,
     of: string,
@@ -318,7 +355,7 @@ export class RangeSource {
       if (page.ring !== ring.digest) throw new RetryLater('the table of owners keeps changing')
       for (const row of page.rows) rows.push(row)
       incomplete ||= page.incomplete
-      if (page.next.length === 0) return { rows, incomplete }
+      if (page.next.length === 0 || of === 'rows') return { rows, incomplete, next: page.next }
       at = page.next
     }
   }
@@ -335,6 +372,16 @@ export class RangeSource {
     if (await this.#members.isThere(member)) this.absent.add(member.name)
     return undefined
   }
+}
+
+function fetchedBytes(rows: readonly ComparedRow[]): number {
+  return rows.reduce((sum, { saved, present }) => sum + (present === saved ? 0 : (present?.length ?? 0)), 0)
+}
+
+/** Removes the leading items that pass the test, and returns them. */
+function takeWhile<Item>(items: Item[], test: (item: Item) => boolean): Item[] {
+  const end = items.findIndex((item) => !test(item))
+  return items.splice(0, end < 0 ? items.length : end)
 }
 
 function isAlike(rows: readonly CopiedRow[], digests: readonly CopiedRow[], digest = digestOf): boolean {
@@ -392,7 +439,7 @@ function isAtEnd(from: Uint8Array, end: Uint8Array): boolean {
   return end.length > 0 && Buffer.compare(from, end) >= 0
 }
 
-function isBefore(to: Uint8Array): (row: CopiedRow) => boolean {
+function isBefore(to: Uint8Array): (row: Pick<CopiedRow, 'rowKey'>) => boolean {
   return ({ rowKey }) => to.length === 0 || Buffer.compare(rowKey, to) < 0
 }
 

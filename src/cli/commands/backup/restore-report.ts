@@ -18,6 +18,7 @@ import { type DamagedFile, damageText, type StoredBackup } from './stored-backup
  * - `keys`: read from the backup. `written`: sent, and now on a quorum. `known`: their owners had them already.
  * - `held`: left out, because they may have been deleted since.
  * - `unsupported`: atomic keys, left out because a member runs a build without them. `atomic`: left out without --atomic.
+ * - `failed`: an overwrite could not write them.
  * - `notCompared`: restored while too few owners could be read, so that the effect is unknown.
  */
 const COUNTS = [
@@ -27,6 +28,7 @@ const COUNTS = [
   'held',
   'unsupported',
   'atomic',
+  'failed',
   'notCompared',
   ...EFFECTS,
 ] as const
@@ -41,16 +43,25 @@ export class Examples {
   /** By name: whether atomic keys are among them. */
   readonly deletedIn = new Map<string, boolean>()
 
-  note(effect: RestoreEffect, { rowKey }: CopiedRow): void {
+  note(effect: RestoreEffect, row: CopiedRow): void {
     const keys = this.keys[effect]!
     if (keys.length >= EXAMPLES && effect !== 'deleted') return
-    const { bucket, key } = splitRowKey(rowKey)
-    const isAtomic = isAtomicBucket(bucket)
-    const name = textOf(isAtomic ? atomicBucketName(bucket) : bucket)
-    if (keys.length < EXAMPLES) keys.push(`${shownKey(name, textOf(key))}${isAtomic ? ' (atomic)' : ''}`)
+    const { name, isAtomic } = bucketOf(row)
+    if (keys.length < EXAMPLES) keys.push(shownRow(row))
     if (effect === 'deleted' && (this.deletedIn.has(name) || this.deletedIn.size < SUGGESTED_BUCKETS))
       this.deletedIn.set(name, isAtomic || this.deletedIn.get(name) === true)
   }
+}
+
+function bucketOf({ rowKey }: CopiedRow): { name: string; isAtomic: boolean } {
+  const { bucket } = splitRowKey(rowKey)
+  const isAtomic = isAtomicBucket(bucket)
+  return { name: textOf(isAtomic ? atomicBucketName(bucket) : bucket), isAtomic }
+}
+
+export function shownRow(row: CopiedRow): string {
+  const { name, isAtomic } = bucketOf(row)
+  return `${shownKey(name, textOf(splitRowKey(row.rowKey).key))}${isAtomic ? ' (atomic)' : ''}`
 }
 
 function textOf(bytes: Uint8Array): string {
@@ -124,7 +135,11 @@ export async function report(outcome: RestoreOutcome, invocation: Invocation): P
   }
   for (const { bucket, reason } of properties.failed)
     printError(`the properties of ${bucket} were not set: ${reason}`)
-  const { held, unsupported, atomic } = totals
+  const { held, unsupported, atomic, failed } = totals
+  if (failed > 0)
+    printError(
+      `${keysOf(failed)} could not be written: remove the cause that is named above, and run the same command again`,
+    )
   if (held > 0) printError(heldText(held, canTell))
   if (unsupported > 0)
     printError(
@@ -136,7 +151,7 @@ export async function report(outcome: RestoreOutcome, invocation: Invocation): P
     )
   if (!overwrite && into === undefined) suggestOverwrite(outcome, totals, invocation)
   for (const warning of warnings) printError(warning)
-  return held + unsupported + damaged.length + properties.failed.length > 0 ? 1 : 0
+  return held + failed + unsupported + damaged.length + properties.failed.length > 0 ? 1 : 0
 }
 
 function atomicKeysWere(keys: number): string {

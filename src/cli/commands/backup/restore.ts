@@ -206,7 +206,8 @@ class Restore {
     }
     this.#tally.addAll(tally.counts)
     // A later run must come back for what was left out, and report it again.
-    if (!isDamaged && tally.counts.unsupported === undefined) progress.done(range, tally.counts)
+    const { unsupported = 0, failed = 0 } = tally.counts
+    if (!isDamaged && unsupported + failed === 0) progress.done(range, tally.counts)
   }
 
   async *#chosen(pages: Pages, tally: Tally, bar: ProgressBar): AsyncGenerator<Page> {

@@ -119,8 +119,19 @@ export async function withSeries<T>(directory: string, work: () => Promise<T>): 
   }
 }
 
-/** Drops the points that had ended before `before`, but never the newest, and deletes unneeded files. Returns how many it dropped. */
-export async function dropPoints(directory: string, before = ''): Promise<number> {
+/** One moment, by the clock of the backup's host and by the cluster's time. */
+export interface Cutoff {
+  readonly host: string
+  readonly cluster: string
+}
+
+export const KEEP_ALL: Cutoff = { host: '', cluster: '' }
+
+/**
+ * Drops the points that had ended before the cutoff by both clocks, but never the newest, and deletes unneeded files.
+ * Returns how many it dropped.
+ */
+export async function dropPoints(directory: string, before = KEEP_ALL): Promise<number> {
   const points = await pointsIn(directory)
   /** For each point that wrote layers: which of its ranges are still needed. */
   const needed = new Map<string, Set<string>>()
@@ -129,7 +140,9 @@ export async function dropPoints(directory: string, before = ''): Promise<number
     const manifest = await loadPoint(directory, point).catch((error: unknown) => {
       if (!(error instanceof Fault)) throw error
     })
-    if ((manifest?.ended ?? point.begun) < before && point !== points.at(-1)) {
+    const ended = manifest?.ended ?? point.begun
+    const isOld = ended < before.host && (manifest?.series?.clusterEnded ?? ended) < before.cluster
+    if (isOld && point !== points.at(-1)) {
       await rm(join(directory, POINTS, `${point.name}.json`))
       dropped++
     } else if (manifest === undefined) {
