@@ -362,3 +362,17 @@ test('a burst of increments shares writes up to a bound, and keeps out neither a
   t.false((a.node as RotundaNode).admits(limits.requestsInFlight, 1))
   t.is(stage.all(c, INCREMENT, 5_000).at(-1).count, 5_000)
 })
+
+test('a read that must ask every distant owner waits for them, and writes nothing', (t) => {
+  const cluster = ScriptedCluster.inSites('ab', 60, { n: 2 })
+  const ask = (host: SimHost, operation: AtomicOperation) =>
+    cluster.ask(host, (node, deadlineMs, done) =>
+      node.atomic({ bucket: BUCKET, key: Buffer.from(KEY), operation, deadlineMs }, done),
+    )
+  ask(cluster.hosts[0]!, INCREMENT)
+  cluster.wait(1_000)
+  const phases: string[] = []
+  cluster.filter((message) => message.type === 'atomicAsk' && phases.push(message.phase) < 0)
+  for (const host of cluster.hosts) t.like(ask(host, GET), { result: 'read' })
+  t.deepEqual(phases, ['read', 'read'])
+})

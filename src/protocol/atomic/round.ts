@@ -209,10 +209,12 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
     if (hasProposed || this.#decideAt(Number.MAX_SAFE_INTEGER, this.#own).isChanged)
       return this.#prepare(nowMs, out)
     this.#phase = 'read'
-    this.lateMs = nowMs + lateAfterMs
     const asksFewest = electorate.lists.length === 1 && this.#votes.size === 1 && isSettled(this.#own)
     const others = voters.filter((voter) => !this.#isAsked(voter))
-    this.#ask(asksFewest ? others.slice(0, quorum(electorate.holders.length) - 1) : others, out)
+    const asked = asksFewest ? others.slice(0, quorum(electorate.holders.length) - 1) : others
+    // With no voter left to ask, being late leads to a prepare. Distance alone must not: watches would read again for ever.
+    this.lateMs = nowMs + (asked.length < others.length ? lateAfterMs : this.#phaseMs)
+    this.#ask(asked, out)
     this.#tally(nowMs, out)
   }
 
