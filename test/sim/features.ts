@@ -194,7 +194,7 @@ const OF_OPERATORS = {
   },
   islands: { effect: ['islands'], nodes: 2, weight: 0.7, draw: () => ({ islands: true }) },
   tenants: {
-    effect: ['log bucket-properties-freed'],
+    effect: ['log bucket-properties-freed', 'tenants dropped beside an old release'],
     wire: 9,
     weight: 0.8,
     draw: (prng) => ({ tenants: prng.pick([140, 200]) }),
