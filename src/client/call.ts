@@ -151,7 +151,8 @@ export class Call {
 
   #choose(): Target | undefined {
     const { fields, isWrite } = this.#request
-    const areBusy = this.#tries.length > 0 || this.#error?.code === 'OVERLOADED'
+    // A hedge may go to another zone, unless that could lack the write that a `local` read must see.
+    const areBusy = this.#tries.length > 0 ? fields.r === 'local' : this.#error?.code === 'OVERLOADED'
     return this.#targets.choose({ fields, isWrite, tried: this.#tried, areBusy })
   }
 

@@ -8,7 +8,7 @@ import { backoffMs, jittered } from '../common/backoff.js'
 import { isAtomicRequest } from '../common/operations.js'
 import type { ClientEvent } from './client.js'
 import { Connection, type ConnectionEvents, type Hello } from './connection.js'
-import { HomeZone } from './home-zone.js'
+import { HomeZone, inZoneOf, inZoneOfKey } from './home-zone.js'
 import type { Platform, Timer } from './platform.js'
 import type { Fields, Reply, Target, TargetQuery, Targets } from './target.js'
 import { type Member, Topology, type TopologyMessage } from './topology.js'
@@ -98,12 +98,12 @@ export class ConnectionPool implements Targets, ConnectionEvents {
   }
 
   get capacity(): number {
-    return CALLS_PER_CONNECTION * Math.max(1, this.#home.among(this.open).length)
+    return CALLS_PER_CONNECTION * Math.max(1, this.#home.among(this.open, this.#home.hasLocalCalls).length)
   }
 
-  /** The connections in the client's zone. Calls wait for them while they are busy: another zone may lack its latest writes. */
-  get #preferred(): readonly Connection[] {
-    const home = this.#home.among(this.open)
+  /** The connections in the client's zones. Calls wait for them while they are busy: another zone may lack its latest writes. */
+  #preferred(isLocal: boolean): readonly Connection[] {
+    const home = this.#home.among(this.open, isLocal)
     return this.#awaitsHome(home) ? [] : home
   }
 
@@ -139,20 +139,26 @@ export class ConnectionPool implements Targets, ConnectionEvents {
       else connections.push(connection)
     }
     if (connections.length < this.#endpoints.length) this.#dialDue()
-    const home = this.#preferred
+    const home = this.#preferred(this.#home.isLocal(fields))
     const hasFailed = (one: Connection) =>
       areBusy ? !isWrite && one.isStalled : one.isStalled || tried.includes(one)
-    const staysHome = home.length < this.#connections.size && !(tried.length > 0 && home.every(hasFailed))
+    // A read that could be hedged does not wait until a silent node is given up.
+    const mayLeave = tried.length > 0 || (!isWrite && fields.r !== 'local' && home.length > 0)
+    const staysHome = home.length < this.#connections.size && !(mayLeave && home.every(hasFailed))
     const allowed = staysHome ? connections.filter((one) => home.includes(one)) : connections
     if (allowed.length === 0) return undefined
     const fresh = tried.length === 0 ? allowed : allowed.filter((one) => !tried.includes(one))
-    const owners = this.#preferNear(this.#ownersAmong(fresh, fields), isWrite)
+    const owners = this.#inOneZone(this.#ownersAmong(fresh, fields), isWrite)
     // The requests of an atomic key queue at its first owner.
     if (owners.length > 0 && (isWrite || fields.op === 'atomic.get')) return owners[0]
     // Watches of the same keys share their work on one node.
     if (fields.op === 'watch') return fresh[0] ?? allowed[0]
     return this.#leastBusy(
-      owners.length > 0 ? owners : fresh.length > 0 ? this.#preferNear(fresh, isWrite) : allowed,
+      owners.length > 0
+        ? owners
+        : fresh.length > 0
+          ? this.#preferNear(inZoneOfKey(fresh, fields), isWrite)
+          : allowed,
     )
   }
 
@@ -237,7 +243,8 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     // A call that has to wait again joins the end.
     let left = this.#waiting.size
     for (const again of this.#waiting) {
-      if (left-- === 0 || !this.#preferred.some(({ hasCapacity }) => hasCapacity)) return
+      if (left-- === 0 || !this.#preferred(this.#home.hasLocalCalls).some(({ hasCapacity }) => hasCapacity))
+        return
       this.#waiting.delete(again)
       again()
     }
@@ -339,6 +346,12 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     return up.length > 0 ? up : down
   }
 
+  /** The quick owners in the zone of the first. If that has only one, and it is slow, the next zone takes its place. */
+  #inOneZone(owners: readonly Connection[], isWrite: boolean): readonly Connection[] {
+    const first = inZoneOf(owners)
+    return inZoneOf(this.#preferNear(first.length > 1 ? first : owners, isWrite))
+  }
+
   /**
    * Drops connections that are much slower than the fastest. Now and then it returns just a slow one, to measure it
    * again.
@@ -367,6 +380,9 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     this.#dialDue()
     this.#dialTimer ??= this.#platform.later(DIAL_POLL_MS, () => {
       this.#dialTimer = undefined
+      // Reads that wait for a silent node may go to another zone.
+      if (this.open.some(({ isStalled }) => isStalled))
+        for (const again of [...this.#waiting]) if (this.#waiting.delete(again)) again()
       this.capacityChanged()
       if (this.#waiting.size > 0) this.#keepDialing()
     })

@@ -5,6 +5,7 @@
 import { MsgpackReader, MsgpackWriter } from '../common/msgpack.js'
 import { concatBytes } from './codecs.js'
 import { answerTimer } from './deadline.js'
+import { DISTANCE_PINGS } from './home-zone.js'
 import type { Platform, PlatformSocket, Timer } from './platform.js'
 import type { Fields, Lost, Reply, Stream, Target } from './target.js'
 
@@ -75,8 +76,6 @@ const LONGEST_OPENING_MS = 5_000
 const SILENT_SHARE = 0.4
 const MAX_SILENT_MS = 1_100
 const PROBE_CHECKS = 4
-/** The first answers may be slow for other reasons than distance. */
-const DISTANCE_PINGS = 3
 
 export class Connection implements Target {
   readonly address: string

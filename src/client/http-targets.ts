@@ -8,7 +8,7 @@ import { encoder } from '../common/msgpack.js'
 import { isAtomicRequest, operationNamed } from '../common/operations.js'
 import { concatBytes } from './codecs.js'
 import { answerTimer } from './deadline.js'
-import { HomeZone } from './home-zone.js'
+import { DISTANCE_PINGS, HomeZone, inZoneOfKey } from './home-zone.js'
 import { md5Top32 } from './md5.js'
 import { LONG_BODY_BYTES, type Platform, type Timer } from './platform.js'
 import {
@@ -332,6 +332,8 @@ class HttpTarget implements Target {
   isDown = false
   #hasFailed = false
   #nextCheckMs = 0
+  #pingsLeft = DISTANCE_PINGS
+  #isMeasuring = false
   #knowsCacheOption = true
   readonly #platform: Platform
   readonly #token: (() => Promise<string>) | undefined
@@ -420,6 +422,16 @@ class HttpTarget implements Target {
     this.#nextCheckMs = nowMs + PING_MS
     this.ask({ op: 'ping' }, () => {
       this.isDown = this.#hasFailed
+    })
+  }
+
+  /** Sends the next of a few pings. Its first request included a new connection and a quorum, and may remain the only one. */
+  measure(): void {
+    if (this.zone === undefined || this.#isMeasuring || this.#pingsLeft === 0) return
+    this.#pingsLeft--
+    this.#isMeasuring = true
+    this.ask({ op: 'ping' }, () => {
+      this.#isMeasuring = false
     })
   }
 
@@ -562,12 +574,16 @@ export class HttpTargets implements Targets {
   choose({ fields, tried, areBusy }: TargetQuery): Target {
     // Watches of the same keys share their work on one node.
     const first = fields.op === 'watch' ? md5Top32(bytesOf(pathOf(fields))) : this.#turn++
-    for (const target of this.#targets) target.check()
+    for (const target of this.#targets) {
+      target.check()
+      if (this.#home.given === undefined && this.#targets.length > 1) target.measure()
+    }
     const up = this.#targets.filter(({ isDown }) => !isDown)
-    const home = this.#home.among(up.length > 0 ? up : this.#targets)
-    const inTurn = home.map((_, index) => home[(first + index) % home.length]!)
+    const home = this.#home.among(up.length > 0 ? up : this.#targets, this.#home.isLocal(fields))
+    const ofKey = inZoneOfKey(home, fields)
+    const inTurn = ofKey.map((_, index) => ofKey[(first + index) % ofKey.length]!)
     const others = areBusy ? [] : [...up, ...this.#targets]
-    return [...inTurn, ...others].find((target) => !tried.includes(target)) ?? inTurn[0]!
+    return [...inTurn, ...home, ...others].find((target) => !tried.includes(target)) ?? inTurn[0]!
   }
 
   wait(): () => void {

@@ -85,7 +85,7 @@ export interface TargetQuery {
   readonly isWrite: boolean
   /** The targets that this call has already tried. */
   readonly tried: readonly Target[]
-  /** They are only slow or busy, which is no reason to leave their zone. */
+  /** They are overloaded, or slow with a `local` read. That is no reason to leave their zone. */
   readonly areBusy?: boolean
 }
 
