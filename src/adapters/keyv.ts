@@ -95,7 +95,7 @@ export class KeyvRotunda {
   readonly opts: KeyvRotundaOptions & { readonly dialect: 'redis'; readonly url: '' }
   readonly #bucket: Bucket<Entry>
   readonly #expiry = new ExpirySupport()
-  readonly #outage = new Outage((options) => this.#bucket.get('probe', options))
+  readonly #outage = new Outage((key, options) => this.#bucket.get(key, options))
   readonly #errorListeners: ((error: unknown) => void)[] = []
   #namespace: string | undefined
   /** The major version of the Keyv that has taken the store. */

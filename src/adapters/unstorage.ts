@@ -122,7 +122,7 @@ export function rotundaDriver(from: Database | RotundaDriverConfig = {}, given: 
 
   const keyOf = (key: string) => storedKey(base + key)
   const under = (prefix = '') => (base + prefix ? { prefix: base + prefix } : {})
-  const outage = new Outage(async (how) => await opened?.bucket().get(keyOf('probe'), how))
+  const outage = new Outage(async (key, how) => await opened?.bucket().get(keyOf(key), how))
   const read = (key: string) => outage.read(items().get(keyOf(key)))
   const factsOf = (key: string) => outage.read(items().facts(keyOf(key)))
 

@@ -44,7 +44,7 @@ for (const [name, storeOf] of Object.entries(STORES))
     }
   })
 
-/** While it is `silent`, the cluster holds back requests until `goOn`. While it is `away`, it refuses them. */
+/** While it is `silent`, the cluster holds back requests until `goOn`. While it is `away`, it refuses them, and always those of the key `lost`. */
 function unreliable() {
   const held: (() => void)[] = []
   const state = { mode: 'well' as 'well' | 'away' | 'silent', answered: 0 }
@@ -54,8 +54,9 @@ function unreliable() {
         state.answered++
         answer(reply)
       })
-    if (state.mode === 'silent') held.push(send)
-    else if (state.mode === 'well') void send()
+    const mode = fields.key === 'lost' ? 'away' : state.mode
+    if (mode === 'silent') held.push(send)
+    else if (mode === 'well') void send()
     else answer({ status: 'error', code: 'QUORUM_UNMET', message: 'away', retryAfterSeconds: 600 })
   })
   const goOn = (): void => {
@@ -73,11 +74,22 @@ for (const name of ['Keyv', 'unstorage'] as const) {
     state.mode = 'away'
     await t.throwsAsync(store.get('k'), { code: 'QUORUM_UNMET' })
     state.mode = 'silent'
-    await t.throwsAsync(store.get('k'), { message: /waited only 50 ms/ })
+    await t.throwsAsync(store.get('k'), { message: /stopped waiting/ })
     t.like(await t.throwsAsync<RotundaError>(store.set('k', 'late')), { isRetryable: true, written: 'maybe' })
     goOn()
     await until('the write has arrived', async () => (await STORES[name](db, bucket).get('k')) === 'late')
     t.is(await store.get('k'), 'late')
+  })
+
+  test(`${name}: a slow call of a healthy key does not fail because another key keeps failing`, async (t) => {
+    const { client, state, goOn } = unreliable()
+    const store: Store = STORES[name](client, await newBucket())
+    for (let round = 0; round < 3; round++) {
+      state.mode = 'silent'
+      await t.throwsAsync(store.get('lost'), { code: 'QUORUM_UNMET' })
+      setTimeout(goOn, 150)
+      await t.notThrowsAsync(store.set('k', 'slow'))
+    }
   })
 
   test(`${name}: an outage ends while the store is idle, and then calls wait again`, async (t) => {
