@@ -347,6 +347,29 @@ test('a site joins and leaves as a whole: no node of it gets every partition, an
   t.is(most, 16)
 })
 
+test('with N raised before a site joins, the first site keeps two copies, and local calls outlast a node', (t) => {
+  const cluster = ScriptedCluster.inSites('aaabbb', 20, { partitions: 32 }, 3)
+  const [host, , stopped] = cluster.hosts as [SimHost, SimHost, SimHost]
+  const raised = cluster.ask<Changed>(host, (node, deadlineMs, done) =>
+    node.change({ kind: 'copies', copies: 4, deadlineMs }, done),
+  )
+  t.is(told(raised), 'ok')
+  for (const key of KEYS) cluster.write(host, 'put', key, 'local')
+  cluster.start(cluster.site('b'), cluster.site('a'))
+  cluster.until('moved', () => {
+    for (const key of KEYS) t.true(ownersOf(cluster, key, 'a').length >= 2)
+    const { members, transfers } = host.node!.cluster()
+    return members.length === 6 && transfers === 0
+  })
+  cluster.settle()
+  for (const key of KEYS) t.is(ownersOf(cluster, key, 'b').length, 2)
+  cluster.kill([stopped])
+  for (const key of KEYS) {
+    t.true(cluster.has(host, key, 'local'))
+    t.is(told(write(cluster, host, key, { kind: 'replace', w: 'local' })), 'ok')
+  }
+})
+
 test('a restart with another zone or weight changes nothing, and says so until the change is made', (t) => {
   const cluster = ScriptedCluster.inSites('aaa', 1)
   const [host] = cluster.hosts as [SimHost]
