@@ -43,11 +43,12 @@ function helloOf(member: number, more: Partial<Hello> = {}, view: Partial<PeerVi
   }
 }
 
-/** n1 of three members, just restarted. `gone`: further members, which it has removed. */
+/** n1 of three members, just restarted. `gone`: further members, which it has removed. `cores`: further processes of n3. */
 function restarted(
   own: Partial<MemberFacts> = {},
   earlier: readonly Start[] = [],
   gone: readonly number[] = [],
+  cores: readonly number[] = [],
 ) {
   const join = (member: number) =>
     ({
@@ -64,8 +65,11 @@ function restarted(
     changes: [
       ...[1, 2, 3, ...gone].map(join),
       ...gone.map((member) => ({ ...join(member), stamp: 10 + member, kind: 'remove' }) as const),
+      ...(cores.length > 0
+        ? [{ ...join(3), stamp: 20, kind: 'cores', cores: cores.map(idOf) } as const]
+        : []),
     ],
-    facts: [1, 2, 3, ...gone].map((member) => factsOf(member)),
+    facts: [1, 2, 3, ...gone, ...cores].map((member) => factsOf(member)),
     buckets: [],
   }
   const linked = new Map<string, Hello>()
@@ -197,6 +201,20 @@ for (const name of Object.values(HANDSHAKE_CASES).flatMap(Object.keys))
     )
     t.is<string | undefined, string | undefined>(n1.guard.doubt?.claim, doubt)
   })
+
+test('two majorities that share a member but no process are one cluster', (t) => {
+  const admitsN2 = (linked: readonly number[]) => {
+    const n1 = restarted({}, [], [], [4])
+    for (const process of linked) n1.link(helloOf(process))
+    n1.guard.unreachable(idOf(2))
+    n1.after(HEAR_MS)
+    t.true(n1.guard.isEstablished)
+    return n1.admits(helloOf(2, { ...MOVED, boot: 2 }), false)
+  }
+  t.true(admitsN2([3]), 'n2 may have its majority with the other process of n3')
+  t.true(admitsN2([4]))
+  t.false(admitsN2([3, 4]))
+})
 
 test('exactly one case fits every handshake', (t) => {
   const reached = new Set<string>()

@@ -208,7 +208,7 @@ export class IdentityGuard {
         hello.isEstablished === true &&
         facts?.session !== session &&
         this.#isEstablished &&
-        this.hasMajority(),
+        this.#hasWholeMajority(),
       isSecondProcess: isKnownClone || this.#holderInsteadOf(hello) !== undefined,
       isEarlierStart:
         facts !== undefined && session !== undefined && isOtherLaterStart(facts, { boot, session }),
@@ -410,6 +410,18 @@ export class IdentityGuard {
   /** A founder that never had company has no majority. */
   hasMajority(heardAfterMs?: number): boolean {
     return this.#hadCompany() && this.#isMajority(this.#admitting(heardAfterMs))
+  }
+
+  /** Counts only members whose processes all take part. Otherwise two majorities may share a member, but no process. */
+  #hasWholeMajority(): boolean {
+    const { state, self } = this.#membership
+    const here = new Set([self, ...this.#admitting()])
+    const partial = new Set(
+      presentMembers(state).flatMap(({ id }) => (here.has(id) ? [] : hostOf(state, id))),
+    )
+    const whole = [...here].filter((id) => !partial.has(hostOf(state, id)))
+    const { got, needed } = turnoutOf(state, whole)
+    return this.#hadCompany() && got >= needed
   }
 
   /** Builds that send no view admit any process, so they do not count. */
