@@ -95,15 +95,19 @@ export class CloneScenario {
     this.needsCalm = false
     const open = (): void => {
       if (!this.#clones.every(({ node }) => node?.health().ready)) return this.#scheduler.later(LOOK_MS, open)
-      this.#scheduler.later(CALM_MS, () => {
-        for (const clone of this.#clones) this.#writeAt(clone)
-        this.#scheduler.tell('a copy is killed, and the way between staging and production opens')
-        counters.count('staging clusters that met production')
-        this.#prng.pick(this.#clones).crash(false)
-        this.#cut(this.#clones, world.allHosts, false)
-        this.#scheduler.later(STAND_OFF_MS, () => {
-          this.isDone = true
-        })
+      this.#scheduler.later(CALM_MS, () => meet())
+    }
+    const meet = (waitedMs = 0): void => {
+      // A copy is ready before it dials its seeds. Until it has met another, it looks like a member that has moved.
+      if (this.#clones.length > 1 && !this.#clones.every(hasPeer) && waitedMs < STEP_MS)
+        return this.#scheduler.later(LOOK_MS, () => meet(waitedMs + LOOK_MS))
+      for (const clone of this.#clones) this.#writeAt(clone)
+      this.#scheduler.tell('a copy is killed, and the way between staging and production opens')
+      counters.count('staging clusters that met production')
+      this.#prng.pick(this.#clones).crash(false)
+      this.#cut(this.#clones, world.allHosts, false)
+      this.#scheduler.later(STAND_OFF_MS, () => {
+        this.isDone = true
       })
     }
     open()
@@ -275,6 +279,10 @@ export class CloneScenario {
 }
 
 type Within = (ms: number, done: () => boolean) => boolean
+
+function hasPeer({ node }: SimHost): boolean {
+  return node?.cluster().members.some(({ liveness }) => liveness === 'up') === true
+}
 
 /** The peer address that `host` knows for the member. */
 function addressOf(host: SimHost, member: SimHost): string | undefined {
