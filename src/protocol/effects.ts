@@ -171,6 +171,8 @@ export interface StateMachine<Outcome = unknown> {
   readonly heldBytes?: number
   /** Read when it answers: what it still waits for is expected to take a while. */
   readonly isPatient?: boolean
+  /** It makes no new state of the key. A read repair only passes on what replicas hold. */
+  readonly onlyReads?: boolean
   start(nowMs: number, out: Effect<Outcome>[]): void
   step(input: Input, nowMs: number, out: Effect<Outcome>[]): void
   /** Called at the deadline. It must answer, if it has not, and close. */

@@ -35,7 +35,7 @@ function member() {
     row: TOMBSTONE,
     busy: false,
     durable: true,
-    talking: [] as Uint8Array[],
+    talking: [] as { rowKey: Uint8Array; onlyReads?: boolean }[],
     hint: false,
     isWatched: false,
     state: 'open',
@@ -65,7 +65,7 @@ function member() {
       },
       ring: { ownersOf: () => world.owners },
     },
-    conversations: { rowKeys: () => world.talking },
+    conversations: { machines: () => world.talking },
     replica: {
       gcWatchList,
       hints: {
@@ -152,7 +152,8 @@ test('whatever may hold something older keeps it from confirming', (t) => {
     'a row of a node that is no owner': (world) => Object.assign(world, { owners: ['b'] }),
     'a row that is in memory only': (world) => Object.assign(world, { durable: false }),
     'a busy key queue': (world) => Object.assign(world, { busy: true }),
-    'a conversation under way': (world) => Object.assign(world, { talking: [KEY] }),
+    'a conversation under way': (world) => Object.assign(world, { talking: [{ rowKey: KEY }] }),
+    'a read under way': (world) => Object.assign(world, { talking: [{ rowKey: KEY, onlyReads: true }] }),
     'a hint': (world) => Object.assign(world, { hint: true }),
     'a fenced storage': (world) => Object.assign(world, { state: 'fenced' }),
     'rows that were lost': (world) => Object.assign(world, { incomplete: true }),
@@ -195,6 +196,21 @@ test('what touches the key while it looks, or afterwards, takes its word back', 
   gcWatchList.touched(KEY)
   answers.agree('a', { type: 'gcAgree', id: 7, clean: Uint8Array.of(1) })
   t.deepEqual(said[3]?.type === 'gcAnswer' && [...said[3].clean], [0])
+})
+
+test('reads and watches do not stop the removal of an expired value, and a write does', (t) => {
+  const agrees = (onlyReads: boolean) => {
+    const { world, said, answers, flushed } = member()
+    world.talking = [{ rowKey: KEY, onlyReads }]
+    world.isWatched = true
+    const keys = [{ rowKey: KEY, digest: digestOf(GONE), expiry: { expiryMs: 0, newest: false } }]
+    answers.ask('a', { type: 'removalAsk', id: 7, state: STATE, without: [], keys })
+    flushed()
+    answers.agree('a', { type: 'gcAgree', id: 7, clean: Uint8Array.of(1) })
+    return said[1]?.type === 'gcAnswer' && keysIn(said[1].clean, 1).length === 1
+  }
+  t.true(agrees(true))
+  t.false(agrees(false))
 })
 
 test('a key whose state a watch remembers is not agreed to', (t) => {

@@ -36,7 +36,7 @@ export class Conversations {
   readonly #perform: Perform
   readonly #effects: Effect[] = []
   readonly #bug: (error: unknown) => void
-  readonly #begun: (rowKey: Uint8Array) => void
+  readonly #begun: (machine: StateMachine) => void
   #performing = false
   /** The ring from the last call of `place`. */
   #ring: Ring | undefined
@@ -49,13 +49,13 @@ export class Conversations {
 
   /**
    * `firstId` is random, so that replies meant for an earlier run of this node match nothing. `bug` gets what a state
-   * machine throws; only that conversation ends, with INTERNAL. `begun` gets the key of each new conversation.
+   * machine throws; only that conversation ends, with INTERNAL. `begun` gets each new conversation.
    */
   constructor(
     firstId: number,
     perform: Perform,
     bug: (error: unknown) => void,
-    begun: (rowKey: Uint8Array) => void = () => {},
+    begun: (machine: StateMachine) => void = () => {},
   ) {
     this.#entries = new ConversationTable(firstId)
     this.#begun = begun
@@ -95,7 +95,7 @@ export class Conversations {
     nowMs: number,
     done: (outcome: Outcome | typeof BUG) => void,
   ): void {
-    this.#begun(machine.rowKey)
+    this.#begun(machine)
     const entry: Entry = { machine, done, answered: false, answeredBytes: 0, isPatient: false }
     this.#entries.set(machine.id, entry)
     try {
@@ -156,8 +156,8 @@ export class Conversations {
     }
   }
 
-  rowKeys(): Uint8Array[] {
-    return this.#entries.ids().map((id) => this.#entries.get(id)!.machine.rowKey)
+  machines(): StateMachine[] {
+    return this.#entries.ids().map((id) => this.#entries.get(id)!.machine)
   }
 
   rowKeyOf(id: number): Uint8Array | undefined {

@@ -15,7 +15,7 @@ import { limits } from '../../common/limits.js'
 import { KernelError, liveCount, rowObject } from '../../kernel/index.js'
 import type { Channel } from '../../ports/network.js'
 import type { Governor } from '../../protocol/background/governor.js'
-import type { Effect, Input, IoEffect } from '../../protocol/effects.js'
+import type { Effect, Input, IoEffect, StateMachine } from '../../protocol/effects.js'
 import type { HintEffect } from '../../protocol/hints/hint-queues.js'
 import { isNodeId } from '../../protocol/hints/record.js'
 import type { Membership } from '../../protocol/membership/membership.js'
@@ -139,9 +139,9 @@ export class RequestPath {
       wake,
     })
     this.replica = this.#newReplica(guard, started, options)
-    const touched = (rowKey: Uint8Array) => this.replica.gcWatchList.touched(rowKey)
+    const begun = ({ rowKey, onlyReads }: StateMachine) => this.replica.gcWatchList.touched(rowKey, onlyReads)
     const bug = (error: unknown) => this.#reportBug(error)
-    this.conversations = new Conversations((random.below(0xffff_fff0) % FIRST_IDS) + 1, perform, bug, touched)
+    this.conversations = new Conversations((random.below(0xffff_fff0) % FIRST_IDS) + 1, perform, bug, begun)
     const { outbox, replica, conversations } = this
     this.admission = new Admission(clock.monotonicMs(), guard.stats, () => replica.operations)
     const { admission, reads, throttle } = this

@@ -90,7 +90,7 @@ export class GcResponder {
     const { replica, conversations, reads } = this.#deps
     const { gcWatchList } = replica
     gcWatchList.begin(from, id, state, keys, this.#deps.now())
-    for (const rowKey of conversations.rowKeys()) gcWatchList.touched(rowKey)
+    for (const { rowKey, onlyReads } of conversations.machines()) gcWatchList.touched(rowKey, onlyReads)
     for (const { rowKey } of keys) if (replica.isBusy(rowKey)) gcWatchList.touched(rowKey)
     for (const { rowKey } of early) gcWatchList.touched(rowKey)
     reads.after(() => this.#checkRows(keys, () => this.#mark(from, id, () => this.#flush(from, id, without))))
@@ -110,7 +110,7 @@ export class GcResponder {
     const { gcWatchList } = this.#deps.replica
     // Only now, because the flush has brought the last notices of older states.
     for (const { rowKey } of gcWatchList.cleanOf(from, id)?.keys ?? [])
-      if (this.#deps.isRemembered(rowKey)) gcWatchList.touched(rowKey)
+      if (this.#deps.isRemembered(rowKey)) gcWatchList.touched(rowKey, true)
     const found = gcWatchList.cleanOf(from, id, clean)
     const confirmedKeys = keysIn(found?.clean ?? NOTHING, found?.keys.length ?? 0).filter((index) => {
       const { expiry, skipsHistory } = found!.keys[index]!

@@ -24,6 +24,7 @@ const NOTHING = new Uint8Array(0)
 type Effects = Effect<readonly ReplicaAnswer[]>[]
 
 export class ExplainMachine implements StateMachine<readonly ReplicaAnswer[]> {
+  readonly onlyReads = true
   readonly id: number
   readonly deadlineMs: number
   readonly #self: string

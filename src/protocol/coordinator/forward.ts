@@ -81,6 +81,10 @@ export class ForwardMachine<Body extends ForwardBody>
     this.#n = n
   }
 
+  get onlyReads(): boolean {
+    return this.#body.type === 'forwardRead'
+  }
+
   get lateMs(): number {
     return this.#mayHedge ? this.#lateMs : Number.POSITIVE_INFINITY
   }

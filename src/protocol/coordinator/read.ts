@@ -77,6 +77,7 @@ const NO_NODES: readonly never[] = []
 type Effects = Effect<Found | Failure>[]
 
 export class ReadMachine implements StateMachine<Found | Failure> {
+  readonly onlyReads = true
   readonly id: number
   readonly deadlineMs: number
   readonly #self: string

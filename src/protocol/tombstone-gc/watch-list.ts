@@ -71,12 +71,16 @@ export class GcWatchList {
     })
   }
 
-  /** Takes a changed or mismatching key out of its rounds. Cheap if nothing is watched. */
-  touched(rowKey: Uint8Array): void {
+  /**
+   * Takes a changed or mismatching key out of its rounds. Cheap if nothing is watched. A reader may hold an older state,
+   * which stops no removal of expired values: their dots stay in the clock.
+   */
+  touched(rowKey: Uint8Array, byReader = false): void {
     if (this.#watched.size === 0) return
     const watched = this.#watched.get(rowKey)
     if (watched === undefined) return
-    for (const { round, index } of watched.watchers) removeKey(round.clean, index)
+    for (const { round, index } of watched.watchers)
+      if (!byReader || round.keys[index]!.expiry === undefined) removeKey(round.clean, index)
   }
 
   /** The round's untouched keys and its membership digest; undefined for an unknown round. */
