@@ -248,6 +248,29 @@ test('members of 0.2.0 have no vote, and the first upgraded one passes no wrong 
   t.deepEqual(stage.errors(), [0, 0, 0])
 })
 
+test('a process that leaves its member adds no vote to their wrong clock', (t) => {
+  const { cluster, hosts } = new Stage(3)
+  const [first] = hosts
+  const core = cluster.makeCore(first, 2)
+  const restart = (cores: number) => {
+    first.useCores(cores)
+    cluster.kill([first])
+    cluster.start([first])
+  }
+  for (const { clock } of [first, core]) clock.jump(-HOUR_MS)
+  restart(2)
+  cluster.wait(3_000)
+  cluster.start([core])
+  cluster.wait(10_000)
+  t.deepEqual(cluster.ended, [])
+  const { time } = core.node!.clock
+  const { offsetMs } = time
+  t.is(time.basis, 'agreed')
+  restart(1)
+  cluster.until('left', () => core.node === undefined)
+  t.true(Math.abs(time.offsetMs - offsetMs) < 1_000)
+})
+
 test('the processes of a member have one vote', (t) => {
   const time = new ClusterTime(0)
   const hear = (peer: string, member: string, ms: number) =>

@@ -42,6 +42,7 @@ export class ScriptedCluster {
   readonly #lines: LogLine[] = []
   readonly #timeline: Timeline
   readonly #fabric: Fabric
+  readonly #makeHost: (name: string) => SimHost
 
   /** The hosts are n1, n2 and so on. None runs yet. */
   constructor(size: number, options: Partial<NodeOptions> = {}) {
@@ -63,14 +64,15 @@ export class ScriptedCluster {
       dataLost: () => {},
       disk: () => ({ written: () => {} }),
     }
-    this.hosts = Array.from({ length: size }, (_, at) => {
-      const name = `n${at + 1}`
-      const identity = { name, address: `${name}:7400`, peerAddress: `${name}:7500` }
-      return new SimHost(identity, this.#fabric, prng.split(name), watcher, (ports, _, join) => {
+    this.#makeHost = (name) => {
+      const where = name.replace('/', '-core')
+      const identity = { name, address: `${where}:7400`, peerAddress: `${where}:7500` }
+      return new SimHost(identity, this.#fabric, prng.split(name), watcher, (ports, current, join) => {
         const zone = this.zones.get(name) ?? ''
-        return new RotundaNode(ports, { ...identity, ...DEFAULTS, zone, join, ...this.options })
+        return new RotundaNode(ports, { ...current, ...DEFAULTS, zone, join, ...this.options })
       })
-    })
+    }
+    this.hosts = Array.from({ length: size }, (_, at) => this.#makeHost(`n${at + 1}`))
   }
 
   /** A whole cluster of the first `members` hosts. */
@@ -99,6 +101,11 @@ export class ScriptedCluster {
     cluster.start(hosts, hosts)
     cluster.settle(hosts)
     return cluster
+  }
+
+  /** A further process of a member. It is not among `hosts`, and does not run yet. */
+  makeCore({ name }: SimHost, number: number): SimHost {
+    return this.#makeHost(`${name}/${number}`)
   }
 
   site(zone: string): SimHost[] {

@@ -107,7 +107,8 @@ export class ClockComparison implements Service {
 
   #update(): void {
     const { clock, membership, peers, lacksMembership, wireWith } = this.#deps
-    const self = this.#memberOf.get(membership.self) ?? membership.self
+    // A process that has left its member still reads that member's clock, and must not add a vote to it.
+    const self = hostOf(membership.state, membership.self)
     const count = lacksMembership() ? Number.POSITIVE_INFINITY : this.#voters
     const hasOlder = peers.ids.some((peer) => peers.isUp(peer) && wireWith(peer) < WIRE_OF_CLUSTER_TIME)
     clock.update({ self, count, hasOlder })
