@@ -376,3 +376,38 @@ test('a read that must ask every distant owner waits for them, and writes nothin
   for (const host of cluster.hosts) t.like(ask(host, GET), { result: 'read' })
   t.deepEqual(phases, ['read', 'read'])
 })
+
+test('a read that accepts the state again makes no watch read again', (t) => {
+  const cluster = ScriptedCluster.formed(3)
+  const host = cluster.hosts[0]!
+  const key = Buffer.from(KEY)
+  const increment = () => {
+    cluster.ask(host, (node, deadlineMs, done) =>
+      node.atomic({ bucket: BUCKET, key, operation: INCREMENT, deadlineMs }, done),
+    )
+    cluster.wait(10_000)
+  }
+  increment()
+  let [prepares, changes] = [0, 0]
+  // No read gets its votes, so each one prepares.
+  cluster.filter((message) => {
+    if (message.type === 'atomicAsk' && message.phase === 'prepare') prepares++
+    return message.type === 'atomicAsk' && message.phase === 'read'
+  })
+  host.process!.enter('watch', () => {
+    const range = { bucket: atomicBucket(BUCKET), prefix: key, exact: true }
+    const pull = () => {
+      if (watch.status === 'error') return
+      for (let event = watch.next(); event; event = watch.next()) if (event.type === 'change') changes++
+    }
+    const watch = host.node!.watch({ ...range, initial: true, cursor: undefined }, pull)
+    pull()
+  })
+  cluster.wait(5_000)
+  increment()
+  t.is(changes, 2)
+  t.true(prepares > 0)
+  prepares = 0
+  cluster.wait(5_000)
+  t.is(prepares, 0)
+})

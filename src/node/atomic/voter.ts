@@ -5,7 +5,7 @@
 
 import { liveCount } from '../../kernel/index.js'
 import { isAtomicRowKey } from '../../protocol/atomic/key-space.js'
-import { ballotsIn, decodeRegister, encodePromise } from '../../protocol/atomic/register.js'
+import { ballotsIn, decodeRegister, encodePromise, showAlike } from '../../protocol/atomic/register.js'
 import { endOfBlock } from '../../protocol/atomic/streak.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { sameDigest } from '../../protocol/membership/ring.js'
@@ -60,7 +60,7 @@ export class Voter {
     const fault = replica.refusal(() => !ask.addsValue || liveCount(object) === 0)
     if (fault !== undefined) return this.#decline(from, ask, statusOf(fault))
     const vote: PendingVote = {
-      isPromise: phase === 'prepare',
+      keepsState: () => phase === 'prepare' || (!ask.addsValue && showAlike(vote.before?.object, object)),
       before: undefined,
       done: (failed) => {
         if (failed === undefined) this.#vote(from, ask, vote.before!)

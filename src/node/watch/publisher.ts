@@ -144,7 +144,7 @@ export class Publisher implements Service {
     for (const commit of commits) {
       const { rowKey, row, expiryMs } = commit
       if (row === undefined) continue
-      if (!this.#isFilling(commit) && !isOnlyPromised(commit)) this.#changed(rowKey, row)
+      if (!this.#isFilling(commit) && !changesOnlyBallots(commit)) this.#changed(rowKey, row)
       this.#expiry?.committed(rowKey, row, expiryMs)
     }
     this.#flush()
@@ -455,9 +455,12 @@ function bytesOf(notices: readonly ChangeNotice[]): number {
   return notices.reduce((sum, { rowKey, bytes }) => sum + rowKey.length + bytes.length, 64)
 }
 
-/** A watch that read an atomic key at each promise would outbid the write that asked for it. */
-function isOnlyPromised({ operations }: KeyCommit): boolean {
+/**
+ * A watch that read an atomic key at each promise would outbid the write that asked for it. And a read may accept the
+ * state again: if that led to the next read, the key would never rest.
+ */
+function changesOnlyBallots({ operations }: KeyCommit): boolean {
   for (const operation of operations)
-    if (operation.kind !== 'merge' || !operation.vote?.isPromise) return false
+    if (operation.kind !== 'merge' || !operation.vote?.keepsState()) return false
   return operations.length > 0
 }

@@ -71,6 +71,19 @@ export function objectOfRead(current: AtomicValue | undefined, asOf: number): Ui
   return encodeAccepted(current.version, { ...current, wallMs: 0, names: NO_NAMES, horizon: 0 })
 }
 
+/** True if both objects have a state, and a get would show the same of each. */
+export function showAlike(one: Uint8Array | undefined, other: Uint8Array): boolean {
+  try {
+    const [a, b] = [decodeRegister(one).state, decodeRegister(other).state]
+    if (a === undefined || b === undefined) return false
+    const shown = (state: RegisterState) => objectOfRead(valueIn(state), state.version) ?? NOTHING
+    return Buffer.compare(shown(a), shown(b)) === 0
+  } catch (error) {
+    if (!(error instanceof KernelError)) throw error
+    return false
+  }
+}
+
 /** The promise in a row's object; 0 if it is no register. */
 export function promiseIn(object: Uint8Array): number {
   return ballotsIn(object)?.promised ?? 0

@@ -34,8 +34,8 @@ export interface RowBefore {
 }
 
 export interface PendingVote {
-  /** It only promises a ballot, so the key's state stays as it is. */
-  readonly isPromise: boolean
+  /** Once it is applied: true if it only promised a ballot, or accepted again what the row showed already. */
+  keepsState(): boolean
   /** The queue sets it when it applies the merge. */
   before: RowBefore | undefined
   done(fault: LocalFault | 'refused' | undefined): void

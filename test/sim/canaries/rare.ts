@@ -342,7 +342,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     'watch-reads-at-each-promise',
     'Watches read an atomic key at each promise, and so outbid every write.',
     ['cluster-races', 'a watch of atomic keys is not told of a promise'],
-    { file: 'src/node/watch/publisher.js', find: ' && !isOnlyPromised(commit)', replace: '' },
+    { file: 'src/node/watch/publisher.js', find: ' && !changesOnlyBallots(commit)', replace: '' },
   ),
   canary(
     'restored-tombstone-hides-writes',
