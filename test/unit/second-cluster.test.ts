@@ -113,3 +113,14 @@ test('clusters with one id whose members do not know each other both report it',
   t.is(clusterIds([n2, n3]).size, 1)
   t.deepEqual(reporting([n2, n3]), ['n2', 'n3'])
 })
+
+test('a founder in mode os remembers its first member after a power cut', (t) => {
+  const cluster = ScriptedCluster.formed(2, { durability: 'os' })
+  const founder = cluster.hosts[0]!
+  const synced = founder.disk.image()
+  cluster.kill(cluster.hosts)
+  founder.disk.restore(synced)
+  cluster.start([founder])
+  cluster.wait(1_000)
+  t.is(founder.node!.cluster().members.length, 2)
+})

@@ -295,7 +295,9 @@ export class MembershipService implements Service {
 
   #persist(state: Uint8Array): void {
     const { guard, membership, scheduler, log } = this.#deps
-    guard.write([{ type: 'system', name: RECORDS.membership, value: state }], (fault) => {
+    // A founder that forgot its first member in a power cut would go on as a second cluster.
+    const syncs = membership.state.facts.length === 1 && membership.latest.facts.length > 1
+    guard.write([{ type: 'system', name: RECORDS.membership, value: state, syncs }], (fault) => {
       if (this.#stopped) return
       if (fault === undefined) this.#run((out) => membership.persisted(out))
       else {
