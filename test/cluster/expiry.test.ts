@@ -23,7 +23,7 @@ let aheadMs = 0
 systemClock.wallMs = () => Date.now() + aheadMs
 
 function start(name: string, settings: Partial<NodeSettings> = {}, more: Partial<NodeOptions> = {}) {
-  const quick = { gcEveryMs: 20, gcAfterMs: 0, expiryGraceMs: 40, ...more }
+  const quick = { gcEveryMs: 20, gcAfterMs: 0, expiryGraceMs: 40, sharesClock: true, ...more }
   return startNode(
     {
       name,

@@ -78,6 +78,11 @@ for (const durability of ['fsync', 'os', 'buffered', 'memory'] as const) {
 const cutsPower = test.macro((t, durability: Durability) => {
   const cluster = ScriptedCluster.formed(3, { durability })
   const [n1] = cluster.hosts as Three
+  // A start syncs the disk, so only what follows can be lost.
+  cluster.kill([n1])
+  cluster.start([n1])
+  cluster.wait(1_000)
+  cluster.settle()
   deletedSince(cluster, [])
   n1.crash(false)
   n1.disk.cutPower({ chance: () => true } as unknown as Prng)

@@ -97,18 +97,21 @@ export const EXPIRY_CANARIES: readonly Canary[] = [
     [{ file: 'src/protocol/tombstone-gc/attendance.js', find: 'hostsOf(ids) === 1', replace: 'false' }],
     ABSENCE,
   ),
-  canary(
-    'expiry-leaves-out-two',
-    'Expired values are removed without two members, which may be all that hold a touch.',
-    [
+  {
+    name: 'expiry-leaves-out-two',
+    description: 'Expired values are removed without two members, which may be all that hold a touch.',
+    test: {
+      file: 'unit/listing-cluster',
+      title: 'expired values wait for a zone at first, and then leave the disks without it',
+    },
+    patches: [
       {
         file: 'src/protocol/tombstone-gc/attendance.js',
         find: 'hostsOf(ids) === 1',
         replace: 'hostsOf(ids) <= 2',
       },
     ],
-    { exchangeEveryMs: 2_000 },
-  ),
+  },
   canary(
     'hints-keep-expired-values',
     'Expired values leave the rows and stay in the hints, which fill the member that returns.',
