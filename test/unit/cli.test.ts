@@ -145,6 +145,7 @@ test('status and ring: aligned tables, or the JSON as it came', async (t) => {
     status.stdout.toString(),
     [
       '2 members as longer-name sees them; N 3, R 2, W 2, 4 partitions',
+      'Copies of each key: 0 to 1 in east, 1 in west',
       '2 tombstones; tombstone GC waits for n1 (away)',
       '',
       'NAME         ADDRESS         ZONE  WEIGHT  STATUS  LIVENESS        PARTITIONS',
