@@ -76,6 +76,8 @@ export class LossRegister implements Service {
   #isWriting = false
   #tellAtMs = 0
   #turn = 0
+  /** Peers that have linked since the last turn. One that was still joining could not be told then. */
+  readonly #linked = new Set<string>()
   #waiting: Waiting[] = []
 
   constructor(deps: LossRegisterDeps) {
@@ -195,6 +197,7 @@ export class LossRegister implements Service {
   }
 
   peerUp(peer: string): void {
+    this.#linked.add(peer)
     this.#tell([peer])
   }
 
@@ -212,7 +215,8 @@ export class LossRegister implements Service {
     this.#tellAtMs = nowMs + TELL_EVERY_MS
     this.#write()
     const { ids } = this.#deps.peers
-    if (ids.length > 0) this.#tell([ids[this.#turn++ % ids.length]!])
+    if (ids.length > 0) this.#tell([...this.#linked.add(ids[this.#turn++ % ids.length]!)])
+    this.#linked.clear()
   }
 
   #publish(losses: readonly Loss[]): void {
