@@ -37,7 +37,12 @@ function coordinator() {
     begun: new GcHistory('0'.repeat(16), true, 1),
     progress: { tell: () => {} },
     conversations: { nextId: () => 1, rowKeys: () => [] },
-    guard: { state: 'open', write: () => {}, slices: { run: (_: string, slice: () => unknown) => slice() } },
+    guard: {
+      stats: { freeBytes: -1 },
+      state: 'open',
+      write: () => {},
+      slices: { run: (_: string, slice: () => unknown) => slice() },
+    },
     membership: {
       self: SELF,
       confirmed: true,
