@@ -70,13 +70,17 @@ function operationOf(route: RouteAt): Json {
 }
 
 const MARK: Json = { description: 'A node has answered, not a gateway.', schema: { const: '1' } }
+const ZONE: Json = {
+  description: "The node's zone, percent-encoded, if it has one and the caller may see its status.",
+  schema: { type: 'string' },
+}
 
-/** Adds the header that every answer has. */
+/** Adds the headers that any answer can have. */
 function marked(responses: Record<string, Json>): Json {
   return Object.fromEntries(
     Object.entries(responses).map(([status, answer]) => [
       status,
-      { ...answer, headers: { ...(answer.headers as Json), 'Rotunda-Api': MARK } },
+      { ...answer, headers: { ...(answer.headers as Json), 'Rotunda-Api': MARK, 'Rotunda-Zone': ZONE } },
     ]),
   )
 }
