@@ -8,6 +8,8 @@ export function versionOf(name, end, major) {
   const ranges = peerDependencies[name]
     .split(' || ')
     .filter((range) => major === undefined || range.startsWith(`^${major}.`))
-  const version = (end === 'oldest' ? ranges[0] : ranges.at(-1)).slice(1)
-  return `${name}@${end === 'oldest' ? version : version.split('.')[0]}`
+  if (end === 'oldest') return `${name}@${ranges[0].slice(1)}`
+  const last = ranges.at(-1)
+  const fixed = last.slice(1).split('.', last.startsWith('~') ? 2 : 1)
+  return `${name}@${fixed.join('.')}`
 }

@@ -43,7 +43,7 @@ test('the manual names the peer range of each store', (t) => {
   t.true(stores.length > 0)
   for (const store of stores.map((subpath) => subpath.slice(2))) {
     const range: string = peerDependencies[store.replace('fastify-', '@fastify/')]
-    const shown = range.replace(/(\.0)+\b/g, '').replaceAll(' || ', ', ')
+    const shown = range.replace(/(?<!~\d+)(\.0)+\b/g, '').replaceAll(' || ', ', ')
     t.true(manual.includes(`| ${shown} | \`rotunda-client/${store}\` |`), `${store}: ${shown}`)
   }
 })
