@@ -30,7 +30,7 @@ function database(): MemoryDatabase {
  * audited.
  */
 function changesCluster(method: string, path: string): boolean {
-  if (/^\/(v1\/kv|v1\/atomic|health)/.test(path)) return false
+  if (/^\/(v1\/kv|v1\/atomic|v1\/locks|health)/.test(path)) return false
   // It stores nothing, and runs at every page load.
   if (path === '/v1/tokens/narrow') return false
   const isChange = !['GET', 'HEAD', 'OPTIONS'].includes(method)

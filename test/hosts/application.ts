@@ -41,7 +41,7 @@ type Profile = { readonly tags: readonly string[] }
 export async function main(): Promise<Bucket<Profile>> {
   const cluster = await startTestCluster()
   // @ts-expect-error
-  cluster.pause('n4')
+  cluster.pause('n10')
   // @ts-expect-error
   await connect(7400)
   new KeyvRotunda(await startNode({ name: 'a' }))

@@ -18,10 +18,22 @@ async function sim(...args: string[]): Promise<string> {
 
 test('writes that follow each other share syncs on their spare owners', (t) => {
   const client = { clients: 1, writes: 200, keys: 8, blindness: 0.05, thinkMs: 1, spanMs: 400 }
-  const { violations, counts } = runSeed(9, { only: [], nodes: 3, n: 3, linkMs: 0.2, steadyMs: 0, ...client })
-  t.deepEqual(violations, [])
-  t.is(counts.get('acknowledged'), client.writes)
-  t.true(counts.get('storage_commits_total')! < 0.95 * 3 * client.writes)
+  const seeds = [9, 10, 11, 12]
+  let commits = 0
+  for (const seed of seeds) {
+    const { violations, counts } = runSeed(seed, {
+      only: [],
+      nodes: 3,
+      n: 3,
+      linkMs: 0.2,
+      steadyMs: 0,
+      ...client,
+    })
+    t.deepEqual(violations, [])
+    t.is(counts.get('acknowledged'), client.writes)
+    commits += counts.get('storage_commits_total')!
+  }
+  t.true(commits < 0.95 * 3 * client.writes * seeds.length)
 })
 
 test('the same seed gives the same trace, another one another', (t) => {
