@@ -96,6 +96,15 @@ test.serial('a frozen member that a copy has replaced ends when it wakes', async
       },
       60_000,
     )
+  // A member that has only heard of the successor may still take the original back. Then the successor ends.
+  await until(
+    'both members have admitted the successor',
+    async () => {
+      const { members } = await successor.json<{ members: { liveness: string }[] }>('/v1/cluster')
+      return members.filter(({ liveness }) => liveness === 'up').length === 2
+    },
+    60_000,
+  )
   n3.signal('SIGCONT')
   t.is((await n3.ended()).code, 1)
   t.is(await put(successor, 'k'), 204)
