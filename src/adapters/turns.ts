@@ -5,7 +5,7 @@
  * A key has one turn under way. Calls of one kind that wait next to each other share the next, so a busy key builds no backlog.
  */
 import type { Client } from '../client/client.js'
-import { checkedTimeout } from '../client/deadline.js'
+import { checkedTimeout, DEFAULT_TIMEOUT_MS } from '../client/deadline.js'
 import { RotundaError } from '../client/errors.js'
 import { limits } from '../common/limits.js'
 
@@ -21,7 +21,6 @@ interface Turn {
   readonly result: Promise<unknown>
 }
 
-const DEFAULT_TIMEOUT_MS = 5_000
 /** On Cloudflare Workers a request must not wait for the I/O of another. */
 const ISOLATES_REQUESTS = 'WebSocketPair' in globalThis
 

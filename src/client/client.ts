@@ -8,7 +8,7 @@ import { AtomicBucket } from './atomic.js'
 import { Bucket, type BucketOptions, type Quorum } from './bucket.js'
 import { type BucketsOptions, bucketNames } from './bulk.js'
 import { Call, CallWindow, type Outcome } from './call.js'
-import { checkedTimeout, Deadline } from './deadline.js'
+import { checkedTimeout, DEFAULT_TIMEOUT_MS, Deadline } from './deadline.js'
 import type { Json } from './document-change.js'
 import { Documents, type DocumentsOptions } from './documents.js'
 import { RotundaError } from './errors.js'
@@ -113,7 +113,6 @@ export interface Transport extends Targets {
   close?(): Promise<void>
 }
 
-const DEFAULT_TIMEOUT_MS = 5_000
 const DEFAULT_CAPACITY = 1_024
 /** The memory budget for one client's calls, and the estimated size of a call without its value. */
 const PENDING_MIB = 256

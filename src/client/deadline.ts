@@ -5,6 +5,7 @@ import { checkOption } from './arguments.js'
 import { RotundaError } from './errors.js'
 import type { Platform, Timer } from './platform.js'
 
+export const DEFAULT_TIMEOUT_MS = 5_000
 const LONGEST_TIMEOUT_MS = 2 ** 31 - 1
 
 export function checkedTimeout(timeoutMs: number): number {

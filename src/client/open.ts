@@ -3,6 +3,7 @@ import { quorumSyntax, quorumWord } from '../common/quorum-words.js'
 import { badArgument, checkOption, checkOptions } from './arguments.js'
 import { Client, type ClientEvent, type ClientOptions, type Transport } from './client.js'
 import { ConnectionPool } from './connection-pool.js'
+import { DEFAULT_TIMEOUT_MS } from './deadline.js'
 import { HttpTargets } from './http-targets.js'
 import type { Platform } from './platform.js'
 
@@ -74,7 +75,7 @@ export function openOn(
           urls,
           direct: options.direct ?? directByDefault,
           zone: options.zone,
-          timeoutMs: options.timeoutMs ?? 5_000,
+          timeoutMs: options.timeoutMs ?? DEFAULT_TIMEOUT_MS,
           token,
           emit: (event: ClientEvent) => client?.tell(event),
         })

@@ -8,7 +8,7 @@
  */
 import { type Failure, RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
-import { decodeObject, encodeAttributes, type Sibling, splitRowKey } from '../kernel/index.js'
+import { decodeObject, type Sibling, splitRowKey } from '../kernel/index.js'
 import type { AtomicDone, Found, WriteRequest, Written } from '../node/requests.js'
 import { clockBallot } from '../protocol/atomic/floor.js'
 import { atomicBucket, isAtomicRowKey } from '../protocol/atomic/key-space.js'
@@ -18,6 +18,7 @@ import { parseExact } from '../protocol/documents/exact-numbers.js'
 import { DOCUMENT_ATTRIBUTES, isDocument } from '../protocol/documents/origins.js'
 import { splitDocument } from '../protocol/documents/split.js'
 import { isTouch } from '../protocol/documents/tombstone.js'
+import { SHOWN_ATTRIBUTES } from '../protocol/documents/versions.js'
 import { ABSENT, ANY, type AtomicOperation, type AtomicValue } from '../wire/atomic-operation.js'
 import type { CopiedRow } from '../wire/backup-rows.js'
 import { call, inBatches } from './buckets.js'
@@ -51,7 +52,6 @@ type Outcome = { readonly status: 'ok'; readonly effect: RestoreEffect } | Failu
 /** Between two writes of a streak: the time that it is kept, and as much again for the round and late timers. */
 const STREAK_GAP_MS = 2 * limits.streakMs
 const STRICT = { w: 'quorum', sloppy: false } as const
-const JSON_ATTRIBUTES = encodeAttributes({ contentType: 'application/json', contentEncoding: '', meta: [] })
 
 export async function overwrite(server: ServerState, request: Overwrite): Promise<Overwritten> {
   const { rows, deadlineMs } = request
@@ -221,7 +221,7 @@ function unstampedWriteMs(current: AtomicValue | undefined): number {
 
 /** Undefined for a document with siblings or meta, or one that is too large for a change. Those are put as JSON. */
 function replacementOf([document, ...others]: readonly Sibling[]): Change | undefined {
-  if (others.length > 0 || Buffer.compare(document!.attributes, JSON_ATTRIBUTES) !== 0) return undefined
+  if (others.length > 0 || Buffer.compare(document!.attributes, SHOWN_ATTRIBUTES) !== 0) return undefined
   try {
     return checkChange({ replaceAll: parseExact(Buffer.from(document!.value).toString()) })
   } catch (error) {

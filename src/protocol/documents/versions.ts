@@ -36,7 +36,8 @@ export interface Shown extends Sibling {
   readonly seen?: string | undefined
 }
 
-const SHOWN = typed('application/json', [])
+/** The attributes with which a document without meta is shown. */
+export const SHOWN_ATTRIBUTES = typed('application/json', [])
 
 function typed(contentType: string, meta: Attributes['meta']): Uint8Array {
   return encodeAttributes({ contentType, contentEncoding: '', meta })
@@ -85,7 +86,9 @@ function shown(versions: Versions): readonly Shown[] {
   try {
     const value = showDocument(versions.joined)
     const hasMeta = newest.attributes.length > DOCUMENT_ATTRIBUTES.length
-    const attributes = hasMeta ? typed('application/json', decodeAttributes(newest.attributes).meta) : SHOWN
+    const attributes = hasMeta
+      ? typed('application/json', decodeAttributes(newest.attributes).meta)
+      : SHOWN_ATTRIBUTES
     const seen = seenText(versions.joined)
     return [{ ...newest, expiryMs: lastExpiryMs(versions.siblings), attributes, value, seen }]
   } catch (error) {

@@ -17,6 +17,7 @@
  * The horizon is a reserved register, which earlier builds carry without obeying it. It is raised only when all
  * members obey it, and a member can still be downgraded afterwards.
  */
+import { latin1 } from '../../common/bytes.js'
 import { limits } from '../../common/limits.js'
 import { WIRE_OF_FREED_BUCKETS } from '../../wire/versions.js'
 import { type BucketRegister, HORIZON, HORIZON_AUTHOR, isSetting, mergeBuckets } from './buckets.js'
@@ -78,14 +79,14 @@ export class DroppedBuckets {
       return
     }
     const highest = state.buckets.reduce((most, { stamp }) => Math.max(most, stamp), 0)
-    this.#stamps.set(Buffer.from(digest).toString('hex'), highest)
+    this.#stamps.set(latin1(digest), highest)
     if (this.#stamps.size > STATES_REMEMBERED) this.#stamps.delete(this.#stamps.keys().next().value!)
     this.#shown.set(this.#self, highest)
   }
 
   /** A member has this digest on its disk. */
   shown(member: string, digest: Uint8Array): void {
-    const stamp = this.#stamps.get(Buffer.from(digest).toString('hex'))
+    const stamp = this.#stamps.get(latin1(digest))
     if (stamp !== undefined) this.#shown.set(member, stamp)
   }
 

@@ -3,6 +3,7 @@
  * it. Then it is given an end in the past, which retires it (tokens.ts): it leaves the gossip, and stays on the disks
  * among the latest retired records, where it still beats an old copy of the token. Earlier builds treat it the same way.
  */
+import { latin1 } from '../../common/bytes.js'
 import { limits } from '../../common/limits.js'
 import { RETIRED_AFTER_MS, type TokenRecord } from './tokens.js'
 
@@ -28,12 +29,12 @@ export class RevokedTokens {
     this.#since = new Map()
     for (const { hash, revoked } of records) if (revoked) this.#since.set(hash, before.get(hash) ?? number)
     this.isDue = this.#since.size >= (bytes > limits.tokensBytes ? 1 : MIN_REVOKED)
-    this.#numbers.set(Buffer.from(digest).toString('hex'), number)
+    this.#numbers.set(latin1(digest), number)
     if (this.#numbers.size > DIGESTS_REMEMBERED) this.#numbers.delete(this.#numbers.keys().next().value!)
   }
 
   shown(member: string, digest: Uint8Array): void {
-    const number = this.#numbers.get(Buffer.from(digest).toString('hex'))
+    const number = this.#numbers.get(latin1(digest))
     if (number !== undefined) this.#shown.set(member, number)
   }
 

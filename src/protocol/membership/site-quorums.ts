@@ -5,12 +5,13 @@
  * register under a reserved name says which words they stand for. It counts only while both have the same stamp and
  * author, so any later setting by any build ends it.
  */
+import { latin1 } from '../../common/bytes.js'
 import { digestOf } from '../../kernel/index.js'
 import { atomicBucket } from '../atomic/key-space.js'
 import { isSiteQuorum, type QuorumChoice } from '../coordinator/quorum.js'
 import type { BucketProperties, BucketRegister } from './buckets.js'
 
-const PREFIX = Buffer.from(atomicBucket(Buffer.from('sites '))).toString('latin1')
+const PREFIX = latin1(atomicBucket(Buffer.from('sites ')))
 /** In the second register, by number. */
 const WORDS = [undefined, 'local', 'zones'] as const
 
@@ -56,7 +57,7 @@ export function settingsIn(registers: readonly BucketRegister[]): readonly Bucke
 
 /** A bucket's name may be as long as a register's, so it is hashed. */
 function secondName(bucket: string): string {
-  return PREFIX + Buffer.from(digestOf(Buffer.from(bucket, 'latin1'))).toString('latin1')
+  return PREFIX + latin1(digestOf(Buffer.from(bucket, 'latin1')))
 }
 
 function numberOf(choice: QuorumChoice | undefined): number | undefined {

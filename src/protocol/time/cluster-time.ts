@@ -17,6 +17,7 @@
  */
 import { limits } from '../../common/limits.js'
 import type { ClockReading, TimeBasis } from '../../wire/time.js'
+import { quorum } from '../coordinator/quorum.js'
 
 /** A wall clock this close to the cluster's time is used as it is. A sudden change by more is a jump. */
 export const CLOSE_MS = 50
@@ -242,7 +243,7 @@ export class ClusterTime {
 
 /** Where the median of `count` clocks lies, of which some are measured; and whether a majority of them agrees. */
 function medianOf(clocks: readonly Range[], count: number): { range: Range; isAgreed: boolean } {
-  const majority = Math.floor(count / 2) + 1
+  const majority = quorum(count)
   if (clocks.length < majority)
     return { range: { low: Number.NEGATIVE_INFINITY, high: Number.POSITIVE_INFINITY }, isAgreed: false }
   const lows = clocks.map(({ low }) => low).sort((a, b) => a - b)
