@@ -186,7 +186,8 @@ export class Listing<Value> {
   /** Reads a key by itself if the node sent no values. */
   async *#entriesOf(
     { keys, entries }: Answer,
-    options: Options,
+    // Each read would search these for typos again.
+    { start, end, reverse, limit, cursor, ...options }: Options,
   ): AsyncGenerator<[string, Value], void, undefined> {
     const [caller, bucket] = [this.#caller, this.#bucket]
     const read = async (at: number) => {

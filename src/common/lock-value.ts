@@ -72,11 +72,13 @@ function holderIn(text: string): LockHolder {
   return { lease, version: Number(version), ttlMs: Number(ttlMs), attempt, label }
 }
 
+const utf8 = new TextDecoder()
+
 /** Takes any bytes. */
 export function lockIn(value: Uint8Array | undefined): LockValue | undefined {
   if (value === undefined) return undefined
   try {
-    const { holder: text, waiting } = JSON.parse(new TextDecoder().decode(value))
+    const { holder: text, waiting } = JSON.parse(utf8.decode(value))
     const holder = holderIn(text)
     const isLock =
       typeof text === 'string' &&

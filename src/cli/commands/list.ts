@@ -131,7 +131,8 @@ async function* pages<Item>(
       const query = { ...listing.query, cursor, limit: `${pageSize(left)}`, timeout: timeout?.toString() }
       const answer = await askWithRetries(url, { method: 'GET', path, query, timeoutMs: timeout, agent })
       if (atomic) refuseOldNode(answer, url)
-      if (lacksRanges(errorBody(answer)?.message ?? '')) throw new Fault(RANGES_NEED_UPGRADE)
+      if (answer.status >= 400 && lacksRanges(errorBody(answer)?.message ?? ''))
+        throw new Fault(RANGES_NEED_UPGRADE)
       if (member === 'buckets' && codeOf(answer) === 'NOT_FOUND' && url.pathname === '/')
         throw new Fault(`${url.origin} runs a version that cannot list buckets: upgrade it, or name a BUCKET`)
       const page = json<Record<typeof member, Item[]> & { cursor: string | null }>(answer, url, [

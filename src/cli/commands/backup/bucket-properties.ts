@@ -18,13 +18,13 @@ export interface RestoredProperties {
   readonly failed: readonly { readonly bucket: string; readonly reason: string }[]
 }
 
-/** A bucket that has any properties keeps them all. */
+/** A bucket that has any properties keeps them all. `present` is the result of `propertiesIn`. */
 export async function restoreProperties(
   members: Members,
   saved: readonly SavedBucket[],
+  present: readonly SavedBucket[] | undefined,
   isDryRun: boolean,
 ): Promise<RestoredProperties> {
-  const present = saved.length === 0 ? [] : await propertiesIn(members)
   if (present === undefined) {
     const reason = 'a member runs a release before 0.3.0; the manifest of the backup has them'
     return { set: [], failed: saved.map(({ bucket }) => ({ bucket, reason })) }

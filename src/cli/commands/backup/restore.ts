@@ -113,9 +113,9 @@ class Restore {
     const { bucket, overwrite, prune, restoreAtomic, dryRun } = settings
     // Properties come first: they decide how the restored keys read.
     const saved = this.#savedBuckets()
-    const present = (await propertiesIn(members)) ?? []
-    const properties = await restoreProperties(members, saved, dryRun)
-    const buckets = [...present, ...saved.filter((one) => properties.set.includes(one.bucket))]
+    const present = await propertiesIn(members)
+    const properties = await restoreProperties(members, saved, present, dryRun)
+    const buckets = [...(present ?? []), ...saved.filter((one) => properties.set.includes(one.bucket))]
     const rewrite = isRewrite(settings) ? new OverwriteTarget(members, backup, settings) : undefined
     const target =
       rewrite ?? (await MergeTarget.find({ members, manifest: backup.manifest, settings, buckets }))
