@@ -6,7 +6,7 @@
  * key then holds `true`, and still decides whether it exists.
  *
  * better-auth changes a session by a `get` and a `set`, which would undo a sign-out between them. So a deleted session leaves
- * a mark in its key, and a session is written only on the condition that there is none.
+ * a mark in its key, and a session is saved by a conditional write that fails on that mark.
  */
 import type { AtomicRead } from '../client/atomic.js'
 import type { Client } from '../client/client.js'

@@ -104,7 +104,7 @@ function expiresByCluster({ value, expiresAt }: Version<SessionRecord>): boolean
   return expiresAt !== undefined && hasGrace(value)
 }
 
-/** An import writes a record again, without the tombstones that were beside it. The first stores do so for a touch. */
+/** False for a record that an import or an early store's touch has rewritten: that write may have dropped a logout's tombstone. */
 function keepsTombstones(version: Version<SessionRecord>): boolean {
   const { value, writtenAt } = version
   return Math.abs(writtenAt.getTime() - (value.checkedMs ?? 0)) < SAME_WRITE_MS && expiresByCluster(version)

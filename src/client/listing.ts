@@ -20,7 +20,7 @@ export interface RangeOptions extends CallOptions {
 }
 
 export interface ListOptions extends RangeOptions {
-  /** At most so many keys. Default: all, or 100 for a page. */
+  /** The maximum number of keys. Default: all, or 100 for a page. */
   readonly limit?: number | undefined
 }
 
@@ -167,7 +167,7 @@ export class Listing<Value> {
     }
     const ask = async (fields: Fields) =>
       (await this.#caller.call(fields, false, deadline)) as unknown as Answer
-    // Older nodes refuse these fields, whatever their values.
+    // Nodes of 0.2.0 refuse these fields even if they are null or false, so those are left out.
     const range = {
       start: options.start ?? undefined,
       end: options.end ?? undefined,

@@ -92,7 +92,7 @@ async function run(group: ProcessGroup, { signal }: Lock, program: string): Prom
   else signal.addEventListener('abort', lost)
   try {
     const end = await group.ended
-    // A command that was stopped halfway has not succeeded, whatever it says.
+    // After a lost lock the exit code is never 0, even if the command's was.
     return typeof end === 'string' ? codeOf(end) : end || Number(signal.aborted)
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException

@@ -2,7 +2,7 @@
  * The requests that wait for locks at this node. A lock's key has the order of all waiters (src/common/lock-value.ts).
  * This class takes the steps for its own: it joins the queue, takes an offer, and leaves when a wait ends.
  *
- * It learns of a lock from the results of those steps, and from one watch of the key, whatever the number of waiters.
+ * It learns a lock's state from the results of those steps, and from one watch of the key that all waiters share.
  * What it has learnt only suggests the next step, which a round decides. So an outdated state only costs a step.
  */
 import { latin1 } from '../../common/bytes.js'

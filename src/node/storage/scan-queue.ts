@@ -67,7 +67,7 @@ interface Waiting {
 
 /** The limit per page. Later listings rewrite the rest. */
 const INDEX_ROWS_HEALED = 64
-/** Reading so many index rows costs about as much as a second seek. */
+/** The read-ahead of a bucket listing, in index rows. It costs about as much as one more seek. */
 const BUCKET_ROWS_AHEAD = 48
 
 const NOTHING = new Uint8Array(0)

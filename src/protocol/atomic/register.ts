@@ -20,7 +20,7 @@ export interface RegisterState {
   readonly attributes: Uint8Array
   /** In wall milliseconds; 0: never. */
   readonly expiryMs: number
-  /** When the value was written or deleted. */
+  /** When the expiry was set; without one, when the value was written or deleted. */
   readonly wallMs: number
   readonly names: Names
   /** Writes up to this version may be missing from `names`. */

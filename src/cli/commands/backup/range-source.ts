@@ -53,7 +53,7 @@ interface Survey extends Chunk {
 
 export interface ComparedRow {
   readonly rowKey: Uint8Array
-  /** Its object in the earlier copy, and in the cluster. Undefined where there is none. */
+  /** The row's object in the earlier backup, and in the cluster. Undefined if that side lacks the row. */
   readonly saved: Uint8Array | undefined
   present: Uint8Array | undefined
   /** All owners that answered had the same. */
