@@ -9,6 +9,7 @@ import { limits } from '../common/limits.js'
 import type { BucketsFound, Failure, Listed, ListRequest, QuorumChoice, Written } from '../node/requests.js'
 import { afterPrefix, successor } from '../node/storage/format.js'
 import { atomicBucket, atomicBucketName, isAtomicBucket } from '../protocol/atomic/key-space.js'
+import { WIRE_OF_SITES } from '../wire/versions.js'
 import type { Caller } from './access.js'
 import { badParameter } from './http/url.js'
 import type { Purpose } from './sealed-token.js'
@@ -95,7 +96,9 @@ const NO_BYTES = new Uint8Array(0)
 export async function clearStep(server: ServerState, step: ClearStep): Promise<Cleared | Failure> {
   const { bucket, prefix, after, deadlineMs } = step
   // Like the read that each delete begins with.
-  const r = (step.w ?? server.database.bucket(bucket)?.w) === 'local' ? 'local' : 'quorum'
+  const { database } = server
+  const isLocal = (step.w ?? database.bucket(bucket)?.w) === 'local'
+  const r = isLocal && database.cluster().versions.wire >= WIRE_OF_SITES ? 'local' : 'quorum'
   const listing = {
     bucket,
     prefix,

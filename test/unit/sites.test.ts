@@ -242,6 +242,11 @@ test('while a member runs 0.2.0 the words are refused, and buckets that have the
     'far',
   )
   t.true(cluster.has(host, 'k'))
+  const listing = { bucket: BUCKET, prefix: new Uint8Array(0), after: undefined, limit: 10 }
+  t.like(
+    cluster.ask(host, (node, deadlineMs, done) => node.list({ ...listing, deadlineMs }, done)),
+    { status: 'ok' },
+  )
 })
 
 test('the words of a bucket are stored as quorums that 0.2.0 knows, and end with any later setting', (t) => {

@@ -123,8 +123,9 @@ export class Listing implements Service {
     if (request.r !== undefined && isAtomicBucket(request.bucket)) return done(NO_ATOMIC_R)
     // A bucket's r=one is for single reads: a listing that rests on one owner would miss keys.
     const isLocal = !isAtomicBucket(request.bucket) && propertiesOf(membership, request.bucket)?.r === 'local'
-    const r = request.r ?? (isLocal ? 'local' : 'quorum')
-    if (r === 'local' && wireInUse() < WIRE_OF_SITES) return done(NO_SITES)
+    const hasSites = wireInUse() >= WIRE_OF_SITES
+    const r = request.r ?? (isLocal && hasSites ? 'local' : 'quorum')
+    if (r === 'local' && !hasSites) return done(NO_SITES)
     if (resolveQuorum(r, n) === undefined) return done(outOfRange('r', n))
     const { after, deadlineMs } = request
     const halfTimeMs = (nowMs + deadlineMs) / 2
