@@ -11,7 +11,6 @@ import {
   isGrantedTo,
   type LockClaim,
   type LockStep,
-  type LockValue,
   lockIn,
   MAX_QUEUED,
   placesIn,
