@@ -27,7 +27,7 @@ export const TIME_CANARIES: readonly Canary[] = [
     description: 'A node that has measured no other clock takes its own for the median.',
     breaks: ['time'],
     focus: LEASES,
-    patches: [{ file: TIME, find: 'Math.floor(count / 2) + 1', replace: '1' }],
+    patches: [{ file: TIME, find: 'quorum(count)', replace: '1' }],
   },
   {
     name: 'lease-ends-by-own-clock',
