@@ -12,7 +12,7 @@ import { anyKey } from './keys.js'
 import type { Line } from './next-line.js'
 import { Turns } from './turns.js'
 
-/** Fields hold bytes, a Map of bytes, or what JSON can. */
+/** Fields hold bytes, a Map of bytes, Infinity, or what JSON can. */
 export type Entry = Readonly<Record<string, unknown>>
 
 interface Part {
@@ -30,7 +30,8 @@ function mapFields(entry: Entry, change: (value: unknown) => unknown): Entry {
 }
 
 function encoded(entry: Entry): Uint8Array {
-  const plain = (value: unknown) => (isBytes(value) || isMap(value) ? value : JSON.stringify(value))
+  const json = (value: unknown) => (value === Number.POSITIVE_INFINITY ? '1e999' : JSON.stringify(value))
+  const plain = (value: unknown) => (isBytes(value) || isMap(value) ? value : json(value))
   // A copy, since the encoder's buffer may be larger.
   return new Uint8Array(CODECS.msgpack.encode(mapFields(entry, plain)))
 }

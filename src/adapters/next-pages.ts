@@ -4,6 +4,9 @@
  *
  * A page of the build has a tag of its own, which is revalidated when a render replaces it. So it does not come back
  * when that entry has expired, or cannot be read.
+ *
+ * `res.revalidate()` reaches a handler as a render, whose write may be lost in an outage or overtaken by an earlier render.
+ * So it revalidates another tag of the page, as of its own beginning. That outdates every earlier render, of any build.
  */
 import { limits } from '../common/limits.js'
 import { boundedTtlMs } from './durations.js'
@@ -15,6 +18,7 @@ import type { Freshness, Stamp, Tags } from './next-tags.js'
 export interface HandlerContext {
   readonly fs?: { readFile(path: string, encoding: 'utf8'): Promise<string> }
   readonly serverDistDir?: string
+  readonly _requestHeaders?: Readonly<Record<string, unknown>>
 }
 
 export interface CallContext {
@@ -50,6 +54,8 @@ export interface Shared {
 const TAGS_HEADER = 'x-next-cache-tags'
 const STALE_TAG = 'rotunda-stale'
 const BUILT_TAG = 'rotunda-built:'
+const RENEWED_TAG = 'rotunda-renewed:'
+const RENEW_HEADER = 'x-prerender-revalidate'
 
 function tagsOf(value: CacheValue): string[] {
   const header = value?.headers?.[TAGS_HEADER]
@@ -62,7 +68,7 @@ export class Pages {
   readonly #context: HandlerContext
   readonly #files: () => Promise<Handler | undefined>
   /** The last read of each key, which is before its render begins. */
-  readonly #reads = new Map<string, { readonly atMs: number; readonly context: CallContext }>()
+  readonly #reads = new Map<string, { atMs: number; context: CallContext; isNew: boolean }>()
 
   /** `files` gives Next.js's own handler. */
   constructor(shared: Shared, context: HandlerContext, files: () => Promise<Handler | undefined>) {
@@ -74,7 +80,7 @@ export class Pages {
   async get(key: string, context: CallContext): Promise<Cached | null> {
     const found = await this.#find(key, context)
     if (this.#reads.size >= limits.nextTags) this.#reads.clear()
-    this.#reads.set(key, { atMs: nowMs(), context })
+    this.#reads.set(key, { atMs: nowMs(), context, isNew: found === null })
     if (!found || found.freshness === 'expired') return null
     return found.freshness === 'fresh' ? found.cached : await this.#asStale(found.cached)
   }
@@ -87,6 +93,9 @@ export class Pages {
     const entry = { ...value, $: { lastModified, cacheControl: context.cacheControl, stamp } }
     const name = await this.#nameOf(key, value?.kind)
     await entries.set(name, entry, boundedTtlMs(ttlMs))
+    // Any visitor can send the header, so a path that had no page gets no mark.
+    if (name.startsWith('page/') && read && !read.isNew && this.#context._requestHeaders?.[RENEW_HEADER])
+      await tags.revalidate([RENEWED_TAG + key], 0, read.atMs)
     const kind = value?.kind.startsWith('APP_') ? value.kind : 'PAGES'
     const built = await this.#built(name, key, read?.context ?? { ...context, kind })
     // Only once for a build. Each later render would outdate the page of the next build, too.
@@ -106,16 +115,18 @@ export class Pages {
     }
   }
 
+  /** Null if there is no such entry. Undefined if the cluster cannot say. */
   async #find(
     key: string,
     context: CallContext,
-  ): Promise<{ cached: Cached; freshness: Freshness } | undefined> {
+  ): Promise<{ cached: Cached; freshness: Freshness } | null | undefined> {
     const { entries, tags } = this.#shared
     const name = await this.#nameOf(key, context.kind)
     const asked = ({ value }: Cached) => [
       ...(context.tags ?? []),
       ...(context.softTags ?? []),
       ...tagsOf(value),
+      ...(name.startsWith('page/') ? [RENEWED_TAG + key] : []),
     ]
     const stored = await entries.get(name)
     if (stored) {
@@ -125,7 +136,7 @@ export class Pages {
       return { cached, freshness: await tags.freshness(stamp, asked(cached)) }
     }
     const cached = await this.#built(name, key, context)
-    if (!cached) return undefined
+    if (!cached) return stored
     return {
       cached,
       freshness: await tags.freshnessOfBuilt(cached.lastModified, [...asked(cached), BUILT_TAG + key]),

@@ -78,11 +78,10 @@ export class Tags {
   }
 
   /** Entries with these tags are served stale for `staleMs`. It holds here at once; what cannot be written now is written later. */
-  async revalidate(tags: readonly string[], staleMs: number): Promise<void> {
+  async revalidate(tags: readonly string[], staleMs: number, revalidatedMs = nowMs()): Promise<void> {
     const keys = tags.map((tag) => anyKey(PREFIX + tag))
     if (this.#unsent.size + keys.filter((key) => !this.#unsent.has(key)).length > limits.nextTags)
       throw new Error(`more than ${limits.nextTags} revalidated tags would wait for the cluster`)
-    const revalidatedMs = nowMs()
     const staleUntilMs = staleMs > 0 ? revalidatedMs + Math.min(staleMs, this.#ttlMs) : 0
     for (const key of keys) {
       const mark = { revalidatedMs, expiredMs: staleMs > 0 ? 0 : revalidatedMs, staleUntilMs }

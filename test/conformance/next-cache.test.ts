@@ -30,10 +30,17 @@ function replica(client: Pick<Client, 'bucket'>, options: CacheHandlerOptions, b
   // Next.js is not installed here, so there are no pages of a build.
   const onError = (error: unknown) => /'next'/.test(`${error}`) || errors.push(`${error}`)
   const Handler = createCacheHandler(client, { ...options, onError })
-  const request = () => new Handler({ fs: { readFile: async () => buildId }, serverDistDir: '' })
+  const request = (_requestHeaders = {}) =>
+    new Handler({ fs: { readFile: async () => buildId }, serverDistDir: '', _requestHeaders })
   const html = async (key = '/shop') =>
     ((await request().get(key, PAGE))?.value as { html?: string } | undefined)?.html
-  return { Handler, request, html, errors }
+  /** What `res.revalidate()` does. */
+  const renew = async (text: string, key = '/shop') => {
+    const handler = request({ 'x-prerender-revalidate': 'secret' })
+    await handler.get(key, PAGE)
+    await handler.set(key, page(text), {})
+  }
+  return { Handler, request, html, renew, errors }
 }
 
 async function replicas(options: CacheHandlerOptions = {}) {
@@ -211,6 +218,45 @@ test('without the cluster a replica caches by itself, and its revalidations are 
   await t.throwsAsync(a.request().revalidateTag(many), { message: /would wait for the cluster/ })
   line.isAway = false
   await until('the revalidation has arrived', async () => (await b.html()) === undefined)
+})
+
+test('a page that is renewed on demand without the cluster does not go back to its old text', async (t) => {
+  const { b, bucket } = await replicas()
+  const line = unreliable()
+  const a = replica(line, { bucket })
+  await b.request().set('/shop', page('old'), {})
+  line.isAway = true
+  await a.renew('new')
+  t.is(await a.html(), 'new')
+  line.isAway = false
+  await until('the old page is outdated', async () => (await b.html()) !== 'old')
+  t.not(await a.html(), 'old')
+})
+
+test('a page that is renewed on demand outdates earlier renders, also those of other builds', async (t) => {
+  const { a, b, bucket } = await replicas()
+  const next = replica(db, { bucket }, 'two')
+  for (const { request } of [a, next]) await request().set('/shop', page('old'), {})
+  const slow = b.request()
+  await slow.get('/shop', PAGE)
+  await a.renew('new')
+  t.deepEqual([await a.html(), await b.html()], ['new', 'new'])
+  await slow.set('/shop', page('old'), {})
+  t.is(await a.html(), undefined)
+  await until('the other build knows', async () => (await next.html()) === undefined)
+})
+
+test('the first render of a page leaves no mark, whatever the headers of its request', async (t) => {
+  const { a, bucket } = await replicas()
+  await a.renew('first')
+  t.deepEqual((await db.bucket(bucket).page({ prefix: 'tag/' })).entries, [])
+})
+
+test('a cached function keeps a lifetime of Infinity', async (t) => {
+  const { a, b } = await replicas()
+  const times = { stale: Infinity, revalidate: Infinity, expire: Infinity }
+  await a.Handler.set('f', Promise.resolve({ ...(await cached('')), ...times }))
+  t.like(await b.Handler.get('f'), times)
 })
 
 /** A process whose build, made at `builtMs`, has the page `/shop`. */

@@ -116,6 +116,16 @@ test('without the cluster pages are served, and a revalidation arrives when it i
   await renewed(b, 'data', old)
 })
 
+test('a page of the Pages Router that is renewed without the cluster does not go back', async () => {
+  const old = await agreed('old')
+  cluster.pause('n1', 'n2', 'n3')
+  await fetch(`${a}/api/renew`)
+  await renewed(a, 'old', old)
+  await cluster.heal()
+  await renewed(b, 'old', old)
+  assert.notEqual(await agreed('old'), old)
+})
+
 test('without one node, nothing changes', async () => {
   const old = await agreed('data')
   await cluster.stop('n1')
