@@ -31,6 +31,13 @@ const read = await lists.get('k')
 export const first: string | undefined = read.found ? read.value[0] : undefined
 `
 
+/** `export *` leaves these out. */
+const DEFAULT_EXPORTS = `import KeyvRotunda from 'rotunda-client/keyv'
+import rotundaDriver from 'rotunda-client/unstorage'
+export const purge = KeyvRotunda.prototype.purge
+export const driver = rotundaDriver({ base: 'app' })
+`
+
 /** Loads every entry point in both ways, and uses a store. It must end without `close`. */
 const SERVICE = `import assert from 'node:assert/strict'
 import { createRequire } from 'node:module'
@@ -98,7 +105,7 @@ async function types() {
     .filter((subpath) => !subpath.endsWith('.json'))
     .map((subpath, index) => `export * as entry${index} from 'rotunda-client${subpath.slice(1)}'\n`)
   const files = ['service.mts', 'service.cts']
-  for (const file of files) writeFileSync(path.join(folder, file), imports.join(''))
+  for (const file of files) writeFileSync(path.join(folder, file), DEFAULT_EXPORTS + imports.join(''))
   const options = '--noEmit --strict --module nodenext --target es2022 --types node'.split(' ')
   return (await output([TSC, ...options, ...files])) ?? (await browserTypes())
 }

@@ -50,10 +50,12 @@ const load = vm && !(vm instanceof Object) && Reflect.get(module, 'require')
 module.exports = load ? load.call(module, './sandbox.cjs')['${subpath}']() : require('${esModule}')
 `,
   )
-  writeFileSync(
-    file.replace(/\.cjs$/, '.d.cts'),
-    `// @ts-ignore With "module": "node16", TypeScript does not know that Node can require an ES module.\nexport * from '${esModule}'\n`,
+  const hasDefault = /^export default /m.test(readFileSync(path.join(ROOT, conditions.default), 'utf8'))
+  const types = ['*', ...(hasDefault ? ['{ default }'] : [])].map(
+    (names) =>
+      `// @ts-ignore With "module": "node16", TypeScript does not know that Node can require an ES module.\nexport ${names} from '${esModule}'\n`,
   )
+  writeFileSync(file.replace(/\.cjs$/, '.d.cts'), types.join(''))
 }
 
 export async function makeCommonJs() {
