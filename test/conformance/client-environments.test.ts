@@ -110,6 +110,7 @@ test('what is no URL, a near miss of an option and a path for a certificate are 
   for (const url of [undefined, null, 7400, '7400', true, {}, [undefined], 'http://undefined:7400'])
     t.throws(() => open(url as never), { instanceOf: TypeError, message: /is not the URL of a node/ })
   await t.throwsAsync(connect(urlOf(server), { timeout: 5 } as never), { message: /did you mean timeoutMs/ })
+  await t.throwsAsync(connect(urlOf(server), { zones: 'a' } as never), { message: /did you mean zone/ })
   t.throws(() => open(urlOf(server), { transport: 'https' as never }), { message: /'websocket' or 'http'/ })
   t.throws(() => open(urlOf(server), { tls: { ca: ['certs/ca.pem'] } }), {
     message: /tls.ca takes the content/,
