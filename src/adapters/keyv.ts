@@ -17,6 +17,7 @@ import { newest } from '../client/merges.js'
 import { type Expiring, ExpirySupport, isExpired, purge } from './expiring.js'
 import { storedKey } from './keys.js'
 import { Outage } from './outage.js'
+import { Turns } from './turns.js'
 
 export interface KeyvRotundaOptions {
   /** Default `keyv`. */
@@ -96,6 +97,8 @@ export class KeyvRotunda {
   readonly #bucket: Bucket<Entry>
   readonly #expiry = new ExpirySupport()
   readonly #outage = new Outage((key, options) => this.#bucket.get(key, options))
+  /** The client orders the calls of a key. A listing must wait for earlier writes itself. */
+  readonly #writes = new Turns(Number.POSITIVE_INFINITY)
   readonly #errorListeners: ((error: unknown) => void)[] = []
   #namespace: string | undefined
   /** The major version of the Keyv that has taken the store. */
@@ -179,7 +182,7 @@ export class KeyvRotunda {
   /** Resolves with whether each entry was written. Keyv 5 does not get it, because it would skip its own hooks. */
   get setMany(): (entries: readonly SetEntry[]) => Promise<ByVersion> {
     const setMany = async (entries: readonly SetEntry[]) =>
-      this.#outcomes(await settleAll(entries, (entry) => this.#set(entry)))
+      this.#outcomes(await this.#writes.include(settleAll(entries, (entry) => this.#set(entry))))
     return (this.#version === 5 ? undefined : setMany)!
   }
 
@@ -192,14 +195,14 @@ export class KeyvRotunda {
       this.#bucket.delete(place.stored),
       this.#deleteFormer(place),
     ] as const
-    const [read, , former] = await this.#outage.write(Promise.all(calls))
+    const [read, , former] = await this.#outage.write(this.#writes.include(Promise.all(calls)))
     const entry = read.value ?? former
     return entry !== undefined && !isExpired(entry)
   }
 
   /** For Keyv 6, whether each key existed; else whether any did. */
   async deleteMany(keys: readonly string[]): Promise<ByVersion> {
-    const results = await settleAll(keys, (key) => this.delete(key))
+    const results = await this.#writes.include(settleAll(keys, (key) => this.delete(key)))
     return this.#version === 6 ? this.#outcomes(results) : this.#outcomes(results, true).includes(true)
   }
 
@@ -213,7 +216,8 @@ export class KeyvRotunda {
   /** Removes the keys of the namespace, or all of the bucket where there is none. */
   async clear(): Promise<void> {
     this.#refuseIfShared('clear()')
-    await this.#outage.write(this.#bucket.clear({ prefix: this.#prefixOf(this.#namespace) || undefined }))
+    const prefix = this.#prefixOf(this.#namespace) || undefined
+    await this.#outage.write(this.#writes.settled().then(() => this.#bucket.clear({ prefix })))
   }
 
   /** Removes expired values that an older store wrote, or that were written to a cluster without expiry. Resolves with their number. */
@@ -250,7 +254,7 @@ export class KeyvRotunda {
   }
 
   #set(entry: SetEntry): Promise<boolean> {
-    return this.#outage.write(this.#write(entry))
+    return this.#outage.write(this.#writes.include(this.#write(entry)))
   }
 
   async #write({ key, value, expires, ttl }: SetEntry): Promise<boolean> {
@@ -313,6 +317,7 @@ export class KeyvRotunda {
     if (takenBy !== this.#namespace && this.#earlierNamespaces.has(takenBy))
       return this.#report(this.#sharedError('iterator()', takenBy))
     const prefix = this.#prefixOf(namespace)
+    await this.#writes.settled()
     for await (const [stored, entry] of this.#bucket.entries(prefix ? { prefix } : {})) {
       const isBare = this.#version === 6 || entry.isBare
       if (!isExpired(entry)) yield [(entry.key ?? stored).slice(isBare ? prefix.length : 0), entry.value]

@@ -32,7 +32,7 @@ export function timeoutMsOf(db: object | undefined, given?: number): number {
 export class Turns {
   readonly #timeoutMs: number
   /** The last turn of each key that has one. */
-  readonly #last = new Map<string, Turn>()
+  readonly #last = new Map<string | symbol, Turn>()
   #waiting = 0
 
   /** A turn that has not begun within `timeoutMs` rejects with TIMEOUT. */
@@ -43,6 +43,13 @@ export class Turns {
   /** Resolves when the calls so far have ended. */
   async settled(): Promise<void> {
     if (!ISOLATES_REQUESTS) await Promise.allSettled([...this.#last.values()].map(({ result }) => result))
+  }
+
+  /** Makes `settled` wait for a call that needs no turn. */
+  include<Result>(result: Promise<Result>): Promise<Result> {
+    const key = Symbol()
+    this.#last.set(key, { gathers: undefined, items: [], result })
+    return result.finally(() => this.#last.delete(key))
   }
 
   /** Runs `work` after the earlier calls of the key, whether they fail or not. */

@@ -133,6 +133,7 @@ export function rotundaDriver(from: Database | RotundaDriverConfig = {}, given: 
   }
 
   async function listKeys(prefix: string | undefined): Promise<string[]> {
+    await items().settled()
     const keys: string[] = []
     for await (const key of items().bucket().keys(under(prefix)))
       if (!isPart(key)) keys.push(key.slice(base.length))

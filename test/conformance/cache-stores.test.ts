@@ -44,6 +44,34 @@ for (const [name, storeOf] of Object.entries(STORES))
     }
   })
 
+/** More than Keyv writes at a time. */
+const KEYS = Array.from({ length: 150 }, (_, index) => `k${index}`)
+
+async function keysOf(store: KeyvRotunda): Promise<string[]> {
+  const keys = []
+  for await (const [key] of store.iterator()) keys.push(key)
+  return keys
+}
+
+// Alone, since its load would delay the probes of the tests below.
+test.serial(
+  'Keyv: clear and iterator follow the writes before them, also if those were not awaited',
+  async (t) => {
+    const store = new KeyvRotunda(db, { bucket: await newBucket() })
+    const setAll = () => store.setMany(KEYS.map((key) => ({ key, value: '' })))
+    await Promise.all([setAll(), store.clear()])
+    await Promise.all([store.set('k', 'first'), store.set('k', 'last'), store.clear()])
+    t.deepEqual(await keysOf(store), [])
+    t.is((await Promise.all([setAll(), keysOf(store)]))[1].length, KEYS.length)
+    t.deepEqual((await Promise.all([store.deleteMany(KEYS), keysOf(store)]))[1], [])
+  },
+)
+
+test('unstorage: getKeys follows the writes before it, also if those were not awaited', async (t) => {
+  const { setItem, getKeys } = rotundaDriver(db, { bucket: await newBucket() })
+  t.deepEqual((await Promise.all([setItem('k', ''), getKeys()]))[1], ['k'])
+})
+
 /** While it is `silent`, the cluster holds back requests until `goOn`. While it is `away`, it refuses them, and always those of the key `lost`. */
 function unreliable() {
   const held: (() => void)[] = []
