@@ -13,7 +13,7 @@ const LIBRARIES = [
   'keyv6@npm:keyv@6',
   'fastify@5',
   '@fastify/cookie@11',
-  '@fastify/session@11.1',
+  '@fastify/session@11',
   '@fastify/rate-limit@11',
   'express-rate-limit@8',
 ]

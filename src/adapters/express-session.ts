@@ -32,6 +32,13 @@ export class RotundaStore extends Store {
     return answer(this.#sessions.set(id, session), done)
   }
 
+  /** For @fastify/session 11.2, as in `rotunda/fastify-session`. */
+  compareAndSet(id: string, expected: string, session: SessionData): Promise<void>
+  compareAndSet(id: string, expected: string, session: SessionData, done: Done | undefined): void
+  compareAndSet(id: string, expected: string, session: SessionData, done?: Done): unknown {
+    return answer(this.#sessions.set(id, session, expected), done)
+  }
+
   /** Requests that are under way cannot bring the session back, in this process or another. */
   override destroy(id: string): Promise<void>
   override destroy(id: string, done: Done | undefined): void

@@ -1,6 +1,7 @@
 /** `rotunda/fastify-session`: sessions of Fastify applications: `app.register(fastifySession, { store: new RotundaStore(db), … })`. */
 import type { Client } from '../client/client.js'
 import { answer, type Callback, eitherStyle } from './callbacks.js'
+import { generationOf, METADATA } from './session-generations.js'
 import type { SessionData } from './session-records.js'
 import { type DestroyAllOptions, type SessionOptions, Sessions, type User } from './sessions.js'
 
@@ -15,7 +16,12 @@ function contentOf(session: SessionData, sinceMs?: number): string {
   const computedMs = new Date(expires).getTime() - cookie.originalMaxAge
   const isComputed =
     cookie.originalMaxAge && (sinceMs === undefined || (computedMs >= sinceMs && computedMs <= Date.now()))
-  return JSON.stringify({ ...session, cookie: isComputed ? cookie : { ...cookie, expires } })
+  // Sessions from before 11.2 lack the metadata, which is no change.
+  return JSON.stringify({
+    ...session,
+    [METADATA]: undefined,
+    cookie: isComputed ? cookie : { ...cookie, expires },
+  })
 }
 
 interface Content {
@@ -50,6 +56,13 @@ export class RotundaStore<Data extends SessionData = SessionData> {
    * A session that has not changed is only extended.
    */
   readonly set = eitherStyle((id: string, session: Data) => this.#set(id, session))
+  /**
+   * The save and the `regenerate` of @fastify/session 11.2. It has no effect unless the session is of the generation
+   * `expected`. A regenerate then fails with ENOENT; a save that needs no read is dropped without an error.
+   */
+  readonly compareAndSet = eitherStyle((id: string, expected: string, session: Data) =>
+    this.#set(id, session, expected),
+  )
   /** Requests that are under way cannot bring the session back, in this process or another. */
   readonly destroy = eitherStyle((id: string) => this.#sessions.destroy(id))
   /** Extends a live session. What other requests have changed meanwhile stays. */
@@ -102,14 +115,16 @@ export class RotundaStore<Data extends SessionData = SessionData> {
   }
 
   /** With `rolling` the plugin saves after every request. As a write, a slow request would undo the changes of a quicker one. */
-  async #set(id: string, session: Data): Promise<void> {
-    if (!('save' in session)) return await this.#sessions.set(id, session)
+  async #set(id: string, session: Data, expected?: string): Promise<void> {
+    if (!('save' in session)) return await this.#sessions.set(id, session, expected)
     const before = this.#contents.get(session)
     const sinceMs = before?.sinceMs ?? 0
     const text = contentOf(session, sinceMs)
-    if (before?.id === id && before.text === text) return await this.#sessions.touch(id, session)
+    const isSame = before?.id === id && before.text === text
+    if (isSame && (expected === undefined || expected === generationOf(id, session)))
+      return await this.#sessions.touch(id, session)
     this.#contents.delete(session)
-    await this.#sessions.set(id, session)
+    await this.#sessions.set(id, session, expected)
     this.#contents.set(session, { id, text, sinceMs })
   }
 }

@@ -14,12 +14,13 @@
  * With quorums one of the two sees the other's write. A save reads the mark where it may not have met a tombstone, and a load where the record does not
  * say `checkedMs`. Older stores know only the marks, and always read them.
  */
-import type { Bucket } from '../client/bucket.js'
+import type { Bucket, Quorum } from '../client/bucket.js'
 import type { Client } from '../client/client.js'
 import type { Version } from '../client/errors.js'
 import { type Merge, newest } from '../client/merges.js'
 import { limits } from '../common/limits.js'
 import { type Expiring, ExpirySupport, pagesOf, purge } from './expiring.js'
+import { currentVersions, generationOf, inGeneration, type Lineage } from './session-generations.js'
 import { type Listing, SessionUsers } from './session-users.js'
 
 /** What the stores need of a session. */
@@ -34,11 +35,12 @@ export interface SessionData {
 interface SessionRecord extends Expiring<SessionData> {
   /** Grows with each save. A write that only extends the session keeps it, and so loses against a concurrent save. */
   readonly revision?: number
-  /** Where the cluster expires the record: its expiry when it was written. `until` is then GRACE_MS later. */
+  /** Where the cluster expires the record: its expiry when it was written. `until` is then GRACE_MS later, unless it has a lineage. */
   readonly expires?: number
   /** The time of its write, which has covered no tombstone of a logout. */
   readonly checkedMs?: number
   readonly listing?: Listing | undefined
+  readonly lineage?: Lineage | undefined
 }
 
 export interface StoredSession {
@@ -46,6 +48,8 @@ export interface StoredSession {
   readonly revision: number
   /** When it expires, in milliseconds since 1970. */
   readonly expiryMs: number
+  /** Absent unless it has been regenerated under its id. */
+  readonly lineage?: Lineage | undefined
 }
 
 export interface LiveSession extends StoredSession {
@@ -53,8 +57,9 @@ export interface LiveSession extends StoredSession {
   readonly isTouchable: boolean
   /** Absent without `userOf`. */
   readonly user: string | undefined
-  /** It can be found by its user until then; 0 if it has no entry. */
+  /** It can be found by its user until then; 0 if it is unlisted. */
   readonly listedUntilMs: number
+  /** Of an unlisted session: its first write as such. */
   readonly savedAt: Date
 }
 
@@ -66,6 +71,8 @@ export interface SessionRead {
   readonly logout: string | undefined
   /** When the read began. */
   readonly atMs: number
+  /** The session has a sibling of a generation that it has replaced. */
+  readonly hasReplaced?: boolean
 }
 
 export interface RecordOptions {
@@ -96,8 +103,13 @@ export function isBaseForSave(read: SessionRead): boolean {
 
 const ENDED: SessionRecord = { value: { cookie: { originalMaxAge: 0 } }, until: 0 }
 
-function hasGrace({ expires, until }: SessionRecord): boolean {
-  return expires !== undefined && until === expires + GRACE_MS
+/** Older stores must not go by the cluster's expiry of a record that it holds for longer. */
+function graceMsOf(lineage: Lineage | undefined): number {
+  return lineage === undefined ? GRACE_MS : 0
+}
+
+function hasGrace({ expires, until, lineage }: SessionRecord): boolean {
+  return expires !== undefined && until === expires + graceMsOf(lineage)
 }
 
 function expiresByCluster({ value, expiresAt }: Version<SessionRecord>): boolean {
@@ -111,8 +123,8 @@ function keepsTombstones(version: Version<SessionRecord>): boolean {
 }
 
 function endOf({ value, expiresAt }: Version<SessionRecord>): number {
-  if (hasGrace(value)) return expiresAt?.getTime() ?? value.expires!
-  return value.until ?? Number.POSITIVE_INFINITY
+  if (!hasGrace(value)) return value.until ?? Number.POSITIVE_INFINITY
+  return expiresAt === undefined ? value.expires! : expiresAt.getTime() - (value.lineage?.heldMs ?? 0)
 }
 
 /** The version of the last save. One without a revision is a save by an older store. */
@@ -130,6 +142,8 @@ export class SessionRecords {
   readonly #logouts: Bucket<Expiring<true>>
   readonly #options: RecordOptions
   readonly #expiry = new ExpirySupport()
+  /** A read has shown siblings, so the bucket does not have `resolve: newest`. */
+  #showsSiblings = false
   readonly users: SessionUsers
 
   constructor(db: Pick<Client, 'bucket'>, options: RecordOptions) {
@@ -148,15 +162,18 @@ export class SessionRecords {
     const atMs = Date.now()
     const { versions, context, tombstones } = await this.#sessions.versions(id)
     const isSettled = versions.length === 0 || (tombstones === 0 && versions.every(keepsTombstones))
-    const isEnded = Boolean(tombstones) && versions.some(keepsTombstones)
+    const current = currentVersions(id, versions, endOf)
+    const hasReplaced = current.length < versions.length
+    const isEnded =
+      (Boolean(tombstones) && versions.some(keepsTombstones)) || (hasReplaced && current.length === 0)
     // Only now: a mark is written before its tombstone, so without a mark the context covers no logout.
     const needsMark = !isSettled || (mayBegin && versions.length === 0)
     const mark = needsMark ? await this.#logouts.get(id) : undefined
     const logout = mark?.found ? mark.context : undefined
     const read = { session: undefined, context, logout, atMs }
     if (logout === undefined && !isEnded) {
-      const session = this.#live(versions)
-      if (!(await this.#hasUserEnded(session))) return { ...read, session }
+      const session = this.#live(id, current, versions.length === 1)
+      if (!(await this.#hasUserEnded(id, session))) return { ...read, session, hasReplaced }
     }
     // If this delete fails, the next read comes to the same result.
     const deleted =
@@ -165,28 +182,54 @@ export class SessionRecords {
   }
 
   /** Replaces what `read` found. If it found a logout, this begins a new session under the same id. */
-  async write(id: string, { data, revision, expiryMs }: StoredSession, read: SessionRead): Promise<void> {
+  async write(id: string, stored: StoredSession, read: SessionRead): Promise<void> {
+    const { data, revision, expiryMs, lineage } = stored
     if (read.logout !== undefined) await this.#logouts.delete(id, { context: read.logout })
     const { context, session } = read
     const ttlMs = expiryMs - Date.now()
     if (ttlMs <= 0) return await this.destroy(id, 0)
     const user = this.#userOf(data)
-    let listing = user === undefined ? undefined : { user, untilMs: session?.listedUntilMs ?? 0 }
+    let listing: Listing | undefined =
+      user === undefined ? undefined : { user, untilMs: session?.listedUntilMs ?? 0 }
     if (user !== undefined && (user !== session?.user || expiryMs > session.listedUntilMs)) {
-      listing = await this.users.add(user, id, ttlMs)
+      const untilMs = await this.users.add(user, id, ttlMs)
+      const unlisted = user === session?.user && session.listedUntilMs === 0 ? session : undefined
       // As with a mark: either all of the user's sessions are ended with this entry in sight, or that is seen here.
-      if (user === session?.user && (await this.#hasUserEnded(session))) return await this.destroy(id, ttlMs)
+      if (await this.#hasUserEnded(id, unlisted, untilMs > 0 ? 'quorum' : undefined))
+        return await this.destroy(id, ttlMs)
+      listing = { user, untilMs, sinceMs: untilMs > 0 ? undefined : unlisted?.savedAt.getTime() }
     }
-    const record = { value: data, revision, until: expiryMs, listing }
-    const expiring = { ...record, expires: expiryMs, until: expiryMs + GRACE_MS, checkedMs: Date.now() }
+    const record = { value: data, revision, until: expiryMs, listing, lineage }
+    const until = expiryMs + graceMsOf(lineage)
+    const expiring = { ...record, expires: expiryMs, until, checkedMs: Date.now() }
+    const keptMs = ttlMs + (lineage?.heldMs ?? 0)
     await this.#expiry.attempt(
-      ttlMs,
-      () => this.#sessions.put(id, expiring, { context, ttlMs }),
+      keptMs,
+      () => this.#sessions.put(id, expiring, { context, ttlMs: keptMs }),
       () => this.#sessions.put(id, record, { context, ttlMs: Number.POSITIVE_INFINITY }),
     )
     // An older store's logout of a session that was not yet written has left no tombstone.
     const meetsTombstone = session !== undefined && isRecent(read)
     if (!meetsTombstone && (await this.#logouts.get(id)).found) await this.#sessions.delete(id)
+  }
+
+  /**
+   * Writes a session and reads it again. Resolves with false if a logout or a regenerate was concurrent.
+   * With `resolve: newest` a late save would hide a regenerate. To find that out, the first one replaces nothing.
+   */
+  async writeChecked(id: string, stored: StoredSession, read: SessionRead): Promise<boolean> {
+    const [before, after] = [generationOf(id, read.session!.data), generationOf(id, stored.data)]
+    const isProbe = before !== after && !this.#showsSiblings
+    await this.write(id, stored, isProbe ? { ...read, context: null } : read)
+    const { session, hasReplaced } = await this.read(id)
+    const found = session && generationOf(id, session.data)
+    if (hasReplaced) this.#showsSiblings = true
+    else if (isProbe && found === after)
+      throw new Error(
+        `To regenerate a session, the bucket ${this.#options.bucket} needs resolve: siblings, not newest`,
+      )
+    // With a small quorum the read may miss the write.
+    return found === after || found === before
   }
 
   /** Extends a touchable session. Calls `otherwise` if the cluster cannot. */
@@ -221,30 +264,37 @@ export class SessionRecords {
     return user === undefined || user === null ? undefined : userText(user)
   }
 
-  async #hasUserEnded(session: LiveSession | undefined): Promise<boolean> {
+  async #hasUserEnded(id: string, session: LiveSession | undefined, r?: Quorum): Promise<boolean> {
     if (session?.user === undefined || session.listedUntilMs > 0) return false
-    return await this.users.hasEnded(session.user, session.savedAt)
+    return await this.users.hasEnded(session.user, [id, generationOf(id, session.data)], session.savedAt, r)
   }
 
-  #live(stored: readonly Version<SessionRecord>[]): LiveSession | undefined {
-    // The cluster's expiry is by the cluster's clock: what it shows is live.
-    const versions = stored.filter((version) => expiresByCluster(version) || endOf(version) > Date.now())
+  /** `current`: the versions of one generation. `isAlone`: the key has no other version. */
+  #live(id: string, current: readonly Version<SessionRecord>[], isAlone: boolean): LiveSession | undefined {
+    // The cluster's expiry is by the cluster's clock: what it shows is live, unless it is held.
+    const versions = current.filter(
+      (version) => (expiresByCluster(version) && !version.value.lineage) || endOf(version) > Date.now(),
+    )
     if (versions.length === 0) return undefined
     const records = versions.map(({ value }) => value)
     const { merge } = this.#options
-    const { value: data } = merge && versions.length > 1 ? merge(records, versions) : lastSaved(versions)
+    const { value } = merge && versions.length > 1 ? merge(records, versions) : lastSaved(versions)
+    const data = inGeneration(id, value, generationOf(id, records[0]!.value))
     const user = this.#userOf(data)
     // A store without `userOf` may have extended the session beyond its entry.
     const listedUntil = ({ listing }: SessionRecord) =>
       listing && listing.user === user && listing.untilMs > Date.now() ? listing.untilMs : 0
+    const savedMs = ({ value: { listing }, writtenAt }: Version<SessionRecord>) =>
+      (listing?.user === user ? listing?.sinceMs : undefined) ?? writtenAt.getTime()
     return {
       data,
       revision: Math.max(...records.map(({ revision = 0 }) => revision)),
       expiryMs: Math.max(...versions.map(endOf)),
-      isTouchable: stored.length === 1 && expiresByCluster(stored[0]!),
+      lineage: records.find(({ lineage }) => lineage)?.lineage,
+      isTouchable: isAlone && expiresByCluster(versions[0]!),
       user,
       listedUntilMs: user === undefined ? Number.POSITIVE_INFINITY : Math.max(...records.map(listedUntil)),
-      savedAt: new Date(Math.min(...versions.map(({ writtenAt }) => writtenAt.getTime()))),
+      savedAt: new Date(Math.min(...versions.map(savedMs))),
     }
   }
 }

@@ -1,8 +1,10 @@
 /** What the session stores share: it orders the loads, saves and logouts of a process, and knows which stored session each save is based on. */
+import type { Quorum } from '../client/bucket.js'
 import type { Client } from '../client/client.js'
 import type { RotundaError } from '../client/errors.js'
 import type { Merge } from '../client/merges.js'
 import type { Expiring } from './expiring.js'
+import { generationOf, inGeneration, lineageAfter } from './session-generations.js'
 import {
   isBaseForSave,
   type LiveSession,
@@ -29,12 +31,13 @@ export interface SessionOptions<Data> {
 export type User = string | number
 
 export interface DestroyAllOptions {
-  /** The id of a session that stays, such as that of the request. */
+  /** The id of a session that stays, such as that of the request. With @fastify/session 11.2, its `sessionStoreId`. */
   readonly except?: string
 }
 
 /** The stored session that a session object was made from. */
-interface Origin extends Pick<LiveSession, 'revision' | 'expiryMs' | 'isTouchable' | 'listedUntilMs'> {
+interface Origin
+  extends Pick<LiveSession, 'revision' | 'expiryMs' | 'isTouchable' | 'listedUntilMs' | 'lineage'> {
   readonly id: string
   readonly lifeMs: number
   /** Its cookie outlives the browser. */
@@ -52,14 +55,24 @@ interface Change {
   readonly origin: Origin | undefined
   /** True if it may begin a session under the id of a destroyed one. */
   readonly mayReuseId: boolean
+  /** Of a `compareAndSet`: the generation that must be stored. */
+  readonly expected: string | undefined
 }
 
-/** Changes of one session that are written together, or its logout. Resolves with the revision that was written. */
+/** Changes of one session that are written together, or its logout. Resolves with the session, if one was written. */
 interface Batch {
   /** Further changes can join these until the write begins. */
   gathering: Change[] | undefined
-  readonly written: Promise<number>
+  readonly written: Promise<Written>
 }
+
+/** An id that is listed for a user, and what is stored under it. */
+interface Entry {
+  readonly id: string
+  readonly session: LiveSession | undefined
+}
+
+type Written = StoredSession | undefined
 
 const MINUTE_MS = 60 * 1_000
 const DAY_MS = 24 * 60 * MINUTE_MS
@@ -75,7 +88,21 @@ const WRITES_REMEMBERED = 4_096
  * Its ids are random: under a destroyed id, it is a request that was under way.
  */
 function isFastifySession(id: string, session: SessionData): boolean {
-  return 'save' in session && 'sessionId' in session && session.sessionId === id
+  const { sessionId, sessionStoreId = sessionId } = session as { sessionId?: string; sessionStoreId?: string }
+  return 'save' in session && sessionStoreId === id
+}
+
+function regenerates(id: string, { expected, data }: Change): boolean {
+  return expected !== undefined && expected !== generationOf(id, data)
+}
+
+/** False for the change of a session that has since been destroyed or regenerated, or has expired. */
+function applies(id: string, { session, logout }: SessionRead, change: Change): boolean {
+  const { data, origin, mayReuseId, expected } = change
+  const isNew = origin === undefined && expected === undefined
+  if (isNew && mayReuseId) return true
+  if (session === undefined) return isNew && logout === undefined
+  return generationOf(id, session.data) === (expected ?? generationOf(id, data))
 }
 
 function milliseconds(name: string, given: number): number {
@@ -146,24 +173,35 @@ export class Sessions<Data extends SessionData> {
   }
 
   async allOf(user: User): Promise<(Data & { id: string })[]> {
+    const name = this.#named(user)
     const all: (Data & { id: string })[] = []
-    for await (const page of this.#sessionsOf(this.#named(user)))
-      all.push(...page.map(({ id, session }) => ({ ...(withPresentExpiry(session) as Data), id })))
+    for await (const page of this.#entriesOf(name))
+      for (const { id, session } of page)
+        if (session?.user === name) all.push({ ...(withPresentExpiry(session) as Data), id })
     return all
   }
 
   async destroyAllOf(user: User, { except }: DestroyAllOptions = {}): Promise<number> {
     const name = this.#named(user)
-    const kept = except === undefined ? null : await this.get(except)
-    // A touch gives it an entry, if it has none.
-    if (kept !== null) await this.touch(except!, kept)
-    await this.#records.users.endUnlisted(name)
+    // If an earlier call has ended this session, the load removes it before it is excepted.
+    if (except !== undefined) await this.get(except)
     let destroyed = 0
-    for await (const page of this.#sessionsOf(name)) {
-      const ended = page.filter(({ id }) => id !== except)
-      await Promise.all(ended.map(({ id }) => this.destroy(id)))
-      destroyed += ended.length
+    const end = async ({ id, session }: Entry): Promise<void> => {
+      if (id === except || (session && generationOf(id, session.data) === except)) return
+      // Where the session is missing or has no user, the write of its login may not have arrived.
+      if ((session?.user ?? name) !== name) return
+      await this.destroy(id)
+      if (session?.user === name) destroyed++
+      else await this.#records.users.remove(name, id)
     }
+    try {
+      // A client with `r: local` ends what its site knows, also if the call then rejects.
+      for await (const page of this.#entriesOf(name)) await Promise.all(page.map(end))
+    } finally {
+      await this.#records.users.endUnlisted(name, except)
+    }
+    // Only a majority knows all entries. A session that was listed before the note does not read it.
+    for await (const page of this.#entriesOf(name, 'quorum')) await Promise.all(page.map(end))
     return destroyed
   }
 
@@ -172,12 +210,12 @@ export class Sessions<Data extends SessionData> {
     throw new TypeError('The store needs the option userOf to find the sessions of a user')
   }
 
-  async *#sessionsOf(user: string): AsyncGenerator<{ id: string; session: LiveSession }[]> {
+  async *#entriesOf(user: string, r?: Quorum): AsyncGenerator<Entry[]> {
     await this.#idle()
-    for await (const ids of this.#records.users.ids(user)) {
-      const reads = await Promise.all(ids.map((id) => this.#records.read(id)))
-      yield reads.flatMap(({ session }, at) => (session?.user === user ? [{ id: ids[at]!, session }] : []))
-    }
+    for await (const ids of this.#records.users.ids(user, r))
+      yield await Promise.all(
+        ids.map(async (id) => ({ id, session: (await this.#records.read(id)).session })),
+      )
   }
 
   purge(): Promise<number> {
@@ -201,16 +239,19 @@ export class Sessions<Data extends SessionData> {
     return data as Data
   }
 
-  async set(id: string, session: SessionData): Promise<void> {
+  /** With `expected`, it rejects with ENOENT if it finds no session of that generation. */
+  async set(id: string, session: SessionData, expected?: string): Promise<void> {
     const expiryMs = this.#endOf(session)
-    const revision = await this.#enqueue(id, session, true)
+    const written = await this.#enqueue(id, session, true, expected)
+    if (expected !== undefined && !(written && generationOf(id, written.data) === generationOf(id, session)))
+      throw Object.assign(new Error('The session has ended or has been regenerated'), { code: 'ENOENT' })
     // A request may save again after a logout. A plain object that a program sets again is a new session.
     if ('save' in session)
       this.#remember(
         session,
         this.#originFrom(id, {
           data: session,
-          revision,
+          revision: written?.revision ?? 0,
           expiryMs,
           isTouchable: false,
           listedUntilMs: expiryMs,
@@ -236,11 +277,12 @@ export class Sessions<Data extends SessionData> {
     if (Math.abs(expiryMs - origin.expiryMs) < (this.#touchAfterMs ?? Math.min(lifeMs / 10, MINUTE_MS)))
       return
     const isTouchable = origin.isTouchable && expiryMs <= origin.listedUntilMs
-    await (isTouchable ? this.#records.touch(id, ttlMs, rewrite) : rewrite())
+    const keptMs = ttlMs + (origin.lineage?.heldMs ?? 0)
+    await (isTouchable ? this.#records.touch(id, keptMs, rewrite) : rewrite())
   }
 
   async destroy(id: string): Promise<void> {
-    const logOut = async (): Promise<number> => {
+    const logOut = async (): Promise<undefined> => {
       // An unreadable session does not stop a logout.
       const stored = (await this.#records.read(id).catch(() => undefined))?.session
       await this.#records.destroy(
@@ -250,7 +292,6 @@ export class Sessions<Data extends SessionData> {
       )
       // An entry that stays is skipped, and expires.
       if (stored?.user !== undefined) await this.#records.users.remove(stored.user, id).catch(() => {})
-      return 0
     }
     await this.#addBatch(id, undefined, logOut)
   }
@@ -284,12 +325,13 @@ export class Sessions<Data extends SessionData> {
   }
 
   /** One write of a session at a time, for all changes that have gathered: parallel requests make no siblings. */
-  #enqueue(id: string, session: SessionData, isSave: boolean): Promise<number> {
+  #enqueue(id: string, session: SessionData, isSave: boolean, expected?: string): Promise<Written> {
     // The cookie has methods. The middleware rebuilds it from its JSON form.
     const data = JSON.parse(JSON.stringify(session))
     const origin = this.#originOf(id, session)
     const mayReuseId = !isFastifySession(id, session)
-    const change = { isSave, data, expiryMs: this.#endOf(session), origin, mayReuseId }
+    const change = { isSave, data, expiryMs: this.#endOf(session), origin, mayReuseId, expected }
+    if (regenerates(id, change)) return this.#addBatch(id, undefined, () => this.#regenerate(id, change))
     const last = this.#batches.get(id)
     if (last?.gathering === undefined) {
       const changes = [change]
@@ -300,7 +342,7 @@ export class Sessions<Data extends SessionData> {
   }
 
   /** Runs `write` after the session's earlier batches, whether they fail or not. */
-  #addBatch(id: string, gathering: Change[] | undefined, write: () => Promise<number>): Promise<number> {
+  #addBatch(id: string, gathering: Change[] | undefined, write: () => Promise<Written>): Promise<Written> {
     const written = Promise.allSettled([this.#batches.get(id)?.written])
       .then(() => {
         batch.gathering = undefined
@@ -318,7 +360,17 @@ export class Sessions<Data extends SessionData> {
     return written
   }
 
-  async #write(id: string, changes: readonly Change[]): Promise<number> {
+  /** It reads anew: a request that was under way during another's regenerate must fail. */
+  async #regenerate(id: string, change: Change): Promise<Written> {
+    const read = await this.#records.read(id)
+    if (!applies(id, read, change)) return undefined
+    const stored = read.session!
+    const lineage = lineageAfter(change.expected!, stored.lineage, this.#longestLifeOf(stored))
+    const next = { data: change.data, expiryMs: change.expiryMs, revision: stored.revision + 1, lineage }
+    return (await this.#records.writeChecked(id, next, read)) ? next : undefined
+  }
+
+  async #write(id: string, changes: readonly Change[]): Promise<Written> {
     const load = this.#sharedLoad(id, changes)
     try {
       if (load !== undefined) return await this.#writeAfter(load, id, changes)
@@ -326,7 +378,7 @@ export class Sessions<Data extends SessionData> {
       // Saves from many processes have gone on from the same load. A new read covers them.
       if ((error as RotundaError).code !== 'TOO_MANY_SIBLINGS') throw error
     }
-    const mayBeNew = changes.some(({ origin }) => origin === undefined)
+    const mayBeNew = changes.some(({ origin, expected }) => origin === undefined && expected === undefined)
     return await this.#writeAfter(await this.#records.read(id, mayBeNew), id, changes)
   }
 
@@ -341,27 +393,32 @@ export class Sessions<Data extends SessionData> {
     return isShared && isBaseForSave(read) ? read : undefined
   }
 
-  async #writeAfter(read: SessionRead, id: string, changes: readonly Change[]): Promise<number> {
+  async #writeAfter(read: SessionRead, id: string, all: readonly Change[]): Promise<Written> {
     const stored = read.session
-    const saves = changes.filter(
-      ({ isSave, origin, mayReuseId }) =>
-        isSave &&
-        (stored !== undefined || (origin === undefined && (mayReuseId || read.logout === undefined))),
-    )
-    const next = saves.length > 0 ? this.#saved(saves, stored) : stored && this.#touched(changes, stored)
-    if (next === undefined) return 0
+    const changes = all.filter((change) => applies(id, read, change))
+    if (changes.length === 0) return undefined
+    const saves = changes.filter(({ isSave }) => isSave)
+    const next = saves.length > 0 ? this.#saved(id, saves, stored) : stored && this.#touched(changes, stored)
+    if (next === undefined) return undefined
+    // With a longer life, as for "remember me", it could outlast the record of a concurrent regenerate.
+    const mayOutlast =
+      saves.some(({ expected }) => expected !== undefined) &&
+      next.expiryMs > Date.now() + this.#longestLifeOf(stored!) + MINUTE_MS
+    if (mayOutlast) return (await this.#records.writeChecked(id, next, read)) ? next : undefined
     await this.#records.write(id, next, read)
-    return next.revision
+    return next
   }
 
-  #saved(saves: readonly Change[], stored: StoredSession | undefined): StoredSession {
+  #saved(id: string, saves: readonly Change[], stored: StoredSession | undefined): StoredSession {
     const { data, expiryMs } = saves.at(-1)!
+    const generation = generationOf(id, data)
+    const lineage = stored && generationOf(id, stored.data) === generation ? stored.lineage : undefined
     // With the time in it, the later of two saves from different loads wins.
     const revision = Math.max((stored?.revision ?? 0) + 1, Date.now())
     const isUnseen =
       stored !== undefined && saves.every(({ origin }) => origin && origin.revision !== stored.revision)
     const concurrent = isUnseen ? [stored, ...saves] : saves
-    if (this.#merge === undefined || concurrent.length === 1) return { data, expiryMs, revision }
+    if (this.#merge === undefined || concurrent.length === 1) return { data, expiryMs, revision, lineage }
     // These would be siblings if other processes had saved them, so the application's merge gets them as such, in order.
     const values = concurrent.map((one) => ({ value: one.data, until: one.expiryMs }))
     const firstMs = Date.now() - values.length
@@ -371,7 +428,8 @@ export class Sessions<Data extends SessionData> {
       meta: {},
       writtenAt: new Date(firstMs + index),
     }))
-    return { data: this.#merge(values, versions).value, expiryMs, revision }
+    const merged = inGeneration(id, this.#merge(values, versions).value, generation)
+    return { data: merged, expiryMs, revision, lineage }
   }
 
   /** The stored data with a new expiry. It comes sooner only if a handler has changed the cookie's life. */
@@ -414,6 +472,11 @@ export class Sessions<Data extends SessionData> {
 
   #endOf({ cookie }: SessionData): number {
     return cookie?.expires ? new Date(cookie.expires).getTime() : Date.now() + this.#ttlMs
+  }
+
+  /** How long a save that does not lengthen the session's life would let it live. */
+  #longestLifeOf({ data, expiryMs }: StoredSession): number {
+    return Math.max(this.#lifeOf(data), Number.isFinite(expiryMs) ? expiryMs - Date.now() : 0)
   }
 
   /** How long the session lives after each request. */

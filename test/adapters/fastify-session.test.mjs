@@ -5,7 +5,7 @@ import fastify from 'fastify'
 import { RotundaStore as ExpressStore } from 'rotunda-client/express-session'
 import { RotundaStore } from 'rotunda-client/fastify-session'
 import { expect, test } from 'vitest'
-import { startedNode } from './node.mjs'
+import { IS_OLDEST, startedNode } from './node.mjs'
 
 const node = await startedNode()
 const HOUR_MS = 3_600_000
@@ -42,14 +42,28 @@ function application(store, during, maxAge) {
   })
   app.get('/expiry', async ({ session }) => `${session.cookie.originalExpires?.getTime()}`)
   app.get('/slow', during)
+  app.get('/slow-regenerate', async (request) => {
+    await during()
+    return await request.session.regenerate(['user']).then(
+      () => 'regenerated',
+      ({ code }) => code,
+    )
+  })
   app.get('/slow-reload', async (request) => {
     const said = await during()
-    await request.session.reload()
+    try {
+      await request.session.reload()
+    } catch (error) {
+      // From 11.2 on, the plugin notices that the session is gone.
+      if (error.code !== 'ENOENT') throw error
+    }
     request.session.user = 'alice'
     return said
   })
   return app
 }
+
+const cookieOf = ({ headers }) => headers['set-cookie'].split(';')[0]
 
 /** Two processes, and a browser that is logged in. `during` gets a function that browses the second one. */
 async function loggedIn(during, { Store = RotundaStore, maxAge, ...options } = {}) {
@@ -57,7 +71,7 @@ async function loggedIn(during, { Store = RotundaStore, maxAge, ...options } = {
     const app = application(new Store(node, options), () => during(other), maxAge)
     return async (url) => {
       const { body, headers } = await app.inject({ url, headers: { cookie } })
-      cookie ||= headers['set-cookie'].split(';')[0]
+      cookie ||= cookieOf({ headers })
       return body
     }
   })
@@ -73,6 +87,28 @@ for (const [entry, Store] of Object.entries({ fastify: RotundaStore, express: Ex
     expect(await one(path)).toBe('bye')
     expect(await one('/me')).toBe('none')
   })
+
+// 11.0 leaves the old session in the store.
+for (const [entry, Store] of Object.entries({ fastify: RotundaStore, express: ExpressStore }))
+  test.skipIf(IS_OLDEST).each(['/slow', '/add/slow', '/slow-reload', '/slow-regenerate'])(
+    `${entry}: %s does not undo a regenerate`,
+    async (path) => {
+      let regenerated
+      const [one, other] = [0, 1].map(() => {
+        const app = application(new Store(node), async () => {
+          regenerated = cookieOf(await other('/login', old))
+          return 'done'
+        })
+        return (url, cookie = '') => app.inject({ url, headers: { cookie } })
+      })
+      const old = cookieOf(await one('/login'))
+      const late = await one(path, old)
+      expect(late.body).toBe(path === '/slow-regenerate' ? 'ENOENT' : 'done')
+      const users = [old, cookieOf(late), regenerated].map(async (cookie) => (await one('/me', cookie)).body)
+      expect(await Promise.all(users)).toEqual(['none', 'none', 'alice'])
+      expect((await other('/cart', regenerated)).body).toBe('empty')
+    },
+  )
 
 test.each([undefined, HOUR_MS])(
   'maxAge %s: a slow request that changes nothing undoes nothing',
@@ -139,5 +175,5 @@ test('a change that is saved and then taken back is saved again', async () => {
 
 test('the store leaves no field of its own in the session', async () => {
   const [one] = await loggedIn()
-  expect(await one('/fields')).toBe('cookie,user')
+  expect(await one('/fields')).toBe(IS_OLDEST ? 'cookie,user' : 'cookie,__fastifySessionMetadata,user')
 })

@@ -8,7 +8,9 @@ import session, { type SessionData } from 'express-session'
 import { RotundaStore, type RotundaStoreOptions } from '../../src/adapters/express-session.js'
 import { RotundaStore as FastifyStore } from '../../src/adapters/fastify-session.js'
 import type { Client } from '../../src/client/client.js'
+import { connect } from '../../src/client/node.js'
 import { limits } from '../../src/common/limits.js'
+import { startTestCluster } from '../../src/testing/index.js'
 import { db, HOUR_MS, hoursLeft, newBucket, overHttp, withoutExpiry } from './expiry-world.js'
 
 declare module 'express-session' {
@@ -35,6 +37,9 @@ function storeOn(Store: typeof RotundaStore, client: Client, options: RotundaSto
         return call(...given)
       }
     }
+    // A login gives the listing of its entry a second, which a busy machine may exceed.
+    const keys = hooked.keys.bind(hooked)
+    hooked.keys = (range) => keys({ ...range, timeoutMs: 60_000 })
     const put = hooked.put.bind(hooked)
     hooked.put = async (...given) => {
       await hooks.beforePut?.()
@@ -393,7 +398,8 @@ for (const [name, Store] of STORES) {
     const underWay = (await a.get('busy'))!
     await b.store.destroyAllOf('al', { except: 'here' })
     await a.set('busy', underWay)
-    await sleep(3)
+    // A time without milliseconds stands for its whole second.
+    await sleep(1_000)
     await older.set('later', sessionOf('al'))
     t.deepEqual(await a.store.ids(), ['here', 'later', 's'])
     await t.throwsAsync(older.store.allOf('al'), { message: /needs the option userOf/ })
@@ -429,3 +435,183 @@ test.serial(
     t.is(await a.get('s'), null)
   },
 )
+
+test('logging out everywhere ends a session whose entry has arrived before it', async (t) => {
+  const { a, b, bucket, raw } = await opened(RotundaStore, db, BY_USER)
+  await a.set('far', sessionOf('al'))
+  const record = (await raw.get('far')).value!
+  await db.bucket(`${bucket}-users`).set('"al"/late', { value: true, until: null })
+  t.is(await b.store.destroyAllOf('al'), 1)
+  await raw.put('late', record, { context: null, ttlMs: HOUR_MS })
+  t.is(await a.get('late'), null)
+})
+
+test('without a majority, logging out everywhere ends what the site knows, and rejects', async (t) => {
+  const { a, bucket } = await opened(RotundaStore, db, BY_USER)
+  await a.set('s', sessionOf('al'))
+  const cutOff: Client['bucket'] = (name, options) => {
+    const local = db.bucket(name, options)
+    const keys = local.keys.bind(local)
+    local.keys = (range) =>
+      range?.r === 'quorum' ? keys({ signal: AbortSignal.abort(new Error('no majority')) }) : keys(range)
+    return local
+  }
+  const store = new RotundaStore({ bucket: cutOff }, { bucket, ...BY_USER })
+  await t.throwsAsync(store.destroyAllOf('al'), { message: 'no majority' })
+  t.is(await a.get('s'), null)
+})
+
+/** A session as @fastify/session 11.2 saves it. Its first generation is its id. */
+const of = (generation: string, session: SessionData = sessionFor(HOUR_MS, generation)) => ({
+  ...session,
+  __fastifySessionMetadata: { generation },
+})
+const generationIn = async ({ get }: { get(id: string): Promise<unknown> }) =>
+  ((await get('s')) as ReturnType<typeof of> | null)?.__fastifySessionMetadata.generation
+const ENOENT = { code: 'ENOENT' }
+const CARTS: RotundaStoreOptions = {
+  merge: (all) => ({
+    until: all[0]!.until,
+    value: { cookie: all[0]!.value.cookie, cart: all.flatMap(({ value }) => value.cart!).sort() },
+  }),
+}
+
+for (const [name, Store] of STORES)
+  for (const [cluster, client] of CLUSTERS) {
+    test(`${name}, ${cluster}: a save under way neither undoes a regenerate nor is merged into it`, async (t) => {
+      const { a, b } = await opened(Store, client, CARTS)
+      const loaded = (await a.get('s'))!
+      await b.store.compareAndSet('s', 's', of('new'))
+      await b.store.compareAndSet('s', 'new', of('newer'))
+      await a.store.compareAndSet('s', 's', of('s', { ...loaded, cart: ['old'] }))
+      t.deepEqual([await generationIn(b), (await b.get('s'))!.cart], ['newer', ['newer']])
+      // These read first.
+      await t.throwsAsync(a.store.compareAndSet('s', 's', of('s', loaded)), ENOENT)
+      await t.throwsAsync(a.store.compareAndSet('s', 'new', of('stolen')), ENOENT)
+      await a.set('s', loaded)
+      t.is(await generationIn(b), 'newer')
+    })
+
+    test(`${name}, ${cluster}: a logout beside a regenerate holds`, async (t) => {
+      const { a, b } = await opened(Store, client)
+      a.hooks.beforePut = () => b.destroy('s')
+      await t.throwsAsync(a.store.compareAndSet('s', 's', of('new')), ENOENT)
+      await t.throwsAsync(b.store.compareAndSet('s', 's', of('s')), ENOENT)
+      t.is(await b.get('s'), null)
+    })
+  }
+
+test('a regenerated session is loaded by one read, saved by one write and extended by a touch', async (t) => {
+  const { a, raw } = await opened(RotundaStore, db)
+  await a.store.compareAndSet('s', 's', of('new'))
+  a.calls()
+  await a.store.compareAndSet('s', 'new', { ...(await a.get('s'))!, cart: ['milk'] })
+  const loaded = (await a.get('s'))!
+  await a.touch('s', {
+    ...loaded,
+    cookie: Object.assign(loaded.cookie, { expires: sessionFor(3 * HOUR_MS).cookie.expires }),
+  })
+  t.deepEqual(a.calls(), ['versions', 'put', 'versions', 'touch'])
+  t.is(hoursLeft((await a.get('s'))!.cookie.expires), 3)
+  t.is(hoursLeft(new Date((await raw.get('s')).value!.until)), 1, 'older stores end it no later')
+})
+
+test('of two regenerates in one process the first wins, and in two processes neither', async (t) => {
+  const { a, b } = await opened(RotundaStore, db)
+  await Promise.all([
+    a.store.compareAndSet('s', 's', of('first')),
+    t.throwsAsync(a.store.compareAndSet('s', 's', of('second')), ENOENT),
+  ])
+  t.is(await generationIn(b), 'first')
+  a.hooks.beforePut = async () => {
+    await b.store.compareAndSet('s', 'first', of('stolen'))
+    await b.store.compareAndSet('s', 'stolen', of('stolen again'))
+  }
+  await t.throwsAsync(a.store.compareAndSet('s', 'first', of('own')), ENOENT)
+  t.is(await b.get('s'), null)
+})
+
+test('a merge that drops the generation does not bring back the first one', async (t) => {
+  const { a, b } = await opened(RotundaStore, db, CARTS)
+  await a.store.compareAndSet('s', 's', of('new'))
+  const [one, other] = [(await a.get('s'))!, (await b.get('s'))!]
+  await a.store.compareAndSet('s', 'new', { ...one, cart: ['milk'] })
+  await b.store.compareAndSet('s', 'new', { ...other, cart: ['eggs'] })
+  t.is(await generationIn(a), 'new')
+  await a.store.compareAndSet('s', 'new', { ...one, cart: ['tea'] })
+  t.deepEqual([await generationIn(a), (await a.get('s'))!.cart], ['new', ['eggs', 'milk', 'tea']])
+})
+
+test('the old generation does not come back when the regenerated session expires', async (t) => {
+  const { a, b } = await opened(RotundaStore, db)
+  const loaded = (await a.get('s'))!
+  await b.store.compareAndSet('s', 's', of('new'))
+  await b.store.compareAndSet('s', 'new', of('new', sessionFor(1_000)))
+  await a.store.compareAndSet('s', 's', of('s', loaded))
+  await sleep(1_100)
+  t.is(await b.get('s'), null)
+})
+
+test('a save under way that would outlast a regenerated session ends it', async (t) => {
+  const { a, b, raw } = await opened(RotundaStore, db)
+  const loaded = (await a.get('s'))!
+  await b.store.compareAndSet('s', 's', of('new'))
+  Object.assign(loaded.cookie, sessionFor(720 * HOUR_MS).cookie)
+  await t.throwsAsync(a.store.compareAndSet('s', 's', of('s', loaded)), ENOENT)
+  t.false((await raw.get('s')).found)
+})
+
+test('a regenerate refuses a bucket with resolve newest, where a late save would undo it', async (t) => {
+  const { a } = await opened(RotundaStore, db, {}, { resolve: 'newest' })
+  await t.throwsAsync(a.store.compareAndSet('s', 's', of('new')), { message: /needs resolve: siblings/ })
+})
+
+test('a regenerated session is listed by its id, and is excepted by its generation too', async (t) => {
+  const { a } = await opened(RotundaStore, db, BY_USER)
+  await a.store.compareAndSet('s', 's', of('new', sessionOf('al')))
+  t.deepEqual(await idsOf(a.store, 'al'), ['s'])
+  const counts = []
+  for (const except of ['s', 'new', 'other']) counts.push(await a.store.destroyAllOf('al', { except }))
+  t.deepEqual(counts, [0, 0, 1])
+})
+
+test.serial('regenerates and logouts everywhere hold when a partition heals', async (t) => {
+  const cluster = await startTestCluster({ sites: { east: 1, west: 1, far: 1 } })
+  const near = await connect(cluster.node('n1').url, { transport: 'http', timeoutMs: 60_000 })
+  const far = await connect(cluster.node('n3').url, {
+    transport: 'http',
+    timeoutMs: 60_000,
+    r: 'local',
+    w: 'local',
+  })
+  const everywhere = await connect(cluster.urls, { timeoutMs: 60_000, w: 'all' })
+  t.teardown(async () => {
+    await Promise.all([near, far, everywhere].map((client) => client.close()))
+    await cluster.stop()
+  })
+  const [a, b, before] = [near, far, everywhere].map((client) => new RotundaStore(client, BY_USER)) as [
+    RotundaStore,
+    RotundaStore,
+    RotundaStore,
+  ]
+  for (const id of ['saved', 'forked']) await before.set(id, of(id))
+
+  cluster.cut('n3')
+  for (const id of ['saved', 'forked']) await a.compareAndSet(id, id, of('own'))
+  await b.compareAndSet('saved', 'saved', { ...(await b.get('saved'))!, cart: ['old'] })
+  await b.compareAndSet('forked', 'forked', of('stolen'))
+  for (const id of ['idle', 'busy', 'kept']) await b.set(id, sessionOf('al'))
+  t.is(await a.destroyAllOf('al', { except: 'kept' }), 0)
+  // HTTP gives times in whole seconds.
+  await sleep(1_000)
+  await b.set('busy', { ...(await b.get('busy'))!, cart: ['milk'] })
+  await b.set('later', sessionOf('al'))
+
+  await cluster.heal()
+  t.deepEqual(await a.ids(), ['kept', 'later', 'saved'])
+  t.deepEqual((await a.get('saved'))!.cart, ['own'])
+  // Its next request lists it, unless the listing is slow.
+  const stored = near.bucket<{ listing: { untilMs: number } }>('sessions')
+  while ((await stored.get('later')).value!.listing.untilMs === 0)
+    await a.touch('later', (await a.get('later'))!)
+})
