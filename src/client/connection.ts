@@ -469,7 +469,8 @@ function sizeOf({ value }: Fields): number {
 }
 
 const WINDOW_MS = 500
-/** A slow node gets one call in this interval, to see if it has recovered. */
+/** A slow node gets single calls, to see if it has recovered. The pause between them doubles: most slowness is brief. */
+const FIRST_TRIAL_MS = 250
 const TRIAL_MS = 5_000
 /** A node is far if it is slower than the nearest both by this factor and by FAR_MS. */
 const FAR_TIMES = 2
@@ -485,6 +486,7 @@ export class LatencyTracker {
   #previousMinMs = Number.POSITIVE_INFINITY
   #windowEndsMs = 0
   #nextTrialMs = 0
+  #trials = 0
 
   /** Infinity if there are no samples. */
   get minMs(): number {
@@ -507,10 +509,11 @@ export class LatencyTracker {
     return minMs !== Number.POSITIVE_INFINITY && minMs > Math.max(FAR_TIMES * nearestMs, nearestMs + FAR_MS)
   }
 
-  /** True once every TRIAL_MS. */
+  /** True if the next trial is due. */
   mayTry(nowMs: number): boolean {
     if (nowMs < this.#nextTrialMs) return false
-    this.#nextTrialMs = nowMs + TRIAL_MS
+    if (nowMs > this.#nextTrialMs + TRIAL_MS) this.#trials = 0
+    this.#nextTrialMs = nowMs + Math.min(FIRST_TRIAL_MS * 2 ** this.#trials++, TRIAL_MS)
     return true
   }
 }

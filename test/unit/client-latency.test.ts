@@ -23,10 +23,10 @@ test('what was long ago says nothing', (t) => {
   t.is(timesOf([1, 0], [30, 9_000]).minMs, 30)
 })
 
-test('a node that is avoided is tried once in a while', (t) => {
+test('an avoided node is tried again soon, then ever more rarely, and soon again after it had recovered', (t) => {
   const times = timesOf([40, 0])
-  t.deepEqual(
-    [10_000, 10_001, 14_999, 15_000, 15_001].map((nowMs) => times.mayTry(nowMs)),
-    [true, false, false, true, false],
-  )
+  const trials = (fromMs: number, forMs: number) =>
+    Array.from({ length: forMs / 10 }, (_, at) => 10 * at).filter((ms) => times.mayTry(fromMs + ms))
+  t.deepEqual(trials(10_000, 20_000), [0, 250, 750, 1_750, 3_750, 7_750, 12_750, 17_750])
+  t.deepEqual(trials(40_000, 1_000), [0, 250, 750])
 })
