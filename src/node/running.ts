@@ -231,7 +231,8 @@ export class RunningNode implements NodeServices {
     const atomicKeys = new AtomicKeys({
       ...{ clock, random, guard, membership, peers, conversations, replica, reads, reply },
       forwards: this.requests.forwards,
-      ...{ wireInUse, wireWith, adoptions, raiseFloor },
+      spareOwners: coordinator.spareOwners,
+      ...{ outbox, wireInUse, wireWith, adoptions, raiseFloor },
       electorates: new Electorates(membership),
       admission: requests.admission,
       startupMembers: this.startupMembers,

@@ -127,6 +127,53 @@ test('a key that is written again skips the prepare, and a read still asks one o
   t.is(stage.ask(stage.b).count, 8)
 })
 
+/** Counts without a pause, so that owners are spare. Returns the count. */
+function countQuickly(stage: Stage, times = 40): number {
+  let count = 0
+  for (let done = 0; done < times; done++) {
+    const outcomes = stage.begin(stage.a)
+    for (let ms = 0; ms < 100 && outcomes.length === 0; ms++) stage.cluster.wait(1)
+    count = outcomes[0].count
+  }
+  return count
+}
+
+test('frequent increments ask one other owner, and the spare one gets the state soon after', (t) => {
+  const stage = new Stage({ exchangeEveryMs: 0 })
+  const { cluster, a } = stage
+  const count = countQuickly(stage)
+  t.deepEqual(
+    stage.phasesOf(() => countQuickly(stage, 1)),
+    ['accept'],
+  )
+  cluster.wait(1_000)
+  const accepted: number[] = []
+  cluster.filter((message) => message.type === 'atomicVote' && accepted.push(message.accepted) < 0)
+  const { version, value } = stage.ask(a, GET).current
+  stage.ask(a, GET)
+  t.is(Buffer.from(value).toString(), `${count + 1}`)
+  t.deepEqual(accepted, [version, version], 'each of the others has voted for one read')
+})
+
+test('an increment asks the spare owner within milliseconds if the other is silent, and is not repeated', (t) => {
+  const stage = new Stage()
+  const { cluster, b } = stage
+  const count = countQuickly(stage)
+  const phases = new Set<string>()
+  cluster.filter((message, _, to) => message.type === 'atomicAsk' && phases.add(message.phase) && to === b)
+  t.is(countQuickly(stage, 10), count + 10)
+  t.deepEqual([...phases], ['accept'])
+})
+
+test('a count that the spare owner has missed outlasts the loss of its coordinator', (t) => {
+  const stage = new Stage()
+  countQuickly(stage)
+  stage.cluster.filter(({ type }) => type === 'replicaWrite')
+  const count = countQuickly(stage, 1)
+  stage.cluster.kill([stage.a])
+  t.is(stage.ask(stage.b).count, count + 1)
+})
+
 test('no prepare is skipped while a member runs 0.2.0, nor after a restart or a long rest', (t) => {
   const stage = new Stage()
   const { cluster, a, c } = stage

@@ -33,15 +33,15 @@ const OWNERS = { owners: ['a', 'b', 'c'], others: [] } as unknown as Placement
 /** The coordinator is `a`. It has just made some quick writes. */
 function coordinator() {
   const time = fakeTime()
-  const world = { down: '', far: '', old: '', sinceLastWriteMs: 1, hurried: [] as string[] }
+  const world = { down: '', far: '', old: '', stats: { commits: 0 }, hurried: [] as string[] }
   const spareOwners = new SpareOwners({
     ...time,
     self: 'a',
+    guard: { stats: world.stats },
     counts: { writesSparing: 0, writesHurried: 0 },
     peers: {
       isUp: (id) => id !== world.down,
       near: (ids) => ids.filter((id) => id !== world.far),
-      noteWrite: () => world.sinceLastWriteMs,
     },
     wireWith: (id) => WIRE_OF_SPARE_OWNERS - Number(id === world.old),
     reply: (to, { type }) => world.hurried.push(`${type} ${to}`),
@@ -56,7 +56,7 @@ function coordinator() {
     spared.answered()
     return owners
   }
-  for (let count = 0; count < 40; count++) write()
+  for (let count = 0; count <= 40; count++) write()
   return { time, world, begin, write }
 }
 
@@ -74,8 +74,8 @@ test('a distant owner is always the spare one', (t) => {
   t.deepEqual([write(), write()], ['c', 'c'])
 })
 
-test('no owner is spare when one is down or old, when writes are rare, or while the partition moves', (t) => {
-  for (const change of [{ down: 'b' }, { old: 'c' }, { sinceLastWriteMs: limits.gatherMs }]) {
+test('no owner is spare when one is down or old, or while the partition moves', (t) => {
+  for (const change of [{ down: 'b' }, { old: 'c' }]) {
     const { write, world } = coordinator()
     Object.assign(world, change)
     t.deepEqual([write(), write()], ['', ''], JSON.stringify(change))
@@ -85,16 +85,26 @@ test('no owner is spare when one is down or old, when writes are rare, or while 
   t.is(write(1, 2, { ...OWNERS, owners: ['b', 'c', 'd'] }), '')
 })
 
-test('a late write hurries its spare owner, and the next writes have none', (t) => {
+test('owners are spare only while this node commits often, whichever node coordinates', (t) => {
+  const { write, world, time } = coordinator()
+  time.pass(3 * limits.gatherMs)
+  world.stats.commits += 2
+  t.is(write(), '')
+  time.pass(3 * limits.gatherMs)
+  world.stats.commits += 4
+  t.is(write(), 'b')
+})
+
+test('a late write hurries its spare owner, and after a second one the next writes have none', (t) => {
   const { begin, write, world, time } = coordinator()
   const spared = begin()
   time.pass(3)
   t.deepEqual(world.hurried, ['replicaHurry b'])
   t.deepEqual(spared.owners, [])
   spared.answered()
-  t.is(write(), '')
+  t.deepEqual([write(), write(3), write()], ['c', 'b', ''])
   time.pass(100)
-  t.is(write(), 'c')
+  t.deepEqual([write(), write()], ['', 'c'])
 })
 
 test('a slow owner delays few writes, and its latency does not become usual', (t) => {
@@ -153,6 +163,17 @@ test('the answer to a gathered write can wait, unless its coordinator has hurrie
     [gathered.answered('a', 7), gathered.answered('a', 1), gathered.answered('b', 1)],
     [false, false, true],
   )
+  t.true(gathered.isEmpty)
+})
+
+test('a write that needs no answer is held without a timer, and forgotten once it is stored', (t) => {
+  const { time, stored, gathered, hold } = owner()
+  hold('a', 0)
+  t.deepEqual([time.timers.size, stored], [0, []])
+  hold('b', 1)
+  gathered.release()
+  t.deepEqual(stored, ['a0', 'b1'])
+  t.true(gathered.answered('b', 1))
   t.true(gathered.isEmpty)
 })
 

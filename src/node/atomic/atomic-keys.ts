@@ -20,6 +20,7 @@ import {
 } from '../../protocol/atomic/round.js'
 import { Streaks } from '../../protocol/atomic/streak.js'
 import { ForwardMachine, remoteFailure } from '../../protocol/coordinator/forward.js'
+import { quorum } from '../../protocol/coordinator/quorum.js'
 import type { ForwardAtomic, ForwardAtomicDone, Ticket } from '../../wire/atomic.js'
 import { type AtomicOperation, needsWireOfLocks } from '../../wire/atomic-operation.js'
 import { WireError } from '../../wire/bytes.js'
@@ -27,7 +28,9 @@ import { WIRE_OF_ATOMIC_KEYS, WIRE_OF_LOCKS, WIRE_OF_STREAKS } from '../../wire/
 import type { Peers } from '../membership/peers.js'
 import type { Conversations } from '../requests/conversations.js'
 import type { ForwardHandler } from '../requests/forward-handler.js'
+import type { Outbox } from '../requests/outbox.js'
 import { OVERLOADED } from '../requests/refusals.js'
+import type { Spared, SpareOwners } from '../requests/spare-owners.js'
 import type { AtomicDone, AtomicRequest, Failure } from '../requests.js'
 import type { MessageHandlers, Service } from '../service.js'
 import type { ClusterClock } from '../time/cluster-clock.js'
@@ -41,6 +44,8 @@ export interface AtomicKeysDeps extends VoterDeps, FirstUseDeps {
   readonly peers: Peers
   readonly conversations: Conversations
   readonly forwards: Pick<ForwardHandler, 'takeForward'>
+  readonly spareOwners: SpareOwners
+  readonly outbox: Pick<Outbox, 'hold'>
   readonly startupMembers: { readonly isTooSmall: boolean }
   refusedForUpgrade(): void
   /** See `NodeOptions.atomicAllLead`. */
@@ -371,9 +376,16 @@ export class AtomicKeys implements Service {
       mayPropose && requests.some(({ operation, ticket }) => operation.kind !== 'get' || ticket)
     const streak = mayWrite ? this.#streaks.of(name) : undefined
     const [id, { rowKey }, signature] = [conversations.nextId(), requests[0]!, this.#tickets.signature()]
-    const round = new AtomicRound({ id, rowKey, requests, mayPropose, signature, streak }, this.#context)
+    const hurry = () => {
+      if (round.leftOut.length > 0) conversations.step(id, { kind: 'late' }, clock.monotonicMs())
+    }
+    const spared = streak && this.#spared(requests, hurry)
+    const task = { id, rowKey, requests, mayPropose, signature, streak, spare: spared?.owners }
+    const round = new AtomicRound(task, this.#context)
     this.counts.rounds++
     conversations.begin(round, clock.monotonicMs(), (outcome) => {
+      spared?.answered()
+      if (outcome.status === 'decided') this.#sendToLeftOut(round)
       this.counts.collisions += round.collisions
       this.counts.preparesSkipped += round.preparesSkipped
       // A kept state serves one accept. Two that went on from it would share a ballot.
@@ -382,6 +394,33 @@ export class AtomicKeys implements Service {
       this.#ended(queue, outcome)
       this.#run(name, queue)
     })
+  }
+
+  /** Only for increments. Other writes are often followed by a read, which would find the spare owner behind. */
+  #spared(requests: readonly Waiting[], hurry: () => void): Spared | undefined {
+    const { conversations, spareOwners, membership, clock } = this.#deps
+    if (conversations.unanswered >= limits.fewRequests) return undefined
+    if (requests.some(({ operation }) => operation.kind !== 'increment')) return undefined
+    const placement = membership.ring.placementOf(requests[0]!.rowKey)
+    return spareOwners.of(placement, quorum(placement.owners.length), clock.monotonicMs(), hurry)
+  }
+
+  /** The chosen state goes to them as a repair, which needs no frame, sync or answer of its own. */
+  #sendToLeftOut({ leftOut, rowKey, streak }: AtomicRound): void {
+    if (leftOut.length === 0) return
+    const { ring } = this.#deps.membership.ring.placementOf(rowKey)
+    const { object } = streak!
+    const message = {
+      type: 'replicaWrite',
+      id: 0,
+      leftMs: 0,
+      ring,
+      rowKey,
+      object,
+      durable: false,
+      spare: true,
+    } as const
+    for (const owner of leftOut) this.#deps.outbox.hold(owner, message)
   }
 
   #ended(queue: KeyQueue, outcome: RoundOutcome): void {

@@ -31,8 +31,6 @@ interface Peer {
   lastHeardMs: number
   /** Set after a local pause or the peer's silence: its messages may be stale until a new round trip ends. */
   owesRoundTrip: boolean
-  /** When this node last coordinated a write that it owns, under light load. */
-  writtenMs: number
   /** When it last refused a forwarded write. */
   unwillingMs?: number
   /** The highest challenge that it has answered. */
@@ -54,7 +52,6 @@ export class Peers {
       upSinceMs: nowMs,
       lastHeardMs: nowMs,
       owesRoundTrip: false,
-      writtenMs: Number.NEGATIVE_INFINITY,
     })
     this.#listed = undefined
   }
@@ -103,15 +100,6 @@ export class Peers {
     if (detector === undefined || detector.suspected) return false
     detector.ask()
     return true
-  }
-
-  /** Notes a write for the peer, and returns the time since the one before. */
-  noteWrite(id: string, nowMs: number): number {
-    const peer = this.#connected.get(id)
-    if (peer === undefined) return Number.POSITIVE_INFINITY
-    const sinceMs = nowMs - peer.writtenMs
-    peer.writtenMs = nowMs
-    return sinceMs
   }
 
   /** The handshake of a connected peer. */

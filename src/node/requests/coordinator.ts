@@ -43,6 +43,7 @@ import {
   outOfRange,
   unreachable,
 } from './refusals.js'
+import type { SpareOwners } from './spare-owners.js'
 import { WriteRunner, type WriteRunnerDeps } from './write-runner.js'
 
 export interface CoordinatorDeps extends ForwarderDeps, WriteRunnerDeps {
@@ -81,6 +82,10 @@ export class Coordinator {
 
   get largeWritesWaiting(): number {
     return this.#writes.largeWrites.waiting
+  }
+
+  get spareOwners(): SpareOwners {
+    return this.#writes.spareOwners
   }
 
   get(request: GetRequest, done: ReadDone): void {

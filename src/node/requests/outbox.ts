@@ -175,8 +175,9 @@ export class Outbox {
       if (conversation !== 0) this.#deps.unsent(conversation, peer)
   }
 
-  /** Drops the messages of closed conversations. Call it often. */
+  /** Drops the messages of closed conversations, and sends held ones that no frame will take along. Call it often. */
   tick(): void {
+    this.release(true)
     for (const [peer, queue] of this.#queues) {
       queue.remove(({ conversation }) => conversation !== 0 && !this.#deps.isOpen(conversation))
       this.#advance(peer, queue)

@@ -88,8 +88,7 @@ export class ReplicaHandler {
   }
 
   write(from: string, message: ReplicaWrite): void {
-    const mayWait =
-      message.spare === true && message.id !== 0 && message.object.length <= limits.gatheredValueBytes
+    const mayWait = message.spare === true && message.object.length <= limits.gatheredValueBytes
     if (!mayWait || !this.gathered.hold(from, message)) this.#store(message.origin ?? from, message)
   }
 

@@ -276,6 +276,7 @@ export class RequestPath {
       },
       tick: (nowMs, pausedMs) => {
         outbox.tick()
+        this.#replicaHandler.gathered.release()
         if (!outbox.isEmpty) this.wake()
         conversations.expire(nowMs, pausedMs)
       },
@@ -329,6 +330,9 @@ export class RequestPath {
       case 'replicaWritten':
       case 'replicaRow':
         this.#node.replicaAnswers.answered(from)
+        this.#routeAnswer(from, message)
+        return
+      case 'atomicVote':
         this.#routeAnswer(from, message)
         return
       case 'forwardRead':

@@ -6,8 +6,8 @@
  *     owner         write ── sync ───┘
  *     spare owner   write · · · · · · · · · · · · another write ── one sync
  *
- * A write that takes longer than usual hurries its spare owners, and none is spare for a while after it. So a slow
- * owner delays few writes, and those by a few milliseconds.
+ * A write that takes longer than usual hurries its spare owners. If that happens again soon, none is spare for a while.
+ * So a slow owner delays few writes, and those by a few milliseconds.
  */
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
@@ -26,7 +26,8 @@ interface SpareOwnersDeps {
   readonly clock: Clock
   readonly scheduler: Scheduler
   readonly self: string
-  readonly peers: Pick<Peers, 'isUp' | 'near' | 'noteWrite'>
+  readonly peers: Pick<Peers, 'isUp' | 'near'>
+  readonly guard: { readonly stats: { readonly commits: number } }
   readonly counts: { writesSparing: number; writesHurried: number }
   wireWith(peer: string): number
   reply(to: string, message: Message): void
@@ -49,20 +50,29 @@ export class SpareOwners {
   readonly #usual = new LatencyEstimate(LEAST_LATE_MS, LEAST_LATE_MS)
   #pausedUntilMs = Number.NEGATIVE_INFINITY
   #turn = 0
+  #lateTurn = Number.NEGATIVE_INFINITY
+  /** When the last write began, and how many commits this node had made by then. */
+  #lastMs = Number.NEGATIVE_INFINITY
+  #lastCommits = 0
 
   constructor(deps: SpareOwnersDeps) {
     this.#deps = deps
   }
 
-  /** For a write that begins now and needs `needed` owners. */
-  of(placement: Placement, needed: number, nowMs: number): Spared {
+  /** For a write that begins now and needs `needed` owners. `hurry` is called if it is late. */
+  of(placement: Placement, needed: number, nowMs: number, hurry = this.#hurry): Spared {
     const { clock, scheduler, counts } = this.#deps
     const owners = this.#pick(placement, needed, nowMs)
     let isLate = false
     const late = () => {
       isLate = true
       spared.owners = NO_NODES
-      this.#hurry(owners)
+      counts.writesHurried++
+      // A slow owner has its next turn before all owners have had one.
+      const isRepeated = this.#turn - this.#lateTurn <= placement.owners.length
+      if (isRepeated) this.#pausedUntilMs = clock.monotonicMs() + PAUSE_MS
+      this.#lateTurn = this.#turn
+      hurry(owners)
     }
     const cancel = owners.length === 0 ? NO_TIMER : scheduler.after(this.#usual.lateAfterMs, late)
     if (owners.length > 0) counts.writesSparing++
@@ -74,28 +84,32 @@ export class SpareOwners {
     return spared
   }
 
-  /** Distant owners first, and near ones in turn. None unless all are up, and have had a write from here just before. */
+  /** Distant owners first, and near ones in turn. None unless all are up, and there is a sync to share. */
   #pick({ owners, others }: Placement, needed: number, nowMs: number): readonly string[] {
     const { self, peers, wireWith } = this.#deps
     const spare = owners.length - needed
     if (spare <= 0 || (others?.length ?? 0) > 0 || !owners.includes(self)) return NO_NODES
     const rest = owners.filter((owner) => owner !== self)
-    let isFit = nowMs >= this.#pausedUntilMs && this.#usual.lateAfterMs < limits.gatherMs
-    for (const owner of rest) {
-      const isFrequent = peers.noteWrite(owner, nowMs) < limits.gatherMs
-      isFit &&= isFrequent && peers.isUp(owner) && wireWith(owner) >= WIRE_OF_SPARE_OWNERS
-    }
-    if (!isFit) return NO_NODES
+    const isFrequent = this.#areCommitsFrequent(nowMs)
+    if (!isFrequent || nowMs < this.#pausedUntilMs || this.#usual.lateAfterMs >= limits.gatherMs)
+      return NO_NODES
+    if (!rest.every((owner) => peers.isUp(owner) && wireWith(owner) >= WIRE_OF_SPARE_OWNERS)) return NO_NODES
     const near = peers.near(rest)
     const from = this.#turn++ % near.length
     const far = rest.filter((owner) => !near.includes(owner))
     return far.concat(near.slice(from), near.slice(0, from)).slice(0, spare)
   }
 
-  #hurry(owners: readonly string[]): void {
-    const { clock, counts, reply } = this.#deps
-    counts.writesHurried++
-    this.#pausedUntilMs = clock.monotonicMs() + PAUSE_MS
-    for (const owner of owners) reply(owner, { type: 'replicaHurry', id: 0 })
+  /** The other owners are taken to commit as often as this node, whichever node coordinates. */
+  #areCommitsFrequent(nowMs: number): boolean {
+    const { commits } = this.#deps.guard.stats
+    const apartMs = (nowMs - this.#lastMs) / Math.max(1, commits - this.#lastCommits)
+    this.#lastMs = nowMs
+    this.#lastCommits = commits
+    return apartMs < limits.gatherMs
+  }
+
+  readonly #hurry = (owners: readonly string[]): void => {
+    for (const owner of owners) this.#deps.reply(owner, { type: 'replicaHurry', id: 0 })
   }
 }

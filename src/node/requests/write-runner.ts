@@ -63,13 +63,13 @@ const ROOM_ATTEMPTS = 4
 export class WriteRunner {
   readonly largeWrites: LargeWriteQueue
   readonly changes: ChangeWriter
+  readonly spareOwners: SpareOwners
   readonly #deps: WriteRunnerDeps
-  readonly #spareOwners: SpareOwners
 
   constructor(deps: WriteRunnerDeps, replicaSelector: ReadReplicaSelector) {
     this.#deps = deps
     const wireWith = (peer: string) => deps.node.membershipService.versions.wireWith(peer)
-    this.#spareOwners = new SpareOwners({ ...deps, self: deps.membership.self, wireWith })
+    this.spareOwners = new SpareOwners({ ...deps, self: deps.membership.self, wireWith })
     this.largeWrites = new LargeWriteQueue(() => deps.clock.monotonicMs())
     this.changes = new ChangeWriter(deps, {
       replicaSelector,
@@ -144,7 +144,7 @@ export class WriteRunner {
   ): Spared | undefined {
     const isLight = this.#deps.conversations.unanswered < limits.fewRequests
     if (!isLight || this.#durableBy !== 'self' || value.length > limits.gatheredValueBytes) return undefined
-    return isSiteQuorum(w) ? undefined : this.#spareOwners.of(placement, needed, nowMs)
+    return isSiteQuorum(w) ? undefined : this.spareOwners.of(placement, needed, nowMs)
   }
 
   /**

@@ -9,6 +9,8 @@
  * A write in a streak (streak.ts) begins at the accept. The look is this node's own vote for a read. It tells which
  * way to go, and spares the others sending the value.
  *
+ * Such an accept may leave out spare owners. It asks them only if another voter dissents or is late.
+ *
  * Every answer rests on a state that a majority has accepted, also a refusal: a state that only one owner has accepted
  * may yet be dropped.
  */
@@ -69,6 +71,8 @@ export interface RoundTask {
   readonly signature: Signature
   /** The key's streak, which no other round may have. */
   readonly streak: Streak | undefined
+  /** The owners that an accept of the streak may leave out. */
+  readonly spare?: readonly string[] | undefined
 }
 
 export type RoundOutcome =
@@ -97,6 +101,7 @@ const LONGEST_PAUSE_MS = 200
 const PATIENCE_MS = 1_000
 const NEVER = Number.POSITIVE_INFINITY
 const NOTHING = new Uint8Array(0)
+const NO_NODES: readonly string[] = []
 
 export class AtomicRound implements StateMachine<RoundOutcome> {
   readonly id: number
@@ -109,6 +114,9 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
   preparesSkipped = 0
   /** What the key's next round may go on from: the given streak while it is unused, or the state last accepted. */
   streak: Streak | undefined
+  /** The owners that the present accept, or the chosen one, has left out. */
+  leftOut = NO_NODES
+  readonly #spare: readonly string[]
   readonly #context: RoundContext
   readonly #mayPropose: boolean
   readonly #signature: Signature
@@ -130,7 +138,8 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
   #phaseMs = PHASE_MS
   #patientUntilMs = NEVER
 
-  constructor({ id, rowKey, requests, mayPropose, signature, streak }: RoundTask, context: RoundContext) {
+  constructor(task: RoundTask, context: RoundContext) {
+    const { id, rowKey, requests, mayPropose, signature, streak, spare = NO_NODES } = task
     this.id = id
     this.rowKey = rowKey
     this.deadlineMs = requests.reduce((latest, { deadlineMs }) => Math.max(latest, deadlineMs), 0)
@@ -138,6 +147,7 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
     this.#mayPropose = mayPropose
     this.#signature = signature
     this.streak = streak
+    this.#spare = spare
     this.#requests = requests
     this.#outlook = context.outlook(rowKey)
   }
@@ -197,6 +207,7 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
     if (this.#phase === 'look') return this.#looked(nowMs, out)
     if (this.#phase === 'pause') return this.#again(nowMs, out)
     if (this.#phase === 'read' && this.#askTheRest(nowMs, out)) return
+    if (this.leftOut.length > 0) return this.#askLeftOut(out)
     if (this.#votes.size + this.#dissents.size <= 1) this.#phaseMs *= 2
     if (this.#phase === 'read') this.#prepare(nowMs, out)
     else this.#retry(nowMs, out)
@@ -225,6 +236,11 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
     return rest.length > 0
   }
 
+  #askLeftOut(out: Effects): void {
+    this.#ask(this.leftOut, out, this.#proposed)
+    this.leftOut = NO_NODES
+  }
+
   #isAsked(node: string): boolean {
     return this.#awaited.has(node) || this.#votes.has(node) || this.#dissents.has(node)
   }
@@ -232,7 +248,7 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
   /** Goes on with the streak, if there is a write. Like a prepare, it leaves room for a version for each request. */
   #skipsPrepare(nowMs: number, out: Effects): boolean {
     const { streak } = this
-    const { hasStreaks, electorate } = this.#outlook
+    const { hasStreaks, electorate, voters } = this.#outlook
     if (streak === undefined || !hasStreaks || !this.#mayPropose) return false
     const ballot = streak.ballot + this.#requests.length
     if (!mayGoOn(streak, ballot, electorate.digest, this.#floor)) return false
@@ -241,6 +257,9 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
     if (!decision.isChanged) return false
     this.preparesSkipped++
     this.#takeBallot(ballot)
+    const spare = this.#spare
+    if (spare.length > 0 && this.#hasMajority((node) => voters.includes(node) && !spare.includes(node)))
+      this.leftOut = spare
     this.#propose(decision, nowMs, out)
     return true
   }
@@ -279,7 +298,8 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
     this.#decision = decision
     this.#enter('accept', nowMs + this.#phaseMs)
     this.#proposed = encodeAccepted(ballot, decision.state, encodeReceipts(decision.receipts))
-    this.#ask(this.#outlook.electorate.holders, out, this.#proposed)
+    const asked = this.#outlook.electorate.holders.filter((node) => !this.leftOut.includes(node))
+    this.#ask(asked, out, this.#proposed)
   }
 
   #decideAt(ballot: number, register: Register): TicketedDecision {
@@ -337,6 +357,7 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
   #tally(nowMs: number, out: Effects): void {
     if (this.#phase === 'look') return this.#looked(nowMs, out)
     if (this.#phase === 'read') return this.#tallyRead(nowMs, out)
+    if (this.leftOut.length > 0 && this.#dissents.size > 0) this.#askLeftOut(out)
     const votes = this.#votes
     if (this.#hasMajority((node) => votes.has(node))) {
       if (this.#phase === 'accept') this.#chosen(out)

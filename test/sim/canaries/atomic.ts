@@ -192,6 +192,18 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
     KEEPS_STREAK_IN_GC,
   ),
   scripted(
+    'spare-voter-forgotten',
+    'An owner that an increment has left out never gets its state.',
+    'frequent increments ask one other owner, and the spare one gets the state soon after',
+    patch(KEYS, 'this.#sendToLeftOut(round);', ';'),
+  ),
+  scripted(
+    'spare-voter-never-asked',
+    'An increment waits for a silent voter, although it has left out another.',
+    'an increment asks the spare owner within milliseconds if the other is silent, and is not repeated',
+    patch(KEYS, 'if (round.leftOut.length > 0)', 'if (false)'),
+  ),
+  scripted(
     'no-fence',
     'An owner applies a forwarded write after its forwarder was told that it was not applied.',
     'a forwarded increment that reaches its owner after it was sent anew counts once',
