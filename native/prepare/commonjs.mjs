@@ -21,6 +21,10 @@ const outside = require('node:vm').runInThisContext('globalThis')
 const requireOutside = outside.process.getBuiltinModule('node:module').createRequire(__filename)
 const { AbortController, Headers, TextDecoder, TextEncoder } = outside`
 
+const DEFAULT_ANNOTATION = `// Never runs. It shows the default export to tools that only read this file.
+0 && ((exports.__esModule = true), (exports.default = undefined))
+`
+
 const specifierOf = (file) => path.relative(FOLDER, path.resolve(ROOT, file)).split(path.sep).join('/')
 
 const loadOutside = {
@@ -41,6 +45,7 @@ const loadOutside = {
 function writeEntry(subpath, conditions) {
   const file = path.join(ROOT, conditions.require)
   const esModule = specifierOf(conditions.default)
+  const hasDefault = /^export default /m.test(readFileSync(path.join(ROOT, conditions.default), 'utf8'))
   writeFileSync(
     file,
     `'use strict'
@@ -48,9 +53,8 @@ function writeEntry(subpath, conditions) {
 const vm = globalThis.process?.getBuiltinModule?.('node:vm')
 const load = vm && !(vm instanceof Object) && Reflect.get(module, 'require')
 module.exports = load ? load.call(module, './sandbox.cjs')['${subpath}']() : require('${esModule}')
-`,
+${hasDefault ? DEFAULT_ANNOTATION : ''}`,
   )
-  const hasDefault = /^export default /m.test(readFileSync(path.join(ROOT, conditions.default), 'utf8'))
   const types = ['*', ...(hasDefault ? ['{ default }'] : [])].map(
     (names) =>
       `// @ts-ignore With "module": "node16", TypeScript does not know that Node can require an ES module.\nexport ${names} from '${esModule}'\n`,
