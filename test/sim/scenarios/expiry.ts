@@ -107,6 +107,11 @@ export class ExpiryScenario {
       return !this.#deps.violations.any
     }
     runUntil(world.timeline.nowMs + SETTLE_MS, () => false)
+    // Older releases do not tell their clocks. A node without a majority of the newer ones cannot follow the step below.
+    if (world.config.mixed && others.some(({ node }) => node?.clock.time.basis === 'carried')) {
+      absence.end()
+      return !this.#deps.violations.any
+    }
     world.setClocks(0)
     this.#sessions = []
     this.#left = CALM_REQUESTS
