@@ -76,9 +76,13 @@ export async function* pagesOf<One>(all: AsyncIterable<One>): AsyncGenerator<One
 }
 
 /** Removes expired values that the cluster does not remove by itself. Resolves with their number. */
-export async function purge<Entry extends Expiring<unknown>>(bucket: Bucket<Entry>): Promise<number> {
+export async function purge<Entry extends Expiring<unknown>>(
+  bucket: Bucket<Entry>,
+  isEntry = (_key: string) => true,
+): Promise<number> {
   let purged = 0
-  for await (const keys of pagesOf(bucket.keys())) {
+  for await (const page of pagesOf(bucket.keys())) {
+    const keys = page.filter(isEntry)
     const found = await bucket.getMany(keys)
     const expired = keys.flatMap((key, index) => {
       const read = found[index]!

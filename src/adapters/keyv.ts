@@ -11,11 +11,10 @@
  *   `deleteMany`     one result                                   one for each key
  *   failed reads     the store emits the error                    Keyv emits it
  */
-import type { Bucket, Read } from '../client/bucket.js'
 import type { Client } from '../client/client.js'
-import { newest } from '../client/merges.js'
-import { type Expiring, ExpirySupport, isExpired, purge } from './expiring.js'
+import { isExpired } from './expiring.js'
 import { storedKey } from './keys.js'
+import { Entries, type Entry } from './keyv-entries.js'
 import { Outage } from './outage.js'
 import { Turns } from './turns.js'
 
@@ -26,13 +25,6 @@ export interface KeyvRotundaOptions {
   readonly throwOnErrors?: boolean
   /** With Keyv 6: what stands between namespace and key. Default `::`; with `:` it finds the values of Keyv 5. */
   readonly namespaceSeparator?: string
-}
-
-interface Entry extends Expiring<string> {
-  /** The whole key, if it is stored under a hash. */
-  readonly key?: string
-  /** True if Keyv 5 gave the key without its namespace. Absent in the values of older stores. */
-  readonly isBare?: boolean
 }
 
 interface SetEntry {
@@ -87,17 +79,16 @@ function isFailure(result: PromiseSettledResult<unknown>): result is PromiseReje
 }
 
 /** The entry, if an older store wrote it. A newer one at the same key belongs to another cache. */
-function formerEntry(read: Read<Entry> | undefined): Entry | undefined {
-  return read?.value?.isBare === undefined ? read?.value : undefined
+function formerEntry(entry: Entry | undefined): Entry | undefined {
+  return entry?.isBare === undefined ? entry : undefined
 }
 
 export class KeyvRotunda {
   /** Keyv 5 offers iteration only for dialects that it knows, and uses the dialect for nothing else. */
   readonly opts: KeyvRotundaOptions & { readonly dialect: 'redis'; readonly url: '' }
-  readonly #bucket: Bucket<Entry>
-  readonly #expiry = new ExpirySupport()
-  readonly #outage = new Outage((key, options) => this.#bucket.get(key, options))
-  /** The client orders the calls of a key. A listing must wait for earlier writes itself. */
+  readonly #entries: Entries
+  readonly #outage = new Outage((key, options) => this.#entries.bucket.get(key, options))
+  /** A listing must wait for the earlier writes of all keys. */
   readonly #writes = new Turns(Number.POSITIVE_INFINITY)
   readonly #errorListeners: ((error: unknown) => void)[] = []
   #namespace: string | undefined
@@ -112,8 +103,7 @@ export class KeyvRotunda {
 
   constructor(db: Pick<Client, 'bucket'>, options: KeyvRotundaOptions = {}) {
     this.opts = { ...options, dialect: 'redis', url: '' }
-    // A cache can keep either of two concurrent values.
-    this.#bucket = db.bucket<Entry>(options.bucket ?? 'keyv', { merge: newest })
+    this.#entries = new Entries(db, options.bucket ?? 'keyv', (error) => this.#report(error))
   }
 
   /** `expires` makes Keyv 6 use the store directly, with its bulk calls. */
@@ -189,14 +179,9 @@ export class KeyvRotunda {
   /** True if the key had a live value. */
   async delete(key: string): Promise<boolean> {
     const place = this.#placeOf(key)
-    // The client keeps these in order, so a later call of the key sees the delete.
-    const calls = [
-      this.#bucket.get(place.stored),
-      this.#bucket.delete(place.stored),
-      this.#deleteFormer(place),
-    ] as const
-    const [read, , former] = await this.#outage.write(this.#writes.include(Promise.all(calls)))
-    const entry = read.value ?? former
+    const calls = [this.#entries.delete(place.stored), this.#deleteFormer(place)]
+    const [deleted, former] = await this.#outage.write(this.#writes.include(Promise.all(calls)))
+    const entry = deleted ?? former
     return entry !== undefined && !isExpired(entry)
   }
 
@@ -210,19 +195,19 @@ export class KeyvRotunda {
   get iterator(): (namespace?: string) => AsyncGenerator<[key: string, value: string]> {
     // Each Keyv 5 takes this function once, but calls it with the namespace of the last Keyv that took the store.
     const takenBy = this.#namespace
-    return (namespace) => this.#entries(takenBy, namespace ?? this.#namespace)
+    return (namespace) => this.#iterate(takenBy, namespace ?? this.#namespace)
   }
 
   /** Removes the keys of the namespace, or all of the bucket where there is none. */
   async clear(): Promise<void> {
     this.#refuseIfShared('clear()')
-    const prefix = this.#prefixOf(this.#namespace) || undefined
-    await this.#outage.write(this.#writes.settled().then(() => this.#bucket.clear({ prefix })))
+    const prefix = this.#prefixOf(this.#namespace)
+    await this.#outage.write(this.#writes.settled().then(() => this.#entries.clear(prefix)))
   }
 
   /** Removes expired values that an older store wrote, or that were written to a cluster without expiry. Resolves with their number. */
   purge(): Promise<number> {
-    return purge(this.#bucket)
+    return this.#entries.purge()
   }
 
   #attach(version: 5 | 6): void {
@@ -263,9 +248,8 @@ export class KeyvRotunda {
     const isBare = former !== undefined
     const content = { value: value as string, isBare, ...(stored !== whole && { key: whole }) }
     const ttlMs = typeof expires === 'number' ? expires - Date.now() : ttlMsOf(ttl)
-    if (ttlMs === undefined) await this.#bucket.set(stored, { ...content, until: null })
-    else if (ttlMs <= 0) await this.#bucket.delete(stored)
-    else await this.#expiry.set(this.#bucket, stored, content, ttlMs)
+    if (ttlMs !== undefined && ttlMs <= 0) await this.#entries.delete(stored)
+    else await this.#entries.set(stored, content, ttlMs)
     // It would show again once the new value has expired.
     await this.#deleteFormer(place)
     return true
@@ -274,9 +258,10 @@ export class KeyvRotunda {
   /** Resolves with the entry that it deleted. */
   async #deleteFormer({ former }: Place): Promise<Entry | undefined> {
     if (former === undefined) return undefined
-    const read = await this.#bucket.get(former)
-    const entry = formerEntry(read)
-    if (entry !== undefined) await this.#bucket.delete(former, { context: read.context! })
+    const { bucket } = this.#entries
+    const read = await bucket.get(former)
+    const entry = formerEntry(read.value)
+    if (entry !== undefined) await bucket.delete(former, { context: read.context! })
     return entry
   }
 
@@ -293,12 +278,12 @@ export class KeyvRotunda {
       const places = keys.map((key) => this.#placeOf(key))
       const formerKeys = places.flatMap(({ former }) => former ?? [])
       const reads = await this.#outage.read(
-        this.#bucket.getMany([...places.map(({ stored }) => stored), ...formerKeys]),
+        this.#entries.getMany([...places.map(({ stored }) => stored), ...formerKeys]),
       )
       let formerAt = places.length
       return places.map((place, index) => {
         const former = place.former === undefined ? undefined : formerEntry(reads[formerAt++])
-        const entry = reads[index]!.value ?? former
+        const entry = reads[index] ?? former
         return entry === undefined || isExpired(entry) ? undefined : entry.value
       })
     } catch (error) {
@@ -309,7 +294,7 @@ export class KeyvRotunda {
     }
   }
 
-  async *#entries(
+  async *#iterate(
     takenBy: string | undefined,
     namespace: string | undefined,
   ): AsyncGenerator<[string, string]> {
@@ -318,9 +303,9 @@ export class KeyvRotunda {
       return this.#report(this.#sharedError('iterator()', takenBy))
     const prefix = this.#prefixOf(namespace)
     await this.#writes.settled()
-    for await (const [stored, entry] of this.#bucket.entries(prefix ? { prefix } : {})) {
+    for await (const [stored, entry] of this.#entries.list(prefix)) {
       const isBare = this.#version === 6 || entry.isBare
-      if (!isExpired(entry)) yield [(entry.key ?? stored).slice(isBare ? prefix.length : 0), entry.value]
+      yield [(entry.key ?? stored).slice(isBare ? prefix.length : 0), entry.value]
     }
   }
 

@@ -45,6 +45,11 @@ export class Turns {
     if (!ISOLATES_REQUESTS) await Promise.allSettled([...this.#last.values()].map(({ result }) => result))
   }
 
+  /** True while the key has a turn. */
+  isBusy(key: string): boolean {
+    return this.#last.has(key)
+  }
+
   /** Makes `settled` wait for a call that needs no turn. */
   include<Result>(result: Promise<Result>): Promise<Result> {
     const key = Symbol()

@@ -1,17 +1,15 @@
 /**
  * The items of the unstorage driver, of any size. Of concurrent values the later one counts.
  *
- * An item that is too large for one value is cut into parts, and its key holds a head that names them. Each write has parts
- * of its own and stores its head last, so one that fails leaves the old item whole. A write deletes the parts of the heads
- * that it has replaced, and so begins with a read.
+ * A large item is stored in parts. A write deletes the parts of the heads that it has replaced, and so begins with a read.
  */
 import type { Bucket } from '../client/bucket.js'
 import type { CallOptions, Client } from '../client/client.js'
-import { CODECS, concatBytes } from '../client/codecs.js'
-import { RotundaError, type Version } from '../client/errors.js'
+import { CODECS } from '../client/codecs.js'
+import type { RotundaError, Version } from '../client/errors.js'
 import { newest } from '../client/merges.js'
 import { limits } from '../common/limits.js'
-import { boundedTtlMs } from './durations.js'
+import { beginningOf, checkSize, type Head, Parts, PREFIX_CHARACTERS } from './parts.js'
 import { type Perform, Turns } from './turns.js'
 
 export interface Item {
@@ -26,20 +24,9 @@ export interface ItemFacts {
   readonly expiresAt: Date | undefined
 }
 
-interface Head {
-  readonly id: string
-  readonly size: number
-  readonly count: number
-}
-
 const HEAD_TYPE = 'application/vnd.rotunda.parts+json'
 /** No item has such a key: unstorage turns slashes into colons. */
 const PARTS = '/parts/'
-/** The keys of parts have this much of the item's, so that they can be cleared by prefix. */
-const KEY_CHARACTERS = 200
-const PARTS_AT_ONCE = 16
-/** Parts are written before their head, and must not expire before it. */
-const PARTS_MARGIN_MS = 600_000
 
 export function isPart(key: string): boolean {
   return key.startsWith(PARTS)
@@ -49,14 +36,10 @@ function headOf({ contentType, value }: Version<Uint8Array>): Head | undefined {
   return contentType === HEAD_TYPE ? (CODECS.json.decode(value) as Head) : undefined
 }
 
-function partKeys(key: string, { id, count }: Head): string[] {
-  const prefix = PARTS + [...key].slice(0, KEY_CHARACTERS).join('')
-  return Array.from({ length: count }, (_, index) => `${prefix}/${id}/${index}`)
-}
-
 export class Items {
   readonly #db: Pick<Client, 'bucket'>
   readonly #name: string
+  readonly #parts: Parts
   readonly #turns: Turns
   readonly #report: (error: unknown) => void
 
@@ -68,6 +51,7 @@ export class Items {
   ) {
     this.#db = db
     this.#name = bucket
+    this.#parts = new Parts(db, bucket, (key) => PARTS + beginningOf(key))
     this.#turns = new Turns(timeoutMs)
     this.#report = report
   }
@@ -88,10 +72,8 @@ export class Items {
 
   /** Without `item`, removes the key. */
   async set(key: string, item: Item | undefined): Promise<void> {
-    const [gotBytes, limitBytes] = [item?.bytes.length ?? 0, limits.storeEntryBytes]
-    if (gotBytes <= limitBytes) return await this.#turns.shared(key, item, this.#write)
-    const message = `an item has at most ${limitBytes} bytes, this one ${gotBytes}; nothing was sent`
-    throw new RotundaError({ code: 'TOO_LARGE', message, numbers: { limitBytes, gotBytes } })
+    checkSize(item?.bytes.length ?? 0)
+    await this.#turns.shared(key, item, this.#write)
   }
 
   /** Resolves when the calls so far have ended. */
@@ -102,7 +84,7 @@ export class Items {
   async clear(prefix: string): Promise<void> {
     await this.settled()
     await this.bucket().clear(prefix ? { prefix } : {})
-    if (prefix && prefix.length <= KEY_CHARACTERS) await this.bucket().clear({ prefix: PARTS + prefix })
+    if (prefix && prefix.length <= PREFIX_CHARACTERS) await this.bucket().clear({ prefix: PARTS + prefix })
   }
 
   async #latest(key: string, options: CallOptions): Promise<Version<Uint8Array> | undefined> {
@@ -125,8 +107,8 @@ export class Items {
       if (head === undefined) return version?.value
       // No write has replaced it, so its parts have expired or were cleared.
       if (head.id === incomplete) return undefined
-      const parts = await this.bucket().getMany(partKeys(key, head))
-      if (parts.every(({ found }) => found)) return concatBytes(parts.map(({ value }) => value!))
+      const bytes = await this.#parts.read(key, head)
+      if (bytes !== undefined) return bytes
       incomplete = head.id
     }
   }
@@ -139,7 +121,7 @@ export class Items {
     else if (item.bytes.length <= limits.valueBytes) await this.#put(key, item, old?.context, left())
     else await this.#put(key, await this.#writeParts(key, item), old?.context, {})
     const heads = old?.versions.flatMap((version) => headOf(version) ?? []) ?? []
-    for (const head of heads) await this.bucket().deleteMany(partKeys(key, head)).catch(this.#report)
+    for (const head of heads) await this.#parts.delete(key, head).catch(this.#report)
   }
 
   /** `context` is undefined for a token that may not read. */
@@ -154,33 +136,7 @@ export class Items {
 
   /** Resolves with their head. */
   async #writeParts(key: string, { bytes, ttlMs }: Item): Promise<Item> {
-    const { storePartBytes } = limits
-    const head = {
-      id: crypto.randomUUID(),
-      size: bytes.length,
-      count: Math.ceil(bytes.length / storePartBytes),
-    }
-    const keys = partKeys(key, head)
-    const how = {
-      context: null,
-      ttlMs: Number.isFinite(ttlMs) ? boundedTtlMs(ttlMs! + PARTS_MARGIN_MS) : ttlMs,
-    }
-    const write = (index: number) =>
-      this.bucket().put(
-        keys[index]!,
-        bytes.subarray(index * storePartBytes, (index + 1) * storePartBytes),
-        how,
-      )
-    try {
-      for (let at = 0; at < keys.length; at += PARTS_AT_ONCE)
-        await Promise.all(keys.slice(at, at + PARTS_AT_ONCE).map((_, index) => write(at + index)))
-    } catch (error) {
-      // The caller hears why the cluster takes no writes.
-      this.bucket()
-        .deleteMany(keys)
-        .catch(() => {})
-      throw error
-    }
+    const head = await this.#parts.write(key, bytes, ttlMs)
     return { bytes: CODECS.json.encode(head), contentType: HEAD_TYPE, ttlMs }
   }
 }

@@ -123,3 +123,72 @@ test('Keyv 5 runs its hooks in setMany', async (t) => {
   t.deepEqual(await cache.setMany([{ key: 'k', value: 1 }]), [true])
   t.is(await cache.get('k'), 2)
 })
+
+/** Above 1 MiB, with characters of several bytes across the ends of parts. */
+const large = (letter: string) => `${letter}"🛒`.repeat(200_000)
+
+for (const namespace of ['shop', undefined])
+  test(`large values are read, listed, replaced and removed whole, namespace ${namespace}`, async (t) => {
+    const { cache, store, raw } = await opened()
+    cache.namespace = namespace
+    await cache.set('page', large('a'), HOUR_MS)
+    const keys = await all(raw.keys())
+    t.true(keys.length > 5)
+    t.is(hoursLeft((await db.bucket(store.opts.bucket!, { codec: 'bytes' }).get(keys[1]!)).expiresAt), 1)
+    await cache.set('page', large('b'))
+    t.is(await raw.count(), keys.length)
+    t.true((await cache.get('page')) === large('b'))
+    const listed = await all<[string, string]>(cache.iterator!(undefined))
+    t.true(listed.length === 1 && listed[0]![1] === large('b'))
+    t.is(await store.purge(), 0)
+    t.true(await cache.delete('page'))
+    t.is(await raw.count(), 0)
+    await cache.set('page', large('c'))
+    await cache.clear()
+    t.is(await raw.count(), 0)
+    await t.throwsAsync(store.set('page', 'x'.repeat(33 << 20)), { code: 'TOO_LARGE' })
+  })
+
+test('values around 1 MiB are stored, whichever side they are on', async (t) => {
+  const { store } = await opened()
+  for (let length = 2 ** 20 - 120; length <= 2 ** 20; length += 10) {
+    await store.set('k', 'x'.repeat(length), HOUR_MS)
+    t.is((await store.get('k'))?.length, length)
+  }
+})
+
+test('calls that are not awaited keep their order beside a large write', async (t) => {
+  const { store } = await opened()
+  const calls = [store.set('k', large('a')), store.get('k'), store.set('k', 'small'), store.get('k')]
+  calls.push(store.set('k', large('b')), store.delete('k'), store.get('k'))
+  const results = await Promise.all(calls)
+  t.true(results[1] === large('a'))
+  t.deepEqual(results.slice(2), [true, 'small', true, true, undefined])
+})
+
+test('readers beside two writers of large values always find a whole one', async (t) => {
+  const { store, bucket } = await opened()
+  const values = ['a', 'b'].map(large)
+  await store.set('k', values[0])
+  let writers = values.length
+  const writes = values.map(async (value) => {
+    const writer = new KeyvRotunda(db, { bucket })
+    for (let round = 0; round < 4; round++) await writer.set('k', value)
+    writers--
+  })
+  while (writers > 0) t.true(values.includes((await store.get('k'))!))
+  await Promise.all(writes)
+  t.true(values.includes((await store.get('k'))!))
+})
+
+test('a large write sweeps old parts that have lost their head, and no others', async (t) => {
+  const { store, raw } = await opened()
+  await Promise.all(['k', 'k/2'].map((key) => store.set(key, large('a'))))
+  const [part] = await all(raw.keys({ prefix: '\u{10ffff}keyv:k#' }))
+  const withAge = (ms: number) => part!.replace(/\/\d+-[^/]*\/\d+$/, `/${Date.now() - ms}-lost/0`)
+  const [old, recent] = [withAge(HOUR_MS), withAge(60_000)]
+  for (const key of [old, recent]) await raw.set(key, 'part')
+  await store.set('k', large('b'))
+  t.deepEqual([(await raw.get(old)).found, (await raw.get(recent)).found], [false, true])
+  t.true((await store.get('k/2')) === large('a'))
+})

@@ -1,0 +1,150 @@
+/**
+ * The entries of the Keyv store, of any size. Of concurrent values the later one counts.
+ *
+ * A small write is one request, and the client keeps those in order. A large value is stored in parts, so its write takes
+ * a turn, for which later calls of the key wait. A small write does not look at what it replaces: such parts stay until
+ * they expire, or a later large write sweeps them.
+ */
+import type { Bucket } from '../client/bucket.js'
+import type { Client } from '../client/client.js'
+import { CODECS } from '../client/codecs.js'
+import { newest } from '../client/merges.js'
+import { limits } from '../common/limits.js'
+import { type Expiring, ExpirySupport, isExpired, purge } from './expiring.js'
+import { beginningOf, checkSize, type Head, Parts, PREFIX_CHARACTERS } from './parts.js'
+import { sha256 } from './sha-256.js'
+import { Turns } from './turns.js'
+
+export interface Entry extends Expiring<string> {
+  /** The whole key, if it is stored under a hash. */
+  readonly key?: string
+  /** True if Keyv 5 gave the key without its namespace. Absent in the values of older stores. */
+  readonly isBare?: boolean
+  /** Instead of a large `value`. Older stores see a miss. */
+  readonly parts?: Head
+}
+
+type Content = Omit<Entry, 'until'>
+
+interface LargeWrite {
+  readonly bytes: Uint8Array
+  readonly rest: Omit<Content, 'value'>
+  readonly ttlMs: number | undefined
+}
+
+/** Keys of a cache are often paths. This is a noncharacter of Unicode, which is not for interchange. */
+const PARTS = '\u{10ffff}'
+/** Room for `until`. */
+const MAX_CONTENT_BYTES = limits.valueBytes - 64
+
+/** Most values are decided without encoding them: a UTF-16 unit takes at most six bytes of JSON. */
+function isLarge(content: Content): boolean {
+  const { value, key = '' } = content
+  if (typeof value === 'string' && (value.length + key.length + 64) * 6 <= MAX_CONTENT_BYTES) return false
+  return CODECS.json.encode(content).length > MAX_CONTENT_BYTES
+}
+
+export class Entries {
+  /** For single requests. It shows heads, not their values. */
+  readonly bucket: Bucket<Entry>
+  readonly #bytes: Bucket<Uint8Array>
+  readonly #parts: Parts
+  readonly #expiry = new ExpirySupport()
+  /** No time limit: each request of a turn has the client's. */
+  readonly #turns = new Turns(Number.POSITIVE_INFINITY)
+  readonly #report: (error: unknown) => void
+
+  constructor(db: Pick<Client, 'bucket'>, bucket: string, report: (error: unknown) => void) {
+    this.bucket = db.bucket<Entry>(bucket, { merge: newest })
+    this.#bytes = db.bucket(bucket, { codec: 'bytes', merge: newest })
+    this.#parts = new Parts(
+      db,
+      bucket,
+      (key) => `${PARTS}${beginningOf(key)}#${sha256(CODECS.text.encode(key))}`,
+    )
+    this.#report = report
+  }
+
+  /** Expired entries are among them. */
+  async getMany(keys: readonly string[]): Promise<(Entry | undefined)[]> {
+    if (keys.some((key) => this.#turns.isBusy(key)))
+      return await Promise.all(keys.map((key) => this.#inOrder(key, () => this.#get(key))))
+    const entries = (await this.bucket.getMany(keys)).map(({ value }) => value)
+    for (const [at, entry] of entries.entries())
+      if (entry?.parts) entries[at] = await this.#whole(keys[at]!, entry)
+    return entries
+  }
+
+  /** Without `ttlMs`, the bucket's default applies. */
+  set(key: string, content: Content, ttlMs: number | undefined): Promise<void> {
+    if (!isLarge(content)) return this.#inOrder(key, () => this.#set(key, content, ttlMs))
+    const { value, ...rest } = content
+    const bytes = CODECS.json.encode(value)
+    checkSize(bytes.length)
+    return this.#turns.shared(key, { bytes, rest, ttlMs }, this.#setLarge)
+  }
+
+  /** Resolves with the entry that it deleted. */
+  delete(key: string): Promise<Entry | undefined> {
+    return this.#inOrder(key, async () => {
+      // The client keeps these in order, so a later call of the key sees the delete.
+      const [{ value }] = await Promise.all([this.bucket.get(key), this.bucket.delete(key)])
+      if (value?.parts) await this.#parts.delete(key, value.parts).catch(this.#report)
+      return value
+    })
+  }
+
+  /** Live entries, by their stored keys. */
+  async *list(prefix: string): AsyncGenerator<[string, Entry]> {
+    for await (const [key, bytes] of this.#bytes.entries(prefix ? { prefix } : {})) {
+      const entry = key.startsWith(PARTS)
+        ? undefined
+        : await this.#whole(key, CODECS.json.decode(bytes) as Entry)
+      if (entry !== undefined && !isExpired(entry)) yield [key, entry]
+    }
+  }
+
+  async clear(prefix: string): Promise<void> {
+    await this.bucket.clear({ prefix: prefix || undefined })
+    if (prefix && prefix.length <= PREFIX_CHARACTERS) await this.bucket.clear({ prefix: PARTS + prefix })
+  }
+
+  purge(): Promise<number> {
+    return purge(this.bucket, (key) => !key.startsWith(PARTS))
+  }
+
+  #inOrder<Result>(key: string, work: () => Promise<Result>): Promise<Result> {
+    return this.#turns.isBusy(key) ? this.#turns.alone(key, work) : work()
+  }
+
+  async #get(key: string): Promise<Entry | undefined> {
+    return await this.#whole(key, (await this.bucket.get(key)).value)
+  }
+
+  /** The entry with its value. A write may have replaced the parts, so the key is read again if they are missing. */
+  async #whole(key: string, entry: Entry | undefined): Promise<Entry | undefined> {
+    while (entry?.parts) {
+      const { id } = entry.parts
+      const bytes = await this.#parts.read(key, entry.parts)
+      if (bytes !== undefined) return { ...entry, value: CODECS.json.decode(bytes) as string }
+      entry = (await this.bucket.get(key)).value
+      if (entry?.parts?.id === id) return undefined
+    }
+    return entry
+  }
+
+  async #set(key: string, content: Content, ttlMs: number | undefined): Promise<void> {
+    if (ttlMs === undefined) await this.bucket.set(key, { ...content, until: null })
+    else await this.#expiry.set(this.bucket, key, content, ttlMs)
+  }
+
+  /** Of writes that have waited together, the last stands for all. */
+  readonly #setLarge = async (key: string, writes: LargeWrite[]): Promise<void> => {
+    const { bytes, rest, ttlMs } = writes.at(-1)!
+    const replaced = (await this.bucket.get(key)).value?.parts
+    const parts = await this.#parts.write(key, bytes, ttlMs)
+    await this.#set(key, { ...rest, parts } as Content, ttlMs)
+    if (replaced) await this.#parts.delete(key, replaced).catch(this.#report)
+    await this.#parts.sweep(key, parts).catch(this.#report)
+  }
+}
