@@ -55,7 +55,10 @@ export const nodeIds: Field<readonly string[]> = {
     writer.u16(ids.length)
     for (const id of ids) writer.raw(Buffer.from(id, 'hex'))
   },
-  read: (body) => Array.from({ length: body.u16() }, () => body.raw(NODE_ID_BYTES).toString('hex')),
+  read: (body) =>
+    Array.from({ length: body.fitting(body.u16(), NODE_ID_BYTES) }, () =>
+      body.raw(NODE_ID_BYTES).toString('hex'),
+    ),
 }
 
 export function fixed(length: number): Field<Uint8Array> {

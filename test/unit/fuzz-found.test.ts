@@ -14,6 +14,11 @@ const SEEN_ALONE =
 
 const found: readonly (readonly [target: string, why: string, hex: string])[] = [
   ['snappy', 'eight bytes that claim to become a megabyte', '9ef5430b01b60fad'],
+  [
+    'messages',
+    'memory for all members that a listing claims to name',
+    'cd3bef00bc320000004f80db5a979895829408647903000000235a620000000002000000032706000000100a44c6beec0000000000000020ff94c10000',
+  ],
   ['states', 'memory for all changes that one claims to follow', FOLLOWS_MANY],
   ['states', 'what a change had seen was lost where it follows nothing', SEEN_ALONE],
   ['notes', 'a note that is no UTF-8 was an error, not one that says nothing', '010100d2'],
