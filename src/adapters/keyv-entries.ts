@@ -113,8 +113,11 @@ export class Entries {
     return purge(this.bucket, (key) => !key.startsWith(PARTS))
   }
 
-  #inOrder<Result>(key: string, work: () => Promise<Result>): Promise<Result> {
-    return this.#turns.isBusy(key) ? this.#turns.alone(key, work) : work()
+  /** The turn only begins `work`. If it waited for the end, a busy key would never work off its backlog. */
+  async #inOrder<Result>(key: string, work: () => Promise<Result>): Promise<Result> {
+    if (!this.#turns.isBusy(key)) return await work()
+    const { begun } = await this.#turns.alone(key, async () => ({ begun: work() }))
+    return await begun
   }
 
   async #get(key: string): Promise<Entry | undefined> {

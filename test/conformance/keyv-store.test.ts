@@ -166,6 +166,25 @@ test('calls that are not awaited keep their order beside a large write', async (
   t.deepEqual(results.slice(2), [true, 'small', true, true, undefined])
 })
 
+test('calls that have waited for a large write do not wait for each other', async (t) => {
+  let [underWay, most] = [0, 0]
+  const counting: typeof db.bucket = (name, options) => {
+    const bucket = db.bucket(name, options)
+    const get = bucket.get.bind(bucket)
+    bucket.get = (...given) => {
+      most = Math.max(most, ++underWay)
+      return get(...given).finally(() => underWay--)
+    }
+    return bucket
+  }
+  const store = new KeyvRotunda({ bucket: counting }, { bucket: await newBucket() })
+  const writes = [store.set('k', large('a')), store.set('k', 'small')]
+  const reads = Array.from({ length: 20 }, () => store.get('k'))
+  await Promise.all(writes)
+  t.deepEqual(await Promise.all(reads), Array(20).fill('small'))
+  t.is(most, 20)
+})
+
 test('readers beside two writers of large values always find a whole one', async (t) => {
   const { store, bucket } = await opened()
   const values = ['a', 'b'].map(large)
