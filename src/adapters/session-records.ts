@@ -228,6 +228,10 @@ export class SessionRecords {
       throw new Error(
         `To regenerate a session, the bucket ${this.#options.bucket} needs resolve: siblings, not newest`,
       )
+    // The old generation cannot come back. With its entry, `destroyAllOf` would end the new one as a login under way.
+    const { user } = read.session!
+    if (before !== after && found === after && user !== undefined && user !== session!.user)
+      await this.users.release(user, id).catch(() => {})
     // With a small quorum the read may miss the write.
     return found === after || found === before
   }

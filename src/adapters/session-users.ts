@@ -72,6 +72,12 @@ export class SessionUsers {
     await this.#entries.delete(keyOf(user, id))
   }
 
+  /** Removes the entry of a session that goes on. If this delete arrives late, it spares the entry of the next login. */
+  async release(user: string, id: string): Promise<void> {
+    const read = await this.#entries.get(keyOf(user, id))
+    if (read.found) await this.#entries.delete(keyOf(user, id), { context: read.context })
+  }
+
   /** In pages. Some of these sessions have ended, have another user now, or are not written yet. */
   async *ids(user: string, r?: Quorum): AsyncGenerator<string[]> {
     const prefix = keyOf(user, '')

@@ -176,8 +176,12 @@ export class Sessions<Data extends SessionData> {
     const name = this.#named(user)
     const all: (Data & { id: string })[] = []
     for await (const page of this.#entriesOf(name))
-      for (const { id, session } of page)
-        if (session?.user === name) all.push({ ...(withPresentExpiry(session) as Data), id })
+      for (const { id, session } of page) {
+        if (session?.user !== name) continue
+        const listed = { ...(withPresentExpiry(session) as Data), id }
+        this.#remember(listed, this.#originFrom(id, session))
+        all.push(listed)
+      }
     return all
   }
 

@@ -575,6 +575,29 @@ test('a regenerated session is listed by its id, and is excepted by its generati
   t.deepEqual(counts, [0, 0, 1])
 })
 
+test('logging out everywhere spares a browser in which the user has logged out by a regenerate', async (t) => {
+  const { a, b } = await opened(RotundaStore, db, BY_USER)
+  await a.store.compareAndSet('s', 's', of('in', sessionOf('al')))
+  await a.store.compareAndSet('s', 'in', of('out'))
+  t.is(await b.store.destroyAllOf('al'), 0)
+  // As after the reset of a password.
+  await a.store.compareAndSet('s', 'out', of('in again', sessionOf('al')))
+  await a.store.compareAndSet('s', 'in again', of('still in', sessionOf('al')))
+  t.is(await b.store.destroyAllOf('al'), 1)
+  t.is(await a.get('s'), null)
+})
+
+test('saving a session from allOf undoes neither a logout nor a regenerate', async (t) => {
+  const { a, b } = await opened(RotundaStore, db, BY_USER)
+  for (const id of ['s', 'ended', 'live']) await a.set(id, sessionOf('al'))
+  const devices = await a.store.allOf('al')
+  await b.destroy('ended')
+  await b.store.compareAndSet('s', 's', of('out'))
+  for (const { id, ...device } of devices) await a.set(id, { ...device, cart: ['gift'] })
+  t.deepEqual(await idsOf(b.store, 'al'), ['live'])
+  t.deepEqual([await generationIn(b), (await b.get('live'))!.cart], ['out', ['gift']])
+})
+
 test.serial('regenerates and logouts everywhere hold when a partition heals', async (t) => {
   const cluster = await startTestCluster({ sites: { east: 1, west: 1, far: 1 } })
   const near = await connect(cluster.node('n1').url, { transport: 'http', timeoutMs: 60_000 })
