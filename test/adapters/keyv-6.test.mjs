@@ -36,7 +36,7 @@ test('bulk calls give a result for each key', async () => {
   const errors = []
   cache.on('error', ({ code }) => errors.push(code))
   const entries = Array.from({ length: 250 }, (_, value) => ({ key: `k${value}`, value }))
-  entries[1].value = 'x'.repeat(2 ** 21)
+  entries[1].value = 'x'.repeat(33 << 20)
   expect(await cache.setMany(entries)).toEqual(entries.map((_, index) => index !== 1))
   expect(errors).toEqual(['TOO_LARGE'])
   expect(await cache.getMany(['k0', 'k1', 'k249'])).toEqual([0, undefined, 249])

@@ -252,7 +252,7 @@ for (const [name, Store] of STORES) {
 }
 
 for (const [transport, client] of Object.entries({ WebSocket: db, HTTP: overHttp })) {
-  test(`over ${transport}, a load is one read and a save one write`, async (t) => {
+  test.serial(`over ${transport}, a load is one read and a save one write`, async (t) => {
     const { a, raw } = await opened(RotundaStore, client)
     a.calls()
     for (const item of ['milk', 'eggs']) {
@@ -478,19 +478,22 @@ const CARTS: RotundaStoreOptions = {
 
 for (const [name, Store] of STORES)
   for (const [cluster, client] of CLUSTERS) {
-    test(`${name}, ${cluster}: a save under way neither undoes a regenerate nor is merged into it`, async (t) => {
-      const { a, b } = await opened(Store, client, CARTS)
-      const loaded = (await a.get('s'))!
-      await b.store.compareAndSet('s', 's', of('new'))
-      await b.store.compareAndSet('s', 'new', of('newer'))
-      await a.store.compareAndSet('s', 's', of('s', { ...loaded, cart: ['old'] }))
-      t.deepEqual([await generationIn(b), (await b.get('s'))!.cart], ['newer', ['newer']])
-      // These read first.
-      await t.throwsAsync(a.store.compareAndSet('s', 's', of('s', loaded)), ENOENT)
-      await t.throwsAsync(a.store.compareAndSet('s', 'new', of('stolen')), ENOENT)
-      await a.set('s', loaded)
-      t.is(await generationIn(b), 'newer')
-    })
+    test.serial(
+      `${name}, ${cluster}: a save under way neither undoes a regenerate nor is merged into it`,
+      async (t) => {
+        const { a, b } = await opened(Store, client, CARTS)
+        const loaded = (await a.get('s'))!
+        await b.store.compareAndSet('s', 's', of('new'))
+        await b.store.compareAndSet('s', 'new', of('newer'))
+        await a.store.compareAndSet('s', 's', of('s', { ...loaded, cart: ['old'] }))
+        t.deepEqual([await generationIn(b), (await b.get('s'))!.cart], ['newer', ['newer']])
+        // These read first.
+        await t.throwsAsync(a.store.compareAndSet('s', 's', of('s', loaded)), ENOENT)
+        await t.throwsAsync(a.store.compareAndSet('s', 'new', of('stolen')), ENOENT)
+        await a.set('s', loaded)
+        t.is(await generationIn(b), 'newer')
+      },
+    )
 
     test(`${name}, ${cluster}: a logout beside a regenerate holds`, async (t) => {
       const { a, b } = await opened(Store, client)
@@ -501,20 +504,23 @@ for (const [name, Store] of STORES)
     })
   }
 
-test('a regenerated session is loaded by one read, saved by one write and extended by a touch', async (t) => {
-  const { a, raw } = await opened(RotundaStore, db)
-  await a.store.compareAndSet('s', 's', of('new'))
-  a.calls()
-  await a.store.compareAndSet('s', 'new', { ...(await a.get('s'))!, cart: ['milk'] })
-  const loaded = (await a.get('s'))!
-  await a.touch('s', {
-    ...loaded,
-    cookie: Object.assign(loaded.cookie, { expires: sessionFor(3 * HOUR_MS).cookie.expires }),
-  })
-  t.deepEqual(a.calls(), ['versions', 'put', 'versions', 'touch'])
-  t.is(hoursLeft((await a.get('s'))!.cookie.expires), 3)
-  t.is(hoursLeft(new Date((await raw.get('s')).value!.until)), 1, 'older stores end it no later')
-})
+test.serial(
+  'a regenerated session is loaded by one read, saved by one write and extended by a touch',
+  async (t) => {
+    const { a, raw } = await opened(RotundaStore, db)
+    await a.store.compareAndSet('s', 's', of('new'))
+    a.calls()
+    await a.store.compareAndSet('s', 'new', { ...(await a.get('s'))!, cart: ['milk'] })
+    const loaded = (await a.get('s'))!
+    await a.touch('s', {
+      ...loaded,
+      cookie: Object.assign(loaded.cookie, { expires: sessionFor(3 * HOUR_MS).cookie.expires }),
+    })
+    t.deepEqual(a.calls(), ['versions', 'put', 'versions', 'touch'])
+    t.is(hoursLeft((await a.get('s'))!.cookie.expires), 3)
+    t.is(hoursLeft(new Date((await raw.get('s')).value!.until)), 1, 'older stores end it no later')
+  },
+)
 
 test('of two regenerates in one process the first wins, and in two processes neither', async (t) => {
   const { a, b } = await opened(RotundaStore, db)
@@ -531,7 +537,7 @@ test('of two regenerates in one process the first wins, and in two processes nei
   t.is(await b.get('s'), null)
 })
 
-test('a merge that drops the generation does not bring back the first one', async (t) => {
+test.serial('a merge that drops the generation does not bring back the first one', async (t) => {
   const { a, b } = await opened(RotundaStore, db, CARTS)
   await a.store.compareAndSet('s', 's', of('new'))
   const [one, other] = [(await a.get('s'))!, (await b.get('s'))!]
@@ -542,7 +548,7 @@ test('a merge that drops the generation does not bring back the first one', asyn
   t.deepEqual([await generationIn(a), (await a.get('s'))!.cart], ['new', ['eggs', 'milk', 'tea']])
 })
 
-test('the old generation does not come back when the regenerated session expires', async (t) => {
+test.serial('the old generation does not come back when the regenerated session expires', async (t) => {
   const { a, b } = await opened(RotundaStore, db)
   const loaded = (await a.get('s'))!
   await b.store.compareAndSet('s', 's', of('new'))
@@ -552,7 +558,7 @@ test('the old generation does not come back when the regenerated session expires
   t.is(await b.get('s'), null)
 })
 
-test('a save under way that would outlast a regenerated session ends it', async (t) => {
+test.serial('a save under way that would outlast a regenerated session ends it', async (t) => {
   const { a, b, raw } = await opened(RotundaStore, db)
   const loaded = (await a.get('s'))!
   await b.store.compareAndSet('s', 's', of('new'))
