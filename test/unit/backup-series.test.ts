@@ -11,6 +11,7 @@ import { loadPoint, pointsIn } from '../../src/cli/commands/backup/series.js'
 import { RowSorter } from '../../src/cli/commands/backup/sorted-rows.js'
 import { StoredBackup } from '../../src/cli/commands/backup/stored-backup.js'
 import { joinObjects } from '../../src/kernel/index.js'
+import { canMount, fill, smallDisk } from '../cluster/small-disk.js'
 import { FakeMembers, type Rows } from '../model/fake-members.js'
 import { objectOf } from '../model/objects.js'
 
@@ -265,4 +266,23 @@ test('the sorter gives all rows in order, over any number of files', async (t) =
     t.deepEqual(found, isReversed ? wanted.reverse() : wanted)
   })
   await fc.assert(property, { numRuns: 20 })
+})
+
+const onSmallDisk = canMount() ? test.serial : test.skip
+
+onSmallDisk('on a full disk, points older than --keep make room, and no others', async (t) => {
+  const { cluster, add, now } = world(t)
+  const disk = smallDisk(t, 2)
+  const directory = join(disk, 'series')
+  for (let point = 0; point < 4; point++) {
+    for (const key of KEYS) cluster.set(key, objectOf('a', { value: `${point}` }))
+    await add(undefined, directory)
+  }
+  const [before, files] = [await listed(directory), filesIn(directory).size]
+  cluster.set(KEYS[0]!, objectOf('b', { value: 'new' }))
+  fill(disk, 4_096)
+  t.like(await t.throwsAsync(add(3_600, directory)), { code: 'ENOSPC', path: directory })
+  t.deepEqual([await listed(directory), filesIn(directory).size], [before, files])
+  await add(KEEP_NONE, directory)
+  t.deepEqual([...(await listed(directory)).values()], [now()])
 })

@@ -2,7 +2,7 @@
 
 import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { Fault } from '../../../config/errors.js'
+import { Fault, withPath } from '../../../config/errors.js'
 import { makeDirectory, syncDirectory } from '../../../io/files.js'
 import { printError } from '../../terminal.js'
 import { copySince, copyWhole } from './copy-range.js'
@@ -19,6 +19,7 @@ import { StoredBackup } from './stored-backup.js'
  */
 const MAX_LAYERS = 128
 const CLOCKS_APART_MS = 5 * 60_000
+const DISK_IS_FULL = ['ENOSPC', 'EDQUOT']
 
 export interface AddedPoint {
   readonly manifest: manifests.Manifest
@@ -42,12 +43,21 @@ export function addPoint(directory: string, members: Members, keepSeconds?: numb
       printError(
         `this host's clock and the cluster's time are ${Math.round(apartMs / 60_000)} minutes apart: set the wrong one. Points are dated by this host, and dropped only when they are old by both`,
       )
-    const manifest = await writePoint(directory, members, {
-      number: (last?.number ?? 0) + 1,
-      earlier,
-      before: before().host,
-    })
-    return { manifest, dropped: keepSeconds === undefined ? 0 : await series.dropPoints(directory, before()) }
+    const point = { number: (last?.number ?? 0) + 1, earlier, before: before().host }
+    for (let dropped = 0; ; ) {
+      try {
+        const manifest = await writePoint(directory, members, point)
+        if (keepSeconds !== undefined) dropped += await series.dropPoints(directory, before())
+        return { manifest, dropped }
+      } catch (error) {
+        if (!DISK_IS_FULL.includes((error as NodeJS.ErrnoException).code ?? '')) throw error
+        // Only now do old points go before the new one exists: otherwise no later run would ever have room.
+        const more = await series.dropPoints(directory, before())
+        if (more === 0) throw withPath(error, directory)
+        printError(`the disk of ${directory} is full: the points older than --keep were dropped first`)
+        dropped += more
+      }
+    }
   })
 }
 
