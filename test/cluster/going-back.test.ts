@@ -178,6 +178,37 @@ test.serial(
   },
 )
 
+test.serial('a wrong point, zone or prefix does not end as a success', async (t) => {
+  const { db, backups, node, run, put } = await world(t, 1)
+  const [bucket, carts] = [db.bucket<string>('b'), db.bucket<string>('carts')]
+  await put('/v1/buckets/carts', '{"ttlSeconds":7200}', '')
+  for (const one of [bucket, carts]) await one.set('k', 'good')
+  await run('backup', backups, '--series')
+  const time = new Date().toISOString()
+  await bucket.set('k', 'bad')
+  await carts.clear()
+  await run('backup', backups, '--series')
+  await carts.set('new', 'since the clear')
+  const [now, ahead] = [0, 3_600_000].map((ms) => new Date(Date.now() + ms).toISOString())
+  const answers: readonly [string, number, RegExp][] = [
+    [`b --written-after ${time}`, 2, new RegExp(`add --at ${time}`)],
+    [`b --written-after ${time} --at ${now}`, 0, /bad writes that it holds are not taken back/],
+    [`b --at ${ahead}`, 2, /--at \S+ is in the future/],
+    [`b --at ${time} --written-after ${ahead}`, 2, /--written-after \S+ is in the future/],
+    [`b --at ${time} --prefix k*`, 1, /no key of the bucket b that begins with k\*/],
+    ['carts', 1, /no key of the bucket carts/],
+    ['carts --prune', 1, /no key of the bucket carts/],
+  ]
+  const overwrite = ['restore', backups, '--url', node.url, '--overwrite', '--bucket']
+  for (const [flags, code, message] of answers) {
+    const ended = await rotunda([...overwrite, ...flags.split(' ')])
+    t.is(ended.code, code, flags)
+    t.regex(ended.stderr, message)
+  }
+  const pruned = await run(...overwrite, 'carts', '--at', time, '--prune', '--prefix', 'new')
+  t.regex(pruned.said, /^0 keys read, 0 restored, 1 deleted$/m)
+})
+
 test.serial('an overwrite destroys nothing that a flawed backup cannot speak for', async (t) => {
   const { cluster, node, db, backups, run, restore, put, shown } = await world(t, 1)
   const bucket = db.bucket<string>('b')
@@ -220,7 +251,7 @@ async function killed(t: ExecutionContext, args: readonly string[], when: () => 
   t.is((await closed)[1], 'SIGKILL', `${args[0]} had not ended`)
 }
 
-test.serial('killed, a backup goes on with the newest values, and an overwrite with the rest', async (t) => {
+test.serial('killed, a backup goes on with the newest values, and an overwrite misses no key', async (t) => {
   const { cluster, db, node, backups, run, restore, shown } = await world(t, 1)
   const bucket = db.bucket<string>('b')
   const setAll = (value: string) =>
@@ -243,6 +274,9 @@ test.serial('killed, a backup goes on with the newest values, and an overwrite w
   await bucket.clear()
   const flags = ['--bucket', 'b', '--overwrite']
   await killed(t, ['restore', backups, ...flags, '--url', node.url], () => count(backups, '.progress') > 0)
-  t.regex((await restore(...flags)).stderr, /continuing where it stopped/)
+  await setAll('the bad release went on')
+  const continued = await restore(...flags)
+  t.regex(continued.stderr, /continuing where it stopped/)
+  t.like(continued, { keys: 600, changed: 600 })
   t.deepEqual(await shown('b'), wanted)
 })

@@ -168,9 +168,10 @@ const MEANINGS: Readonly<Record<Exclude<RestoreEffect, 'same'>, string>> = {
 }
 
 function linesOf({ backup, tally, properties }: RestoreOutcome, totals: Totals, isDryRun: boolean): string[] {
-  const { keys, differ, same, deleted, newer, expired, notCompared } = totals
+  const { keys, differ, removed, same, deleted, newer, expired, notCompared } = totals
   const unless0 = (amount: number, text: string) => (amount === 0 ? '' : `, ${count(amount)} ${text}`)
-  const restored = `${count(differ + notCompared)} ${isDryRun ? 'would be restored' : 'restored'}`
+  const would = isDryRun ? 'would be ' : ''
+  const restored = `${count(differ - removed + notCompared)} ${would}restored${unless0(removed, `${would}deleted`)}`
   const reads = isDryRun ? 'would read differently' : `${differ === 1 ? 'reads' : 'read'} differently now`
   const stay = `${count(deleted)} stay deleted, ${count(newer)} stay newer${unless0(expired, 'have expired')}`
   const examples = Object.entries(MEANINGS).flatMap(([effect, meaning]) => {

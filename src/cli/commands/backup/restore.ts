@@ -8,6 +8,7 @@ import { Fault, UsageError } from '../../../config/errors.js'
 import type { Invocation, Settings } from '../../../config/settings.js'
 import { isAtomicRowKey } from '../../../protocol/atomic/key-space.js'
 import type { SavedBucket } from '../../../protocol/backup/bucket-list.js'
+import { shownIn } from '../../../server/restore-effects.js'
 import type { CopiedRow } from '../../../wire/backup-rows.js'
 import { forEachConcurrently } from '../../concurrency.js'
 import { printError } from '../../terminal.js'
@@ -24,18 +25,21 @@ import { type DamagedFile, rowsOfBucket, StoredBackup } from './stored-backup.js
 
 /** Ranges in flight, so that reading files overlaps with requests. */
 const CONCURRENCY = 6
-/** How long after an interruption a restore continues. An overwrite promises the state at its end, so it waits less. */
-const MAX_PAUSE_MS = { merge: 24 * 3_600_000, overwrite: 3_600_000 }
+/** How long after an interruption a restore continues. */
+const MAX_PAUSE_MS = 24 * 3_600_000
 /** Without a terminal, progress is a line at this interval. */
 const LOG_EVERY_MS = 30_000
+/** A time may come from another machine's clock. A wrong zone is off by much more. */
+const CLOCK_SLACK_MS = 5 * 60_000
 
 export async function restore(invocation: Invocation): Promise<number> {
   const { settings, operands } = invocation
   checkFlags(settings)
   const backup = await StoredBackup.open(operands[0]!, settings.at, settings.salvage)
-  await checkBackup(backup, settings)
   const members = await Members.find(settings.url)
   try {
+    checkTimes(backup, settings, members.nowMs)
+    await checkBackup(backup, settings, members.nowMs)
     if (!members.isUpgraded && (isRewrite(settings) || settings.dryRun))
       throw new Fault(
         '--overwrite, --into and --dry-run need release 0.3.0 on every member: upgrade them first',
@@ -71,19 +75,46 @@ function checkFlags(settings: Settings): void {
     throw new UsageError('--prune would delete the keys that --salvage cannot read: give only one')
 }
 
+/** Refuses times that would choose a point with the mistake in it, or no keys, and still end with success. */
+function checkTimes({ manifest }: StoredBackup, settings: Settings, clusterMs: number): void {
+  const { at, writtenAfter, overwrite } = settings
+  const nowMs = Math.max(Date.now(), clusterMs)
+  for (const [flag, time] of Object.entries({ at, 'written-after': writtenAfter }))
+    if (overwrite && time !== undefined && Date.parse(time) > nowMs + CLOCK_SLACK_MS)
+      throw new UsageError(
+        `--${flag} ${time} is in the future, for it is now ${new Date(nowMs).toISOString()}: give a local time with its zone, such as +02:00, instead of Z`,
+      )
+  if (at === undefined && manifest.series !== undefined && manifest.begun > (writtenAfter ?? manifest.begun))
+    throw new UsageError(
+      `the newest point began at ${manifest.begun}, so it holds writes after --written-after: add --at ${writtenAfter} for the last point without them`,
+    )
+}
+
 /** Throws Fault before anything is written, if the flags make no sense for this backup. */
-async function checkBackup(backup: StoredBackup, { bucket, prune }: Settings): Promise<void> {
+async function checkBackup(backup: StoredBackup, settings: Settings, clusterMs: number): Promise<void> {
+  const { bucket, prune } = settings
   const { directory, manifest } = backup
   if (prune && manifest.directory !== undefined)
     throw new Fault(
       `${directory} has the keys of one member only, so --prune would delete those of the others`,
     )
-  if (bucket === undefined || manifest.buckets?.some((one) => one.bucket === bucket && !prune)) return
-  const tests = [rowsOfBucket(bucket), rowsOfBucket(bucket, '', true)]
+  if (bucket === undefined) return
+  // --prune has work under a prefix that the backup lacks, and a merge may be meant for the properties alone.
+  const prefix = prune ? undefined : settings.prefix
+  if (!isRewrite(settings) && prefix === undefined && manifest.buckets?.some((one) => one.bucket === bucket))
+    return
+  const tests = [false, true].map((isAtomic) => rowsOfBucket(bucket, prefix, isAtomic))
+  // A point from just after a clear has the bucket's tombstones, which only a merge can use.
+  const begunMs = Math.min(Date.parse(manifest.begun), clusterMs)
+  const isOfUse = (row: CopiedRow) =>
+    tests.some((test) => test(row)) &&
+    (!isRewrite(settings) || shownIn(row.object, begunMs, false).length > 0)
   for (let range = 0; range < RANGES; range++)
-    for await (const page of backup.rows(range, true)) if (tests.some((test) => page.some(test))) return
+    for await (const page of backup.rows(range, true)) if (page.some(isOfUse)) return
+  const [which, flags] =
+    prefix === undefined ? ['', '--bucket'] : [` that begins with ${prefix}`, '--bucket and --prefix']
   throw new Fault(
-    `no key of the bucket ${bucket} can be read from the backup that ended at ${manifest.ended}: check --bucket, and see "rotunda backups ${directory} --verify" for earlier points and damage`,
+    `no key of the bucket ${bucket}${which} can be read from the backup that ended at ${manifest.ended}: check ${flags}, and see "rotunda backups ${directory} --verify" for earlier points and damage`,
   )
 }
 
@@ -110,7 +141,7 @@ class Restore {
 
   async run(): Promise<RestoreOutcome> {
     const [backup, members, settings, tally] = [this.#backup, this.#members, this.#settings, this.#tally]
-    const { bucket, overwrite, prune, restoreAtomic, dryRun } = settings
+    const { bucket, overwrite, prune, restoreAtomic, dryRun, writtenAfter } = settings
     // Properties come first: they decide how the restored keys read.
     const saved = this.#savedBuckets()
     const present = await propertiesIn(members)
@@ -121,14 +152,26 @@ class Restore {
       rewrite ?? (await MergeTarget.find({ members, manifest: backup.manifest, settings, buckets }))
     const hidden = overwrite ? await rewrite?.hiddenWrites() : undefined
     const warnings = hidden === undefined ? [] : [hidden]
+    const { ended } = backup.manifest
+    if (writtenAfter !== undefined && ended !== null && ended > writtenAfter)
+      warnings.push(
+        `the backup ended at ${ended}, after --written-after: bad writes that it holds are not taken back`,
+      )
     if (bucket === undefined) await this.#raiseFloor()
     const progress = await this.#progress()
-    const skipped = progress.earlier.size
-    if (skipped > 0) printError(`continuing where it stopped: ${skipped} of ${RANGES} ranges are done`)
+    const done = progress.earlier
+    const then = overwrite ? ', and are checked again at the end' : ''
+    if (done.size > 0)
+      printError(`continuing where it stopped: ${done.size} of ${RANGES} ranges are done${then}`)
+    // The bad writes may have gone on after the interrupted run, so an overwrite skips nothing.
+    const skipped = overwrite ? 0 : done.size
+    const ranges = [...Array(RANGES).keys()].sort(
+      (one, other) => Number(done.has(one)) - Number(done.has(other)),
+    )
     const bar = new ProgressBar(dryRun ? 'Dry run' : 'Restore', RANGES + Number(prune), LOG_EVERY_MS)
     try {
-      await forEachConcurrently(Array(RANGES).keys(), CONCURRENCY, async (range) => {
-        const earlier = progress.earlier.get(range)
+      await forEachConcurrently(ranges, CONCURRENCY, async (range) => {
+        const earlier = overwrite ? undefined : done.get(range)
         // `keys` and `written` tell the work of this run.
         if (earlier === undefined) await this.#range(range, target, progress, bar)
         else tally.addAll({ ...earlier, keys: 0, written: 0, known: 0 })
@@ -175,7 +218,7 @@ class Restore {
       writtenAfter,
       restoreAtomic,
     }
-    return RestoreProgress.load(this.#backup, what, overwrite ? MAX_PAUSE_MS.overwrite : MAX_PAUSE_MS.merge)
+    return RestoreProgress.load(this.#backup, what, MAX_PAUSE_MS)
   }
 
   async #range(
