@@ -6,9 +6,11 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
 import * as manifests from '../../src/cli/commands/backup/manifest.js'
+import { Members } from '../../src/cli/commands/backup/members.js'
 import { connect } from '../../src/client/node.js'
 import { ROOT } from '../house/repository.js'
 import { TestCluster } from './cluster.js'
+import { untilRebalanced } from './load.js'
 import { cleanEnvironment, LAUNCHER, rotunda } from './run.js'
 import { until } from './until.js'
 
@@ -240,6 +242,16 @@ test.serial('an overwrite destroys nothing that a flawed backup cannot speak for
   t.is((await rotunda([...salvage, '--overwrite'])).code, 1)
   t.is((await bucket.get('missed')).value, 'newer')
   t.regex((await rotunda(salvage)).stderr, /as in an earlier point/)
+})
+
+test.serial('each process of a node is reached after a listing has left a connection open', async (t) => {
+  const { node } = await world(t, 1, ['--cores', '2'])
+  await untilRebalanced([node], ['n1', 'n1/2'])
+  const members = await Members.find(new URL(node.url))
+  t.teardown(() => members.close())
+  const [first, second] = members.all.toSorted((one, other) => one.name.length - other.name.length)
+  await members.ask(first!, { method: 'GET', path: '/v1/atomic/b' }, false)
+  t.is((await members.view(second!))?.self, second!.id)
 })
 
 /** Kills the command as soon as `when` holds. */

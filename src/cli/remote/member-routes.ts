@@ -10,6 +10,7 @@
 import type { Agent } from 'node:http'
 import { performance } from 'node:perf_hooks'
 import type { ClusterJson, MemberJson } from '../../common/cluster-json.js'
+import { coreIn } from '../../common/core-address.js'
 import { Fault } from '../../config/errors.js'
 import { type Survey, supportsMemberProxy, surveyMembers, type View } from '../../diagnostics/survey.js'
 import { clientAddress } from '../../wire/client-address.js'
@@ -72,7 +73,11 @@ export class MemberRoutes {
     const query = isNamed ? { ...httpRequest.query, member: member.id } : httpRequest.query
     const agent = this.#agentOf === undefined ? {} : { agent: this.#agentOf(url) }
     const answer = await ask(url, { ...httpRequest, ...agent, query: query ?? {} }).catch(ignoreFault)
-    const isLost = answer === undefined || (isNamed && !isFromMember(answer, member.id))
+    const isLost =
+      answer === undefined ||
+      (isNamed && !isFromMember(answer, member.id)) ||
+      // Another process of its node has answered: this one is down, or a kept connection leads to the other.
+      (url !== this.#url && coreIn(`${url.pathname}/`) !== undefined && codeOf(answer) === 'NOT_FOUND')
     if (isLost) this.#failed.add(url.href)
     else this.#failed.delete(url.href)
     return isLost ? undefined : answer
