@@ -75,15 +75,16 @@ function checkFlags(settings: Settings): void {
     throw new UsageError('--prune would delete the keys that --salvage cannot read: give only one')
 }
 
-/** Refuses times that would choose a point with the mistake in it, or no keys, and still end with success. */
+/** Refuses times that would choose a point with the mistake in it, and still end with success. */
 function checkTimes({ manifest }: StoredBackup, settings: Settings, clusterMs: number): void {
   const { at, writtenAfter, overwrite } = settings
   const nowMs = Math.max(Date.now(), clusterMs)
-  for (const [flag, time] of Object.entries({ at, 'written-after': writtenAfter }))
-    if (overwrite && time !== undefined && Date.parse(time) > nowMs + CLOCK_SLACK_MS)
-      throw new UsageError(
-        `--${flag} ${time} is in the future, for it is now ${new Date(nowMs).toISOString()}: give a local time with its zone, such as +02:00, instead of Z`,
-      )
+  const isAhead = (time?: string) =>
+    overwrite && time !== undefined && Date.parse(time) > nowMs + CLOCK_SLACK_MS
+  const future = `is in the future, for it is now ${new Date(nowMs).toISOString()}: give a local time with its zone, such as +02:00, instead of Z`
+  if (isAhead(at)) throw new UsageError(`--at ${at} ${future}`)
+  // It only spares keys, so the run does no harm.
+  if (isAhead(writtenAfter)) printError(`--written-after ${writtenAfter} ${future}`)
   if (at === undefined && manifest.series !== undefined && manifest.begun > (writtenAfter ?? manifest.begun))
     throw new UsageError(
       `the newest point began at ${manifest.begun}, so it holds writes after --written-after: add --at ${writtenAfter} for the last point without them`,
