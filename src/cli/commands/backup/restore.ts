@@ -39,7 +39,7 @@ export async function restore(invocation: Invocation): Promise<number> {
   const members = await Members.find(settings.url)
   try {
     checkTimes(backup, settings, members.nowMs)
-    await checkBackup(backup, settings, members.nowMs)
+    await checkBackup(backup, settings)
     if (!members.isUpgraded && (isRewrite(settings) || settings.dryRun))
       throw new Fault(
         '--overwrite, --into and --dry-run need release 0.3.0 on every member: upgrade them first',
@@ -92,7 +92,7 @@ function checkTimes({ manifest }: StoredBackup, settings: Settings, clusterMs: n
 }
 
 /** Throws Fault before anything is written, if the flags make no sense for this backup. */
-async function checkBackup(backup: StoredBackup, settings: Settings, clusterMs: number): Promise<void> {
+async function checkBackup(backup: StoredBackup, settings: Settings): Promise<void> {
   const { bucket, prune } = settings
   const { directory, manifest } = backup
   if (prune && manifest.directory !== undefined)
@@ -105,11 +105,9 @@ async function checkBackup(backup: StoredBackup, settings: Settings, clusterMs: 
   if (!isRewrite(settings) && prefix === undefined && manifest.buckets?.some((one) => one.bucket === bucket))
     return
   const tests = [false, true].map((isAtomic) => rowsOfBucket(bucket, prefix, isAtomic))
-  // A point from just after a clear has the bucket's tombstones, which only a merge can use.
-  const begunMs = Math.min(Date.parse(manifest.begun), clusterMs)
+  // A point from just after a clear has the bucket's tombstones, which only a merge can use. Expired values count.
   const isOfUse = (row: CopiedRow) =>
-    tests.some((test) => test(row)) &&
-    (!isRewrite(settings) || shownIn(row.object, begunMs, false).length > 0)
+    tests.some((test) => test(row)) && (!isRewrite(settings) || shownIn(row.object, 0, false).length > 0)
   for (let range = 0; range < RANGES; range++)
     for await (const page of backup.rows(range, true)) if (page.some(isOfUse)) return
   const [which, flags] =
