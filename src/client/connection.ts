@@ -486,7 +486,7 @@ export class LatencyTracker {
   #previousMinMs = Number.POSITIVE_INFINITY
   #windowEndsMs = 0
   #nextTrialMs = 0
-  #trials = 0
+  #pauseMs = FIRST_TRIAL_MS
 
   /** Infinity if there are no samples. */
   get minMs(): number {
@@ -512,8 +512,9 @@ export class LatencyTracker {
   /** True if the next trial is due. */
   mayTry(nowMs: number): boolean {
     if (nowMs < this.#nextTrialMs) return false
-    if (nowMs > this.#nextTrialMs + TRIAL_MS) this.#trials = 0
-    this.#nextTrialMs = nowMs + Math.min(FIRST_TRIAL_MS * 2 ** this.#trials++, TRIAL_MS)
+    if (nowMs > this.#nextTrialMs + TRIAL_MS) this.#pauseMs = FIRST_TRIAL_MS
+    this.#nextTrialMs = nowMs + this.#pauseMs
+    this.#pauseMs = Math.min(2 * this.#pauseMs, TRIAL_MS)
     return true
   }
 }

@@ -35,7 +35,7 @@ type Key = string | Uint8Array
 /** `set` and `update` are changes here, so they merge with concurrent ones. Only `put` makes siblings. */
 export class Documents<Document extends object> extends Bucket<Document> {
   protected override readonly siblingsAdvice =
-    'a put, an import or a restore has left a value beside the document, and changes do not end that. Choose or merge one from the versions of this error and write it with set, or give the bucket a merge'
+    'a put, import or restore has left a value beside the document: choose one and write it with set, or give the bucket a merge'
   readonly #caller: Caller
   readonly #name: Key
 

@@ -243,7 +243,7 @@ export type OperationName = keyof typeof OPERATIONS
 /** The operations that have one answer. */
 export type RequestName = Exclude<OperationName, 'watch'>
 
-export const OPERATION_NAMES = Object.keys(OPERATIONS) as readonly OperationName[]
+export const OPERATION_NAMES = /* @__PURE__ */ Object.keys(OPERATIONS) as readonly OperationName[]
 
 /** Undefined for anything that is not in the table, such as a ping. */
 export function operationNamed(name: unknown): OperationEntry | undefined {
