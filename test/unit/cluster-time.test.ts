@@ -283,3 +283,14 @@ test('the processes of a member have one vote', (t) => {
   time.update(voters, 0, 0)
   t.like(time, { basis: 'agreed', offsetMs: 0 })
 })
+
+test('the time does not flip between two peers that each see a majority', (t) => {
+  const time = new ClusterTime(0)
+  const voters = { self: 'a', count: 7, hasOlder: false }
+  const steps = Array.from({ length: 10 }, (_, nowMs) => {
+    const [peer, ms] = nowMs % 2 === 0 ? ['b', nowMs + 35_000] : ['c', nowMs]
+    time.measured(peer, peer, { hostMs: ms, clusterMs: ms, basis: 'agreed', hasStepped: true }, nowMs, nowMs)
+    return time.update(voters, 0, nowMs)
+  })
+  t.is(steps.filter((stepMs) => stepMs !== 0).length, 1)
+})

@@ -195,17 +195,17 @@ export class ClusterTime {
   }
 
   /**
-   * The time to go on with, if the median allows it. A peer that sees a majority knows best. Else the latest time wins,
-   * because a monotonic clock loses time when its host is suspended, and never gains much.
+   * The time to go on with, if the median allows it. Peers that see a majority know best. The latest time wins, because
+   * a monotonic clock loses time when its host is suspended, and never gains much. If the last answer won, the time would
+   * flip between two peers that disagree, and each step would ask them again.
    */
   #proposal(informed: readonly Sample[], isAgreed: boolean, hostOffsetMs: number): number {
     const own = this.basis === 'unknown' ? hostOffsetMs : this.offsetMs
     if (informed.length === 0) return own
     const witnesses = isAgreed ? [] : informed.filter(({ basis }) => basis === 'agreed')
-    const { cluster } =
-      witnesses.length > 0
-        ? witnesses.reduce((one, other) => (other.atMs > one.atMs ? other : one))
-        : informed.reduce((one, other) => (other.cluster.low > one.cluster.low ? other : one))
+    const { cluster } = (witnesses.length > 0 ? witnesses : informed).reduce((one, other) =>
+      other.cluster.low > one.cluster.low ? other : one,
+    )
     if (contains(widened(cluster, SLACK_MS), own)) return own
     if (witnesses.length > 0 || this.basis === 'unknown') return (cluster.low + cluster.high) / 2
     return Math.max(own, cluster.low)
