@@ -52,8 +52,9 @@ export interface SupportedVersions {
  *   Listings have ranges and values, and the names of buckets come with their first keys (messages 205 to 207). Cluster-wide.
  *   Narrow tokens are checked, and dropped bucket properties are freed. Cluster-wide.
  *   A proxied restore can be a dry run. Pairwise.
+ * - 14: the answer to a forwarded request says whether a fallback counted. Pairwise.
  */
-export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 13 }, storage: { min: 1, max: 1 } }
+export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 14 }, storage: { min: 1, max: 1 } }
 
 export const WIRE_OF_MEMBER_PROXY = 3
 
