@@ -252,8 +252,8 @@ export function isExtended(object: Uint8Array): boolean {
 }
 
 /**
- * Writes the context for the answer to a write into `out` (see writtenContextBound): the object's clock without the
- * dots of live siblings, except the write and its duplicates. Returns its length, or CODES.BAD_OBJECT.
+ * Writes into `out` (see writtenContextBound) the object's clock without the dots of live siblings, except the write
+ * and its duplicates. Returns its length, or CODES.BAD_OBJECT. Clients get `contextAfterWrite`, which covers less.
  */
 export function writtenContext(
   object: Uint8Array,
@@ -274,23 +274,24 @@ export function writtenContextBound(object: Uint8Array): number {
 const MOST_OWN_SPANS = 32
 
 /**
- * A written context without the versions that other live siblings have replaced: only `given`, the write's own context,
- * and the siblings that `written` covers. For a write that one node alone has acknowledged. The other siblings may
- * exist on that node only, and if its disk is lost, what they replaced must stay.
+ * The context for the answer to the write with this dot. While no other value is live, it covers the whole object.
+ * Otherwise it covers only `given`, the write's own context, the write's copies and the tombstones.
+ *
+ * It must leave out what the other values have replaced. At a replica that lacks those values, it would remove their
+ * predecessors and leave no successor.
  */
-export function withoutOthersReplaced(
-  object: Uint8Array,
-  written: Uint8Array,
-  given: Uint8Array,
-): Uint8Array {
+export function contextAfterWrite(object: Uint8Array, dot: Dot, given: Uint8Array): Uint8Array {
+  const out = Buffer.allocUnsafe(writtenContextBound(object))
+  const written = out.subarray(0, Math.max(0, writtenContext(object, dot.actor, dot.counter, out)))
   const { siblings } = decodeObject(object)
   const covered = coveredBy(written, siblings)
   if (covered.length === siblings.length) return written
   const dots = covered.map(({ dot }) => dot)
   let at = 0
   const own = readContext(withSiblings(object, () => covered.includes(siblings[at++]!)))
+  const named = fingerprintBytes(own) > 0 ? own : given
   const clock = clockOf(dots, clockIn(given), MOST_OWN_SPANS)
-  return Buffer.concat([own.subarray(0, fingerprintBytes(own)), clock])
+  return Buffer.concat([named.subarray(0, fingerprintBytes(named)), clock])
 }
 
 /** The siblings whose dots are in the context. */

@@ -62,7 +62,7 @@ export interface WriteRequest {
 
 export interface Written {
   readonly status: 'ok'
-  /** Covers this write, all that the given context covered, and versions already replaced; never another live version. */
+  /** Covers this write and all that the given context covered. While another value is live, it covers no further value. */
   readonly context: Uint8Array
   readonly object: Uint8Array | undefined
   /** The expiry that the put or its bucket set, if any. */

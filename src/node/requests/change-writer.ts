@@ -1,11 +1,12 @@
 /** Coordinates the changes of documents: one state machine for the changes that the queue has gathered. */
-import { readContext, splitRowKey } from '../../kernel/index.js'
+import { decodeObject, readContext, splitRowKey } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import { quorum, quorumOf, withinZone } from '../../protocol/coordinator/quorum.js'
 import type { Written } from '../../protocol/coordinator/write.js'
 import { ChangeMachine } from '../../protocol/documents/change-machine.js'
 import { hashOf } from '../../protocol/documents/document.js'
 import { DocumentWrite } from '../../protocol/documents/document-write.js'
+import { isDocument } from '../../protocol/documents/origins.js'
 import { showsConflict } from '../../protocol/documents/versions.js'
 import { type DurableBy, type Failure, holdersOf, type Placement } from '../../protocol/effects.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
@@ -120,8 +121,9 @@ function writtenFor(
   { refusals, expiryMs }: DocumentWrite,
 ): (change: QueuedChange) => Written | Failure {
   const object = shared.object!
-  // A repeat has no dot, so the state machine's context would leave the document out.
-  const context = showsConflict(object) ? shared.context : readContext(object)
+  // A repeat has no dot, so the state machine's context would leave the document out. A put may have replaced it since.
+  const isDocumentAlone = !showsConflict(object) && decodeObject(object).siblings.some(isDocument)
+  const context = isDocumentAlone ? readContext(object) : shared.context
   const written = expiryMs === 0 ? { ...shared, context } : { ...shared, context, expiryMs }
   return ({ order, write }) =>
     refusals.get(order) ?? (write.returnObject ? written : { ...written, object: undefined })

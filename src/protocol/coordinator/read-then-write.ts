@@ -4,6 +4,7 @@
  */
 import type { Failure } from '../../common/errors.js'
 import {
+  contextAfterWrite,
   coveredBy,
   coversContext,
   decodeObject,
@@ -13,8 +14,6 @@ import {
   type Sibling,
   touchObject,
   withoutExpired,
-  writtenContext,
-  writtenContextBound,
 } from '../../kernel/index.js'
 import { hasRemains, isDocument } from '../documents/origins.js'
 import { withSharedExpiry } from '../documents/shared-expiry.js'
@@ -220,9 +219,7 @@ function stampedAbove(object: Uint8Array, write: WriteFields): WriteFields {
 export function contextToReplace(object: Uint8Array | undefined, operation: Uint8Array): Uint8Array {
   if (object === undefined) return NOTHING
   const attempt = attemptIn(object, operation)
-  if (attempt === undefined) return readContext(object)
-  const out = new Uint8Array(writtenContextBound(object))
-  return out.subarray(0, writtenContext(object, attempt.dot.actor, attempt.dot.counter, out))
+  return attempt === undefined ? readContext(object) : contextAfterWrite(object, attempt.dot, NOTHING)
 }
 
 function attemptIn(object: Uint8Array, operation: Uint8Array): Sibling | undefined {

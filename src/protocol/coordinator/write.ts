@@ -21,13 +21,12 @@
 import type { Failure } from '../../common/errors.js'
 import {
   CODES,
+  contextAfterWrite,
   decodeObject,
   earliestExpiryMs,
   isExtended,
   readContext,
   siblingCount,
-  withoutOthersReplaced,
-  writtenContext,
 } from '../../kernel/index.js'
 import {
   type HintedWrite,
@@ -471,19 +470,9 @@ export class WriteMachine implements StateMachine<Written | Failure> {
     }
   }
 
-  /**
-   * The context for the client. It covers this write and all replaced versions. It covers other live versions only if
-   * they are copies of this write. If one of several owners has acknowledged it alone, it covers only what this write has
-   * replaced.
-   */
   #context(object: Uint8Array): Uint8Array {
     if (this.#actor !== undefined && siblingCount(object) === 1) return readContext(object)
-    const dot = this.#ownDot(object)
-    const out = Buffer.allocUnsafe(object.length + 64)
-    const length = writtenContext(object, dot.actor, dot.counter, out)
-    const context = out.subarray(0, Math.max(0, length))
-    const isOnOneNode = this.#tally.needed === 1 && this.#holders.length > 1
-    return isOnOneNode ? withoutOthersReplaced(object, context, this.#given) : context
+    return contextAfterWrite(object, this.#ownDot(object), this.#given)
   }
 
   /** This write's dot: the newest of the local actor or, for a retry, that of the sibling with its operation id. */

@@ -258,7 +258,7 @@ const PUT_QUERY = new Query(PUT.query)
 
 const WRITTEN = {
   description:
-    'Stored on W nodes. The context covers this write, everything that the given context covered, and versions already replaced. It never covers another live version that the given context did not cover.',
+    'Stored on W nodes. The context covers this write and everything that the given context covered. While the key has another value, it covers no value that the client has not seen.',
   headers: { 'Rotunda-Context': CONTEXT },
 }
 
