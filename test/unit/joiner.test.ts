@@ -11,13 +11,15 @@ function joinerOf(addresses: readonly string[], knownIn?: string) {
   const [dialled, asked, warnings]: [string[], string[], string[]] = [[], [], []]
   const network = {
     dial: (address: string) => dialled.push(address),
+    undial() {},
+    drop: (peer: string) => joiner.peerDown(peer),
     send: (peer: string) => asked.push(peer) && 'sent',
   } as unknown as Network
   const request = {
     ...{ nodeId: 'a'.repeat(32), name: 'a', address: 'a:1', peerAddress: 'a:2', zone: '', weight: 1 },
     ...{ boot: 1, incarnation: '', place: undefined },
   }
-  const joiner = new Joiner({
+  const joiner: Joiner = new Joiner({
     ...{ network, request, addresses, knownIn, unfit: undefined, hearMs: 0, lastChanceMs: 10_000 },
     random: { below: () => 0, bytes: () => new Uint8Array() },
     log: { debug() {}, info() {}, warn: (event) => void warnings.push(event), error() {} },
@@ -106,4 +108,28 @@ test('a warning of data loss pauses the join once, whatever connects meanwhile',
   warn()
   t.is(requestsBy(10_200, 10_400), 3)
   t.deepEqual(warnings, ['replace-loses-data'])
+})
+
+test('a node joins although two members named different members in their first handshakes', (t) => {
+  const { joiner, dialled, asked } = joinerOf(['b:2', 'c:2'])
+  const view = { boot: 0, session: '', claim: 'none', isApart: false } as const
+  const meet = (name: string, members: string) => {
+    const hello = { ...callOf(`${name}:2`, OURS), nodeId: name.repeat(32), name, view }
+    joiner.peerUp(hello.nodeId, { ...hello, summary: { members, keys: 0 } })
+    joiner.dialReached(hello.peerAddress, hello.nodeId)
+  }
+  meet('b', 'b, c')
+  meet('c', 'b, c, d')
+  joiner.tick(0)
+  t.regex(joiner.waitsFor, /leads to 2 clusters/)
+  t.deepEqual(dialled, ['b:2', 'c:2', 'b:2', 'c:2'])
+  meet('b', 'b')
+  meet('c', 'c, d')
+  joiner.tick(1)
+  t.deepEqual(asked, [], 'these are the sides of a split')
+  joiner.tick(1_000)
+  meet('b', 'b, c, d')
+  meet('c', 'b, c, d')
+  joiner.tick(1_001)
+  t.is(asked.length, 1)
 })

@@ -188,6 +188,7 @@ export class Joiner {
     if (this.#over) return
     if (nowMs >= this.#redialAtMs) this.#redial(nowMs)
     if (nowMs >= this.#logAtMs) {
+      if (this.#conflict !== undefined && this.#seen.hasOneId) this.#meetAgain()
       if (this.#logAtMs > 0)
         this.#deps.log.info('waiting-to-join', { through: this.#deps.addresses, reason: this.waitsFor })
       this.#logAtMs = nowMs + (this.#logAtMs > 0 ? LOG_EVERY_MS : LOG_FIRST_MS)
@@ -225,7 +226,20 @@ export class Joiner {
   #redial(nowMs: number): void {
     this.#redialAtMs = nowMs + REDIAL_MS
     if (this.#up.length > 0) return
-    for (const address of this.#bootstrap.indirectAddresses) {
+    this.#dialAgain(this.#bootstrap.indirectAddresses)
+  }
+
+  /**
+   * Two members of one cluster name different members if one joined or left between their handshakes, and then look like
+   * the sides of a split. New handshakes tell.
+   */
+  #meetAgain(): void {
+    for (const peer of [...this.#up]) this.#deps.network.drop(peer, 'a joining node asks for a new handshake')
+    this.#dialAgain([...this.#deps.addresses, ...this.#callers].filter((one) => !this.#bootstrap.isOwn(one)))
+  }
+
+  #dialAgain(addresses: readonly string[]): void {
+    for (const address of addresses) {
       this.#deps.network.undial(address)
       this.#deps.network.dial(address)
     }

@@ -70,6 +70,11 @@ export class SeenClusters {
     return this.conflict === undefined ? this.#deciding[0]?.clusterId : undefined
   }
 
+  /** True if a `conflict` can only be one between the sides of a split. */
+  get hasOneId(): boolean {
+    return new Set(this.#deciding.map(({ clusterId }) => clusterId)).size === 1
+  }
+
   lost(peer: string): void {
     for (const sighting of this.#sightings.values())
       if (sighting.hello.nodeId === peer) sighting.isLinked = false
