@@ -18,7 +18,17 @@ import {
 } from './listing.js'
 import type { Merge } from './merges.js'
 import { type Mirror, type MirrorOptions, openMirror } from './mirror.js'
-import { creditFor, type Fields, type RawVersion, type Reply, versionsOf } from './target.js'
+import {
+  creditFor,
+  type Fields,
+  type Marked,
+  markedAs,
+  type RawVersion,
+  type Reply,
+  versionsOf,
+  type Written,
+  writtenIn,
+} from './target.js'
 import { ValueCoder, type ValueOptions } from './value-coder.js'
 import type { EndlessWatch, Watch, WatchEvent, WatchOptions } from './watch.js'
 
@@ -56,7 +66,7 @@ export interface PutOptions extends SetOptions {
   readonly context: string | null
 }
 
-export interface Present<Value> {
+export interface Present<Value> extends Marked {
   readonly found: true
   readonly value: Value
   /** Pass this to a write to replace the versions that were read. */
@@ -67,7 +77,7 @@ export interface Present<Value> {
   readonly expiresAt?: Date
 }
 
-export interface Absent {
+export interface Absent extends Marked {
   readonly found: false
   readonly etag?: undefined
   readonly expiresAt?: undefined
@@ -78,7 +88,7 @@ export interface Absent {
 
 export type Read<Value> = Present<Value> | Absent
 
-export interface Versions<Value> {
+export interface Versions<Value> extends Marked {
   readonly versions: readonly Version<Value>[]
   /** As in the result of `get`. */
   readonly etag?: string
@@ -88,9 +98,7 @@ export interface Versions<Value> {
   readonly tombstones?: number
 }
 
-export interface Written {
-  readonly context: string
-}
+export type { Written }
 
 export interface Updated<Value> extends Written {
   readonly value: Value
@@ -245,7 +253,7 @@ export class Bucket<Value> {
     const deadline = this.#caller.deadline(options)
     const { w, ttlMs } = options
     const how = { w, ...ttlField(ttlMs) }
-    return { context: await this.#putInTurn('overwrite', key, value, how, deadline) }
+    return await this.#putInTurn('overwrite', key, value, how, deadline)
   }
 
   /** Replaces what `context` has seen, and nothing else. */
@@ -257,7 +265,7 @@ export class Bucket<Value> {
       )
     const how = { context: context ?? undefined, w, ...ttlField(ttlMs) }
     const deadline = this.#caller.deadline(rest)
-    return { context: await this.#putInTurn('put', key, value, how, deadline) }
+    return await this.#putInTurn('put', key, value, how, deadline)
   }
 
   /**
@@ -277,11 +285,13 @@ export class Bucket<Value> {
     const { r, w, ttlMs } = options
     const ttl = ttlField(ttlMs)
     let value!: Value
+    let base!: Reply
     const update: Update = {
       kind: 'update',
       options: `${r} ${w}`,
       read: () => this.#read(key, r, deadline),
       draft: async (reply, before, run) => {
+        base = reply
         const read = this.#toRead(
           key,
           await this.#versions(key, before ? { status: 'value', versions: [before] } : reply, deadline),
@@ -295,10 +305,10 @@ export class Bucket<Value> {
           namesExpiry: ttl !== undefined || before?.namesExpiry === true,
         }
       },
-      write: (draft, base, shared) => this.writeUpdate(key, draft, base, w, shared),
+      write: (draft, builtOn, shared) => this.writeUpdate(key, draft, builtOn, w, shared),
     }
-    const context = await this.#inTurn(key, update, deadline)
-    return { value, context }
+    const written = await this.#inTurn(key, update, deadline)
+    return markedAs(base, { value, ...written })
   }
 
   /**
@@ -321,9 +331,14 @@ export class Bucket<Value> {
     checkFields(fields)
     // With a context it replaces nothing else, so it cannot stand for a `set` or another delete.
     const shared = context === undefined ? `${w}` : `${w} ${context}`
-    const send = async (): Promise<string> =>
-      (await this.#caller.call(fields, true, deadline)).context as string
-    return { context: await this.#inTurn(key, { kind: 'overwrite', options: shared, send }, deadline) }
+    let isSent = false
+    const send = async (): Promise<Written> => {
+      isSent = true
+      return writtenIn(await this.#caller.call(fields, true, deadline))
+    }
+    const written = await this.#inTurn(key, { kind: 'overwrite', options: shared, send }, deadline)
+    // The queue's older context may cover a value that this delete has neither seen nor removed.
+    return isSent || context === undefined ? written : { ...written, context }
   }
 
   /** Iterates over the live keys of a range in byte order, fetching pages as needed. */
@@ -435,7 +450,7 @@ export class Bucket<Value> {
     return await asOneCall(this.#caller, deadline, work)
   }
 
-  #inTurn(key: Key, work: Work, deadline: Deadline): Promise<string> {
+  #inTurn(key: Key, work: Work, deadline: Deadline): Promise<Written> {
     return this.#admitted(key, deadline, () => this.#queueOf(key).add(work, deadline))
   }
 
@@ -477,12 +492,12 @@ export class Bucket<Value> {
     value: Value,
     how: Fields,
     deadline: Deadline,
-  ): Promise<string> {
+  ): Promise<Written> {
     return this.#admitted(key, deadline, () => {
       const bytes = this.#coder.encoded(key, value, deadline)
-      const add = (send: () => Promise<string>): Promise<string> =>
+      const add = (send: () => Promise<Written>): Promise<Written> =>
         this.#queueOf(key).add({ kind, options: `${how.w}`, send }, deadline)
-      const write = (bytes: Uint8Array): Promise<string> =>
+      const write = (bytes: Uint8Array): Promise<Written> =>
         kind === 'put' ? this.#put(key, bytes, how, deadline) : this.writeSet(key, bytes, how, deadline)
       if (!isPromise(bytes)) return add(() => write(bytes))
       // The call is queued now. It fails if the schema refuses, even if a later value has replaced it.
@@ -509,10 +524,14 @@ export class Bucket<Value> {
             })),
           )
     const { context = null, etag } = reply as { context?: string; etag?: string }
-    return etag === undefined ? { versions, context } : { versions, context, etag }
+    return markedAs(reply, etag === undefined ? { versions, context } : { versions, context, etag })
   }
 
-  #toRead(key: Key, { versions, context, etag }: Versions<Value>): Read<Value> {
+  #toRead(key: Key, all: Versions<Value>): Read<Value> {
+    return markedAs(all, this.#merged(key, all))
+  }
+
+  #merged(key: Key, { versions, context, etag }: Versions<Value>): Read<Value> {
     const [first, second] = versions
     if (first === undefined) return { found: false, context }
     let { value } = first
@@ -529,16 +548,15 @@ export class Bucket<Value> {
     return { found: true, value, context: context!, etag, ...expiry }
   }
 
-  /** Resolves with the context of the write. */
-  async #put(key: Key, value: Uint8Array, how: Fields, deadline: Deadline): Promise<string> {
+  async #put(key: Key, value: Uint8Array, how: Fields, deadline: Deadline): Promise<Written> {
     const { contentType } = this.#coder.codec
     const operation = this.#caller.operation()
     const fields = { op: 'put', bucket: this.#name, key, value, contentType, operation, ...how }
-    return (await this.#caller.call(fields, true, deadline)).context as string
+    return writtenIn(await this.#caller.call(fields, true, deadline))
   }
 
   /** The request of a `set`. */
-  protected writeSet(key: Key, value: Uint8Array, how: Fields, deadline: Deadline): Promise<string> {
+  protected writeSet(key: Key, value: Uint8Array, how: Fields, deadline: Deadline): Promise<Written> {
     return this.#put(key, value, { replace: true, ...how }, deadline)
   }
 
@@ -549,7 +567,7 @@ export class Bucket<Value> {
     { context }: Base,
     w: Quorum | undefined,
     deadline: Deadline,
-  ): Promise<string> {
+  ): Promise<Written> {
     for (let merges = 0; ; merges++) {
       try {
         if (merges > 0) await this.#mergeSiblings(key, w, deadline)

@@ -15,7 +15,7 @@ import { type Change, checkOperators } from './document-change.js'
 import { updateText } from './document-update.js'
 import { asIndeterminate, CodecError, RotundaError } from './errors.js'
 import type { Base, DocumentChange, Draft } from './key-work.js'
-import { type Fields, type Reply, versionsOf } from './target.js'
+import { type Fields, markedAs, type Reply, versionsOf, type Written, writtenIn } from './target.js'
 
 /** Documents are JSON, so there is no codec. `merge` is needed only where a `put` may meet other writes. */
 export type DocumentsOptions<Document> = Omit<BucketOptions<Document>, 'codec'>
@@ -77,7 +77,7 @@ export class Documents<Document extends object> extends Bucket<Document> {
     value: Uint8Array,
     how: Fields,
     deadline: Deadline,
-  ): Promise<string> {
+  ): Promise<Written> {
     const json = decoder.decode(value)
     const text = json.startsWith('{') ? `{"replaceAll":${json}}` : undefined
     return (await this.#tryAsChange(key, text, how, deadline)) ?? super.writeSet(key, value, how, deadline)
@@ -90,7 +90,7 @@ export class Documents<Document extends object> extends Bucket<Document> {
     base: Base,
     w: Quorum | undefined,
     deadline: Deadline,
-  ): Promise<string> {
+  ): Promise<Written> {
     const [read, sibling] = base.versions
     // As `ttl`, the expiry that was read would undo a later touch. In the operator it applies only if the document is gone.
     const { expiresAt } = draft.expiry
@@ -102,7 +102,7 @@ export class Documents<Document extends object> extends Bucket<Document> {
   }
 
   /**
-   * Resolves with the context of the write, or with undefined if the value must be put: it is no object, it is beyond
+   * Resolves with undefined if the value must be put: it is no object, it is beyond
    * the limits of a change, or the cluster has older members.
    */
   async #tryAsChange(
@@ -110,10 +110,10 @@ export class Documents<Document extends object> extends Bucket<Document> {
     text: string | undefined,
     how: Fields,
     deadline: Deadline,
-  ): Promise<string | undefined> {
+  ): Promise<Written | undefined> {
     if (text === undefined) return undefined
     try {
-      return (await this.#request(key, text, how, deadline)).context as string
+      return writtenIn(await this.#request(key, text, how, deadline))
     } catch (error) {
       if (!(error instanceof RotundaError)) throw error
       // `needsUpgrade` also holds for an earlier attempt that got no answer, so that wrote nothing.
@@ -138,7 +138,7 @@ export class Documents<Document extends object> extends Bucket<Document> {
       // A node that is short of memory leaves the document out.
       const read =
         reply.status === 'written'
-          ? await this.#caller.call({ op: 'get', bucket: this.#name, key }, false, deadline)
+          ? markedAs(reply, await this.#caller.call({ op: 'get', bucket: this.#name, key }, false, deadline))
           : reply
       if (versionsOf(read).length > 0) return read
       return { ...read, context: read.context ?? reply.context, versions: [{ value: encoder.encode('{}') }] }

@@ -546,11 +546,12 @@ class HttpTarget implements Target {
   }
 
   async #send(fields: Fields, signal: AbortSignal, arriving: () => void): Promise<Reply> {
-    const reply = await replyOf(await this.#request(fields, signal), fields, arriving)
+    const response = await this.#request(fields, signal)
+    const reply = await replyOf(response, fields, arriving)
     // Builds without expiry refuse the parameter, and keep every value for ever anyway.
     if (reply.code === 'BAD_PARAM' && fields.op === 'put' && fields.ttl === 'none')
       return this.#send({ ...fields, ttl: undefined }, signal, arriving)
-    return reply
+    return response.headers.has('Rotunda-Sloppy') ? { ...reply, sloppy: true } : reply
   }
 }
 

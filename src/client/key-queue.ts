@@ -33,7 +33,7 @@ import {
 } from './key-work.js'
 import type { Platform, Timer } from './platform.js'
 import { beginCallback, endCallback, isInCallback } from './running-callbacks.js'
-import { type Reply, versionsOf } from './target.js'
+import { markedAs, type Reply, versionsOf, type Written } from './target.js'
 
 /** One call in the queue. */
 interface Job<Own = Work> {
@@ -41,7 +41,7 @@ interface Job<Own = Work> {
   /** A `get` or `put` by the function of an update. It waits for no such function. */
   readonly isNested: boolean
   readonly deadline: Deadline
-  readonly resolve: (context: string) => void
+  readonly resolve: (written: Written) => void
   readonly reject: (error: unknown) => void
   /** Enforces the deadline while the job waits. After that, the work enforces it. */
   timer?: Timer
@@ -150,8 +150,8 @@ export class KeyQueue {
     if (this.#reads.delete(read) && this.#reads.size === 0 && !this.#isRunning) this.#whenEmpty()
   }
 
-  /** Resolves with the context for the caller. */
-  add(work: Work, deadline: Deadline): Promise<string> {
+  /** Resolves with the result for the caller, if the work writes a version. */
+  add(work: Work, deadline: Deadline): Promise<Written> {
     return new Promise((resolve, reject) =>
       this.#add({
         work: work.kind === 'update' ? inCallersContext(work) : work,
@@ -250,13 +250,13 @@ export class KeyQueue {
     job.reject(error)
   }
 
-  /** The last of `jobs` was written, with this context. */
-  #resolve(jobs: readonly Job[], context: string | undefined): void {
+  /** The last of `jobs` was written. */
+  #resolve(jobs: readonly Job[], written: Written | undefined): void {
     for (const job of jobs) {
       this.#remove(job)
-      job.resolve((job === jobs.at(-1) ? context : this.#context)!)
+      job.resolve(job === jobs.at(-1) ? written! : markedAs(written, { context: this.#context! }))
     }
-    this.#context = context ?? this.#context
+    this.#context = written?.context ?? this.#context
   }
 
   /** False if the job has already ended. */
@@ -314,7 +314,7 @@ export class KeyQueue {
   async #read(job: Job<SingleRequest>): Promise<void> {
     this.#remove(job)
     const read = this.track(job.work.send())
-    await read.then(() => job.resolve(''), job.reject)
+    await read.then((nothing) => job.resolve(nothing!), job.reject)
     this.untrack(read)
   }
 

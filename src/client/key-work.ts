@@ -13,13 +13,13 @@
  * A new kind needs a type here, a case in `mayShareTurn`, and one in `KeyQueue.#perform`. The compiler asks for both cases.
  */
 import type { Deadline } from './deadline.js'
-import type { Fields, Reply } from './target.js'
+import type { Fields, Reply, Written } from './target.js'
 
 /** Work that is one request. */
 interface Request<Kind> {
   readonly kind: Kind
-  /** Resolves with the context of the write, if it writes a version. */
-  send(): Promise<string | undefined>
+  /** Resolves with undefined unless it writes a version. */
+  send(): Promise<Written | undefined>
 }
 
 interface Shared {
@@ -60,7 +60,7 @@ export interface Update extends Shared {
   read(): Promise<Reply>
   /** Builds on `before` if there is one, else on what was read. */
   draft(read: Reply, before: Draft | undefined, run: RunCallback): Promise<Draft>
-  write(draft: Draft, base: Base, deadline: Deadline): Promise<string>
+  write(draft: Draft, base: Base, deadline: Deadline): Promise<Written>
 }
 
 export interface DocumentChange extends Shared {

@@ -28,6 +28,31 @@ export function versionsOf(reply: Reply): readonly RawVersion[] {
   return (reply.versions ?? []) as readonly RawVersion[]
 }
 
+/** What the results of reads and writes of plain keys and documents can have. */
+export interface Marked {
+  /**
+   * Too few owners of the key could be reached, and a fallback counted in their place. A read may then lack
+   * acknowledged writes, and later reads may lack a write until its hints are replayed. Absent otherwise.
+   */
+  readonly sloppy?: true
+}
+
+/** Gives `result` the mark `sloppy` if `source` has it. */
+export function markedAs<Result extends object>(
+  source: Marked | Reply | undefined,
+  result: Result,
+): Result & Marked {
+  return source?.sloppy === true ? { ...result, sloppy: true } : result
+}
+
+export interface Written extends Marked {
+  readonly context: string
+}
+
+export function writtenIn(reply: Reply): Written {
+  return markedAs(reply, { context: reply.context as string })
+}
+
 export function valueBytesIn(reply: Reply): number {
   const atomicBytes = (reply.value as Uint8Array | undefined)?.length ?? 0
   return versionsOf(reply).reduce((bytes, { value }) => bytes + value.length, atomicBytes)

@@ -31,6 +31,8 @@ export interface Found {
   readonly object: Uint8Array | undefined
   /** The node that answered this read fastest ('' unknown): the hint that a context carries for the next write. */
   readonly fastest: string
+  /** A fallback counted towards R, so acknowledged writes may be missing. */
+  readonly sloppy?: true
 }
 
 export interface WriteRequest {
@@ -68,6 +70,8 @@ export interface Written {
   /** The expiry that the put or its bucket set, if any. */
   readonly expiryMs?: number
   readonly fastest: string
+  /** A fallback counted towards W, or towards the read before the write. */
+  readonly sloppy?: true
 }
 
 /**

@@ -95,7 +95,12 @@ export interface Results {
   put: Written
   delete: Written
   /** `expiryMs`: when the last live version expires; undefined if one never does. */
-  touch: { readonly status: 'ok'; readonly isLive: boolean; readonly expiryMs: number | undefined }
+  touch: {
+    readonly status: 'ok'
+    readonly isLive: boolean
+    readonly expiryMs: number | undefined
+    readonly sloppy: true | undefined
+  }
   change: Written
   list: Page & Pick<Listed, 'keys'> & { readonly objects: Listed['objects'] }
   clear: Page & { readonly deleted: number }
@@ -137,6 +142,11 @@ export function handle<Name extends RequestName>(
   return HANDLERS[name](server, caller, given)
 }
 
+/** True if a fallback counted towards the quorum of this result. Both transports mark its answer. */
+export function isSloppy(result: object): boolean {
+  return (result as Pick<Found, 'sloppy'>).sloppy === true
+}
+
 /** The name that clients use for a stored bucket. */
 function clientBucket(stored: Uint8Array): Uint8Array {
   return isAtomicBucket(stored) ? atomicBucketName(stored) : stored
@@ -176,10 +186,11 @@ const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
     const request = writeRequest(server, 'touch', given)
     return mapped<Written, Results['touch']>(
       (done) => server.database.write(request, done),
-      ({ object }) => ({
+      ({ object, sloppy }) => ({
         status: 'ok',
         isLive: object !== undefined,
         expiryMs: object && latestExpiryMs(object),
+        sloppy,
       }),
     )
   },

@@ -250,6 +250,8 @@ export interface ForwardReadDone {
         readonly known: boolean
         readonly object: Uint8Array
         readonly fastest: string
+        /** A fallback counted towards the quorum. From wire version 14 on. */
+        readonly sloppy?: true
       }
 }
 /**
@@ -295,6 +297,8 @@ export interface ForwardWriteDone {
         readonly fastest: string
         /** Only in the answer to a change, if the document expires. */
         readonly expiryMs?: number
+        /** A fallback counted towards the quorum. From wire version 14 on. */
+        readonly sloppy?: true
       }
 }
 export interface Ping {
@@ -558,22 +562,26 @@ function decodeForwardRead(id: number, body: ByteReader): ForwardRead {
   return { type: 'forwardRead', id, leftMs, r, strict, rowKey: readRowKey(body, body.left) }
 }
 
+const IS_SLOPPY = 4
+
 function encodeForwardReadDone(writer: ByteWriter, { outcome }: ForwardReadDone): void {
   if (outcome.status === 'error') return writeFailure(writer, outcome)
-  writer.u8(outcome.known ? 1 : 0)
+  writer.u8(Number(outcome.known) | (outcome.sloppy ? IS_SLOPPY : 0))
   writer.text(outcome.fastest)
   writer.raw(outcome.object)
 }
 
 function decodeForwardReadDone(id: number, body: ByteReader): ForwardReadDone {
-  const known = body.u8()
-  if (known === 255) return { type: 'forwardReadDone', id, outcome: readFailure(body) }
+  const flags = body.u8()
+  if (flags === 255) return { type: 'forwardReadDone', id, outcome: readFailure(body) }
   const fastest = body.text(64)
-  return {
-    type: 'forwardReadDone',
-    id,
-    outcome: { status: 'ok', known: asFlag(known), fastest, object: readRest(body) },
-  }
+  const outcome = {
+    status: 'ok',
+    known: asFlag(flags & ~IS_SLOPPY),
+    fastest,
+    object: readRest(body),
+  } as const
+  return { type: 'forwardReadDone', id, outcome: flags & IS_SLOPPY ? { ...outcome, sloppy: true } : outcome }
 }
 
 const KIND_FLAGS: Readonly<Record<WriteKind, number>> = {
@@ -643,7 +651,8 @@ const HAS_EXPIRY = 2
 
 function encodeForwardWriteDone(writer: ByteWriter, { outcome }: ForwardWriteDone): void {
   if (outcome.status === 'error') return writeFailure(writer, outcome)
-  writer.u8(Number(outcome.known) | (outcome.expiryMs === undefined ? 0 : HAS_EXPIRY))
+  const flags = (outcome.expiryMs === undefined ? 0 : HAS_EXPIRY) | (outcome.sloppy ? IS_SLOPPY : 0)
+  writer.u8(Number(outcome.known) | flags)
   if (outcome.expiryMs !== undefined) writer.u53(outcome.expiryMs)
   writer.text(outcome.fastest)
   writer.bytes(outcome.context)
@@ -656,8 +665,9 @@ function decodeForwardWriteDone(id: number, body: ByteReader): ForwardWriteDone 
   const expiryMs = (flags & HAS_EXPIRY) === 0 ? undefined : readExpiryMs(body)
   const fastest = body.text(64)
   const context = body.bytes()
-  const known = asFlag(flags & ~HAS_EXPIRY)
-  const outcome = { status: 'ok', known, fastest, context, object: readRest(body) } as const
+  const known = asFlag(flags & ~(HAS_EXPIRY | IS_SLOPPY))
+  const written = { status: 'ok', known, fastest, context, object: readRest(body) } as const
+  const outcome = flags & IS_SLOPPY ? ({ ...written, sloppy: true } as const) : written
   return {
     type: 'forwardWriteDone',
     id,

@@ -114,6 +114,9 @@ export const WIRE_OF_ATOMIC_KEYS = 12
 /** From this wire version on an owner grants one prepare for each block of ballots, and rounds keep receipts. */
 export const WIRE_OF_STREAKS = 13
 
+/** From this wire version on the answer to a forwarded request can have `sloppy`. */
+export const WIRE_OF_SLOPPY_ANSWERS = 14
+
 /** From this wire version on members change documents, and show their versions joined. */
 export const WIRE_OF_DOCUMENTS = 12
 

@@ -45,6 +45,29 @@ test.serial('a put replaces what its context has seen, and nothing else', async 
   t.deepEqual((await texts.versions('k')).versions.map(({ value }) => value).sort(), ['a', 'b'])
 })
 
+test.serial("a write's context does not cover what another client has replaced", async (t) => {
+  const [here, apart] = sides((client) => client.bucket<string>('unseen'))
+  const first = await here.put('k', 'milk', { context: null, w: 'all' })
+  cut('n3')
+  await here.put('k', 'milk, eggs', { context: first.context })
+  const { context } = await here.put('k', 'beer', { context: null })
+  await apart.put('k', 'beer, chips', { context, w: 'one' })
+  const { versions } = await apart.versions('k', { r: 'one' })
+  t.deepEqual(versions.map(({ value }) => value).sort(), ['beer, chips', 'milk'])
+})
+
+test.serial('deletes that share a request get no context that covers a value beside them', async (t) => {
+  const texts = db.bucket<string>('shared deletes')
+  const { context } = await texts.set('k', 'old')
+  const [, deleted] = await Promise.all([
+    texts.put('k', 'beside', { context: null }),
+    texts.delete('k', { context }),
+    texts.delete('k', { context }),
+  ])
+  await texts.put('k', 'new', { context: deleted.context })
+  t.deepEqual((await texts.versions('k')).versions.map(({ value }) => value).sort(), ['beside', 'new'])
+})
+
 test.serial(
   'without a merge, get rejects siblings, and a put with the context of the error ends them',
   async (t) => {

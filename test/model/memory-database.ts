@@ -10,6 +10,7 @@ import {
   applyWrite,
   applyWriteBound,
   CODES,
+  contextAfterWrite,
   decodeObject,
   digestOf,
   EMPTY_CLOCK,
@@ -25,8 +26,6 @@ import {
   rowObject,
   splitRowKey,
   type Write,
-  writtenContext,
-  writtenContextBound,
 } from '../../src/kernel/index.js'
 import type {
   BucketRequest,
@@ -472,8 +471,7 @@ export class MemoryDatabase implements Database {
       (sibling) => Buffer.compare(sibling.dot.actor, actor) === 0,
     )
     const counter = own.reduce((latest, sibling) => Math.max(latest, sibling.dot.counter), 0)
-    const out = Buffer.alloc(writtenContextBound(object))
-    const context = out.subarray(0, writtenContext(object, actor, counter, out))
+    const context = contextAfterWrite(object, { actor, counter }, request.context ?? Buffer.alloc(0))
     return { status: 'ok', context, object: request.returnObject ? object : undefined, fastest: NODE_ID }
   }
 
@@ -484,9 +482,8 @@ export class MemoryDatabase implements Database {
       (sibling) =>
         request.operation !== undefined && Buffer.compare(sibling.operation, request.operation) === 0,
     )
-    const out = Buffer.alloc(writtenContextBound(object))
     const dot = same?.dot ?? { actor: Buffer.alloc(14), counter: 0 }
-    const context = out.subarray(0, writtenContext(object, dot.actor, dot.counter, out))
+    const context = contextAfterWrite(object, dot, request.context ?? Buffer.alloc(0))
     return { status: 'ok', context, object: request.returnObject ? object : undefined, fastest: NODE_ID }
   }
 

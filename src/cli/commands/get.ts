@@ -4,6 +4,8 @@ import { ask, type HttpResponse, isFromNode, json, refusal } from '../remote/htt
 import { expiryOf, expirySentence, kvPath, shownKey } from '../remote/keys.js'
 import { isInteractive, print, printError, printJson } from '../terminal.js'
 
+const SLOPPY = 'too few owners of the key could be reached, so this answer may lack acknowledged writes'
+
 /** `rotunda get BUCKET KEY`: the value's bytes on standard output, or every version as JSON. */
 export async function get({ settings, operands }: Invocation): Promise<number> {
   const [bucket, key] = operands as [string, string]
@@ -17,6 +19,7 @@ export async function get({ settings, operands }: Invocation): Promise<number> {
   })
   if (settings.showContext) showContext(answer)
   const name = shownKey(bucket, key)
+  if (answer.headers['rotunda-sloppy'] === 'true') printError(SLOPPY)
   if (answer.status === 404 && isMissing(answer)) {
     const typed = /^\w[\w.-]*$/.test(bucket) ? bucket : 'BUCKET'
     const fault = new Fault(

@@ -23,12 +23,15 @@ import type { GcHistory } from '../../protocol/tombstone-gc/history.js'
 import type { CopiedRow } from '../../wire/backup-rows.js'
 import type { Restored, RestoreRequest } from '../administration.js'
 import type { AtomicKeys } from '../atomic/atomic-keys.js'
-import type { Conversations } from '../requests/conversations.js'
+import { type Conversations, staleRingPauseMs } from '../requests/conversations.js'
 import type { Coordinator } from '../requests/coordinator.js'
 import type { Failure } from '../requests.js'
 import type { StorageGuard } from '../storage/index.js'
 
 const RETRY_MS = 25
+
+/** `moved`: an owner has another ring. */
+type AttemptDone = (outcome: RowOutcome | 'moved') => void
 const OVERLOADED: Failure = { status: 'error', code: 'OVERLOADED' }
 const FLOOR_TIMEOUT: Failure = {
   status: 'error',
@@ -119,7 +122,7 @@ export class Restorer {
         if (!governor.take('restore', 1)) break
         const row = request.rows[batch.next++]!
         batch.open++
-        this.#row(row, request, (outcome) => this.#ended(batch, outcome))
+        this.#rowWithRetries(row, request, (outcome) => this.#ended(batch, outcome))
       }
     })
     if (batch.next >= request.rows.length) this.#endIfDone(batch)
@@ -156,14 +159,31 @@ export class Restorer {
     done({ status: 'ok', ...counts })
   }
 
-  #row(row: CopiedRow, request: RestoreRequest, done: (outcome: RowOutcome) => void): void {
+  #rowWithRetries(
+    row: CopiedRow,
+    request: RestoreRequest,
+    done: (outcome: RowOutcome) => void,
+    retries = 0,
+  ): void {
+    const { clock, scheduler } = this.#deps
+    this.#row(row, request, (outcome) => {
+      if (outcome !== 'moved') done(outcome)
+      else if (clock.monotonicMs() >= request.deadlineMs) done('failed')
+      else
+        scheduler.after(staleRingPauseMs(retries), () =>
+          this.#rowWithRetries(row, request, done, retries + 1),
+        )
+    })
+  }
+
+  #row(row: CopiedRow, request: RestoreRequest, done: AttemptDone): void {
     const history = this.#deps.history()
     const isFree = request.allowReaped || !history.hasGone(row.rowKey, history.since(request.mark))
     if (isFree) this.#write(row, request, row.object, done)
     else this.#readFirst(row, request, done)
   }
 
-  #readFirst(row: CopiedRow, request: RestoreRequest, done: (outcome: RowOutcome) => void): void {
+  #readFirst(row: CopiedRow, request: RestoreRequest, done: AttemptDone): void {
     const { deadlineMs } = request
     // Fallbacks hold no atomic keys.
     const sloppy = !isAtomicRowKey(row.rowKey)
@@ -181,13 +201,8 @@ export class Restorer {
     })
   }
 
-  #write(
-    row: CopiedRow,
-    request: RestoreRequest,
-    object: Uint8Array,
-    done: (outcome: RowOutcome) => void,
-  ): void {
-    const { conversations, membership, clock, scheduler } = this.#deps
+  #write(row: CopiedRow, request: RestoreRequest, object: Uint8Array, done: AttemptDone): void {
+    const { conversations, membership, clock } = this.#deps
     const { rowKey } = row
     const { deadlineMs } = request
     const id = conversations.nextId()
@@ -200,11 +215,9 @@ export class Restorer {
       placement,
       deadlineMs,
     })
-    conversations.begin(machine, clock.monotonicMs(), (outcome) => {
-      if (outcome === 'written') done('written')
-      else if (outcome !== 'moved' || clock.monotonicMs() >= deadlineMs) done('failed')
-      else scheduler.after(RETRY_MS, () => this.#row(row, request, done))
-    })
+    conversations.begin(machine, clock.monotonicMs(), (outcome) =>
+      done(outcome === 'written' || outcome === 'moved' ? outcome : 'failed'),
+    )
   }
 }
 

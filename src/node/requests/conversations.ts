@@ -3,6 +3,7 @@
  * so no state machine is entered while another is in a step.
  */
 
+import { backoffMs } from '../../common/backoff.js'
 import { empty } from '../../common/fifo.js'
 import { limits } from '../../common/limits.js'
 import type { Effect, Input, IoEffect, StateMachine } from '../../protocol/effects.js'
@@ -22,9 +23,19 @@ interface Entry {
   /** Size of the value that it holds for the stragglers. */
   answeredBytes: number
   isPatient: boolean
+  /** How often it has waited for a peer with another ring. */
+  retries: number
 }
 
 const LATE: Input = { kind: 'late' }
+
+/**
+ * The pause before a request goes again to a peer that had another ring. It is usually saving ours, which takes a moment.
+ * With a full disk it never does.
+ */
+export function staleRingPauseMs(retries: number): number {
+  return backoffMs(retries, 20, 500)
+}
 
 export class Conversations {
   /** Large rows that conversations have read, until their callback runs. Hint replays must not hold up requests. */
@@ -96,7 +107,7 @@ export class Conversations {
     done: (outcome: Outcome | typeof BUG) => void,
   ): void {
     this.#begun(machine)
-    const entry: Entry = { machine, done, answered: false, answeredBytes: 0, isPatient: false }
+    const entry: Entry = { machine, done, answered: false, answeredBytes: 0, isPatient: false, retries: 0 }
     this.#entries.set(machine.id, entry)
     try {
       entry.machine.start(nowMs, this.#effects)
@@ -162,6 +173,12 @@ export class Conversations {
 
   rowKeyOf(id: number): Uint8Array | undefined {
     return this.#entries.get(id)?.machine.rowKey
+  }
+
+  /** Counts a retry of this conversation, and returns how long it should wait first. */
+  nextRetryMs(id: number): number {
+    const entry = this.#entries.get(id)
+    return staleRingPauseMs(entry === undefined ? 0 : entry.retries++)
   }
 
   #expire(machine: StateMachine, nowMs: number): void {

@@ -7,7 +7,13 @@
 import { limits } from '../../common/limits.js'
 import { makeRowKey } from '../../kernel/index.js'
 import { ExplainMachine, type ReplicaAnswer } from '../../protocol/coordinator/explain.js'
-import { isSiteQuorum, type QuorumChoice, quorumOf, withinZone } from '../../protocol/coordinator/quorum.js'
+import {
+  isSiteQuorum,
+  markedIf,
+  type QuorumChoice,
+  quorumOf,
+  withinZone,
+} from '../../protocol/coordinator/quorum.js'
 import { ReadMachine } from '../../protocol/coordinator/read.js'
 import { contextToReplace } from '../../protocol/coordinator/read-then-write.js'
 import type { CoordinatedWrite } from '../../protocol/coordinator/write.js'
@@ -371,7 +377,9 @@ export class Coordinator {
     this.read({ rowKey, r: 'quorum', sloppy, deadlineMs, forwarded }, (found) => {
       if (found.status === 'error') return done(found)
       const context = contextToReplace(found.object, write.operation)
-      this.route({ ...write, context, kind: 'put', preferred: found.fastest }, done)
+      this.route({ ...write, context, kind: 'put', preferred: found.fastest }, (outcome) =>
+        done(outcome.status === 'ok' ? markedIf(found.sloppy, outcome) : outcome),
+      )
     })
   }
 

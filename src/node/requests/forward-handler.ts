@@ -6,11 +6,13 @@
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import { remoteFailure } from '../../protocol/coordinator/forward.js'
+import { markedIf } from '../../protocol/coordinator/quorum.js'
 import type { CoordinatedWrite } from '../../protocol/coordinator/write.js'
 import { decodeOrder } from '../../protocol/documents/order.js'
 import type { ForwardRead, ForwardWrite, Message } from '../../wire/messages.js'
+import { WIRE_OF_SLOPPY_ANSWERS } from '../../wire/versions.js'
 import type { Peers } from '../membership/peers.js'
-import type { Failure } from '../requests.js'
+import type { Failure, Found } from '../requests.js'
 import type { Admission } from './admission.js'
 import type { Coordinator } from './coordinator.js'
 import { choiceOf } from './forwarder.js'
@@ -101,7 +103,7 @@ export class ForwardHandler {
       const remote =
         outcome.status === 'error'
           ? remoteFailure(outcome, false)
-          : ({
+          : markedIf(this.#tellsSloppy(from, outcome), {
               status: 'ok',
               known: outcome.object !== undefined,
               object: outcome.object ?? NOTHING,
@@ -145,7 +147,7 @@ export class ForwardHandler {
       const remote =
         outcome.status === 'error'
           ? remoteFailure(outcome, isBegun(outcome))
-          : ({
+          : markedIf(this.#tellsSloppy(from, outcome), {
               status: 'ok',
               context: this.#deps.coordinator.forwarder.contextFor([from], outcome.context),
               known: outcome.object !== undefined,
@@ -155,6 +157,10 @@ export class ForwardHandler {
             } as const)
       this.#deps.reply(from, { type: 'forwardWriteDone', id, outcome: remote })
     })
+  }
+
+  #tellsSloppy(to: string, { sloppy }: Found): boolean {
+    return sloppy === true && this.#deps.coordinator.forwarder.speaks(to, WIRE_OF_SLOPPY_ANSWERS)
   }
 
   /**

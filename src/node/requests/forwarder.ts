@@ -72,10 +72,11 @@ export class Forwarder {
   /** True if each of the nodes that is up speaks this wire version. */
   allSpeak(nodes: readonly string[], wire: number): boolean {
     const { peers, membership } = this.#deps
-    const { versions } = this.#deps.node.membershipService
-    return nodes.every(
-      (node) => node === membership.self || !peers.isUp(node) || versions.wireWith(node) >= wire,
-    )
+    return nodes.every((node) => node === membership.self || !peers.isUp(node) || this.speaks(node, wire))
+  }
+
+  speaks(peer: string, wire: number): boolean {
+    return this.#deps.node.membershipService.versions.wireWith(peer) >= wire
   }
 
   /** Strips the fingerprints from a context if one of the nodes understands only version vectors. */

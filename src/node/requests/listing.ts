@@ -26,7 +26,7 @@ import { WIRE_OF_CONFLICT_MARKS, WIRE_OF_RANGES, WIRE_OF_SITES } from '../../wir
 import type { AtomicKeys } from '../atomic/atomic-keys.js'
 import type { Failure, Listed, ListRequest, QuorumChoice } from '../requests.js'
 import type { PeerUnavailable, Service } from '../service.js'
-import type { Conversations } from './conversations.js'
+import { type Conversations, staleRingPauseMs } from './conversations.js'
 import type { Coordinator } from './coordinator.js'
 import { valueBytesOf } from './outbox.js'
 import { NO_SITES, OVERLOADED, outOfRange } from './refusals.js'
@@ -56,6 +56,9 @@ interface Page {
   /** The rounds that have ended well, and the last key that they examined. */
   rounds: number
   after: Uint8Array | undefined
+  /** The rounds that met a member with another ring, and when the next one is due. */
+  retries: number
+  retryAtMs?: number | undefined
 }
 
 interface Round {
@@ -96,7 +99,7 @@ export class Listing implements Service {
   readonly #rounds = new Map<number, Round>()
   /** The sum of their `heldBytes`. */
   #heldBytes = 0
-  /** Pages whose round failed because members had different rings. The next tick retries them. */
+  /** Pages whose round failed because members had different rings. They are retried after a pause. */
   #again: Page[] = []
   #local: (Asked & { readonly ring: Ring }) | undefined
 
@@ -129,7 +132,18 @@ export class Listing implements Service {
     if (resolveQuorum(r, n) === undefined) return done(outOfRange('r', n))
     const { after, deadlineMs } = request
     const halfTimeMs = (nowMs + deadlineMs) / 2
-    this.#beginRound({ request, r, done, halfTimeMs, keys: [], objects: [], bytes: 0, rounds: 0, after })
+    this.#beginRound({
+      request,
+      r,
+      done,
+      halfTimeMs,
+      keys: [],
+      objects: [],
+      bytes: 0,
+      rounds: 0,
+      after,
+      retries: 0,
+    })
   }
 
   step(id: number, input: Input): void {
@@ -145,8 +159,13 @@ export class Listing implements Service {
     const again = this.#again
     this.#again = []
     for (const page of again) {
-      if (nowMs < page.request.deadlineMs) this.#beginRound(page)
-      else page.done({ status: 'error', code: 'TIMEOUT' })
+      page.retryAtMs ??= nowMs + staleRingPauseMs(page.retries++)
+      if (nowMs >= page.request.deadlineMs) page.done({ status: 'error', code: 'TIMEOUT' })
+      else if (nowMs < page.retryAtMs) this.#again.push(page)
+      else {
+        page.retryAtMs = undefined
+        this.#beginRound(page)
+      }
     }
     for (const [id, { machine }] of [...this.#rounds])
       if (nowMs >= machine.deadlineMs) this.#run(id, (_, out) => machine.expire(out))

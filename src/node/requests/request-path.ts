@@ -72,9 +72,6 @@ const FIRST_IDS = 3 * 2 ** 28
 
 const NOTHING = new Uint8Array(0)
 
-/** Delay before retrying with a ring that the peer may still be saving. */
-const RETRY_MS = 20
-
 const DURABLE: Input = { kind: 'committed', fault: undefined }
 const BUFFERED: Input = { kind: 'committed', fault: undefined, buffered: true }
 
@@ -107,7 +104,7 @@ export class RequestPath {
   readonly #node: NodeServices
   readonly #replicaHandler: ReplicaHandler
   /**
-   * Conversations that met a peer with a different ring. They retry after a short delay, or as soon as the new
+   * Conversations that met a peer with a different ring. They retry after a growing pause, or as soon as the new
    * membership is adopted.
    */
   readonly #retryTimers = new Map<number, () => void>()
@@ -567,7 +564,7 @@ export class RequestPath {
   /** One retry is enough however many peers differ, since it asks all of them again. */
   #scheduleRetry(conversation: number): void {
     if (this.#retryTimers.has(conversation)) return
-    const cancel = this.#ports.scheduler.after(RETRY_MS, () => {
+    const cancel = this.#ports.scheduler.after(this.conversations.nextRetryMs(conversation), () => {
       this.#retryTimers.delete(conversation)
       this.#awaitingMembership.delete(conversation)
       this.#updatePlacement(conversation)

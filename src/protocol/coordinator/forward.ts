@@ -25,6 +25,7 @@ import type {
   RemoteFailure,
 } from '../../wire/messages.js'
 import type { Effect, Input, StateMachine } from '../effects.js'
+import { markedIf } from './quorum.js'
 import type { Found } from './read.js'
 import type { Written } from './write.js'
 
@@ -229,13 +230,13 @@ function isAnswer(message: Message): message is Message & { type: `forward${stri
 function found(message: Message): Found | Written | AtomicAnswer {
   if (message.type === 'forwardAtomicDone' && message.outcome.status === 'ok') return message.outcome
   if (message.type === 'forwardReadDone' && message.outcome.status === 'ok') {
-    const { known, object, fastest } = message.outcome
-    return { status: 'ok', object: known ? object : undefined, fastest }
+    const { known, object, fastest, sloppy } = message.outcome
+    return markedIf(sloppy, { status: 'ok', object: known ? object : undefined, fastest } as const)
   }
   if (message.type === 'forwardWriteDone' && message.outcome.status === 'ok') {
-    const { context, known, object, fastest, expiryMs } = message.outcome
+    const { context, known, object, fastest, expiryMs, sloppy } = message.outcome
     const written = { status: 'ok', context, object: known ? object : undefined, fastest } as const
-    return expiryMs === undefined ? written : { ...written, expiryMs }
+    return markedIf(sloppy, expiryMs === undefined ? written : { ...written, expiryMs })
   }
   throw new RangeError('not an answer to a forwarded request')
 }

@@ -49,6 +49,14 @@ export function quorumOf(choice: QuorumChoice | undefined, n: number): number {
   return resolveQuorum(choice, n) ?? n
 }
 
+/** Adds `sloppy: true` to an outcome that rests on fallbacks. Other outcomes have no such field. */
+export function markedIf<Outcome extends object>(
+  isSloppy: boolean | undefined,
+  outcome: Outcome,
+): Outcome & { readonly sloppy?: true } {
+  return isSloppy === true ? { ...outcome, sloppy: true } : outcome
+}
+
 /** A list of owners, and how many of them a request needs. */
 interface Asked {
   readonly owners: readonly string[]
@@ -227,6 +235,17 @@ export class QuorumTally {
     if (this.#others.length > 0) return this.#lists.every((list) => this.#isEnough(list))
     if (got >= this.#needed || this.#fallbacks === undefined || !this.#sloppy) return got >= this.#needed
     return got + this.open < this.#needed && got + this.#fallbacks.counted >= this.#needed
+  }
+
+  /** Of a quorum that is `enough`: true if the owners alone would not be. */
+  get restsOnFallbacks(): boolean {
+    if (this.#fallbacks === undefined) return false
+    const isOfTwoZones = (owners: readonly string[]) =>
+      this.#sites!.zones.span(owners.filter((owner) => this.hasCounted(owner)))
+    return (
+      this.#lists.some(({ owners, needed }) => this.#gotOf(owners) < needed) ||
+      !this.#spanning.every(isOfTwoZones)
+    )
   }
 
   get gotWithFallbacks(): number {

@@ -20,7 +20,7 @@ import { withSharedExpiry } from '../documents/shared-expiry.js'
 import { TombstoneWrite } from '../documents/tombstone.js'
 import { visibleVersions } from '../documents/versions.js'
 import type { Effect, Input, Placement, StateMachine, WriteFields } from '../effects.js'
-import type { QuorumChoice } from './quorum.js'
+import { markedIf, type QuorumChoice } from './quorum.js'
 import { type Found, ReadMachine } from './read.js'
 import { type CoordinatedWrite, WriteMachine, type WritePlan, type WriteTask, type Written } from './write.js'
 
@@ -130,12 +130,14 @@ export abstract class ReadThenWriteMachine implements StateMachine<Written | Fai
     // A fallback holds only what was written while the owners were away.
     if (task === undefined && outcome.object === undefined && this.ownersRead === 0)
       return this.#end(noOwnerRead(this.#placement.owners.length), out)
-    if (task === undefined)
-      return this.#end({ status: 'ok', context: NOTHING, object: undefined, fastest: this.#plan.self }, out)
     const { id, self, needed, durableBy, canRelay } = this.#plan
+    if (task === undefined) {
+      const nothing = { status: 'ok', context: NOTHING, object: undefined, fastest: self } as const
+      return this.#end(markedIf(outcome.sloppy, nothing), out)
+    }
     this.#writing = new WriteMachine(
       this.write,
-      { id, self, placement: this.#placement, needed, durableBy, canRelay },
+      { id, self, placement: this.#placement, needed, durableBy, canRelay, hasReadSloppily: outcome.sloppy },
       task,
     )
     this.#writing.start(nowMs, out)

@@ -32,12 +32,15 @@ import {
 } from '../../kernel/index.js'
 import { type ReplicaRow, ReplicaStatus } from '../../wire/messages.js'
 import type { Effect, Input, Placement, StateMachine } from '../effects.js'
-import { type QuorumChoice, QuorumTally, quorumOf, withinZone } from './quorum.js'
+import { sameDigest } from '../membership/ring.js'
+import { markedIf, type QuorumChoice, QuorumTally, quorumOf, withinZone } from './quorum.js'
 
 export interface Found {
   readonly status: 'ok'
   readonly object: Uint8Array | undefined
   readonly fastest: string
+  /** A fallback counted towards the quorum, so it need not overlap other quorums. */
+  readonly sloppy?: true
 }
 
 export interface ReadRequest {
@@ -98,6 +101,8 @@ export class ReadMachine implements StateMachine<Found | Failure> {
   #lateMs = Number.POSITIVE_INFINITY
   #skipped: readonly string[]
   readonly #lateAfterMs: number
+  /** The nodes that have another ring. While this node's stays, only they are asked again. */
+  #stale: readonly string[] = NO_NODES
 
   constructor(request: ReadRequest) {
     const { self, zone } = request
@@ -148,7 +153,10 @@ export class ReadMachine implements StateMachine<Found | Failure> {
         this.#unavailable(input.to, nowMs, out)
         break
       case 'placement':
-        this.#updatePlacement(withinZone(input.placement, this.#zone), nowMs, out)
+        if (sameDigest(input.placement.ring, this.#placement.ring))
+          for (const node of this.#stale) this.#ask(node, this.#digest, nowMs, out)
+        else this.#updatePlacement(withinZone(input.placement, this.#zone), nowMs, out)
+        this.#stale = NO_NODES
         break
       case 'late':
         this.#lateMs = Number.POSITIVE_INFINITY
@@ -265,6 +273,7 @@ export class ReadMachine implements StateMachine<Found | Failure> {
         this.#take(from, undefined, !row.incomplete)
         return
       case ReplicaStatus.stale:
+        if (!this.#stale.includes(from)) this.#stale = [...this.#stale, from]
         out.push({ kind: 'learn', conversation: this.id, from, state: row.state })
         return
       case ReplicaStatus.unknown:
@@ -338,11 +347,16 @@ export class ReadMachine implements StateMachine<Found | Failure> {
       const n = this.#placement.owners.length
       // One restart can take a zone's only owner away. That its fallbacks have nothing does not make the key missing.
       const isUnknown = this.#zone !== undefined && got === 0 && this.#merged === undefined
-      if (enough && !isUnknown) this.#reply(out, { status: 'ok', object: this.#merged, fastest: this.#self })
+      if (enough && !isUnknown) this.#reply(out, this.#found)
       else if (enough && open === 0) this.#reply(out, { ...NO_LOCAL_OWNER, numbers: { needed, got, n } })
       else if (hopeless) this.#reply(out, unmetRead(this.#tally, n))
     }
     if (this.#replied && this.#isOver) this.#close(out)
+  }
+
+  get #found(): Found {
+    const found = { status: 'ok', object: this.#merged, fastest: this.#self } as const
+    return markedIf(this.#tally.restsOnFallbacks, found)
   }
 
   /** True if no reply is outstanding. */

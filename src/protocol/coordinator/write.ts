@@ -46,7 +46,8 @@ import {
   type StateMachine,
   type WriteFields,
 } from '../effects.js'
-import { type QuorumChoice, QuorumTally, quorumOf } from './quorum.js'
+import { sameDigest } from '../membership/ring.js'
+import { markedIf, type QuorumChoice, QuorumTally, quorumOf } from './quorum.js'
 import { timedOut } from './read.js'
 import { Relays } from './relays.js'
 
@@ -57,6 +58,8 @@ export interface Written {
   readonly fastest: string
   /** The expiry of a changed document, if it has one. */
   readonly expiryMs?: number
+  /** A fallback counted towards W, or towards the read before the write. */
+  readonly sloppy?: true
 }
 
 export type WriteTask =
@@ -109,6 +112,8 @@ export interface WritePlan {
   readonly spared?: { readonly owners: readonly string[] } | undefined
   /** With `local`: true if this owner of another zone can pass the write on now, or get it that way. */
   readonly canRelay?: ((owner: string) => boolean) | undefined
+  /** A fallback counted for the read before this write. */
+  readonly hasReadSloppily?: true | undefined
 }
 
 /** The refusal of a key at its limit of siblings, if some of them have expired. See `MakeRoomMachine`. */
@@ -145,9 +150,12 @@ export class WriteMachine implements StateMachine<Written | Failure> {
   #writtenHere = false
   readonly #durable: DurableCopy
   readonly #sloppy: boolean
+  readonly #hasReadSloppily: boolean
   readonly #spared: WritePlan['spared']
   #canRelay: WritePlan['canRelay']
   #relays: Relays | undefined
+  /** The nodes that have another ring. While this node's stays, only they are sent the write again. */
+  #stale = NO_NODES
   #full = 0
   #answered = false
   #closed = false
@@ -165,6 +173,7 @@ export class WriteMachine implements StateMachine<Written | Failure> {
     this.#returnObject = write.returnObject
     this.deadlineMs = write.deadlineMs
     this.#sloppy = sloppy
+    this.#hasReadSloppily = plan.hasReadSloppily === true
     this.#spared = plan.spared
     this.#canRelay = plan.canRelay
     this.#choice = write.w
@@ -227,8 +236,12 @@ export class WriteMachine implements StateMachine<Written | Failure> {
         this.#unavailable(input.to, nowMs, out)
         break
       case 'placement':
-        this.#updatePlacement(input.placement, out)
-        if (this.#object !== undefined) this.#replicate(nowMs, out)
+        if (sameDigest(input.placement.ring, this.#placement.ring)) this.#sendToStale(nowMs, out)
+        else {
+          this.#updatePlacement(input.placement, out)
+          if (this.#object !== undefined) this.#replicate(nowMs, out)
+        }
+        this.#stale = NO_NODES
         break
       case 'late':
         break
@@ -263,6 +276,14 @@ export class WriteMachine implements StateMachine<Written | Failure> {
     if (!this.#isOwner) this.#tally.useSelfAsFallback(this.#self, placement)
     this.#moveToOwnRow(out)
     if (this.#writtenHere) this.#count(this.#self)
+  }
+
+  #sendToStale(nowMs: number, out: Effects): void {
+    for (const to of this.#stale) {
+      const target = this.#tally.fallbackTarget(to)
+      if (target === undefined) this.#send(to, this.#durable.isAwaitedFrom(to), nowMs, out)
+      else out.push({ kind: 'send', conversation: this.id, to, message: this.#hinted(nowMs, target) })
+    }
   }
 
   /** An owner counts only with its own row. */
@@ -419,6 +440,7 @@ export class WriteMachine implements StateMachine<Written | Failure> {
         this.#count(from)
         return
       case ReplicaStatus.stale:
+        if (!this.#stale.includes(from)) this.#stale = [...this.#stale, from]
         out.push({ kind: 'learn', conversation: this.id, from, state: written.state })
         return
       case ReplicaStatus.full:
@@ -462,12 +484,12 @@ export class WriteMachine implements StateMachine<Written | Failure> {
   }
 
   #written(object: Uint8Array): Written {
-    return {
+    return markedIf(this.#hasReadSloppily || this.#tally.restsOnFallbacks, {
       status: 'ok',
       context: this.#context(object),
       object: this.#returnObject ? object : undefined,
       fastest: this.#self,
-    }
+    } as const)
   }
 
   #context(object: Uint8Array): Uint8Array {
@@ -573,6 +595,10 @@ class DurableCopy {
   /** True if no durable copy exists and none is awaited. */
   get isOpen(): boolean {
     return !this.#exists && this.#waitsFor === undefined
+  }
+
+  isAwaitedFrom(node: string): boolean {
+    return !this.#exists && this.#waitsFor === node
   }
 
   /** Picks the first node not asked yet and waits for it. Undefined if none is needed or left. */

@@ -16,7 +16,7 @@ import type { RequestName } from '../../common/operations.js'
 import { clearTimeout, setTimeout } from '../../common/real-timers.js'
 import type { Caller } from '../access.js'
 import type { Share } from '../fair-shares.js'
-import { type Arguments, handle, type Results } from '../handlers.js'
+import { type Arguments, handle, isSloppy, type Results } from '../handlers.js'
 import type { Operation } from '../request-metrics.js'
 import type { ServerState } from '../state.js'
 import type { AuditEntry } from './audit.js'
@@ -96,6 +96,7 @@ export class Exchange implements PipelinedRequest, SocketExchange {
   #pipeline: Pipeline | undefined
   #work: ((exchange: Exchange) => void) | undefined
   #heldBytes = 0
+  #isSloppy = false
 
   constructor(server: ServerState, request: HttpRequest, response: ServerResponse, operation: Operation) {
     this.server = server
@@ -166,6 +167,7 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     start((outcome) => {
       server.inProgress--
       this.release()
+      this.#isSloppy = isSloppy(outcome)
       try {
         if (outcome.status === 'error') this.fail(outcome.code, outcome)
         else then(outcome)
@@ -276,6 +278,7 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     addCorsHeaders(this, headers)
     // Tells clients that a node has answered, and not a gateway in front of it.
     headers.push('Rotunda-Api', '1')
+    if (this.#isSloppy) headers.push('Rotunda-Sloppy', 'true')
     const { access, database } = this.server
     const { zone } = database
     // Zones that were set through the API may hold what no header can.

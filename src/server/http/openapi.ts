@@ -62,10 +62,10 @@ function operationOf(route: RouteAt): Json {
     security: securityOf(needs),
     parameters: parametersOf(route),
     requestBody: body && { required: !body.isOptional, description: body.description, content: body.content },
-    responses: marked({
-      ...Object.fromEntries(shown),
-      ...errorAnswers(errorsOf(route), hasBody, besideErrors),
-    }),
+    responses: marked(
+      { ...Object.fromEntries(shown), ...errorAnswers(errorsOf(route), hasBody, besideErrors) },
+      /^\/v1\/kv(64)?\/\{bucket\}\/\{key/.test(route.path),
+    ),
   }
 }
 
@@ -75,13 +75,25 @@ const ZONE: Json = {
   schema: { type: 'string' },
 }
 
-/** Adds the headers that any answer can have. */
-function marked(responses: Record<string, Json>): Json {
+const SLOPPY: Json = {
+  description:
+    'Too few owners of the key could be reached, and a fallback counted towards R or W. A read may lack acknowledged writes; a write may be missing from reads until its hints are replayed.',
+  schema: { const: 'true' },
+}
+
+/** Adds the headers that any answer can have. `isOfKey`: the route reads or writes one plain key. */
+function marked(responses: Record<string, Json>, isOfKey: boolean): Json {
+  const common = { 'Rotunda-Api': MARK, 'Rotunda-Zone': ZONE }
   return Object.fromEntries(
-    Object.entries(responses).map(([status, answer]) => [
-      status,
-      { ...answer, headers: { ...(answer.headers as Json), 'Rotunda-Api': MARK, 'Rotunda-Zone': ZONE } },
-    ]),
+    Object.entries(responses).map(([status, answer]) => {
+      const hasQuorum = isOfKey && (Number(status) < 400 || status === '404')
+      const headers = {
+        ...(answer.headers as Json),
+        ...common,
+        ...(hasQuorum && { 'Rotunda-Sloppy': SLOPPY }),
+      }
+      return [status, { ...answer, headers }]
+    }),
   )
 }
 

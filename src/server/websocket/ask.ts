@@ -2,7 +2,7 @@
 import { RotundaError } from '../../common/errors.js'
 import type { RequestName } from '../../common/operations.js'
 import type { Caller } from '../access.js'
-import { type Arguments, handle, type Results } from '../handlers.js'
+import { type Arguments, handle, isSloppy, type Results } from '../handlers.js'
 import type { ServerState } from '../state.js'
 import { type Answer, errorAnswer, thrown } from './answers.js'
 import type { Fields } from './fields.js'
@@ -58,6 +58,6 @@ export function ask<Name extends RequestName>(
       // The request has been carried out, and only its answer has failed.
       encoded = thrown(server, fields.op, error, { written: 'maybe' })
     }
-    answer(encoded)
+    answer(isSloppy(outcome) ? { ...encoded, sloppy: true } : encoded)
   })
 }
