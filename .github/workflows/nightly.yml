@@ -27,6 +27,7 @@ jobs:
           - { name: properties with a fresh seed, command: 'PROPERTY_SEED=$DAY npm test' }
           - { name: all canaries, command: 'npm run sim -- --canaries --check --processes "$(nproc)" | sed "s/^stale canary/::warning::&/"' }
           - { name: chaos, command: 'npm run chaos -- --minutes 30 --seed $DAY' }
+          - { name: chaos with fallbacks, command: 'npm run chaos -- --minutes 30 --nodes 5 --seed $DAY' }
           - { name: histories of atomic keys, command: 'npm run linearizability -- --minutes 20 --nodes 5 --seed $DAY' }
           - { name: histories with cores, command: 'npm run linearizability -- --minutes 5 --cores 2 --only kill,pause,cut-off,cut-one-way --seed $DAY' }
           - { name: histories of an upgrade, command: 'npm run linearizability -- --minutes 5 --upgrade --seed $DAY' }

@@ -42,6 +42,8 @@ export interface Completion {
   /** Descriptions of versions that a read returned and no client wrote. */
   readonly foreign?: readonly string[]
   readonly etag?: string
+  /** The answer said that a fallback had counted. */
+  readonly sloppy?: true
   /** The keys of a listing, or why a request failed. */
   readonly keys?: readonly string[]
   readonly code?: string

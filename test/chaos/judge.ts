@@ -2,8 +2,7 @@
  * Judges a history: replays it into the simulator's ledger and checks every answer by the simulator's rules
  * (`test/sim/check/history-check.ts`). It uses no version vectors or dots.
  *
- * The judge assumes only what a client can see. The context returned by a put also covers the versions that its
- * coordinator had already replaced. The judge takes all versions superseded by then, which is a superset.
+ * The judge assumes only what a client can see. Answers without the mark `Rotunda-Sloppy` must rest on owners.
  */
 import { ERRORS, type ErrorCode } from '../../src/common/errors.js'
 import { coverReplaced, HistoryCheck } from '../sim/check/history-check.js'
@@ -32,7 +31,7 @@ interface Open {
 export class Judge {
   readonly ledger = new Ledger()
   readonly violations: Violations
-  readonly judged = { acknowledged: 0, reads: 0, listings: 0, finalReads: 0 }
+  readonly judged = { acknowledged: 0, reads: 0, sloppy: 0, listings: 0, finalReads: 0 }
   readonly #cluster: JudgedCluster
   readonly #check: HistoryCheck
   readonly #open = new Map<number, Open>()
@@ -59,9 +58,12 @@ export class Judge {
     for (const [key, reads] of this.#finals) this.#compare(key, reads)
   }
 
-  /** True if the cluster has fallbacks. A client cannot know then what a read must return at once. */
-  get #sloppy(): boolean {
-    return this.#cluster.nodes > this.#cluster.n
+  #whySloppy({ op, sloppy }: Completion): 'sloppy' | undefined {
+    if (!sloppy) return undefined
+    this.judged.sloppy += 1
+    if (this.#cluster.nodes <= this.#cluster.n)
+      this.violations.add('A5', `the answer to request ${op} is marked sloppy, and no fallback could count`)
+    return 'sloppy'
   }
 
   #invoke(asked: Invocation): void {
@@ -73,17 +75,14 @@ export class Judge {
     const { key, write, attempt, w = 0, valueBytes = 0 } = asked
     const known = this.ledger.find(write ?? 0)
     if (attempt !== 1 && known !== undefined) {
-      // A retry may get another coordinator, so a client cannot know whether the operation is remembered.
-      return this.ledger.again(known, true)
+      // A client sees no dots, so it cannot tell whether the first attempt had been replaced and forgotten.
+      known.mayComeBack = 'repeat after its replacement'
+      return this.ledger.again(known)
     }
     const kind = asked.f === 'put' ? 'put' : 'delete'
     const replacesAll = kind === 'delete' && asked.context === undefined
     const knowledge = this.#contexts.get(asked.context ?? 0) ?? KNOWS_NOTHING
-    const entry = this.ledger.begin(
-      key,
-      { kind, replacesAll, w, valueBytes, sloppy: this.#sloppy },
-      knowledge,
-    )
+    const entry = this.ledger.begin(key, { kind, replacesAll, w, valueBytes, sloppy: true }, knowledge)
     if (entry.id !== write) throw new Error(`the history calls write ${entry.id} ${write}`)
   }
 
@@ -110,24 +109,21 @@ export class Judge {
       this.violations.add('A5', `${node} refused ${f} ${key} (request ${op}), which is sound, with ${code}`)
   }
 
-  #written({ asked, begunAt }: Open, { type, op }: Completion): void {
+  #written({ asked, begunAt }: Open, told: Completion): void {
+    const { type, op } = told
     const entry = this.ledger.find(asked.write ?? 0)
     if (entry === undefined) return
     if (type !== 'ok') return this.ledger.end(entry, type === 'fail' ? 'refused' : 'unknown')
-    if (entry.replacesAll) coverReplaced(this.ledger, entry, begunAt, this.#cluster.n)
-    this.ledger.end(entry, 'acked')
+    const sloppy = this.#whySloppy(told)
+    if (entry.replacesAll && sloppy === undefined) coverReplaced(this.ledger, entry, begunAt, this.#cluster.n)
+    this.ledger.end(entry, 'acked', sloppy)
     this.judged.acknowledged += 1
     if (this.#used.has(op)) this.#contexts.set(op, this.#afterWrite(entry, asked))
   }
 
   #afterWrite(entry: WriteEntry, { context }: Invocation): Knowledge {
     const given = this.#contexts.get(context ?? 0) ?? KNOWS_NOTHING
-    const ledger = this.ledger.key(entry.key)
-    const replaced = ledger.writes.filter((other) => ledger.isSuperseded(other)).map(({ id }) => id)
-    return {
-      covers: new Set([...given.covers, entry.id]),
-      besides: new Set([...given.besides, ...replaced]),
-    }
+    return { covers: new Set([...given.covers, entry.id]) }
   }
 
   #read({ asked, begunAt }: Open, told: Completion): void {
@@ -137,7 +133,7 @@ export class Judge {
       this.violations.add('A12', `${where} of ${asked.key} shows what nobody wrote: ${what}`)
     const seen = this.#identified(asked, told.seen ?? [], where)
     this.judged.reads += 1
-    this.#check.shown(asked.key, seen, { begunAt, r: asked.r ?? 1, strict: !this.#sloppy }, where)
+    this.#check.shown(asked.key, seen, { begunAt, r: asked.r ?? 1, mayBeOld: this.#whySloppy(told) }, where)
     if (this.#used.has(told.op)) this.#contexts.set(told.op, this.#check.closure(asked.key, seen))
     if (asked.final === undefined) return
     const reads = this.#finals.get(asked.key) ?? []

@@ -2,7 +2,7 @@
 import { Agent } from 'node:http'
 import { ERRORS, type ErrorCode } from '../../src/common/errors.js'
 import { http, kv, type Reply } from '../cluster/http.js'
-import { nameInValue, valueBytesOf } from '../sim/ledger.js'
+import { idInValue, valueBytesOf } from '../sim/ledger.js'
 import { BUCKET } from './chaos-cluster.js'
 import type { ChaosNode } from './chaos-node.js'
 import type { Completion, History, Verb } from './history.js'
@@ -48,10 +48,9 @@ export class Writes {
 
   /** The number of the write that made this value, or a description if none did. */
   identify(value: Buffer): number | string {
-    const name = nameInValue(value)
-    const valueBytes = name && this.#bytes[name.id - 1]
-    const written = name && valueBytes && valueBytesOf(name.id, name.attempt, valueBytes)
-    if (name && written && Buffer.compare(written, value) === 0) return name.id
+    const id = idInValue(value) ?? 0
+    const valueBytes = this.#bytes[id - 1]
+    if (valueBytes !== undefined && Buffer.compare(valueBytesOf(id, valueBytes), value) === 0) return id
     return `${value.length} bytes '${value.subarray(0, 16).toString('latin1')}'`
   }
 }
@@ -87,7 +86,7 @@ export class RecordingClient {
       else foreign.push(what)
     }
     const etag = reply.headers.etag ?? ''
-    this.#history.complete(op, 'ok', { seen, etag, ...(foreign.length > 0 && { foreign }) })
+    this.#history.complete(op, 'ok', { seen, etag, ...markOf(reply), ...(foreign.length > 0 && { foreign }) })
     return { type: 'ok', held: heldOf(reply, op), code: undefined, versions: seen.length + foreign.length }
   }
 
@@ -103,11 +102,11 @@ export class RecordingClient {
     })
     const headers = { 'Rotunda-Operation': `o${id}`, ...(context && { 'Rotunda-Context': context.token }) }
     const query = `?w=${w}&timeout=${timeoutMs}`
-    const body = kind === 'put' ? { body: valueBytesOf(id, attempt, valueBytes) } : {}
+    const body = kind === 'put' ? { body: valueBytesOf(id, valueBytes) } : {}
     const method = kind === 'put' ? 'PUT' : 'DELETE'
     const reply = await this.#ask(node, method, query, key, { headers, ...body }, timeoutMs)
     if (typeof reply === 'string' || reply.status !== 204) return this.#failed(op, reply)
-    this.#history.complete(op, 'ok')
+    this.#history.complete(op, 'ok', markOf(reply))
     return { type: 'ok', held: heldOf(reply, op), code: undefined }
   }
 
@@ -179,6 +178,10 @@ function codeOf({ status, body }: Reply): string {
   } catch {
     return `status ${status}`
   }
+}
+
+function markOf({ headers }: Reply): Pick<Completion, 'sloppy'> {
+  return headers['rotunda-sloppy'] === 'true' ? { sloppy: true } : {}
 }
 
 function heldOf(reply: Reply, op: number): Held | undefined {

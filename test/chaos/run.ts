@@ -79,13 +79,13 @@ async function trouble(
   if (meter.sum('bugs_total') > 0)
     judge.violations.add('crash', `nodes logged ${meter.sum('bugs_total')} bugs`)
 
-  const { acknowledged, reads, listings, finalReads } = judge.judged
+  const { acknowledged, reads, sloppy, listings, finalReads } = judge.judged
   const isAll = options.only.length === FAULTS.length
   const lines = [
     `seed ${options.seed}: ${options.nodes} nodes, ${options.clients} clients, ${options.durationMs / 1_000} s of faults`,
     ...faultLines(options.only, host, struck),
     ...availabilityLines(history.events),
-    `judged: ${acknowledged} acknowledged writes, ${reads} reads (${finalReads} of them in the end), ${listings} listings, ${rows} keys on disks`,
+    `judged: ${acknowledged} acknowledged writes, ${reads} reads (${finalReads} of them in the end), ${sloppy} sloppy answers, ${listings} listings, ${rows} keys on disks`,
     ending.failing === undefined
       ? `alike ${ending.convergedMs} ms after the last fault`
       : 'the cluster did not become whole and alike',

@@ -1,6 +1,8 @@
 /** Maps each guarantee of docs/guarantees.md to its simulator checks and test titles. */
 import { readFileSync } from 'node:fs'
 import test from 'ava'
+import { CANARIES_OF_ROWS } from '../sim/canaries/guarantees.js'
+import { EXCUSES } from '../sim/check/excuses.js'
 import { INVARIANTS, type Invariant } from '../sim/check/violation.js'
 
 interface Guarantee {
@@ -280,4 +282,21 @@ test('the guarantees stand in the page, and what tests them is there', (t) => {
       for (const title of titles) t.true(source.includes(title), `test/${file} has no test "${title}"`)
     }
   }
+})
+
+test('the page names every excuse of the checkers', (t) => {
+  const page = read('docs/guarantees.md')
+  t.deepEqual(
+    Object.values(EXCUSES).filter((words) => !page.includes(words)),
+    [],
+  )
+})
+
+test('each row of its tables has a canary', (t) => {
+  const tables = read('docs/guarantees.md').match(/(^\|.*\n)+/gm)!
+  const rows = tables.flatMap((table) => table.trim().split('\n').slice(2))
+  t.deepEqual(
+    rows.map((row) => row.split('|')[1]!.trim()),
+    Object.keys(CANARIES_OF_ROWS),
+  )
 })

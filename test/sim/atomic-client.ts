@@ -30,8 +30,8 @@ interface Write {
   readonly key: string
   readonly request: AtomicOperation
   readonly operation: Operation
-  /** No right clock was earlier when it began. */
-  readonly earliestMs: number
+  /** In virtual time. */
+  readonly begunMs: number
   readonly done: (isWritten: boolean) => void
 }
 
@@ -100,8 +100,8 @@ export class AtomicClient {
   }
 
   #write(key: string, request: AtomicOperation, change: Change, done: Write['done']): void {
-    const { earliestMs } = this.#deps.world.time
-    this.#attempt({ key, request, operation: this.#check.history(key).begin(change), earliestMs, done })
+    const begunMs = this.#deps.world.timeline.nowMs
+    this.#attempt({ key, request, operation: this.#check.history(key).begin(change), begunMs, done })
   }
 
   #attempt(write: Write): void {
@@ -199,10 +199,9 @@ export class AtomicClient {
     if (this.#prng.chance(this.#habits.givesUp))
       timeline.after(this.#prng.pick([3, 30, 300]), 'atomic client gives up', () => end(undefined))
     const isLost = operation.kind !== 'get' && this.#prng.chance(this.#habits.losesAnswers)
-    const { earliestMs } = world.time
     const answered = (outcome: AtomicDone | Failure): void => {
       if (outcome.status === 'ok' && 'current' in outcome && !world.time.wasDoubted(sentMs))
-        this.#checkExpiry(what, outcome.current, earliestMs)
+        this.#checkExpiry(what, outcome.current, world.time.earliestAt(sentMs))
       end(isLost ? undefined : outcome)
     }
     const timeoutMs = this.host === undefined ? this.#prng.pick(TIMEOUTS_MS) : Math.max(...TIMEOUTS_MS)
@@ -214,10 +213,10 @@ export class AtomicClient {
   }
 
   /** With the check of its end, this shows that a lease lasts its time to live in true time. */
-  #checkLease({ request, earliestMs }: Write, expiryMs: number, words: string): void {
+  #checkLease({ request, begunMs }: Write, expiryMs: number, words: string): void {
     const { world, violations } = this.#deps
     if (expiryMs === 0 || !('ttlMs' in request) || !world.time.isWitnessed) return
-    const shortMs = Math.floor(earliestMs + request.ttlMs - expiryMs)
+    const shortMs = Math.floor(world.time.earliestAt(begunMs) + request.ttlMs - expiryMs)
     if (shortMs > 1) violations.add('time', `a lease is ${shortMs} ms short: ${words}`)
   }
 

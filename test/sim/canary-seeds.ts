@@ -16,7 +16,7 @@ export interface LastCatch {
 const ROOT = new URL('../../../', import.meta.url)
 const FILE = new URL('test/sim/canary-seeds.json', ROOT)
 /** Files of test/sim that have no part in what a seed does or finds. */
-const OUTSIDE_OF_SEEDS = /^(canaries\/|canary-(?!bugs)|cli-|main\.)|\.test\./
+const OUTSIDE_OF_SEEDS = /^(canaries\/|canary-(?!bugs)|cli-|shares\.|main\.)|\.test\./
 
 export function lastCatches(): Record<string, LastCatch> {
   return JSON.parse(readFileSync(FILE, 'utf8'))

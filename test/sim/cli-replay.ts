@@ -11,6 +11,8 @@ export interface ReplayOptions {
   readonly twice: boolean
   readonly canary: string | undefined
   readonly overrides: ConfigOverrides
+  /** Those that gave the canary and the overrides. */
+  readonly flags: string
 }
 
 /** The exit code: 0 all promises kept, 1 one was broken. */
@@ -18,17 +20,17 @@ export async function replay(seed: number, options: ReplayOptions): Promise<numb
   const { canary } = options
   if (canary !== undefined) plant(canaryNamed(canary).patches)
   const { runSeed } = await import('./run-seed.js')
-  return tell(() => runSeed(seed, options.overrides, options.full), options.twice) ? 0 : 1
+  return tell(() => runSeed(seed, options.overrides, options.full), options) ? 0 : 1
 }
 
 /** Whether all promises were kept, and a second run was like the first. */
-function tell(run: () => Verdict, twice: boolean): boolean {
+function tell(run: () => Verdict, { twice, flags }: ReplayOptions): boolean {
   const startedMs = performance.now()
   const verdict = run()
   const tookMs = performance.now() - startedMs
   for (const line of verdict.transcript) console.log(line)
   console.log('')
-  for (const line of summary(verdict, tookMs)) console.log(line)
+  for (const line of summary(verdict, tookMs, flags)) console.log(line)
   const isKept = verdict.violations.length === 0
   if (!twice) return isKept
   const again = run()
@@ -37,7 +39,7 @@ function tell(run: () => Verdict, twice: boolean): boolean {
   return same && isKept
 }
 
-function summary(verdict: Verdict, tookMs: number): string[] {
+function summary(verdict: Verdict, tookMs: number, flags: string): string[] {
   const { config, events, virtualMs, writes, traceHash, counts, violations } = verdict
   const seconds = (virtualMs / 1000).toFixed(1)
   const numbers = [...counts].sort().map(([name, count]) => `${name} ${count}`)
@@ -48,7 +50,7 @@ function summary(verdict: Verdict, tookMs: number): string[] {
     ...(violations.length === 0 ? ['All promises were kept.'] : violations.map(inWords)),
     ...(violations.length === 0
       ? []
-      : [`replay: npm run sim -- --seed ${config.seed} --full   (commit ${gitCommit()})`]),
+      : [`replay: npm run sim -- --seed ${config.seed}${flags} --full   (commit ${gitCommit()})`]),
   ]
 }
 

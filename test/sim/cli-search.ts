@@ -6,6 +6,7 @@ import { Counters } from './counters.js'
 import { gitCommit } from './git-commit.js'
 import { PAIRS, PairCounts, tookEffect } from './pairs.js'
 import { runPool } from './pool.js'
+import { tellShares } from './shares.js'
 import { neverHappened } from './sometimes.js'
 import type { ConfigOverrides } from './swarm.js'
 import type { Report } from './worker.js'
@@ -18,6 +19,10 @@ const FEW_SEEDS = 3
 export interface SearchOptions {
   /** Fails if some pair of features and faults never met. */
   readonly pairs: boolean
+  /** Prints the share of falsified answers that is caught, and fails if it has fallen. */
+  readonly shares: boolean
+  /** Those that gave the canary and the overrides. */
+  readonly flags: string
   readonly canary: string | undefined
   readonly overrides: ConfigOverrides
   readonly processes: number
@@ -57,17 +62,21 @@ export async function searchSeeds(
     },
   })
   bar.stop()
-  for (const line of tallied(totals)) console.log(line)
+  for (const line of tallied(totals, options.overrides.isSmall === true)) console.log(line)
   const haveMet = !options.pairs || tellPairs(pairs)
+  const areCaught = !options.shares || tellShares(totals.counts, options.overrides.isSmall === true)
   for (const failure of failures.sort((left, right) => left.seed - right.seed)) tell(failure, options)
-  console.log(`${done} seeds from ${first}, ${failures.length} failing`)
-  return failures.length === 0 && haveMet ? 0 : 1
+  console.log(
+    `${done} ${options.overrides.isSmall ? 'small ' : ''}seeds from ${first}, ${failures.length} failing`,
+  )
+  return failures.length === 0 && haveMet && areCaught ? 0 : 1
 }
 
-function tallied(totals: Counters): string[] {
-  const lines = [...totals.counts].sort().map(([name, count]) => `  ${name}: ${count}`)
+function tallied(totals: Counters, areSmall: boolean): string[] {
+  const counts = [...totals.counts].filter(([name]) => !name.startsWith('falsified '))
+  const lines = counts.sort().map(([name, count]) => `  ${name}: ${count}`)
   const missed = neverHappened(totals.counts)
-  if (missed.length > 0) lines.push(`never happened: ${missed.join(', ')}`)
+  if (missed.length > 0 && !areSmall) lines.push(`never happened: ${missed.join(', ')}`)
   return lines
 }
 
@@ -84,13 +93,5 @@ function tell(report: Report, options: SearchOptions): void {
   console.log(`\nseed ${report.seed}`)
   for (const { invariant, sentence } of report.violations)
     console.log(`  ${inWords({ invariant: invariant as Invariant, sentence })}`)
-  const canary = options.canary === undefined ? '' : ` --canary ${options.canary}`
-  console.log(
-    `  replay: npm run sim -- --seed ${report.seed}${canary}${flagsOf(options.overrides)}   (commit ${gitCommit()})`,
-  )
-}
-
-function flagsOf(overrides: ConfigOverrides): string {
-  const flags = (['with', 'without', 'only'] as const).filter((flag) => overrides[flag] !== undefined)
-  return flags.map((flag) => ` --${flag} '${overrides[flag]}'`).join('')
+  console.log(`  replay: npm run sim -- --seed ${report.seed}${options.flags}   (commit ${gitCommit()})`)
 }

@@ -5,6 +5,7 @@
 import { writtenOf } from '../../src/common/errors.js'
 import { fingerprintBytes, readContext } from '../../src/kernel/index.js'
 import type { Failure, Found, Written } from '../../src/node/requests.js'
+import { WIRE_OF_FINGERPRINTS } from '../../src/wire/versions.js'
 import { Caller, type ClientWorld } from './caller.js'
 import type { AskedRead } from './check/answer-check.js'
 import { coverReplaced } from './check/history-check.js'
@@ -23,8 +24,6 @@ export interface HeldContext extends Knowledge {
 /** How one write is sent. */
 interface Way {
   readonly context: HeldContext | undefined
-  /** Counts from 1. A proxy's repeat is the same attempt. */
-  readonly attempt: number
   readonly withOperation: boolean
   /** How often a proxy has repeated it. */
   readonly repeats: number
@@ -36,6 +35,8 @@ interface Way {
 const RESTING_MS = 500
 const LARGE_BYTES = 30_000
 const MAX_REPEATS = 3
+/** The gaps that a context keeps for each actor. */
+const MAX_GAPS = 32
 /** The client gives up after this many. */
 const MAX_RETRIES = 20
 
@@ -107,10 +108,9 @@ export class Client {
     const r = this.#quorum(true)
     const sloppy = this.#isSloppy()
     const begunAtMs = this.#deps.world.timeline.nowMs
-    const mayBeOld = this.#deps.world.mayShowOld(r)
-    const asked = { begunAt: ledger.step(), begunAtMs, r, strict: !sloppy && !mayBeOld }
+    const asked = { begunAt: ledger.step(), begunAtMs, r }
+    const wasOutdated = this.#deps.world.whyOutdated(r)
     counters.count('reads')
-    if (mayBeOld) counters.count('reads that may be shown what is old')
     const timeoutMs = this.#prng.pick([20, 300, 1_000, 5_000])
     this.#caller.get(
       host,
@@ -120,7 +120,10 @@ export class Client {
         timeoutMs,
         answered: (outcome) => {
           if (outcome.status === 'error') counters.count(`read ${outcome.code}`)
-          else this.#learned(key, host, outcome, asked)
+          else {
+            const mayBeOld = this.#deps.world.whySloppy(sloppy, outcome) ?? wasOutdated
+            this.#learned(key, host, outcome, { ...asked, mayBeOld })
+          }
           this.#think()
         },
         silence: () => this.#think(),
@@ -133,10 +136,12 @@ export class Client {
     const bytes = found.object === undefined ? undefined : Uint8Array.from(found.object)
     const object = bytes === undefined ? undefined : readObject(bytes)
     const seen = check.read(key, object, asked, `the read by ${this.name} at ${host.name} (r=${asked.r})`)
+    check.falsify(key, seen, asked)
     const ids = seen.map((entry) => entry.id)
     world.timeline.trace.detail(
       world.timeline.nowMs,
-      () => `${this.name} read ${key} at ${host.name} r=${asked.r}: [${ids}]`,
+      () =>
+        `${this.name} read ${key} at ${host.name} r=${asked.r}${found.sloppy ? ', sloppy' : ''}: [${ids}]`,
     )
     if (seen.filter((entry) => entry.kind === 'put').length > 1) counters.count('siblings seen')
     if (object === undefined || bytes === undefined) return
@@ -163,7 +168,11 @@ export class Client {
     )
     const insists = !replacesAll && world.config.insists > 0 && this.#extraPrng.chance(world.config.insists)
     const withOperation = this.#prng.chance(0.5) || insists
-    this.#attempt(entry, host, { context, attempt: 1, withOperation, repeats: 0, insists })
+    if (!withOperation) entry.copiesStay = 'repeat without a name'
+    else if (replacesAll) entry.copiesStay = 'repeat without a context'
+    else if (world.config.mixed && world.config.oldWire < WIRE_OF_FINGERPRINTS)
+      entry.copiesStay = 'repeat at an old release'
+    this.#attempt(entry, host, { context, withOperation, repeats: 0, insists })
   }
 
   #delete(key: string, host: SimHost): void {
@@ -182,15 +191,13 @@ export class Client {
       () =>
         `${this.name} deletes ${key} (${entry.id}) at ${host.name} w=${w}, having seen [${[...entry.covers]}]`,
     )
-    this.#attempt(entry, host, { context, attempt: 1, withOperation: true, repeats: 0 })
+    this.#attempt(entry, host, { context, withOperation: true, repeats: 0 })
   }
 
   #attempt(entry: WriteEntry, host: SimHost, way: Way): void {
     const { world, counters, ledger } = this.#deps
-    const { context, attempt, withOperation } = way
+    const { context, withOperation } = way
     counters.count(entry.kind === 'put' ? 'puts' : 'deletes')
-    // The one node that has it may be the one that loses it, and no read waits for that node.
-    if (world.replicationFactors.promised(entry.w) < 2 && losesData(world.config)) entry.strict = false
     const begunAtMs = world.timeline.nowMs
     const ledgerStep = ledger.step()
     const tombstone = entry.kind === 'delete'
@@ -198,7 +205,7 @@ export class Client {
       key: entry.key,
       kind: entry.kind === 'put' && entry.replacesAll ? ('replace' as const) : entry.kind,
       context: context?.bytes,
-      value: tombstone ? new Uint8Array(0) : valueBytesOf(entry.id, attempt, entry.valueBytes),
+      value: tombstone ? new Uint8Array(0) : valueBytesOf(entry.id, entry.valueBytes),
       attributes: new Uint8Array(0),
       operation: withOperation ? operationOf(entry.id) : undefined,
       w: entry.w,
@@ -206,12 +213,17 @@ export class Client {
       preferred: context?.fastest ?? '',
       returnObject: this.#prng.chance(0.3),
     }
-    const { ups } = host
-    const then = (outcome: Written | Failure | undefined): void => {
-      this.#settle(entry, outcome, begunAtMs, tombstone ? ledgerStep : entry.begunAt, way)
-      this.#afterAttempt(entry, { host, ups }, way, outcome)
-    }
     const timeoutMs = this.#prng.pick([20, 200, 1_000, 5_000])
+    const ended = () => {
+      entry.endedAt = ledger.step()
+    }
+    const answered =
+      tombstone && entry.replacesAll ? world.removals.follow(operationOf(entry.id), ended) : undefined
+    const then = (outcome: Written | Failure | undefined): void => {
+      answered?.(outcome, timeoutMs)
+      this.#settle(entry, outcome, begunAtMs, tombstone ? ledgerStep : entry.begunAt, way)
+      this.#afterAttempt(entry, host, way, outcome)
+    }
     this.#caller.write(host, fields, { timeoutMs, answered: then, silence: () => then(undefined) })
   }
 
@@ -228,18 +240,22 @@ export class Client {
       outcome === undefined
         ? 'no answer'
         : outcome.status === 'ok'
-          ? 'acknowledged'
+          ? `acknowledged${outcome.sloppy ? ', sloppy' : ''}`
           : `${outcome.code} ${outcome.message ?? ''}`
     world.timeline.trace.detail(
       world.timeline.nowMs,
       () => `${entry.kind} ${entry.id} of ${entry.key}: ${told}`,
     )
     if (outcome?.status === 'ok') {
-      if (entry.replacesAll) coverReplaced(ledger, entry, begunAt, world.n)
-      ledger.end(entry, 'acked')
+      const sloppy = world.whySloppy(entry.sloppy, outcome)
+      const hasReadOwners = !entry.sloppy || (sloppy === undefined && entry.attempts === 1)
+      if (entry.replacesAll && hasReadOwners) coverReplaced(ledger, entry, begunAt, world.n)
+      // The one node that has it may be the one that loses it, and no read waits for that node.
+      const isFrail = world.replicationFactors.promised(entry.w) < 2 && losesData(world.config)
+      ledger.end(entry, 'acked', sloppy ?? (isFrail ? 'on one disk' : undefined))
       this.#countAcknowledged(entry)
-      check.acknowledged(entry, begunAtMs)
-      if (!entry.strict) counters.count('acknowledged with nodes standing in')
+      check.acknowledged(entry, begunAtMs, sloppy !== undefined)
+      if (outcome.sloppy) counters.count('acknowledged with nodes standing in')
       this.#keepContext(entry, outcome, way)
     } else {
       const refused = outcome !== undefined && writtenOf(outcome) === 'no'
@@ -277,9 +293,15 @@ export class Client {
     if (bytes.length === 0) return
     const covers = new Set(given?.covers ?? [])
     covers.add(entry.id)
-    const replaced = covered.map((other) => other.id).filter((id) => !covers.has(id))
-    const besides = new Set([...(given?.besides ?? []), ...replaced])
-    this.#hold(entry.key, { bytes, covers, besides, fastest: written.fastest })
+    for (const id of covers) {
+      const own = ledger.find(id)!
+      if (covered.includes(own)) continue
+      // A repeat finds no dot of a first attempt that was replaced, and old gaps are dropped.
+      const isReplacedRepeat =
+        own === entry && entry.attempts > 1 && ledger.key(entry.key).isSuperseded(entry)
+      if (isReplacedRepeat || clock.mostSpans >= MAX_GAPS) own.mayComeBack ??= 'own earlier write'
+    }
+    this.#hold(entry.key, { bytes, covers, fastest: written.fastest })
   }
 
   #returned(entry: WriteEntry, object: ReadObject, { context, withOperation }: Way): void {
@@ -292,20 +314,15 @@ export class Client {
     if (entry.kind === 'put' && isBlind && !withOperation) check.tookItsPlace(entry, object)
   }
 
-  #afterAttempt(
-    entry: WriteEntry,
-    { host, ups }: { readonly host: SimHost; readonly ups: number },
-    way: Way,
-    outcome: Written | Failure | undefined,
-  ): void {
+  #afterAttempt(entry: WriteEntry, host: SimHost, way: Way, outcome: Written | Failure | undefined): void {
     const { world, ledger, counters } = this.#deps
-    const { attempt, withOperation } = way
+    const { withOperation } = way
     if (way.insists === true) return outcome?.status === 'ok' ? this.#think() : this.#insist(entry, way)
     if (entry.kind === 'put' && !withOperation && this.#repeats(entry, way)) return
     const ended = outcome?.status === 'ok' ? 0.1 : 1
     const again =
       withOperation &&
-      attempt < 4 &&
+      entry.attempts < 4 &&
       !this.#stopped &&
       (entry.kind === 'put' || !entry.replacesAll) &&
       this.#prng.chance(world.config.retries * ended)
@@ -316,22 +333,10 @@ export class Client {
       world.timeline.nowMs,
       () => `${this.name} will retry ${entry.id} at ${next.name}`,
     )
-    const { faults, copies } = world.config
-    // An owner that cannot store passes a write on: then another one coordinates it that may not know of the first attempt.
-    const passesOn = faults.has('io-error') || faults.has('full-disk') || faults.has('slow-disk')
-    const forgets =
-      next !== host ||
-      world.everMembers > world.n ||
-      next === world.lossyHost ||
-      passesOn ||
-      copies.length > 0
-    // One that was killed before it had written the first attempt may have passed it on and not know of it any more.
-    const isAnew = (): boolean => host.ups !== ups
-    ledger.again(entry, forgets || isAnew())
-    world.timeline.after(this.#prng.exponential(world.config.thinkMs), `${this.name} retries`, () => {
-      ledger.mayBeForgotten(entry, isAnew())
-      this.#attempt(entry, next, { ...way, attempt: attempt + 1 })
-    })
+    ledger.again(entry)
+    world.timeline.after(this.#prng.exponential(world.config.thinkMs), `${this.name} retries`, () =>
+      this.#attempt(entry, next, way),
+    )
   }
 
   /** Retries through any node, with the same context. */
@@ -348,7 +353,7 @@ export class Client {
         world.timeline.nowMs,
         () => `${this.name} sends ${entry.id} again, to ${next.name}`,
       )
-      ledger.insists(entry)
+      ledger.again(entry)
       this.#attempt(entry, next, again)
     })
   }
@@ -364,7 +369,7 @@ export class Client {
       world.timeline.nowMs,
       () => `put ${entry.id} is repeated unasked at ${next.name}`,
     )
-    ledger.again(entry, true)
+    ledger.again(entry)
     this.#attempt(entry, next, { ...way, repeats: way.repeats + 1 })
     return true
   }

@@ -194,7 +194,7 @@ export class FinalPhase {
       key,
       kind: 'put' as const,
       context: undefined,
-      value: valueBytesOf(entry.id, 1, 24),
+      value: valueBytesOf(entry.id, 24),
       attributes: new Uint8Array(0),
       operation: operationOf(entry.id),
       w,

@@ -4,15 +4,16 @@
  *
  *   read gives values 4, 7         the context covers 4, 7 and all that the writers of 4 and 7 had covered
  *   write 9 with that context      covers 9 and the same
- *   its answer's context           covers at least that much (at most: also versions already replaced)
+ *   its answer's context           covers the same, and no other value unless a delete or a replacing put has removed it
  *
  * So clients alone can establish that 9 supersedes 4, and a database that disagrees is wrong.
  *
- * A retry is the same write with another value (`w9.1`, `w9.2`), so that every dot maps to exactly one value. A
- * proxy's repeat has the same value and no operation id, so one copy may end up beside the successor of another.
+ * A retry has the same value, context and operation id. A proxy's repeat has no operation id, so one copy may end up beside
+ * the successor of another.
  * Deletes without a context and replacing puts remove whatever their coordinator sees. They certainly cover writes
  * that a quorum acknowledged before them, and may cover any write that began before they ended.
  */
+import type { Excuse } from './check/excuses.js'
 
 export type Outcome =
   | 'open'
@@ -26,14 +27,9 @@ export type Outcome =
 export interface Knowledge {
   /** Writes that its client knows to be covered. */
   readonly covers: ReadonlySet<number>
-  /**
-   * Writes that it covers as well, because they had already been replaced when a put was answered. Their replacement need not be
-   * covered, nor known wherever the context is used next.
-   */
-  readonly besides: ReadonlySet<number>
 }
 
-export const KNOWS_NOTHING: Knowledge = { covers: new Set(), besides: new Set() }
+export const KNOWS_NOTHING: Knowledge = { covers: new Set() }
 
 export interface WriteEntry {
   readonly id: number
@@ -43,13 +39,12 @@ export interface WriteEntry {
   readonly replacesAll: boolean
   /** Writes that it supersedes, closed under itself, without its own id. */
   readonly covers: Set<number>
-  readonly besides: ReadonlySet<number>
   /** Distinct durable nodes that an acknowledgement promises. */
   w: number
-  /** Fallbacks may be among them. */
+  /** It asked for a sloppy quorum. */
   readonly sloppy: boolean
-  /** Those nodes were all owners: reads at a quorum of owners must show it at once. */
-  strict: boolean
+  /** Why a read at a quorum of owners may miss it although it is acknowledged. */
+  mayBeMissed: Excuse | undefined
   /**
    * If rows are acknowledged from memory: the host whose process has ended since the write began, or 'several'. A
    * single replica that lost the write counts again only after asking a majority of the others, one of which has it.
@@ -61,14 +56,16 @@ export interface WriteEntry {
   readonly begunAt: number
   /** After this ledger step it certainly has no effect any more; Infinity while that is open. */
   endedAt: number
-  /** Its first acknowledgement that was a strict one; as long as there was none, the last of the others. */
+  /** Its first acknowledgement by owners alone; as long as there was none, the last of the others. */
   ackedAt: number
   outcome: Outcome
   attempts: number
   /** An attempt got no answer: it may happen at any later time. */
   lingers: boolean
-  /** A retry may have reached a coordinator that does not know the operation any more: the write may come back after it was superseded. */
-  mayComeBack: boolean
+  /** Why it may be shown after it was superseded. */
+  mayComeBack: Excuse | undefined
+  /** Why no node can tell that two attempts are one write, if they get two dots. */
+  copiesStay: Excuse | undefined
   readonly valueBytes: number
 }
 
@@ -90,7 +87,7 @@ export class KeyLedger {
    */
   collected(forgets: (entry: WriteEntry) => boolean): void {
     this.hasBeenCollected = true
-    for (const entry of this.writes) if (forgets(entry)) entry.mayComeBack = true
+    for (const entry of this.writes) if (forgets(entry)) entry.mayComeBack ??= 'repeat after tombstone GC'
   }
 
   /** Writes that happened, or may have, and supersede `id` by what their clients held. */
@@ -101,14 +98,27 @@ export class KeyLedger {
   /** The given writes and all that their writers had seen. */
   closure(ids: Iterable<number>, find: (id: number) => WriteEntry | undefined): Knowledge {
     const covers = new Set<number>()
-    const besides = new Set<number>()
     for (const id of ids) {
       covers.add(id)
-      const entry = find(id)
-      for (const covered of entry?.covers ?? []) covers.add(covered)
-      for (const replaced of entry?.besides ?? []) besides.add(replaced)
+      for (const covered of find(id)?.covers ?? []) covers.add(covered)
     }
-    return { covers, besides }
+    return { covers }
+  }
+
+  /**
+   * Why a client that knows these writes may be shown neither `entry` nor a successor. Tombstones give way to each other
+   * and to later writes without any context naming them, and a write without a context does not say what it removes.
+   */
+  whyRemoved(entry: WriteEntry, { covers }: Knowledge): Excuse | undefined {
+    const sent = this.writes.filter((other) => other !== entry && other.outcome !== 'refused')
+    const isDeleted = ({ id }: WriteEntry) =>
+      sent.some(({ kind, covers }) => kind === 'delete' && covers.has(id))
+    if (isDeleted(entry)) return 'being deleted'
+    const hasReplaced = (other: WriteEntry) =>
+      other.replacesAll &&
+      entry.begunAt < other.endedAt &&
+      (other.kind === 'delete' || covers.has(other.id) || isDeleted(other))
+    return sent.some(hasReplaced) ? 'replaced without a context' : undefined
   }
 
   #mayReplace(other: WriteEntry, entry: WriteEntry): boolean {
@@ -146,7 +156,7 @@ export class Ledger {
     for (const entry of this.#writes) {
       if (entry.forgottenBy === undefined) entry.forgottenBy = host
       else if (entry.forgottenBy !== host) entry.forgottenBy = 'several'
-      if (entry.forgottenBy === 'several') entry.strict = false
+      if (entry.forgottenBy === 'several') entry.mayBeMissed = 'lost from memory'
     }
   }
 
@@ -173,8 +183,7 @@ export class Ledger {
       key,
       ...fields,
       covers: new Set(knowledge.covers),
-      besides: knowledge.besides,
-      strict: !fields.sloppy,
+      mayBeMissed: undefined,
       forgottenBy: undefined,
       isForgotten: false,
       begunAt: this.step(),
@@ -183,19 +192,39 @@ export class Ledger {
       outcome: 'open',
       attempts: 1,
       lingers: false,
-      mayComeBack: false,
+      mayComeBack: undefined,
+      copiesStay: undefined,
     }
     this.#writes.push(entry)
     this.key(key).writes.push(entry)
     return entry
   }
 
-  /** A retry. A node remembers a bounded number of replaced operations of a key, and only those that it replaced itself. */
-  again(entry: WriteEntry, elsewhere: boolean): void {
+  /** A further attempt begins. */
+  again(entry: WriteEntry): void {
     entry.attempts += 1
     entry.endedAt = Number.POSITIVE_INFINITY
     if (entry.outcome === 'refused') entry.outcome = 'open'
-    this.mayBeForgotten(entry, elsewhere)
+  }
+
+  /**
+   * A dot of this write is seen for the first time; it has `dots` now. No copy may outlive a write that has seen another
+   * one, except in the cases of docs/guarantees.md.
+   */
+  minted(entry: WriteEntry, dots: number): void {
+    const key = this.key(entry.key)
+    if (entry.attempts === 1) {
+      // What it replaces was settled when it got its dot.
+      if (entry.replacesAll) entry.endedAt = Math.min(entry.endedAt, this.step())
+      return
+    }
+    const isSuperseded = key.isSuperseded(entry)
+    // An earlier copy may have been replaced before any disk had it.
+    if (dots === 1 && !isSuperseded) return
+    const since = key.writes.filter((other) => other.begunAt > entry.begunAt).length
+    entry.mayComeBack ??= entry.copiesStay
+    if (key.hasBeenCollected) entry.mayComeBack ??= 'repeat after tombstone GC'
+    if (isSuperseded && since > OPERATIONS_REMEMBERED) entry.mayComeBack ??= 'repeat after its replacement'
   }
 
   /**
@@ -205,37 +234,26 @@ export class Ledger {
   namesNotAll(entry: WriteEntry): void {
     for (const id of entry.covers) {
       const covered = this.find(id)
-      if (covered !== undefined && covered.attempts > 1) covered.mayComeBack = true
+      if (covered !== undefined && covered.attempts > 1)
+        covered.mayComeBack ??= 'repeat beyond the names in a context'
     }
   }
 
   /**
-   * The client retries unchanged until it gets an acknowledgement. No other attempt may outlive a write that has seen
-   * this one, unless all owners had it and later writes have pushed its id out of the rows (docs/guarantees.md).
+   * One attempt ended. What happened once is not undone by what a later attempt hears. `excuse`: why its acknowledgement
+   * promises readers nothing.
    */
-  insists(entry: WriteEntry): void {
-    this.mayBeForgotten(entry, false)
-    entry.attempts += 1
-    entry.endedAt = Number.POSITIVE_INFINITY
-    if (entry.outcome === 'refused') entry.outcome = 'open'
-  }
-
-  /** Checked again when the retry is sent: there may be newer writes, and the first coordinator may have restarted. */
-  mayBeForgotten(entry: WriteEntry, elsewhere: boolean): void {
-    const { writes, hasBeenCollected } = this.key(entry.key)
-    const since = writes.filter((other) => other.begunAt > entry.begunAt).length
-    if (elsewhere || hasBeenCollected || since > OPERATIONS_REMEMBERED) entry.mayComeBack = true
-  }
-
-  /** One attempt ended. What happened once is not undone by what a later attempt hears. */
-  end(entry: WriteEntry, heard: 'acked' | 'unknown' | 'refused'): void {
+  end(entry: WriteEntry, heard: 'acked' | 'unknown' | 'refused', excuse?: Excuse): void {
     const at = this.step()
     const outcome = heard === 'acked' && entry.isForgotten ? 'unknown' : heard
     if (outcome === 'unknown') entry.lingers = true
     if (!entry.lingers) entry.endedAt = at
     if (outcome === 'acked') {
       // An acknowledgement that counted fallbacks guarantees readers nothing. The next one may.
-      entry.ackedAt = entry.strict ? Math.min(entry.ackedAt, at) : at
+      if (entry.outcome !== 'acked' || entry.mayBeMissed !== undefined) {
+        entry.ackedAt = at
+        entry.mayBeMissed = entry.forgottenBy === 'several' ? 'lost from memory' : excuse
+      }
       entry.outcome = 'acked'
     } else if (entry.outcome === 'open') entry.outcome = outcome
   }
@@ -247,21 +265,21 @@ const FILLERS = Array.from(FILL, (_, first) =>
   Buffer.from(Array.from(FILL, (_letter, at) => FILL.charCodeAt(((first + at) * 7) % FILL.length))),
 )
 
-/** The one value that this attempt of this write puts: its name, then filler that follows from it. */
-export function valueBytesOf(id: number, attempt: number, valueBytes: number): Uint8Array {
-  const name = `w${id}.${attempt}|`
+/** The value of this write: its name, then filler that follows from it. */
+export function valueBytesOf(id: number, valueBytes: number): Uint8Array {
+  const name = `w${id}|`
   const value = Buffer.allocUnsafe(Math.max(valueBytes, name.length))
   value.write(name, 'latin1')
   return value.fill(FILLERS[(name.length + id * 7) % FILL.length] as Buffer, name.length)
 }
 
-const NAME = /^w(\d{1,7})\.(\d{1,3})\|/
+const NAME = /^w(\d{1,7})\|/
 
 /** Which write a value is; undefined when no client ever wrote these bytes. */
-export function nameInValue(value: Uint8Array): { id: number; attempt: number } | undefined {
+export function idInValue(value: Uint8Array): number | undefined {
   const head = Buffer.from(value.buffer, value.byteOffset, Math.min(value.length, 16)).toString('latin1')
   const match = NAME.exec(head)
-  return match === null ? undefined : { id: Number(match[1]), attempt: Number(match[2]) }
+  return match === null ? undefined : Number(match[1])
 }
 
 /** The operation id that a client sends along, the same for every attempt. */

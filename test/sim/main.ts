@@ -4,6 +4,7 @@
  *   npm run sim -- --seed 7              one seed, with its transcript
  *   npm run sim -- --seeds 500 --from 1  many, over two processes
  *   npm run sim -- --seeds 240 --pairs   as in CI: all pairs of features and faults must meet
+ *   npm run sim -- --seeds 500 --small   small ones; with --like 7, those made of what seed 7 has
  *   npm run sim -- --minutes 60          fresh ones
  *   npm run sim -- --canaries            plays each known bug, and records a seed that catches it
  */
@@ -12,17 +13,20 @@ import { parseArgs } from 'node:util'
 import { CANARIES, canaryNamed } from './canaries/index.js'
 import { playCanaries } from './cli-canaries.js'
 import { replay } from './cli-replay.js'
-import { searchSeeds } from './cli-search.js'
+import { type SearchOptions, searchSeeds } from './cli-search.js'
 import { NAMES, type Name } from './features.js'
 import { seedsFrom, seedsWhile } from './seed-ranges.js'
-import type { ConfigOverrides } from './swarm.js'
+import { type ConfigOverrides, configure } from './swarm.js'
 
-const USAGE = `Usage: npm run sim -- --seed N [--full] [--twice] [--canary NAME]
-       npm run sim -- --seeds COUNT [--from N] [--pairs] [--canary NAME] [--processes N]
-       npm run sim -- --minutes N [--processes N]
+const USAGE = `Usage: npm run sim -- --seed N [--small] [--full] [--twice] [--canary NAME]
+       npm run sim -- --seeds COUNT [--from N] [--small] [--pairs] [--shares] [--canary NAME] [--processes N]
+       npm run sim -- --minutes N [--small] [--processes N]
        npm run sim -- --canaries [--changed] [--check] [--only NAME,NAME] [--processes N]
   --pairs     fails if some pair of features and faults took effect together in no seed
-  --minutes   seeds from a random one on, for this long
+  --shares    prints how many falsified answers the checkers catch, and fails if a share has fallen
+  --small     small seeds: three features and faults, and no final phase
+  --like N    small seeds with the cluster of seed N, and three of its features and faults: narrows a failing seed down
+  --minutes   seeds from a random one on, for this long; without --small, half of the time goes to small ones
   --canaries  plays each canary's test or recorded seed; where a seed is stale, finds and records another
   --changed   only canaries whose patched files, test or simulator have changed since they were recorded
   --check     records nothing
@@ -40,6 +44,9 @@ const OPTIONS = {
   seeds: { type: 'string' },
   from: { type: 'string' },
   pairs: { type: 'boolean', default: false },
+  shares: { type: 'boolean', default: false },
+  small: { type: 'boolean', default: false },
+  like: { type: 'string' },
   minutes: { type: 'string' },
   full: { type: 'boolean', default: false },
   twice: { type: 'boolean', default: false },
@@ -78,6 +85,8 @@ interface OverrideFlags {
   readonly changes?: string
   readonly kind?: string
   readonly canary?: string
+  readonly small: boolean
+  readonly like?: string
 }
 
 function namesIn(list: string): Name[] {
@@ -88,11 +97,18 @@ function namesIn(list: string): Name[] {
   })
 }
 
+function smallSeedsLike(seed: number): ConfigOverrides {
+  const { names, nodes, n } = configure(seed)
+  return { isSmall: true, among: [...names], nodes, n }
+}
+
 function overridesOf(values: OverrideFlags): ConfigOverrides {
   const { nodes, n, writes, changes, kind = values.canary } = values
   const focus = kind === undefined ? {} : canaryNamed(kind).focus
   return {
     ...focus,
+    ...(values.small && { isSmall: true }),
+    ...(values.like === undefined ? {} : smallSeedsLike(whole('like', values.like))),
     ...(values.with === undefined ? {} : { with: namesIn(values.with) }),
     ...(values.without === undefined ? {} : { without: namesIn(values.without) }),
     ...(values.only === undefined ? {} : { only: namesIn(values.only) }),
@@ -101,6 +117,31 @@ function overridesOf(values: OverrideFlags): ConfigOverrides {
     ...(writes === undefined ? {} : { writes: whole('writes', writes) }),
     ...(changes === undefined ? {} : { changes: whole('changes', changes) }),
   }
+}
+
+/** The flags that a replay needs beside the seed. */
+function flagsOf(values: OverrideFlags): string {
+  const given = (
+    ['canary', 'kind', 'like', 'with', 'without', 'only', 'nodes', 'n', 'writes', 'changes'] as const
+  ).flatMap((flag) => (values[flag] === undefined ? [] : [` --${flag} '${values[flag]}'`]))
+  return `${values.small ? ' --small' : ''}${given.join('')}`
+}
+
+/** Plays seeds beyond those of CI: small ones for half of the time, then ordinary ones. */
+async function searchFresh(totalMs: number, options: SearchOptions): Promise<number> {
+  const small = {
+    ...options,
+    overrides: { ...options.overrides, isSmall: true },
+    flags: ` --small${options.flags}`,
+  }
+  const searches = options.overrides.isSmall ? [options] : [{ ...small, pairs: false }, options]
+  let code = 0
+  for (const search of searches) {
+    const endMs = performance.now() + totalMs / searches.length
+    const fresh = seedsWhile(seedsFrom(randomInt(1_000_000, 1_000_000_000)), () => performance.now() < endMs)
+    code = Math.max(code, await searchSeeds(fresh, undefined, search))
+  }
+  return code
 }
 
 async function main(): Promise<number> {
@@ -112,21 +153,13 @@ async function main(): Promise<number> {
   const overrides = overridesOf(values)
   if (values.seed !== undefined) {
     const { full, twice, canary } = values
-    return replay(whole('seed', values.seed), { full, twice, canary, overrides })
+    return replay(whole('seed', values.seed), { full, twice, canary, overrides, flags: flagsOf(values) })
   }
-  const options = { pairs: values.pairs, canary: values.canary, overrides, processes }
+  const { pairs, shares, canary } = values
+  const options = { pairs, shares, canary, overrides, processes, flags: flagsOf(values) }
   if (values.from !== undefined && values.minutes !== undefined)
     throw new UsageError('--from does not go with --minutes, which plays fresh seeds')
-  if (values.minutes !== undefined) {
-    const endMs = performance.now() + whole('minutes', values.minutes) * 60_000
-    // Beyond the seeds that CI plays.
-    const fresh = seedsFrom(randomInt(1_000_000, 1_000_000_000))
-    return searchSeeds(
-      seedsWhile(fresh, () => performance.now() < endMs),
-      undefined,
-      options,
-    )
-  }
+  if (values.minutes !== undefined) return searchFresh(whole('minutes', values.minutes) * 60_000, options)
   if (values.seeds === undefined) throw new UsageError(USAGE)
   const count = whole('seeds', values.seeds)
   return searchSeeds(seedsFrom(whole('from', values.from ?? '1'), count), count, options)

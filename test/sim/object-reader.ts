@@ -85,6 +85,11 @@ export class ReadClock {
     return clock
   }
 
+  /** Of any one actor. */
+  get mostSpans(): number {
+    return Math.max(0, ...[...this.#spans.values()].map(({ length }) => length))
+  }
+
   get actors(): readonly string[] {
     return [...this.#spans.keys()]
   }

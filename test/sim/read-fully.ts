@@ -31,7 +31,7 @@ export function readFully(
   const { world, ledger, check } = reader.deps
   const { key, event, what } = read
   const host = reader.prng.pick(world.hosts)
-  const asked = { begunAt: ledger.step(), begunAtMs: world.timeline.nowMs, r: world.n, strict: true }
+  const asked = { begunAt: ledger.step(), begunAtMs: world.timeline.nowMs, r: world.n, mayBeOld: undefined }
   const again = (): void => {
     world.timeline.after(AGAIN_MS, event, () => readFully(reader, read, shown))
   }

@@ -35,11 +35,6 @@ export class ReplicationFactors {
     return this.#all.length === 1 ? count : this.#inListOf(this.least, count)
   }
 
-  /** The least number of `members` that hold a write if it has its quorum in every possible list of owners. */
-  rowsFor(count: number, members: number): number {
-    return Math.max(...this.#all.map((n) => this.#inListOf(n, count) + members - n))
-  }
-
   #inListOf(n: number, count: number): number {
     if (this.#all.length === 1) return count
     if (count >= this.most) return n

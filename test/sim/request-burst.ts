@@ -29,7 +29,7 @@ export class RequestBurst {
       begunAt: ledger.step(),
       begunAtMs: world.timeline.nowMs,
       r,
-      strict: !world.mayShowOld(r),
+      mayBeOld: world.whyOutdated(r),
     }
     counters.count('reads of a crowd')
     const what = { r, sloppy: false }

@@ -6,6 +6,8 @@
  *   liveness  all faults end; every node must return, and every key take a quorum write, within a deadline
  *   quiesce   the owners of every key converge without reads (by reads at r=all if anti-entropy is off)
  *   judge     the final state is checked against the ledger
+ *
+ * A small seed ends after the second phase.
  */
 
 import type { ClientWorld } from './caller.js'
@@ -108,7 +110,6 @@ export class Simulation {
     const replicas = {
       durableRows: (key: string) => this.#durableRows(key),
       promised: (w: number) => this.#world.replicationFactors.promised(w),
-      rowsFor: (w: number) => this.#world.rowsFor(w),
       ...(this.#world.isBuffered ? { durableCopies } : {}),
     }
     const check = new AnswerCheck(this.#ledger, book, this.#violations, replicas, this.#world.n)
@@ -171,6 +172,11 @@ export class Simulation {
 
   run(): Verdict {
     this.#timeline.trace.act(0, describe(this.#config))
+    if (this.#config.isSmall) {
+      if (this.#form()) this.#safety()
+      this.#atomic?.judge()
+      return this.#verdict()
+    }
     const outlasts = () =>
       this.#sessions?.outlastAbsence((untilMs, done) => this.#runUntil(untilMs, done)) ?? true
     if (this.#form() && this.#safety() && outlasts())
@@ -291,7 +297,7 @@ export class Simulation {
     const isOver = () =>
       nemesis.isDone && clones?.isDone !== false && (this.#timeline.nowMs > lateMs || isWritten())
     this.#runUntil(begunMs + SAFETY_MS, isOver)
-    this.#runUntil(this.#timeline.nowMs + AFTERMATH_MS)
+    if (!this.#config.isSmall) this.#runUntil(this.#timeline.nowMs + AFTERMATH_MS)
     for (const other of others) other.stop()
     clones?.stop()
     for (const client of clients) client.stop()
@@ -338,6 +344,7 @@ export class Simulation {
   #verdict(): Verdict {
     const { trace, ran, nowMs } = this.#timeline
     this.#world.measure()
+    for (const [name, count] of this.#violations.falsified.counts) this.#counters.count(name, count)
     if (this.#config.unbudgeted) this.#counters.count('unbudgeted runs')
     if (this.#config.asShipped) this.#counters.count('runs as shipped')
     if (this.#config.faults.has('harsh-network')) this.#counters.count('harsh network')

@@ -25,6 +25,8 @@ export interface Config {
   readonly seed: number
   /** The features and faults that the other options follow from. */
   readonly names: ReadonlySet<Name>
+  /** It has three features and faults, and ends with them: see `drawSmall`. */
+  readonly isSmall: boolean
   readonly nodes: number
   readonly n: number
   readonly partitions: number
@@ -170,6 +172,8 @@ export type ConfigOverrides = Partial<Omit<Config, 'seed' | 'names' | 'faults'>>
   readonly without?: readonly Name[]
   /** As `with`, and nothing is drawn. */
   readonly only?: readonly Name[]
+  /** A small seed draws among these. Default: all. */
+  readonly among?: readonly Name[]
 }
 
 type Size = Pick<Config, 'nodes' | 'n'>
@@ -179,6 +183,7 @@ const FEATURE_DENSITIES = [0.15, 0.35, 0.6]
 const LONGEST_SPAN_MS = 15_000
 
 const NO_FEATURES = {
+  isSmall: false,
   durability: 'fsync',
   asShipped: false,
   unbudgeted: false,
@@ -262,10 +267,11 @@ const AS_SHIPPED = {
 export function configure(seed: number, overrides: ConfigOverrides = {}): Config {
   const prng = new Prng(`seed ${seed}`).split('swarm')
   const script = scriptOf(prng, overrides)
-  const { with: added = [], without = [], only, ...fields } = { ...overrides, ...script }
+  const { with: added = [], without = [], only, among = NAMES, ...fields } = { ...overrides, ...script }
   const asked = withNeeds([...added, ...(only ?? [])])
-  const size = sizeFor(prng.split('size'), asked, fields)
-  const drawn = only === undefined ? drawNames(prng, size) : []
+  const small = fields.isSmall && only === undefined ? drawSmall(prng.split('small'), among) : []
+  const size = sizeFor(prng.split('size'), [...asked, ...withNeeds(small)], fields)
+  const drawn = only === undefined && !fields.isSmall ? drawNames(prng, size) : small
   const names = compatible(asked, drawn, without)
   const options = NAMES.filter((name) => names.has(name)).map((name) =>
     FEATURES[name].draw?.(prng.split(`options of ${name}`)),
@@ -282,11 +288,39 @@ export function losesData({ faults, death, durability }: Config): boolean {
   return death || losesUnsynced || DISASTERS.some((fault) => faults.has(fault))
 }
 
-function sizeFor(prng: Prng, asked: readonly Name[], fields: Partial<Size>): Size {
+function sizeFor(prng: Prng, asked: readonly Name[], fields: Partial<Config>): Size {
   const least = (of: keyof Size) => Math.max(1, ...asked.map((name) => FEATURES[name][of] ?? 1))
   const drawn = prng.pick([1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4, 4, 4, 5, 5, 5, prng.pick([5, 6, 7, 9])])
   const n = Math.max(least('n'), prng.pick([1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5]))
-  return { nodes: fields.nodes ?? Math.max(drawn, least('nodes'), least('n')), n: fields.n ?? n }
+  const nodes = fields.isSmall ? prng.pick([3, 3, 4, 5, 5]) : drawn
+  return { nodes: fields.nodes ?? Math.max(nodes, least('nodes'), least('n')), n: fields.n ?? n }
+}
+
+/** These take a minute of virtual time, need a cluster of their own, or are judged only after the faults. */
+const NOT_IN_SMALL_SEEDS: readonly Name[] = [
+  'long-pause',
+  'absence',
+  'tenants',
+  'clones',
+  'rough-start',
+  'unbudgeted',
+  'lost-founders',
+  'sloppy',
+]
+
+/**
+ * A feature, a fault and one of either, beside the default of sloppy quorums. Few events go into a small seed, and its
+ * features meet its faults all the time, so a second of them finds more than a second of ordinary seeds.
+ */
+function drawSmall(prng: Prng, among: readonly Name[]): Name[] {
+  const names = among.filter((name) => ![...NOT_IN_SMALL_SEEDS, ...SCRIPTS].includes(name))
+  const isFault = (name: Name) => (FAULTS as readonly Name[]).includes(name)
+  const shuffled = prng.shuffled(names)
+  const pair = [shuffled.find(isFault), shuffled.find((name) => !isFault(name))]
+  const three = [...pair, shuffled.findLast((name) => !pair.includes(name))].filter(
+    (name) => name !== undefined,
+  )
+  return among.includes('sloppy') && prng.chance(FEATURES.sloppy.chance!) ? [...three, 'sloppy'] : three
 }
 
 /** In random order, which decides between names that exclude each other. */

@@ -1,8 +1,10 @@
 /** A whole cluster: hosts, wires, and the operator who starts nodes again. */
 
 import type { StartFailure } from '../../src/node/options.js'
+import type { Found } from '../../src/node/requests.js'
 import { isAtomic } from './check/atomic-check.js'
 import { isDocumentRow } from './check/document-check.js'
+import type { Excuse } from './check/excuses.js'
 import { isExpiring } from './check/expiry-check.js'
 import { HintCheck, type HintDisk } from './check/hint-check.js'
 import { type RowBook, rowNameOf } from './check/row-book.js'
@@ -20,6 +22,7 @@ import { type HostWatcher, type NodeMaker, SimHost } from './host.js'
 import type { LogLine } from './node-ports.js'
 import type { Prng } from './prng.js'
 import { isQuiet } from './quiet-keys.js'
+import { Removals } from './removals.js'
 import { ReplicationFactors } from './replication-factors.js'
 import { type Config, losesData } from './swarm.js'
 import type { Timeline } from './timeline.js'
@@ -61,6 +64,7 @@ export class World {
   readonly logLines: LogLine[] = []
   readonly gcCheck: TombstoneGcCheck
   readonly time: TimeCheck
+  readonly removals: Removals
   /** The process on this host has ended otherwise than by a stop that wrote everything out: what was in its memory is gone. */
   onMemoryLost: (host: SimHost) => void = () => {}
   /** This host has lost something durable, or is no member any more. */
@@ -81,14 +85,13 @@ export class World {
   readonly #violations: Violations
   readonly #counters: Counters
   readonly #prng: Prng
-  /** Hosts that have lost rows which they had acknowledged from memory. */
-  readonly #forgetful = new Set<SimHost>()
+  /** Hosts that have lost rows which they had acknowledged from memory, and when they last did. */
+  readonly #forgetful = new Map<SimHost, number>()
   readonly #failedStarts = new Map<string, number>()
   #wrongHost: SimHost | undefined
   #founded = false
   /** Some node goes by another ring than the one that was there when the cluster had formed. */
   #hasChanged = false
-  #hasLost = false
   #tended = true
   #sound = false
 
@@ -108,6 +111,7 @@ export class World {
     this.#violations = violations
     this.#counters = counters
     this.#prng = prng.split('clocks')
+    this.removals = new Removals(timeline, this.isBuffered)
     this.time = new TimeCheck(this, violations)
     this.gcCheck = new TombstoneGcCheck(
       book,
@@ -265,24 +269,15 @@ export class World {
     return this.#hasChanged
   }
 
-  /** True once any host has lost something that it had acknowledged, or is taken for dead. */
-  get hasLostAnything(): boolean {
-    const hasLost = (host: SimHost) =>
-      host.lostSomethingAtMs > Number.NEGATIVE_INFINITY || this.deadHosts.hasDied(host)
-    return this.#hasLost || this.#forgetful.size > 0 || this.allHosts.some(hasLost)
+  /** True if the host has lost something that it had acknowledged since then, or is taken for dead. */
+  hasLostSince(host: SimHost, sinceMs: number): boolean {
+    const lostMs = Math.max(host.lostSomethingAtMs, this.#forgetful.get(host) ?? Number.NEGATIVE_INFINITY)
+    return lostMs >= sinceMs || host.mayShowOldCopy || this.deadHosts.hasDied(host)
   }
 
   /** The largest, where there are several. */
   get n(): number {
     return this.replicationFactors.most
-  }
-
-  /**
-   * The number of disks that need a write for any N members to include `w` of them. While a key moves, several lists
-   * of owners count, and only the nodes know them.
-   */
-  rowsFor(w: number): number {
-    return this.#hasChanged ? this.replicationFactors.rowsFor(w, this.everMembers) : w
   }
 
   /** The number of hosts that are members, were, or are joining. */
@@ -301,12 +296,30 @@ export class World {
   }
 
   /**
-   * True if a read at `r` may be stale for a reason in docs/guarantees.md: a node runs on an old copy of its directory
-   * and no member has told it, or a live node does not know of its removal and `r` is below a quorum.
+   * Why a read at `r` that begins now may be old: it is below a quorum, and a node runs on an old copy of its directory or
+   * does not know of its removal.
    */
-  mayShowOld(r: number): boolean {
-    if (2 * r <= this.n && this.deadHosts.hasLiveRemovedNode) return true
-    return this.allHosts.some((host) => host.state !== 'off' && host.mayShowOldCopy)
+  whyOutdated(r: number): Excuse | undefined {
+    if (2 * r > this.n) return undefined
+    const hasOldCopy = this.allHosts.some((host) => host.state !== 'off' && host.mayShowOldCopy)
+    return hasOldCopy || this.deadHosts.hasLiveRemovedNode ? 'outdated node' : undefined
+  }
+
+  /** Why a fallback may have counted for this answer. It goes by the mark, which it checks. */
+  whySloppy(wasAllowed: boolean, { sloppy }: Found): Excuse | undefined {
+    const hasFallbacks =
+      wasAllowed && this.everMembers > Math.min(this.replicationFactors.least, this.config.nodes)
+    if (sloppy && !hasFallbacks)
+      this.#violations.add('A5', 'an answer is marked sloppy, and no fallback could count')
+    if (sloppy) return 'sloppy'
+    return hasFallbacks && this.config.mixed ? 'unmarked by an old release' : undefined
+  }
+
+  /** Why the quorum behind this answer may have no owner in common with another one. */
+  whyQuorumsMiss(wasSloppyAllowed: boolean, answer: Found): Excuse | undefined {
+    return (
+      this.whySloppy(wasSloppyAllowed, answer) ?? (this.#forgetful.size > 1 ? 'lost from memory' : undefined)
+    )
   }
 
   /** Tombstone GC is on, waits for seconds and not for minutes, and is not stopped by damaged rows. */
@@ -327,11 +340,6 @@ export class World {
   get mayHaveLostWrites(): boolean {
     const isOnOneDisk = this.config.durability === 'buffered' && !losesData(this.config)
     return this.#forgetful.size > 1 && !isOnOneDisk
-  }
-
-  /** True if a strict quorum read that begins now must show all that strict quorums have acknowledged. */
-  get quorumsMeet(): boolean {
-    return this.#forgetful.size <= 1 && !this.mayShowOld(this.n)
   }
 
   /** Cuts these hosts off from all others in both directions, or reconnects them. */
@@ -392,13 +400,12 @@ export class World {
   }
 
   #memoryLost(host: SimHost): void {
-    if (this.isBuffered && this.#founded) this.#forgetful.add(host)
+    if (this.isBuffered && this.#founded) this.#forgetful.set(host, this.timeline.nowMs)
     this.onMemoryLost(host)
   }
 
   #dataLost(host: SimHost): void {
-    this.#hasLost ||= this.#founded
-    if (this.isBuffered && this.#founded) this.#forgetful.add(host)
+    if (this.isBuffered && this.#founded) this.#forgetful.set(host, this.timeline.nowMs)
     this.onDataLost(host)
   }
 
@@ -408,7 +415,7 @@ export class World {
     return {
       name,
       copies: (engineKey) => Math.min(this.n, ownersAt(host, engineKey) ?? this.replicationFactors.least),
-      lostSomething: hasLost,
+      mayBeBehind: () => hasLost && !isRefilled(host),
       goneSinceMs: this.deadHosts.goneSinceMs(host),
       mayHaveLost: (engineKey) => disk.damaged.has(engineKey) || (hasLost && this.#hasChanged),
       get: (engineKey) => (disk.damaged.has(engineKey) ? undefined : disk.get(engineKey)),
@@ -498,6 +505,12 @@ function hasNoIdentity(disk: SimDisk): boolean {
   return !isKnown && !disk.keys().some((key) => key.startsWith('d'))
 }
 
+/** True if the node runs, and neither it nor a peer takes its directory for incomplete or old. */
+function isRefilled({ state, node, mayShowOldCopy }: SimHost): boolean {
+  const own = state === 'up' ? node?.cluster().members.find(({ liveness }) => liveness === 'self') : undefined
+  return own !== undefined && !own.incomplete && !mayShowOldCopy
+}
+
 function ownersAt({ node }: SimHost, engineKey: string): number | undefined {
   return node === undefined ? undefined : ownersRead(node.ring(), engineKey)
 }
@@ -507,6 +520,7 @@ function watchDisk(host: SimHost, book: RowBook, hints: HintCheck, world: World)
   return {
     written: (changes, before) => {
       hints.written(host.name, changes, before)
+      for (const { value } of changes) if (value !== undefined) world.removals.written(value)
       // One batch may drop a row and write the next one of the same key.
       const within = new Map<string, Uint8Array | undefined>()
       for (const [index, change] of changes.entries()) {

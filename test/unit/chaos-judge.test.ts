@@ -221,13 +221,32 @@ test('what nobody knows may be there or not, now or later; a retry elsewhere may
   t.deepEqual(retried.found(), [])
 })
 
-test('with nodes that may stand in, a read may miss a write; in the end none may', (t) => {
-  const told = new Told()
-  told.put()
-  told.read([])
+test('a read may miss a write only if one of them is marked sloppy; in the end none may', (t) => {
+  const missing = (marked: number[]) => {
+    const told = new Told()
+    told.put()
+    told.read([])
+    for (const at of marked) Object.assign(told.events[at]!, { sloppy: true })
+    return told
+  }
+  const [write, read] = [1, 3]
+  t.deepEqual(missing([]).found(5), ['A1'])
+  t.deepEqual(missing([write]).found(5), [])
+  t.deepEqual(missing([read]).found(3), ['A5'], 'three nodes have no fallback')
+  const told = missing([read])
   t.deepEqual(told.found(5), [])
   told.end([], [], [], [], [])
   t.deepEqual([...new Set(told.found(5))], ['A1'])
+})
+
+test("a write's context excuses no value that another client has replaced", (t) => {
+  const told = new Told()
+  const milk = told.put()
+  told.put(milk.op, 'info')
+  const beer = told.put()
+  told.put(beer.op)
+  told.read([4])
+  t.deepEqual(told.found(), ['A1'])
 })
 
 test('a refusal of a sound request is found, and one that has its reason is not', (t) => {

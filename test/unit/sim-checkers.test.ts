@@ -46,7 +46,7 @@ class Scene {
   }
 
   read(...entries: WriteEntry[]): readonly Invariant[] {
-    const asked = { begunAt: this.ledger.step(), begunAtMs: 0, r: 2, strict: true }
+    const asked = { begunAt: this.ledger.step(), begunAtMs: 0, r: 2, mayBeOld: undefined }
     this.check.read('k', objectOf(entries), asked, 'a read')
     return this.violations.found.map((violation) => violation.invariant)
   }
@@ -60,7 +60,7 @@ function objectOf(entries: readonly WriteEntry[]): ReadObject {
 
 function siblingOf(entry: WriteEntry): ReadSibling {
   const tombstone = entry.kind === 'delete'
-  const value = tombstone ? new Uint8Array(0) : valueBytesOf(entry.id, 1, entry.valueBytes)
+  const value = tombstone ? new Uint8Array(0) : valueBytesOf(entry.id, entry.valueBytes)
   const operation = Buffer.from(operationOf(entry.id)).toString()
   return {
     dot: `${ACTOR}.${entry.id}`,
@@ -136,7 +136,7 @@ test('a dot with two values is caught', (t) => {
 test('one write under two dots is caught, unless it was sent twice', (t) => {
   const scene = new Scene()
   const [once, twice] = [scene.acked('put'), scene.acked('put')]
-  scene.ledger.again(twice, false)
+  scene.ledger.again(twice)
   for (const entry of [once, twice]) {
     const again = { ...siblingOf(entry), dot: `${ACTOR}.${entry.id + 50}` }
     scene.book.saw('k', { ...objectOf([entry]), siblings: [siblingOf(entry), again] }, 'here')
@@ -154,7 +154,7 @@ test('bytes that nobody wrote are caught: of no client, of another key, cut shor
   const strange = [
     { ...whole, value: Buffer.from('hello') },
     { ...whole, value: whole.value.subarray(0, 10) },
-    { ...whole, value: valueBytesOf(99, 1, 20) },
+    { ...whole, value: valueBytesOf(99, 20) },
   ]
   strange.forEach((sibling, index) => {
     scene.book.saw(

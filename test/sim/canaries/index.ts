@@ -10,6 +10,7 @@ import { BUFFERED_CANARIES } from './buffered.js'
 import type { Canary } from './canary.js'
 import { DOCUMENT_CANARIES } from './documents.js'
 import { EXPIRY_CANARIES } from './expiry.js'
+import { CANARIES_OF_ROWS } from './guarantees.js'
 import { HINT_CANARIES } from './hints.js'
 import { HISTORY_CANARIES } from './histories.js'
 import { IDENTITY_CANARIES } from './identity.js'
@@ -29,6 +30,7 @@ import { WATCH_CANARIES } from './watch.js'
 export type { Canary, Patch, SeedCanary, TestCanary } from './canary.js'
 
 export const CANARIES: readonly Canary[] = [
+  ...Object.values(CANARIES_OF_ROWS).flat(),
   ...PROTOCOL_CANARIES,
   ...HINT_CANARIES,
   ...STORAGE_CANARIES,

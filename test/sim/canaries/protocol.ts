@@ -283,15 +283,9 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     focus: RETRIES,
     patches: [
       {
-        file: `${COORDINATOR}/write.js`,
-        find: 'isExtended, readContext, siblingCount,',
-        replace: 'fingerprintBytes, isExtended, readContext, siblingCount,',
-      },
-      {
-        file: `${COORDINATOR}/write.js`,
-        find: 'const context = out.subarray(0, Math.max(0, length));',
-        replace:
-          'const all = readContext(object); const own = out.subarray(0, length); const context = Buffer.concat([all.subarray(0, fingerprintBytes(all)), own.subarray(fingerprintBytes(own))]);',
+        file: 'src/kernel/object.js',
+        find: 'const named = fingerprintBytes(own) > 0 ? own : given;',
+        replace: 'const named = readContext(object);',
       },
     ],
   },

@@ -4,7 +4,7 @@
  */
 import type { Knowledge, Ledger, WriteEntry } from '../ledger.js'
 import type { ReadObject } from '../object-reader.js'
-import { forgivenByDelete, HistoryCheck, type ShownRead } from './history-check.js'
+import { HistoryCheck, isAccountedFor, type ShownRead } from './history-check.js'
 import type { RowBook } from './row-book.js'
 import type { Violations } from './violation.js'
 
@@ -22,8 +22,6 @@ export interface Replicas {
   readonly durableCopies?: number
   /** The number of nodes behind an acknowledgement at this `w`. Default: `w`. */
   promised?(w: number): number
-  /** The number of disks that need a write for `w` owners to hold it in every list. Absent if there is only one list. */
-  rowsFor?(w: number): number
 }
 
 export interface AskedRead extends ShownRead {
@@ -59,7 +57,7 @@ export class AnswerCheck {
    */
   #mintedApart(entry: WriteEntry): void {
     if (entry.attempts > 1 && this.#ledger.key(entry.key).isSuperseded(entry) && this.#rows(entry) >= this.#n)
-      entry.mayComeBack = true
+      entry.mayComeBack ??= 'repeat after its replacement'
   }
 
   /** Maps a read's siblings to writes, and reports those that should not be there. */
@@ -72,8 +70,16 @@ export class AnswerCheck {
     return seen
   }
 
-  /** A write was acknowledged: W distinct nodes must hold it, or something that has seen it, durably. */
-  acknowledged(entry: WriteEntry, begunAtMs: number): void {
+  /** Measures the check of this read. */
+  falsify(key: string, seen: readonly WriteEntry[], asked: AskedRead): void {
+    this.#history.falsify(key, seen, asked)
+  }
+
+  /**
+   * A write was acknowledged: W distinct nodes must hold it, or something that has seen it, durably. Hints count only
+   * if the answer `isSloppy`.
+   */
+  acknowledged(entry: WriteEntry, begunAtMs: number, isSloppy = false): void {
     const dots = [...this.#book.dotsOf(entry.id)]
     const promised = this.#replicas.promised?.(entry.w) ?? entry.w
     const needed = Math.min(promised, this.#replicas.durableCopies ?? promised)
@@ -85,10 +91,10 @@ export class AnswerCheck {
         this.#violations.add('A6', `put ${entry.id} of ${entry.key} was acknowledged and is nowhere`)
       return
     }
-    if (entry.sloppy && !entry.strict && entry.forgottenBy !== 'several')
-      entry.strict = this.#rows(entry) >= (this.#replicas.rowsFor?.(entry.w) ?? entry.w)
     const copies = this.#replicas.durableRows(entry.key)
-    const holders = this.#holders(entry, copies, begunAtMs, entry.sloppy)
+    // The one durable copy of a buffered write may be a hint, while its W owners hold it in memory.
+    const hintsCount = isSloppy || (entry.sloppy && this.#replicas.durableCopies !== undefined)
+    const holders = this.#holders(entry, copies, begunAtMs, hintsCount)
     if (holders.length >= needed || this.#book.wasCollected(entry.key, entry.id)) return
     const held = holders.length === 0 ? 'nobody' : holders.join(', ')
     this.#violations.add(
@@ -104,21 +110,19 @@ export class AnswerCheck {
     return this.#holders(entry, copies, Number.POSITIVE_INFINITY, true).some((node) => node !== frail)
   }
 
-  /** The context of a write's answer may cover what was replaced, never a live version that the given context did not cover. */
+  /**
+   * The context of a write's answer covers no value that its client has not seen, unless a delete or a replacing put that
+   * it knows of may have removed that value. Otherwise its next write removes it where the successor is missing.
+   */
   writtenContext(entry: WriteEntry, covered: readonly WriteEntry[]): void {
-    const ledger = this.#ledger.key(entry.key)
+    const known = this.#history.closure(entry.key, [entry])
     const wrong = covered.find(
-      (other) =>
-        other.kind === 'put' &&
-        other.id !== entry.id &&
-        !entry.covers.has(other.id) &&
-        // The latest copy of a repeated put wins, and it may be on no disk yet.
-        !other.mayComeBack &&
-        !ledger.isSuperseded(other),
+      // The latest copy of a repeated put wins, and it may be on no disk yet.
+      (other) => other.kind === 'put' && !other.mayComeBack && !isAccountedFor(this.#ledger, other, known),
     )
     if (wrong === undefined) return
     const answer = `the answer to ${entry.kind} ${entry.id} of ${entry.key}`
-    this.#violations.add('A2', `${answer} covers ${wrong.id}, which its client never saw and nobody replaced`)
+    this.#violations.add('A2', `${answer} covers ${wrong.id}, which its client never saw`)
   }
 
   /** Checks that the coordinator holds a blind put without an operation id only once, however often it was sent. */
@@ -201,10 +205,10 @@ export class AnswerCheck {
     const before = this.#shown.get(key) ?? new Map<number, number>()
     this.#shown.set(key, before)
     for (const [id, answeredAt] of before) {
-      if (answeredAt > begunAt || closure.covers.has(id) || closure.besides.has(id)) continue
+      if (answeredAt > begunAt) continue
       const entry = this.#ledger.find(id)
       if (entry === undefined || entry.kind === 'delete') continue
-      if (!forgivenByDelete(this.#ledger.key(key), entry)) this.wentBack += 1
+      if (!isAccountedFor(this.#ledger, entry, closure)) this.wentBack += 1
     }
     const now = this.#ledger.step()
     for (const entry of seen) if (!before.has(entry.id)) before.set(entry.id, now)

@@ -2,6 +2,7 @@
  * Checks what documents show. Every change adds its number to the set `log`, so a document tells exactly which changes
  * it holds, also among those whose clients got no answer. Each counter must be the sum of the changes listed beside it.
  */
+import type { Excuse } from './excuses.js'
 import type { Violations } from './violation.js'
 
 export const DOCUMENTS = 'documents~'
@@ -27,8 +28,8 @@ export interface SentChange {
   readonly target: string
   readonly amount: number
   readonly begunMs: number
-  /** All attempts asked for a strict quorum. */
-  readonly isStrict: boolean
+  /** Why its first acknowledgement does not mean that it read a majority of the owners, and is on one. */
+  mayBeMissed: Excuse | undefined
   attempts: number
   /** Attempts that were refused with "nothing was written". */
   refusals: number
@@ -40,10 +41,15 @@ export interface SentChange {
 }
 
 /** A delete or a `set`. */
-interface Removal {
+export interface Removal {
   readonly begunMs: number
-  readonly isStrict: boolean
+  /** Of a `set`. It has removed nothing from a document that lacks it. */
+  readonly change: SentChange | undefined
+  mayBeMissed: Excuse | undefined
   ackedMs: number
+  /** It removes no change that begins later. */
+  endedMs: number
+  isRefused: boolean
 }
 
 /** A touch that a strict quorum has acknowledged. */
@@ -55,9 +61,16 @@ interface Touch {
   readonly log: readonly number[]
 }
 
+export interface DocumentRead {
+  readonly log: readonly number[]
+  readonly begunMs: number
+  /** Why it may lack what quorums have acknowledged. */
+  readonly mayBeOld: Excuse | undefined
+  /** The replicas have converged and no write was lost, so it owes every acknowledged change. */
+  readonly isFinal?: boolean
+}
+
 export interface DocumentKind {
-  /** Strict quorums meet: no disk loses anything. */
-  readonly isSound: boolean
   /** No node runs a release whose deletes and touches lose against concurrent changes. */
   readonly isUpgraded: boolean
   /** Its expiries come within the run, so any change may be gone. */
@@ -72,9 +85,8 @@ export class DocumentCheck {
   readonly kind: DocumentKind
   /** The last answer had no expiry, so the next change names one. */
   needsExpiry = true
-  /** Changes that began before one of these was acknowledged may be gone. */
-  readonly #removals: Removal[] = []
-  /** When each write that may shorten the life was acknowledged; Infinity if it was not. */
+  readonly #sentRemovals: Removal[] = []
+  /** When each change that names an expiry was acknowledged; Infinity if it was not. */
   readonly #shortenedMs: number[] = []
   readonly #touches: Touch[] = []
   readonly #violations: Violations
@@ -85,15 +97,23 @@ export class DocumentCheck {
     this.#violations = violations
   }
 
-  /** A delete or a `set` begins. Call the result when it is acknowledged. */
-  removing(begunMs: number, isStrict: boolean): (nowMs: number) => void {
-    const removal = { begunMs, isStrict, ackedMs: Number.POSITIVE_INFINITY }
-    const shortened = this.shortening()
-    this.#removals.push(removal)
-    return (nowMs) => {
-      removal.ackedMs = nowMs
-      shortened(nowMs)
+  /** A delete or a `set` begins. The caller fills in its outcome. */
+  removing(begunMs: number, change?: SentChange): Removal {
+    const never = Number.POSITIVE_INFINITY
+    const removal = {
+      begunMs,
+      change,
+      mayBeMissed: undefined,
+      ackedMs: never,
+      endedMs: never,
+      isRefused: false,
     }
+    this.#sentRemovals.push(removal)
+    return removal
+  }
+
+  get #removals(): Removal[] {
+    return this.#sentRemovals.filter(({ isRefused }) => !isRefused)
   }
 
   /** A change that names an expiry begins. Call the result when it is acknowledged. */
@@ -108,10 +128,10 @@ export class DocumentCheck {
     this.#touches.push(touch)
   }
 
-  /** A strict read that began then. `latestClockMs` is the furthest that any node's clock has come. */
+  /** A read of a majority of the owners that began then. `latestClockMs` is the furthest that any node's clock has come. */
   keepsTouches(shown: Shown, begunMs: number, latestClockMs: number, where: string): void {
-    if (!this.kind.isSound || !this.kind.isUpgraded) return
-    const sinceMs = Math.max(...this.#shortenedMs)
+    if (!this.kind.isUpgraded) return
+    const sinceMs = Math.max(...this.#shortenedMs, ...this.#removals.map(({ endedMs }) => endedMs))
     for (const touch of this.#touches) {
       if (touch.begunMs <= sinceMs || touch.ackedMs >= begunMs || touch.expiryMs <= latestClockMs) continue
       if ((shown.expiryMs ?? 0) < touch.expiryMs)
@@ -124,8 +144,10 @@ export class DocumentCheck {
   }
 
   /** Holds for any state, however old. */
-  shown(shown: Shown, where: string): void {
+  shown(shown: Shown, nowMs: number, where: string): void {
     const log = new Set(shown.log)
+    for (const removal of this.#removals)
+      if (log.has(removal.change?.id ?? -1)) removal.endedMs = Math.min(removal.endedMs, nowMs)
     for (const id of log) {
       const change = this.changes[id]
       if (change === undefined || change.refusals === change.attempts)
@@ -142,39 +164,62 @@ export class DocumentCheck {
     this.#checkNote(shown, log, where)
   }
 
-  /** A strict read or write that began then shows all that strict quorums had acknowledged. */
-  isFresh({ log }: Shown, begunMs: number, where: string): void {
-    if (!this.kind.isSound) return
-    this.#holds(log, where, ({ isStrict, ackedMs }) => isStrict && ackedMs < begunMs)
-    this.#lacksRemoved(log, begunMs, where)
-  }
-
-  /** After the faults, when all replicas are equal. */
-  isComplete({ log }: Shown, where: string): void {
-    this.#holds(log, where, ({ ackedMs }) => Number.isFinite(ackedMs))
-    if (this.kind.isSound) this.#lacksRemoved(log, Number.POSITIVE_INFINITY, where)
-  }
-
-  /** What a delete or a `set` had certainly seen stays gone, whatever was changed at the same moment. */
-  #lacksRemoved(log: readonly number[], begunMs: number, where: string): void {
-    if (!this.kind.isUpgraded || this.kind.isShortLived) return
-    const done = this.#removals.filter(({ isStrict, ackedMs }) => isStrict && ackedMs < begunMs)
-    const sinceMs = Math.max(...done.map((removal) => removal.begunMs))
+  /** A read or a write shows all that was acknowledged before it began, and nothing that was deleted by then. */
+  isFresh(read: DocumentRead, where: string): void {
+    const log = new Set(read.log)
+    const lost = this.changes.filter((change) => !log.has(change.id) && !this.#whyMayLack(change, read))
+    if (lost.length > 0) this.#wrong(where, `lacks the acknowledged changes ${lost.map(({ id }) => id)}`)
     const back = this.changes.filter(
-      ({ id, isStrict, attempts, ackedMs }) =>
-        isStrict && attempts === 1 && ackedMs < sinceMs && log.includes(id),
+      (change) =>
+        log.has(change.id) &&
+        this.#deletesOf(change, read).some((one) => !this.#whyMayShow(change, one, read)),
     )
     if (back.length > 0) this.#wrong(where, `has the changes ${back.map(({ id }) => id)}, which were deleted`)
   }
 
-  #holds(log: readonly number[], where: string, isDue: (change: SentChange) => boolean): void {
-    if (this.kind.isShortLived) return
-    const held = new Set(log)
-    const removedMs = Math.max(...this.#removals.map(({ ackedMs }) => ackedMs))
-    const lost = this.changes.filter(
-      (change) => isDue(change) && change.begunMs > removedMs && !held.has(change.id),
+  /** Judges the read again without one of its changes, and with one that was deleted. */
+  falsify(read: DocumentRead): void {
+    const without = ({ id }: SentChange) => ({ ...read, log: read.log.filter((other) => other !== id) })
+    this.#violations.falsify(
+      'documents',
+      this.changes.filter(({ id }) => read.log.includes(id)),
+      (change) => this.isFresh(without(change), ''),
+      (change) => this.#whyMayLack(change, without(change)),
     )
-    if (lost.length > 0) this.#wrong(where, `lacks the acknowledged changes ${lost.map(({ id }) => id)}`)
+    this.#violations.falsify(
+      'deleted documents',
+      this.changes.filter(
+        (change) => !read.log.includes(change.id) && this.#deletesOf(change, read).length > 0,
+      ),
+      ({ id }) => this.isFresh({ ...read, log: [...read.log, id] }, ''),
+      (change) => this.#whyMayShow(change, this.#deletesOf(change, read)[0]!, read),
+    )
+  }
+
+  #whyMayLack(change: SentChange, { log, begunMs, mayBeOld, isFinal }: DocumentRead): Excuse | undefined {
+    if (change.ackedMs >= begunMs) return 'not acknowledged'
+    if (this.kind.isShortLived) return 'expired'
+    const mayRemove = (removal: Removal) =>
+      removal.change !== change &&
+      removal.endedMs >= change.begunMs &&
+      (removal.change === undefined || log.includes(removal.change.id))
+    const excuse = isFinal ? undefined : (mayBeOld ?? change.mayBeMissed)
+    return excuse ?? (this.#removals.some(mayRemove) ? 'replaced without a context' : undefined)
+  }
+
+  /** The deletes and sets that began after the change was acknowledged, and were acknowledged before the read. */
+  #deletesOf(change: SentChange, read: DocumentRead): Removal[] {
+    return this.#sentRemovals.filter(
+      ({ begunMs, ackedMs }) => change.ackedMs < begunMs && ackedMs < read.begunMs,
+    )
+  }
+
+  /** What a delete or a `set` had certainly seen stays gone, whatever was changed at the same moment. */
+  #whyMayShow(change: SentChange, removal: Removal, read: DocumentRead): Excuse | undefined {
+    if (!this.kind.isUpgraded) return 'delete at an old release'
+    if (this.kind.isShortLived) return 'expired'
+    if (change.attempts > 1) return 'repeated change'
+    return read.mayBeOld ?? change.mayBeMissed ?? removal.mayBeMissed
   }
 
   #isSum(count: number | undefined, ids: readonly number[], where: string, what: string): void {
@@ -227,9 +272,9 @@ export class DocumentCheck {
 
   /** A removal in the log has certainly seen the change. It may have missed a further attempt. */
   #wasRemoved(change: SentChange, log: ReadonlySet<number>): boolean {
-    if (!this.kind.isSound || !change.isStrict || change.attempts > 1) return false
+    if (change.mayBeMissed !== undefined || change.attempts > 1) return false
     return this.#removalsOf(change).some(
-      ({ id, isStrict, begunMs }) => log.has(id) && isStrict && begunMs > change.ackedMs,
+      ({ id, mayBeMissed, begunMs }) => log.has(id) && mayBeMissed === undefined && begunMs > change.ackedMs,
     )
   }
 

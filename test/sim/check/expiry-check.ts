@@ -12,6 +12,7 @@ import { fallbackKey, readFallback } from '../fallback-reader.js'
 import type { SimHost } from '../host.js'
 import { type ReadObject, type ReadSibling, readObject, readRow } from '../object-reader.js'
 import type { World } from '../world.js'
+import type { Excuse } from './excuses.js'
 import { rowNameOf } from './row-book.js'
 import type { Violations } from './violation.js'
 
@@ -33,6 +34,8 @@ export interface Value {
   readonly expiryMs: number
   /** Quorum reads must show it until then; 0 before it is acknowledged. */
   promisedMs: number
+  /** A fallback counted for its put or a touch, which therefore promises nothing. */
+  isSloppy: boolean
   /** Acknowledged ones, each with the time after which the value had to end for it to count (`promisesFrom`). */
   readonly touches: { readonly expiryMs: number; readonly clockMs: number }[]
   mayBeReplaced: boolean
@@ -92,6 +95,7 @@ export class ExpiryCheck {
       name,
       expiryMs,
       promisedMs: 0,
+      isSloppy: false,
       touches: [],
       mayBeReplaced,
       isReplaced: false,
@@ -102,13 +106,15 @@ export class ExpiryCheck {
     return value
   }
 
-  /** A read or a touch begins. The result judges what it shows at `wallMs`, and gives those values with their ends. */
+  /**
+   * A read or a touch begins. The result judges what it shows at `wallMs`, and gives those values with their ends.
+   * `mayBeOld`: why it may lack what quorums have acknowledged.
+   */
   reading(
     session: Session,
-    isStrict: boolean,
-  ): (object: Uint8Array | undefined, wallMs: number) => Map<Value, number> {
-    const before = isStrict ? session.values.map((value) => ({ ...value, value })) : []
-    return (object, wallMs) => {
+  ): (object: Uint8Array | undefined, wallMs: number, mayBeOld: Excuse | undefined) => Map<Value, number> {
+    const before = new Map(session.values.map((value) => [value, { ...value }]))
+    return (object, wallMs, mayBeOld) => {
       const shown = this.#valuesOf(object && readObject(object))
       for (const [value, expiryMs] of shown) {
         if (expiryMs <= wallMs) this.#broken(`${value.name} is shown ${wallMs - expiryMs} ms after its end`)
@@ -117,12 +123,24 @@ export class ExpiryCheck {
       }
       if (session.bucket === CACHE && shown.size > 1)
         this.#broken(`${session.key} shows more than the newest`)
-      for (const { value, promisedMs, isReplaced } of before) {
-        if (isReplaced && shown.has(value)) this.#violations.add('A3', `${value.name} is shown again`)
-        const isDue = promisedMs > wallMs && !value.mayBeReplaced && !value.hasExpired
-        if (isDue && (shown.get(value) ?? 0) < promisedMs)
-          this.#broken(`${value.name} was promised for ${promisedMs - wallMs} ms more, and ends earlier`)
+      const whyMayLack = (value: Value): Excuse | undefined => {
+        const { promisedMs = 0, isSloppy = false } = before.get(value) ?? {}
+        if (promisedMs <= wallMs)
+          return isSloppy ? 'sloppy' : promisedMs === 0 ? 'not acknowledged' : 'expired'
+        if (value.hasExpired) return 'expired'
+        return mayBeOld ?? (value.mayBeReplaced ? 'replaced without a context' : undefined)
       }
+      const judge = (ends: ReadonlyMap<Value, number>) => {
+        for (const [value, { promisedMs, isReplaced }] of before) {
+          if (isReplaced && !mayBeOld && ends.has(value))
+            this.#violations.add('A3', `${value.name} is shown again`)
+          if (whyMayLack(value) === undefined && (ends.get(value) ?? 0) < promisedMs)
+            this.#broken(`${value.name} was promised for ${promisedMs - wallMs} ms more, and ends earlier`)
+        }
+      }
+      judge(shown)
+      const without = (value: Value) => new Map([...shown].filter(([other]) => other !== value))
+      this.#violations.falsify('expiry', [...shown.keys()], (value) => judge(without(value)), whyMayLack)
       return shown
     }
   }

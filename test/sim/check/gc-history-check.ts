@@ -161,7 +161,7 @@ export class GcHistoryCheck {
   #written(node: string, key: string, { siblings }: ReadObject, before: ReadObject | undefined): void {
     const had = new Set(before?.siblings.map(({ dot }) => dot))
     for (const { tombstone, dot } of siblings) {
-      if (tombstone || had.has(dot) || this.#book.writeOf(dot)?.mayComeBack === true) continue
+      if (tombstone || had.has(dot) || this.#book.writeOf(dot)?.mayComeBack !== undefined) continue
       if (!(this.#gone.get(key) ?? []).some(({ clock }) => clock.has(dot))) continue
       this.#violations.add('A3', `${node} wrote ${this.#named(dot)} of ${key}, which had been let go of`)
     }

@@ -2,15 +2,16 @@
  * Consistency rules that need only the ledger and the answers that clients got. The simulator uses them beside its
  * checks of the disks. The chaos suite sees real nodes from outside, and has only these.
  */
-import type { KeyLedger, Knowledge, Ledger, WriteEntry } from '../ledger.js'
+import type { Knowledge, Ledger, WriteEntry } from '../ledger.js'
+import type { Excuse } from './excuses.js'
 import type { Violations } from './violation.js'
 
 export interface ShownRead {
   /** In ledger steps. */
   readonly begunAt: number
   readonly r: number
-  /** Only owners count. */
-  readonly strict: boolean
+  /** Why it may miss writes, whatever R and W are. */
+  readonly mayBeOld: Excuse | undefined
 }
 
 export class HistoryCheck {
@@ -36,31 +37,60 @@ export class HistoryCheck {
    * Checks a read: it returns all required writes (A1), no replaced or deleted ones (A2, A3), and none beside its
    * successor (A2). Returns the reader's knowledge.
    */
-  shown(
-    key: string,
-    seen: readonly WriteEntry[],
-    { begunAt, r, strict }: ShownRead,
-    where: string,
-  ): Knowledge {
-    const ledger = this.#ledger.key(key)
+  shown(key: string, seen: readonly WriteEntry[], read: ShownRead, where: string): Knowledge {
     const closure = this.closure(key, seen)
-    for (const entry of ledger.writes) {
-      if (strict && entry.strict && entry.ackedAt < begunAt && entry.w + r > this.#n) {
-        this.#mustShow(ledger, entry, closure, where)
-        this.#mustHide(entry, seen, where)
-      }
+    for (const entry of this.#ledger.key(key).writes) {
+      if (this.#whyMayMiss(read, entry) !== undefined) continue
+      this.#mustShow(entry, closure, where)
+      this.#mustHide(entry, seen, where)
     }
     this.#antichain(seen, where)
     return closure
   }
 
+  /** Judges the read again without one of its values, with a replaced one, and with a deleted one. */
+  falsify(key: string, seen: readonly WriteEntry[], read: ShownRead): void {
+    const ledger = this.#ledger.key(key)
+    const without = (entry: WriteEntry) => seen.filter((other) => other !== entry)
+    const judge = (lie: readonly WriteEntry[]) => this.shown(key, lie, read, '')
+    const isOwed = (entry: WriteEntry) =>
+      entry.kind === 'put' && !seen.some(({ covers }) => covers.has(entry.id))
+    this.#violations.falsify(
+      'A1',
+      seen.filter(isOwed),
+      (entry) => judge(without(entry)),
+      (entry) => this.#whyMayMiss(read, entry) ?? ledger.whyRemoved(entry, this.closure(key, without(entry))),
+    )
+    const hidden = ledger.writes.filter((entry) => entry.kind === 'put' && !seen.includes(entry))
+    for (const [lie, kind] of [
+      ['A2', 'put'],
+      ['A3', 'delete'],
+    ] as const) {
+      const removerOf = ({ id }: WriteEntry) =>
+        ledger.writes.find(
+          (other) => other.kind === kind && other.ackedAt < read.begunAt && other.covers.has(id),
+        )
+      this.#violations.falsify(
+        lie,
+        hidden.filter(removerOf),
+        (entry) => judge([...seen, entry]),
+        (entry) => entry.mayComeBack ?? this.#whyMayMiss(read, removerOf(entry)!),
+      )
+    }
+  }
+
+  #whyMayMiss({ begunAt, r, mayBeOld }: ShownRead, entry: WriteEntry): Excuse | undefined {
+    if (entry.ackedAt > begunAt) return 'not acknowledged'
+    return entry.w + r <= this.#n ? 'small quorums' : (mayBeOld ?? entry.mayBeMissed)
+  }
+
   /** Checks the final versions, once all replicas agree. */
   left(key: string, finals: readonly WriteEntry[]): void {
     const ledger = this.#ledger.key(key)
-    const { covers } = this.closure(key, finals)
+    const closure = this.closure(key, finals)
     for (const entry of ledger.writes) {
       if (entry.outcome !== 'acked') continue
-      if (entry.kind === 'put' && !covers.has(entry.id) && !forgivenByDelete(ledger, entry))
+      if (entry.kind === 'put' && !isAccountedFor(this.#ledger, entry, closure))
         this.#violations.add(
           'A1',
           `acknowledged put ${entry.id} of ${key} is gone, and no write left had seen it`,
@@ -77,9 +107,8 @@ export class HistoryCheck {
     }
   }
 
-  #mustShow(ledger: KeyLedger, entry: WriteEntry, closure: Knowledge, where: string): void {
-    if (entry.kind === 'delete' || closure.covers.has(entry.id) || closure.besides.has(entry.id)) return
-    if (forgivenByDelete(ledger, entry)) return
+  #mustShow(entry: WriteEntry, closure: Knowledge, where: string): void {
+    if (entry.kind === 'delete' || isAccountedFor(this.#ledger, entry, closure)) return
     this.#violations.add(
       'A1',
       `${where} of ${entry.key} shows neither acknowledged put ${entry.id} nor anything that had seen it`,
@@ -125,26 +154,16 @@ export class HistoryCheck {
   }
 }
 
-/**
- * A tombstone can be replaced without any context naming it: another tombstone takes its place, or a put's answer
- * covers it. The writes that it deleted are then rightly gone, though not in the closure of the result. The same holds
- * for versions removed by a write without a context.
- */
-export function forgivenByDelete(ledger: KeyLedger, entry: WriteEntry): boolean {
-  return ledger.writes.some((gone) => {
-    if (gone === entry || gone.outcome === 'refused') return false
-    if (gone.replacesAll && entry.begunAt < gone.endedAt) return true
-    return gone.kind === 'delete' && gone.covers.has(entry.id)
-  })
+/** True if a client with this knowledge has seen the put or a successor, or if something may have removed it. */
+export function isAccountedFor(ledger: Ledger, entry: WriteEntry, known: Knowledge): boolean {
+  return known.covers.has(entry.id) || ledger.key(entry.key).whyRemoved(entry, known) !== undefined
 }
 
-/** An acknowledged write without a context has removed all that a quorum of owners had acknowledged when it began, in ledger steps. */
+/** An acknowledged write without a context has removed all that a quorum of owners had acknowledged when it began, in ledger steps. Call it only if no fallback counted for any attempt. */
 export function coverReplaced(ledger: Ledger, entry: WriteEntry, begunAt: number, n: number): void {
   const quorum = Math.floor(n / 2) + 1
-  // A sloppy read may have reached only nodes that held none of them.
-  if (entry.sloppy) return
   for (const other of ledger.key(entry.key).writes) {
-    if (!other.strict || other.ackedAt > begunAt || other.w + quorum <= n) continue
+    if (other.mayBeMissed !== undefined || other.ackedAt > begunAt || other.w + quorum <= n) continue
     entry.covers.add(other.id)
     for (const covered of other.covers) entry.covers.add(covered)
   }

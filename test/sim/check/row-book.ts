@@ -3,7 +3,7 @@
  * only moves up (A12), and whether a live sibling goes only where some client's context covered it (A2, at the very event).
  */
 import { readFallback, rowKeyOfFallback } from '../fallback-reader.js'
-import { idInOperation, type Ledger, nameInValue, valueBytesOf, type WriteEntry } from '../ledger.js'
+import { idInOperation, idInValue, type Ledger, valueBytesOf, type WriteEntry } from '../ledger.js'
 import {
   prunedClock,
   type ReadClock,
@@ -63,7 +63,9 @@ export class RowBook {
     this.pruned(key, clock)
     this.#ledger
       .key(key)
-      .collected((entry) => entry.attempts > 1 && [...this.dotsOf(entry.id)].some((dot) => clock.has(dot)))
+      .collected(
+        (entry) => this.dotsOf(entry.id).size > 1 && [...this.dotsOf(entry.id)].some((dot) => clock.has(dot)),
+      )
   }
 
   /** Records that these dots were pruned. */
@@ -152,10 +154,9 @@ export class RowBook {
 
   /** The write that a sibling is; a violation when it is none. */
   identify(key: string, sibling: ReadSibling, where: string): WriteEntry | undefined {
-    const name = sibling.tombstone ? undefined : nameInValue(sibling.value)
-    const id = sibling.tombstone ? idInOperation(sibling.operation) : name?.id
+    const id = sibling.tombstone ? idInOperation(sibling.operation) : idInValue(sibling.value)
     const entry = id === undefined ? undefined : this.#ledger.find(id)
-    const sound = entry !== undefined && entry.key === key && this.#isIntact(entry, sibling, name?.attempt)
+    const sound = entry !== undefined && entry.key === key && this.#isIntact(entry, sibling)
     if (sound) return entry
     const what = sibling.tombstone
       ? `a tombstone of operation '${sibling.operation}'`
@@ -164,10 +165,11 @@ export class RowBook {
     return undefined
   }
 
-  #isIntact(entry: WriteEntry, sibling: ReadSibling, attempt: number | undefined): boolean {
+  #isIntact(entry: WriteEntry, sibling: ReadSibling): boolean {
     if (sibling.tombstone) return entry.kind === 'delete' && sibling.value.length === 0
-    if (entry.kind !== 'put' || attempt === undefined || attempt < 1 || attempt > entry.attempts) return false
-    return Buffer.compare(valueBytesOf(entry.id, attempt, entry.valueBytes), sibling.value) === 0
+    return (
+      entry.kind === 'put' && Buffer.compare(valueBytesOf(entry.id, entry.valueBytes), sibling.value) === 0
+    )
   }
 
   #read(node: string, name: RowName, bytes: Uint8Array): ReadRow | undefined {
@@ -198,18 +200,14 @@ export class RowBook {
 
   #remember(entry: WriteEntry, dot: string): void {
     this.#writes.set(dot, entry.id)
-    const dots = this.#dots.get(entry.id)
-    if (dots === undefined) this.#dots.set(entry.id, new Set([dot]))
-    else {
-      dots.add(dot)
-      // An attempt that arrives late is remembered no better than one that is sent late.
-      if (entry.attempts > 1) this.#ledger.mayBeForgotten(entry, false)
-      if (entry.attempts === 1 && !entry.mayComeBack)
-        this.#violations.add(
-          'A7',
-          `${entry.kind} ${entry.id} of ${entry.key} was sent once and became ${[...dots].join(' and ')}`,
-        )
-    }
+    const dots = (this.#dots.get(entry.id) ?? new Set<string>()).add(dot)
+    this.#dots.set(entry.id, dots)
+    this.#ledger.minted(entry, dots.size)
+    if (entry.attempts === 1 && dots.size > 1)
+      this.#violations.add(
+        'A7',
+        `${entry.kind} ${entry.id} of ${entry.key} was sent once and became ${[...dots].join(' and ')}`,
+      )
   }
 
   #rises(node: string, engineKey: string, name: RowName, older: ReadObject, newer: ReadObject): void {

@@ -6,6 +6,7 @@
  *   nothing is lost        an acknowledged write is shown, unless something may have removed it or it may have expired
  *   nothing comes back     a write that an acknowledged removal had to see is not shown, unless a change raced that removal
  */
+import type { Excuse } from './excuses.js'
 import type { Violations } from './violation.js'
 
 export const SHARED = 'shared~'
@@ -28,8 +29,8 @@ export function writesIn(value: Uint8Array): number[] {
 export interface SharedWrite {
   readonly id: number
   readonly kind: 'put' | 'set' | 'delete' | 'change'
-  /** Only owners counted. */
-  readonly isStrict: boolean
+  /** Why it may have missed other writes, and quorum reads may miss it. */
+  mayBeMissed: Excuse | undefined
   /** For a put: the writes that its context had shown. */
   readonly seen: readonly number[]
   readonly begunMs: number
@@ -37,6 +38,8 @@ export interface SharedWrite {
   expiryMs: number
   /** Infinity unless it was acknowledged. */
   ackedMs: number
+  /** For a set or a delete: it removes no write that begins later. */
+  endedMs: number
   isRefused: boolean
 }
 
@@ -45,8 +48,10 @@ export interface SharedRead {
   readonly begunMs: number
   /** The latest time that any clock has shown. */
   readonly latestWallMs: number
-  /** Which acknowledged writes it must reflect. `all`: replicas have converged. */
-  readonly owes: 'none' | 'strict' | 'all'
+  /** Why it may lack any write. */
+  readonly mayBeOld: Excuse | undefined
+  /** The replicas have converged, so it owes sloppy writes too. */
+  readonly isFinal: boolean
 }
 
 export class SharedKeyCheck {
@@ -60,48 +65,98 @@ export class SharedKeyCheck {
   }
 
   read(read: SharedRead, where: string): void {
-    const sent = this.writes.filter(({ isRefused }) => !isRefused)
+    const sent = this.#sent
     for (const id of read.shown)
       if (!sent.some((write) => write.id === id))
         this.#violations.add('A12', `${where} shows write ${id}, which was refused or is not of ${this.key}`)
-    if (read.owes === 'none') return
-    const isOwed = ({ isStrict, ackedMs }: SharedWrite) =>
-      ackedMs < read.begunMs && (isStrict || read.owes === 'all')
     for (const write of sent) {
       const { id, kind } = write
       if (read.shown.includes(id)) {
-        const removal = sent.find((other) => isOwed(other) && hasRemoved(other, write, sent))
+        const removal = this.#removalsOf(write, read).find((one) => !this.#whyMayShow(write, one, read))
         if (removal !== undefined)
           this.#violations.add(
             'A3',
             `${where} shows ${kind} ${id}, which ${removal.kind} ${removal.id} had removed`,
           )
-      } else if (kind !== 'delete' && isOwed(write)) {
-        const mayBeGone = (other: SharedWrite) =>
-          mayRemove(other, write) || mayEnd(other, write, read.latestWallMs)
-        if (!sent.some(mayBeGone)) this.#violations.add('A1', `${where} lacks acknowledged ${kind} ${id}`)
-      }
+      } else if (kind !== 'delete' && !this.#hasSuccessor(write, read) && !this.#whyMayLack(write, read))
+        this.#violations.add('A1', `${where} lacks acknowledged ${kind} ${id}`)
     }
+  }
+
+  /** Judges the read again without one of its writes, and with one that was removed. */
+  falsify(read: SharedRead): void {
+    const { shown } = read
+    this.#violations.falsify(
+      'shared keys',
+      this.#sent.filter((write) => shown.includes(write.id) && !this.#hasSuccessor(write, read)),
+      (write) => this.read({ ...read, shown: shown.filter((id) => id !== write.id) }, ''),
+      (write) => this.#whyMayLack(write, read),
+    )
+    const isRemoved = (write: SharedWrite) =>
+      write.kind !== 'delete' && !shown.includes(write.id) && this.#removalsOf(write, read).length > 0
+    this.#violations.falsify(
+      'deleted shared keys',
+      this.#sent.filter(isRemoved),
+      ({ id }) => this.read({ ...read, shown: [...shown, id] }, ''),
+      (write) => this.#whyMayShow(write, this.#removalsOf(write, read)[0]!, read),
+    )
+  }
+
+  get #sent(): SharedWrite[] {
+    return this.writes.filter(({ isRefused }) => !isRefused)
+  }
+
+  #putsOver({ id }: SharedWrite): SharedWrite[] {
+    return this.#sent.filter(({ seen }) => seen.includes(id))
+  }
+
+  #hasSuccessor(write: SharedWrite, read: SharedRead): boolean {
+    return this.#putsOver(write).some((put) => read.shown.includes(put.id) || this.#hasSuccessor(put, read))
+  }
+
+  #whyMayLack(write: SharedWrite, read: SharedRead): Excuse | undefined {
+    return whyMayMiss(read, write) ?? this.#whyGone(write, read)
+  }
+
+  /** Why the write, or a put that had seen it, may have been removed. */
+  #whyGone(write: SharedWrite, read: SharedRead): Excuse | undefined {
+    const mayRemove = (other: SharedWrite) =>
+      other !== write && (other.kind === 'set' || other.kind === 'delete') && other.endedMs > write.begunMs
+    if (this.#sent.some(mayRemove)) return 'replaced without a context'
+    if (this.#sent.some((other) => mayEnd(other, write, read.latestWallMs))) return 'expired'
+    return this.#putsOver(write)
+      .map((put) => this.#whyGone(put, read))
+      .find((excuse) => excuse !== undefined)
+  }
+
+  /** The writes that were acknowledged before the read, began after `write` was, and were meant to remove it. */
+  #removalsOf(write: SharedWrite, read: SharedRead): SharedWrite[] {
+    return this.writes.filter(
+      ({ kind, seen, begunMs, ackedMs }) =>
+        ackedMs < read.begunMs &&
+        write.ackedMs < begunMs &&
+        (kind === 'put' ? seen.includes(write.id) : kind !== 'change'),
+    )
+  }
+
+  /** A change that has not seen a removal writes the whole document again, and so wins over it. */
+  #whyMayShow(write: SharedWrite, removal: SharedWrite, read: SharedRead): Excuse | undefined {
+    const excuse = read.mayBeOld ?? removal.mayBeMissed ?? write.mayBeMissed
+    if (excuse !== undefined) return excuse
+    const isApart = ({ mayBeMissed, begunMs, ackedMs }: SharedWrite) =>
+      removal.kind !== 'put' && !mayBeMissed && (ackedMs < removal.begunMs || begunMs > removal.ackedMs)
+    return this.#sent.every((other) => other.kind !== 'change' || isApart(other))
+      ? undefined
+      : 'change beside a delete'
   }
 }
 
-function mayRemove(other: SharedWrite, write: SharedWrite): boolean {
-  if (other.kind === 'put') return other.seen.includes(write.id)
-  return other !== write && other.kind !== 'change' && other.ackedMs > write.begunMs
+function whyMayMiss({ begunMs, mayBeOld, isFinal }: SharedRead, write: SharedWrite): Excuse | undefined {
+  if (write.ackedMs >= begunMs) return 'not acknowledged'
+  return mayBeOld ?? (isFinal ? undefined : write.mayBeMissed)
 }
 
 /** A change keeps the expiry of what it changes, and may give its own to all of the document. */
 function mayEnd(other: SharedWrite, write: SharedWrite, wallMs: number): boolean {
   return other.expiryMs <= wallMs && (other === write || other.kind === 'change' || write.kind === 'change')
-}
-
-/** A change that has not seen a removal writes the whole document again, and so wins over it. */
-function hasRemoved(removal: SharedWrite, write: SharedWrite, all: readonly SharedWrite[]): boolean {
-  if (removal.kind === 'change' || !removal.isStrict || !write.isStrict || write.ackedMs >= removal.begunMs)
-    return false
-  if (removal.kind === 'put')
-    return removal.seen.includes(write.id) && all.every(({ kind }) => kind !== 'change')
-  const isApart = ({ isStrict, begunMs, ackedMs }: SharedWrite) =>
-    isStrict && (ackedMs < removal.begunMs || begunMs > removal.ackedMs)
-  return all.every((other) => other.kind !== 'change' || isApart(other))
 }

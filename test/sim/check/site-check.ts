@@ -23,12 +23,12 @@ export function zonesHolding(world: World, rowKey: Uint8Array): Set<string> {
   return new Set(world.allHosts.filter(holds).map((host) => siteOf(host.name, world.config.sites)))
 }
 
-/** True if the key has owners in several zones. */
-export function hasOwnersApart(
+/** The zone of each owner of the key. */
+export function ownerZones(
   { owners, members, partitions }: RingView,
   rowKey: Uint8Array,
   sites: number,
-): boolean {
+): string[] {
   const list = owners[Math.floor(((rowKey[0]! * 256 + rowKey[1]!) * partitions) / 65_536)] ?? []
-  return new Set(list.map((at) => siteOf(members[at]!.name, sites))).size > 1
+  return list.map((at) => siteOf(members[at]!.name, sites))
 }

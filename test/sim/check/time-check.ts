@@ -35,8 +35,13 @@ export class TimeCheck {
 
   /** No node that knows the time has ever been behind this, by its own time or that of its older leases. */
   get earliestMs(): number {
+    return this.earliestAt(this.#world.timeline.nowMs)
+  }
+
+  /** The same for a request that was sent at this true time. Clocks may have gone back while it was under way. */
+  earliestAt(sentMs: number): number {
     this.note()
-    return this.#world.timeline.nowMs + this.#lowMs - this.#allowanceMs
+    return sentMs + this.#lowMs - this.#allowanceMs
   }
 
   /** No lease that ends later may have ended. */

@@ -13,8 +13,8 @@ export interface GcDisk {
   readonly name: string
   /** The number of owners of this key in the node's ring: below N if there are fewer members. */
   copies(engineKey: string): number
-  /** The disk once lost durable data, so it may hold anything. */
-  readonly lostSomething: boolean
+  /** The disk has lost durable data and is not refilled yet, so it may hold anything. */
+  mayBeBehind(): boolean
   /** When its host died permanently. The contents no longer count. */
   readonly goneSinceMs: number | undefined
   /** It may have had a row of this key, and said so, before its disk lost it. */
@@ -124,7 +124,7 @@ export class TombstoneGcCheck {
 
   #lookEverywhere(engineKey: string, gone: ReadClock, what: string): void {
     for (const disk of this.#disks()) {
-      if (disk.lostSomething || disk.goneSinceMs !== undefined) continue
+      if (disk.goneSinceMs !== undefined || disk.mayBeBehind()) continue
       const row = disk.get(engineKey)
       if (row !== undefined) this.#nothingCovered(gone, this.#book.parse(row).object, what, disk.name)
       const record = disk.get(fallbackKey(engineKey.slice(1)))

@@ -1,4 +1,6 @@
 /** The checkers' findings: which invariant was broken, and how. */
+import { Counters } from '../counters.js'
+import type { Excuse } from './excuses.js'
 
 export const INVARIANTS = {
   A1: 'an acknowledged write was lost',
@@ -43,7 +45,27 @@ const MOST = 5
 /** Invariants that hold even if every disk loses data. */
 export const WITHOUT_BUDGET: readonly Invariant[] = ['A6', 'A7', 'A11', 'A12', 'repairs', 'losses', 'crash']
 
+/** The lies that checkers are tried with. */
+export const LIES = {
+  A1: 'a read lacks a value',
+  A2: 'a read also shows a replaced value',
+  A3: 'a read also shows a deleted value',
+  expiry: 'a read lacks a value that expires',
+  documents: 'a document lacks a change',
+  'deleted documents': 'a document also has a deleted change',
+  'shared keys': 'a read of a shared key lacks a write',
+  'deleted shared keys': 'a read of a shared key also shows a removed write',
+  sites: 'a local read lacks the last write of its site',
+} as const
+
+export type Lie = keyof typeof LIES
+
 export class Violations {
+  /** By `falsified LIE: caught`, or the excuse in place of that word. */
+  readonly falsified = new Counters()
+  /** Set while a checker judges a falsified answer: whether it has objected. */
+  #hasObjected: boolean | undefined
+  #lies = 0
   readonly #now: () => number
   readonly #asked: readonly Invariant[] | undefined
   readonly #found: Violation[] = []
@@ -55,9 +77,32 @@ export class Violations {
   }
 
   add(invariant: Invariant, sentence: string): void {
+    if (this.#hasObjected !== undefined) {
+      this.#hasObjected = true
+      return
+    }
     if (this.#asked !== undefined && !this.#asked.includes(invariant)) return
     const known = this.#found.filter((violation) => violation.invariant === invariant)
     if (known.length < MOST) this.#found.push({ invariant, timeMs: this.#now(), sentence })
+  }
+
+  /**
+   * Measures a checker. `judge` gives it an answer in which one of the `writes` is falsified, and must change no state. If
+   * it does not object, `why` must name the excuse.
+   */
+  falsify<Write>(
+    lie: Lie,
+    writes: readonly Write[],
+    judge: (write: Write) => void,
+    why: (write: Write) => Excuse | undefined,
+  ): void {
+    if (writes.length === 0 || this.#asked !== undefined) return
+    const write = writes[this.#lies++ % writes.length]!
+    this.#hasObjected = false
+    judge(write)
+    const verdict = this.#hasObjected ? 'caught' : (why(write) ?? 'unexplained')
+    this.#hasObjected = undefined
+    this.falsified.count(`falsified ${lie}: ${verdict}`)
   }
 
   get found(): readonly Violation[] {

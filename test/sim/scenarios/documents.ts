@@ -1,17 +1,20 @@
 /** Clients that change documents through any node: they count, add, remove, set, repeat and touch, and now and then delete or replace all. */
-import { ERRORS } from '../../../src/common/errors.js'
+import { ERRORS, writtenOf } from '../../../src/common/errors.js'
 import { limits } from '../../../src/common/limits.js'
 import type { Failure, Found, Written } from '../../../src/node/requests.js'
 import type { Change } from '../../../src/protocol/documents/change.js'
 import { versionsOf } from '../../../src/server/values.js'
+import { WIRE_OF_DOCUMENT_REMOVALS } from '../../../src/wire/versions.js'
 import { Caller, type ClientWorld } from '../caller.js'
 import {
   DOCUMENTS,
   DocumentCheck,
   isDocumentRow,
+  type Removal,
   type SentChange,
   type Shown,
 } from '../check/document-check.js'
+import type { Excuse } from '../check/excuses.js'
 import { rowNameOf } from '../check/row-book.js'
 import type { RunUntil } from '../final-phase.js'
 import type { SimHost } from '../host.js'
@@ -67,6 +70,7 @@ export class DocumentScenario {
   /** Otherwise there are no deletes and no repeats after a failure: they are exact only within the names that are kept. */
   readonly #keepsAll: boolean
   #left: number
+  #deletes = 0
   /** All clients rest until then, so that version vectors are pruned. */
   #restUntilMs = 0
 
@@ -85,7 +89,8 @@ export class DocumentScenario {
       !config.faults.has('clock-drift')
     this.#keepsAll = config.documentOperations === limits.documentOperations
     this.#left = config.documentRequests
-    const kind = { isSound, isUpgraded: !config.mixed, isShortLived: false }
+    const isUpgraded = !config.mixed || config.oldWire >= WIRE_OF_DOCUMENT_REMOVALS
+    const kind = { isUpgraded, isShortLived: false }
     this.#documents = Array.from(
       { length: config.keys },
       (_, at) => new DocumentCheck(`d${at}`, deps.violations, kind),
@@ -138,10 +143,9 @@ export class DocumentScenario {
         return false
       const anew = new DocumentCheck(key, violations, {
         ...document.kind,
-        isSound: true,
         isShortLived: false,
       })
-      const change = this.#begin(anew, 'count', STRICT)
+      const change = this.#begin(anew, 'count')
       return (
         insist('a change', (done) => this.#attempt(anew, change, STRICT, true, done)) &&
         insist('a read', (done) => this.#read(anew, 'all', done))
@@ -182,16 +186,16 @@ export class DocumentScenario {
     const { config } = world
     const prng = this.#prng
     const mayDrop = document.changes.filter(({ kind }) => kind === 'drop').length < DROPS
-    const sets = this.#keepsAll && !config.mixed && prng.chance(config.replaces / 15)
+    const sets = this.#keepsAll && document.kind.isUpgraded && prng.chance(config.replaces / 15)
     const kind = sets ? 'set' : mayDrop && prng.chance(0.05) ? 'drop' : prng.pick(KINDS)
     const quorum = this.#someQuorum()
-    const change = this.#begin(document, kind, quorum)
+    const change = this.#begin(document, kind)
     const isNamed = prng.chance(0.7)
     const attempt = () =>
       this.#attempt(document, change, quorum, isNamed, (isOk) => {
         const mayRepeat =
           isNamed && kind !== 'note' && kind !== 'set' && change.attempts < ATTEMPTS && !this.isDone
-        if (mayRepeat && isOk && change.isStrict && this.#repeatsLate && prng.chance(0.3))
+        if (mayRepeat && isOk && quorum.w !== 1 && !quorum.sloppy && this.#repeatsLate && prng.chance(0.3))
           return world.timeline.after(prng.exponential(2 * config.thinkMs), 'late repeat', attempt)
         if (!mayRepeat || !this.#keepsAll || !prng.chance(isOk ? config.retries / 4 : config.retries))
           return this.#goOn()
@@ -209,14 +213,14 @@ export class DocumentScenario {
     }
   }
 
-  #begin({ changes }: DocumentCheck, kind: SentChange['kind'], { w, sloppy }: Quorum): SentChange {
+  #begin({ changes }: DocumentCheck, kind: SentChange['kind']): SentChange {
     const change: SentChange = {
       id: changes.length,
       kind,
       target: kind === 'note' ? '' : this.#prng.pick(['x', 'y']),
       amount: kind === 'count' ? this.#prng.pick([1, 1, 7, 1_000, -3]) : 0,
       begunMs: this.#deps.world.timeline.nowMs,
-      isStrict: w === 'quorum' && !sloppy,
+      mayBeMissed: 'not acknowledged',
       attempts: 0,
       refusals: 0,
       ackedMs: Number.POSITIVE_INFINITY,
@@ -248,10 +252,8 @@ export class DocumentScenario {
     const hasAge = this.#repeatsLate && isNamed && change.attempts > 0
     change.attempts++
     const namesExpiry = world.config.sessions && document.needsExpiry && !this.isDone
-    const acknowledged =
-      change.kind === 'set'
-        ? document.removing(change.begunMs, change.isStrict)
-        : namesExpiry && document.shortening()
+    const removal = change.kind === 'set' ? document.removing(change.begunMs, change) : undefined
+    const shortened = namesExpiry ? document.shortening() : undefined
     this.#ask<Written>(
       what,
       (host, deadlineMs, answer) => {
@@ -266,31 +268,52 @@ export class DocumentScenario {
           change.refusals++
         if (outcome?.status === 'error' && outcome.code === 'REPEAT_TOO_LATE')
           counters.count('repeats too late')
+        if (removal !== undefined) this.#settle(removal, quorum, outcome)
         if (outcome?.status !== 'ok') return done(false)
         counters.count('changes acknowledged')
-        if (acknowledged) acknowledged(world.timeline.nowMs)
+        shortened?.(world.timeline.nowMs)
+        const mayBeOld = this.#whyMayMiss(quorum, outcome)
+        // A sloppy attempt that got no answer may be the one that was applied.
+        const isUnsure = quorum.sloppy && change.attempts > 1
+        if (!Number.isFinite(change.ackedMs))
+          change.mayBeMissed = mayBeOld ?? (isUnsure ? 'repeated change' : undefined)
         const shown = this.#shown(document, outcome, `the answer to ${what}`)
         change.answerLog = new Set(shown.log)
         change.ackedMs = Math.min(change.ackedMs, world.timeline.nowMs)
-        if (change.isStrict) document.isFresh(shown, change.begunMs, `the answer to ${what}`)
+        document.isFresh({ log: shown.log, begunMs: change.begunMs, mayBeOld }, `the answer to ${what}`)
         done(true)
       },
     )
   }
 
+  #whyMayMiss({ w, sloppy }: Quorum, written: Written): Excuse | undefined {
+    return this.#deps.world.whyQuorumsMiss(sloppy, written) ?? (w === 1 ? 'small quorums' : undefined)
+  }
+
+  #settle(removal: Removal, quorum: Quorum, outcome: Written | Failure | undefined): void {
+    if (outcome?.status === 'error') removal.isRefused = writtenOf(outcome) === 'no'
+    if (outcome?.status !== 'ok') return
+    removal.ackedMs = this.#deps.world.timeline.nowMs
+    removal.endedMs = Math.min(removal.endedMs, removal.ackedMs)
+    removal.mayBeMissed = this.#whyMayMiss(quorum, outcome)
+  }
+
   #read(document: DocumentCheck, r: 'quorum' | 'all', done: (isOk: boolean) => void): void {
-    const begunMs = this.#deps.world.timeline.nowMs
+    const { world } = this.#deps
+    const begunMs = world.timeline.nowMs
+    const sloppy = r === 'quorum' && this.#prng.chance(world.config.sloppiness)
     const what = `a read at r=${r}`
     this.#ask<Found>(
       what,
-      ({ node }, deadlineMs, answer) =>
-        node?.get({ ...nameOf(document), r, sloppy: false, deadlineMs }, answer),
+      ({ node }, deadlineMs, answer) => node?.get({ ...nameOf(document), r, sloppy, deadlineMs }, answer),
       (outcome) => {
         if (outcome?.status !== 'ok') return done(false)
         const shown = this.#shown(document, outcome, what)
-        if (r === 'all' && !this.#deps.world.mayHaveLostWrites) document.isComplete(shown, what)
-        else document.isFresh(shown, begunMs, what)
-        document.keepsTouches(shown, begunMs, this.#latestClockMs(), what)
+        const mayBeOld = world.whyQuorumsMiss(sloppy, outcome)
+        const read = { log: shown.log, begunMs, mayBeOld, isFinal: r === 'all' && !world.mayHaveLostWrites }
+        document.isFresh(read, what)
+        if (r === 'quorum') document.falsify(read)
+        if (mayBeOld === undefined) document.keepsTouches(shown, begunMs, this.#latestClockMs(), what)
         done(true)
       },
     )
@@ -302,21 +325,27 @@ export class DocumentScenario {
   }
 
   #delete(document: DocumentCheck, quorum: Quorum, done: (isOk: boolean) => void): void {
-    const { timeline } = this.#deps.world
+    const { timeline, removals } = this.#deps.world
+    const operation = Buffer.from(`delete-${++this.#deletes}`)
     const fields = {
       ...NO_VALUE,
+      operation,
       ...nameOf(document),
       ...quorum,
       kind: 'delete',
       returnObject: false,
     } as const
-    const acknowledged = document.removing(timeline.nowMs, quorum.w !== 1 && !quorum.sloppy)
+    const removal = document.removing(timeline.nowMs)
+    const answered = removals.follow(operation, () => {
+      removal.endedMs = timeline.nowMs
+    })
     this.#ask<Written>(
       'a delete',
       (host, deadlineMs, answer) =>
         host.node?.write({ ...fields, wallMs: host.timeMs(), deadlineMs }, answer),
-      (outcome) => {
-        if (outcome?.status === 'ok') acknowledged(timeline.nowMs)
+      (outcome, timeoutMs) => {
+        answered(outcome, timeoutMs)
+        this.#settle(removal, quorum, outcome)
         done(outcome?.status === 'ok')
       },
     )
@@ -348,22 +377,23 @@ export class DocumentScenario {
   #ask<Outcome extends { status: 'ok' }>(
     what: string,
     send: (host: SimHost, deadlineMs: number, answer: (outcome: Outcome | Failure) => void) => void,
-    ended: (outcome: Outcome | Failure | undefined) => void,
+    ended: (outcome: Outcome | Failure | undefined, timeoutMs: number) => void,
   ): void {
     const { hosts, timeline } = this.#deps.world
     const host = this.#prng.pick(hosts)
+    const timeoutMs = this.#prng.pick(TIMEOUTS_MS)
     const end = (outcome?: Outcome | Failure) => {
       timeline.trace.detail(
         timeline.nowMs,
         () => `${what} at ${host.name}: ${outcome?.status === 'error' ? outcome.code : outcome?.status}`,
       )
-      ended(outcome)
+      ended(outcome, timeoutMs)
     }
     this.#caller.ask<Outcome>(
       {
         host,
         what: `${what} at ${host.name}`,
-        timeoutMs: this.#prng.pick(TIMEOUTS_MS),
+        timeoutMs,
         answered: end,
         silence: end,
       },
@@ -381,7 +411,7 @@ export class DocumentScenario {
     document.needsExpiry = expiryMs === Number.POSITIVE_INFINITY
     if (object !== undefined && readObject(object).siblings.length > 1)
       this.#deps.counters.count('documents joined')
-    document.shown(shown, where)
+    document.shown(shown, this.#deps.world.timeline.nowMs, where)
     return shown
   }
 }

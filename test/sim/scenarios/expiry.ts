@@ -1,7 +1,7 @@
 /** Clients that write values with ends, touch, read and delete them, on clocks that are far apart and are set back. */
 import type { Found, WriteRequest, Written } from '../../../src/node/requests.js'
 import { Caller, type ClientWorld } from '../caller.js'
-import { CACHE, ExpiryCheck, SESSIONS, Session } from '../check/expiry-check.js'
+import { CACHE, ExpiryCheck, SESSIONS, Session, type Value } from '../check/expiry-check.js'
 import type { WriteHistory } from '../check/watch-check.js'
 import type { RunUntil } from '../final-phase.js'
 import type { SimHost } from '../host.js'
@@ -169,7 +169,7 @@ export class ExpiryScenario {
         const turn = {
           host,
           session,
-          sloppy: prng.chance(world.config.sloppiness / 2),
+          sloppy: prng.chance(world.config.sloppiness),
           next: () => this.#goOn(),
         }
         // Two puts at the same moment, through any two nodes.
@@ -183,7 +183,7 @@ export class ExpiryScenario {
   }
 
   #put(turn: Turn): void {
-    const { host, session, sloppy } = turn
+    const { host, session } = turn
     const expiryMs = this.#prng.chance(0.1) ? 0 : host.timeMs() + this.#prng.pick(TTLS_MS)
     // In a cache, a put that has not seen an earlier one may lose to it.
     const mayBeReplaced = session.removers > 0 || (session.bucket === CACHE && session.values.length > 0)
@@ -192,49 +192,60 @@ export class ExpiryScenario {
     this.#puts.set(`${session.bucket}/${session.key}/${value.name}`, this.#puts.size + 1)
     // A long name pushes the end out of the bytes that hash trees see of a version.
     const operation = Buffer.from(value.name.padEnd(this.#prng.pick([0, 64]), '.'))
-    this.#write(turn, { value: Buffer.from(value.name), operation, expiryMs }, () => {
-      if (!sloppy) value.promisedMs = Math.max(value.promisedMs, value.expiryMs)
-      removed?.()
+    this.#write(turn, { value: Buffer.from(value.name), operation, expiryMs }, (written) => {
+      this.#promise(turn, written, value, value.expiryMs)
+      removed?.(written)
     })
   }
 
+  #promise({ sloppy }: Turn, written: Written, value: Value, expiryMs: number): void {
+    if (this.#deps.world.whySloppy(sloppy, written) !== undefined) value.isSloppy = true
+    else value.promisedMs = Math.max(value.promisedMs, expiryMs)
+  }
+
   /** A delete or a replacing put begins. Call the result when it is acknowledged. */
-  #removing({ session, sloppy }: Turn): () => void {
+  #removing({ session, sloppy }: Turn): (written: Written) => void {
     session.removers++
     for (const value of session.values) value.mayBeReplaced = true
-    const seen = session.values.filter(({ promisedMs }) => promisedMs > 0 && !sloppy)
-    return () => {
+    const seen = session.values.filter(({ promisedMs }) => promisedMs > 0)
+    return (written) => {
       session.removers--
+      if (this.#deps.world.whySloppy(sloppy, written) !== undefined) return
       for (const value of seen) value.isReplaced = true
     }
   }
 
   #touch(turn: Turn): void {
     const { host, session, sloppy } = turn
-    const { counters, violations } = this.#deps
+    const { counters, violations, world } = this.#deps
     const expiryMs = host.timeMs() + this.#prng.pick(TTLS_MS)
-    const judge = this.#check.reading(session, !sloppy && this.#deps.world.quorumsMeet)
+    const judge = this.#check.reading(session)
     session.touchEnds.add(expiryMs)
-    this.#write(turn, { kind: 'touch', expiryMs, returnObject: true }, ({ object }, wallMs) => {
-      for (const [value, shownExpiryMs] of judge(object, wallMs)) {
+    this.#write(turn, { kind: 'touch', expiryMs, returnObject: true }, (written, wallMs) => {
+      for (const [value, shownExpiryMs] of judge(
+        written.object,
+        wallMs,
+        world.whyQuorumsMiss(sloppy, written),
+      )) {
         counters.count('touches acknowledged')
         if (shownExpiryMs < expiryMs)
           violations.add('expiry', `a touch has not raised the end of ${value.name}`)
         value.touches.push({ expiryMs: shownExpiryMs, clockMs: this.#check.promisesFrom() })
-        if (!sloppy) value.promisedMs = Math.max(value.promisedMs, shownExpiryMs)
+        this.#promise(turn, written, value, shownExpiryMs)
       }
     })
   }
 
   #get({ host, session, sloppy, next }: Turn): void {
-    const judge = this.#check.reading(session, !sloppy && this.#deps.world.quorumsMeet)
+    const judge = this.#check.reading(session)
     this.#caller.ask<Found>(
       {
         host,
         what: `get of ${session.key} at ${host.name}`,
         timeoutMs: TIMEOUT_MS,
         answered: (outcome) => {
-          if (outcome.status === 'ok') judge(outcome.object, host.timeMs())
+          if (outcome.status === 'ok')
+            judge(outcome.object, host.timeMs(), this.#deps.world.whyQuorumsMiss(sloppy, outcome))
           next()
         },
         silence: next,

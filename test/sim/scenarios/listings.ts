@@ -82,7 +82,12 @@ export class ListingScenario {
   #page(host: SimHost, range: SimRange, after: string | undefined): void {
     const { world, ledger, counters } = this.#deps
     const r = Math.floor(world.n / 2) + 1
-    const asked = { begunAt: ledger.step(), begunAtMs: world.timeline.nowMs, r, strict: !world.mayShowOld(r) }
+    const asked = {
+      begunAt: ledger.step(),
+      begunAtMs: world.timeline.nowMs,
+      r,
+      mayBeOld: world.whyOutdated(r),
+    }
     const limit = this.#prng.pick([1, 2, 3, 100])
     this.#caller.list(host, requestOf(range, after, limit), {
       timeoutMs: this.#prng.pick([300, 5_000]),

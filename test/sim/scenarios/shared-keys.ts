@@ -131,10 +131,10 @@ export class SharedKeyScenario {
   #get(key: SharedKeyCheck, r: 'quorum' | 'all', done: (isOk: boolean) => void): void {
     const { world, violations } = this.#deps
     const begunMs = world.timeline.nowMs
-    const mayBeOld = !world.quorumsMeet
+    const sloppy = r === 'quorum' && this.#prng.chance(world.config.sloppiness)
     this.#ask<Found>(
       `get of ${key.key} at r=${r}`,
-      ({ node }, deadlineMs, answer) => node?.get({ ...nameOf(key), r, sloppy: false, deadlineMs }, answer),
+      ({ node }, deadlineMs, answer) => node?.get({ ...nameOf(key), r, sloppy, deadlineMs }, answer),
       (outcome, host, where) => {
         if (outcome?.status !== 'ok') return done(false)
         const { live, context } = versionsOf(outcome.object)
@@ -143,8 +143,10 @@ export class SharedKeyScenario {
         if (live.some(({ expiryMs = NEVER }) => expiryMs <= host.timeMs()))
           violations.add('expiry', `${where} shows a value after its end`)
         const latestWallMs = Math.max(...world.allHosts.map(({ clock }) => clock.latestWallMs))
-        const owes = mayBeOld || !world.quorumsMeet ? 'none' : r === 'all' ? 'all' : 'strict'
-        key.read({ shown, begunMs, latestWallMs, owes }, where)
+        const mayBeOld = world.whyQuorumsMiss(sloppy, outcome)
+        const read = { shown, begunMs, latestWallMs, mayBeOld, isFinal: r === 'all' }
+        key.read(read, where)
+        if (r === 'quorum') key.falsify(read)
         if (context.length > 0) this.#held.set(key, { context: Uint8Array.from(context), shown })
         done(true)
       },
@@ -167,16 +169,21 @@ export class SharedKeyScenario {
     const { world, counters } = this.#deps
     const prng = this.#prng
     const held = kind === 'put' ? this.#held.get(key) : undefined
-    const sloppy = prng.chance(world.config.sloppiness / 4)
+    const sloppy = prng.chance(world.config.sloppiness)
     const ttlMs = kind !== 'delete' && prng.chance(0.2) ? prng.pick(TTLS_MS) : undefined
     const id = ++this.#begun
     const write: SharedWrite = {
-      ...{ id, kind, isStrict: !sloppy, seen: held?.shown ?? [], begunMs: world.timeline.nowMs },
-      ...{ expiryMs: NEVER, ackedMs: NEVER, isRefused: false },
+      ...{ id, kind, mayBeMissed: undefined, seen: held?.shown ?? [], begunMs: world.timeline.nowMs },
+      ...{ expiryMs: NEVER, ackedMs: NEVER, endedMs: NEVER, isRefused: false },
     }
     key.writes.push(write)
     const fields = { [fieldOf(id)]: true }
-    const operation = prng.chance(0.5) ? Buffer.from(`shared-${id}`) : undefined
+    const removes = kind === 'set' || kind === 'delete'
+    const operation = prng.chance(0.5) || removes ? Buffer.from(`shared-${id}`) : undefined
+    const ended = () => {
+      write.endedMs = world.timeline.nowMs
+    }
+    const answered = removes ? world.removals.follow(operation!, ended) : undefined
     this.#ask<Written>(
       `${sloppy ? 'sloppy ' : ''}${kind} ${id} of ${key.key}${ttlMs ? ` for ${ttlMs} ms` : ''}`,
       (host, deadlineMs, answer) => {
@@ -199,9 +206,11 @@ export class SharedKeyScenario {
         host.node?.write({ ...request, ...value, kind: kind === 'set' ? 'replace' : 'put' }, answer)
       },
       (outcome) => {
+        answered?.(outcome, TIMEOUT_MS)
         if (outcome?.status === 'error') write.isRefused = writtenOf(outcome) === 'no'
         if (outcome?.status === 'ok') {
           write.ackedMs = world.timeline.nowMs
+          write.mayBeMissed = world.whyQuorumsMiss(sloppy, outcome)
           counters.count(`shared ${kind} acknowledged`)
         }
         done()

@@ -1,14 +1,15 @@
 /**
  * Sites that are far apart, and are cut off or lost as a whole. A client in each writes with `local` and `zones`.
  *
- *   own writes   a strict `local` read shows the last strict `local` write that its site has acknowledged
+ *   own writes   a `local` read shows the last `local` write that its site has acknowledged, unless one of them is sloppy
  *   two zones    a `zones` write is on the disks of two zones when it is acknowledged, and outside a site that is lost
  */
 import { encodeAttributes, makeRowKey } from '../../../src/kernel/index.js'
 import type { Failure, Found, Written } from '../../../src/node/requests.js'
 import { versionsOf } from '../../../src/server/values.js'
 import { Caller, type ClientWorld } from '../caller.js'
-import { hasOwnersApart, SITES, siteOf, zonesHolding } from '../check/site-check.js'
+import type { Excuse } from '../check/excuses.js'
+import { ownerZones, SITES, siteOf, zonesHolding } from '../check/site-check.js'
 import type { SimHost } from '../host.js'
 import type { Prng } from '../prng.js'
 import { ScenarioScheduler } from './scheduler.js'
@@ -30,6 +31,8 @@ const FIXED = {
 interface Counter {
   readonly key: string
   acknowledged: number
+  /** When the acknowledged write began. */
+  begunMs: number
   /** False once a write has an unknown outcome: it could still replace a later one. */
   isOpen: boolean
 }
@@ -40,8 +43,8 @@ export class SiteScenario {
   readonly #caller: Caller
   readonly #scheduler: ScenarioScheduler
   readonly #zones: readonly string[]
-  /** The keys of acknowledged `zones` writes. */
-  readonly #spread: string[] = []
+  /** The keys of acknowledged `zones` writes, and when these began. */
+  readonly #spread = new Map<string, number>()
   #keys = 0
   #left: number
   #outages: number
@@ -81,9 +84,10 @@ export class SiteScenario {
   }
 
   /** A zone's only copy goes with its disk, and a member that changes its zone takes its copies along. */
-  get #isPromised(): boolean {
+  #mayHaveLost(zone: string, sinceMs: number): boolean {
     const { world } = this.#deps
-    return !world.hasLostAnything && !world.hasOtherZones && !world.mayShowOld(1)
+    const hasLost = (host: SimHost) => this.#zoneOf(host) === zone && world.hasLostSince(host, sinceMs)
+    return world.hasOtherZones || world.allHosts.some(hasLost)
   }
 
   #outage(): void {
@@ -107,15 +111,16 @@ export class SiteScenario {
       world.startLater(host, forMs)
     }
     // A change of the members or of N may put all copies into one zone.
-    if (!world.hasChanged) for (const key of this.#spread) this.#mustSurvive(key, [zone])
+    if (!world.hasChanged) for (const key of this.#spread.keys()) this.#mustSurvive(key, [zone])
   }
 
   #mustSurvive(key: string, lost: readonly string[]): void {
     const { world, violations, counters } = this.#deps
-    if (!this.#isPromised || world.isBuffered) return
+    if (world.isBuffered) return
     const holding = [...zonesHolding(world, makeRowKey(BUCKET, Buffer.from(key)))]
     counters.count('zones writes checked')
-    const fatal = lost.find((zone) => holding.every((other) => other === zone))
+    const lossy = this.#zones.filter((zone) => this.#mayHaveLost(zone, this.#spread.get(key)!))
+    const fatal = lost.find((zone) => [...holding, ...lossy].every((other) => other === zone))
     if (fatal !== undefined)
       violations.add('sites', `${key} was written with w=zones, and no disk outside ${fatal} has it`)
   }
@@ -134,13 +139,14 @@ export class SiteScenario {
         if (counters.length > 0 && prng.chance(0.4))
           return this.#read(prng.pick(hosts), prng.pick(counters), next)
         if (counters.at(-1)?.isOpen !== true || prng.chance(0.2))
-          counters.push({ key: `${zone}${this.#keys++}`, acknowledged: 0, isOpen: true })
+          counters.push({ key: `${zone}${this.#keys++}`, acknowledged: 0, begunMs: 0, isOpen: true })
         const counter = counters.at(-1)!
         const number = counter.acknowledged + 1
-        const sloppy = prng.chance(world.config.sloppiness / 4)
-        this.#write(prng.pick(hosts), counter.key, { w: 'local', sloppy, number }, (isOk) => {
-          counter.isOpen = isOk && !sloppy
-          if (counter.isOpen) counter.acknowledged = number
+        const sloppy = prng.chance(world.config.sloppiness)
+        const begunMs = world.timeline.nowMs
+        this.#write(prng.pick(hosts), counter.key, { w: 'local', sloppy, number }, (written) => {
+          counter.isOpen = written !== undefined && world.whySloppy(sloppy, written) === undefined
+          if (counter.isOpen) Object.assign(counter, { acknowledged: number, begunMs })
           this.#read(prng.pick(hosts), counter, next)
         })
       },
@@ -148,19 +154,18 @@ export class SiteScenario {
   }
 
   #writeToZones(host: SimHost, done: () => void): void {
-    const { config } = this.#deps.world
+    const { config, timeline } = this.#deps.world
     const key = `z${this.#keys++}`
-    const isApart = () =>
-      host.node !== undefined &&
-      hasOwnersApart(host.node.ring(), makeRowKey(BUCKET, Buffer.from(key)), config.sites)
+    const begunMs = timeline.nowMs
+    const isApart = () => new Set(this.#ownerZones(host, key)).size > 1
     const wasApart = isApart()
     this.#write(
       host,
       key,
       { w: 'zones', sloppy: this.#prng.chance(config.sloppiness), number: 1 },
-      (isOk) => {
-        if (isOk && wasApart && isApart()) {
-          this.#spread.push(key)
+      (written) => {
+        if (written !== undefined && wasApart && isApart()) {
+          this.#spread.set(key, begunMs)
           this.#mustSurvive(key, this.#zones)
         }
         done()
@@ -168,11 +173,16 @@ export class SiteScenario {
     )
   }
 
+  #ownerZones({ node }: SimHost, key: string): string[] {
+    const { sites } = this.#deps.world.config
+    return node === undefined ? [] : ownerZones(node.ring(), makeRowKey(BUCKET, Buffer.from(key)), sites)
+  }
+
   #write(
     host: SimHost,
     key: string,
     { number, ...how }: { w: 'local' | 'zones'; sloppy: boolean; number: number },
-    done: (isOk: boolean) => void,
+    done: (written: Written | undefined) => void,
   ): void {
     const kind = number === 1 ? 'put' : 'replace'
     const request = {
@@ -188,34 +198,48 @@ export class SiteScenario {
       (deadlineMs, answer) => host.node?.write({ ...request, wallMs: host.timeMs(), deadlineMs }, answer),
       (outcome) => {
         if (outcome !== undefined) this.#deps.counters.count(`${how.w} writes acknowledged`)
-        done(outcome !== undefined)
+        done(outcome)
       },
     )
   }
 
-  #read(host: SimHost, { key, acknowledged }: Counter, done: () => void): void {
-    const { violations, counters } = this.#deps
-    const request = { bucket: BUCKET, key: Buffer.from(key), r: 'local', sloppy: false } as const
-    const wasPromised = this.#isPromised
+  #read(host: SimHost, { key, acknowledged, begunMs }: Counter, done: () => void): void {
+    const { violations, counters, world } = this.#deps
+    const sloppy = this.#prng.chance(world.config.sloppiness)
+    const request = { bucket: BUCKET, key: Buffer.from(key), r: 'local', sloppy } as const
+    const wasOutdated = world.whyOutdated(1)
     this.#ask<Found>(
       host,
       `local read of ${key}`,
       (deadlineMs, answer) => host.node?.get({ ...request, deadlineMs }, answer),
       (found) => {
-        if (found === undefined || !wasPromised || !this.#isPromised) return done()
-        const shown = Math.max(
-          0,
-          ...versionsOf(found.object).live.map(({ value }) => Number(Buffer.from(value))),
-        )
-        counters.count('local reads checked')
-        if (shown < acknowledged)
-          violations.add(
-            'sites',
-            `a local read of ${key} at ${host.name} shows write ${shown}, after its site acknowledged ${acknowledged}`,
-          )
+        if (found === undefined || acknowledged === 0) return done()
+        const excuse = world.whySloppy(sloppy, found) ?? wasOutdated ?? this.#whyLost(host, key, begunMs)
+        const judge = (shown: number) => {
+          if (shown < acknowledged && excuse === undefined)
+            violations.add(
+              'sites',
+              `a local read of ${key} at ${host.name} shows write ${shown}, after its site acknowledged ${acknowledged}`,
+            )
+        }
+        judge(Math.max(0, ...versionsOf(found.object).live.map(({ value }) => Number(Buffer.from(value)))))
+        violations.falsify('sites', [acknowledged - 1], judge, () => excuse)
+        if (excuse === undefined) counters.count('local reads checked')
         done()
       },
     )
+  }
+
+  /** With two owners in the zone, a write outlasts the loss of one disk. */
+  #whyLost(host: SimHost, key: string, sinceMs: number): Excuse | undefined {
+    const { world } = this.#deps
+    const zone = this.#zoneOf(host)
+    const zones = this.#ownerZones(host, key)
+    const copies = zones.filter((other) => other === zone).length
+    if (copies > 1 && !world.hasChanged && !world.isBuffered) return undefined
+    // Without an owner in the zone, `local` is a quorum of all owners.
+    const holding = copies === 0 || world.hasChanged ? this.#zones : [zone]
+    return holding.some((one) => this.#mayHaveLost(one, sinceMs)) ? "site's only copy" : undefined
   }
 
   /** The outcome is undefined unless the request succeeded. */

@@ -6,7 +6,7 @@ import { BUCKET, type ClientWorld } from '../caller.js'
 import { SHARED } from '../check/shared-key-check.js'
 import { Holdings, Picture, type Range, type WriteHistory } from '../check/watch-check.js'
 import type { RunUntil } from '../final-phase.js'
-import { nameInValue, valueBytesOf } from '../ledger.js'
+import { idInValue, valueBytesOf } from '../ledger.js'
 import type { Prng } from '../prng.js'
 import { QuietKeys } from '../quiet-keys.js'
 import { type Habits, type Place, Watcher } from '../watcher.js'
@@ -188,11 +188,10 @@ function ledgerHistory({ ledger }: ClientWorld): WriteHistory {
       return ledger.size
     },
     numberOf(key, { value }) {
-      const name = nameInValue(value)
-      const entry = name && ledger.find(name.id)
-      if (name === undefined || entry?.key !== key || entry.outcome === 'refused') return undefined
-      const isIntact = Buffer.compare(valueBytesOf(name.id, name.attempt, entry.valueBytes), value) === 0
-      return isIntact ? name.id : undefined
+      const entry = ledger.find(idInValue(value) ?? 0)
+      if (entry?.key !== key || entry.outcome === 'refused') return undefined
+      const isIntact = Buffer.compare(valueBytesOf(entry.id, entry.valueBytes), value) === 0
+      return isIntact ? entry.id : undefined
     },
     liveKeys: () => [],
   }

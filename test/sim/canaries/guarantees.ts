@@ -1,0 +1,231 @@
+/** For each row of the tables in docs/guarantees.md, bugs that break it while all else has its default. */
+import type { Name } from '../features.js'
+import { BUFFERED_CANARIES } from './buffered.js'
+import { type Canary, CROWD, type Focus, type Patch, plus } from './canary.js'
+import { PROTOCOL_CANARIES } from './protocol.js'
+import { STORAGE_CANARIES } from './storage.js'
+
+const QUORUM = 'src/protocol/coordinator/quorum.js'
+const COORDINATOR = 'src/node/requests/coordinator.js'
+const SLOPPY_GETS = 'const sloppy = request.sloppy ?? set?.sloppy ?? true;'
+
+/** N=3, sloppy quorums of two, and every option of the nodes as shipped. */
+function byDefault(names: readonly Name[], nodes = 3): Focus {
+  return plus(CROWD, ['as-shipped', 'sloppy', ...names], { sloppiness: 1, nodes, keys: 4, thinkMs: 40 })
+}
+
+/** Nodes are cut off for long enough that their requests go on without them. */
+const APART = byDefault(['partition-halves', 'partition-single'], 5)
+
+function patchesOf(name: string): readonly Patch[] {
+  return [...PROTOCOL_CANARIES, ...STORAGE_CANARIES, ...BUFFERED_CANARIES].find((one) => one.name === name)!
+    .patches
+}
+
+function unavailable(name: string, description: string, title: string, patch: Patch): Canary[] {
+  return [{ name, description, test: { file: 'unit/availability', title }, patches: [patch] }]
+}
+
+/** By the first cell of the row. */
+export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
+  '`get`': unavailable('gets-are-strict', 'No fallback counts for a get.', 'gets work as the table says', {
+    file: COORDINATOR,
+    find: SLOPPY_GETS,
+    replace: 'const sloppy = false;',
+  }),
+  '`get` with `r=one`': unavailable(
+    'get-ignores-r',
+    'A get waits for a quorum, whatever it asked for.',
+    'gets with r=one work as the table says',
+    {
+      file: COORDINATOR,
+      find: 'const r = request.r ?? this.#defaultOf(set?.r);',
+      replace: "const r = 'quorum';",
+    },
+  ),
+  '`put`, `delete` with a context, `update`, `change`': unavailable(
+    'hints-never-count',
+    'No fallback counts for a quorum.',
+    'writes work as the table says',
+    { file: QUORUM, find: 'this.#sloppy = sloppy;', replace: 'this.#sloppy = false;' },
+  ),
+  'the same with `w=one` (`update`: and `r=one`)': unavailable(
+    'one-is-a-quorum',
+    'The word `one` asks for a quorum.',
+    'writes with w=one work as the table says',
+    {
+      file: QUORUM,
+      find: "if (choice === 'one')\n        return 1;",
+      replace: "if (choice === 'one') return quorum(n);",
+    },
+  ),
+  '`set` and `replace=true`, with any `w`': unavailable(
+    'set-reads-only-w',
+    'A replacing put with w=one reads one owner, and leaves what the others hold.',
+    'replacing puts work as the table says',
+    {
+      file: 'src/node/requests/write-runner.js',
+      find: 'findsContext ? majority :',
+      replace: 'false ? majority :',
+    },
+  ),
+  '`delete` without a context and `touch`, with any `w`': unavailable(
+    'delete-trusts-fallbacks',
+    'A delete succeeds because fallbacks know nothing of the key.',
+    'deletes without a context and touches work as the table says',
+    { file: 'src/protocol/coordinator/read-then-write.js', find: 'this.ownersRead === 0', replace: 'false' },
+  ),
+  'calls in a bucket with `sloppy: false`': unavailable(
+    'strict-bucket-is-sloppy',
+    'A get ignores that its bucket is strict.',
+    'strict buckets work as the table says',
+    { file: COORDINATOR, find: SLOPPY_GETS, replace: 'const sloppy = true;' },
+  ),
+  'calls of atomic keys, locks too': unavailable(
+    'atomic-needs-all',
+    'An atomic key is refused while one owner is down.',
+    'atomic keys work as the table says',
+    {
+      file: 'src/protocol/atomic/electorate.js',
+      find: 'let missing = quorum(list.length);',
+      replace: 'let missing = list.length;',
+    },
+  ),
+  'listings, `clear`, export': unavailable(
+    'listing-needs-all',
+    'A listing is refused while one owner is down.',
+    'listings work as the table says',
+    {
+      file: 'src/protocol/coordinator/list.js',
+      find: 'shortfallOf(voters, r,',
+      replace: "shortfallOf(voters, 'all',",
+    },
+  ),
+  'the start of a watch': unavailable(
+    'watch-needs-all',
+    'A watch does not start while one member is down.',
+    'watches start as the table says',
+    {
+      file: 'src/node/watch/topic.js',
+      find: 'hasMajorities(membership.ring, isLive)',
+      replace: 'membership.ring.members.every(isLive)',
+    },
+  ),
+  '`fsync` (default)': [
+    {
+      name: 'default-write-is-not-synced',
+      description: 'As acks-before-sync.',
+      breaks: ['A6'],
+      focus: byDefault([]),
+      patches: patchesOf('acks-before-sync'),
+    },
+  ],
+  '`os`': [
+    {
+      name: 'os-write-is-not-written',
+      description: 'As replica-acks-early.',
+      breaks: ['A6'],
+      focus: byDefault(['unsynced-os', 'slow-disk']),
+      patches: patchesOf('replica-acks-early'),
+    },
+  ],
+  '`buffered`': [
+    {
+      name: 'buffered-write-is-on-no-disk',
+      description: 'As no-durable-copy.',
+      breaks: ['A6'],
+      focus: byDefault(['buffered']),
+      patches: patchesOf('no-durable-copy'),
+    },
+  ],
+  '`memory`': [
+    {
+      name: 'memory-write-is-on-one-node',
+      description: 'As acks-at-one-less.',
+      breaks: ['A1'],
+      focus: byDefault(['memory', 'partition-single', 'kill']),
+      patches: patchesOf('acks-at-one-less'),
+    },
+  ],
+  'R + W > N (the default), and the answers are not marked sloppy': [
+    {
+      name: 'default-read-asks-one',
+      description: 'A read that may be sloppy is answered by one node.',
+      breaks: ['A1', 'A2', 'A3'],
+      focus: byDefault(['partition-single', 'reset']),
+      patches: [
+        {
+          file: 'src/protocol/coordinator/read.js',
+          find: 'new QuorumTally(placement.owners, request.needed, request.sloppy)',
+          replace: 'new QuorumTally(placement.owners, request.sloppy ? 1 : request.needed, request.sloppy)',
+        },
+      ],
+    },
+    {
+      name: 'context-covers-what-others-replaced',
+      description:
+        "A write's context covers the values that other clients have replaced, and not their replacements. Releases up to 0.3.0 lost writes so.",
+      breaks: ['A1', 'A2'],
+      focus: APART,
+      patches: [
+        {
+          file: 'src/kernel/object.js',
+          find: 'if (covered.length === siblings.length)',
+          replace: 'if (true)',
+        },
+      ],
+    },
+  ],
+  'R + W ≤ N, for example `r=one`': [
+    {
+      name: 'replicas-never-synchronise',
+      description: 'Anti-entropy starts no exchange.',
+      breaks: ['A4'],
+      focus: byDefault(['kill', 'partition-single']),
+      patches: [
+        {
+          file: 'src/protocol/anti-entropy/schedule.js',
+          find: 'due(nowMs, isFree) {',
+          replace: 'due(nowMs, isFree) { return undefined;',
+        },
+      ],
+    },
+  ],
+  'so many owners are down that other nodes count in their place (sloppy quorum)': [
+    {
+      name: 'sloppy-read-is-unmarked',
+      description: 'A read for which a fallback counted does not say so.',
+      breaks: ['A1', 'A2', 'A3'],
+      focus: APART,
+      patches: [
+        {
+          file: 'src/protocol/coordinator/read.js',
+          find: 'markedIf(this.#tally.restsOnFallbacks,',
+          replace: 'markedIf(false,',
+        },
+      ],
+    },
+    {
+      name: 'forwarded-answer-is-unmarked',
+      description: 'The mark is lost on the way from the coordinator to the node that the client asked.',
+      breaks: ['A1', 'A2', 'A3', 'A6'],
+      focus: APART,
+      patches: [
+        {
+          file: 'src/node/requests/forward-handler.js',
+          find: 'return sloppy === true &&',
+          replace: 'return false &&',
+        },
+      ],
+    },
+  ],
+  '`buffered` or `memory`, after a crash': [
+    {
+      name: 'crashed-owner-counts-at-once',
+      description: 'As killed-buffered-node-counts.',
+      breaks: ['A1', 'A2', 'A3'],
+      focus: { ...byDefault(['memory', 'kill', 'partition-single']), keys: 8, thinkMs: 5, writes: 400 },
+      patches: patchesOf('killed-buffered-node-counts'),
+    },
+  ],
+}

@@ -1,0 +1,29 @@
+/**
+ * The cases in which a checker accepts an answer that lacks a write, or shows a replaced one. Each has the words with
+ * which docs/guarantees.md names it, and a test finds them there. A checker may use no other.
+ */
+export const EXCUSES = {
+  'not acknowledged': 'A write that is still in progress, or that failed',
+  'small quorums': 'R + W ≤ N',
+  sloppy: 'so many owners are down that other nodes count in their place',
+  'lost from memory': '`buffered` or `memory`, after a crash',
+  'on one disk': '**With `w=one`** the write is on a single disk',
+  'outdated node': 'Two kinds of node may answer `r=one` with old data',
+  'unmarked by an old release': 'the mark is reliable once every member runs 0.4.0',
+  'being deleted': 'A delete that is in progress, or that failed, may hide',
+  'replaced without a context': '`replace=true`, and a `DELETE` without a context',
+  expired: 'A value that has expired is missing',
+  'repeat without a name': '**Without a name**',
+  'repeat without a context': 'The write had no context (`replace=true`)',
+  'repeat after its replacement': 'it was replaced before the client sent it again',
+  'repeat after tombstone GC': 'The key was deleted between the attempts',
+  'repeat beyond the names in a context': 'had seen more than 24 recent named writes',
+  'repeat at an old release': 'A member runs a version of Rotunda that cannot recognise such copies',
+  'own earlier write': "A client's own earlier value may show as a sibling",
+  'repeated change': 'if the document is deleted between them',
+  'change beside a delete': '**A deleted document may come back**',
+  'delete at an old release': 'While a member runs 0.2.0, a concurrent change undoes a delete',
+  "site's only copy": "a site's only copy",
+} as const
+
+export type Excuse = keyof typeof EXCUSES

@@ -1,0 +1,47 @@
+/** How many of the falsified answers each checker has caught, and its excuses for the others. */
+import { LIES, type Lie } from './check/violation.js'
+
+/**
+ * In percent, for the ordinary and the small seeds of CI. Each is about three points below what they give, since any change
+ * of timing moves it a little. Raise it when a checker gets stricter.
+ */
+const LEAST_CAUGHT: Readonly<Record<Lie, readonly [ordinary: number, small: number]>> = {
+  A1: [0, 0],
+  A2: [0, 0],
+  A3: [0, 0],
+  expiry: [0, 0],
+  documents: [0, 0],
+  'deleted documents': [0, 0],
+  'shared keys': [0, 0],
+  'deleted shared keys': [0, 0],
+  sites: [0, 0],
+}
+
+/** Prints the shares. False if one has fallen, or an answer got through without an excuse. */
+export function tellShares(counts: ReadonlyMap<string, number>, areSmall: boolean): boolean {
+  const lines = (Object.keys(LIES) as Lie[]).flatMap((lie) =>
+    linesOf(lie, counts, LEAST_CAUGHT[lie][+areSmall]!),
+  )
+  for (const line of lines) console.log(line)
+  return !lines.some((line) => line.startsWith('error: '))
+}
+
+function linesOf(lie: Lie, counts: ReadonlyMap<string, number>, least: number): string[] {
+  const prefix = `falsified ${lie}: `
+  const verdicts = new Map(
+    [...counts].flatMap(([name, count]) =>
+      name.startsWith(prefix) ? [[name.slice(prefix.length), count] as const] : [],
+    ),
+  )
+  const all = [...verdicts.values()].reduce((sum, count) => sum + count, 0)
+  const percentOf = (verdict: string) => (100 * (verdicts.get(verdict) ?? 0)) / Math.max(1, all)
+  const excuses = [...verdicts.keys()]
+    .filter((verdict) => verdict !== 'caught')
+    .sort((a, b) => percentOf(b) - percentOf(a))
+  return [
+    `${lie}, ${LIES[lie]}: ${percentOf('caught').toFixed(1)} % of ${all} caught`,
+    ...excuses.map((excuse) => `  ${percentOf(excuse).toFixed(1).padStart(5)} % ${excuse}`),
+    ...(percentOf('caught') < least ? [`error: the share of ${lie} has fallen below ${least} %`] : []),
+    ...(verdicts.has('unexplained') ? [`error: guarantees.md has no excuse for some answers of ${lie}`] : []),
+  ]
+}
