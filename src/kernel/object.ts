@@ -289,9 +289,19 @@ export function contextAfterWrite(object: Uint8Array, dot: Dot, given: Uint8Arra
   const dots = covered.map(({ dot }) => dot)
   let at = 0
   const own = readContext(withSiblings(object, () => covered.includes(siblings[at++]!)))
-  const named = fingerprintBytes(own) > 0 ? own : given
-  const clock = clockOf(dots, clockIn(given), MOST_OWN_SPANS)
-  return Buffer.concat([named.subarray(0, fingerprintBytes(named)), clock])
+  // The write itself lacks the fingerprints of given versions that others had replaced here.
+  return Buffer.concat([...fingerprintsOf(own, given), clockOf(dots, clockIn(given), MOST_OWN_SPANS)])
+}
+
+/** The part before the clock of a context that has the fingerprints of these contexts, as far as they fit. */
+function fingerprintsOf(...contexts: readonly Uint8Array[]): Uint8Array[] {
+  const all: Uint8Array[] = []
+  for (const context of contexts)
+    for (let at = 2; at < fingerprintBytes(context) && all.length < MAX_NAMED; at += FINGERPRINT_BYTES) {
+      const one = context.subarray(at, at + FINGERPRINT_BYTES)
+      if (all.every((other) => Buffer.compare(one, other) !== 0)) all.push(one)
+    }
+  return all.length === 0 ? [] : [Uint8Array.of(WITH_FINGERPRINTS, all.length), ...all]
 }
 
 /** The siblings whose dots are in the context. */

@@ -153,7 +153,7 @@ function cellOf(outcome: unknown): string {
 }
 
 const page = readFileSync(new URL('../../../docs/guarantees.md', import.meta.url), 'utf8')
-const [head, , ...rows] = /^\| call \|[^]*?\n\n/m
+const [head, , ...rows] = /^\| call \|.*?\n\n/ms
   .exec(page)![0]
   .trim()
   .split('\n')

@@ -42,6 +42,8 @@ import {
   splitRowKey,
   type Write,
   writtenContext,
+  contextAfterWrite,
+  readContext,
   writtenContextBound,
 } from '../../src/kernel/index.js'
 import { bytes, written } from '../model/golden.js'
@@ -107,6 +109,18 @@ test('a client that goes on with the contexts of its own puts keeps a small cont
   }
   t.deepEqual(values(row), ['untouched', 'mine 1000'])
   t.true(context.length < 32, `${context.length} bytes`)
+})
+
+test("a write's context keeps the fingerprints of its given context, also of what others have replaced", (t) => {
+  const prunable = { beforeMs: 0, table: NONE }
+  const named = (text: string) => ({ ...value(text), operation: Buffer.from(text), operationIsClients: true, prunable })
+  // The first attempt of 'a' stays behind on another node.
+  const apart = put(NONE, FRESH, NONE, named('a'))
+  const first = put(NONE, ACTOR, NONE, named('a'))
+  const given = readContext(rowObject(first))
+  const both = put(put(first, ACTOR, given, named('other')), ACTOR, given, named('b'))
+  const context = contextAfterWrite(rowObject(both), { actor: ACTOR, counter: 3 }, given)
+  t.deepEqual(values(put(apart, FRESH, context, named('c'))), ['c'])
 })
 
 test('a row is sealed, marked and read in place', (t) => {

@@ -284,10 +284,20 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/kernel/object.js',
-        find: 'const named = fingerprintBytes(own) > 0 ? own : given;',
-        replace: 'const named = readContext(object);',
+        find: '...fingerprintsOf(own, given)',
+        replace: '...fingerprintsOf(readContext(object))',
       },
     ],
+  },
+  {
+    name: 'context-forgets-given-names',
+    description:
+      'The answer to a put lacks the fingerprint of a value that its client had seen and another had replaced: a second copy of that value stays.',
+    test: {
+      file: 'unit/kernel-face',
+      title: "a write's context keeps the fingerprints of its given context, also of what others have replaced",
+    },
+    patches: [{ file: 'src/kernel/object.js', find: '...fingerprintsOf(own, given)', replace: '...fingerprintsOf(own)' }],
   },
   {
     name: 'context-covers-the-unseen',

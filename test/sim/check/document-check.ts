@@ -68,6 +68,8 @@ export interface DocumentRead {
   readonly mayBeOld: Excuse | undefined
   /** The replicas have converged and no write was lost, so it owes every acknowledged change. */
   readonly isFinal?: boolean
+  /** The change that it is the answer to. */
+  readonly own?: SentChange
 }
 
 export interface DocumentKind {
@@ -196,14 +198,14 @@ export class DocumentCheck {
     )
   }
 
-  #whyMayLack(change: SentChange, { log, begunMs, mayBeOld, isFinal }: DocumentRead): Excuse | undefined {
-    if (change.ackedMs >= begunMs) return 'not acknowledged'
+  #whyMayLack(change: SentChange, { log, begunMs, mayBeOld, isFinal, own }: DocumentRead): Excuse | undefined {
+    if (change.ackedMs >= begunMs && change !== own) return 'not acknowledged'
     if (this.kind.isShortLived) return 'expired'
     const mayRemove = (removal: Removal) =>
       removal.change !== change &&
       removal.endedMs >= change.begunMs &&
       (removal.change === undefined || log.includes(removal.change.id))
-    const excuse = isFinal ? undefined : (mayBeOld ?? change.mayBeMissed)
+    const excuse = isFinal || change === own ? undefined : (mayBeOld ?? change.mayBeMissed)
     return excuse ?? (this.#removals.some(mayRemove) ? 'replaced without a context' : undefined)
   }
 

@@ -52,6 +52,8 @@ export class Session {
   readonly touchEnds = new Set<number>()
   /** Deletes and replacing puts that are under way, or whose fate is unknown. */
   removers = 0
+  /** All that have begun. */
+  removals = 0
 
   constructor(bucket: string, key: string) {
     this.bucket = bucket

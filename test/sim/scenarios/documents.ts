@@ -249,6 +249,7 @@ export class DocumentScenario {
       maxValueBytes: limits.valueBytes,
     }
     const what = `change ${change.id} (${change.kind} ${change.target})`
+    const begunMs = world.timeline.nowMs
     const hasAge = this.#repeatsLate && isNamed && change.attempts > 0
     change.attempts++
     const namesExpiry = world.config.sessions && document.needsExpiry && !this.isDone
@@ -280,7 +281,9 @@ export class DocumentScenario {
         const shown = this.#shown(document, outcome, `the answer to ${what}`)
         change.answerLog = new Set(shown.log)
         change.ackedMs = Math.min(change.ackedMs, world.timeline.nowMs)
-        document.isFresh({ log: shown.log, begunMs: change.begunMs, mayBeOld }, `the answer to ${what}`)
+        const read = { log: shown.log, begunMs, mayBeOld, own: change }
+        document.isFresh(read, `the answer to ${what}`)
+        document.falsify(read)
         done(true)
       },
     )

@@ -185,16 +185,20 @@ export class ExpiryScenario {
   #put(turn: Turn): void {
     const { host, session } = turn
     const expiryMs = this.#prng.chance(0.1) ? 0 : host.timeMs() + this.#prng.pick(TTLS_MS)
+    const isAlone = session.removers === 0
     // In a cache, a put that has not seen an earlier one may lose to it.
-    const mayBeReplaced = session.removers > 0 || (session.bucket === CACHE && session.values.length > 0)
+    const mayBeReplaced = !isAlone || (session.bucket === CACHE && session.values.length > 0)
     const removed = session.bucket === CACHE ? this.#removing(turn) : undefined
     const value = this.#check.put(session, expiryMs || Number.POSITIVE_INFINITY, mayBeReplaced)
+    const { removals } = session
     this.#puts.set(`${session.bucket}/${session.key}/${value.name}`, this.#puts.size + 1)
     // A long name pushes the end out of the bytes that hash trees see of a version.
     const operation = Buffer.from(value.name.padEnd(this.#prng.pick([0, 64]), '.'))
     this.#write(turn, { value: Buffer.from(value.name), operation, expiryMs }, (written) => {
       this.#promise(turn, written, value, value.expiryMs)
       removed?.(written)
+      const hasSeenAll = isAlone && session.removals === removals && !session.values.some(({ isSloppy }) => isSloppy)
+      if (hasSeenAll && this.#deps.world.whyQuorumsMiss(turn.sloppy, written) === undefined) value.mayBeReplaced = false
     })
   }
 
@@ -206,6 +210,7 @@ export class ExpiryScenario {
   /** A delete or a replacing put begins. Call the result when it is acknowledged. */
   #removing({ session, sloppy }: Turn): (written: Written) => void {
     session.removers++
+    session.removals++
     for (const value of session.values) value.mayBeReplaced = true
     const seen = session.values.filter(({ promisedMs }) => promisedMs > 0)
     return (written) => {

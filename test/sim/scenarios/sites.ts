@@ -213,7 +213,8 @@ export class SiteScenario {
       `local read of ${key}`,
       (deadlineMs, answer) => host.node?.get({ ...request, deadlineMs }, answer),
       (found) => {
-        if (found === undefined || acknowledged === 0) return done()
+        // Once a member has changed its zone, this client may write in one site and read in another.
+        if (found === undefined || acknowledged === 0 || world.hasOtherZones) return done()
         const excuse = world.whySloppy(sloppy, found) ?? wasOutdated ?? this.#whyLost(host, key, begunMs)
         const judge = (shown: number) => {
           if (shown < acknowledged && excuse === undefined)
