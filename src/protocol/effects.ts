@@ -111,6 +111,8 @@ export type Effect<Outcome = unknown> =
       readonly rowKey: Uint8Array
       readonly write: WriteFields
       readonly context: Uint8Array
+      /** An object that is merged first. If it is refused, so is the write. */
+      readonly base?: Uint8Array | undefined
       readonly hintFor?: readonly string[] | undefined
     }
   /**

@@ -4,11 +4,14 @@ import { type Failure, writtenOf } from '../../src/common/errors.js'
 import type { Explained } from '../../src/node/administration.js'
 import type { WriteRequest, Written } from '../../src/node/requests.js'
 import { checkChange } from '../../src/protocol/documents/change.js'
+import { versionsOf } from '../../src/server/values.js'
 import type { SimHost } from '../sim/host.js'
 import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from './scripted-cluster.js'
 
 const KEY = { bucket: BUCKET, key: Buffer.from('k') }
 const FIELDS = { ...KEY, operation: undefined, returnObject: false, wallMs: 1 }
+
+const NOT_BEGUN = { status: 'error', begun: false, code: 'NOT_READY', message: '', numbers: [] }
 
 function told(outcome: Written | Failure): string {
   return outcome.status === 'ok' ? 'ok' : `${outcome.code} ${writtenOf(outcome)}`
@@ -61,4 +64,30 @@ test('a delete or touch is refused if it reaches no owner, unless the fallbacks 
   t.is(write(cluster, fallback, 'touch'), 'ok')
   t.is(write(cluster, fallback, 'delete'), 'ok')
   t.is(write(cluster, fallback, 'delete'), 'ok')
+})
+
+test('a fallback that is short of room for hints still changes the document that it has read', (t) => {
+  const cluster = ScriptedCluster.formed(4, { hintBytes: 3_000 })
+  const increment = (host: SimHost, fields = {}) => {
+    const change = checkChange({ increment: { n: 1 }, set: fields })
+    const request = { ...FIELDS, change, maxValueBytes: 10_000, returnObject: true }
+    const { object } = cluster.ask<Written>(host, (node, deadlineMs, done) =>
+      node.changeDocument({ ...request, deadlineMs }, done),
+    ) as Written
+    return JSON.parse(Buffer.from(versionsOf(object).live[0]!.value).toString()).n
+  }
+  t.is(increment(cluster.hosts[0]!, { text: 'x'.repeat(1_600) }), 1)
+  const { preferenceList } = cluster.ask<Explained>(cluster.hosts[0]!, (node, deadlineMs, done) =>
+    node.explain({ ...KEY, deadlineMs }, done),
+  ) as Explained
+  const fallback = cluster.hosts.find(({ name }) => name === preferenceList[3]!.name)!
+  // The owners answer reads, but the fallback hears that none of them will coordinate.
+  cluster.filter((message, _from, _to, send) => {
+    if (message.type === 'forwardWrite') Object.assign(message, { type: 'forwardOffer' })
+    else if (message.type === 'forwardAccept') Object.assign(message, { type: 'forwardWriteDone', outcome: NOT_BEGUN })
+    else return false
+    send()
+    return true
+  })
+  t.is(increment(fallback), 2)
 })

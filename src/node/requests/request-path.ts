@@ -72,12 +72,16 @@ const FIRST_IDS = 3 * 2 ** 28
 
 const NOTHING = new Uint8Array(0)
 
+/** Of an operation whose result goes nowhere. */
+const UNAWAITED = { conversation: 0, peer: '', messageId: 0 } as const
+
 const DURABLE: Input = { kind: 'committed', fault: undefined }
 const BUFFERED: Input = { kind: 'committed', fault: undefined, buffered: true }
 
 /** True if the effect writes only tombstones. */
 function isRemoval(effect: Effect & { kind: 'write' | 'merge' }): boolean {
-  return effect.kind === 'write' ? effect.write.tombstone : liveCount(effect.object) === 0
+  if (effect.kind === 'merge') return liveCount(effect.object) === 0
+  return effect.write.tombstone && (effect.base === undefined || liveCount(effect.base) === 0)
 }
 
 /** True for the requests that `replicaWritten` or `replicaRow` answers. */
@@ -459,7 +463,8 @@ export class RequestPath {
     const fault = this.replica.refusal(() => isRemoval(effect))
     if (fault !== undefined) this.#route(conversation, { kind: 'committed', fault })
     else if (effect.kind === 'write') {
-      const { write, context } = effect
+      const { write, context, base } = effect
+      if (base !== undefined) this.replica.submit(rowKey, { kind: 'merge', ...UNAWAITED, object: base })
       this.replica.submit(rowKey, { kind: 'write', conversation, write, context })
     } else {
       const { object, completes = false, durable = false } = effect
@@ -485,7 +490,8 @@ export class RequestPath {
       : 'unavailable'
     if (fault !== undefined) this.#route(conversation, { kind: 'committed', fault })
     else if (effect.kind === 'write') {
-      const { write, context } = effect
+      const { write, context, base } = effect
+      if (base !== undefined) this.replica.hints.submit(rowKey, { kind: 'keep', ...UNAWAITED, object: base, targets })
       this.replica.hints.submit(rowKey, { kind: 'write', conversation, write, context, targets })
     } else {
       this.replica.hints.submit(rowKey, {

@@ -208,8 +208,7 @@ export class WriteMachine implements StateMachine<Written | Failure> {
     const hintFor = this.#isOwner ? undefined : this.#holders
     if (this.#task.kind === 'write') {
       const { write, context, base } = this.#task
-      if (base !== undefined) out.push({ kind: 'merge', conversation: 0, rowKey, object: base, hintFor })
-      out.push({ kind: 'write', conversation, rowKey, write, context, hintFor })
+      out.push({ kind: 'write', conversation, rowKey, write, context, base, hintFor })
     } else {
       this.#object = this.#task.object
       out.push({ kind: 'merge', conversation, rowKey, object: this.#task.object, hintFor })

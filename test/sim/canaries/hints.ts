@@ -93,6 +93,21 @@ export const HINT_CANARIES: readonly Canary[] = [
     ],
   },
   {
+    name: 'fallback-drops-what-it-read',
+    description: 'A fallback treats what it has read before a change as a spare hint, and begins the document anew.',
+    test: {
+      file: 'unit/unreached-owners',
+      title: 'a fallback that is short of room for hints still changes the document that it has read',
+    },
+    patches: [
+      {
+        file: 'src/node/requests/request-path.js',
+        find: "this.replica.hints.submit(rowKey, { kind: 'keep', ...UNAWAITED, object: base, targets });",
+        replace: "this.#storeHint({ kind: 'merge', conversation: 0, rowKey, object: base }, targets);",
+      },
+    ],
+  },
+  {
     name: 'hints-forgotten-at-a-start',
     description: 'Hints that are found on the disk at a start are never replayed.',
     breaks: ['A8'],

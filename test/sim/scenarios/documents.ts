@@ -248,7 +248,7 @@ export class DocumentScenario {
       returnObject: true,
       maxValueBytes: limits.valueBytes,
     }
-    const what = `change ${change.id} (${change.kind} ${change.target})`
+    const what = `change ${change.id} (${change.kind} ${change.target}) of ${document.key}`
     const begunMs = world.timeline.nowMs
     const hasAge = this.#repeatsLate && isNamed && change.attempts > 0
     change.attempts++
@@ -305,7 +305,7 @@ export class DocumentScenario {
     const { world } = this.#deps
     const begunMs = world.timeline.nowMs
     const sloppy = r === 'quorum' && this.#prng.chance(world.config.sloppiness)
-    const what = `a read at r=${r}`
+    const what = `a read of ${document.key} at r=${r}`
     this.#ask<Found>(
       what,
       ({ node }, deadlineMs, answer) => node?.get({ ...nameOf(document), r, sloppy, deadlineMs }, answer),
@@ -343,7 +343,7 @@ export class DocumentScenario {
       removal.endedMs = timeline.nowMs
     })
     this.#ask<Written>(
-      'a delete',
+      `a delete of ${document.key}`,
       (host, deadlineMs, answer) =>
         host.node?.write({ ...fields, wallMs: host.timeMs(), deadlineMs }, answer),
       (outcome, timeoutMs) => {
@@ -360,7 +360,7 @@ export class DocumentScenario {
     const begunMs = world.timeline.nowMs
     let expiryMs = 0
     this.#ask<Written>(
-      'a touch',
+      `a touch of ${document.key}`,
       (host, deadlineMs, answer) => {
         expiryMs = host.timeMs() + 2 * lifeOf(document)
         host.node?.write({ ...fields, wallMs: host.timeMs(), expiryMs, deadlineMs }, answer)
@@ -388,7 +388,7 @@ export class DocumentScenario {
     const end = (outcome?: Outcome | Failure) => {
       timeline.trace.detail(
         timeline.nowMs,
-        () => `${what} at ${host.name}: ${outcome?.status === 'error' ? outcome.code : outcome?.status}`,
+        () => `${what} at ${host.name}: ${outcome?.status === 'error' ? `${outcome.code}, written: ${writtenOf(outcome)}` : `${outcome?.status}${(outcome as Found | undefined)?.sloppy ? ', sloppy' : ''}`}`,
       )
       ended(outcome, timeoutMs)
     }
