@@ -119,6 +119,7 @@ export async function composeNode(
     allowedHosts: [config.advertise.host, ...config.allowHosts],
     allowedOrigins: config.allowOrigins,
     requireAuth: config.requireAuth,
+    anonymousNarrowTokens: config.anonymousNarrowTokens,
     requireClientCertificate: config.requireClientCertificate,
     certificate,
     version: VERSION,

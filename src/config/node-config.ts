@@ -36,6 +36,7 @@ export interface NodeConfig {
   readonly requireClientCertificate: boolean
   /** Clients are served only with a valid API token. */
   readonly requireAuth: boolean
+  readonly anonymousNarrowTokens: boolean
   /** Absolute. */
   readonly auditLog: string | undefined
   readonly keepAliveMs: number
@@ -98,6 +99,7 @@ export function nodeConfig({ settings, given }: Pick<Invocation, 'settings' | 'g
     tls: tlsOf(settings, given),
     requireClientCertificate: settings.tlsClientCa !== undefined && settings.tlsClientAuth === 'required',
     requireAuth: settings.requireAuth,
+    anonymousNarrowTokens: settings.anonymousNarrowTokens,
     auditLog: absolute(settings.auditLog),
     keepAliveMs: settings.keepAlive * 1000,
     drainMs: settings.drain * 1000,

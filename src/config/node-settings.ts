@@ -36,6 +36,7 @@ export const NODE_SETTINGS = [
   'tlsClientCa',
   'tlsClientAuth',
   'requireAuth',
+  'anonymousNarrowTokens',
   'auditLog',
   ...SHARED_NODE_SETTINGS,
   'cacheBytes',

@@ -161,6 +161,12 @@ export const SETTINGS = {
     parse: toggle,
     fallback: 'false',
   },
+  anonymousNarrowTokens: {
+    flag: 'anonymous-narrow-tokens',
+    help: 'For development: make narrow tokens for clients that have no API token. No effect with --require-auth.',
+    parse: toggle,
+    fallback: 'false',
+  },
   keepAlive: {
     flag: 'keep-alive',
     shape: 'SECONDS',

@@ -107,11 +107,24 @@ export interface AccessDeps {
   readonly required: boolean
   /** Clients need a valid certificate. */
   readonly certificateRequired: boolean
+  /** For development and tests: callers without a token may make narrow ones. It has no effect if tokens are required. */
+  readonly anonymousNarrowTokens: boolean
+}
+
+/** The parent of narrow tokens that were made without a token. Such a caller may use all buckets anyway. */
+const ANONYMOUS: TokenRecord = {
+  hash: '0'.repeat(64),
+  name: '(anonymous)',
+  madeMs: 0,
+  endsMs: 0,
+  revoked: false,
+  grants: [{ scope: 'admin', prefix: '' }],
 }
 
 export class Access {
   readonly required: boolean
   readonly #parts: AccessDeps
+  readonly #anonymous: TokenRecord | undefined
   /**
    * Caches the hashes of valid tokens by Authorization header, because hashing is a large part of a request's cost.
    * Clients cannot steer the Map's own hash, so lookup time leaks nothing.
@@ -123,10 +136,15 @@ export class Access {
   constructor(parts: AccessDeps) {
     this.#parts = parts
     this.required = parts.required
+    this.#anonymous = parts.anonymousNarrowTokens && !parts.required ? ANONYMOUS : undefined
   }
 
-  /** True if tokens are not required and none exist. */
+  /** True if tokens are not required and none exist, not even narrow ones. */
   get isOpen(): boolean {
+    return this.#hasNoTokens && this.#anonymous === undefined
+  }
+
+  get #hasNoTokens(): boolean {
     return !this.required && this.#parts.database.tokenBook.live.length === 0
   }
 
@@ -165,6 +183,7 @@ export class Access {
     // If tokens are optional, a foreign one may belong to a proxy in front of the node.
     if (this.isOpen || (!this.required && !token.startsWith(TOKEN_PREFIX))) return
     if (token.startsWith(NARROW_PREFIX)) return this.#authenticateNarrow(caller, token)
+    if (this.#hasNoTokens) return
     const hash = TOKEN.test(token) ? hashOf(token) : undefined
     if (token !== '') caller.hash = hash ?? MALFORMED
     const record = hash && this.#find(hash)
@@ -177,7 +196,8 @@ export class Access {
     caller.hash = MALFORMED
     const { database, sealer } = this.#parts
     const [, id = '', sealed = '', surplus] = token.split('.', 4)
-    const parent = surplus === undefined ? database.tokenBook.withId(id) : undefined
+    const known = id === idOf(ANONYMOUS) ? this.#anonymous : database.tokenBook.withId(id)
+    const parent = surplus === undefined ? known : undefined
     const opened = parent && sealer.open('narrow', Buffer.from(parent.hash), NO_BYTES, sealed)
     if (parent === undefined || opened === undefined) throw unauthenticated(INVALID_NARROW)
     try {
@@ -195,7 +215,9 @@ export class Access {
     caller: Caller | undefined,
     { subject, ttlMs, entries }: NarrowRequest,
   ): { token: string; endsMs: number } {
-    const records = caller === undefined ? [] : this.#credentialsOf(caller)
+    const own = caller === undefined ? [] : this.#credentialsOf(caller)
+    const records =
+      own.length === 0 && this.#anonymous && caller?.hash === undefined ? [this.#anonymous] : own
     if (records.length === 0) throw unauthenticated(NO_PARENT)
     const lacks = (record: TokenRecord) =>
       entries.find(({ bucket, write }) => {
@@ -229,9 +251,8 @@ export class Access {
       const name = caller.certificate?.name
       return name === undefined ? null : { certificate: name }
     }
-    const { database, clock } = this.#parts
     const { hash, narrow } = caller
-    const record = narrow === undefined ? this.#find(hash) : database.tokenBook.parent(hash, clock.wallMs())
+    const record = narrow === undefined ? this.#find(hash) : this.#parent(hash)
     if (record === undefined) return null
     return { token: record.name, id: idOf(record), ...(narrow && { subject: narrow.subject }) }
   }
@@ -353,12 +374,15 @@ export class Access {
   }
 
   #isValid({ parent, endsMs }: Narrow): boolean {
-    const { database, clock } = this.#parts
-    const wallMs = clock.wallMs()
-    const leftMs = endsMs - wallMs
+    const leftMs = endsMs - this.#parts.clock.wallMs()
     // A node that could not tell the time may have made it by a clock far ahead.
     const isInTime = leftMs > 0 && leftMs <= limits.narrowSeconds * 1_000 + limits.clockSkewMs
-    return isInTime && database.tokenBook.parent(parent, wallMs) !== undefined
+    return isInTime && this.#parent(parent) !== undefined
+  }
+
+  #parent(hash: string): TokenRecord | undefined {
+    const { database, clock } = this.#parts
+    return hash === ANONYMOUS.hash ? this.#anonymous : database.tokenBook.parent(hash, clock.wallMs())
   }
 }
 

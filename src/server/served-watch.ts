@@ -41,7 +41,11 @@ export class ServedWatch implements PermitHolder {
     this.keys = range.exact ? range.prefix : range
     if (caller.narrow !== undefined) server.access.authorize(caller, 'read', name, this.keys)
     const opened = query.cursor && server.tokens.open('watch', range.bucket, range.prefix, query.cursor)
-    const cursor = query.cursor ? (opened ? opened.payload : NO_CURSOR) : undefined
+    const cursor = query.cursor
+      ? opened
+        ? server.cursorCipher.decrypt(opened.payload)
+        : NO_CURSOR
+      : undefined
     const watch = server.database.watch({ ...range, initial, cursor }, wake)
     if (watch.status === 'error') throw new RotundaError(watch.code, watch.message, watch.numbers)
     this.#server = server
@@ -123,7 +127,17 @@ export class ServedWatch implements PermitHolder {
   }
 
   #seal(cursor: Uint8Array): string {
-    return this.#server.tokens.seal('watch', this.#range.bucket, this.#range.prefix, '', cursor)
+    const server = this.#server
+    const { bucket, prefix, exact } = this.#range
+    // The cursor of one key holds only a digest of its state. A WebSocket may have changed its token since the start.
+    const isSecret = !exact && this.#permit.caller.narrow !== undefined && server.encryptsCursors
+    return server.tokens.seal(
+      'watch',
+      bucket,
+      prefix,
+      '',
+      isSecret ? server.cursorCipher.encrypt(cursor) : cursor,
+    )
   }
 
   #checkAccess(): void {

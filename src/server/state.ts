@@ -11,8 +11,10 @@ import type { Clock } from '../ports/clock.js'
 import type { Log } from '../ports/log.js'
 import type { SocketHandoff } from '../ports/network.js'
 import type { Random } from '../ports/random.js'
+import { WIRE_OF_ENCRYPTED_CURSORS } from '../wire/versions.js'
 import { Access, type Caller, Hosts } from './access.js'
 import { Connections } from './connections.js'
+import { CursorCipher } from './cursor-cipher.js'
 import { FairShares, type Share } from './fair-shares.js'
 import {
   keyAccessOf,
@@ -26,6 +28,8 @@ import { WatchAccess } from './watch-access.js'
 import { WatchSlices } from './watch-slices.js'
 
 const ROOM_RETRY_MS = 20
+/** A view of the cluster costs too much to make one for each cursor. */
+const VERSION_CHECK_MS = 1_000
 
 /** Taken from `limits`. Tests override them. */
 export interface ServerLimits {
@@ -76,6 +80,8 @@ export interface ServerOptions {
   readonly allowedOrigins?: readonly string[]
   /** Require a valid API token, except for health checks. */
   readonly requireAuth?: boolean | undefined
+  /** Callers without a token may make narrow tokens, unless `requireAuth`. */
+  readonly anonymousNarrowTokens?: boolean | undefined
   /** Require a client certificate from a CA in `certificate`. */
   readonly requireClientCertificate?: boolean | undefined
   /** Serve only TLS. The server calls `stop` on it when it closes. */
@@ -97,6 +103,7 @@ export class ServerState {
   readonly audit: Audit
   /** Seals contexts and cursors. */
   readonly tokens: TokenSealer
+  readonly cursorCipher: CursorCipher
   readonly access: Access
   readonly watchAccess: WatchAccess
   readonly watchSlices = new WatchSlices()
@@ -141,6 +148,8 @@ export class ServerState {
   readonly #allowedHosts: readonly string[]
   readonly #requestIdPrefix: string
   #requests = 0
+  #encryptsCursors = false
+  #nextVersionCheckMs = 0
 
   constructor(options: ServerOptions) {
     this.database = options.database
@@ -150,8 +159,17 @@ export class ServerState {
     this.audit = options.audit
     this.tokens = new TokenSealer(options.secrets, () => options.database.clusterId)
     const { database, clock, secrets, requireAuth: required = false } = options
-    const { requireClientCertificate: certificateRequired = false } = options
-    this.access = new Access({ database, clock, secrets, sealer: this.tokens, required, certificateRequired })
+    const { requireClientCertificate: certificateRequired = false, anonymousNarrowTokens = false } = options
+    this.cursorCipher = new CursorCipher(secrets, options.random)
+    this.access = new Access({
+      database,
+      clock,
+      secrets,
+      sealer: this.tokens,
+      required,
+      certificateRequired,
+      anonymousNarrowTokens,
+    })
     this.watchAccess = new WatchAccess(this.access, this.watchSlices)
     this.bounds = { ...limits, ...options.bounds }
     this.connections = new Connections(this.bounds, this.clock, this.log)
@@ -165,6 +183,15 @@ export class ServerState {
     this.hosts = new Hosts(this.#allowedHosts)
     // The time only makes ids differ between restarts. It implies no order.
     this.#requestIdPrefix = Math.floor(options.clock.wallMs()).toString(36)
+  }
+
+  /** True once every member decrypts cursors. Until then a watch would restart whenever it came to an older one. */
+  get encryptsCursors(): boolean {
+    if (this.#encryptsCursors || this.clock.monotonicMs() < this.#nextVersionCheckMs)
+      return this.#encryptsCursors
+    this.#nextVersionCheckMs = this.clock.monotonicMs() + VERSION_CHECK_MS
+    this.#encryptsCursors = this.database.cluster().versions.wire >= WIRE_OF_ENCRYPTED_CURSORS
+    return this.#encryptsCursors
   }
 
   /** True while unsent answers take half of their limit. Watches then yield to requests. */

@@ -149,6 +149,8 @@ export const WIRE_OF_RANGES = 13
 
 /** From this wire version on members accept narrow tokens. */
 export const WIRE_OF_NARROW_TOKENS = 13
+/** From this version on, members decrypt the watch cursors of narrow tokens. */
+export const WIRE_OF_ENCRYPTED_CURSORS = 14
 /** From this wire version on a restore can be a dry run, and nodes have the other routes for going back to a backup. */
 export const WIRE_OF_DRY_RESTORES = 13
 

@@ -99,6 +99,13 @@ test.serial('started, used, stopped with Ctrl-C, started again: the data is ther
   t.true(first.output().includes(`between nodes: ${peerPorts.join(', ')}\n`))
   t.is((await http('PUT', kv(first.urls[0]!, 'demo', 'greeting'), { body: 'hello' })).status, 204)
   t.is((await http('GET', kv(first.urls[2]!, 'demo', 'greeting'))).body.toString(), 'hello')
+  const body = JSON.stringify({ allow: [{ bucket: 'demo', key: 'greeting' }] })
+  const { token } = JSON.parse(
+    (await http('POST', `${first.urls[0]}/v1/tokens/narrow`, { body })).body.toString(),
+  )
+  const headers = { authorization: `Bearer ${token}` }
+  t.is((await http('GET', kv(first.urls[1]!, 'demo', 'greeting'), { headers })).status, 200)
+  t.is((await http('GET', kv(first.urls[1]!, 'demo', 'other'), { headers })).status, 403)
   const pids = first.pids()
   t.is(pids.length, 3)
   t.true(pids.every(isAlive))

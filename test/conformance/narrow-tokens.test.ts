@@ -1,4 +1,5 @@
 /** Narrow tokens: every route and operation, their end, and the client's way to the next one. */
+import { randomBytes } from 'node:crypto'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -7,8 +8,10 @@ import { connect } from '../../src/client/node.js'
 import { limits } from '../../src/common/limits.js'
 import { startNode } from '../../src/index.js'
 import { parseScope, type TokenRecord, TokenSet } from '../../src/protocol/membership/tokens.js'
+import { decodeProgress, encodeProgress } from '../../src/protocol/watch/cursor.js'
 import { hashOf, proofOf } from '../../src/server/access.js'
 import type { ApiOptions } from '../../src/server/api.js'
+import { CursorCipher } from '../../src/server/cursor-cipher.js'
 import { ROUTES } from '../../src/server/http/routes/index.js'
 import { OPS } from '../../src/server/websocket/operations.js'
 import { SPEAKS } from '../../src/wire/versions.js'
@@ -206,6 +209,35 @@ test('a node that requires no token makes a narrow one only from a token, and ho
   const { server, narrow, status } = await start(t, { requireAuth: false })
   t.is((await server.post('/v1/tokens/narrow', JSON.stringify({ allow: [CART] }))).status, 401)
   t.is(await status(await narrow(CART), '/v1/kv/carts/bob'), 403)
+})
+
+test('a narrow token that was made without a token is valid only on nodes that make such tokens', async (t) => {
+  const body = JSON.stringify({ allow: [CART] })
+  const maker = await start(t, { requireAuth: false, anonymousNarrowTokens: true })
+  const { token } = (await maker.server.post('/v1/tokens/narrow', body)).json
+  t.is(await maker.status(token, '/v1/kv/carts/alice'), 404)
+  t.is(await maker.status(token, '/v1/kv/carts/bob'), 403)
+  // A token that is sent is held to its scopes.
+  t.is((await maker.ask({ allow: [CART] }, tokenOf('brief'))).status, 403)
+  for (const options of [{ requireAuth: false }, { requireAuth: true, anonymousNarrowTokens: true }]) {
+    const other = await start(t, options)
+    t.is(await other.status(token, '/v1/kv/carts/alice'), 401)
+    t.is((await other.server.post('/v1/tokens/narrow', body)).status, 401)
+  }
+})
+
+test('a cursor is decrypted by a node whose secret was changed, while it has the old one', (t) => {
+  const [old, fresh] = [Buffer.from('old'), Buffer.from('new')]
+  const random = { bytes: randomBytes }
+  const marks = new Map([['n1', { log: 1, seq: 2 }]])
+  const cursor = encodeProgress({
+    rules: { copies: 3, newest: false, formerMembers: 0 },
+    marks,
+    scannedTo: undefined,
+  })
+  const encrypted = new CursorCipher([old], random).encrypt(cursor)
+  t.deepEqual(new CursorCipher([fresh, old], random).decrypt(encrypted), cursor)
+  t.is(decodeProgress(new CursorCipher([fresh], random).decrypt(encrypted), ['n1']), undefined)
 })
 
 test('no narrow token is made while a member would refuse it', async (t) => {

@@ -4,6 +4,8 @@
  *   one key   1 │ digest of the state that was shown (16)
  *   prefix    2 │ read rules (4) │ members (2) │ { tag of the member (6) │ log (6) │ seq (6) } … │ scanning (1) │ last key
  *
+ * The first byte 3 is taken by the encrypted cursors of narrow tokens (src/server/cursor-cipher.ts).
+ *
  * A cursor travels in a header, so members are named by a hash of their id.
  */
 import { DIGEST_BYTES, digestOf, liveCount } from '../../kernel/index.js'
@@ -28,6 +30,17 @@ export function keyCursor(visible: Uint8Array | undefined): Buffer {
 
 export function isKeyCursor(bytes: Uint8Array): boolean {
   return bytes.length === 1 + DIGEST_BYTES && bytes[0] === OF_KEY
+}
+
+/** Cursors of up to this many members are padded to one length. Each further length is for four times as many. */
+const PADDED_MEMBERS = 16
+
+/** The bytes to add to a prefix's cursor, so that its length does not tell the number of members. */
+export function paddingOf(cursor: Uint8Array): number {
+  const members = (cursor[5] ?? 0) * 256 + (cursor[6] ?? 0)
+  let padded = PADDED_MEMBERS
+  while (padded < members) padded *= 4
+  return (padded - members) * MEMBER_BYTES
 }
 
 /** What a watch of a prefix has shown. */
