@@ -17,13 +17,19 @@ export const OPTIONS = new Set(
 /** Only a watch has these. Other calls take a name such as `keys` for one of the program's own. */
 export const WATCH_OPTIONS = new Set([...OPTIONS, 'key', 'initial', 'cursor'])
 
-/** For the delete of an atomic key, which is unconditional if the name of its version is mistyped. */
-export const VERSION_OPTIONS = new Set([...OPTIONS, 'version'])
+/** The conditions of writes and their idempotency key, each with the calls that take it. */
+const CONDITIONS = {
+  version: 'replace and delete of an atomic key',
+  context: 'put and delete of a plain key or a document',
+  operation: 'set, put, delete and change of a plain key or a document',
+}
+
+const WRITE_OPTIONS = new Set([...OPTIONS, ...Object.keys(CONDITIONS)])
 
 /** What a call for many keys may be thought to take. One that does not must say so: its result would be another. */
 const OF_RANGES = 'start end reverse limit cursor offset filter values'.split(' ')
 
-export const LOCK_OPTIONS = new Set([...OPTIONS, 'label'])
+export const LOCK_OPTIONS = new Set([...WRITE_OPTIONS, 'label'])
 
 /** What other libraries call our options. */
 const SYNONYMS: Readonly<Record<string, RegExp>> = {
@@ -31,6 +37,7 @@ const SYNONYMS: Readonly<Record<string, RegExp>> = {
   timeoutMs: /^(connect|connection|request|command)timeout$/,
   signal: /^abortsignal$/,
   version: /^(if(match|version)|expectedversion|etag|revision)$/,
+  operation: /^(operation(id|name)|idempoten(cy|t)(key|token)?)$/,
   tls: /^(ssl|ca)$/,
   token: /^(api|auth)token$/,
   start: /^(gte?|from|after|since|begin|min|start(at|after|key))$/,
@@ -68,8 +75,9 @@ export function checkOptions(options: unknown, known = OPTIONS, call?: string): 
   if (typeof options !== 'object' || options === null)
     throw badArgument(`options must be an object, not ${options === null ? null : `a ${typeof options}`}`)
   for (const name in options) {
-    // The result of `get` may be passed on for its context.
+    // The result of a read may be passed on for its context.
     if (name === 'expiresAt' && 'found' in options) continue
+    if ((name === 'etag' || name === 'versions') && 'context' in options) continue
     if (known.has(name) || options[name as never] === undefined) continue
     const stem = stemOf(name)
     for (const option of call ? [...known, ...OF_RANGES] : known) {
@@ -82,6 +90,26 @@ export function checkOptions(options: unknown, known = OPTIONS, call?: string): 
         )
     }
   }
+}
+
+/**
+ * Checks the options of a write. A condition that it does not honour is refused: to ignore it would destroy newer data,
+ * or count a change twice.
+ */
+export function checkWrite(
+  call: string,
+  options: unknown,
+  honoured: readonly (keyof typeof CONDITIONS)[] = [],
+  known = WRITE_OPTIONS,
+): void {
+  checkOptions(options, known)
+  const given = options as Fields
+  for (const name of ['version', 'context', 'operation'] as const)
+    if (given[name] !== undefined && !honoured.includes(name))
+      throw badArgument(`${call} has no option ${name}, which is for ${CONDITIONS[name]}; nothing was sent`)
+  const { operation } = given
+  if (operation !== undefined && !(typeof operation === 'string' && /^[!-~]{1,64}$/.test(operation)))
+    throw badArgument('operation must be a text of 1 to 64 visible ASCII characters')
 }
 
 /** `value` is an option that may be absent. */

@@ -1,6 +1,7 @@
 /** The requests for one atomic key, with values as bytes. Calls that take several of them are in atomic.ts and lock.ts. */
 import { backoffMs } from '../common/backoff.js'
 import { checkFields } from './arguments.js'
+import { boundOnce } from './async-context.js'
 import { queueIdOf } from './bucket.js'
 import type { Caller } from './client.js'
 import type { Deadline } from './deadline.js'
@@ -115,9 +116,9 @@ export class AtomicKey {
   async inTurn<Result>(line: string, deadline: Deadline, work: () => Promise<Result>): Promise<Result> {
     const { caller, fields } = this
     let result!: Result
-    const send = async (): Promise<undefined> => {
+    const send = boundOnce(async (): Promise<undefined> => {
       result = await work()
-    }
+    })
     await caller.queueOf(line + queueIdOf(fields.bucket, fields.key)).add({ kind: 'alone', send }, deadline)
     return result
   }

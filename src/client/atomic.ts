@@ -1,6 +1,6 @@
 /** The client's API for a bucket of atomic keys: linearizable reads and conditional writes. See docs/atomic.md. */
 import { lockIn } from '../common/lock-value.js'
-import { badArgument, checkOption, checkOptions, LOCK_OPTIONS, VERSION_OPTIONS } from './arguments.js'
+import { badArgument, checkOption, checkOptions, checkWrite, LOCK_OPTIONS } from './arguments.js'
 import { AtomicKey, type AtomicReply, isWritten } from './atomic-key.js'
 import { asOneCall, ttlField, watchFields } from './bucket.js'
 import type { Caller, CallOptions } from './client.js'
@@ -17,6 +17,7 @@ import {
 } from './listing.js'
 import { acquireLock, type Lock, type LockHolder, type LockOptions } from './lock.js'
 import type { Fields } from './target.js'
+import { traceMethods } from './tracing.js'
 import { ValueCoder, type ValueOptions } from './value-coder.js'
 import type { Watch, WatchError, WatchMark, WatchOptions } from './watch.js'
 
@@ -107,10 +108,34 @@ async function writeOnce(
   throw new RotundaError({ code: 'CONDITION_FAILED', message, isIndeterminate: true })
 }
 
-export class AtomicBucket<Value> {
+/** Without its private members, as `Bucket`. */
+export interface AtomicBucket<Value> extends Pick<AtomicKeys<Value>, keyof AtomicKeys<unknown>> {}
+
+export class AtomicKeys<Value> {
   readonly #caller: Caller
   readonly #name: Key
   readonly #coder: ValueCoder<Value>
+
+  static {
+    traceMethods<AtomicKeys<unknown>>(
+      AtomicKeys,
+      [
+        'get',
+        'create',
+        'replace',
+        'delete',
+        'set',
+        'update',
+        'take',
+        'increment',
+        'lock',
+        'tryLock',
+        'holder',
+      ],
+      (bucket) => ({ platform: bucket.#caller.platform, bucket: bucket.#name }),
+      'atomic.',
+    )
+  }
 
   constructor(caller: Caller, name: Key, options: ValueOptions<Value>) {
     checkOptions(options)
@@ -128,8 +153,9 @@ export class AtomicBucket<Value> {
   }
 
   /** Writes only if the key is missing. Of any number of callers, one is told `written: true`. */
-  create(key: Key, value: Value, options: AtomicWriteOptions = {}): Promise<AtomicCreated<Value>> {
-    return this.#writeIf(key, undefined, value, options) as Promise<AtomicCreated<Value>>
+  async create(key: Key, value: Value, options: AtomicWriteOptions = {}): Promise<AtomicCreated<Value>> {
+    checkWrite('create', options)
+    return (await this.#writeIf(key, undefined, value, options)) as AtomicCreated<Value>
   }
 
   /** Writes only if the key still has `version`. The new value has its own `ttlMs`, or never expires. */
@@ -138,7 +164,9 @@ export class AtomicBucket<Value> {
     value: Value,
     options: AtomicWriteOptions & { readonly version: number },
   ): Promise<AtomicOutcome<Value>> {
-    return await this.#writeIf(key, checkedVersion(options?.version), value, options)
+    const version = checkedVersion(options?.version)
+    checkWrite('replace', options, ['version'])
+    return await this.#writeIf(key, version, value, options)
   }
 
   /** Deletes the key if it still has `version`. Without a version it deletes any value, and `written` says whether there was one. */
@@ -146,7 +174,7 @@ export class AtomicBucket<Value> {
     key: Key,
     options: CallOptions & { readonly version?: number } = {},
   ): Promise<AtomicOutcome<Value>> {
-    checkOptions(options, VERSION_OPTIONS)
+    checkWrite('atomic delete', options, ['version'])
     // A version that is undefined by mistake must not make the delete unconditional.
     const version = 'version' in options ? checkedVersion(options.version) : undefined
     return await this.#call(key, options, async (it, deadline) => {
@@ -163,8 +191,9 @@ export class AtomicBucket<Value> {
   }
 
   /** Writes the value, whether or not the key is there. */
-  set(key: Key, value: Value, options: AtomicWriteOptions = {}): Promise<AtomicWritten> {
-    return this.#call(key, options, async (it, deadline) => {
+  async set(key: Key, value: Value, options: AtomicWriteOptions = {}): Promise<AtomicWritten> {
+    checkWrite('atomic set', options)
+    return await this.#call(key, options, async (it, deadline) => {
       const content = await this.#content(key, value, ttlField(options.ttlMs), deadline)
       const reply = await this.#overwrite(
         it,
@@ -186,6 +215,7 @@ export class AtomicBucket<Value> {
     options: AtomicWriteOptions = {},
   ): Promise<AtomicValue<Value>> {
     if (typeof change !== 'function') throw badArgument('update takes a function; set takes a value')
+    checkWrite('atomic update', options)
     return await this.#call(key, options, async (it, deadline) => {
       const ttl = ttlField(options.ttlMs)
       let value!: Value
@@ -202,8 +232,9 @@ export class AtomicBucket<Value> {
   }
 
   /** Deletes the key and resolves with what it held. Of any number of callers, one finds it. */
-  take(key: Key, options: CallOptions = {}): Promise<AtomicRead<Value>> {
-    return this.#call(key, options, async (it, deadline) => {
+  async take(key: Key, options: CallOptions = {}): Promise<AtomicRead<Value>> {
+    checkWrite('take', options)
+    return await this.#call(key, options, async (it, deadline) => {
       let taken!: AtomicRead<Value>
       const remove = async (state: AtomicReply): Promise<AtomicReply> => {
         // A value that cannot be decoded stays where it is.
@@ -226,8 +257,9 @@ export class AtomicBucket<Value> {
    * Adds a safe integer, and resolves with the sum. A missing key counts from 0, and only then does `ttlMs` apply. An
    * increment that may have counted is never repeated: its error has `isIndeterminate`.
    */
-  increment(key: Key, by = 1, options: AtomicWriteOptions = {}): Promise<AtomicValue<number>> {
-    return this.#call(key, options, async (it, deadline) => {
+  async increment(key: Key, by = 1, options: AtomicWriteOptions = {}): Promise<AtomicValue<number>> {
+    checkWrite('increment', options)
+    return await this.#call(key, options, async (it, deadline) => {
       if (!Number.isSafeInteger(by)) throw badArgument('increment takes a key, a safe integer, and options')
       if (this.#coder.codec === CODECS.msgpack)
         throw badArgument('a counter is JSON, which msgpack would misread')
@@ -242,7 +274,7 @@ export class AtomicBucket<Value> {
    * the options ends only the wait. The key's value belongs to the lock, whichever codec and schema the bucket has.
    */
   async lock(key: Key, options: LockOptions = {}): Promise<Lock> {
-    checkOptions(options, LOCK_OPTIONS)
+    checkWrite('lock', options, [], LOCK_OPTIONS)
     const isEndless = options.timeoutMs === Number.POSITIVE_INFINITY
     const given = isEndless ? { ...options, timeoutMs: LONGEST_WAIT_MS } : options
     for (;;) {
@@ -259,7 +291,7 @@ export class AtomicBucket<Value> {
 
   /** Like `lock`, but resolves with undefined at once if another holds the lock. */
   async tryLock(key: Key, options: LockOptions = {}): Promise<Lock | undefined> {
-    checkOptions(options, LOCK_OPTIONS)
+    checkWrite('tryLock', options, [], LOCK_OPTIONS)
     return await this.#call(key, options, (it, deadline) => acquireLock(it, options, false, deadline))
   }
 
@@ -283,7 +315,7 @@ export class AtomicBucket<Value> {
   }
 
   /** Keys with their values, in the order of `keys`. Each value is one that `get` could have given. */
-  entries(options: ListOptions = {}): AsyncGenerator<[key: string, value: Value], void, undefined> {
+  entries(options: PageOptions = {}): AsyncGenerator<[key: string, value: Value], void, undefined> {
     return this.#listing().entries(options)
   }
 

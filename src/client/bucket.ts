@@ -1,11 +1,18 @@
 /** The client's API for one bucket: typed reads and writes, with codec, schema and merge. */
 import { decoder } from '../common/msgpack.js'
 import { isPromise } from '../common/realms.js'
-import { badArgument, checkFields, checkOption, checkOptions, WATCH_OPTIONS } from './arguments.js'
+import {
+  badArgument,
+  checkFields,
+  checkOption,
+  checkOptions,
+  checkWrite,
+  WATCH_OPTIONS,
+} from './arguments.js'
 import { type ClearOptions, clearKeys, forMany, type Many } from './bulk.js'
 import type { Caller, CallOptions } from './client.js'
 import type { Deadline } from './deadline.js'
-import { RotundaError, SiblingsError, type Version } from './errors.js'
+import { RotundaError, repeatableAs, SiblingsError, type Version } from './errors.js'
 import type { KeyQueue } from './key-queue.js'
 import type { Base, DocumentChange, Draft, Update, Work } from './key-work.js'
 import {
@@ -29,6 +36,7 @@ import {
   type Written,
   writtenIn,
 } from './target.js'
+import { traceMethods } from './tracing.js'
 import { ValueCoder, type ValueOptions } from './value-coder.js'
 import type { EndlessWatch, Watch, WatchEvent, WatchOptions } from './watch.js'
 
@@ -56,12 +64,20 @@ export interface SetOptions extends WriteOptions {
   readonly ttlMs?: number | undefined
 }
 
+export interface RepeatOptions {
+  /**
+   * An idempotency key of 1 to 64 visible ASCII characters, such as the id of a webhook's event, or the `operation` of an
+   * error. Calls of one key with the same name count once.
+   */
+  readonly operation?: string | undefined
+}
+
 export interface TouchOptions extends WriteOptions {
   /** The value lives at least this long from now: from 1 ms to ten years. */
   readonly ttlMs: number
 }
 
-export interface PutOptions extends SetOptions {
+export interface PutOptions extends SetOptions, RepeatOptions {
   /** The context of the read that this value replaces. With `null` it replaces nothing, and becomes a sibling. */
   readonly context: string | null
 }
@@ -156,6 +172,11 @@ export function watchFields(options: WatchOptions<Key>): Fields {
   return { ...keys, initial: initial ?? true, cursor: cursor ?? undefined }
 }
 
+/** A write whose error says under which name to repeat it. */
+function named<Result>(operation: string, write: Promise<Result>): Promise<Result> {
+  return write.catch((error) => Promise.reject(repeatableAs(operation, error)))
+}
+
 function isAtSiblingCap(error: unknown): boolean {
   return error instanceof RotundaError && error.code === 'TOO_MANY_SIBLINGS' && !error.isIndeterminate
 }
@@ -182,7 +203,10 @@ function lastExpiry(versions: readonly Version<unknown>[]): { expiresAt: Date } 
   return { expiresAt: new Date(Math.max(...versions.map(({ expiresAt }) => expiresAt!.getTime()))) }
 }
 
-export class Bucket<Value> {
+/** Without its private members, so that a bucket of `rotunda` is also one of `rotunda-client`. */
+export interface Bucket<Value> extends Pick<PlainBucket<Value>, keyof PlainBucket<unknown>> {}
+
+export class PlainBucket<Value> {
   readonly #caller: Caller
   /** The size of all values read so far. `entries` sizes its batches by it. */
   #bytesRead = 0
@@ -191,6 +215,14 @@ export class Bucket<Value> {
   readonly #merge: Merge<Value> | undefined
   /** What a SiblingsError advises, if not the usual. */
   protected readonly siblingsAdvice: string | undefined
+
+  static {
+    traceMethods<PlainBucket<unknown>>(
+      PlainBucket,
+      ['get', 'getMany', 'versions', 'set', 'put', 'update', 'touch', 'delete', 'clear'],
+      (bucket) => ({ platform: bucket.#caller.platform, bucket: bucket.#name }),
+    )
+  }
 
   constructor(caller: Caller, name: Key, options: BucketOptions<Value>) {
     checkOptions(options)
@@ -249,21 +281,23 @@ export class Bucket<Value> {
   }
 
   /** Replaces the current value. Concurrent sets by two clients become siblings. */
-  async set(key: Key, value: Value, options: SetOptions = {}): Promise<Written> {
+  async set(key: Key, value: Value, options: SetOptions & RepeatOptions = {}): Promise<Written> {
+    checkWrite('set', options, ['operation'])
     const deadline = this.#caller.deadline(options)
-    const { w, ttlMs } = options
-    const how = { w, ...ttlField(ttlMs) }
+    const { w, ttlMs, operation } = options
+    const how = { w, operation, ...ttlField(ttlMs) }
     return await this.#putInTurn('overwrite', key, value, how, deadline)
   }
 
   /** Replaces what `context` has seen, and nothing else. */
   async put(key: Key, value: Value, options: PutOptions): Promise<Written> {
-    const { context, w, ttlMs, ...rest } = options ?? {}
+    const { context, w, ttlMs, operation, ...rest } = options ?? {}
     if (context === undefined)
       throw new TypeError(
         'put takes { context }: the context of the value that it replaces, or null; use set to replace the current value',
       )
-    const how = { context: context ?? undefined, w, ...ttlField(ttlMs) }
+    checkWrite('put', options, ['context', 'operation'])
+    const how = { context: context ?? undefined, w, operation, ...ttlField(ttlMs) }
     const deadline = this.#caller.deadline(rest)
     return await this.#putInTurn('put', key, value, how, deadline)
   }
@@ -281,6 +315,7 @@ export class Bucket<Value> {
     options: ReadOptions & SetOptions = {},
   ): Promise<Updated<Value>> {
     if (typeof change !== 'function') throw badArgument('update takes a function; set takes a value')
+    checkWrite('update', options)
     const deadline = this.#caller.deadline(options)
     const { r, w, ttlMs } = options
     const ttl = ttlField(ttlMs)
@@ -318,25 +353,31 @@ export class Bucket<Value> {
   async touch(key: Key, options: TouchOptions): Promise<boolean> {
     const { ttlMs, w, ...rest } = options ?? {}
     const fields = { op: 'touch', bucket: this.#name, key, ttl: ttlOf(ttlMs), w }
+    checkWrite('touch', options)
     const deadline = this.#caller.deadline(rest)
     const reply = await this.#callInTurn('touch', key, fields, deadline)
     return reply.status === 'written'
   }
 
   /** Deletes the versions that `context` covers, or all current versions if there is no context. */
-  async delete(key: Key, options: WriteOptions & { readonly context?: string } = {}): Promise<Written> {
+  async delete(
+    key: Key,
+    options: WriteOptions & RepeatOptions & { readonly context?: string } = {},
+  ): Promise<Written> {
+    checkWrite('delete', options, ['context', 'operation'])
     const deadline = this.#caller.deadline(options)
-    const { context, w } = options
-    const fields = { op: 'delete', bucket: this.#name, key, context, operation: this.#caller.operation(), w }
+    const { context, w, operation = this.#caller.operation() } = options
+    const fields = { op: 'delete', bucket: this.#name, key, context, operation, w }
     checkFields(fields)
     // With a context it replaces nothing else, so it cannot stand for a `set` or another delete.
     const shared = context === undefined ? `${w}` : `${w} ${context}`
     let isSent = false
     const send = async (): Promise<Written> => {
       isSent = true
-      return writtenIn(await this.#caller.call(fields, true, deadline))
+      return writtenIn(await named(operation, this.#caller.call(fields, true, deadline)))
     }
-    const written = await this.#inTurn(key, { kind: 'overwrite', options: shared, send }, deadline)
+    const work = { kind: 'overwrite', options: options.operation ? undefined : shared, send } as const
+    const written = await this.#inTurn(key, work, deadline)
     // The queue's older context may cover a value that this delete has neither seen nor removed.
     return isSent || context === undefined ? written : { ...written, context }
   }
@@ -346,8 +387,10 @@ export class Bucket<Value> {
     return this.#listing().keys(options)
   }
 
-  /** Keys with their values, in the order of `keys`. It rejects where `get` would. */
-  entries(options: EntriesOptions = {}): AsyncGenerator<[key: string, value: Value], void, undefined> {
+  /** Keys with their values, in the order of `keys`. Without `onError` it rejects where `get` would. */
+  entries(
+    options: EntriesOptions & PageOptions = {},
+  ): AsyncGenerator<[key: string, value: Value], void, undefined> {
     return this.#listing().entries(options)
   }
 
@@ -395,18 +438,14 @@ export class Bucket<Value> {
   }
 
   /**
-   * A live copy of the bucket, or of the keys with a prefix, as a read-only Map. Resolves when it is complete. Rejects
+   * A live copy of the bucket, of the keys with a prefix, or of one key, as a read-only Map. Resolves when it is complete. Rejects
    * where `watch` throws, and with TIMEOUT if no key arrives for `timeoutMs` before that. See also `wait`.
    */
   async mirror(options: MirrorOptions = {}): Promise<Mirror<Value>> {
     checkOptions(options, WATCH_OPTIONS, 'mirror')
-    const { key, initial, cursor, ...rest } = options as WatchOptions
-    checkOption(
-      'key, initial and cursor',
-      key ?? initial ?? cursor,
-      false,
-      'left out: a mirror takes a prefix',
-    )
+    const { initial, cursor, ...rest } = options as WatchOptions
+    checkOption('initial and cursor', initial ?? cursor, false, 'left out: a mirror takes a key or a prefix')
+    checkOption('key', rest.key, typeof rest.key === 'string', 'a text in a mirror')
     const { timeoutMs } = this.#caller.deadline(rest)
     return await openMirror(
       this.watch(rest) as EndlessWatch<WatchEvent<Value>>,
@@ -415,16 +454,18 @@ export class Bucket<Value> {
   }
 
   /** A `set` for each pair, of any number. Not atomic: after a failure, some are written. */
-  setMany(entries: Many<readonly [key: Key, value: Value]>, options: SetOptions = {}): Promise<void> {
-    return forMany(this.#caller, options, entries, async (entry) => {
+  async setMany(entries: Many<readonly [key: Key, value: Value]>, options: SetOptions = {}): Promise<void> {
+    checkWrite('setMany', options)
+    await forMany(this.#caller, options, entries, async (entry) => {
       if (!Array.isArray(entry)) throw badArgument('setMany takes [key, value] pairs')
       await this.set(entry[0], entry[1], options)
     })
   }
 
   /** A `delete` for each key, of any number. Not atomic: after a failure, some are deleted. */
-  deleteMany(keys: Many<Key>, options: WriteOptions = {}): Promise<void> {
-    return forMany(this.#caller, options, keys, (key) => this.delete(key, options))
+  async deleteMany(keys: Many<Key>, options: WriteOptions = {}): Promise<void> {
+    checkWrite('deleteMany', options)
+    await forMany(this.#caller, options, keys, (key) => this.delete(key, options))
   }
 
   /** Has the cluster delete all keys, or those with a prefix, and resolves with their number. Keys written meanwhile may stay or go. */
@@ -490,15 +531,21 @@ export class Bucket<Value> {
     kind: 'overwrite' | 'put',
     key: Key,
     value: Value,
-    how: Fields,
+    given: Fields,
     deadline: Deadline,
   ): Promise<Written> {
+    const operation = (given.operation as string | undefined) ?? this.#caller.operation()
+    const how = { ...given, operation }
+    const options = given.operation ? undefined : `${given.w}`
     return this.#admitted(key, deadline, () => {
       const bytes = this.#coder.encoded(key, value, deadline)
       const add = (send: () => Promise<Written>): Promise<Written> =>
-        this.#queueOf(key).add({ kind, options: `${how.w}`, send }, deadline)
+        this.#queueOf(key).add({ kind, options, send }, deadline)
       const write = (bytes: Uint8Array): Promise<Written> =>
-        kind === 'put' ? this.#put(key, bytes, how, deadline) : this.writeSet(key, bytes, how, deadline)
+        named(
+          operation,
+          kind === 'put' ? this.#put(key, bytes, how, deadline) : this.writeSet(key, bytes, how, deadline),
+        )
       if (!isPromise(bytes)) return add(() => write(bytes))
       // The call is queued now. It fails if the schema refuses, even if a later value has replaced it.
       const written = add(async () => write(await bytes))
@@ -550,7 +597,7 @@ export class Bucket<Value> {
 
   async #put(key: Key, value: Uint8Array, how: Fields, deadline: Deadline): Promise<Written> {
     const { contentType } = this.#coder.codec
-    const operation = this.#caller.operation()
+    const operation = how.operation ?? this.#caller.operation()
     const fields = { op: 'put', bucket: this.#name, key, value, contentType, operation, ...how }
     return writtenIn(await this.#caller.call(fields, true, deadline))
   }

@@ -2,8 +2,9 @@
 import { badArgument, checkOptions, OPTIONS } from './arguments.js'
 import type { Bucket, WriteOptions } from './bucket.js'
 import type { Caller, CallOptions } from './client.js'
-import { asIndeterminate, CodecError, type RotundaError } from './errors.js'
+import { asIndeterminate, CodecError, type RotundaError, repeatableAs } from './errors.js'
 import type { Reply } from './target.js'
+import { traced } from './tracing.js'
 
 export interface ClearOptions extends WriteOptions {
   /** Only keys that begin with this. */
@@ -79,7 +80,8 @@ export async function forMany<Item>(
       // Results are not kept, so the items may be any number.
     }
   } catch (error) {
-    throw isBegun ? asIndeterminate(error) : error
+    // The name of one write does not repeat the others.
+    throw isBegun ? repeatableAs(undefined, asIndeterminate(error)) : error
   }
 }
 
@@ -90,10 +92,9 @@ export async function* bucketNames(
   checkOptions(options, OPTIONS, 'buckets')
   let cursor: unknown
   do {
-    const page = await caller.call(
-      { op: 'buckets', prefix: options.prefix, cursor, ...(options.atomic && { atomic: true }) },
-      false,
-      caller.deadline(options),
+    const fields = { op: 'buckets', prefix: options.prefix, cursor, ...(options.atomic && { atomic: true }) }
+    const page = await traced(caller.platform, { op: 'buckets', bucket: undefined, key: undefined }, () =>
+      caller.call(fields, false, caller.deadline(options)),
     )
     for (const name of page.buckets as unknown[]) {
       if (typeof name !== 'string')

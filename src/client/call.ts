@@ -13,6 +13,7 @@ import { afterInput, type Deadline, onAbort } from './deadline.js'
 import type { Attempt, ClientErrorCode, ErrorFacts } from './errors.js'
 import type { Platform, Timer } from './platform.js'
 import { asUpgradeError, type Fields, type Lost, type Reply, type Target, type Targets } from './target.js'
+import { noTokenText, type TokenEvent, type TokenSource } from './token-source.js'
 
 export type Outcome =
   | { readonly reply: Reply }
@@ -24,8 +25,8 @@ interface CallRequest {
   readonly fields: Fields
   readonly isWrite: boolean
   readonly deadline: Deadline
-  /** If true, UNAUTHENTICATED is retried, because the token may have been renewed. */
-  readonly hasToken: boolean
+  /** With one, UNAUTHENTICATED is retried, because the token may have been renewed. */
+  readonly token: TokenSource | undefined
   readonly callWindow: CallWindow | undefined
 }
 
@@ -83,6 +84,7 @@ export class Call {
   readonly #request: CallRequest
   readonly #done: (outcome: Outcome) => void
   readonly #hedgeMs: number
+  readonly #startMs: number
   readonly attempts: Attempt[] = []
   /** The attempts in flight. */
   #tries: Try[] = []
@@ -101,6 +103,11 @@ export class Call {
   #writtenSinceMs: number | undefined
   /** The targets that have refused a token, and so have had their one retry. */
   #renewed: Target[] | undefined
+  /** It was FORBIDDEN, and the `token` function has given another token since. */
+  #hasNewToken = false
+  /** What the `token` function has thrown to say that the user has signed out. */
+  #signOut: TokenSource['failure']
+  #stopListeningToToken: (() => void) | undefined
   #isDone = false
   readonly #abort = (): void => this.#end({ aborted: this.#request.deadline.signal!.reason })
 
@@ -109,14 +116,29 @@ export class Call {
     this.#targets = targets
     this.#request = request
     this.#done = done
+    this.#startMs = platform.monotonicMs()
     this.#hedgeMs = Math.min(request.deadline.timeoutMs * HEDGE_SHARE, MAX_HEDGE_MS)
   }
 
   start(): void {
-    const { signal } = this.#request.deadline
+    const {
+      token,
+      deadline: { signal },
+    } = this.#request
     this.#stopListening = onAbort(signal, this.#abort)
+    if (token?.isFunction) this.#stopListeningToToken = token.listen((event) => this.#tokenChanged(event))
     if (signal?.aborted === true) this.#abort()
     else this.#enter()
+  }
+
+  /** An attempt in flight ends by itself, and then says whether it may have been written. */
+  #tokenChanged(event: TokenEvent): void {
+    this.#signOut = event === 'signed-out' ? this.#request.token!.failure : undefined
+    if (this.#signOut && this.#tries.length === 0) this.#failSignedOut()
+  }
+
+  #failSignedOut(): void {
+    this.#fail('UNAUTHENTICATED', noTokenText(this.#signOut!.cause))
   }
 
   #enter(): void {
@@ -204,13 +226,12 @@ export class Call {
     const fields = this.#fieldsAt(one.sinceMs)
     // A ping is answered at once or never. The spread comes last: V8 is slow to add a field after one.
     const timed = fields.op === 'ping' ? fields : { timeout: Math.max(1, Math.floor(timeout)), ...fields }
-    one.forget = target.ask(
-      timed,
-      (reply) => this.#answered(one, asUpgradeError(fields, reply)),
-      () => {
-        one.arrivingMs = this.#platform.monotonicMs()
-      },
-    )
+    const answered = (reply: Reply | Lost): void => this.#answered(one, asUpgradeError(fields, reply))
+    const arriving = (): void => {
+      one.arrivingMs = this.#platform.monotonicMs()
+    }
+    // Over HTTP this calls the program's `token` function, and a `fetch` that may be traced.
+    one.forget = this.#request.deadline.inContext(() => target.ask(timed, answered, arriving))
     // Waiters must not fill the window, or the renewals of the client's locks would wait too.
     if (fields.wait) this.#request.callWindow?.leave(this)
     this.#wakeIn(Math.min(leftMs, this.#probeMs))
@@ -220,6 +241,9 @@ export class Call {
   #fieldsAt(nowMs: number): Fields {
     const { fields } = this.#request
     if (fields.wait) return { ...fields, wait: Math.max(1, Math.ceil(this.#leftMs)) }
+    // The program's own repeat comes with the age that it had at the start.
+    if (typeof fields.age === 'number')
+      return { ...fields, age: Math.ceil(fields.age + nowMs - this.#startMs) }
     if (fields.op !== 'change' || this.#writtenSinceMs === undefined) return fields
     return { age: Math.ceil(nowMs - this.#writtenSinceMs), ...fields }
   }
@@ -293,7 +317,10 @@ export class Call {
     })
     // The token was accepted at first, and has ended during a long wait.
     if (this.attempts.at(-1)!.ms >= ACCEPTED_MS) this.#renewed = undefined
-    if (error !== undefined && this.#isFinal(error.code, one.target))
+    if (this.#signOut) this.#failSignedOut()
+    else if (error?.code === 'FORBIDDEN' && this.#request.token?.isFunction && !this.#hasNewToken)
+      void this.#retryWithNewToken(one.sinceMs)
+    else if (error !== undefined && this.#isFinal(error.code, one.target))
       this.#fail(error.code, forgotten ? FORGOTTEN : error.message)
     else if (mayBeWritten && !this.#isRepeatable)
       this.#fail(
@@ -304,11 +331,27 @@ export class Call {
     else if (this.#tries.length === 0 && !this.#askAnother()) this.#backOff(error)
   }
 
+  /** The user may have signed in since the token was given. */
+  async #retryWithNewToken(sentMs: number): Promise<void> {
+    // A hedged read has the old token too.
+    for (const { forget } of this.#tries.splice(0)) forget()
+    this.#wakeIn(this.#leftMs)
+    try {
+      await this.#targets.renewToken?.(sentMs)
+    } catch {
+      if (!this.#isDone) this.#backOff(undefined)
+      return
+    }
+    this.#hasNewToken = true
+    this.#tried = []
+    if (!this.#isDone) this.#ask()
+  }
+
   /** True if a retry would get the same error. */
   #isFinal(code: ErrorCode, target: Target): boolean {
     // Each attempt to replace reads anew, and then covers the siblings that have come since.
     if (code === 'TOO_MANY_SIBLINGS' && this.#request.fields.replace === true) return false
-    if (code !== 'UNAUTHENTICATED' || !this.#request.hasToken || this.#renewed?.includes(target))
+    if (code !== 'UNAUTHENTICATED' || !this.#request.token || this.#renewed?.includes(target))
       return !RETRYABLE.includes(code)
     this.#renewed = [...(this.#renewed ?? []), target]
     return false
@@ -356,8 +399,10 @@ export class Call {
       this.#request.isWrite && (this.#mayBeWritten || this.#tries.some(({ isPing }) => !isPing))
     const isPassing = code === 'UNREACHABLE' || RETRYABLE.includes(code)
     const told = this.#request.isWrite ? sayingWritten(said, isIndeterminate ? 'maybe' : 'no') : said
+    const mayLackToken = /^(UNREACHABLE|TIMEOUT|UNAUTHENTICATED|FORBIDDEN)$/.test(code)
     this.#end({
       failure: {
+        ...(mayLackToken && (this.#signOut ?? this.#request.token?.failure)),
         code,
         message: why === '' ? told : `${told} (${why})`,
         isRetryable: isPassing && (this.#isRepeatable || !isIndeterminate),
@@ -375,6 +420,7 @@ export class Call {
     this.#stopWaiting?.()
     for (const { forget } of this.#tries) forget()
     this.#stopListening?.()
+    this.#stopListeningToToken?.()
     this.#done(outcome)
     this.#request.callWindow?.leave(this)
   }

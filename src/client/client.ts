@@ -4,17 +4,20 @@
 
 import { isAtomicRequest, operationNamed } from '../common/operations.js'
 import { checkFields, checkOptions } from './arguments.js'
-import { AtomicBucket } from './atomic.js'
-import { Bucket, type BucketOptions, type Quorum } from './bucket.js'
+import { type AtomicBucket, AtomicKeys } from './atomic.js'
+import { type Bucket, type BucketOptions, PlainBucket, type Quorum } from './bucket.js'
 import { type BucketsOptions, bucketNames } from './bulk.js'
 import { Call, CallWindow, type Outcome } from './call.js'
 import { checkedTimeout, DEFAULT_TIMEOUT_MS, Deadline } from './deadline.js'
 import type { Json } from './document-change.js'
-import { Documents, type DocumentsOptions } from './documents.js'
+import { DocumentBucket, type Documents, type DocumentsOptions } from './documents.js'
 import { RotundaError } from './errors.js'
 import { KeyQueue } from './key-queue.js'
 import type { Platform } from './platform.js'
 import type { Fields, Reply, Targets } from './target.js'
+import { TokenSource } from './token-source.js'
+import { traced } from './tracing.js'
+import { UnsettledChanges } from './unsettled-changes.js'
 import type { ValueOptions } from './value-coder.js'
 import { type ChangeOf, EndlessWatch, type Watch, type WatchHost, type WatchMark } from './watch.js'
 
@@ -39,8 +42,9 @@ export interface ClientOptions {
   /** The time limit of each call, including queueing, connecting and retries. Default 5,000. */
   readonly timeoutMs?: number
   /**
-   * An API token, or a function that returns one. The function is called for each connection, and when a node rejects
-   * the token; with `transport: 'http'` for each request.
+   * An API token, or a function that returns one. The function is called for each connection (with `transport: 'http'`
+   * for each request), when a node refuses the token or a call, and after `reauthenticate`. To say that the user has signed
+   * out, it throws an error with `code: 'UNAUTHENTICATED'`.
    */
   readonly token?: string | (() => string | Promise<string>)
   /** Also connect to the addresses that nodes advertise, straight to the owners of keys. Default: not in browsers. */
@@ -87,6 +91,7 @@ type NameIfNotJson<Document> = [Document] extends [Json<Document>] ? never : str
 export interface Caller {
   readonly platform: Platform
   readonly maxPending: number
+  readonly unsettled: UnsettledChanges
   /** Starts the timeout of a call. */
   deadline(options: CallOptions): Deadline
   /** Returns a unique operation id, which makes retries of a write idempotent. */
@@ -123,6 +128,8 @@ export class Client implements Caller {
   readonly #platform: Platform
   readonly #transport: Transport
   readonly #options: ClientOptions
+  readonly #token: TokenSource | undefined
+  readonly unsettled = new UnsettledChanges()
   readonly #queues = new Map<string, KeyQueue>()
   /** The functions that end the open watches and locks. */
   readonly #onClose = new Set<() => void>()
@@ -135,8 +142,10 @@ export class Client implements Caller {
   #closed: Promise<void> | undefined
   #whenIdle: (() => void) | undefined
 
-  constructor(platform: Platform, transport: Transport, options: ClientOptions) {
+  /** `token`: the source that the transport uses too. */
+  constructor(platform: Platform, transport: Transport, options: ClientOptions, token?: TokenSource) {
     this.#platform = platform
+    this.#token = token ?? (options.token === undefined ? undefined : new TokenSource(options.token))
     this.#transport = transport
     this.#options = options
     if (!platform.isolatesRequests)
@@ -146,7 +155,7 @@ export class Client implements Caller {
 
   /** Keys of one bucket. The codec and the merge belong to it: use the same ones wherever it is used. */
   bucket<Value = unknown>(name: string | Uint8Array, options: BucketOptions<Value> = {}): Bucket<Value> {
-    return new Bucket(this, name, options)
+    return new PlainBucket(this, name, options)
   }
 
   /** A bucket of JSON objects that are changed in place, without conflicts. */
@@ -159,12 +168,12 @@ export class Client implements Caller {
     options?: DocumentsOptions<Document>,
   ): Documents<Document>
   documents(name: string | Uint8Array, options: DocumentsOptions<object> = {}): Documents<object> {
-    return new Documents(this, name, options)
+    return new DocumentBucket(this, name, options)
   }
 
   /** A bucket of atomic keys, with conditional writes. It is separate from the plain bucket of the same name. */
   atomic<Value = unknown>(name: string | Uint8Array, options: ValueOptions<Value> = {}): AtomicBucket<Value> {
-    return new AtomicBucket(this, name, options)
+    return new AtomicKeys(this, name, options)
   }
 
   /** The names of the buckets that hold keys and that the token may read, in byte order. */
@@ -182,8 +191,17 @@ export class Client implements Caller {
       ttlSeconds: ttlMs === undefined ? undefined : ttlMs / 1_000,
       allow,
     }
-    const { token, expiresAt } = await this.call(fields, false, deadline)
+    const call = { op: 'narrowToken', bucket: undefined, key: undefined }
+    const { token, expiresAt } = await traced(this.#platform, call, () => this.call(fields, false, deadline))
     return { token: token as string, expiresAt: new Date(expiresAt as string) }
+  }
+
+  /**
+   * Says that the user has signed in or out. Later calls wait for what the `token` function gives now. Watches and
+   * mirrors go on with that token, or end if it does not allow them.
+   */
+  reauthenticate(): void {
+    if (this.#closed === undefined && this.#token?.isFunction) this.#token.userChanged()
   }
 
   deadline(options: CallOptions): Deadline {
@@ -225,7 +243,7 @@ export class Client implements Caller {
     const host: WatchHost = {
       platform: this.#platform,
       targets: this.#transport,
-      hasToken: this.#options.token !== undefined,
+      token: this.#token,
       onClose: (end) => this.onClose(end),
       tell: (event) => this.tell(event),
     }
@@ -308,13 +326,14 @@ export class Client implements Caller {
   #outcome(fields: Fields, isWrite: boolean, deadline: Deadline): Promise<Outcome> {
     return new Promise((resolve) => {
       const startMs = this.#platform.monotonicMs()
-      const hasToken = this.#options.token !== undefined
-      const request = { fields, isWrite, deadline, hasToken, callWindow: this.#window }
+      const request = { fields, isWrite, deadline, token: this.#token, callWindow: this.#window }
       const call = new Call(this.#platform, this.#transport, request, (outcome) => {
         resolve(outcome)
         const { attempts } = call
-        if (attempts.length > 0) this.tell({ type: 'retried', op: fields.op as string, attempts })
-        this.#platform.traced?.(fields, outcome, attempts.length, startMs)
+        deadline.inContext(() => {
+          if (attempts.length > 0) this.tell({ type: 'retried', op: fields.op as string, attempts })
+          this.#platform.traced?.(fields, outcome, attempts.length, startMs)
+        })
       })
       call.start()
     })

@@ -11,6 +11,7 @@ import { Connection, type ConnectionEvents, type Hello } from './connection.js'
 import { HomeZone, inZoneOf, inZoneOfKey } from './home-zone.js'
 import type { Platform, Timer } from './platform.js'
 import type { Fields, Reply, Target, TargetQuery, Targets } from './target.js'
+import { noTokenText, type TokenEvent, type TokenSource } from './token-source.js'
 import { type Member, Topology, type TopologyMessage } from './topology.js'
 
 export interface PoolOptions {
@@ -19,7 +20,7 @@ export interface PoolOptions {
   readonly direct: boolean
   readonly zone?: string | undefined
   readonly timeoutMs: number
-  readonly token: (() => Promise<string>) | undefined
+  readonly token: TokenSource | undefined
   readonly emit: (event: ClientEvent) => void
 }
 
@@ -68,6 +69,10 @@ export class ConnectionPool implements Targets, ConnectionEvents {
   readonly #home: HomeZone
   #homeDueMs: number | undefined
   #turn = 0
+  /** The last call of the `token` function for requests that were FORBIDDEN. */
+  #renewal: { readonly sinceMs: number; readonly done: Promise<void> } | undefined
+  /** While the user is signed out: when the function may be asked again. */
+  #nextAskMs = 0
   #whenClosed: (() => void) | undefined
   cluster = ''
 
@@ -76,6 +81,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     this.#options = options
     this.#home = new HomeZone(options.zone)
     this.#endpoints = options.urls.map((address) => newEndpoint(address, undefined))
+    options.token?.listen((event) => this.#tokenChanged(event))
   }
 
   /** The last error of each configured URL. */
@@ -86,7 +92,52 @@ export class ConnectionPool implements Targets, ConnectionEvents {
   }
 
   get token(): (() => Promise<string>) | undefined {
-    return this.#options.token
+    return this.#options.token?.ask
+  }
+
+  /** The old token serves meanwhile, so a function that is slow or fails holds up only the requests that were refused. */
+  renewToken(sentMs: number): Promise<void> {
+    if (this.#renewal === undefined || this.#renewal.sinceMs <= sentMs) {
+      const sinceMs = this.#platform.monotonicMs()
+      this.#renewal = { sinceMs, done: this.token!().then((token) => this.#authenticate(token)) }
+    }
+    return this.#renewal.done
+  }
+
+  #authenticate(token: string | Promise<string>): void {
+    for (const connection of this.#connections)
+      if (connection.state === 'open' || connection.state === 'greeted') void connection.authenticate(token)
+  }
+
+  #tokenChanged(event: TokenEvent): void {
+    const { ask, failure } = this.#options.token!
+    if (event === 'signed-out') {
+      for (const connection of this.#connections) connection.abandon(noTokenText(failure!.cause))
+      return
+    }
+    // It is asked without a connection too: a page that is offline must see a sign-out.
+    const token = ask()
+    token.catch(() => {})
+    this.#authenticate(token)
+    this.#dialAtOnce()
+  }
+
+  /** Connections may have failed only for want of a token. */
+  #dialAtOnce(): void {
+    for (const endpoint of this.#endpoints) endpoint.notBeforeMs = 0
+    if (this.#waiting.size > 0) this.#dialDue()
+  }
+
+  /** No node is dialled without a user. A waiting call gets the function's answer instead: it ends, or there is a token again. */
+  #askWhileSignedOut(): void {
+    const nowMs = this.#platform.monotonicMs()
+    if (nowMs < this.#nextAskMs || this.#waiting.size === 0) return
+    this.#nextAskMs = nowMs + this.#options.timeoutMs
+    const answered = (): void => {
+      this.#nextAskMs = 0
+      this.#dialAtOnce()
+    }
+    this.token!().then(answered, answered)
   }
 
   get open(): readonly Connection[] {
@@ -317,6 +368,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
   /** Dials the endpoints that need a connection and whose backoff has ended. */
   #dialDue(): void {
     if (this.#whenClosed !== undefined) return
+    if (this.#options.token?.isSignedOut) return this.#askWhileSignedOut()
     const nowMs = this.#platform.monotonicMs()
     for (const endpoint of this.#endpoints)
       if (nowMs >= endpoint.notBeforeMs && this.#mayDial(endpoint)) this.#dial(endpoint)

@@ -8,6 +8,7 @@ import { answerTimer } from './deadline.js'
 import { DISTANCE_PINGS } from './home-zone.js'
 import type { Platform, PlatformSocket, Timer } from './platform.js'
 import type { Fields, Lost, Reply, Stream, Target } from './target.js'
+import { noTokenText } from './token-source.js'
 
 /** The server's greeting. */
 export interface Hello {
@@ -101,6 +102,7 @@ export class Connection implements Target {
   #missedProbe = false
   wasOpen = false
   #ids = 0
+  #authentications = 0
   #reason = ''
   hello: Hello | undefined
   /** `greeted`: authenticating. `closing`: waiting for the answers in flight. */
@@ -385,7 +387,7 @@ export class Connection implements Target {
     }
     if (done !== undefined) {
       if (message.code === 'UNAUTHENTICATED' && this.state === 'open' && this.#events.token !== undefined)
-        void this.#authenticate(this.#events.token)
+        void this.authenticate(this.#events.token())
       done(message)
     } else if (message.op === 'hello' && this.state === 'opening') this.#greeted(message as unknown as Hello)
     else if (message.op === 'part') this.#takePart(message)
@@ -409,24 +411,30 @@ export class Connection implements Target {
       return
     }
     if (this.#events.token === undefined) this.#opened()
-    else void this.#authenticate(this.#events.token)
+    else void this.authenticate(this.#events.token())
   }
 
-  /** Sends the token. A bad token shows in the answers to later requests. */
-  async #authenticate(tokenNow: () => Promise<string>): Promise<void> {
+  /**
+   * Sends the token, and takes no requests until the node has it. A bad token shows in the answers to later requests. The
+   * state must be `greeted` or `open`.
+   */
+  async authenticate(coming: string | Promise<string>): Promise<void> {
+    const turn = ++this.#authentications
+    const isLatest = (): boolean => turn === this.#authentications && this.state === 'greeted'
     this.state = 'greeted'
     this.#opening.cancel()
     this.#opening = this.#startOpenTimer()
     try {
-      const token = await tokenNow()
+      const token = await coming
+      if (!isLatest()) return
       this.ask({ op: 'auth', token }, (reply) => {
         // A node that demands tokens tells its name and zone only now.
         const { name, zone } = reply as Partial<Hello>
         if (name !== undefined) this.hello = { ...this.hello!, name, ...(zone !== undefined && { zone }) }
-        this.#opened()
+        if (isLatest()) this.#opened()
       })
     } catch (error) {
-      this.abandon(`there is no token: ${(error as Error)?.message ?? error}`)
+      if (isLatest()) this.abandon(noTokenText(error))
     }
   }
 

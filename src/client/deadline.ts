@@ -3,7 +3,7 @@
 import { isPromise } from '../common/realms.js'
 import { checkOption } from './arguments.js'
 import { RotundaError } from './errors.js'
-import type { Platform, Timer } from './platform.js'
+import type { CapturedContext, Platform, Timer } from './platform.js'
 
 export const DEFAULT_TIMEOUT_MS = 5_000
 const LONGEST_TIMEOUT_MS = 2 ** 31 - 1
@@ -21,6 +21,7 @@ export class Deadline {
   readonly endMs: number
   /** The call's share of the client's memory budget. Above 0, the call and all its requests are admitted. */
   heldBytes = 0
+  #context: CapturedContext | undefined
 
   constructor(platform: Platform, timeoutMs: number, signal: AbortSignal | undefined, endMs?: number) {
     checkOption('signal', signal, typeof signal?.addEventListener === 'function', 'an AbortSignal')
@@ -28,6 +29,12 @@ export class Deadline {
     this.signal = signal ?? undefined
     this.#platform = platform
     this.endMs = endMs ?? platform.monotonicMs() + timeoutMs
+    this.#context = platform.captureContext?.()
+  }
+
+  /** Runs `work` in the async context of the call, whichever other call has ended its wait. */
+  inContext<Result>(work: () => Result): Result {
+    return this.#context ? this.#context.runInAsyncScope(work) : work()
   }
 
   get leftMs(): number {
@@ -38,6 +45,7 @@ export class Deadline {
   withSignal(signal: AbortSignal): Deadline {
     const deadline = new Deadline(this.#platform, this.timeoutMs, signal, this.endMs)
     deadline.heldBytes = 1
+    deadline.#context = this.#context
     return deadline
   }
 

@@ -6,21 +6,32 @@ import {
   REPLACE_NEEDS_UPGRADE,
 } from '../common/document-upgrade.js'
 import { decoder, encoder } from '../common/msgpack.js'
-import { checkOption, checkOptions } from './arguments.js'
-import { Bucket, type BucketOptions, type Present, type Quorum, type SetOptions, ttlField } from './bucket.js'
+import { checkOption, checkOptions, checkWrite } from './arguments.js'
+import {
+  type BucketOptions,
+  PlainBucket,
+  type Present,
+  type Quorum,
+  queueIdOf,
+  type RepeatOptions,
+  type SetOptions,
+  ttlField,
+} from './bucket.js'
 import type { Caller } from './client.js'
 import { jsonText } from './codecs.js'
 import type { Deadline } from './deadline.js'
 import { type Change, checkOperators } from './document-change.js'
 import { updateText } from './document-update.js'
-import { asIndeterminate, CodecError, RotundaError } from './errors.js'
+import { asIndeterminate, CodecError, RotundaError, repeatableAs } from './errors.js'
 import type { Base, DocumentChange, Draft } from './key-work.js'
 import { type Fields, markedAs, type Reply, versionsOf, type Written, writtenIn } from './target.js'
+import { traceMethods } from './tracing.js'
+import { COMBINED } from './unsettled-changes.js'
 
 /** Documents are JSON, so there is no codec. `merge` is needed only where a `put` may meet other writes. */
 export type DocumentsOptions<Document> = Omit<BucketOptions<Document>, 'codec'>
 
-export interface ChangeOptions extends SetOptions {
+export interface ChangeOptions extends SetOptions, RepeatOptions {
   /** The document expires after this time, or never with `Infinity`. Default: it keeps its expiry, and a new one gets the bucket's. */
   readonly ttlMs?: number | undefined
   /** Resolve with the document after the change, as `get` does. It is empty if it was deleted or has expired by then. */
@@ -33,11 +44,21 @@ export const MAX_CHANGE_BYTES = 1024 * 1024
 type Key = string | Uint8Array
 
 /** `set` and `update` are changes here, so they merge with concurrent ones. Only `put` makes siblings. */
-export class Documents<Document extends object> extends Bucket<Document> {
+export interface Documents<Document extends object>
+  extends Pick<DocumentBucket<Document>, keyof DocumentBucket<object>> {}
+
+export class DocumentBucket<Document extends object> extends PlainBucket<Document> {
   protected override readonly siblingsAdvice =
     'a put, import or restore has left a value beside the document: choose one and write it with set, or give the bucket a merge'
   readonly #caller: Caller
   readonly #name: Key
+
+  static {
+    traceMethods<DocumentBucket<object>>(DocumentBucket, ['change'], (bucket) => ({
+      platform: bucket.#caller.platform,
+      bucket: bucket.#name,
+    }))
+  }
 
   constructor(caller: Caller, name: Key, options: DocumentsOptions<Document>) {
     checkOptions(options)
@@ -50,7 +71,8 @@ export class Documents<Document extends object> extends Bucket<Document> {
 
   /**
    * Applies the change whole or not at all, without a read before it. A first change creates the document. Concurrent
-   * changes all take effect, and make no siblings. After an error with `isIndeterminate`, it may have been applied.
+   * changes all take effect, and make no siblings. After an error with `isIndeterminate`, it may have been applied:
+   * repeat it with the error's `operation`.
    */
   change(
     key: Key,
@@ -59,14 +81,19 @@ export class Documents<Document extends object> extends Bucket<Document> {
   ): Promise<Present<Document>>
   change(key: Key, change: Change<Document>, options?: ChangeOptions): Promise<void>
   async change(key: Key, change: Change<Document>, options: ChangeOptions = {}): Promise<unknown> {
+    checkWrite('change', options, ['operation'])
     const deadline = this.#caller.deadline(options)
-    const { w, ttlMs } = options
+    const { w, ttlMs, operation } = options
     const how = { w, ...ttlField(ttlMs), return: options.return ? 'body' : undefined }
     const work: DocumentChange = {
       kind: 'change',
-      options: `${w} ${ttlMs} ${how.return}`,
+      options: operation ? undefined : `${w} ${ttlMs} ${how.return}`,
       text: textOf(change),
-      send: (text, shared) => this.#sendChange(key, text, how, shared),
+      send: (text, shared, isCombined) => {
+        const name = operation ?? this.#caller.operation() + (isCombined ? COMBINED : '')
+        const sent = this.#sendChange(key, text, { operation: name, isCombined, ...how }, shared)
+        return sent.catch((error) => Promise.reject(repeatableAs(name, error)))
+      },
     }
     await this.changeInTurn(key, work, deadline)
     return options.return ? await this.readOf(key, work.reply!, deadline) : undefined
@@ -122,16 +149,36 @@ export class Documents<Document extends object> extends Bucket<Document> {
     }
   }
 
-  #request(key: Key, text: string, how: Fields, deadline: Deadline): Promise<Reply> {
-    const value = encoder.encode(text)
+  /** A change without `operation` is that of an `update`, which the program cannot repeat. */
+  async #request(key: Key, text: string, given: Fields, deadline: Deadline): Promise<Reply> {
+    const { isCombined, ...how } = given
+    const { unsettled, platform } = this.#caller
+    const [name, nowMs] = [how.operation as string | undefined, platform.wallMs()]
+    const first = name && !isCombined ? unsettled.find(queueIdOf(this.#name, key), name) : undefined
+    const value = encoder.encode(first?.combined ?? text)
     if (value.length > MAX_CHANGE_BYTES) throw tooLarge(value.length)
-    const operation = this.#caller.operation()
+    const operation = name ?? this.#caller.operation()
+    const age = first && Math.max(0, Math.ceil(nowMs - first.sinceMs))
     const fields = { op: 'change', bucket: this.#name, key, value, contentType: 'application/json' }
-    return this.#caller.call({ operation, ...fields, ...how }, true, deadline)
+    try {
+      return await this.#caller.call({ operation, ...fields, ...how, ...(first && { age }) }, true, deadline)
+    } catch (error) {
+      // An abort does not say whether the change was sent.
+      if ((error as RotundaError | undefined)?.isIndeterminate !== false)
+        this.#remember(key, text, given, nowMs)
+      throw error
+    }
+  }
+
+  #remember(key: Key, text: string, { operation, isCombined }: Fields, sinceMs: number): void {
+    if (typeof operation !== 'string') return
+    const combined = isCombined ? text : undefined
+    this.#caller.unsettled.add(queueIdOf(this.#name, key), operation, { sinceMs, combined })
   }
 
   async #sendChange(key: Key, text: string, how: Fields, deadline: Deadline): Promise<Reply> {
     let reply: Reply | undefined
+    const sinceMs = this.#caller.platform.wallMs()
     try {
       reply = await this.#request(key, text, how, deadline)
       if (how.return === undefined) return reply
@@ -145,7 +192,10 @@ export class Documents<Document extends object> extends Bucket<Document> {
     } catch (error) {
       if (!(error instanceof RotundaError)) throw error
       // The change was applied, and only the read has failed.
-      if (reply !== undefined) throw asIndeterminate(error)
+      if (reply !== undefined) {
+        this.#remember(key, text, how, sinceMs)
+        throw asIndeterminate(error)
+      }
       if (!needsUpgrade(error) || error.message === DOCUMENTS_NEED_UPGRADE) throw error
       const message = isUnknownChange(error) ? DOCUMENTS_NEED_UPGRADE : REPLACE_NEEDS_UPGRADE
       throw new RotundaError({ ...error, code: 'BAD_PARAM', message })

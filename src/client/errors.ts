@@ -30,7 +30,13 @@ export interface ErrorFacts {
   readonly attempts: readonly Attempt[]
   /** `needed`, `got`, `n`, `limitBytes` … as the server gave them. */
   readonly numbers: Readonly<Record<string, number>>
+  readonly operation?: string | undefined
+  /** What the `token` function has thrown. */
+  readonly cause?: unknown
 }
+
+/** Marks the errors of every copy of this file: a program may have both `rotunda` and `rotunda-client`. */
+const BRAND = Symbol.for('rotunda.client-error')
 
 // Fields that a constructor sets are only declared, which makes the browser bundle smaller.
 export class RotundaError extends Error {
@@ -42,27 +48,61 @@ export class RotundaError extends Error {
   declare readonly written: WrittenState
   declare readonly attempts: readonly Attempt[]
   declare readonly numbers: Readonly<Record<string, number>>
+  /** Of a `set`, `put`, `delete` or `change` that may have happened: repeat the call with this option, and it counts once. */
+  declare readonly operation?: string
+
+  static {
+    Object.defineProperty(RotundaError.prototype, BRAND, { value: true })
+    Object.defineProperty(RotundaError, Symbol.hasInstance, { value: hasInstance })
+  }
 
   constructor(facts: Partial<ErrorFacts> & Pick<ErrorFacts, 'code' | 'message'>, options?: ErrorOptions) {
     const { message, isIndeterminate = false } = facts
-    super(isIndeterminate ? sayingWritten(message, 'maybe') : message, options)
+    super(
+      isIndeterminate ? sayingWritten(message, 'maybe') : message,
+      options ?? ('cause' in facts ? facts : undefined),
+    )
     this.code = facts.code
     this.isRetryable = facts.isRetryable ?? false
     this.isIndeterminate = isIndeterminate
     this.written = isIndeterminate ? 'maybe' : 'no'
     this.attempts = facts.attempts ?? []
     this.numbers = facts.numbers ?? {}
+    if (facts.operation !== undefined) this.operation = facts.operation
   }
+}
+
+/** `instanceof` for the three classes here. The subclasses of programs inherit it, and get the usual answer. */
+function hasInstance(this: { readonly prototype: object }, value: unknown): boolean {
+  const { [BRAND]: isOurs, name } = Object(value)
+  if (this === RotundaError) return isOurs === true
+  const ownName = this === SiblingsError ? 'SiblingsError' : this === CodecError && 'CodecError'
+  return (
+    Object.prototype.isPrototypeOf.call(this.prototype, value as object) ||
+    (isOurs === true && name === ownName)
+  )
+}
+
+/** A copy of the error with some other facts. A spread would leave out its message and its cause. */
+export function amended(error: RotundaError, facts: Partial<ErrorFacts>): RotundaError {
+  return new RotundaError({ ...error, message: error.message, ...facts }, error)
 }
 
 /** For the failure of a call that has done a part of its writes, or may have. */
 export function asIndeterminate(error: unknown): unknown {
   if (!(error instanceof RotundaError)) return error
-  const told = new RotundaError({ ...error, message: error.message, isIndeterminate: true })
+  const told = amended(error, { isIndeterminate: true })
   // A subclass keeps its own fields.
   return error.name === told.name
     ? told
     : Object.assign(error, told, { name: error.name, message: told.message })
+}
+
+/** Gives the error of a write that may have happened the name under which to repeat it, or none if no repeat is safe. */
+export function repeatableAs(operation: string | undefined, error: unknown): unknown {
+  if (!(error instanceof RotundaError) || !error.isIndeterminate || error.operation === operation)
+    return error
+  return error.name === 'RotundaError' ? amended(error, { operation }) : error
 }
 
 /** One version of a key. Concurrent writes leave several, called siblings. */

@@ -22,6 +22,7 @@ export type {
   Quorum,
   Read,
   ReadOptions,
+  RepeatOptions,
   SetOptions,
   TouchOptions,
   Updated,
@@ -49,9 +50,10 @@ export {
   SiblingsError,
   type Version,
 } from './errors.js'
-export type { ListOptions, Page, PageOptions, RangeOptions } from './listing.js'
+export type { ListError, ListOptions, Page, PageOptions, RangeOptions } from './listing.js'
 export type { Lock, LockHolder, LockOptions } from './lock.js'
 export { type Merge, maximum, newest, perField, union } from './merges.js'
 export type { Mirror, MirrorOptions } from './mirror.js'
+export type { TracedCall } from './platform.js'
 export type { ValueOptions } from './value-coder.js'
 export type { Watch, WatchChange, WatchError, WatchEvent, WatchMark, WatchOptions } from './watch.js'

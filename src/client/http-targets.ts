@@ -21,6 +21,7 @@ import {
   type TargetQuery,
   type Targets,
 } from './target.js'
+import { noTokenText } from './token-source.js'
 
 const OK = 200
 const NOT_FOUND = 404
@@ -32,6 +33,8 @@ const NO_SUCH_KEY = 'There is nothing here.'
 const NO_CONTENT = 204
 const MULTIPLE_CHOICES = 300
 const LINE_FEED = 10
+/** The cause of a request that was not sent, because the `token` function has failed. */
+const NO_TOKEN = 'NO_TOKEN'
 const META = 'rotunda-meta-'
 /** Each request in flight takes a connection, and a process has a limit on those. */
 const MAX_FETCHES = 256
@@ -156,7 +159,9 @@ function lostBy({ message, cause }: Error): Lost {
   const { code, syscall } = Object(cause)
   // Only Node says why a fetch has failed.
   const isUnsent =
-    /^(connect|getaddrinfo)$/.test(syscall) || /^(ECONNREFUSED|UND_ERR_CONNECT_TIMEOUT)$/.test(code)
+    code === NO_TOKEN ||
+    /^(connect|getaddrinfo)$/.test(syscall) ||
+    /^(ECONNREFUSED|UND_ERR_CONNECT_TIMEOUT)$/.test(code)
   return { status: 'lost', reason, mayHaveBegun: !isUnsent }
 }
 
@@ -515,7 +520,9 @@ class HttpTarget implements Target {
   }
 
   async #request(fields: Fields, signal: AbortSignal): Promise<Response> {
-    const token = await this.#token?.()
+    const token = await this.#token?.().catch((cause) => {
+      throw new Error(noTokenText(cause), { cause: { code: NO_TOKEN } })
+    })
     const request: RequestInit = {
       method: operationNamed(fields.op)?.method ?? 'GET',
       headers: headersOf(fields, token),

@@ -17,6 +17,7 @@
  *   set 1, get, set 2, get, … set 99, get   →   put 1, get, put 99, all other gets
  */
 import { isPromise } from '../common/realms.js'
+import { boundOnce } from './async-context.js'
 import { combine } from './combined-change.js'
 import { type Deadline, onAbort } from './deadline.js'
 import { RotundaError } from './errors.js'
@@ -75,23 +76,14 @@ function hasLikeTime({ deadline }: Job, leftMs: number): boolean {
   return deadline.leftMs > leftMs / 2 && deadline.leftMs < leftMs * 2
 }
 
-/** A promise callback runs in the async context in which it was attached, so `draft` sees its own caller's AsyncLocalStorage. */
-function inCallersContext(update: Update): Update {
-  let begin: (given: Parameters<Update['draft']>) => void
-  const draft = new Promise<Parameters<Update['draft']>>((resolve) => {
-    begin = resolve
-  }).then((given) => update.draft(...given))
-  // V8 is slow to add a field after a spread.
-  const { kind, options, read, write } = update
+/** `draft` calls the program's functions, and so does a `write` that has to merge siblings. */
+function inCallersContext({ kind, options, read, draft, write }: Update, deadline: Deadline): Update {
   return {
     kind,
     options,
     read,
-    write,
-    draft(...given) {
-      begin(given)
-      return draft
-    },
+    draft: boundOnce(draft),
+    write: (...given) => deadline.inContext(() => write(...given)),
   }
 }
 
@@ -154,7 +146,7 @@ export class KeyQueue {
   add(work: Work, deadline: Deadline): Promise<Written> {
     return new Promise((resolve, reject) =>
       this.#add({
-        work: work.kind === 'update' ? inCallersContext(work) : work,
+        work: work.kind === 'update' ? inCallersContext(work, deadline) : work,
         isNested: mayBeNested(work) && isInCallback(this.#platform),
         deadline,
         resolve,
@@ -423,7 +415,7 @@ export class KeyQueue {
     const jobs = batch.slice(0, count)
     for (const job of jobs) this.#begin(job)
     try {
-      const reply = await work.send(text, this.#sharedDeadline(jobs))
+      const reply = await work.send(text, this.#sharedDeadline(jobs), count > 1)
       for (const job of jobs) job.work.reply = reply
       this.#resolve(jobs, undefined)
     } catch (error) {

@@ -10,6 +10,8 @@
  *   change      a document's change     share a request, as far as they combine exactly         their options are equal
  *   alone       a step of an atomic key never share
  *
+ * A call that the program has named with `operation` shares nothing: its name must reach the node, and stand for it alone.
+ *
  * A new kind needs a type here, a case in `mayShareTurn`, and one in `KeyQueue.#perform`. The compiler asks for both cases.
  */
 import type { Deadline } from './deadline.js'
@@ -23,8 +25,8 @@ interface Request<Kind> {
 }
 
 interface Shared {
-  /** The options that one request has for all its calls, such as `w`, as a text. */
-  readonly options: string
+  /** The options that one request has for all its calls, such as `w`, as a text. Undefined if the call shares with none. */
+  readonly options: string | undefined
 }
 
 export type SingleRequest =
@@ -68,7 +70,7 @@ export interface DocumentChange extends Shared {
   /** Its JSON. */
   readonly text: string
   /** Sends this change, or a combination of it with later ones. */
-  send(text: string, deadline: Deadline): Promise<Reply>
+  send(text: string, deadline: Deadline, isCombined: boolean): Promise<Reply>
   /** Set by the queue before the call resolves. */
   reply?: Reply
 }
@@ -87,7 +89,7 @@ export function mayShareTurn(first: Work, next: Work, isBacklog: boolean): boole
     case 'overwrite':
     case 'update':
     case 'change':
-      return next.kind === first.kind && next.options === first.options
+      return next.kind === first.kind && next.options === first.options && first.options !== undefined
     case 'alone':
       return false
   }

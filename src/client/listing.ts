@@ -1,4 +1,6 @@
 /** Listings of a range of keys, for plain and atomic buckets alike: `keys`, `entries`, `page` and `count`. */
+
+import { encoder } from '../common/msgpack.js'
 import { lacksRanges, RANGES_NEED_UPGRADE } from '../common/ranges.js'
 import { checkOption, checkOptions, OPTIONS } from './arguments.js'
 import { inBatches } from './bulk.js'
@@ -6,6 +8,7 @@ import type { Caller, CallOptions } from './client.js'
 import { type Deadline, onAbort } from './deadline.js'
 import { CodecError, RotundaError } from './errors.js'
 import { type Fields, type Reply, valueBytesIn } from './target.js'
+import { traced } from './tracing.js'
 
 /** Keys are compared by their UTF-8 bytes. All bounds that are given apply. */
 export interface RangeOptions extends CallOptions {
@@ -22,15 +25,29 @@ export interface RangeOptions extends CallOptions {
 export interface ListOptions extends RangeOptions {
   /** The maximum number of keys. Default: all, or 100 for a page. */
   readonly limit?: number | undefined
+  /**
+   * Called for an entry that cannot be read, which is then left out: a CodecError, a SiblingsError, or what `merge` has
+   * thrown. The key is bytes if it is no text. Without this, the call rejects with a ListError.
+   */
+  readonly onError?: ((key: string | Uint8Array, error: Error) => unknown) | undefined
+}
+
+/** The error of an entry that cannot be read. */
+export interface ListError<Value = unknown> extends Error {
+  readonly key: string | Uint8Array
+  /** For `page` or `entries`, to go on behind that key. */
+  readonly cursor: string
+  /** Of a `page`: its entries before that key. */
+  readonly entries?: Page<Value>['entries']
 }
 
 export interface PageOptions extends ListOptions {
-  /** From the page before, which must have had the same range and direction. */
+  /** From the page before, or from a ListError, which must have had the same range and direction. */
   readonly cursor?: string | null | undefined
 }
 
 export interface Page<Value> {
-  /** `limit` of them, unless the range has ended or they hold a megabyte or more. */
+  /** `limit` of them, unless the range has ended, they hold a megabyte or more, or many were left out. */
   readonly entries: [key: string, value: Value][]
   /** For the next page; undefined at the end. */
   readonly cursor: string | undefined
@@ -59,18 +76,42 @@ interface Answer {
   readonly cursor?: string | null
 }
 
+/** An answer, and the node's cursor with which it was asked for. */
+interface Part extends Answer {
+  readonly from: string | undefined
+}
+
+/**
+ * Where a listing goes on. Nodes make cursors only for the ends of their answers, so the cursor behind one key is that of
+ * its answer, and the key in hex: the answer is asked for again, and the keys up to this one are dropped.
+ */
+interface Place {
+  readonly cursor: string | undefined
+  readonly behind?: string | undefined
+}
+
+/** One call's way through its range. */
+interface Walk {
+  readonly options: Options
+  /** The entries that were left out, because they cannot be read. */
+  unreadable: number
+}
+
 const COUNT_OPTIONS = new Set([...OPTIONS, 'start', 'end', 'reverse'])
-const LIST_OPTIONS = new Set([...COUNT_OPTIONS, 'limit'])
+const LIST_OPTIONS = new Set([...COUNT_OPTIONS, 'limit', 'onError'])
 const PAGE_OPTIONS = new Set([...LIST_OPTIONS, 'cursor'])
 
 const REQUEST_KEYS = 500
 const DEFAULT_PAGE_KEYS = 100
 /** A `page` with this many bytes is not filled up. */
 const PAGE_BYTES = 1024 * 1024
+/** Nor is one that has left out this many entries: each may cost a further request. */
+const PAGE_UNREADABLE = 16
 
 function check(call: string, options: Options, known: Set<string>): void {
   checkOptions(options, known, call)
-  const { limit, reverse } = options
+  const { limit, reverse, onError } = options
+  checkOption('onError', onError, typeof onError === 'function', 'a function')
   checkOption('limit', limit, limit! >= 1 && Math.floor(limit!) === limit, 'a whole number above 0')
   checkOption('reverse', reverse, typeof reverse === 'boolean', 'true or false')
 }
@@ -91,18 +132,23 @@ export class Listing<Value> {
   }
 
   async *#keys(options: Options): AsyncGenerator<string, void, undefined> {
-    for await (const { keys } of this.#answers(options, false)) for (const key of keys) yield keyText(key)
+    const walk = { options, unreadable: 0 }
+    for await (const part of this.#parts(walk, false))
+      for (const key of part.keys)
+        if (typeof key === 'string') yield key
+        else await leaveOut(walk, part, key, notText(key))
   }
 
   async *entries(options: Options): AsyncGenerator<[key: string, value: Value], void, undefined> {
-    check('entries', options, LIST_OPTIONS)
-    for await (const answer of this.#answers(options, true)) yield* this.#entriesOf(answer, options)
+    check('entries', options, PAGE_OPTIONS)
+    const walk = { options, unreadable: 0 }
+    for await (const part of this.#parts(walk, true)) yield* this.#entriesOf(part, walk)
   }
 
   async count(options: Options): Promise<number> {
     check('count', options, COUNT_OPTIONS)
     let count = 0
-    for await (const { keys } of this.#answers(options, false)) count += keys.length
+    for await (const { keys } of this.#parts({ options, unreadable: 0 }, false)) count += keys.length
     return count
   }
 
@@ -111,43 +157,71 @@ export class Listing<Value> {
     const limit = options.limit ?? DEFAULT_PAGE_KEYS
     const deadline = this.#caller.deadline(options)
     const entries: Page<Value>['entries'] = []
-    let cursor = options.cursor ?? undefined
+    const walk = { options, unreadable: 0 }
+    let place = placeOf(options.cursor)
     let bytes = 0
     do {
-      const answer = await this.#ask(options, true, cursor, limit - entries.length, deadline)
-      for await (const entry of this.#entriesOf(answer, options)) entries.push(entry)
-      for (const entry of answer.entries ?? []) bytes += valueBytesIn(entry)
-      cursor = answer.cursor ?? undefined
-    } while (cursor !== undefined && entries.length < limit && bytes < PAGE_BYTES)
-    return { entries, cursor }
+      const part = await this.#partAt(place, options, true, limit - entries.length, deadline)
+      for await (const entry of this.#entriesOf(part, walk, entries)) entries.push(entry)
+      for (const entry of part.entries ?? []) bytes += valueBytesIn(entry)
+      place = placeAfter(part, place)
+    } while (
+      place.cursor &&
+      entries.length < limit &&
+      bytes < PAGE_BYTES &&
+      walk.unreadable < PAGE_UNREADABLE
+    )
+    return { entries, cursor: place.cursor }
   }
 
   /** The next answer is fetched while one is used, so ending the iteration must abort that request. */
-  async *#answers(options: Options, values: boolean): AsyncGenerator<Answer, void, undefined> {
-    const { signal } = options
+  async *#parts(walk: Walk, values: boolean): AsyncGenerator<Part, void, undefined> {
+    const { options } = walk
+    const { signal, limit } = options
     const ended = new AbortController()
     const abort = (): void => ended.abort(signal?.reason)
     if (signal?.aborted === true) abort()
     const stopListening = onAbort(signal, abort)
-    let left = options.limit ?? Number.POSITIVE_INFINITY
-    const ask = (cursor?: string): Promise<Answer> => {
+    let place = placeOf(options.cursor)
+    let listed = 0
+    const ask = (): Promise<Part> | undefined => {
+      const left = (limit ?? Number.POSITIVE_INFINITY) - listed + walk.unreadable
+      if (left <= 0) return undefined
       const deadline = this.#caller.deadline({ ...options, signal: ended.signal })
-      const answer = this.#ask(options, values, cursor, left, deadline)
+      const part = this.#partAt(place, options, values, left, deadline)
       // It may fail before it is awaited, or never be.
-      answer.catch(() => {})
-      return answer
+      part.catch(() => {})
+      return part
     }
     try {
-      for (let next: Promise<Answer> | undefined = ask(); next !== undefined; ) {
-        const answer: Answer = await next
-        left -= answer.keys.length
-        next = answer.cursor && left > 0 ? ask(answer.cursor) : undefined
-        yield answer
+      for (let next = ask(); next !== undefined; ) {
+        const part = await next
+        listed += part.keys.length
+        place = placeAfter(part, place)
+        next = place.cursor ? ask() : undefined
+        yield part
+        // Entries that were left out do not count for the limit.
+        if (place.cursor) next ??= ask()
       }
     } finally {
       stopListening?.()
       ended.abort()
     }
+  }
+
+  async #partAt(
+    { cursor, behind }: Place,
+    options: Options,
+    values: boolean,
+    wanted: number,
+    deadline: Deadline,
+  ): Promise<Part> {
+    const answer = await this.#ask(options, values, cursor, wanted, deadline)
+    if (behind === undefined) return { from: cursor, ...answer }
+    const isNew = (key: Key): boolean => (options.reverse ? hexOf(key) < behind : hexOf(key) > behind)
+    const keys = answer.keys.filter(isNew)
+    const entries = answer.entries?.slice(answer.keys.length - keys.length)
+    return { from: cursor, ...answer, keys, ...(entries && { entries }) }
   }
 
   async #ask(
@@ -165,8 +239,12 @@ export class Listing<Value> {
       cursor,
       limit: Math.min(wanted, REQUEST_KEYS),
     }
+    const { bucket, atomic } = this.#bucket.fields
+    const call = { op: atomic ? 'atomic.list' : 'list', bucket: bucket as Key, key: undefined }
     const ask = async (fields: Fields) =>
-      (await this.#caller.call(fields, false, deadline)) as unknown as Answer
+      (await traced(this.#caller.platform, call, () =>
+        this.#caller.call(fields, false, deadline),
+      )) as unknown as Answer
     // Nodes of 0.2.0 refuse these fields even if they are null or false, so those are left out.
     const range = {
       start: options.start ?? undefined,
@@ -183,27 +261,82 @@ export class Listing<Value> {
     }
   }
 
-  /** Reads a key by itself if the node sent no values. */
+  /** Reads a key by itself if the node sent no values. `earlier`: the entries of a page so far. */
   async *#entriesOf(
-    { keys, entries }: Answer,
-    // Each read would search these for typos again.
-    { start, end, reverse, limit, cursor, ...options }: Options,
+    part: Part,
+    walk: Walk,
+    earlier?: Page<Value>['entries'],
   ): AsyncGenerator<[string, Value], void, undefined> {
+    const { keys, entries } = part
+    // Each read would search these for typos again.
+    const { start, end, reverse, limit, cursor, onError, ...options } = walk.options
     const [caller, bucket] = [this.#caller, this.#bucket]
     const read = async (at: number) => {
-      const key = keyText(keys[at]!)
-      const entry = entries?.[at]
-      return [
-        key,
-        await (entry ? bucket.readOf(key, entry, caller.deadline(options)) : bucket.get(key, options)),
-      ] as const
+      const [key, entry] = [keys[at]!, entries?.[at]]
+      try {
+        const text = keyText(key)
+        const { found, value } = await (entry
+          ? bucket.readOf(text, entry, caller.deadline(options))
+          : bucket.get(text, options))
+        return { key, found, value }
+      } catch (error) {
+        // A timeout or a failed request says nothing about the entry.
+        const isOfCall = error instanceof RotundaError && error.code !== 'CODEC' && error.code !== 'SIBLINGS'
+        if (isOfCall || options.signal?.aborted) throw error
+        return { key, error }
+      }
     }
     for await (const reads of inBatches(caller, options, keys.keys(), read, bucket.bytesRead))
-      for (const [key, { found, value }] of reads) if (found) yield [key, value as Value]
+      for (const one of reads)
+        if ('error' in one) await leaveOut(walk, part, one.key, one.error, earlier)
+        else if (one.found) yield [one.key as string, one.value as Value]
   }
+}
+
+/** Tells `onError` of an entry that cannot be read. Without it, throws the ListError. */
+async function leaveOut(
+  walk: Walk,
+  { from = '' }: Part,
+  key: Key,
+  thrown: unknown,
+  entries?: unknown,
+): Promise<void> {
+  // A `merge` may throw anything.
+  const isError = typeof thrown === 'object' && thrown !== null && Object.isExtensible(thrown)
+  const error = isError
+    ? (thrown as Error)
+    : new CodecError(`the merge has failed: ${String(thrown)}`, undefined, [], thrown)
+  const { onError } = walk.options
+  if (!onError) {
+    // Not enumerable, so that a log of the error does not hold the values of others.
+    if (entries) Object.defineProperty(error, 'entries', { value: entries, configurable: true })
+    throw Object.assign(error, { key, cursor: `${from}.${hexOf(key)}` })
+  }
+  walk.unreadable++
+  await onError(key, error)
+}
+
+/** These texts compare as the bytes of their keys do. */
+function hexOf(key: Key): string {
+  const bytes = typeof key === 'string' ? encoder.encode(key) : key
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('')
+}
+
+/** No cursor of a node has a dot. Anything malformed is left to the node to refuse. */
+function placeOf(given: string | null | undefined): Place {
+  const [, cursor, behind] = /^([\w-]*)\.([\da-f]+)$/.exec(given ?? '') ?? []
+  return behind === undefined ? { cursor: given ?? undefined } : { cursor: cursor || undefined, behind }
+}
+
+function placeAfter({ cursor, keys }: Part, { behind }: Place): Place {
+  return { cursor: cursor ?? undefined, behind: keys.length > 0 ? undefined : behind }
+}
+
+function notText(key: Uint8Array): CodecError {
+  return new CodecError('a key of this bucket is not valid UTF-8; list it by HTTP or the command line', key)
 }
 
 export function keyText(key: Key): string {
   if (typeof key === 'string') return key
-  throw new CodecError('a key of this bucket is not valid UTF-8; list it by HTTP or the command line', key)
+  throw notText(key)
 }

@@ -13,9 +13,10 @@ import { type AtomicKey, isWritten, timedOut } from './atomic-key.js'
 import { asOneCall, ttlField } from './bucket.js'
 import type { CallOptions } from './client.js'
 import { type Deadline, onAbort } from './deadline.js'
-import { RotundaError } from './errors.js'
+import { amended, RotundaError } from './errors.js'
 import { acquireByWrites, stepByWrites } from './lock-by-writes.js'
 import type { Timer } from './platform.js'
+import { isSignOut } from './token-source.js'
 
 export interface Lock extends AsyncDisposable {
   /** A fencing token: greater than that of every earlier holder. Give it to what the lock protects. */
@@ -84,7 +85,7 @@ export async function acquireLock(
 function asUnserved(error: unknown): never {
   if (!(error instanceof RotundaError) || error.code !== 'TIMEOUT' || error.attempts.length === 0) throw error
   const message = `no majority of the lock's owners has answered: ${error.message}`
-  throw new RotundaError({ ...error, code: 'QUORUM_UNMET', message })
+  throw amended(error, { code: 'QUORUM_UNMET', message })
 }
 
 /** One caller's way through the queue, and then its lease. */
@@ -244,7 +245,9 @@ class Claim {
       else this.#lose('its key has expired, or was changed by another program')
     } catch (error) {
       this.#failure = error
-      this.#renewIn(RETRY_MS)
+      if (isSignOut(error) || (error as RotundaError | undefined)?.code === 'FORBIDDEN')
+        this.#lose('its user has signed out, or changed')
+      else this.#renewIn(RETRY_MS)
     }
   }
 

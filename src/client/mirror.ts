@@ -6,16 +6,20 @@
  * object until it is written.
  */
 import { isPromise } from '../common/realms.js'
+import { bound } from './async-context.js'
 import type { CallOptions } from './client.js'
 import { answerTimer } from './deadline.js'
 import { RotundaError } from './errors.js'
 import { ExpiryQueue } from './expiry-queue.js'
-import type { Timer } from './platform.js'
+import type { Platform, Timer } from './platform.js'
+import { isSignOut } from './token-source.js'
 import type { EndlessWatch, WatchChange, WatchError, WatchEvent } from './watch.js'
 
 export interface MirrorOptions extends CallOptions {
   /** Only keys that begin with this. */
   readonly prefix?: string | undefined
+  /** Only this key. A token for it is enough. */
+  readonly key?: string
   /** False: resolve at once, also while no node answers. The copy stays empty until `isComplete`, however long that takes. */
   readonly wait?: boolean | undefined
 }
@@ -30,7 +34,7 @@ export interface Mirror<Value> extends ReadonlyMap<string, Value>, AsyncDisposab
   readonly revision: number
   /** The keys that are missing because `get` would reject them, each with its error. */
   readonly errors: ReadonlyMap<string, Error>
-  /** Why it has ended, unless it was closed: the reason of its signal, or an error such as FORBIDDEN. */
+  /** Why it has ended, unless it was closed: the reason of its signal, or an error. It is empty if its user has signed out, or changed to one who may not read it. */
   readonly error: unknown
   /** What a listener last threw or rejected with. `onEvent` gets each such error. */
   readonly listenerError: unknown
@@ -58,16 +62,18 @@ export function openMirror<Value>(
 
 class Listeners<Arguments extends unknown[]> {
   readonly #all = new Set<(...given: Arguments) => unknown>()
+  readonly #platform: Platform
   readonly #failed: (error: unknown) => void
 
-  constructor(failed: (error: unknown) => void) {
+  constructor(platform: Platform, failed: (error: unknown) => void) {
+    this.#platform = platform
     this.#failed = failed
   }
 
   readonly add = (listener: (...given: Arguments) => void): (() => void) => {
     if (typeof listener !== 'function') throw new TypeError('a listener must be a function')
     // One function may be added twice, and each is ended by itself.
-    const own = (...given: Arguments): void => listener(...given)
+    const own = bound(this.#platform, (...given: Arguments): void => listener(...given))
     this.#all.add(own)
     return () => void this.#all.delete(own)
   }
@@ -101,10 +107,10 @@ class LiveCopy<Value> implements Mirror<Value> {
     this.listenerError = error
     this.#watch.tell({ type: 'listener-failed', error })
   }
-  readonly #keyListeners = new Listeners<[string]>(this.#listenerFailed)
-  readonly #statusListeners = new Listeners<[]>(this.#listenerFailed)
-  readonly subscribe = this.#keyListeners.add
-  readonly subscribeToStatus = this.#statusListeners.add
+  readonly #keyListeners: Listeners<[string]>
+  readonly #statusListeners: Listeners<[]>
+  readonly subscribe: Mirror<Value>['subscribe']
+  readonly subscribeToStatus: Mirror<Value>['subscribeToStatus']
   #wasCurrent = false
   #revision = 0
   #expiryTimer: Timer | undefined
@@ -118,6 +124,10 @@ class LiveCopy<Value> implements Mirror<Value> {
     fail: (error: unknown) => void,
   ) {
     this.#watch = watch
+    this.#keyListeners = new Listeners(watch.platform, this.#listenerFailed)
+    this.#statusListeners = new Listeners(watch.platform, this.#listenerFailed)
+    this.subscribe = this.#keyListeners.add
+    this.subscribeToStatus = this.#statusListeners.add
     watch.onStatus = () => this.#tellStatus()
     this.#ended = this.#follow(timeoutMs, complete, fail)
   }
@@ -213,6 +223,12 @@ class LiveCopy<Value> implements Mirror<Value> {
       }
     } catch (error) {
       this.error = error
+      // The values are those of a user who has gone.
+      const isForbidden = (error as RotundaError | undefined)?.code === 'FORBIDDEN'
+      if (isSignOut(error) || (isForbidden && watch.token?.isFunction)) {
+        for (const key of [...this.#values.keys(), ...this.errors.keys()]) this.#remove(key)
+        this.#settle()
+      }
     }
     patience?.cancel()
     this.#expiryTimer?.cancel()
@@ -312,5 +328,5 @@ function timeoutError(watch: EndlessWatch<unknown>, timeoutMs: number): RotundaE
   const attempts = watch.failures
   const why = attempts.map(({ address, reason }) => ` (${address}: ${reason})`).join('')
   const message = `the mirror is not complete, and no key has arrived for ${timeoutMs} ms${why}`
-  return new RotundaError({ code: 'TIMEOUT', message, isRetryable: true, attempts })
+  return new RotundaError({ code: 'TIMEOUT', message, isRetryable: true, attempts }, watch.token?.failure)
 }

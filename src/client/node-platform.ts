@@ -3,6 +3,7 @@
 import { coreIn, coreProtocol } from '../common/core-address.js'
 import { clearTimeout, performance, setImmediate, setTimeout } from '../common/real-timers.js'
 import { badArgument, checkOption } from './arguments.js'
+import { bound } from './async-context.js'
 import { LONG_BODY_BYTES, type Platform, type PlatformSocket, refusedSocket } from './platform.js'
 import { WebSocket } from './ws.js'
 
@@ -150,10 +151,13 @@ function openSocket(url: string, protocol: string, tls: ConnectionOptions = {}):
   return socket
 }
 
-/** For tracing: `diagnostics_channel.subscribe('rotunda:call', …)`. */
-const channel = process.getBuiltinModule('node:diagnostics_channel').channel('rotunda:call')
+const diagnostics = process.getBuiltinModule('node:diagnostics_channel')
+const channel = diagnostics.channel('rotunda:call')
+const tracing = diagnostics.tracingChannel('rotunda:call')
+/** Not every runtime has `hasSubscribers` for all five together. */
+const TRACE_EVENTS = [tracing.start, tracing.end, tracing.asyncStart, tracing.asyncEnd, tracing.error]
 
-const { AsyncLocalStorage } = process.getBuiltinModule('node:async_hooks')
+const { AsyncLocalStorage, AsyncResource } = process.getBuiltinModule('node:async_hooks')
 
 export const nodePlatform: Platform = {
   openSocket: (url, protocol) => openSocket(url, protocol),
@@ -168,6 +172,13 @@ export const nodePlatform: Platform = {
   random: () => crypto.getRandomValues(new Uint32Array(1))[0]! / 2 ** 32,
   fetch: (url, request) => fetch(url, request),
   asyncContext: new AsyncLocalStorage(),
+  captureContext: () => new AsyncResource('rotunda'),
+  tracer: {
+    get isOn() {
+      return TRACE_EVENTS.some((event) => event.hasSubscribers)
+    },
+    trace: (call, work) => tracing.tracePromise(work, call) as never,
+  },
   traced({ op, bucket, key }, outcome, failedAttempts, startMs) {
     if (!channel.hasSubscribers) return
     channel.publish({
@@ -203,11 +214,13 @@ export function nodePlatformWith(tls: ClientTls | (() => ClientTls)): Platform {
     checkTls(options)
     return { secureContext: createSecureContext(options as SecureContextOptions) }
   }
+  // A socket serves all requests, so it does not belong to the one that has caused it.
+  const forSocket = bound(nodePlatform, now)
   return {
     ...nodePlatform,
     openSocket(url, protocol) {
       try {
-        return openSocket(url, protocol, now())
+        return openSocket(url, protocol, forSocket())
       } catch (error) {
         // A mismatched certificate and key fail only this connection. The next may get a valid pair.
         return refusedSocket(`option tls: ${(error as Error).message}`)

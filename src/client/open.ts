@@ -1,11 +1,13 @@
 /** Creates a client on any platform: checks URLs and options, and picks the transport. */
 import { quorumSyntax, quorumWord } from '../common/quorum-words.js'
 import { badArgument, checkOption, checkOptions } from './arguments.js'
+import { bound } from './async-context.js'
 import { Client, type ClientEvent, type ClientOptions, type Transport } from './client.js'
 import { ConnectionPool } from './connection-pool.js'
 import { DEFAULT_TIMEOUT_MS } from './deadline.js'
 import { HttpTargets } from './http-targets.js'
 import type { Platform } from './platform.js'
+import { TokenSource } from './token-source.js'
 
 /** Also accepts `n1:7400` and `ws://…`. */
 function normalUrl(given: unknown): string {
@@ -31,10 +33,10 @@ function normalUrl(given: unknown): string {
   return `${url.origin}${url.pathname.replace(/\/$/, '')}`
 }
 
-function tokenOf({ token }: ClientOptions): (() => Promise<string>) | undefined {
+function tokenOf(platform: Platform, { token, transport }: ClientOptions): TokenSource | undefined {
   if (token === undefined) return undefined
-  // A token that was read from a file has a line end, and perhaps a byte order mark. Untyped functions may give none at all.
-  return async () => (typeof token === 'string' ? token : await token())?.toString().trim()
+  // A socket serves all requests, so its token is not that of the one that has caused it.
+  return new TokenSource(typeof token === 'function' && transport !== 'http' ? bound(platform, token) : token)
 }
 
 function checkClientOptions(options: ClientOptions): void {
@@ -66,20 +68,20 @@ export function openOn(
   const urls = [...new Set([given].flat().map(normalUrl))]
   if (urls.length === 0) throw new TypeError('a client needs the URL of at least one node')
   checkClientOptions(options)
-  const token = tokenOf(options)
+  const token = tokenOf(platform, options)
   let client: Client | undefined
   const transport: Transport =
     options.transport === 'http'
-      ? new HttpTargets(platform, urls, token, options.zone)
+      ? new HttpTargets(platform, urls, token?.ask, options.zone)
       : new ConnectionPool(platform, {
           urls,
           direct: options.direct ?? directByDefault,
           zone: options.zone,
           timeoutMs: options.timeoutMs ?? DEFAULT_TIMEOUT_MS,
           token,
-          emit: (event: ClientEvent) => client?.tell(event),
+          emit: bound(platform, (event: ClientEvent) => client?.tell(event)),
         })
-  client = new Client(platform, transport, options)
+  client = new Client(platform, transport, options, token)
   return client
 }
 

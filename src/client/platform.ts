@@ -23,6 +23,20 @@ export interface Timer {
   cancel(): void
 }
 
+/** Node's AsyncResource. */
+export interface CapturedContext {
+  runInAsyncScope<Result>(work: () => Result): Result
+}
+
+/** What the subscribers of the tracing channel `rotunda:call` get. */
+export interface TracedCall {
+  /** The method, such as `set` or `atomic.update`. Each request of a listing is a `list`. */
+  readonly op: string
+  readonly bucket: string | Uint8Array | undefined
+  /** Undefined for a call of many keys. */
+  readonly key: string | Uint8Array | undefined
+}
+
 export interface Platform {
   openSocket(url: string, protocol: string): PlatformSocket
   /** Its sockets show only whole messages, so nodes are asked to send long ones in parts. */
@@ -45,7 +59,14 @@ export interface Platform {
     getStore(): unknown
     disable(): void
   }
-  /** Publishes each finished call, on platforms with node:diagnostics_channel. */
+  /** Captures the present async context, on platforms that can. */
+  readonly captureContext?: () => CapturedContext
+  /** Traces the calls of the program, on platforms with node:diagnostics_channel. */
+  readonly tracer?: {
+    readonly isOn: boolean
+    trace<Result>(call: TracedCall, work: () => Promise<Result>): Promise<Result>
+  }
+  /** Publishes each finished request, on those platforms too. */
   readonly traced?: (fields: Fields, outcome: Outcome, failedAttempts: number, startMs: number) => void
 }
 

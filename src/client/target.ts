@@ -121,6 +121,11 @@ export interface Targets {
   wait(again: () => void): () => void
   /** The target's node cannot serve a watch. Tries in the background whether its address also leads to another node. */
   lookBehind?(target: Target): void
+  /**
+   * A request that was sent at `sentMs` was FORBIDDEN. Resolves when later ones carry a token that was asked for since
+   * then, and rejects if there is none. Not needed where each request asks for its own.
+   */
+  renewToken?(sentMs: number): Promise<void>
   /** False while no connection works. */
   readonly isReachable?: boolean
   /** The reasons to list in an UNREACHABLE error. */

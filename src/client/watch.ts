@@ -21,6 +21,7 @@ import {
   type Targets,
   versionsOf,
 } from './target.js'
+import { noTokenText, type TokenEvent, type TokenSource } from './token-source.js'
 import { MIN_WINDOW_BYTES, WatchWindow } from './watch-window.js'
 
 export interface WatchOptions<Key = string> extends CallOptions {
@@ -75,8 +76,8 @@ export interface Watch<Event> extends AsyncIterableIterator<Event> {
 export interface WatchHost {
   readonly platform: Platform
   readonly targets: Targets
-  /** If true, UNAUTHENTICATED is retried, because the token may have been renewed. */
-  readonly hasToken: boolean
+  /** With one, UNAUTHENTICATED is retried, because the token may have been renewed. */
+  readonly token: TokenSource | undefined
   /** Has `end` called when the client closes. Returns a function that cancels this. Throws CLOSED. */
   onClose(end: () => void): () => void
   tell(event: ClientEvent): void
@@ -114,6 +115,12 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
   /** The targets that have failed since the last `ready`, and the addresses that have refused a token since the last answer. */
   #tried: Target[] = []
   #renewed: string[] = []
+  /** It was FORBIDDEN, and the `token` function has given another token since. */
+  #hasNewToken = false
+  /** The error of a sign-out. */
+  #signOut: RotundaError | undefined
+  /** The answers of the present stream that have not been handled yet. */
+  #queue: Reply[] = []
   #pauses = 0
   /** Cancels the stream, the backoff, or the wait for a target. */
   #cancel: (() => void) | undefined
@@ -149,6 +156,10 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
     return this.#lastAttempt === undefined ? [] : [this.#lastAttempt]
   }
 
+  get token(): TokenSource | undefined {
+    return this.#host.token
+  }
+
   next(): Promise<IteratorResult<WatchMark | Change>> {
     return this.#events.next()
   }
@@ -164,10 +175,11 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
   }
 
   async *#run(signal: AbortSignal | undefined): AsyncGenerator<WatchMark | Change, undefined> {
-    const { platform, targets, onClose, tell } = this.#host
+    const { platform, targets, onClose, tell, token } = this.#host
     if (signal?.aborted) throw signal.reason
     const forget = onClose(this.#end)
     const stopListening = onAbort(signal, this.#end)
+    const stopListeningToToken = token?.listen((event) => this.#tokenChanged(event))
     try {
       while (!this.#isEnded) {
         const target = this.#choose(this.#tried)
@@ -186,19 +198,51 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
           tell({ type: 'retried', op: 'watch', attempts: [this.#lastAttempt] })
         }
         await this.#woken()
+        // A change of the user ends the pause or the wait early.
+        this.#cancel?.()
       }
       if (signal?.aborted) throw signal.reason
+      if (this.#signOut) throw this.#signOut
     } finally {
       this.#end()
       forget()
       stopListening?.()
+      stopListeningToToken?.()
     }
+  }
+
+  #tokenChanged(event: TokenEvent): void {
+    if (this.#isEnded) return
+    if (event === 'signed-out') {
+      const { cause } = this.token!.failure!
+      this.#signOut = new RotundaError({ code: 'UNAUTHENTICATED', message: noTokenText(cause), cause })
+      this.#end()
+      return
+    }
+    // The stream runs by the token of the user before, so nothing more of it is shown.
+    this.#queue.unshift({ status: 'lost', reason: 'the user has changed' })
+    this.#hasNewToken = false
+    this.#wake()
+  }
+
+  /** After FORBIDDEN: the user may have signed in since the token was given. It does not wait for a watch that has ended. */
+  async #renewToken(sentMs: number): Promise<void> {
+    let isAnswered = false
+    const answered = (hasToken: boolean) => (): void => {
+      this.#hasNewToken = hasToken
+      isAnswered = true
+      this.#wake()
+    }
+    Promise.resolve(this.#host.targets.renewToken?.(sentMs)).then(answered(true), answered(false))
+    while (!isAnswered && !this.#isEnded) await this.#woken()
   }
 
   /** Yields the events of one stream. Returns why it is over, or undefined if the watch has ended. */
   async *#streamFrom(target: Target): AsyncGenerator<WatchMark | Change, string | undefined> {
     const { platform, targets, tell } = this.#host
     const queue: Reply[] = []
+    this.#queue = queue
+    const sentMs = platform.monotonicMs()
     const stream = target.watch(
       { ...this.#fields, cursor: this.cursor, window: MIN_WINDOW_BYTES },
       (reply) => {
@@ -233,12 +277,18 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
       const { status, cursor } = reply as Reply & { readonly cursor: string }
       if (status === 'lost') return reply.reason as string
       if (status === 'error') {
+        if (reply.code === 'FORBIDDEN' && this.#host.token?.isFunction && !this.#hasNewToken) {
+          this.#setCurrent(false)
+          await this.#renewToken(sentMs)
+          return this.#isEnded ? undefined : `${reply.code}: ${reply.message}`
+        }
         if (reply.code === 'QUORUM_UNMET' || reply.code === 'NOT_READY') targets.lookBehind?.(target)
         return this.#reasonToRetry(reply as ErrorReply, target)
       }
       this.#hasRun = true
       // The token was accepted. It may end again before the watch has caught up.
       this.#renewed = []
+      this.#hasNewToken = false
       if (reply.isolated) {
         targets.lookBehind?.(target)
         // Another request to the same address may reach another node.
@@ -289,7 +339,7 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
 
   /** Throws if a retry would get the same error. */
   #reasonToRetry({ code, message }: ErrorReply, { address }: Target): string {
-    if (code === 'UNAUTHENTICATED' && this.#host.hasToken && !this.#renewed.includes(address))
+    if (code === 'UNAUTHENTICATED' && this.#host.token && !this.#renewed.includes(address))
       this.#renewed.push(address)
     // A node without watches refuses with BAD_PARAM. The fields are not at fault if another node has taken them.
     else if (!RETRYABLE.includes(code) && !(code === 'BAD_PARAM' && this.#hasRun))

@@ -7,6 +7,7 @@ import { type ComposedNode, composeNode, endAudit, type MakeNode } from '../asse
 import { markAsClone, prepareDataDirectory } from '../assembly/data-directory.js'
 import { checkPeerListen, listen, withPorts } from '../assembly/listen.js'
 import { setAside } from '../assembly/storage.js'
+import { bound } from '../client/async-context.js'
 import type { AtomicBucket } from '../client/atomic.js'
 import type { Bucket, BucketOptions } from '../client/bucket.js'
 import type { BucketsOptions } from '../client/bulk.js'
@@ -138,11 +139,10 @@ export async function startNode(
       const config = await withPorts(wanted)
       try {
         const composed = await startServing(config, secret, log, settings.signal, makeNode)
-        const client = new clientClass(
-          nodePlatform,
-          new LocalTargets(composed.api.perform, composed.api.watch),
-          {},
-        )
+        // The node's work is shared by many calls, so its timers and its log must not inherit the context of one.
+        const { perform, watch } = composed.api
+        const targets = new LocalTargets(bound(nodePlatform, perform), bound(nodePlatform, watch))
+        const client = new clientClass(nodePlatform, targets, {})
         return new StartedNode(config, composed, client, remove)
       } catch (error) {
         // The port is advertised, so it is picked before the node listens. Another process may take it in between.

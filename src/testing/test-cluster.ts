@@ -20,7 +20,7 @@ export interface TestClusterSettings extends Pick<NodeSettings, 'log' | 'allowOr
   readonly n?: number
 }
 
-export interface TestSite extends Pick<TestNode, 'bucket' | 'documents' | 'atomic'> {
+export interface TestSite extends Omit<TestNode, 'name' | 'url'> {
   readonly zone: string
   readonly nodes: readonly NodeName[]
   readonly urls: readonly string[]
@@ -30,7 +30,7 @@ export interface TestSite extends Pick<TestNode, 'bucket' | 'documents' | 'atomi
   stop(): Promise<void>
 }
 
-export interface TestNode {
+export interface TestNode extends Pick<Client, 'buckets' | 'narrowToken'> {
   readonly name: NodeName
   readonly url: string
   /** A bucket whose calls all go to this node, also while it is paused or cut off. */
@@ -68,6 +68,12 @@ export class TestCluster {
     return this.#client(this.urls).atomic(name, options)
   }
 
+  /** The names of the buckets that hold keys, in byte order. */
+  buckets: Client['buckets'] = (options) => this.#client(this.urls).buckets(options)
+
+  /** Makes a narrow token, without an API token. The nodes hold a client that has it to its keys. */
+  narrowToken: Client['narrowToken'] = (options) => this.#client(this.urls).narrowToken(options)
+
   node(name: NodeName): TestNode {
     const { url } = this.#nodes.named(name)
     return { name, url, ...this.#through([url]) }
@@ -81,12 +87,14 @@ export class TestCluster {
     return { zone, nodes, urls, cut, stop, ...this.#through(urls) }
   }
 
-  #through(urls: readonly string[]): Pick<TestNode, 'bucket' | 'documents' | 'atomic'> {
+  #through(urls: readonly string[]): Omit<TestNode, 'name' | 'url'> {
     return {
       bucket: (bucket, options) => this.#client(urls).bucket(bucket, options),
       documents: ((bucket: string, options?: object) =>
         this.#client(urls).documents(bucket, options)) as Client['documents'],
       atomic: (bucket, options) => this.#client(urls).atomic(bucket, options),
+      buckets: (options) => this.#client(urls).buckets(options),
+      narrowToken: (options) => this.#client(urls).narrowToken(options),
     }
   }
 

@@ -158,7 +158,7 @@ test('mirror() waits as long as keys arrive, and then times out', async (t) => {
 
 test('mirror() rejects on abort, on close, and for options that only a watch has', async (t) => {
   const { db, bucket } = played(t, [])
-  for (const options of [{ key: 'k' }, { cursor: 'c' }, { initial: false }, { prefx: 'p' }])
+  for (const options of [{ key: Uint8Array.of(1) }, { cursor: 'c' }, { initial: false }, { prefx: 'p' }])
     t.is((await rejection(bucket.mirror(options as never))).code, 'BAD_PARAM')
   const reason = new Error('enough')
   t.is<unknown, unknown>(await rejection(bucket.mirror({ signal: AbortSignal.abort(reason) })), reason)

@@ -1,5 +1,5 @@
 /** The code and the commands of the manual, taken from its pages and run. */
-import { readFileSync } from 'node:fs'
+import { readFileSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import test from 'ava'
@@ -189,3 +189,71 @@ test('each start command of the operations page has all that a new machine needs
     for (const flag of ['--name', '--data', '--listen', '--peer-listen', '--secret-file'])
       t.true(command.includes(` ${flag} `), `${flag} in ${command}`)
 })
+
+test.serial(
+  'docs/client.md: with OpenTelemetry each call is a span of its own request, without keys',
+  async (t) => {
+    const printed = blocks(page('docs/client.md'), 'js').find((code) => code.includes('@opentelemetry/api'))!
+    const program = `import assert from 'node:assert/strict'
+    import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node'
+    import { connect } from 'rotunda/client'
+    const exporter = new InMemorySpanExporter()
+    const provider = new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] })
+    provider.register()
+    ${printed}
+    const db = await connect(${JSON.stringify(cluster.urls)}, { timeoutMs: 60_000 })
+    const sessions = db.bucket('traced')
+    await db.bucket('traced', { codec: 'text' }).set('secret-text', 'no JSON')
+    const requests = await Promise.all(Array.from({ length: 20 }, () =>
+      trace.getTracer('shop').startActiveSpan('request', async (span) => {
+        await sessions.update('secret-id', (visits = 0) => visits + 1)
+        await db.atomic('traced').increment('secret-id')
+        await assert.rejects(sessions.get('secret-text'), /secret-text/)
+        return span.spanContext().spanId
+      })))
+    await provider.forceFlush()
+    const finished = exporter.getFinishedSpans()
+    for (const id of requests)
+      assert.deepEqual(
+        finished.filter((span) => span.parentSpanContext?.spanId === id).map((span) => [span.name, span.attributes['error.type']]),
+        [['update traced', undefined], ['atomic.increment traced', undefined], ['get traced', 'CODEC']])
+    assert.doesNotMatch(JSON.stringify(finished.map(({ name, attributes, status, events }) => [name, attributes, status, events])), /secret/)
+    process.exit(7)`
+    const folder = application(t, { 'traced.mjs': program })
+    symlinkSync(
+      join(ROOT, 'node_modules', '@opentelemetry'),
+      join(folder, 'node_modules', '@opentelemetry'),
+      'junction',
+    )
+    t.deepEqual(await runNode(folder, 'traced.mjs'), { ending: 7, output: '' })
+  },
+)
+
+test.serial(
+  'docs/security.md: the page shows the cart of who is signed in, and none after a sign-out',
+  async (t) => {
+    const printed = blocks(page('docs/security.md'), 'js').find((code) => code.includes('reauthenticate'))!
+    const program = `import assert from 'node:assert/strict'
+    import { open } from 'rotunda/client'
+    const urls = ${JSON.stringify(cluster.urls)}
+    const shop = open(urls, { timeoutMs: 60_000 })
+    let user
+    const fetch = async () => user === undefined
+      ? new Response(null, { status: 401 })
+      : Response.json(await shop.narrowToken({ allow: [{ bucket: 'carts', key: user, write: true }] }))
+    ${printed}
+    const copies = []
+    for (user of ['ada', 'bob']) {
+      await shop.documents('carts').set(user, { owner: user })
+      copies.push(await userChanged(user))
+      assert.deepEqual(copies.at(-1).get(user), { owner: user })
+    }
+    user = undefined
+    await userChanged(user)
+    await assert.rejects(db.documents('carts').get('bob'), { code: 'UNAUTHENTICATED' })
+    await Promise.all(copies.map((copy) => copy.error ?? new Promise((ended) => copy.subscribeToStatus(() => copy.error && ended()))))
+    assert.deepEqual(copies.map(({ size }) => size), [0, 0])
+    process.exit(7)`
+    t.deepEqual(await runNode(application(t, { 'page.mjs': program }), 'page.mjs'), { ending: 7, output: '' })
+  },
+)
