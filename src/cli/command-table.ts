@@ -311,7 +311,7 @@ export const ATOMIC_COMMANDS: readonly Command[] = [
     ],
     examples: [
       'rotunda lock jobs report --no-wait -- ./report.sh',
-      'rotunda lock deploys web --timeout 600000 -- make deploy',
+      'rotunda lock deploys web --timeout 10m -- make deploy',
     ],
     load: async () => (await import('./commands/lock.js')).lock,
   },

@@ -5,13 +5,13 @@
 
 import { existsSync } from 'node:fs'
 import { BlockList, isIP } from 'node:net'
-import { parseTime } from '../common/iso-time.js'
 import { LABEL_PATTERN, limits } from '../common/limits.js'
 import { QUORUM_WORDS, quorumWord } from '../common/quorum-words.js'
 import type { MysqlServer } from '../io/engines/mysql-session.js'
 import { usableCores } from '../io/resources.js'
 import { parseScope } from '../protocol/membership/tokens.js'
 import { UsageError } from './errors.js'
+import { durationMs, durationWords, sizeBytes, timeMs } from './quantities.js'
 
 export type Parser<T> = (text: string) => T
 
@@ -152,27 +152,20 @@ export function positive(max: number): Parser<number> {
   }
 }
 
-const UNITS = new Map([
-  ['', 1],
-  ['b', 1],
-  ['kib', 1024],
-  ['mib', 1024 ** 2],
-  ['gib', 1024 ** 3],
-])
-
-/** Bytes, with an optional unit: 4096, 64KiB, 1MiB, 2GiB. */
+/** A size, in bytes. */
 export function bytes(min: number, max: number): Parser<number> {
   return (text) => {
-    const match = /^(\d{1,15}) ?([A-Za-z]*)$/.exec(text)
-    const value = Number(match?.[1]) * (UNITS.get(match?.[2]?.toLowerCase() ?? '') ?? Number.NaN)
+    const value = sizeBytes(text) ?? Number.NaN
     return value >= min && value <= max
       ? value
-      : wants(`bytes, KiB, MiB or GiB from ${bytesText(min)} to ${bytesText(max)}`, text)
+      : wants(`a size from ${bytesText(min)} to ${bytesText(max)}, with a unit such as KiB, MiB or GB`, text)
   }
 }
 
 export function bytesText(value: number): string {
   for (const [unit, size] of [
+    ['PiB', 1024 ** 5],
+    ['TiB', 1024 ** 4],
     ['GiB', 1024 ** 3],
     ['MiB', 1024 ** 2],
     ['KiB', 1024],
@@ -182,16 +175,28 @@ export function bytesText(value: number): string {
   return String(value)
 }
 
-const SECONDS_IN: Readonly<Record<string, number>> = { ms: 0.001, s: 1, m: 60, min: 60, h: 3_600, d: 86_400 }
+/** A duration as a whole number of `unit`, which is also what a number alone means. The bounds are in that unit. */
+export function duration(unit: 'seconds' | 'milliseconds', min: number, max: number): Parser<number> {
+  const unitMs = unit === 'seconds' ? 1_000 : 1
+  return (text) => {
+    // `--timeout 1.5` is meant as seconds, and must not become 2 ms.
+    const value = /^\d+\.\d+$/.test(text) ? Number.NaN : (durationMs(text, unitMs) ?? Number.NaN) / unitMs
+    return Number.isInteger(value) && value >= min && value <= max
+      ? value
+      : wants(
+          `whole ${unit} from ${min} up to ${durationWords(max * unitMs)}, or with a unit such as 30s`,
+          text,
+        )
+  }
+}
 
-/** In seconds: 90, 500ms, 30m, 1.5h, 7d; or none. */
+/** A duration in seconds, or none. A number alone is seconds. */
 export function timeToLive(text: string): number | 'none' {
   if (text === 'none') return text
-  const [, amount, unit = 's'] = /^(\d{1,15}(?:\.\d{1,6})?) ?(ms|s|m|min|h|d)?$/.exec(text) ?? []
-  const seconds = Math.round(Number(amount) * SECONDS_IN[unit]! * 1_000) / 1_000
+  const seconds = (durationMs(text, 1_000) ?? 0) / 1_000
   return seconds > 0 && seconds <= limits.ttlSeconds
     ? seconds
-    : wants(`a time from 1ms to ten years, such as 90s, 30m or 12h, or none`, text)
+    : wants('a time from 1ms to ten years, such as 90s, 30m, 12h, 7d, 4w, 6mo or 1y, or none', text)
 }
 
 /** The lease of a lock, in milliseconds. */
@@ -283,11 +288,14 @@ export function scopes(text: string): readonly string[] {
       )
 }
 
-/** Normalises an ISO 8601 time. A date alone means midnight UTC. */
+/** A time, normalised to ISO 8601. A day alone means midnight UTC. */
 export function time(text: string): string {
-  const ms = parseTime(text)
+  const ms = timeMs(text)
   return ms === undefined
-    ? wants('a day such as 2030-01-31, or a time with its zone such as 2030-01-31T12:00Z', text)
+    ? wants(
+        'a day such as 2030-01-31, or a time with its zone such as 2030-01-31T12:00Z or 2030-01-31T13:00+01:00',
+        text,
+      )
     : new Date(ms).toISOString()
 }
 

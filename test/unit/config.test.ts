@@ -371,8 +371,8 @@ test('quotes around a directory', refused, 'backup "/b"', /^DIR has quotes aroun
 test(
   'a unit that is none',
   refused,
-  'start --cache-bytes 1MB',
-  /^--cache-bytes wants bytes, KiB, MiB or GiB from /,
+  'start --cache-bytes 1Mbit',
+  /^--cache-bytes wants a size from 0 to 1TiB, with a unit /,
 )
 test('quotes around a URL', refused, 'status', /^ROTUNDA_URL has quotes around it/, {
   ROTUNDA_URL: '"http://127.0.0.1:7400"',
@@ -575,7 +575,7 @@ test('loopback is what nobody else can reach, whatever it is called', (t) => {
 test('sizes take units', (t) => {
   const size = bytes(0, 1024 ** 4)
   t.deepEqual(['4096', '64KiB', '1MiB', '2 GiB', '7b'].map(size), [4096, 65_536, 1_048_576, 2 * 1024 ** 3, 7])
-  for (const text of ['', 'x', '1.5MiB', '-1', '1MB', '2000000GiB'])
+  for (const text of ['', 'x', '1.5', '-1', '1iB', '2000000GiB'])
     t.throws(() => size(text), { instanceOf: UsageError })
   fc.assert(fc.property(fc.nat(2 ** 31), (value) => size(bytesText(value)) === value))
 })

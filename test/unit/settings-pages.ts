@@ -72,7 +72,17 @@ These are the settings of nodes; [commands](commands.md) has the others. Every s
   "secretFile": "/etc/rotunda/secret", "join": ["10.0.0.1:7500", "10.0.0.2:7500", "10.0.0.3:7500"] }
 \`\`\`
 
-Several commands can share one file, and each takes the keys that concern it. Unknown keys are refused; unknown variables that begin with \`ROTUNDA_\` only cause a warning. Paths are relative to the working directory. Sizes can end with KiB, MiB or GiB.
+Several commands can share one file, and each takes the keys that concern it. Unknown keys are refused; unknown variables that begin with \`ROTUNDA_\` only cause a warning. Paths are relative to the working directory.
+
+## Sizes, durations and times
+
+These forms hold for the flags of all commands.
+
+| kind | examples | rules |
+| --- | --- | --- |
+| size | \`4096\`, \`512Mi\`, \`1.5GiB\`, \`1G\`, \`2TB\` | Units with an i are powers of 1024, the others powers of 1000. A number alone is bytes. |
+| duration | \`500ms\`, \`30s\`, \`1h30m\`, \`7d\`, \`4w\`, \`6mo\`, \`1y\`, \`"2 weeks"\` | \`m\` is minutes, \`mo\` 30 days, \`y\` 365 days. A number alone is seconds, but milliseconds for \`--timeout\`; \`--keep\` and \`--overdue-after\` need a unit. |
+| time | \`2030-01-31\`, \`2030-01-31T13:00+01:00\`, \`"Thu Jan 31 12:00:00 UTC 2030"\`, \`@1896091200\` | ISO 8601, or the output of \`date\` (in English), \`date -R\` or \`date +%s\`. A day alone is midnight UTC, and a time of day needs its zone. A name that several zones share, such as CST, is accepted only on a machine in one of them. |
 
 ## Nodes: \`rotunda start\`
 
@@ -97,7 +107,7 @@ TABLE
 
 COMMON
 
-Each flag is also [a variable and a key](config.md) of its name, except RENAMED.
+[Sizes, durations and times](config.md#sizes-durations-and-times) take units. Each flag is also [a variable and a key](config.md) of its name, except RENAMED.
 
 **To save the address of a cluster**, use \`rotunda cluster add\`, and then \`--cluster NAME\` or \`rotunda cluster use NAME\`. The names are stored in \`~/.config/rotunda/clusters.json\` (below \`XDG_CONFIG_HOME\` or, on Windows, \`APPDATA\`). A token that is saved with a cluster is sent to that cluster only.
 `

@@ -5,7 +5,7 @@ import { ask, codeOf, refusal } from '../remote/http.js'
 import { expiryOf, expirySentence, kvPath, shownKey } from '../remote/keys.js'
 import { isInteractive, printJson, printLine } from '../terminal.js'
 
-/** `rotunda touch BUCKET KEY --ttl TIME`: extends the life of a value. */
+/** `rotunda touch BUCKET KEY --ttl DURATION`: extends the life of a value. */
 export async function touch({ settings, operands }: Invocation): Promise<number> {
   const [bucket, key] = operands as [string, string]
   const { ttl, url } = settings
