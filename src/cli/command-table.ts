@@ -385,7 +385,7 @@ export interface Command {
   readonly summary: string
   readonly operands: readonly Operand[]
   readonly settings: readonly SettingKey[]
-  /** Settings that the environment and the configuration file give to nodes, and must not give to this command. */
+  /** Settings that the environment and the configuration file must not give to this command (ignored-settings.ts). */
   readonly flagsOnly?: readonly SettingKey[]
   /** Lines shown below the flags in its help. */
   readonly notes: readonly string[]
@@ -405,6 +405,7 @@ const RESTORE_CHOICES = [
   'at',
   'overwrite',
   'writtenAfter',
+  'noRevive',
   'prune',
   'into',
   'restoreAtomic',
@@ -655,6 +656,8 @@ const TABLE: readonly Command[] = [
     settings: [
       'series',
       'keep',
+      'forceKeep',
+      'adopt',
       'overdueAfter',
       'json',
       'url',
@@ -669,7 +672,8 @@ const TABLE: readonly Command[] = [
     notes: [
       'Clients are served meanwhile. The backup holds every write acknowledged before it started: versions, contexts and deletions included.',
       'One address is enough, also a load balancer’s: any node forwards requests to the others.',
-      'Exit code 1 if some data could not be read from a member.',
+      'Exit code 1 if some data could not be read from a member, or if --keep needs --force. The backup is there all the same.',
+      '--keep also spares a point that is being read, the newest old one that is whole, and the last one before a loss of data that is not acknowledged.',
       'If it is interrupted, run it again: it continues, and brings the files that it has up to date. In a series it begins the point again.',
       'With --data it reads the directory of a stopped or removed node instead, without a cluster.',
       'ROTUNDA_DATA is ignored here. --name and --mysql-… are those of the node, if its rows are in MySQL.',
@@ -686,7 +690,9 @@ const TABLE: readonly Command[] = [
     summary: 'List the points of a series, and check their files.',
     operands: [DIRECTORY],
     settings: ['verify', 'json', 'config'],
-    notes: ['It needs no cluster, and also takes a single backup. Exit code 1 if something is damaged.'],
+    notes: [
+      'It needs no cluster, and also takes a single backup. Without --verify it checks only that the files are there. Exit code 1 if something is missing or damaged.',
+    ],
     examples: ['rotunda backups hourly --verify'],
     load: async () => (await import('./commands/backup/backups.js')).listBackups,
   },
@@ -695,13 +701,23 @@ const TABLE: readonly Command[] = [
     synonyms: ['load', 'undo', 'rollback'],
     summary: 'Restore a backup, or take one bucket back to it.',
     operands: [DIRECTORY],
-    settings: [...RESTORE_CHOICES, 'dryRun', 'allowReaped', 'salvage', 'json', 'url', 'config'],
+    settings: [
+      ...RESTORE_CHOICES,
+      'dryRun',
+      'allowReaped',
+      'salvage',
+      'overdueAfter',
+      'json',
+      'url',
+      'config',
+    ],
     flagsOnly: RESTORE_CHOICES,
     notes: [
       'Each key is merged with its versions in the cluster, which may have any size: nothing newer is lost, and deleted keys stay deleted. --overwrite undoes writes and deletes.',
       'Buckets without properties get those of the backup. Expiry times stay as they were, and an expired value replaces nothing.',
-      'Exit code 1 if something was left out.',
-      'If it is interrupted, run it again within a day (--overwrite: an hour): it continues where it stopped.',
+      'Exit code 1 if something was left out, or if --at is not given and the newest point was taken after a loss of data.',
+      'A cluster that is restored from the backup of another one goes on with its series, and is expected to have backups. For a staging cluster, give --overdue-after none.',
+      'If it is interrupted, run it again within a day: it continues where it stopped.',
     ],
     examples: ['rotunda restore monday', 'rotunda restore monday --bucket carts --overwrite --dry-run'],
     load: async () => (await import('./commands/backup/restore.js')).restore,

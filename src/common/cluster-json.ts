@@ -198,14 +198,17 @@ export interface ConditionJson {
   readonly losses?: readonly LossJson[] | null
   /** Null if the cluster does not use atomic keys. */
   readonly atomic?: AtomicKeysJson | null
-  /** Null if the cluster has never had a whole backup. */
+  /** Null if the cluster has never had a whole backup, and expects none. */
   readonly lastBackup?: LastBackupJson | null
 }
 
 export interface LastBackupJson {
+  /** 0: a job has tried, but no whole backup has ended yet. */
   readonly endedMs: number
   /** The age at which it counts as overdue; 0: never. */
   readonly overdueSeconds: number
+  /** The last whole restore from another cluster: the first 16 digits of that cluster's id, and when it ended. */
+  readonly restoredFrom?: { readonly cluster: string; readonly atMs: number } | null
 }
 
 export interface AtomicKeysJson {

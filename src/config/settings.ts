@@ -684,9 +684,22 @@ export const SETTINGS = {
   keep: {
     flag: 'keep',
     shape: 'DURATION',
-    help: 'With --series: drop the points that are older than this, such as 48h or 7d.',
+    help: 'With --series: drop the points that are older than this, except the newest of them. Such as 48h, 7d, 4w, 6mo or 1y; m is minutes.',
     parse: timeSpan,
     without: 'all are kept',
+  },
+  forceKeep: {
+    flag: 'force',
+    longName: 'force-keep',
+    help: 'Apply --keep even if it is less than half as long as before.',
+    parse: toggle,
+    fallback: 'false',
+  },
+  adopt: {
+    flag: 'adopt',
+    help: 'With --series: go on with the series of another cluster, although this one was not restored from it. Give it once.',
+    parse: toggle,
+    fallback: 'false',
   },
   overdueAfter: {
     flag: 'overdue-after',
@@ -729,12 +742,18 @@ export const SETTINGS = {
   writtenAfter: {
     flag: 'written-after',
     shape: 'TIME',
-    help: 'With --overwrite: only keys that were written or deleted after this time, or are gone without a trace.',
+    help: 'With --overwrite: only keys that were written or deleted after this time, or whose time of deletion is unknown.',
     parse: time,
+  },
+  noRevive: {
+    flag: 'no-revive',
+    help: 'With --written-after: keys whose time of deletion is unknown stay deleted. The cluster forgets that time after about half a minute.',
+    parse: toggle,
+    fallback: 'false',
   },
   prune: {
     flag: 'prune',
-    help: 'With --overwrite: also delete the keys that the backup lacks.',
+    help: 'With --overwrite: also delete the keys that the backup lacks, unless they were written after the restore began.',
     parse: toggle,
     fallback: 'false',
   },

@@ -62,7 +62,7 @@ function expiryItem(reports: readonly Report[]): Node {
 
 function backupItem(members: Survey['members']): Node {
   const last = lastBackupIn({ members })
-  if (last === undefined) return item('Last backup', 'none', 'No whole backup is recorded')
+  if (!last?.endedMs) return item('Last backup', 'none', 'No whole backup is recorded')
   const { ageSeconds, overdueSeconds } = last
   const limit = overdueSeconds === 0 ? 'Never counts as overdue' : `Overdue after ${duration(overdueSeconds)}`
   return item('Last backup', `${duration(ageSeconds)} ago`, limit)

@@ -1,4 +1,4 @@
-/** Notices that backups have stopped, in a cluster that has ever had one. */
+/** Notices that backups have stopped, in a cluster that has had one, was restored from one, or has a job for them. */
 import type { LastBackupJson } from '../common/cluster-json.js'
 import { duration } from './amounts.js'
 import type { Check } from './finding.js'
@@ -19,11 +19,15 @@ export function lastBackupIn({
 export const overdueBackup: Check = (survey) => {
   const last = lastBackupIn(survey)
   if (last === undefined || last.overdueSeconds === 0 || last.ageSeconds <= last.overdueSeconds) return []
+  const ended = timeText(new Date(last.endedMs).toISOString())
   return [
     {
       urgency: 'soon',
       members: [],
-      problem: `A backup is overdue: the last whole one ended ${duration(last.ageSeconds)} ago, at ${timeText(new Date(last.endedMs).toISOString())}`,
+      problem:
+        last.endedMs === 0
+          ? 'A backup is overdue: a job has tried, but this cluster has never had a whole one'
+          : `A backup is overdue: the last whole one ended ${duration(last.ageSeconds)} ago, at ${ended}`,
       remedy: `Read the log of the job that runs rotunda backup. The limit is ${duration(last.overdueSeconds)}, and its --overdue-after sets another`,
     },
   ]

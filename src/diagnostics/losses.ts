@@ -42,19 +42,35 @@ export function lossText({ name, cause = 'removal', members = [name], partitions
   return `Data is lost: ${what} left ${which} without any copy, and these keys read as missing`
 }
 
-export function wayBackText(name: string): string {
-  return `Restore the latest backup: rotunda restore DIR --allow-reaped. If an old disk has survived, rotunda backup --data makes one of it (docs/operations.md#losing-every-copy). Then: rotunda acknowledge-loss ${name}`
+/** Backups that were taken after the loss, at `atMs`, lack the lost keys. */
+export function wayBackText(name: string, atMs?: number): string {
+  const command =
+    atMs === undefined
+      ? 'rotunda restore DIR --at TIME --allow-reaped, with the time that rotunda doctor gives'
+      : `rotunda restore DIR --at ${new Date(atMs).toISOString()} --allow-reaped`
+  return `Restore the last backup from before the loss: ${command}. If an old disk has survived, rotunda backup --data makes one of it (docs/operations.md#losing-every-copy). Then: rotunda acknowledge-loss ${name}`
 }
 
-/** Any member's word counts, because another may not have heard yet, or only in part. */
-export const lostData: Check = ({ members }) => {
-  const losses = members.flatMap(({ report }) => report?.condition?.losses ?? [])
-  losses.sort((one, other) => one.partitions / one.of - other.partitions / other.of)
-  const keyOf = ({ id, cause = 'removal' }: LossJson) => (cause === 'removal' ? id : cause)
-  return [...new Map(losses.map((loss) => [keyOf(loss), loss])).values()].map((loss) => ({
+/** Equal for the reports of one loss. */
+export function lossKey({ id, cause = 'removal' }: LossJson): string {
+  return cause === 'removal' ? id : cause
+}
+
+/** Joins what members report: each loss at its largest and earliest, because a member may have heard only in part. */
+export function openLosses(reported: readonly LossJson[]): LossJson[] {
+  const losses = new Map<string, LossJson>()
+  for (const loss of reported.toSorted((one, other) => one.partitions / one.of - other.partitions / other.of))
+    losses.set(lossKey(loss), {
+      ...loss,
+      atMs: Math.min(loss.atMs, losses.get(lossKey(loss))?.atMs ?? loss.atMs),
+    })
+  return [...losses.values()]
+}
+
+export const lostData: Check = ({ members }) =>
+  openLosses(members.flatMap(({ report }) => report?.condition?.losses ?? [])).map((loss) => ({
     urgency: 'now',
     members: loss.members ?? [loss.name],
     problem: `${lossText(loss)} since ${timeText(new Date(loss.atMs).toISOString())}`,
-    remedy: wayBackText(loss.name),
+    remedy: wayBackText(loss.name, loss.atMs),
   }))
-}

@@ -2,9 +2,11 @@
  * The node's interface for operators: bucket properties, cluster changes, plans, backups and health. As in
  * requests.ts, failures are values and `done` is called once.
  */
+
 import type { LossForecastJson, PartitionShareJson, PlanJson } from '../common/cluster-json.js'
 import type { Failure } from '../common/errors.js'
 import type { SavedBucket } from '../protocol/backup/bucket-list.js'
+import type { BackupNews } from '../protocol/backup/last-backup.js'
 import type { ReplicaAnswer } from '../protocol/coordinator/explain.js'
 import type { QuorumChoice } from '../protocol/coordinator/quorum.js'
 import type { TokenRecord, TokenSet } from '../protocol/membership/tokens.js'
@@ -204,9 +206,7 @@ export interface Restored {
 }
 
 /** A whole backup has just ended. */
-export interface BackupRecord {
-  /** The age at which it counts as overdue; 0: never. Default: as before. */
-  readonly overdueSeconds: number | undefined
+export interface BackupRecord extends BackupNews {
   readonly deadlineMs: number
 }
 

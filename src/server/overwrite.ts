@@ -5,6 +5,9 @@
  * Each key is read from a strict quorum, and written with the context of that read. So a client's write in between is
  * not lost: it stays as a sibling. Siblings of the backup are each written with that same context. A document is
  * replaced as a whole, which keeps it a document. An atomic key is set like any other, so its version grows.
+ *
+ * The last two take no context, and also replace a write that came after the read. That is what an overwrite means,
+ * but not where values are to be kept or spared: there a document is put, and an atomic write has a condition.
  */
 import { type Failure, RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
@@ -35,6 +38,10 @@ export interface Overwrite {
   readonly keepsValues: boolean
   /** Keys that were last written or deleted at or before this time stay as they are. */
   readonly writtenAfterMs: number | undefined
+  /** With `writtenAfterMs`: keys that are gone without a trace stay deleted. */
+  readonly keepsUndated: boolean
+  /** Values that were last written at or after this time stay as they are. */
+  readonly writtenBeforeMs: number | undefined
   readonly isDryRun: boolean
   readonly deadlineMs: number
 }
@@ -43,14 +50,25 @@ export interface Overwritten {
   readonly status: 'ok'
   /** For each row. One that has `failed` may be written in part, and may be sent again. */
   readonly effects: readonly (RestoreEffect | 'failed')[]
+  /** With `writtenAfterMs`: how many keys were gone without a trace. */
+  readonly undated: number
+  /** How many keys stay because of `writtenBeforeMs`. */
+  readonly spared: number
   /** The first failure. */
   readonly failure: Failure | undefined
 }
 
-type Outcome = { readonly status: 'ok'; readonly effect: RestoreEffect } | Failure
+interface Decision {
+  readonly status: 'ok'
+  readonly effect: RestoreEffect
+  readonly countsAs?: 'undated' | 'spared'
+}
+
+type Outcome = Decision | Failure
 
 /** Between two writes of a streak: the time that it is kept, and as much again for the round and late timers. */
 const STREAK_GAP_MS = 2 * limits.streakMs
+const SPARED: Decision = { status: 'ok', effect: 'newer', countsAs: 'spared' }
 const STRICT = { w: 'quorum', sloppy: false } as const
 
 export async function overwrite(server: ServerState, request: Overwrite): Promise<Overwritten> {
@@ -63,7 +81,10 @@ export async function overwrite(server: ServerState, request: Overwrite): Promis
     const outcome = outcomes[index]
     return outcome?.status === 'ok' ? outcome.effect : 'failed'
   })
-  return { status: 'ok', effects, failure: outcomes.find((outcome) => outcome.status === 'error') }
+  const counted = (kind: Decision['countsAs']) =>
+    outcomes.filter((outcome) => outcome.status === 'ok' && outcome.countsAs === kind).length
+  const failure = outcomes.find((outcome) => outcome.status === 'error')
+  return { status: 'ok', effects, undated: counted('undated'), spared: counted('spared'), failure }
 }
 
 class KeyOverwrite {
@@ -93,40 +114,46 @@ class KeyOverwrite {
     const found = await this.#read(this.#request.bucket)
     if (found.status === 'error') return found
     const { live, context } = versionsOf(found.object)
-    const effect = this.#effect(live, found.object)
-    if (!this.#isToWrite(effect)) return { status: 'ok', effect }
-    const failure = await this.#write(context)
-    return failure ?? { status: 'ok', effect }
+    const decision = this.#decide(live, found.object)
+    return this.#isToWrite(decision.effect) ? ((await this.#write(context)) ?? decision) : decision
   }
 
   async #atomic(): Promise<Outcome> {
-    const { bucket, writtenAfterMs, keepsValues } = this.#request
+    const { bucket, writtenAfterMs, writtenBeforeMs, keepsValues } = this.#request
     const read = await this.#askAtomic({ kind: 'get' })
     if (read.status === 'error') return read
     const current = read.result === 'read' ? read.current : undefined
     // Only the stored row tells when it was written.
-    const row = writtenAfterMs === undefined ? undefined : await this.#read(atomicBucket(bucket))
+    const row =
+      (writtenAfterMs ?? writtenBeforeMs) === undefined ? undefined : await this.#read(atomicBucket(bucket))
     if (row?.status === 'error') return row
-    const effect = this.#effect(
+    const decision = this.#decide(
       current === undefined ? [] : [current],
       row?.object,
       unstampedWriteMs(current),
     )
-    if (!this.#isToWrite(effect)) return { status: 'ok', effect }
-    const written = await this.#askAtomic(atomicWriteOf(this.#wanted[0], keepsValues ? ABSENT : ANY))
+    if (!this.#isToWrite(decision.effect)) return decision
+    const isConditional = keepsValues || writtenBeforeMs !== undefined
+    const written = await this.#askAtomic(
+      atomicWriteOf(this.#wanted[0], isConditional ? (current?.version ?? ABSENT) : ANY),
+    )
     if (written.status === 'error') return written
-    if (written.result !== 'refused') return { status: 'ok', effect }
-    // A client has just created the key, or deleted it.
+    if (written.result !== 'refused') return decision
+    // A client has just written the key, or deleted it.
+    if (writtenBeforeMs !== undefined) return SPARED
     return { status: 'ok', effect: keepsValues ? 'newer' : 'same' }
   }
 
-  #effect(shown: readonly ShownValue[], object: Uint8Array | undefined, unstampedMs = 0): RestoreEffect {
-    const { keepsValues, writtenAfterMs } = this.#request
-    if (readAlike(shown, this.#wanted)) return 'same'
-    const isOlder =
-      writtenAfterMs !== undefined && Math.max(lastWrittenMs(object), unstampedMs) <= writtenAfterMs
-    if (isOlder || (keepsValues && shown.length > 0)) return shown.length === 0 ? 'deleted' : 'newer'
-    return changeOf(shown, this.#wanted)
+  #decide(shown: readonly ShownValue[], object: Uint8Array | undefined, unstampedMs = 0): Decision {
+    const { keepsValues, keepsUndated, writtenAfterMs, writtenBeforeMs } = this.#request
+    if (readAlike(shown, this.#wanted)) return { status: 'ok', effect: 'same' }
+    const hasValue = shown.length > 0
+    const writtenMs = Math.max(lastWrittenMs(object), unstampedMs)
+    if (hasValue && writtenBeforeMs !== undefined && writtenMs >= writtenBeforeMs) return SPARED
+    if (writtenAfterMs !== undefined && !hasValue && writtenMs === Number.POSITIVE_INFINITY)
+      return { status: 'ok', effect: keepsUndated ? 'deleted' : 'returned', countsAs: 'undated' }
+    const stays = (writtenAfterMs !== undefined && writtenMs <= writtenAfterMs) || (keepsValues && hasValue)
+    return { status: 'ok', effect: stays ? (hasValue ? 'newer' : 'deleted') : changeOf(shown, this.#wanted) }
   }
 
   #isToWrite(effect: RestoreEffect): boolean {
@@ -136,7 +163,9 @@ class KeyOverwrite {
   async #write(context: Uint8Array): Promise<Failure | undefined> {
     if (this.#wanted.length === 0) return this.#send('delete', context)
     const hasDocument = decodeObject(this.#saved).siblings.some(isDocument)
-    const change = hasDocument ? replacementOf(this.#wanted) : undefined
+    const { keepsValues, writtenBeforeMs } = this.#request
+    const change =
+      hasDocument && !keepsValues && writtenBeforeMs === undefined ? replacementOf(this.#wanted) : undefined
     if (change !== undefined) {
       const failure = await this.#replace(change)
       if (failure?.code !== 'TOO_LARGE') return failure

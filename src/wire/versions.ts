@@ -153,6 +153,8 @@ export const WIRE_OF_NARROW_TOKENS = 13
 export const WIRE_OF_ENCRYPTED_CURSORS = 14
 /** From this wire version on a restore can be a dry run, and nodes have the other routes for going back to a backup. */
 export const WIRE_OF_DRY_RESTORES = 13
+/** From this wire version on nodes record a restore from another cluster, and an overwrite can spare more keys. */
+export const WIRE_OF_RECOVERY = 14
 
 /** From this wire version on members obey the horizon of bucket properties. */
 export const WIRE_OF_FREED_BUCKETS = 13

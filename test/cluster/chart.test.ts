@@ -138,6 +138,10 @@ withHelm('the chart limits memory, lets unready pods find each other, and render
 
 withHelm('the CronJob adds a point with a token, and is not taken for a node', async (t) => {
   t.is(render().find('CronJob', 'db-backup'), undefined)
+  t.regex(
+    JSON.stringify(render('backup.enabled=true', 'backup.flags={--adopt}').find('CronJob', 'db-backup')),
+    /"--adopt"\]/,
+  )
   t.truthy(render('backup.enabled=true', 'tlsSecretName=tls').find('CronJob', 'db-backup'))
   const { find, set } = render('backup.enabled=true')
   const { metadata, spec } = find('CronJob', 'db-backup').spec.jobTemplate.spec.template

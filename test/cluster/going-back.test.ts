@@ -180,6 +180,28 @@ test.serial(
   },
 )
 
+test.serial(
+  'keys whose time of deletion is unknown are counted apart, and --no-revive leaves them',
+  async (t) => {
+    const { db, backups, run, restore, shown } = await world(t, 1)
+    await db.bucket<string>('b').setMany(['deleted', 'overwritten', 'traceless'].map((key) => [key, 'good']))
+    await run('backup', backups)
+    const time = new Date().toISOString()
+    // A key that another bucket never had is like one whose tombstone is gone.
+    const copy = db.bucket<string>('copy')
+    await copy.setMany(['deleted', 'overwritten'].map((key) => [key, 'bad']))
+    const flags = ['--bucket', 'b', '--into', 'copy', '--overwrite', '--written-after', time]
+    await copy.delete('deleted')
+    t.like(await restore(...flags, '--no-revive'), { changed: 1, returned: 1, deleted: 1, undated: 1 })
+    t.deepEqual(Object.keys(await shown('copy')), ['deleted', 'overwritten'])
+    t.regex(
+      (await run('restore', backups, ...flags, '--dry-run')).said,
+      /unknown for 1 key\. These would come back/,
+    )
+    t.like(await restore(...flags), { returned: 1, undated: 1 })
+  },
+)
+
 test.serial('a wrong point, zone or prefix does not end as a success', async (t) => {
   const { db, backups, node, run, put } = await world(t, 1)
   const [bucket, carts] = [db.bucket<string>('b'), db.bucket<string>('carts')]

@@ -1,6 +1,7 @@
 /** Three owners of everything, which answer the page requests of a backup without HTTP. Tests change their rows. */
 import type { Member, Members } from '../../src/cli/commands/backup/members.js'
 import type { HttpRequest } from '../../src/cli/remote/http.js'
+import type { LossJson } from '../../src/common/cluster-json.js'
 import { digestOf } from '../../src/kernel/index.js'
 import { type CopiedRow, encodePage } from '../../src/wire/backup-rows.js'
 
@@ -25,6 +26,7 @@ export class FakeMembers {
   /** The row keys, in hex, whose objects were sent. */
   readonly sent: string[] = []
 
+  losses: readonly LossJson[] = []
   digestRows = PAGE_ROWS
   /** How far the cluster's time is ahead of this host's clock. */
   aheadMs = 0
@@ -50,7 +52,9 @@ export class FakeMembers {
     return { q: 256, digest: RING, owners: Array(256).fill(this.all.map(({ id }) => id)) }
   }
 
-  async view(): Promise<undefined> {}
+  async view() {
+    return { condition: { losses: this.losses } }
+  }
 
   async isThere(): Promise<boolean> {
     return true

@@ -5,12 +5,14 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import fc from 'fast-check'
-import { addPoint } from '../../src/cli/commands/backup/add-point.js'
+import { addPoint, type PointOptions } from '../../src/cli/commands/backup/add-point.js'
 import { boundsOf, RangeSource } from '../../src/cli/commands/backup/range-source.js'
-import { loadPoint, pointsIn } from '../../src/cli/commands/backup/series.js'
+import { earlierKeepSeconds } from '../../src/cli/commands/backup/retention.js'
+import { loadPoint, pointAt, pointsIn } from '../../src/cli/commands/backup/series.js'
 import { RowSorter } from '../../src/cli/commands/backup/sorted-rows.js'
 import { StoredBackup } from '../../src/cli/commands/backup/stored-backup.js'
 import { joinObjects } from '../../src/kernel/index.js'
+import { rotunda } from '../cluster/run.js'
 import { canMount, fill, smallDisk } from '../cluster/small-disk.js'
 import { FakeMembers, type Rows } from '../model/fake-members.js'
 import { objectOf } from '../model/objects.js'
@@ -29,7 +31,7 @@ function world(t: ExecutionContext) {
   for (const key of KEYS) cluster.set(key, objectOf('a', { value: key.repeat(10) }))
   const directory = join(scratch, 'series')
   const add = async (keepSeconds?: number, to = directory) =>
-    (await addPoint(to, cluster.asMembers, keepSeconds)).manifest
+    (await addPoint(to, cluster.asMembers, { keep: keepSeconds, forceKeep: true })).manifest
   return { scratch, directory, cluster, add, now: () => textOf(cluster.all[0]!.rows) }
 }
 
@@ -144,7 +146,9 @@ test.serial('layers do not pile up, and dropped points free their room', async (
   for (let round = 0; round < 8; round++) {
     for (const key of KEYS) cluster.set(key, objectOf('b', { value: `${round}`.repeat(100) }))
     await add()
-    t.true((await StoredBackup.open(directory)).layers(0x7f).length <= 3)
+    const newest = await StoredBackup.open(directory)
+    t.true(newest.layers(0x7f).length <= 3)
+    newest.close()
   }
   await add(KEEP_NONE)
   t.deepEqual([...(await listed(directory)).values()], [now()])
@@ -166,8 +170,110 @@ test.serial('a point is dropped only when it is old by the host and by the clust
   await keptAt(0, 0)
   t.deepEqual(await keptAt(48, 0), [1, 2])
   t.deepEqual(await keptAt(0, 48), [1, 2, 3])
-  // By the cluster, the third has just ended.
-  t.deepEqual(await keptAt(48, 48), [3, 4])
+  // By the cluster, the third has just ended. The second is the newest of the old ones.
+  t.deepEqual(await keptAt(48, 48), [2, 3, 4])
+})
+
+const [DAY, WEEK] = [86_400, 7 * 86_400]
+
+/** `run` adds a point on a given day, and returns the numbers of all points. */
+function calendar(t: ExecutionContext) {
+  const made = world(t)
+  const realNow = Date.now
+  t.teardown(() => {
+    Date.now = realNow
+  })
+  // Only the cluster's time of a point moves: the host dates it by `new Date()`. It must be old by both.
+  const run = async (day: number, options: PointOptions = { keep: WEEK }) => {
+    Date.now = () => realNow() + day * DAY * 1_000
+    await addPoint(made.directory, made.cluster.asMembers, options)
+    return (await pointsIn(made.directory)).map(({ number }) => number)
+  }
+  return { ...made, run }
+}
+
+test.serial(
+  'after a long pause, --keep leaves the newest old point, and the newest that is whole',
+  async (t) => {
+    const { directory, cluster, run, now } = calendar(t)
+    await run(0)
+    await run(0)
+    const whole = now()
+    cluster.set(KEYS[0]!, undefined)
+    await run(0)
+    rmSync(join(directory, 'rows', (await pointsIn(directory))[2]!.name), { recursive: true })
+    cluster.all[2]!.isAway = true
+    await run(0)
+    cluster.all[2]!.isAway = false
+    t.deepEqual(await run(8), [2, 4, 5])
+    t.deepEqual((await listed(directory)).get(2), whole)
+  },
+)
+
+test.serial('--keep leaves the last point before each loss until it is acknowledged', async (t) => {
+  const { directory, cluster, run } = calendar(t)
+  const loss = { id: 'n1', name: 'n1', cause: 'disks', of: 256 } as const
+  await run(0)
+  await run(0)
+  // The clock of the backup's host is an hour behind.
+  const atMs = Date.now() + 3_600_000
+  for (const partitions of [10, 10, 20, 20]) {
+    cluster.losses = [{ ...loss, partitions, atMs }]
+    await run(0)
+  }
+  t.is((await pointAt(directory, new Date(atMs).toISOString())).number, 2)
+  t.deepEqual(await run(8), [2, 4, 6, 7])
+  cluster.losses = []
+  t.deepEqual(await run(16), [2, 7, 8])
+  t.deepEqual(await run(24), [8, 9])
+})
+
+test.serial('a much shorter --keep drops nothing, however often it runs, until it is forced', async (t) => {
+  const { directory, cluster, run } = calendar(t)
+  await run(0)
+  await run(0)
+  await run(0, {})
+  t.deepEqual(await run(1, { keep: 360 }), [1, 2, 3, 4])
+  t.like(await addPoint(directory, cluster.asMembers, { keep: 360 }), { dropped: 0, longerKeep: WEEK })
+  t.deepEqual(await run(1, { keep: 360, forceKeep: true }), [3, 4, 5, 6])
+  t.deepEqual(await run(2, { keep: 360 }), [6, 7])
+})
+
+test('a series that records no --keep has kept the time that its points span', (t) => {
+  const points = ['2030-01-01T00:00:00Z', '2030-01-08T00:20:00Z'].map((begun) => ({
+    name: '',
+    number: 1,
+    begun,
+  }))
+  t.deepEqual([earlierKeepSeconds(points, undefined), earlierKeepSeconds([], undefined)], [WEEK, 0])
+})
+
+test.serial('a point stays while it is read, and for a day after its reader was killed', async (t) => {
+  const { directory, cluster, run, now } = calendar(t)
+  const keep = { keep: 60 }
+  await run(0, keep)
+  const [killed, wanted] = [await StoredBackup.open(directory), now()]
+  for (const key of KEYS) cluster.set(key, undefined)
+  await run(0, keep)
+  const reader = await StoredBackup.open(directory)
+  await run(0, keep)
+  t.deepEqual(await run(0.5, keep), [1, 2, 3, 4])
+  t.deepEqual(await contentOf(killed), wanted)
+  reader.close()
+  t.deepEqual(await run(0.5, keep), [1, 3, 4, 5])
+  t.deepEqual(await run(1.5, keep), [5, 6])
+  t.deepEqual(readdirSync(directory).sort(), ['lock', 'points', 'rows'])
+})
+
+test.serial('backups calls no point whole whose files are missing', async (t) => {
+  const { directory, cluster, add } = world(t)
+  await add()
+  cluster.set(KEYS[0]!, undefined)
+  await add()
+  rmSync(join(directory, 'rows', (await pointsIn(directory))[1]!.name, '00.rows'))
+  const { code, stdout, stderr } = await rotunda(['backups', directory])
+  t.deepEqual([code, stdout.toString().match(/whole|damaged/g)], [1, ['whole', 'damaged']])
+  t.regex(stderr, /00\.rows is missing/)
 })
 
 for (const [which, lacks] of [

@@ -45,11 +45,14 @@ monitor:
   caKey: ca.crt
 
 # A CronJob adds a point to a series of backups, in /backups/series on the volume claim RELEASE-backup (docs/backup.md#every-hour).
-# To restore, run a pod of the same image with that claim.
+# To restore, run a pod of the same image with that claim, mounted writable.
 backup:
   enabled: false
   schedule: '0 * * * *'
+  # Such as 48h, 7d, 4w or 6mo; m is minutes.
   keep: 7d
+  # More flags of `rotunda backup`. Set --force or --adopt for one run only.
+  flags: []
   # The doctor and the alert speak up when the last backup is older.
   overdueAfter: 3h
   # With requireAuth: a secret with an API token of scope `admin` as `token`. Make it like that of the monitor.

@@ -95,11 +95,11 @@ export class Backups implements Service, Pick<Database, 'copy' | 'restore' | 'vi
   }
 
   /** Answers once the record is on this node's disk. */
-  record({ overdueSeconds, deadlineMs }: BackupRecord, done: Done<Recorded>): void {
+  record({ deadlineMs, ...news }: BackupRecord, done: Done<Recorded>): void {
     const { clock, scheduler } = this.#ports
     const { membership, membershipService } = this.#running
     this.#running.enter()
-    const recorded = withBackup(membership.latest, clock.wallMs(), overdueSeconds)
+    const recorded = withBackup(membership.latest, clock.wallMs(), news)
     membershipService.offer(recorded)
     const wait = (): void => {
       if (knowsBackupOf(membership.state, recorded)) done({ status: 'ok' })

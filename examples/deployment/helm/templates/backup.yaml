@@ -59,6 +59,9 @@ spec:
                 {{- if $hasCa }}
                 - --ca=/etc/rotunda-tls/ca.crt
                 {{- end }}
+                {{- range .Values.backup.flags }}
+                - {{ . | quote }}
+                {{- end }}
               resources: {{- toYaml .Values.backup.resources | nindent 16 }}
               securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
               volumeMounts:

@@ -10,6 +10,7 @@ import { LiveBackup } from './live-backup.js'
 import * as manifests from './manifest.js'
 import type { Members } from './members.js'
 import type { RangeContent } from './range-file.js'
+import { type Cutoff, dropPoints, earlierKeepSeconds, KEEP_ALL, manifestOf } from './retention.js'
 import * as series from './series.js'
 import { StoredBackup } from './stored-backup.js'
 
@@ -19,23 +20,42 @@ import { StoredBackup } from './stored-backup.js'
  */
 const MAX_LAYERS = 128
 const CLOCKS_APART_MS = 5 * 60_000
+/** A --keep that is shorter than before by more than this factor may be a typing error, such as 6m for six months. */
+const MUCH_SHORTER = 2
 const DISK_IS_FULL = ['ENOSPC', 'EDQUOT']
+
+export interface PointOptions {
+  /** Drop the points that are older, in seconds. */
+  readonly keep?: number | 'none' | undefined
+  /** Also if that is much shorter than before. */
+  readonly forceKeep?: boolean
+  /** Go on with the series of another cluster. */
+  readonly adopt?: boolean
+  readonly overdueSeconds?: number | undefined
+}
 
 export interface AddedPoint {
   readonly manifest: manifests.Manifest
   readonly dropped: number
+  /** `keep` was much shorter than this time, in seconds, so nothing was dropped. */
+  readonly longerKeep: number | undefined
 }
 
-/** `keepSeconds`: drop the points that are older. */
-export function addPoint(directory: string, members: Members, keepSeconds?: number): Promise<AddedPoint> {
+export function addPoint(directory: string, members: Members, options: PointOptions): Promise<AddedPoint> {
   return series.withSeries(directory, async () => {
-    const last = (await series.pointsIn(directory)).at(-1)
-    const earlier = last && (await earlierBackup(directory, last, members))
+    const { keep, forceKeep, adopt, overdueSeconds } = options
+    const points = await series.pointsIn(directory)
+    const last = points.at(-1)
+    const earlier = last && (await earlierBackup(directory, last))
+    if (!adopt) await checkCluster(directory, points, members)
     // Killed runs must not fill the disk.
-    await series.dropPoints(directory)
-    const before = (): series.Cutoff => {
-      if (keepSeconds === undefined) return series.KEEP_ALL
-      const cutoff = (nowMs: number) => new Date(nowMs - keepSeconds * 1_000).toISOString()
+    await dropPoints(directory)
+    const hadSeconds = earlierKeepSeconds(points, earlier?.manifest)
+    const longerKeep =
+      typeof keep === 'number' && !forceKeep && keep * MUCH_SHORTER < hadSeconds ? hadSeconds : undefined
+    const before = (): Cutoff => {
+      if (typeof keep !== 'number' || longerKeep !== undefined) return KEEP_ALL
+      const cutoff = (nowMs: number) => new Date(nowMs - keep * 1_000).toISOString()
       return { host: cutoff(Date.now()), cluster: cutoff(members.nowMs) }
     }
     const apartMs = Math.abs(Date.now() - members.nowMs)
@@ -43,16 +63,24 @@ export function addPoint(directory: string, members: Members, keepSeconds?: numb
       printError(
         `this host's clock and the cluster's time are ${Math.round(apartMs / 60_000)} minutes apart: set the wrong one. Points are dated by this host, and dropped only when they are old by both`,
       )
-    const point = { number: (last?.number ?? 0) + 1, earlier, before: before().host }
+    const keepSeconds =
+      keep === 'none' ? undefined : (longerKeep ?? keep ?? earlier?.manifest.series?.keepSeconds)
+    const point = {
+      number: (last?.number ?? 0) + 1,
+      earlier,
+      before: before().host,
+      keepSeconds,
+      overdueSeconds,
+    }
     for (let dropped = 0; ; ) {
       try {
         const manifest = await writePoint(directory, members, point)
-        if (keepSeconds !== undefined) dropped += await series.dropPoints(directory, before())
-        return { manifest, dropped }
+        if (before() !== KEEP_ALL) dropped += await dropPoints(directory, before())
+        return { manifest, dropped, longerKeep }
       } catch (error) {
         if (!DISK_IS_FULL.includes((error as NodeJS.ErrnoException).code ?? '')) throw error
         // Only now do old points go before the new one exists: otherwise no later run would ever have room.
-        const more = await series.dropPoints(directory, before())
+        const more = await dropPoints(directory, before())
         if (more === 0) throw withPath(error, directory)
         printError(`the disk of ${directory} is full: the points older than --keep were dropped first`)
         dropped += more
@@ -61,16 +89,36 @@ export function addPoint(directory: string, members: Members, keepSeconds?: numb
   })
 }
 
-async function earlierBackup(directory: string, point: series.Point, members: Members) {
+async function earlierBackup(directory: string, point: series.Point) {
   const manifest = await series.loadPoint(directory, point).catch((error: unknown) => {
     if (!(error instanceof Fault)) throw error
     printError(`${error.message}: all rows are read from the cluster again`)
   })
-  if (manifest === undefined) return undefined
-  // The points of an empty new cluster would displace those that it is to be restored from.
-  if (manifest.cluster !== members.clusterId)
-    throw new Fault(`the series in ${directory} is of another cluster: name another directory`)
-  return new StoredBackup(directory, manifest)
+  return manifest === undefined ? undefined : new StoredBackup(directory, manifest)
+}
+
+/** The points of an empty new cluster, or of a staging cluster, would displace those that a recovery needs. Throws Fault. */
+async function checkCluster(
+  directory: string,
+  points: readonly series.Point[],
+  members: Members,
+): Promise<void> {
+  let last: manifests.Manifest | undefined
+  for (const point of points.toReversed()) last ??= await manifestOf(directory, point)
+  if (last === undefined || last.cluster === members.clusterId) return
+  const { cluster, ended, series: point } = last
+  const views = await Promise.all(members.all.map((member) => members.view(member)))
+  const restores = views
+    .flatMap((view) => view?.condition?.lastBackup?.restoredFrom ?? [])
+    .filter((restore) => cluster.startsWith(restore.cluster))
+  if (restores.some(({ atMs }) => atMs >= Date.parse(point?.clusterEnded ?? ended!))) return
+  const advice =
+    restores.length > 0
+      ? 'That one has added a point since this one was restored from it. Name another directory'
+      : `If this one takes its place, run "rotunda restore ${directory}" first. Otherwise name another directory`
+  throw new Fault(
+    `the series in ${directory} is of another cluster. ${advice}, or give --adopt once to go on with the series as it is`,
+  )
 }
 
 interface NewPoint {
@@ -78,11 +126,13 @@ interface NewPoint {
   readonly earlier: StoredBackup | undefined
   /** Points that ended before this time are dropped. */
   readonly before: string
+  readonly keepSeconds: number | undefined
+  readonly overdueSeconds: number | undefined
 }
 
 async function writePoint(directory: string, members: Members, point: NewPoint): Promise<manifests.Manifest> {
-  const { number, earlier } = point
-  const live = await LiveBackup.begin(members)
+  const { number, earlier, keepSeconds } = point
+  const live = await LiveBackup.begin(members, point.overdueSeconds)
   const name = series.pointName(number, live.manifest)
   const rows = join(directory, series.ROWS, name)
   makeDirectory(rows)
@@ -104,7 +154,13 @@ async function writePoint(directory: string, members: Members, point: NewPoint):
   const clusterEnded = new Date(members.nowMs).toISOString()
   const manifest = {
     ...manifests.endPoint(ended, contents),
-    series: { addedBytes, clusterEnded, writers: all, layers },
+    series: {
+      addedBytes,
+      clusterEnded,
+      ...(keepSeconds !== undefined && { keepSeconds }),
+      writers: all,
+      layers,
+    },
   }
   await syncDirectory(rows)
   await series.savePoint(directory, name, manifest)

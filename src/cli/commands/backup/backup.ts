@@ -8,11 +8,14 @@
 import { mkdir, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Fault, UsageError } from '../../../config/errors.js'
+import { durationWords } from '../../../config/quantities.js'
 import type { Invocation, Settings } from '../../../config/settings.js'
 import { count } from '../../../diagnostics/amounts.js'
+import { lossText } from '../../../diagnostics/losses.js'
 import { syncDirectory } from '../../../io/files.js'
 import { printError, printJson, printLine } from '../../terminal.js'
-import { addPoint } from './add-point.js'
+import { type AddedPoint, addPoint } from './add-point.js'
+import { overdueSecondsOf, recordBackup, recordFailure } from './cluster-record.js'
 import { copySince, copyWhole } from './copy-range.js'
 import { LiveBackup } from './live-backup.js'
 import * as manifests from './manifest.js'
@@ -25,25 +28,51 @@ import { StoredBackup } from './stored-backup.js'
 export async function backup({ settings, operands }: Invocation): Promise<number> {
   const [directory] = operands as [string]
   if (settings.keep !== undefined && !settings.series) throw new UsageError('--keep needs --series')
+  if (settings.forceKeep && settings.keep === undefined) throw new UsageError('--force needs --keep')
+  if (settings.adopt && !settings.series) throw new UsageError('--adopt needs --series')
   if (settings.data !== undefined) return await ofDataDirectory(settings.data, directory, settings)
   const members = await Members.find(settings.url)
   try {
-    const { manifest, dropped = 0 } = settings.series
-      ? await addPoint(directory, members, settings.keep === 'none' ? undefined : settings.keep)
-      : { manifest: await copyCluster(directory, members) }
-    const { absent } = manifest
-    if (absent.length === 0) await record(members, settings)
-    if (settings.json)
-      await printJson(settings.series ? { ...manifests.summaryOf(manifest), dropped } : manifest)
-    else await printLine(summary(directory, manifest, dropped))
-    if (absent.length === 0) return 0
-    printError(
-      `${absent.join(', ')} could not be asked for everything: keys that only they held are not in the backup. Take a new backup${settings.series ? '' : ', into another directory,'} when they answer again`,
-    )
-    return 1
+    const overdueSeconds = overdueSecondsOf(settings)
+    const taking = settings.series
+      ? addPoint(directory, members, { ...settings, overdueSeconds })
+      : copyCluster(directory, members, overdueSeconds)
+    const taken = await taking.catch(async (error: unknown) => {
+      await recordFailure(members, settings)
+      throw error
+    })
+    await (taken.manifest.absent.length === 0 ? recordBackup : recordFailure)(members, settings)
+    return await report(directory, taken, settings)
   } finally {
     members.close()
   }
+}
+
+/** Returns exit code 1 if a member could not be asked, or --keep was not applied. */
+async function report(directory: string, taken: AddedPoint, settings: Settings): Promise<number> {
+  const { manifest, dropped, longerKeep } = taken
+  const { absent, losses = [] } = manifest
+  const keep =
+    typeof settings.keep === 'number' ? durationWords(Math.round(settings.keep * 1_000)) : undefined
+  if (settings.json)
+    await printJson(settings.series ? { ...manifests.summaryOf(manifest), dropped } : manifest)
+  else {
+    await printLine(summary(directory, manifest, dropped))
+    if (keep !== undefined && longerKeep === undefined) await printLine(`Points are kept for ${keep}`)
+  }
+  if (longerKeep !== undefined)
+    printError(
+      `the point was added, but none was dropped: --keep means ${keep}, and the series has kept points for ${durationWords(Math.round(longerKeep * 1_000))}. Months are written 6mo. If you do mean ${keep}, run it once with --force`,
+    )
+  for (const loss of losses)
+    printError(
+      `warning: ${lossText(loss)}. This backup lacks what is lost, so keep the earlier ones, and see "rotunda doctor"`,
+    )
+  if (absent.length > 0)
+    printError(
+      `${absent.join(', ')} could not be asked for everything: keys that only they held are not in the backup. Take a new backup${settings.series ? '' : ', into another directory,'} when they answer again`,
+    )
+  return absent.length === 0 && longerKeep === undefined ? 0 : 1
 }
 
 async function ofDataDirectory(data: string, directory: string, settings: Settings): Promise<number> {
@@ -67,26 +96,14 @@ function summary(
   return `${keysOf(rows)}, ${size(bytes)}, in ${directory}${added}${gone}; content ${content}`
 }
 
-/** Tells the cluster, for its metrics and the doctor. The backup is whole even if that fails. */
-async function record(members: Members, { overdueAfter }: Settings): Promise<void> {
-  if (!members.isUpgraded) return
-  const overdue = overdueAfter && String(overdueAfter === 'none' ? 0 : Math.ceil(overdueAfter))
-  try {
-    await members.askAny({
-      method: 'POST',
-      path: '/v1/cluster/backup/done',
-      query: { overdue: overdue || undefined },
-    })
-  } catch (error) {
-    if (!(error instanceof Fault)) throw error
-    printError(`the backup is whole, but the cluster has not recorded it: ${error.message}`)
-  }
-}
-
-async function copyCluster(directory: string, members: Members): Promise<manifests.Manifest> {
+async function copyCluster(
+  directory: string,
+  members: Members,
+  overdueSeconds?: number,
+): Promise<AddedPoint> {
   await mkdir(directory, { recursive: true, mode: 0o700 })
   const found = await unfinishedIn(directory, members)
-  const live = await LiveBackup.begin(members, found?.backup)
+  const live = await LiveBackup.begin(members, overdueSeconds, found?.backup)
   // An unfinished manifest keeps the GC marks of the first run, which are the right ones for a salvage of its files.
   if (found === undefined) await manifests.save(directory, live.manifest)
   const names = await readdir(directory)
@@ -112,7 +129,7 @@ async function copyCluster(directory: string, members: Members): Promise<manifes
   const manifest = manifests.end(copied, ends, [])
   await syncDirectory(directory)
   await manifests.save(directory, manifest)
-  return manifest
+  return { manifest, dropped: 0, longerKeep: undefined }
 }
 
 /** The manifest of an interrupted backup of this cluster; undefined if the directory is empty. Otherwise throws Fault. */

@@ -6,11 +6,14 @@ import { printError, printJson, printLine, table } from '../../terminal.js'
 import * as manifests from './manifest.js'
 import { count, ProgressBar, size } from './progress-bar.js'
 import { RANGES } from './range-file.js'
-import { isSeries, loadPoint, pointsIn } from './series.js'
+import { isSeries, loadPoint, type Point, pointsIn } from './series.js'
 import { type DamagedFile, damageText, StoredBackup } from './stored-backup.js'
 
-/** An entry of --json. `damaged` has the names of files, and is absent without --verify. */
-type Listed = ReturnType<typeof manifests.summaryOf> & { readonly damaged?: readonly string[] }
+/** An entry of --json. `missing` and `damaged` have names of files. `damaged` is absent without --verify. */
+type Listed = ReturnType<typeof manifests.summaryOf> & {
+  readonly missing: readonly string[]
+  readonly damaged?: readonly string[]
+}
 
 export async function listBackups({ settings, operands }: Invocation): Promise<number> {
   const [directory] = operands as [string]
@@ -18,41 +21,41 @@ export async function listBackups({ settings, operands }: Invocation): Promise<n
   const unreadable: string[] = []
   // Points share most of their files.
   const checked = new Map<string, DamagedFile | undefined>()
-  const loaders = await loadersOf(directory)
-  const bar = settings.verify ? new ProgressBar('Verify', loaders.length * RANGES) : undefined
+  const listings = new Map<string, ReadonlySet<string>>()
+  const single = (await isSeries(directory)) ? undefined : await StoredBackup.open(directory, undefined, true)
+  const points = single === undefined ? await pointsIn(directory) : [undefined]
+  // The job may drop a point while this runs. Its files are then gone, and that is no damage.
+  const isDropped = async (point?: Point) =>
+    point !== undefined && !(await pointsIn(directory)).some(({ name }) => name === point.name)
+  const bar = settings.verify ? new ProgressBar('Verify', points.length * RANGES) : undefined
   try {
-    for (const load of loaders) {
+    // One manifest is held at a time.
+    for (const point of points) {
       try {
-        const backup = await load()
-        listed.push({
-          ...manifests.summaryOf(backup.manifest),
-          ...(bar && { damaged: await verify(backup, checked, bar) }),
-        })
+        const backup = single ?? new StoredBackup(directory, await loadPoint(directory, point!))
+        const missing = backup.manifest.ended === null ? [] : await backup.missingFiles(listings)
+        const damaged = bar && (await verify(backup, checked, bar))
+        if ((damaged ?? missing).length > 0 && (await isDropped(point))) continue
+        listed.push({ ...manifests.summaryOf(backup.manifest), missing, ...(damaged && { damaged }) })
       } catch (error) {
         if (!(error instanceof Fault)) throw error
-        unreadable.push(error.message)
+        if (!(await isDropped(point))) unreadable.push(error.message)
       }
     }
   } finally {
     bar?.stop()
   }
-  const damaged = [...checked.values()].flatMap((file) => (file === undefined ? [] : damageText(file)))
-  if (settings.json) await printJson({ points: listed, problems: [...unreadable, ...damaged] })
+  const files = new Set(listed.flatMap(({ damaged, missing }) => damaged ?? missing))
+  const problems = [
+    ...unreadable,
+    ...[...files].map((name) => (bar ? damageText(checked.get(name)!) : `${name} is missing`)),
+  ]
+  if (settings.json) await printJson({ points: listed, problems })
   else if (listed.length > 0)
     await printLine(table(['ENDED', 'KEYS', 'SIZE', 'ADDED', 'STATE'], listed.map(rowOf)))
-  for (const problem of [...unreadable, ...damaged]) printError(problem)
-  if (loaders.length === 0) printError(`the series in ${directory} has no point yet`)
-  return unreadable.length + damaged.length === 0 ? 0 : 1
-}
-
-/** One manifest is held at a time. */
-async function loadersOf(directory: string): Promise<(() => Promise<StoredBackup>)[]> {
-  if (!(await isSeries(directory))) {
-    const single = await StoredBackup.open(directory, undefined, true)
-    return [async () => single]
-  }
-  const points = await pointsIn(directory)
-  return points.map((point) => async () => new StoredBackup(directory, await loadPoint(directory, point)))
+  for (const problem of problems) printError(problem)
+  if (points.length === 0) printError(`the series in ${directory} has no point yet`)
+  return problems.length === 0 ? 0 : 1
 }
 
 async function verify(backup: StoredBackup, checked: Map<string, DamagedFile | undefined>, bar: ProgressBar) {
@@ -73,9 +76,14 @@ function rowOf(point: Listed): string[] {
   return [point.ended ?? '-', count(point.rows), size(point.bytes), size(point.addedBytes), stateOf(point)]
 }
 
-function stateOf({ ended, absent, damaged }: Listed): string {
+function stateOf({ ended, absent, losses, missing, damaged }: Listed): string {
   if (ended === null) return 'unfinished'
-  if (damaged !== undefined && damaged.length > 0) return 'damaged'
-  const state = absent.length === 0 ? 'whole' : `without ${absent.join(', ')}`
-  return damaged === undefined ? state : `${state}, verified`
+  if ((damaged ?? missing).length > 0) return 'damaged'
+  const flaws = [
+    ...(absent.length === 0 ? [] : [`without ${absent.join(', ')}`]),
+    ...losses.map(({ partitions, of }) => `after a loss in ${partitions} of ${of} partitions`),
+  ]
+  return [...(flaws.length === 0 ? ['whole'] : flaws), ...(damaged === undefined ? [] : ['verified'])].join(
+    ', ',
+  )
 }

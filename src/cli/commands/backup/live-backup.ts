@@ -1,5 +1,6 @@
 /** The steps that every backup of a running cluster takes, whether it is plain or a point of a series. */
 
+import { openLosses } from '../../../diagnostics/losses.js'
 import { forEachConcurrently } from '../../concurrency.js'
 import { printError } from '../../terminal.js'
 import { propertiesIn } from './bucket-properties.js'
@@ -23,8 +24,8 @@ export class LiveBackup {
     this.manifest = manifest
   }
 
-  /** `backup`: the id of an interrupted backup that goes on. */
-  static async begin(members: Members, backup?: string): Promise<LiveBackup> {
+  /** `overdueAfter`: the new limit in seconds, if any. `backup`: the id of an interrupted backup that goes on. */
+  static async begin(members: Members, overdueAfter?: number, backup?: string): Promise<LiveBackup> {
     const ring = await members.ring()
     // Record the GC histories before reading: the backup may resurrect keys that are collected after this point.
     const known = await Promise.all(
@@ -39,7 +40,12 @@ export class LiveBackup {
       printError('the properties of buckets are not included, because a member runs a release before 0.3.0')
     const { clusterId: cluster, settings } = members
     const found = { cluster, n: settings.n, q: ring.q, ring: ring.digest, members: known }
-    const manifest = manifests.begin({ ...found, ...(buckets && { buckets }) })
+    const overdueSeconds = overdueAfter ?? members.lastBackup?.overdueSeconds
+    const manifest = manifests.begin({
+      ...found,
+      ...(buckets && { buckets }),
+      ...(overdueSeconds !== undefined && { overdueSeconds }),
+    })
     return new LiveBackup(members, { ...manifest, backup: backup ?? manifest.backup })
   }
 
@@ -60,6 +66,14 @@ export class LiveBackup {
     // Read the floor last: it must cover the keys that were collected during the backup.
     await members.ring()
     const { atomicFloor } = members
-    return { ...this.manifest, ...(atomicFloor > 0 && { atomicFloor }), absent: [...source.absent].sort() }
+    // Losses too: one may have been found during the backup.
+    const views = await Promise.all(members.all.map((member) => members.view(member)))
+    const losses = openLosses(views.flatMap((view) => view?.condition?.losses ?? []))
+    return {
+      ...this.manifest,
+      ...(atomicFloor > 0 && { atomicFloor }),
+      ...(losses.length > 0 && { losses }),
+      absent: [...source.absent].sort(),
+    }
   }
 }

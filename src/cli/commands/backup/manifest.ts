@@ -6,6 +6,7 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { open, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
+import type { LossJson } from '../../../common/cluster-json.js'
 import { Fault } from '../../../config/errors.js'
 import { syncDirectory, syncFile, withFile } from '../../../io/files.js'
 import type { SavedBucket } from '../../../protocol/backup/bucket-list.js'
@@ -47,6 +48,10 @@ export interface Manifest {
   readonly members: readonly BackupMember[]
   /** Unreachable members. Rows and hints that only they held are missing from the backup. */
   readonly absent: readonly string[]
+  /** Losses of data that were not acknowledged when it ended. It may lack their keys. Absent if there were none. */
+  readonly losses?: readonly LossJson[]
+  /** The cluster's limit for overdue backups, which a cluster that is restored from this one takes over. */
+  readonly overdueSeconds?: number
   readonly rows: number
   readonly bytes: number
   /** SHA-256 of all range hashes. Equal for two backups of the same rows. */
@@ -65,6 +70,8 @@ export interface SeriesPoint {
   readonly addedBytes: number
   /** When it ended by the cluster's time. `ended` is by the clock of the backup's host. */
   readonly clusterEnded?: string
+  /** The --keep in force. A run without the flag, or with a much shorter time, passes on that of the point before. */
+  readonly keepSeconds?: number
   /** The names of the points that wrote its layers. */
   readonly writers: readonly string[]
   /** For each range its layers, oldest first: indices into `writers`, with spaces between them. */
@@ -73,7 +80,7 @@ export interface SeriesPoint {
 
 export type BegunManifest = Pick<
   Manifest,
-  'cluster' | 'n' | 'q' | 'ring' | 'members' | 'atomicFloor' | 'buckets'
+  'cluster' | 'n' | 'q' | 'ring' | 'members' | 'atomicFloor' | 'buckets' | 'overdueSeconds'
 >
 
 export function begin(found: BegunManifest): Manifest {
@@ -117,7 +124,8 @@ function inOrder<Item>(byRange: ReadonlyMap<number, Item>): Item[] {
 }
 
 /** What --json shows of a point. */
-export function summaryOf({ backup, cluster, begun, ended, rows, bytes, content, absent, series }: Manifest) {
+export function summaryOf(manifest: Manifest) {
+  const { backup, cluster, begun, ended, rows, bytes, content, absent, losses = [], series } = manifest
   return {
     backup,
     cluster,
@@ -128,6 +136,7 @@ export function summaryOf({ backup, cluster, begun, ended, rows, bytes, content,
     addedBytes: series?.addedBytes ?? bytes,
     content,
     absent,
+    losses,
   }
 }
 

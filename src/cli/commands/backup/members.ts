@@ -4,9 +4,9 @@ import { Agent } from 'node:http'
 import { Agent as SecureAgent } from 'node:https'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { backoffMs } from '../../../common/backoff.js'
-import type { ClusterJson, RingJson } from '../../../common/cluster-json.js'
+import type { ClusterJson, LastBackupJson, RingJson } from '../../../common/cluster-json.js'
 import { Fault } from '../../../config/errors.js'
-import { WIRE_OF_ATOMIC_KEYS, WIRE_OF_DRY_RESTORES } from '../../../wire/versions.js'
+import { WIRE_OF_ATOMIC_KEYS, WIRE_OF_DRY_RESTORES, WIRE_OF_RECOVERY } from '../../../wire/versions.js'
 import { ask, type HttpRequest, type HttpResponse, json, refusal } from '../../remote/http.js'
 import { ignoreFault, type KnownMember, MemberRoutes, type Route } from '../../remote/member-routes.js'
 
@@ -80,6 +80,16 @@ export class Members {
   /** False if a member runs a release before 0.3.0. */
   get isUpgraded(): boolean {
     return (this.#cluster.versions?.wire ?? 1) >= WIRE_OF_DRY_RESTORES
+  }
+
+  /** False if a member runs a release before 0.4.0. */
+  get supportsRecovery(): boolean {
+    return (this.#cluster.versions?.wire ?? 1) >= WIRE_OF_RECOVERY
+  }
+
+  /** As of the last look at the cluster. */
+  get lastBackup(): LastBackupJson | undefined {
+    return this.#cluster.condition?.lastBackup ?? undefined
   }
 
   /** The cluster's wall time, by which values expire. */

@@ -30,8 +30,17 @@ const MAX_UNSERVED_KEYS = 16
 
 interface Answer {
   readonly effects: readonly (RestoreEffect | 'failed')[]
+  /** Nodes before 0.4.0 send neither. */
+  readonly undated?: number
+  readonly spared?: number
   /** `CODE: message`, of the first row that has failed. The later ones may not have been tried. */
   readonly reason?: string
+}
+
+/** Limits a request to the keys that were last written between two times. */
+interface Window {
+  readonly afterMs?: number | undefined
+  readonly beforeMs?: number | undefined
 }
 
 interface KeyPage {
@@ -55,9 +64,10 @@ export class OverwriteTarget implements RestoreTarget {
     this.#begunMs = Math.min(Date.parse(backup.manifest.begun), members.nowMs)
   }
 
-  /** True if the backup could not ask a member. An older key that it lacks may have been only there, and is not pruned. */
+  /** True if the backup could not ask a member, or came after a loss. It may lack older keys, which are not pruned. */
   get sparesOlderKeys(): boolean {
-    return this.#backup.manifest.absent.length > 0 && this.#settings.into === undefined
+    const { absent, losses } = this.#backup.manifest
+    return (absent.length > 0 || losses !== undefined) && this.#settings.into === undefined
   }
 
   async restore(rows: Page, tally: Tally): Promise<void> {
@@ -81,8 +91,11 @@ export class OverwriteTarget implements RestoreTarget {
     return `${reasons.join(', and ')}: a bad write that is only there will return as a sibling. Run this again when "rotunda status" shows all members up and no hints`
   }
 
-  /** Lists the bucket, and compares that with the backup's keys in the same order. Throws DamageFault before it deletes. */
-  async prune(isAtomic: boolean, tally: Tally): Promise<void> {
+  /**
+   * Lists the bucket, and compares that with the backup's keys in the same order. It spares keys that were written
+   * since `beforeMs`. Throws DamageFault before it deletes.
+   */
+  async prune(isAtomic: boolean, beforeMs: number, tally: Tally): Promise<void> {
     const { bucket, prefix } = this.#settings
     const isMeant = rowsOfBucket(bucket!, prefix, isAtomic)
     const sorter = new RowSorter()
@@ -94,7 +107,10 @@ export class OverwriteTarget implements RestoreTarget {
         }
       const afterMs = this.sparesOlderKeys ? this.#begunMs : undefined
       const lacking = this.#lacking(isAtomic, new RowCursor(sorter.sorted()))
-      await forEachConcurrently(lacking, PRUNES_AT_ONCE, (rows) => this.#send(rows, tally, afterMs))
+      await forEachConcurrently(lacking, PRUNES_AT_ONCE, async (rows) => {
+        if (this.#members.supportsRecovery) await this.#send(rows, tally, { afterMs, beforeMs })
+        else await this.#send(await this.#writtenBefore(rows, beforeMs, tally), tally, { afterMs })
+      })
     } finally {
       await sorter.close()
     }
@@ -125,27 +141,48 @@ export class OverwriteTarget implements RestoreTarget {
     }
   }
 
-  /** With `afterMs` or --written-after, only keys that were written after both are changed. */
-  async #send(rows: Page, tally: Tally, afterMs?: number): Promise<void> {
-    const { overwrite, writtenAfter, dryRun } = this.#settings
+  /** For nodes before 0.4.0, which lack `writtenBefore`: a dry run tells which of the keys are older. */
+  async #writtenBefore(rows: Page, beforeMs: number, tally: Tally): Promise<Page> {
+    if (rows.length === 0) return rows
+    const { effects, reason } = await this.#ask(rows, { dryRun: 'true', writtenAfter: String(beforeMs - 1) })
+    if (effects.includes('failed'))
+      printError(`some keys could not be read for --prune: ${reason ?? 'TIMEOUT'}`)
+    const spared = rows.filter((_, index) => effects[index] === 'removed')
+    for (const row of spared) tally.note('newer', row)
+    tally.add('spared', spared.length)
+    tally.add('failed', effects.filter((effect) => effect === 'failed').length)
+    return rows.filter((_, index) => effects[index] === 'newer')
+  }
+
+  async #ask(rows: Page, query: Readonly<Record<string, string | undefined>>): Promise<Answer> {
+    const answer = await this.#members.askAny({
+      method: 'POST',
+      path: '/v1/cluster/overwrite',
+      query: {
+        ...describingQuery(this.#backup.manifest, this.#settings),
+        ...query,
+        timeout: String(BATCH_MS),
+      },
+      headers: { 'Content-Type': 'application/octet-stream' },
+      body: encodeRows(rows),
+      timeoutMs: BATCH_MS,
+    })
+    return json<Answer>(answer, this.#members.url, ['effects'])
+  }
+
+  /** --written-after narrows the window further. */
+  async #send(rows: Page, tally: Tally, { afterMs, beforeMs }: Window = {}): Promise<void> {
+    const { overwrite, writtenAfter, noRevive, dryRun } = this.#settings
     const timesMs = [afterMs ?? [], writtenAfter === undefined ? [] : Date.parse(writtenAfter)].flat()
     const query = {
-      ...describingQuery(this.#backup.manifest, this.#settings),
       values: overwrite ? undefined : 'keep',
       writtenAfter: timesMs.length === 0 ? undefined : String(Math.max(0, ...timesMs)),
-      timeout: String(BATCH_MS),
+      writtenBefore: beforeMs?.toString(),
+      undated: noRevive ? 'keep' : undefined,
     }
-    const headers = { 'Content-Type': 'application/octet-stream' }
     for (let [left, failures] = [rows, 0]; left.length > 0; ) {
-      const request = {
-        path: '/v1/cluster/overwrite',
-        query,
-        headers,
-        body: encodeRows(left),
-        timeoutMs: BATCH_MS,
-      }
-      const answer = await this.#members.askAny({ method: 'POST', ...request })
-      const { effects, reason } = json<Answer>(answer, this.#members.url, ['effects'])
+      const { effects, reason, undated = 0, spared = 0 } = await this.#ask(left, query)
+      tally.addAll({ undated, spared })
       for (const [index, effect] of effects.entries()) {
         if (effect === 'failed') continue
         tally.note(effect, left[index]!)

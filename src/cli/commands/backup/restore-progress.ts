@@ -11,11 +11,15 @@ import type { StoredBackup } from './stored-backup.js'
 
 interface SavedProgress {
   readonly savedMs: number
+  /** Absent in files of release 0.3.0. */
+  readonly begunMs?: number
   /** The ranges that are done. */
   readonly done: Readonly<Record<string, Counts>>
 }
 
 export class RestoreProgress {
+  /** When the first run began, by the cluster's time. */
+  readonly begunMs: number
   /** What earlier runs have done, by range. */
   readonly earlier: ReadonlyMap<number, Counts>
   /** Undefined if nothing is saved. */
@@ -24,7 +28,8 @@ export class RestoreProgress {
   #saving: Promise<void> | undefined
   #isDue = false
 
-  constructor(path?: string, done: SavedProgress['done'] = {}) {
+  constructor(begunMs: number, path?: string, done: SavedProgress['done'] = {}) {
+    this.begunMs = begunMs
     this.#path = path
     this.#done = { ...done }
     this.earlier = new Map(Object.entries(done).map(([range, counts]) => [Number(range), counts]))
@@ -34,7 +39,12 @@ export class RestoreProgress {
    * `what` has all that makes one restore of this backup differ from another. After a pause of more than `maxPauseMs`
    * the restore starts again, because the keys that were done may have been lost or overwritten again.
    */
-  static async load({ directory, manifest }: StoredBackup, what: object, maxPauseMs: number) {
+  static async load(
+    { directory, manifest }: StoredBackup,
+    what: object,
+    maxPauseMs: number,
+    begunMs: number,
+  ) {
     const name = createHash('sha256')
       .update(JSON.stringify([manifest.backup, what]))
       .digest('hex')
@@ -48,7 +58,8 @@ export class RestoreProgress {
     const path = join(isBeside ? directory : tmpdir(), `rotunda-restore-${name.slice(0, 32)}.progress`)
     const saved = jsonOrUndefined(await readFile(path, 'utf8').catch(() => '')) as SavedProgress | undefined
     const isRecent = Math.abs(Date.now() - (saved?.savedMs ?? 0)) < maxPauseMs
-    return new RestoreProgress(path, isRecent ? saved?.done : undefined)
+    const continued = isRecent ? saved : undefined
+    return new RestoreProgress(continued?.begunMs ?? begunMs, path, continued?.done)
   }
 
   /** The restore does not wait for the disk: a range that is done twice comes out the same. */
@@ -70,7 +81,7 @@ export class RestoreProgress {
   async #save(path: string): Promise<void> {
     while (this.#isDue) {
       this.#isDue = false
-      const saved: SavedProgress = { savedMs: Date.now(), done: this.#done }
+      const saved: SavedProgress = { savedMs: Date.now(), begunMs: this.begunMs, done: this.#done }
       await replaceFile(path, JSON.stringify(saved)).catch(() => {})
     }
     this.#saving = undefined

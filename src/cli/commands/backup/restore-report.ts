@@ -1,7 +1,7 @@
 /** Counts what a restore does to each key, and says what clients will see. */
 
 import { isUtf8 } from 'node:buffer'
-import type { Invocation } from '../../../config/settings.js'
+import type { Invocation, Settings } from '../../../config/settings.js'
 import { splitRowKey } from '../../../kernel/index.js'
 import { atomicBucketName, isAtomicBucket } from '../../../protocol/atomic/key-space.js'
 import { EFFECTS, type RestoreEffect } from '../../../server/restore-effects.js'
@@ -10,7 +10,7 @@ import { shownKey } from '../../remote/keys.js'
 import { oneLine, printError, printJson, printLine } from '../../terminal.js'
 import type { RestoredProperties } from './bucket-properties.js'
 import { count, keysOf } from './progress-bar.js'
-import { type DamagedFile, damageText, type StoredBackup } from './stored-backup.js'
+import { type DamagedFile, damageText, lossWarnings, type StoredBackup } from './stored-backup.js'
 
 /**
  * Besides the effects on readers:
@@ -19,6 +19,8 @@ import { type DamagedFile, damageText, type StoredBackup } from './stored-backup
  * - `held`: left out, because they may have been deleted since.
  * - `unsupported`: atomic keys, left out because a member runs a build without them. `atomic`: left out without --atomic.
  * - `failed`: an overwrite could not write them.
+ * - `undated`: gone without a trace, so that --written-after cannot tell when. Also counted as `returned` or `deleted`.
+ * - `spared`: written after the restore began, and therefore not pruned. Also counted as `newer`.
  * - `notCompared`: restored while too few owners could be read, so that the effect is unknown.
  */
 const COUNTS = [
@@ -29,6 +31,8 @@ const COUNTS = [
   'unsupported',
   'atomic',
   'failed',
+  'undated',
+  'spared',
   'notCompared',
   ...EFFECTS,
 ] as const
@@ -106,10 +110,12 @@ export interface RestoreOutcome {
 
 type Totals = Required<Counts> & { readonly differ: number }
 
-/** Returns exit code 1 if part of the backup was not restored. */
+/** Returns exit code 1 if part of the backup was not restored, or the point was not chosen and is from after a loss. */
 export async function report(outcome: RestoreOutcome, invocation: Invocation): Promise<number> {
-  const { backup, tally, skipped, canTell, properties, warnings } = outcome
-  const { json, dryRun, salvage, overwrite, into } = invocation.settings
+  const { backup, tally, skipped, canTell, properties } = outcome
+  const { json, dryRun, salvage, overwrite, into, at } = invocation.settings
+  const afterLoss = lossWarnings(backup)
+  const warnings = [...outcome.warnings, ...afterLoss]
   const counts = Object.fromEntries(COUNTS.map((name) => [name, tally.counts[name] ?? 0])) as Required<Counts>
   const totals = { ...counts, differ: counts.returned + counts.changed + counts.removed }
   const damaged = outcome.damaged.map(({ isOurs, ...file }) => ({ ...file, restored: salvage && isOurs }))
@@ -126,7 +132,7 @@ export async function report(outcome: RestoreOutcome, invocation: Invocation): P
       examples: tally.examples.keys,
       warnings,
     })
-  else for (const line of linesOf(outcome, totals, dryRun)) await printLine(oneLine(line))
+  else for (const line of linesOf(outcome, totals, invocation.settings)) await printLine(oneLine(line))
   for (const file of damaged) {
     const what = file.restored
       ? `${keysOf(file.intact)} of it ${file.intact === 1 ? 'was' : 'were'} restored`
@@ -151,6 +157,7 @@ export async function report(outcome: RestoreOutcome, invocation: Invocation): P
     )
   if (!overwrite && into === undefined) suggestOverwrite(outcome, totals, invocation)
   for (const warning of warnings) printError(warning)
+  if (afterLoss.length > 0 && backup.manifest.series !== undefined && at === undefined) return 1
   return held + failed + unsupported + damaged.length + properties.failed.length > 0 ? 1 : 0
 }
 
@@ -167,8 +174,16 @@ const MEANINGS: Readonly<Record<Exclude<RestoreEffect, 'same'>, string>> = {
   expired: 'have expired',
 }
 
-function linesOf({ backup, tally, properties }: RestoreOutcome, totals: Totals, isDryRun: boolean): string[] {
-  const { keys, differ, removed, same, deleted, newer, expired, notCompared } = totals
+function linesOf(
+  { backup, tally, properties }: RestoreOutcome,
+  totals: Totals,
+  settings: Settings,
+): string[] {
+  const { keys, differ, removed, same, deleted, newer, expired, notCompared, undated, spared } = totals
+  const { dryRun: isDryRun, noRevive } = settings
+  const fate = noRevive
+    ? 'These stay deleted'
+    : `These ${isDryRun ? 'would come' : 'came'} back, even if deleted before --written-after; --no-revive leaves them deleted`
   const unless0 = (amount: number, text: string) => (amount === 0 ? '' : `, ${count(amount)} ${text}`)
   const would = isDryRun ? 'would be ' : ''
   const restored = `${count(differ - removed + notCompared)} ${would}restored${unless0(removed, `${would}deleted`)}`
@@ -184,6 +199,8 @@ function linesOf({ backup, tally, properties }: RestoreOutcome, totals: Totals, 
   return [
     `${keysOf(keys)} read, ${restored}${unless0(same, 'known already')}`,
     `${keysOf(differ)} ${reads}; ${stay}${unless0(notCompared, 'could not be compared')}`,
+    ...(undated === 0 ? [] : [`The time of deletion is unknown for ${keysOf(undated)}. ${fate}`]),
+    ...(spared === 0 ? [] : [`Not pruned, because written after the restore began: ${keysOf(spared)}`]),
     ...(isDryRun ? examples : []),
     ...(buckets === '' ? [] : [`Properties ${isDryRun ? 'would be' : 'were'} set for: ${buckets}`]),
     ...(backup.manifest.series === undefined

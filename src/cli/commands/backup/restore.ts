@@ -13,11 +13,13 @@ import type { CopiedRow } from '../../../wire/backup-rows.js'
 import { forEachConcurrently } from '../../concurrency.js'
 import { printError } from '../../terminal.js'
 import { propertiesIn, restoreProperties } from './bucket-properties.js'
+import { recordRecovery } from './cluster-record.js'
 import { Members } from './members.js'
 import { BATCH_MS, MergeTarget, type RestoreTarget } from './merge-target.js'
 import { OverwriteTarget } from './overwrite-target.js'
 import { ProgressBar } from './progress-bar.js'
 import { RANGES } from './range-file.js'
+import { MAX_PAUSE_MS } from './readers.js'
 import { RestoreProgress } from './restore-progress.js'
 import { Examples, type RestoreOutcome, report, Tally } from './restore-report.js'
 import { inFullPages, type Page, type Pages } from './sorted-rows.js'
@@ -25,8 +27,6 @@ import { type DamagedFile, rowsOfBucket, StoredBackup } from './stored-backup.js
 
 /** Ranges in flight, so that reading files overlaps with requests. */
 const CONCURRENCY = 6
-/** How long after an interruption a restore continues. */
-const MAX_PAUSE_MS = 24 * 3_600_000
 /** Without a terminal, progress is a line at this interval. */
 const LOG_EVERY_MS = 30_000
 /** A time may come from another machine's clock. A wrong zone is off by much more. */
@@ -36,18 +36,36 @@ export async function restore(invocation: Invocation): Promise<number> {
   const { settings, operands } = invocation
   checkFlags(settings)
   const backup = await StoredBackup.open(operands[0]!, settings.at, settings.salvage)
-  const members = await Members.find(settings.url)
+  let members: Members | undefined
+  let mayContinue = false
   try {
-    checkTimes(backup, settings, members.nowMs)
+    members = await Members.find(settings.url)
+    const begunMs = members.nowMs
+    checkTimes(backup, settings, begunMs)
     await checkBackup(backup, settings)
-    if (!members.isUpgraded && (isRewrite(settings) || settings.dryRun))
-      throw new Fault(
-        '--overwrite, --into and --dry-run need release 0.3.0 on every member: upgrade them first',
-      )
-    return await report(await new Restore(backup, members, settings).run(), invocation)
+    checkReleases(members, settings)
+    mayContinue = !settings.dryRun
+    const outcome = await new Restore(backup, members, settings).run(begunMs)
+    mayContinue = false
+    const code = await report(outcome, invocation)
+    const { manifest } = backup
+    const isOfAnother = manifest.cluster !== members.clusterId && manifest.directory === undefined
+    if (isOfAnother && settings.bucket === undefined && !settings.dryRun)
+      await recordRecovery(members, manifest, settings, code === 0)
+    return code
   } finally {
-    members.close()
+    members?.close()
+    if (!mayContinue) backup.close()
   }
+}
+
+function checkReleases(members: Members, settings: Settings): void {
+  if (!members.isUpgraded && (isRewrite(settings) || settings.dryRun))
+    throw new Fault(
+      '--overwrite, --into and --dry-run need release 0.3.0 on every member: upgrade them first',
+    )
+  if (!members.supportsRecovery && settings.noRevive)
+    throw new Fault('--no-revive needs release 0.4.0 on every member: upgrade them first')
 }
 
 function isRewrite({ overwrite, into }: Settings): boolean {
@@ -61,6 +79,7 @@ function checkFlags(settings: Settings): void {
     if (flag !== undefined) throw new UsageError(`--${flag} needs --${other}`)
   }
   if (!overwrite) needs('overwrite', { prune, 'written-after': writtenAfter })
+  if (writtenAfter === undefined) needs('written-after', { 'no-revive': settings.noRevive })
   if (bucket === undefined) needs('bucket', { overwrite, into, prefix })
   if (into !== undefined && into === bucket) throw new UsageError('--into names another bucket than --bucket')
   // An unset shell variable must not choose the whole bucket.
@@ -138,7 +157,8 @@ class Restore {
     this.#isChosen = (row) => tests.some((test) => test(row))
   }
 
-  async run(): Promise<RestoreOutcome> {
+  /** `begunMs`: when the command began, by the cluster's time. */
+  async run(begunMs: number): Promise<RestoreOutcome> {
     const [backup, members, settings, tally] = [this.#backup, this.#members, this.#settings, this.#tally]
     const { bucket, overwrite, prune, restoreAtomic, dryRun, writtenAfter } = settings
     // Properties come first: they decide how the restored keys read.
@@ -156,8 +176,12 @@ class Restore {
       warnings.push(
         `the backup ended at ${ended}, after --written-after: bad writes that it holds are not taken back`,
       )
+    if (writtenAfter !== undefined && !members.supportsRecovery)
+      warnings.push(
+        'a member runs a release before 0.4.0, so keys whose time of deletion is unknown come back without being counted apart',
+      )
     if (bucket === undefined) await this.#raiseFloor()
-    const progress = await this.#progress()
+    const progress = await this.#progress(begunMs)
     const done = progress.earlier
     const then = overwrite ? ', and are checked again at the end' : ''
     if (done.size > 0)
@@ -179,10 +203,13 @@ class Restore {
       if (prune && this.#damaged.length > 0)
         warnings.push('nothing was pruned, because the backup is damaged')
       else if (prune) {
-        for (const isAtomic of restoreAtomic ? [false, true] : [false]) await rewrite?.prune(isAtomic, tally)
+        for (const isAtomic of restoreAtomic ? [false, true] : [false])
+          await rewrite?.prune(isAtomic, progress.begunMs, tally)
+        const { absent } = backup.manifest
+        const lacks = absent.length > 0 ? `only ${absent.join(', ')} held` : 'was lost'
         if (rewrite?.sparesOlderKeys)
           warnings.push(
-            `the backup lacks what only ${backup.manifest.absent.join(', ')} held, so keys that are older than the backup were not pruned`,
+            `the backup lacks what ${lacks}, so keys that are older than the backup were not pruned`,
           )
       }
       if (this.#hasOlderRows)
@@ -203,10 +230,10 @@ class Restore {
       : buckets.flatMap((one) => (one.bucket === bucket ? { ...one, bucket: into } : []))
   }
 
-  async #progress(): Promise<RestoreProgress> {
+  async #progress(begunMs: number): Promise<RestoreProgress> {
     const { dryRun, allowReaped, bucket, prefix, into, overwrite, writtenAfter, restoreAtomic } =
       this.#settings
-    if (dryRun) return new RestoreProgress()
+    if (dryRun) return new RestoreProgress(begunMs)
     const what = {
       cluster: this.#members.clusterId,
       allowReaped,
@@ -217,7 +244,7 @@ class Restore {
       writtenAfter,
       restoreAtomic,
     }
-    return RestoreProgress.load(this.#backup, what, MAX_PAUSE_MS)
+    return RestoreProgress.load(this.#backup, what, MAX_PAUSE_MS, begunMs)
   }
 
   async #range(

@@ -4,22 +4,22 @@
  *     points/NAME.json     the manifest of a point. It lists the layers of each range, by the points that wrote them
  *     rows/NAME/7f.rows    a layer: all rows of the range, or those that changed
  *     lock                 empty; held while a point is added
+ *     reading-NAME-ID      empty; the point is being read (readers.ts)
  *
  * No file is changed once it has its name. A point exists from the moment that its manifest does: that is written after
  * its layers, and deleted before them. So a run may be killed anywhere, and the next one deletes what no point needs.
  */
 
-import { readdir, rm, rmdir, stat, writeFile } from 'node:fs/promises'
+import { readdir, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Fault } from '../../../config/errors.js'
-import { makeDirectory, syncDirectory } from '../../../io/files.js'
+import { makeDirectory } from '../../../io/files.js'
 import { lockFile, unlockFile } from '../../../kernel/index.js'
-import { printError } from '../../terminal.js'
 import * as manifests from './manifest.js'
-import { PARTIAL, RANGES, rangeName } from './range-file.js'
+import { rangeName } from './range-file.js'
 import type { Layer } from './stored-backup.js'
 
-const POINTS = 'points'
+export const POINTS = 'points'
 export const ROWS = 'rows'
 const LOCK = 'lock'
 /** The number of the point, when it began, and the start of its id. */
@@ -71,12 +71,16 @@ export async function savePoint(
 }
 
 /** The last point that had ended by `at`; without it the newest. It never passes over a damaged one. Throws Fault. */
-export async function pointAt(directory: string, at: string | undefined): Promise<manifests.Manifest> {
+export async function pointAt(directory: string, at: string | undefined): Promise<Point> {
   const points = await pointsIn(directory)
-  for (const point of points.toReversed()) {
-    if (at !== undefined && point.begun > at) continue
-    const manifest = await loadPoint(directory, point)
-    if (at === undefined || manifest.ended! <= at) return manifest
+  if (at === undefined && points.length > 0) return points.at(-1)!
+  // Numbers begin again if a job ran on a new disk before the old points were fetched.
+  const byTime = points.toSorted((one, other) => Date.parse(one.begun) - Date.parse(other.begun))
+  for (const point of byTime.reverse()) {
+    if (point.begun > at!) continue
+    const { ended, losses = [] } = await loadPoint(directory, point)
+    // A point ended after the losses that it records, even if its host's clock was behind.
+    if (ended! <= at! && losses.every(({ atMs }) => atMs < Date.parse(at!))) return point
   }
   throw new Fault(
     points.length === 0
@@ -116,57 +120,5 @@ export async function withSeries<T>(directory: string, work: () => Promise<T>): 
     return await work()
   } finally {
     unlockFile(lock)
-  }
-}
-
-/** One moment, by the clock of the backup's host and by the cluster's time. */
-export interface Cutoff {
-  readonly host: string
-  readonly cluster: string
-}
-
-export const KEEP_ALL: Cutoff = { host: '', cluster: '' }
-
-/**
- * Drops the points that had ended before the cutoff by both clocks, but never the newest, and deletes unneeded files.
- * Returns how many it dropped.
- */
-export async function dropPoints(directory: string, before = KEEP_ALL): Promise<number> {
-  const points = await pointsIn(directory)
-  /** For each point that wrote layers: which of its ranges are still needed. */
-  const needed = new Map<string, Set<string>>()
-  let [dropped, knowsAll] = [0, true]
-  for (const point of points) {
-    const manifest = await loadPoint(directory, point).catch((error: unknown) => {
-      if (!(error instanceof Fault)) throw error
-    })
-    const ended = manifest?.ended ?? point.begun
-    const isOld = ended < before.host && (manifest?.series?.clusterEnded ?? ended) < before.cluster
-    if (isOld && point !== points.at(-1)) {
-      await rm(join(directory, POINTS, `${point.name}.json`))
-      dropped++
-    } else if (manifest === undefined) {
-      printError(
-        `${join(directory, POINTS, point.name)}.json cannot be read: no rows are deleted while it is there`,
-      )
-      knowsAll = false
-    } else
-      for (let range = 0; range < RANGES; range++)
-        for (const writer of writersOf(manifest.series!, range))
-          needed.set(writer, (needed.get(writer) ?? new Set<string>()).add(rangeName(range)))
-  }
-  for (const name of await readdir(join(directory, POINTS)))
-    if (name.endsWith(PARTIAL)) await rm(join(directory, POINTS, name))
-  // After a power cut, no manifest may come back without its layers.
-  await syncDirectory(join(directory, POINTS))
-  if (knowsAll) await deleteLayers(join(directory, ROWS), needed)
-  return dropped
-}
-
-async function deleteLayers(rows: string, needed: ReadonlyMap<string, ReadonlySet<string>>): Promise<void> {
-  for (const writer of (await readdir(rows)).filter(pointNamed)) {
-    for (const file of await readdir(join(rows, writer)))
-      if (needed.get(writer)?.has(file) !== true) await rm(join(rows, writer, file), { recursive: true })
-    if (!needed.has(writer)) await rmdir(join(rows, writer))
   }
 }

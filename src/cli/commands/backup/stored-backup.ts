@@ -1,13 +1,16 @@
 /** Reads a backup from its files: a plain one, or one point of a series. */
 
-import { join } from 'node:path'
+import { readdir } from 'node:fs/promises'
+import { basename, dirname, join } from 'node:path'
 import { Fault } from '../../../config/errors.js'
+import { share } from '../../../diagnostics/losses.js'
 import { splitRowKey } from '../../../kernel/index.js'
 import { atomicBucket } from '../../../protocol/atomic/key-space.js'
 import { type CopiedRow, decodeRows } from '../../../wire/backup-rows.js'
 import * as manifests from './manifest.js'
-import { RangeFileReader, rangeName, readRangeFile, type Verdict } from './range-file.js'
-import { isSeries, layersOf, pointAt } from './series.js'
+import { RANGES, RangeFileReader, rangeName, readRangeFile, type Verdict } from './range-file.js'
+import { markAsRead } from './readers.js'
+import { isSeries, layersOf, loadPoint, pointAt } from './series.js'
 import { mergeSorted, type Page } from './sorted-rows.js'
 
 export interface DamagedFile {
@@ -35,17 +38,28 @@ export class DamageFault extends Fault {}
 export class StoredBackup {
   readonly directory: string
   readonly manifest: manifests.Manifest
+  /** Lets --keep drop the point again. */
+  readonly close: () => void
 
-  constructor(directory: string, manifest: manifests.Manifest) {
+  constructor(directory: string, manifest: manifests.Manifest, close = () => {}) {
     this.directory = directory
     this.manifest = manifest
+    this.close = close
   }
 
-  /** Of a series it takes the last point that had ended by `at`, or else the newest. Throws Fault. */
+  /** Of a series it takes the last point that had ended by `at`, or else the newest, and holds it until `close`. Throws Fault. */
   static async open(directory: string, at?: string, takesUnfinished = false): Promise<StoredBackup> {
-    const manifest = (await isSeries(directory))
-      ? await pointAt(directory, at)
-      : await manifests.load(directory)
+    if (await isSeries(directory)) {
+      const point = await pointAt(directory, at)
+      const close = await markAsRead(directory, point.name)
+      try {
+        return new StoredBackup(directory, await loadPoint(directory, point), close)
+      } catch (error) {
+        close()
+        throw error
+      }
+    }
+    const manifest = await manifests.load(directory)
     if (manifest === undefined) throw new Fault(`${directory} holds no backup: it has no manifest`)
     const { ended } = manifest
     if (ended === null && !takesUnfinished)
@@ -62,6 +76,18 @@ export class StoredBackup {
     const { backup, ranges, series } = this.manifest
     if (series !== undefined) return layersOf(series, range)
     return [{ name: rangeName(range), range, backup, file: ranges[range]?.file }]
+  }
+
+  /** The names of its layers that are not there. `listings` caches directories, which points share. */
+  async missingFiles(listings: Map<string, ReadonlySet<string>>): Promise<string[]> {
+    const missing: string[] = []
+    for (let range = 0; range < RANGES; range++)
+      for (const { name } of this.layers(range)) {
+        const folder = join(this.directory, dirname(name))
+        if (!listings.has(folder)) listings.set(folder, new Set(await readdir(folder).catch(() => [])))
+        if (!listings.get(folder)!.has(basename(name))) missing.push(name)
+      }
+    return missing
   }
 
   /** Reads the whole file. Undefined if it is intact. */
@@ -101,6 +127,18 @@ function damageIn(layer: Layer, verdict: Verdict): DamagedFile | undefined {
   return damage.length === 0
     ? undefined
     : { name: layer.name, damage, intact, isOurs: isOurs(layer, verdict) }
+}
+
+/** A sentence for each loss of data that was open when the backup was taken. */
+export function lossWarnings({ manifest }: StoredBackup): string[] {
+  const earlier = (atMs: number) =>
+    manifest.series === undefined
+      ? `a backup from before ${new Date(atMs).toISOString()}`
+      : `the last point before it, which --at ${new Date(atMs).toISOString()} takes`
+  return (manifest.losses ?? []).map(
+    ({ partitions, of, atMs }) =>
+      `this backup was taken after a loss of data in ${share(partitions, of)}, and lacks the lost keys unless they had been restored by then. They are in ${earlier(atMs)}`,
+  )
 }
 
 export function damageText({ name, damage }: Pick<DamagedFile, 'name' | 'damage'>): string {

@@ -66,9 +66,12 @@ interface PendingEntry {
 
 async function sourceOf(bucket: string, settings: Invocation['settings']) {
   if (settings.from !== undefined) {
-    const { StoredBackup } = await import('../backup/stored-backup.js')
+    const { lossWarnings, StoredBackup } = await import('../backup/stored-backup.js')
     const { entriesOfBackup } = await import('./from-backup.js')
     const backup = await StoredBackup.open(settings.from, settings.at)
+    // Ctrl-C and a closed pipe end the process at once.
+    process.once('exit', backup.close)
+    for (const warning of lossWarnings(backup)) printError(`warning: ${warning}`)
     return { entries: entriesOfBackup(backup, bucket, settings), close: async () => {} }
   }
   if (settings.at !== undefined) throw new UsageError('--at needs --from')

@@ -64,6 +64,17 @@ function rowKey(description: string): Parameter<Uint8Array | undefined> {
   }
 }
 
+function hexId(description: string): Parameter<string | undefined> {
+  return {
+    description,
+    schema: HEX,
+    read(text, name) {
+      if (text === undefined || /^[0-9a-f]{32}$/.test(text)) return text
+      throw badParameter(`The parameter ${name} takes 32 hex digits`)
+    },
+  }
+}
+
 /** One page of a range of row keys. */
 export const readBackupPage = defineRoute({
   method: 'GET',
@@ -135,14 +146,22 @@ export const recordBackup = defineRoute({
       limits.ttlSeconds,
       undefined,
     ),
+    ended: number(
+      'No backup has just ended. If the cluster has had none, it takes this time, in milliseconds since 1970: that of the backup which it was restored from, or 0 after a failed backup.',
+      0,
+      LAST_TIME_MS,
+      undefined,
+    ),
+    restoredFrom: hexId('The id of the cluster whose backup has just been restored here in full.'),
     timeout: TIMEOUT,
   },
   admits: true,
   answers: { 204: { description: 'Recorded.' } },
-  work({ exchange, query: { overdue: overdueSeconds, timeout }, sinceMs }) {
+  work({ exchange, query, sinceMs }) {
+    const { overdue: overdueSeconds, ended: endedMs, restoredFrom, timeout } = query
+    const record = { overdueSeconds, endedMs, restoredFrom, deadlineMs: sinceMs + timeout }
     exchange.ask<Recorded>(
-      (done) =>
-        exchange.server.database.recordBackup({ overdueSeconds, deadlineMs: sinceMs + timeout }, done),
+      (done) => exchange.server.database.recordBackup(record, done),
       () => exchange.send(NO_CONTENT, jsonHeaders().slice(2)),
     )
   },
@@ -158,14 +177,7 @@ const BUCKET_NAME = {
 
 /** What both kinds of restore say about themselves. */
 const RESTORE_QUERY = {
-  backup: {
-    description: 'For the audit log: the id of the backup.',
-    schema: HEX,
-    read(text) {
-      if (text === undefined || /^[0-9a-f]{32}$/.test(text)) return text
-      throw badParameter('The parameter backup takes 32 hex digits')
-    },
-  } satisfies Parameter<string | undefined>,
+  backup: hexId('For the audit log: the id of the backup.'),
   prefix: rawText('For the audit log: the prefix to which the restore is limited, percent-encoded.'),
   dryRun: word('Only count, and write nothing.', ['true', 'false'], 'false'),
   timeout: TIMEOUT,
@@ -294,6 +306,17 @@ export const overwriteKeys = defineRoute({
       LAST_TIME_MS,
       undefined,
     ),
+    undated: word(
+      'With `writtenAfter`. keep: keys that are gone without a trace stay deleted.',
+      ['restore', 'keep'],
+      'restore',
+    ),
+    writtenBefore: number(
+      'Only keys that were last written before this time, in milliseconds since 1970, or have no value.',
+      0,
+      LAST_TIME_MS,
+      undefined,
+    ),
     ...RESTORE_QUERY,
   },
   body: rowsBody(true),
@@ -308,6 +331,12 @@ export const overwriteKeys = defineRoute({
               { enum: [...EFFECTS, 'failed'] },
               'In the order of the rows. Send those again that have failed.',
             ),
+            undated: {
+              ...COUNT,
+              description:
+                'With `writtenAfter`: how many keys were gone without a trace, so that their time of deletion is unknown.',
+            },
+            spared: { ...COUNT, description: 'How many keys stay because of `writtenBefore`.' },
           },
           {
             reason: {
@@ -321,7 +350,7 @@ export const overwriteKeys = defineRoute({
   },
   work({ exchange, query, body: rows, sinceMs }) {
     const { server, audited } = exchange
-    const { values, writtenAfter: writtenAfterMs } = query
+    const { values, writtenAfter: writtenAfterMs, writtenBefore: writtenBeforeMs } = query
     const bucket = bucketIn(query.bucket ?? '')
     if (bucket.length > limits.atomicBucketBytes && rows.some(({ rowKey }) => isAtomicRowKey(rowKey)))
       throw badParameter(`The name of a bucket of atomic keys has at most ${limits.atomicBucketBytes} bytes`)
@@ -329,21 +358,23 @@ export const overwriteKeys = defineRoute({
       ...auditedRestore(query, bucket),
       values,
       writtenAfter: writtenAfterMs === undefined ? undefined : new Date(writtenAfterMs).toISOString(),
+      undated: query.undated === 'keep' ? 'keep' : undefined,
       prune: rows.some(({ object }) => object.length === 0) || undefined,
       atomic: rows.some(({ rowKey }) => isAtomicRowKey(rowKey)) || undefined,
     }
     if (audited !== undefined) audited.what = what
     const request = {
-      ...{ bucket, rows, writtenAfterMs },
+      ...{ bucket, rows, writtenAfterMs, writtenBeforeMs },
+      keepsUndated: query.undated === 'keep',
       keepsValues: values === 'keep',
       isDryRun: query.dryRun === 'true',
       deadlineMs: sinceMs + query.timeout,
     }
     exchange.ask<Overwritten>(
       withCallback(server, 'restore', () => overwrite(server, request)),
-      ({ effects, failure }) => {
+      ({ effects, undated, spared, failure }) => {
         const reason = failure && `${failure.code}: ${failure.message ?? ERRORS[failure.code].sentence}`
-        sendJson(exchange, { effects, reason })
+        sendJson(exchange, { effects, undated, spared, reason })
       },
     )
   },

@@ -233,11 +233,22 @@ const CONDITION = new NamedSchema(
     atomic: ATOMIC_KEYS,
     lastBackup: {
       ...object<keyof LastBackupJson>({
-        endedMs: described(COUNT, 'When it ended, in milliseconds since 1970.'),
+        endedMs: described(
+          COUNT,
+          'When it ended, in milliseconds since 1970. 0: a job has tried, but none has ended yet.',
+        ),
         overdueSeconds: described(COUNT, 'The age at which it counts as overdue; 0: never.'),
+        restoredFrom: {
+          ...object({
+            cluster: described(TEXT, 'The first 16 digits of its id.'),
+            atMs: described(COUNT, 'When the restore ended, in milliseconds since 1970.'),
+          }),
+          type: ['object', 'null'],
+          description: 'The other cluster whose backup was last restored here in full.',
+        },
       }),
       type: ['object', 'null'],
-      description: 'The last whole backup. Null: the cluster has never had one.',
+      description: 'The last whole backup. Null: the cluster has never had one, and expects none.',
     },
   }),
 )
