@@ -1,7 +1,7 @@
 /** Generates --help from the tables of commands and settings. */
 
 import { VERSION } from '../common/version.js'
-import { type SettingKey, setting } from '../config/settings.js'
+import { environmentVariable, type SettingKey, setting } from '../config/settings.js'
 import { COMMANDS, type Command } from './command-table.js'
 import { operandText } from './resolve.js'
 import { wrapped } from './terminal.js'
@@ -22,7 +22,7 @@ ${NOTES.map((note) => wrapped(note, '')).join('\n')}
 
 const NOTES = [
   'rotunda COMMAND --help shows what a command takes; rotunda --version prints the version.',
-  'Every flag can also be given as an environment variable (--peer-listen as ROTUNDA_PEER_LISTEN) and as a key of the JSON file that --config names ("peerListen"). A flag overrides the environment, which overrides the file.',
+  'A flag can also be given as an environment variable (--peer-listen as ROTUNDA_PEER_LISTEN) and as a key of the JSON file that --config names ("peerListen"); the help of a command names its exceptions. A flag overrides the environment, which overrides the file.',
   'Exit codes: 0 success, 1 failure, 2 invalid arguments or configuration.',
 ]
 
@@ -30,9 +30,23 @@ export function commandHelp(command: Command): string {
   const operands = operandText(command.operands)
   const [own, passedOn] = operands.split(/ (?=-- )/)
   const usage = ['rotunda', command.name, own, '[FLAGS]', passedOn].filter(Boolean).join(' ')
-  const notes = command.notes.map((note) => `${wrapped(note, '')}\n`).join('')
+  const notes = [...command.notes, ...variableNotes(command)].map((note) => `${wrapped(note, '')}\n`).join('')
   const examples = command.examples.map((example) => `${typed(example)}\n`).join('')
   return `${command.summary}\n\nUsage: ${usage}\n\nExamples:\n${examples}\n${flagLines(command.settings)}\n${notes === '' ? '' : `\n${notes}`}`
+}
+
+/** The flags that have no variable, or one of another name. */
+function variableNotes({ settings, flagsOnly = [] }: Command): string[] {
+  const flagOf = (key: SettingKey) => `--${setting(key).flag}`
+  const renamed = settings.filter((key) => setting(key).longName !== undefined && !flagsOnly.includes(key))
+  return [
+    ...renamed.map((key) => `The variable for ${flagOf(key)} is ${environmentVariable(setting(key))}.`),
+    ...(flagsOnly.length === 0
+      ? []
+      : [
+          `Only as flags, not from variables or the configuration file: ${flagsOnly.map(flagOf).join(', ')}.`,
+        ]),
+  ]
 }
 
 const LONGEST_EXAMPLE = 78

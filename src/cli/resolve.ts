@@ -17,6 +17,7 @@ import {
 } from '../config/settings.js'
 import { placeText, readTextFile, TextFileError } from '../io/text-file.js'
 import { COMMANDS, type Command } from './command-table.js'
+import { type Environment, ignoredSettings, refuseIgnored } from './ignored-settings.js'
 import { type JsonMember, JsonSyntaxError, parseJsonObject } from './json-object.js'
 import { TOKEN_VARIABLE } from './remote/credentials.js'
 import { type Clusters, clustersPath, load, SAVED_SETTINGS } from './saved-clusters.js'
@@ -37,6 +38,12 @@ export function resolve(command: Command, args: readonly string[], from = proces
     file === undefined
       ? new Map<SettingKey, Given>()
       : configurationFile(pathOf(file), file.origin, from.readBytes, (sentence) => warnings.push(sentence))
+  const sources = {
+    flags,
+    env: from.env,
+    shared: new Map([...inFile, ...fromEnvironment(settingKeys, from.env)]),
+  }
+  refuseIgnored(command, sources)
   for (const key of command.flagsOnly ?? []) {
     environment.delete(key)
     inFile.delete(key)
@@ -45,7 +52,9 @@ export function resolve(command: Command, args: readonly string[], from = proces
   const loadClusters = () => load(clustersPath(from.env), from.readBytes)
   const all = command.settings.includes('cluster') ? withCluster(layers, loadClusters) : layers
   const given = new Map(all.toReversed().flatMap((layer) => [...layer]))
-  return { ...parseSettings(command.settings, given), operands, warnings }
+  const invocation = { ...parseSettings(command.settings, given), operands, warnings }
+  warnings.push(...ignoredSettings(command, invocation, sources))
+  return invocation
 }
 
 function pathOf(file: Given): string {
@@ -151,8 +160,6 @@ export function operandText(operands: Command['operands']): string {
   })
   return texts.join(' ')
 }
-
-type Environment = Readonly<Record<string, string | undefined>>
 
 /** An empty variable counts as unset. */
 function fromEnvironment(keys: readonly SettingKey[], env: Environment): Map<SettingKey, Given> {

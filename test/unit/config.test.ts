@@ -6,6 +6,7 @@ import test from 'ava'
 import fc from 'fast-check'
 import { COMMANDS } from '../../src/cli/command-table.js'
 import { commandHelp, flagText, overview } from '../../src/cli/help.js'
+import { NARROWED_BY } from '../../src/cli/ignored-settings.js'
 import { resolve } from '../../src/cli/resolve.js'
 import { clustersPath } from '../../src/cli/saved-clusters.js'
 import { limits } from '../../src/common/limits.js'
@@ -70,6 +71,7 @@ test('every setting can be given as flag, as variable and as key, and means the 
     valueBytes: '2MiB', cacheBytes: '1GiB', hintBytes: '1MiB', freeSpaceFloor: '4096', logLevel: 'debug', stopWithParent: 'true',
     nodes: '5', port: '1234', url: 'http://h:1/', timeout: '10', r: 'one', w: 'all', context: 'abc', showContext: 'true',
     operation: 'op', ttl: '30m', contentType: 'text/plain', meta: 'a=b', file: 'f', versions: 'true', watch: 'true', json: 'true',
+    forceKeep: 'true', adopt: 'true', noRevive: 'true',
     series: 'true', keep: '7d', overdueAfter: '3h', verify: 'true', from: 'b', at: '2030-01-31', bucket: 'b', overwrite: 'true',
     writtenAfter: '2030-01-31', prune: 'true', into: 'c', restoreAtomic: 'true', dryRun: 'true',
     allowReaped: 'true', salvage: 'true', force: 'true', replace: 'n2', wait: 'true', waitToStop: 'true', stopZones: 'z', transferRate: '1MiB', transfers: '5',
@@ -87,6 +89,8 @@ test('every setting can be given as flag, as variable and as key, and means the 
       const { flag, shape, longName = flag } = setting(key)
       const sample = samples[key]!
       const inFile = shape === undefined ? sample === 'true' : sample
+      // The test of ignored settings has these.
+      if (each.flagsOnly?.includes(key) && NARROWED_BY[each.name]?.includes(key)) continue
       const ways = [
         resolved(`${each.name} ${operands.join(' ')} --${flag}${shape === undefined ? '' : `=${sample}`}`),
         resolved(`${each.name} ${operands.join(' ')}`, { [environmentVariable(setting(key))]: sample }),
@@ -102,6 +106,69 @@ test('every setting can be given as flag, as variable and as key, and means the 
       }
     }
   }
+})
+
+test('a setting that would be ignored is refused if it narrows what a command destroys', (t) => {
+  for (const [name, keys] of Object.entries(NARROWED_BY)) {
+    const { operands, settings, flagsOnly } = command(name)
+    const line = `${name} ${operands.map((operand) => operand.name).join(' ')}`
+    for (const key of [...keys, 'dryRun' as const]) {
+      if (settings.includes(key) && !flagsOnly?.includes(key)) continue
+      const [variable, isSwitch] = [environmentVariable(setting(key)), setting(key).shape === undefined]
+      t.throws(() => resolved(line, { [variable]: '1' }), {
+        message: new RegExp(`^${variable} would be ignored`),
+      })
+      t.throws(() => resolved(`${line} --config c`, {}, { c: { [key]: isSwitch || '1' } }), {
+        message: /in c .* would be ignored/,
+      })
+      if (isSwitch) t.notThrows(() => resolved(line, { [variable]: 'false' }))
+    }
+  }
+  t.throws(() => resolved('restore d --bucket b --overwrite', { ROTUNDA_PREFIX: 'a' }), {
+    message: /only as a flag/,
+  })
+  t.is(resolved('restore d --prefix b', { ROTUNDA_PREFIX: 'a' }).settings.prefix, 'b')
+  t.is(resolved('clear b', { ROTUNDA_PREFIX: 'a', ROTUNDA_ENV: 'prod' }).settings.prefix, 'a')
+  for (const line of ['clear b', 'restore d']) {
+    t.throws(() => resolved(line, { ROTUNDA_PREFIX: '' }), { message: /^ROTUNDA_PREFIX is empty/ })
+    for (const name of ['ROTUNDA_PREFX', 'rotunda_prefix'])
+      t.throws(() => resolved(line, { [name]: 'a' }), { message: /may be meant as --prefix/ })
+  }
+  t.throws(() => resolved('restore d', { ROTUNDA_DRYRUN: 'true' }), { message: /may be meant as --dry-run/ })
+})
+
+test('other settings that seem meant for a command get a warning, and those of a node get none', (t) => {
+  const cases: readonly [string, Record<string, string>, string][] = [
+    [
+      'put b k v',
+      { ROTUNDA_LOCK_TTL: '1h' },
+      'ROTUNDA_LOCK_TTL is ignored: put takes --ttl from ROTUNDA_TTL',
+    ],
+    [
+      'put b k v',
+      { ROTUNDA_REPLACE: 'true' },
+      'ROTUNDA_REPLACE is ignored: put takes --replace from ROTUNDA_REPLACE_VALUE',
+    ],
+    ['lock b k x', { ROTUNDA_TTL: '1h' }, 'ROTUNDA_TTL is ignored: lock takes --ttl from ROTUNDA_LOCK_TTL'],
+    [
+      'restore d',
+      { ROTUNDA_PRUNE: 'true' },
+      'ROTUNDA_PRUNE is ignored: restore takes --prune only as a flag',
+    ],
+    ['export b -', { ROTUNDA_FROM: 'd' }, 'ROTUNDA_FROM is ignored: export takes --from only as a flag'],
+    ['backup d --name n1', {}, '--name is ignored without --data'],
+    ['ring plan leave n1 --weight 2', {}, '--weight is ignored except for join and replace'],
+  ]
+  for (const [line, env, warning] of cases) t.deepEqual(resolved(line, env).warnings, [warning])
+  const ofNode = {
+    ROTUNDA_NAME: 'n1',
+    ROTUNDA_DATA: 'd',
+    ROTUNDA_ZONE: 'z',
+    ROTUNDA_LISTEN: 'h:1',
+    ROTUNDA_VALUE_BYTES: '1MiB',
+  }
+  for (const line of ['backup d', 'ok-to-stop n1', 'bench', 'dev', 'ring plan leave n1'])
+    t.deepEqual(resolved(line, ofNode).warnings, [], line)
 })
 
 test('a remembered cluster is asked where nothing else says which, and its token is shown to no other', (t) => {

@@ -49,10 +49,18 @@ export function commandsPage(): string {
       ? '[settings](config.md)'
       : flagList(settingsOf(name).filter((key) => !common.includes(key))),
   ])
-  const renamed = keys.filter((key) => setting(key).longName !== undefined)
+  const renamed = COMMANDS.flatMap(({ name, flagsOnly }) =>
+    (runsNodes(name) ? [] : settingsOf(name))
+      .filter((key) => setting(key).longName !== undefined && !flagsOnly?.includes(key))
+      .map((key) => [`\`${name}\``, flagList([key]), otherNames(key)]),
+  )
+  const flagsOnly = COMMANDS.flatMap(({ name, flagsOnly: own }) =>
+    own ? [[`\`${name}\``, flagList(own)]] : [],
+  )
   return COMMANDS_PAGE.replace('TABLE', table(['command', 'does', 'its own flags'], rows))
     .replace('COMMON', settingsTable(common))
-    .replace('RENAMED', renamed.map((key) => `${flagList([key])} (${otherNames(key)})`).join(', '))
+    .replace('RENAMED', table(['command', 'flag', 'variable and key'], renamed))
+    .replace('FLAGS_ONLY', table(['command', 'only as flags'], flagsOnly))
 }
 
 const SETTINGS = `# Settings
@@ -107,7 +115,21 @@ TABLE
 
 COMMON
 
-[Sizes, durations and times](config.md#sizes-durations-and-times) take units. Each flag is also [a variable and a key](config.md) of its name, except RENAMED.
+[Sizes, durations and times](config.md#sizes-durations-and-times) take units.
+
+## Variables and the configuration file
+
+A flag is also [a variable and a key](config.md) of its name: \`--ttl\` of \`put\` is \`ROTUNDA_TTL\` and \`ttl\`. Where one command gives a flag another meaning, it has another name:
+
+RENAMED
+
+These are never taken from a variable or a file:
+
+FLAGS_ONLY
+
+A command that replaces or deletes data ends with exit code 2, and does nothing, if it would ignore a setting that narrows it. Examples are \`ROTUNDA_PREFIX\` for \`restore\`, \`ROTUNDA_DRY_RUN\` or \`ROTUNDA_START\` for \`clear\`, and an empty or misspelt \`ROTUNDA_PREFIX\` for both. Other settings that seem meant for a command, but do not count, get a warning.
+
+## Saved clusters
 
 **To save the address of a cluster**, use \`rotunda cluster add\`, and then \`--cluster NAME\` or \`rotunda cluster use NAME\`. The names are stored in \`~/.config/rotunda/clusters.json\` (below \`XDG_CONFIG_HOME\` or, on Windows, \`APPDATA\`). A token that is saved with a cluster is sent to that cluster only.
 `
