@@ -30,7 +30,7 @@ const MAX_UNSERVED_KEYS = 16
 
 interface Answer {
   readonly effects: readonly (RestoreEffect | 'failed')[]
-  /** Nodes before 0.4.0 send neither. */
+  /** Absent if 0, and from nodes before 0.4.0. */
   readonly undated?: number
   readonly spared?: number
   /** `CODE: message`, of the first row that has failed. The later ones may not have been tried. */

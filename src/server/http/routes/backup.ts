@@ -331,14 +331,17 @@ export const overwriteKeys = defineRoute({
               { enum: [...EFFECTS, 'failed'] },
               'In the order of the rows. Send those again that have failed.',
             ),
+          },
+          {
             undated: {
               ...COUNT,
               description:
-                'With `writtenAfter`: how many keys were gone without a trace, so that their time of deletion is unknown.',
+                'With `writtenAfter`: how many keys were gone without a trace, so that their time of deletion is unknown. Absent if none.',
             },
-            spared: { ...COUNT, description: 'How many keys stay because of `writtenBefore`.' },
-          },
-          {
+            spared: {
+              ...COUNT,
+              description: 'How many keys stay because of `writtenBefore`. Absent if none.',
+            },
             reason: {
               ...TEXT,
               description: 'Why a row has failed. Absent if only the time was too short for it.',
@@ -374,7 +377,7 @@ export const overwriteKeys = defineRoute({
       withCallback(server, 'restore', () => overwrite(server, request)),
       ({ effects, undated, spared, failure }) => {
         const reason = failure && `${failure.code}: ${failure.message ?? ERRORS[failure.code].sentence}`
-        sendJson(exchange, { effects, undated, spared, reason })
+        sendJson(exchange, { effects, undated: undated || undefined, spared: spared || undefined, reason })
       },
     )
   },
