@@ -16,7 +16,7 @@ const WAIT_MS = 120_000
 
 const hasRclone = process.platform !== 'win32' && spawnSync('rclone', ['version']).status === 0
 const withRclone = (title: string, run: (t: ExecutionContext) => Promise<void>) =>
-  hasRclone ? test(title, run) : test.skip(`${title} (not run: rclone is not installed)`, () => {})
+  hasRclone ? test.serial(title, run) : test.skip(`${title} (not run: rclone is not installed)`, () => {})
 
 async function ask(node: TestNode, args: readonly string[], input = '') {
   const ended = await rotunda([...args, '--url', node.url], { input, timeoutMs: WAIT_MS })
@@ -142,60 +142,66 @@ withRclone('the off-site copy loses only what --keep has dropped', async (t) => 
   t.deepEqual(points(remote), points(series))
 })
 
-test("after a loss the hourly job goes on, and the doctor's advice brings the keys back", async (t) => {
-  t.timeout(3 * WAIT_MS)
-  const cluster = await TestCluster.start(t, { nodes: 2, flags: [...FLAGS, '--n', '1'], byList: true })
-  const [node, lost] = cluster.nodes as [TestNode, TestNode]
-  const series = join(cluster.directory, 'series')
-  const job = ['backup', series, '--series', '--keep', '1ms']
-  const keys = async () => (await ask(node, ['list', 'b'])).said.match(/^k\d+$/gm)?.length
-  t.is((await ask(node, ['import', 'b', '-'], lines('k', 40))).code, 0)
-  t.is((await ask(node, job)).code, 0)
+test.serial(
+  "after a loss the hourly job goes on, and the doctor's advice brings the keys back",
+  async (t) => {
+    t.timeout(3 * WAIT_MS)
+    const cluster = await TestCluster.start(t, { nodes: 2, flags: [...FLAGS, '--n', '1'], byList: true })
+    const [node, lost] = cluster.nodes as [TestNode, TestNode]
+    const series = join(cluster.directory, 'series')
+    const job = ['backup', series, '--series', '--keep', '1ms']
+    const keys = async () => (await ask(node, ['list', 'b'])).said.match(/^k\d+$/gm)?.length
+    t.is((await ask(node, ['import', 'b', '-'], lines('k', 40))).code, 0)
+    t.is((await ask(node, job)).code, 0)
 
-  await lost.kill()
-  rmSync(lost.setup.directory, { recursive: true })
-  lost.launch()
-  const isReported = async () =>
-    (await node.metric('lost_partitions')) > 0 &&
-    (await lost.request('GET', '/health/settled').catch(() => undefined))?.status === 200
-  await until('the loss is reported', isReported, WAIT_MS)
-  t.true((await keys())! < 40)
-  for (const _ of [1, 2]) t.regex((await ask(node, job)).said, /lacks what is lost/)
-  const states = await statesIn(series)
-  t.deepEqual([states[0], states.at(-1)], ['whole', 'after a loss in 4 of 8 partitions'])
+    await lost.kill()
+    rmSync(lost.setup.directory, { recursive: true })
+    lost.launch()
+    const isReported = async () =>
+      (await node.metric('lost_partitions')) > 0 &&
+      (await lost.request('GET', '/health/settled').catch(() => undefined))?.status === 200
+    await until('the loss is reported', isReported, WAIT_MS)
+    t.true((await keys())! < 40)
+    for (const _ of [1, 2]) t.regex((await ask(node, job)).said, /lacks what is lost/)
+    const states = await statesIn(series)
+    t.deepEqual([states[0], states.at(-1)], ['whole', 'after a loss in 4 of 8 partitions'])
 
-  const newest = await ask(node, ['restore', series, '--allow-reaped'])
-  t.is(newest.code, 1)
-  const [, flags, time] = /rotunda restore DIR (--at (\S+) --allow-reaped)/.exec(
-    (await ask(node, ['doctor'])).said.replace(/\s+/g, ' '),
-  )!
-  t.true(newest.said.includes(`--at ${time}`))
-  t.like(await ask(node, ['restore', series, ...flags!.split(' ')]), { code: 0 })
-  t.is(await keys(), 40)
-  // The newest point lacks the keys that are back now.
-  await ask(node, ['restore', series, '--bucket', 'b', '--overwrite', '--prune'])
-  t.is(await keys(), 40)
-})
+    const newest = await ask(node, ['restore', series, '--allow-reaped'])
+    t.is(newest.code, 1)
+    const [, flags, time] = /rotunda restore DIR (--at (\S+) --allow-reaped)/.exec(
+      (await ask(node, ['doctor'])).said.replace(/\s+/g, ' '),
+    )!
+    t.true(newest.said.includes(`--at ${time}`))
+    t.like(await ask(node, ['restore', series, ...flags!.split(' ')]), { code: 0 })
+    t.is(await keys(), 40)
+    // The newest point lacks the keys that are back now.
+    await ask(node, ['restore', series, '--bucket', 'b', '--overwrite', '--prune'])
+    t.is(await keys(), 40)
+  },
+)
 
-test('a restored cluster is expected to have backups, and a staging cluster gets no series', async (t) => {
-  t.timeout(3 * WAIT_MS)
-  const start = () => TestCluster.start(t, { nodes: 1, flags: FLAGS })
-  const [cluster, other] = [await start(), await start()]
-  const [node, staging] = [cluster.nodes[0]!, other.nodes[0]!]
-  const series = join(cluster.directory, 'series')
-  const job = ['backup', series, '--series']
-  await ask(node, ['put', 'b', 'k', 'v'])
-  t.is((await ask(node, [...job, '--overdue-after', '1s'])).code, 0)
-  t.is((await ask(staging, ['restore', series])).code, 0)
-  await until(
-    'it is overdue',
-    async () => /A backup is overdue/.test((await ask(staging, ['doctor'])).said),
-    WAIT_MS,
-  )
-  t.is((await ask(staging, ['restore', series, '--overdue-after', 'none'])).code, 0)
-  t.notRegex((await ask(staging, ['doctor'])).said, /overdue/)
+test.serial(
+  'a restored cluster is expected to have backups, and a staging cluster gets no series',
+  async (t) => {
+    t.timeout(3 * WAIT_MS)
+    const start = () => TestCluster.start(t, { nodes: 1, flags: FLAGS })
+    const [cluster, other] = [await start(), await start()]
+    const [node, staging] = [cluster.nodes[0]!, other.nodes[0]!]
+    const series = join(cluster.directory, 'series')
+    const job = ['backup', series, '--series']
+    await ask(node, ['put', 'b', 'k', 'v'])
+    t.is((await ask(node, [...job, '--overdue-after', '1s'])).code, 0)
+    t.is((await ask(staging, ['restore', series])).code, 0)
+    await until(
+      'it is overdue',
+      async () => /A backup is overdue/.test((await ask(staging, ['doctor'])).said),
+      WAIT_MS,
+    )
+    t.is((await ask(staging, ['restore', series, '--overdue-after', 'none'])).code, 0)
+    t.notRegex((await ask(staging, ['doctor'])).said, /overdue/)
 
-  t.is((await ask(node, job)).code, 0)
-  t.regex((await ask(staging, job)).said, /has added a point since this one was restored.*--adopt/)
-  t.is((await ask(staging, [...job, '--adopt'])).code, 0)
-})
+    t.is((await ask(node, job)).code, 0)
+    t.regex((await ask(staging, job)).said, /has added a point since this one was restored.*--adopt/)
+    t.is((await ask(staging, [...job, '--adopt'])).code, 0)
+  },
+)
