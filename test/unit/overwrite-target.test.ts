@@ -53,107 +53,127 @@ async function overwritten(keys: readonly string[], reason: string) {
   return { written, code: await report({ ...outcome, properties }, { settings: SETTINGS } as Invocation) }
 }
 
-test('a key that cannot be written is named and fails the run, and the others are written', async (t) => {
-  const { write } = process.stderr
-  let said = ''
-  process.stderr.write = (text) => {
-    said += text
-    return true
-  }
-  t.teardown(() => {
-    process.stderr.write = write
-  })
-  const keys = ['a', 'bad1', 'bad2', 'z']
-  const outage = Array.from({ length: 40 }, (_, index) => `bad${100 + index}`)
-  await Promise.all([
-    ...['TOO_LARGE: It is large.', 'QUORUM_UNMET: Its rows are damaged.'].map(async (reason) => {
-      t.deepEqual(await overwritten(keys, reason), { written: ['a', 'z'], code: 1 })
-      for (const key of ['bad1', 'bad2'])
-        t.true(said.includes(`b/${key} cannot be written: ${reason.slice(0, -1)}`))
-    }),
-    t.throwsAsync(overwritten(outage, 'QUORUM_UNMET: Owners are down.'), { message: /check the cluster/ }),
-  ])
-})
+test.serial(
+  'a key that cannot be written is named and fails the run, and the others are written',
+  async (t) => {
+    const { write } = process.stderr
+    let said = ''
+    process.stderr.write = (text) => {
+      said += text
+      return true
+    }
+    t.teardown(() => {
+      process.stderr.write = write
+    })
+    const keys = ['a', 'bad1', 'bad2', 'z']
+    const outage = Array.from({ length: 40 }, (_, index) => `bad${100 + index}`)
+    await Promise.all([
+      ...['TOO_LARGE: It is large.', 'QUORUM_UNMET: Its rows are damaged.'].map(async (reason) => {
+        t.deepEqual(await overwritten(keys, reason), { written: ['a', 'z'], code: 1 })
+        for (const key of ['bad1', 'bad2'])
+          t.true(said.includes(`b/${key} cannot be written: ${reason.slice(0, -1)}`))
+      }),
+      t.throwsAsync(overwritten(outage, 'QUORUM_UNMET: Owners are down.'), { message: /check the cluster/ }),
+    ])
+  },
+)
 
 for (const isMixed of [false, true])
-  test(`--prune spares keys that were written after it began${isMixed ? ', also on nodes of 0.3.0' : ''}`, async (t) => {
+  test.serial(
+    `--prune spares keys that were written after it began${isMixed ? ', also on nodes of 0.3.0' : ''}`,
+    async (t) => {
+      const cluster = await startTestCluster()
+      const [db, members] = [
+        await connect(cluster.urls[0]!, { timeoutMs: 30_000 }),
+        await Members.find(new URL(cluster.urls[0]!)),
+      ]
+      t.teardown(async () => {
+        members.close()
+        await db.close()
+        await cluster.stop()
+      })
+      if (isMixed) Object.defineProperty(members, 'supportsRecovery', { value: false })
+      const [plain, atomic] = [db.bucket<number>('b'), db.atomic<number>('b')]
+      const setAll = async (keys: readonly string[]) => {
+        for (const key of keys) await Promise.all([plain.set(key, 1), atomic.set(key, 1)])
+      }
+      await setAll(['old', 'rewritten'])
+      await sleep(20)
+      const begunMs = Date.now()
+      await sleep(20)
+      await setAll(['new', 'rewritten'])
+      const empty = { manifest: BACKUP.manifest, rows: () => [] } as unknown as StoredBackup
+      const tally = new Tally(new Examples())
+      for (const isAtomic of [false, true])
+        await new OverwriteTarget(members, empty, SETTINGS).prune(isAtomic, begunMs, tally)
+      t.like(tally.counts, { removed: 2, spared: 4, newer: 4 })
+      for (const keys of [plain, atomic])
+        for (const key of ['old', 'new', 'rewritten']) t.is((await keys.get(key)).found, key !== 'old', key)
+    },
+  )
+
+test.serial(
+  'a value that is written between the read and the write of its key is kept, where values are to stay',
+  async (t) => {
     const cluster = await startTestCluster()
-    const [db, members] = [await connect(cluster.urls[0]!), await Members.find(new URL(cluster.urls[0]!))]
+    const [db, members] = [
+      await connect(cluster.urls[0]!, { timeoutMs: 30_000 }),
+      await Members.find(new URL(cluster.urls[0]!)),
+    ]
     t.teardown(async () => {
       members.close()
       await db.close()
       await cluster.stop()
     })
-    if (isMixed) Object.defineProperty(members, 'supportsRecovery', { value: false })
-    const [plain, atomic] = [db.bucket<number>('b'), db.atomic<number>('b')]
-    const setAll = async (keys: readonly string[]) => {
-      for (const key of keys) await Promise.all([plain.set(key, 1), atomic.set(key, 1)])
+    await db.documents('b').change('doc', { increment: { count: 1 } })
+    const rowKey = makeRowKey(Buffer.from('b'), Buffer.from('doc'))
+    const source = new RangeSource(members, await members.ring())
+    const rows: CopiedRow[] = []
+    for await (const page of source.read(rowKey[0]!)) rows.push(...page)
+
+    // Only a write that has the read's context, or the read's version, leaves a later value alone.
+    const asked: unknown[] = []
+    type Done = (outcome: object) => void
+    const current = { value: Buffer.from('v'), attributes: Buffer.alloc(0), expiryMs: 0, version: 7 }
+    const database = {
+      largestRowBytes: 1_000,
+      requestLimit: 100,
+      bucket: () => undefined,
+      get: ({ bucket }: { bucket: Buffer }, done: Done) =>
+        done({ status: 'ok', object: `${bucket}` === 'b' ? undefined : objectOf('a', { value: 'v' }) }),
+      write: ({ kind, context }: { kind: string; context: Uint8Array }, done: Done) => {
+        asked.push([kind, context.length])
+        done({ status: 'ok' })
+      },
+      atomic: ({ operation }: { operation: { kind: string; expects?: number } }, done: Done) => {
+        if (operation.kind !== 'get') asked.push([operation.kind, operation.expects])
+        done({ status: 'ok', result: operation.kind === 'get' ? 'read' : 'refused', current })
+      },
     }
-    await setAll(['old', 'rewritten'])
-    await sleep(20)
-    const begunMs = Date.now()
-    await sleep(20)
-    await setAll(['new', 'rewritten'])
-    const empty = { manifest: BACKUP.manifest, rows: () => [] } as unknown as StoredBackup
-    const tally = new Tally(new Examples())
-    for (const isAtomic of [false, true])
-      await new OverwriteTarget(members, empty, SETTINGS).prune(isAtomic, begunMs, tally)
-    t.like(tally.counts, { removed: 2, spared: 4, newer: 4 })
-    for (const keys of [plain, atomic])
-      for (const key of ['old', 'new', 'rewritten']) t.is((await keys.get(key)).found, key !== 'old', key)
-  })
+    const clock = { wallMs: Date.now, monotonicMs: () => 0 }
+    const server = { database, clock, inProgress: 0, valueBytes: 1_000 } as unknown as ServerState
+    const request = { bucket: Buffer.from('b'), deadlineMs: 1_000 } as unknown as Overwrite
+    await overwrite(server, { ...request, rows, keepsValues: true })
+    const lacking = {
+      rowKey: makeRowKey(atomicBucket(Buffer.from('b')), Buffer.from('k')),
+      object: Buffer.alloc(0),
+    }
+    t.like(await overwrite(server, { ...request, rows: [lacking], writtenBeforeMs: Date.now() }), {
+      spared: 1,
+    })
+    t.deepEqual(asked, [
+      ['put', 0],
+      ['delete', 7],
+    ])
+  },
+)
 
-test('a value that is written between the read and the write of its key is kept, where values are to stay', async (t) => {
+test.serial('--written-after restores a counter with an expiry that was incremented later', async (t) => {
   const cluster = await startTestCluster()
-  const [db, members] = [await connect(cluster.urls[0]!), await Members.find(new URL(cluster.urls[0]!))]
-  t.teardown(async () => {
-    members.close()
-    await db.close()
-    await cluster.stop()
-  })
-  await db.documents('b').change('doc', { increment: { count: 1 } })
-  const rowKey = makeRowKey(Buffer.from('b'), Buffer.from('doc'))
-  const source = new RangeSource(members, await members.ring())
-  const rows: CopiedRow[] = []
-  for await (const page of source.read(rowKey[0]!)) rows.push(...page)
-
-  // Only a write that has the read's context, or the read's version, leaves a later value alone.
-  const asked: unknown[] = []
-  type Done = (outcome: object) => void
-  const current = { value: Buffer.from('v'), attributes: Buffer.alloc(0), expiryMs: 0, version: 7 }
-  const database = {
-    largestRowBytes: 1_000,
-    requestLimit: 100,
-    bucket: () => undefined,
-    get: ({ bucket }: { bucket: Buffer }, done: Done) =>
-      done({ status: 'ok', object: `${bucket}` === 'b' ? undefined : objectOf('a', { value: 'v' }) }),
-    write: ({ kind, context }: { kind: string; context: Uint8Array }, done: Done) => {
-      asked.push([kind, context.length])
-      done({ status: 'ok' })
-    },
-    atomic: ({ operation }: { operation: { kind: string; expects?: number } }, done: Done) => {
-      if (operation.kind !== 'get') asked.push([operation.kind, operation.expects])
-      done({ status: 'ok', result: operation.kind === 'get' ? 'read' : 'refused', current })
-    },
-  }
-  const clock = { wallMs: Date.now, monotonicMs: () => 0 }
-  const server = { database, clock, inProgress: 0, valueBytes: 1_000 } as unknown as ServerState
-  const request = { bucket: Buffer.from('b'), deadlineMs: 1_000 } as unknown as Overwrite
-  await overwrite(server, { ...request, rows, keepsValues: true })
-  const lacking = {
-    rowKey: makeRowKey(atomicBucket(Buffer.from('b')), Buffer.from('k')),
-    object: Buffer.alloc(0),
-  }
-  t.like(await overwrite(server, { ...request, rows: [lacking], writtenBeforeMs: Date.now() }), { spared: 1 })
-  t.deepEqual(asked, [
-    ['put', 0],
-    ['delete', 7],
-  ])
-})
-
-test('--written-after restores a counter with an expiry that was incremented later', async (t) => {
-  const cluster = await startTestCluster()
-  const [db, members] = [await connect(cluster.urls[0]!), await Members.find(new URL(cluster.urls[0]!))]
+  const [db, members] = [
+    await connect(cluster.urls[0]!, { timeoutMs: 30_000 }),
+    await Members.find(new URL(cluster.urls[0]!)),
+  ]
   t.teardown(async () => {
     members.close()
     await db.close()
