@@ -107,6 +107,36 @@ test('a listing at local waits for no other site, and goes on when its site is c
   t.is(list(cluster, n1), 'QUORUM_UNMET')
 })
 
+function setLocal(cluster: ScriptedCluster, host: SimHost): void {
+  cluster.ask(host, (node, deadlineMs, done) =>
+    node.setBucket({ bucket: BUCKET, properties: { r: 'local', w: 'local' }, deadlineMs }, done),
+  )
+}
+
+test('a listing at local goes on while a node of its site is down, with keys that only the site has', (t) => {
+  const cluster = ScriptedCluster.inSites('aaabbb', 20, { n: 4, exchangeEveryMs: 0 })
+  const n1 = filled(cluster)
+  setLocal(cluster, n1)
+  cluster.filter(({ type }, _, to) => type === 'replicaWrite' && cluster.site('b').includes(to))
+  const own = KEYS.map((key) => `own ${key}`)
+  for (const key of own) write(cluster, n1, key, {})
+  cluster.kill([cluster.site('a')[1]!])
+  t.deepEqual(list(cluster, n1), [...KEYS, ...own])
+  t.deepEqual(
+    list(cluster, n1, { r: 'local', values: true }),
+    [...KEYS, ...own].map((key) => `${key}=${key}`),
+  )
+})
+
+test("without the site's only copy, a listing goes on unless it names local itself", (t) => {
+  const cluster = ScriptedCluster.inSites('aabbcc', 1, { exchangeEveryMs: 0 })
+  const n1 = filled(cluster)
+  setLocal(cluster, n1)
+  cluster.kill([cluster.site('a')[1]!])
+  t.deepEqual(list(cluster, n1), KEYS)
+  t.is(list(cluster, n1, { r: 'local' }), 'QUORUM_UNMET')
+})
+
 test('values come with the pages, also with a member away, and never from an owner that is behind', (t) => {
   const cluster = ScriptedCluster.formed(5, { exchangeEveryMs: 0 })
   const n1 = filled(cluster)

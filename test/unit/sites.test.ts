@@ -74,6 +74,12 @@ function ownersOf(cluster: ScriptedCluster, key: string, zone: string): SimHost[
     .filter((host) => preferenceList.some(({ name, owner }) => owner && name === host.name))
 }
 
+/** Each member is in the zone of its first letter. */
+function zonesOf(members: readonly string[]): Zones {
+  const fixed = { kind: 'join', weight: 1, stamp: 1, author: '', atMs: 0 } as const
+  return Zones.of(members.map((member) => ({ ...fixed, member, zone: member[0]! })))
+}
+
 function setBucket(cluster: ScriptedCluster, host: SimHost, properties: Partial<BucketView>) {
   return cluster.ask<{ status: 'ok' }>(host, (node, deadlineMs, done) =>
     node.setBucket({ bucket: BUCKET, properties, deadlineMs }, done),
@@ -144,6 +150,51 @@ test('a zone that is cut off goes on with one node down, and the other zone gets
   for (const key of KEYS) t.true(cluster.has(cluster.site('b')[0]!, key, 'local'))
 })
 
+/** Each layout has two copies in a zone. The last has no node there that could stand in. */
+for (const [zones, n, sloppy] of [
+  ['aaabbb', 4, false],
+  ['aaabbbccc', 6, false],
+  ['aabb', 4, true],
+] as const)
+  test(`local borrows while one node of ${zones} is down, and the zone reads its own writes`, (t) => {
+    const cluster = ScriptedCluster.inSites(zones, 20, { n, exchangeEveryMs: 0 })
+    const [first, second] = cluster.site('a') as [SimHost, SimHost]
+    t.is(told(setBucket(cluster, first, { r: 'local', w: 'local', sloppy })), 'ok')
+    cluster.wait(2_000)
+    // The node that was down never hears of what it missed.
+    cluster.filter(({ type }, _, to) => type === 'replicaWrite' && to === second)
+    cluster.kill([second])
+    for (const key of KEYS) {
+      for (const kind of KINDS)
+        t.like(
+          write(cluster, first, `${key} ${kind === 'change'}`, { kind }),
+          { status: 'ok', sloppy: undefined },
+          kind,
+        )
+      t.is(told(write(cluster, first, key, {})), 'ok')
+    }
+    cluster.kill([first])
+    cluster.start([second])
+    cluster.until('back', () => second.node?.health().ready === true)
+    for (const key of KEYS) t.true(cluster.has(second, key, 'local'), key)
+  })
+
+test('a zone borrows only with half of its own owners and a majority of all', (t) => {
+  const owners = ['a1', 'a2', 'b1', 'b2', 'c1', 'c2']
+  const after = (failed: string[], counted: string[]) => {
+    const tally = new QuorumTally(owners, 4)
+    tally.requireLocal({ ring: { high: 0, low: 0 }, owners, beyond: [], zones: zonesOf(owners) }, 'a')
+    for (const node of failed) tally.fail(node)
+    for (const node of counted) tally.count(node)
+    return tally.enough ? 'enough' : tally.hopeless ? 'hopeless' : 'open'
+  }
+  t.is(after(['a1'], ['a2', 'b1', 'b2', 'c1']), 'enough')
+  t.is(after(['a1'], ['a2', 'b1', 'b2']), 'open')
+  t.is(after(['a1'], ['b1', 'b2', 'c1', 'c2']), 'open')
+  t.is(after(['a1', 'a2'], ['b1', 'b2', 'c1', 'c2']), 'hopeless')
+  t.is(after(['a1', 'b1', 'b2'], ['a2', 'c1', 'c2']), 'hopeless')
+})
+
 test('a local read without an owner of its zone fails, and does not call the key missing', (t) => {
   const cluster = ScriptedCluster.inSites('aabbcc', 1)
   cluster.write(cluster.hosts[0]!, 'put', 'k')
@@ -186,8 +237,6 @@ test('writes with w=zones survive the loss of the zone that took them, and its r
 })
 
 test('while a key moves, a local write needs the majority of its zone in each list', (t) => {
-  const join = (member: string) =>
-    ({ kind: 'join', member, zone: member[0]!, weight: 1, stamp: 1, author: '', atMs: 0 }) as const
   const [owners, next] = [
     ['a1', 'b1', 'b2'],
     ['a2', 'b1', 'b2'],
@@ -195,10 +244,7 @@ test('while a key moves, a local write needs the majority of its zone in each li
   const holders = [...owners, 'a2']
   const tally = new QuorumTally(owners, 2)
   tally.requireAlsoIn([next], 'local')
-  tally.requireLocal(
-    { ring: { high: 0, low: 0 }, owners, holders, beyond: [], zones: Zones.of(holders.map(join)) },
-    'a',
-  )
+  tally.requireLocal({ ring: { high: 0, low: 0 }, owners, holders, beyond: [], zones: zonesOf(holders) }, 'a')
   for (const node of owners) tally.count(node)
   t.false(tally.enough)
   tally.count('a2')

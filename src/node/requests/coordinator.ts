@@ -8,6 +8,7 @@ import { limits } from '../../common/limits.js'
 import { makeRowKey } from '../../kernel/index.js'
 import { ExplainMachine, type ReplicaAnswer } from '../../protocol/coordinator/explain.js'
 import {
+  isHalf,
   isSiteQuorum,
   markedIf,
   type QuorumChoice,
@@ -339,6 +340,8 @@ export class Coordinator {
     const { owners } = counted
     const [needed, got] = [quorumOf(w, owners.length), this.#reachable(owners)]
     if (got === owners.length) return undefined
+    const hasMajority = this.#reachable(placement.owners) >= quorumOf('quorum', placement.owners.length)
+    if (counted !== placement && isHalf(got, owners.length) && hasMajority) return undefined
     const able = !sloppy ? owners : counted === placement ? members : zones.within(members, zone!)
     if (got < needed && this.#reachable(able) < needed) return unreachable(needed, got, owners.length)
     if (w !== 'zones' || !zones.span(owners) || zones.span(able.filter(this.#isUp))) return undefined

@@ -53,6 +53,8 @@ interface Page {
   readonly keys: Uint8Array[]
   readonly objects: Uint8Array[]
   bytes: number
+  /** At `local`: the zone has too few owners, so all members are asked. */
+  borrows: boolean
   /** The rounds that have ended well, and the last key that they examined. */
   rounds: number
   after: Uint8Array | undefined
@@ -140,6 +142,7 @@ export class Listing implements Service {
       keys: [],
       objects: [],
       bytes: 0,
+      borrows: false,
       rounds: 0,
       after,
       retries: 0,
@@ -177,7 +180,7 @@ export class Listing implements Service {
     const { bucket, reverse = false, values, conflicts, deadlineMs } = page.request
     const id = conversations.nextId()
     const newest = propertiesOf(membership, bucket)?.newest === true
-    const asked = this.#asked(ring, page.r)
+    const asked = this.#asked(ring, page.borrows ? 'quorum' : page.r)
     const { members, voters } = asked
     const machine = new ListMachine({
       id,
@@ -187,6 +190,8 @@ export class Listing implements Service {
       limit: wantedBy(page),
       r: page.r,
       voters,
+      // Export and other callers that name no R must go on while every partition has a majority.
+      halfOf: page.borrows && page.request.r === 'local' ? this.#asked(ring, 'local').voters : undefined,
       conflicts: conflicts ? { areMarked: wireInUse() >= WIRE_OF_CONFLICT_MARKS } : undefined,
       visible: values ? (stored) => visibleVersions(stored, clock.wallMs(), newest) : undefined,
       deadlineMs,
@@ -265,7 +270,10 @@ export class Listing implements Service {
     // The next page meets the failure again, if it lasts.
     else if (page.rounds > 0) answer(page, page.after)
     else if (outcome.code === 'QUORUM_UNMET' && machine.isStale) this.#again.push(page)
-    else page.done(outcome)
+    else if (outcome.code === 'QUORUM_UNMET' && page.r === 'local' && !page.borrows) {
+      page.borrows = true
+      this.#beginRound(page)
+    } else page.done(outcome)
   }
 
   #add(page: Page, { entries, next }: ListedPart): void {
@@ -286,9 +294,13 @@ export class Listing implements Service {
   }
 
   /** A fallback's "missing" would leave a key out, so the read is strict. */
-  #readKey(id: number, { request: { bucket, values, deadlineMs }, r }: Page, key: Uint8Array): void {
+  #readKey(id: number, page: Page, key: Uint8Array, r = page.r): void {
+    const { bucket, values, deadlineMs } = page.request
     const { coordinator, atomicKeys } = this.#deps
     const done = (outcome: Parameters<ListMachine['keyRead']>[1]) => {
+      const isUnmet = outcome.status === 'error' && outcome.code === 'QUORUM_UNMET'
+      if (isUnmet && r === 'local' && page.request.r === undefined)
+        return this.#readKey(id, page, key, 'quorum')
       if (values && outcome.status === 'ok') this.#hold(id, outcome.object?.length ?? 0)
       this.#run(id, (machine, out) => machine.keyRead(key, outcome, out))
     }

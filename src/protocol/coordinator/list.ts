@@ -19,8 +19,8 @@ import { checkObject, liveCount } from '../../kernel/index.js'
 import { type KeyPage, type KeyState, type Message, ReplicaStatus } from '../../wire/messages.js'
 import { showsConflict } from '../documents/versions.js'
 import type { Effect, Input } from '../effects.js'
-import { shortfallOf } from '../membership/majorities.js'
-import { type QuorumChoice, quorumOf } from './quorum.js'
+import { type Shortfall, shortfallOf } from '../membership/majorities.js'
+import { isHalf, type QuorumChoice, quorumOf } from './quorum.js'
 import { TOO_FEW_TO_READ } from './read.js'
 
 export interface ListedKey {
@@ -52,6 +52,8 @@ export interface ListTask {
   readonly r: QuorumChoice
   /** By partition: the owners that count towards R. */
   readonly voters: readonly (readonly string[])[]
+  /** By partition, if the listing borrows (quorum.ts): the zone's owners, of which half must answer too. */
+  readonly halfOf?: ListTask['voters'] | undefined
   /** Examine `limit` keys, and list those with siblings. Unless all members mark them in their pages, every key is read. */
   readonly conflicts?: { readonly areMarked: boolean } | undefined
   /** Given if values are wanted: what readers see of a stored object. */
@@ -164,8 +166,8 @@ export class ListMachine {
   readonly #counts = (member: string): boolean => this.#pages.get(member)?.incomplete === false
 
   #gather(out: ListEffect[]): void {
-    const { members, voters, r, limit, conflicts } = this.#task
-    const numbers = members.every(this.#counts) ? undefined : shortfallOf(voters, r, this.#counts)
+    const { members, limit, conflicts } = this.#task
+    const numbers = members.every(this.#counts) ? undefined : this.#shortfall()
     if (numbers !== undefined)
       return this.#finish(out, { status: 'error', code: 'QUORUM_UNMET', message: TOO_FEW_TO_READ, numbers })
     const horizon = this.#horizon()
@@ -181,6 +183,12 @@ export class ListMachine {
       if (candidate.isListed !== false || conflicts !== undefined) room--
     }
     this.#readNext(limits.listPageReads, out)
+  }
+
+  #shortfall(): Shortfall | undefined {
+    const { voters, r, halfOf = [] } = this.#task
+    const short = halfOf.filter((owners) => !isHalf(owners.filter(this.#counts).length, owners.length))
+    return shortfallOf(short, r, this.#counts) ?? shortfallOf(voters, r, this.#counts)
   }
 
   #take(candidate: Candidate): void {

@@ -4,6 +4,12 @@
  *
  * Two words look at zones. `local` is a majority of the owners in one zone, the *voters*. `zones` is a quorum that is
  * not all in one zone. Both only change what is counted: a write still goes to every owner.
+ *
+ * Two voters have no majority while one restarts. So where a zone cannot make its quorum, `local` *borrows*: it takes
+ * half of the voters and a majority of all owners. Any two of these quorums share an owner:
+ *
+ *     a majority of the voters, and half of them      share a voter
+ *     two majorities of all owners                    share an owner
  */
 
 import { holdersOf, type Placement } from '../effects.js'
@@ -36,6 +42,11 @@ export function quorum(n: number): number {
   return Math.floor(n / 2) + 1
 }
 
+/** True if so many of a zone's voters meet every majority of them. */
+export function isHalf(got: number, voters: number): boolean {
+  return 2 * got >= voters
+}
+
 /** The number of nodes that `choice` asks for among `n`, or undefined when it is out of 1 … n. */
 export function resolveQuorum(choice: QuorumChoice | undefined, n: number): number | undefined {
   if (choice === undefined || choice === 'quorum' || isSiteQuorum(choice)) return quorum(n)
@@ -61,6 +72,8 @@ export function markedIf<Outcome extends object>(
 interface Asked {
   readonly owners: readonly string[]
   readonly needed: number
+  /** With `local`, `owners` are the voters, and this is the list that they are taken from. */
+  readonly whole?: readonly string[] | undefined
 }
 
 const NO_FALLBACKS = { counted: 0, open: 0 } as const
@@ -79,6 +92,7 @@ const NONE: readonly never[] = []
 export class QuorumTally {
   #needed: number
   #owners: readonly string[]
+  #whole: Asked['whole']
   /** The other owner lists of a moving partition. */
   #others: readonly Asked[] = NONE
   readonly #counted: string[] = []
@@ -112,9 +126,10 @@ export class QuorumTally {
     if (zones === undefined || zones.within(holders, zone).length === 0) return
     const [first, ...others] = this.#lists.map(({ owners }) => {
       const voters = zones.voters(owners, zone)
-      return { owners: voters, needed: quorum(voters.length) }
+      return { owners: voters, needed: quorum(voters.length), whole: owners }
     })
     this.place(first!.owners, first!.needed)
+    this.#whole = first!.whole
     // The other owners are not needed, but each gets a hint unless it answers.
     this.#others = [...others, { owners: holders, needed: 0 }]
     this.#sites = { zones, zone }
@@ -198,6 +213,7 @@ export class QuorumTally {
   place(owners: readonly string[], needed = this.#needed): void {
     this.#owners = owners
     this.#needed = needed
+    this.#whole = undefined
     this.#others = NONE
     this.#fallbacks = undefined
     this.#sites = undefined
@@ -232,7 +248,8 @@ export class QuorumTally {
   get enough(): boolean {
     const { got } = this
     if (this.#spanning.length > 0 && !this.#spansZones(false)) return false
-    if (this.#others.length > 0) return this.#lists.every((list) => this.#isEnough(list))
+    if (this.#others.length > 0)
+      return this.#lists.every((list) => this.#isEnough(list) || this.#borrows(list, false))
     if (got >= this.#needed || this.#fallbacks === undefined || !this.#sloppy) return got >= this.#needed
     return got + this.open < this.#needed && got + this.#fallbacks.counted >= this.#needed
   }
@@ -243,7 +260,7 @@ export class QuorumTally {
     const isOfTwoZones = (owners: readonly string[]) =>
       this.#sites!.zones.span(owners.filter((owner) => this.hasCounted(owner)))
     return (
-      this.#lists.some(({ owners, needed }) => this.#gotOf(owners) < needed) ||
+      this.#lists.some((list) => this.#gotOf(list.owners) < list.needed && !this.#borrows(list, false)) ||
       !this.#spanning.every(isOfTwoZones)
     )
   }
@@ -256,7 +273,11 @@ export class QuorumTally {
   get reachable(): number {
     if (this.#others.length > 0)
       return this.#lists.reduce(
-        (least, list) => Math.min(least, this.#reachableOf(list) - list.needed + this.#needed),
+        (least, list) =>
+          Math.min(
+            least,
+            (this.#borrows(list, true) ? 0 : this.#reachableOf(list) - list.needed) + this.#needed,
+          ),
         Number.POSITIVE_INFINITY,
       )
     const { counted, open } = (this.#sloppy ? this.#fallbacks : undefined) ?? NO_FALLBACKS
@@ -294,7 +315,7 @@ export class QuorumTally {
   }
 
   get #lists(): readonly Asked[] {
-    return [{ owners: this.#owners, needed: this.#needed }, ...this.#others]
+    return [{ owners: this.#owners, needed: this.#needed, whole: this.#whole }, ...this.#others]
   }
 
   #gotOf(owners: readonly string[]): number {
@@ -313,6 +334,14 @@ export class QuorumTally {
     const got = this.#gotOf(owners)
     if (got >= needed || this.#fallbacks === undefined || !this.#sloppy) return got >= needed
     return got + this.#openOf(owners) < needed && got + this.#fallbacks.countedFor(owners) >= needed
+  }
+
+  /** True if the zone cannot make this quorum, and other zones make up for it. `orOpen`: or still may. */
+  #borrows(list: Asked, orOpen: boolean): boolean {
+    const { owners, needed, whole } = list
+    if (whole === undefined || this.#reachableOf(list) >= needed) return false
+    const got = (nodes: readonly string[]) => this.#gotOf(nodes) + (orOpen ? this.#openOf(nodes) : 0)
+    return isHalf(got(owners), owners.length) && got(whole) >= quorum(whole.length)
   }
 
   #reachableOf({ owners }: Asked): number {

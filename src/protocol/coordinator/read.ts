@@ -16,7 +16,8 @@
  * merged, and counts in a sloppy quorum if the owners are too few. If no owner is reachable, a fallback coordinates
  * and starts with its own hints.
  *
- * A read at `local` knows only the owners and fallbacks of its zone. It asks and repairs no others.
+ * A read at `local` knows only the owners and fallbacks of its zone. It asks and repairs no others, unless it
+ * has to borrow (quorum.ts).
  *
  * The reply of a rebuilding replica is merged but not counted, because its "missing" means "unknown". The same holds
  * for a row that cannot be trusted.
@@ -33,7 +34,7 @@ import {
 import { type ReplicaRow, ReplicaStatus } from '../../wire/messages.js'
 import type { Effect, Input, Placement, StateMachine } from '../effects.js'
 import { sameDigest } from '../membership/ring.js'
-import { markedIf, type QuorumChoice, QuorumTally, quorumOf, withinZone } from './quorum.js'
+import { isHalf, markedIf, type QuorumChoice, QuorumTally, quorumOf, withinZone } from './quorum.js'
 
 export interface Found {
   readonly status: 'ok'
@@ -91,6 +92,8 @@ export class ReadMachine implements StateMachine<Found | Failure> {
   readonly #answers: Answer[] = []
   readonly #pending = new PendingObjects()
   #placement: Placement
+  /** `#placement` with the nodes of all zones. */
+  #whole: Placement
   /** Digest of the local object, once it is read. */
   #digest: Uint8Array = UNLIKE_ANY
   #merged: Uint8Array | undefined
@@ -113,6 +116,7 @@ export class ReadMachine implements StateMachine<Found | Failure> {
     this.rowKey = request.rowKey
     this.deadlineMs = request.deadlineMs
     this.#placement = placement
+    this.#whole = request.placement
     this.#choice = request.choice ?? request.needed
     this.#skipped = request.skipped ?? NO_NODES
     this.#lateAfterMs = request.lateAfterMs ?? 0
@@ -155,7 +159,10 @@ export class ReadMachine implements StateMachine<Found | Failure> {
       case 'placement':
         if (sameDigest(input.placement.ring, this.#placement.ring))
           for (const node of this.#stale) this.#ask(node, this.#digest, nowMs, out)
-        else this.#updatePlacement(withinZone(input.placement, this.#zone), nowMs, out)
+        else {
+          this.#whole = input.placement
+          this.#updatePlacement(withinZone(input.placement, this.#zone), nowMs, out)
+        }
         this.#stale = NO_NODES
         break
       case 'late':
@@ -172,11 +179,20 @@ export class ReadMachine implements StateMachine<Found | Failure> {
     }
     this.#resolvePending(nowMs, out)
     if (this.#skipped.length > 0 && this.#asked && !this.#canSkip) this.#askSkipped(nowMs, out)
-    // A zone may have no owner to spare, so one that is being refilled needs a fallback too.
     if (this.#zone !== undefined && this.#asked && this.#tally.hopeless)
-      for (const owner of this.#placement.owners)
-        if (this.#tally.hasFailed(owner)) this.#askFallback(owner, nowMs, out)
+      this.#askFurther(this.#zone, nowMs, out)
     this.#conclude(out)
+  }
+
+  /** A zone may have no owner to spare. One that is being refilled needs a fallback too, and then the read borrows. */
+  #askFurther(zone: string, nowMs: number, out: Effects): void {
+    for (const owner of this.#placement.owners)
+      if (this.#tally.hasFailed(owner)) this.#askFallback(owner, nowMs, out)
+    const { hopeless, got, open, voters } = this.#tally
+    const whole = this.#whole
+    if (!hopeless || this.#replied || whole === this.#placement || !isHalf(got + open, voters.length)) return
+    this.#updatePlacement(whole, nowMs, out)
+    this.#tally.requireLocal({ ...whole, holders: whole.owners }, zone)
   }
 
   /** True while the replies agree and R can be reached without the skipped owners. */
