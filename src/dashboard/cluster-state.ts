@@ -4,7 +4,7 @@ import type { ClusterEventJson, ClusterJson, RingJson } from '../common/cluster-
 import { findingsOf, notJoinedFinding } from '../diagnostics/checks.js'
 import type { Finding } from '../diagnostics/finding.js'
 import { bytesToArrive, TransferMeter, type TransferProgress } from '../diagnostics/rebalance.js'
-import { type Survey, surveyMembers, type View } from '../diagnostics/survey.js'
+import { aged, type Survey, surveyMembers, type View } from '../diagnostics/survey.js'
 import { ApiError, NoStreamError } from './api.js'
 import { type Reading, readingOf, SHOWN_MS, type Traffic, trafficBetween } from './traffic.js'
 
@@ -17,6 +17,8 @@ export interface Snapshot {
   readonly arrived: TransferProgress | undefined
   /** Oldest first. */
   readonly traffic: readonly Traffic[]
+  /** The age of the oldest report of another member. The node asks few of them at a time. */
+  readonly oldestReportSeconds: number
   /** When the node answered last. */
   readonly answeredMs: number
   /** True if the node has stopped answering. */
@@ -73,6 +75,8 @@ export class ClusterState {
       findings: typeof look === 'string' ? [notJoinedFinding(look)] : findingsOf(look),
       arrived: this.#arrived(cluster),
       traffic: this.#traffic,
+      oldestReportSeconds:
+        Math.max(0, ...[...this.#views.values()].map((view) => atMs - view.answeredMs)) / 1_000,
       answeredMs: Date.now(),
       isLost: false,
       isOlder: false,
@@ -135,17 +139,4 @@ export class ClusterState {
     this.#arrivals.look(performance.now(), bytesToArrive(move, others))
     return this.#arrivals.arrived
   }
-}
-
-/** Adds the age of a cached view to the silence times in it. */
-function aged(view: View | undefined, nowMs: number): View | undefined {
-  if (view === undefined) return undefined
-  const seconds = Math.round((nowMs - view.answeredMs) / 1_000)
-  const members = view.cluster.members.map((member) => {
-    const { silentSeconds } = member
-    return silentSeconds == null || member.liveness === 'up'
-      ? member
-      : { ...member, silentSeconds: silentSeconds + seconds }
-  })
-  return { ...view, cluster: { ...view.cluster, members } }
 }

@@ -1,5 +1,6 @@
 /** The operators' dashboard. It listens to one node and renders the panels. */
 
+import { duration } from '../diagnostics/amounts.js'
 import { token } from './api.js'
 import { backgroundPanel } from './background-panel.js'
 import { BucketsPanel } from './buckets-panel.js'
@@ -16,6 +17,9 @@ import { loginPanel } from './login-panel.js'
 import { membersPanel } from './members-panel.js'
 import { rebalancePanel } from './rebalance-panel.js'
 import { RingPanel } from './ring-panel.js'
+
+/** From this age on, the reports of other members are not passed off as current. */
+const OLD_REPORT_SECONDS = 10
 
 const known = new ClusterState(draw)
 const stream = new ClusterStream(known)
@@ -60,13 +64,17 @@ function selfOf({ cluster }: Snapshot): string {
   return cluster.members.find(({ id }) => id === cluster.self)?.name ?? 'this node'
 }
 
+function ageText({ oldestReportSeconds: seconds }: Snapshot): string {
+  return seconds < OLD_REPORT_SECONDS ? '' : `; figures of other members are up to ${duration(seconds)} old`
+}
+
 function bar(state: State): Node {
   const isSeen = state.is === 'seen'
   return html(
     'header',
     {},
     html('span', { class: 'brand' }, 'Rotunda'),
-    isSeen && html('span', { class: 'asked' }, `as ${selfOf(state)} sees it`),
+    isSeen && html('span', { class: 'asked' }, `as ${selfOf(state)} sees it${ageText(state)}`),
     html('span', { class: 'space' }),
     isSeen &&
       html(

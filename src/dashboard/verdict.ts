@@ -79,11 +79,22 @@ function meaningOf(
     return `Writes are refused: ${storing} of ${count(hosts(owners), 'member')} can store them, and a write needs ${w}.`
   const trouble = survey && troubleOf(survey)
   if (trouble !== undefined) return trouble
-  const copies = partitions.map((indices) => indices.filter((index) => there[index]).length)
+  // Gossip still calls a member complete that has just come back empty.
+  const refilling = new Set([
+    ...members.filter(({ incomplete }) => incomplete).map(({ id }) => id),
+    ...(survey?.members ?? []).filter(({ report }) => report?.isIncomplete).map(({ id }) => id),
+  ])
+  const upOwners = partitions.map((indices) => indices.filter((index) => there[index]))
+  const copies = upOwners.map(
+    (indices) => indices.filter((index) => !refilling.has(owners[index]!.id)).length,
+  )
   const least = Math.min(...copies)
   if (least >= n)
     return n === 1 ? 'There is one copy of each key.' : `Each key has its ${n} copies within reach.`
   if (least >= r) return `Clients are served: each key has at least ${least} of its ${n} copies within reach.`
+  const waiting = copies.filter((number, at) => number < r && number < upOwners[at]!.length).length
+  if (waiting > 0)
+    return `Keys in ${waiting} of ${count(copies.length, 'partition')} have fewer than ${r} complete copies within reach: a read may fail or miss a write until their owners are refilled.`
   const few = copies.filter((number) => number < r).length
   return `Clients are served by fallbacks (sloppy quorum); for keys in ${few} of ${count(copies.length, 'partition')} a read may miss a write until their owners are back.`
 }

@@ -12,6 +12,8 @@ export interface Report {
   readonly misses: readonly MemberJson[]
   /** By its own word, which the asked node may not have heard yet. */
   readonly isIncomplete?: boolean
+  /** No other member holds its keys. */
+  readonly isOnlyCopy?: boolean
   readonly pendingHints: number
   readonly tombstones: number
   readonly reapingStoppedBy: readonly Pick<GcBlocker, 'name' | 'reason'>[]
@@ -65,6 +67,7 @@ function reportOf({ cluster, askedMs, answeredMs }: View): Report {
   return {
     misses: members.filter(isAway),
     isIncomplete: members.some(({ id, incomplete }) => id === cluster.self && incomplete),
+    isOnlyCopy: cluster.n === 1,
     ...{ pendingHints, tombstones, reapingStoppedBy, refused, condition },
     clock: condition && {
       aheadMs: condition.wallMs - (askedMs + answeredMs) / 2,
@@ -75,4 +78,20 @@ function reportOf({ cluster, askedMs, answeredMs }: View): Report {
 
 export function supportsMemberProxy({ speaks }: Pick<MemberJson, 'speaks'>): boolean {
   return (speaks?.wire[1] ?? 1) >= WIRE_OF_MEMBER_PROXY
+}
+
+/** Adds the age of a cached view to the silence times in it, and to its clock, by which the last backup is judged. */
+export function aged(view: View | undefined, nowMs: number): View | undefined {
+  if (view === undefined) return undefined
+  const ageMs = nowMs - view.answeredMs
+  const seconds = Math.round(ageMs / 1_000)
+  const members = view.cluster.members.map((member) => {
+    const { silentSeconds } = member
+    return silentSeconds == null || member.liveness === 'up'
+      ? member
+      : { ...member, silentSeconds: silentSeconds + seconds }
+  })
+  const { condition } = view.cluster
+  const clock = condition == null ? {} : { condition: { ...condition, wallMs: condition.wallMs + ageMs } }
+  return { askedMs: view.askedMs + ageMs, answeredMs: nowMs, cluster: { ...view.cluster, members, ...clock } }
 }

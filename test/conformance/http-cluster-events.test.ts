@@ -81,6 +81,15 @@ test('viewers share rounds, get only new views, and cost nothing once they are g
   })
 })
 
+test('while a member is down, the others are asked in turn', async (t) => {
+  const database = new WithPeers()
+  database.down.add('p0')
+  const viewer = await view(await TestServer.during(t, {}, database))
+  await nth(viewer, 2)
+  const later = eventsOf(viewer).slice(1, 3)
+  t.deepEqual(later.flatMap(({ views }) => Object.keys(views)).sort(), ['p1', 'p2', 'p3', 'p4'])
+})
+
 test('a viewer that does not read is skipped, and then gets the complete state', async (t) => {
   const database = new WithPeers()
   // One event is more than the sockets hold.
@@ -96,7 +105,7 @@ test('a viewer that does not read is skipped, and then gets the complete state',
   await until('the second event is there', () => slow.received.slice(-100_000).includes('"liveness":"down"'))
   const second = await nth(slow, 1)
   t.truthy(second.ring)
-  t.deepEqual(Object.keys(second.views), ['p1', 'p2', 'p3', 'p4'])
+  t.deepEqual(Object.keys(second.views).sort(), ['p1', 'p2', 'p3', 'p4'])
 })
 
 test('it ends with its token, and when the node stops', async (t) => {

@@ -2,8 +2,9 @@
 import test from 'ava'
 import type { ClusterJson, RingJson } from '../../src/common/cluster-json.js'
 import { verdictOf } from '../../src/dashboard/verdict.js'
+import { lastBackupIn } from '../../src/diagnostics/backups.js'
 import type { Finding } from '../../src/diagnostics/finding.js'
-import type { Survey } from '../../src/diagnostics/survey.js'
+import { aged, type Survey, surveyMembers } from '../../src/diagnostics/survey.js'
 
 /** `up`: for each member whether it answers. Partition p is on members p, p + 1 … */
 function seen(up: readonly boolean[], n: number): [ClusterJson, RingJson] {
@@ -81,6 +82,16 @@ test('what it means for clients', (t) => {
   t.is(meaning([true], 1), 'There is one copy of each key.')
 })
 
+test('a member that is being refilled is no copy', (t) => {
+  const meaning = (up: readonly boolean[]) => {
+    const [cluster, ring] = seen(up, 3)
+    const members = cluster.members.map((member, index) => ({ ...member, incomplete: index === 0 }))
+    return verdictOf({ ...cluster, members }, ring, []).meaning
+  }
+  t.regex(meaning([true, true, true]), /at least 2 of its 3 copies/)
+  t.regex(meaning([true, true, false]), /^Keys in 3 of 3 partitions have fewer than 2 complete copies/)
+})
+
 test('it has no good news for clients while their requests fail, or would', (t) => {
   const storage = { state: 'open', stalledSeconds: 0, freeBytes: 9, floorBytes: 1 }
   /** n2 is away, n0 is well, and n1 has this condition. */
@@ -105,4 +116,17 @@ test('it has no good news for clients while their requests fail, or would', (t) 
   )
   t.is(meaning({ reasons: ['a node is joining'] }), 'Clients of n1 are refused or kept waiting.')
   t.is(meaning(undefined), 'It is not known whether the clients of n1 are served.')
+})
+
+test('an old report makes the last backup no younger, and its clock no slower', async (t) => {
+  const [cluster] = seen([true, true], 2)
+  const viewAt = (self: string, wallMs: number) => {
+    const condition = { wallMs, lastBackup: { endedMs: 0, overdueSeconds: 0 } }
+    return { cluster: { ...cluster, self, condition } as ClusterJson, askedMs: wallMs, answeredMs: wallMs }
+  }
+  const survey = (await surveyMembers(viewAt('0', 90_000), async () =>
+    aged(viewAt('1', 30_000), 90_000),
+  )) as Survey
+  t.is(lastBackupIn(survey)?.ageSeconds, 90)
+  t.is(survey.members[1]!.report?.clock?.aheadMs, 0)
 })

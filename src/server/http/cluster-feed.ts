@@ -1,11 +1,17 @@
 /**
  * Makes the events of `GET /v1/cluster` as a stream, once for all of its viewers.
  *
- * A round asks two other members for their views and sends only these, so its cost does not grow with the square of
- * the cluster. All are asked when a member comes or goes. A viewer that is behind is skipped, and gets the complete
- * state once it reads again.
+ * A round asks the two members whose views are oldest and sends only these, so its cost does not grow with the square
+ * of the cluster. It asks up to two more that disagree with this node on who is up, and all when a member comes or
+ * goes. A viewer that is behind is skipped, and gets the complete state once it reads again.
  */
-import type { ClusterEventJson, ClusterJson, RingJson, ViewJson } from '../../common/cluster-json.js'
+import type {
+  ClusterEventJson,
+  ClusterJson,
+  MemberJson,
+  RingJson,
+  ViewJson,
+} from '../../common/cluster-json.js'
 import type { Failure } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../common/real-timers.js'
@@ -48,7 +54,7 @@ export class ClusterFeed {
   readonly #ticks: NodeJS.Timeout
   /** True for those that have got the last event. */
   readonly #viewers = new Map<Viewer, boolean>()
-  /** The latest views of the members that are up, and those that no event has had yet. */
+  /** The latest views of the members that are up, oldest first, and those that no event has had yet. */
   readonly #views = new Map<string, ViewJson>()
   readonly #unsent = new Map<string, ViewJson | null>()
   /** Members that are to be asked, and those whose answer is due. */
@@ -115,17 +121,18 @@ export class ClusterFeed {
     if (this.viewers > 0) this.#send(requests)
   }
 
-  /** Asks all, or else those without a view and the most urgent ones. */
+  /** Asks all, or else those without a view and a few others. */
   async #askPeers(all: boolean): Promise<void> {
     const { members } = this.#server.database.cluster()
     const up = new Set(members.filter(({ liveness }) => liveness === 'up').map(({ id }) => id))
     for (const id of this.#views.keys()) if (!up.has(id)) this.#note(id, null)
-    const order = [...up]
-      .filter((id) => !this.#asked.has(id))
-      .map((id) => ({ id, heardMs: urgency(this.#views.get(id)) }))
-      .sort((one, other) => one.heardMs - other.heardMs)
-    for (const [index, { id, heardMs }] of order.entries())
-      if (all || heardMs === 0 || index < PEERS_PER_ROUND) this.#queued.add(id)
+    const idle = [...up].filter((id) => !this.#asked.has(id))
+    for (const id of idle) if (all || !this.#views.has(id)) this.#queued.add(id)
+    const oldestFirst = [...this.#views].filter(([id]) => !this.#asked.has(id))
+    const oldest = oldestFirst.splice(0, PEERS_PER_ROUND)
+    const missed = missedIn(members)
+    const disagreeing = oldestFirst.filter(([, { cluster }]) => missedIn(cluster.members) !== missed)
+    for (const [id] of [...oldest, ...disagreeing.slice(0, PEERS_PER_ROUND)]) this.#queued.add(id)
     const askers = Array.from({ length: PEERS_AT_ONCE - this.#asked.size }, () => this.#askQueued())
     let timer: NodeJS.Timeout | undefined
     const late = new Promise((resolve) => {
@@ -155,9 +162,9 @@ export class ClusterFeed {
   }
 
   #note(id: string, view: ViewJson | null): void {
+    const wasKnown = this.#views.delete(id)
     if (view !== null) this.#views.set(id, view)
-    else if (!this.#views.delete(id)) return
-    this.#unsent.set(id, view)
+    if (view !== null || wasKnown) this.#unsent.set(id, view)
   }
 
   #send(requests: ClusterEventJson['requests']): void {
@@ -182,12 +189,13 @@ function encoder(event: ClusterEventJson): () => string {
   return () => (text ??= eventText(event.type, event))
 }
 
-/** The lowest is asked first: members without a view, those that cannot reach a peer, then the oldest views. */
-function urgency(view: ViewJson | undefined): number {
-  if (view === undefined) return 0
-  const { members, self } = view.cluster
-  const misses = members.some(
-    ({ id, status, liveness }) => id !== self && status !== 'removed' && liveness !== 'up',
+/** The members that a node does not reach, as one text. */
+function missedIn(members: readonly Pick<MemberJson, 'id' | 'status' | 'liveness'>[]): string {
+  const missed = members.filter(
+    ({ status, liveness }) => status !== 'removed' && !['up', 'self'].includes(liveness),
   )
-  return misses ? 1 : view.answeredMs
+  return missed
+    .map(({ id }) => id)
+    .sort()
+    .join()
 }
