@@ -77,7 +77,7 @@ groups:
           summary: 'every copy of {{ $value }} partitions had lost rows: restore a backup'
       - alert: RotundaRepairedWithoutQuorum
         expr: max(rotunda_repairs_without_quorum_total unless rotunda_repairs_without_quorum_total == rotunda_repairs_without_quorum_total offset 1h) > 0
-        labels: { severity: ticket }
+        labels: { severity: page }
         annotations:
           summary: 'a quorum of the owners of some keys had lost rows: writes that the other owners had missed are gone'
       - alert: RotundaAtomicKeysUnavailable

@@ -83,7 +83,7 @@ tests:
       - eval_time: 1m
         alertname: RotundaRepairedWithoutQuorum
         exp_alerts:
-          - exp_labels: { severity: ticket }
+          - exp_labels: { severity: page }
             exp_annotations:
               summary: 'a quorum of the owners of some keys had lost rows: writes that the other owners had missed are gone'
       - { eval_time: 70m, alertname: RotundaRepairedWithoutQuorum }

@@ -54,6 +54,18 @@ test('docs/monitoring.md explains each alert, and no other', (t) => {
   t.deepEqual(explained.toSorted(), alerts.toSorted())
 })
 
+test('each alert has the severity under which docs/monitoring.md lists it', (t) => {
+  const sections = read('docs/monitoring.md').split(/^#+ /m)
+  const severities = [...rules.matchAll(/alert: (\w+).*?severity: (\w+)/gs)]
+  t.is(severities.length, alerts.length)
+  for (const [, name, severity] of severities)
+    t.is(
+      sections.find((text) => text.includes(`**${name}**: `))?.match(/severity: (\w+)/)?.[1],
+      severity,
+      name,
+    )
+})
+
 const hasPromtool = spawnSync('promtool', ['--version']).status === 0
 const withPromtool = hasPromtool ? test : test.skip
 
