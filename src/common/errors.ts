@@ -3,7 +3,7 @@
  * that got this answer may have happened all the same. docs/errors.md is made from it.
  */
 
-import { sayingWritten, type WrittenState } from './written.js'
+import { notSaying, sayingWritten, type WrittenState } from './written.js'
 
 export interface ErrorKind {
   readonly status: number
@@ -100,7 +100,8 @@ export const ERRORS = {
     status: 409,
     retry: true,
     mayBeWritten: false,
-    sentence: 'Without these members, a partition has no majority of owners that are up and complete.',
+    sentence:
+      'Without these members, a partition has no majority of owners that are up and complete, or a bucket cannot meet its quorum.',
   },
   LENGTH_REQUIRED: {
     status: 411,
@@ -200,6 +201,12 @@ export const ERRORS = {
     mayBeWritten: true,
     sentence: 'The deadline passed. A write may or may not have happened.',
   },
+  STORAGE_DAMAGED: {
+    status: 500,
+    retry: false,
+    mayBeWritten: false,
+    sentence: 'The only copy of these rows is damaged; "rotunda doctor" says what to do.',
+  },
   INTERNAL: {
     status: 500,
     retry: false,
@@ -209,6 +216,9 @@ export const ERRORS = {
 } as const satisfies Record<string, ErrorKind>
 
 export type ErrorCode = keyof typeof ERRORS
+
+/** The NOT_READY message for a change of the cluster that must wait for an earlier one. `--wait` looks for it. */
+export const STILL_MOVING = 'Partitions are still moving because of an earlier change; nothing was recorded.'
 
 /** The NOT_FOUND message for an unknown route. Clients use it to tell a wrong URL from a missing key. */
 export const NOTHING_AT_PATH = "Nothing of Rotunda's is at this path."
@@ -246,6 +256,13 @@ export function writtenOf({ code, begun, written }: Refusal): WrittenState {
   // This attempt was refused because an earlier one may have been applied.
   if (code === 'REPEAT_TOO_LATE') return 'maybe'
   return written ?? (ERRORS[code].mayBeWritten && begun !== false ? 'maybe' : 'no')
+}
+
+/** The message for a failed request that writes nothing. The table's sentences speak of writes too. */
+export function messageOfRead(code: ErrorCode, message: string = ERRORS[code].sentence): string {
+  return ERRORS[code].mayBeWritten && message === ERRORS[code].sentence
+    ? notSaying(message, 'maybe')
+    : message
 }
 
 /** The fields `message` and `written` of the answer to a failed write, by any transport. */

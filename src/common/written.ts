@@ -11,11 +11,15 @@ const SAYS = {
   maybe: /may (still|or may not|have (been|\w+ed))/,
 }
 
+/** Removes the clauses that say so. */
+export function notSaying(message: string, written: WrittenState): string {
+  return message.replace(new RegExp(`[;.] [\\w ]*(${SAYS[written].source})[\\w ]*`, 'gi'), '')
+}
+
 /** Makes the message agree with `written`: removes clauses that contradict it, and adds one that states it if needed. */
 export function sayingWritten(message: string, written: WrittenState): string {
   const isNo = written === 'no'
-  const opposite = SAYS[isNo ? 'maybe' : 'no'].source
-  const text = message.replace(new RegExp(`[;.] [\\w ]*(${opposite})[\\w ]*`, 'gi'), '')
+  const text = notSaying(message, isNo ? 'maybe' : 'no')
   if (SAYS[written].test(text)) return text
   return text.replace(
     /\.?$/,

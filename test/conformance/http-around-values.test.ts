@@ -1,5 +1,6 @@
 /** Operation ids, ETags, contexts, parameters and errors of requests for values. */
 import test from 'ava'
+import { errorAnswer } from '../../src/server/websocket/answers.js'
 import { MemoryDatabase } from '../model/memory-database.js'
 import { TestServer } from '../model/test-server.js'
 
@@ -227,6 +228,16 @@ test('a body on a request that takes none is refused', async (t) => {
     t.is(answer.json.error.code, 'BAD_PARAM')
   }
   t.is((await server.send('DELETE', path, { body: '' })).status, 204)
+})
+
+test('a read that times out does not speak of a write', async (t) => {
+  const failing = await TestServer.during(t)
+  const failure = { status: 'error', code: 'TIMEOUT' } as const
+  failing.database.failing = failure
+  for (const path of ['/v1/kv/b/k', '/v1/kv/b?conflicts=true'])
+    t.is((await failing.get(path)).json.error.message, 'The deadline passed.')
+  t.is(errorAnswer('list', failure).message, 'The deadline passed.')
+  t.regex(`${errorAnswer('put', failure).message}`, /may or may not have happened/)
 })
 
 test('failures of the database become answers with their numbers', async (t) => {

@@ -10,6 +10,7 @@ import {
   type ErrorNumbers,
   type Failure,
   failedWrite,
+  messageOfRead,
   RotundaError,
 } from '../../common/errors.js'
 import type { RequestName } from '../../common/operations.js'
@@ -53,10 +54,10 @@ const ONE_WRITE_BYTES = 8 * 1024
 
 /** The JSON of an error: code, sentence and numbers; nothing of the request is repeated in it. */
 export function errorJson(code: ErrorCode, details: ErrorDetails, isWrite: boolean): string {
-  const { message = ERRORS[code].sentence, numbers, fields } = details
+  const { message, numbers, fields } = details
   const error = {
     code,
-    message,
+    message: messageOfRead(code, message),
     ...numbers,
     ...fields,
     ...(isWrite && failedWrite({ ...(details as Failure), code })),
@@ -227,11 +228,11 @@ export class Exchange implements PipelinedRequest, SocketExchange {
   }
 
   /** An `EventSource` gives up for good at any status but 200, so a refusal that may pass comes as a short stream. */
-  #failAsEvent(code: ErrorCode, { message = ERRORS[code].sentence }: ErrorDetails): void {
+  #failAsEvent(code: ErrorCode, { message }: ErrorDetails): void {
     const opening = openingText(Number(this.#retryAfter(code)) * 1_000, this.request.fields['last-event-id'])
     // A balancer of connections may lead the next one to another node.
     this.response.shouldKeepAlive = false
-    this.send(200, eventHeaders(), opening + errorEventText(code, message), code)
+    this.send(200, eventHeaders(), opening + errorEventText(code, messageOfRead(code, message)), code)
   }
 
   #retryAfter(code: ErrorCode): string {

@@ -1,7 +1,7 @@
 /** The answers of rotunda.v1 that several operations share: errors, and the versions of a key. */
 import { isUtf8 } from 'node:buffer'
 import { asBuffer } from '../../common/bytes.js'
-import { ERRORS, type Failure, failedWrite, RotundaError } from '../../common/errors.js'
+import { type Failure, failedWrite, messageOfRead, RotundaError } from '../../common/errors.js'
 import { operationNamed } from '../../common/operations.js'
 import type { Sibling } from '../../kernel/index.js'
 import { attributeFields } from '../attribute-fields.js'
@@ -15,11 +15,11 @@ export type Answer = { readonly status: string } & Readonly<Record<string, unkno
 
 /** An error answer. A failed write says whether it may have happened. */
 export function errorAnswer(op: unknown, failure: Omit<Failure, 'status'>): Answer {
-  const { code, message = ERRORS[code].sentence, numbers } = failure
+  const { code, message, numbers } = failure
   return {
     status: 'error',
     code,
-    message,
+    message: messageOfRead(code, message),
     ...numbers,
     ...(operationNamed(op)?.writes && failedWrite(failure)),
   }
