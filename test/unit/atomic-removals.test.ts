@@ -50,7 +50,7 @@ const removal = (state: ClusterState, member: string) =>
   nextChange(state, N1, { kind: 'remove', member, weight: 1, zone: '' }, 0)
 const without = (state: ClusterState, member: string) => withChange(state, removal(state, member))
 const losing = (state: ClusterState, member: string) =>
-  partitionsLosingMajority({ state, ring: new Ring(state) }, member)
+  partitionsLosingMajority({ state, ring: new Ring(state) }, [member])
 const shared = (state: ClusterState, ...ids: string[]) =>
   new Ring(state).owners.filter((owners) => ids.every((id) => owners.includes(id))).length
 
@@ -148,6 +148,15 @@ test('remove, replace and start --replace are refused with the command that forc
   )
   t.regex(side().askForPlace(0, 'n5'), RegExp(`^later: ${why}.*replace n5 n9 --force$`))
   t.is(side().change(0, { kind: 'remove', member: 'n5', force: true }), `${N4},${N5}`)
+})
+
+test('two owners that are named together are refused like the second of them', (t) => {
+  const side = () => majoritySide(ATOMIC, ATOMIC, ATOMIC)
+  t.regex(
+    side().change(0, { kind: 'remove', member: 'n4,n5' }),
+    /^QUORUM_UNMET: Without n4,n5, .*remove n4,n5 --force$/,
+  )
+  t.is(side().change(0, { kind: 'remove', member: 'n4,n5', force: true }), `${N4},${N5}`)
 })
 
 test('two nodes cannot each remove one of two owners at the same time', (t) => {

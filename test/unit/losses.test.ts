@@ -41,15 +41,15 @@ const doomed = new Ring(whole).owners.flatMap((owners, partition) => (owners.som
 
 test('partitions are at risk from the first removal, and lost with the last', (t) => {
   t.true(doomed.length > 0)
-  t.like(forecastLoss(whole, C, isThere), { lost: 0, atRisk: doomed.length })
-  t.deepEqual(forecastLoss(whole, C, isThere).atRiskOn.toSorted(), [D, E])
+  t.like(forecastLoss(whole, [C], isThere), { lost: 0, atRisk: doomed.length })
+  t.deepEqual(forecastLoss(whole, [C], isThere).atRiskOn.toSorted(), [D, E])
   t.deepEqual(
-    forecastLoss(whole, C, (id) => id !== C && id !== D),
+    forecastLoss(whole, [C], (id) => id !== C && id !== D),
     { lost: 0, atRisk: 0, atRiskOn: [] },
   )
   const two = without(without(whole, E), C)
   t.is(partitionsWithoutCopy(two).size, 0)
-  t.deepEqual(forecastLoss(two, D, isThere), { lost: doomed.length, atRisk: 0, atRiskOn: [] })
+  t.deepEqual(forecastLoss(two, [D], isThere), { lost: doomed.length, atRisk: 0, atRiskOn: [] })
   const three = without(two, D)
   t.deepEqual([...partitionsWithoutCopy(three)], [[D, doomed]])
   // A later removal is not blamed for them.

@@ -3,12 +3,13 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClusterJson, LossForecastJson, MemberJson, PlanJson } from '../../common/cluster-json.js'
 import { hostName } from '../../common/core-names.js'
+import { STILL_MOVING } from '../../common/errors.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { count } from '../../diagnostics/amounts.js'
 import { forecastText, lossText, majorityLossForecast, wayBackText } from '../../diagnostics/losses.js'
 import { isAway, joinNames, urlOf } from '../../diagnostics/members.js'
-import { ask, json } from '../remote/http.js'
+import { ask, errorBody, json } from '../remote/http.js'
 import { blockingDiskLines, look, untilMoved } from '../remote/rebalance-progress.js'
 import { lastChanceMs, printError, printJson, printLine } from '../terminal.js'
 
@@ -47,13 +48,18 @@ export async function record(
 ): Promise<number> {
   const { url, timeout: timeoutMs } = settings
   const body = Buffer.from(JSON.stringify(wanted))
-  const answer = await ask(url, {
-    method: 'POST',
-    path: `/v1/cluster/${kind}`,
-    query: { timeout: timeoutMs?.toString() },
-    body,
-    timeoutMs,
-  })
+  const query = { timeout: timeoutMs?.toString() }
+  const post = () => ask(url, { method: 'POST', path: `/v1/cluster/${kind}`, query, body, timeoutMs })
+  let answer = await post()
+  while (errorBody(answer)?.message === STILL_MOVING) {
+    if (!settings.wait)
+      throw new Fault(`NOT_READY: ${STILL_MOVING} With --wait the command waits for them first.`)
+    if (!settings.json) await printLine('Waiting for the partitions of an earlier change.')
+    await untilMoved(url, undefined, timeoutMs, settings.json)
+    // Behind a balancer, the node that is asked next may not have seen the end yet.
+    await sleep(POLL_MS)
+    answer = await post()
+  }
   const changed = json<Changed>(answer, url, ['recorded', 'moving'])
   if (!settings.json) await printLine(`${told(changed)} ${movingText(changed.moving)}`)
   if (changed.loss !== undefined && changed.loss.partitions > 0) {

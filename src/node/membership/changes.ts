@@ -7,10 +7,12 @@
  * (docs/internals/correctness.md).
  *
  * A removal or replacement is put to a vote first (removal-vote.ts), unless the operator forces it. The vote also
- * keeps a majority of the owners of atomic keys (protocol/atomic/removals.ts).
+ * keeps a majority of the owners of atomic keys (protocol/atomic/removals.ts). Several members get a vote each, and are
+ * removed together or not at all.
  */
 
 import type { LossForecastJson } from '../../common/cluster-json.js'
+import { STILL_MOVING } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
@@ -74,8 +76,9 @@ interface Waiting {
 interface Voting {
   readonly vote: RemovalVote
   readonly request: ChangeRequest
-  /** The id of the member to remove or replace. */
-  readonly member: string
+  /** The ids of the members to remove or replace, and which of them this vote is about. */
+  readonly members: readonly string[]
+  readonly at: number
   readonly done: Waiting['done']
 }
 
@@ -101,7 +104,6 @@ export class MembershipChanges {
       const { id } = member
       const refusal = this.#refusal(one, id)
       if (refusal !== undefined) return done(refusal)
-      if (request.kind === 'remove' && request.force !== true) return this.#beginVote(request, id, done)
       acts.set(id, {
         kind: request.kind,
         member: id,
@@ -111,13 +113,16 @@ export class MembershipChanges {
     }
     if (request.kind === 'leave' && acts.size === membership.ring.table.hosts.length)
       return done(refused(LAST))
-    const answer = request.kind === 'remove' ? this.#withLoss([...acts.keys()][0]!, done) : done
+    const members = [...acts.keys()]
+    if (request.kind === 'remove' && request.force !== true)
+      return this.#beginVote({ request, members, at: 0, done })
+    const answer = request.kind === 'remove' ? this.#withLoss(members, done) : done
     this.#write([...acts.values()], request.deadlineMs, answer)
   }
 
-  /** Adds the cost of removing the member to the answer. Call it before the removal. */
-  #withLoss(member: string, done: Waiting['done']): Waiting['done'] {
-    const loss = lossOfRemoval(member, this.#deps.membership, this.#deps.peers)
+  /** Adds the cost of removing the members to the answer. Call it before the removal. */
+  #withLoss(members: readonly string[], done: Waiting['done']): Waiting['done'] {
+    const loss = lossOfRemoval(members, this.#deps.membership, this.#deps.peers)
     return (outcome) => done(outcome.status === 'ok' && loss !== undefined ? { ...outcome, loss } : outcome)
   }
 
@@ -125,7 +130,7 @@ export class MembershipChanges {
     const { ring } = this.#deps.membership
     const amount = amountOf(request, ring.table)
     const isBusy =
-      this.#isBusy() ?? this.#unconfirmed() ?? (ring.moving.size > 0 ? notReady(MOVING) : undefined)
+      this.#isBusy() ?? this.#unconfirmed() ?? (ring.moving.size > 0 ? notReady(STILL_MOVING) : undefined)
     const refusal = isBusy ?? amountRefusal(request.kind, amount, ring.table)
     if (refusal !== undefined) done(refusal)
     else this.#write([clusterAct(request.kind, amount)], request.deadlineMs, done)
@@ -141,19 +146,19 @@ export class MembershipChanges {
     if (presentMembers(state).some(({ name, id }) => name === by || id === by))
       return done(refused(nameTakenText(by)))
     const old = findReplaceable(membership, member, (id) => peers.isConnected(id))
-    if ('verdict' in old) return done(old.verdict === 'later' ? notReady(MOVING) : refused(old.reason))
-    if (force !== true) return this.#beginVote(request, old.id, done)
+    if ('verdict' in old) return done(old.verdict === 'later' ? notReady(STILL_MOVING) : refused(old.reason))
+    if (force !== true) return this.#beginVote({ request, members: [old.id], at: 0, done })
     const newcomer = placeholderFacts(newId(), by)
     const isIn = (now: ClusterState) => successorOf(now, old.id) === newcomer.id
     const replaced = withReplacement(state, self, { old: old.id, newcomer }, clock.wallMs())
-    this.#offer(replaced, { isIn, deadlineMs, done: this.#withLoss(old.id, done) })
+    this.#offer(replaced, { isIn, deadlineMs, done: this.#withLoss([old.id], done) })
   }
 
-  #beginVote(request: ChangeRequest, member: string, done: Waiting['done']): void {
+  #beginVote({ request, members, at, done }: Omit<Voting, 'vote'>): void {
     const nowMs = this.#deps.clock.monotonicMs()
     const untilMs = nowMs + Math.min(LONGEST_VOTE_MS, (request.deadlineMs - nowMs) / 2)
-    const vote = new RemovalVote(++this.#votes, member, this.#connected(), untilMs)
-    this.#voting = { vote, request, member, done }
+    const vote = new RemovalVote(++this.#votes, members[at]!, this.#connected(), untilMs)
+    this.#voting = { vote, request, members, at, done }
     this.#advanceVote(nowMs)
   }
 
@@ -165,29 +170,28 @@ export class MembershipChanges {
 
   #advanceVote(nowMs: number): void {
     if (this.#voting === undefined) return
-    const { vote, request, member, done } = this.#voting
+    const voting = this.#voting
+    const { vote, request, members, at, done } = voting
     if (!vote.isOver(nowMs)) {
       for (const voter of vote.due(nowMs)) this.#deps.send(voter, vote.question)
       return
     }
     this.#voting = undefined
-    const refusal =
-      this.#voteRefusal(vote, request) ??
-      this.#unconfirmed() ??
-      this.#atomicRefusal(vote, request, member, nowMs)
+    const refusal = this.#voteRefusal(voting) ?? this.#unconfirmed() ?? this.#atomicRefusal(voting, nowMs)
     if (refusal !== undefined) done(refusal)
+    else if (at + 1 < members.length) this.#beginVote({ ...voting, at: at + 1 })
     // All other checks run again: the member may have come back during the vote.
-    else this.record({ ...request, member, force: true }, done)
+    else this.record({ ...request, member: members.join(), force: true }, done)
   }
 
-  #voteRefusal(vote: RemovalVote, request: ChangeRequest): Failure | undefined {
+  #voteRefusal({ vote, request, members: ids, at }: Voting): Failure | undefined {
     const { member } = request
     const { state, self } = this.#deps.membership
     const [objector] = vote.objecting
     if (objector !== undefined) {
       const name = factsOf(state, objector)?.name ?? objector
       return refused(
-        `${member} is alive: ${name} reaches it. Repair the network between the peer ports; nothing was changed.`,
+        `${ids.length === 1 ? member : factsOf(state, ids[at]!)?.name} is alive: ${name} reaches it. Repair the network between the peer ports; nothing was changed.`,
       )
     }
     const turnout = turnoutOf(state, [self, ...vote.agreeing, ...vote.guarding])
@@ -204,12 +208,12 @@ export class MembershipChanges {
     }
   }
 
-  #atomicRefusal(vote: RemovalVote, request: ChangeRequest, id: string, nowMs: number): Failure | undefined {
+  #atomicRefusal({ vote, request, members, at }: Voting, nowMs: number): Failure | undefined {
     const { membership, removals } = this.#deps
-    if (vote.guarding.size === 0 && removals.agree(membership, id, nowMs)) return undefined
-    const message = majorityLossText(membership, id, request.member, commandOf(request))
-    if (message === undefined) return notReady(otherRemovalText(request.member))
-    return { status: 'error', code: 'QUORUM_UNMET', message, begun: false }
+    const message = majorityLossText(membership, members, request.member, commandOf(request))
+    if (message !== undefined) return { status: 'error', code: 'QUORUM_UNMET', message, begun: false }
+    if (vote.guarding.size === 0 && removals.agree(membership, members[at]!, nowMs)) return undefined
+    return notReady(otherRemovalText(request.member))
   }
 
   /** The connected processes of other members. */
@@ -313,13 +317,12 @@ export class MembershipChanges {
     }
     const unconfirmed = this.#unconfirmed()
     if (unconfirmed !== undefined) return unconfirmed
-    if (ring.moving.size > 0) return notReady(MOVING)
+    if (ring.moving.size > 0) return notReady(STILL_MOVING)
     if (departed(state).has(id)) return refused(`${member} is leaving already.`)
     return undefined
   }
 }
 
-const MOVING = 'Partitions are still moving because of an earlier change; nothing was recorded.'
 const ALONE =
   'No member can be reached from this node; nothing was changed. "rotunda doctor" says what to check.'
 const JUST_STARTED = 'This node is still comparing its view with the other members; nothing was changed.'
@@ -345,7 +348,7 @@ function notReady(message: string): Failure {
   return { status: 'error', code: 'NOT_READY', message }
 }
 
-/** The members that a request names. Those of a site join, leave or change their zone together. */
+/** The members that a request names. Those of a site join, leave, are removed or change their zone together. */
 export function namesIn({
   kind,
   member,
@@ -353,7 +356,7 @@ export function namesIn({
   readonly kind: string
   readonly member: string
 }): readonly string[] {
-  return kind === 'join' || kind === 'leave' || kind === 'zone' ? [...new Set(member.split(','))] : [member]
+  return ['join', 'leave', 'remove', 'zone'].includes(kind) ? [...new Set(member.split(','))] : [member]
 }
 
 /**
@@ -384,13 +387,17 @@ export function resolveMember(
   }
 }
 
-/** What removing or replacing a member costs. Undefined if all its partitions keep a copy within reach. */
+/** What removing or replacing members costs. Undefined if all their partitions keep a copy within reach. */
 export function lossOfRemoval(
-  member: string,
+  members: readonly string[],
   { state, ring, self }: Membership,
   peers: Pick<Peers, 'isConnected'>,
 ): LossForecastJson | undefined {
-  const { lost, atRisk, atRiskOn } = forecastLoss(state, member, (id) => id === self || peers.isConnected(id))
+  const { lost, atRisk, atRiskOn } = forecastLoss(
+    state,
+    members,
+    (id) => id === self || peers.isConnected(id),
+  )
   if (lost + atRisk === 0) return undefined
   const names = atRiskOn.map((id) => factsOf(state, id)?.name ?? id).sort()
   return { partitions: lost, of: ring.partitions, atRisk, atRiskOn: names }

@@ -155,7 +155,8 @@ export class LossRegister implements Service {
     if (!this.#isLoaded) return done({ status: 'error', code: 'NOT_READY' })
     if (this.#waiting.length >= limits.lossAcknowledgements)
       return done({ status: 'error', code: 'OVERLOADED' })
-    const isMeant = (id: string) => id === member || this.#nameOf(id) === member
+    const named = member.split(',')
+    const isMeant = (id: string) => named.includes(id) || named.includes(this.#nameOf(id))
     const namesMember = ({ members }: DiskLoss) => members.some(isMeant)
     const removals = [...this.#losses.values()].filter((loss) => isMeant(loss.member))
     if (removals.length === 0 && !this.#diskLosses.some(namesMember)) {

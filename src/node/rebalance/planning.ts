@@ -35,11 +35,12 @@ export function plan(
     if ('status' in act) return act
     acts.push(act)
   }
-  const act = acts[0]!
+  const gone = acts.flatMap((act) =>
+    act.kind === 'replace' ? act.replaced : act.kind === 'remove' ? act.member : [],
+  )
   // No member records its own removal: another one would.
-  const gone = act.kind === 'replace' ? act.replaced : act.kind === 'remove' ? act.member : undefined
-  const isOwn = gone === ring.table.cores.hostOf(self)
-  const author = isOwn ? (ring.table.hosts.find((id) => id !== gone) ?? self) : self
+  const isOwn = gone.includes(ring.table.cores.hostOf(self))
+  const author = isOwn ? (ring.table.hosts.find((id) => !gone.includes(id)) ?? self) : self
   let preview: ChangePreview
   try {
     preview = previewChange(state.birth, state.changes, author, acts)
@@ -54,7 +55,7 @@ export function plan(
   const sizes = sizesOf(trees, (partition) => ring.holders[partition]!.includes(self))
   const { after } = preview
   if (after.members.length === 0) return refused('The last member cannot leave or be removed')
-  const losing = gone === undefined ? 0 : partitionsLosingMajority(membership, gone)
+  const losing = gone.length === 0 ? 0 : partitionsLosingMajority(membership, gone)
   return {
     status: 'ok',
     partitions: { before: ring.partitions, after: after.partitions },
@@ -66,7 +67,7 @@ export function plan(
     members: sharesOf(membership, preview, nameOf),
     known: sizes.known,
     ...zonesOf(membership, preview, nameOf),
-    ...(gone !== undefined && { loss: lossOfRemoval(gone, membership, peers) }),
+    ...(gone.length > 0 && { loss: lossOfRemoval(gone, membership, peers) }),
     ...(losing > 0 && { majorityLoss: { partitions: losing, of: ring.partitions } }),
   }
 }

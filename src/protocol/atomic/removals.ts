@@ -26,23 +26,23 @@ interface View {
 }
 
 /**
- * How many partitions of `member` would lack a majority of owners with their data, if it and `others` were removed. 0
- * in a cluster that has never used atomic keys.
+ * How many partitions of `members` would lack a majority of owners with their data, if they and `others` were removed.
+ * 0 in a cluster that has never used atomic keys.
  */
 export function partitionsLosingMajority(
   { state, ring }: View,
-  member: string,
+  members: readonly string[],
   others: readonly string[] = [],
 ): number {
   if (!usesAtomicKeys(state)) return 0
-  const going = new Set([member, ...others])
+  const going = new Set([...members, ...others])
   const staying = new Set(
     presentMembers(state)
       .filter((facts) => !facts.incomplete && !isAwaited(facts) && !going.has(hostOf(state, facts.id)))
       .map(({ id }) => id),
   )
   const losesMajority = (list: readonly string[]) =>
-    list.some((id) => hostOf(state, id) === member) &&
+    list.some((id) => members.includes(hostOf(state, id))) &&
     list.filter((id) => staying.has(id)).length < quorum(list.length)
   return ring.owners.filter((_, partition) => ownerListsOf(ring, partition).some(losesMajority)).length
 }
@@ -55,15 +55,20 @@ export class AgreedRemovals {
   /** Agrees, unless this removal and the earlier ones together would take the majority of some atomic keys. */
   agree(view: View, member: string, nowMs: number): boolean {
     for (const [id, untilMs] of this.#untilMs) if (untilMs <= nowMs) this.#untilMs.delete(id)
-    if (partitionsLosingMajority(view, member, [...this.#untilMs.keys()]) > 0) return false
+    if (partitionsLosingMajority(view, [member], [...this.#untilMs.keys()]) > 0) return false
     this.#untilMs.set(member, nowMs + AGREEMENT_MS)
     return true
   }
 }
 
-/** Why `member` cannot go without `--force`, if that is so. `command`: the arguments of `rotunda` that make the change. */
-export function majorityLossText(view: View, id: string, name: string, command: string): string | undefined {
-  const partitions = partitionsLosingMajority(view, id)
+/** Why these members cannot go without `--force`, if that is so. `command`: the arguments of `rotunda` that make the change. */
+export function majorityLossText(
+  view: View,
+  ids: readonly string[],
+  name: string,
+  command: string,
+): string | undefined {
+  const partitions = partitionsLosingMajority(view, ids)
   if (partitions === 0) return undefined
   return (
     `Without ${name}, the atomic keys of ${partitions} of ${view.ring.partitions} partitions would lose the majority of their owners; nothing was changed. ` +

@@ -53,7 +53,7 @@ export function partitionsWithoutCopy(state: ClusterState): ReadonlyMap<string, 
 }
 
 export interface LossForecast {
-  /** Partitions of which the member has the last copy. */
+  /** Partitions of which the members have the last copy. */
   readonly lost: number
   /** Partitions whose other copies are all on members that cannot be reached or are being refilled. */
   readonly atRisk: number
@@ -61,10 +61,10 @@ export interface LossForecast {
   readonly atRiskOn: readonly string[]
 }
 
-/** What removing or replacing `member` would cost. `isThere`: whether a process can be reached. */
+/** What removing or replacing `members` would cost. `isThere`: whether a process can be reached. */
 export function forecastLoss(
   state: ClusterState,
-  member: string,
+  members: readonly string[],
   isThere: (id: string) => boolean,
 ): LossForecast {
   const gone = new Set(removed(state))
@@ -73,7 +73,7 @@ export function forecastLoss(
   let [lost, atRisk] = [0, 0]
   for (const all of copiesOf(state)) {
     const copies = all.filter((id) => !gone.has(id))
-    const others = copies.filter((id) => hostOf(state, id) !== member)
+    const others = copies.filter((id) => !members.includes(hostOf(state, id)))
     if (others.length === copies.length || others.some(isSafe)) continue
     if (others.length === 0) lost++
     else atRisk++

@@ -300,7 +300,7 @@ export class Sponsor {
       return decline(out, from, request, 'later', noMajorityText(turnout, old.name, command))
     if (this.#warnsOfLoss(attempt, old, out)) return
     if (!this.removals.agree(this.#membership, old.id, attempt.nowMs)) {
-      const reason = majorityLossText(this.#membership, old.id, old.name, command)
+      const reason = majorityLossText(this.#membership, [old.id], old.name, command)
       return decline(out, from, request, 'later', reason ?? otherRemovalText(old.name))
     }
     this.#begin('place', attempt, old, others, out)
@@ -310,7 +310,7 @@ export class Sponsor {
   #warnsOfLoss({ from, request, view }: JoinAttempt, old: MemberFacts, out: MembershipEffect[]): boolean {
     if (this.#warned.has(request.nodeId) || view.speaks(from).wire.max < WIRE_OF_JOIN_WARNINGS) return false
     const { state, ring } = this.#membership
-    const { lost } = forecastLoss(state, old.id, view.isUp)
+    const { lost } = forecastLoss(state, [old.id], view.isUp)
     if (lost === 0) return false
     this.#warned.add(request.nodeId)
     if (this.#warned.size > limits.members) this.#warned.delete(this.#warned.values().next().value!)
