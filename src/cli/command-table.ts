@@ -477,9 +477,9 @@ const TABLE: readonly Command[] = [
     synonyms: ['safe-to-stop', 'can-stop', 'settled'],
     summary: 'Tell whether the cluster can do without some members now.',
     operands: [{ ...MEMBER, name: 'NAME', optional: true, repeats: true }],
-    settings: ['stopZones', 'waitToStop', 'json', 'url', 'timeout', 'config'],
+    settings: ['stopZones', 'waitToStop', 'majorityOnly', 'json', 'url', 'timeout', 'config'],
     notes: [
-      'Exit code 0 if, without these members, every partition keeps a majority of owners that are up and complete. Else 1, with the reason. With N = 1 or 2 no owner can be spared.',
+      'Exit code 0 if, without these members, every partition keeps a majority of owners that are up and complete, and every bucket can meet its own r and w. Else 1, with the reason. With N = 1 or 2 no owner can be spared.',
       'Run it before each restart or swap of a machine. It reserves nothing, so stop the members before you ask for others.',
       '--wait ends at once if waiting cannot help. Nodes of earlier releases can be asked too.',
     ],
@@ -529,7 +529,7 @@ const TABLE: readonly Command[] = [
     settings: ['weight', 'zone', 'partitions', 'json', 'url', 'timeout', 'config'],
     notes: [
       'CHANGE is join NAME, leave NAME, remove NAME, replace OLD NEW, weight NAME WEIGHT, zone NAME ZONE, split or copies N.',
-      'For join, leave and zone, NAME may be several names with commas.',
+      'For join, leave, remove and zone, NAME may be several names with commas.',
       '--weight and --zone describe a new machine, --partitions is for a split. Nothing is changed.',
       'Bytes are an estimate, from the partitions that the asked node holds.',
     ],
@@ -559,10 +559,10 @@ const TABLE: readonly Command[] = [
     notes: [
       'Needs a majority of the members, and is refused while one of them reaches MEMBER.',
       'Also refused if atomic keys would lose the majority of their owners.',
-      'Its partitions get new owners, which are filled from the other replicas.',
+      'Its partitions get new owners, which are filled from the other replicas. Name several dead members at once, with commas.',
       'If it has the last copy of partitions, the command says so first, and on a terminal waits ten seconds for Ctrl-C.',
     ],
-    examples: ['rotunda remove n3'],
+    examples: ['rotunda remove n3', 'rotunda remove n4,n5,n6 --force --wait'],
     load: async () => (await import('./commands/membership.js')).removeMember,
   },
   {
@@ -579,6 +579,19 @@ const TABLE: readonly Command[] = [
     ],
     examples: ['rotunda replace n3 n4'],
     load: async () => (await import('./commands/membership.js')).replaceMember,
+  },
+  {
+    name: 'repair',
+    synonyms: ['fsck', 'mend'],
+    summary: 'Give up the unreadable rows of a member that has their only copy.',
+    operands: [MEMBER],
+    settings: ['json', 'url', 'config'],
+    notes: [
+      'For a single node, or N = 1, when "rotunda doctor" reports a damaged table. With other copies a node repairs itself.',
+      'What can be read is kept, and the damaged file goes to rows-damaged/. The keys that failed then read as missing, until you restore a backup.',
+    ],
+    examples: ['rotunda repair n1'],
+    load: async () => (await import('./commands/repair.js')).repair,
   },
   {
     name: 'acknowledge-loss',

@@ -796,7 +796,7 @@ export const SETTINGS = {
   },
   wait: {
     flag: 'wait',
-    help: 'Wait until rebalancing has finished, and show the progress.',
+    help: 'Wait until rebalancing has finished, also that of an earlier change, and show the progress.',
     parse: toggle,
     fallback: 'false',
   },
@@ -804,6 +804,12 @@ export const SETTINGS = {
     flag: 'wait',
     longName: 'wait-to-stop',
     help: 'Wait until the members may stop.',
+    parse: toggle,
+    fallback: 'false',
+  },
+  majorityOnly: {
+    flag: 'majority-only',
+    help: 'Ask only for majorities, even if buckets with stricter quorums then fail.',
     parse: toggle,
     fallback: 'false',
   },

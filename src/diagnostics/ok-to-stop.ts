@@ -1,12 +1,14 @@
 /**
  * Tells whether members may stop: without them, every partition must keep a majority of owners that are up and
- * complete. Each member is asked now, since gossip still calls one complete that has just come back empty.
+ * complete, and every bucket its own quorums. Each member is asked now, since gossip still calls one complete that has
+ * just come back empty.
  *
  * A node runs this for `GET /v1/cluster/ok-to-stop`. The command runs it if the node's release lacks that route.
  */
 import type { ClusterJson, MemberJson, StopVerdictJson } from '../common/cluster-json.js'
 import { hostName } from '../common/core-names.js'
 import { RotundaError } from '../common/errors.js'
+import { type BucketQuorums, type OwnerLists, Remaining } from './bucket-quorums.js'
 import { joinNames } from './members.js'
 import { type Ask, type SurveyedMember, supportsMemberProxy, surveyMembers, type View } from './survey.js'
 
@@ -16,11 +18,8 @@ export interface StopRequest {
   readonly zones: readonly string[]
 }
 
-/**
- * By partition: the ids of the owners that reads ask, then the other lists of a moving partition. Those only have to
- * take writes.
- */
-export type OwnerLists = readonly (readonly (readonly string[])[])[]
+const ACCEPT_IT =
+  'every partition keeps a majority: change these properties first, or let such requests fail with --majority-only'
 
 /** Throws NOT_FOUND for an unknown member or zone. */
 export async function judgeStop(
@@ -28,6 +27,7 @@ export async function judgeStop(
   own: View,
   partitions: OwnerLists,
   ask: Ask,
+  buckets: readonly BucketQuorums[] = [],
 ): Promise<StopVerdictJson> {
   const { cluster } = own
   if (cluster.waitsFor != null) {
@@ -46,17 +46,28 @@ export async function judgeStop(
   const short = partitions.filter((lists) =>
     lists.some((owners, index) => !isMajority(owners, (id) => (index === 0 ? complete : up).has(id))),
   )
-  if (short.length === 0) return { okToStop: true, members, reasons: [], waitingHelps: true }
+  const causesAmong = (needed: ReadonlySet<string>) =>
+    cluster.members
+      .filter(({ id }) => needed.has(id) && !going.has(id) && !complete.has(id))
+      .map(({ id, name }) => {
+        const member = staying.find((one) => one.id === id)
+        return `${name} ${member === undefined ? 'is removed, and its partitions are still being copied' : whyNotComplete(member)}`
+      })
+      .sort()
+  if (short.length === 0) {
+    const unserved = new Remaining(cluster.members, up, complete).unserved(buckets, partitions)
+    if (unserved.length === 0) return { okToStop: true, members, reasons: [], waitingHelps: true }
+    const all = new Set(staying.map(({ id }) => id))
+    const waitingHelps =
+      partitions.some((lists) => lists.length > 1) ||
+      new Remaining(cluster.members, all, all).unserved(buckets, partitions).length === 0
+    const lacks = unserved.map((text) => `without ${joinNames(members)}, ${text}`)
+    const causes = waitingHelps ? causesAmong(new Set(partitions.flat(2))) : [ACCEPT_IT]
+    return { okToStop: false, members, reasons: [...lacks, ...causes], waitingHelps }
+  }
 
   const lack = `without ${joinNames(members)}, ${short.length} of ${partitions.length} partitions have no majority of owners that are up and complete`
-  const needed = new Set(short.flat(2))
-  const causes = cluster.members
-    .filter(({ id }) => needed.has(id) && !going.has(id) && !complete.has(id))
-    .map(({ id, name }) => {
-      const member = staying.find((one) => one.id === id)
-      return `${name} ${member === undefined ? 'is removed, and its partitions are still being copied' : whyNotComplete(member)}`
-    })
-    .sort()
+  const causes = causesAmong(new Set(short.flat(2)))
   // The owners of a moving partition will change.
   const waitingHelps = short.every(
     (lists) => lists.length > 1 || isMajority(lists[0]!, (id) => !going.has(id)),

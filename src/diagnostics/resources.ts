@@ -1,6 +1,7 @@
 /** Checks of each host: open files, network exposure, memory, CPU, disk and certificates. */
 
 import type { ConditionJson } from '../common/cluster-json.js'
+import { hostName } from '../common/core-names.js'
 import { limits } from '../common/limits.js'
 import { bytesText, duration } from './amounts.js'
 import { fileBudget } from './file-budget.js'
@@ -145,7 +146,7 @@ function secondsLeft({ freeBytes, floorBytes, shrinking }: ConditionJson['storag
 }
 
 /** Reports only the first condition that holds, since each also shows up in the later ones. */
-export const disk = perHost(({ name, incomplete }, { storage }) => {
+export const disk = perHost(({ name, incomplete }, { storage }, { isOnlyCopy }) => {
   const { state, stalledSeconds, tablesDamaged, rowsDamaged, fences } = storage
   if (state !== 'open')
     // A full disk also fences storage; `freeSpace` reports that.
@@ -162,6 +163,12 @@ export const disk = perHost(({ name, incomplete }, { storage }) => {
       urgency: 'now',
       problem: `${name}'s disk has not finished a write for ${duration(stalledSeconds)}`,
       remedy: 'Look at the disk and at what else writes to it; no partition moves to or from it meanwhile',
+    }
+  if (tablesDamaged > 0 && isOnlyCopy)
+    return {
+      urgency: 'now',
+      problem: `${name} has a damaged table, and no other member has its keys: some reads, all listings and backups fail`,
+      remedy: `Give up the rows that cannot be read: rotunda repair ${hostName(name)}. Then restore them from a backup, as the doctor will say (docs/storage.md#a-damaged-table-on-a-single-node)`,
     }
   if (tablesDamaged > 0)
     return {

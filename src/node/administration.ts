@@ -159,6 +159,18 @@ export interface Viewed {
   readonly cluster: ClusterView
 }
 
+export interface RepairRequest {
+  /** The id of the process to repair. Default: this one. */
+  readonly member: string | undefined
+  readonly deadlineMs: number
+}
+
+export interface Repaired {
+  readonly status: 'ok'
+  /** The damaged tables that were set aside. */
+  readonly tables: number
+}
+
 export interface CopyRequest {
   /** The id of the member to ask. Default: this node. */
   readonly member?: string | undefined
@@ -248,6 +260,8 @@ export interface Administration {
   changeToken(request: TokenChange, done: (outcome: TokenChanged | Failure) => void): void
   /** The cluster as another member sees it. */
   view(request: ViewRequest, done: (outcome: Viewed | Failure) => void): void
+  /** Gives up the unreadable rows of a process that has the only copy of its keys. */
+  repair(request: RepairRequest, done: (outcome: Repaired | Failure) => void): void
   /** Reads a page of a member's rows for a backup. */
   copy(request: CopyRequest, done: (outcome: CopiedRange | Failure) => void): void
   /** Writes rows from a backup into the cluster. */
@@ -267,6 +281,6 @@ export interface Administration {
   ownerLists(): readonly (readonly (readonly string[])[])[]
   health(): Health
   /** Why this member is not settled (health/settling.ts); empty if it is. */
-  unsettled(): readonly string[]
+  unsettled(isForReadiness?: boolean): readonly string[]
   measurements(): Measurements
 }

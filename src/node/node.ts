@@ -30,6 +30,8 @@ import type {
   Planned,
   PlanRequest,
   Recorded,
+  Repaired,
+  RepairRequest,
   Restored,
   RestoreRequest,
   TokenChange,
@@ -365,6 +367,12 @@ export class RotundaNode implements Database {
     else running.backups.view(request, done)
   }
 
+  repair(request: RepairRequest, done: (outcome: Repaired | Failure) => void): void {
+    const running = this.#serving()
+    if (running === undefined) done(this.#notReady)
+    else running.backups.repair(request, done)
+  }
+
   copy(request: CopyRequest, done: (outcome: CopiedRange | Failure) => void): void {
     const running = this.#serving()
     if (running === undefined) done(this.#notReady)
@@ -432,8 +440,9 @@ export class RotundaNode implements Database {
     return ring?.owners.map((_, partition) => ring.listsOf(partition)) ?? []
   }
 
-  unsettled(): readonly string[] {
-    return this.#running?.settling.reasons ?? this.#unready()
+  unsettled(isForReadiness = false): readonly string[] {
+    const settling = this.#running?.settling
+    return (isForReadiness ? settling?.reasonsForReadiness : settling?.reasons) ?? this.#unready()
   }
 
   health(): Health {

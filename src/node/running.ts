@@ -342,7 +342,11 @@ export class RunningNode implements NodeServices {
       membership,
       peers,
       unready,
-      damage: () => ({ tables: guard.stats.tablesDamaged, rows: this.rebuilder.suspectRows }),
+      // An only copy waits for nothing, and its clients have no other node for its readable keys.
+      damage: () =>
+        membership.ring.n === 1
+          ? { tables: 0, rows: 0 }
+          : { tables: guard.stats.tablesDamaged, rows: this.rebuilder.suspectRows },
       hasHintsFor: (peer) => hintReplay.hasHintsFor(peer),
       wireWith,
       send,

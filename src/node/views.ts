@@ -223,7 +223,9 @@ export function warningsOf(guard: StorageGuard, membership: Membership, rowsToRe
   const warnings: string[] = []
   if (guard.stats.tablesDamaged > 0)
     warnings.push(
-      'a table of the database is damaged: this node refuses listings and anti-entropy until table repair has removed it, which needs all other owners of its keys to be up; if they are, and this stays, rebuild the node',
+      membership.ring.n === 1
+        ? 'a table of the database is damaged, and no other node has its keys: some reads, all listings and backups fail until "rotunda repair"; restore a backup after that'
+        : 'a table of the database is damaged: this node refuses listings and anti-entropy until table repair has removed it, which needs all other owners of its keys to be up; if they are, and this stays, rebuild the node',
     )
   if (guard.refusal(false) === 'full')
     warnings.push('free disk space is below --free-space-floor: this node takes no rows until there is more')

@@ -16,6 +16,8 @@ import { choice, type Field, familyCodec, record, rest, shortBytes, text, u32, u
 export type MemberRequest =
   /** How it sees the cluster. */
   | { readonly kind: 'view' }
+  /** Set its damaged tables aside, from wire version 14 on. */
+  | { readonly kind: 'repair' }
   /** A page of its rows, for a backup. */
   | {
       readonly kind: 'rows' | 'digests' | 'kept'
@@ -58,7 +60,7 @@ export interface ProxyAck {
 export type ProxyMessage = ProxyRequest | ProxyAnswer | ProxyAck
 
 /** The order is the wire's: append only. */
-const KINDS = ['view', 'rows', 'digests', 'kept', 'restore'] as const
+const KINDS = ['view', 'rows', 'digests', 'kept', 'restore', 'repair'] as const
 const HISTORY_BYTES = 16
 
 /** A bound may be one byte longer than a row key, to name the successor of the longest key. */
@@ -76,11 +78,11 @@ const request: Field<MemberRequest> = {
   write(writer, asked) {
     writer.u8(KINDS.indexOf(asked.kind))
     if (asked.kind === 'restore') restore.write(writer, asked)
-    else if (asked.kind !== 'view') range.write(writer, asked)
+    else if (asked.kind !== 'view' && asked.kind !== 'repair') range.write(writer, asked)
   },
   read(body) {
     const kind = readChoice(body, KINDS)
-    if (kind === 'view') return { kind }
+    if (kind === 'view' || kind === 'repair') return { kind }
     if (kind === 'restore') return { kind, ...restore.read(body) }
     const { from, to } = range.read(body)
     if (to.length > BOUND_BYTES) throw new WireError('the border of a range is longer than any row key')
@@ -124,4 +126,15 @@ export function decodeRestored(body: Uint8Array): RestoredCounts & { readonly st
   const reader = new ByteReader(body)
   const [written, known, held, failed] = [reader.u32(), reader.u32(), reader.u32(), reader.u32()]
   return { status: 'ok', written, known, held, failed }
+}
+
+export function encodeRepaired(tables: number): Uint8Array {
+  const writer = new ByteWriter(4)
+  writer.u32(tables)
+  return writer.take()
+}
+
+/** Throws WireError. */
+export function decodeRepaired(body: Uint8Array): { readonly status: 'ok'; readonly tables: number } {
+  return { status: 'ok', tables: new ByteReader(body).u32() }
 }

@@ -147,6 +147,9 @@ export const WIRE_OF_CLUSTER_TIME = 13
 /** From this wire version on members list ranges of keys, in both directions and with values. */
 export const WIRE_OF_RANGES = 13
 
+/** From this wire version on a proxied request can ask for the repair of damaged tables. */
+export const WIRE_OF_REPAIR_REQUESTS = 14
+
 /** From this wire version on members accept narrow tokens. */
 export const WIRE_OF_NARROW_TOKENS = 13
 /** From this version on, members decrypt the watch cursors of narrow tokens. */

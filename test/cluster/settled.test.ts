@@ -91,3 +91,44 @@ test('a node that restarts is settled once it has the writes that it missed', as
   const found = await Promise.all(keys.map((key) => n2.request('GET', `${key}?r=1`)))
   t.is(found.filter(({ status }) => status === 200).length, keys.length)
 })
+
+test('the steps for a site that is gone for good leave the other site in service', async (t) => {
+  t.timeout(180_000)
+  const flags = ['--n', '4', '--partitions', '16']
+  const { nodes } = await TestCluster.prepare(t, { nodes: 6, flags, byList: true })
+  const [east, west] = [nodes.slice(0, 3), nodes.slice(3)]
+  const [n1] = nodes as [TestNode]
+  const run = (...args: string[]) => rotunda([...args, '--url', n1.url])
+  const passing = async (path: string) =>
+    (await Promise.all(east.map((node) => node.passes(path)))).filter(Boolean).length
+  for (const node of nodes) node.launch('--zone', east.includes(node) ? 'east' : 'west')
+  await until(
+    'all have joined',
+    async () => {
+      const view = await n1
+        .json<{ members: unknown[]; transfers: number }>('/v1/cluster')
+        .catch(() => undefined)
+      return view?.members.length === 6 && view.transfers === 0
+    },
+    90_000,
+  )
+  await n1.request('PUT', '/v1/buckets/all', { body: '{"w":"all","sloppy":false}' })
+  t.regex((await okToStop(n1, 'n2', '--wait')).join(), /^1,.*w=all with sloppy=false of the bucket "all"/s)
+  t.like(await okToStop(n1, 'n2', '--majority-only', '--wait'), [0])
+  const keys = Array.from({ length: 20 }, (_, index) => `/v1/kv/b/k${index}`)
+  for (const key of keys) await n1.request('PUT', `${key}?w=all`, { body: key })
+
+  await Promise.all(west.map((node) => node.kill()))
+  // It holds the move up.
+  east[2]!.signal('SIGSTOP')
+  await until('they are removed', async () => (await run('remove', 'n4,n5,n6', '--force')).code === 0)
+  t.regex((await run('ring', 'copies', '3')).stderr, /still moving .* With --wait/)
+  t.is(await asked(n1, 'member=n2&timeout=100'), 409)
+  t.false(await n1.isSettled())
+  const lowered = run('ring', 'copies', '3', '--wait')
+  east[2]!.signal('SIGCONT')
+  t.like(await lowered, { code: 0 })
+  await until('all are settled', async () => (await passing('/health/settled')) === 3)
+  t.is(await passing('/health/settled?probe=readiness'), 3)
+  for (const key of keys) t.is(`${(await n1.request('GET', `${key}?r=all`)).body}`, key)
+})

@@ -15,6 +15,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'ava'
 import { TestCluster } from './cluster.js'
 import { http, kv } from './http.js'
+import { rotunda } from './run.js'
 import { BUCKET, fileOf, keysOf, putAll, recorded, wrong } from './stored.js'
 import type { TestNode } from './test-node.js'
 import { canTrace, Tracer } from './tracer.js'
@@ -127,6 +128,7 @@ test.serial(
     const { ready, warnings } = await n3.json<{ ready: boolean; warnings: string[] }>('/health/ready')
     t.true(ready)
     t.regex(warnings.join(), /a table of the database is damaged/)
+    t.regex((await rotunda(['repair', 'n3', '--url', n3.url])).stderr, /repairs itself/)
     t.is(await n3.metric('storage_tables_mended_total'), 0)
 
     n2.launch()
@@ -148,26 +150,53 @@ test.serial(
   },
 )
 
-test.serial(
-  'a node alone leaves a damaged table where it is: what it cannot read it does not call missing',
-  async (t) => {
-    const cluster = await TestCluster.start(t, { nodes: 1, flags: ['--engine', 'rocksdb'] })
-    const [n1] = cluster.nodes as [TestNode]
-    const keys = keysOf('key', 200)
-    await putAll(n1, keys)
-    await n1.stop()
-    n1.launch()
-    await cluster.untilWhole()
-    damage(fileOf(n1, /\.sst$/))
-    await n1.request('GET', `/v1/kv/${BUCKET}`)
-    await until('n1 says so', async () => (await n1.metric('storage_tables_damaged')) === 1)
-    await sleep(3_000)
-    t.is(await n1.metric('storage_tables_mended_total'), 0)
-    const answers = new Set<number>()
-    for (const key of keys) answers.add((await http('GET', kv(n1.url, BUCKET, key))).status)
-    t.true(answers.has(200) && !answers.has(404), [...answers].join())
-  },
-)
+for (const cores of [1, 2])
+  test.serial(
+    `a node alone keeps a damaged table and its clients, until repair and a backup make it whole (${cores} cores)`,
+    async (t) => {
+      t.timeout(180_000)
+      const flags = ['--engine', 'rocksdb', '--cores', `${cores}`]
+      const cluster = await TestCluster.prepare(t, { nodes: 1, flags })
+      const [n1] = cluster.nodes as [TestNode]
+      const run = (...args: string[]) => rotunda([...args, '--url', n1.url])
+      const night = join(cluster.directory, 'night')
+      n1.launch()
+      await until('all processes have their partitions', async () => {
+        const view = await n1
+          .json<{ members: unknown[]; transfers: number }>('/v1/cluster')
+          .catch(() => undefined)
+        return view?.members.length === cores && view.transfers === 0 && (await n1.isSettled())
+      })
+      const keys = keysOf('key', 400)
+      await putAll(n1, keys)
+      t.like(await run('backup', night), { code: 0 })
+      await n1.stop()
+      n1.launch()
+      await n1.untilSettled()
+      t.regex(`${(await run('repair', 'n1')).stdout}`, /knows of no damaged table/)
+      await putAll(n1, ['later'])
+      damage(fileOf(n1, /\.sst$/, cores))
+      const answers = new Set<number>()
+      for (const key of keys) answers.add((await http('GET', kv(n1.url, BUCKET, key))).status)
+      t.true(answers.has(200) && answers.has(503) && !answers.has(404), [...answers].join())
+      await until('the doctor says so', async () =>
+        /rotunda repair n1\. .* backup/.test(`${(await run('doctor')).stdout}`),
+      )
+      t.true(await n1.isSettled())
+      t.regex((await run('backup', `${night}-2`)).stderr, /STORAGE_DAMAGED/)
+      t.is((await n1.request('GET', `/v1/kv/${BUCKET}`)).status, 503, 'the table is still there')
+
+      t.regex(`${(await run('repair', 'n1')).stdout}`, /has moved 1 damaged table/)
+      await until('the loss is reported', async () =>
+        /Data may be lost/.test(`${(await run('doctor')).stdout}`),
+      )
+      t.like(await run('restore', night, '--allow-reaped'), { code: 0 })
+      t.like(await run('acknowledge-loss', 'n1'), { code: 0 })
+      t.deepEqual(await wrong(n1, [...keys, 'later']), [])
+      t.like(await run('backup', `${night}-3`), { code: 0 })
+      t.notRegex(`${(await run('doctor')).stdout}`, /damaged table|be lost/)
+    },
+  )
 
 test.serial('a start that cannot read who it is names the damage and what to do', async (t) => {
   const cluster = await TestCluster.start(t, { flags: ['--engine', 'rocksdb'] })

@@ -30,8 +30,8 @@ export async function wrong(node: TestNode, keys: readonly string[]): Promise<st
 }
 
 /** The largest file of its database with such a name. */
-export function fileOf(node: TestNode, name: RegExp): string {
-  const rows = join(node.setup.directory, 'rows')
+export function fileOf(node: TestNode, name: RegExp, core = 1): string {
+  const rows = join(node.setup.directory, core === 1 ? '' : `core-${core}`, 'rows')
   const paths = readdirSync(rows)
     .filter((each) => name.test(each))
     .map((each) => join(rows, each))

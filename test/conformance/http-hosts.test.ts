@@ -112,3 +112,11 @@ test('nothing else is answered without a Host', async (t) => {
   for (const path of ['/v1/kv/b/k', '/metrics', '/healthy', '/x/health/live'])
     t.is(codeOf(await server.exchangeBytes(`GET ${path} HTTP/1.0\r\n\r\n`)), 'BAD_HOST', path)
 })
+
+test('Kubernetes gets the check for readiness, also from a manifest without the parameter', async (t) => {
+  const server = await TestServer.during(t)
+  server.database.unsettled = (isForReadiness) => (isForReadiness ? [] : ['it takes over'])
+  t.is((await server.get('/health/settled')).status, 503)
+  t.is((await server.get('/health/settled?probe=readiness')).status, 200)
+  t.is((await server.get('/health/settled', { 'user-agent': 'kube-probe/1.35' })).status, 200)
+})

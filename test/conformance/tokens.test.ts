@@ -59,6 +59,7 @@ const ROUTES_NEED: Readonly<Record<string, Permission>> = {
   'POST /v1/cluster/zone': 'admin',
   'POST /v1/cluster/split': 'admin',
   'POST /v1/cluster/copies': 'admin',
+  'POST /v1/cluster/repair': 'admin',
   'POST /v1/cluster/acknowledge-loss': 'admin',
   'GET /v1/cluster/backup': 'admin',
   'GET /v1/cluster/backup/buckets': 'admin',

@@ -301,6 +301,10 @@ export class MemoryDatabase implements Database {
 
   answered(): void {}
 
+  repair(_request: unknown, done: Done<{ readonly status: 'ok'; readonly tables: number }>): void {
+    setImmediate(() => done({ status: 'ok', tables: 0 }))
+  }
+
   acknowledgeLoss(_request: unknown, done: Done<{ readonly status: 'ok' }>): void {
     setImmediate(() => done({ status: 'ok' }))
   }
@@ -347,7 +351,7 @@ export class MemoryDatabase implements Database {
     return this.ring().owners.map(() => [[NODE_ID]])
   }
 
-  unsettled(): readonly string[] {
+  unsettled(_isForReadiness?: boolean): readonly string[] {
     return this.state.reasons
   }
 

@@ -74,7 +74,7 @@ test('every setting can be given as flag, as variable and as key, and means the 
     forceKeep: 'true', adopt: 'true', noRevive: 'true',
     series: 'true', keep: '7d', overdueAfter: '3h', verify: 'true', from: 'b', at: '2030-01-31', bucket: 'b', overwrite: 'true',
     writtenAfter: '2030-01-31', prune: 'true', into: 'c', restoreAtomic: 'true', dryRun: 'true',
-    allowReaped: 'true', salvage: 'true', force: 'true', replace: 'n2', wait: 'true', waitToStop: 'true', stopZones: 'z', transferRate: '1MiB', transfers: '5',
+    allowReaped: 'true', salvage: 'true', force: 'true', replace: 'n2', wait: 'true', waitToStop: 'true', stopZones: 'z', majorityOnly: 'true', transferRate: '1MiB', transfers: '5',
     allowHost: 'rotunda,rotunda.prod', keepAlive: '650', drain: '9', allowOrigin: 'https://shop.example,*',
     devListen: '0.0.0.0', key64: 'true', conflicts: 'true', prefix: 'a', limit: '5', replaceValue: 'true', newCluster: 'true',
     peerLinks: 'clear', tlsCert: 'c.pem', tlsKey: 'k.pem', ca: 'ca.pem', tlsClientCa: 'ca.pem', tlsClientAuth: 'optional',

@@ -1,6 +1,7 @@
 import test from 'ava'
 import type { ClusterJson, MemberJson } from '../../src/common/cluster-json.js'
-import { judgeStop, type OwnerLists } from '../../src/diagnostics/ok-to-stop.js'
+import type { BucketQuorums, OwnerLists } from '../../src/diagnostics/bucket-quorums.js'
+import { judgeStop } from '../../src/diagnostics/ok-to-stop.js'
 import { rotunda } from '../cluster/run.js'
 import { errorBody, isOneLine, json, node, type Reply } from './answering-server.js'
 
@@ -12,6 +13,7 @@ interface Told {
   readonly lists?: OwnerLists
   readonly zones?: readonly string[]
   readonly n?: number
+  readonly buckets?: readonly BucketQuorums[]
 }
 
 const FIVE: OwnerLists = [[['a', 'b', 'c']], [['b', 'c', 'd']], [['c', 'd', 'e']]]
@@ -19,7 +21,7 @@ const SETTLED = { reasons: [], unsettled: [], storage: { tablesDamaged: 0 } }
 
 function judge(
   names: readonly string[],
-  { gossip = {}, own = {}, lists = FIVE, zones = [], n = 3 }: Told = {},
+  { gossip = {}, own = {}, lists = FIVE, zones = [], n = 3, buckets }: Told = {},
 ) {
   const viewOf = (self: string) => {
     const members = [...new Set([...'abcde', ...Object.keys(gossip)])].map((name) => ({
@@ -31,8 +33,12 @@ function judge(
     const cluster = { self, n, members, condition: { ...SETTLED, ...own[self]?.condition } }
     return { cluster: cluster as unknown as ClusterJson, askedMs: 0, answeredMs: 0 }
   }
-  return judgeStop({ members: names, zones }, viewOf('a'), lists, async (id) =>
-    own[id!] === null ? undefined : viewOf(id!),
+  return judgeStop(
+    { members: names, zones },
+    viewOf('a'),
+    lists,
+    async (id) => (own[id!] === null ? undefined : viewOf(id!)),
+    buckets,
   )
 }
 
@@ -82,6 +88,43 @@ for (const [what, [told, reason]] of Object.entries(UNCOUNTED))
       waitingHelps: true,
     })
   })
+
+/** Each partition is on the first two members of each zone. */
+function inSites(sites: readonly string[], properties: BucketQuorums['properties'], copies = 2): Told {
+  const gossip = Object.fromEntries(sites.flatMap((zone) => [...zone].map((name) => [name, { zone }])))
+  const owners = sites.flatMap((zone) => [...zone.slice(0, copies)])
+  return { gossip, lists: [[owners]], n: owners.length, buckets: [{ bucket: 'shop', properties }] }
+}
+
+test('members may stop only if every bucket can meet its own quorums', async (t) => {
+  const cases: [Told, string, boolean][] = [
+    [inSites(['abc', 'de'], { r: 'local', w: 'local', sloppy: false }), 'a', true],
+    [inSites(['abc', 'de'], { r: 'local', w: 'local' }), 'd', true],
+    [inSites(['ab', 'cd', 'ef'], { r: 'local' }), 'ab', true],
+    [inSites(['abg', 'cd', 'ef'], { r: 'local' }), 'ab', false],
+    [inSites(['ab', 'cd', 'e'], { r: 'local' }, 1), 'a', false],
+    [inSites(['ab', 'cd', 'e'], { r: 'local' }, 1), 'e', true],
+    [inSites(['abcde'], { w: 'all' }, 3), 'a', true],
+    [inSites(['abcde'], { w: 'all' }, 3), 'ade', false],
+    [inSites(['abcde'], { w: 3, sloppy: false }, 3), 'a', false],
+    [inSites(['abcde'], { r: 'one', w: 2, sloppy: false }, 3), 'a', true],
+    [inSites(['abcd', 'e'], { w: 'zones' }), 'a', true],
+    [inSites(['abcd', 'e'], { w: 'zones' }), 'e', false],
+  ]
+  for (const [told, names, okToStop] of cases)
+    t.like(await judge([...names], told), { okToStop, waitingHelps: okToStop }, JSON.stringify([told, names]))
+  t.is(
+    (await judge(['a'], inSites(['abcde'], { w: 'all', sloppy: false }, 3))).reasons[0],
+    'without a, 1 of 1 partitions cannot meet w=all with sloppy=false of the bucket "shop"',
+  )
+})
+
+test('a bucket that lacks only a member that is down is waited for', async (t) => {
+  const told = inSites(['abg', 'cd', 'ef'], { w: 'local', sloppy: false })
+  const verdict = await judge(['a'], { ...told, own: { b: null } })
+  t.like(verdict, { okToStop: false, waitingHelps: true })
+  t.is(verdict.reasons[1], 'b does not answer')
+})
 
 test('the processes of a member stop together', async (t) => {
   const told = { gossip: { 'b/2': {}, c: { liveness: 'down' } }, lists: [[['a', 'b/2', 'c']]] } as const

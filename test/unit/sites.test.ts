@@ -80,6 +80,12 @@ function zonesOf(members: readonly string[]): Zones {
   return Zones.of(members.map((member) => ({ ...fixed, member, zone: member[0]! })))
 }
 
+function remove(cluster: ScriptedCluster, host: SimHost, member: string, force = false) {
+  return cluster.ask<Changed>(host, (node, deadlineMs, done) =>
+    node.change({ kind: 'remove', member, force, deadlineMs }, done),
+  )
+}
+
 function setBucket(cluster: ScriptedCluster, host: SimHost, properties: Partial<BucketView>) {
   return cluster.ask<{ status: 'ok' }>(host, (node, deadlineMs, done) =>
     node.setBucket({ bucket: BUCKET, properties, deadlineMs }, done),
@@ -164,6 +170,7 @@ for (const [zones, n, sloppy] of [
     // The node that was down never hears of what it missed.
     cluster.filter(({ type }, _, to) => type === 'replicaWrite' && to === second)
     cluster.kill([second])
+    cluster.wait(1_000)
     for (const key of KEYS) {
       for (const kind of KINDS)
         t.like(
@@ -228,12 +235,67 @@ test('writes with w=zones survive the loss of the zone that took them, and its r
   cluster.wait(10_000)
   t.is(told(write(cluster, lost[0]!, 'late', { w: 'zones' })), 'QUORUM_UNMET, written: no')
   cluster.kill(lost)
-  for (const { name: member } of lost)
-    cluster.ask(left[0]!, (node, deadlineMs, done) =>
-      node.change({ kind: 'remove', member, force: true, deadlineMs }, done),
-    )
+  t.is(told(remove(cluster, left[0]!, 'n1,n2,n3', true)), 'ok')
   cluster.settle(left)
   for (const key of KEYS) t.true(cluster.has(left[1]!, key, 'one'))
+})
+
+test('several members are removed together, or none of them', (t) => {
+  const cluster = ScriptedCluster.inSites('aabbcc', 1)
+  const [n1, n2, , , n5, n6] = cluster.hosts as [SimHost, SimHost, SimHost, SimHost, SimHost, SimHost]
+  const removed = () => n1.node!.cluster().members.filter(({ status }) => status === 'removed').length
+  cluster.kill([n5])
+  cluster.cut([n1], [n6])
+  cluster.wait(10_000)
+  t.like(remove(cluster, n1, 'n5,n2'), { code: 'BAD_PARAM' })
+  t.like(remove(cluster, n1, 'n5,n9'), { code: 'NOT_FOUND' })
+  t.regex((remove(cluster, n1, 'n5,n6') as Failure).message!, /^n6 is alive: n\d reaches it/)
+  t.is(removed(), 0)
+  cluster.kill([n6])
+  cluster.wait(10_000)
+  t.is(told(remove(cluster, n2, 'n5,n6')), 'ok')
+  cluster.until('n1 has heard', () => removed() === 2)
+})
+
+test('a removal of several members says what they take along together', (t) => {
+  const cluster = ScriptedCluster.inSites('aaaaa', 1, { n: 2 })
+  const [n1] = cluster.hosts as [SimHost]
+  cluster.kill(cluster.hosts.slice(3))
+  cluster.wait(10_000)
+  const { loss } = n1.node!.plan({ kind: 'remove', member: 'n4,n5' }) as Planned
+  t.true(loss!.partitions > 0)
+  t.like(remove(cluster, n1, 'n4,n5'), { status: 'ok', loss })
+  cluster.settle(cluster.hosts.slice(0, 3))
+  cluster.ask(n1, (node, deadlineMs, done) => node.acknowledgeLoss({ member: 'n4,n5', deadlineMs }, done))
+  t.deepEqual(n1.node!.cluster().condition!.losses, [])
+})
+
+test('all members of a new cluster settle, also one that was told of hints before it had joined', (t) => {
+  const cluster = ScriptedCluster.formed(5, { partitions: 64 })
+  cluster.wait(2_000)
+  t.deepEqual(
+    cluster.hosts.flatMap(({ node }) => node!.unsettled()),
+    [],
+  )
+})
+
+test('members that take over from a removed one are not settled, and two of them tell a readiness probe', (t) => {
+  const cluster = ScriptedCluster.formed(5, { partitions: 64 })
+  const left = cluster.hosts.slice(0, 4)
+  const unsettled = (isForReadiness: boolean) =>
+    left.filter(({ node }) => node!.unsettled(isForReadiness).length > 0).length
+  for (const key of KEYS) cluster.write(left[0]!, 'put', key)
+  cluster.kill(cluster.hosts.slice(4))
+  cluster.wait(10_000)
+  t.is(unsettled(false), 0)
+  cluster.filter(({ type }) => type === 'treeRoots')
+  t.is(told(remove(cluster, left[0]!, 'n5')), 'ok')
+  cluster.wait(5_000)
+  t.deepEqual([unsettled(false), unsettled(true)], [4, 2])
+  t.regex(left[0]!.node!.unsettled().join(), /takes over from a removed member/)
+  cluster.filter()
+  cluster.settle(left)
+  t.deepEqual([unsettled(false), unsettled(true)], [0, 0])
 })
 
 test('while a key moves, a local write needs the majority of its zone in each list', (t) => {

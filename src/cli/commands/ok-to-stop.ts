@@ -19,11 +19,16 @@ const UNREACHABLE_MS = 15_000
 const UNAVAILABLE = [429, 502, 503, 504]
 
 export async function okToStop({ settings, operands: members }: Invocation): Promise<number> {
-  const { url, timeout, stopZones: zones, waitToStop } = settings
+  const { url, timeout, stopZones: zones, waitToStop, majorityOnly } = settings
   if (members.length + zones.length === 0)
     throw new UsageError('ok-to-stop needs NAME or --zone; usage: rotunda ok-to-stop NAME… [--zone ZONE]')
   for (let toldMs = Number.NEGATIVE_INFINITY; ; await sleep(POLL_MS)) {
-    const verdict = await verdictOf({ members, zones }, url, timeout, waitToStop ? UNREACHABLE_MS : 0)
+    const verdict = await verdictOf(
+      { members, zones, majorityOnly },
+      url,
+      timeout,
+      waitToStop ? UNREACHABLE_MS : 0,
+    )
     if (verdict.okToStop || !waitToStop || !verdict.waitingHelps) {
       await (settings.json ? printJson(verdict) : printLine(verdictText(verdict)))
       return verdict.okToStop ? 0 : 1
@@ -43,7 +48,7 @@ function verdictText({ okToStop, members, reasons }: StopVerdictJson): string {
 }
 
 async function verdictOf(
-  request: StopRequest,
+  request: StopRequest & { readonly majorityOnly: boolean },
   url: URL,
   timeoutMs: number | undefined,
   patienceMs: number,
@@ -51,6 +56,7 @@ async function verdictOf(
   const query = {
     member: request.members.join() || undefined,
     zone: request.zones.join() || undefined,
+    majorityOnly: request.majorityOnly ? 'true' : undefined,
     timeout: timeoutMs?.toString(),
   }
   const untilMs = performance.now() + patienceMs
@@ -66,6 +72,9 @@ async function verdictOf(
   const { code, message } = errorBody(answer) ?? {}
   if (message === NOTHING_AT_PATH || message === ERRORS.NOT_FOUND.sentence)
     return judgeHere(request, url, timeoutMs)
+  // 0.3.0 looks at nothing but majorities, and lacks the parameter.
+  if (request.majorityOnly && message?.startsWith('Unknown parameter "majorityOnly"'))
+    return verdictOf({ ...request, majorityOnly: false }, url, timeoutMs, patienceMs)
   const status = code === 'NOT_OK_TO_STOP' ? 200 : answer.status
   const { okToStop, members, reasons, waitingHelps } = json<StopVerdictJson>({ ...answer, status }, url, [
     'okToStop',

@@ -89,7 +89,7 @@ export class BackupReader {
     const range = { ...rangeOf(request), maxBytes: limits.backupPageBytes }
     guard.scan(range, ({ rows, next, damaged, failed }) => {
       this.#spend(rows.length)
-      if (failed) return done(UNREADABLE)
+      if (failed) return done(this.#unreadable)
       // The ring changed during the scan, so the page belongs to neither ring. Read it again.
       if (digestText(membership.ring.digest) !== ring) return this.#wait(request, done)
       const incomplete = membership.own.incomplete || damaged || rows.some(lacksVersions)
@@ -103,7 +103,7 @@ export class BackupReader {
   #scanFallbacks(request: CopyRequest, done: Done): void {
     this.#deps.guard.scanRecords('fallback', rangeOf(request), ({ records, next, damaged, failed }) => {
       this.#spend(records.length)
-      if (failed) return done(UNREADABLE)
+      if (failed) return done(this.#unreadable)
       const kept = records.map(({ key, value }) => ({ rowKey: key, object: fallbackObject(value) }))
       const incomplete = damaged || kept.some(({ object }) => object === undefined)
       // An owner's record holds no row: its hints refer to its own.
@@ -112,6 +112,13 @@ export class BackupReader {
       )
       this.#sendPage(request, { rows, next, incomplete }, done)
     })
+  }
+
+  /** An only copy keeps its damaged table until an operator acts, so asking again is of no use. */
+  get #unreadable(): Failure {
+    const { guard, membership } = this.#deps
+    const lasts = guard.stats.tablesDamaged > 0 && membership.ring.n === 1
+    return lasts ? { status: 'error', code: 'STORAGE_DAMAGED' } : UNREADABLE
   }
 
   #spend(rows: number): void {

@@ -7,14 +7,22 @@ import { knowsBackupOf, withBackup } from '../../protocol/backup/last-backup.js'
 import { presentMembers } from '../../protocol/membership/state.js'
 import { type CopiedRow, decodeRows, encodeRows, rowBytes } from '../../wire/backup-rows.js'
 import { WireError } from '../../wire/bytes.js'
-import { decodeRestored, encodeRestored, RESTORED } from '../../wire/member-proxy.js'
+import {
+  decodeRepaired,
+  decodeRestored,
+  encodeRepaired,
+  encodeRestored,
+  RESTORED,
+} from '../../wire/member-proxy.js'
 import type { MemberRequest } from '../../wire/messages.js'
-import { WIRE_OF_DRY_RESTORES } from '../../wire/versions.js'
+import { WIRE_OF_DRY_RESTORES, WIRE_OF_REPAIR_REQUESTS } from '../../wire/versions.js'
 import type {
   BackupRecord,
   CopiedRange,
   CopyRequest,
   Recorded,
+  Repaired,
+  RepairRequest,
   Restored,
   RestoreRequest,
   Viewed,
@@ -40,6 +48,11 @@ const NO_DRY_RUN: Failure = {
   status: 'error',
   code: 'NOT_READY',
   message: 'A dry run of a restore works once every member is upgraded, and one still runs an older build.',
+}
+const NO_REPAIR: Failure = {
+  status: 'error',
+  code: 'NOT_PASSED_ON',
+  message: 'That member is down, or runs a release before 0.4.0; nothing was done.',
 }
 const NOT_RECORDED: Failure = { status: 'error', code: 'TIMEOUT' }
 const NOTHING = new Uint8Array(0)
@@ -119,6 +132,18 @@ export class Backups implements Service, Pick<Database, 'copy' | 'restore' | 'vi
       )
   }
 
+  repair({ member, deadlineMs }: RepairRequest, done: Done<Repaired>): void {
+    const { tableRepair, membershipService } = this.#running
+    this.#running.enter()
+    const other = this.#other(member)
+    if (other === undefined) tableRepair.begin(deadlineMs, done)
+    else if (membershipService.versions.wireWith(other) < WIRE_OF_REPAIR_REQUESTS) done(NO_REPAIR)
+    else
+      this.#memberProxy.pass(other, { kind: 'repair' }, deadlineMs, (outcome) =>
+        done(read(outcome, decodeRepaired)),
+      )
+  }
+
   copy(request: CopyRequest, done: Done<CopiedRange>): void {
     const { of, from, to = NOTHING, deadlineMs } = request
     this.#busyUntilMs = this.#running.enter() + BUSY_MS
@@ -148,6 +173,10 @@ export class Backups implements Service, Pick<Database, 'copy' | 'restore' | 'vi
     if (this.#running.lacksMembership || this.#running.membership.isOut) return done(NO_MEMBER)
     this.#busyUntilMs = this.#ports.clock.monotonicMs() + BUSY_MS
     switch (request.kind) {
+      case 'repair':
+        return this.#running.tableRepair.begin(deadlineMs, (outcome) =>
+          done(outcome.status === 'error' ? outcome : { status: 'ok', body: encodeRepaired(outcome.tables) }),
+        )
       case 'restore': {
         const { history, rounds, reaped, rows } = request
         const mark = history === '' ? undefined : { history, rounds }

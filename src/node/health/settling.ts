@@ -4,24 +4,33 @@
  * Gossip is not used, because it still lists a member as complete just after that has come back empty. Each process
  * checks itself, and trusts only what a peer has reported on their present connection.
  *
- * Orchestrators take a node that is not settled away from clients, so no common event may unsettle all at once. That
- * is why members stay settled while they take over partitions of others, and why hints count only after a start.
+ * Kubernetes takes a node that is not settled away from clients, so no common event may fail all its probes at once.
+ * That is why hints count only after a start, and why few of the members that take over from a removed one tell it so.
  */
 import { hostName } from '../../common/core-names.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import { factsOf, isArrival, type MemberFacts, presentMembers } from '../../protocol/membership/state.js'
+import {
+  factsOf,
+  isArrival,
+  type MemberFacts,
+  presentMembers,
+  removed,
+} from '../../protocol/membership/state.js'
 import { hostOf } from '../../protocol/membership/table.js'
 import type { Standing } from '../../wire/standing.js'
 import { WIRE_OF_STANDING } from '../../wire/versions.js'
 import type { Peers } from '../membership/peers.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 
+/** A disruption budget lets no pod go while one is not ready, except that pod itself. With two it lets none go. */
+const TAKERS_NOT_READY = 2
+
 export interface SettlingDeps {
   readonly membership: Pick<Membership, 'self' | 'own' | 'confirmed' | 'state' | 'ring'>
   readonly peers: Pick<Peers, 'ids' | 'isUp' | 'isStranger'>
   /** Why this process is not ready, or is about to stop. */
   unready(): readonly string[]
-  /** What is damaged on its disk. */
+  /** What is damaged on its disk, and can be fetched from other owners. */
   damage(): { readonly tables: number; readonly rows: number }
   hasHintsFor(peer: string): boolean
   wireWith(peer: string): number
@@ -29,7 +38,7 @@ export interface SettlingDeps {
 }
 
 export class Settling implements Service {
-  readonly handlers: MessageHandlers = { standing: (from, message) => void this.#heard.set(from, message) }
+  readonly handlers: MessageHandlers = { standing: (from, message) => this.#hear(from, message) }
   readonly #deps: SettlingDeps
   /** By connected peer. */
   readonly #heard = new Map<string, Standing>()
@@ -37,6 +46,8 @@ export class Settling implements Service {
   /** The other processes of this member. */
   #siblings: readonly MemberFacts[] = []
   #partitionsAwaited = 0
+  /** By member: how many partitions of removed members are on their way to it. */
+  #takers: ReadonlyMap<string, number> = new Map()
   /** The hints that waited for this process at its start have arrived. */
   #hasCaughtUp = false
 
@@ -47,6 +58,27 @@ export class Settling implements Service {
 
   /** Why this member is not settled; empty if it is. */
   get reasons(): string[] {
+    const { state, self } = this.#deps.membership
+    const partitions = this.#takers.get(hostOf(state, self))
+    const takeover = `it takes over from a removed member, and ${partitions} of those partitions have not arrived`
+    return partitions === undefined ? this.#ofProcesses() : [...this.#ofProcesses(), takeover]
+  }
+
+  /** As `reasons`, for a probe that also decides who gets clients: a removal leaves most members in service. */
+  get reasonsForReadiness(): string[] {
+    const { membership, peers } = this.#deps
+    const { state, self, ring } = membership
+    const host = hostOf(state, self)
+    if (!this.#takers.has(host)) return this.#ofProcesses()
+    const sound = ring.table.hosts.filter(
+      (id) => (id === host || peers.isUp(id)) && factsOf(state, id)?.incomplete !== true,
+    )
+    const telling = sound.filter((id) => this.#takers.has(id)).sort()
+    const tells = telling.slice(0, Math.min(TAKERS_NOT_READY, sound.length - 1)).includes(host)
+    return tells ? this.reasons : this.#ofProcesses()
+  }
+
+  #ofProcesses(): string[] {
     const ofSiblings = this.#siblings.flatMap(({ id, name }) => {
       const reason = this.#deps.peers.isUp(id) ? this.#heard.get(id)?.reason : undefined
       if (reason === '') return []
@@ -62,6 +94,7 @@ export class Settling implements Service {
     const host = hostOf(state, self)
     this.#siblings = presentMembers(state).filter(({ id }) => id !== self && hostOf(state, id) === host)
     this.#partitionsAwaited = awaitedByJoin(this.#deps.membership)
+    this.#takers = takersOf(this.#deps.membership)
   }
 
   peerUp(peer: string): void {
@@ -79,6 +112,12 @@ export class Settling implements Service {
   tick(): void {
     if (!this.#hasCaughtUp) this.#ownReasons()
     for (const peer of this.#deps.peers.ids) this.#tell(peer)
+  }
+
+  /** A peer that was still joining has dropped what it was told. Its first word shows that it listens now. */
+  #hear(peer: string, message: Standing): void {
+    if (!this.#heard.has(peer)) this.#told.delete(peer)
+    this.#heard.set(peer, message)
   }
 
   #tell(peer: string): void {
@@ -145,4 +184,20 @@ function awaitedByJoin({ state, ring, self }: SettlingDeps['membership']): numbe
   return [...ring.moving.keys()].filter(
     (partition) => ring.table.lists[partition]!.includes(self) && !ring.owners[partition]!.includes(self),
   ).length
+}
+
+/** Until these partitions arrive they lack a copy, and the loss of another owner takes their majority. */
+function takersOf({ state, ring }: SettlingDeps['membership']): Map<string, number> {
+  const takers = new Map<string, number>()
+  const gone = new Set(removed(state))
+  if (gone.size === 0) return takers
+  for (const partition of ring.moving.keys()) {
+    const owners = ring.owners[partition]!
+    if (!owners.some((id) => gone.has(id))) continue
+    for (const id of ring.table.lists[partition]!) {
+      const host = ring.table.cores.hostOf(id)
+      if (!owners.includes(id)) takers.set(host, (takers.get(host) ?? 0) + 1)
+    }
+  }
+  return takers
 }

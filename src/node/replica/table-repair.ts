@@ -13,7 +13,8 @@
  * owners when it is refused, and keeps asking only once it has all that they have.
  *
  * The only owner of a partition keeps the table, because an unreadable row gives an error while a removed row looks
- * missing. It gives that up when partitions must move, and the refill then reports the loss.
+ * missing. It gives that up when partitions must move or an operator asks (`rotunda repair`), and the refill then
+ * reports the loss.
  */
 import { backoffMs } from '../../common/backoff.js'
 import type { Clock } from '../../ports/clock.js'
@@ -22,11 +23,13 @@ import { quorum } from '../../protocol/coordinator/quorum.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf, removed } from '../../protocol/membership/state.js'
 import { speaksOf } from '../../protocol/membership/versions.js'
+import type { Repaired } from '../administration.js'
 import { INDEX_HAS_GAPS } from '../anti-entropy/tree-store.js'
 import { HINTS_HAVE_GAPS } from '../hints/hints.js'
 import { encodeIdentity, RECORDS } from '../records.js'
+import type { Failure } from '../requests.js'
 import type { Service } from '../service.js'
-import type { StorageGuard, WriteOperation } from '../storage/index.js'
+import type { ReopenReport, StorageGuard, WriteOperation } from '../storage/index.js'
 
 /** The interval between checks that the other owners are up. */
 const CHECK_MS = 1_000
@@ -37,6 +40,29 @@ const MAX_BACKOFF_MS = 3_600_000
 const SEARCH_MS = 60_000
 /** A refill that is refused for this long, with no longer pause between its requests, has nothing else to do. */
 const HELD_UP_MS = 3_000
+
+const HAS_OTHER_COPIES: Failure = {
+  status: 'error',
+  code: 'BAD_PARAM',
+  message:
+    'Other members hold the same keys, and this node repairs itself once they are up; nothing was changed.',
+}
+const BEYOND_REPAIR: Failure = {
+  status: 'error',
+  code: 'STORAGE_DAMAGED',
+  message:
+    'The damage cannot be repaired; the log of the node says why. Start it on an empty directory, keep the old one, and restore a backup.',
+}
+const BUSY: Failure = {
+  status: 'error',
+  code: 'NOT_READY',
+  message: 'The storage of this node is being repaired or takes no writes; nothing was changed.',
+}
+const GOES_ON: Failure = {
+  status: 'error',
+  code: 'TIMEOUT',
+  message: 'The repair goes on; "rotunda doctor" shows when it has ended.',
+}
 
 interface TableRepairDeps {
   readonly clock: Clock
@@ -60,6 +86,8 @@ export class TableRepair implements Service {
   #repairedBefore: number | undefined
   /** By member whose refill this node refuses: since when, and when last. */
   readonly #refused = new Map<string, { readonly sinceMs: number; readonly lastMs: number }>()
+  /** The operator who waits for a repair. */
+  #asked: { readonly deadlineMs: number; readonly done: (outcome: Repaired | Failure) => void } | undefined
 
   constructor(deps: TableRepairDeps) {
     this.#deps = deps
@@ -74,7 +102,29 @@ export class TableRepair implements Service {
     this.#refused.set(peer, { sinceMs: this.#refused.get(peer)?.sinceMs ?? lastMs, lastMs })
   }
 
+  /** Gives up the unreadable rows of an only copy. Answers when the database is open again. */
+  begin(deadlineMs: number, done: (outcome: Repaired | Failure) => void): void {
+    const { guard, membership, clock, canRepair } = this.#deps
+    if (guard.state !== 'open' || this.#asked !== undefined) return done(BUSY)
+    if (guard.stats.tablesDamaged === 0) return done({ status: 'ok', tables: 0 })
+    if (membership.ring.n > 1) return done(HAS_OTHER_COPIES)
+    if (!canRepair) return done(BEYOND_REPAIR)
+    this.#asked = { deadlineMs, done }
+    this.#repair(clock.monotonicMs())
+  }
+
+  reopened({ mended: tables }: ReopenReport): void {
+    this.#answer(tables > 0 ? { status: 'ok', tables } : BEYOND_REPAIR)
+  }
+
+  #answer(outcome: Repaired | Failure): void {
+    const asked = this.#asked
+    this.#asked = undefined
+    asked?.done(outcome)
+  }
+
   tick(nowMs: number): void {
+    if (this.#asked !== undefined && nowMs >= this.#asked.deadlineMs) this.#answer(GOES_ON)
     for (const [peer, { lastMs }] of this.#refused)
       if (nowMs - lastMs > HELD_UP_MS) this.#refused.delete(peer)
     const { guard, log, canRepair } = this.#deps
@@ -144,7 +194,10 @@ export class TableRepair implements Service {
       if (fault === undefined) {
         this.#repairedBefore = guard.stats.tablesRepaired
         guard.repair()
-      } else log.warn('mending-put-off', { reason: fault.message })
+      } else {
+        log.warn('mending-put-off', { reason: fault.message })
+        this.#answer(BUSY)
+      }
     })
   }
 }

@@ -262,6 +262,6 @@ function notPassedOn(why: string): Failure {
 }
 
 function taskOf({ kind }: MemberRequest): BackgroundTask | undefined {
-  if (kind === 'view') return undefined
+  if (kind === 'view' || kind === 'repair') return undefined
   return kind === 'restore' ? 'restore' : 'backup'
 }

@@ -86,7 +86,7 @@ spec:
             - { name: peers, containerPort: 7500 }
           # Upgrades and the disruption budget wait for this. An empty node is ready long before it is settled.
           readinessProbe:
-            httpGet: { path: /health/settled, port: http, scheme: {{ upper $scheme }} }
+            httpGet: { path: '/health/settled?probe=readiness', port: http, scheme: {{ upper $scheme }} }
             periodSeconds: 2
             timeoutSeconds: 3
           livenessProbe:

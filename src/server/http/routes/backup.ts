@@ -102,7 +102,7 @@ export const readBackupPage = defineRoute({
       content: ROWS,
     },
   },
-  errors: ['NOT_PASSED_ON'],
+  errors: ['NOT_PASSED_ON', 'STORAGE_DAMAGED'],
   work({ exchange, query, sinceMs }) {
     const { member, of = 'rows', from = new Uint8Array(0), to, timeout } = query
     const request = { member, of, from, to, deadlineMs: sinceMs + timeout }

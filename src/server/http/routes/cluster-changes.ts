@@ -1,4 +1,4 @@
-/** POST /v1/cluster/leave, remove, replace, weight, zone, split, copies and acknowledge-loss, and GET /v1/cluster/plan. */
+/** POST /v1/cluster/leave, remove, replace, weight, zone, split, copies, repair and acknowledge-loss, and GET /v1/cluster/plan. */
 import type { LossForecastJson, PartitionShareJson } from '../../../common/cluster-json.js'
 import { LABEL_PATTERN, limits } from '../../../common/limits.js'
 import { MAX_WEIGHT, MAX_ZONE_BYTES, MIN_WEIGHT } from '../../../kernel/index.js'
@@ -9,6 +9,7 @@ import type {
   LossAcknowledged,
   Planned,
   PlanRequest,
+  Repaired,
 } from '../../../node/administration.js'
 import {
   badBody,
@@ -27,7 +28,16 @@ import {
   warningHeader,
 } from '../route.js'
 import { COUNT, type Json, listOf, NamedSchema, object, project, TEXT } from '../schema.js'
-import { badParameter, decoded, number, type Parameter, type Texts, TIMEOUT, word } from '../url.js'
+import {
+  badParameter,
+  decoded,
+  number,
+  type Parameter,
+  MEMBER as PROCESS,
+  type Texts,
+  TIMEOUT,
+  word,
+} from '../url.js'
 
 const MEMBER = {
   member: field<string>(
@@ -186,7 +196,7 @@ export const remove = change({
   kind: 'remove',
   summary: 'Remove a dead member permanently',
   description:
-    'Refused while any member reaches it, unless a majority of the members takes part, and if atomic keys would lose the majority of their owners.',
+    'Refused while any member reaches it, unless a majority of the members takes part, and if atomic keys would lose the majority of their owners. Several members, with commas, are removed together or not at all.',
   schema: 'MemberRemoved',
   example: { member: 'n2' },
   fields: { ...MEMBER, force: FORCE },
@@ -268,6 +278,30 @@ export const acknowledgeLoss = defineRoute({
       (done) =>
         exchange.server.database.acknowledgeLoss({ member, deadlineMs: sinceMs + query.timeout }, done),
       (outcome) => sendJson(exchange, { acknowledged: true }, warningHeader(outcome)),
+    )
+  },
+})
+
+export const repair = defineRoute({
+  method: 'POST',
+  operation: 'cluster',
+  needs: 'admin',
+  summary: 'Give up the unreadable rows of an only copy',
+  description:
+    'The process sets its damaged tables aside and keeps what can be read of them. The other keys then read as missing, and the loss is reported. Refused if other members hold the same keys: the node then repairs itself.',
+  query: { member: PROCESS, timeout: TIMEOUT },
+  admits: true,
+  answers: {
+    200: {
+      description: '`tables`: how many were set aside. 0: none is known to be damaged.',
+      content: inJson(new NamedSchema('Repaired', object({ tables: COUNT }))),
+    },
+  },
+  errors: ['NOT_PASSED_ON', 'STORAGE_DAMAGED'],
+  work({ exchange, query: { member, timeout }, sinceMs }) {
+    exchange.ask<Repaired>(
+      (done) => exchange.server.database.repair({ member, deadlineMs: sinceMs + timeout }, done),
+      ({ tables }) => sendJson(exchange, { tables }),
     )
   },
 })
@@ -410,7 +444,7 @@ export const showPlan = defineRoute({
   query: {
     change: CHANGE,
     member: text(
-      'The member, by name or id; for a join, the name of the new machine. For join, leave and zone there may be several, with commas.',
+      'The member, by name or id; for a join, the name of the new machine. For join, leave, remove and zone there may be several, with commas.',
       { type: 'string', minLength: 1 },
       nameIn,
     ),

@@ -3,24 +3,25 @@
 import type { Exchange } from '../exchange.js'
 import { defineRoute, inJson, maySeeStatus, type Route, sendJson } from '../route.js'
 import { FLAG, listOf, NamedSchema, object, TEXT } from '../schema.js'
+import { word } from '../url.js'
 
 const HEALTH = new NamedSchema(
   'Health',
   object({}, { live: FLAG, ready: FLAG, settled: FLAG, reasons: listOf(TEXT), warnings: listOf(TEXT) }),
 )
 
+const CHECK = {
+  method: 'GET',
+  operation: 'health',
+  needs: 'nothing',
+  description:
+    'A node that requires a token or a client certificate gives its reasons and warnings only to callers who have it.',
+  answers: { 200: { content: inJson(HEALTH) } },
+  besideErrors: { 503: { schema: HEALTH } },
+} as const
+
 function health(summary: string, show: (exchange: Exchange) => void): Route {
-  return defineRoute({
-    method: 'GET',
-    operation: 'health',
-    needs: 'nothing',
-    summary,
-    description:
-      'A node that requires a token or a client certificate gives its reasons and warnings only to callers who have it.',
-    answers: { 200: { content: inJson(HEALTH) } },
-    besideErrors: { 503: { schema: HEALTH } },
-    work: ({ exchange }) => show(exchange),
-  })
+  return defineRoute({ ...CHECK, summary, work: ({ exchange }) => show(exchange) })
 }
 
 const WITHHELD = [
@@ -53,16 +54,31 @@ export const showReady = health('Can this node coordinate a request now?', (exch
 })
 
 /** 200 while this member is ready and holds all its rows; an orchestrator lets no other one go otherwise. */
-export const showSettled = health(
-  'Is this node ready, and does it hold all rows that it should?',
-  (exchange) => {
+export const showSettled = defineRoute({
+  ...CHECK,
+  summary: 'Is this node ready, and does it hold all rows that it should?',
+  query: {
+    probe: word(
+      'For a probe that also decides who gets clients: of the members that take over from a removed one, at most two fail it. The default for requests of Kubernetes.',
+      ['readiness'],
+    ),
+  },
+  work({ exchange, query: { probe } }) {
     const { draining, database } = exchange.server
-    const reasons = draining ? ['it is stopping'] : database.unsettled()
+    const isForReadiness = probe !== undefined || isFromKubernetes(exchange)
+    const reasons = draining ? ['it is stopping'] : database.unsettled(isForReadiness)
     if (reasons.length === 0) return sendJson(exchange, { settled: true })
     const beside = { settled: false, reasons: maySeeStatus(exchange) ? reasons : WITHHELD }
     exchange.fail('NOT_READY', { message: 'The node is not settled.', beside })
   },
-)
+})
+
+/** Manifests written for 0.3.0 lack the parameter, and a removal must not take all their pods out of service. */
+function isFromKubernetes({ request: { rawHeaders } }: Exchange): boolean {
+  return rawHeaders.some(
+    (name, at) => /^user-agent$/i.test(name) && rawHeaders[at + 1]?.startsWith('kube-probe/'),
+  )
+}
 
 /** HAProxy checks with OPTIONS by default. */
 export function forHaproxy(route: Route): Route {

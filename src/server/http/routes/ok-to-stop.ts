@@ -6,7 +6,7 @@ import type { Viewed } from '../../../node/administration.js'
 import type { ClusterView } from '../../../node/cluster-view.js'
 import { defineRoute, inJson, sendJson } from '../route.js'
 import { FLAG, listOf, NamedSchema, object, TEXT } from '../schema.js'
-import { badParameter, names, TIMEOUT } from '../url.js'
+import { badParameter, names, TIMEOUT, word } from '../url.js'
 import { clusterJson } from './cluster.js'
 
 const VERDICT = new NamedSchema(
@@ -25,16 +25,17 @@ export const showOkToStop = defineRoute({
   needs: 'status',
   summary: 'May these members stop now?',
   description:
-    'They may if every partition keeps a majority of owners that are up and complete. It reserves nothing: two callers may both be told yes.',
+    'They may if every partition keeps a majority of owners that are up and complete, and every bucket can meet its own `r` and `w`. It reserves nothing: two callers may both be told yes.',
   query: {
     member: names('The names or ids of the members.'),
     zone: names('All members of these zones, too.'),
+    majorityOnly: word('Ignore the quorums of buckets.', ['true', 'false']),
     timeout: TIMEOUT,
   },
   answers: { 200: { content: inJson(VERDICT) } },
   errors: ['NOT_OK_TO_STOP', 'NOT_FOUND'],
   besideErrors: { 409: { schema: VERDICT } },
-  work({ exchange, query: { member: members, zone: zones, timeout } }) {
+  work({ exchange, query: { member: members, zone: zones, majorityOnly, timeout } }) {
     if (members.length + zones.length === 0) throw badParameter('Name a member or a zone: ?member=n1')
     const { database, clock } = exchange.server
     const asView = (view: ClusterView) => {
@@ -46,7 +47,8 @@ export const showOkToStop = defineRoute({
       const outcome = await new Promise<Viewed | Failure>((done) => database.view(request, done))
       return outcome.status === 'ok' ? asView(outcome.cluster) : undefined
     }
-    judgeStop({ members, zones }, asView(database.cluster()), database.ownerLists(), ask)
+    const buckets = majorityOnly === 'true' ? [] : database.savedBuckets()
+    judgeStop({ members, zones }, asView(database.cluster()), database.ownerLists(), ask, buckets)
       .then((verdict) => {
         if (verdict.okToStop) return sendJson(exchange, verdict)
         const message = `Not ok to stop: ${verdict.reasons.join('; ')}.`
