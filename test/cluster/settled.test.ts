@@ -92,7 +92,7 @@ test('a node that restarts is settled once it has the writes that it missed', as
   t.is(found.filter(({ status }) => status === 200).length, keys.length)
 })
 
-test('the steps for a site that is gone for good leave the other site in service', async (t) => {
+test.serial('the steps for a site that is gone for good leave the other site in service', async (t) => {
   t.timeout(180_000)
   const flags = ['--n', '4', '--partitions', '16']
   const { nodes } = await TestCluster.prepare(t, { nodes: 6, flags, byList: true })
