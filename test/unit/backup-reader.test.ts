@@ -27,16 +27,18 @@ function node() {
     spent: 0,
     nowMs: 0,
     scans: 0,
+    stats: { tablesDamaged: 0 },
     /** Called within a scan. */
     meanwhile: () => {},
   }
   const timers: (() => void)[] = []
-  const ring = { digest: RING }
+  const ring = { digest: RING, n: 3 }
   const clock = { monotonicMs: () => state.nowMs, wallMs: () => 0 }
   const deps = {
     clock,
     scheduler: { after: (_: number, work: () => void) => void timers.push(work) },
     guard: {
+      stats: state.stats,
       slices: new Slices(clock, { afterTurn: setImmediate }),
       scan: (_: unknown, done: (page: ScanPage) => void) => {
         state.scans++
@@ -114,6 +116,15 @@ test('a page that cannot be read is no page', (t) => {
   t.like(ask('rows')()!, { status: 'error', code: 'NOT_READY' })
   state.records = { records: [], next: undefined, damaged: true, failed: true }
   t.like(ask('kept')()!, { status: 'error', code: 'NOT_READY' })
+})
+
+test('a damaged table is final only for an only copy', (t) => {
+  const { state, ring, ask } = node()
+  state.page = { rows: [], next: undefined, damaged: true, failed: true }
+  state.stats.tablesDamaged = 1
+  t.like(ask('rows')()!, { code: 'NOT_READY' })
+  ring.n = 1
+  t.like(ask('rows')()!, { code: 'STORAGE_DAMAGED' })
 })
 
 test('rows that were read while the ring changed are read again', (t) => {
