@@ -22,7 +22,11 @@ export function updateText(
   const stored = fromBytes ? decoder.decode(fromBytes) : '{}'
   const [from, to] = [JSON.parse(stored), JSON.parse(decoder.decode(toBytes))]
   if (!isObject(from) || !isObject(to)) return undefined
+  const [first] = Object.keys(from)
   dropEqualFields(from, to)
+  // Without `seen`, a field that is equal on both sides tells the node that the read had found a value.
+  if (read.seen === undefined && first !== undefined && Object.keys(from).length === 0)
+    for (const side of [from, to]) Object.defineProperty(side, first, { value: null, enumerable: true })
   const text = jsonText({ update: { from, to, ...read } })
   const long = longIntegersIn(stored).filter((digits) => `${+digits}` !== digits)
   const sent = new Set(long.length > 0 ? text.match(STRING_OR_NUMBER) : [])

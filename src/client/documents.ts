@@ -43,7 +43,10 @@ export const MAX_CHANGE_BYTES = 1024 * 1024
 
 type Key = string | Uint8Array
 
-/** `set` and `update` are changes here, so they merge with concurrent ones. Only `put` makes siblings. */
+/**
+ * `set` and `update` are changes here, so they merge with concurrent ones. Only `put` makes siblings. An `update` of a document
+ * that was deleted since its read, and a `delete` whose context has missed a change, reject with DOCUMENT_CHANGED.
+ */
 export interface Documents<Document extends object>
   extends Pick<DocumentBucket<Document>, keyof DocumentBucket<object>> {}
 
@@ -70,9 +73,9 @@ export class DocumentBucket<Document extends object> extends PlainBucket<Documen
   }
 
   /**
-   * Applies the change whole or not at all, without a read before it. A first change creates the document. Concurrent
-   * changes all take effect, and make no siblings. After an error with `isIndeterminate`, it may have been applied:
-   * repeat it with the error's `operation`.
+   * Applies the change whole or not at all, without a read before it. A first change creates the document, unless it
+   * only removes. Concurrent changes all take effect, and make no siblings. After an error with `isIndeterminate`, it may
+   * have been applied: repeat it with the error's `operation`.
    */
   change(
     key: Key,
@@ -119,7 +122,7 @@ export class DocumentBucket<Document extends object> extends PlainBucket<Documen
     deadline: Deadline,
   ): Promise<Written> {
     const [read, sibling] = base.versions
-    // As `ttl`, the expiry that was read would undo a later touch. In the operator it applies only if the document is gone.
+    // As `ttl`, the expiry that was read would undo a later touch. In the operator it applies only if the node lacks the document.
     const { expiresAt } = draft.expiry
     const text = sibling ? undefined : updateText(read?.value, draft.value, { seen: base.seen, expiresAt })
     const how = { w, ...(draft.namesExpiry && draft.expiry) }

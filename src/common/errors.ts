@@ -77,6 +77,12 @@ export const ERRORS = {
     mayBeWritten: false,
     sentence: 'The change or the increment does not fit the type of what is there; nothing was written.',
   },
+  DOCUMENT_CHANGED: {
+    status: 409,
+    retry: false,
+    mayBeWritten: false,
+    sentence: 'The document was changed or deleted since it was read; nothing was written.',
+  },
   REPEAT_TOO_LATE: {
     status: 409,
     retry: false,

@@ -115,7 +115,10 @@ class KeyOverwrite {
     if (found.status === 'error') return found
     const { live, context } = versionsOf(found.object)
     const decision = this.#decide(live, found.object)
-    return this.#isToWrite(decision.effect) ? ((await this.#write(context)) ?? decision) : decision
+    if (!this.#isToWrite(decision.effect)) return decision
+    const failure = await this.#write(context)
+    if (failure?.code === 'DOCUMENT_CHANGED') return { status: 'ok', effect: 'newer' }
+    return failure ?? decision
   }
 
   async #atomic(): Promise<Outcome> {

@@ -53,6 +53,7 @@ export interface SupportedVersions {
  *   Narrow tokens are checked, and dropped bucket properties are freed. Cluster-wide.
  *   A proxied restore can be a dry run. Pairwise.
  * - 14: the answer to a forwarded request says whether a fallback counted. Pairwise.
+ *   A forwarded write can fail with DOCUMENT_CHANGED. Pairwise.
  */
 export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 14 }, storage: { min: 1, max: 1 } }
 
@@ -122,6 +123,9 @@ export const WIRE_OF_DOCUMENTS = 12
 
 /** From this wire version on tombstones carry the remains of documents, and a change can replace fields or the whole. */
 export const WIRE_OF_DOCUMENT_REMOVALS = 13
+
+/** From this wire version on a node knows the error DOCUMENT_CHANGED. */
+export const WIRE_OF_STALE_READS = 14
 
 /** From this wire version on a `replicaWrite` can be `spare`. */
 export const WIRE_OF_SPARE_OWNERS = 12

@@ -75,17 +75,58 @@ for (const [way, client] of Object.entries({ websocket: db, http: byHttp, embedd
     t.deepEqual(value, { ...replace, items: { milk: 6 }, kept: 1 })
   })
 
-  test.serial(`${way}: an update keeps the expiry that it read if the document is gone`, async (t) => {
+  const openedTwice = async () => {
     const name = await newBucket()
-    const carts = client.documents<Cart>(name)
-    const other = (client === db ? node : db).documents(name)
-    await carts.change('k', MILK, { ttlMs: HOUR_MS })
-    await carts.update('k', async (cart) => {
-      await other.delete('k')
-      return { ...cart!, note: 'knock' }
-    })
-    const read = await carts.get('k')
-    t.deepEqual<unknown, unknown>([read.value, hoursLeft(read.expiresAt)], [{ note: 'knock' }, 1])
+    return [client.documents<Cart>(name), (client === db ? node : db).documents<Cart>(name)] as const
+  }
+  const CART = { items: { milk: 1 }, labels: ['gift'] }
+
+  test.serial(`${way}: an update of a document that is deleted meanwhile leaves it missing`, async (t) => {
+    const [carts, other] = await openedTwice()
+    await carts.set('document', CART)
+    await carts.put('put', CART, { context: null })
+    for (const key of ['document', 'put']) {
+      const update = carts.update(key, async (cart) => {
+        await other.delete(key)
+        return { ...cart!, note: 'knock' }
+      })
+      t.like(await rejection(update), { code: 'DOCUMENT_CHANGED', isIndeterminate: false })
+      t.false((await carts.get(key)).found)
+    }
+  })
+
+  test.serial(`${way}: a delete with a context says that a change has overtaken it`, async (t) => {
+    const [carts, other] = await openedTwice()
+    const { context } = await carts.set('k', CART)
+    await other.change('k', MILK)
+    const error = await rejection(carts.delete('k', { context }))
+    t.like(error, { code: 'DOCUMENT_CHANGED', isIndeterminate: false })
+    await carts.delete('k', { context: (await carts.get('k')).context! })
+    t.false((await carts.get('k')).found)
+  })
+
+  test.serial(`${way}: a removal creates no document`, async (t) => {
+    const carts = await opened()
+    await carts.set('deleted', CART)
+    await carts.delete('deleted')
+    for (const key of ['deleted', 'unknown']) {
+      await carts.change(key, { remove: { labels: ['gift'] } })
+      const { value } = await carts.change(key, { set: { items: { milk: null } } }, { return: true })
+      t.deepEqual<unknown, unknown>([value, (await carts.get(key)).found], [{}, false])
+    }
+  })
+
+  test.serial(`${way}: the context of an update covers no change that it has not seen`, async (t) => {
+    const [carts, other] = await openedTwice()
+    for (const [key, versions] of Object.entries({ alone: 1, overtaken: 2 })) {
+      await carts.set(key, CART)
+      const { value, context } = await carts.update(key, async (cart) => {
+        if (key === 'overtaken') await other.change(key, MILK)
+        return { ...cart!, note: 'knock' }
+      })
+      await carts.put(key, value, { context })
+      t.is((await carts.versions(key)).versions.length, versions)
+    }
   })
 
   test.serial(`${way}: a refused change names its field, and leaves no part behind`, async (t) => {

@@ -40,7 +40,7 @@ export interface Asked {
 }
 
 interface Deciding {
-  task(object: Uint8Array | undefined): WriteTask | undefined
+  task(object: Uint8Array | undefined): WriteTask | Failure | undefined
 }
 
 interface DeleteOptions {
@@ -164,10 +164,11 @@ export class DocumentReplica {
     this.#apply(write, isBlind || this.row.length === 0 ? NOTHING : readContext(this.object))
   }
 
-  /** `read` is what the coordinator's quorum read has found. */
-  delete({ context, name = '', read = this.object }: DeleteOptions = {}): void {
+  /** `read` is what the coordinator's quorum read has found. Returns the refusal, if any. */
+  delete({ context, name = '', read = this.object }: DeleteOptions = {}): Failure | undefined {
     const operation = { operation: Buffer.from(name), operationIsClients: name !== '' }
-    this.#run(DeleteMachine, { ...operation, tombstone: true, context }, read)
+    const outcome = this.#run(DeleteMachine, { ...operation, tombstone: true, context }, read)
+    return typeof outcome === 'boolean' ? undefined : outcome
   }
 
   /** One that removes nothing, with any attributes. */
@@ -177,16 +178,21 @@ export class DocumentReplica {
 
   /** Returns whether the key was there. */
   touch(expiryMs: number, read = this.object): boolean {
-    return this.#run(TouchMachine, { expiryMs }, read)
+    return this.#run(TouchMachine, { expiryMs }, read) === true
   }
 
   /** Carries out what the machine decides after its read. */
-  #run(Machine: typeof DeleteMachine | typeof TouchMachine, fields: object, read: Uint8Array): boolean {
+  #run(
+    Machine: typeof DeleteMachine | typeof TouchMachine,
+    fields: object,
+    read: Uint8Array,
+  ): boolean | Failure {
     const { newest = false, hasExtensions = true } = this.#rules
     const write = { ...this.#fields(), wallMs: this.nowMs++, ...fields } as CoordinatedWrite
     const machine = new Machine(write, {} as WritePlan, { r: 1, newest, keepsRemains: hasExtensions })
     const task = (machine as unknown as Deciding).task(read.length === 0 ? undefined : read)
     if (task === undefined) return false
+    if ('status' in task) return task
     this.merge((task.kind === 'keep' ? task.object : task.base) ?? NOTHING)
     const planned = task.kind === 'keep' ? 0 : writeFor(task, this.row, this.#actors.next)
     if (typeof planned !== 'number') this.#apply(planned.write, planned.context)

@@ -72,6 +72,7 @@ export class NaiveDocument {
   /** Without an expiry it keeps that of the document, unless the document is new or replaced. */
   change(edit: Edit, atMs: number, expiryMs?: number): void {
     const { path } = edit
+    if (this.json === undefined && (edit.does === 'unset' || edit.does === 'remove')) return
     const facts = this.#facts
     const made: Fact[] = []
     const exists = (at: Path) => facts.some((fact) => isBelow(fact.path, at))

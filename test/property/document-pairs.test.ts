@@ -189,7 +189,7 @@ for (const [at, one] of NAMES.entries())
           ] as const
           for (const [side, run, name] of isSwapped ? acts.toReversed() : acts) {
             run(side, backup)
-            if (/change|set/.test(name)) WRITERS.add(side)
+            if (/change|set/.test(name) && side.model.json !== undefined) WRITERS.add(side)
           }
           const objects = [a.replica.object, b.replica.object]
           a.replica.merge(objects[1]!)

@@ -64,25 +64,15 @@ test('replaceAll has the expiry of a put, and update keeps that of the document'
   }
 })
 
-test('an update of a document that has expired or was deleted since the read keeps the expiry that it read', (t) => {
+test('an update through a node that lacks the document keeps the expiry that it read', (t) => {
   const expiryMs = START_MS + 500
   const update = { from: { n: 1 }, to: { n: 2 }, expiresAt: new Date(expiryMs).toISOString() }
   for (const ttlMs of [undefined, 9_000]) {
-    const stored = () => {
-      const replica = new DocumentReplica('a', { ttlMs })
-      replica.write([{ change: { set: { n: 1, name: 'old' } }, expiryMs }])
-      return replica
-    }
-    const [expired, deleted, shared] = [stored(), stored(), stored()]
-    expired.nowMs = shared.nowMs = expiryMs + 1
-    t.is(expired.change({ update }), undefined)
-    t.deepEqual(expired.texts, [])
-    deleted.delete()
-    deleted.change({ update })
-    t.deepEqual([deleted.json, deleted.shown[0]!.expiryMs], [{ n: 2 }, expiryMs])
-    shared.write([{ change: { set: { name: 'new' } } }, { change: { update } }])
-    t.like(shared.json, { name: 'new' })
-    t.is(shared.shown[0]!.expiryMs, ttlMs && expiryMs + 1 + ttlMs)
+    const [alone, shared] = [new DocumentReplica('a', { ttlMs }), new DocumentReplica('b', { ttlMs })]
+    alone.write([{ change: { update } }], { isInformed: false })
+    t.deepEqual([alone.json, alone.shown[0]!.expiryMs], [{ n: 2 }, expiryMs])
+    shared.write([{ change: { set: { name: 'new' } } }, { change: { update } }], { isInformed: false })
+    t.is(shared.shown[0]!.expiryMs, ttlMs && START_MS + ttlMs)
   }
   for (const expiresAt of [null, 5, 'soon', '1970-01-01T00:00:00Z'])
     t.throws(() => checkChange({ update: { ...update, expiresAt } }), { code: 'BAD_PARAM' })

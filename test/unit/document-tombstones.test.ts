@@ -76,14 +76,14 @@ test('a delete removes what it has read, although a change has replaced that at 
   t.deepEqual(a.json, { items: { gum: 1 } })
 })
 
-test('a delete with a context removes what that has seen, unless a change has replaced it before', (t) => {
+test('a delete with a context removes what that has seen, or is refused if its node has a later change', (t) => {
   const [concurrent, overtaken] = [cart(), cart()]
   concurrent.b.change(GUM)
   concurrent.a.delete({ context: readContext(concurrent.a.object) })
   t.deepEqual(concurrent.joined(), { items: { gum: 1 } })
   const context = readContext(overtaken.a.object)
   overtaken.a.change(GUM)
-  overtaken.a.delete({ context })
+  t.like(overtaken.a.delete({ context }), { code: 'DOCUMENT_CHANGED' })
   t.deepEqual(overtaken.joined(), { items: { gum: 1, television: 1 }, coupon: 'used' })
 })
 

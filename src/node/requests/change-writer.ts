@@ -1,7 +1,7 @@
 /** Coordinates the changes of documents: one state machine for the changes that the queue has gathered. */
 import { decodeObject, readContext, splitRowKey } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
-import { quorum, quorumOf, withinZone } from '../../protocol/coordinator/quorum.js'
+import { markedIf, quorum, quorumOf, withinZone } from '../../protocol/coordinator/quorum.js'
 import type { Written } from '../../protocol/coordinator/write.js'
 import { ChangeMachine } from '../../protocol/documents/change-machine.js'
 import { hashOf } from '../../protocol/documents/document.js'
@@ -14,6 +14,8 @@ import type { MembershipService } from '../membership/membership-service.js'
 import { ChangeQueue, type Ended, type QueuedChange } from './change-queue.js'
 import type { Conversations } from './conversations.js'
 import type { PrunableFingerprints } from './prunable-fingerprints.js'
+
+const NOTHING = new Uint8Array(0)
 
 type WriteDone = (outcome: Written | Failure) => void
 
@@ -76,6 +78,12 @@ export class ChangeWriter extends ChangeQueue {
     const machine = new ChangeMachine(write, plan, firstRead, document)
     const answer = flushOnAnswer((outcome) => {
       if (outcome.status === 'ok') return ended(writtenFor(outcome, document))
+      if (document.staysUnknown) {
+        const nothing = { status: 'ok', context: NOTHING, object: undefined, fastest: plan.self } as const
+        return ended(
+          ({ order }) => document.refusals.get(order) ?? markedIf(machine.hasReadSloppily, nothing),
+        )
+      }
       if (machine.hasRead) return ended(({ order }) => document.refusals.get(order) ?? outcome)
       const mayReadLess = write.zone === undefined && (needed < majority || zone !== undefined)
       if (readsMajority && mayReadLess && outcome.code === 'QUORUM_UNMET')
@@ -118,13 +126,18 @@ const NOT_READ = 'A change reads the document first, and too few nodes answered;
 
 function writtenFor(
   shared: Written,
-  { refusals, expiryMs }: DocumentWrite,
+  { refusals, expiryMs, fullyKnownTo }: DocumentWrite,
 ): (change: QueuedChange) => Written | Failure {
   const object = shared.object!
   // A repeat has no dot, so the state machine's context would leave the document out. A put may have replaced it since.
   const isDocumentAlone = !showsConflict(object) && decodeObject(object).siblings.some(isDocument)
   const context = isDocumentAlone ? readContext(object) : shared.context
   const written = expiryMs === 0 ? { ...shared, context } : { ...shared, context, expiryMs }
-  return ({ order, write }) =>
-    refusals.get(order) ?? (write.returnObject ? written : { ...written, object: undefined })
+  return ({ order, write }) => {
+    const refusal = refusals.get(order)
+    if (refusal !== undefined || write.returnObject) return refusal ?? written
+    // The client of a `set` or an `update` takes its value for the document. Its context must not cover more than that.
+    const hasValue = (order.change.replaceAll ?? order.change.update) !== undefined
+    return { ...written, context: hasValue && order !== fullyKnownTo ? NOTHING : context, object: undefined }
+  }
 }

@@ -10,7 +10,7 @@ import { markedIf } from '../../protocol/coordinator/quorum.js'
 import type { CoordinatedWrite } from '../../protocol/coordinator/write.js'
 import { decodeOrder } from '../../protocol/documents/order.js'
 import type { ForwardRead, ForwardWrite, Message } from '../../wire/messages.js'
-import { WIRE_OF_SLOPPY_ANSWERS } from '../../wire/versions.js'
+import { WIRE_OF_SLOPPY_ANSWERS, WIRE_OF_STALE_READS } from '../../wire/versions.js'
 import type { Peers } from '../membership/peers.js'
 import type { Failure, Found } from '../requests.js'
 import type { Admission } from './admission.js'
@@ -146,7 +146,7 @@ export class ForwardHandler {
       forward.ended()
       const remote =
         outcome.status === 'error'
-          ? remoteFailure(outcome, isBegun(outcome))
+          ? remoteFailure(this.#knownTo(from, outcome), isBegun(outcome))
           : markedIf(this.#tellsSloppy(from, outcome), {
               status: 'ok',
               context: this.#deps.coordinator.forwarder.contextFor([from], outcome.context),
@@ -161,6 +161,13 @@ export class ForwardHandler {
 
   #tellsSloppy(to: string, { sloppy }: Found): boolean {
     return sloppy === true && this.#deps.coordinator.forwarder.speaks(to, WIRE_OF_SLOPPY_ANSWERS)
+  }
+
+  /** An older node would answer a code that it lacks as INTERNAL. This one has the same status, and the message stays. */
+  #knownTo(peer: string, failure: Failure): Failure {
+    const { forwarder } = this.#deps.coordinator
+    const isUnknown = failure.code === 'DOCUMENT_CHANGED' && !forwarder.speaks(peer, WIRE_OF_STALE_READS)
+    return isUnknown ? { ...failure, code: 'WRONG_TYPE' } : failure
   }
 
   /**

@@ -17,6 +17,7 @@ import {
 } from '../../kernel/index.js'
 import { hasRemains, isDocument } from '../documents/origins.js'
 import { withSharedExpiry } from '../documents/shared-expiry.js'
+import { CHANGED_SINCE_READ, hasUnseenChanges } from '../documents/stale-reads.js'
 import { TombstoneWrite } from '../documents/tombstone.js'
 import { visibleVersions } from '../documents/versions.js'
 import type { Effect, Input, Placement, StateMachine, WriteFields } from '../effects.js'
@@ -67,7 +68,7 @@ export abstract class ReadThenWriteMachine implements StateMachine<Written | Fai
   }
 
   /** Decides what to write; undefined means nothing. `object` is undefined if no replica asked knows the key. */
-  protected abstract task(object: Uint8Array | undefined): WriteTask | undefined
+  protected abstract task(object: Uint8Array | undefined): WriteTask | Failure | undefined
 
   protected get ownersRead(): number {
     return this.#reading?.ownersRead ?? 0
@@ -130,6 +131,7 @@ export abstract class ReadThenWriteMachine implements StateMachine<Written | Fai
     // A fallback holds only what was written while the owners were away.
     if (task === undefined && outcome.object === undefined && this.ownersRead === 0)
       return this.#end(noOwnerRead(this.#placement.owners.length), out)
+    if (task !== undefined && 'status' in task) return this.#end(task, out)
     const { id, self, needed, durableBy, canRelay } = this.#plan
     if (task === undefined) {
       const nothing = { status: 'ok', context: NOTHING, object: undefined, fastest: self } as const
@@ -160,16 +162,22 @@ function noOwnerRead(n: number): Failure {
  *
  * If none of them is live, it mints no dot but still replicates the deleted state to W nodes. A single tombstone could
  * be lost with its node, which would undo an acknowledged delete.
+ *
+ * A later version of a document still holds the fields that the context had seen, so such a delete is refused.
  */
 export class DeleteMachine extends ReadThenWriteMachine {
-  protected override task(object: Uint8Array | undefined): WriteTask | undefined {
+  protected override task(object: Uint8Array | undefined): WriteTask | Failure | undefined {
     const { write } = this
     const { context } = write
     if (object === undefined) return context === undefined ? undefined : this.#tombstone(context, [])
     const removes = context === undefined ? liveCount(object) > 0 : this.#removes(object, context)
     // A retry must not remove what a concurrent change has added to a document.
     const attempt = attemptIn(object, write.operation)
-    if (!removes || (attempt !== undefined && hasRemains(attempt))) return { kind: 'keep', object }
+    const isRetry = attempt !== undefined && hasRemains(attempt)
+    const { newest = false } = this.firstRead
+    if (!isRetry && context !== undefined && hasUnseenChanges(object, context, write.wallMs, newest))
+      return CHANGED_SINCE_READ
+    if (!removes || isRetry) return { kind: 'keep', object }
     const { siblings } = decodeObject(object)
     const removed = context === undefined ? siblings : coveredBy(context, siblings)
     return this.#tombstone(context ?? readContext(object), removed)

@@ -1,7 +1,15 @@
 /** Applies a change to a document: it drops the cells that it replaces, and adds cells with its own dot. */
 import { RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
-import { type Change, fieldName, isObject, type Json, type JsonObject, type Mirror } from './change.js'
+import {
+  type Change,
+  fieldName,
+  isObject,
+  type Json,
+  type JsonObject,
+  type Mirror,
+  onlyRemoves,
+} from './change.js'
 import {
   type ChangeDot,
   type Cut,
@@ -295,14 +303,6 @@ class Edit {
       `The field ${fieldName(this.#names)} ${fault}; nothing was written.`,
     )
   }
-}
-
-/** True if the merge patch has fields, and sets none of them. */
-function onlyRemoves(patch: JsonObject): boolean {
-  const values = Object.values(patch)
-  return (
-    values.length > 0 && values.every((value) => value === null || (isObject(value) && onlyRemoves(value)))
-  )
 }
 
 const TYPE_NAMES: Readonly<Record<Exclude<FieldType, 'missing' | 'null'>, string>> = {

@@ -15,6 +15,8 @@ const NOTHING = new Uint8Array(0)
 export class ChangeMachine extends ReadThenWriteMachine {
   /** False as long as nothing can have been written. */
   hasRead = false
+  /** A fallback has counted towards the read. */
+  hasReadSloppily = false
   readonly #document: DocumentWrite
   readonly #majority: number
 
@@ -32,6 +34,7 @@ export class ChangeMachine extends ReadThenWriteMachine {
 
   protected override task(object: Uint8Array | undefined): WriteTask {
     this.hasRead = true
+    this.hasReadSloppily = this.ownersRead < this.firstRead.r
     this.#document.isInformed = this.ownersRead >= this.#majority
     this.#document.hasOwnWrites = this.write.zone !== undefined && this.ownersRead >= this.firstRead.r
     // Storage reserves room by the value, and the new one is about as large as the old object.

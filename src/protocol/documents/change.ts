@@ -20,7 +20,7 @@ interface Update {
   readonly from: JsonObject
   readonly to: JsonObject
   readonly seen?: string
-  /** The expiry that was read, in ISO 8601. It applies only if the document has expired or was deleted since. */
+  /** The expiry that was read, in ISO 8601. It applies only if the node lacks the document. */
   readonly expiresAt?: string
 }
 
@@ -44,6 +44,21 @@ type Operator = (typeof OPERATORS)[number]
 /** True if the change has an operator that 0.2.0 does not know. */
 export function replacesFields({ replaceAll, update, replace }: Change): boolean {
   return (replaceAll ?? update ?? replace) !== undefined
+}
+
+/** True if the merge patch has fields, and sets none of them. */
+export function onlyRemoves(patch: JsonObject): boolean {
+  const values = Object.values(patch)
+  return (
+    values.length > 0 && values.every((value) => value === null || (isObject(value) && onlyRemoves(value)))
+  )
+}
+
+/** True if the change removes fields or members, and does nothing else. */
+export function isRemoval({ replaceAll, update, replace, set, increment, remove, add }: Change): boolean {
+  const hasFields = (argument: object = {}) => Object.keys(argument).length > 0
+  if ((replaceAll ?? update) !== undefined || [replace, increment, add].some(hasFields)) return false
+  return hasFields(set) ? onlyRemoves(set!) : hasFields(remove)
 }
 
 /** The `expiresAt` of an update in wall milliseconds. Undefined if it is missing or invalid. */

@@ -1,6 +1,6 @@
 /**
  * One write of a document: the changes that have gathered, applied to the coordinator's newest row. Each change is applied
- * whole, recognised as a repeat, or refused, independently of the others.
+ * whole, recognised as a repeat, found to have nothing to do, or refused, independently of the others.
  */
 import { type Failure, RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
@@ -15,7 +15,7 @@ import {
 } from '../../kernel/index.js'
 import type { DerivedWrite, Deriver } from '../effects.js'
 import { applyChange } from './apply.js'
-import { parseExpiry, tooLarge } from './change.js'
+import { isRemoval, parseExpiry, tooLarge } from './change.js'
 import { type Document, EMPTY_DOCUMENT, hashOf, markOf, NEVER_MS } from './document.js'
 import { type Encoded, encodeDocument } from './format.js'
 import { fieldsOfPut, isJsonObject } from './json-text.js'
@@ -30,9 +30,11 @@ import {
   putOf,
 } from './origins.js'
 import { withSharedExpiry } from './shared-expiry.js'
+import { addsNothing, GONE_SINCE_READ, hasExpired, isGoneSinceRead, type Stored } from './stale-reads.js'
 import { beginWrite } from './terms.js'
 import { isTouch, withSkips } from './tombstone.js'
 import { withTotals } from './totals.js'
+import { Seen } from './update.js'
 import { documentAttributes, lastExpiryMs, newestOf } from './versions.js'
 
 export interface DocumentRules {
@@ -70,6 +72,10 @@ export class DocumentWrite implements Deriver {
   readonly refusals = new Map<ChangeOrder, Failure>()
   /** The document's expiry after the write; 0: never. */
   expiryMs = 0
+  /** The order whose client knows the whole document as it was written. */
+  fullyKnownTo: ChangeOrder | undefined
+  /** The key is unknown and no order creates it, so there is nothing to write. Those that were not refused have succeeded. */
+  staysUnknown = false
   /** Set it when a majority of the owners has been read. */
   isInformed = false
   /** Set it when a `local` write has read a majority of its zone, where this node's earlier ones are. */
@@ -120,12 +126,18 @@ export class DocumentWrite implements Deriver {
     })
     const late = orders.filter((order) => isTooLate(order, base, siblings, this.#rules.keptNames))
     const timely = late.length === 0 ? orders : orders.filter((order) => !late.includes(order))
-    let { applied, encoded } = this.#apply(timely, begun, false)
+    const isInformed = this.isInformed || (this.hasOwnWrites && siblings.length > 0)
+    const stored = { ...base, tombstones, isInformed, nowMs }
+    let { applied, encoded } = this.#apply(timely, stored, begun, false)
     if (applied.some(({ maxValueBytes }) => encoded.value.length > maxValueBytes))
-      ({ applied, encoded } = this.#apply(timely, begun, true))
+      ({ applied, encoded } = this.#apply(timely, stored, begun, true))
     for (const order of late) this.refusals.set(order, REPEAT_TOO_LATE)
     this.expiryMs = this.#expiryAfter(applied, base.isNew && applied.length > 0 ? [] : base.versions)
-    if (applied.length === 0) return this.refusals.size < orders.length ? CODES.ALREADY : CODES.BAD_WRITE
+    if (applied.length === 0) {
+      this.staysUnknown = object.length === 0 && orders.length > 0
+      return this.refusals.size < orders.length && object.length > 0 ? CODES.ALREADY : CODES.BAD_WRITE
+    }
+    if (knowsResult(applied, base)) this.fullyKnownTo = applied.at(-1)
     const beside = newest ? [] : live.filter((sibling) => !base.versions.includes(sibling))
     // Another document beside this one still needs the remains.
     if (beside.some(isDocument)) beside.push(...tombstones.filter(hasRemains))
@@ -151,6 +163,7 @@ export class DocumentWrite implements Deriver {
   /** With `isNearLimit` the document is encoded after each change, to find those that make it too large. */
   #apply(
     orders: readonly ChangeOrder[],
+    stored: Stored,
     begun: ReturnType<typeof beginWrite>,
     isNearLimit: boolean,
   ): { applied: ChangeOrder[]; encoded: Encoded } {
@@ -163,6 +176,14 @@ export class DocumentWrite implements Deriver {
       const { change, operation, wallMs } = order
       const name = operation.length === 0 ? undefined : nameOf(operation)
       if (name !== undefined && knowsName(document, name)) continue
+      if (isGoneSinceRead(change, stored)) {
+        if (!losesNothing(order, stored.nowMs)) this.refusals.set(order, GONE_SINCE_READ)
+        continue
+      }
+      // A node that is cut off may lack a document whose expiry the removal extends.
+      const isMissing = stored.isNew && applied.length === 0
+      const mayExtend = order.expiryMs !== undefined && !this.isInformed && !this.hasOwnWrites
+      if (isMissing && isRemoval(change) && !mayExtend) continue
       try {
         const changed = applyChange(document, begun.term, { change, name, wallMs, stampsMarkers })
         if (isNearLimit) encoded = this.#encodeWithin(order.maxValueBytes, changed, document)
@@ -212,9 +233,25 @@ export class DocumentWrite implements Deriver {
     const defaultMs = ttlMs === undefined ? NEVER_MS : nowMs + ttlMs
     // An update keeps the expiry that it read, but must not end other changes of this write with it.
     const wanted = applied.map(({ change }) => parseExpiry(change.update?.expiresAt) ?? defaultMs)
-    const lastMs = wanted.length === 0 ? defaultMs : Math.max(...wanted)
+    const lastMs = Math.max(0, ...wanted)
     return lastMs === NEVER_MS ? 0 : lastMs
   }
+}
+
+/** True if the update of a document that is gone would have left no more, had it come just before that. */
+function losesNothing({ change: { update, ...others }, expiryMs }: ChangeOrder, nowMs: number): boolean {
+  if (expiryMs === undefined && hasExpired(update!.expiresAt, nowMs) && Object.keys(others).length === 0)
+    return true
+  return addsNothing(update!.from, update!.to) && (Object.keys(others).length === 0 || isRemoval(others))
+}
+
+/** True if the last change has replaced everything, or is an update that had read everything. */
+function knowsResult(applied: readonly ChangeOrder[], { document, isNew }: Base): boolean {
+  const { replaceAll, update } = applied.at(-1)!.change
+  if (replaceAll !== undefined) return true
+  if (update === undefined || applied.length > 1) return false
+  if (isNew) return true
+  return update.seen !== undefined && document.terms.length > 0 && new Seen(document, update.seen).hasAll
 }
 
 /** The values that have not expired. With `newest`, one that was written last and has expired takes the others along. */

@@ -37,10 +37,14 @@ export function addedSince(from: number, field: Field): number {
   return isExplained ? difference : sumOf(counts)
 }
 
-/** Each term and its latest change, in base 36. Undefined if there are too many for a header. */
-export function seenText({ terms }: Document): string | undefined {
+/**
+ * Each term and its latest change, in base 36. Undefined if there are too many for a header. The last term also has the time
+ * at which the document began, as a third number, which 0.3.0 ignores.
+ */
+export function seenText({ terms, begunMs }: Document): string | undefined {
   if (terms.length > limits.seenTerms) return undefined
-  return terms.map(({ id, seen }) => `${id.toString(36)}.${seen.toString(36)}`).join('-')
+  const text = terms.map(({ id, seen }) => `${id.toString(36)}.${seen.toString(36)}`).join('-')
+  return text && `${text}.${begunMs.toString(36)}`
 }
 
 /** The stamps of wall clocks are above this, and those of updates of counters below. */
@@ -53,6 +57,8 @@ export class Seen {
    * So of two updates the one must stay that has read more, and not the one that was written later.
    */
   readonly stamp: number
+  /** When the document that was read began. Undefined if a node of 0.3.0 has answered the read. */
+  readonly begunMs: number | undefined
   readonly #document: Document
   readonly #numbers: ReadonlyMap<number, number>
 
@@ -61,6 +67,7 @@ export class Seen {
       .split('-')
       .map((term) => term.split('.').map((digits) => Number.parseInt(digits, 36) || 0))
     this.#document = document
+    this.begunMs = terms.at(-1)![2]
     this.#numbers = new Map(terms.map(([id = 0, number = 0]) => [id, Math.abs(number)]))
     this.stamp = Math.min(
       [...this.#numbers.values()].reduce((sum, number) => sum + number, 1),
@@ -70,6 +77,17 @@ export class Seen {
 
   has({ term, number }: ChangeDot): boolean {
     return term === ORIGIN || number <= (this.#numbers.get(term) ?? 0)
+  }
+
+  /** True if the document has seen all that the read had. */
+  isPartOf(document: Document): boolean {
+    const read = [...this.#numbers].filter(([, number]) => number > 0)
+    return read.length > 0 && read.every(([term, number]) => number <= (termOf(document, term)?.seen ?? 0))
+  }
+
+  /** True if the document has no change that the read had not seen. */
+  get hasAll(): boolean {
+    return this.#document.terms.every(({ id, seen }) => this.has({ term: id, number: seen }))
   }
 
   /** True for a counter in which each cell was seen whole or not at all. A total that has grown since the read was seen in part. */

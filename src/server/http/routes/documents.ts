@@ -40,7 +40,7 @@ const CHANGE_SCHEMA = new NamedSchema(
         'The whole document. It replaces any value and its siblings, and has the expiry that a put would have.',
       ),
       update: operator(
-        'Has the objects `from`, the document as it was read, and `to`; `seen` and `expiresAt` are the Rotunda-Seen and Rotunda-Expires of that read. It writes only what differs, and keeps the changes since the read. `expiresAt` applies only if the document has expired or was deleted since.',
+        'Has the objects `from`, the document as it was read, and `to`; `seen` and `expiresAt` are the Rotunda-Seen and Rotunda-Expires of that read. It writes only what differs, and keeps the changes since the read. If the document was deleted since, it stays missing, and an update that would add or change a field fails with DOCUMENT_CHANGED.',
       ),
       replace: operator('Each of these fields of the document becomes exactly its value, null included.'),
       set: MERGE_PATCH,
@@ -55,7 +55,7 @@ const changeDocument: Route = {
   ...CHANGE,
   summary: 'Change a document, or touch a key',
   description:
-    'With a body it changes a JSON object in place, whole or not at all. That needs no context, and concurrent changes make no siblings. A first change creates the document.',
+    'With a body it changes a JSON object in place, whole or not at all. That needs no context, and concurrent changes make no siblings. A first change creates the document, unless it only removes.',
   query: CHANGE_QUERY,
   headers: { 'Rotunda-Operation': WRITE_HEADERS['Rotunda-Operation'] },
   body: {
@@ -72,11 +72,19 @@ const changeDocument: Route = {
   answers: {
     ...VALUE_RESPONSES,
     204: {
-      description: 'Stored on W nodes. After a change, the context covers the document as it then was.',
+      description:
+        'Stored on W nodes. After a change, the context covers the document as it then was. After `replaceAll` or `update` it covers nothing if the document may hold changes that this client has not seen.',
       headers: { 'Rotunda-Context': CONTEXT, 'Rotunda-Expires': EXPIRES },
     },
   },
-  errors: ['QUORUM_UNMET', 'STORAGE_FULL', 'TOO_MANY_SIBLINGS', 'WRONG_TYPE', 'REPEAT_TOO_LATE'],
+  errors: [
+    'QUORUM_UNMET',
+    'STORAGE_FULL',
+    'TOO_MANY_SIBLINGS',
+    'WRONG_TYPE',
+    'DOCUMENT_CHANGED',
+    'REPEAT_TOO_LATE',
+  ],
   answer: change,
 }
 

@@ -356,11 +356,11 @@ export const deleteValue: Route = {
   ...DELETE,
   summary: 'Delete a key',
   description:
-    'With a context it removes the versions that the context covers; without one, those that a quorum read sees now. If no version is live, it writes nothing.',
+    'With a context it removes the versions that the context covers; without one, those that a quorum read sees now. If no version is live, it writes nothing. If a document has changes that the context has not seen, it fails with DOCUMENT_CHANGED.',
   query: DELETE_QUERY,
   headers: WRITE_HEADERS,
   answers: { 204: WRITTEN },
-  errors: ['BAD_CONTEXT', 'QUORUM_UNMET', 'STORAGE_FULL'],
+  errors: ['BAD_CONTEXT', 'QUORUM_UNMET', 'STORAGE_FULL', 'DOCUMENT_CHANGED'],
   answer: removeValue,
 }
 
