@@ -3,6 +3,7 @@ import { COMMANDS, type Command } from './cli/command-table.js'
 import { print, printError } from './cli/terminal.js'
 import { systemErrorText, UsageError } from './config/errors.js'
 import { nearest } from './config/nearest.js'
+import type { Invocation } from './config/settings.js'
 
 const DONE = 0
 const FAULT = 1
@@ -79,7 +80,20 @@ async function perform(command: Command, args: readonly string[]): Promise<numbe
   if (command.settings.includes('tokenFile'))
     (await import('./cli/remote/credentials.js')).useToken(tokenFile)
   const run = await command.load()
-  return run(invocation)
+  const asksNode = command.settings.includes('cluster') && invocation.settings.urls.length > 1
+  return run(asksNode ? await withChosenNode(invocation) : invocation)
+}
+
+/** If no node answers, the command still runs: it may need none, or wait for one, and has its own exit code for that. */
+async function withChosenNode(invocation: Invocation): Promise<Invocation> {
+  const { settings } = invocation
+  const chosen = await (await import('./cli/remote/choose-url.js')).chooseUrl(settings.urls)
+  if (chosen === undefined) {
+    printError(`warning: no node answers at ${settings.urls.map(({ origin }) => origin).join(', ')}`)
+    return invocation
+  }
+  const { withUrls } = await import('./config/given.js')
+  return { ...invocation, settings: withUrls(settings, [...new Set([chosen, ...settings.urls])]) }
 }
 
 /** Matched by name, to avoid loading their modules. */

@@ -38,7 +38,12 @@ export function parseSettings(
   given: ReadonlyMap<SettingKey, Given>,
 ): Pick<Invocation, 'settings' | 'given'> {
   const values = settingKeys.map((key) => [key, settingValue(known, key, given.get(key))] as const)
-  return { settings: Object.freeze(Object.fromEntries(values)) as Settings, given: new Set(given.keys()) }
+  const settings = Object.fromEntries(values)
+  return { settings: withUrls(settings as Settings, settings.url as URL[]), given: new Set(given.keys()) }
+}
+
+export function withUrls(settings: Settings, urls: readonly URL[]): Settings {
+  return Object.freeze({ ...settings, url: urls[0]!, urls })
 }
 
 function settingValue(known: readonly SettingKey[], key: SettingKey, given: Given | undefined): unknown {

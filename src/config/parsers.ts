@@ -270,6 +270,11 @@ export function nodeUrl(text: string): URL {
   return usable ? url : wants("a node's URL, such as http://127.0.0.1:7400", text)
 }
 
+/** Separated by commas. Beside a password, which may hold commas too, each URL needs its scheme. */
+export function nodeUrls(text: string): readonly URL[] {
+  return text.split(text.includes('@') ? /,(?=\s*https?:\/\/)/i : ',').map((each) => nodeUrl(each.trim()))
+}
+
 /** `name=value`, sent as the header Rotunda-Meta-name. */
 export function metaPair(text: string): readonly (readonly [string, string])[] {
   const match = /^([!#$%&'*+.^_`|~0-9A-Za-z-]{1,100})=([\x20-\x7e]*)$/.exec(text)

@@ -24,7 +24,7 @@ import {
   memberName,
   metaPair,
   mysqlUrl,
-  nodeUrl,
+  nodeUrls,
   oneOf,
   type Parser,
   path,
@@ -371,9 +371,10 @@ export const SETTINGS = {
   },
   url: {
     flag: 'url',
-    shape: 'URL',
-    help: 'The address of any node of the cluster.',
-    parse: nodeUrl,
+    shape: 'URL,…',
+    help: 'The address of any node of the cluster. Of several, the first that is ready is asked.',
+    parse: nodeUrls,
+    repeats: true,
     fallback: 'http://127.0.0.1:7400',
   },
   cluster: {
@@ -835,7 +836,11 @@ type ValueOf<S> = S extends { parse: Parser<infer T>; fallback: string }
       : never
 
 /** Every setting's value, frozen; those that a command does not take have their default. */
-export type Settings = { readonly [Key in SettingKey]: ValueOf<Table[Key]> }
+export type Settings = { readonly [Key in Exclude<SettingKey, 'url'>]: ValueOf<Table[Key]> } & {
+  /** The node to ask. It is the first of `urls`, which has all that --url names. */
+  readonly url: URL
+  readonly urls: readonly URL[]
+}
 
 export interface Invocation {
   readonly settings: Settings

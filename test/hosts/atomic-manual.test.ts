@@ -194,7 +194,7 @@ onPosix(
   async (t) => {
     const locks = cluster.atomic<{ waiting: string[] }>('cron')
     const held = await locks.lock('a', { label: 'the test' })
-    const waiting = underLock('a', 'echo $ROTUNDA_LOCK_VERSION; sleep 600 & exit 7')
+    const waiting = underLock('a', 'echo $ROTUNDA_LOCK_VERSION; exit 7')
     const stderr = 'rotunda: LOCK_HELD: the lock cron/a is not free: it is held by the test\n'
     for (const refused of await Promise.all([
       underLock('a --no-wait', 'echo ran'),

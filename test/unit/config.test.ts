@@ -171,6 +171,19 @@ test('other settings that seem meant for a command get a warning, and those of a
     t.deepEqual(resolved(line, ofNode).warnings, [], line)
 })
 
+test('--url takes several addresses: with commas, repeated, as a variable and as a list in the file', (t) => {
+  const ways = [
+    resolved('status --url a:1,http://b:2'),
+    resolved('status --url a:1 --url b:2'),
+    resolved('status', { ROTUNDA_URL: 'a:1, b:2' }),
+    resolved('status --config c', {}, { c: { url: ['a:1', 'b:2'] } }),
+    resolved('status --url http://u:pass,word@a:1,http://b:2'),
+  ]
+  for (const { settings } of ways)
+    t.deepEqual([settings.url.host, settings.urls.map(({ host }) => host)], ['a:1', ['a:1', 'b:2']])
+  t.throws(() => resolved('status --url a:1,'), { message: /^--url wants a node's URL/ })
+})
+
 test('a remembered cluster is asked where nothing else says which, and its token is shown to no other', (t) => {
   const env = { XDG_CONFIG_HOME: '/cfg', APPDATA: '/cfg' }
   const prod = { url: 'https://prod:1', ca: 'prod.pem', tokenFile: 'prod.token', cert: 'a', key: 'b' }

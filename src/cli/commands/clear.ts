@@ -14,7 +14,7 @@ export async function clear({ settings, operands }: Invocation): Promise<number>
   const { prefix } = settings
   // A shell variable that is not set must not widen the clear to the whole bucket.
   if (prefix === '') throw new UsageError('--prefix is empty; leave it out to delete all keys of the bucket')
-  const client = await connectClient(settings.url, { timeoutMs: settings.timeout ?? TIMEOUT_MS })
+  const client = await connectClient(settings.urls, { timeoutMs: settings.timeout ?? TIMEOUT_MS })
   let deleted = 0
   const onProgress = (count: number): void => {
     deleted = count

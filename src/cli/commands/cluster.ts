@@ -8,14 +8,14 @@ import { printError, printJson, printLine, table } from '../terminal.js'
 
 export async function addCluster({ operands, settings, given }: Invocation): Promise<number> {
   const [name] = operands as [string]
-  const { url, ca, cert, key, tokenFile } = settings
+  const { urls, ca, cert, key, tokenFile } = settings
   if (!given.has('url'))
     throw new UsageError('cluster add needs --url, the address of any node of the cluster')
-  if (url.username !== '' || url.password !== '')
+  if (urls.some(({ username, password }) => username !== '' || password !== ''))
     throw new UsageError('--url has a password in it, which would be kept in a file: leave it out')
   const paths = { ca, cert, key, tokenFile }
   const own: SavedCluster = {
-    url: url.href.replace(/\/$/, ''),
+    url: urls.map(({ href }) => href.replace(/\/$/, '')).join(),
     // Save absolute paths, since later commands run in other directories.
     ...Object.fromEntries(
       Object.entries(paths).flatMap(([each, path]) => (path === undefined ? [] : [[each, resolve(path)]])),

@@ -1,11 +1,14 @@
 /** `rotunda lock BUCKET KEY -- COMMAND…`: runs a command while it holds a lock. */
+import { closeSync, openSync } from 'node:fs'
 import { constants, hostname } from 'node:os'
+import { isatty } from 'node:tty'
 import type { AtomicBucket } from '../../client/atomic.js'
 import { RotundaError } from '../../client/errors.js'
 import type { Lock } from '../../client/lock.js'
 import { DEFAULT_LEASE_MS } from '../../common/lock-value.js'
 import { Fault } from '../../config/errors.js'
 import { type Invocation, LOCK_VERSION_VARIABLE } from '../../config/settings.js'
+import { inheritedDescriptors } from '../inherited-descriptors.js'
 import { ProcessGroup } from '../process-group.js'
 import { connectClient, faultOf } from '../remote/client.js'
 import { checked64, shownKey } from '../remote/keys.js'
@@ -19,7 +22,10 @@ const NOT_EXECUTABLE = 126
 const NOT_FOUND = 127
 const SIGNALLED = 128
 
-const PASSED_SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const
+const STOP_SIGNALS = ['SIGTERM', 'SIGINT', 'SIGQUIT'] as const
+const USER_SIGNALS = ['SIGUSR1', 'SIGUSR2'] as const
+/** Processes that outlive the command get this long to finish. A filter of its output still has its last lines to write. */
+const LEFTOVER_MS = 10_000
 /** A lock counts as lost a tenth of its lease before it ends. The command gets most of that time to stop. */
 const STOP_SHARE = 0.08
 const LONGEST_STOP_MS = 10_000
@@ -29,13 +35,19 @@ export async function lock(invocation: Invocation): Promise<number> {
   const [bucket, name, ...command] = operands as [string, string, ...string[]]
   const key = settings.key64 ? Buffer.from(checked64(name, 'KEY'), 'base64url') : name
   const interrupted = new AbortController()
+  const stdio = inheritedDescriptors()
   let group: ProcessGroup | undefined
-  for (const signal of PASSED_SIGNALS)
-    process.on(signal, () => (group === undefined ? interrupted.abort(signal) : group.signal(signal)))
+  const stopping = new AbortController()
+  const pass = (signal: NodeJS.Signals) =>
+    group === undefined ? interrupted.abort(signal) : group.signal(signal)
+  for (const signal of [...STOP_SIGNALS, ...USER_SIGNALS]) process.on(signal, pass)
+  for (const signal of STOP_SIGNALS) process.on(signal, () => stopping.abort())
+  const passesHangup = hangupRule()
+  process.on('SIGHUP', () => passesHangup(group) && pass('SIGHUP'))
   let client: Awaited<ReturnType<typeof connectClient>> | undefined
   let held: Lock
   try {
-    client = await connectClient(settings.url, {})
+    client = await connectClient(settings.urls, {})
     held = await acquire(client.atomic(bucket), key, invocation, interrupted.signal)
   } catch (error) {
     await client?.close()
@@ -53,10 +65,26 @@ export async function lock(invocation: Invocation): Promise<number> {
   process.on('SIGTSTP', () => {})
   const stopMs = Math.min((settings.lease ?? DEFAULT_LEASE_MS) * STOP_SHARE, LONGEST_STOP_MS)
   try {
-    group = new ProcessGroup(command, { ...process.env, [LOCK_VERSION_VARIABLE]: `${held.version}` }, stopMs)
-    return await run(group, held, command[0]!)
+    const env = { ...process.env, [LOCK_VERSION_VARIABLE]: `${held.version}` }
+    group = new ProcessGroup(command, { env, stdio: stdio() }, stopMs)
+    return await run(group, held, command[0]!, stopping.signal)
   } finally {
     await client.close()
+  }
+}
+
+/**
+ * Whether to pass SIGHUP on. Node forgets that `nohup` has told it to ignore that signal. But `nohup` also leaves no
+ * standard stream on the terminal, and then a hangup must not end the job. Where there is no terminal to hang up, as in a
+ * service, the signal asks a command that handles it to reload.
+ */
+function hangupRule(): (group: ProcessGroup | undefined) => boolean {
+  if (process.platform === 'win32' || [0, 1, 2].some(isatty)) return () => true
+  try {
+    closeSync(openSync('/dev/tty', 'r'))
+    return () => false
+  } catch {
+    return (group) => group?.mayHandleHangup === true
   }
 }
 
@@ -83,7 +111,12 @@ async function acquire(
 }
 
 /** The lock is kept until all processes of the command have ended. */
-async function run(group: ProcessGroup, { signal }: Lock, program: string): Promise<number> {
+async function run(
+  group: ProcessGroup,
+  { signal }: Lock,
+  program: string,
+  stopping: AbortSignal,
+): Promise<number> {
   const lost = (): void => {
     printError(`LOCK_LOST: ${signal.reason.message}; stopping ${program}`)
     void group.stop()
@@ -92,6 +125,8 @@ async function run(group: ProcessGroup, { signal }: Lock, program: string): Prom
   else signal.addEventListener('abort', lost)
   try {
     const end = await group.ended
+    if (!(await group.emptied(LEFTOVER_MS, stopping)) && !stopping.aborted && !signal.aborted)
+      printError(`${program} ended ${LEFTOVER_MS / 1_000} s ago; stopping the processes that it has left`)
     // After a lost lock the exit code is never 0, even if the command's was.
     return typeof end === 'string' ? codeOf(end) : end || Number(signal.aborted)
   } catch (error) {

@@ -6,6 +6,7 @@ import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { joinNames, urlOf } from '../../diagnostics/members.js'
 import { judgeStop, type StopRequest } from '../../diagnostics/ok-to-stop.js'
+import { chooseUrl } from '../remote/choose-url.js'
 import { ask, errorBody, type HttpResponse, json, refusal, withAdvice } from '../remote/http.js'
 import { view } from '../remote/member-routes.js'
 import { oneLine, printJson, printLine } from '../terminal.js'
@@ -19,10 +20,11 @@ const UNREACHABLE_MS = 15_000
 const UNAVAILABLE = [429, 502, 503, 504]
 
 export async function okToStop({ settings, operands: members }: Invocation): Promise<number> {
-  const { url, timeout, stopZones: zones, waitToStop } = settings
+  const { urls, timeout, stopZones: zones, waitToStop } = settings
   if (members.length + zones.length === 0)
     throw new UsageError('ok-to-stop needs NAME or --zone; usage: rotunda ok-to-stop NAME… [--zone ZONE]')
   for (let toldMs = Number.NEGATIVE_INFINITY; ; await sleep(POLL_MS)) {
+    const url = (await chooseUrl(urls)) ?? settings.url
     const verdict = await verdictOf({ members, zones }, url, timeout, waitToStop ? UNREACHABLE_MS : 0)
     if (verdict.okToStop || !waitToStop || !verdict.waitingHelps) {
       await (settings.json ? printJson(verdict) : printLine(verdictText(verdict)))

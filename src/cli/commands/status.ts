@@ -14,6 +14,7 @@ import {
   sharedAddresses,
 } from '../../diagnostics/members.js'
 import { diskLines, moveLines, TransferMeter, type TransferProgress } from '../../diagnostics/rebalance.js'
+import { chooseUrl } from '../remote/choose-url.js'
 import { ask, json } from '../remote/http.js'
 import { ignoreFault, MemberRoutes, surveyCluster } from '../remote/member-routes.js'
 import { bytesAwaited } from '../remote/rebalance-progress.js'
@@ -37,7 +38,10 @@ export async function status({ settings }: Invocation): Promise<number> {
 /** Keeps polling while the node is unreachable. */
 async function watch(settings: Settings): Promise<never> {
   for (;;) {
-    const text = await statusNow(settings).catch((error: Error) => `rotunda: ${oneLine(error.message)}`)
+    const url = (await chooseUrl(settings.urls)) ?? settings.url
+    const text = await statusNow({ ...settings, url }).catch(
+      (error: Error) => `rotunda: ${oneLine(error.message)}`,
+    )
     const time = new Date().toISOString().slice(11, 19)
     if (settings.json) await printLine(text)
     else if (isInteractive()) await print(`${CLEAR}${time} UTC  ${text}\n`)

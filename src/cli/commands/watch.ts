@@ -23,7 +23,7 @@ const REPORT_EVERY_MS = 10_000
 export async function watch({ settings, operands }: Invocation): Promise<number> {
   const fields = fieldsOf(operands, settings)
   const timeoutMs = settings.timeout ?? limits.defaultTimeoutMs
-  const client = await connectClient(settings.url, { timeoutMs, onEvent: reconnectReporter() })
+  const client = await connectClient(settings.urls, { timeoutMs, onEvent: reconnectReporter() })
   // Not through a bucket: the command shows all keys and all versions, whatever their bytes are.
   const events = client.watch(fields, {}, (reply, cursor) =>
     settings.json ? jsonLine(changeJson(reply, cursor, settings)) : changeLines(reply, settings.key64),

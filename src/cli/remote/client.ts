@@ -8,17 +8,18 @@ import type { Settings } from '../../config/settings.js'
 import { tlsOptions, tokenOption } from './credentials.js'
 import { ask, withAdvice } from './http.js'
 
-/** Throws Fault if no node can be reached. */
+/** The first URL is that of the chosen node. Throws Fault if it cannot be reached. */
 export async function connectClient(
-  url: URL,
+  urls: readonly URL[],
   options: Pick<ClientOptions, 'timeoutMs' | 'onEvent'>,
 ): Promise<Client> {
-  if (url.username !== '' || url.password !== '')
+  if (urls.some(({ username, password }) => username !== '' || password !== ''))
     throw new Fault('this command cannot send a user and password to a proxy; give it the address of a node')
   // Probe over HTTP first, so that connection errors read the same as in other commands.
-  await ask(url, { method: 'GET', path: '/health/live' })
+  await ask(urls[0]!, { method: 'GET', path: '/health/live' })
   try {
-    return await connect(url.href, { ...options, ...tokenOption(), tls: tlsOptions() })
+    const hrefs = urls.map(({ href }) => href)
+    return await connect(hrefs, { ...options, ...tokenOption(), tls: tlsOptions() })
   } catch (error) {
     throw faultOf(error)
   }

@@ -25,6 +25,8 @@ export interface HttpRequest {
   readonly withinMs?: number
   /** Reuses connections. Without it each request opens its own. */
   readonly agent?: Agent
+  /** Ends the request when its answer is no longer needed. */
+  readonly signal?: AbortSignal
 }
 
 export interface HttpResponse {
@@ -53,6 +55,7 @@ export async function ask(url: URL, httpRequest: HttpRequest): Promise<HttpRespo
         signal,
         maxHeaderSize: 2 * limits.headBytes,
       })
+      httpRequest.signal?.addEventListener('abort', () => sent.destroy(), { once: true })
       sent.once('response', resolve)
       sent.once('error', reject)
       sent.end(httpRequest.body)

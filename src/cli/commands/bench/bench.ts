@@ -35,7 +35,7 @@ export async function bench({ settings }: Invocation): Promise<number> {
     rate,
     seconds,
   }
-  const client = await connectClient(url, { timeoutMs: TIMEOUT_MS })
+  const client = await connectClient(settings.urls, { timeoutMs: TIMEOUT_MS })
   let load: Load | undefined
   let isStopped = false
   onStopSignals(

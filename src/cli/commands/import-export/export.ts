@@ -75,7 +75,7 @@ async function sourceOf(bucket: string, settings: Invocation['settings']) {
     return { entries: entriesOfBackup(backup, bucket, settings), close: async () => {} }
   }
   if (settings.at !== undefined) throw new UsageError('--at needs --from')
-  const client = await connectClient(settings.url, { timeoutMs: TIMEOUT_MS })
+  const client = await connectClient(settings.urls, { timeoutMs: TIMEOUT_MS })
   return { entries: liveEntries(client, bucket, settings), close: () => client.close() }
 }
 

@@ -38,7 +38,7 @@ interface Source {
 export async function importEntries({ settings, operands }: Invocation): Promise<number> {
   const [bucket, from] = operands as [string, string]
   const source = await sourceOf(from)
-  const client = await connectClient(settings.url, { timeoutMs: TIMEOUT_MS })
+  const client = await connectClient(settings.urls, { timeoutMs: TIMEOUT_MS })
   const begunMs = performance.now()
   const writer = new Writer(client, bucket)
   const seconds = () => (performance.now() - begunMs) / 1_000
