@@ -1,8 +1,13 @@
 /** `rotunda/express-session`: sessions of Express applications, which outlive any one node: `session({ store: new RotundaStore(db), … })`. */
 import { type SessionData, Store } from 'express-session'
-import type { Client } from '../client/client.js'
 import { answer, type Callback } from './callbacks.js'
-import { type DestroyAllOptions, type SessionOptions, Sessions, type User } from './sessions.js'
+import {
+  type DestroyAllOptions,
+  type SessionDatabase,
+  type SessionOptions,
+  Sessions,
+  type User,
+} from './sessions.js'
 
 export interface RotundaStoreOptions extends SessionOptions<SessionData> {}
 
@@ -13,7 +18,7 @@ type ListedSession = SessionData & { id: string }
 export class RotundaStore extends Store {
   readonly #sessions: Sessions<SessionData>
 
-  constructor(db: Pick<Client, 'bucket'>, options: RotundaStoreOptions = {}) {
+  constructor(db: SessionDatabase, options: RotundaStoreOptions = {}) {
     super()
     this.#sessions = new Sessions(db, options)
   }

@@ -1,9 +1,14 @@
 /** `rotunda/fastify-session`: sessions of Fastify applications: `app.register(fastifySession, { store: new RotundaStore(db), … })`. */
-import type { Client } from '../client/client.js'
 import { answer, type Callback, eitherStyle } from './callbacks.js'
 import { generationOf, METADATA } from './session-generations.js'
 import type { SessionData } from './session-records.js'
-import { type DestroyAllOptions, type SessionOptions, Sessions, type User } from './sessions.js'
+import {
+  type DestroyAllOptions,
+  type SessionDatabase,
+  type SessionOptions,
+  Sessions,
+  type User,
+} from './sessions.js'
 
 export interface RotundaStoreOptions<Data = SessionData> extends SessionOptions<Data> {}
 
@@ -37,7 +42,7 @@ export class RotundaStore<Data extends SessionData = SessionData> {
   /** For each session object of the plugin, its content when it was loaded or last saved. */
   readonly #contents = new WeakMap<object, Content>()
 
-  constructor(db: Pick<Client, 'bucket'>, options: RotundaStoreOptions<Data> = {}) {
+  constructor(db: SessionDatabase, options: RotundaStoreOptions<Data> = {}) {
     this.#sessions = new Sessions(db, options)
   }
 

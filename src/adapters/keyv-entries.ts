@@ -1,13 +1,13 @@
 /**
  * The entries of the Keyv store, of any size. Of concurrent values the later one counts.
  *
- * A small write is one request, and the client keeps those in order. A large value is stored in parts, so its write takes
- * a turn, for which later calls of the key wait. A small write does not look at what it replaces: such parts stay until
- * they expire, or a later large write sweeps them.
+ * Every write reads what it replaces, to delete its parts. For a small write the client keeps these two requests in order.
+ * A large value is stored in parts, so its write takes a turn, for which later calls of the key wait.
  */
 import type { Bucket } from '../client/bucket.js'
 import type { Client } from '../client/client.js'
 import { CODECS } from '../client/codecs.js'
+import type { Version } from '../client/errors.js'
 import { newest } from '../client/merges.js'
 import { limits } from '../common/limits.js'
 import { type Expiring, ExpirySupport, isExpired, purge } from './expiring.js'
@@ -44,6 +44,10 @@ function isLarge(content: Content): boolean {
   return CODECS.json.encode(content).length > MAX_CONTENT_BYTES
 }
 
+function headsOf(versions: readonly Version<Entry>[]): Head[] {
+  return versions.flatMap(({ value }) => value?.parts ?? [])
+}
+
 export class Entries {
   /** For single requests. It shows heads, not their values. */
   readonly bucket: Bucket<Entry>
@@ -52,6 +56,8 @@ export class Entries {
   readonly #expiry = new ExpirySupport()
   /** No time limit: each request of a turn has the client's. */
   readonly #turns = new Turns(Number.POSITIVE_INFINITY)
+  /** The keys that a small write is reading. Small writes that follow it replace nothing else. */
+  readonly #reading = new Set<string>()
   readonly #report: (error: unknown) => void
 
   constructor(db: Pick<Client, 'bucket'>, bucket: string, report: (error: unknown) => void) {
@@ -77,7 +83,7 @@ export class Entries {
 
   /** Without `ttlMs`, the bucket's default applies. */
   set(key: string, content: Content, ttlMs: number | undefined): Promise<void> {
-    if (!isLarge(content)) return this.#inOrder(key, () => this.#set(key, content, ttlMs))
+    if (!isLarge(content)) return this.#inOrder(key, () => this.#setSmall(key, content, ttlMs))
     const { value, ...rest } = content
     const bytes = CODECS.json.encode(value)
     checkSize(bytes.length)
@@ -88,9 +94,11 @@ export class Entries {
   delete(key: string): Promise<Entry | undefined> {
     return this.#inOrder(key, async () => {
       // The client keeps these in order, so a later call of the key sees the delete.
-      const [{ value }] = await Promise.all([this.bucket.get(key), this.bucket.delete(key)])
-      if (value?.parts) await this.#parts.delete(key, value.parts).catch(this.#report)
-      return value
+      const sinceMs = Date.now()
+      const [{ versions }] = await Promise.all([this.bucket.versions(key), this.bucket.delete(key)])
+      const replaced = headsOf(versions)
+      if (replaced.length > 0) await this.#deleteParts(key, replaced, sinceMs)
+      return versions.length > 0 ? newest([], versions) : undefined
     })
   }
 
@@ -141,13 +149,45 @@ export class Entries {
     else await this.#expiry.set(this.bucket, key, content, ttlMs)
   }
 
+  async #setSmall(key: string, content: Content, ttlMs: number | undefined): Promise<void> {
+    if (this.#reading.has(key)) return await this.#set(key, content, ttlMs)
+    const sinceMs = Date.now()
+    this.#reading.add(key)
+    // The write needs no read: a token may allow only writes, and the old value may be unreadable.
+    const read = this.bucket
+      .versions(key)
+      .then(
+        ({ versions }) => headsOf(versions),
+        () => [],
+      )
+      .finally(() => this.#reading.delete(key))
+    await this.#set(key, content, ttlMs)
+    const deleted = read.then((heads) =>
+      heads.length > 0 ? this.#deleteParts(key, heads, sinceMs) : undefined,
+    )
+    if (!this.#reading.has(key)) await deleted
+  }
+
+  /** Deletes the parts of the heads that a write has replaced, and those that have lost their head long before it. */
+  async #deleteParts(key: string, replaced: readonly Head[], sinceMs: number): Promise<void> {
+    for (const head of replaced) await this.#parts.delete(key, head).catch(this.#report)
+    await this.#parts.sweep(key, sinceMs).catch(this.#report)
+  }
+
   /** Of writes that have waited together, the last stands for all. */
   readonly #setLarge = async (key: string, writes: LargeWrite[]): Promise<void> => {
     const { bytes, rest, ttlMs } = writes.at(-1)!
-    const replaced = (await this.bucket.get(key)).value?.parts
+    const sinceMs = Date.now()
     const parts = await this.#parts.write(key, bytes, ttlMs)
+    // Read only now: another process may have finished a large write while these parts were sent.
+    const read = await this.bucket.versions(key).catch((error) => this.#discard(key, parts, error))
     await this.#set(key, { ...rest, parts } as Content, ttlMs)
-    if (replaced) await this.#parts.delete(key, replaced).catch(this.#report)
-    await this.#parts.sweep(key, parts).catch(this.#report)
+    await this.#deleteParts(key, headsOf(read.versions), sinceMs)
+  }
+
+  /** Gives up a write whose head was never sent. */
+  #discard(key: string, head: Head, error: unknown): never {
+    this.#parts.delete(key, head).catch(() => {})
+    throw error
   }
 }

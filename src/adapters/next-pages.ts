@@ -7,6 +7,9 @@
  *
  * `res.revalidate()` reaches a handler as a render, whose write may be lost in an outage or overtaken by an earlier render.
  * So it revalidates another tag of the page, as of its own beginning. That outdates every earlier render, of any build.
+ *
+ * For a page that was `notFound` at the build, Next.js takes a miss for that 404, and does not render. So such a page never
+ * misses: it is shown as an entry that is past its end. Next.js 15 still serves that once, so its entry is kept for long.
  */
 import { limits } from '../common/limits.js'
 import { boundedTtlMs } from './durations.js'
@@ -49,6 +52,8 @@ export interface Shared {
   readonly tags: Tags
   readonly ttlMs: number
   buildId?: Promise<string>
+  /** The paths that were `notFound` at the build. */
+  notFound?: Promise<ReadonlySet<string>>
 }
 
 const TAGS_HEADER = 'x-next-cache-tags'
@@ -56,6 +61,9 @@ const STALE_TAG = 'rotunda-stale'
 const BUILT_TAG = 'rotunda-built:'
 const RENEWED_TAG = 'rotunda-renewed:'
 const RENEW_HEADER = 'x-prerender-revalidate'
+/** As `lastModified`, it makes Next.js render the page again. */
+const OUTDATED = -1
+const YEAR_MS = 365 * 24 * 3_600_000
 
 function tagsOf(value: CacheValue): string[] {
   const header = value?.headers?.[TAGS_HEADER]
@@ -79,10 +87,12 @@ export class Pages {
 
   async get(key: string, context: CallContext): Promise<Cached | null> {
     const found = await this.#find(key, context)
+    const wasNotFound = await this.#wasNotFound(key, context.kind)
     if (this.#reads.size >= limits.nextTags) this.#reads.clear()
-    this.#reads.set(key, { atMs: nowMs(), context, isNew: found === null })
-    if (!found || found.freshness === 'expired') return null
-    return found.freshness === 'fresh' ? found.cached : await this.#asStale(found.cached)
+    this.#reads.set(key, { atMs: nowMs(), context, isNew: found === null && !wasNotFound })
+    if (found?.freshness === 'fresh') return found.cached
+    const stale = found?.freshness === 'stale' ? await this.#asStale(found.cached) : null
+    return stale ?? (wasNotFound ? { value: null, ...found?.cached, lastModified: OUTDATED } : null)
   }
 
   async set(key: string, value: CacheValue, context: CallContext): Promise<void> {
@@ -92,7 +102,8 @@ export class Pages {
     const stamp = await tags.stamp([...(context.tags ?? []), ...tagsOf(value)], read?.atMs ?? lastModified)
     const entry = { ...value, $: { lastModified, cacheControl: context.cacheControl, stamp } }
     const name = await this.#nameOf(key, value?.kind)
-    await entries.set(name, entry, boundedTtlMs(ttlMs))
+    const isPublished = value !== null && (await this.#wasNotFound(key, value.kind))
+    await entries.set(name, entry, boundedTtlMs(isPublished ? Math.max(ttlMs, YEAR_MS) : ttlMs))
     // Any visitor can send the header, so a path that had no page gets no mark.
     if (name.startsWith('page/') && read && !read.isNew && this.#context._requestHeaders?.[RENEW_HEADER])
       await tags.revalidate([RENEWED_TAG + key], 0, read.atMs)
@@ -113,6 +124,22 @@ export class Pages {
       delete this.#shared.buildId
       throw error
     }
+  }
+
+  /** Only the Pages Router has such pages. */
+  async #wasNotFound(key: string, kind: string | undefined): Promise<boolean> {
+    if (kind !== 'PAGES') return false
+    const { fs, serverDistDir } = this.#context
+    this.#shared.notFound ??= fs!
+      .readFile(`${serverDistDir}/../prerender-manifest.json`, 'utf8')
+      .then((text) => new Set<string>(JSON.parse(text).notFoundRoutes))
+    const paths = await this.#shared.notFound.catch((error) => {
+      delete this.#shared.notFound
+      throw error
+    })
+    // A key may begin with its route and `/$`, and has `/index` for the root and before a path that begins so.
+    const path = key.replace(/^.*?\/\$(?=\/)/, '')
+    return paths.has(path) || paths.has(path.replace(/^\/index(?=\/|$)/, '') || '/')
   }
 
   /** Null if there is no such entry. Undefined if the cluster cannot say. */

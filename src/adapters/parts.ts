@@ -85,10 +85,10 @@ export class Parts {
     return this.#bucket.deleteMany(this.#keysOf(key, head))
   }
 
-  /** Deletes what writes long before that of `head` have left behind. No other key may have the same prefix. */
-  async sweep(key: string, head: Head): Promise<void> {
+  /** Deletes what writes long before `sinceMs` have left behind. No other key may have the same prefix. */
+  async sweep(key: string, sinceMs: number): Promise<void> {
     const prefix = `${this.#prefixOf(key)}/`
-    const beforeMs = Number.parseInt(head.id, 10) - PARTS_MARGIN_MS
+    const beforeMs = sinceMs - PARTS_MARGIN_MS
     for await (const keys of pagesOf(this.#bucket.keys({ prefix })))
       await this.#bucket.deleteMany(
         keys.filter((one) => Number.parseInt(one.slice(prefix.length), 10) < beforeMs),

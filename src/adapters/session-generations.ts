@@ -10,6 +10,7 @@
  *     the session is B                       the session has ended
  *
  * Of two concurrent regenerates, either may come from a stolen cookie, and in a partition both succeed. So neither wins.
+ * Where a majority can be reached, only one of them writes (session-claims.ts).
  *
  * An expired version leaves no trace, so a replaced sibling that lived longer would be the session again. The cluster
  * therefore holds a regenerated record beyond its expiry.

@@ -53,6 +53,8 @@ export interface StoredSession {
 }
 
 export interface LiveSession extends StoredSession {
+  /** Of each of its versions. */
+  readonly revisions: readonly number[]
   /** It has one version, which the cluster expires. Any other session is extended by writing it again. */
   readonly isTouchable: boolean
   /** Absent without `userOf`. */
@@ -290,9 +292,11 @@ export class SessionRecords {
       listing && listing.user === user && listing.untilMs > Date.now() ? listing.untilMs : 0
     const savedMs = ({ value: { listing }, writtenAt }: Version<SessionRecord>) =>
       (listing?.user === user ? listing?.sinceMs : undefined) ?? writtenAt.getTime()
+    const revisions = records.map(({ revision = 0 }) => revision)
     return {
       data,
-      revision: Math.max(...records.map(({ revision = 0 }) => revision)),
+      revisions,
+      revision: Math.max(...revisions),
       expiryMs: Math.max(...versions.map(endOf)),
       lineage: records.find(({ lineage }) => lineage)?.lineage,
       isTouchable: isAlone && expiresByCluster(versions[0]!),

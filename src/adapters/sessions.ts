@@ -3,7 +3,9 @@ import type { Quorum } from '../client/bucket.js'
 import type { Client } from '../client/client.js'
 import type { RotundaError } from '../client/errors.js'
 import type { Merge } from '../client/merges.js'
+import { callersContext } from './callers-context.js'
 import type { Expiring } from './expiring.js'
+import { SessionClaims } from './session-claims.js'
 import { generationOf, inGeneration, lineageAfter } from './session-generations.js'
 import {
   isBaseForSave,
@@ -28,6 +30,9 @@ export interface SessionOptions<Data> {
   readonly userOf?: (session: Data) => User | null | undefined
 }
 
+/** Without `atomic`, two concurrent regenerates of a session end it. */
+export type SessionDatabase = Pick<Client, 'bucket'> & Partial<Pick<Client, 'atomic'>>
+
 export type User = string | number
 
 export interface DestroyAllOptions {
@@ -37,7 +42,7 @@ export interface DestroyAllOptions {
 
 /** The stored session that a session object was made from. */
 interface Origin
-  extends Pick<LiveSession, 'revision' | 'expiryMs' | 'isTouchable' | 'listedUntilMs' | 'lineage'> {
+  extends Pick<LiveSession, 'revisions' | 'expiryMs' | 'isTouchable' | 'listedUntilMs' | 'lineage'> {
   readonly id: string
   readonly lifeMs: number
   /** Its cookie outlives the browser. */
@@ -57,6 +62,8 @@ interface Change {
   readonly mayReuseId: boolean
   /** Of a `compareAndSet`: the generation that must be stored. */
   readonly expected: string | undefined
+  /** Runs the write, with its calls of `merge` and `userOf`, in the context of this change's request. */
+  readonly inContext: (write: () => Promise<Written>) => Promise<Written>
 }
 
 /** Changes of one session that are written together, or its logout. Resolves with the session, if one was written. */
@@ -105,6 +112,12 @@ function applies(id: string, { session, logout }: SessionRead, change: Change): 
   return generationOf(id, session.data) === (expected ?? generationOf(id, data))
 }
 
+/** True if the stored session holds no save that the request has not loaded or made. Two saves may have one revision. */
+function hasSeen({ revisions: known }: Origin, { revisions }: LiveSession): boolean {
+  const count = (list: readonly number[], revision: number) => list.filter((one) => one === revision).length
+  return revisions.every((revision) => count(revisions, revision) <= count(known, revision))
+}
+
 function milliseconds(name: string, given: number): number {
   // Settings from the environment are text.
   const ms = Number(given)
@@ -129,6 +142,7 @@ function withPresentExpiry({ data, expiryMs }: StoredSession): SessionData {
 
 export class Sessions<Data extends SessionData> {
   readonly #records: SessionRecords
+  readonly #claims: SessionClaims
   readonly #ttlMs: number
   readonly #touchAfterMs: number | undefined
   readonly #merge: Merge<Expiring<SessionData>> | undefined
@@ -142,7 +156,7 @@ export class Sessions<Data extends SessionData> {
   readonly #knowsUsers: boolean
 
   constructor(
-    db: Pick<Client, 'bucket'>,
+    db: SessionDatabase,
     { bucket = 'sessions', ttlMs = DAY_MS, touchAfterMs, merge, userOf }: SessionOptions<Data>,
   ) {
     this.#ttlMs = milliseconds('ttlMs', ttlMs)
@@ -151,6 +165,7 @@ export class Sessions<Data extends SessionData> {
     if (userOf !== undefined && typeof userOf !== 'function')
       throw new TypeError('userOf must be a function, such as (session) => session.userId')
     this.#knowsUsers = userOf !== undefined
+    this.#claims = new SessionClaims(db, bucket)
     this.#records = new SessionRecords(db, {
       bucket,
       merge: this.#merge,
@@ -255,7 +270,7 @@ export class Sessions<Data extends SessionData> {
         session,
         this.#originFrom(id, {
           data: session,
-          revision: written?.revision ?? 0,
+          revisions: [written?.revision ?? 0],
           expiryMs,
           isTouchable: false,
           listedUntilMs: expiryMs,
@@ -334,12 +349,18 @@ export class Sessions<Data extends SessionData> {
     const data = JSON.parse(JSON.stringify(session))
     const origin = this.#originOf(id, session)
     const mayReuseId = !isFastifySession(id, session)
-    const change = { isSave, data, expiryMs: this.#endOf(session), origin, mayReuseId, expected }
-    if (regenerates(id, change)) return this.#addBatch(id, undefined, () => this.#regenerate(id, change))
+    const inContext = callersContext<Written>()
+    const change = { isSave, data, expiryMs: this.#endOf(session), origin, mayReuseId, expected, inContext }
+    if (regenerates(id, change))
+      return this.#addBatch(id, undefined, () =>
+        this.#claims.run(id, expected!, () => this.#regenerate(id, change)),
+      )
     const last = this.#batches.get(id)
     if (last?.gathering === undefined) {
       const changes = [change]
-      return this.#addBatch(id, changes, () => this.#write(id, changes))
+      // The last save is the one whose data is written.
+      const writer = () => changes.findLast((one) => one.isSave) ?? change
+      return this.#addBatch(id, changes, () => writer().inContext(() => this.#write(id, changes)))
     }
     last.gathering.push(change)
     return last.written
@@ -413,14 +434,13 @@ export class Sessions<Data extends SessionData> {
     return next
   }
 
-  #saved(id: string, saves: readonly Change[], stored: StoredSession | undefined): StoredSession {
+  #saved(id: string, saves: readonly Change[], stored: LiveSession | undefined): StoredSession {
     const { data, expiryMs } = saves.at(-1)!
     const generation = generationOf(id, data)
     const lineage = stored && generationOf(id, stored.data) === generation ? stored.lineage : undefined
     // With the time in it, the later of two saves from different loads wins.
     const revision = Math.max((stored?.revision ?? 0) + 1, Date.now())
-    const isUnseen =
-      stored !== undefined && saves.every(({ origin }) => origin && origin.revision !== stored.revision)
+    const isUnseen = stored !== undefined && saves.every(({ origin }) => origin && !hasSeen(origin, stored))
     const concurrent = isUnseen ? [stored, ...saves] : saves
     if (this.#merge === undefined || concurrent.length === 1) return { data, expiryMs, revision, lineage }
     // These would be siblings if other processes had saved them, so the application's merge gets them as such, in order.
@@ -459,7 +479,7 @@ export class Sessions<Data extends SessionData> {
     )
   }
 
-  #originFrom(id: string, { data, ...stored }: Omit<LiveSession, 'user' | 'savedAt'>): Origin {
+  #originFrom(id: string, { data, ...stored }: Omit<LiveSession, 'user' | 'savedAt' | 'revision'>): Origin {
     return { ...stored, id, lifeMs: this.#lifeOf(data), isPersistent: Boolean(data.cookie?.expires) }
   }
 

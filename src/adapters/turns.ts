@@ -3,11 +3,13 @@
  * plain keys, but not for atomic keys, or for a call that takes several requests.
  *
  * A key has one turn under way. Calls of one kind that wait next to each other share the next, so a busy key builds no backlog.
+ * A shared turn runs in the asynchronous context of its last call, whose write stands for all.
  */
 import type { Client } from '../client/client.js'
 import { checkedTimeout, DEFAULT_TIMEOUT_MS } from '../client/deadline.js'
 import { RotundaError } from '../client/errors.js'
 import { limits } from '../common/limits.js'
+import { callersContext } from './callers-context.js'
 
 /** The options for a turn's next request: what is left of its first call's time, at least 1 ms. */
 export type TimeLeft = () => { readonly timeoutMs: number }
@@ -19,6 +21,8 @@ interface Turn {
   gathers: unknown
   readonly items: unknown[]
   readonly result: Promise<unknown>
+  /** The context of the last call that has joined the first. */
+  inContext?: (work: () => Promise<unknown>) => Promise<unknown>
 }
 
 /** On Cloudflare Workers a request must not wait for the I/O of another. */
@@ -72,6 +76,7 @@ export class Turns {
     }
     if (before?.gathers === perform) {
       before.items.push(item)
+      before.inContext = callersContext()
       return before.result as Promise<Result>
     }
     const items = [item]
@@ -80,7 +85,8 @@ export class Turns {
     const afterWait = (): Promise<Result> => {
       turn.gathers = undefined
       this.#waiting -= items.length
-      if (performance.now() < endMs) return perform(key, items, left)
+      const run = () => perform(key, items, left)
+      if (performance.now() < endMs) return (turn.inContext?.(run) as Promise<Result>) ?? run()
       return refusal('TIMEOUT', `the call did not get its turn within ${this.#timeoutMs} ms`)
     }
     const result = before ? before.result.then(afterWait, afterWait) : perform(key, items, left)

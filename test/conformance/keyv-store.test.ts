@@ -200,6 +200,24 @@ test('readers beside two writers of large values always find a whole one', async
   t.true(values.includes((await store.get('k'))!))
 })
 
+test('a small write and a delete leave no parts behind, also of concurrent large values', async (t) => {
+  const { cache, raw, bucket } = await opened()
+  const other = new Keyv({ store: new KeyvRotunda(db, { bucket }), throwOnErrors: true })
+  const partsLeft = async () => (await all(raw.keys({ prefix: '\u{10ffff}' }))).length
+  const large = 'x'.repeat(1_100_000)
+  for (const replace of [() => other.set('k', 'small'), () => other.delete('k')]) {
+    await cache.set('k', large)
+    // Its head is hidden while the second is written, and then put back as a sibling.
+    const { value: first } = await raw.get('keyv:k')
+    await raw.delete('keyv:k')
+    await cache.set('k', large)
+    await raw.put('keyv:k', first, { context: null })
+    t.is(await partsLeft(), 10)
+    await replace()
+    t.is(await partsLeft(), 0)
+  }
+})
+
 test('a large write sweeps old parts that have lost their head, and no others', async (t) => {
   const { store, raw } = await opened()
   await Promise.all(['k', 'k/2'].map((key) => store.set(key, large('a'))))

@@ -314,3 +314,23 @@ test('renders outdate a page of the build once, and leave no marks for other pag
     ['built', false],
   )
 })
+
+test('a page that was not found at the build never misses, so Next.js does not take it for that 404', async (t) => {
+  const [line, bucket] = [unreliable(), await newBucket()]
+  const manifest = JSON.stringify({ notFoundRoutes: ['/', '/product'] })
+  const fs = { readFile: async (path: string) => (path.endsWith('BUILD_ID') ? 'one' : manifest) }
+  const request = (ttlMs = HOUR_MS) =>
+    new (createCacheHandler(line, { bucket, ttlMs, onError: () => {} }))({ fs, serverDistDir: '' })
+  const [PAGES, unknown] = [{ kind: 'PAGES' }, { lastModified: -1, value: null }]
+  for (const key of ['/product', '/index', '/route-cache/PAGES/1f/$/product'])
+    t.deepEqual(await request().get(key, PAGES), unknown)
+  t.is(await request().get('/other', PAGES), null)
+
+  const value = { ...PAGES, html: 'for sale' }
+  await request(1).set('/product', value, {})
+  t.true((await request().get('/product', PAGES))!.lastModified > 0)
+  t.like(await request(1).get('/product', PAGES), { lastModified: -1, value })
+  line.isAway = true
+  t.deepEqual(await request().get('/product', PAGES), unknown)
+  line.isAway = false
+})

@@ -1,4 +1,5 @@
 /** The stores for express-session and @fastify/session, on clusters with and without expiry. Races are played in a fixed order. */
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { createServer, type IncomingMessage } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -522,7 +523,7 @@ test.serial(
   },
 )
 
-test('of two regenerates in one process the first wins, and in two processes neither', async (t) => {
+test('of two regenerates in one process the first wins, and in two processes without a claim neither', async (t) => {
   const { a, b } = await opened(RotundaStore, db)
   await Promise.all([
     a.store.compareAndSet('s', 's', of('first')),
@@ -536,6 +537,65 @@ test('of two regenerates in one process the first wins, and in two processes nei
   await t.throwsAsync(a.store.compareAndSet('s', 'first', of('own')), ENOENT)
   t.is(await b.get('s'), null)
 })
+
+/** Gives a claim all the time that a busy machine needs. */
+const atomic: Client['atomic'] = (name, options) => {
+  const bucket = db.atomic(name, options)
+  const create = bucket.create.bind(bucket)
+  bucket.create = (key, value, how) => create(key, value, { ...how, timeoutMs: 60_000 })
+  return bucket
+}
+
+test('of two regenerates in two processes, one holds', async (t) => {
+  const bucket = await newBucket()
+  const [a, b] = [0, 1].map(() => new RotundaStore({ bucket: db.bucket.bind(db), atomic }, { bucket }))
+  await a!.set('s', of('s'))
+  const outcomes = await Promise.allSettled([
+    a!.compareAndSet('s', 's', of('0')),
+    b!.compareAndSet('s', 's', of('1')),
+  ])
+  const winner = outcomes.findIndex(({ status }) => status === 'fulfilled')
+  t.like(outcomes[1 - winner], { reason: ENOENT })
+  t.is(await generationIn({ get: (id) => b!.get(id) }), `${winner}`)
+})
+
+test('a regenerate that has failed can be tried again at once', async (t) => {
+  const bucket = await newBucket()
+  let isBroken = true
+  const userOf = () => (isBroken ? ({} as never) : 'al')
+  const store = new RotundaStore({ bucket: db.bucket.bind(db), atomic }, { bucket, userOf })
+  await new RotundaStore(db, { bucket }).set('s', of('s'))
+  await t.throwsAsync(store.compareAndSet('s', 's', of('first')), { name: 'TypeError' })
+  isBroken = false
+  await store.compareAndSet('s', 's', of('second'))
+  t.is(await generationIn({ get: (id) => store.get(id) }), 'second')
+})
+
+test.serial('the second save of a request gives a concurrent one to merge', async (t) => {
+  const merge: RotundaStoreOptions['merge'] = (all) => {
+    const cart = [...new Set(all.flatMap(({ value }) => value.cart!))].sort()
+    return { ...all[0]!, value: { ...all[0]!.value, cart } }
+  }
+  const { a, b } = await opened(RotundaStore, db, { merge })
+  const [one, other] = [Object.assign((await a.get('s'))!, { save() {} }), (await b.get('s'))!]
+  await b.set('s', { ...other, cart: ['eggs'] })
+  await a.set('s', Object.assign(one, { cart: ['milk'] }))
+  await a.set('s', Object.assign(one, { cart: ['milk', 'tea'] }))
+  t.deepEqual((await b.get('s'))!.cart, ['eggs', 'milk', 'tea'])
+})
+
+for (const [name, Store] of STORES)
+  test(`${name}: callbacks and userOf run in the context of their own request`, async (t) => {
+    const requests = new AsyncLocalStorage<string>()
+    const asked: unknown[] = []
+    const userOf = ({ user }: SessionData) => void asked.push([user, requests.getStore()])
+    const store = new Store(db, { bucket: await newBucket(), userOf })
+    const users = ['al', 'bo', 'cy']
+    const save = (user: string) =>
+      new Promise((resolve) => store.set('s', sessionOf(user), () => resolve(requests.getStore())))
+    t.deepEqual(await Promise.all(users.map((user) => requests.run(user, save, user))), users)
+    t.deepEqual(asked, [['cy', 'cy']])
+  })
 
 test.serial('a merge that drops the generation does not bring back the first one', async (t) => {
   const { a, b } = await opened(RotundaStore, db, CARTS)

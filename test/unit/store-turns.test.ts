@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { createHash } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'ava'
@@ -36,4 +37,15 @@ test('the calls that wait are bounded', async (t) => {
   await t.throwsAsync(turns.shared('k', 0, perform), { code: 'OVERLOADED' })
   await turns.settled()
   await t.notThrowsAsync(Promise.all([turns.shared('k', 0, perform), turns.shared('k', 0, perform)]))
+})
+
+test('a shared turn runs in the context of its last call, and each caller goes on in its own', async (t) => {
+  const [requests, turns] = [new AsyncLocalStorage<string>(), new Turns(60_000)]
+  const perform = async () => requests.getStore()
+  const call = async () => [await turns.shared('k', undefined, perform), requests.getStore()].join()
+  t.deepEqual(await Promise.all(['a', 'b', 'c'].map((name) => requests.run(name, call))), [
+    'a,a',
+    'c,b',
+    'c,c',
+  ])
 })
