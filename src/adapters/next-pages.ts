@@ -8,8 +8,9 @@
  * `res.revalidate()` reaches a handler as a render, whose write may be lost in an outage or overtaken by an earlier render.
  * So it revalidates another tag of the page, as of its own beginning. That outdates every earlier render, of any build.
  *
- * For a page that was `notFound` at the build, Next.js takes a miss for that 404, and does not render. So such a page never
- * misses: it is shown as an entry that is past its end. Next.js 15 still serves that once, so its entry is kept for long.
+ * For a page that was `notFound` at the build, Next.js takes a miss for that 404, and does not render. So once that 404
+ * is outdated, a miss is shown as an entry that is past its end. Next.js 15 serves that once more, so the entry of such a
+ * page is kept for long.
  */
 import { limits } from '../common/limits.js'
 import { boundedTtlMs } from './durations.js'
@@ -19,7 +20,10 @@ import type { Freshness, Stamp, Tags } from './next-tags.js'
 
 /** What Next.js gives to a new handler. The edge runtime has no files. */
 export interface HandlerContext {
-  readonly fs?: { readFile(path: string, encoding: 'utf8'): Promise<string> }
+  readonly fs?: {
+    readFile(path: string, encoding: 'utf8'): Promise<string>
+    stat?(path: string): Promise<{ mtime: Date }>
+  }
   readonly serverDistDir?: string
   readonly _requestHeaders?: Readonly<Record<string, unknown>>
 }
@@ -52,8 +56,7 @@ export interface Shared {
   readonly tags: Tags
   readonly ttlMs: number
   buildId?: Promise<string>
-  /** The paths that were `notFound` at the build. */
-  notFound?: Promise<ReadonlySet<string>>
+  notFound?: ReturnType<typeof readNotFound>
 }
 
 const TAGS_HEADER = 'x-next-cache-tags'
@@ -68,6 +71,13 @@ const YEAR_MS = 365 * 24 * 3_600_000
 function tagsOf(value: CacheValue): string[] {
   const header = value?.headers?.[TAGS_HEADER]
   return typeof header === 'string' ? header.split(',') : []
+}
+
+/** The paths that were `notFound` at the build. They have no files. */
+async function readNotFound({ fs, serverDistDir }: HandlerContext) {
+  const file = `${serverDistDir}/../prerender-manifest.json`
+  const paths = new Set<string>(JSON.parse(await fs!.readFile(file, 'utf8')).notFoundRoutes)
+  return { paths, builtMs: (await fs!.stat?.(file))?.mtime.getTime() ?? 0 }
 }
 
 /** Next.js makes a handler for each request. */
@@ -87,12 +97,12 @@ export class Pages {
 
   async get(key: string, context: CallContext): Promise<Cached | null> {
     const found = await this.#find(key, context)
-    const wasNotFound = await this.#wasNotFound(key, context.kind)
     if (this.#reads.size >= limits.nextTags) this.#reads.clear()
-    this.#reads.set(key, { atMs: nowMs(), context, isNew: found === null && !wasNotFound })
+    this.#reads.set(key, { atMs: nowMs(), context, isNew: found === null })
     if (found?.freshness === 'fresh') return found.cached
     const stale = found?.freshness === 'stale' ? await this.#asStale(found.cached) : null
-    return stale ?? (wasNotFound ? { value: null, ...found?.cached, lastModified: OUTDATED } : null)
+    if (stale || !(await this.#builtNotFound(key, context.kind))) return stale
+    return { value: null, ...found?.cached, lastModified: OUTDATED }
   }
 
   async set(key: string, value: CacheValue, context: CallContext): Promise<void> {
@@ -102,7 +112,7 @@ export class Pages {
     const stamp = await tags.stamp([...(context.tags ?? []), ...tagsOf(value)], read?.atMs ?? lastModified)
     const entry = { ...value, $: { lastModified, cacheControl: context.cacheControl, stamp } }
     const name = await this.#nameOf(key, value?.kind)
-    const isPublished = value !== null && (await this.#wasNotFound(key, value.kind))
+    const isPublished = value !== null && (await this.#builtNotFound(key, value.kind))
     await entries.set(name, entry, boundedTtlMs(isPublished ? Math.max(ttlMs, YEAR_MS) : ttlMs))
     // Any visitor can send the header, so a path that had no page gets no mark.
     if (name.startsWith('page/') && read && !read.isNew && this.#context._requestHeaders?.[RENEW_HEADER])
@@ -126,20 +136,18 @@ export class Pages {
     }
   }
 
-  /** Only the Pages Router has such pages. */
-  async #wasNotFound(key: string, kind: string | undefined): Promise<boolean> {
-    if (kind !== 'PAGES') return false
-    const { fs, serverDistDir } = this.#context
-    this.#shared.notFound ??= fs!
-      .readFile(`${serverDistDir}/../prerender-manifest.json`, 'utf8')
-      .then((text) => new Set<string>(JSON.parse(text).notFoundRoutes))
-    const paths = await this.#shared.notFound.catch((error) => {
+  /** The build's 404, if the page was `notFound` then. Only the Pages Router has such pages. */
+  async #builtNotFound(key: string, kind: string | undefined): Promise<Cached | undefined> {
+    if (kind !== 'PAGES') return undefined
+    this.#shared.notFound ??= readNotFound(this.#context)
+    const { paths, builtMs } = await this.#shared.notFound.catch((error) => {
       delete this.#shared.notFound
       throw error
     })
     // A key may begin with its route and `/$`, and has `/index` for the root and before a path that begins so.
     const path = key.replace(/^.*?\/\$(?=\/)/, '')
-    return paths.has(path) || paths.has(path.replace(/^\/index(?=\/|$)/, '') || '/')
+    const isListed = paths.has(path) || paths.has(path.replace(/^\/index(?=\/|$)/, '') || '/')
+    return isListed ? { lastModified: builtMs, value: null } : undefined
   }
 
   /** Null if there is no such entry. Undefined if the cluster cannot say. */
@@ -163,7 +171,8 @@ export class Pages {
       return { cached, freshness: await tags.freshness(stamp, asked(cached)) }
     }
     const cached = await this.#built(name, key, context)
-    if (!cached) return stored
+    // Without the cluster, a page that was not found may have been published.
+    if (!cached || (cached.value === null && stored === undefined)) return stored
     return {
       cached,
       freshness: await tags.freshnessOfBuilt(cached.lastModified, [...asked(cached), BUILT_TAG + key]),
@@ -171,7 +180,8 @@ export class Pages {
   }
 
   async #built(name: string, key: string, context: CallContext): Promise<Cached | null | undefined> {
-    return name.startsWith('page/') ? await (await this.#files())?.get(key, context) : undefined
+    if (!name.startsWith('page/')) return undefined
+    return (await this.#builtNotFound(key, context.kind)) ?? (await (await this.#files())?.get(key, context))
   }
 
   /** Makes Next.js serve the entry once more, and renew it in the background. */

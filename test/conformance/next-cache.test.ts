@@ -315,7 +315,7 @@ test('renders outdate a page of the build once, and leave no marks for other pag
   )
 })
 
-test('a page that was not found at the build never misses, so Next.js does not take it for that 404', async (t) => {
+test('a page that was not found at the build never misses once it is published, since Next.js would answer 404', async (t) => {
   const [line, bucket] = [unreliable(), await newBucket()]
   const manifest = JSON.stringify({ notFoundRoutes: ['/', '/product'] })
   const fs = { readFile: async (path: string) => (path.endsWith('BUILD_ID') ? 'one' : manifest) }
@@ -323,13 +323,15 @@ test('a page that was not found at the build never misses, so Next.js does not t
     new (createCacheHandler(line, { bucket, ttlMs, onError: () => {} }))({ fs, serverDistDir: '' })
   const [PAGES, unknown] = [{ kind: 'PAGES' }, { lastModified: -1, value: null }]
   for (const key of ['/product', '/index', '/route-cache/PAGES/1f/$/product'])
-    t.deepEqual(await request().get(key, PAGES), unknown)
+    t.deepEqual(await request().get(key, PAGES), { lastModified: 0, value: null })
   t.is(await request().get('/other', PAGES), null)
 
   const value = { ...PAGES, html: 'for sale' }
   await request(1).set('/product', value, {})
   t.true((await request().get('/product', PAGES))!.lastModified > 0)
   t.like(await request(1).get('/product', PAGES), { lastModified: -1, value })
+  await db.bucket(bucket).clear({ prefix: 'page/' })
+  t.deepEqual(await request().get('/product', PAGES), unknown)
   line.isAway = true
   t.deepEqual(await request().get('/product', PAGES), unknown)
   line.isAway = false
