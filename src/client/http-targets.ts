@@ -154,10 +154,12 @@ function versionsIn({ versions }: VersionsJson): unknown {
   )
 }
 
-function lostBy({ message, cause }: Error): Lost {
+function lostBy(error: Error): Lost {
+  const { message, cause } = error
   const reason = cause instanceof Error && cause.message !== '' ? cause.message : message
-  const { code, syscall } = Object(cause)
-  // Only Node says why a fetch has failed.
+  // Browsers do not say why a fetch has failed. Node tells it in the cause, Bun in the error, and Deno only in words.
+  if (reason.includes('client error (Connect)')) return { status: 'lost', reason, mayHaveBegun: false }
+  const { code, syscall } = Object(cause ?? error)
   const isUnsent =
     code === NO_TOKEN ||
     /^(connect|getaddrinfo)$/.test(syscall) ||

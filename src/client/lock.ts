@@ -206,7 +206,8 @@ class Claim {
     // After a pause of the process, the program may run before any timer does.
     const check = (): boolean => {
       if (!this.#isOver && this.#leftMs <= 0) this.#lose('its lease was not renewed in time')
-      return this.#isOver
+      // Not `#isOver`: Deno's `abort` asks this getter, and would do nothing.
+      return Reflect.get(Object.getPrototypeOf(signal), 'aborted', signal)
     }
     Object.defineProperties(signal, {
       aborted: { get: check },
