@@ -1,9 +1,10 @@
 /** What the session stores share: it orders the loads, saves and logouts of a process, and knows which stored session each save is based on. */
+
+import { boundOnce } from '../client/async-context.js'
 import type { Quorum } from '../client/bucket.js'
 import type { Client } from '../client/client.js'
 import type { RotundaError } from '../client/errors.js'
 import type { Merge } from '../client/merges.js'
-import { callersContext } from './callers-context.js'
 import type { Expiring } from './expiring.js'
 import { SessionClaims } from './session-claims.js'
 import { generationOf, inGeneration, lineageAfter } from './session-generations.js'
@@ -349,7 +350,7 @@ export class Sessions<Data extends SessionData> {
     const data = JSON.parse(JSON.stringify(session))
     const origin = this.#originOf(id, session)
     const mayReuseId = !isFastifySession(id, session)
-    const inContext = callersContext<Written>()
+    const inContext = boundOnce((write: () => Promise<Written>) => write())
     const change = { isSave, data, expiryMs: this.#endOf(session), origin, mayReuseId, expected, inContext }
     if (regenerates(id, change))
       return this.#addBatch(id, undefined, () =>

@@ -5,11 +5,12 @@
  * A key has one turn under way. Calls of one kind that wait next to each other share the next, so a busy key builds no backlog.
  * A shared turn runs in the asynchronous context of its last call, whose write stands for all.
  */
+
+import { boundOnce } from '../client/async-context.js'
 import type { Client } from '../client/client.js'
 import { checkedTimeout, DEFAULT_TIMEOUT_MS } from '../client/deadline.js'
 import { RotundaError } from '../client/errors.js'
 import { limits } from '../common/limits.js'
-import { callersContext } from './callers-context.js'
 
 /** The options for a turn's next request: what is left of its first call's time, at least 1 ms. */
 export type TimeLeft = () => { readonly timeoutMs: number }
@@ -76,7 +77,7 @@ export class Turns {
     }
     if (before?.gathers === perform) {
       before.items.push(item)
-      before.inContext = callersContext()
+      before.inContext = boundOnce((work: () => Promise<unknown>) => work())
       return before.result as Promise<Result>
     }
     const items = [item]
