@@ -3,7 +3,10 @@
  * plain keys, but not for atomic keys, or for a call that takes several requests.
  *
  * A key has one turn under way. Calls of one kind that wait next to each other share the next, so a busy key builds no backlog.
+ * A shared turn runs in the asynchronous context of its last call, whose write stands for all.
  */
+
+import { boundOnce } from '../client/async-context.js'
 import type { Client } from '../client/client.js'
 import { checkedTimeout, DEFAULT_TIMEOUT_MS } from '../client/deadline.js'
 import { RotundaError } from '../client/errors.js'
@@ -19,6 +22,8 @@ interface Turn {
   gathers: unknown
   readonly items: unknown[]
   readonly result: Promise<unknown>
+  /** The context of the last call that has joined the first. */
+  inContext?: (work: () => Promise<unknown>) => Promise<unknown>
 }
 
 /** On Cloudflare Workers a request must not wait for the I/O of another. */
@@ -72,6 +77,7 @@ export class Turns {
     }
     if (before?.gathers === perform) {
       before.items.push(item)
+      before.inContext = boundOnce((work: () => Promise<unknown>) => work())
       return before.result as Promise<Result>
     }
     const items = [item]
@@ -80,7 +86,8 @@ export class Turns {
     const afterWait = (): Promise<Result> => {
       turn.gathers = undefined
       this.#waiting -= items.length
-      if (performance.now() < endMs) return perform(key, items, left)
+      const run = () => perform(key, items, left)
+      if (performance.now() < endMs) return (turn.inContext?.(run) as Promise<Result>) ?? run()
       return refusal('TIMEOUT', `the call did not get its turn within ${this.#timeoutMs} ms`)
     }
     const result = before ? before.result.then(afterWait, afterWait) : perform(key, items, left)
