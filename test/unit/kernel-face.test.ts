@@ -113,7 +113,12 @@ test('a client that goes on with the contexts of its own puts keeps a small cont
 
 test("a write's context keeps the fingerprints of its given context, also of what others have replaced", (t) => {
   const prunable = { beforeMs: 0, table: NONE }
-  const named = (text: string) => ({ ...value(text), operation: Buffer.from(text), operationIsClients: true, prunable })
+  const named = (text: string) => ({
+    ...value(text),
+    operation: Buffer.from(text),
+    operationIsClients: true,
+    prunable,
+  })
   // The first attempt of 'a' stays behind on another node.
   const apart = put(NONE, FRESH, NONE, named('a'))
   const first = put(NONE, ACTOR, NONE, named('a'))

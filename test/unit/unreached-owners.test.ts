@@ -84,7 +84,8 @@ test('a fallback that is short of room for hints still changes the document that
   // The owners answer reads, but the fallback hears that none of them will coordinate.
   cluster.filter((message, _from, _to, send) => {
     if (message.type === 'forwardWrite') Object.assign(message, { type: 'forwardOffer' })
-    else if (message.type === 'forwardAccept') Object.assign(message, { type: 'forwardWriteDone', outcome: NOT_BEGUN })
+    else if (message.type === 'forwardAccept')
+      Object.assign(message, { type: 'forwardWriteDone', outcome: NOT_BEGUN })
     else return false
     send()
     return true

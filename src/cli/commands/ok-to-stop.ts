@@ -25,7 +25,12 @@ export async function okToStop({ settings, operands: members }: Invocation): Pro
     throw new UsageError('ok-to-stop needs NAME or --zone; usage: rotunda ok-to-stop NAME… [--zone ZONE]')
   for (let toldMs = Number.NEGATIVE_INFINITY; ; await sleep(POLL_MS)) {
     const url = (await chooseUrl(urls)) ?? settings.url
-    const verdict = await verdictOf({ members, zones, majorityOnly }, url, timeout, waitToStop ? UNREACHABLE_MS : 0)
+    const verdict = await verdictOf(
+      { members, zones, majorityOnly },
+      url,
+      timeout,
+      waitToStop ? UNREACHABLE_MS : 0,
+    )
     if (verdict.okToStop || !waitToStop || !verdict.waitingHelps) {
       await (settings.json ? printJson(verdict) : printLine(verdictText(verdict)))
       return verdict.okToStop ? 0 : 1

@@ -491,7 +491,8 @@ export class RequestPath {
     if (fault !== undefined) this.#route(conversation, { kind: 'committed', fault })
     else if (effect.kind === 'write') {
       const { write, context, base } = effect
-      if (base !== undefined) this.replica.hints.submit(rowKey, { kind: 'keep', ...UNAWAITED, object: base, targets })
+      if (base !== undefined)
+        this.replica.hints.submit(rowKey, { kind: 'keep', ...UNAWAITED, object: base, targets })
       this.replica.hints.submit(rowKey, { kind: 'write', conversation, write, context, targets })
     } else {
       this.replica.hints.submit(rowKey, {

@@ -94,7 +94,8 @@ export const HINT_CANARIES: readonly Canary[] = [
   },
   {
     name: 'fallback-drops-what-it-read',
-    description: 'A fallback treats what it has read before a change as a spare hint, and begins the document anew.',
+    description:
+      'A fallback treats what it has read before a change as a spare hint, and begins the document anew.',
     test: {
       file: 'unit/unreached-owners',
       title: 'a fallback that is short of room for hints still changes the document that it has read',

@@ -295,9 +295,16 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
       'The answer to a put lacks the fingerprint of a value that its client had seen and another had replaced: a second copy of that value stays.',
     test: {
       file: 'unit/kernel-face',
-      title: "a write's context keeps the fingerprints of its given context, also of what others have replaced",
+      title:
+        "a write's context keeps the fingerprints of its given context, also of what others have replaced",
     },
-    patches: [{ file: 'src/kernel/object.js', find: '...fingerprintsOf(own, given)', replace: '...fingerprintsOf(own)' }],
+    patches: [
+      {
+        file: 'src/kernel/object.js',
+        find: '...fingerprintsOf(own, given)',
+        replace: '...fingerprintsOf(own)',
+      },
+    ],
   },
   {
     name: 'context-covers-the-unseen',

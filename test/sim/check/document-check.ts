@@ -198,7 +198,10 @@ export class DocumentCheck {
     )
   }
 
-  #whyMayLack(change: SentChange, { log, begunMs, mayBeOld, isFinal, own }: DocumentRead): Excuse | undefined {
+  #whyMayLack(
+    change: SentChange,
+    { log, begunMs, mayBeOld, isFinal, own }: DocumentRead,
+  ): Excuse | undefined {
     if (change.ackedMs >= begunMs && change !== own) return 'not acknowledged'
     if (this.kind.isShortLived) return 'expired'
     const mayRemove = (removal: Removal) =>

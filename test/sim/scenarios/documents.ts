@@ -388,7 +388,8 @@ export class DocumentScenario {
     const end = (outcome?: Outcome | Failure) => {
       timeline.trace.detail(
         timeline.nowMs,
-        () => `${what} at ${host.name}: ${outcome?.status === 'error' ? `${outcome.code}, written: ${writtenOf(outcome)}` : `${outcome?.status}${(outcome as Found | undefined)?.sloppy ? ', sloppy' : ''}`}`,
+        () =>
+          `${what} at ${host.name}: ${outcome?.status === 'error' ? `${outcome.code}, written: ${writtenOf(outcome)}` : `${outcome?.status}${(outcome as Found | undefined)?.sloppy ? ', sloppy' : ''}`}`,
       )
       ended(outcome, timeoutMs)
     }

@@ -197,8 +197,10 @@ export class ExpiryScenario {
     this.#write(turn, { value: Buffer.from(value.name), operation, expiryMs }, (written) => {
       this.#promise(turn, written, value, value.expiryMs)
       removed?.(written)
-      const hasSeenAll = isAlone && session.removals === removals && !session.values.some(({ isSloppy }) => isSloppy)
-      if (hasSeenAll && this.#deps.world.whyQuorumsMiss(turn.sloppy, written) === undefined) value.mayBeReplaced = false
+      const hasSeenAll =
+        isAlone && session.removals === removals && !session.values.some(({ isSloppy }) => isSloppy)
+      if (hasSeenAll && this.#deps.world.whyQuorumsMiss(turn.sloppy, written) === undefined)
+        value.mayBeReplaced = false
     })
   }
 
