@@ -78,6 +78,8 @@ export class World {
   keptOff: SimHost | undefined
   /** The member that stays away, or restarts all the time, for most of the run. */
   absentHost: SimHost | undefined
+  /** With N=1, a node was admitted and died before it had saved that. It came back as a member that has lost its disk. */
+  hasLostJoin = false
   /** A member was asked to change its zone. */
   hasOtherZones = false
   /** Replaces the operator, who would start the node again. */
@@ -224,6 +226,7 @@ export class World {
    */
   formed(): void {
     this.#founded = true
+    this.hasLostJoin = this.config.n === 1 && this.#counters.counts.has('log partitions-lost')
     this.#failedStarts.clear()
   }
 

@@ -114,7 +114,7 @@ export class RepairCheck {
   #checkNoLoss(): void {
     const { world, violations } = this.#deps
     // An old release that is being refilled does not say what it has. To an emptied node that is no copy.
-    const mayWarn = world.config.mixed && losesData(world.config)
+    const mayWarn = (world.config.mixed && losesData(world.config)) || world.hasLostJoin
     // An unreadable row may have been the one disk of a write that the other owners lost from memory. No node can tell.
     const mayLackRow = world.mayHaveLostWrites && this.#deps.counters.counts.has('log storage-row-unreadable')
     for (const { name, byDisks, byDamage } of this.#reports())
