@@ -11,12 +11,13 @@ import { anyKey } from './keys.js'
 /** Longer than a regenerate takes. If its process dies first, the session cannot be regenerated for this long. */
 const CLAIM_MS = 10_000
 /** A login waits this long for its claim. */
-const WAIT_MS = 1_000
-/** After a claim has failed, logins do not wait for another for this long. */
+const WAIT_MS = 3_000
+/** After two claims in a row have failed, logins do not wait for another for this long. One may just have been slow. */
 const ASK_AGAIN_MS = 5_000
 
 export class SessionClaims {
   readonly #claims: AtomicBucket<true> | undefined
+  #failures = 0
   #failedMs = Number.NEGATIVE_INFINITY
 
   constructor(db: Partial<Pick<Client, 'atomic'>>, bucket: string) {
@@ -32,9 +33,10 @@ export class SessionClaims {
     const claims = Math.abs(Date.now() - this.#failedMs) < ASK_AGAIN_MS ? undefined : this.#claims
     const key = anyKey(`${id}/${generation}`)
     const claim = await claims?.create(key, true, { ttlMs: CLAIM_MS, timeoutMs: WAIT_MS }).catch(() => {
-      this.#failedMs = Date.now()
+      if (++this.#failures >= 2) this.#failedMs = Date.now()
       return undefined
     })
+    if (claim) this.#failures = 0
     if (claim?.written === false) return undefined
     try {
       return await regenerate()
