@@ -5,6 +5,7 @@ import {
   applyWriteBound,
   CODES,
   checkRow,
+  contextAfterWrite,
   decodeClock,
   decodeObject,
   encodeChanges,
@@ -30,6 +31,7 @@ import {
   partitionOf,
   placementTable,
   ROW_FLAGS,
+  readContext,
   rowActor,
   rowCommit,
   rowFlags,
@@ -42,8 +44,6 @@ import {
   splitRowKey,
   type Write,
   writtenContext,
-  contextAfterWrite,
-  readContext,
   writtenContextBound,
 } from '../../src/kernel/index.js'
 import { bytes, written } from '../model/golden.js'
