@@ -293,7 +293,10 @@ function sizeFor(prng: Prng, asked: readonly Name[], fields: Partial<Config>): S
   const drawn = prng.pick([1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 4, 4, 4, 5, 5, 5, prng.pick([5, 6, 7, 9])])
   const n = Math.max(least('n'), prng.pick([1, 2, 3, 3, 3, 3, 3, 3, 3, 3, 3, 4, 5]))
   const nodes = fields.isSmall ? prng.pick([3, 3, 4, 5, 5]) : drawn
-  return { nodes: fields.nodes ?? Math.max(nodes, least('nodes'), least('n')), n: fields.n ?? n }
+  return {
+    nodes: fields.nodes ?? Math.max(nodes, least('nodes'), least('n'), fields.n ?? 1),
+    n: fields.n ?? n,
+  }
 }
 
 /** These take a minute of virtual time, need a cluster of their own, or are judged only after the faults. */
