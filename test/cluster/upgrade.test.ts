@@ -575,7 +575,7 @@ test.serial(
     const cluster = await TestCluster.start(t)
     const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
     const sentence =
-      /n4 \(Rotunda [^ ]+\) speaks wire version 98 to 99 and n1 \(Rotunda [^ ]+\) 2 to 13: n4 is too new for n1/
+      /n4 \(Rotunda [^ ]+\) speaks wire version 98 to 99 and n1 \(Rotunda [^ ]+\) 2 to 14: n4 is too new for n1/
     const n4 = as(
       new TestNode({
         ...{ name: 'n4', port: n3.setup.port, peerPort: n3.setup.peerPort },
