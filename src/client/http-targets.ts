@@ -61,6 +61,7 @@ const UNUSABLE_CURSOR = '0'
  */
 export const NEVER_WRITTEN: readonly ErrorCode[] = [
   'NOT_IMPLEMENTED',
+  'STORAGE_DAMAGED',
   'OVERLOADED',
   'NOT_READY',
   'NOT_PASSED_ON',

@@ -223,8 +223,10 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
     {
       name: 'crashed-owner-counts-at-once',
       description: 'As killed-buffered-node-counts.',
-      breaks: ['A1', 'A2', 'A3'],
-      focus: { ...byDefault(['memory', 'kill', 'partition-single']), keys: 8, thinkMs: 5, writes: 400 },
+      test: {
+        file: 'unit/crashed-owner',
+        title: 'an owner that has crashed in mode memory counts for no read until it has caught up',
+      },
       patches: patchesOf('killed-buffered-node-counts'),
     },
   ],
