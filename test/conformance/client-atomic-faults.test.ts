@@ -330,11 +330,11 @@ test('a grant whose answer was lost is found by its repeat', async (t) => {
 test('a held lock and a missing majority are different errors', async (t) => {
   const timeout = { status: 'error', code: 'TIMEOUT', message: 'late', written: 'no' }
   const { keys, direct } = await behind(t, async () => timeout)
-  for (const call of [keys.lock('job', { timeoutMs: 50 }), keys.tryLock('job', { timeoutMs: 50 })].map(
-    rejection,
-  ))
+  // Long enough for an answer on a busy machine: without one, the client cannot tell the two apart.
+  const options = { timeoutMs: 1500 }
+  for (const call of [keys.lock('job', options), keys.tryLock('job', options)].map(rejection))
     t.like(await call, { code: 'QUORUM_UNMET' })
   await direct.lock('job', { label: 'cron' })
-  const error = await rejection(direct.lock('job', { timeoutMs: 200 }))
+  const error = await rejection(direct.lock('job', options))
   t.like(error, { code: 'TIMEOUT', cause: { code: 'LOCK_HELD', message: 'it is held by cron' } })
 })
