@@ -2,19 +2,20 @@
 import { LIES, type Lie } from './check/violation.js'
 
 /**
- * In percent, for the ordinary and the small seeds of CI. Each is about three points below what they give, since any change
- * of timing moves it a little. Raise it when a checker gets stricter.
+ * In percent, for the ordinary and the small seeds of CI. Any change of timing moves the shares, so each floor is some points
+ * below its share, and further where the samples are few. Raise it when a checker gets stricter.
+ * The small seeds give no samples of deleted documents.
  */
 const LEAST_CAUGHT: Readonly<Record<Lie, readonly [ordinary: number, small: number]>> = {
-  A1: [0, 0],
-  A2: [0, 0],
-  A3: [0, 0],
-  expiry: [0, 0],
-  documents: [0, 0],
-  'deleted documents': [0, 0],
-  'shared keys': [0, 0],
-  'deleted shared keys': [0, 0],
-  sites: [0, 0],
+  A1: [56, 86],
+  A2: [88, 96],
+  A3: [86, 95],
+  expiry: [50, 85],
+  documents: [63, 82],
+  'deleted documents': [42, 0],
+  'shared keys': [38, 66],
+  'deleted shared keys': [38, 70],
+  sites: [62, 94],
 }
 
 /** Prints the shares. False if one has fallen, or an answer got through without an excuse. */
