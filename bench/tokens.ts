@@ -1,5 +1,5 @@
 /** What a server spends on a request's token (with decoding the key) and on its fair share, without the network and the database. */
-import { TokenSet } from '../src/protocol/membership/tokens.js'
+import { TokenSet } from '../src/protocol/tokens/tokens.js'
 import { hashOf } from '../src/server/access.js'
 import { FairShares } from '../src/server/fair-shares.js'
 import type { Exchange } from '../src/server/http/exchange.js'

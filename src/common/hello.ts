@@ -49,7 +49,7 @@ export interface Progress extends GcMark {
   readonly commit: number
 }
 
-/** Shows whether a directory has gone back in time (protocol/membership/rollback.ts). */
+/** Shows whether a directory has gone back in time (protocol/identity/rollback.ts). */
 export interface HelloMarks {
   /** The sender's own. */
   readonly mark: GcMark

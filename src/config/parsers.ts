@@ -9,7 +9,7 @@ import { LABEL_PATTERN, limits } from '../common/limits.js'
 import { QUORUM_WORDS, quorumWord } from '../common/quorum-words.js'
 import type { MysqlServer } from '../io/engines/mysql-session.js'
 import { usableCores } from '../io/resources.js'
-import { parseScope } from '../protocol/membership/tokens.js'
+import { parseScope } from '../protocol/tokens/tokens.js'
 import { UsageError } from './errors.js'
 import { durationMs, durationWords, sizeBytes, timeMs } from './quantities.js'
 

@@ -21,7 +21,7 @@ import type { Administration } from '../node/administration.js'
 import type { DataRequests } from '../node/requests.js'
 import type { Principal } from '../ports/audit.js'
 import type { Clock } from '../ports/clock.js'
-import { allows, type Grant, idOf, type Scope, type TokenRecord } from '../protocol/membership/tokens.js'
+import { allows, type Grant, idOf, type Scope, type TokenRecord } from '../protocol/tokens/tokens.js'
 import { WireError } from '../wire/bytes.js'
 import { quoted } from './http/url.js'
 import {

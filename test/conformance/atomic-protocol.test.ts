@@ -2,7 +2,7 @@
 import test, { type ExecutionContext } from 'ava'
 import { limits } from '../../src/common/limits.js'
 import { atomicBucket } from '../../src/protocol/atomic/key-space.js'
-import { type Grant, TokenSet } from '../../src/protocol/membership/tokens.js'
+import { type Grant, TokenSet } from '../../src/protocol/tokens/tokens.js'
 import { hashOf } from '../../src/server/access.js'
 import { SocketClient } from '../model/socket-client.js'
 import { TestServer } from '../model/test-server.js'

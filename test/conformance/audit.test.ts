@@ -1,7 +1,7 @@
 /** The audit log has every administrative request, even refused ones, and no secrets. */
 import test from 'ava'
 import type { AuditEntry } from '../../src/ports/audit.js'
-import { TokenSet } from '../../src/protocol/membership/tokens.js'
+import { TokenSet } from '../../src/protocol/tokens/tokens.js'
 import { hashOf, proofOf } from '../../src/server/access.js'
 import { isAdministrative } from '../../src/server/http/audit.js'
 import { ROUTES } from '../../src/server/http/routes/index.js'

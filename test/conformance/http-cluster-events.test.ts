@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'ava'
 import type { ClusterEventJson } from '../../src/common/cluster-json.js'
-import { TokenSet } from '../../src/protocol/membership/tokens.js'
+import { TokenSet } from '../../src/protocol/tokens/tokens.js'
 import { hashOf } from '../../src/server/access.js'
 import { until } from '../cluster/until.js'
 import { MemoryDatabase } from '../model/memory-database.js'

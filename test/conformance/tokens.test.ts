@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
 import { connect } from '../../src/client/node.js'
-import { type Grant, TokenSet } from '../../src/protocol/membership/tokens.js'
+import { type Grant, TokenSet } from '../../src/protocol/tokens/tokens.js'
 import { hashOf, type Permission, proofOf } from '../../src/server/access.js'
 import { ROUTES, type RouteAt } from '../../src/server/http/routes/index.js'
 import { OPS } from '../../src/server/websocket/operations.js'

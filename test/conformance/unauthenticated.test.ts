@@ -1,7 +1,7 @@
 /** What a node tells callers without a valid token, and pages of other sites. */
 import test, { type ExecutionContext } from 'ava'
 import { connect } from '../../src/client/node.js'
-import { revoked, TokenSet } from '../../src/protocol/membership/tokens.js'
+import { revoked, TokenSet } from '../../src/protocol/tokens/tokens.js'
 import { hashOf } from '../../src/server/access.js'
 import type { ApiOptions } from '../../src/server/api.js'
 import { SocketClient } from '../model/socket-client.js'

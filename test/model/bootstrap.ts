@@ -2,7 +2,7 @@
  * A model of hosts that bootstrap a cluster. Events happen one at a time, in any order: dials, frames, broken links
  * that each side notices separately, crashes, lost disks and network partitions.
  */
-import { Bootstrap, type BootstrapEffect } from '../../src/protocol/membership/bootstrap.js'
+import { Bootstrap, type BootstrapEffect } from '../../src/protocol/joining/bootstrap.js'
 import type { BootstrapMessage } from '../../src/wire/messages.js'
 import type { Prng } from '../sim/prng.js'
 

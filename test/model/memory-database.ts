@@ -70,7 +70,7 @@ import type {
 import { decide, idOf } from '../../src/protocol/atomic/decide.js'
 import { atomicBucket } from '../../src/protocol/atomic/key-space.js'
 import { decodeRegister, encodeAccepted } from '../../src/protocol/atomic/register.js'
-import { mergeTokens, revoked, TokenSet } from '../../src/protocol/membership/tokens.js'
+import { mergeTokens, revoked, TokenSet } from '../../src/protocol/tokens/tokens.js'
 import type { AtomicKey } from '../../src/server/atomic.js'
 import type { AtomicResult } from '../../src/wire/atomic-operation.js'
 import { encodePage } from '../../src/wire/backup-rows.js'

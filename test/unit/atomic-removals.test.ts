@@ -4,10 +4,10 @@ import type { ChangeRequest } from '../../src/node/administration.js'
 import { MembershipChanges } from '../../src/node/membership/changes.js'
 import { ANNOUNCED, withFloor } from '../../src/protocol/atomic/floor.js'
 import { AGREEMENT_MS, partitionsLosingMajority } from '../../src/protocol/atomic/removals.js'
+import { Sponsor, type SponsorView } from '../../src/protocol/joining/sponsor.js'
 import { Membership, type MembershipEffect } from '../../src/protocol/membership/membership.js'
 import { placeholderFacts, withReplacement } from '../../src/protocol/membership/replacement.js'
 import { Ring } from '../../src/protocol/membership/ring.js'
-import { Sponsor, type SponsorView } from '../../src/protocol/membership/sponsor.js'
 import {
   type ClusterState,
   factsOf,

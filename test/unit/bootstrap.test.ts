@@ -1,6 +1,6 @@
 /** The bootstrap cases that an operator meets. test/property/bootstrap.test.ts checks that two clusters never form. */
 import test from 'ava'
-import { Bootstrap, type BootstrapEffect, type Newcomer } from '../../src/protocol/membership/bootstrap.js'
+import { Bootstrap, type BootstrapEffect, type Newcomer } from '../../src/protocol/joining/bootstrap.js'
 import type { BootstrapMessage } from '../../src/wire/messages.js'
 
 const ALL = ['a:1', 'b:1', 'c:1']

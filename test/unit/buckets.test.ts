@@ -8,7 +8,7 @@ import {
   bucketProperties,
   mergeBuckets,
   nextRegister,
-} from '../../src/protocol/membership/buckets.js'
+} from '../../src/protocol/buckets/buckets.js'
 import { Membership, type MembershipEffect } from '../../src/protocol/membership/membership.js'
 import { type ClusterState, mergeStates, movesOf } from '../../src/protocol/membership/state.js'
 import { decodeState, encodeState } from '../../src/protocol/membership/state-codec.js'

@@ -1,6 +1,6 @@
 /** Incidents on simulated clusters in which several disks lose data: what is repaired, and what is reported. */
 import test, { type ExecutionContext } from 'ava'
-import { type DiskLoss, mergeDiskLosses, partitionsOf } from '../../src/protocol/membership/disk-losses.js'
+import { type DiskLoss, mergeDiskLosses, partitionsOf } from '../../src/protocol/losses/disk-losses.js'
 import { RowBook } from '../sim/check/row-book.js'
 import { Violations } from '../sim/check/violation.js'
 import { Counters } from '../sim/counters.js'

@@ -6,10 +6,10 @@ import {
   type Handshake,
   type HandshakeCaseName,
   handshakeCase,
-} from '../../src/protocol/membership/handshake-cases.js'
-import { type IdentityEffect, IdentityGuard } from '../../src/protocol/membership/identity.js'
+} from '../../src/protocol/identity/handshake-cases.js'
+import { type IdentityEffect, IdentityGuard } from '../../src/protocol/identity/identity.js'
+import { SeenClusters } from '../../src/protocol/joining/seen-clusters.js'
 import { Membership } from '../../src/protocol/membership/membership.js'
-import { SeenClusters } from '../../src/protocol/membership/seen-clusters.js'
 import type { ClusterState, MemberFacts, Start } from '../../src/protocol/membership/state.js'
 
 const HEAR_MS = 2_000

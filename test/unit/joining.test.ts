@@ -1,13 +1,13 @@
 /** Hosts that join while a member has not yet learned, or cannot save, an earlier change about them. */
 import test from 'ava'
 import { MembershipChanges } from '../../src/node/membership/changes.js'
+import { Sponsor, type SponsorView } from '../../src/protocol/joining/sponsor.js'
 import { Membership, type MembershipEffect } from '../../src/protocol/membership/membership.js'
 import {
   placeholderFacts,
   staleReservation,
   withReplacement,
 } from '../../src/protocol/membership/replacement.js'
-import { Sponsor, type SponsorView } from '../../src/protocol/membership/sponsor.js'
 import {
   type ClusterState,
   type MemberFacts,

@@ -5,7 +5,7 @@ import {
   type Loss,
   mergeLoss,
   partitionsWithoutCopy,
-} from '../../src/protocol/membership/losses.js'
+} from '../../src/protocol/losses/losses.js'
 import { withTransferRecord } from '../../src/protocol/membership/moves.js'
 import { placeholderFacts, withReplacement } from '../../src/protocol/membership/replacement.js'
 import { Ring } from '../../src/protocol/membership/ring.js'

@@ -7,14 +7,14 @@ import { limits } from '../../src/common/limits.js'
 import type { BucketView, Changed, Explained, Planned } from '../../src/node/administration.js'
 import type { RotundaNode } from '../../src/node/node.js'
 import type { Failure, QuorumChoice, WriteRequest, Written } from '../../src/node/requests.js'
-import { QuorumTally } from '../../src/protocol/coordinator/quorum.js'
 import {
   bucketProperties,
   decodeBuckets,
   encodeBuckets,
   mergeBuckets,
-} from '../../src/protocol/membership/buckets.js'
-import { storedRegisters } from '../../src/protocol/membership/site-quorums.js'
+} from '../../src/protocol/buckets/buckets.js'
+import { storedRegisters } from '../../src/protocol/buckets/site-quorums.js'
+import { QuorumTally } from '../../src/protocol/coordinator/quorum.js'
 import { Zones } from '../../src/protocol/membership/zones.js'
 import { ByteReader, ByteWriter } from '../../src/wire/bytes.js'
 import { SPEAKS } from '../../src/wire/versions.js'

@@ -1,7 +1,7 @@
 /** The token service of several members, with clocks, disks and a network that the test controls. */
 import test from 'ava'
 import { limits } from '../../src/common/limits.js'
-import { TokenService, type TokenServiceDeps } from '../../src/node/membership/tokens.js'
+import { TokenService, type TokenServiceDeps } from '../../src/node/tokens/tokens.js'
 import type { Hello } from '../../src/ports/network.js'
 import {
   decodeTokens,
@@ -10,7 +10,7 @@ import {
   recordBytes,
   revoked,
   type TokenRecord,
-} from '../../src/protocol/membership/tokens.js'
+} from '../../src/protocol/tokens/tokens.js'
 import type { Message } from '../../src/wire/messages.js'
 import { SPEAKS } from '../../src/wire/versions.js'
 

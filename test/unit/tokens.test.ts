@@ -15,7 +15,7 @@ import {
   scopeText,
   type TokenRecord,
   TokenSet,
-} from '../../src/protocol/membership/tokens.js'
+} from '../../src/protocol/tokens/tokens.js'
 import { WireError } from '../../src/wire/bytes.js'
 
 const DAY_MS = 24 * 3_600_000

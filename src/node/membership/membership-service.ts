@@ -12,10 +12,10 @@ import type { Log } from '../../ports/log.js'
 import type { Hello, Network } from '../../ports/network.js'
 import type { Random } from '../../ports/random.js'
 import type { Scheduler } from '../../ports/scheduler.js'
-import type { BucketProperties } from '../../protocol/membership/buckets.js'
+import type { BucketProperties } from '../../protocol/buckets/buckets.js'
+import { Sponsor, type SponsorView } from '../../protocol/joining/sponsor.js'
 import type { Membership, MembershipEffect } from '../../protocol/membership/membership.js'
 import { removalMessage } from '../../protocol/membership/replacement.js'
-import { Sponsor, type SponsorView } from '../../protocol/membership/sponsor.js'
 import {
   type ClusterState,
   type MemberFacts,
@@ -24,6 +24,8 @@ import {
 } from '../../protocol/membership/state.js'
 import type { JoinAnswer, Message } from '../../wire/messages.js'
 import { FIRST, SPEAKS, type SupportedVersions } from '../../wire/versions.js'
+import { OwnCores } from '../joining/own-cores.js'
+import { SeedDialer } from '../joining/seed-dialer.js'
 import type { StartFailure } from '../options.js'
 import { RECORDS } from '../records.js'
 import type { Replica } from '../replica/replica.js'
@@ -31,9 +33,7 @@ import type { Outbox } from '../requests/outbox.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
 import { MembershipChanges } from './changes.js'
-import { OwnCores } from './own-cores.js'
 import type { Peers } from './peers.js'
-import { SeedDialer } from './seed-dialer.js'
 import { VersionNegotiation } from './version-negotiation.js'
 
 const PERSIST_AGAIN_MS = 500

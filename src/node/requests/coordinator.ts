@@ -6,6 +6,7 @@
 
 import { limits } from '../../common/limits.js'
 import { makeRowKey } from '../../kernel/index.js'
+import { standIn } from '../../protocol/buckets/site-quorums.js'
 import { ExplainMachine, type ReplicaAnswer } from '../../protocol/coordinator/explain.js'
 import {
   isHalf,
@@ -23,7 +24,6 @@ import { encodeOrder } from '../../protocol/documents/order.js'
 import { visibleVersions } from '../../protocol/documents/versions.js'
 import type { Placement } from '../../protocol/effects.js'
 import { clampQuorum, propertiesOf } from '../../protocol/membership/membership.js'
-import { standIn } from '../../protocol/membership/site-quorums.js'
 import {
   WIRE_OF_DOCUMENT_REMOVALS,
   WIRE_OF_DOCUMENTS,
@@ -31,7 +31,7 @@ import {
   WIRE_OF_REPLACING,
   WIRE_OF_SITES,
 } from '../../wire/versions.js'
-import type { StartupMembers } from '../membership/startup-members.js'
+import type { StartupMembers } from '../joining/startup-members.js'
 import type { Counts } from '../metrics.js'
 import type { Replica } from '../replica/replica.js'
 import type { DocumentRequest, Failure, Found, GetRequest, WriteRequest } from '../requests.js'

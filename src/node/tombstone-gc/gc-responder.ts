@@ -22,7 +22,7 @@ import {
   ReplicaStatus,
 } from '../../wire/messages.js'
 import type { FallbackRead } from '../hints/hints.js'
-import type { ProgressBook } from '../membership/progress-book.js'
+import type { ProgressBook } from '../identity/progress-book.js'
 import { RECORDS } from '../records.js'
 import { type LocalRow, type Replica, readEach } from '../replica/replica.js'
 import type { Conversations } from '../requests/conversations.js'
@@ -263,7 +263,7 @@ export class GcResponder {
   }
 
   /**
-   * After this round, an earlier copy of this directory could bring values back (protocol/membership/rollback.ts). Not so
+   * After this round, an earlier copy of this directory could bring values back (protocol/identity/rollback.ts). Not so
    * after the removal of expired values, whose dots stay in the clock.
    */
   #mark(from: string, id: number, done: () => void): void {

@@ -19,7 +19,7 @@
 import { limits } from '../../common/limits.js'
 import { ByteReader, ByteWriter, readDigest64, WireError, writeDigest64 } from '../../wire/bytes.js'
 import type { Digest64 } from '../../wire/messages.js'
-import { type BucketRegister, decodeBuckets, encodeBuckets, horizonOf } from './buckets.js'
+import { type BucketRegister, decodeBuckets, encodeBuckets, horizonOf } from '../buckets/buckets.js'
 import { decodeChange, encodeChange, isPartitionCount } from './change-codec.js'
 import type { Moves } from './moves.js'
 import { decodeMoves, encodeMoves } from './moves-codec.js'

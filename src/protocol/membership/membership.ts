@@ -10,9 +10,10 @@ import { limits } from '../../common/limits.js'
 import { splitRowKey } from '../../kernel/index.js'
 import { WireError } from '../../wire/bytes.js'
 import type { GossipNews, Message } from '../../wire/messages.js'
+import { type BucketProperties, bucketProperties, nextRegister } from '../buckets/buckets.js'
+import { countSettings, DroppedBuckets } from '../buckets/dropped-buckets.js'
+import { storedRegisters } from '../buckets/site-quorums.js'
 import type { QuorumChoice } from '../coordinator/quorum.js'
-import { type BucketProperties, bucketProperties, nextRegister } from './buckets.js'
-import { countSettings, DroppedBuckets } from './dropped-buckets.js'
 import {
   applyDelta,
   decodeDelta,
@@ -26,7 +27,6 @@ import {
   summaryOf,
 } from './gossip.js'
 import { Ring, sameDigest } from './ring.js'
-import { storedRegisters } from './site-quorums.js'
 import {
   type ClusterState,
   factsOf,

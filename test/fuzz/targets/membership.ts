@@ -1,7 +1,9 @@
 /** Fuzzes the membership state, as gossiped and stored. */
 
 import { decodeRestarts, encodeRestarts } from '../../../src/node/records.js'
-import { decodeDiskLosses, encodeDiskLosses } from '../../../src/protocol/membership/disk-losses.js'
+import { decodeProgressRecord, encodeProgressRecord } from '../../../src/protocol/identity/rollback.js'
+import { decodeDiskLosses, encodeDiskLosses } from '../../../src/protocol/losses/disk-losses.js'
+import { decodeLosses, encodeLosses } from '../../../src/protocol/losses/losses.js'
 import {
   decodeDelta,
   decodeSummary,
@@ -10,10 +12,8 @@ import {
   rumour,
   summaryOf,
 } from '../../../src/protocol/membership/gossip.js'
-import { decodeLosses, encodeLosses } from '../../../src/protocol/membership/losses.js'
-import { decodeProgressRecord, encodeProgressRecord } from '../../../src/protocol/membership/rollback.js'
 import { decodeState, encodeState } from '../../../src/protocol/membership/state-codec.js'
-import { decodeTokens, encodeTokens } from '../../../src/protocol/membership/tokens.js'
+import { decodeTokens, encodeTokens } from '../../../src/protocol/tokens/tokens.js'
 import { WireError } from '../../../src/wire/bytes.js'
 import { MovingCluster } from '../../model/moving-cluster.js'
 import { Prng } from '../../sim/prng.js'

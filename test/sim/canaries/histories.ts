@@ -43,7 +43,7 @@ export const HISTORY_CANARIES: readonly Canary[] = [
       },
       // The marks of GC rounds would have most such directories set aside.
       {
-        file: 'src/node/membership/progress-book.js',
+        file: 'src/node/identity/progress-book.js',
         find: 'rounds: this.#nextMark.rounds + 1',
         replace: 'rounds: this.#nextMark.rounds',
       },

@@ -2,7 +2,7 @@
 import type { ConfigOverrides } from '../swarm.js'
 import { type Canary, CROWD, type Patch, plus } from './canary.js'
 
-const IDENTITY = 'src/protocol/membership/identity.js'
+const IDENTITY = 'src/protocol/identity/identity.js'
 
 const CLONES = plus(CROWD, ['clones'], { clients: 1, writes: 20 })
 
@@ -79,9 +79,7 @@ export const IDENTITY_CANARIES: readonly Canary[] = [
       'Founders that have lost their disks keep their new cluster when a member of the old one calls.',
     breaks: ['identity'],
     focus: { nodes: 4, clients: 1, writes: 6, only: ['lost-founders'] },
-    patches: [
-      { file: 'src/protocol/membership/bootstrap.js', find: '|| isYoung(state, wallMs)', replace: '' },
-    ],
+    patches: [{ file: 'src/protocol/joining/bootstrap.js', find: '|| isYoung(state, wallMs)', replace: '' }],
   },
   {
     name: 'second-cluster-goes-unreported',
@@ -90,7 +88,7 @@ export const IDENTITY_CANARIES: readonly Canary[] = [
     focus: { nodes: 3, clients: 1, writes: 6, only: ['lost-founders'] },
     patches: [
       {
-        file: 'src/node/membership/identity-service.js',
+        file: 'src/node/identity/identity-service.js',
         find: 'nowMs - firstMs < STRANGER_MS',
         replace: 'true',
       },
@@ -101,6 +99,6 @@ export const IDENTITY_CANARIES: readonly Canary[] = [
     description: 'A change of N is acknowledged before a second member has it.',
     breaks: ['A4'],
     focus: { nodes: 3, n: 3, clients: 1, writes: 6, only: ['change-n', 'wipe'] },
-    patches: [{ file: 'src/node/membership/second-copy.js', find: 'others.length === 0', replace: 'true' }],
+    patches: [{ file: 'src/node/identity/second-copy.js', find: 'others.length === 0', replace: 'true' }],
   },
 ]

@@ -170,7 +170,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     'A member that returns without its disk gets a boot number that is taken, and joins stop for ever.',
     ['joining', 'a member that returns without its disk counts on from a boot that is not saved yet'],
     {
-      file: 'src/protocol/membership/sponsor.js',
+      file: 'src/protocol/joining/sponsor.js',
       find: 'factsOf(this.#membership.latest, old.id) ?? old',
       replace: 'old',
     },
@@ -180,7 +180,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     'A node that one member has let in is let in again by another, and then taken for an old copy.',
     ['joining', 'a node that another member has just let in is not let in again'],
     {
-      file: 'src/protocol/membership/sponsor.js',
+      file: 'src/protocol/joining/sponsor.js',
       find: 'if (latest.incarnation === request.incarnation)',
       replace: 'if (false)',
     },
@@ -190,7 +190,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     'A node gets rows under an id that a member which was cut off will remove.',
     ['joining', 'a node that is to get rows never joins under a prepared id'],
     {
-      file: 'src/protocol/membership/sponsor.js',
+      file: 'src/protocol/joining/sponsor.js',
       find: "round.kind === 'new' ? round.nodeId : secondId(request.nodeId)",
       replace: 'round.nodeId',
     },
@@ -199,14 +199,14 @@ export const RARE_CANARIES: readonly Canary[] = [
     'decided-join-times-out',
     'A member that cannot save the outcome of a join removes the new node.',
     ['joining', 'a promise holds on while the outcome is known and cannot be written'],
-    { file: 'src/protocol/membership/sponsor.js', find: ' || this.#isDecided(prepared.nodeId)', replace: '' },
+    { file: 'src/protocol/joining/sponsor.js', find: ' || this.#isDecided(prepared.nodeId)', replace: '' },
   ),
   canary(
     'abort-names-another-id',
     'The abort of a join names another id than its prepare, so members hold writes back for ever.',
     ['joining', 'a failed round releases the members, however many ids of the node have timed out'],
     {
-      file: 'src/protocol/membership/sponsor.js',
+      file: 'src/protocol/joining/sponsor.js',
       find: '#abort({ asked, nodeId }, out) {',
       replace: '#abort({ asked, request: { nodeId } }, out) {',
     },
@@ -257,7 +257,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     'objectors-look-like-a-split',
     'A joining node takes members that object to it for the sides of a split, and waits for ever.',
     ['identity', 'a joining node waits at the sides of a split, but not at members that only object to it'],
-    { file: 'src/protocol/membership/seen-clusters.js', find: "view?.claim === 'none'", replace: 'true' },
+    { file: 'src/protocol/joining/seen-clusters.js', find: "view?.claim === 'none'", replace: 'true' },
   ),
   canary(
     'late-expiry-is-not-told',

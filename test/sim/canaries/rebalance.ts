@@ -262,7 +262,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     focus: plus(CROWD, ['islands'], { nodes: 4, writes: 20 }),
     patches: [
       {
-        file: 'src/node/membership/seed-dialer.js',
+        file: 'src/node/joining/seed-dialer.js',
         find: 'addresses.length === 0',
         replace: 'true',
       },

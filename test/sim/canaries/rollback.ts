@@ -14,7 +14,7 @@ export const ROLLBACK_CANARIES: readonly Canary[] = [
     },
     patches: [
       {
-        file: 'src/node/membership/progress-book.js',
+        file: 'src/node/identity/progress-book.js',
         find: 'rounds: this.#nextMark.rounds + 1',
         replace: 'rounds: this.#nextMark.rounds',
       },
@@ -29,7 +29,7 @@ export const ROLLBACK_CANARIES: readonly Canary[] = [
     },
     patches: [
       {
-        file: 'src/node/membership/rollback-check.js',
+        file: 'src/node/identity/rollback-check.js',
         find: 'book.noticesLoss(marks.heard)',
         replace: 'false',
       },
@@ -58,7 +58,7 @@ export const ROLLBACK_CANARIES: readonly Canary[] = [
       title: 'a member that has lost its membership admits no new node before it has heard of the others',
     },
     patches: [
-      { file: 'src/protocol/membership/sponsor.js', find: 'own.incomplete && !confirmed', replace: 'false' },
+      { file: 'src/protocol/joining/sponsor.js', find: 'own.incomplete && !confirmed', replace: 'false' },
     ],
   },
 ]

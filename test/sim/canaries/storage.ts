@@ -98,7 +98,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     focus: plus(PAIR, ['wipe']),
     patches: [
       {
-        file: 'src/protocol/membership/sponsor.js',
+        file: 'src/protocol/joining/sponsor.js',
         find: 'const incomplete = before !== undefined && !isAwaited(before);',
         replace: 'const incomplete = false;',
       },

@@ -7,7 +7,7 @@ export const TENANT_CANARIES: readonly Canary[] = [
     description: 'Freeing dropped properties does not issue the others again.',
     breaks: ['properties'],
     focus: { nodes: 2, n: 2, writes: 20, tenants: 200, only: ['tenants'] },
-    patches: [{ file: 'src/protocol/membership/dropped-buckets.js', find: ', ...kept]', replace: ']' }],
+    patches: [{ file: 'src/protocol/buckets/dropped-buckets.js', find: ', ...kept]', replace: ']' }],
   },
   {
     name: 'horizon-without-a-member',
@@ -18,7 +18,7 @@ export const TENANT_CANARIES: readonly Canary[] = [
     },
     patches: [
       {
-        file: 'src/protocol/membership/dropped-buckets.js',
+        file: 'src/protocol/buckets/dropped-buckets.js',
         find: 'this.#shown.get(id) ?? 0',
         replace: 'this.#shown.get(id) ?? Infinity',
       },
@@ -30,7 +30,7 @@ export const TENANT_CANARIES: readonly Canary[] = [
     test: { file: 'unit/token-service', title: 'revocations stay in the gossip while a member is away' },
     patches: [
       {
-        file: 'src/protocol/membership/revoked-tokens.js',
+        file: 'src/protocol/tokens/revoked-tokens.js',
         find: 'this.#shown.get(member) ?? 0',
         replace: 'Infinity',
       },

@@ -14,7 +14,7 @@ import {
   SCOPE_PATTERN,
   scopeText,
   type TokenRecord,
-} from '../../../protocol/membership/tokens.js'
+} from '../../../protocol/tokens/tokens.js'
 import { hashOf, TOKEN_PREFIX } from '../../access.js'
 import { narrowRequestOf } from '../../narrow-token.js'
 import { TTL_SECONDS } from '../../values.js'

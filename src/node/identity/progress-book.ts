@@ -1,9 +1,8 @@
 /**
  * Keeps this directory's GC mark and what the other members have told of their progress, on the disk, and tells them
- * its own. protocol/membership/rollback.ts explains why.
+ * its own. protocol/identity/rollback.ts explains why.
  */
 import type { GcMark, Progress } from '../../common/hello.js'
-import type { Membership } from '../../protocol/membership/membership.js'
 import {
   decodeProgressRecord,
   encodeProgressRecord,
@@ -13,7 +12,8 @@ import {
   NO_PROGRESS,
   type ProgressRecord,
   type Resumption,
-} from '../../protocol/membership/rollback.js'
+} from '../../protocol/identity/rollback.js'
+import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf, presentMembers } from '../../protocol/membership/state.js'
 import { WireError } from '../../wire/bytes.js'
 import type { Message } from '../../wire/messages.js'

@@ -1,5 +1,5 @@
 /**
- * Keeps the records of partitions that removals (protocol/membership/losses.ts) or disks (disk-losses.ts) have lost,
+ * Keeps the records of partitions that removals (protocol/losses/losses.ts) or disks (disk-losses.ts) have lost,
  * until an operator acknowledges them. Every member has all records on its disk. It sends them to all peers when it
  * changes one, to a peer that connects, and to one peer in turn every few seconds.
  *
@@ -18,14 +18,14 @@ import {
   encodeDiskLosses,
   mergeDiskLosses,
   partitionsOf,
-} from '../../protocol/membership/disk-losses.js'
+} from '../../protocol/losses/disk-losses.js'
 import {
   decodeLosses,
   encodeLosses,
   type Loss,
   mergeLoss,
   partitionsWithoutCopy,
-} from '../../protocol/membership/losses.js'
+} from '../../protocol/losses/losses.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { type Change, factsOf } from '../../protocol/membership/state.js'
 import { hostOf, type Table } from '../../protocol/membership/table.js'

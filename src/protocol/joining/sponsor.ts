@@ -21,9 +21,9 @@ import { objectDigest } from '../../kernel/index.js'
 import type { JoinAnswer, JoinPrepared, JoinRequest, ReplacedMember } from '../../wire/messages.js'
 import { type SupportedVersions, WIRE_OF_CORES, WIRE_OF_JOIN_WARNINGS } from '../../wire/versions.js'
 import { AgreedRemovals, majorityLossText, otherRemovalText } from '../atomic/removals.js'
-import { forecastLoss } from './losses.js'
-import type { Membership, MembershipEffect } from './membership.js'
-import { NO_RING, noMajorityText, turnoutOf } from './removal-vote.js'
+import { forecastLoss } from '../losses/losses.js'
+import type { Membership, MembershipEffect } from '../membership/membership.js'
+import { NO_RING, noMajorityText, turnoutOf } from '../membership/removal-vote.js'
 import {
   alive,
   findReplaceable,
@@ -31,8 +31,8 @@ import {
   MOVING,
   memberWithSameName,
   withReplacement,
-} from './replacement.js'
-import { sameDigest } from './ring.js'
+} from '../membership/replacement.js'
+import { sameDigest } from '../membership/ring.js'
 import {
   type ClusterState,
   departed,
@@ -45,10 +45,10 @@ import {
   withChange,
   withChangeWithoutTransfer,
   withFacts,
-} from './state.js'
-import { hostsByProcess } from './table.js'
-import { asFacts } from './versions.js'
-import { isBeingAdded } from './zones.js'
+} from '../membership/state.js'
+import { hostsByProcess } from '../membership/table.js'
+import { asFacts } from '../membership/versions.js'
+import { isBeingAdded } from '../membership/zones.js'
 
 const ROUND_MS = 3000
 const PREPARED_MS = 10_000

@@ -6,9 +6,9 @@
  * any order: the larger share stays, and so does an acknowledgement.
  */
 import { asFlag, ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
-import { isPartitionCount, readId } from './change-codec.js'
-import { type ClusterState, factsOf, isAwaited, movesOf, removed } from './state.js'
-import { hostOf } from './table.js'
+import { isPartitionCount, readId } from '../membership/change-codec.js'
+import { type ClusterState, factsOf, isAwaited, movesOf, removed } from '../membership/state.js'
+import { hostOf } from '../membership/table.js'
 
 export interface Loss {
   /** The member whose removal took the last copies. */

@@ -20,10 +20,10 @@
 import { latin1 } from '../../common/bytes.js'
 import { limits } from '../../common/limits.js'
 import { WIRE_OF_FREED_BUCKETS } from '../../wire/versions.js'
+import { type ClusterState, isAwaited, presentMembers } from '../membership/state.js'
+import { speaksOf } from '../membership/versions.js'
 import { type BucketRegister, HORIZON, HORIZON_AUTHOR, isSetting, mergeBuckets } from './buckets.js'
 import { settingsIn, storedRegisters } from './site-quorums.js'
-import { type ClusterState, isAwaited, presentMembers } from './state.js'
-import { speaksOf } from './versions.js'
 
 /** Fewer are not worth issuing all settings again, unless room is short. */
 const MIN_DROPPED = 64

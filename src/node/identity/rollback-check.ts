@@ -1,12 +1,12 @@
 /**
- * Compares progress in each handshake (protocol/membership/rollback.ts). It refuses and advises peers that are old
+ * Compares progress in each handshake (protocol/identity/rollback.ts). It refuses and advises peers that are old
  * copies, and acts if this node's own directory has gone back.
  */
 import type { Hello, HelloMarks } from '../../common/hello.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
+import { adviceFor, isBehind, type OtherCopy } from '../../protocol/identity/rollback.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import { adviceFor, isBehind, type OtherCopy } from '../../protocol/membership/rollback.js'
 import { factsOf, presentMembers, removed } from '../../protocol/membership/state.js'
 import { speaksOf } from '../../protocol/membership/versions.js'
 import { WIRE_OF_PROGRESS } from '../../wire/versions.js'

@@ -3,9 +3,9 @@
  * Connected members learn of it at once, the others when they return.
  */
 import { limits } from '../../common/limits.js'
+import type { BucketProperties } from '../../protocol/buckets/buckets.js'
+import { countSettings, membersWithoutHorizon } from '../../protocol/buckets/dropped-buckets.js'
 import type { QuorumChoice } from '../../protocol/coordinator/quorum.js'
-import type { BucketProperties } from '../../protocol/membership/buckets.js'
-import { countSettings, membersWithoutHorizon } from '../../protocol/membership/dropped-buckets.js'
 import { bucketText, type Membership, propertiesOf } from '../../protocol/membership/membership.js'
 import type { ClusterState } from '../../protocol/membership/state.js'
 import type { BucketRequest, BucketSet, BucketView } from '../administration.js'

@@ -35,7 +35,7 @@
 
 import { limits } from '../../common/limits.js'
 import type { BootstrapMessage } from '../../wire/messages.js'
-import { type ClusterState, presentMembers } from './state.js'
+import { type ClusterState, presentMembers } from '../membership/state.js'
 
 /** A connected node that has no cluster. */
 export interface Newcomer {

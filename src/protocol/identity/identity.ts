@@ -26,9 +26,8 @@
 
 import type { Hello, PeerView } from '../../common/hello.js'
 import { limits } from '../../common/limits.js'
-import { type Handshake, type HandshakeCase, handshakeCase } from './handshake-cases.js'
-import type { Membership } from './membership.js'
-import { turnoutOf } from './removal-vote.js'
+import type { Membership } from '../membership/membership.js'
+import { turnoutOf } from '../membership/removal-vote.js'
 import {
   factsOf,
   isAwaited,
@@ -37,8 +36,9 @@ import {
   presentMembers,
   removed,
   type Start,
-} from './state.js'
-import { hostOf } from './table.js'
+} from '../membership/state.js'
+import { hostOf } from '../membership/table.js'
+import { type Handshake, type HandshakeCase, handshakeCase } from './handshake-cases.js'
 
 /** An objection lapses after this time. A refused node dials again within ten seconds. */
 const OBJECTION_MS = 15_000

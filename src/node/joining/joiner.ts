@@ -12,8 +12,8 @@ import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { Hello, Network } from '../../ports/network.js'
 import type { Random } from '../../ports/random.js'
-import { Bootstrap, type BootstrapEffect, isStray } from '../../protocol/membership/bootstrap.js'
-import { SeenClusters } from '../../protocol/membership/seen-clusters.js'
+import { Bootstrap, type BootstrapEffect, isStray } from '../../protocol/joining/bootstrap.js'
+import { SeenClusters } from '../../protocol/joining/seen-clusters.js'
 import { ByteWriter, WireError } from '../../wire/bytes.js'
 import {
   decodeBatch,

@@ -7,7 +7,7 @@
  */
 import { limits } from '../../common/limits.js'
 import { asFlag, ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
-import { isPartitionCount, readId } from './change-codec.js'
+import { isPartitionCount, readId } from '../membership/change-codec.js'
 
 /** `disks`: no owner had a copy. `damage`: every copy that was left lacked some rows. */
 export const DISK_CAUSES = ['disks', 'damage'] as const

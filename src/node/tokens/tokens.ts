@@ -19,7 +19,7 @@ import { digestOf } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { Hello } from '../../ports/network.js'
-import { RevokedTokens } from '../../protocol/membership/revoked-tokens.js'
+import { RevokedTokens } from '../../protocol/tokens/revoked-tokens.js'
 import {
   decodeTokens,
   encodeTokens,
@@ -32,7 +32,7 @@ import {
   TokenSet,
   whyNoRoom,
   wins,
-} from '../../protocol/membership/tokens.js'
+} from '../../protocol/tokens/tokens.js'
 import { WireError } from '../../wire/bytes.js'
 import type { TokensKnown } from '../../wire/messages.js'
 import {
@@ -42,12 +42,12 @@ import {
   WIRE_OF_TOKENS,
 } from '../../wire/versions.js'
 import type { TokenChange, TokenChanged } from '../administration.js'
+import type { Peers } from '../membership/peers.js'
 import { RECORDS } from '../records.js'
 import type { Outbox } from '../requests/outbox.js'
 import type { Failure } from '../requests.js'
 import type { MessageHandlers, Service } from '../service.js'
 import type { ReopenReport, StorageGuard } from '../storage/index.js'
-import type { Peers } from './peers.js'
 
 const COMPARE_EVERY_MS = 1_000
 const WRITE_AGAIN_MS = 500

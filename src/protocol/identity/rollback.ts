@@ -20,7 +20,7 @@
 import type { GcMark, HelloMarks, Progress } from '../../common/hello.js'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 import { PROGRESS } from '../../wire/membership.js'
-import type { Ring } from './ring.js'
+import type { Ring } from '../membership/ring.js'
 
 export const NO_PROGRESS: Progress = { since: 0, rounds: 0, boot: 0, commit: 0 }
 

@@ -1,5 +1,5 @@
 /**
- * Runs the identity rules (protocol/membership/identity.ts) on a node. It answers for the node in handshakes, looks for
+ * Runs the identity rules (protocol/identity/identity.ts) on a node. It answers for the node in handshakes, looks for
  * removed members that still serve, and words the conflicts for the operator.
  */
 import type { RefusedNode } from '../../common/cluster-json.js'
@@ -10,7 +10,7 @@ import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { NamedPeer, Network } from '../../ports/network.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'
-import { type IdentityEffect, IdentityGuard } from '../../protocol/membership/identity.js'
+import { type IdentityEffect, IdentityGuard } from '../../protocol/identity/identity.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import {
   factsOf,
@@ -21,11 +21,11 @@ import {
 } from '../../protocol/membership/state.js'
 import { speaksOf } from '../../protocol/membership/versions.js'
 import { WIRE_OF_SESSIONS } from '../../wire/versions.js'
+import type { Peers } from '../membership/peers.js'
 import type { StartFailure } from '../options.js'
 import { encodeIdentity, RECORDS } from '../records.js'
 import type { Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
-import type { Peers } from './peers.js'
 
 /** Removed members are probed this often at first, and while a split lasts. Later, once a minute. */
 const PROBE_MS = 5_000
