@@ -3,9 +3,9 @@
  * and there are no requests.
  */
 import { MembershipService } from '../../src/node/membership/membership-service.js'
-import { PeerMonitor, Peers } from '../../src/node/membership/peers.js'
+import { Outbox } from '../../src/node/peers/outbox.js'
+import { PeerMonitor, Peers } from '../../src/node/peers/peers.js'
 import type { Replica } from '../../src/node/replica/replica.js'
-import { Outbox } from '../../src/node/requests/outbox.js'
 import { Services } from '../../src/node/service.js'
 import type { StorageGuard } from '../../src/node/storage/index.js'
 import type { Hello } from '../../src/ports/network.js'

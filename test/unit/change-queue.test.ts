@@ -1,7 +1,7 @@
 /** How a coordinator gathers the changes of a document. */
 import test from 'ava'
 import { limits } from '../../src/common/limits.js'
-import { ChangeQueue, type Ended, type QueuedChange } from '../../src/node/requests/change-queue.js'
+import { ChangeQueue, type Ended, type QueuedChange } from '../../src/node/documents/change-queue.js'
 import type { Failure, Written } from '../../src/node/requests.js'
 import type { Clock } from '../../src/ports/clock.js'
 

@@ -1,7 +1,7 @@
 /** Proxied requests, with two nodes and the link between them. */
 import test from 'ava'
 import { limits } from '../../src/common/limits.js'
-import { type Answered, MemberProxy, type MemberProxyDeps } from '../../src/node/requests/member-proxy.js'
+import { type Answered, MemberProxy, type MemberProxyDeps } from '../../src/node/peers/member-proxy.js'
 import type { Failure } from '../../src/node/requests.js'
 import { Services } from '../../src/node/service.js'
 import type { Effect } from '../../src/protocol/effects.js'

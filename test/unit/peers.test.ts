@@ -1,5 +1,5 @@
 import test from 'ava'
-import { Peers } from '../../src/node/membership/peers.js'
+import { Peers } from '../../src/node/peers/peers.js'
 import type { Hello } from '../../src/ports/network.js'
 
 test('peers are near whose round trip is not much longer than the shortest', (t) => {

@@ -30,7 +30,7 @@ import type {
 } from '../administration.js'
 import type { ClusterView, Condition } from '../cluster-view.js'
 import type { NodePorts } from '../options.js'
-import type { Answered, MemberProxy } from '../requests/member-proxy.js'
+import type { Answered, MemberProxy } from '../peers/member-proxy.js'
 import type { Database, Failure } from '../requests.js'
 import type { RunningListener, RunningNode } from '../running.js'
 import type { Service } from '../service.js'

@@ -4,7 +4,7 @@ import { quorum } from '../../protocol/coordinator/quorum.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf } from '../../protocol/membership/state.js'
 import { hostOf } from '../../protocol/membership/table.js'
-import type { Peers } from '../membership/peers.js'
+import type { Peers } from '../peers/peers.js'
 
 /** Why requests would find no quorum; empty if they would. */
 export function reasonsForNoQuorum(membership: Membership, peers: Peers): string[] {

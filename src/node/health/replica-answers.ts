@@ -5,7 +5,7 @@
 import type { UnansweredJson } from '../../common/cluster-json.js'
 import { limits } from '../../common/limits.js'
 import type { Hello } from '../../ports/network.js'
-import type { Peers } from '../membership/peers.js'
+import type { Peers } from '../peers/peers.js'
 import type { PeerUnavailable, Service } from '../service.js'
 
 /** A request has at least this long to be answered before it counts. */

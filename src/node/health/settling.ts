@@ -19,7 +19,7 @@ import {
 import { hostOf } from '../../protocol/membership/table.js'
 import type { Standing } from '../../wire/standing.js'
 import { WIRE_OF_STANDING } from '../../wire/versions.js'
-import type { Peers } from '../membership/peers.js'
+import type { Peers } from '../peers/peers.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 
 /** A disruption budget lets no pod go while one is not ready, except that pod itself. With two it lets none go. */

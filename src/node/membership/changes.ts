@@ -46,8 +46,8 @@ import {
 import { hostOf, type Table } from '../../protocol/membership/table.js'
 import type { JoinPrepared, Message } from '../../wire/messages.js'
 import type { Changed, ChangeRequest, ClusterChangeRequest } from '../administration.js'
+import type { Peers } from '../peers/peers.js'
 import type { Failure } from '../requests.js'
-import type { Peers } from './peers.js'
 
 /** The most changes that wait for the disk at once. */
 const MAX_WAITING = 64

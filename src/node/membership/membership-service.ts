@@ -27,14 +27,14 @@ import { FIRST, SPEAKS, type SupportedVersions } from '../../wire/versions.js'
 import { OwnCores } from '../joining/own-cores.js'
 import { SeedDialer } from '../joining/seed-dialer.js'
 import type { StartFailure } from '../options.js'
+import type { Outbox } from '../peers/outbox.js'
+import type { Peers } from '../peers/peers.js'
+import { VersionNegotiation } from '../peers/version-negotiation.js'
 import { RECORDS } from '../records.js'
 import type { Replica } from '../replica/replica.js'
-import type { Outbox } from '../requests/outbox.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
 import { MembershipChanges } from './changes.js'
-import type { Peers } from './peers.js'
-import { VersionNegotiation } from './version-negotiation.js'
 
 const PERSIST_AGAIN_MS = 500
 /** A node that has left exits after this time if a peer knows that it left. Otherwise it waits again. */

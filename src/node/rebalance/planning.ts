@@ -15,7 +15,7 @@ import { type ChangePreview, previewChange } from '../../protocol/membership/tab
 import type { Planned, PlannedShare, PlanRequest, Share } from '../administration.js'
 import { crowdedZones } from '../health/placement-warnings.js'
 import { amountOf, amountRefusal, lossOfRemoval, namesIn, resolveMember } from '../membership/changes.js'
-import type { Peers } from '../membership/peers.js'
+import type { Peers } from '../peers/peers.js'
 import type { Failure } from '../requests.js'
 
 type Connected = Pick<Peers, 'isConnected'>

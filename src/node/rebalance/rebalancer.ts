@@ -13,15 +13,15 @@ import { departed, factsOf, movesOf, removed, withMoves } from '../../protocol/m
 import { PartitionTransfer } from '../../protocol/transfer/partition-transfer.js'
 import { bytesMoving, ProgressMeter, partitionsMoved, waitsFor } from '../../protocol/transfer/progress.js'
 import type { MoveView } from '../cluster-view.js'
+import type { Conversations } from '../peers/conversations.js'
 import { RECORDS } from '../records.js'
+import { UnreadableRows } from '../repair/unreadable-rows.js'
 import type { Replica } from '../replica/replica.js'
-import type { Conversations } from '../requests/conversations.js'
 import type { Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
 import { Cleanup } from './cleanup.js'
 import { sizesOf } from './planning.js'
 import type { StreamThrottle } from './stream-throttle.js'
-import { UnreadableRows } from './unreadable-rows.js'
 
 /** Progress is recorded in batches, because each record goes to every member. */
 const RECORD_EVERY_MS = 200

@@ -19,10 +19,10 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import type { ForwardAtomicDone, ForwardWriteDone } from '../../wire/messages.js'
 import { WIRE_OF_FINGERPRINTS } from '../../wire/versions.js'
 import type { MembershipService } from '../membership/membership-service.js'
-import type { Peers } from '../membership/peers.js'
 import type { Counts } from '../metrics.js'
+import type { Conversations } from '../peers/conversations.js'
+import type { Peers } from '../peers/peers.js'
 import type { QuorumChoice } from '../requests.js'
-import type { Conversations } from './conversations.js'
 import type { CoordinatedRead, ReadDone, WriteDone } from './coordinated.js'
 
 export interface ForwarderDeps {

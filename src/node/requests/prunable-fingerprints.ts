@@ -11,7 +11,7 @@ import { limits } from '../../common/limits.js'
 import { notePrunable, type Prunable } from '../../kernel/index.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { WIRE_OF_FINGERPRINTS } from '../../wire/versions.js'
-import type { Peers } from '../membership/peers.js'
+import type { Peers } from '../peers/peers.js'
 import type { Service } from '../service.js'
 
 export interface PrunableFingerprintsDeps {

@@ -9,7 +9,7 @@
 
 import type { Placement } from '../../protocol/effects.js'
 import { LatencyEstimate } from '../../protocol/liveness/failure-detector.js'
-import type { Peers } from '../membership/peers.js'
+import type { Peers } from '../peers/peers.js'
 
 const ASKS_ALL_MASK = 15
 const NO_NODES: readonly string[] = []

@@ -16,7 +16,7 @@ import type { Placement } from '../../protocol/effects.js'
 import { LatencyEstimate } from '../../protocol/liveness/failure-detector.js'
 import type { Message } from '../../wire/messages.js'
 import { WIRE_OF_SPARE_OWNERS } from '../../wire/versions.js'
-import type { Peers } from '../membership/peers.js'
+import type { Peers } from '../peers/peers.js'
 
 /** Timers are no more exact than this. */
 const LEAST_LATE_MS = 3

@@ -6,7 +6,7 @@ import { hostOf } from '../../protocol/membership/table.js'
 import { speaksOf } from '../../protocol/membership/versions.js'
 import type { TimeAnswer, TimeAsk, TimeMessage } from '../../wire/time.js'
 import { WIRE_OF_CLUSTER_TIME } from '../../wire/versions.js'
-import type { Peers } from '../membership/peers.js'
+import type { Peers } from '../peers/peers.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { ClusterClock } from './cluster-clock.js'
 

@@ -42,9 +42,9 @@ import {
   WIRE_OF_TOKENS,
 } from '../../wire/versions.js'
 import type { TokenChange, TokenChanged } from '../administration.js'
-import type { Peers } from '../membership/peers.js'
+import type { Outbox } from '../peers/outbox.js'
+import type { Peers } from '../peers/peers.js'
 import { RECORDS } from '../records.js'
-import type { Outbox } from '../requests/outbox.js'
 import type { Failure } from '../requests.js'
 import type { MessageHandlers, Service } from '../service.js'
 import type { ReopenReport, StorageGuard } from '../storage/index.js'

@@ -23,9 +23,9 @@ import {
 } from '../../wire/messages.js'
 import type { FallbackRead } from '../hints/hints.js'
 import type { ProgressBook } from '../identity/progress-book.js'
+import type { Conversations } from '../peers/conversations.js'
 import { RECORDS } from '../records.js'
 import { type LocalRow, type Replica, readEach } from '../replica/replica.js'
-import type { Conversations } from '../requests/conversations.js'
 import type { InFlightTracker } from '../requests/in-flight-tracker.js'
 import type { StorageGuard } from '../storage/index.js'
 

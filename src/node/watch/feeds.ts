@@ -5,7 +5,7 @@
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import type { LogPosition, Message } from '../../wire/messages.js'
-import type { Conversations } from '../requests/conversations.js'
+import type { Conversations } from '../peers/conversations.js'
 import type { Topic } from './topic.js'
 
 /** The subscription of one topic to one member. */

@@ -34,9 +34,9 @@ import {
   type WatchSubscribe,
 } from '../../wire/messages.js'
 import { WIRE_OF_EXPIRY_REMAINDERS } from '../../wire/versions.js'
+import type { Outbox } from '../peers/outbox.js'
 import { RECORDS } from '../records.js'
 import { type Replica, readEach } from '../replica/replica.js'
-import type { Outbox } from '../requests/outbox.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { Started } from '../startup.js'
 import type { ReopenReport } from '../storage/index.js'

@@ -27,7 +27,7 @@ import {
 } from '../../wire/messages.js'
 import { WIRE_OF_LOG_GAPS, WIRE_OF_WATCHES } from '../../wire/versions.js'
 import type { AtomicKeys } from '../atomic/atomic-keys.js'
-import type { Conversations } from '../requests/conversations.js'
+import type { Conversations } from '../peers/conversations.js'
 import type { Coordinator } from '../requests/coordinator.js'
 import type { PeerUnavailable, Service } from '../service.js'
 

@@ -27,11 +27,11 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     'A change is applied to what its coordinator holds, so a removal misses what other replicas have acknowledged.',
     { ...APART, hintBytes: 0, exchangeEveryMs: 5_000 },
     {
-      file: 'src/node/requests/change-writer.js',
+      file: 'src/node/documents/change-writer.js',
       find: 'readsMajority = true',
       replace: 'readsMajority = false',
     },
-    { file: 'src/node/requests/change-writer.js', find: ': { r: needed };', replace: ': { r: 1 };' },
+    { file: 'src/node/documents/change-writer.js', find: ': { r: needed };', replace: ': { r: 1 };' },
   ),
   canary(
     'greater-total-stays',

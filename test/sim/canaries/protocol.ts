@@ -339,7 +339,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     breaks: ['A5'],
     focus: plus(CROWD, ['harsh-network']),
     patches: [
-      { file: 'src/node/requests/conversations.js', find: 'nowMs >= machine.deadlineMs)', replace: 'false)' },
+      { file: 'src/node/peers/conversations.js', find: 'nowMs >= machine.deadlineMs)', replace: 'false)' },
     ],
   },
   {

@@ -65,7 +65,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     'A forwarded write waits in a cut connection, and is carried out long after its client gave up.',
     ['cluster-races', 'a forwarded write that waited in a cut connection beyond its deadline is not stored'],
     {
-      file: 'src/node/membership/peers.js',
+      file: 'src/node/peers/peers.js',
       find: '                this.#requireRoundTrip(peer);',
       replace: '',
     },
@@ -138,7 +138,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     'An unreadable row in a partition that stays blocks the transfers of its chunk.',
     ['unreadable-rows', 'an unreadable row in a partition that stays does not block the transfer of others'],
     {
-      file: 'src/node/rebalance/unreadable-rows.js',
+      file: 'src/node/repair/unreadable-rows.js',
       find: 'ring.holders.keys()',
       replace: 'ring.moving.keys()',
     },
@@ -361,6 +361,6 @@ export const RARE_CANARIES: readonly Canary[] = [
       'cluster-races',
       'a counter keeps the increments of a fallback that becomes an owner before its hint is delivered',
     ],
-    { file: 'src/node/requests/change-writer.js', find: '`${self} as a fallback`', replace: 'self' },
+    { file: 'src/node/documents/change-writer.js', find: '`${self} as a fallback`', replace: 'self' },
   ),
 ]

@@ -18,7 +18,7 @@ export const REPAIR_CANARIES: readonly Canary[] = [
     breaks: ['repairs'],
     patches: [
       {
-        file: 'src/node/replica/table-repair.js',
+        file: 'src/node/repair/table-repair.js',
         find: 'if (this.#canBeSpared(holdsUpRefill))',
         replace: 'if (this.#canBeSpared(false))',
       },
@@ -44,7 +44,7 @@ export const REPAIR_CANARIES: readonly Canary[] = [
     breaks: ['losses'],
     patches: [
       {
-        file: 'src/node/replica/rebuilder.js',
+        file: 'src/node/repair/rebuilder.js',
         find: "losses.found('disks', withCopy(Copy.none));",
         replace: '',
       },
@@ -58,7 +58,7 @@ export const REPAIR_CANARIES: readonly Canary[] = [
     breaks: ['losses'],
     patches: [
       {
-        file: 'src/node/replica/rebuilder.js',
+        file: 'src/node/repair/rebuilder.js',
         find: "this.copies.lost(lost === 'everything' ? Copy.none : Copy.part);",
         replace: 'this.copies.lost(Copy.none);',
       },

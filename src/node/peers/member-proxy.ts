@@ -23,11 +23,11 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf, presentMembers } from '../../protocol/membership/state.js'
 import type { MemberRequest, ProxyAck, ProxyAnswer, ProxyMessage, ProxyRequest } from '../../wire/messages.js'
 import { WIRE_OF_MEMBER_PROXY } from '../../wire/versions.js'
-import type { Peers } from '../membership/peers.js'
+import { isBegun, OVERLOADED } from '../requests/refusals.js'
 import type { Failure } from '../requests.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { Conversations } from './conversations.js'
-import { isBegun, OVERLOADED } from './refusals.js'
+import type { Peers } from './peers.js'
 
 const RETRY_MS = 25
 /** Leaves space for the answer's header and the other messages in its frame. */

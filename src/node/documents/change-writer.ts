@@ -11,9 +11,9 @@ import { showsConflict } from '../../protocol/documents/versions.js'
 import { type DurableBy, type Failure, holdersOf, type Placement } from '../../protocol/effects.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
 import type { MembershipService } from '../membership/membership-service.js'
+import type { Conversations } from '../peers/conversations.js'
+import type { PrunableFingerprints } from '../requests/prunable-fingerprints.js'
 import { ChangeQueue, type Ended, type QueuedChange } from './change-queue.js'
-import type { Conversations } from './conversations.js'
-import type { PrunableFingerprints } from './prunable-fingerprints.js'
 
 const NOTHING = new Uint8Array(0)
 

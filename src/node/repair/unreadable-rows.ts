@@ -18,7 +18,7 @@ import type { Trees } from '../../protocol/anti-entropy/trees.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { removed } from '../../protocol/membership/state.js'
 import { type Recovered, RecoverRowMachine } from '../../protocol/replica/recover-row.js'
-import type { Conversations } from '../requests/conversations.js'
+import type { Conversations } from '../peers/conversations.js'
 import type { ScanPage, StorageGuard } from '../storage/index.js'
 
 const PAGE_ROWS = 64

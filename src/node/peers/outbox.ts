@@ -15,9 +15,9 @@ import { remoteFailure } from '../../protocol/coordinator/forward.js'
 import { atomicValueBytes } from '../../wire/atomic.js'
 import { ByteWriter } from '../../wire/bytes.js'
 import { encodeMessage, type Message, ReplicaStatus } from '../../wire/messages.js'
-import { PING } from '../membership/peers.js'
+import { OVERLOADED } from '../requests/refusals.js'
 import type { Failure } from '../requests.js'
-import { OVERLOADED } from './refusals.js'
+import { PING } from './peers.js'
 
 /** The frame being built for one peer and channel. It is reused as long as the peer is a member. */
 interface Bundle {

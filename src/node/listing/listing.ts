@@ -24,12 +24,12 @@ import type { Ring } from '../../protocol/membership/ring.js'
 import type { ListKeys, ListRange } from '../../wire/messages.js'
 import { WIRE_OF_CONFLICT_MARKS, WIRE_OF_RANGES, WIRE_OF_SITES } from '../../wire/versions.js'
 import type { AtomicKeys } from '../atomic/atomic-keys.js'
+import { type Conversations, staleRingPauseMs } from '../peers/conversations.js'
+import { valueBytesOf } from '../peers/outbox.js'
+import type { Coordinator } from '../requests/coordinator.js'
+import { NO_SITES, OVERLOADED, outOfRange } from '../requests/refusals.js'
 import type { Failure, Listed, ListRequest, QuorumChoice } from '../requests.js'
 import type { PeerUnavailable, Service } from '../service.js'
-import { type Conversations, staleRingPauseMs } from './conversations.js'
-import type { Coordinator } from './coordinator.js'
-import { valueBytesOf } from './outbox.js'
-import { NO_SITES, OVERLOADED, outOfRange } from './refusals.js'
 
 export interface ListingDeps {
   readonly clock: Clock
