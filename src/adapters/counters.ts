@@ -4,7 +4,7 @@
  * A hit is one increment. The hits, refunds and reads that come while one is under way share the next: it adds their sum,
  * and each gets the number that it would have got alone.
  */
-import type { AtomicBucket, AtomicValue } from '../client/atomic.js'
+import type { AtomicBucket, AtomicValue } from '../client/atomic/atomic.js'
 import type { Client } from '../client/client.js'
 import type { RotundaError } from '../client/errors.js'
 import { limits } from '../common/limits.js'

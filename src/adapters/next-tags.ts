@@ -10,7 +10,7 @@
  */
 import type { Bucket } from '../client/bucket.js'
 import { maximum } from '../client/merges.js'
-import type { Mirror } from '../client/mirror.js'
+import type { Mirror } from '../client/watch/mirror.js'
 import { limits } from '../common/limits.js'
 import { boundedTtlMs } from './durations.js'
 import { anyKey } from './keys.js'

@@ -4,7 +4,7 @@
  *
  * Sessions need no majority, so a regenerate goes on without a claim if the cluster cannot decide.
  */
-import type { AtomicBucket } from '../client/atomic.js'
+import type { AtomicBucket } from '../client/atomic/atomic.js'
 import type { Client } from '../client/client.js'
 import { anyKey } from './keys.js'
 

@@ -24,7 +24,7 @@ import {
   type RangeOptions,
 } from './listing.js'
 import type { Merge } from './merges.js'
-import { type Mirror, type MirrorOptions, openMirror } from './mirror.js'
+import { traceMethods } from './tracing.js'
 import {
   creditFor,
   type Fields,
@@ -35,10 +35,10 @@ import {
   versionsOf,
   type Written,
   writtenIn,
-} from './target.js'
-import { traceMethods } from './tracing.js'
+} from './transport/target.js'
 import { ValueCoder, type ValueOptions } from './value-coder.js'
-import type { EndlessWatch, Watch, WatchEvent, WatchOptions } from './watch.js'
+import { type Mirror, type MirrorOptions, openMirror } from './watch/mirror.js'
+import type { EndlessWatch, Watch, WatchEvent, WatchOptions } from './watch/watch.js'
 
 export type Quorum = number | 'one' | 'quorum' | 'all' | 'local' | 'zones'
 

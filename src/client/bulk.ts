@@ -3,8 +3,8 @@ import { badArgument, checkOptions, OPTIONS } from './arguments.js'
 import type { Bucket, WriteOptions } from './bucket.js'
 import type { Caller, CallOptions } from './client.js'
 import { asIndeterminate, CodecError, type RotundaError, repeatableAs } from './errors.js'
-import type { Reply } from './target.js'
 import { traced } from './tracing.js'
+import type { Reply } from './transport/target.js'
 
 export interface ClearOptions extends WriteOptions {
   /** Only keys that begin with this. */

@@ -12,8 +12,15 @@ import { sayingWritten } from '../common/written.js'
 import { afterInput, type Deadline, onAbort } from './deadline.js'
 import type { Attempt, ClientErrorCode, ErrorFacts } from './errors.js'
 import type { Platform, Timer } from './platform.js'
-import { asUpgradeError, type Fields, type Lost, type Reply, type Target, type Targets } from './target.js'
-import { noTokenText, type TokenEvent, type TokenSource } from './token-source.js'
+import {
+  asUpgradeError,
+  type Fields,
+  type Lost,
+  type Reply,
+  type Target,
+  type Targets,
+} from './transport/target.js'
+import { noTokenText, type TokenEvent, type TokenSource } from './transport/token-source.js'
 
 export type Outcome =
   | { readonly reply: Reply }

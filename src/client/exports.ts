@@ -11,7 +11,8 @@ export type {
   AtomicWriteOptions,
   AtomicWritten,
   Versioned,
-} from './atomic.js'
+} from './atomic/atomic.js'
+export type { Lock, LockHolder, LockOptions } from './atomic/lock.js'
 export type {
   Absent,
   Bucket,
@@ -40,8 +41,8 @@ export type {
   NarrowTokenOptions,
 } from './client.js'
 export type { Codec, CodecName, Schema } from './codecs.js'
-export type { Change, Increments, Members, MergePatch } from './document-change.js'
-export type { ChangeOptions, Documents, DocumentsOptions } from './documents.js'
+export type { Change, Increments, Members, MergePatch } from './documents/document-change.js'
+export type { ChangeOptions, Documents, DocumentsOptions } from './documents/documents.js'
 export {
   type Attempt,
   type ClientErrorCode,
@@ -51,9 +52,8 @@ export {
   type Version,
 } from './errors.js'
 export type { ListError, ListOptions, Page, PageOptions, RangeOptions } from './listing.js'
-export type { Lock, LockHolder, LockOptions } from './lock.js'
 export { type Merge, maximum, newest, perField, union } from './merges.js'
-export type { Mirror, MirrorOptions } from './mirror.js'
 export type { TracedCall } from './platform.js'
 export type { ValueOptions } from './value-coder.js'
-export type { Watch, WatchChange, WatchError, WatchEvent, WatchMark, WatchOptions } from './watch.js'
+export type { Mirror, MirrorOptions } from './watch/mirror.js'
+export type { Watch, WatchChange, WatchError, WatchEvent, WatchMark, WatchOptions } from './watch/watch.js'

@@ -18,8 +18,8 @@
  */
 import { isPromise } from '../common/realms.js'
 import { boundOnce } from './async-context.js'
-import { combine } from './combined-change.js'
 import { type Deadline, onAbort } from './deadline.js'
+import { combine } from './documents/combined-change.js'
 import { RotundaError } from './errors.js'
 import {
   type Base,
@@ -34,7 +34,7 @@ import {
 } from './key-work.js'
 import type { Platform, Timer } from './platform.js'
 import { beginCallback, endCallback, isInCallback } from './running-callbacks.js'
-import { markedAs, type Reply, versionsOf, type Written } from './target.js'
+import { markedAs, type Reply, versionsOf, type Written } from './transport/target.js'
 
 /** One call in the queue. */
 interface Job<Own = Work> {

@@ -7,8 +7,8 @@ import { inBatches } from './bulk.js'
 import type { Caller, CallOptions } from './client.js'
 import { type Deadline, onAbort } from './deadline.js'
 import { CodecError, RotundaError } from './errors.js'
-import { type Fields, type Reply, valueBytesIn } from './target.js'
 import { traced } from './tracing.js'
+import { type Fields, type Reply, valueBytesIn } from './transport/target.js'
 
 /** Keys are compared by their UTF-8 bytes. All bounds that are given apply. */
 export interface RangeOptions extends CallOptions {

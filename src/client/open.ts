@@ -3,11 +3,11 @@ import { quorumSyntax, quorumWord } from '../common/quorum-words.js'
 import { badArgument, checkOption, checkOptions } from './arguments.js'
 import { bound } from './async-context.js'
 import { Client, type ClientEvent, type ClientOptions, type Transport } from './client.js'
-import { ConnectionPool } from './connection-pool.js'
 import { DEFAULT_TIMEOUT_MS } from './deadline.js'
-import { HttpTargets } from './http-targets.js'
 import type { Platform } from './platform.js'
-import { TokenSource } from './token-source.js'
+import { ConnectionPool } from './transport/connection-pool.js'
+import { HttpTargets } from './transport/http-targets.js'
+import { TokenSource } from './transport/token-source.js'
 
 /** Also accepts `n1:7400` and `ws://…`. */
 function normalUrl(given: unknown): string {

@@ -1,6 +1,6 @@
 /** The client's interface to its runtime. Browsers and Node differ in their sockets, and in what keeps a process alive. */
 import type { Outcome } from './call.js'
-import type { Fields } from './target.js'
+import type { Fields } from './transport/target.js'
 
 /** One WebSocket, open or opening. Handlers are set before anything can happen. */
 export interface PlatformSocket {

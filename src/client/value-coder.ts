@@ -3,7 +3,7 @@ import type { Caller } from './client.js'
 import { CODECS, type Codec, type CodecName, issueText, type Schema } from './codecs.js'
 import type { Deadline } from './deadline.js'
 import { CodecError } from './errors.js'
-import type { RawVersion } from './target.js'
+import type { RawVersion } from './transport/target.js'
 
 export interface ValueOptions<Value> {
   /** How values become bytes. Default `json`. */

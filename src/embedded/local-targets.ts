@@ -1,7 +1,7 @@
 /** The client's transport to a node in the same process: the usual requests and replies, without a network. */
 import type { Transport } from '../client/client.js'
 import { RotundaError } from '../client/errors.js'
-import type { Fields, Lost, Reply, Stream, Target } from '../client/target.js'
+import type { Fields, Lost, Reply, Stream, Target } from '../client/transport/target.js'
 import { isBytes } from '../common/realms.js'
 import type { Api } from '../server/api.js'
 

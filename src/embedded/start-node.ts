@@ -8,7 +8,7 @@ import { markAsClone, prepareDataDirectory } from '../assembly/data-directory.js
 import { checkPeerListen, listen, withPorts } from '../assembly/listen.js'
 import { setAside } from '../assembly/storage.js'
 import { bound } from '../client/async-context.js'
-import type { AtomicBucket } from '../client/atomic.js'
+import type { AtomicBucket } from '../client/atomic/atomic.js'
 import type { Bucket, BucketOptions } from '../client/bucket.js'
 import type { BucketsOptions } from '../client/bulk.js'
 import { Client } from '../client/client.js'

@@ -2,7 +2,7 @@
  * The API of a test cluster. Under Jest this file runs inside the sandbox and the nodes outside, so it imports only
  * their types.
  */
-import type { AtomicBucket } from '../client/atomic.js'
+import type { AtomicBucket } from '../client/atomic/atomic.js'
 import type { Bucket, BucketOptions } from '../client/bucket.js'
 import type { Client } from '../client/client.js'
 import { open } from '../client/node.js'

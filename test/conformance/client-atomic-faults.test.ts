@@ -2,7 +2,7 @@
 import test, { type ExecutionContext } from 'ava'
 import { Client } from '../../src/client/client.js'
 import { nodePlatform } from '../../src/client/node-platform.js'
-import type { Fields, Reply, Target } from '../../src/client/target.js'
+import type { Fields, Reply, Target } from '../../src/client/transport/target.js'
 import { limits } from '../../src/common/limits.js'
 import { LocalTargets } from '../../src/embedded/local-targets.js'
 import { TestServer } from '../model/test-server.js'

@@ -1,7 +1,7 @@
 /** `db.atomic` against one real node, by each transport. */
 import { once } from 'node:events'
 import test, { type ExecutionContext } from 'ava'
-import { MAX_ATOMIC_VALUE_BYTES } from '../../src/client/atomic-key.js'
+import { MAX_ATOMIC_VALUE_BYTES } from '../../src/client/atomic/atomic-key.js'
 import type { Client, Schema } from '../../src/client/node.js'
 import { limits } from '../../src/common/limits.js'
 import { until } from '../cluster/until.js'

@@ -1,10 +1,10 @@
 /** `version`, `context` and `operation`: a write honours them or refuses them, and a named write counts once. */
 import test from 'ava'
 import { Client } from '../../src/client/client.js'
+import { COMBINED, UnsettledChanges } from '../../src/client/documents/unsettled-changes.js'
 import type { Database } from '../../src/client/node.js'
 import { nodePlatform } from '../../src/client/node-platform.js'
-import type { Fields } from '../../src/client/target.js'
-import { COMBINED, UnsettledChanges } from '../../src/client/unsettled-changes.js'
+import type { Fields } from '../../src/client/transport/target.js'
 import { LocalTargets } from '../../src/embedded/local-targets.js'
 import { rejection } from './client-world.js'
 import { db, newBucket, node, overHttp } from './expiry-world.js'

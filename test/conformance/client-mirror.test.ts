@@ -2,8 +2,8 @@
 import { inspect } from 'node:util'
 import test from 'ava'
 import fc from 'fast-check'
-import { ExpiryQueue } from '../../src/client/expiry-queue.js'
-import { type Reply, versionsOf } from '../../src/client/target.js'
+import { type Reply, versionsOf } from '../../src/client/transport/target.js'
+import { ExpiryQueue } from '../../src/client/watch/expiry-queue.js'
 import { manualClock, openedOn, rejection, until } from './client-world.js'
 import { change, error, mark, played } from './played-node.js'
 

@@ -2,7 +2,7 @@
 import { getEventListeners } from 'node:events'
 import test from 'ava'
 import type { ClientEvent } from '../../src/client/client.js'
-import { MIN_WINDOW_BYTES, WatchWindow } from '../../src/client/watch-window.js'
+import { MIN_WINDOW_BYTES, WatchWindow } from '../../src/client/watch/watch-window.js'
 import { rejection, until } from './client-world.js'
 import { change, error, mark, played } from './played-node.js'
 

@@ -2,7 +2,7 @@
 import type { ExecutionContext } from 'ava'
 import { Client, type ClientOptions } from '../../src/client/client.js'
 import { nodePlatform } from '../../src/client/node-platform.js'
-import type { Fields, Reply } from '../../src/client/target.js'
+import type { Fields, Reply } from '../../src/client/transport/target.js'
 import { LocalTargets } from '../../src/embedded/local-targets.js'
 import { manualClock } from './client-world.js'
 

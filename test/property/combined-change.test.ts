@@ -1,7 +1,7 @@
 /** The client's combination of changes, applied by the code of the nodes. */
 import test from 'ava'
 import fc from 'fast-check'
-import { combine } from '../../src/client/combined-change.js'
+import { combine } from '../../src/client/documents/combined-change.js'
 import { RotundaError } from '../../src/common/errors.js'
 import { applyChange } from '../../src/protocol/documents/apply.js'
 import { checkChange } from '../../src/protocol/documents/change.js'

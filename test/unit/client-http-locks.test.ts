@@ -1,8 +1,8 @@
 /** A wait for a lock over the HTTP transport that is longer than `fetch` allows for one request. */
 import test from 'ava'
-import { HttpTargets } from '../../src/client/http-targets.js'
 import { connect } from '../../src/client/node.js'
 import type { Platform } from '../../src/client/platform.js'
+import { HttpTargets } from '../../src/client/transport/http-targets.js'
 import { startTestCluster } from '../../src/testing/index.js'
 import { until } from '../cluster/until.js'
 

@@ -1,9 +1,9 @@
 /** Which URLs the HTTP transport asks first in a cluster of several zones. */
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import test from 'ava'
-import { HttpTargets } from '../../src/client/http-targets.js'
 import type { Platform } from '../../src/client/platform.js'
-import type { Fields } from '../../src/client/target.js'
+import { HttpTargets } from '../../src/client/transport/http-targets.js'
+import type { Fields } from '../../src/client/transport/target.js'
 
 const FIELDS = { op: 'get', bucket: 'b', key: 'k' }
 

@@ -1,7 +1,7 @@
 /** The client places keys as docs/websocket.md says. A wrong owner would only cost a hop, so no other test would notice. */
 import { createHash } from 'node:crypto'
 import test from 'ava'
-import { type Member, Topology } from '../../src/client/topology.js'
+import { type Member, Topology } from '../../src/client/transport/topology.js'
 import { atomicBucket } from '../../src/protocol/atomic/key-space.js'
 
 const members = Array.from({ length: 256 }, (_, index) => ({ id: String(index) }) as Member)

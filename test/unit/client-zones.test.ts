@@ -4,7 +4,7 @@ import test from 'ava'
 import type { ClientOptions } from '../../src/client/client.js'
 import { openOn } from '../../src/client/open.js'
 import type { Platform, PlatformSocket } from '../../src/client/platform.js'
-import type { Fields } from '../../src/client/target.js'
+import type { Fields } from '../../src/client/transport/target.js'
 import { MsgpackReader, MsgpackWriter } from '../../src/common/msgpack.js'
 
 const ZONES = ['a', 'b', 'c']

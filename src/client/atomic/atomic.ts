@@ -1,12 +1,11 @@
 /** The client's API for a bucket of atomic keys: linearizable reads and conditional writes. See docs/atomic.md. */
-import { lockIn } from '../common/lock-value.js'
-import { badArgument, checkOption, checkOptions, checkWrite, LOCK_OPTIONS } from './arguments.js'
-import { AtomicKey, type AtomicReply, isWritten } from './atomic-key.js'
-import { asOneCall, ttlField, watchFields } from './bucket.js'
-import type { Caller, CallOptions } from './client.js'
-import { CODECS } from './codecs.js'
-import type { Deadline } from './deadline.js'
-import { RotundaError } from './errors.js'
+import { lockIn } from '../../common/lock-value.js'
+import { badArgument, checkOption, checkOptions, checkWrite, LOCK_OPTIONS } from '../arguments.js'
+import { asOneCall, ttlField, watchFields } from '../bucket.js'
+import type { Caller, CallOptions } from '../client.js'
+import { CODECS } from '../codecs.js'
+import type { Deadline } from '../deadline.js'
+import { RotundaError } from '../errors.js'
 import {
   keyText,
   Listing,
@@ -14,12 +13,13 @@ import {
   type Page,
   type PageOptions,
   type RangeOptions,
-} from './listing.js'
+} from '../listing.js'
+import { traceMethods } from '../tracing.js'
+import type { Fields } from '../transport/target.js'
+import { ValueCoder, type ValueOptions } from '../value-coder.js'
+import type { Watch, WatchError, WatchMark, WatchOptions } from '../watch/watch.js'
+import { AtomicKey, type AtomicReply, isWritten } from './atomic-key.js'
 import { acquireLock, type Lock, type LockHolder, type LockOptions } from './lock.js'
-import type { Fields } from './target.js'
-import { traceMethods } from './tracing.js'
-import { ValueCoder, type ValueOptions } from './value-coder.js'
-import type { Watch, WatchError, WatchMark, WatchOptions } from './watch.js'
 
 export interface AtomicWriteOptions extends CallOptions {
   /** The value expires after this time: from 1 ms to ten years, or `Infinity` for never. Default: never. */

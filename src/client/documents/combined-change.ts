@@ -13,9 +13,9 @@
  * A combination that the node refuses does no harm, since the queue then sends its parts. But it must never succeed
  * where one of its parts would have been refused.
  */
-import { jsonText } from './codecs.js'
+import { jsonText } from '../codecs.js'
+import { canonicalText } from '../merges.js'
 import { isObject, OPERATORS, type Operator } from './document-change.js'
-import { canonicalText } from './merges.js'
 
 /** A combination grows until its parts have this much JSON, which is far below the limit of a change. */
 const MAX_COMBINED_CHARS = 256 * 1024

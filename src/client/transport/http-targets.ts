@@ -3,14 +3,14 @@
  * workers and edge functions.
  */
 
-import type { ErrorCode } from '../common/errors.js'
-import { encoder } from '../common/msgpack.js'
-import { isAtomicRequest, operationNamed } from '../common/operations.js'
-import { concatBytes } from './codecs.js'
-import { answerTimer } from './deadline.js'
+import type { ErrorCode } from '../../common/errors.js'
+import { encoder } from '../../common/msgpack.js'
+import { isAtomicRequest, operationNamed } from '../../common/operations.js'
+import { concatBytes } from '../codecs.js'
+import { answerTimer } from '../deadline.js'
+import { LONG_BODY_BYTES, type Platform, type Timer } from '../platform.js'
 import { DISTANCE_PINGS, HomeZone, inZoneOfKey } from './home-zone.js'
 import { md5Top32 } from './md5.js'
-import { LONG_BODY_BYTES, type Platform, type Timer } from './platform.js'
 import {
   creditFor,
   type Fields,

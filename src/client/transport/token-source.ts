@@ -1,5 +1,5 @@
 /** The client's token, and what the program's `token` function has last said. Calls, watches and connections listen here. */
-import { RotundaError } from './errors.js'
+import { RotundaError } from '../errors.js'
 
 /** `user-changed`: the program has called `reauthenticate`. `signed-out`: the function has said that there is no user. */
 export type TokenEvent = 'user-changed' | 'signed-out'

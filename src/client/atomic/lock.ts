@@ -6,17 +6,17 @@
  *
  * A lease is counted from before its request was sent, so it ends here before it ends on the nodes.
  */
-import { DEFAULT_LEASE_MS, isGrantedTo, lockIn, NO_ATTEMPT } from '../common/lock-value.js'
-import { encoder } from '../common/msgpack.js'
-import { checkOption } from './arguments.js'
+import { DEFAULT_LEASE_MS, isGrantedTo, lockIn, NO_ATTEMPT } from '../../common/lock-value.js'
+import { encoder } from '../../common/msgpack.js'
+import { checkOption } from '../arguments.js'
+import { asOneCall, ttlField } from '../bucket.js'
+import type { CallOptions } from '../client.js'
+import { type Deadline, onAbort } from '../deadline.js'
+import { amended, RotundaError } from '../errors.js'
+import type { Timer } from '../platform.js'
+import { isSignOut } from '../transport/token-source.js'
 import { type AtomicKey, isWritten, timedOut } from './atomic-key.js'
-import { asOneCall, ttlField } from './bucket.js'
-import type { CallOptions } from './client.js'
-import { type Deadline, onAbort } from './deadline.js'
-import { amended, RotundaError } from './errors.js'
 import { acquireByWrites, stepByWrites } from './lock-by-writes.js'
-import type { Timer } from './platform.js'
-import { isSignOut } from './token-source.js'
 
 export interface Lock extends AsyncDisposable {
   /** A fencing token: greater than that of every earlier holder. Give it to what the lock protects. */

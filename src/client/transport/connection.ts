@@ -2,11 +2,11 @@
  * One multiplexed WebSocket to a node, with its liveness probes and latency. The requests of one event loop turn share
  * a frame.
  */
-import { MsgpackReader, MsgpackWriter } from '../common/msgpack.js'
-import { concatBytes } from './codecs.js'
-import { answerTimer } from './deadline.js'
+import { MsgpackReader, MsgpackWriter } from '../../common/msgpack.js'
+import { concatBytes } from '../codecs.js'
+import { answerTimer } from '../deadline.js'
+import type { Platform, PlatformSocket, Timer } from '../platform.js'
 import { DISTANCE_PINGS } from './home-zone.js'
-import type { Platform, PlatformSocket, Timer } from './platform.js'
 import type { Fields, Lost, Reply, Stream, Target } from './target.js'
 import { noTokenText } from './token-source.js'
 

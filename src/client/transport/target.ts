@@ -1,5 +1,5 @@
 /** The interface between calls and transports. A target is a node that a request can be sent to. */
-import { isAtomicRequest, operationNamed } from '../common/operations.js'
+import { isAtomicRequest, operationNamed } from '../../common/operations.js'
 
 /** Request fields, named as in the WebSocket protocol. The transport adds `id`. */
 export type Fields = Readonly<Record<string, unknown>>

@@ -1,12 +1,12 @@
 /** The requests for one atomic key, with values as bytes. Calls that take several of them are in atomic.ts and lock.ts. */
-import { backoffMs } from '../common/backoff.js'
-import { checkFields } from './arguments.js'
-import { boundOnce } from './async-context.js'
-import { queueIdOf } from './bucket.js'
-import type { Caller } from './client.js'
-import type { Deadline } from './deadline.js'
-import { RotundaError } from './errors.js'
-import type { Fields, Reply } from './target.js'
+import { backoffMs } from '../../common/backoff.js'
+import { checkFields } from '../arguments.js'
+import { boundOnce } from '../async-context.js'
+import { queueIdOf } from '../bucket.js'
+import type { Caller } from '../client.js'
+import type { Deadline } from '../deadline.js'
+import { RotundaError } from '../errors.js'
+import type { Fields, Reply } from '../transport/target.js'
 
 /** A node's answer about an atomic key. A refusal shows the key as a read does; a missing key has no version. */
 export type AtomicReply = Reply & {

@@ -1,9 +1,9 @@
 /** The operator `update`, by which a document's `update` writes only the fields that its function has changed. */
-import { decoder } from '../common/msgpack.js'
-import { jsonText } from './codecs.js'
+import { decoder } from '../../common/msgpack.js'
+import { jsonText } from '../codecs.js'
+import { CodecError } from '../errors.js'
+import { canonicalText } from '../merges.js'
 import { isObject } from './document-change.js'
-import { CodecError } from './errors.js'
-import { canonicalText } from './merges.js'
 
 type Fields = Record<string, unknown>
 

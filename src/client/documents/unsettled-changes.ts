@@ -5,7 +5,7 @@
  * combined under one name. If each repeated only its own part, the node would apply the first and take the others for
  * its repeats. So the repeat of any of them sends the whole combination again.
  */
-import { RotundaError } from './errors.js'
+import { RotundaError } from '../errors.js'
 
 export interface UnsettledChange {
   /** When its first attempt began, by the wall clock: the monotonic one stands still while a machine sleeps. */

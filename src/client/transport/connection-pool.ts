@@ -4,12 +4,12 @@
  * behind a port mapping or load balancer it may lead elsewhere, or nowhere.
  */
 
-import { backoffMs, jittered } from '../common/backoff.js'
-import { isAtomicRequest } from '../common/operations.js'
-import type { ClientEvent } from './client.js'
+import { backoffMs, jittered } from '../../common/backoff.js'
+import { isAtomicRequest } from '../../common/operations.js'
+import type { ClientEvent } from '../client.js'
+import type { Platform, Timer } from '../platform.js'
 import { Connection, type ConnectionEvents, type Hello } from './connection.js'
 import { HomeZone, inZoneOf, inZoneOfKey } from './home-zone.js'
-import type { Platform, Timer } from './platform.js'
 import type { Fields, Reply, Target, TargetQuery, Targets } from './target.js'
 import { noTokenText, type TokenEvent, type TokenSource } from './token-source.js'
 import { type Member, Topology, type TopologyMessage } from './topology.js'

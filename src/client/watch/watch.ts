@@ -5,13 +5,13 @@
  * never runs ahead of the program, a node gets credit only for what was taken, and the next stream begins when the
  * queue of the last one is empty: a watch holds one window of changes, however slow its reader is.
  */
-import { backoffMs, jittered } from '../common/backoff.js'
-import type { Read } from './bucket.js'
-import { type ErrorReply, RETRYABLE } from './call.js'
-import type { CallOptions, ClientEvent } from './client.js'
-import { onAbort } from './deadline.js'
-import { type Attempt, RotundaError, type Version } from './errors.js'
-import type { Platform, Timer } from './platform.js'
+import { backoffMs, jittered } from '../../common/backoff.js'
+import type { Read } from '../bucket.js'
+import { type ErrorReply, RETRYABLE } from '../call.js'
+import type { CallOptions, ClientEvent } from '../client.js'
+import { onAbort } from '../deadline.js'
+import { type Attempt, RotundaError, type Version } from '../errors.js'
+import type { Platform, Timer } from '../platform.js'
 import {
   asUpgradeError,
   creditFor,
@@ -20,8 +20,8 @@ import {
   type Target,
   type Targets,
   versionsOf,
-} from './target.js'
-import { noTokenText, type TokenEvent, type TokenSource } from './token-source.js'
+} from '../transport/target.js'
+import { noTokenText, type TokenEvent, type TokenSource } from '../transport/token-source.js'
 import { MIN_WINDOW_BYTES, WatchWindow } from './watch-window.js'
 
 export interface WatchOptions<Key = string> extends CallOptions {

@@ -1,5 +1,5 @@
 /** The requests for a lock where the node is of 0.2.0: the client takes each step itself, by a conditional write. */
-import { backoffMs } from '../common/backoff.js'
+import { backoffMs } from '../../common/backoff.js'
 import {
   afterStep,
   isGrantedTo,
@@ -7,11 +7,11 @@ import {
   type LockStep,
   lockIn,
   lockText,
-} from '../common/lock-value.js'
-import { encoder } from '../common/msgpack.js'
+} from '../../common/lock-value.js'
+import { encoder } from '../../common/msgpack.js'
+import { ttlField } from '../bucket.js'
+import type { Deadline } from '../deadline.js'
 import { type AtomicKey, type AtomicReply, isWritten } from './atomic-key.js'
-import { ttlField } from './bucket.js'
-import type { Deadline } from './deadline.js'
 
 /** A waiter reads the key this often, in case its watch is late. */
 const POLL_MS = 500

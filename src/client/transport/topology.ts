@@ -1,6 +1,6 @@
 /** Finds the owners of a key in the latest ring that the cluster sent. */
-import { ATOMIC_PREFIX } from '../common/atomic-prefix.js'
-import { encoder } from '../common/msgpack.js'
+import { ATOMIC_PREFIX } from '../../common/atomic-prefix.js'
+import { encoder } from '../../common/msgpack.js'
 import { md5Top32 } from './md5.js'
 
 export interface Member {

@@ -5,14 +5,14 @@
  * at `ready` the keys that were not shown again. A state that is shown twice changes nothing, so a value stays the same
  * object until it is written.
  */
-import { isPromise } from '../common/realms.js'
-import { bound } from './async-context.js'
-import type { CallOptions } from './client.js'
-import { answerTimer } from './deadline.js'
-import { RotundaError } from './errors.js'
+import { isPromise } from '../../common/realms.js'
+import { bound } from '../async-context.js'
+import type { CallOptions } from '../client.js'
+import { answerTimer } from '../deadline.js'
+import { RotundaError } from '../errors.js'
+import type { Platform, Timer } from '../platform.js'
+import { isSignOut } from '../transport/token-source.js'
 import { ExpiryQueue } from './expiry-queue.js'
-import type { Platform, Timer } from './platform.js'
-import { isSignOut } from './token-source.js'
 import type { EndlessWatch, WatchChange, WatchError, WatchEvent } from './watch.js'
 
 export interface MirrorOptions extends CallOptions {

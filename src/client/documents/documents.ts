@@ -4,9 +4,9 @@ import {
   isUnknownChange,
   needsUpgrade,
   REPLACE_NEEDS_UPGRADE,
-} from '../common/document-upgrade.js'
-import { decoder, encoder } from '../common/msgpack.js'
-import { checkOption, checkOptions, checkWrite } from './arguments.js'
+} from '../../common/document-upgrade.js'
+import { decoder, encoder } from '../../common/msgpack.js'
+import { checkOption, checkOptions, checkWrite } from '../arguments.js'
 import {
   type BucketOptions,
   PlainBucket,
@@ -16,16 +16,23 @@ import {
   type RepeatOptions,
   type SetOptions,
   ttlField,
-} from './bucket.js'
-import type { Caller } from './client.js'
-import { jsonText } from './codecs.js'
-import type { Deadline } from './deadline.js'
+} from '../bucket.js'
+import type { Caller } from '../client.js'
+import { jsonText } from '../codecs.js'
+import type { Deadline } from '../deadline.js'
+import { asIndeterminate, CodecError, RotundaError, repeatableAs } from '../errors.js'
+import type { Base, DocumentChange, Draft } from '../key-work.js'
+import { traceMethods } from '../tracing.js'
+import {
+  type Fields,
+  markedAs,
+  type Reply,
+  versionsOf,
+  type Written,
+  writtenIn,
+} from '../transport/target.js'
 import { type Change, checkOperators } from './document-change.js'
 import { updateText } from './document-update.js'
-import { asIndeterminate, CodecError, RotundaError, repeatableAs } from './errors.js'
-import type { Base, DocumentChange, Draft } from './key-work.js'
-import { type Fields, markedAs, type Reply, versionsOf, type Written, writtenIn } from './target.js'
-import { traceMethods } from './tracing.js'
 import { COMBINED } from './unsettled-changes.js'
 
 /** Documents are JSON, so there is no codec. `merge` is needed only where a `put` may meet other writes. */
