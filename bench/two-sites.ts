@@ -6,7 +6,7 @@
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { SessionData } from 'express-session'
-import { RotundaStore } from '../src/adapters/express-session.js'
+import { RotundaStore } from '../src/adapters/sessions/express-session.js'
 import { Histogram } from '../src/cli/commands/bench/histogram.js'
 import { connect } from '../src/client/node.js'
 import { freePorts } from '../test/cluster/free-ports.js'

@@ -30,8 +30,8 @@ async function stores(): Promise<{ sessions?: unknown; limits?: unknown }> {
   const load = (file: string) => import(pathToFileURL(join(resolve(build), 'dist/src', file)).href)
   const db = await (await load('client/node.js')).connect(servers.split(','))
   return {
-    sessions: new (await load('adapters/express-session.js')).RotundaStore(db),
-    limits: new (await load('adapters/express-rate-limit.js')).RotundaStore(db),
+    sessions: new (await load('adapters/sessions/express-session.js')).RotundaStore(db),
+    limits: new (await load('adapters/rate-limits/express-rate-limit.js')).RotundaStore(db),
   }
 }
 

@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, createServer, connect as dial } from 'node:net'
 import test, { type ExecutionContext } from 'ava'
-import { RotundaStore } from '../../src/adapters/express-session.js'
+import { RotundaStore } from '../../src/adapters/sessions/express-session.js'
 import { type Client, type ClientOptions, connect } from '../../src/client/node.js'
 import { startTestCluster, type TestCluster } from '../../src/testing/index.js'
 

@@ -1,6 +1,6 @@
 /** The secondary storage of better-auth, called as it calls it. test/frameworks/better-auth runs it in the real one. */
 import test from 'ava'
-import { rotundaStorage } from '../../src/adapters/better-auth.js'
+import { rotundaStorage } from '../../src/adapters/sessions/better-auth.js'
 import { db, hoursLeft, newBucket, node } from './expiry-world.js'
 
 /** Two processes. */

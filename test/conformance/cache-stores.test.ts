@@ -1,9 +1,9 @@
 /** What holds for every store of values: the order of calls, and for the caches how they meet an outage. */
 import test from 'ava'
-import { rotundaStorage } from '../../src/adapters/better-auth.js'
-import { KeyvRotunda } from '../../src/adapters/keyv.js'
-import { createCacheHandler } from '../../src/adapters/next.js'
-import { rotundaDriver } from '../../src/adapters/unstorage.js'
+import { KeyvRotunda } from '../../src/adapters/caches/keyv.js'
+import { rotundaDriver } from '../../src/adapters/caches/unstorage.js'
+import { createCacheHandler } from '../../src/adapters/next/next.js'
+import { rotundaStorage } from '../../src/adapters/sessions/better-auth.js'
 import { Client } from '../../src/client/client.js'
 import type { RotundaError } from '../../src/client/errors.js'
 import { nodePlatform } from '../../src/client/node-platform.js'

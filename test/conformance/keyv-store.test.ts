@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'ava'
 import Keyv from 'keyv'
-import { KeyvRotunda } from '../../src/adapters/keyv.js'
+import { KeyvRotunda } from '../../src/adapters/caches/keyv.js'
 import { open } from '../../src/client/node.js'
 import { all } from './client-world.js'
 import { db, HOUR_MS, hoursLeft, newBucket, node, withoutExpiry } from './expiry-world.js'

@@ -4,11 +4,11 @@ import {
   type CacheHandlerClass,
   type CacheHandlerOptions,
   createCacheHandler,
-} from '../../src/adapters/next.js'
-import { Entries } from '../../src/adapters/next-entries.js'
-import { Line, nowMs } from '../../src/adapters/next-line.js'
-import { type Handler, Pages } from '../../src/adapters/next-pages.js'
-import { Tags } from '../../src/adapters/next-tags.js'
+} from '../../src/adapters/next/next.js'
+import { Entries } from '../../src/adapters/next/next-entries.js'
+import { Line, nowMs } from '../../src/adapters/next/next-line.js'
+import { type Handler, Pages } from '../../src/adapters/next/next-pages.js'
+import { Tags } from '../../src/adapters/next/next-tags.js'
 import { Client } from '../../src/client/client.js'
 import type { RotundaError } from '../../src/client/errors.js'
 import { nodePlatform } from '../../src/client/node-platform.js'

@@ -1,7 +1,7 @@
 /** The counters of the rate limits, called as express-rate-limit calls them. test/adapters runs them in the real packages. */
 import test from 'ava'
 import fc from 'fast-check'
-import { RotundaStore } from '../../src/adapters/express-rate-limit.js'
+import { RotundaStore } from '../../src/adapters/rate-limits/express-rate-limit.js'
 import { Client } from '../../src/client/client.js'
 import type { RotundaError } from '../../src/client/errors.js'
 import { nodePlatform } from '../../src/client/node-platform.js'

@@ -9,14 +9,14 @@ const ENTRIES = [
   'src/client/browser.ts',
   'src/testing/index.ts',
   'src/dashboard/main.ts',
-  'src/adapters/keyv.ts',
-  'src/adapters/express-session.ts',
-  'src/adapters/fastify-session.ts',
-  'src/adapters/unstorage.ts',
-  'src/adapters/next.ts',
-  'src/adapters/express-rate-limit.ts',
-  'src/adapters/fastify-rate-limit.ts',
-  'src/adapters/better-auth.ts',
+  'src/adapters/caches/keyv.ts',
+  'src/adapters/sessions/express-session.ts',
+  'src/adapters/sessions/fastify-session.ts',
+  'src/adapters/caches/unstorage.ts',
+  'src/adapters/next/next.ts',
+  'src/adapters/rate-limits/express-rate-limit.ts',
+  'src/adapters/rate-limits/fastify-rate-limit.ts',
+  'src/adapters/sessions/better-auth.ts',
 ]
 
 /** Every file under src/ is reached from an entry; what only tests reach is dead. */

@@ -1,6 +1,6 @@
 /** `rotunda/express-session`: sessions of Express applications, which outlive any one node: `session({ store: new RotundaStore(db), … })`. */
 import { type SessionData, Store } from 'express-session'
-import { answer, type Callback } from './callbacks.js'
+import { answer, type Callback } from '../callbacks.js'
 import {
   type DestroyAllOptions,
   type SessionDatabase,

@@ -5,13 +5,13 @@
  * Next.js fails a request whose cache fails, so no error of the cluster is thrown. It also bundles the handler for its edge
  * runtime, so nothing here imports a module of Node.
  */
-import { boundedTtlMs } from './durations.js'
+import { boundedTtlMs } from '../durations.js'
+import { type ReportOptions, reporter } from '../report.js'
 import { Entries } from './next-entries.js'
 import { type Database, Line } from './next-line.js'
 import { type Handler, type HandlerContext, Pages, type Shared } from './next-pages.js'
 import { Tags } from './next-tags.js'
 import { UseCache, type UseCacheEntry } from './next-use-cache.js'
-import { type ReportOptions, reporter } from './report.js'
 
 export interface CacheHandlerOptions extends ReportOptions {
   /** Default `next`. Each application needs its own. */

@@ -11,12 +11,12 @@
  *   `deleteMany`     one result                                   one for each key
  *   failed reads     the store emits the error                    Keyv emits it
  */
-import type { Client } from '../client/client.js'
-import { isExpired } from './expiring.js'
-import { storedKey } from './keys.js'
+import type { Client } from '../../client/client.js'
+import { isExpired } from '../expiring.js'
+import { storedKey } from '../keys.js'
+import { Turns } from '../turns.js'
 import { Entries, type Entry } from './keyv-entries.js'
 import { Outage } from './outage.js'
-import { Turns } from './turns.js'
 
 export interface KeyvRotundaOptions {
   /** Default `keyv`. */

@@ -2,17 +2,17 @@
  * `rotunda/unstorage`: a driver for unstorage (https://unstorage.unjs.io), the storage of Nuxt and Nitro:
  * `createStorage({ driver: rotundaDriver(db) })`, or `{ driver: 'rotunda/unstorage', url }` in their configuration.
  */
-import type { Client, ClientOptions } from '../client/client.js'
-import { CODECS } from '../client/codecs.js'
-import { RotundaError } from '../client/errors.js'
-import { open } from '../client/node.js'
-import type { Watch, WatchEvent } from '../client/watch/watch.js'
-import { clearTimeout, setTimeout } from '../common/real-timers.js'
-import { ttlMsOfSeconds } from './durations.js'
-import { storedKey } from './keys.js'
+import type { Client, ClientOptions } from '../../client/client.js'
+import { CODECS } from '../../client/codecs.js'
+import { RotundaError } from '../../client/errors.js'
+import { open } from '../../client/node.js'
+import type { Watch, WatchEvent } from '../../client/watch/watch.js'
+import { clearTimeout, setTimeout } from '../../common/real-timers.js'
+import { ttlMsOfSeconds } from '../durations.js'
+import { storedKey } from '../keys.js'
+import { type ReportOptions, reporter } from '../report.js'
+import { timeoutMsOf } from '../turns.js'
 import { Outage } from './outage.js'
-import { type ReportOptions, reporter } from './report.js'
-import { timeoutMsOf } from './turns.js'
 import { Items, isPart } from './unstorage-items.js'
 
 export interface RotundaDriverOptions extends ReportOptions {

@@ -4,14 +4,14 @@
  * A hit is one increment. The hits, refunds and reads that come while one is under way share the next: it adds their sum,
  * and each gets the number that it would have got alone.
  */
-import type { AtomicBucket, AtomicValue } from '../client/atomic/atomic.js'
-import type { Client } from '../client/client.js'
-import type { RotundaError } from '../client/errors.js'
-import { limits } from '../common/limits.js'
-import { boundedTtlMs } from './durations.js'
-import { pagesOf } from './expiring.js'
-import { anyKey } from './keys.js'
-import { type Perform, type TimeLeft, Turns, timeoutMsOf } from './turns.js'
+import type { AtomicBucket, AtomicValue } from '../../client/atomic/atomic.js'
+import type { Client } from '../../client/client.js'
+import type { RotundaError } from '../../client/errors.js'
+import { limits } from '../../common/limits.js'
+import { boundedTtlMs } from '../durations.js'
+import { pagesOf } from '../expiring.js'
+import { anyKey } from '../keys.js'
+import { type Perform, type TimeLeft, Turns, timeoutMsOf } from '../turns.js'
 
 export interface RateLimitOptions {
   /** A bucket of atomic keys. Default `rate-limits`. */

@@ -2,9 +2,9 @@
  * `rotunda/express-rate-limit`: one exact limit for all replicas: `rateLimit({ store: new RotundaStore(db), … })`.
  * Without a majority a hit rejects, and the middleware's `passOnStoreError` decides.
  */
-import type { Client } from '../client/client.js'
+import type { Client } from '../../client/client.js'
+import { type ReportOptions, reported, reporter } from '../report.js'
 import { type Count, Counters, type RateLimitOptions } from './counters.js'
-import { type ReportOptions, reported, reporter } from './report.js'
 
 export interface RotundaStoreOptions extends RateLimitOptions, ReportOptions {
   /** Limiters with the same prefix share their counters. Default: the limiter's limit and window, as in `5/60000:`. */

@@ -4,13 +4,13 @@
  * A large entry is cut into parts, which a later write overwrites in place, so that none are left behind. Each part has the
  * id of its write. A reader that finds parts of different writes has met a write in progress, and uses its own copy.
  */
-import type { Bucket } from '../client/bucket.js'
-import { CODECS, concatBytes } from '../client/codecs.js'
-import { limits } from '../common/limits.js'
-import { isBytes, isMap } from '../common/realms.js'
-import { anyKey } from './keys.js'
+import type { Bucket } from '../../client/bucket.js'
+import { CODECS, concatBytes } from '../../client/codecs.js'
+import { limits } from '../../common/limits.js'
+import { isBytes, isMap } from '../../common/realms.js'
+import { anyKey } from '../keys.js'
+import { Turns } from '../turns.js'
 import type { Line } from './next-line.js'
-import { Turns } from './turns.js'
 
 /** Fields hold bytes, a Map of bytes, Infinity, or what JSON can. */
 export type Entry = Readonly<Record<string, unknown>>

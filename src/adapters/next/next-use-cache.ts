@@ -1,5 +1,5 @@
 /** The entries of `'use cache'`, as `cacheHandlers` of Next.js 16 store them. Next.js puts the build, or a hash of the function's code, into their keys. */
-import { boundedTtlMs } from './durations.js'
+import { boundedTtlMs } from '../durations.js'
 import type { Shared } from './next-pages.js'
 import type { Stamp } from './next-tags.js'
 

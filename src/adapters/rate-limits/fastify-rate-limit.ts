@@ -2,9 +2,9 @@
  * `rotunda/fastify-rate-limit`: one exact limit for all replicas: `app.register(rateLimit, { store: rotundaStore(db), … })`.
  * Without a majority the calls fail, and the plugin's `skipOnError` decides.
  */
-import type { Client } from '../client/client.js'
+import type { Client } from '../../client/client.js'
+import { type ReportOptions, reported, reporter } from '../report.js'
 import { type Count, Counters, type RateLimitOptions } from './counters.js'
-import { type ReportOptions, reported, reporter } from './report.js'
 
 export interface RotundaStoreOptions extends RateLimitOptions, ReportOptions {
   /** Stands before each key. Applications that share a bucket need different ones. */

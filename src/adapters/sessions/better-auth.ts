@@ -8,14 +8,14 @@
  * better-auth changes a session by a `get` and a `set`, which would undo a sign-out between them. So a deleted session leaves
  * a mark in its key, and a session is saved by a conditional write that fails on that mark.
  */
-import type { AtomicRead } from '../client/atomic/atomic.js'
-import type { Client } from '../client/client.js'
-import type { RotundaError } from '../client/errors.js'
-import { newest } from '../client/merges.js'
-import { Counters } from './counters.js'
-import { ttlMsOfSeconds } from './durations.js'
-import { anyKey } from './keys.js'
-import type { TimeLeft } from './turns.js'
+import type { AtomicRead } from '../../client/atomic/atomic.js'
+import type { Client } from '../../client/client.js'
+import type { RotundaError } from '../../client/errors.js'
+import { newest } from '../../client/merges.js'
+import { ttlMsOfSeconds } from '../durations.js'
+import { anyKey } from '../keys.js'
+import { Counters } from '../rate-limits/counters.js'
+import type { TimeLeft } from '../turns.js'
 
 export interface RotundaStorageOptions {
   /** Default `better-auth`. */

@@ -1,5 +1,5 @@
 /** `rotunda/fastify-session`: sessions of Fastify applications: `app.register(fastifySession, { store: new RotundaStore(db), … })`. */
-import { answer, type Callback, eitherStyle } from './callbacks.js'
+import { answer, type Callback, eitherStyle } from '../callbacks.js'
 import { generationOf, METADATA } from './session-generations.js'
 import type { SessionData } from './session-records.js'
 import {

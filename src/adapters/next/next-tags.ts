@@ -8,12 +8,12 @@
  * Marks expire with the entries, which keeps the mirror small. The pages of a build do not expire, so each revalidation also
  * leaves its time in a lasting record. Only a build that is older than the marks reads these.
  */
-import type { Bucket } from '../client/bucket.js'
-import { maximum } from '../client/merges.js'
-import type { Mirror } from '../client/watch/mirror.js'
-import { limits } from '../common/limits.js'
-import { boundedTtlMs } from './durations.js'
-import { anyKey } from './keys.js'
+import type { Bucket } from '../../client/bucket.js'
+import { maximum } from '../../client/merges.js'
+import type { Mirror } from '../../client/watch/mirror.js'
+import { limits } from '../../common/limits.js'
+import { boundedTtlMs } from '../durations.js'
+import { anyKey } from '../keys.js'
 import { type Line, nowMs } from './next-line.js'
 
 /** Times in milliseconds since 1970. */

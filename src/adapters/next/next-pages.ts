@@ -12,8 +12,8 @@
  * is outdated, a miss is shown as an entry that is past its end. Next.js 15 serves that once more, so the entry of such a
  * page is kept for long.
  */
-import { limits } from '../common/limits.js'
-import { boundedTtlMs } from './durations.js'
+import { limits } from '../../common/limits.js'
+import { boundedTtlMs } from '../durations.js'
 import type { Entries } from './next-entries.js'
 import { nowMs } from './next-line.js'
 import type { Freshness, Stamp, Tags } from './next-tags.js'

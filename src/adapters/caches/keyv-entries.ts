@@ -4,16 +4,16 @@
  * Every write reads what it replaces, to delete its parts. For a small write the client keeps these two requests in order.
  * A large value is stored in parts, so its write takes a turn, for which later calls of the key wait.
  */
-import type { Bucket } from '../client/bucket.js'
-import type { Client } from '../client/client.js'
-import { CODECS } from '../client/codecs.js'
-import type { Version } from '../client/errors.js'
-import { newest } from '../client/merges.js'
-import { limits } from '../common/limits.js'
-import { type Expiring, ExpirySupport, isExpired, purge } from './expiring.js'
+import type { Bucket } from '../../client/bucket.js'
+import type { Client } from '../../client/client.js'
+import { CODECS } from '../../client/codecs.js'
+import type { Version } from '../../client/errors.js'
+import { newest } from '../../client/merges.js'
+import { limits } from '../../common/limits.js'
+import { type Expiring, ExpirySupport, isExpired, purge } from '../expiring.js'
+import { sha256 } from '../sha-256.js'
+import { Turns } from '../turns.js'
 import { beginningOf, checkSize, type Head, Parts, PREFIX_CHARACTERS } from './parts.js'
-import { sha256 } from './sha-256.js'
-import { Turns } from './turns.js'
 
 export interface Entry extends Expiring<string> {
   /** The whole key, if it is stored under a hash. */

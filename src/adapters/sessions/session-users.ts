@@ -6,10 +6,10 @@
  * is *unlisted* until then, as in a partition, or if a store without `userOf` has saved it. To end those too, the key `"user"` says when all were last
  * ended. Each load of an unlisted session reads that key, and each write tries to list the session.
  */
-import type { Bucket, Quorum } from '../client/bucket.js'
-import type { Client } from '../client/client.js'
-import { newest } from '../client/merges.js'
-import { type Expiring, type ExpirySupport, pagesOf, purge } from './expiring.js'
+import type { Bucket, Quorum } from '../../client/bucket.js'
+import type { Client } from '../../client/client.js'
+import { newest } from '../../client/merges.js'
+import { type Expiring, type ExpirySupport, pagesOf, purge } from '../expiring.js'
 
 /** What a session says about its entry. */
 export interface Listing {

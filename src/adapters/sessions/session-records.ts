@@ -14,12 +14,12 @@
  * With quorums one of the two sees the other's write. A save reads the mark where it may not have met a tombstone, and a load where the record does not
  * say `checkedMs`. Older stores know only the marks, and always read them.
  */
-import type { Bucket, Quorum } from '../client/bucket.js'
-import type { Client } from '../client/client.js'
-import type { Version } from '../client/errors.js'
-import { type Merge, newest } from '../client/merges.js'
-import { limits } from '../common/limits.js'
-import { type Expiring, ExpirySupport, pagesOf, purge } from './expiring.js'
+import type { Bucket, Quorum } from '../../client/bucket.js'
+import type { Client } from '../../client/client.js'
+import type { Version } from '../../client/errors.js'
+import { type Merge, newest } from '../../client/merges.js'
+import { limits } from '../../common/limits.js'
+import { type Expiring, ExpirySupport, pagesOf, purge } from '../expiring.js'
 import { currentVersions, generationOf, inGeneration, type Lineage } from './session-generations.js'
 import { type Listing, SessionUsers } from './session-users.js'
 

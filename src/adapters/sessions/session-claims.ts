@@ -4,9 +4,9 @@
  *
  * Sessions need no majority, so a regenerate goes on without a claim if the cluster cannot decide.
  */
-import type { AtomicBucket } from '../client/atomic/atomic.js'
-import type { Client } from '../client/client.js'
-import { anyKey } from './keys.js'
+import type { AtomicBucket } from '../../client/atomic/atomic.js'
+import type { Client } from '../../client/client.js'
+import { anyKey } from '../keys.js'
 
 /** Longer than a regenerate takes. If its process dies first, the session cannot be regenerated for this long. */
 const CLAIM_MS = 10_000

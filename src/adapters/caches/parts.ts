@@ -3,13 +3,13 @@
  *
  * Each write has parts of its own and stores its head last, so one that fails leaves the old value whole.
  */
-import type { Bucket } from '../client/bucket.js'
-import type { Client } from '../client/client.js'
-import { concatBytes } from '../client/codecs.js'
-import { RotundaError } from '../client/errors.js'
-import { limits } from '../common/limits.js'
-import { boundedTtlMs } from './durations.js'
-import { pagesOf } from './expiring.js'
+import type { Bucket } from '../../client/bucket.js'
+import type { Client } from '../../client/client.js'
+import { concatBytes } from '../../client/codecs.js'
+import { RotundaError } from '../../client/errors.js'
+import { limits } from '../../common/limits.js'
+import { boundedTtlMs } from '../durations.js'
+import { pagesOf } from '../expiring.js'
 
 export interface Head {
   /** Begins with the time of the write. */

@@ -3,14 +3,14 @@
  *
  * A large item is stored in parts. A write deletes the parts of the heads that it has replaced, and so begins with a read.
  */
-import type { Bucket } from '../client/bucket.js'
-import type { CallOptions, Client } from '../client/client.js'
-import { CODECS } from '../client/codecs.js'
-import type { RotundaError, Version } from '../client/errors.js'
-import { newest } from '../client/merges.js'
-import { limits } from '../common/limits.js'
+import type { Bucket } from '../../client/bucket.js'
+import type { CallOptions, Client } from '../../client/client.js'
+import { CODECS } from '../../client/codecs.js'
+import type { RotundaError, Version } from '../../client/errors.js'
+import { newest } from '../../client/merges.js'
+import { limits } from '../../common/limits.js'
+import { type Perform, Turns } from '../turns.js'
 import { beginningOf, checkSize, type Head, Parts, PREFIX_CHARACTERS } from './parts.js'
-import { type Perform, Turns } from './turns.js'
 
 export interface Item {
   readonly bytes: Uint8Array
