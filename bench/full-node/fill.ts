@@ -5,7 +5,7 @@ import { RocksdbEngine } from '../../src/io/engines/rocksdb/engine.js'
 import { makeRowKey } from '../../src/kernel/index.js'
 import { appendOperations, systemKey } from '../../src/node/storage/format.js'
 import type { BatchOperation, Engine } from '../../src/ports/engine.js'
-import { makeRow } from '../../test/unit/storage-world.js'
+import { makeRow } from '../../test/unit/node/storage/storage-world.js'
 
 const ENGINES = { rocksdb: RocksdbEngine, log: LogEngine }
 export type FilledEngine = keyof typeof ENGINES

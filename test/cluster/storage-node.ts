@@ -21,7 +21,7 @@ import {
   StorageGuard,
 } from '../../src/node/storage/index.js'
 import type { EngineName } from '../../src/ports/engine.js'
-import { makeRow } from '../unit/storage-world.js'
+import { makeRow } from '../unit/node/storage/storage-world.js'
 
 /** The engines that keep rows across a restart. */
 type StoredEngine = Exclude<EngineName, 'memory'>

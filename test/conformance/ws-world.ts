@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { NetworkTiming } from '../../src/io/network/options.js'
 import { WsNetwork, type WsNetworkOptions } from '../../src/io/network/ws-network.js'
 import type { Hello } from '../../src/ports/network.js'
-import { crc32c } from '../unit/crc32c.js'
+import { crc32c } from '../unit/io/engines/crc32c.js'
 import type { NetworkWorld } from './network-node.js'
 
 /** Quick enough for a test, slow enough for a busy host. */

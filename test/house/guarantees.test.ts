@@ -49,11 +49,11 @@ const GUARANTEES: readonly Guarantee[] = [
         'buffered: all nodes are killed at once; what was acknowledged is on one disk each, and found',
         'each node has its own mode: one in memory, one synced, one in between',
       ],
-      'unit/durable-copy.test.ts': [
+      'unit/protocol/coordinator/durable-copy.test.ts': [
         'one other owner is asked to have it on its disk; without that no number of others is enough',
         'where the one who was asked is away the next one is, though it may hold it in memory; this node comes last',
       ],
-      'unit/guard-buffered.test.ts': [
+      'unit/node/storage/guard-buffered.test.ts': [
         'stopped while it cannot write: what is lost is counted and told, and the stop is not clean',
         'a kill takes what was in memory; the next start says so, in whatever mode, until it is recorded',
       ],
@@ -66,7 +66,7 @@ const GUARANTEES: readonly Guarantee[] = [
       'cluster/buffered.test.ts': [
         'buffered: a node that is stopped has everything on its disk, also a single one',
       ],
-      'unit/durable-copy.test.ts': ['a single node has nothing but its memory'],
+      'unit/protocol/coordinator/durable-copy.test.ts': ['a single node has nothing but its memory'],
     },
   },
   {
@@ -177,7 +177,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'A key that is written again after it was deleted',
     simulated: ['A7'],
     tests: {
-      'unit/key-queues.test.ts': [
+      'unit/protocol/replica/key-queues.test.ts': [
         'a write before a drop keeps the row, and a write after it starts a new row with a fresh actor',
       ],
     },
@@ -205,7 +205,7 @@ const GUARANTEES: readonly Guarantee[] = [
     words: 'A machine that is reverted to a snapshot',
     simulated: ['A3', 'A7'],
     tests: {
-      'unit/rollback.test.ts': [
+      'unit/node/identity/rollback.test.ts': [
         'a used one-time token stays used',
         'a reverted machine that has forgotten a vote is refilled in place before it votes again',
         'a log that loses its end after tombstone GC brings no deleted value back',
@@ -223,7 +223,9 @@ const GUARANTEES: readonly Guarantee[] = [
     simulated: ['atomic'],
     tests: {
       'cluster/atomic-rounds.test.ts': ['a create has one winner, whichever nodes are asked'],
-      'unit/atomic-round.test.ts': ['a refusal waits until a majority has accepted the state behind it'],
+      'unit/protocol/atomic/atomic-round.test.ts': [
+        'a refusal waits until a majority has accepted the state behind it',
+      ],
     },
   },
   {

@@ -2,7 +2,7 @@ import test from 'ava'
 import fc from 'fast-check'
 import { SendQueue } from '../../src/io/network/connection.js'
 import { FrameError, PIECE_BYTES, PIECE_CONTENT_BYTES, Reassembly, sealPiece } from '../../src/wire/frame.js'
-import { crc32c } from '../unit/crc32c.js'
+import { crc32c } from '../unit/io/engines/crc32c.js'
 
 const LIMITS = { frameBytes: 8 * PIECE_BYTES, partialFrames: 3, partialBytes: 12 * PIECE_BYTES }
 

@@ -10,8 +10,8 @@
 import test from 'ava'
 import fc from 'fast-check'
 import type { RowRead, StorageFault } from '../../src/node/storage/index.js'
-import { Disk } from '../unit/scripted-engine.js'
-import { type Answer, nameOf, rowKeyOf, World } from '../unit/storage-world.js'
+import { Disk } from '../unit/node/storage/scripted-engine.js'
+import { type Answer, nameOf, rowKeyOf, World } from '../unit/node/storage/storage-world.js'
 
 type Step =
   | { readonly do: 'put'; readonly key: number }

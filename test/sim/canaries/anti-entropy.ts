@@ -59,7 +59,10 @@ export const ANTI_ENTROPY_CANARIES: readonly Canary[] = [
     name: 'scan-misses-commits',
     description:
       'A tree is built by a scan, and what is committed behind its back while a page is read is forgotten.',
-    test: { file: 'unit/trees', title: 'whatever happens beside a scan, the trees are what the rows make' },
+    test: {
+      file: 'unit/protocol/anti-entropy/trees',
+      title: 'whatever happens beside a scan, the trees are what the rows make',
+    },
     patches: [
       {
         file: 'src/protocol/anti-entropy/trees.js',

@@ -33,9 +33,9 @@ function canary(name: string, description: string, focus: Focus, ...patches: Pat
 
 const patch = (file: string, find: string, replace: string): Patch => ({ file, find, replace })
 
-/** A bug that a test in test/unit/atomic-handover.test.ts catches. */
+/** A bug that a test in test/unit/node/atomic/atomic-handover.test.ts catches. */
 function scripted(name: string, description: string, title: string, ...patches: Patch[]): Canary {
-  return { name, description, patches, test: { file: 'unit/atomic-handover', title } }
+  return { name, description, patches, test: { file: 'unit/node/atomic/atomic-handover', title } }
 }
 
 const GRANTS_BLOCK_AGAIN = patch(VOTER, 'endOfBlock(ballots.promised)', 'ballots.promised')
@@ -225,7 +225,7 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
     name: 'hang-up-frees-repeat',
     description: 'A waiter that hangs up releases the lock that its repeat was granted at another node.',
     test: {
-      file: 'unit/lock-value',
+      file: 'unit/common/lock-value',
       title: 'an abandoned attempt frees its own grant, and none that a repeat was told of',
     },
     patches: [patch('src/common/lock-value.js', 'step.attempt !== holder.attempt', 'false')],
@@ -244,7 +244,7 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
     name: 'unsynced',
     description: 'An owner in a buffered mode votes before its row is on the disk.',
     test: {
-      file: 'unit/cluster-races',
+      file: 'unit/node/cluster-races',
       title: 'an atomic write in mode memory survives a kill of all nodes right after its answer',
     },
     patches: [patch(VOTER, 'durable: true,', 'durable: false,')],

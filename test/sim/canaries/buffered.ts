@@ -36,7 +36,7 @@ export const BUFFERED_CANARIES: readonly Canary[] = [
     description:
       'A node that was killed counts towards R at once: its log is whole, and what it had acknowledged from memory is not looked for.',
     test: {
-      file: 'unit/guard-buffered',
+      file: 'unit/node/storage/guard-buffered',
       title:
         'a kill takes what was in memory; the next start says so, in whatever mode, until it is recorded',
     },

@@ -105,7 +105,7 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
       { file: at('document-write'), find: 'documentToRemove(tombstones)', replace: 'EMPTY_DOCUMENT' },
     ],
     test: {
-      file: 'unit/document-changes',
+      file: 'unit/protocol/documents/document-changes',
       title: 'a change after a delete starts anew, and one at the same moment adds only its own part',
     },
   },
@@ -120,7 +120,7 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     description: 'An object is shown before a concurrent value, even a later one.',
     patches: [{ file: at('show'), find: '>= (value?.amount ?? 0))', replace: '>= 0)' }],
     test: {
-      file: 'unit/document-changes',
+      file: 'unit/protocol/documents/document-changes',
       title: 'of two concurrent values the later one stays, whatever their types',
     },
   },
@@ -129,7 +129,7 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     description: 'The first change of a JSON object that was put drops a concurrent touch of it.',
     patches: [{ file: at('shared-expiry'), find: 'began.expiryMs < expiryMs', replace: 'false' }],
     test: {
-      file: 'unit/document-tombstones',
+      file: 'unit/protocol/documents/document-tombstones',
       title: 'a touch of a JSON object that was put holds beside its first change',
     },
   },
@@ -139,7 +139,7 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
       'A node that is cut off replaces a document that has expired there, and was touched elsewhere.',
     patches: [{ file: at('document-write'), find: '!this.isInformed && !isWhole', replace: 'false' }],
     test: {
-      file: 'unit/document-tombstones',
+      file: 'unit/protocol/documents/document-tombstones',
       title: 'a touch keeps a document that has expired and begun anew on a node that was cut off',
     },
   },
@@ -150,7 +150,7 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
       { file: at('origins'), find: 'document.begunMs > putMs + limits.repeatClockMarginMs', replace: 'true' },
     ],
     test: {
-      file: 'unit/document-tombstones',
+      file: 'unit/protocol/documents/document-tombstones',
       title: 'a restored document stays beside the import of its own export, which holds the same counts',
     },
   },
@@ -159,7 +159,7 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     description:
       'A change takes its expiry from the versions alone, and replaces the touch that extends them.',
     test: {
-      file: 'unit/document-tombstones',
+      file: 'unit/protocol/documents/document-tombstones',
       title: 'a touch that a change has overtaken at its own node holds through the next change',
     },
     patches: [{ file: at('document-write'), find: 'withSharedExpiry(object)', replace: 'object' }],
@@ -168,7 +168,7 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     name: 'stamp-is-bare-clock',
     description: 'A value is stamped with the wall time, also below the value that it replaces.',
     test: {
-      file: 'unit/document-changes',
+      file: 'unit/protocol/documents/document-changes',
       title: 'a value from a slow clock is later than those that it replaced',
     },
     patches: [{ file: at('apply'), find: 'cells.reduce(above, this.#wallMs)', replace: 'this.#wallMs' }],
@@ -178,7 +178,7 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     description:
       'A node goes on in its term after a crash, and gives the dot of a lost write to another change.',
     test: {
-      file: 'unit/document-changes',
+      file: 'unit/protocol/documents/document-changes',
       title: 'a write that its node lost in a crash counts once when it turns up',
     },
     patches: [{ file: at('terms'), find: 'writer.mark === lastMark', replace: 'true' }],

@@ -101,7 +101,7 @@ export const EXPIRY_CANARIES: readonly Canary[] = [
     name: 'expiry-leaves-out-two',
     description: 'Expired values are removed without two members, which may be all that hold a touch.',
     test: {
-      file: 'unit/listing-cluster',
+      file: 'unit/node/listing/listing-cluster',
       title: 'expired values wait for a zone at first, and then leave the disks without it',
     },
     patches: [
@@ -128,7 +128,7 @@ export const EXPIRY_CANARIES: readonly Canary[] = [
     name: 'older-outlives-newest',
     description: 'Expiry removes the newest value of a cache and leaves the one hidden behind it.',
     test: {
-      file: 'unit/cluster-races',
+      file: 'unit/node/cluster-races',
       title: 'an older value does not come back when the newest of a cache has expired',
     },
     patches: [

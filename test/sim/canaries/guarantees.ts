@@ -23,7 +23,7 @@ function patchesOf(name: string): readonly Patch[] {
 }
 
 function unavailable(name: string, description: string, title: string, patch: Patch): Canary[] {
-  return [{ name, description, test: { file: 'unit/availability', title }, patches: [patch] }]
+  return [{ name, description, test: { file: 'unit/node/atomic/availability', title }, patches: [patch] }]
 }
 
 /** By the first cell of the row. */
@@ -224,7 +224,7 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
       name: 'crashed-owner-counts-at-once',
       description: 'As killed-buffered-node-counts.',
       test: {
-        file: 'unit/crashed-owner',
+        file: 'unit/node/requests/crashed-owner',
         title: 'an owner that has crashed in mode memory counts for no read until it has caught up',
       },
       patches: patchesOf('killed-buffered-node-counts'),

@@ -97,7 +97,7 @@ export const HINT_CANARIES: readonly Canary[] = [
     description:
       'A fallback treats what it has read before a change as a spare hint, and begins the document anew.',
     test: {
-      file: 'unit/unreached-owners',
+      file: 'unit/node/requests/unreached-owners',
       title: 'a fallback that is short of room for hints still changes the document that it has read',
     },
     patches: [

@@ -54,7 +54,7 @@ export const IDENTITY_CANARIES: readonly Canary[] = [
     name: 'copy-calls-through-a-gap',
     description: 'A node admits a caller that knows a start which is missing from its record.',
     test: {
-      file: 'unit/identity',
+      file: 'unit/protocol/identity/identity',
       title: 'a peer that knows a start in a gap of the record is admitted only when it was dialled',
     },
     patches: [TRUSTS_GAPS],

@@ -17,7 +17,7 @@ export const LISTING_CANARIES: readonly Canary[] = [
       },
     ],
     test: {
-      file: 'unit/list-machine',
+      file: 'unit/protocol/coordinator/list-machine',
       title: 'a page ends where the shortest unfinished answer does, in both directions',
     },
   },
@@ -36,7 +36,7 @@ export const LISTING_CANARIES: readonly Canary[] = [
       'Expired values are removed as soon as a zone is cut off, with the touches that it has acknowledged.',
     patches: [{ file: ATTENDANCE, find: 'ids.every((id) => this.#isOver.has(id)) && ', replace: '' }],
     test: {
-      file: 'unit/listing-cluster',
+      file: 'unit/node/listing/listing-cluster',
       title: 'expired values wait for a zone at first, and then leave the disks without it',
     },
   },
@@ -44,6 +44,9 @@ export const LISTING_CANARIES: readonly Canary[] = [
     name: 'expiry-without-majorities',
     description: 'Expired values are removed without most owners of a partition, so on both sides of a cut.',
     patches: [{ file: ATTENDANCE, find: 'hasMajorities(ring, (id) => !ids.includes(id))', replace: 'true' }],
-    test: { file: 'unit/listing-cluster', title: 'expired values stay while a partition has no majority' },
+    test: {
+      file: 'unit/node/listing/listing-cluster',
+      title: 'expired values stay while a partition has no majority',
+    },
   },
 ]

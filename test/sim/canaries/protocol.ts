@@ -294,7 +294,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     description:
       'The answer to a put lacks the fingerprint of a value that its client had seen and another had replaced: a second copy of that value stays.',
     test: {
-      file: 'unit/kernel-face',
+      file: 'unit/kernel/kernel-face',
       title:
         "a write's context keeps the fingerprints of its given context, also of what others have replaced",
     },

@@ -187,7 +187,10 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     name: 'tallies-by-one-n',
     description:
       'While N becomes another one, W is the quorum of the list that is read in all other lists too.',
-    test: { file: 'unit/quorum', title: 'while N changes, a write needs the quorum of each list' },
+    test: {
+      file: 'unit/protocol/coordinator/quorum',
+      title: 'while N changes, a write needs the quorum of each list',
+    },
     patches: [
       {
         file: 'src/protocol/coordinator/quorum.js',
@@ -229,7 +232,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     description:
       'What was handed over of a partition is said, after a split, of the partition that has its number now.',
     test: {
-      file: 'unit/split-moves',
+      file: 'unit/protocol/membership/split-moves',
       title: 'after a split, what was transferred of a partition holds for its parts and no others',
     },
     patches: [
@@ -273,7 +276,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     description:
       'A node answers requests also of those who count in other lists of owners than those in force.',
     test: {
-      file: 'unit/cluster-races',
+      file: 'unit/node/cluster-races',
       title: 'a replica neither stores nor reads for a coordinator that goes by other owners',
     },
     patches: [

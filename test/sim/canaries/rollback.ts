@@ -24,7 +24,7 @@ export const ROLLBACK_CANARIES: readonly Canary[] = [
     name: 'reverted-machine-votes',
     description: 'A node that has lost commits which others heard of goes on as complete.',
     test: {
-      file: 'unit/rollback',
+      file: 'unit/node/identity/rollback',
       title: 'a reverted machine that has forgotten a vote is refilled in place before it votes again',
     },
     patches: [
@@ -39,7 +39,7 @@ export const ROLLBACK_CANARIES: readonly Canary[] = [
     name: 'gc-mark-is-not-synced',
     description: 'With durability `os` a power cut takes the GC mark back, and looks like a revert.',
     test: {
-      file: 'unit/rollback',
+      file: 'unit/node/identity/rollback',
       title: 'a power cut after tombstone GC is no revert, and brings nothing back (os)',
     },
     patches: [
@@ -54,7 +54,7 @@ export const ROLLBACK_CANARIES: readonly Canary[] = [
     name: 'forgetful-sponsor-forks',
     description: 'A member that has lost its membership admits new nodes, and they become a second cluster.',
     test: {
-      file: 'unit/second-cluster',
+      file: 'unit/node/identity/second-cluster',
       title: 'a member that has lost its membership admits no new node before it has heard of the others',
     },
     patches: [

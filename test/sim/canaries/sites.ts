@@ -32,7 +32,7 @@ export const SITE_CANARIES: readonly Canary[] = [
     name: 'zones-counts-any-hint',
     description:
       'A hint counts for the zone of its owner, although it is kept in the zone that has the other copies.',
-    test: { file: 'unit/sites', title: 'w=zones counts a hint only in the zone of its owner' },
+    test: { file: 'unit/node/sites', title: 'w=zones counts a hint only in the zone of its owner' },
     patches: [
       { file: QUORUM, find: '.some((node) => zones.of(node) === zones.of(owner))', replace: '.length > 0' },
     ],
@@ -42,7 +42,7 @@ export const SITE_CANARIES: readonly Canary[] = [
     description:
       'While a key moves, a local write needs the majority of its zone only among the owners that are read.',
     test: {
-      file: 'unit/sites',
+      file: 'unit/node/sites',
       title: 'while a key moves, a local write needs the majority of its zone in each list',
     },
     patches: [

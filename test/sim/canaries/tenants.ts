@@ -13,7 +13,7 @@ export const TENANT_CANARIES: readonly Canary[] = [
     name: 'horizon-without-a-member',
     description: 'Dropped properties are freed while a member is away, which ends what it has set meanwhile.',
     test: {
-      file: 'unit/dropped-buckets',
+      file: 'unit/protocol/buckets/dropped-buckets',
       title: 'nothing is freed while a member is away, and what it sets meanwhile stays',
     },
     patches: [
@@ -27,7 +27,10 @@ export const TENANT_CANARIES: readonly Canary[] = [
   {
     name: 'revocation-retired-without-a-member',
     description: 'A revocation leaves the gossip before every member has it.',
-    test: { file: 'unit/token-service', title: 'revocations stay in the gossip while a member is away' },
+    test: {
+      file: 'unit/node/tokens/token-service',
+      title: 'revocations stay in the gossip while a member is away',
+    },
     patches: [
       {
         file: 'src/protocol/tokens/revoked-tokens.js',

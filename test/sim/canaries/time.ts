@@ -18,7 +18,7 @@ function caughtByTest(
   title: string,
   ...patches: Canary['patches']
 ): Canary {
-  return { name, description, patches, test: { file: 'unit/cluster-time', title } }
+  return { name, description, patches, test: { file: 'unit/protocol/time/cluster-time', title } }
 }
 
 export const TIME_CANARIES: readonly Canary[] = [

@@ -120,7 +120,7 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
     name: 'vouches-without-a-flush',
     description: 'A member confirms a key while what it had sent of it before is still on its way.',
     test: {
-      file: 'unit/gc-responder',
+      file: 'unit/node/tombstone-gc/gc-responder',
       title: 'it says nothing before what was being read is sent, and before all that was sent has arrived',
     },
     patches: [

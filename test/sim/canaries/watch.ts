@@ -206,7 +206,7 @@ export const WATCH_CANARIES: readonly Canary[] = [
     name: 'gap-closes-at-once',
     description: 'A watch forgets a gap before the other owners have what was written in it.',
     test: {
-      file: 'unit/watch-gaps',
+      file: 'unit/protocol/watch/watch-gaps',
       title: 'cursors keep the old mark until anti-entropy has run and the watch has seen what it wrote',
     },
     patches: [
@@ -221,7 +221,7 @@ export const WATCH_CANARIES: readonly Canary[] = [
     name: 'gap-hides-lost-rows',
     description: 'A watch goes on over the gap of a member that has lost rows, which may have been shown.',
     test: {
-      file: 'unit/watch-gaps',
+      file: 'unit/protocol/watch/watch-gaps',
       title: 'a gap is in doubt until a later report, and ends the watch if the member has lost rows',
     },
     patches: [{ file: GAPS, find: '!covers(report.history, gap.mark)', replace: 'false' }],
@@ -229,7 +229,10 @@ export const WATCH_CANARIES: readonly Canary[] = [
   {
     name: 'change-before-ready',
     description: 'A watch without `initial` shows a change before it has a cursor.',
-    test: { file: 'unit/watch-races', title: 'a watch without initial shows ready before its first change' },
+    test: {
+      file: 'unit/node/watch/watch-races',
+      title: 'a watch without initial shows ready before its first change',
+    },
     patches: [
       {
         file: WATCHER,

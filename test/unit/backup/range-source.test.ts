@@ -1,0 +1,282 @@
+/** A backup's quorum reads, when owners change, differ, lack rows or are down. */
+import { createServer, type Server } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import test, { type ExecutionContext } from 'ava'
+import { Members } from '../../../src/cli/commands/backup/members.js'
+import { RangeSource } from '../../../src/cli/commands/backup/range-source.js'
+import { digestOf, makeRowKey } from '../../../src/kernel/index.js'
+import { type CopiedRow, encodePage } from '../../../src/wire/backup-rows.js'
+import { balancer } from '../../model/balancer.js'
+import { objectOf, valuesOf } from '../../model/objects.js'
+
+const PAGE_ROWS = 3
+
+/** Rows of some keys whose hashes begin with 00, in order. */
+const KEYS: readonly Buffer[] = Array.from({ length: 4000 }, (_, index) =>
+  makeRowKey(Buffer.from('b'), Buffer.from(`k${index}`)),
+)
+  .filter((rowKey) => rowKey[0] === 0)
+  .sort(Buffer.compare)
+  .slice(0, 8)
+const value = (text: string, index: number): CopiedRow => ({
+  rowKey: KEYS[index]!,
+  object: objectOf(text.slice(0, 4), { value: text }),
+})
+const ROWS = KEYS.map((_, index) => value(`v${index}`, index))
+
+interface FakeNode {
+  rows: readonly CopiedRow[]
+  kept: readonly CopiedRow[]
+  incomplete: boolean
+  /** The ring that its pages name. Default: the current one. */
+  ring: string | undefined
+  away: boolean
+  readonly asked: string[]
+}
+
+interface Build {
+  readonly q?: number
+  /** Nodes proxy requests with `?member=`. Otherwise they refuse it, like the first release. */
+  readonly isNamed?: boolean
+  /** The address that a member advertises. */
+  readonly addressOf?: (port: number, index: number) => string
+  /** The command is given the address of a balancer. */
+  readonly isBalanced?: boolean
+}
+
+/** Three fake nodes that own everything. Tests change their responses by mutating them. */
+async function cluster(t: ExecutionContext, build: Build = {}) {
+  const { q = 256, isNamed = false, isBalanced = false, addressOf = (port) => `127.0.0.1:${port}` } = build
+  const speaks = isNamed ? { speaks: { wire: [1, 3] } } : {}
+  const world = { ring: '0'.repeat(16), owners: [0, 1, 2] }
+  const log: string[] = []
+  const fresh = (): FakeNode => ({
+    rows: ROWS,
+    kept: [],
+    incomplete: false,
+    ring: undefined,
+    away: false,
+    asked: [],
+  })
+  const nodes = [fresh(), fresh(), fresh()]
+  const servers: Server[] = []
+  const ids = nodes.map((_, index) => String(index).repeat(32))
+  const members = () =>
+    servers.map((server, index) => ({
+      id: ids[index],
+      name: `n${index + 1}`,
+      address: addressOf((server.address() as AddressInfo).port, index),
+      status: 'member',
+      ...speaks,
+    }))
+  const json = (path: string, index: number): unknown =>
+    path === '/v1/cluster'
+      ? { clusterId: 'c'.repeat(32), self: ids[index], n: 3, q, ringDigest: world.ring, members: members() }
+      : {
+          q,
+          ringDigest: world.ring,
+          members: ids.map((id) => ({ id })),
+          partitions: Array.from({ length: q }, () => world.owners),
+        }
+  for (const reached of nodes) {
+    const server = createServer((request, response) => {
+      const { pathname, searchParams } = new URL(request.url!, 'http://node')
+      if (reached.away) {
+        request.socket.destroy()
+        return
+      }
+      const refuse = (status: number, code: string, message: string) =>
+        response
+          .writeHead(status, { 'Content-Type': 'application/json' })
+          .end(JSON.stringify({ error: { code, message } }))
+      const member = searchParams.get('member')
+      if (member !== null && !isNamed) {
+        refuse(400, 'BAD_PARAM', 'Unknown parameter "member"; this request takes of, from, to, timeout.')
+        return
+      }
+      const index = member === null ? nodes.indexOf(reached) : ids.indexOf(member)
+      const node = nodes[index]!
+      if (node.away) {
+        refuse(503, 'NOT_PASSED_ON', 'It cannot be reached.')
+        return
+      }
+      if (isNamed) response.setHeader('Rotunda-Member', ids[index]!)
+      if (pathname !== '/v1/cluster/backup') {
+        response
+          .writeHead(200, { 'Content-Type': 'application/json' })
+          .end(JSON.stringify(json(pathname, index)))
+        return
+      }
+      const [of, from, to] = ['of', 'from', 'to'].map((name) => searchParams.get(name))
+      node.asked.push(of!)
+      log.push(`${of} ${index}`)
+      const end = to === null ? undefined : Buffer.from(to!, 'hex')
+      const all = (of === 'kept' ? node.kept : node.rows).filter(
+        ({ rowKey }) =>
+          Buffer.compare(rowKey, Buffer.from(from!, 'hex')) >= 0 &&
+          (end === undefined || Buffer.compare(rowKey, end) < 0),
+      )
+      const rows = all.slice(0, PAGE_ROWS)
+      const next = all.length > PAGE_ROWS ? all[PAGE_ROWS]!.rowKey : new Uint8Array(0)
+      const shown = rows.map(({ rowKey, object }) => ({
+        rowKey,
+        object: of === 'digests' ? digestOf(object) : object,
+      }))
+      const digests = of === 'digests'
+      const { incomplete, ring = world.ring } = node
+      response.writeHead(200).end(encodePage({ incomplete, ring, next, digests, rows: shown }))
+    })
+    servers.push(server)
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
+    t.teardown(() => server.close())
+  }
+  const urls = servers.map((server) => `http://127.0.0.1:${(server.address() as AddressInfo).port}`)
+  const found = await Members.find(new URL(isBalanced ? await balancer(t, urls) : urls[0]!))
+  t.teardown(() => found.close())
+  const source = new RangeSource(found, await found.ring())
+  const read = async (): Promise<CopiedRow[]> => {
+    const rows: CopiedRow[] = []
+    for await (const some of source.read(0)) rows.push(...some)
+    return rows
+  }
+  return { world, nodes: nodes as [FakeNode, FakeNode, FakeNode], log, source, read }
+}
+
+const shown = (rows: readonly CopiedRow[]) =>
+  rows.map(({ rowKey, object }) => [KEYS.findIndex((key) => key.equals(rowKey)), valuesOf(object)])
+const plain = ROWS.map((_, index) => [index, [`v${index}`]])
+
+test('owners that hold the same are asked for their rows once, over as many pages as it takes', async (t) => {
+  for (const q of [1, 256, 65_536]) {
+    const { nodes, source, read } = await cluster(t, { q })
+    t.deepEqual(shown(await read()), plain, `${q} partitions`)
+    t.deepEqual([...source.absent], [])
+    if (q < 65_536) {
+      const asked = nodes.flatMap((node) => node.asked)
+      t.is(asked.filter((of) => of === 'rows').length, 3)
+    }
+  }
+})
+
+test('what only one owner holds is in it, and so is what another one has besides', async (t) => {
+  const { nodes, read } = await cluster(t)
+  nodes[0].rows = ROWS.slice(0, 6)
+  nodes[1].rows = [...ROWS.slice(0, 2), value('newer', 2), ...ROWS.slice(3)]
+  nodes[2].rows = ROWS.slice(4)
+  const rows = shown(await read())
+  t.deepEqual(
+    rows.map(([index]) => index),
+    [0, 1, 2, 3, 4, 5, 6, 7],
+  )
+  t.deepEqual(rows[2], [2, ['newer', 'v2']])
+})
+
+test('what is kept for owners that are away is in it, and is asked for before any owner', async (t) => {
+  const { nodes, log, read } = await cluster(t)
+  for (const node of nodes) node.rows = ROWS.slice(0, 7)
+  nodes[2].kept = [value('kept', 1), ROWS[7]!]
+  const rows = shown(await read())
+  t.deepEqual(rows[1], [1, ['kept', 'v1']])
+  t.deepEqual(rows[7], [7, ['v7']])
+  const lastKept = log.slice(0, 4).findLastIndex((line) => line.startsWith('kept'))
+  t.is(lastKept, 2)
+  t.true(log[3]!.startsWith('rows'))
+})
+
+test('more is kept than fits a page: the rest is not forgotten', async (t) => {
+  const { nodes, read } = await cluster(t)
+  for (const node of nodes) node.rows = []
+  nodes[1].kept = ROWS
+  t.deepEqual(shown(await read()), plain)
+})
+
+test('one owner that is away or lacks rows may be done without; it is named, and two may not', async (t) => {
+  const { nodes, source, read } = await cluster(t)
+  nodes[1].away = true
+  t.deepEqual(shown(await read()), plain)
+  t.deepEqual([...source.absent], ['n2'])
+
+  const lacking = await cluster(t)
+  lacking.nodes[0].incomplete = true
+  lacking.nodes[0].rows = ROWS.slice(3, 4)
+  t.deepEqual(shown(await lacking.read()), plain)
+})
+
+test('the node that was named may go meanwhile: others know the ring as well', async (t) => {
+  const { world, nodes, source, read } = await cluster(t)
+  world.ring = '3'.repeat(16)
+  nodes[0].away = true
+  t.deepEqual(shown(await read()), plain)
+  t.deepEqual([...source.absent], ['n1'])
+})
+
+test('with fewer complete owners than a quorum it waits until there are enough', async (t) => {
+  const { nodes, read } = await cluster(t)
+  for (const node of nodes.slice(0, 2)) node.incomplete = true
+  const reading = read()
+  await new Promise((resolve) => setTimeout(resolve, 1_500))
+  nodes[0].incomplete = false
+  t.deepEqual(shown(await reading), plain)
+})
+
+test('pages of another ring do not count: the owners are those of the ring that all have', async (t) => {
+  const { world, nodes, read } = await cluster(t)
+  world.ring = '1'.repeat(16)
+  nodes[0].ring = '0'.repeat(16)
+  const reading = read()
+  await new Promise((resolve) => setTimeout(resolve, 700))
+  nodes[0].ring = undefined
+  nodes[0].rows = [...ROWS.slice(0, 1), value('late', 1), ...ROWS.slice(2)]
+  t.deepEqual(shown(await reading)[1], [1, ['late', 'v1']])
+})
+
+test('owners that are not read are not waited for: a list of two needs both', async (t) => {
+  const { world, nodes, source, read } = await cluster(t)
+  world.owners = [0, 1]
+  world.ring = '2'.repeat(16)
+  nodes[2].rows = []
+  t.deepEqual(shown(await read()), plain)
+  t.deepEqual([...source.absent], [])
+  t.true(nodes[2].asked.every((of) => of === 'kept'))
+})
+
+/** Each node has rows that no other has. */
+function differ(nodes: readonly FakeNode[]): void {
+  for (const [index, node] of nodes.entries())
+    node.rows = ROWS.filter((_, row) => row % 3 === index || row === 0)
+}
+
+test('each member is asked by name: at its own address, else through whoever can be reached', async (t) => {
+  const nowhere = (port: number, index: number) => (index === 0 ? `127.0.0.1:${port}` : `127.0.0.1:${index}`)
+  const ways: Record<string, Build> = {
+    'addresses of their own': {},
+    'inner addresses, of which the first can be reached': { addressOf: nowhere },
+    'one address for all': { addressOf: () => 'localhost:1' },
+    'a balancer before addresses of their own': { isBalanced: true },
+    'a balancer before inner addresses': { isBalanced: true, addressOf: (_, index) => `127.0.0.1:${index}` },
+  }
+  for (const [what, build] of Object.entries(ways)) {
+    const { nodes, source, read } = await cluster(t, { ...build, isNamed: true })
+    differ(nodes)
+    t.deepEqual(shown(await read()), plain, what)
+    t.deepEqual([...source.absent], [], what)
+    nodes[1].away = true
+    for (const node of nodes) node.rows = ROWS
+    t.deepEqual(shown(await read()), plain, what)
+    t.deepEqual([...source.absent], ['n2'], what)
+  }
+})
+
+test('members of an earlier build are asked at their own addresses, also where a balancer was named', async (t) => {
+  const { nodes, source, read } = await cluster(t, { isBalanced: true })
+  differ(nodes)
+  t.deepEqual(shown(await read()), plain)
+  t.deepEqual([...source.absent], [])
+})
+
+test('members of an earlier build that tell one address are not asked at all', async (t) => {
+  await t.throwsAsync(cluster(t, { addressOf: () => '127.0.0.1:1' }), {
+    message:
+      /^n\d and n\d tell clients the same address, 127\.0\.0\.1:1, .* give each its own with --advertise/,
+  })
+})

@@ -1,0 +1,26 @@
+/** Shell completion, tested with a real bash if there is one. */
+import { spawnSync } from 'node:child_process'
+import test from 'ava'
+import { completion } from '../../../src/cli/commands/completion.js'
+import { rotunda } from '../../cluster/run.js'
+
+const hasBash = spawnSync('bash', ['--version']).status === 0
+const inBash = hasBash ? test : test.skip
+
+inBash('commands, their second words and their flags (needs bash)', async (t) => {
+  const { stdout } = await rotunda(['completion', 'bash'])
+  const completed = (...words: string[]) => {
+    const line = words.map((word) => `'${word}'`).join(' ')
+    const script = `${stdout}\nCOMP_WORDS=(${line}); COMP_CWORD=${words.length - 1}; _rotunda; echo "\${COMPREPLY[*]}"`
+    return spawnSync('bash', ['-c', script], { encoding: 'utf8' }).stdout.trim().split(' ')
+  }
+  t.deepEqual(completed('rotunda', 'expl'), ['explain'])
+  t.deepEqual(completed('rotunda', 'ring', 's'), ['split'])
+  t.deepEqual(completed('rotunda', 'ring', 'split', '--par'), ['--partitions'])
+  t.deepEqual(completed('rotunda', 'get', 'b', 'k', '--vers'), ['--versions'])
+})
+
+test('an unknown shell is refused', async (t) => {
+  const asked = { operands: ['toString'], settings: {} } as unknown as Parameters<typeof completion>[0]
+  await t.throwsAsync(completion(asked), { message: /SHELL is bash, zsh, fish/ })
+})

@@ -1,0 +1,57 @@
+/** An idle process releases memory once after each busy period. */
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import test from 'ava'
+import { collector, IdleMemory } from '../../../src/cli/startup/idle-memory.js'
+
+/** Polls ten seconds apart. `workedMs` is the CPU time used before each poll. */
+function looks(...workedMs: number[]): string[] {
+  let usedMs = 0
+  const acts: string[] = []
+  const memory = new IdleMemory({
+    usedMs: () => usedMs,
+    collect: () => {
+      usedMs += 30
+      acts.push('collect')
+    },
+    release: () => void acts.push('release'),
+  })
+  return workedMs.map((ms) => {
+    usedMs += ms
+    acts.length = 0
+    memory.look()
+    return acts.join()
+  })
+}
+
+test('after work, the first idle look collects and the second gives back; then nothing until there was work again', (t) => {
+  t.deepEqual(looks(3_000, 100, 100, 100, 100), ['', 'collect', 'release', '', ''])
+  t.deepEqual(looks(3_000, 0, 0, 9_000, 0, 0), ['', 'collect', 'release', '', 'collect', 'release'])
+})
+
+test('what the start has left is given back, however little it has worked', (t) => {
+  t.deepEqual(looks(300, 0, 0, 0), ['', 'collect', 'release', ''])
+})
+
+test('a process that is busy is left alone, also between the two', (t) => {
+  t.deepEqual(looks(9_000, 9_000, 600), ['', '', ''])
+  t.deepEqual(looks(3_000, 100, 9_000, 100, 100), ['', 'collect', '', 'collect', 'release'])
+})
+
+test('a node that serves a few requests is never collected, and gives back once after a heavy load', (t) => {
+  const few = new Array<number>(60).fill(300)
+  t.deepEqual(looks(...few).filter(Boolean), [])
+  t.deepEqual(looks(9_000, ...few).filter(Boolean), ['release'])
+  t.deepEqual(looks(...few, 50, 50).slice(-2), ['collect', 'release'])
+})
+
+test('what little an idle node does adds up to one more time in minutes', (t) => {
+  const acts = looks(3_000, ...new Array<number>(60).fill(70))
+  t.is(acts.filter((act) => act === 'collect').length, 2)
+})
+
+test('the collector of this V8 can be had, and takes what nobody holds', async (t) => {
+  const forgotten = new WeakRef({ bytes: new Uint8Array(1_000) })
+  await nextTurn()
+  collector()()
+  t.is(forgotten.deref(), undefined)
+})

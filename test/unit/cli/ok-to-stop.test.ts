@@ -1,0 +1,166 @@
+import test from 'ava'
+import type { ClusterJson, MemberJson } from '../../../src/common/cluster-json.js'
+import type { BucketQuorums, OwnerLists } from '../../../src/diagnostics/bucket-quorums.js'
+import { judgeStop } from '../../../src/diagnostics/ok-to-stop.js'
+import { rotunda } from '../../cluster/run.js'
+import { errorBody, isOneLine, json, node, type Reply } from './answering-server.js'
+
+interface Told {
+  /** What the asked node, a, has heard of each member. Ids are names. */
+  readonly gossip?: Record<string, Partial<MemberJson>>
+  /** What each says when it is asked; null: nothing. */
+  readonly own?: Record<string, { incomplete?: boolean; condition?: object } | null>
+  readonly lists?: OwnerLists
+  readonly zones?: readonly string[]
+  readonly n?: number
+  readonly buckets?: readonly BucketQuorums[]
+}
+
+const FIVE: OwnerLists = [[['a', 'b', 'c']], [['b', 'c', 'd']], [['c', 'd', 'e']]]
+const SETTLED = { reasons: [], unsettled: [], storage: { tablesDamaged: 0 } }
+
+function judge(
+  names: readonly string[],
+  { gossip = {}, own = {}, lists = FIVE, zones = [], n = 3, buckets }: Told = {},
+) {
+  const viewOf = (self: string) => {
+    const members = [...new Set([...'abcde', ...Object.keys(gossip)])].map((name) => ({
+      ...{ id: name, name, zone: name < 'c' ? 'east' : name, status: 'member', liveness: 'up' },
+      speaks: { wire: [2, 13] },
+      incomplete: name === self && own[self]?.incomplete === true,
+      ...gossip[name],
+    }))
+    const cluster = { self, n, members, condition: { ...SETTLED, ...own[self]?.condition } }
+    return { cluster: cluster as unknown as ClusterJson, askedMs: 0, answeredMs: 0 }
+  }
+  return judgeStop(
+    { members: names, zones },
+    viewOf('a'),
+    lists,
+    async (id) => (own[id!] === null ? undefined : viewOf(id!)),
+    buckets,
+  )
+}
+
+test('members may stop if every partition keeps a majority', async (t) => {
+  t.like(await judge(['c']), { okToStop: true, members: ['c'] })
+  t.like(await judge(['e', 'a', 'a']), { okToStop: true, members: ['a', 'e'] })
+  t.like(await judge([], { zones: ['east'] }), { okToStop: false, members: ['a', 'b'], waitingHelps: false })
+  t.like(await judge(['b'], { gossip: { b: { liveness: 'down' } } }), { okToStop: true })
+  t.like(await judge(['e'], { gossip: { a: { liveness: 'down' } } }), { okToStop: true })
+  await t.throwsAsync(judge(['x']), { code: 'NOT_FOUND', message: 'No member is named x.' })
+  await t.throwsAsync(judge([], { zones: ['x'] }), { code: 'NOT_FOUND' })
+})
+
+const EARLIER = { unsettled: null }
+const UNCOUNTED: Record<string, [Told, string]> = {
+  'is down': [{ gossip: { b: { liveness: 'down' } } }, 'b is down'],
+  'is silent but not suspected yet': [{ own: { b: null } }, 'b does not answer'],
+  drains: [{ own: { b: { condition: { reasons: ['it stops'] } } } }, 'b is not ready: it stops'],
+  'is empty, though gossip calls it complete': [
+    { own: { b: { condition: { unsettled: ['it is empty'] } } } },
+    'b is not settled: it is empty',
+  ],
+  'runs an earlier release and is empty': [
+    { own: { b: { incomplete: true, condition: EARLIER } } },
+    'b is not settled: it is being refilled',
+  ],
+  'runs an earlier release and has a damaged table': [
+    { own: { b: { condition: { ...EARLIER, storage: { tablesDamaged: 1 } } } } },
+    'b is not settled: a table of its database is damaged',
+  ],
+  'runs the first release and is empty': [
+    { own: { b: null }, gossip: { b: { incomplete: true, speaks: { wire: [1, 2], storage: [1, 1] } } } },
+    'b is not settled: it is being refilled',
+  ],
+  'is removed': [
+    { gossip: { b: { status: 'removed' } } },
+    'b is removed, and its partitions are still being copied',
+  ],
+}
+
+for (const [what, [told, reason]] of Object.entries(UNCOUNTED))
+  test(`an owner does not count if it ${what}`, async (t) => {
+    t.deepEqual(await judge(['a'], told), {
+      okToStop: false,
+      members: ['a'],
+      reasons: ['without a, 1 of 3 partitions have no majority of owners that are up and complete', reason],
+      waitingHelps: true,
+    })
+  })
+
+/** Each partition is on the first two members of each zone. */
+function inSites(sites: readonly string[], properties: BucketQuorums['properties'], copies = 2): Told {
+  const gossip = Object.fromEntries(sites.flatMap((zone) => [...zone].map((name) => [name, { zone }])))
+  const owners = sites.flatMap((zone) => [...zone.slice(0, copies)])
+  return { gossip, lists: [[owners]], n: owners.length, buckets: [{ bucket: 'shop', properties }] }
+}
+
+test('members may stop only if every bucket can meet its own quorums', async (t) => {
+  const cases: [Told, string, boolean][] = [
+    [inSites(['abc', 'de'], { r: 'local', w: 'local', sloppy: false }), 'a', true],
+    [inSites(['abc', 'de'], { r: 'local', w: 'local' }), 'd', true],
+    [inSites(['ab', 'cd', 'ef'], { r: 'local' }), 'ab', true],
+    [inSites(['abg', 'cd', 'ef'], { r: 'local' }), 'ab', false],
+    [inSites(['ab', 'cd', 'e'], { r: 'local' }, 1), 'a', false],
+    [inSites(['ab', 'cd', 'e'], { r: 'local' }, 1), 'e', true],
+    [inSites(['abcde'], { w: 'all' }, 3), 'a', true],
+    [inSites(['abcde'], { w: 'all' }, 3), 'ade', false],
+    [inSites(['abcde'], { w: 3, sloppy: false }, 3), 'a', false],
+    [inSites(['abcde'], { r: 'one', w: 2, sloppy: false }, 3), 'a', true],
+    [inSites(['abcd', 'e'], { w: 'zones' }), 'a', true],
+    [inSites(['abcd', 'e'], { w: 'zones' }), 'e', false],
+  ]
+  for (const [told, names, okToStop] of cases)
+    t.like(await judge([...names], told), { okToStop, waitingHelps: okToStop }, JSON.stringify([told, names]))
+  t.is(
+    (await judge(['a'], inSites(['abcde'], { w: 'all', sloppy: false }, 3))).reasons[0],
+    'without a, 1 of 1 partitions cannot meet w=all with sloppy=false of the bucket "shop"',
+  )
+})
+
+test('a bucket that lacks only a member that is down is waited for', async (t) => {
+  const told = inSites(['abg', 'cd', 'ef'], { w: 'local', sloppy: false })
+  const verdict = await judge(['a'], { ...told, own: { b: null } })
+  t.like(verdict, { okToStop: false, waitingHelps: true })
+  t.is(verdict.reasons[1], 'b does not answer')
+})
+
+test('the processes of a member stop together', async (t) => {
+  const told = { gossip: { 'b/2': {}, c: { liveness: 'down' } }, lists: [[['a', 'b/2', 'c']]] } as const
+  t.like(await judge(['b'], told), { okToStop: false, members: ['b'] })
+  t.like(await judge(['c'], told), { okToStop: true })
+})
+
+test('with N of 1 or 2 no owner can be spared, and waiting does not help', async (t) => {
+  for (const owners of [['a'], ['a', 'b']]) {
+    const { okToStop, waitingHelps, reasons } = await judge(['a'], { n: owners.length, lists: [[owners]] })
+    t.false(okToStop || waitingHelps)
+    t.is(reasons[1], `with N = ${owners.length} a majority needs every owner`)
+  }
+})
+
+test('the pending owners of a moving partition must keep a majority that takes writes', async (t) => {
+  const lists = [[[...'abc'], [...'abd']]]
+  t.true(
+    (await judge(['a'], { lists, own: { d: { condition: { unsettled: ['it is joining'] } } } })).okToStop,
+  )
+  t.false((await judge(['a'], { lists, gossip: { d: { liveness: 'down' } } })).okToStop)
+})
+
+test('--wait asks again after a node or its proxy was unavailable', async (t) => {
+  t.timeout(120_000)
+  const stopping = { status: 503, headers: json, body: errorBody('NOT_READY') }
+  const verdict = JSON.stringify({ okToStop: true, members: ['a'], reasons: [], waitingHelps: true })
+  const replies: Reply[] = [
+    stopping,
+    stopping,
+    { status: 502 },
+    { status: 200, headers: json, body: verdict },
+  ]
+  const { url } = await node(() => replies.shift()!)
+  isOneLine(t, await rotunda(['ok-to-stop', 'a', '--url', url]), 1, /NOT_READY/)
+  const { code, stderr } = await rotunda(['ok-to-stop', 'a', '--wait', '--url', url])
+  t.is(code, 0, stderr)
+  t.is(replies.length, 0)
+})

@@ -1,0 +1,101 @@
+/** What `rotunda-client` declares, read from the built .d.ts files by the TypeScript compiler. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import type { Node } from 'typescript/unstable/ast'
+import { API, type Checker, type Symbol as Declared, SymbolFlags } from 'typescript/unstable/sync'
+import { ROOT } from '../../house/repository.js'
+
+export interface Declaration {
+  readonly name: string
+  readonly kind: 'function' | 'object' | 'alias' | 'field'
+  /** Its source without modifiers and without the comment above it. A function has one for each overload. */
+  readonly texts: readonly string[]
+  /** Its doc comment on one line, or empty. */
+  readonly comment: string
+  /** The public members of an interface or a class: its own, then the inherited ones. */
+  readonly members: readonly Member[]
+}
+
+export interface Member extends Declaration {
+  /** The interface or class that declares it. */
+  readonly owner: string
+  readonly isOptional: boolean
+}
+
+export interface ClientDeclarations {
+  readonly exported: readonly Declaration[]
+  /** The types of the same files that the package does not export. */
+  readonly others: readonly Declaration[]
+}
+
+const CLIENT = join(ROOT, 'dist/src/client').replaceAll('\\', '/')
+const isOfClient = (path: string): boolean => path.toLowerCase().startsWith(CLIENT.toLowerCase())
+const nameOf = (node: Node): Node | undefined => (node as Node & { name?: Node }).name
+
+export function clientDeclarations(): ClientDeclarations {
+  const folder = mkdtempSync(join(tmpdir(), 'rotunda-declarations-'))
+  const config = join(folder, 'tsconfig.json')
+  const entry = `${CLIENT}/node.d.ts`
+  const compilerOptions = { strict: true, module: 'nodenext', lib: ['es2023'], types: [] }
+  writeFileSync(config, JSON.stringify({ compilerOptions, files: [entry] }))
+  const api = new API({ cwd: folder })
+  try {
+    const { checker, program } = api.updateSnapshot({ openProjects: [config] }).getProjects()[0]!
+    const exported = checker
+      .getExportsOfModule(checker.getSymbolAtLocation(program.getSourceFile(entry)!)!)
+      .map((symbol) => (symbol.flags & SymbolFlags.Alias ? checker.getAliasedSymbol(symbol) : symbol))
+    const others = program
+      .getSourceFileNames()
+      .filter(isOfClient)
+      .sort()
+      .flatMap((file) => [...program.getSourceFile(file)!.statements])
+      .flatMap((statement) => nameOf(statement) ?? [])
+      .flatMap((name) => checker.getSymbolAtLocation(name) ?? [])
+      .filter((symbol) => symbol.flags & (SymbolFlags.Interface | SymbolFlags.TypeAlias))
+      .filter(({ name }) => !exported.some((one) => one.name === name))
+    const read = (symbols: Declared[]) => symbols.map((symbol) => declarationOf(checker, symbol))
+    return { exported: read(exported), others: read(others) }
+  } finally {
+    api.close()
+    rmSync(folder, { recursive: true, force: true, maxRetries: 5 })
+  }
+}
+
+function declarationOf(checker: Checker, symbol: Declared): Declaration {
+  const nodes = symbol.declarations.map((handle) => handle.resolve()!)
+  const kind = kindOf(symbol)
+  const comment = nodes[0]!.jsDoc?.at(-1)?.getText() ?? ''
+  return {
+    name: nameOf(nodes[0]!)!.getText(),
+    kind,
+    texts: nodes.map((node) => node.getText().replace(/^(export |declare |readonly )+|;$/g, '')),
+    comment: comment
+      .replace(/^\/\*\*|\*\/$|^\s*\*(?!\/)/gm, '')
+      .replace(/\s+/g, ' ')
+      .trim(),
+    members: kind === 'object' ? membersOf(checker, symbol) : [],
+  }
+}
+
+function kindOf({ flags }: Declared): Declaration['kind'] {
+  if (flags & (SymbolFlags.Function | SymbolFlags.Method)) return 'function'
+  if (flags & (SymbolFlags.Interface | SymbolFlags.Class)) return 'object'
+  return flags & SymbolFlags.TypeAlias ? 'alias' : 'field'
+}
+
+function membersOf(checker: Checker, symbol: Declared): Member[] {
+  return checker.getPropertiesOfType(checker.getDeclaredTypeOfSymbol(symbol)).flatMap((property) => {
+    const [handle] = property.declarations
+    if (handle === undefined || !isOfClient(handle.path)) return []
+    const node = handle.resolve()!
+    if (/^(protected |private |#)/.test(node.getText())) return []
+    // `Pick` turns a method into a property, so ask the declaration what it is.
+    const declared = checker.getSymbolAtLocation(nameOf(node)!) ?? property
+    return {
+      ...declarationOf(checker, declared),
+      owner: nameOf(node.parent)?.getText() ?? '',
+      isOptional: (property.flags & SymbolFlags.Optional) !== 0,
+    }
+  })
+}

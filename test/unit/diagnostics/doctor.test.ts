@@ -1,0 +1,609 @@
+/** Each check of `rotunda doctor`, at its thresholds. */
+import { readdirSync, readFileSync } from 'node:fs'
+import test from 'ava'
+import type {
+  AtomicBlocker,
+  ClientsJson,
+  ConditionJson,
+  MemberJson,
+} from '../../../src/common/cluster-json.js'
+import { exposure } from '../../../src/config/node-config.js'
+import { antiEntropy, hints, tombstoneGc } from '../../../src/diagnostics/background.js'
+import { findingsOf } from '../../../src/diagnostics/checks.js'
+import {
+  addresses,
+  builds,
+  clocks,
+  clusters,
+  duplicateNames,
+  links,
+  refusedNodes,
+} from '../../../src/diagnostics/configuration.js'
+import { expiry } from '../../../src/diagnostics/expiry.js'
+import { away, cutOff, pendingJoins, unableToServe, unknown } from '../../../src/diagnostics/reachability.js'
+import { diskLines } from '../../../src/diagnostics/rebalance.js'
+import {
+  certificates,
+  clientAuthorities,
+  disk,
+  exposure as exposed,
+  freeSpace,
+  memory,
+  openFiles,
+  processor,
+} from '../../../src/diagnostics/resources.js'
+import type { Report, Survey, SurveyedMember } from '../../../src/diagnostics/survey.js'
+import { anchorsOf } from '../../house/rules/documents.js'
+
+const MB = 1_000_000
+const GB = 1_000 * MB
+
+const STORAGE: ConditionJson['storage'] = {
+  ...{ state: 'open', stalledSeconds: 0, tablesDamaged: 0, rowsDamaged: 0, fences: 0 },
+  ...{ freeBytes: 100 * GB, floorBytes: 100 * MB, shrinking: { bytes: 0, seconds: 2_400 } },
+}
+const MEANS = {
+  ...{ openFilesLimit: 16_384, memoryBytes: 100 * MB, memoryLimitBytes: GB, swappedBytes: 0 },
+  cores: 2,
+}
+const WELL: ConditionJson = {
+  ...{ build: '1.0.0', wallMs: 0, reasons: [], knownElsewhere: null, storage: STORAGE, means: MEANS },
+  hints: { bytes: 0, limitBytes: 4 * GB, stillSeconds: 0 },
+  ...{ reapingStillSeconds: 0, comparedSeconds: 10, certificateEndsMs: null },
+}
+
+function member(name: string, more: Partial<MemberJson> = {}): MemberJson {
+  const speaks = { wire: [1, 5], storage: [1, 1] } as const
+  const own = {
+    id: `id-${name}`,
+    name,
+    address: `${name}:7400`,
+    peerAddress: '',
+    zone: '',
+    weight: 1,
+    speaks,
+  }
+  return { ...own, status: 'member', liveness: 'up', incomplete: false, silentSeconds: 0, ...more }
+}
+
+function report(more: Partial<Report> = {}, condition: Partial<ConditionJson> = {}): Report {
+  return {
+    ...{ misses: [], pendingHints: 0, tombstones: 0, reapingStoppedBy: [], refused: [] },
+    ...{ condition: { ...WELL, ...condition }, clock: { aheadMs: 0, uncertainMs: 1 }, ...more },
+  }
+}
+
+function well(
+  name: string,
+  condition: Partial<ConditionJson> = {},
+  more: Partial<Report> = {},
+): SurveyedMember {
+  return { ...member(name), report: report(more, condition) }
+}
+
+function survey(asked: SurveyedMember, ...others: readonly SurveyedMember[]): Survey {
+  return { asked: asked.name, members: [{ ...asked, liveness: 'self' }, ...others] }
+}
+
+const stored = (storage: Partial<ConditionJson['storage']>) =>
+  survey(well('n1', { storage: { ...STORAGE, ...storage } }))
+const problems = (found: readonly { readonly problem: string }[]) => found.map(({ problem }) => problem)
+
+test('where all is well nothing is found', (t) => {
+  t.deepEqual(findingsOf(survey(well('n1'), well('n2'), well('n3'))), [])
+})
+
+test('atomic keys without a majority are urgent, and a member that never votes is reported before that', (t) => {
+  const at = (name: string, unserved: number, blockers: Record<string, AtomicBlocker['reason']>) => {
+    const named = Object.entries(blockers).map(([name, reason]) => ({ name, reason }))
+    return well(name, { atomic: { floor: 2, unserved, of: 256, blockers: named } })
+  }
+  t.deepEqual(findingsOf(survey(at('n1', 0, {}), well('n2', { atomic: null }))), [])
+  t.like(findingsOf(survey(at('n1', 0, { n3: 'os' }))), [{ urgency: 'soon', members: ['n3'] }])
+  const blockers = { n3: 'away', 'n3/2': 'away', n4: 'refilling', n5: 'removed', n6: 'removed' } as const
+  t.deepEqual(findingsOf(survey(at('n1', 0, {}), at('n2', 64, blockers))), [
+    {
+      urgency: 'now',
+      members: ['n3', 'n4', 'n5', 'n6'],
+      problem:
+        'The atomic keys of 64 of 256 partitions (about 25 % of the keys) cannot be served at n2: n3 is away; n4 is being refilled; n5 and n6 were removed and their partitions are still moving',
+      remedy:
+        'Bring n3 back, or wait for the refill of n4, which needs the other owners, or wait for the rebalancing ("rotunda status" shows its progress)',
+    },
+  ])
+})
+
+const failing = (requests: number, failed: number, more: Partial<ClientsJson> = {}): ClientsJson => ({
+  ...{ kind: 'write', requests, causes: [{ code: 'TIMEOUT', requests: failed }] },
+  ...{ lastFailedSeconds: 0, servedSince: 0, ...more },
+})
+const urgencies = (seen: Survey) => findingsOf(seen).map(({ urgency, members }) => `${urgency} ${members}`)
+
+test('failures at clients are urgent while they last, and a few among many are none', (t) => {
+  const of = (clients: ClientsJson) => urgencies(survey(well('n1'), well('n2', { clients: [clients] })))
+  t.deepEqual(of(failing(1, 1)), ['now n2'])
+  t.deepEqual(of(failing(300, 3)), ['now n2'])
+  t.deepEqual(of(failing(301, 3)), [])
+  t.deepEqual(of(failing(10, 2)), [])
+  t.deepEqual(of(failing(50, 40, { lastFailedSeconds: 30 })), ['now n2'])
+  t.deepEqual(of(failing(50, 40, { lastFailedSeconds: 9, servedSince: 10 })), ['now n2'])
+  t.deepEqual(of(failing(50, 40, { lastFailedSeconds: 10, servedSince: 10 })), ['later n2'])
+})
+
+test('the failures of a member are summed over its processes, by cause', (t) => {
+  const full = failing(9, 9, { causes: [{ code: 'STORAGE_FULL', requests: 9 }] })
+  const found = findingsOf(
+    survey(well('n1', { clients: [failing(8, 4)] }), {
+      ...well('n1/2', { clients: [full] }),
+      address: 'n1:7400',
+    }),
+  ).filter(({ urgency }) => urgency === 'now')
+  t.deepEqual(problems(found), [
+    '13 of 17 writes at n1 failed in the last minute: 9 refused for full disks (STORAGE_FULL), 4 timed out (TIMEOUT)',
+  ])
+  t.regex(found[0]!.remedy, /^Make room/)
+})
+
+test('a caller that floods is named once, with its members', (t) => {
+  const flood = (caller: string, refused: number, lastRefusedSeconds: number) => {
+    return { caller, refused, underWay: refused / 10, lastRefusedSeconds }
+  }
+  const n1 = well('n1', { floods: [flood('address 10.0.0.7', 400, 30), flood('token noisy', 3_000, 0)] })
+  const found = findingsOf(survey(n1, well('n2', { floods: [flood('token noisy', 5_000, 20)] }), well('n3')))
+  t.like(found, [
+    { urgency: 'now', problem: 'token noisy floods n1 and n2: up to 500 requests at a time, 8000 refused' },
+    { urgency: 'later', members: ['n1'] },
+  ])
+})
+
+test('a member that answers only probes is urgent, unless the asked node passes nothing on', (t) => {
+  const unanswered = [{ id: 'id-n3', requests: 10, unanswered: 9 }]
+  t.deepEqual(
+    problems(findingsOf(survey(well('n1', { unanswered }), well('n2', { unanswered }), well('n3')))),
+    ['n3 answers probes, but not requests: 18 of the last 20 from n1 and n2 got no answer'],
+  )
+  const silent = { ...member('n2'), report: undefined }
+  t.deepEqual(urgencies(survey(well('n1'), silent)), ['now n2'])
+  t.deepEqual(urgencies(survey(well('n1', { reasons: ['the node is stopping'] }), silent)), [
+    'now n1',
+    'soon n2',
+  ])
+})
+
+test('a member that keeps starting is named, and three rolling restarts are no alarm', (t) => {
+  const of = (starts: number, crashes: number, lastSeconds = 5) =>
+    urgencies(survey(well('n1', { restarts: [{ id: 'id-n2', starts, crashes, lastSeconds }] }), well('n2')))
+  t.deepEqual([of(3, 0), of(5, 2)], [[], []])
+  t.deepEqual([of(3, 3), of(6, 0), of(3, 3, 600)], [['now n2'], ['now n2'], ['soon n2']])
+})
+
+test('a loss of data is reported once, if any member knows it', (t) => {
+  const losses = [{ id: 'id-n5', name: 'n5', partitions: 26, of: 256, atMs: 0 }]
+  const found = findingsOf(survey(well('n1'), well('n2', { losses }), well('n3', { losses })))
+  t.deepEqual(problems(found), [
+    'Data is lost: the removal of n5 left 26 of 256 partitions (about 10 % of the keys) without any copy, and these keys read as missing since 1970-01-01 00:00:00 UTC',
+  ])
+  t.regex(found[0]!.remedy, /rotunda restore .* rotunda acknowledge-loss n5$/)
+})
+
+test('a backup is overdue by the newest record, and only in a cluster that has had one', (t) => {
+  const HOUR = 3_600_000
+  const at = (hours: number, overdueSeconds = 7_200) =>
+    findingsOf(
+      survey(
+        well('n1', { wallMs: hours * HOUR, lastBackup: { endedMs: 0, overdueSeconds } }),
+        well('n2', { wallMs: hours * HOUR, lastBackup: { endedMs: HOUR, overdueSeconds } }),
+      ),
+    )
+  t.deepEqual(at(3), [])
+  t.deepEqual(problems(at(4)), [
+    'A backup is overdue: the last whole one ended 3 h ago, at 1970-01-01 01:00:00 UTC',
+  ])
+  t.deepEqual(at(4_000, 0), [])
+  t.deepEqual(findingsOf(survey(well('n1', { wallMs: 4_000 * HOUR }), well('n2'))), [])
+})
+
+test('a rebalance names the disks that hold it up', (t) => {
+  const lines = (storage: Partial<ConditionJson['storage']>) => diskLines(stored(storage)).join()
+  t.is(lines({}), '')
+  t.regex(lines({ stalledSeconds: 12 }), /^the disk of n1 has not finished a write for 12 s/)
+  t.regex(lines({ freeBytes: 0 }), /^the disk of n1 is full/)
+  t.regex(lines({ state: 'fenced' }), /^the disk of n1 takes no writes/)
+})
+
+test('expired values that wait are told once, with their growth and the time until the fullest disk is full', (t) => {
+  const none = { keys: 0, bytes: 0, waitsFor: [], leftOut: [], growthBytesPerHour: 0 }
+  const n4 = { name: 'n4', reason: 'away' } as const
+  const waiting = { ...none, keys: 500, bytes: GB, waitsFor: [n4], growthBytesPerHour: GB }
+  const small = { ...STORAGE, freeBytes: 9.1 * GB }
+  const found = expiry(
+    survey(well('n1', { expiry: waiting }), well('n2', { expiry: waiting, storage: small })),
+  )
+  t.deepEqual(problems(found), [
+    'expired values wait for n4 (away): n2 holds about 1.00 GB in 500 keys, growing by 1.00 GB an hour; the disk of n2 is full in about 9 h',
+  ])
+  t.is(found[0]?.urgency, 'soon')
+  const partial = { ...none, leftOut: [n4], growthBytesPerHour: 100 * MB }
+  const [without] = expiry(survey(well('n1', { expiry: partial }, { tombstones: 7 })))
+  t.regex(without!.problem, /^expired values are removed without n4 .* 7 keys .* full in about 42 days$/)
+  t.is(without?.urgency, 'later')
+  const overdue = (keys: number) => expiry(survey(well('n1', { expiry: { ...none, keys } }))).length
+  t.deepEqual([overdue(999), overdue(1_000)], [0, 1])
+})
+
+test('the most urgent comes first, whatever was looked at first', (t) => {
+  const late = well('n1', { build: '0.9.0', means: { ...MEANS, openFilesLimit: 256 } })
+  const full = well('n2', { storage: { ...STORAGE, freeBytes: 0 } })
+  const time = { basis: 'agreed', isInDoubt: false, hostAheadMs: 9_000 } as const
+  const ahead = well('n3', { time }, { clock: { aheadMs: 9_000, uncertainMs: 1 } })
+  const found = findingsOf(survey(late, full, ahead))
+  t.deepEqual(
+    found.map(({ urgency, members }) => [urgency, members.join()]),
+    [
+      ['now', 'n2'],
+      ['soon', 'n3,n2'],
+      ['later', 'n1'],
+      ['later', 'n1,n2,n3'],
+    ],
+  )
+})
+
+test('a member that nobody reaches is away, for as long as the one says that heard it last', (t) => {
+  const lost = (silentSeconds: number | null) => [member('n3', { liveness: 'down', silentSeconds })]
+  const gone = { ...member('n3', { liveness: 'down' }), report: undefined }
+  const seen = survey(well('n1', {}, { misses: lost(600) }), well('n2', {}, { misses: lost(300) }), gone)
+  t.deepEqual(problems(away(seen)), ['n3 has been away for 5 min'])
+  t.deepEqual(cutOff(seen), [])
+  t.deepEqual(problems(away(survey(well('n1', {}, { misses: lost(null) }), gone))), [
+    'n3 has been away since before n1 started',
+  ])
+  const frozen = { ...gone, liveness: 'suspected' as const }
+  t.regex(
+    away(survey(well('n1', {}, { misses: lost(9) }), frozen))[0]!.problem,
+    /^n3 has not answered for 9 s/,
+  )
+})
+
+test('two members with one name are told by their ids', (t) => {
+  const old = { ...member('n3', { id: 'id-old', liveness: 'down' }), report: undefined }
+  const misses = [{ ...old, silentSeconds: 300 }]
+  const found = away(survey(well('n1', {}, { misses }), well('n3', {}, { misses }), old))
+  t.deepEqual(problems(found), ['n3 is a member twice, and as one of them it has been away for 5 min'])
+  t.regex(found[0]!.remedy, /: rotunda remove id-old$/)
+  t.deepEqual(duplicateNames(survey(well('n1'), well('n3'), old)), [])
+  const other = { ...well('n3'), id: 'id-other', address: 'other:7400' }
+  const both = duplicateNames(survey(well('n1'), well('n3'), other))
+  t.deepEqual(problems(both), ['Two members are named n3, one of them at other:7400'])
+  t.regex(both[0]!.remedy, /: rotunda leave id-other$/)
+})
+
+test('a process of a member is told apart only while the first one is there, which starts it again', (t) => {
+  const down = (name: string) => member(name, { liveness: 'down', silentSeconds: 300 })
+  const lost = { ...down('n2/2'), report: undefined }
+  const missed = { misses: [down('n2/2')] }
+  const [found, ...others] = away(survey(well('n1', {}, missed), well('n2', {}, missed), lost))
+  t.is(found!.problem, 'n2/2 has been away for 5 min')
+  t.regex(found!.remedy, /^n2 restarts it automatically/)
+  t.deepEqual(others, [])
+  const misses = [down('n2'), down('n2/2')]
+  const first = { ...down('n2'), report: undefined }
+  t.deepEqual(problems(away(survey(well('n1', {}, { misses }), first, lost))), ['n2 has been away for 5 min'])
+  const awaited = { ...member('n2/3', { address: '' }), report: undefined }
+  t.regex(pendingJoins(survey(well('n1'), awaited))[0]!.remedy, /core-ended/)
+})
+
+test('a member that some reach is not away: the pair that is cut off is named, once', (t) => {
+  const seen = survey(well('n1', {}, { misses: [member('n3', { silentSeconds: 5 })] }), well('n2'), {
+    ...well('n3', {}, { misses: [member('n1', { silentSeconds: null })] }),
+    liveness: 'down',
+  })
+  t.deepEqual(away(seen), [])
+  t.deepEqual(problems(cutOff(seen)), ['n1 and n3 do not reach each other, and others reach both'])
+  const justNow = [member('n3', { silentSeconds: 4 })]
+  t.deepEqual(cutOff(survey(well('n1', {}, { misses: justNow }), well('n2'), well('n3'))), [])
+})
+
+test('a machine that has not come yet is not away', (t) => {
+  const seen = survey(well('n1'), { ...member('n4', { address: '', liveness: 'down' }), report: undefined })
+  t.deepEqual(away(seen), [])
+  t.regex(pendingJoins(seen)[0]!.remedy, /--name n4 /)
+})
+
+test('who does not say how it is is not known, and not well', (t) => {
+  const older = { ...member('n2'), report: report({ condition: undefined }) }
+  const oldest = { ...member('n3', { speaks: { wire: [1, 2], storage: [1, 1] } }), report: undefined }
+  const silent = { ...member('n4'), report: undefined }
+  t.deepEqual(problems(unknown(survey(well('n1'), older, oldest, silent))), [
+    'n4 is up, but did not report its condition: its disk, clock and memory are not known',
+    'n2 and n3 run older builds: the state of disk, clock and memory is unknown',
+  ])
+  t.deepEqual(unknown(survey(well('n1'), { ...silent, liveness: 'down' })), [])
+  const vain = unknown(survey({ ...older, name: 'n1' }, oldest, silent))
+  t.deepEqual(problems(vain), [
+    'n1 runs an older build: the state of disks, clocks and memory is unknown for all members',
+  ])
+  t.regex(vain[0]!.remedy, / ask another one: --url http:\/\/n3:7400$/)
+  const secure = { ...silent, tls: true }
+  t.regex(unknown(survey(well('n1'), secure))[0]!.remedy, / --url https:\/\/n4:7400$/)
+})
+
+test('who cannot serve for want of others says so; what its storage lacks is told elsewhere', (t) => {
+  const reasons = ['only 1 of 3 members can be reached, and a quorum needs 2']
+  t.deepEqual(problems(unableToServe(survey(well('n1', { reasons })))), [
+    `n1 cannot serve requests: ${reasons}`,
+  ])
+  const fenced = { ...STORAGE, state: 'fenced' }
+  t.deepEqual(unableToServe(survey(well('n1', { reasons, storage: fenced }))), [])
+})
+
+test('room: full below the floor, near it below twice as much', (t) => {
+  t.regex(freeSpace(stored({ freeBytes: 100 * MB - 1 }))[0]!.problem, /^n1 has no room: 100 MB are free/)
+  t.is(freeSpace(stored({ freeBytes: 100 * MB }))[0]!.urgency, 'soon')
+  t.is(freeSpace(stored({ freeBytes: 200 * MB - 1 })).length, 1)
+  t.deepEqual(freeSpace(stored({ freeBytes: 200 * MB })), [])
+  t.deepEqual(freeSpace(stored({ freeBytes: null })), [])
+})
+
+test('room: a forecast for a day, and none where nothing is known or nothing shrinks', (t) => {
+  const freeBytes = 10 * GB + 100 * MB
+  const inHours = (hours: number) => ({ freeBytes, shrinking: { bytes: 10 * GB, seconds: hours * 3_600 } })
+  t.regex(
+    freeSpace(stored(inHours(23)))[0]!.problem,
+    /^n1 will have no room in about 23 h, .* 10\.1 GB are free$/,
+  )
+  t.deepEqual(freeSpace(stored(inHours(24))), [])
+  t.deepEqual(freeSpace(stored({ freeBytes, shrinking: null })), [])
+  t.deepEqual(freeSpace(stored({ freeBytes, shrinking: { bytes: 0, seconds: 2_400 } })), [])
+})
+
+test('disk: the worst that is seen, alone', (t) => {
+  const bad = { state: 'fenced', stalledSeconds: 4, tablesDamaged: 1, rowsDamaged: 2, fences: 3 }
+  t.deepEqual(problems(disk(stored(bad))), ['n1 writes nothing: its storage is fenced'])
+  t.deepEqual(problems(disk(stored({ ...bad, state: 'open' }))), [
+    "n1's disk has not finished a write for 4 s",
+  ])
+  t.regex(disk(stored({ ...bad, state: 'open', stalledSeconds: 0 }))[0]!.problem, /damaged table/)
+  t.regex(disk(stored({ rowsDamaged: 2 }))[0]!.problem, /damaged rows 2, reopened storage 0$/)
+  t.regex(disk(survey({ ...well('n1'), incomplete: true }))[0]!.problem, /filled again/)
+  // The free-space check reports this instead.
+  t.deepEqual(disk(stored({ state: 'fenced', freeBytes: 0 })), [])
+})
+
+test('clocks: urgent if one is far off, or if its node follows it', (t) => {
+  const rated = (aheadMs: number, basis?: 'agreed' | 'carried' | 'unknown', isInDoubt = false) => {
+    const time = basis ? { basis, isInDoubt, hostAheadMs: aheadMs } : null
+    const wrong = well('n2', { time }, { clock: { aheadMs, uncertainMs: 1 } })
+    const found = clocks(survey(well('n1'), wrong, well('n3')))
+    return found.map(({ urgency, problem }) => `${urgency} ${problem}`).join('\n')
+  }
+  t.regex(rated(5_000, 'agreed'), /^soon .*: it goes by the other clocks/)
+  t.regex(rated(-300_000, 'agreed'), /^now .*: it goes by the other clocks/)
+  t.regex(rated(5_000, 'carried', true), /^soon .*: no majority of the clocks agrees/)
+  t.regex(rated(5_000), /^now .* expire early there$/)
+  t.regex(rated(0, 'unknown', true), /^now n2 cannot tell the time/)
+  t.is(rated(0, 'unknown') + rated(0, 'carried'), '')
+})
+
+test('clocks: told when they are apart for more than a second and what the way may take', (t) => {
+  const at = (name: string, aheadMs: number, uncertainMs: number) =>
+    well(name, {}, { clock: { aheadMs, uncertainMs } })
+  t.deepEqual(clocks(survey(at('n1', 0, 50), at('n2', 1_100, 50), at('n3', -5, 50))), [])
+  t.deepEqual(problems(clocks(survey(at('n1', 0, 50), at('n2', 1_101, 50), at('n3', -5, 50)))), [
+    "n2's clock is 1.11 s ahead of n1's, give or take 0.10 s: values with a TTL expire early there",
+  ])
+  t.deepEqual(problems(clocks(survey(at('n1', 70_000, 5), at('n2', 64_000, 5), at('n3', 70_000, 5)))), [
+    "n2's clock is 6.00 s behind n1's, give or take 0.01 s: values with a TTL expire late there",
+  ])
+  t.like(clocks(survey(at('n1', -9_000, 5), at('n2', 0, 5))), [{ members: ['n1', 'n2'] }])
+  t.deepEqual(clocks(survey(at('n1', 5_000, 5))), [])
+  t.deepEqual(clocks(survey({ ...member('n1'), report: undefined })), [])
+})
+
+test('builds, addresses and strangers', (t) => {
+  t.deepEqual(builds(survey(well('n1'), well('n2'))), [])
+  t.deepEqual(problems(builds(survey(well('n1'), well('n2', { build: '1.1.0' }), well('n3')))), [
+    'Members run different builds: n1 and n3 with 1.0.0; n2 with 1.1.0',
+  ])
+  const twin = { ...well('n2'), address: 'n1:7400' }
+  t.deepEqual(problems(addresses(survey(well('n1'), twin))), [
+    'n1 and n2 tell clients the same address, n1:7400',
+  ])
+  const refused = [{ id: 'x', why: 'no-common-version' as const, reason: 'n9 is too new' }]
+  t.deepEqual(problems(refusedNodes(survey(well('n1', {}, { refused }), well('n2', {}, { refused })))), [
+    'n1 refuses a node: n9 is too new',
+  ])
+})
+
+test('hints: stuck only where everybody is up, near the limit always', (t) => {
+  const held = (stillSeconds: number, bytes = 1) => ({ hints: { bytes, limitBytes: 4 * GB, stillSeconds } })
+  const n1 = (stillSeconds: number) => well('n1', held(stillSeconds), { pendingHints: 7 })
+  t.deepEqual(hints(survey(n1(299))), [])
+  t.regex(hints(survey(n1(300)))[0]!.problem, /none of its 7 hints for 5 min/)
+  t.deepEqual(hints(survey(well('n1', held(300)))), [])
+  const gone = { ...member('n2', { liveness: 'down' }), report: undefined }
+  t.deepEqual(hints(survey(n1(300), gone)), [])
+  t.deepEqual(hints(survey(well('n1', held(0, 2 * GB)), gone)), [])
+  t.is(hints(survey(well('n1', held(0, 2 * GB + 1)), gone)).length, 1)
+})
+
+test('comparisons and deletes: after half an hour, where everybody is up', (t) => {
+  t.deepEqual(antiEntropy(survey(well('n1', { comparedSeconds: 1_799 }))), [])
+  t.is(antiEntropy(survey(well('n1', { comparedSeconds: 1_800 }))).length, 1)
+  const stopped = { tombstones: 3, reapingStoppedBy: [{ name: 'n2', reason: 'silent' as const }] }
+  t.deepEqual(tombstoneGc(survey(well('n1', { reapingStillSeconds: 1_799 }, stopped))), [])
+  t.deepEqual(tombstoneGc(survey(well('n1', { reapingStillSeconds: 1_800 }))), [])
+  const stays = survey(well('n1', { reapingStillSeconds: 1_800, comparedSeconds: 1_800 }, stopped))
+  t.deepEqual(problems(tombstoneGc(stays)), [
+    'tombstone GC on n1 has removed nothing for 30 min: n2 (silent)',
+  ])
+  const gone = { ...member('n2', { liveness: 'down' }), report: undefined }
+  const withGone = { ...stays, members: [...stays.members, gone] }
+  t.deepEqual([...tombstoneGc(withGone), ...antiEntropy(withGone)], [])
+})
+
+test('machines: open files, memory and swap, where the platform tells', (t) => {
+  const given = (means: Partial<typeof MEANS>) => survey(well('n1', { means: { ...MEANS, ...means } }))
+  t.regex(openFiles(given({ openFilesLimit: 1_024 }))[0]!.problem, /1024 files, .* 576 client connections/)
+  t.deepEqual(openFiles(given({})), [])
+  t.deepEqual(memory(given({ memoryBytes: 900 * MB })), [])
+  t.is(memory(given({ memoryBytes: 900 * MB + 1 })).length, 1)
+  t.deepEqual(memory(given({ swappedBytes: 64 * 1024 * 1024 })), [])
+  t.regex(memory(given({ swappedBytes: 300 * MB }))[0]!.problem, /300 MB of its memory in swap/)
+  const missingReports = survey(well('n1', { means: { ...MEANS, openFilesLimit: null, swappedBytes: null } }))
+  t.deepEqual([...openFiles(missingReports), ...memory(missingReports)], [])
+  t.deepEqual(
+    [...openFiles(survey(well('n1', { means: null }))), ...memory(survey(well('n1', { means: null })))],
+    [],
+  )
+})
+
+test('processor cores: a busy member uses more, or needs others beside it', (t) => {
+  const busy = (busyPercent: number | null) => well('n1', { busyPercent })
+  t.deepEqual(
+    [null, 84].flatMap((percent) => processor(survey(busy(percent), well('n2')))),
+    [],
+  )
+  t.deepEqual(problems(processor(survey(busy(85), well('n2')))), [
+    'n1 was busy for 85 % of the last ten minutes, and uses 1 of 2 processor cores',
+  ])
+  const both = processor(survey(well('n1'), well('n1/2', { busyPercent: 90 })))
+  t.deepEqual(
+    both.map(({ members, problem }) => [members, problem]),
+    [[['n1'], 'n1 was busy for 90 % of the last ten minutes, with all processor cores that it may use']],
+  )
+  t.regex(both[0]!.remedy, /Add a node/)
+})
+
+test('links in the clear: whoever keeps them so is named, once', (t) => {
+  const found = links(
+    survey(well('n1', { inTheClear: ['id-n3'] }), well('n2', { inTheClear: ['id-n3'] }), well('n3')),
+  )
+  t.deepEqual(
+    found.map(({ members }) => members),
+    [['n3']],
+  )
+  t.deepEqual(links(survey(well('n1', { inTheClear: [] }), well('n2'))), [])
+})
+
+test('certificates: from two weeks before their end', (t) => {
+  const day = 24 * 3_600_000
+  const ending = (leftMs: number) =>
+    survey(well('n1', { wallMs: 5 * day, certificateEndsMs: 5 * day + leftMs }))
+  t.deepEqual(certificates(ending(14 * day)), [])
+  t.deepEqual(problems(certificates(ending(14 * day - 1))), ["n1's certificate expires in 13 days"])
+  t.deepEqual(problems(certificates(ending(day))), ["n1's certificate expires in 24 h"])
+  t.is(certificates(ending(1))[0]!.urgency, 'soon')
+  t.is(certificates(ending(0))[0]!.urgency, 'now')
+  const ofClients = (leftMs: number) =>
+    clientAuthorities(survey(well('n1', { wallMs: 5 * day, clientAuthoritiesEndMs: 5 * day + leftMs })))
+  t.deepEqual(ofClients(14 * day), [])
+  t.deepEqual(problems(ofClients(3 * day)), ["the authority of n1's clients expires in 3 days"])
+  t.is(ofClients(0)[0]!.urgency, 'now')
+  t.deepEqual(clientAuthorities(survey(well('n1'))), [])
+})
+
+test('who is let in: each sentence once, with all whom it concerns', (t) => {
+  const none = { tls: undefined, requireAuth: false, requireClientCertificate: false }
+  const open = exposure({ ...none, listen: { host: '10.0.0.1', port: 1 } })
+  const demanding = exposure({ ...none, listen: { host: '0.0.0.0', port: 1 }, requireAuth: true })
+  t.deepEqual([open.length, demanding.length], [2, 1])
+  const tls = { certificate: 'c', key: 'k' }
+  const known = { ...none, listen: { host: '10.0.0.1', port: 1 }, tls, requireClientCertificate: true }
+  t.deepEqual(exposure(known), [])
+  t.deepEqual(exposure({ ...none, listen: { host: '127.0.0.1', port: 1 } }), [])
+  const found = exposed(
+    survey(well('n1', { exposure: open }), well('n2', { exposure: demanding }), well('n3')),
+  )
+  t.deepEqual(
+    found.map(({ members }) => members),
+    [['n1'], ['n1', 'n2']],
+  )
+})
+
+test('a node that two clusters know says which, and what to do', (t) => {
+  const knownElsewhere =
+    'n7 knows this node, and there are two clusters. Stop the wrong one, and start it anew'
+  t.like(clusters(survey(well('n1', { knownElsewhere })))[0], {
+    problem: 'another cluster has n1 as a member: n7 knows this node, and there are two clusters',
+    remedy: 'Stop the wrong one, and start it anew',
+  })
+})
+
+test('the pages that it names have what it says', (t) => {
+  const root = new URL('../../../../', import.meta.url)
+  const folder = new URL('src/diagnostics/', root)
+  const code = readdirSync(folder).map((file) => readFileSync(new URL(file, folder), 'utf8'))
+  const named = code.flatMap((text) => [...text.matchAll(/(docs\/[a-z-]+\.md)#([a-z-]+)/g)])
+  t.true(named.length > 3)
+  for (const [place, page, anchor] of named)
+    t.true(anchorsOf(readFileSync(new URL(page!, root), 'utf8')).has(anchor!), place)
+})
+
+test('what the processes of a member share is told once, of the member', (t) => {
+  const late = { means: { ...MEANS, openFilesLimit: 256, memoryBytes: 500 * MB } }
+  const two = survey(well('n1', late), well('n1/2', late), well('n2'))
+  t.deepEqual(
+    openFiles(two).map(({ members }) => members),
+    [['n1']],
+  )
+  t.deepEqual(problems(memory(two)), ['n1 takes 1.00 GB of memory, and may have 1.00 GB'])
+  const full = { storage: { ...STORAGE, freeBytes: 150 * MB } }
+  const fuller = { storage: { ...STORAGE, freeBytes: 50 * MB } }
+  t.regex(
+    problems(freeSpace(survey(well('n1', full), well('n1/2', fuller)))).join('\n'),
+    /^n1\/2 has no room[^\n]*$/,
+  )
+  const ahead = (aheadMs: number, uncertainMs: number) => ({ clock: { aheadMs, uncertainMs } })
+  const hurried = survey(
+    well('n1', {}, ahead(5_000, 90)),
+    well('n1/2', {}, ahead(5_000, 1)),
+    well('n2'),
+    well('n3'),
+  )
+  t.deepEqual(problems(clocks(hurried)), [
+    "n1's clock is 5.00 s ahead of n3's, give or take 0.01 s: values with a TTL expire early there",
+  ])
+})
+
+/** The members in `here` reach each other, and none of `gone`. */
+function without(
+  here: readonly string[],
+  gone: readonly string[],
+  condition: Partial<ConditionJson> = {},
+  more: Partial<Report> = {},
+): Survey {
+  const misses = gone.map((name) => ({ ...member(name, { liveness: 'down' }), report: undefined }))
+  const [asked, ...others] = here.map((name) => well(name, condition, { misses, ...more }))
+  return survey(asked!, ...others, ...misses)
+}
+
+test('with several members or half of them away, the network comes first and no finding suggests removal', (t) => {
+  const troubled = { reasons: ['too few'], hints: { bytes: 3 * GB, limitBytes: 4 * GB, stillSeconds: 0 } }
+  for (const [here, gone] of [
+    ['a', 'bc'],
+    ['ab', 'cde'],
+    ['abc', 'de'],
+    ['a', 'b'],
+  ] as const) {
+    const found = findingsOf(without([...here], [...gone], troubled))
+    t.regex(found[0]!.problem, /^The network may be split/)
+    t.deepEqual(found[0]!.members, [...gone])
+    t.notRegex(JSON.stringify(found), /remove|replace/)
+  }
+  const [one, ...others] = findingsOf(without(['n1', 'n2'], ['n3']))
+  t.regex(one!.remedy, /gone for good\? Only then: .*rotunda remove n3$/)
+  t.deepEqual(others, [])
+})
+
+test('advice to restart a member says to wait while another one is away', (t) => {
+  const few = { means: { ...MEANS, openFilesLimit: 256 } }
+  t.regex(findingsOf(without(['n1', 'n2'], ['n3'], few)).at(-1)!.remedy, /stop no member while n3 is away/)
+  t.notRegex(findingsOf(without(['n1', 'n2'], [], few)).at(-1)!.remedy, /stop no member/)
+})
+
+test('a member with another secret is told once, and not as away', (t) => {
+  const refused = [
+    { id: 'id-n3', why: 'other-secret' as const, reason: 'n1 refuses n3: their secrets differ' },
+  ]
+  t.deepEqual(problems(findingsOf(without(['n1', 'n2'], ['n3'], {}, { refused }))), [refused[0]!.reason])
+})

@@ -1,0 +1,54 @@
+import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import test, { type ExecutionContext } from 'ava'
+import { limits } from '../../../src/common/limits.js'
+import { Output } from '../../../src/io/output.js'
+
+const gap = (lines: number): string => `${lines} lost\n`
+
+function output(t: ExecutionContext, path: string): Output {
+  const fd = openSync(path, 'a')
+  t.teardown(() => closeSync(fd))
+  return new Output({ fd, gap })
+}
+
+function freshFile(t: ExecutionContext): string {
+  const directory = mkdtempSync(join(tmpdir(), 'rotunda-output-'))
+  t.teardown(() => rmSync(directory, { recursive: true }))
+  return join(directory, 'log')
+}
+
+test('lines arrive whole and in their order, the last one before the call returns', async (t) => {
+  const path = freshFile(t)
+  const out = output(t, path)
+  out.write('one\n')
+  out.write('two\n')
+  await out.emptied(10_000)
+  t.is(readFileSync(path, 'utf8'), 'one\ntwo\n')
+  out.write('three\n')
+  out.writeLast('last\n')
+  t.is(readFileSync(path, 'utf8'), 'one\ntwo\nthree\nlast\n')
+})
+
+test('beyond its bound lines are lost, and the next one says how many', async (t) => {
+  const path = freshFile(t)
+  const out = output(t, path)
+  const long = `${'x'.repeat(limits.outputChars / 4 - 1)}\n`
+  for (let count = 0; count < 7; count++) out.write(long)
+  await out.emptied(10_000)
+  out.write('next\n')
+  await out.emptied(10_000)
+  t.is(readFileSync(path, 'utf8'), `${long.repeat(4)}3 lost\nnext\n`)
+})
+
+const onLinux = process.platform === 'linux' ? test : test.skip
+
+onLinux('a full disk takes nothing, and nobody waits for it', async (t) => {
+  const out = output(t, '/dev/full')
+  out.write('one\n')
+  const begunMs = performance.now()
+  await out.emptied(60_000)
+  out.writeLast('last\n')
+  t.true(performance.now() - begunMs < 30_000)
+})

@@ -1,0 +1,460 @@
+/** An atomic key passes from one coordinator to another: the end of streaks, and forwarded writes that lose their owner. */
+import test from 'ava'
+import { limits } from '../../../../src/common/limits.js'
+import type { RotundaNode } from '../../../../src/node/node.js'
+import type { NodeOptions } from '../../../../src/node/options.js'
+import { atomicBucket } from '../../../../src/protocol/atomic/key-space.js'
+import { endOfBlock } from '../../../../src/protocol/atomic/streak.js'
+import { ANY, type AtomicOperation } from '../../../../src/wire/atomic-operation.js'
+import type { Message } from '../../../../src/wire/messages.js'
+import { SPEAKS } from '../../../../src/wire/versions.js'
+import { partitionOfKey } from '../../../sim/check/final-check.js'
+import type { SimHost } from '../../../sim/host.js'
+import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../scripted-cluster.js'
+
+const KEY = 'counter'
+const GET: AtomicOperation = { kind: 'get' }
+const INCREMENT = { kind: 'increment', by: 1, ttlMs: 0 } as const
+const HOUR_MS = 3_600_000
+const ALL_LEAD = { atomicAllLead: true }
+
+/** One key in a cluster. `a`, `b` and `c` are its owners in their order, and `d` is a fourth member if there is one. */
+class Stage {
+  readonly cluster: ScriptedCluster
+  readonly a: SimHost
+  readonly b: SimHost
+  readonly c: SimHost
+  readonly d: SimHost
+
+  constructor(options: Partial<NodeOptions> = {}, size = 3) {
+    this.cluster = ScriptedCluster.formed(size, options)
+    const { hosts } = this.cluster
+    const { owners, members, partitions } = hosts[0]!.node!.ring()
+    const bucket = Buffer.from(atomicBucket(BUCKET)).toString('latin1')
+    const names = owners[partitionOfKey(bucket, KEY, partitions)]!.map((index) => members[index]!.name)
+    const rank = ({ name }: SimHost) => (names.includes(name) ? names.indexOf(name) : names.length)
+    const cast = hosts.toSorted((one, other) => rank(one) - rank(other))
+    ;[this.a, this.b, this.c, this.d] = cast as [SimHost, SimHost, SimHost, SimHost]
+    // The first write records the use of atomic keys, which changes the floor.
+    this.cluster.ask(this.a, (node, deadlineMs, done) =>
+      node.atomic({ bucket: BUCKET, key: Buffer.from('first'), operation: INCREMENT, deadlineMs }, done),
+    )
+    this.cluster.wait(2_000)
+  }
+
+  /** Sends the request `times` at once. The array fills with the outcomes. */
+  begin(host: SimHost, operation: AtomicOperation = INCREMENT, times = 1): any[] {
+    const outcomes: unknown[] = []
+    const request = { bucket: BUCKET, key: Buffer.from(KEY), operation }
+    host.process!.enter('requests', () => {
+      const deadlineMs = host.clock.monotonicMs() + 10_000
+      for (let sent = 0; sent < times; sent++)
+        (host.node as RotundaNode).atomic({ ...request, deadlineMs }, (outcome) => outcomes.push(outcome))
+    })
+    return outcomes
+  }
+
+  all(host: SimHost, operation: AtomicOperation, times: number): any[] {
+    const outcomes = this.begin(host, operation, times)
+    this.cluster.until('answered', () => outcomes.length === times)
+    return outcomes
+  }
+
+  ask(host: SimHost, operation: AtomicOperation = INCREMENT): any {
+    return this.all(host, operation, 1)[0]
+  }
+
+  value(host: SimHost): string {
+    return Buffer.from(this.ask(host, GET).current.value).toString()
+  }
+
+  /** The phases for which `run` asks other nodes, one entry for each message. */
+  phasesOf(run: () => void): string[] {
+    const phases: string[] = []
+    this.cluster.filter((message) => message.type === 'atomicAsk' && phases.push(message.phase) < 0)
+    run()
+    this.cluster.filter()
+    return phases
+  }
+
+  jumpClocks(ms: number): void {
+    for (const { clock } of this.cluster.hosts) clock.jump(ms)
+    this.cluster.wait(10_000)
+  }
+
+  /** `a` has counted 1, at a ballot far above all clocks. So rivals take the lowest ballot that they may. */
+  countAheadOfTheClocks(): void {
+    this.jumpClocks(HOUR_MS)
+    this.ask(this.a)
+    this.jumpClocks(-HOUR_MS)
+  }
+
+  /** Begins requests, and kills `a` after it has sent or been sent the messages that are `lost`. */
+  killOwner(lost: Message['type'], begin: () => any[], answers = 1): any[] {
+    this.cluster.filter(({ type }, from, to) => type === lost && (from === this.a || to === this.a))
+    const outcomes = begin()
+    this.cluster.wait(100)
+    this.cluster.kill([this.a])
+    this.cluster.until('answered', () => outcomes.length === answers)
+    return outcomes
+  }
+}
+
+const ONE_TRIP = ['accept', 'accept']
+const TWO_TRIPS = ['prepare', 'prepare', ...ONE_TRIP]
+
+const replace = (expects: number, value: string): AtomicOperation => {
+  return {
+    kind: 'put',
+    expects,
+    value: Buffer.from(value),
+    attributes: NO_ATTRIBUTES,
+    ttlMs: 0,
+    name: undefined,
+  }
+}
+
+test('a key that is written again skips the prepare, and a read still asks one other owner', (t) => {
+  const stage = new Stage()
+  const phasesOf = (host: SimHost, operation?: AtomicOperation) =>
+    stage.phasesOf(() => stage.ask(host, operation))
+  t.deepEqual(phasesOf(stage.a), TWO_TRIPS)
+  t.deepEqual(phasesOf(stage.a), ONE_TRIP)
+  t.deepEqual(phasesOf(stage.c), ONE_TRIP)
+  for (const host of [stage.a, stage.c]) t.deepEqual(phasesOf(host, GET), ['read'])
+  t.deepEqual(phasesOf(stage.a, replace(1, 'refused')), ['read'])
+  t.deepEqual(phasesOf(stage.a, replace(stage.ask(stage.a, GET).current.version, '7')), ONE_TRIP)
+  t.is(stage.ask(stage.b).count, 8)
+})
+
+/** Counts without a pause, so that owners are spare. Returns the count. */
+function countQuickly(stage: Stage, times = 40): number {
+  let count = 0
+  for (let done = 0; done < times; done++) {
+    const outcomes = stage.begin(stage.a)
+    for (let ms = 0; ms < 100 && outcomes.length === 0; ms++) stage.cluster.wait(1)
+    count = outcomes[0].count
+  }
+  return count
+}
+
+test('frequent increments ask one other owner, and the spare one gets the state soon after', (t) => {
+  const stage = new Stage({ exchangeEveryMs: 0 })
+  const { cluster, a } = stage
+  const count = countQuickly(stage)
+  t.deepEqual(
+    stage.phasesOf(() => countQuickly(stage, 1)),
+    ['accept'],
+  )
+  cluster.wait(1_000)
+  const accepted: number[] = []
+  cluster.filter((message) => message.type === 'atomicVote' && accepted.push(message.accepted) < 0)
+  const { version, value } = stage.ask(a, GET).current
+  stage.ask(a, GET)
+  t.is(Buffer.from(value).toString(), `${count + 1}`)
+  t.deepEqual(accepted, [version, version], 'each of the others has voted for one read')
+})
+
+test('an increment asks the spare owner within milliseconds if the other is silent, and is not repeated', (t) => {
+  const stage = new Stage()
+  const { cluster, b } = stage
+  const count = countQuickly(stage)
+  const phases = new Set<string>()
+  cluster.filter((message, _, to) => message.type === 'atomicAsk' && phases.add(message.phase) && to === b)
+  t.is(countQuickly(stage, 10), count + 10)
+  t.deepEqual([...phases], ['accept'])
+})
+
+test('a count that the spare owner has missed outlasts the loss of its coordinator', (t) => {
+  const stage = new Stage()
+  countQuickly(stage)
+  stage.cluster.filter(({ type }) => type === 'replicaWrite')
+  const count = countQuickly(stage, 1)
+  stage.cluster.kill([stage.a])
+  t.is(stage.ask(stage.b).count, count + 1)
+})
+
+test('no prepare is skipped while a member runs 0.2.0, nor after a restart or a long rest', (t) => {
+  const stage = new Stage()
+  const { cluster, a, c } = stage
+  const twice = () => [0, 1].map(() => stage.phasesOf(() => stage.ask(a)))
+  const restartWith = (max: number) => {
+    cluster.options = { speaks: { ...SPEAKS, wire: { ...SPEAKS.wire, max } } }
+    cluster.kill([c])
+    cluster.start([c])
+    cluster.settle()
+    cluster.wait(2_000)
+  }
+  stage.ask(a)
+  restartWith(12)
+  t.deepEqual(twice(), [TWO_TRIPS, TWO_TRIPS])
+  restartWith(13)
+  t.deepEqual(twice(), [TWO_TRIPS, ONE_TRIP])
+  cluster.wait(limits.streakMs + 1_000)
+  t.deepEqual(twice(), [TWO_TRIPS, ONE_TRIP])
+})
+
+test('an owner tells a prepare that the whole block of its promise is taken', (t) => {
+  const stage = new Stage(ALL_LEAD)
+  const { version } = stage.ask(stage.a)
+  const told: number[] = []
+  stage.cluster.filter((message) => message.type === 'atomicVote' && told.push(message.promised) < 0)
+  stage.ask(stage.b)
+  t.is(told[0], endOfBlock(version))
+})
+
+test('a rival with a slow clock prepares above the whole streak', (t) => {
+  const stage = new Stage(ALL_LEAD)
+  stage.countAheadOfTheClocks()
+  t.deepEqual(
+    [stage.b, stage.a].map((host) => stage.ask(host).count),
+    [2, 3],
+  )
+})
+
+test('a streak ends with its block of ballots', (t) => {
+  const stage = new Stage(ALL_LEAD)
+  stage.countAheadOfTheClocks()
+  const { version } = stage.all(stage.a, INCREMENT, 1_023).at(-1)
+  t.is(version, endOfBlock(version))
+  t.deepEqual(
+    [stage.b, stage.a].map((host) => stage.ask(host).count),
+    [1_025, 1_026],
+  )
+})
+
+test('a streak ends with a write that got no majority', (t) => {
+  const stage = new Stage()
+  const { cluster, a, b } = stage
+  stage.ask(a)
+  cluster.filter((message, from, to) => {
+    return message.type === 'atomicAsk'
+      ? from === a && message.phase === 'prepare'
+      : message.type === 'atomicVote' && to === a
+  })
+  t.is(stage.ask(a).code, 'TIMEOUT')
+  cluster.filter()
+  // The others have accepted it.
+  t.is(stage.ask(a).count, 3)
+  t.is(stage.value(b), '3')
+})
+
+test('a streak does not bring back a key that was deleted and collected', (t) => {
+  const stage = new Stage(ALL_LEAD)
+  const { version } = stage.ask(stage.a)
+  stage.ask(stage.b, { kind: 'delete', expects: version, name: undefined })
+  stage.cluster.wait(15_000)
+  t.like(stage.ask(stage.a, replace(version, 'back')), { result: 'refused', current: undefined })
+})
+
+test('a streak does not bring back an expired value when the clocks go back', (t) => {
+  const stage = new Stage({ expiryGraceMs: 100, gcAfterMs: 2 * HOUR_MS })
+  stage.ask(stage.a, { ...INCREMENT, ttlMs: HOUR_MS / 2 })
+  stage.jumpClocks(HOUR_MS)
+  stage.cluster.wait(15_000)
+  stage.jumpClocks(-HOUR_MS)
+  t.is(stage.ask(stage.b, GET).current, undefined)
+  t.is(stage.ask(stage.a).count, 1)
+})
+
+for (const lost of ['atomicAsk', 'atomicVote'] as const)
+  test(`a coordinator learns its write's outcome after many writes of a rival (${lost} lost)`, (t) => {
+    const stage = new Stage(ALL_LEAD)
+    const { cluster, a, b } = stage
+    stage.ask(a)
+    cluster.filter(
+      ({ type }, from, to) => (lost === 'atomicAsk' ? from === a || to === a : to === a) && type === lost,
+    )
+    const outcomes = stage.begin(a)
+    cluster.wait(20)
+    for (let writes = 0; writes < limits.atomicNames + 2; writes++) stage.ask(b)
+    cluster.filter()
+    cluster.until('answered', () => outcomes.length > 0)
+    t.is(outcomes[0].count, lost === 'atomicAsk' ? limits.atomicNames + 4 : 2)
+    t.is(stage.value(b), `${limits.atomicNames + 4}`)
+  })
+
+for (const lost of ['forwardAtomic', 'atomicAsk', 'forwardAtomicDone'] as const)
+  for (const forwarder of ['b', 'c', 'd'] as const)
+    test(`increments that ${forwarder} forwarded count once when their owner is killed (${lost} lost)`, (t) => {
+      const stage = new Stage({}, 4)
+      stage.ask(stage.a)
+      const outcomes = stage.killOwner(lost, () => stage.begin(stage[forwarder], INCREMENT, 3), 3)
+      t.deepEqual(outcomes.map(({ count }) => count).sort(), [2, 3, 4])
+      t.is(stage.value(stage.b), '4')
+    })
+
+test('a forwarded replace without a name is told its version when its owner is killed', (t) => {
+  const stage = new Stage()
+  const { version } = stage.ask(stage.a)
+  const [outcome] = stage.killOwner('forwardAtomicDone', () => stage.begin(stage.c, replace(version, 'new')))
+  t.like(outcome, { result: 'written', version: stage.ask(stage.b, GET).current.version })
+})
+
+test('a forwarded set is not applied again, and a take is told its value, when their owner is killed', (t) => {
+  for (const write of [
+    replace(ANY, 'new'),
+    { kind: 'delete', expects: ANY, name: undefined, takes: true } as const,
+  ]) {
+    const stage = new Stage()
+    const { version } = stage.ask(stage.a)
+    const [outcome] = stage.killOwner('forwardAtomicDone', () => stage.begin(stage.c, write))
+    t.is(outcome.version, version + 1)
+    if (write.kind === 'delete') t.is(Buffer.from(outcome.removed.value).toString(), '1')
+  }
+})
+
+test('a forwarded step of a lock is answered when its owner is killed, though no receipt holds its result', (t) => {
+  const stage = new Stage()
+  const label = 'x'.repeat(limits.receiptResultBytes)
+  const step = {
+    kind: 'lock',
+    step: 'acquire',
+    lease: 'one',
+    attempt: '1',
+    label,
+    ttlMs: 30_000,
+    queues: false,
+  } as const
+  const [outcome] = stage.killOwner('forwardAtomicDone', () => stage.begin(stage.c, step))
+  t.like(outcome, { result: 'stepped', current: { version: stage.ask(stage.b, GET).current.version } })
+})
+
+test('an owner that takes seconds to stop gets no forwarded write meanwhile', (t) => {
+  const stage = new Stage()
+  const { cluster, a, c } = stage
+  let forwards = 0
+  // A get without votes keeps it from stopping.
+  cluster.filter(({ type }, from, to) => {
+    if (type === 'forwardAtomic' && to === a) forwards++
+    return type === 'atomicAsk' && from === a
+  })
+  stage.begin(a, GET)
+  a.stop(() => {})
+  cluster.wait(3_000)
+  t.deepEqual([stage.ask(c).count, a.state, forwards], [1, 'stopping', 0])
+})
+
+test('forwarded increments beyond the receipts of their key are in doubt, and count once', (t) => {
+  const stage = new Stage()
+  const times = limits.atomicReceipts + 50
+  const outcomes = stage.killOwner('forwardAtomicDone', () => stage.begin(stage.c, INCREMENT, times), times)
+  t.deepEqual(new Set(outcomes.map(({ code }) => code)), new Set([undefined, 'TIMEOUT']))
+  t.false(outcomes.some(({ begun }) => begun === false))
+  t.is(stage.value(stage.b), `${times}`)
+})
+
+test('a forwarded increment that reaches its owner after it was sent anew counts once', (t) => {
+  const stage = new Stage()
+  const { cluster, a, b, c } = stage
+  stage.ask(a)
+  // The increment waits at its owner behind a get that has no votes.
+  cluster.filter(({ type }, from) => type === 'atomicAsk' && from === a)
+  stage.begin(a, GET)
+  const outcomes = stage.begin(c)
+  cluster.wait(20)
+  cluster.cut([a], [c])
+  cluster.filter(
+    ({ type }, from, to) => (type === 'atomicAsk' && from === a) || (type === 'forwardAtomic' && to === a),
+  )
+  cluster.until('answered', () => outcomes.length > 0)
+  t.is(outcomes[0].count, 2)
+  cluster.filter()
+  cluster.wait(10_000)
+  t.is(stage.value(b), '2')
+})
+
+test('the row of a key keeps only the receipts of writes in flight', (t) => {
+  const stage = new Stage()
+  stage.all(stage.c, INCREMENT, 200)
+  let bytes = 0
+  stage.cluster.filter((message) => {
+    if (message.type === 'atomicAsk') bytes = message.object.length
+    return false
+  })
+  for (let writes = 0; writes < 3; writes++) stage.ask(stage.c)
+  t.true(bytes < 400, `${bytes} bytes`)
+})
+
+for (const max of [12, 13])
+  test(`no increment fails or goes to an owner that stops cleanly (wire ${max})`, (t) => {
+    const stage = new Stage({ speaks: { ...SPEAKS, wire: { ...SPEAKS.wire, max } } })
+    const { cluster, a, b, c } = stage
+    const outcomes: any[][] = []
+    let late = 0
+    for (let ms = 0; ms < 700; ms += 2) {
+      if (ms === 50) a.stop(() => {})
+      if (ms === 70) cluster.filter(({ type }, _, to) => type === 'forwardAtomic' && to === a && ++late < 0)
+      outcomes.push(stage.begin(b), stage.begin(c))
+      cluster.wait(2)
+    }
+    cluster.until('answered', () => outcomes.every(({ length }) => length > 0))
+    t.is(new Set(outcomes.map(([{ count }]) => count).filter(Boolean)).size, outcomes.length)
+    t.deepEqual([late, a.state], [0, 'off'])
+  })
+
+test('a burst of increments shares writes up to a bound, and keeps out neither a reset nor other requests', (t) => {
+  const stage = new Stage()
+  const { cluster, a, c } = stage
+  const beyond = 8
+  const local = stage.begin(a, INCREMENT, limits.keyIncrements + beyond)
+  const reset = stage.begin(a, replace(ANY, '0'))
+  t.deepEqual(
+    local.map(({ code }) => code),
+    Array(beyond).fill('OVERLOADED'),
+  )
+  t.true((a.node as RotundaNode).admits(limits.requestsInFlight, 1))
+  cluster.until('answered', () => reset.length > 0)
+  t.is(local.filter(({ result }) => result === 'counted').length, limits.keyIncrements)
+  t.false((a.node as RotundaNode).admits(limits.requestsInFlight, 1))
+  t.is(stage.all(c, INCREMENT, 5_000).at(-1).count, 5_000)
+})
+
+test('a read that must ask every distant owner waits for them, and writes nothing', (t) => {
+  const cluster = ScriptedCluster.inSites('ab', 60, { n: 2 })
+  const ask = (host: SimHost, operation: AtomicOperation) =>
+    cluster.ask(host, (node, deadlineMs, done) =>
+      node.atomic({ bucket: BUCKET, key: Buffer.from(KEY), operation, deadlineMs }, done),
+    )
+  ask(cluster.hosts[0]!, INCREMENT)
+  cluster.wait(1_000)
+  const phases: string[] = []
+  cluster.filter((message) => message.type === 'atomicAsk' && phases.push(message.phase) < 0)
+  for (const host of cluster.hosts) t.like(ask(host, GET), { result: 'read' })
+  t.deepEqual(phases, ['read', 'read'])
+})
+
+test('a read that accepts the state again makes no watch read again', (t) => {
+  const cluster = ScriptedCluster.formed(3)
+  const host = cluster.hosts[0]!
+  const key = Buffer.from(KEY)
+  const increment = () => {
+    cluster.ask(host, (node, deadlineMs, done) =>
+      node.atomic({ bucket: BUCKET, key, operation: INCREMENT, deadlineMs }, done),
+    )
+    cluster.wait(10_000)
+  }
+  increment()
+  let [prepares, changes] = [0, 0]
+  // No read gets its votes, so each one prepares.
+  cluster.filter((message) => {
+    if (message.type === 'atomicAsk' && message.phase === 'prepare') prepares++
+    return message.type === 'atomicAsk' && message.phase === 'read'
+  })
+  host.process!.enter('watch', () => {
+    const range = { bucket: atomicBucket(BUCKET), prefix: key, exact: true }
+    const pull = () => {
+      if (watch.status === 'error') return
+      for (let event = watch.next(); event; event = watch.next()) if (event.type === 'change') changes++
+    }
+    const watch = host.node!.watch({ ...range, initial: true, cursor: undefined }, pull)
+    pull()
+  })
+  cluster.wait(5_000)
+  increment()
+  t.is(changes, 2)
+  t.true(prepares > 0)
+  prepares = 0
+  cluster.wait(5_000)
+  t.is(prepares, 0)
+})

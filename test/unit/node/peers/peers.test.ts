@@ -1,0 +1,28 @@
+import test from 'ava'
+import { Peers } from '../../../../src/node/peers/peers.js'
+import type { Hello } from '../../../../src/ports/network.js'
+
+test('peers are near whose round trip is not much longer than the shortest', (t) => {
+  const peers = new Peers()
+  const roundTrips = { a: 1, b: 4, c: 21, d: 22 }
+  for (const [nodeId, tookMs] of Object.entries(roundTrips)) {
+    peers.connected({ nodeId, clusterId: 'one' } as Hello, 0)
+    peers.watch((id, detector) => {
+      if (id === nodeId) detector.probed(0, 1_000, 1)
+    })
+    peers.probeAnswered(nodeId, tookMs)
+  }
+  t.deepEqual(peers.near(['a', 'b', 'c']), ['a', 'b'])
+  t.deepEqual(peers.near(['c', 'd']), ['c', 'd'], 'all of them are far away')
+  t.deepEqual(peers.near(['c']), ['c'])
+})
+
+test('a peer that has turned a write away is left alone for a moment, unless all have', (t) => {
+  const peers = new Peers()
+  for (const nodeId of ['a', 'b']) peers.connected({ nodeId, clusterId: 'one' } as Hello, 0)
+  t.deepEqual(peers.willing(['a', 'b'], 0), ['a', 'b'])
+  peers.turnedAway('a', 10)
+  t.deepEqual(peers.willing(['a', 'b'], 20), ['b'])
+  t.deepEqual(peers.willing(['a'], 20), ['a'])
+  t.deepEqual(peers.willing(['a', 'b'], 5_000), ['a', 'b'])
+})

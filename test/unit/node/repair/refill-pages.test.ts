@@ -1,0 +1,80 @@
+import test from 'ava'
+import { ReplicaStatus } from '../../../../src/wire/messages.js'
+import { ScriptedCluster } from '../scripted-cluster.js'
+
+const PARTITIONS = 8
+
+test('a refill passes over the partitions that its node does not hold', (t) => {
+  const cluster = ScriptedCluster.formed(4, { n: 2, partitions: PARTITIONS, transferRate: 1_024_000 })
+  const [wiped, other] = [cluster.hosts[3]!, cluster.hosts[0]!]
+  // Long keys and a rate that keeps pages small, so that a partition takes several pages.
+  const keys = Array.from({ length: 1_600 }, (_, number) => `${number}`.padEnd(1_000, '.'))
+  for (const key of keys) cluster.write(other, 'put', key)
+
+  let [pages, emptyPages] = [0, 0]
+  cluster.filter((message) => {
+    if (message.type !== 'rangeRows' || message.status !== ReplicaStatus.ok) return false
+    // The last partition is always scanned, since its end is the end of the scan.
+    const isLast = message.next.length === 0 || message.next[0]! >= 256 - 256 / PARTITIONS
+    pages++
+    if (message.rows.length === 0 && !isLast) emptyPages++
+    return false
+  })
+  cluster.kill([wiped])
+  wiped.disk.wipe()
+  cluster.start([wiped])
+  cluster.settle()
+
+  t.true(pages > PARTITIONS)
+  // A page is empty only if the peer itself lacks the partition to which it has skipped.
+  t.true(emptyPages <= 3, `${emptyPages} of ${pages} pages were empty`)
+  t.true(keys.every((key, number) => number % 10 !== 0 || cluster.has(wiped, key) === true))
+})
+
+test('a refill gets each row once', (t) => {
+  const cluster = ScriptedCluster.formed(3, { n: 3, partitions: PARTITIONS })
+  const [first, wiped] = [cluster.hosts[0]!, cluster.hosts[2]!]
+  const keys = Array.from({ length: 400 }, (_, number) => `key-${number}`)
+  for (const key of keys) cluster.write(first, 'put', key)
+  cluster.settle()
+  let rows = 0
+  cluster.filter((message) => {
+    if (message.type === 'rangeRows') rows += message.rows.length
+    return false
+  })
+  cluster.kill([wiped])
+  wiped.disk.wipe()
+  cluster.start([wiped])
+  cluster.settle()
+
+  t.is(rows, keys.length)
+  t.true(keys.every((key) => cluster.has(wiped, key) === true))
+})
+
+test('a refill that is interrupted does not fetch its finished partitions again', (t) => {
+  const cluster = ScriptedCluster.formed(3, { n: 3, partitions: PARTITIONS, transferRate: 80_000 })
+  const [first, wiped] = [cluster.hosts[0]!, cluster.hosts[2]!]
+  const keys = Array.from({ length: 200 }, (_, number) => `${number}`.padEnd(1_000, '.'))
+  for (const key of keys) cluster.write(first, 'put', key)
+  cluster.settle()
+  let [rows, most] = [0, 0.75 * keys.length]
+  cluster.filter((message) => {
+    if (message.type !== 'rangeRows') return false
+    if (rows >= most) return true
+    rows += message.rows.length
+    return false
+  })
+  cluster.kill([wiped])
+  wiped.disk.wipe()
+  cluster.start([wiped])
+  cluster.until('most rows have arrived', () => rows >= most)
+  cluster.wait(3_000)
+  t.true(rows < keys.length)
+  most = Number.POSITIVE_INFINITY
+  cluster.kill([wiped])
+  cluster.start([wiped])
+  cluster.settle()
+
+  t.true(rows < 1.3 * keys.length, `${rows} rows were sent`)
+  t.true(keys.every((key) => cluster.has(wiped, key) === true))
+})

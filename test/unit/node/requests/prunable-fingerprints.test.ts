@@ -1,0 +1,50 @@
+import test from 'ava'
+import { limits } from '../../../../src/common/limits.js'
+import { PrunableFingerprints } from '../../../../src/node/requests/prunable-fingerprints.js'
+import type { Membership } from '../../../../src/protocol/membership/membership.js'
+import { WIRE_OF_FINGERPRINTS } from '../../../../src/wire/versions.js'
+
+const AFTER_MS = 60_000
+const WALL_MS = 1_800_000_000_000
+
+/** Three members; those in `away` are not up. */
+function world() {
+  const away = new Set<string>()
+  const membership = { self: 'a', ring: { members: ['a', 'b', 'c'] } } as unknown as Membership
+  const peers = { isUp: (id: string) => !away.has(id) } as ConstructorParameters<
+    typeof PrunableFingerprints
+  >[0]['peers']
+  const versions = { wire: WIRE_OF_FINGERPRINTS }
+  const wireInUse = () => versions.wire
+  return {
+    away,
+    versions,
+    prunable: new PrunableFingerprints({ membership, peers, wireInUse, afterMs: AFTER_MS }),
+  }
+}
+
+test('versions carry nothing before all members know of it', (t) => {
+  const { prunable, versions } = world()
+  versions.wire = WIRE_OF_FINGERPRINTS - 1
+  t.is(prunable.at(WALL_MS), undefined)
+  versions.wire = WIRE_OF_FINGERPRINTS
+  t.is(prunable.at(WALL_MS)?.table.length, limits.prunableBytes)
+})
+
+test('only while all members are there, and have been for a while, old versions are taken to have reached all', (t) => {
+  const { prunable, away } = world()
+  const known = () => prunable.at(WALL_MS)?.beforeMs
+  prunable.tick(0)
+  t.is(known(), 0)
+  prunable.tick(AFTER_MS)
+  t.is(known(), WALL_MS - AFTER_MS)
+  prunable.away()
+  t.is(known(), 0, 'at once when one has gone')
+  away.add('b')
+  prunable.tick(3 * AFTER_MS)
+  away.delete('b')
+  prunable.tick(4 * AFTER_MS)
+  t.is(known(), 0, 'it is back, and may still hand over what it kept')
+  prunable.tick(5 * AFTER_MS)
+  t.is(known(), WALL_MS - AFTER_MS)
+})

@@ -1,0 +1,161 @@
+/** What the requests that wait for one atomic key get. */
+import test from 'ava'
+import { limits } from '../../../../src/common/limits.js'
+import { encodeAttributes } from '../../../../src/kernel/index.js'
+import { type Decision, decide, idOf, type Proposal } from '../../../../src/protocol/atomic/decide.js'
+import { NO_REGISTER, type Register } from '../../../../src/protocol/atomic/register.js'
+import { ABSENT, ANY, type AtomicOperation } from '../../../../src/wire/atomic-operation.js'
+import { NOTHING } from '../state-machines.js'
+
+const GET: AtomicOperation = { kind: 'get' }
+const put = (expects: number, value: string, more = {}): AtomicOperation => {
+  return {
+    kind: 'put',
+    expects,
+    value: Buffer.from(value),
+    attributes: NOTHING,
+    ttlMs: 0,
+    name: undefined,
+    ...more,
+  }
+}
+const add = (by: number, ttlMs = 0): AtomicOperation => ({ kind: 'increment', by, ttlMs })
+
+class Key {
+  register: Register = NO_REGISTER
+  wallMs = 1_000
+  floor = 0
+
+  /** Decides at this ballot, and accepts the result. */
+  at(ballot: number, operations: AtomicOperation[], proposals: Proposal[] = []): Decision {
+    const candidates = operations.map((operation) => ({ operation, id: idOf(operation), proposals }))
+    const decision = decide(this.register, candidates, { ballot, wallMs: this.wallMs, floor: this.floor })
+    this.register = { promised: ballot, accepted: ballot, state: decision.state }
+    return decision
+  }
+
+  /** Writes until the key has forgotten all earlier names. */
+  churn(from: number): void {
+    for (let at = from; at < from + limits.atomicNames; at++)
+      this.at(at, [put(this.register.state!.version, 'x')])
+  }
+}
+
+const results = ({ verdicts }: Decision) =>
+  verdicts.map((one) => (typeof one === 'string' ? one : one.result))
+
+test('one decision has one write, and those that would follow it wait', (t) => {
+  const key = new Key()
+  t.deepEqual(results(key.at(5, [put(ABSENT, 'a'), put(ABSENT, 'b'), GET])), ['written', 'refused', 'read'])
+  const deleting = key.at(6, [{ kind: 'delete', expects: 5, name: undefined }, put(ABSENT, 'c'), add(1)])
+  t.deepEqual(results(deleting), ['written', 'later', 'later'])
+})
+
+test('an unconditional write takes any version, and waits at most one decision for increments', (t) => {
+  const key = new Key()
+  const take: AtomicOperation = { kind: 'delete', expects: ANY, name: undefined, takes: true }
+  t.like(key.at(3, [take]), { verdicts: [{ result: 'refused', forgotten: false }], isChanged: false })
+  t.deepEqual(results(key.at(5, [add(1), put(ANY, '7')])), ['counted', 'later'])
+  t.deepEqual(results(key.at(7, [put(ANY, '7'), add(1)])), ['written', 'later'])
+  const { verdicts, state } = key.at(9, [take, take])
+  t.like(verdicts, [{ version: 9, removed: { version: 7, value: Buffer.from('7') } }, { result: 'refused' }])
+  t.is(state.value, undefined)
+})
+
+test('gets and refusals change nothing, so a read can answer them', (t) => {
+  const key = new Key()
+  key.at(5, [put(ABSENT, 'a')])
+  t.false(key.at(6, [GET, put(ABSENT, 'b'), put(4, 'b'), add(1)]).isChanged)
+})
+
+test('increments get their partial sums under versions of their own', (t) => {
+  const { verdicts, state } = new Key().at(50, [add(2, 500), GET, add(3, 9_000)])
+  t.like(verdicts, [
+    { count: 2, version: 49, expiryMs: 1_500 },
+    { current: undefined },
+    { count: 5, version: 50, expiryMs: 1_500 },
+  ])
+  t.is(Buffer.from(state.value!).toString(), '5')
+})
+
+test('increments wait if no version is left for them', (t) => {
+  const key = new Key()
+  key.at(5, [add(1)])
+  t.deepEqual(results(key.at(7, [add(1), add(1), add(1)])), ['counted', 'counted', 'later'])
+})
+
+test('an increment beyond a safe integer fails alone', (t) => {
+  const { verdicts } = new Key().at(9, [add(Number.MAX_SAFE_INTEGER), add(1), add(-1)])
+  t.like(verdicts, [{ version: 8 }, { why: 'overflow' }, { count: Number.MAX_SAFE_INTEGER - 1, version: 9 }])
+})
+
+test('only a JSON integer can be incremented', (t) => {
+  const msgpack = encodeAttributes({ contentType: 'application/msgpack', contentEncoding: '', meta: [] })
+  const after = (value: string, attributes: Uint8Array = NOTHING) => {
+    const key = new Key()
+    key.at(5, [put(ABSENT, value, { attributes })])
+    const [verdict] = key.at(6, [add(1)]).verdicts
+    return typeof verdict === 'object' && verdict.result === 'counted' ? verdict.count : undefined
+  }
+  t.deepEqual(
+    ['41\n', '-3', '1e2', '2.0'].map((value) => after(value)),
+    [42, -2, 101, 3],
+  )
+  for (const value of ['', '"1"', '1.5', '0x10', '01', '9007199254740992', 'null'])
+    t.is(after(value), undefined, value)
+  t.is(after('1', msgpack), undefined)
+})
+
+test('an expired value is deleted, and a count begins again with a new expiry', (t) => {
+  const key = new Key()
+  key.at(5, [add(7, 100)])
+  key.wallMs = 1_100
+  t.like(key.at(6, [GET]), { isChanged: true, verdicts: [{ current: undefined }] })
+  t.like(key.at(7, [add(1, 50)]).verdicts, [{ count: 1, expiryMs: 1_150 }])
+})
+
+test('a name counts once for one write, and is no repeat of another', (t) => {
+  const key = new Key()
+  const name = Buffer.from('once')
+  key.at(5, [put(ABSENT, 'a', { name })])
+  t.like(key.at(6, [put(ABSENT, 'a', { name }), put(ABSENT, 'b', { name })]), {
+    isChanged: false,
+    verdicts: [{ result: 'written', version: 5 }, { result: 'refused' }],
+  })
+})
+
+test('a refusal says when the key has forgotten whether the write happened', (t) => {
+  const key = new Key()
+  const replace = put(5, 'b', { name: Buffer.from('once') })
+  key.at(5, [put(ABSENT, 'a')])
+  key.at(6, [replace])
+  t.like(key.at(7, [put(5, 'c')]).verdicts, [{ forgotten: false }])
+  key.churn(10)
+  t.like(key.at(99, [replace]).verdicts, [{ result: 'refused', forgotten: true }])
+  const collected = Object.assign(new Key(), { floor: 6 })
+  t.like(collected.at(7, [replace]).verdicts, [{ result: 'refused', forgotten: true }])
+})
+
+test('a tombstone from below the floor does not prove that no later write happened', (t) => {
+  const key = new Key()
+  key.at(5, [put(ABSENT, 'a')])
+  key.at(6, [{ kind: 'delete', expects: 5, name: undefined }])
+  key.floor = 20
+  key.at(21, [put(ABSENT, 'b')])
+  t.like(key.at(22, [put(10, 'c')]).verdicts, [{ result: 'refused', forgotten: true }])
+})
+
+test("a coordinator's own proposal counts once, or is said to be unknown", (t) => {
+  const key = new Key()
+  const proposal = { ballot: 5, result: key.at(5, [add(1)]).verdicts[0] } as Proposal
+  t.like(key.at(6, [add(1)], [proposal]), { isChanged: false, verdicts: [{ count: 1 }] })
+  t.like(key.at(8, [add(1)], [{ ...proposal, ballot: 7 }]).verdicts, [{ count: 2 }])
+  key.churn(10)
+  t.deepEqual(key.at(99, [add(1)], [proposal]).verdicts, ['unknown'])
+})
+
+test('increments wait if the floor has passed the ballot', (t) => {
+  const key = Object.assign(new Key(), { floor: 7 })
+  key.at(5, [add(1)])
+  t.deepEqual(results(key.at(6, [add(1), add(1), add(1)])), ['later', 'later', 'later'])
+})

@@ -1,0 +1,196 @@
+/** The round of an atomic key, with scripted votes. The simulator plays it against real owners. */
+import test from 'ava'
+import { encodeAccepted } from '../../../../src/protocol/atomic/register.js'
+import { AtomicRound, type RoundRequest } from '../../../../src/protocol/atomic/round.js'
+import type { Effect, Input } from '../../../../src/protocol/effects.js'
+import { ABSENT, type AtomicOperation } from '../../../../src/wire/atomic-operation.js'
+import { type AtomicAsk, type AtomicVote, ReplicaStatus } from '../../../../src/wire/messages.js'
+import { KEY, NOTHING, outcome } from '../state-machines.js'
+
+const GET: AtomicOperation = { kind: 'get' }
+const CREATE: AtomicOperation = {
+  kind: 'put',
+  expects: ABSENT,
+  value: Buffer.from('new'),
+  attributes: NOTHING,
+  ttlMs: 0,
+  name: undefined,
+}
+
+/** The fields of a vote whose row has accepted a value at this ballot. */
+function holding(ballot: number, promised = ballot): Partial<AtomicVote> {
+  const state = { version: ballot, value: Buffer.from('old'), attributes: NOTHING, expiryMs: 0, wallMs: 0 }
+  const object = encodeAccepted(ballot, { ...state, names: NOTHING, horizon: 0 })
+  return { promised, accepted: ballot, hasState: true, object }
+}
+
+/** Node a coordinates. Each step returns what was asked, such as `prepare a b c`. */
+class Script {
+  readonly request: RoundRequest
+  readonly all: Effect[] = []
+  readonly first: string
+  nowMs = 0
+  last!: AtomicAsk
+  readonly #round: AtomicRound
+
+  constructor(operation: AtomicOperation, { lists = [['a', 'b', 'c']], down = '', mayPropose = true } = {}) {
+    const holders = [...new Set(lists.flat())]
+    const electorate = { digest: { high: 0, low: 0 }, lists, holders, incomplete: [] }
+    const outlook = {
+      electorate,
+      voters: holders.filter((id) => !down.includes(id)),
+      floor: 2,
+      lateAfterMs: 10,
+      hasStreaks: true,
+    }
+    this.request = { operation, id: undefined, proposals: [], deadlineMs: 5_000 }
+    const context = {
+      self: 'a',
+      outlook: () => outlook,
+      wallMs: () => 0,
+      clockBallot: () => 1,
+      chance: () => 0,
+    }
+    this.#round = new AtomicRound(
+      {
+        id: 1,
+        rowKey: KEY,
+        requests: [this.request],
+        mayPropose,
+        signature: { node: 1, sentMs: 1 },
+        streak: undefined,
+      },
+      context,
+    )
+    this.first = this.#run((out) => this.#round.start(0, out))
+  }
+
+  get outcome(): any {
+    return outcome(this.all)
+  }
+
+  step(input: Input): string {
+    return this.#run((out) => this.#round.step(input, this.nowMs, out))
+  }
+
+  /** These nodes vote in turn. Returns what the last vote caused. */
+  vote(nodes: string, fields: Partial<AtomicVote> = {}): string {
+    const empty = {
+      status: ReplicaStatus.ok,
+      promised: 0,
+      accepted: 0,
+      floor: 0,
+      hasState: false,
+      object: NOTHING,
+    }
+    const message = { type: 'atomicVote', id: 1, step: this.last.step, ...empty, ...fields } as const
+    return [...nodes].map((from) => this.step({ kind: 'answer', from, message })).at(-1)!
+  }
+
+  #run(step: (out: never[]) => void): string {
+    const out: Effect[] = []
+    step(out as never[])
+    this.all.push(...out)
+    const asks = out.filter((effect) => effect.kind === 'send')
+    if (asks.length === 0) return ''
+    this.last = asks[0]!.message as AtomicAsk
+    return [this.last.phase, ...asks.map(({ to }) => to)].join(' ')
+  }
+}
+
+test('a get of a settled key asks one other owner, and writes nothing', (t) => {
+  const script = new Script(GET)
+  t.is(script.first, 'read a')
+  t.is(script.vote('a', holding(7)), 'read b')
+  t.is(script.last.known, 7)
+  t.is(script.vote('b', { ...holding(7), object: NOTHING }), '')
+  t.like(script.outcome.verdicts, [{ current: { version: 7 } }])
+})
+
+test('a read goes on to the third owner, and shows what a majority has', (t) => {
+  const script = new Script(GET)
+  script.vote('a', holding(9))
+  t.is(script.vote('b', holding(7)), 'read c')
+  script.vote('c', holding(7))
+  t.like(script.outcome.verdicts, [{ current: { version: 7 } }])
+})
+
+test('a promise beyond the state makes a get run a round', (t) => {
+  const script = new Script(GET)
+  script.vote('a', holding(7, 8))
+  t.is(script.vote('bc', holding(7, 8)), 'prepare a b c')
+  t.true(script.last.ballot > 8)
+})
+
+test('an owner that does not lead the key only reads', (t) => {
+  const script = new Script(CREATE, { mayPropose: false })
+  t.is(script.vote('a'), '')
+  t.deepEqual(script.outcome, { status: 'unsettled' })
+})
+
+test('a refusal waits until a majority has accepted the state behind it', (t) => {
+  const script = new Script(CREATE)
+  script.vote('a')
+  script.vote('a')
+  t.is(script.vote('b', holding(2)), 'accept a b c')
+  t.is(script.outcome, undefined)
+  script.vote('ab')
+  t.like(script.outcome.verdicts, [{ result: 'refused' }])
+  t.deepEqual(script.request.proposals, [])
+})
+
+test('a ballot that an owner has promised already, or that is below its floor, is not used', (t) => {
+  for (const field of ['promised', 'floor']) {
+    const script = new Script(CREATE)
+    script.vote('a')
+    const { ballot } = script.last
+    script.vote('a')
+    t.is(script.vote('bc', { [field]: ballot }), 'read a')
+    script.vote('a')
+    t.true(script.last.ballot > ballot)
+  }
+})
+
+test('a moving partition needs a majority in each list', (t) => {
+  const script = new Script(CREATE, {
+    lists: [
+      ['a', 'b', 'c'],
+      ['c', 'd', 'e'],
+    ],
+  })
+  script.vote('a')
+  t.is(script.vote('abc'), '')
+  t.is(script.vote('d'), 'accept a b c d e')
+})
+
+test('a vote of an earlier phase does not count', (t) => {
+  const script = new Script(CREATE)
+  script.vote('a')
+  const { step } = script.last
+  script.vote('ab')
+  script.vote('a')
+  script.vote('c', { step })
+  t.is(script.outcome, undefined)
+})
+
+test('a write is not proposed after its deadline', (t) => {
+  const script = new Script(CREATE)
+  script.vote('a')
+  script.nowMs = 5_000
+  t.is(script.vote('ab'), '')
+  t.like(script.outcome, { code: 'TIMEOUT' })
+  t.deepEqual(script.request.proposals, [])
+})
+
+test('without a majority nothing is asked', (t) => {
+  const script = new Script(CREATE, { down: 'bc' })
+  t.is(script.first, '')
+  t.like(script.outcome, { code: 'QUORUM_UNMET', numbers: { needed: 2, got: 1, n: 3 } })
+})
+
+test('the refusal names owners that do not sync their disks', (t) => {
+  const script = new Script(GET)
+  script.vote('a', { status: ReplicaStatus.refused })
+  script.vote('bc', { status: ReplicaStatus.refused })
+  t.regex(script.outcome.message, /and 0 can vote\. A node with --durability os never votes\.$/)
+})

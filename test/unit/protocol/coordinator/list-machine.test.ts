@@ -1,0 +1,72 @@
+import test from 'ava'
+import { limits } from '../../../../src/common/limits.js'
+import { type ListEffect, ListMachine, type ListTask } from '../../../../src/protocol/coordinator/list.js'
+import { type KeyState, ReplicaStatus } from '../../../../src/wire/messages.js'
+import { objectOf } from '../../../model/objects.js'
+
+const NOTHING = new Uint8Array(0)
+const OBJECT = objectOf('x', { value: 'v' })
+
+/** Every member is an owner of every key. `pages`: by member, and `goesOn` names those that have more. */
+function played(pages: Record<string, KeyState[]>, task: Partial<ListTask> = {}, goesOn = '') {
+  const members = Object.keys(pages)
+  const machine = new ListMachine({
+    ...{ id: 1, members, voters: [members], r: 'quorum', partitionOf: () => 0 },
+    ...{ question: { type: 'ping', id: 1 }, reverse: false, limit: 1_000, deadlineMs: 1 },
+    ...task,
+  })
+  const out: ListEffect[] = []
+  for (const [from, keys] of Object.entries(pages)) {
+    const page = { id: 1, status: ReplicaStatus.ok, incomplete: false, state: NOTHING, keys }
+    const message = { type: 'keyPage', ...page, done: !goesOn.includes(from) } as const
+    machine.step({ kind: 'answer', from, message }, out)
+  }
+  return { machine, out }
+}
+
+/** A key for each letter. Capitals stand for deleted keys. */
+function held(letters: string, more: Partial<KeyState> = {}): KeyState[] {
+  return [...letters].map((letter) => ({
+    key: Buffer.from(letter.toLowerCase()),
+    live: letter !== letter.toUpperCase(),
+    digest: new Uint8Array(16),
+    ...more,
+  }))
+}
+
+function told([effect]: ListEffect[]): string {
+  if (effect?.kind !== 'done' || effect.outcome.status !== 'ok') return `${effect?.kind}`
+  return `${effect.outcome.entries.map(({ key }) => key).join('')}, next ${effect.outcome.next}`
+}
+
+test('keys whose replicas differ are read a few at a time, and all are listed', (t) => {
+  const keys = Array.from({ length: 100 }, (_, key) => Buffer.from(`${1000 + key}`))
+  const page = (at: number) => keys.map((key) => ({ key, live: true, digest: new Uint8Array(16).fill(at) }))
+  const { machine, out } = played({ a: page(0), b: page(1) })
+  for (let effect = out[0]; effect?.kind === 'read-key'; effect = out[0]) {
+    t.true(out.length <= limits.listPageReads)
+    out.shift()
+    machine.keyRead(effect.key, { status: 'ok', object: OBJECT }, out)
+  }
+  t.is(told(out), `${keys.join('')}, next undefined`)
+})
+
+test('a page ends where the shortest unfinished answer does, in both directions', (t) => {
+  t.is(told(played({ x: held('abcd'), y: held('ab') }, {}, 'xy').out), 'ab, next b')
+  t.is(told(played({ x: held('dcba'), y: held('dc') }, { reverse: true }, 'xy').out), 'dc, next c')
+})
+
+test('deleted keys take no room', (t) => {
+  const of = (letters: string) => told(played({ x: held(letters), y: held(letters) }, { limit: 2 }).out)
+  t.is(of('ABcDeFg'), 'ce, next e')
+  t.is(of('ABcDE'), 'c, next undefined')
+})
+
+test('a value is taken from one owner only if the others vouch for it', (t) => {
+  const task = { visible: (stored: Uint8Array) => stored }
+  const x = held('a', { object: OBJECT })
+  t.like(played({ x, y: held('a') }, task).out[0], { outcome: { entries: [{ object: OBJECT }] } })
+  t.is(told(played({ x, y: held('a', { digest: new Uint8Array(16).fill(1) }) }, task).out), 'read-key')
+  t.is(told(played({ x, y: [] }, task).out), 'read-key')
+  t.is(told(played({ x: held('a'), y: held('a') }, task).out), 'read-key', 'no owner has sent it')
+})

@@ -1,0 +1,35 @@
+/** The stored bytes of documents are frozen (docs/internals/storage-format.md#document). */
+import { readFileSync } from 'node:fs'
+import test from 'ava'
+import { decodeDocument, encodeDocument } from '../../../../src/protocol/documents/format.js'
+import { joinDocuments } from '../../../../src/protocol/documents/join.js'
+import { withoutRepeats } from '../../../../src/protocol/documents/names.js'
+import { showDocument } from '../../../../src/protocol/documents/show.js'
+import { goldenReplicas } from '../../../model/golden-documents.js'
+
+const { versions, joined } = JSON.parse(readFileSync('test/vectors/documents.json', 'utf8')) as {
+  versions: { bytes: string; json: string }[]
+  joined: string
+}
+const decoded = versions.map(({ bytes }) => decodeDocument(Buffer.from(bytes, 'hex')))
+const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex')
+
+test('stored versions show their JSON, alone and joined', (t) => {
+  t.deepEqual(
+    decoded.map((document) => `${showDocument(document)}`),
+    versions.map(({ json }) => json),
+  )
+  t.is(`${showDocument(withoutRepeats(decoded.reduce(joinDocuments)))}`, joined)
+})
+
+test('the same changes give the same bytes', (t) => {
+  const frozen = versions.map(({ bytes }) => bytes)
+  t.deepEqual(
+    goldenReplicas(false).map((replica) => hex(replica.versions[0]!.value)),
+    frozen,
+  )
+  t.deepEqual(
+    decoded.map((document) => hex(encodeDocument(document).value)),
+    frozen,
+  )
+})

@@ -1,0 +1,38 @@
+/** When a hint agrees to the removal of expired values. */
+import test from 'ava'
+import { limits } from '../../../../src/common/limits.js'
+import { digestOf, rowObject, touchObject } from '../../../../src/kernel/index.js'
+import { hintAgrees, removalOf } from '../../../../src/protocol/hints/expiry.js'
+import { objectOf, putRow, valuesOf } from '../../../model/objects.js'
+
+const EXPIRY = { expiryMs: 100, newest: false }
+const ENDED = { value: 'ended', expiryMs: 100 }
+const NOTHING = new Uint8Array(0)
+
+function keyOf(object: Uint8Array) {
+  return { rowKey: NOTHING, digest: digestOf(object), expiry: EXPIRY, removal: removalOf(object, EXPIRY) }
+}
+
+test('a hint with the same or an older state agrees', (t) => {
+  const older = objectOf('a', { value: 'ended', expiryMs: 50 })
+  const key = keyOf(objectOf('a', ENDED, { value: 'live', expiryMs: 900 }))
+  t.true(hintAgrees(older, key))
+  t.true(hintAgrees(objectOf('a', ENDED), key))
+  t.true(hintAgrees(key.removal.left, key))
+  t.deepEqual(valuesOf(key.removal.left), ['live'])
+})
+
+test('a hint with a touch or an unknown write objects', (t) => {
+  const row = putRow(NOTHING, 'a', ENDED)
+  const key = keyOf(rowObject(row))
+  t.false(hintAgrees(touchObject(rowObject(row), 0, 101), key))
+  t.false(hintAgrees(rowObject(putRow(row, 'b', ENDED)), key))
+})
+
+test('large live values are not sent, and a hint then has to be equal', (t) => {
+  const object = objectOf('a', ENDED, { value: 'x'.repeat(limits.inlineObjectBytes) })
+  const key = keyOf(object)
+  t.is(key.removal.left.length, 0)
+  t.true(hintAgrees(object, key))
+  t.false(hintAgrees(objectOf('a', ENDED), key))
+})

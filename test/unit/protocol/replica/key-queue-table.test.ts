@@ -1,0 +1,48 @@
+import test from 'ava'
+import { makeRowKey } from '../../../../src/kernel/index.js'
+import { KeyQueueTable } from '../../../../src/protocol/replica/key-queue-table.js'
+import { KeyQueue } from '../../../../src/protocol/replica/key-queues.js'
+
+/** Keys whose row keys fall into one bucket of 4096: they differ from their twelfth bit of hash on, or not in the hash at all. */
+function keysOfOneBucket(count: number): Uint8Array[] {
+  const found: Uint8Array[] = []
+  const first = makeRowKey(Buffer.from('b'), Buffer.from('0'))
+  const bucket = (key: Uint8Array) => ((key[0]! << 8) | key[1]!) & 4095
+  for (let i = 0; found.length < count; i++) {
+    const key = makeRowKey(Buffer.from('b'), Buffer.from(String(i)))
+    if (bucket(key) === bucket(first)) found.push(key)
+  }
+  return found
+}
+
+test('queues whose keys collide are found by key, and can be removed in any order', (t) => {
+  const keys = keysOfOneBucket(5)
+  for (const order of [
+    [0, 1, 2, 3, 4],
+    [4, 3, 2, 1, 0],
+    [2, 0, 4, 1, 3],
+  ]) {
+    const table = new KeyQueueTable<KeyQueue>()
+    const queues = keys.map((key) => new KeyQueue(key))
+    for (const queue of queues) table.add(queue)
+    const left = new Set(queues)
+    for (const index of order) {
+      table.delete(queues[index]!)
+      table.delete(queues[index]!)
+      left.delete(queues[index]!)
+      t.is(table.size, left.size)
+      for (const queue of queues)
+        t.is(table.get(Buffer.from(queue.rowKey)), left.has(queue) ? queue : undefined)
+    }
+  }
+})
+
+test('a removed queue keeps no other queue in memory', (t) => {
+  const [a, b] = keysOfOneBucket(2).map((key) => new KeyQueue(key))
+  const table = new KeyQueueTable<KeyQueue>()
+  table.add(a!)
+  table.add(b!)
+  table.delete(b!)
+  t.is(b!.next, undefined)
+  t.is(table.get(a!.rowKey), a)
+})

@@ -1,0 +1,68 @@
+/** The generator of seeds, and the count of pairs. No seed is played here: `npm run sim -- --pairs` does that. */
+import test from 'ava'
+import { RELEASES } from '../../releases/table.js'
+import { areExcluded, NAMES, type Name, RELEASED_WIRES } from '../../sim/features.js'
+import { PAIRS, PairCounts, tookEffect } from '../../sim/pairs.js'
+import { seedsFrom } from '../../sim/seed-ranges.js'
+import { configure } from '../../sim/swarm.js'
+
+/** As in .ci/run. */
+const CI_SEEDS = [...seedsFrom(1, 240)]
+
+test('the seeds of CI draw each pair of features and faults several times', (t) => {
+  const pairs = new PairCounts()
+  for (const { names, unbudgeted } of CI_SEEDS.map((seed) => configure(seed)))
+    if (!unbudgeted) pairs.add(names)
+  t.deepEqual(pairs.below(3), [])
+})
+
+test('no seed draws what is excluded', (t) => {
+  t.deepEqual(
+    CI_SEEDS.filter((seed) => areExcluded(configure(seed).names)),
+    [],
+  )
+})
+
+test('leaving one fault out changes no other draw', (t) => {
+  for (const seed of CI_SEEDS.filter((one) => configure(one).writes > 0)) {
+    const [all, fewer] = [configure(seed), configure(seed, { without: ['clog'] })]
+    t.deepEqual(fewer.names, new Set([...all.names].filter((name) => name !== 'clog')))
+    t.deepEqual([fewer.nodes, fewer.watchers, fewer.changes], [all.nodes, all.watchers, all.changes])
+  }
+})
+
+test('a name that is asked for comes with what it needs, in a cluster that fits', (t) => {
+  for (const seed of CI_SEEDS) {
+    const config = configure(seed, { only: ['absence', 'kill'] })
+    t.deepEqual(config.names, new Set<Name>(['absence', 'expiry', 'anti-entropy', 'kill']))
+    t.true(config.nodes >= 3 && config.n >= 2 && config.sessions && config.gcEveryMs === 0)
+    t.is(configure(seed, { with: ['memory'] }).durability, 'memory')
+  }
+})
+
+test('old nodes speak the wire of a release that has the features of the seed', (t) => {
+  t.deepEqual(
+    [...RELEASED_WIRES],
+    RELEASES.slice(0, -1).map(({ wire }) => wire),
+  )
+  const wiresWith = (...names: Name[]) => {
+    const wires = CI_SEEDS.map((seed) => configure(seed, { only: ['old-wires', ...names] }).oldWire)
+    return [...new Set(wires)].sort((one, other) => one - other)
+  }
+  t.deepEqual(wiresWith(), [...RELEASED_WIRES])
+  t.deepEqual(wiresWith('watches'), [10, 12, 13])
+})
+
+test('a pair counts only for a run in which both took effect and all checks were on', (t) => {
+  const pairs = new PairCounts()
+  const both = { 'fault kill': 1, 'backups taken': 2 }
+  for (const counts of [
+    { 'fault kill': 3, 'backups taken': 0 },
+    { ...both, 'unbudgeted runs': 1 },
+  ])
+    pairs.add(tookEffect(counts))
+  t.is(pairs.below(1).length, PAIRS.length)
+  pairs.add(tookEffect(both))
+  t.is(pairs.below(1).length, PAIRS.length - 1)
+  t.true(PAIRS.length > 0.85 * ((NAMES.length * (NAMES.length - 1)) / 2))
+})
