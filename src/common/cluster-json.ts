@@ -60,8 +60,20 @@ export interface MemberJson {
   readonly silentSeconds?: number | null
   /** It is rebuilding its rows from the other owners. */
   readonly incomplete: boolean
+  /** Present only while it is incomplete and tells this node of its progress. */
+  readonly refill?: RefillJson
   /** The lowest and highest versions of its build, as last announced. The lowest storage version is the one its directory may hold. */
   readonly speaks?: { readonly wire: readonly [number, number]; readonly storage: readonly [number, number] }
+}
+
+/** An estimate of how far a refill has come. */
+export interface RefillJson {
+  /** From 0 to 1. */
+  readonly done: number
+  /** The bytes of rows that have arrived, as a mean over the last half minute. */
+  readonly bytesPerSecond: number
+  /** Null if the refill has just begun, or stands still. */
+  readonly secondsLeft: number | null
 }
 
 export interface RefusedNode {

@@ -1,12 +1,15 @@
 /** The API lists a multi-core member once for each process. This groups the processes and their partitions by host. */
 
-import type { ClusterJson, MemberJson, RingJson } from '../common/cluster-json.js'
+import type { ClusterJson, MemberJson, RefillJson, RingJson } from '../common/cluster-json.js'
 import { hostName } from '../common/core-names.js'
 import { isUp, processesByHost } from '../diagnostics/members.js'
+import { refillOf } from '../diagnostics/refill.js'
 
 export interface Host extends MemberJson {
   /** One of the host's other processes that is down or not ready, even if the first is healthy. */
   readonly unhealthyProcess?: MemberJson | undefined
+  /** The refill of all its processes together, if it has several. */
+  readonly wholeRefill?: RefillJson | undefined
 }
 
 export interface HostView {
@@ -33,6 +36,7 @@ export function groupByHost(cluster: ClusterJson, ring: RingJson): HostView {
       members: hosts.map(([first, ...further]) => ({
         ...first,
         unhealthyProcess: further.find(isUnhealthy),
+        wholeRefill: refillOf([first, ...further]),
       })),
     },
     ring: {

@@ -3,6 +3,7 @@
 import type { MemberJson } from '../common/cluster-json.js'
 import { bytesText, duration } from '../diagnostics/amounts.js'
 import { copiesByZone, currentMembers, isUp, partitionsOwned } from '../diagnostics/members.js'
+import { refillText } from '../diagnostics/refill.js'
 import type { SurveyedMember as SeenMember } from '../diagnostics/survey.js'
 import type { Snapshot } from './cluster-state.js'
 import { type Child, columnHead, html } from './dom.js'
@@ -36,7 +37,7 @@ export function membersPanel({ cluster, ring }: HostView, look: Snapshot['look']
         onpointerleave: () => choice.point(undefined),
       },
       html('th', { scope: 'row' }, nameOf(member, choice), html('small', {}, place(member, hasZones))),
-      html('td', {}, stateOf(member)),
+      html('td', {}, stateOf(member), refillProgress(member)),
       html(
         'td',
         { class: 'number' },
@@ -104,6 +105,11 @@ function stateOf(member: Host): Child[] {
   if (status === 'joining') return signed('◔', 'busy', 'joining')
   if (status === 'leaving') return signed('◕', 'busy', 'leaving')
   return signed('●', 'well', 'up')
+}
+
+function refillProgress(member: Host): Child[] {
+  const refill = member.wholeRefill ?? member.refill
+  return refill === undefined ? [] : [html('small', {}, refillText(refill))]
 }
 
 function free(said: SeenMember | undefined): string {

@@ -25,6 +25,8 @@ type MemberCheck = (
   member: SurveyedMember,
   condition: ConditionJson,
   report: Report,
+  /** The members that are checked; under `perHost`, the processes of this one. */
+  among: readonly SurveyedMember[],
 ) => Omit<Finding, 'members'> | false | undefined
 
 /** Runs the check on each member that reported its condition. */
@@ -32,7 +34,7 @@ export function perMember(check: MemberCheck): Check {
   return ({ members }) =>
     members.flatMap((member) => {
       const { report } = member
-      const found = report?.condition !== undefined && check(member, report.condition, report)
+      const found = report?.condition !== undefined && check(member, report.condition, report, members)
       return found ? [{ ...found, members: [member.name] }] : []
     })
 }

@@ -7,6 +7,7 @@ import { bytesText, duration } from './amounts.js'
 import { fileBudget } from './file-budget.js'
 import { type Check, type Finding, perHost } from './finding.js'
 import { joinNames, processesByHost } from './members.js'
+import { refillOf, refillText } from './refill.js'
 
 /** Above this share of its limit, the process may be killed at any moment. */
 const MEMORY_FULL = 0.9
@@ -146,7 +147,7 @@ function secondsLeft({ freeBytes, floorBytes, shrinking }: ConditionJson['storag
 }
 
 /** Reports only the first condition that holds, since each also shows up in the later ones. */
-export const disk = perHost(({ name, incomplete }, { storage }, { isOnlyCopy }) => {
+export const disk = perHost(({ name, incomplete }, { storage }, { isOnlyCopy }, processes) => {
   const { state, stalledSeconds, tablesDamaged, rowsDamaged, fences } = storage
   if (state !== 'open')
     // A full disk also fences storage; `freeSpace` reports that.
@@ -177,10 +178,11 @@ export const disk = perHost(({ name, incomplete }, { storage }, { isOnlyCopy }) 
       remedy:
         'Start members that are away: table repair then continues. If it does not with all members up: docs/operations.md#a-lost-disk',
     }
+  const refill = refillOf(processes)
   if (incomplete)
     return {
       urgency: 'soon',
-      problem: `${name} lost rows, and is being filled again from the others`,
+      problem: `${name} lost rows, and is being refilled from the others${refill ? `: ${refillText(refill)}` : ''}`,
       remedy: 'Stop no other member until "rotunda status" does not say rebuilding any more',
     }
   return (

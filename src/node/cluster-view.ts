@@ -7,12 +7,14 @@ import type {
   MemberJson,
   MoveJson,
 } from '../common/cluster-json.js'
+import type { RefillEstimate } from '../wire/standing.js'
 import type { SupportedVersions } from '../wire/versions.js'
 
 /** A JSON type as this build produces it: every field is present, and undefined takes the place of null. */
 type ViewOf<Json> = Json extends null ? undefined : { readonly [Name in keyof Json]-?: ViewOf<Json[Name]> }
 
-export interface MemberView extends ViewOf<Omit<MemberJson, 'replacedBy' | 'speaks'>> {
+export interface MemberView extends ViewOf<Omit<MemberJson, 'replacedBy' | 'refill' | 'speaks'>> {
+  readonly refill?: RefillEstimate | undefined
   readonly replacedBy: string | undefined
   readonly speaks: SupportedVersions
 }

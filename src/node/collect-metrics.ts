@@ -78,7 +78,6 @@ export function measurements(
   out.set('requests_stood_in_total', counts.coordinatedAsFallback)
   out.set('requests_hedged_total', conversations.late)
   out.set('members', running.membership.ring.members.length)
-  out.set('rebuilding', running.membership.own.incomplete ? 1 : 0)
   out.set('rows_to_recover', running.rebuilder.suspectRows)
   out.set('rows_recovered_total', running.rebuilder.rowsRecovered)
   out.set('frames_received_total', counts.framesIn)
@@ -97,6 +96,7 @@ export function measurements(
   out.set('peer_answers_without_value_total', outbox.answersWithoutValue)
   out.set('read_repairs_left_out_total', outbox.repairsLeftOut)
   out.set('gossip_frames_left_out_total', outbox.controlFramesLeftOut)
+  refillMeasurements(running, out)
   transferMeasurements(running, out)
   entropyMeasurements(running, out)
   gcMeasurements(running, out)
@@ -184,6 +184,15 @@ function watchMeasurements(
   out.set('atomic_prepares_skipped_total', atomicKeys.counts.preparesSkipped)
   out.set('atomic_inquiries_total', atomicKeys.counts.inquiries)
   out.set('watch_queued_bytes', watches.memory.bytes)
+}
+
+function refillMeasurements({ membership, refillProgress }: RunningNode, out: Map<Series, number>): void {
+  const { incomplete } = membership.own
+  const refill = refillProgress.of(membership.self)
+  out.set('rebuilding', incomplete ? 1 : 0)
+  out.set('refill_done_ratio', refill?.done ?? (incomplete ? 0 : 1))
+  out.set('refill_bytes_per_second', refill?.bytesPerSecond ?? 0)
+  out.set('refill_seconds_left', refill?.secondsLeft ?? 0)
 }
 
 function transferMeasurements({ transfers, peers }: RunningNode, out: Map<Series, number>): void {

@@ -43,6 +43,7 @@ import { MemberProxy } from './peers/member-proxy.js'
 import { PeerMonitor, Peers } from './peers/peers.js'
 import { Rebalancer } from './rebalance/rebalancer.js'
 import { Rebuilder } from './repair/rebuilder.js'
+import { RefillProgress } from './repair/refill-progress.js'
 import { TableRepair } from './repair/table-repair.js'
 import { DiskStallMonitor } from './replica/disk-stall-monitor.js'
 import { PrunableFingerprints } from './requests/prunable-fingerprints.js'
@@ -89,6 +90,7 @@ export class RunningNode implements NodeServices {
   readonly rollback: RollbackCheck
   readonly prunable: PrunableFingerprints
   readonly rebuilder: Rebuilder
+  readonly refillProgress: RefillProgress
   readonly tableRepair: TableRepair
   readonly hintReplay: HintReplay
   readonly transfers: Rebalancer
@@ -338,6 +340,11 @@ export class RunningNode implements NodeServices {
       },
       started,
     )
+    this.refillProgress = new RefillProgress({
+      ...{ clock, membership, peers, send, wireWith },
+      rebuilder: this.rebuilder,
+      bytesPulled: () => antiEntropy.counts.bytesPulled,
+    })
     this.settling = new Settling({
       membership,
       peers,
@@ -440,6 +447,7 @@ export class RunningNode implements NodeServices {
       adoptions,
       atomicKeys,
       this.rebuilder,
+      this.refillProgress,
       // These two share one rate limit, and hints have priority.
       hintReplay,
       this.transfers,

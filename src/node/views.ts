@@ -130,7 +130,7 @@ function statuses({ state, ring }: Membership): (id: string) => MemberView['stat
 }
 
 function memberView(
-  { membership, peers, nowMs }: RunningNode,
+  { membership, peers, refillProgress, nowMs }: RunningNode,
   id: string,
   status: MemberView['status'],
 ): MemberView {
@@ -148,6 +148,7 @@ function memberView(
     zone,
     weight,
     incomplete,
+    refill: refillProgress.of(id),
     liveness: isSelf ? 'self' : peers.stateOf(id),
     silentSeconds: heardMs === undefined ? undefined : Math.round((nowMs - heardMs) / 1_000),
     status,

@@ -34,7 +34,7 @@ import type { FamilyCodec } from './layout.js'
 import { PROXY_CODEC, type ProxyMessage } from './member-proxy.js'
 import { MEMBERSHIP_CODEC, type MembershipMessage } from './membership.js'
 import { SCAN_CODEC, type ScanMessage } from './scans.js'
-import { STANDING_CODEC, type Standing } from './standing.js'
+import { STANDING_CODEC, type StandingMessage } from './standing.js'
 import { TIME_CODEC, type TimeMessage } from './time.js'
 import { GC_CODEC, type GcMessage } from './tombstone-gc.js'
 import { WATCH_CODEC, type WatchMessage } from './watch.js'
@@ -151,7 +151,7 @@ const CODECS: readonly Codec[] = [
       neverVotes: 140,
     },
   ),
-  family(STANDING_CODEC, { standing: 170 }),
+  family(STANDING_CODEC, { standing: 170, refillProgress: 171 }),
   family(TIME_CODEC, { timeAsk: 190, timeAnswer: 191 }),
 ].flat()
 
@@ -354,7 +354,7 @@ export type Message =
   | EntropyMessage
   | WatchMessage
   | AtomicMessage
-  | Standing
+  | StandingMessage
   | TimeMessage
 
 /** Appends one message with its head. Each peer has one writer for a turn, so bytes are copied only once. */

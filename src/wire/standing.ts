@@ -1,7 +1,8 @@
-/** Message 170 (wire version 13): what the receiver must know of the sender to tell whether it is settled itself. */
-import { familyCodec, flag, text } from './layout.js'
+/** What a node tells its peers of its own state: whether they can be settled, and how far its refill has come. */
+import { WireError } from './bytes.js'
+import { type Field, f64, familyCodec, flag, text, u53 } from './layout.js'
 
-/** Sent on every new connection, and again when it changes. */
+/** Sent on every new connection, and again when it changes. Wire version 13. */
 export interface Standing {
   readonly type: 'standing'
   readonly id: number
@@ -11,4 +12,40 @@ export interface Standing {
   readonly reason: string
 }
 
-export const STANDING_CODEC = familyCodec<Standing>({ standing: { hasHints: flag, reason: text(0xffff) } })
+export interface RefillEstimate {
+  /** From 0 to 1. */
+  readonly done: number
+  readonly bytesPerSecond: number
+  /** Undefined if the refill has just begun, or stands still. */
+  readonly secondsLeft: number | undefined
+}
+
+/** Sent about once a second during a refill. Wire version 14. */
+interface RefillProgressMessage extends RefillEstimate {
+  readonly type: 'refillProgress'
+  readonly id: number
+}
+
+export type StandingMessage = Standing | RefillProgressMessage
+
+const share: Field<number> = {
+  write: f64.write,
+  read(body) {
+    const value = body.f64()
+    if (!(value >= 0 && value <= 1)) throw new WireError('a share is from 0 to 1')
+    return value
+  },
+}
+
+/** Absent if the message ends before it. */
+const secondsLeft: Field<number | undefined> = {
+  write(writer, seconds) {
+    if (seconds !== undefined) writer.u53(seconds)
+  },
+  read: (body) => (body.left === 0 ? undefined : body.u53()),
+}
+
+export const STANDING_CODEC = familyCodec<StandingMessage>({
+  standing: { hasHints: flag, reason: text(0xffff) },
+  refillProgress: { done: share, bytesPerSecond: u53, secondsLeft },
+})

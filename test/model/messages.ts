@@ -406,6 +406,11 @@ export const message = fc.oneof(
   of('adoptionAsk', {}),
   of('neverVotes', {}),
   of('standing', { hasHints: fc.boolean(), reason: fc.string({ maxLength: 40 }) }),
+  of('refillProgress', {
+    done: fc.double({ min: 0, max: 1, noNaN: true }),
+    bytesPerSecond: fc.maxSafeNat(),
+    secondsLeft: fc.option(fc.maxSafeNat(), { nil: undefined }),
+  }),
   ...(['timeAsk', 'timeAnswer'] as const).map((type) =>
     of(type, {
       hostMs: fc.maxSafeNat(),

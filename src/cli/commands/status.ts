@@ -14,6 +14,7 @@ import {
   sharedAddresses,
 } from '../../diagnostics/members.js'
 import { diskLines, moveLines, TransferMeter, type TransferProgress } from '../../diagnostics/rebalance.js'
+import { refillOf, refillText } from '../../diagnostics/refill.js'
 import { chooseUrl } from '../remote/choose-url.js'
 import { ask, json } from '../remote/http.js'
 import { ignoreFault, MemberRoutes, surveyCluster } from '../remote/member-routes.js'
@@ -132,6 +133,7 @@ function statusText(
   const work = [
     copiesByZone(members, ring),
     pendingHints > 0 && `${count(pendingHints, 'hint')} waiting`,
+    ...hosts.flatMap(refillLines),
     ...(cluster.move == null ? [] : moveLines(cluster.move, arrived)),
     transfers > 0 && `${asked?.name ?? 'this node'} has ${cluster.toHandOver ?? 0} to transfer`,
     // Earlier builds do not send this field.
@@ -167,6 +169,11 @@ function statusText(
     ),
   ]
   return lines.join('\n')
+}
+
+function refillLines(cores: readonly [MemberJson, ...MemberJson[]]): string[] {
+  const refill = refillOf(cores)
+  return refill === undefined ? [] : [`${cores[0].name} is being refilled: ${refillText(refill)}`]
 }
 
 /** Removed members stay in the table, so that users see what became of them, but are not counted. */

@@ -105,6 +105,7 @@ export class AntiEntropy implements Service {
     brokenOff: 0,
     keysPulled: 0,
     keysPushed: 0,
+    bytesPulled: 0,
     bytesSent: 0,
     falseAlarms: 0,
   }
@@ -349,6 +350,7 @@ export class AntiEntropy implements Service {
         this.#throttle.send(this.#running.get(id)!, effect)
         return
       case 'merge':
+        this.counts.bytesPulled += effect.rowKey.length + effect.object.length
         this.#deps.perform(effect)
         return
       case 'list-segments':

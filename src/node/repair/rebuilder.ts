@@ -31,6 +31,7 @@ import type { Coordinator } from '../requests/coordinator.js'
 import type { PeerUnavailable, Service } from '../service.js'
 import type { Started } from '../startup.js'
 import type { Durability, Lost, ReopenReport, StorageGuard } from '../storage/index.js'
+import { RefillMeter } from './refill-meter.js'
 
 const ROW_DEADLINE_MS = 5000
 const ROW_RETRY_MS = 5000
@@ -66,6 +67,7 @@ export class Rebuilder implements Service {
   rowsRecovered = 0
   /** What this replica has of each partition. It only matters while the replica is incomplete. */
   readonly copies: OwnCopies
+  readonly meter = new RefillMeter()
   readonly #deps: RebuilderDeps
   /** `revision`: this node's, when the row was first found damaged. */
   readonly #suspects = new Map<string, { readonly rowKey: Uint8Array; readonly revision: number }>()
@@ -258,6 +260,7 @@ export class Rebuilder implements Service {
   }
 
   #perform(effect: RebuildEffect): void {
+    if (effect.kind === 'merge') this.meter.fetched(effect.rowKey, effect.object)
     if (effect.kind === 'progress') this.#saveProgress(effect.bytes)
     else if (effect.kind === 'streamed') this.#compareTrees(effect.sources)
     else if (effect.kind === 'complete') this.#complete()

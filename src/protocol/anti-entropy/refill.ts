@@ -42,6 +42,7 @@ export class TreeRefill {
   readonly #exchanged: readonly Set<string>[]
   /** Partitions of this node that are not covered yet. */
   readonly #left = new Set<number>()
+  readonly #toCover: number
   /** Chunks whose peer may still have something that this node needs. */
   #chunks: readonly Chunk[]
   readonly #running = new Set<Chunk>()
@@ -64,6 +65,7 @@ export class TreeRefill {
       const others = owners[partition]!.filter((owner) => owner !== self && !removed.includes(owner))
       if (list.includes(self) && others.length > 0) this.#left.add(partition)
     })
+    this.#toCover = this.#left.size
     this.#chunks = [...shared].flatMap(([peer, partitions]) =>
       Array.from({ length: chunksOf(partitions) }, (_, chunk) => {
         return { peer, chunk, partitions: chunkOf(partitions, chunk), dueMs: 0, failures: 0 }
@@ -80,6 +82,16 @@ export class TreeRefill {
   /** Every partition of this node is covered: it counts again. */
   get isComplete(): boolean {
     return this.#left.size === 0
+  }
+
+  /** From 0 to 1. A partition that has been exchanged with some of the owners that it needs counts in part. */
+  get shareCovered(): number {
+    let left = 0
+    for (const partition of this.#left) {
+      const others = this.#owners[partition]!.filter((owner) => owner !== this.#self)
+      left += 1 - this.soundOwners(partition) / quorum(others.length)
+    }
+    return 1 - left / Math.max(1, this.#toCover)
   }
 
   /** The number of other owners of a partition that were exchanged with and lacked nothing. */

@@ -15,6 +15,7 @@ import type {
   LossJson,
   MemberJson,
   MoveJson,
+  RefillJson,
   RestartsJson,
   RingJson,
   TimeJson,
@@ -322,9 +323,18 @@ export function keyRequestsIn(families: readonly MetricFamily[]): KeyRequestsJso
 
 const RANGE = { ...listOf(COUNT), minItems: 2, maxItems: 2 }
 
+const REFILL = described(
+  object<keyof RefillJson>({
+    done: { type: 'number', minimum: 0, maximum: 1, description: 'The estimated share that is done.' },
+    bytesPerSecond: described(COUNT, 'Rows that have arrived, as a mean over the last half minute.'),
+    secondsLeft: described(AMOUNT, 'At that rate; null: the refill has just begun, or stands still.'),
+  }),
+  'Only while it is incomplete and tells this node of its progress.',
+)
+
 const MEMBER_SHOWN = new NamedSchema(
   'Member',
-  object<Exclude<keyof MemberJson, 'replacedBy'>>(
+  object<Exclude<keyof MemberJson, 'replacedBy' | 'refill'>>(
     {
       id: TEXT,
       name: TEXT,
@@ -345,7 +355,7 @@ const MEMBER_SHOWN = new NamedSchema(
         description: 'The lowest and the highest version that its build speaks, as it said last.',
       },
     },
-    { replacedBy: { ...TEXT, description: 'The member that replaced it, if any.' } },
+    { replacedBy: { ...TEXT, description: 'The member that replaced it, if any.' }, refill: REFILL },
   ),
 )
 

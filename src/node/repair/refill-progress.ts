@@ -1,0 +1,84 @@
+/**
+ * Tells the peers how far this node's refill has come, and keeps what they tell of theirs, so that any node can show
+ * it. Nothing is saved or passed on: an estimate is out of date within seconds.
+ */
+import type { Clock } from '../../ports/clock.js'
+import type { Membership } from '../../protocol/membership/membership.js'
+import { factsOf } from '../../protocol/membership/state.js'
+import type { Message } from '../../wire/messages.js'
+import type { RefillEstimate } from '../../wire/standing.js'
+import { WIRE_OF_REFILL_PROGRESS } from '../../wire/versions.js'
+import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
+import type { ReopenReport } from '../storage/index.js'
+import type { Rebuilder } from './rebuilder.js'
+
+/** Large clusters tell less often, so that a node sends at most a hundred such messages a second. */
+const TELL_EVERY_MS = 1_000
+const TELL_EVERY_MS_PER_PEER = 10
+/** An estimate is dropped when this many later ones have not come. */
+const MISSED = 5
+
+interface RefillProgressDeps {
+  readonly clock: Pick<Clock, 'monotonicMs'>
+  readonly membership: Pick<Membership, 'self' | 'own' | 'ring' | 'state'>
+  readonly peers: { readonly ids: readonly string[] }
+  readonly rebuilder: Pick<Rebuilder, 'isBusy' | 'copies' | 'refill' | 'meter'>
+  /** A count of the bytes that comparisons have fetched. */
+  bytesPulled(): number
+  send(to: string, message: Message): void
+  wireWith(peer: string): number
+}
+
+export class RefillProgress implements Service {
+  readonly handlers: MessageHandlers = {
+    refillProgress: (from, { done, bytesPerSecond, secondsLeft }) =>
+      this.#note(from, { done, bytesPerSecond, secondsLeft }),
+  }
+  readonly #deps: RefillProgressDeps
+  /** Of this node and of connected peers. */
+  readonly #known = new Map<string, { readonly estimate: RefillEstimate; readonly atMs: number }>()
+  #tellAtMs = 0
+
+  constructor(deps: RefillProgressDeps) {
+    this.#deps = deps
+  }
+
+  /** Undefined if the member is complete, cannot be reached, or runs a build that does not tell. */
+  of(member: string): RefillEstimate | undefined {
+    const { clock, membership } = this.#deps
+    const known = this.#known.get(member)
+    if (known === undefined || factsOf(membership.state, member)?.incomplete !== true) return undefined
+    return clock.monotonicMs() - known.atMs <= MISSED * this.#everyMs ? known.estimate : undefined
+  }
+
+  away({ to }: PeerUnavailable): void {
+    this.#known.delete(to)
+  }
+
+  reopened({ lost }: ReopenReport): void {
+    if (lost !== 'nothing') this.#deps.rebuilder.meter.reset()
+  }
+
+  tick(nowMs: number): void {
+    const { membership, peers, rebuilder, bytesPulled, send, wireWith } = this.#deps
+    const { self, ring, own } = membership
+    const { meter, copies, refill } = rebuilder
+    if (!own.incomplete) meter.reset()
+    if (!rebuilder.isBusy || nowMs < this.#tellAtMs) return
+    this.#tellAtMs = nowMs + this.#everyMs
+    const compared = refill?.shareCovered
+    const estimate = meter.sample(nowMs, { self, ring, copies, compared, bytesPulled: bytesPulled() })
+    this.#note(self, estimate)
+    for (const peer of peers.ids)
+      if (wireWith(peer) >= WIRE_OF_REFILL_PROGRESS)
+        send(peer, { type: 'refillProgress', id: 0, ...estimate })
+  }
+
+  get #everyMs(): number {
+    return Math.max(TELL_EVERY_MS, this.#deps.peers.ids.length * TELL_EVERY_MS_PER_PEER)
+  }
+
+  #note(member: string, estimate: RefillEstimate): void {
+    this.#known.set(member, { estimate, atMs: this.#deps.clock.monotonicMs() })
+  }
+}

@@ -1,0 +1,105 @@
+/** The progress of a refill: its estimate, and what the other members see of it. */
+import test from 'ava'
+import { refillOf, refillText } from '../../../../src/diagnostics/refill.js'
+import { RefillMeter } from '../../../../src/node/repair/refill-meter.js'
+import { OwnCopies } from '../../../../src/protocol/replica/own-copies.js'
+import { Copy } from '../../../../src/wire/scans.js'
+import { SPEAKS } from '../../../../src/wire/versions.js'
+import type { SimHost } from '../../../sim/host.js'
+import { ScriptedCluster } from '../scripted-cluster.js'
+
+/** Node `a` holds two of four partitions, and has nothing of them. */
+function emptyReplica() {
+  const copies = new OwnCopies(Copy.none)
+  copies.resize(4)
+  const ring = { partitions: 4, holders: [['a'], ['b'], ['a'], ['b']] }
+  return { meter: new RefillMeter(), state: { self: 'a', ring, copies, compared: undefined, bytesPulled: 0 } }
+}
+
+test('the estimate counts whole partitions, and the others by their last row', (t) => {
+  const { meter, state } = emptyReplica()
+  t.deepEqual(meter.sample(0, state), { done: 0, bytesPerSecond: 0, secondsLeft: undefined })
+  meter.fetched(Uint8Array.of(0x20, 0), new Uint8Array(9_998))
+  t.deepEqual(meter.sample(10_000, state), { done: 0.237, bytesPerSecond: 1_000, secondsLeft: 33 })
+  state.copies.gained(0, Copy.whole)
+  t.like(meter.sample(20_000, state), { done: 0.475, secondsLeft: 23 })
+  t.like(meter.sample(21_000, { ...state, compared: 0.5 }), { done: 0.975 })
+  t.like(meter.sample(22_000, { ...state, compared: 1 }), { done: 0.999 })
+})
+
+test('a refill that only compares counts from zero', (t) => {
+  const { meter, state } = emptyReplica()
+  meter.sample(0, { ...state, compared: 0 })
+  const estimate = meter.sample(2_000, { ...state, compared: 0.25, bytesPulled: 100 })
+  t.deepEqual(estimate, { done: 0.25, bytesPerSecond: 50, secondsLeft: 6 })
+})
+
+test('the time left is unknown when nothing has arrived for half a minute, or the ring has just changed', (t) => {
+  const { meter, state } = emptyReplica()
+  meter.sample(0, state)
+  state.copies.gained(0, Copy.whole)
+  t.not(meter.sample(5_000, state).secondsLeft, undefined)
+  t.is(meter.sample(31_000, state).secondsLeft, undefined)
+  const ring = { partitions: 4, holders: [['a'], ['b'], ['b'], ['b']] }
+  t.like(meter.sample(32_000, { ...state, ring }), { done: 0.95, secondsLeft: undefined })
+})
+
+test("a member's refill is that of all its processes, and ends with the slowest", (t) => {
+  const refilled = (done: number, secondsLeft: number | null) => {
+    return { incomplete: true, refill: { done, bytesPerSecond: 2e6, secondsLeft } }
+  }
+  const all = refillOf([{ incomplete: false }, refilled(0.2, 600), refilled(0.6, 60)])!
+  t.is(refillText(all), '60% done, 4.00 MB/s, about 10 min left')
+  t.is(
+    refillText(refillOf([refilled(0.29, null), refilled(0.29, 1)])!),
+    '29% done, 4.00 MB/s, time left unknown',
+  )
+  t.is(refillOf([refilled(0.5, 1), { incomplete: true }]), undefined)
+  t.is(refillOf([{ incomplete: false }]), undefined)
+})
+
+/** Empties n3 of a cluster whose transfer rate makes the refill take many seconds. */
+function refilling(olderHost?: number) {
+  const options = { transferRate: 2_000 }
+  const cluster = new ScriptedCluster(3)
+  for (const [at, host] of cluster.hosts.entries()) {
+    const speaks = at === olderHost ? { ...SPEAKS, wire: { min: 2, max: 13 } } : SPEAKS
+    cluster.options = { ...options, speaks }
+    cluster.start([host])
+  }
+  cluster.settle()
+  const [n1, n2, n3] = cluster.hosts as [SimHost, SimHost, SimHost]
+  for (let key = 0; key < 600; key++) cluster.write(n1, 'put', `key ${key}`)
+  cluster.kill([n3])
+  n3.disk.wipe()
+  cluster.start([n3])
+  const seenBy = ({ node }: SimHost) => node!.cluster().members.find(({ name }) => name === 'n3')?.refill
+  return { cluster, n1, n2, n3, seenBy }
+}
+
+test('every member sees a refill advance, with a time left that comes true', (t) => {
+  const { cluster, n1, n3, seenBy } = refilling()
+  cluster.until('a third is done', () => (seenBy(n1)?.done ?? 0) > 0.33)
+  const { done, bytesPerSecond, secondsLeft } = seenBy(n1)!
+  const beganMs = cluster.timeline.nowMs
+  t.deepEqual(seenBy(n3), seenBy(n1))
+  t.is(n3.node!.measurements().get('refill_done_ratio'), done)
+  t.true(bytesPerSecond > 1_000 && bytesPerSecond < 5_000, `${bytesPerSecond} bytes a second`)
+  cluster.settle()
+  const tookSeconds = (cluster.timeline.nowMs - beganMs) / 1_000
+  t.true(
+    secondsLeft! > tookSeconds / 2 && secondsLeft! < tookSeconds * 2,
+    `${secondsLeft} for ${tookSeconds}`,
+  )
+  t.deepEqual(cluster.hosts.map(seenBy), [undefined, undefined, undefined])
+  t.is(n3.node!.measurements().get('refill_done_ratio'), 1)
+})
+
+test('an older build is told no progress, and that of a node that is down is not shown', (t) => {
+  const { cluster, n1, n2, n3, seenBy } = refilling(1)
+  cluster.until('n1 sees progress', () => (seenBy(n1)?.done ?? 0) > 0)
+  t.is(seenBy(n2), undefined)
+  cluster.kill([n3])
+  cluster.wait(1_000)
+  t.is(seenBy(n1), undefined)
+})
