@@ -15,6 +15,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
   ],
   tails: ['tails/main', 'the slowest requests with a slow, returning or dead node'],
   background: ['background/main', 'what handoff, repair and rebalancing cost the clients'],
+  moving: ['moving/main', 'how fast a refill, a join, a leave and hints move rows, beside a plain copy'],
   overload: ['overload/main', 'more clients than the nodes can serve'],
   slow: ['slow/main', 'a thousand slow clients beside normal ones'],
   soak: ['soak/main', 'an hour of load and restarts: errors, and memory that grows'],

@@ -13,7 +13,7 @@ export const SYSTEM_NAMES = ['baseline', 'rotunda'] as const
 export type SystemName = (typeof SYSTEM_NAMES)[number]
 
 const NODES = 3
-const ROTUNDA = '../../../native/rotunda.cjs'
+export const ROTUNDA = entry('../../../native/rotunda.cjs')
 const READY_MS = 30_000
 /** Extra time for each node, because they join one at a time. */
 const READY_MS_EACH = 5_000
@@ -97,6 +97,10 @@ export class Cluster {
     return this.#nodes.map((node) => node.clientPort)
   }
 
+  get peerPorts(): readonly number[] {
+    return this.#ports.peerPorts
+  }
+
   get urls(): string[] {
     return this.clientPorts.map((port) => `http://127.0.0.1:${port}`)
   }
@@ -138,8 +142,17 @@ export class Cluster {
   /** The same, without waiting. */
   launchNode(number: number, wiped = false): void {
     const { clientPorts, peerPorts } = this.#ports
-    if (wiped) rmSync(join(this.directory, `n${number + 1}`), { recursive: true, force: true })
+    if (wiped) this.wipeNode(number)
     this.#nodes[number] = spawnNode(this.#options, number, clientPorts, peerPorts)
+  }
+
+  /** Removes the data of a stopped node. */
+  wipeNode(number: number): void {
+    rmSync(join(this.directory, `n${number + 1}`), { recursive: true, force: true })
+  }
+
+  endOfLog(number: number): string {
+    return readFileSync(this.#nodes[number]!.logFile, 'utf8').slice(-2000)
   }
 
   hasEnded(number: number): boolean {
@@ -229,7 +242,7 @@ function commandOf(
         data,
         ...(options.zones ? ['--zone', options.zones[number]!] : []),
       ]
-      const program = options.build ? resolve(options.build, 'native/rotunda.cjs') : entry(ROTUNDA)
+      const program = options.build ? resolve(options.build, 'native/rotunda.cjs') : ROTUNDA
       return [program, 'start', ...name, ...rest, ...more]
     }
     default: {

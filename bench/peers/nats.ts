@@ -43,6 +43,10 @@ interface Buckets {
   }
 }
 
+interface Nats extends Peer {
+  killNode(number: number): Promise<void>
+}
+
 /** Throws Missing where it is not installed. */
 export function programOfNats(): string {
   return programOf('nats-server', INSTALL)
@@ -55,7 +59,7 @@ export async function natsClient(): Promise<Transport & Buckets> {
 }
 
 /** `syncs`: every write is on the disk before it is acknowledged. By default NATS syncs every two minutes. */
-export async function startNats(name: string, syncs: boolean, plan: PeerPlan): Promise<Peer> {
+export async function startNats(name: string, syncs: boolean, plan: PeerPlan): Promise<Nats> {
   const { directory, ports, told = ports } = plan
   const server = programOfNats()
   const { connect, Kvm } = await natsClient()
@@ -86,6 +90,7 @@ cluster { name: bench, listen: 127.0.0.1:${ports[3 + number]}, advertise: 127.0.
     pids: programs.pids,
     stop: () => programs.stop(),
     pidsOf: (number) => programs.pids.slice(number, number + 1),
+    killNode: (number) => programs.kill(number),
     async leader() {
       const connection = await connect({ servers: `127.0.0.1:${ports[0]}` })
       const { streamInfo } = await (await new Kvm(connection).open('bench')).status()

@@ -56,6 +56,10 @@ export class Programs {
     this.#running.push(launch(program, args, logFile))
   }
 
+  async kill(number: number): Promise<void> {
+    await stop(this.#running[number]!, 'SIGKILL')
+  }
+
   async stop(): Promise<void> {
     await Promise.all(this.#running.map((child) => stop(child)))
   }

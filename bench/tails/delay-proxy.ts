@@ -29,8 +29,11 @@ export class DelayProxy {
     return (await this.#order('crossed')) as Crossed
   }
 
-  close(): void {
+  /** Resolves when its ports are free again. */
+  async close(): Promise<void> {
+    const exited = once(this.#process, 'exit')
     this.#process.disconnect()
+    await exited
   }
 
   async #order(order: ProxyCommand): Promise<unknown> {
