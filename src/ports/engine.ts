@@ -100,6 +100,10 @@ export interface Engine {
   onBroken?(tell: (error: EngineError) => void): void
   /** Called with the reason when compaction fails, and with null when it works again. The engine keeps retrying. */
   onTrouble?(tell: (reason: string | null) => void): void
+  /** Called when the engine has found a damaged table by itself. Scans fail from then on, until `repair`. */
+  onDamage?(tell: (error: EngineError) => void): void
+  /** Reads all that scans may read, and fails with `corrupt` if any of it is damaged. Absent if scans need no such check. */
+  verify?(done: Completion<void>): void
   /** Finishes what is under way, then closes. An engine that was closed can be opened again. */
   close(done: Completion<void>): void
   /** One slot for each key, `undefined` where there is no row. `once`: they will not be asked for again, and need no place in a cache. */

@@ -286,7 +286,7 @@ export class Hints {
     this.#deps.log.error('hint-damaged', { total: this.count.damaged })
   }
 
-  /** Scans only if there may be hints, because a scan makes the engine verify all its tables. */
+  /** Scans only if there may be hints, which saves most starts a scan. */
   #begin(lost: Lost): void {
     const generation = this.#generation
     this.#deps.guard.readSystem(RECORDS.hints, (mark) => {

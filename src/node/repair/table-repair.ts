@@ -150,7 +150,7 @@ export class TableRepair implements Service {
     }
   }
 
-  /** Scanning one row makes the engine look at all its tables. */
+  /** Any scan makes the engine verify the blocks where reads have failed, and all other tables in the background. */
   #search(nowMs: number, rowsDamaged: number): void {
     // The check after startup does not delay one for damage.
     if (this.#hasSearched) this.#searchMs = nowMs + SEARCH_MS

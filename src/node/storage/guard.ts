@@ -140,6 +140,7 @@ export class StorageGuard {
     ports.engine.onBroken?.((error) => {
       if (this.#state === 'open') this.#fence(error)
     })
+    ports.engine.onDamage?.((error) => damage.scan(error, new Uint8Array(0)))
     ports.engine.onTrouble?.((reason) => {
       if (reason === null) log.info('storage-compacts-again')
       else log.warn('storage-not-compacted', { reason })

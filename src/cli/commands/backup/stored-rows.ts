@@ -109,10 +109,11 @@ export class StoredRows {
     }
   }
 
-  /** The first scan finds damaged tables. */
+  /** Rejects if a table is damaged. */
   async #openAndProbe(): Promise<void> {
     const engine = this.#engine
     await toPromise<void>((done) => (engine.openReadOnly ?? engine.open).call(engine, done))
+    if (engine.verify !== undefined) await toPromise<void>((done) => engine.verify!(done))
     await toPromise<ScanResult>((done) =>
       engine.scan({ from: Uint8Array.of(0), maxRows: 1, maxBytes: 1 }, done),
     )

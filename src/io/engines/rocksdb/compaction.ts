@@ -1,7 +1,7 @@
 /**
  * Compacts ranges with many deletions. RocksDB does that itself only after enough new writes. Until then
  * iterators step over each deleted row, even past the end of their range (the binding has no iterator upper bound).
- * Disk space is the job of rocksdb-reclaim.ts.
+ * Disk space is the job of reclaim.ts.
  *
  * Deleted keys are sampled. After many deletions the sample is cut into slices with equal numbers of deletions, and
  * the slices that are small on disk are compacted:

@@ -3,7 +3,7 @@
  *
  * The guard deals with the ways in which it loses data (docs/storage.md lists them): it skips rows of a damaged log,
  * and after a failed write it acknowledges writes that it will lose. This file keeps it from crashing the process: no
- * call reaches it while it is closed (gate.ts), and no iterator reads a damaged table (rocksdb-tables.ts).
+ * call reaches it while it is closed (gate.ts), and no iterator reads a damaged block (scan.ts).
  */
 
 import { readdir } from 'node:fs/promises'
@@ -28,8 +28,9 @@ import { type CompactionDeps, RocksdbCompaction } from './compaction.js'
 import { hasRoomToCompact, type ReclaimDeps, RocksdbReclaim } from './reclaim.js'
 import { walHasGap } from './repair/log.js'
 import { repairTables } from './repair/repair.js'
-import { RocksdbTables } from './repair/tables.js'
+import { RocksdbTables, type VerificationBounds } from './repair/tables.js'
 import { RocksdbRoom } from './room.js'
+import { type Cursor, type ScanDeps, scanVerified } from './scan.js'
 
 const KiB = 1024
 const MiB = 1024 * KiB
@@ -47,6 +48,7 @@ interface RocksdbOptions {
    * RocksDB's own sync is not enough.
    */
   readonly flush?: (path: string) => Promise<void>
+  readonly verification?: Partial<VerificationBounds>
 }
 
 const DEFAULTS: RocksdbOptions & Required<Omit<RocksdbOptions, 'flush'>> = {
@@ -54,6 +56,7 @@ const DEFAULTS: RocksdbOptions & Required<Omit<RocksdbOptions, 'flush'>> = {
   writeBufferBytes: 64 * MiB,
   maxOpenFiles: 4096,
   minFreeBytes: 0,
+  verification: {},
   ...(NEEDS_FLUSH && { flush: flushDrive }),
 }
 
@@ -62,8 +65,6 @@ const ANY_FILE = 'IDENTITY'
 
 /** What a row takes in a table beside its key and value: lengths, sequence number, index and filter. */
 const ROW_OVERHEAD_BYTES = 32
-
-const NO_ROWS: ScanResult = { rows: [], done: false }
 
 /** How much an iterator reads ahead in one visit to the thread pool. */
 const SCAN_AHEAD_BYTES = MiB
@@ -79,16 +80,29 @@ export class RocksdbEngine implements Engine {
   #compaction: RocksdbCompaction | undefined
   #reclaim: RocksdbReclaim | undefined
   #tellTrouble: (reason: string | null) => void = () => {}
+  #tellDamage: (error: EngineError) => void = () => {}
 
   constructor(directory: string, options: RocksdbOptions = {}) {
     this.#directory = directory
     this.#options = { ...DEFAULTS, ...options }
-    this.#tables = new RocksdbTables(directory)
+    this.#tables = new RocksdbTables(
+      { directory, tables: () => this.room.tables, damaged: (error) => this.#tellDamage(error) },
+      this.#options.verification,
+    )
     this.room = new RocksdbRoom(directory, (name) => this.#database?.getProperty(name))
   }
 
   onTrouble(tell: (reason: string | null) => void): void {
     this.#tellTrouble = tell
+  }
+
+  onDamage(tell: (error: EngineError) => void): void {
+    this.#tellDamage = tell
+  }
+
+  /** Verifies all tables at full speed. Fails with `corrupt` if any is damaged, and `repair` then knows them all. */
+  verify(done: Completion<void>): void {
+    this.#gate.run(() => this.#tables.checkWhole(this.room.tables), done)
   }
 
   examine(done: Completion<boolean>): void {
@@ -145,12 +159,17 @@ export class RocksdbEngine implements Engine {
   }
 
   close(done: Completion<void>): void {
-    const database = this.#database
-    this.#database = undefined
+    const database = this.#gate.isOpen ? this.#database : undefined
     this.#compaction?.stop()
     this.#reclaim?.stop()
     if (database === undefined) refuse(done)
-    else this.#gate.shut(() => database.close((error) => done(failure(error))))
+    else
+      this.#gate.shut(() => {
+        // Only now, because scans that are under way need the list of tables.
+        this.#database = undefined
+        this.#tables.stop()
+        database.close((error) => done(failure(error)))
+      })
   }
 
   getMany(
@@ -162,7 +181,7 @@ export class RocksdbEngine implements Engine {
     database?.getMany(keys.map(asBuffer), { fillCache: !once }, (error, values) => {
       this.#gate.leave()
       const failed = failure(error)
-      if (failed?.kind === 'corrupt') this.#tables.doubt()
+      if (failed?.kind === 'corrupt') this.#tables.doubt(keys)
       done(failed, error ? [] : values)
     })
   }
@@ -197,15 +216,21 @@ export class RocksdbEngine implements Engine {
 
   scan(range: ScanRange, done: Completion<ScanResult>): void {
     const database = this.#enter(done)
-    if (database === undefined) return
-    const end: Completion<ScanResult> = (error, result) => {
-      this.#gate.leave()
-      done(error, result)
+    if (database !== undefined) this.#gate.follow(scanVerified(this.#scanDeps(database), range), done)
+  }
+
+  #scanDeps(database: RocksDatabase): ScanDeps {
+    return {
+      verified: this.#tables,
+      tables: () => this.room.tables,
+      cursor: (range) => cursorOf(database, range),
+      areLive: (keys) =>
+        new Promise((resolve) =>
+          database.getMany(keys, { fillCache: false }, (error, values) =>
+            resolve(keys.map((_, index) => !error && values[index] !== undefined)),
+          ),
+        ),
     }
-    toCompletion(this.#tables.checkAll(), (error) => {
-      if (error === undefined) iterate(database, range, end)
-      else end(error, NO_ROWS)
-    })
   }
 
   #compactionDeps(): CompactionDeps {
@@ -230,7 +255,10 @@ export class RocksdbEngine implements Engine {
   /** RocksDB runs these one at a time, and pauses its own compactions meanwhile. */
   async #compact(from: Buffer, to: Buffer): Promise<void> {
     // A compaction reads tables as an iterator does.
-    await this.#tables.checkAll()
+    const { tables } = this.room
+    await this.#tables.checkWhole(
+      tables.filter(({ firstKey, lastKey }) => firstKey.compare(to) <= 0 && lastKey.compare(from) >= 0),
+    )
     await this.#call<void>((database, done) => database.compactRange(from, to, done))
   }
 
@@ -278,7 +306,7 @@ function loaded(directory: string, done: Completion<void>): RocksDatabase | unde
   }
 }
 
-function iterate(database: RocksDatabase, range: ScanRange, done: Completion<ScanResult>): void {
+function cursorOf(database: RocksDatabase, range: ScanRange): Cursor {
   const iterator = database.iterator({
     gte: asBuffer(range.from),
     ...(range.to === undefined ? {} : { lt: asBuffer(range.to) }),
@@ -287,7 +315,10 @@ function iterate(database: RocksDatabase, range: ScanRange, done: Completion<Sca
     fillCache: false,
     highWaterMark: Math.min(range.maxBytes, SCAN_AHEAD_BYTES),
   })
-  collect(iterator, range, (error, result) => iterator.end(() => done(error, result)))
+  return {
+    read: () => toPromise((done) => collect(iterator, range, done)),
+    end: () => new Promise((resolve) => iterator.end(() => resolve())),
+  }
 }
 
 /** Reads up to the range's limits, plus one row to see whether more follow. */

@@ -19,7 +19,10 @@ import { toPromise } from '../gate.js'
 export interface Table {
   readonly number: number
   readonly bytes: number
+  /** Tables of one level do not overlap, except in level 0. */
+  readonly level: number
   readonly firstKey: Buffer
+  readonly lastKey: Buffer
 }
 
 export interface Room {
@@ -52,7 +55,10 @@ export class RocksdbRoom {
     this.#version = undefined
   }
 
-  /** The live tables. While the database is closed, those last seen. */
+  /**
+   * The live tables, by level and then by key. It is the same array until they may have changed. While the database is
+   * closed, those last seen.
+   */
   get tables(): readonly Table[] {
     const version = this.#property('rocksdb.current-super-version-number')
     if (version === undefined || version === this.#version) return this.#tables
@@ -89,14 +95,21 @@ export class RocksdbRoom {
 }
 
 /** A line of `rocksdb.sstables`: ` 17:4096[1 .. 124]['64AB' seq:1, type:1 .. '73CD' seq:124, type:1](0)`. */
-const TABLE_LINE = /^ (\d+):(\d+)\[\d+ \.\. \d+\]\['([0-9A-F]*)'/gm
+const TABLE_LINE = /^ (\d+):(\d+)\[\d+ \.\. \d+\]\['([0-9A-F]*)'[^']*'([0-9A-F]*)'/gm
+/** Each level has a heading, also an empty one. */
+const LEVEL_HEADING = /^--- level /m
 
 function parseTables(text: string): Table[] {
-  return Array.from(text.matchAll(TABLE_LINE), ([, number, bytes, firstKey]) => ({
-    number: Number(number),
-    bytes: Number(bytes),
-    firstKey: Buffer.from(firstKey!, 'hex'),
-  }))
+  const [, ...levels] = text.split(LEVEL_HEADING)
+  return levels.flatMap((lines, level) =>
+    Array.from(lines.matchAll(TABLE_LINE), ([, number, bytes, firstKey, lastKey]) => ({
+      number: Number(number),
+      bytes: Number(bytes),
+      level,
+      firstKey: Buffer.from(firstKey!, 'hex'),
+      lastKey: Buffer.from(lastKey!, 'hex'),
+    })),
+  )
 }
 
 /** The disk's free space, with the part of it that RocksDB needs to compact. */

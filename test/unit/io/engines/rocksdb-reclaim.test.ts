@@ -21,7 +21,9 @@ function database(t: ExecutionContext, freeMiB: number, bounds: Partial<ReclaimB
         Array.from({ length: 10 }, (_, at) => ({
           number: at,
           bytes: 64 * MiB,
+          level: 1,
           firstKey: Buffer.of(100 - at),
+          lastKey: Buffer.of(100 - at),
         })),
       liveBytes: async () => state.liveMiB * MiB,
       compact: async (from, to) => void compacted.push([from[0]!, to[0]!]),

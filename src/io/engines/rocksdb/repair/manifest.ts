@@ -3,11 +3,10 @@
  * include partial tables, which are being written or were left by a killed process. RocksDB reads only those in the
  * MANIFEST.
  *
- * The MANIFEST is a log (rocksdb-log.ts) of version edits, each of which changes the set. CURRENT names the active
+ * The MANIFEST is a log (log.ts) of version edits, each of which changes the set. CURRENT names the active
  * MANIFEST. That file is append-only and may reach a gigabyte, so it is read incrementally, a few blocks at a time.
  */
 
-import { type BigIntStats, stat } from 'node:fs'
 import { type FileHandle, open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { encodeVarint } from '../../../../common/varint.js'
@@ -27,8 +26,6 @@ export class RocksdbManifest {
   /** The offset of the first record that has not been fully read. */
   #at = 0
   #tables = new Map<number, number>()
-  /** CURRENT as it was just before it was read. */
-  #current: BigIntStats | undefined
 
   constructor(directory: string) {
     this.#directory = directory
@@ -53,17 +50,6 @@ export class RocksdbManifest {
     }
   }
 
-  /** True if the set is certainly unchanged since the last `tables`. It takes two file system calls instead of eight. */
-  async isUnchanged(): Promise<boolean> {
-    if (this.#name === '' || this.#current === undefined) return false
-    const [current, manifest] = await Promise.all([
-      statOf(join(this.#directory, 'CURRENT')),
-      statOf(join(this.#directory, this.#name)),
-    ])
-    if (current === undefined || manifest === undefined) return false
-    return isSame(current, this.#current) && manifest.size === BigInt(this.#at)
-  }
-
   /** Appends an edit that removes these tables. The database must be closed, after an open that left no torn record. */
   async remove(numbers: readonly number[]): Promise<void> {
     const live = await this.tables()
@@ -82,18 +68,15 @@ export class RocksdbManifest {
   }
 
   async #read(): Promise<ReadonlyMap<number, number>> {
-    const current = await statOf(join(this.#directory, 'CURRENT'))
     const name = (await readFile(join(this.#directory, 'CURRENT'), 'latin1')).trimEnd()
     if (!/^MANIFEST-\d+$/.test(name)) throw new ManifestFormatError('CURRENT names no MANIFEST')
     if (name !== this.#name) this.#begin(name)
     await withFile(open(join(this.#directory, name), 'r'), (file) => this.#readOn(file))
-    this.#current = current
     return this.#tables
   }
 
   #begin(name: string): void {
     this.#name = name
-    this.#current = undefined
     this.#at = 0
     this.#tables = new Map()
   }
@@ -136,22 +119,6 @@ export class RocksdbManifest {
       this.#at = from + at
     }
   }
-}
-
-/** True if the file was not replaced. RocksDB updates CURRENT by renaming another file over it. */
-/** Undefined if the file does not exist. */
-function statOf(path: string): Promise<BigIntStats | undefined> {
-  return new Promise((resolve, reject) => {
-    stat(path, { bigint: true }, (error, stats) => {
-      if (error === null) resolve(stats)
-      else if (error.code === 'ENOENT') resolve(undefined)
-      else reject(error)
-    })
-  })
-}
-
-function isSame(one: BigIntStats, other: BigIntStats): boolean {
-  return one.ino === other.ino && one.mtimeNs === other.mtimeNs && one.size === other.size
 }
 
 /**

@@ -28,16 +28,111 @@ const MAGIC = 0x88e241b785f4cff7n
 const FORMAT_VERSION = 4
 const CHECKSUM_CRC32C = 1
 const SNAPPY = 1
+const PROPERTIES = 'rocksdb.properties'
 /** A larger index counts as damage, because its table would have many GiB. */
 const MAX_INDEX_BYTES = 256 * 1024 * 1024
 const READ_BYTES = 1024 * 1024
 
 /**
  * Describes the damage, or returns undefined if there is none. Depth `ends` checks only what RocksDB reads when it
- * opens a table, except filter and index. Throws if the file cannot be read.
+ * opens a table, except filter and index. Throws if the file cannot be read. `pause` runs after each megabyte, and may
+ * throw to stop the check.
  */
-export async function verifyTable(path: string, depth: 'ends' | 'all'): Promise<TableDamage> {
-  return withFile(open(path, 'r'), (file) => new Table(file).verify(depth))
+export async function verifyTable(
+  path: string,
+  depth: 'ends' | 'all',
+  pause?: () => Promise<void>,
+): Promise<TableDamage> {
+  return withFile(open(path, 'r'), (file) => new Table(file).verify(depth, pause))
+}
+
+/** The data blocks of one table, numbered in key order, and which of them are verified. Methods throw `Damage`. */
+export class TableBlocks {
+  readonly count: number
+  readonly #path: string
+  readonly #index: Buffer
+  /** Bytes after the key in a separator. */
+  readonly #trailerBytes: number
+  readonly #verified: Uint8Array
+
+  static async load(path: string): Promise<TableBlocks> {
+    const { index, hasTrailers } = await withFile(open(path, 'r'), (file) => new Table(file).index())
+    return new TableBlocks(path, index, hasTrailers ? KEY_TRAILER_BYTES : 0)
+  }
+
+  private constructor(path: string, index: Buffer, trailerBytes: number) {
+    this.#path = path
+    this.#index = index
+    this.#trailerBytes = trailerBytes
+    this.count = (index.length - 4 - endOfEntries(index)) / 4
+    if (this.count === 0 || endOfEntries(index) <= 0) throw new Damage('index')
+    this.#verified = new Uint8Array(this.count)
+  }
+
+  /** No key of this block is greater, and no key of the next is smaller. */
+  separator(at: number): Buffer {
+    const { key } = this.#entry(at)
+    return key.subarray(0, key.length - this.#trailerBytes)
+  }
+
+  /** The first block that may hold this key or a greater one, or else the last block. */
+  find(key: Uint8Array): number {
+    return this.#first((at) => Buffer.compare(this.separator(at), key) >= 0)
+  }
+
+  /** The block that lies `bytes` after this one, or before it if they are negative. It stops at the table's ends. */
+  away(from: number, bytes: number): number {
+    const offset = this.#entry(from).block.offset + bytes
+    return this.#first((at) => this.#entry(at).block.offset >= offset)
+  }
+
+  /**
+   * Verifies what an iterator reads while it moves between two keys, both included: their blocks, and one more on each
+   * side. `high` undefined is the end.
+   */
+  async verify(low: Uint8Array, high: Uint8Array | undefined): Promise<void> {
+    const first = Math.max(0, this.find(low) - 1)
+    const beyond = (at: number) => high !== undefined && Buffer.compare(this.separator(at), high) > 0
+    const last = Math.min(this.count - 1, this.#first(beyond) + 1)
+    const blocks: Block[] = []
+    for (let at = first; at <= last; at++) if (this.#verified[at] === 0) blocks.push(this.#entry(at).block)
+    if (blocks.length === 0) return
+    await withFile(open(this.#path, 'r'), (file) => new Table(file).verifyBlocks(blocks))
+    this.#verified.fill(1, first, last + 1)
+  }
+
+  /** The keys that have a value in these blocks, both included. */
+  keys(first: number, last: number): Promise<Buffer[]> {
+    return withFile(open(this.#path, 'r'), async (file) => {
+      const table = new Table(file)
+      const keys: Buffer[] = []
+      for (let at = Math.max(0, first); at <= Math.min(last, this.count - 1); at++)
+        for (const { key, value } of rowsOf(await table.block(this.#entry(at).block)))
+          if (value !== undefined) keys.push(key)
+      return keys
+    })
+  }
+
+  /** Binary search. It gives the last block if none matches. */
+  #first(matches: (at: number) => boolean): number {
+    let [low, high] = [0, this.count - 1]
+    while (low < high) {
+      const middle = (low + high) >>> 1
+      if (matches(middle)) high = middle
+      else low = middle + 1
+    }
+    return low
+  }
+
+  /** Every entry of an index is a restart point, so it shares nothing with the one before. */
+  #entry(at: number): { readonly key: Buffer; readonly block: Block } {
+    const index = this.#index
+    const shared = number(index, index.readUInt32LE(endOfEntries(index) + 4 * at))
+    const length = number(index, shared.next)
+    if (shared.value !== 0) throw new Damage('index')
+    const end = length.next + length.value
+    return { key: index.subarray(length.next, end), block: blockAt(index, end).block }
+  }
 }
 
 /**
@@ -60,20 +155,18 @@ export async function* rowsOfTable(
 
 class Table {
   readonly #file: FileHandle
-  #bytes = 0
+  #bytes: number | undefined
 
   constructor(file: FileHandle) {
     this.#file = file
   }
 
-  async verify(depth: 'ends' | 'all'): Promise<TableDamage> {
+  async verify(depth: 'ends' | 'all', pause?: () => Promise<void>): Promise<TableDamage> {
     try {
-      this.#bytes = (await this.#file.stat()).size
       const { metaindex, index } = await this.#footer()
       const meta = await this.#metaBlocks(metaindex)
-      for (const { name, block } of meta)
-        if (depth === 'all' || name === 'rocksdb.properties') await this.#block(block)
-      if (depth === 'all') await this.#dataBlocks(await this.#block(index))
+      for (const { name, block } of meta) if (depth === 'all' || name === PROPERTIES) await this.block(block)
+      if (depth === 'all') await this.verifyBlocks(dataBlocks(await this.block(index)), pause)
       return undefined
     } catch (error) {
       if (error instanceof Damage) return error.message
@@ -81,11 +174,20 @@ class Table {
     }
   }
 
+  /** `hasTrailers`: its separators end with a sequence number, because some key has versions in two blocks. */
+  async index(): Promise<{ index: Buffer; hasTrailers: boolean }> {
+    const { metaindex, index } = await this.#footer()
+    const properties = (await this.#metaBlocks(metaindex)).find(({ name }) => name === PROPERTIES)
+    if (properties === undefined) throw new Damage('no properties')
+    const all = [...entries(await this.block(properties.block), true)]
+    const isUserKey = all.find(({ key }) => key.toString('latin1') === 'rocksdb.index.key.is.user.key')
+    return { index: await this.block(index), hasTrailers: isUserKey?.value[0] !== 1 }
+  }
+
   async *rows(between: Between): AsyncGenerator<readonly TableRow[] | 'damaged'> {
-    this.#bytes = (await this.#file.stat()).size
     const { index } = await this.#footer()
     let separator: Buffer | undefined
-    for (const { key, block } of indexEntries(await this.#block(index))) {
+    for (const { key, block } of indexEntries(await this.block(index))) {
       if (mayHold(separator, key, between)) yield await this.#rowsOrDamage(block)
       separator = key
     }
@@ -93,7 +195,7 @@ class Table {
 
   async #rowsOrDamage(block: Block): Promise<readonly TableRow[] | 'damaged'> {
     try {
-      return rowsOf(await this.#block(block))
+      return rowsOf(await this.block(block))
     } catch (error) {
       if (error instanceof Damage) return 'damaged'
       throw error
@@ -101,8 +203,9 @@ class Table {
   }
 
   async #footer(): Promise<{ metaindex: Block; index: Block }> {
-    if (this.#bytes < FOOTER_BYTES) throw new Damage('too short')
-    const footer = await this.#read(this.#bytes - FOOTER_BYTES, FOOTER_BYTES)
+    const size = await this.#size()
+    if (size < FOOTER_BYTES) throw new Damage('too short')
+    const footer = await this.#read(size - FOOTER_BYTES, FOOTER_BYTES)
     const known = footer.readBigUInt64LE(45) === MAGIC && footer.readUInt32LE(41) === FORMAT_VERSION
     if (!known || footer[0] !== CHECKSUM_CRC32C) throw new Damage('footer')
     const metaindex = blockAt(footer, 1)
@@ -112,18 +215,19 @@ class Table {
   }
 
   async #metaBlocks(metaindex: Block): Promise<{ name: string; block: Block }[]> {
-    return [...entries(await this.#block(metaindex), true)].map(({ key, value }) => ({
+    return [...entries(await this.block(metaindex), true)].map(({ key, value }) => ({
       name: key.toString('latin1'),
       block: blockAt(value, 0).block,
     }))
   }
 
   /** Reads runs of neighbouring blocks at once. */
-  async #dataBlocks(index: Buffer): Promise<void> {
+  async verifyBlocks(blocks: Iterable<Block>, pause?: () => Promise<void>): Promise<void> {
     let run: Block[] = []
-    for (const { block } of indexEntries(index)) {
+    for (const block of blocks) {
       if (run.length > 0 && block.offset - run[0]!.offset >= READ_BYTES) {
         await this.#checkRun(run)
+        await pause?.()
         run = []
       }
       run.push(block)
@@ -144,7 +248,7 @@ class Table {
   }
 
   /** A verified block's contents, decompressed. */
-  async #block(block: Block): Promise<Buffer> {
+  async block(block: Block): Promise<Buffer> {
     const raw = checked(await this.#read(block.offset, block.length + TRAILER_BYTES), block)
     const kind = raw[block.length]!
     const contents = raw.subarray(0, block.length)
@@ -153,8 +257,13 @@ class Table {
     return plain
   }
 
+  async #size(): Promise<number> {
+    this.#bytes ??= (await this.#file.stat()).size
+    return this.#bytes
+  }
+
   async #read(offset: number, length: number): Promise<Buffer> {
-    if (offset < 0 || offset + length > this.#bytes) throw new Damage('a block beyond the end')
+    if (offset < 0 || offset + length > (await this.#size())) throw new Damage('a block beyond the end')
     const bytes = Buffer.allocUnsafe(length)
     const { bytesRead } = await this.#file.read(bytes, 0, length, offset)
     if (bytesRead !== length) throw new Damage('too short')
@@ -211,6 +320,10 @@ const MAX_SHARED_BYTES = 4096
 /** Yields the positions of the data blocks lazily, because a large table has tens of thousands. */
 export function* indexEntries(index: Buffer): Generator<{ readonly key: Buffer; readonly block: Block }> {
   for (const { key, value } of entries(index, false)) yield { key, block: blockAt(value, 0).block }
+}
+
+function* dataBlocks(index: Buffer): Generator<Block> {
+  for (const { block } of indexEntries(index)) yield block
 }
 
 /** The rows of a data block. */

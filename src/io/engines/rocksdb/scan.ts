@@ -1,0 +1,193 @@
+/**
+ * Scans that read verified blocks only (repair/tables.ts), and verify little more than they read.
+ *
+ * The binding gives an iterator no bound: it steps over deleted rows until it meets a live one, however far beyond its
+ * range that is. So while tables are unverified, a scan first looks for a *stop*: a live key a little ahead. It takes
+ * candidates from the tables and tries them with point reads, which RocksDB verifies.
+ *
+ *     keys       from ········· deleted ···· stop ···················· to
+ *     verified   [ in every table, and one more block on each side ]
+ *
+ * The iterator ends at the stop. If the page is not full by then, the scan begins again with a stop twice as far. A
+ * reverse scan needs a second stop above its range, because it begins with a forward seek.
+ */
+
+import type { ScanRange, ScanResult } from '../../../ports/engine.js'
+import type { RocksdbTables } from './repair/tables.js'
+import type { Table } from './room.js'
+
+/** An iterator. It has its snapshot and its tables from its creation, and reads nothing before `read`. */
+export interface Cursor {
+  read(): Promise<ScanResult>
+  end(): Promise<void>
+}
+
+export interface ScanDeps {
+  readonly verified: RocksdbTables
+  tables(): readonly Table[]
+  cursor(range: ScanRange): Cursor
+  /** Tells which keys have a row at the moment of the call. None has if the read fails. */
+  areLive(keys: readonly Buffer[]): Promise<readonly boolean[]>
+}
+
+/** 1 is towards greater keys. */
+type Direction = 1 | -1
+
+const BLOCK_BYTES = 4096
+/** The keys of one table that are tried at a time. */
+const CANDIDATES = 8
+
+export async function scanVerified(deps: ScanDeps, range: ScanRange): Promise<ScanResult> {
+  const { from, to, reverse } = range
+  let stops: AsyncGenerator<Buffer, undefined> | undefined
+  for (;;) {
+    const tables = deps.tables()
+    if (await deps.verified.areSound(tables)) {
+      const result = await readBetween(deps, range, tables)
+      if (result !== undefined) return result
+      continue
+    }
+    const reach = 2 * Math.min(range.maxBytes, (range.maxRows + 1) * BLOCK_BYTES)
+    stops ??= reverse ? stopsFrom(deps, -1, to, from, reach) : stopsFrom(deps, 1, from, to, reach)
+    const { value: stop } = await stops.next()
+    const above = reverse && to !== undefined ? await stopsFrom(deps, 1, to, undefined, 1).next() : undefined
+    const [low, high] = reverse ? [stop, above?.value] : [undefined, stop]
+    const cut = shortened(range, stop)
+    const span = {
+      low: reverse ? (low ?? Buffer.alloc(0)) : from,
+      high,
+      stops: [low ?? [], high ?? []].flat(),
+    }
+    const result = await readBetween(deps, cut, deps.tables(), span)
+    if (result !== undefined && (cut === range || !result.done)) return result
+  }
+}
+
+/** The part of the range before the stop. */
+function shortened(range: ScanRange, stop: Buffer | undefined): ScanRange {
+  if (stop === undefined) return range
+  if (range.reverse)
+    return stop.compare(range.from) < 0 ? range : { ...range, from: Buffer.concat([stop, Buffer.of(0)]) }
+  return range.to !== undefined && stop.compare(range.to) >= 0 ? range : { ...range, to: stop }
+}
+
+/** The keys between which an iterator stays, provided that `stops` are live. */
+interface Span {
+  readonly low: Uint8Array
+  /** Undefined is the end. */
+  readonly high: Uint8Array | undefined
+  readonly stops: readonly Buffer[]
+}
+
+/** Without a span, all tables must be verified. Undefined if the tables have changed, or a stop was deleted. */
+async function readBetween(
+  deps: ScanDeps,
+  range: ScanRange,
+  tables: readonly Table[],
+  span?: Span,
+): Promise<ScanResult | undefined> {
+  // The three snapshots are taken in one turn. A key that is live in the outer two is live in the iterator's.
+  const before = span && deps.areLive(span.stops)
+  const cursor = deps.cursor(range)
+  const after = span && deps.areLive(span.stops)
+  try {
+    const isSame = deps.tables() === tables
+    const live = span ? (await Promise.all([before, after])).flat() : []
+    if (!isSame || live.includes(false)) return undefined
+    if (span !== undefined)
+      for (const table of touched(tables, span)) await deps.verified.checkBlocks(table, span.low, span.high)
+    return await cursor.read()
+  } finally {
+    await cursor.end()
+  }
+}
+
+/** Each table of level 0, and each deeper level, is a run of keys in which an iterator keeps a position. */
+function runsOf(tables: readonly Table[]): Table[][] {
+  const runs: Table[][] = []
+  for (const table of tables) {
+    const run = runs.at(-1)
+    if (table.level > 0 && run !== undefined && run[0]!.level === table.level) run.push(table)
+    else runs.push([table])
+  }
+  return runs
+}
+
+/** The tables that overlap the span, and in each run their neighbours. */
+function touched(tables: readonly Table[], { low, high }: Span): Table[] {
+  return runsOf(tables).flatMap((run) => {
+    const before = run.findLastIndex(({ lastKey }) => lastKey.compare(low) < 0)
+    const after = high === undefined ? -1 : run.findIndex(({ firstKey }) => firstKey.compare(high) > 0)
+    return run.slice(Math.max(0, before), after < 0 ? run.length : after + 1)
+  })
+}
+
+/**
+ * Yields live keys beyond `start`, the first about `reach` bytes of a table away, and each further one twice as far
+ * again. It slows down once at `end`, to find a key just beyond it. An undefined `start` is the end of the keys.
+ */
+async function* stopsFrom(
+  deps: ScanDeps,
+  direction: Direction,
+  start: Uint8Array | undefined,
+  end: Uint8Array | undefined,
+  reach: number,
+): AsyncGenerator<Buffer, undefined> {
+  const isBeyond = (key: Uint8Array, other: Uint8Array | undefined) =>
+    other === undefined || direction * Buffer.compare(key, other) > 0
+  for (let at = start; ; reach *= 2) {
+    const ahead: { readonly table: Table; readonly edge: Buffer }[] = []
+    for (const run of runsOf(deps.tables())) {
+      const table =
+        direction > 0
+          ? run.find(({ lastKey }) => isBeyond(lastKey, at))
+          : run.findLast(({ firstKey }) => isBeyond(firstKey, at))
+      if (table !== undefined) ahead.push({ table, edge: await edgeOf(deps, table, direction, at, reach) })
+    }
+    // The densest table sets the pace, and has the most candidates.
+    const edge = ahead.sort((one, other) => direction * one.edge.compare(other.edge))[0]?.edge
+    if (edge === undefined) return undefined
+    if (end !== undefined && isBeyond(end, at) && isBeyond(edge, end)) {
+      ;[at, reach] = [end, BLOCK_BYTES / 2]
+      continue
+    }
+    for (const { table } of ahead) {
+      const near = (await keysNear(deps, table, direction, edge)).filter((key) => !isBeyond(key, edge))
+      const candidates = near.filter((key) => isBeyond(key, at)).slice(0, CANDIDATES)
+      const stop = candidates[(await deps.areLive(candidates)).indexOf(true)]
+      if (stop === undefined) continue
+      yield stop
+      break
+    }
+    if (isBeyond(edge, at)) at = edge
+  }
+}
+
+/** A key that lies at least one block and about `reach` bytes beyond `key` in this table, or else the table's end. */
+async function edgeOf(
+  { verified }: ScanDeps,
+  table: Table,
+  direction: Direction,
+  key: Uint8Array | undefined,
+  reach: number,
+): Promise<Buffer> {
+  const edge = await verified.withBlocks(table, (blocks) => {
+    const there = blocks.away(blocks.find(key ?? table.lastKey), direction * reach) - (direction > 0 ? 0 : 2)
+    return there >= 0 && there < blocks.count - 1 ? blocks.separator(there) : undefined
+  })
+  return edge ?? (direction > 0 ? table.lastKey : table.firstKey)
+}
+
+/** The keys of the two blocks that a scan passes last on its way to `edge`, the furthest first. */
+async function keysNear(
+  { verified }: ScanDeps,
+  table: Table,
+  direction: Direction,
+  edge: Buffer,
+): Promise<Buffer[]> {
+  const keys = await verified.withBlocks(table, async (blocks) => {
+    const at = blocks.find(edge)
+    return direction > 0 ? (await blocks.keys(at - 1, at)).reverse() : blocks.keys(at, at + 1)
+  })
+  return keys ?? []
+}

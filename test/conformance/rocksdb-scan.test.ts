@@ -1,0 +1,248 @@
+/** Scans of RocksDB verify the blocks that their iterators read, and few others. */
+
+import { createHash } from 'node:crypto'
+import {
+  cpSync,
+  fstatSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
+import { type FileHandle, open } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import test from 'ava'
+import { toPromise } from '../../src/io/engines/gate.js'
+import { loadRocksdb, RocksdbEngine } from '../../src/io/engines/rocksdb/engine.js'
+import type { BatchOperation, EngineError, ScanRange, ScanResult } from '../../src/ports/engine.js'
+
+const directory = mkdtempSync(join(tmpdir(), 'rotunda-scan-'))
+const database = join(directory, 'db')
+const KEYS = 6_000
+/** Scans verify only what they need, and nothing else does. */
+const LAZY = { verification: { atOnceBytes: 0, delayMs: 3_600_000 } }
+const live = new Set<number>()
+/** By inode: the byte ranges that the engine has read itself, which it does only to verify them. */
+const verified = new Map<number, [number, number][]>()
+
+const keyOf = (index: number) => Buffer.from(`key-${String(index).padStart(5, '0')}`)
+const valueAt = (index: number) => createHash('shake256', { outputLength: 200 }).update(`${index}`).digest()
+const below = (bound: number, seed: string) => createHash('md5').update(seed).digest().readUInt32LE() % bound
+
+/** Makes many tables in level 1. Above them lie long runs of deletions, scattered ones, and a table of one far key. */
+test.before(async () => {
+  const all = Array.from({ length: KEYS }, (_, index) => index)
+  for (let first = 0; first < KEYS; first += 250) {
+    await session(all.slice(first, first + 250), [])
+    await compact(keyOf(first), keyOf(first + 249))
+  }
+  await session([], [...all.slice(900, 2_300), ...all.slice(5_700)])
+  await session(
+    [1_500],
+    all.filter((index) => index > 3_000 && index < 4_500 && index % 40 !== 0),
+  )
+  await session([KEYS + 9], [])
+  await session([], all.slice(2_600, 2_900))
+  const file = await open(join(database, 'CURRENT'))
+  const prototype = Object.getPrototypeOf(file)
+  await file.close()
+  const { read } = prototype
+  prototype.read = function (this: FileHandle, bytes: Buffer, at: number, length: number, offset: number) {
+    const { ino } = fstatSync(this.fd)
+    verified.set(ino, [...(verified.get(ino) ?? []), [offset, offset + length]])
+    return read.call(this, bytes, at, length, offset)
+  }
+})
+
+test.after.always(() => rmSync(directory, { recursive: true, force: true }))
+
+test.serial(
+  'scans are right although every unverified byte is garbage while their iterators read',
+  async (t) => {
+    const restore = spoilDuringIterators()
+    t.teardown(restore)
+    let partial = 0
+    for (let seed = 0; seed < 120; seed++) {
+      const first = below(KEYS, `first ${seed}`)
+      const end = seed % 5 === 0 ? undefined : first + 1 + below(seed % 3 === 0 ? 20 : 3_000, `end ${seed}`)
+      const [maxRows, reverse] = [[1, 10, 300][below(3, `rows ${seed}`)]!, seed % 2 === 1]
+      const range = { from: keyOf(first), ...(end && { to: keyOf(end) }), reverse, maxRows, maxBytes: 20_000 }
+      const engine = await opened(database)
+      if (seed === 0) t.true(engine.room.tables.filter(({ level }) => level > 0).length > 3)
+      const { rows, done } = await scan(engine, range).finally(() => close(engine))
+      const inRange = [...live].filter((index) => index >= first && index < (end ?? Number.POSITIVE_INFINITY))
+      inRange.sort((one, other) => (reverse ? other - one : one - other))
+      const wanted = inRange.slice(0, Math.min(maxRows, Math.ceil(20_000 / 209)))
+      t.deepEqual(
+        { keys: rows.map(({ key }) => String(key)), done },
+        { keys: wanted.map((index) => String(keyOf(index))), done: wanted.length === inRange.length },
+        `seed ${seed}`,
+      )
+      t.true(rows.every(({ value }, at) => valueAt(wanted[at]!).equals(value)))
+      if (verifiedBytes() < tableBytes() / 2) partial++
+    }
+    t.true(partial > 60, `${partial} scans left most bytes unverified`)
+  },
+)
+
+test.serial('the first scan for one row verifies a small part of the database', async (t) => {
+  const engine = await opened(database)
+  const { rows } = await scan(engine, { from: keyOf(100), maxRows: 1, maxBytes: 1 << 20 })
+  await close(engine)
+  t.is(rows.length, 1)
+  t.true(verifiedBytes() < tableBytes() / 10, `${verifiedBytes()} of ${tableBytes()} bytes`)
+})
+
+test.serial('a scan fails at a damaged block, and then so do all others', async (t) => {
+  const engine = await opened(damagedCopy('met'))
+  const elsewhere = { from: keyOf(0), maxRows: 1, maxBytes: 1 }
+  await scan(engine, elsewhere)
+  const across = { from: keyOf(5_000), maxRows: 500, maxBytes: 1 << 20 }
+  await t.throwsAsync(scan(engine, across), { message: /damaged/ })
+  await t.throwsAsync(scan(engine, elsewhere), { message: /damaged/ })
+  await close(engine)
+})
+
+test.serial('after a read has met damage, the next scan finds it wherever it scans', async (t) => {
+  const engine = await opened(damagedCopy('read'))
+  await t.throwsAsync(toPromise((done) => engine.getMany([keyOf(5_250)], done)))
+  await t.throwsAsync(scan(engine, { from: keyOf(0), maxRows: 1, maxBytes: 1 }), { message: /damaged/ })
+  await close(engine)
+})
+
+test.serial('the background pass reports damage that no scan meets', async (t) => {
+  const engine = await opened(damagedCopy('passed'), { verification: { atOnceBytes: 0, delayMs: 50 } })
+  const running = setInterval(() => {}, 1_000)
+  t.teardown(() => clearInterval(running))
+  const told = new Promise<EngineError>((resolve) => engine.onDamage(resolve))
+  await scan(engine, { from: keyOf(0), maxRows: 1, maxBytes: 1 }).catch(() => {})
+  t.is((await told).kind, 'corrupt')
+  await close(engine)
+})
+
+test.serial('a check of all tables finds damage that no scan has met', async (t) => {
+  const engine = await opened(damagedCopy('whole'))
+  await t.throwsAsync(
+    toPromise<void>((done) => engine.verify(done)),
+    { message: /damaged/ },
+  )
+  await close(engine)
+})
+
+test.serial('scans are right beside deletions, flushes and compactions', async (t) => {
+  const path = join(directory, 'busy')
+  cpSync(database, path, { recursive: true })
+  const engine = new RocksdbEngine(path, { ...LAZY, writeBufferBytes: 64 * 1024 })
+  await toPromise<void>((done) => engine.open(done))
+  for (let round = 0; round < 60; round++) {
+    const type = round % 2 === 0 ? 'del' : 'put'
+    const odd = Array.from({ length: 400 }, (_, half) => 2 * half + 1)
+    const operations = odd.map((index) => ({ type, key: keyOf(index), value: valueAt(index) }) as const)
+    const [{ rows }] = await Promise.all([
+      scan(engine, {
+        from: keyOf(0),
+        to: keyOf(400),
+        reverse: round % 4 > 1,
+        maxRows: 500,
+        maxBytes: 1 << 20,
+      }),
+      toPromise<void>((done) => engine.batch(operations, false, done)),
+    ])
+    t.true(rows.length === 200 || rows.length === 400, `${rows.length} rows are no snapshot`)
+  }
+  await close(engine)
+})
+
+/** An open turns the last session's log into a table. */
+async function session(puts: readonly number[], deletions: readonly number[]): Promise<void> {
+  const engine = new RocksdbEngine(database)
+  await toPromise<void>((done) => engine.open(done))
+  const operations: BatchOperation[] = [
+    ...deletions.map((index) => ({ type: 'del', key: keyOf(index) }) as const),
+    ...puts.map((index) => ({ type: 'put', key: keyOf(index), value: valueAt(index) }) as const),
+  ]
+  for (const index of deletions) live.delete(index)
+  for (const index of puts) live.add(index)
+  await toPromise<void>((done) => engine.batch(operations, false, done))
+  await close(engine)
+}
+
+async function compact(from: Buffer, to: Buffer): Promise<void> {
+  const raw = loadRocksdb()(database)
+  const options = { createIfMissing: false, cacheSize: 1 << 20, writeBufferSize: 1 << 26, maxOpenFiles: 100 }
+  await new Promise((resolve) => raw.open(options, resolve))
+  await new Promise((resolve) => raw.compactRange(from, to, resolve))
+  await new Promise((resolve) => raw.close(resolve))
+}
+
+/** Read-only, so that no compaction changes the tables. */
+async function opened(path: string, options = LAZY): Promise<RocksdbEngine> {
+  const engine = new RocksdbEngine(path, options)
+  verified.clear()
+  await toPromise<void>((done) => engine.openReadOnly(done))
+  return engine
+}
+
+function scan(engine: RocksdbEngine, range: ScanRange): Promise<ScanResult> {
+  return toPromise((done) => engine.scan(range, done))
+}
+
+function close(engine: RocksdbEngine): Promise<void> {
+  return toPromise((done) => engine.close(done))
+}
+
+function tables(path = database): string[] {
+  return readdirSync(path).flatMap((name) => (name.endsWith('.sst') ? [join(path, name)] : []))
+}
+
+function tableBytes(): number {
+  return tables().reduce((sum, path) => sum + statSync(path).size, 0)
+}
+
+function verifiedBytes(): number {
+  const ranges = tables().flatMap((path) => verified.get(statSync(path).ino) ?? [])
+  return ranges.reduce((sum, [from, to]) => sum + to - from, 0)
+}
+
+/** Flips a bit in the value of key 5,250. */
+function damagedCopy(name: string): string {
+  const path = join(directory, name)
+  cpSync(database, path, { recursive: true })
+  for (const table of tables(path)) {
+    const bytes = readFileSync(table)
+    const at = bytes.indexOf(valueAt(5_250).subarray(50, 80))
+    if (at >= 0) writeFileSync(table, bytes.fill(bytes[at]! ^ 1, at, at + 1))
+  }
+  return path
+}
+
+/** From an iterator's first read to its end, the tables hold only their verified bytes. Returns the way to undo it. */
+function spoilDuringIterators(): () => void {
+  const whole = tables().map((path) => ({ path, bytes: readFileSync(path), ino: statSync(path).ino }))
+  const prototype = Object.getPrototypeOf(loadRocksdb()(database))
+  const original = prototype._iterator
+  prototype._iterator = function (options: unknown) {
+    const iterator = original.call(this, options)
+    const { _next: next, _end: end } = iterator
+    iterator._next = (done: unknown) => {
+      for (const { path, bytes, ino } of whole) {
+        const spoiled = Buffer.alloc(bytes.length, 0xff)
+        for (const [from, to] of verified.get(ino) ?? []) bytes.copy(spoiled, from, from, to)
+        writeFileSync(path, spoiled, { flag: 'r+' })
+      }
+      iterator._next = next
+      iterator._next(done)
+    }
+    iterator._end = (done: unknown) => {
+      for (const { path, bytes } of whole) writeFileSync(path, bytes, { flag: 'r+' })
+      end.call(iterator, done)
+    }
+    return iterator
+  }
+  return () => {
+    prototype._iterator = original
+  }
+}
