@@ -80,23 +80,7 @@ export async function composeNode(
     ...storage,
   }
   const options: NodeOptions = {
-    name: config.name,
-    address: clientAddressText({
-      address: coreAddress(hostPortText(config.advertise), config.core),
-      tls: config.tls !== undefined,
-    }),
-    peerAddress: coreAddress(hostPortText(config.peerAdvertise), config.core),
-    zone: config.zone,
-    weight: config.weight,
-    given: config.given,
-    join: config.join.map(hostPortText),
-    newCluster: config.newCluster,
-    awaitMembers: config.awaitMembers,
-    ...(config.cores !== undefined && { cores: config.cores }),
-    ...(config.place !== undefined && { place: config.place }),
-    lastChanceMs: config.lastChanceMs ?? 0,
-    ...(config.n !== undefined && { n: config.n }),
-    ...(config.partitions !== undefined && { partitions: config.partitions }),
+    ...membershipOptions(config),
     durability: config.durability,
     minFreeBytes,
     cacheBytes,
@@ -144,6 +128,29 @@ export async function composeNode(
     ...{ node, api, audit },
     take: (socket, door) => (door === 'clients' ? api : network).take(socket),
   }
+}
+
+/** Who the node is, and how it finds or founds its cluster. */
+function membershipOptions(config: NodeConfig) {
+  return {
+    name: config.name,
+    address: clientAddressText({
+      address: coreAddress(hostPortText(config.advertise), config.core),
+      tls: config.tls !== undefined,
+    }),
+    peerAddress: coreAddress(hostPortText(config.peerAdvertise), config.core),
+    zone: config.zone,
+    weight: config.weight,
+    given: config.given,
+    join: config.join.map(hostPortText),
+    newCluster: config.newCluster,
+    awaitMembers: config.awaitMembers,
+    ...(config.cores !== undefined && { cores: config.cores }),
+    ...(config.place !== undefined && { place: config.place }),
+    lastChanceMs: config.lastChanceMs ?? 0,
+    ...(config.n !== undefined && { n: config.n }),
+    ...(config.partitions !== undefined && { partitions: config.partitions }),
+  } satisfies Partial<NodeOptions>
 }
 
 function networkOf(

@@ -16,31 +16,7 @@ export function measurements(
   running: RunningNode | undefined,
   network: Pick<Network, 'inTheClear'> = {},
 ): Measurements {
-  const { stats } = guard
-  const out = new Map<Series, number>([
-    ['storage_commits_total', stats.commits],
-    ['storage_rows_written_total', stats.rowsWritten],
-    ['storage_bytes_written_total', stats.bytesWritten],
-    ['storage_rows_read_total', stats.rowsRead],
-    ['storage_cache_hits_total', stats.cacheHits],
-    ['storage_rows_damaged_total', stats.rowsDamaged],
-    ['storage_tables_damaged', stats.tablesDamaged],
-    ['storage_tables_mended_total', stats.tablesRepaired],
-    ['storage_fences_total', stats.fences],
-    ['storage_refused_total{reason="full"}', stats.refusedFull],
-    ['storage_refused_total{reason="overloaded"}', stats.refusedOverloaded],
-    ['storage_rows_buffered_total', stats.rowsBuffered],
-    ['storage_buffered_rows', stats.bufferedRows],
-    ['storage_buffered_bytes', stats.bufferedBytes],
-    ['storage_buffered_rows_lost_total', stats.bufferLost],
-    ['storage_queued_writes', stats.queuedWrites],
-    ['storage_queued_bytes', stats.queuedBytes],
-    ['storage_queued_reads', stats.queuedReads],
-    ['storage_cache_bytes', stats.cacheBytes],
-    ['storage_free_bytes', stats.freeBytes],
-    ['storage_stalled_seconds', guard.stalledMs / 1000],
-    ['storage_open', guard.state === 'open' ? 1 : 0],
-  ])
+  const out = storageMeasurements(guard)
   if (running === undefined) return out
   const { counts, requests } = running
   const { admission, conversations, coordinator, outbox, replica } = requests
@@ -104,6 +80,34 @@ export function measurements(
   watchMeasurements(running, out)
   healthMeasurements(running, out)
   return out
+}
+
+function storageMeasurements(guard: StorageGuard): Map<Series, number> {
+  const { stats } = guard
+  return new Map<Series, number>([
+    ['storage_commits_total', stats.commits],
+    ['storage_rows_written_total', stats.rowsWritten],
+    ['storage_bytes_written_total', stats.bytesWritten],
+    ['storage_rows_read_total', stats.rowsRead],
+    ['storage_cache_hits_total', stats.cacheHits],
+    ['storage_rows_damaged_total', stats.rowsDamaged],
+    ['storage_tables_damaged', stats.tablesDamaged],
+    ['storage_tables_mended_total', stats.tablesRepaired],
+    ['storage_fences_total', stats.fences],
+    ['storage_refused_total{reason="full"}', stats.refusedFull],
+    ['storage_refused_total{reason="overloaded"}', stats.refusedOverloaded],
+    ['storage_rows_buffered_total', stats.rowsBuffered],
+    ['storage_buffered_rows', stats.bufferedRows],
+    ['storage_buffered_bytes', stats.bufferedBytes],
+    ['storage_buffered_rows_lost_total', stats.bufferLost],
+    ['storage_queued_writes', stats.queuedWrites],
+    ['storage_queued_bytes', stats.queuedBytes],
+    ['storage_queued_reads', stats.queuedReads],
+    ['storage_cache_bytes', stats.cacheBytes],
+    ['storage_free_bytes', stats.freeBytes],
+    ['storage_stalled_seconds', guard.stalledMs / 1000],
+    ['storage_open', guard.state === 'open' ? 1 : 0],
+  ])
 }
 
 function healthMeasurements(running: RunningNode, out: Map<Series, number>): void {

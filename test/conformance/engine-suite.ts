@@ -54,7 +54,8 @@ export function engineSuite(name: string, make: Make, options: SuiteOptions = {}
       await bench.close()
     })
   rowTests({ on, opened }, options)
-  scanTests({ on, opened })
+  scanOrderTests({ on, opened })
+  scanPageTests({ on, opened })
   batchTests({ on, opened }, options)
   lifeTests({ on, opened }, options)
   if (options.crashesWhenClosed !== true) closedTests({ on, opened })
@@ -135,7 +136,7 @@ function rowTests({ opened }: Declare, options: SuiteOptions): void {
   )
 }
 
-function scanTests({ opened }: Declare): void {
+function scanOrderTests({ opened }: Declare): void {
   opened('scans in byte order, from included, to excluded', async (t, { ask, engine, scan }) => {
     const keys = [[0], [0, 0], [1], [127], [128], [128, 0], [200], [255], [255, 255]].map((key) =>
       Uint8Array.from(key),
@@ -175,7 +176,9 @@ function scanTests({ opened }: Declare): void {
     ])
       t.deepEqual(await back({ from: bytes(from!), to: bytes(to!) }), { keys: [], done: true })
   })
+}
 
+function scanPageTests({ opened }: Declare): void {
   opened('a scan stops at maxRows, and says whether anything follows', async (t, { put, scan }) => {
     await put(['a', '1'], ['b', '2'], ['c', '3'])
     t.deepEqual(await scan({ ...ALL, maxRows: 2 }), { keys: ['a', 'b'], done: false })

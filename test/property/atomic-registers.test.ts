@@ -113,7 +113,7 @@ test('the stored bytes are frozen', (t) => {
   t.is(Buffer.from(encodePromise(300)).toString('hex'), `01000101${promised}ac020000`)
   const names = withName(Buffer.alloc(0), Buffer.from('0102030405060708', 'hex'), 299).names
   const given = { ...stateAt(299), value: Buffer.from('hi'), names, horizon: 7 }
-  const sibling = `0c${accepted}ac02000000000005000000000003e800` + '0f030dab02070102030405060708ab026869'
+  const sibling = `0c${accepted}ac02000000000005000000000003e8000f030dab02070102030405060708ab026869`
   t.is(
     Buffer.from(encodeAccepted(300, given)).toString('hex'),
     `01000102${accepted}ac0200${promised}ac02000131${sibling}`,

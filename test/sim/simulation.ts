@@ -248,14 +248,8 @@ export class Simulation {
     }
     const crowd = new RequestBurst(this.#deps, prng.split('crowd'))
     const nemesis = new Nemesis(this.#world, this.#prng.split('nemesis'), this.#counters, [], crowd)
-    const operator = new JoinLeaveScenario(this.#world, this.#prng.split('operator'), this.#counters)
-    const undertaker = new DeadNodeScenario(this.#world, this.#prng.split('undertaker'), this.#counters)
-    const reshaper = new ReweightScenario(this.#world, this.#prng.split('reshaper'), this.#counters)
-    const splitter = new RingSplitScenario(this.#world, this.#prng.split('splitter'), this.#counters)
-    const copier = new ReplicationFactorScenario(this.#world, this.#prng.split('copier'), this.#counters)
+    const operators = this.#operators()
     for (const client of clients) client.start()
-    const mover = new AddressChangeScenario(this.#world, this.#prng.split('mover'), this.#counters)
-    const divider = new CoresScenario(this.#world, this.#prng.split('divider'), this.#counters)
     const remover = this.#config.removesMinority
       ? new MinorityRemovalScenario(this.#deps, this.#prng.split('remover'))
       : undefined
@@ -271,15 +265,7 @@ export class Simulation {
     ].filter((scenario) => scenario !== undefined)
     const others = [
       nemesis,
-      operator,
-      undertaker,
-      reshaper,
-      this.#tenants,
-      splitter,
-      copier,
-      mover,
-      divider,
-      this.#backupScenario,
+      ...operators,
       ...(this.#config.lists ? [new ListingScenario(this.#deps, this.#prng.split('listings'))] : []),
       ...lasting,
     ]
@@ -302,6 +288,22 @@ export class Simulation {
     clones?.stop()
     for (const client of clients) client.stop()
     return !this.#violations.any
+  }
+
+  /** The scenarios that do what an operator does, in the order in which they start. */
+  #operators() {
+    const [world, prng, counters] = [this.#world, this.#prng, this.#counters]
+    return [
+      new JoinLeaveScenario(world, prng.split('operator'), counters),
+      new DeadNodeScenario(world, prng.split('undertaker'), counters),
+      new ReweightScenario(world, prng.split('reshaper'), counters),
+      this.#tenants,
+      new RingSplitScenario(world, prng.split('splitter'), counters),
+      new ReplicationFactorScenario(world, prng.split('copier'), counters),
+      new AddressChangeScenario(world, prng.split('mover'), counters),
+      new CoresScenario(world, prng.split('divider'), counters),
+      this.#backupScenario,
+    ]
   }
 
   /** Runs until the condition holds (true), virtual time is up, or something was found wrong. */

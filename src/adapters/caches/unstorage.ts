@@ -13,7 +13,7 @@ import { storedKey } from '../keys.js'
 import { type ReportOptions, reporter } from '../report.js'
 import { timeoutMsOf } from '../turns.js'
 import { Outage } from './outage.js'
-import { Items, isPart } from './unstorage-items.js'
+import { type ItemFacts, Items, isPart } from './unstorage-items.js'
 
 export interface RotundaDriverOptions extends ReportOptions {
   /** Default `unstorage`. */
@@ -105,6 +105,13 @@ function follow(changes: Changes, listener: Listener, report: (error: unknown) =
   })
 }
 
+function metaOf(facts: ItemFacts | undefined) {
+  if (facts === undefined) return null
+  const { writtenAt, expiresAt, size } = facts
+  const ttl = expiresAt && { ttl: Math.ceil((expiresAt.getTime() - Date.now()) / 1_000) }
+  return { mtime: writtenAt, size, ...ttl }
+}
+
 export function rotundaDriver(from: Database | RotundaDriverConfig = {}, given: RotundaDriverOptions = {}) {
   const db = typeof from.bucket === 'function' ? (from as Database) : undefined
   const options: RotundaDriverConfig = db ? given : (from as RotundaDriverConfig)
@@ -166,13 +173,7 @@ export function rotundaDriver(from: Database | RotundaDriverConfig = {}, given: 
       const bytes = await read(key)
       return bytes ? Buffer.from(bytes) : null
     },
-    async getMeta(key: string) {
-      const facts = await factsOf(key)
-      if (facts === undefined) return null
-      const { writtenAt, expiresAt, size } = facts
-      const ttl = expiresAt && { ttl: Math.ceil((expiresAt.getTime() - Date.now()) / 1_000) }
-      return { mtime: writtenAt, size, ...ttl }
-    },
+    getMeta: async (key: string) => metaOf(await factsOf(key)),
     setItem: (key: string, value: string, how?: WriteOptions) => write(key, value, how?.ttl),
     setItemRaw: (key: string, value: unknown, how?: WriteOptions) => write(key, value, how?.ttl),
     removeItem: async (key: string) => await outage.write(items().set(keyOf(key), undefined)),

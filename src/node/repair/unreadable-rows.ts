@@ -17,7 +17,7 @@ import type { Log } from '../../ports/log.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { removed } from '../../protocol/membership/state.js'
-import { type Recovered, RecoverRowMachine } from '../../protocol/replica/recover-row.js'
+import { RecoverRowMachine } from '../../protocol/replica/recover-row.js'
 import type { Conversations } from '../peers/conversations.js'
 import type { ScanPage, StorageGuard } from '../storage/index.js'
 

@@ -361,6 +361,6 @@ export const RARE_CANARIES: readonly Canary[] = [
       'cluster-races',
       'a counter keeps the increments of a fallback that becomes an owner before its hint is delivered',
     ],
-    { file: 'src/node/documents/change-writer.js', find: '`${self} as a fallback`', replace: 'self' },
+    { file: 'src/node/documents/change-writer.js', find: ' as a fallback`', replace: '`' },
   ),
 ]

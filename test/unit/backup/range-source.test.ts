@@ -44,6 +44,25 @@ interface Build {
   readonly isBalanced?: boolean
 }
 
+function pageOf(node: FakeNode, query: URLSearchParams, currentRing: string): Uint8Array {
+  const [of, from, to] = ['of', 'from', 'to'].map((name) => query.get(name))
+  const end = to === null ? undefined : Buffer.from(to!, 'hex')
+  const all = (of === 'kept' ? node.kept : node.rows).filter(
+    ({ rowKey }) =>
+      Buffer.compare(rowKey, Buffer.from(from!, 'hex')) >= 0 &&
+      (end === undefined || Buffer.compare(rowKey, end) < 0),
+  )
+  const rows = all.slice(0, PAGE_ROWS)
+  const next = all.length > PAGE_ROWS ? all[PAGE_ROWS]!.rowKey : new Uint8Array(0)
+  const shown = rows.map(({ rowKey, object }) => ({
+    rowKey,
+    object: of === 'digests' ? digestOf(object) : object,
+  }))
+  const digests = of === 'digests'
+  const { incomplete, ring = currentRing } = node
+  return encodePage({ incomplete, ring, next, digests, rows: shown })
+}
+
 /** Three fake nodes that own everything. Tests change their responses by mutating them. */
 async function cluster(t: ExecutionContext, build: Build = {}) {
   const { q = 256, isNamed = false, isBalanced = false, addressOf = (port) => `127.0.0.1:${port}` } = build
@@ -107,24 +126,10 @@ async function cluster(t: ExecutionContext, build: Build = {}) {
           .end(JSON.stringify(json(pathname, index)))
         return
       }
-      const [of, from, to] = ['of', 'from', 'to'].map((name) => searchParams.get(name))
-      node.asked.push(of!)
+      const of = searchParams.get('of')!
+      node.asked.push(of)
       log.push(`${of} ${index}`)
-      const end = to === null ? undefined : Buffer.from(to!, 'hex')
-      const all = (of === 'kept' ? node.kept : node.rows).filter(
-        ({ rowKey }) =>
-          Buffer.compare(rowKey, Buffer.from(from!, 'hex')) >= 0 &&
-          (end === undefined || Buffer.compare(rowKey, end) < 0),
-      )
-      const rows = all.slice(0, PAGE_ROWS)
-      const next = all.length > PAGE_ROWS ? all[PAGE_ROWS]!.rowKey : new Uint8Array(0)
-      const shown = rows.map(({ rowKey, object }) => ({
-        rowKey,
-        object: of === 'digests' ? digestOf(object) : object,
-      }))
-      const digests = of === 'digests'
-      const { incomplete, ring = world.ring } = node
-      response.writeHead(200).end(encodePage({ incomplete, ring, next, digests, rows: shown }))
+      response.writeHead(200).end(pageOf(node, searchParams, world.ring))
     })
     servers.push(server)
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))

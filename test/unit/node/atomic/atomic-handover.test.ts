@@ -3,6 +3,7 @@ import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import type { RotundaNode } from '../../../../src/node/node.js'
 import type { NodeOptions } from '../../../../src/node/options.js'
+import type { AtomicDone, Failure } from '../../../../src/node/requests.js'
 import { atomicBucket } from '../../../../src/protocol/atomic/key-space.js'
 import { endOfBlock } from '../../../../src/protocol/atomic/streak.js'
 import { ANY, type AtomicOperation } from '../../../../src/wire/atomic-operation.js'
@@ -17,6 +18,14 @@ const GET: AtomicOperation = { kind: 'get' }
 const INCREMENT = { kind: 'increment', by: 1, ttlMs: 0 } as const
 const HOUR_MS = 3_600_000
 const ALL_LEAD = { atomicAllLead: true }
+
+/** The fields of all members of a union, each optional. */
+type Merged<Union> = {
+  readonly [Key in Union extends unknown ? keyof Union : never]?: Union extends unknown
+    ? Union[Key & keyof Union]
+    : never
+}
+type Outcome = Merged<AtomicDone | Failure>
 
 /** One key in a cluster. `a`, `b` and `c` are its owners in their order, and `d` is a fourth member if there is one. */
 class Stage {
@@ -43,8 +52,8 @@ class Stage {
   }
 
   /** Sends the request `times` at once. The array fills with the outcomes. */
-  begin(host: SimHost, operation: AtomicOperation = INCREMENT, times = 1): any[] {
-    const outcomes: unknown[] = []
+  begin(host: SimHost, operation: AtomicOperation = INCREMENT, times = 1): Outcome[] {
+    const outcomes: Outcome[] = []
     const request = { bucket: BUCKET, key: Buffer.from(KEY), operation }
     host.process!.enter('requests', () => {
       const deadlineMs = host.clock.monotonicMs() + 10_000
@@ -54,18 +63,18 @@ class Stage {
     return outcomes
   }
 
-  all(host: SimHost, operation: AtomicOperation, times: number): any[] {
+  all(host: SimHost, operation: AtomicOperation, times: number): Outcome[] {
     const outcomes = this.begin(host, operation, times)
     this.cluster.until('answered', () => outcomes.length === times)
     return outcomes
   }
 
-  ask(host: SimHost, operation: AtomicOperation = INCREMENT): any {
-    return this.all(host, operation, 1)[0]
+  ask(host: SimHost, operation: AtomicOperation = INCREMENT): Outcome {
+    return this.all(host, operation, 1)[0]!
   }
 
   value(host: SimHost): string {
-    return Buffer.from(this.ask(host, GET).current.value).toString()
+    return Buffer.from(this.ask(host, GET).current!.value).toString()
   }
 
   /** The phases for which `run` asks other nodes, one entry for each message. */
@@ -90,7 +99,7 @@ class Stage {
   }
 
   /** Begins requests, and kills `a` after it has sent or been sent the messages that are `lost`. */
-  killOwner(lost: Message['type'], begin: () => any[], answers = 1): any[] {
+  killOwner(lost: Message['type'], begin: () => Outcome[], answers = 1): Outcome[] {
     this.cluster.filter(({ type }, from, to) => type === lost && (from === this.a || to === this.a))
     const outcomes = begin()
     this.cluster.wait(100)
@@ -123,7 +132,7 @@ test('a key that is written again skips the prepare, and a read still asks one o
   t.deepEqual(phasesOf(stage.c), ONE_TRIP)
   for (const host of [stage.a, stage.c]) t.deepEqual(phasesOf(host, GET), ['read'])
   t.deepEqual(phasesOf(stage.a, replace(1, 'refused')), ['read'])
-  t.deepEqual(phasesOf(stage.a, replace(stage.ask(stage.a, GET).current.version, '7')), ONE_TRIP)
+  t.deepEqual(phasesOf(stage.a, replace(stage.ask(stage.a, GET).current!.version, '7')), ONE_TRIP)
   t.is(stage.ask(stage.b).count, 8)
 })
 
@@ -133,7 +142,7 @@ function countQuickly(stage: Stage, times = 40): number {
   for (let done = 0; done < times; done++) {
     const outcomes = stage.begin(stage.a)
     for (let ms = 0; ms < 100 && outcomes.length === 0; ms++) stage.cluster.wait(1)
-    count = outcomes[0].count
+    count = outcomes[0]!.count!
   }
   return count
 }
@@ -149,7 +158,7 @@ test('frequent increments ask one other owner, and the spare one gets the state 
   cluster.wait(1_000)
   const accepted: number[] = []
   cluster.filter((message) => message.type === 'atomicVote' && accepted.push(message.accepted) < 0)
-  const { version, value } = stage.ask(a, GET).current
+  const { version, value } = stage.ask(a, GET).current!
   stage.ask(a, GET)
   t.is(Buffer.from(value).toString(), `${count + 1}`)
   t.deepEqual(accepted, [version, version], 'each of the others has voted for one read')
@@ -200,7 +209,7 @@ test('an owner tells a prepare that the whole block of its promise is taken', (t
   const told: number[] = []
   stage.cluster.filter((message) => message.type === 'atomicVote' && told.push(message.promised) < 0)
   stage.ask(stage.b)
-  t.is(told[0], endOfBlock(version))
+  t.is(told[0], endOfBlock(version!))
 })
 
 test('a rival with a slow clock prepares above the whole streak', (t) => {
@@ -215,8 +224,8 @@ test('a rival with a slow clock prepares above the whole streak', (t) => {
 test('a streak ends with its block of ballots', (t) => {
   const stage = new Stage(ALL_LEAD)
   stage.countAheadOfTheClocks()
-  const { version } = stage.all(stage.a, INCREMENT, 1_023).at(-1)
-  t.is(version, endOfBlock(version))
+  const { version } = stage.all(stage.a, INCREMENT, 1_023).at(-1)!
+  t.is(version, endOfBlock(version!))
   t.deepEqual(
     [stage.b, stage.a].map((host) => stage.ask(host).count),
     [1_025, 1_026],
@@ -242,9 +251,9 @@ test('a streak ends with a write that got no majority', (t) => {
 test('a streak does not bring back a key that was deleted and collected', (t) => {
   const stage = new Stage(ALL_LEAD)
   const { version } = stage.ask(stage.a)
-  stage.ask(stage.b, { kind: 'delete', expects: version, name: undefined })
+  stage.ask(stage.b, { kind: 'delete', expects: version!, name: undefined })
   stage.cluster.wait(15_000)
-  t.like(stage.ask(stage.a, replace(version, 'back')), { result: 'refused', current: undefined })
+  t.like(stage.ask(stage.a, replace(version!, 'back')), { result: 'refused', current: undefined })
 })
 
 test('a streak does not bring back an expired value when the clocks go back', (t) => {
@@ -270,7 +279,7 @@ for (const lost of ['atomicAsk', 'atomicVote'] as const)
     for (let writes = 0; writes < limits.atomicNames + 2; writes++) stage.ask(b)
     cluster.filter()
     cluster.until('answered', () => outcomes.length > 0)
-    t.is(outcomes[0].count, lost === 'atomicAsk' ? limits.atomicNames + 4 : 2)
+    t.is(outcomes[0]!.count, lost === 'atomicAsk' ? limits.atomicNames + 4 : 2)
     t.is(stage.value(b), `${limits.atomicNames + 4}`)
   })
 
@@ -287,8 +296,8 @@ for (const lost of ['forwardAtomic', 'atomicAsk', 'forwardAtomicDone'] as const)
 test('a forwarded replace without a name is told its version when its owner is killed', (t) => {
   const stage = new Stage()
   const { version } = stage.ask(stage.a)
-  const [outcome] = stage.killOwner('forwardAtomicDone', () => stage.begin(stage.c, replace(version, 'new')))
-  t.like(outcome, { result: 'written', version: stage.ask(stage.b, GET).current.version })
+  const [outcome] = stage.killOwner('forwardAtomicDone', () => stage.begin(stage.c, replace(version!, 'new')))
+  t.like(outcome, { result: 'written', version: stage.ask(stage.b, GET).current!.version })
 })
 
 test('a forwarded set is not applied again, and a take is told its value, when their owner is killed', (t) => {
@@ -299,8 +308,8 @@ test('a forwarded set is not applied again, and a take is told its value, when t
     const stage = new Stage()
     const { version } = stage.ask(stage.a)
     const [outcome] = stage.killOwner('forwardAtomicDone', () => stage.begin(stage.c, write))
-    t.is(outcome.version, version + 1)
-    if (write.kind === 'delete') t.is(Buffer.from(outcome.removed.value).toString(), '1')
+    t.is(outcome!.version, version! + 1)
+    if (write.kind === 'delete') t.is(Buffer.from(outcome!.removed!.value).toString(), '1')
   }
 })
 
@@ -317,7 +326,7 @@ test('a forwarded step of a lock is answered when its owner is killed, though no
     queues: false,
   } as const
   const [outcome] = stage.killOwner('forwardAtomicDone', () => stage.begin(stage.c, step))
-  t.like(outcome, { result: 'stepped', current: { version: stage.ask(stage.b, GET).current.version } })
+  t.like(outcome, { result: 'stepped', current: { version: stage.ask(stage.b, GET).current!.version } })
 })
 
 test('an owner that takes seconds to stop gets no forwarded write meanwhile', (t) => {
@@ -358,7 +367,7 @@ test('a forwarded increment that reaches its owner after it was sent anew counts
     ({ type }, from, to) => (type === 'atomicAsk' && from === a) || (type === 'forwardAtomic' && to === a),
   )
   cluster.until('answered', () => outcomes.length > 0)
-  t.is(outcomes[0].count, 2)
+  t.is(outcomes[0]!.count, 2)
   cluster.filter()
   cluster.wait(10_000)
   t.is(stage.value(b), '2')
@@ -380,7 +389,7 @@ for (const max of [12, 13])
   test(`no increment fails or goes to an owner that stops cleanly (wire ${max})`, (t) => {
     const stage = new Stage({ speaks: { ...SPEAKS, wire: { ...SPEAKS.wire, max } } })
     const { cluster, a, b, c } = stage
-    const outcomes: any[][] = []
+    const outcomes: Outcome[][] = []
     let late = 0
     for (let ms = 0; ms < 700; ms += 2) {
       if (ms === 50) a.stop(() => {})
@@ -389,7 +398,7 @@ for (const max of [12, 13])
       cluster.wait(2)
     }
     cluster.until('answered', () => outcomes.every(({ length }) => length > 0))
-    t.is(new Set(outcomes.map(([{ count }]) => count).filter(Boolean)).size, outcomes.length)
+    t.is(new Set(outcomes.map(([outcome]) => outcome!.count).filter(Boolean)).size, outcomes.length)
     t.deepEqual([late, a.state], [0, 'off'])
   })
 
@@ -407,7 +416,7 @@ test('a burst of increments shares writes up to a bound, and keeps out neither a
   cluster.until('answered', () => reset.length > 0)
   t.is(local.filter(({ result }) => result === 'counted').length, limits.keyIncrements)
   t.false((a.node as RotundaNode).admits(limits.requestsInFlight, 1))
-  t.is(stage.all(c, INCREMENT, 5_000).at(-1).count, 5_000)
+  t.is(stage.all(c, INCREMENT, 5_000).at(-1)!.count, 5_000)
 })
 
 test('a read that must ask every distant owner waits for them, and writes nothing', (t) => {

@@ -23,15 +23,9 @@ const GONE = objectOf('x', { tombstone: true })
 const MISSING: LocalRow = { object: undefined, known: true, incomplete: false }
 const TOMBSTONE: LocalRow = { object: GONE, known: true, incomplete: false }
 
-/** A member that owns the key and holds the proposed tombstone. Tests can change any part of it. */
-function member() {
-  const said: GcMessage[] = []
-  const dropped: { rowKey: Uint8Array; ticket: number; mayWait: boolean }[] = []
-  const flushes: ((complete: boolean) => void)[] = []
-  const writes: { records: Written; done: (fault?: StorageFault) => void }[] = []
-  const gcWatchList = new GcWatchList()
-  const reads = new InFlightTracker()
-  const world = {
+/** The facts under which a member confirms the key. */
+function confirmingWorld() {
+  return {
     row: TOMBSTONE,
     busy: false,
     durable: true,
@@ -46,6 +40,17 @@ function member() {
     saveMarks: (done: Saved): void => done(true),
     history: new GcHistory('0'.repeat(16), true, 1),
   }
+}
+
+/** A member that owns the key and holds the proposed tombstone. Tests can change any part of it. */
+function member() {
+  const said: GcMessage[] = []
+  const dropped: { rowKey: Uint8Array; ticket: number; mayWait: boolean }[] = []
+  const flushes: ((complete: boolean) => void)[] = []
+  const writes: { records: Written; done: (fault?: StorageFault) => void }[] = []
+  const gcWatchList = new GcWatchList()
+  const reads = new InFlightTracker()
+  const world = confirmingWorld()
   const deps = {
     guard: {
       slices: new Slices({ monotonicMs: () => 0, wallMs: () => 0 }, { afterTurn: setImmediate }),

@@ -1,7 +1,8 @@
 /** The round of an atomic key, with scripted votes. The simulator plays it against real owners. */
 import test from 'ava'
+import type { Failure } from '../../../../src/node/requests.js'
 import { encodeAccepted } from '../../../../src/protocol/atomic/register.js'
-import { AtomicRound, type RoundRequest } from '../../../../src/protocol/atomic/round.js'
+import { AtomicRound, type RoundOutcome, type RoundRequest } from '../../../../src/protocol/atomic/round.js'
 import type { Effect, Input } from '../../../../src/protocol/effects.js'
 import { ABSENT, type AtomicOperation } from '../../../../src/wire/atomic-operation.js'
 import { type AtomicAsk, type AtomicVote, ReplicaStatus } from '../../../../src/wire/messages.js'
@@ -65,8 +66,8 @@ class Script {
     this.first = this.#run((out) => this.#round.start(0, out))
   }
 
-  get outcome(): any {
-    return outcome(this.all)
+  get outcome(): RoundOutcome | undefined {
+    return outcome(this.all) as RoundOutcome | undefined
   }
 
   step(input: Input): string {
@@ -104,7 +105,7 @@ test('a get of a settled key asks one other owner, and writes nothing', (t) => {
   t.is(script.vote('a', holding(7)), 'read b')
   t.is(script.last.known, 7)
   t.is(script.vote('b', { ...holding(7), object: NOTHING }), '')
-  t.like(script.outcome.verdicts, [{ current: { version: 7 } }])
+  t.like(script.outcome, { verdicts: [{ current: { version: 7 } }] })
 })
 
 test('a read goes on to the third owner, and shows what a majority has', (t) => {
@@ -112,7 +113,7 @@ test('a read goes on to the third owner, and shows what a majority has', (t) => 
   script.vote('a', holding(9))
   t.is(script.vote('b', holding(7)), 'read c')
   script.vote('c', holding(7))
-  t.like(script.outcome.verdicts, [{ current: { version: 7 } }])
+  t.like(script.outcome, { verdicts: [{ current: { version: 7 } }] })
 })
 
 test('a promise beyond the state makes a get run a round', (t) => {
@@ -135,7 +136,7 @@ test('a refusal waits until a majority has accepted the state behind it', (t) =>
   t.is(script.vote('b', holding(2)), 'accept a b c')
   t.is(script.outcome, undefined)
   script.vote('ab')
-  t.like(script.outcome.verdicts, [{ result: 'refused' }])
+  t.like(script.outcome, { verdicts: [{ result: 'refused' }] })
   t.deepEqual(script.request.proposals, [])
 })
 
@@ -192,5 +193,5 @@ test('the refusal names owners that do not sync their disks', (t) => {
   const script = new Script(GET)
   script.vote('a', { status: ReplicaStatus.refused })
   script.vote('bc', { status: ReplicaStatus.refused })
-  t.regex(script.outcome.message, /and 0 can vote\. A node with --durability os never votes\.$/)
+  t.regex((script.outcome as Failure).message!, /and 0 can vote\. A node with --durability os never votes\.$/)
 })

@@ -2,6 +2,7 @@
 import test, { type ExecutionContext } from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import type { NodeOptions } from '../../../../src/node/options.js'
+import type { AtomicDone } from '../../../../src/node/requests.js'
 import { ClusterTime } from '../../../../src/protocol/time/cluster-time.js'
 import { ABSENT } from '../../../../src/wire/atomic-operation.js'
 import { SPEAKS } from '../../../../src/wire/versions.js'
@@ -41,7 +42,7 @@ class Stage {
     const put = { kind: 'put', expects: ABSENT, value: BUCKET, attributes: NO_ATTRIBUTES, ttlMs } as const
     return KEYS.flatMap((key) => {
       const request = { bucket: BUCKET, key: Buffer.from(key), operation: { ...put, name: undefined } }
-      const outcome = this.cluster.ask<any>(host, (node, deadlineMs, done) =>
+      const outcome = this.cluster.ask<AtomicDone>(host, (node, deadlineMs, done) =>
         node.atomic({ ...request, deadlineMs }, done),
       )
       if (outcome.status !== 'ok') throw new Error(`${key}: ${outcome.code}`)
