@@ -9,25 +9,37 @@ export const RARE_CANARIES: readonly Canary[] = [
   canary(
     'index-row-stays-damaged',
     'A damaged index row is never written again, so with N=2 its bucket cannot be listed.',
-    ['guard-scan', 'an index row that cannot be read is written anew, and the next listing is whole'],
+    [
+      'node/storage/guard-scan',
+      'an index row that cannot be read is written anew, and the next listing is whole',
+    ],
     { file: 'src/node/storage/scan-queue.js', find: 'if (healed.length > 0)', replace: 'if (false)' },
   ),
   canary(
     'actors-begin-again',
     'A node that was fenced before its peers confirmed it counts its actors from the start.',
-    ['replica-faults', 'a replica that is renewed twice in one incarnation gives no actor out twice'],
+    [
+      'node/replica/replica-faults',
+      'a replica that is renewed twice in one incarnation gives no actor out twice',
+    ],
     { file: 'src/node/replica/replica.js', find: 'if (actors.repeats(this.#actors))', replace: 'if (false)' },
   ),
   canary(
     'dropped-tombstone-stays-counted',
     'A tombstone is counted for ever after a failed write has dropped it all the same.',
-    ['replica-faults', 'a tombstone is no longer counted after a failed write has dropped it all the same'],
+    [
+      'node/replica/replica-faults',
+      'a tombstone is no longer counted after a failed write has dropped it all the same',
+    ],
     { file: 'src/node/replica/replica.js', find: 'this.tombstones.forget(rowKey);', replace: '' },
   ),
   canary(
     'read-ignores-incomplete-row',
     'After a restart, a read does not report an incomplete row for recovery.',
-    ['incomplete-rows', 'every read reports an incomplete row for recovery, from the disk or from the cache'],
+    [
+      'node/replica/incomplete-rows',
+      'every read reports an incomplete row for recovery, from the disk or from the cache',
+    ],
     {
       file: 'src/node/replica/replica.js',
       find: "this.#listener.keyEffect({ kind: 'suspect', rowKey });",
@@ -37,7 +49,10 @@ export const RARE_CANARIES: readonly Canary[] = [
   canary(
     'scan-ignores-incomplete-row',
     'After a restart, a scan does not report an incomplete row, which blocks every watch of its prefix.',
-    ['incomplete-rows', 'a scan reports an incomplete row for recovery, and does not count it as damage'],
+    [
+      'node/replica/incomplete-rows',
+      'a scan reports an incomplete row for recovery, and does not count it as damage',
+    ],
     {
       file: 'src/node/storage/scan-queue.js',
       find: 'this.#deps.damage.incompleteRow(rowKey);',
@@ -47,13 +62,16 @@ export const RARE_CANARIES: readonly Canary[] = [
   canary(
     'killed-founder-never-starts',
     'The first node refuses to start after a kill during its first start, in mode buffered.',
-    ['cluster-races', 'the first node starts again wherever its first start was killed, in mode buffered'],
+    [
+      'node/cluster-races',
+      'the first node starts again wherever its first start was killed, in mode buffered',
+    ],
     { file: 'src/node/startup.js', find: "(lost === 'tail' && lastCommit <= boot)", replace: 'false' },
   ),
   canary(
     'forward-taken-twice',
     'A forwarded write that arrives twice is carried out and answered twice.',
-    ['cluster-races', 'a forwarded write that arrives twice is stored once'],
+    ['node/cluster-races', 'a forwarded write that arrives twice is stored once'],
     {
       file: 'src/node/requests/forward-handler.js',
       find: 'if (this.#seenForwards.has(forward))',
@@ -63,7 +81,10 @@ export const RARE_CANARIES: readonly Canary[] = [
   canary(
     'held-up-forward-is-taken',
     'A forwarded write waits in a cut connection, and is carried out long after its client gave up.',
-    ['cluster-races', 'a forwarded write that waited in a cut connection beyond its deadline is not stored'],
+    [
+      'node/cluster-races',
+      'a forwarded write that waited in a cut connection beyond its deadline is not stored',
+    ],
     {
       file: 'src/node/peers/peers.js',
       find: '                this.#requireRoundTrip(peer);',
@@ -73,7 +94,10 @@ export const RARE_CANARIES: readonly Canary[] = [
   canary(
     'hint-is-the-durable-copy',
     'A coordinator that is no owner counts its hint as the durable copy of a strict write.',
-    ['durable-copy', 'the hint of a coordinator that is no owner is not the durable copy of a strict write'],
+    [
+      'protocol/coordinator/durable-copy',
+      'the hint of a coordinator that is no owner is not the durable copy of a strict write',
+    ],
     {
       file: 'src/protocol/coordinator/write.js',
       find: 'buffered !== true && (this.#ownRow || this.#sloppy)',
@@ -83,7 +107,7 @@ export const RARE_CANARIES: readonly Canary[] = [
   canary(
     'fallback-is-the-durable-copy',
     'The hint on a fallback counts as the durable copy of a strict write.',
-    ['durable-copy', 'the hint on a fallback is not the durable copy of a strict write'],
+    ['protocol/coordinator/durable-copy', 'the hint on a fallback is not the durable copy of a strict write'],
     {
       file: 'src/protocol/coordinator/write.js',
       find: 'this.#sloppy || this.#tally.fallbackTarget(from) === undefined',
@@ -94,7 +118,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     'new-hint-replaces-ended-record',
     'A hint that comes in the turn in which the last one goes replaces the old record in one commit.',
     [
-      'hint-queues',
+      'protocol/hints/hint-queues',
       'removing the last hint of a key and adding a new one in the same turn makes two commits',
     ],
     {
@@ -106,37 +130,43 @@ export const RARE_CANARIES: readonly Canary[] = [
   canary(
     'hint-released-during-a-count',
     'A hint that goes while all are counted is taken off a count that does not have it yet.',
-    ['hints', 'what lands while all is counted is counted once'],
+    ['node/hints/hints', 'what lands while all is counted is counted once'],
     { file: 'src/node/hints/hints.js', find: 'return this.#recount();', replace: '{}' },
   ),
   canary(
     'damaged-hint-stays-counted',
     'A hint whose record was damaged stays in the count, so its node can never leave.',
-    ['hints', 'a hint whose record was damaged is no longer counted once it is gone'],
+    ['node/hints/hints', 'a hint whose record was damaged is no longer counted once it is gone'],
     { file: 'src/node/hints/hints.js', find: 'hasNone && this.#mayCountTooMany', replace: 'false' },
   ),
   canary(
     'exchange-takes-old-answer',
     'An answer that comes twice is taken for one to the next question of an exchange.',
-    ['exchange', 'what answers an earlier question, and comes twice or late, answers none that is under way'],
+    [
+      'protocol/anti-entropy/exchange',
+      'what answers an earlier question, and comes twice or late, answers none that is under way',
+    ],
     { file: 'src/protocol/anti-entropy/exchange.js', find: ' && message.id === this.question', replace: '' },
   ),
   canary(
     'refill-waits-for-removed-member',
     'A refill waits for a removed member, whose partitions wait for the refill.',
-    ['refill', 'a removed owner is not waited for, but all others are'],
+    ['protocol/anti-entropy/refill', 'a removed owner is not waited for, but all others are'],
     { file: 'src/protocol/anti-entropy/refill.js', find: 'new Set(removed)', replace: 'new Set()' },
   ),
   canary(
     'transfer-waits-for-hints',
     'A transfer waits up to ten minutes for the replay of hints.',
-    ['cluster-races', 'a transfer does not wait for hints that are replayed slowly'],
+    ['node/cluster-races', 'a transfer does not wait for hints that are replayed slowly'],
     { file: 'src/node/anti-entropy/anti-entropy.js', find: 'isMoving !== true && ', replace: '' },
   ),
   canary(
     'unreadable-row-blocks-other-partitions',
     'An unreadable row in a partition that stays blocks the transfers of its chunk.',
-    ['unreadable-rows', 'an unreadable row in a partition that stays does not block the transfer of others'],
+    [
+      'node/repair/unreadable-rows',
+      'an unreadable row in a partition that stays does not block the transfer of others',
+    ],
     {
       file: 'src/node/repair/unreadable-rows.js',
       find: 'ring.holders.keys()',
@@ -146,19 +176,22 @@ export const RARE_CANARIES: readonly Canary[] = [
   canary(
     'late-row-stays-at-former-owner',
     'A row that appears after its partition has moved stays, and no tombstone of its key can go.',
-    ['cleanup', 'so is one that could not be read, and was fetched after its partition had moved away'],
+    [
+      'node/rebalance/cleanup',
+      'so is one that could not be read, and was fetched after its partition had moved away',
+    ],
     { file: 'src/node/replica/replica.js', find: 'this.onAppeared(commit.rowKey);', replace: '{}' },
   ),
   canary(
     'left-node-takes-hints',
     'A node that has left acts as a fallback in its last second, and takes the write with it.',
-    ['cluster-races', 'a node that has left acknowledges no write as a fallback'],
+    ['node/cluster-races', 'a node that has left acknowledges no write as a fallback'],
     { file: 'src/node/replica/replica.js', find: 'retire() {', replace: 'retire() { return;' },
   ),
   canary(
     'leaver-ends-unheard',
     'A node that has left ends before any member knows, and the others wait for it for ever.',
-    ['cluster-races', 'a node that has left ends only when another member knows it'],
+    ['node/cluster-races', 'a node that has left ends only when another member knows it'],
     {
       file: 'src/node/membership/membership-service.js',
       find: 'if (membership.isKnownToHaveLeft)',
@@ -168,7 +201,10 @@ export const RARE_CANARIES: readonly Canary[] = [
   canary(
     'returning-member-reuses-a-boot',
     'A member that returns without its disk gets a boot number that is taken, and joins stop for ever.',
-    ['joining', 'a member that returns without its disk counts on from a boot that is not saved yet'],
+    [
+      'node/joining/joining',
+      'a member that returns without its disk counts on from a boot that is not saved yet',
+    ],
     {
       file: 'src/protocol/joining/sponsor.js',
       find: 'factsOf(this.#membership.latest, old.id) ?? old',
@@ -178,7 +214,7 @@ export const RARE_CANARIES: readonly Canary[] = [
   canary(
     'newcomer-admitted-twice',
     'A node that one member has let in is let in again by another, and then taken for an old copy.',
-    ['joining', 'a node that another member has just let in is not let in again'],
+    ['node/joining/joining', 'a node that another member has just let in is not let in again'],
     {
       file: 'src/protocol/joining/sponsor.js',
       find: 'if (latest.incarnation === request.incarnation)',
@@ -188,7 +224,7 @@ export const RARE_CANARIES: readonly Canary[] = [
   canary(
     'rows-join-under-prepared-id',
     'A node gets rows under an id that a member which was cut off will remove.',
-    ['joining', 'a node that is to get rows never joins under a prepared id'],
+    ['node/joining/joining', 'a node that is to get rows never joins under a prepared id'],
     {
       file: 'src/protocol/joining/sponsor.js',
       find: "round.kind === 'new' ? round.nodeId : secondId(request.nodeId)",
@@ -198,13 +234,16 @@ export const RARE_CANARIES: readonly Canary[] = [
   canary(
     'decided-join-times-out',
     'A member that cannot save the outcome of a join removes the new node.',
-    ['joining', 'a promise holds on while the outcome is known and cannot be written'],
+    ['node/joining/joining', 'a promise holds on while the outcome is known and cannot be written'],
     { file: 'src/protocol/joining/sponsor.js', find: ' || this.#isDecided(prepared.nodeId)', replace: '' },
   ),
   canary(
     'abort-names-another-id',
     'The abort of a join names another id than its prepare, so members hold writes back for ever.',
-    ['joining', 'a failed round releases the members, however many ids of the node have timed out'],
+    [
+      'node/joining/joining',
+      'a failed round releases the members, however many ids of the node have timed out',
+    ],
     {
       file: 'src/protocol/joining/sponsor.js',
       find: '#abort({ asked, nodeId }, out) {',
@@ -214,7 +253,7 @@ export const RARE_CANARIES: readonly Canary[] = [
   canary(
     'place-kept-in-vain',
     'Partitions wait for ever for a replacement that has joined under another id.',
-    ['joining', 'a host that a place is kept for in vain has the place removed, once'],
+    ['node/joining/joining', 'a host that a place is kept for in vain has the place removed, once'],
     {
       file: 'src/node/membership/changes.js',
       find: 'confirmed ? staleReservation(latest, self) : undefined',
@@ -225,7 +264,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     'earlier-member-of-a-machine-stays',
     'A machine that lost its disk is let in again, and partitions wait for the member that it was.',
     [
-      'joining',
+      'node/joining/joining',
       'a host that was let in twice, without its disk the second time, gives up the member that it is no more',
     ],
     {
@@ -238,7 +277,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     'two-records-of-one-change',
     'Members keep different records of a change that was made twice at one stamp.',
     [
-      'gossip',
+      'protocol/membership/gossip',
       'a member that lost its directory and recorded a change once more, at the same stamp, keeps nobody apart',
     ],
     { file: 'src/protocol/membership/state.js', find: 'tieBreakOrder(last, change) < 0', replace: 'false' },
@@ -246,7 +285,10 @@ export const RARE_CANARIES: readonly Canary[] = [
   canary(
     'gossip-leaves-out-a-split',
     'Gossip tells of moves under a split, and leaves the split out.',
-    ['gossip', 'a change is told to who lacks it, though what is about to be known names it anew'],
+    [
+      'protocol/membership/gossip',
+      'a change is told to who lacks it, though what is about to be known names it anew',
+    ],
     {
       file: 'src/protocol/membership/gossip.js',
       find: 'mine.mayLack(theirs, one, toBe)',
@@ -256,13 +298,16 @@ export const RARE_CANARIES: readonly Canary[] = [
   canary(
     'objectors-look-like-a-split',
     'A joining node takes members that object to it for the sides of a split, and waits for ever.',
-    ['identity', 'a joining node waits at the sides of a split, but not at members that only object to it'],
+    [
+      'protocol/identity/identity',
+      'a joining node waits at the sides of a split, but not at members that only object to it',
+    ],
     { file: 'src/protocol/joining/seen-clusters.js', find: "view?.claim === 'none'", replace: 'true' },
   ),
   canary(
     'late-expiry-is-not-told',
     'Replicas do not tell an expiry that comes minutes after the first of its row.',
-    ['cluster-races', 'a resumed watch shows an expiry that came long after that of a sibling'],
+    ['node/cluster-races', 'a resumed watch shows an expiry that came long after that of a sibling'],
     {
       file: 'src/node/watch/expiry-notices.js',
       find: 'expiryMs > sinceMs ?',
@@ -273,7 +318,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     'start-forgets-later-expiries',
     'After a start, replicas do not tell the later expiries of a row whose first has passed.',
     [
-      'cluster-races',
+      'node/cluster-races',
       'a resumed watch shows the second expiry of a key although its node has restarted since the first',
     ],
     {
@@ -285,7 +330,7 @@ export const RARE_CANARIES: readonly Canary[] = [
   canary(
     'gc-ignores-watches',
     'A tombstone goes while a watch remembers the deleted value, which it then merges with the next write.',
-    ['gc-responder', 'a key whose state a watch remembers is not agreed to'],
+    ['node/tombstone-gc/gc-responder', 'a key whose state a watch remembers is not agreed to'],
     {
       file: 'src/node/tombstone-gc/gc-responder.js',
       find: 'if (this.#deps.isRemembered(rowKey))',
@@ -295,13 +340,19 @@ export const RARE_CANARIES: readonly Canary[] = [
   canary(
     'resumed-watch-misses-expiry',
     'The notice of an expiry is taken for a repeat of what a timer has shown to other watches.',
-    ['watch-races', 'a watch that resumes between a timer and the notices of an expiry is shown it'],
+    [
+      'node/watch/watch-races',
+      'a watch that resumes between a timer and the notices of an expiry is shown it',
+    ],
     { file: 'src/node/watch/topic.js', find: 'this.#keys.showAgain();', replace: '' },
   ),
   canary(
     'state-older-than-cursor',
     'A resumed watch is shown a state from before its cursor, and a client that leaves then keeps it.',
-    ['watch-races', 'a resumed watch is not shown a state without a majority from before its cursor'],
+    [
+      'node/watch/watch-races',
+      'a resumed watch is not shown a state without a majority from before its cursor',
+    ],
     {
       file: 'src/node/watch/prefix-watcher.js',
       find: 'if (this.#mayPredateCursor(basis))',
@@ -311,13 +362,16 @@ export const RARE_CANARIES: readonly Canary[] = [
   canary(
     'cursor-passes-overtaken-key',
     'A replay moves the cursor past a change that it has left out for an older state.',
-    ['watch-races', 'a cursor does not pass a change that a replay has left out for an older state'],
+    [
+      'node/watch/watch-races',
+      'a cursor does not pass a change that a replay has left out for an older state',
+    ],
     { file: 'src/node/watch/prefix-watcher.js', find: 'if (!isPartial ||', replace: 'if (true ||' },
   ),
   canary(
     'state-before-marks',
     'A watch takes a state before it has a position in the logs, so a later delete may never be replayed.',
-    ['watch-races', 'a watch takes no state before it has a position in the logs'],
+    ['node/watch/watch-races', 'a watch takes no state before it has a position in the logs'],
     {
       file: 'src/node/watch/prefix-watcher.js',
       find: "'paused' && this.#progress !== undefined",
@@ -328,7 +382,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     'ignored-state-overtakes-page',
     'A paused watch ignores a state, and leaves the key out of its page as if it had taken it.',
     [
-      'watch-races',
+      'node/watch/watch-races',
       'a slow client gets a key from its page although the topic has shown it to others meanwhile',
     ],
     {
@@ -341,13 +395,16 @@ export const RARE_CANARIES: readonly Canary[] = [
   canary(
     'watch-reads-at-each-promise',
     'Watches read an atomic key at each promise, and so outbid every write.',
-    ['cluster-races', 'a watch of atomic keys is not told of a promise'],
+    ['node/cluster-races', 'a watch of atomic keys is not told of a promise'],
     { file: 'src/node/watch/publisher.js', find: ' && !changesOnlyBallots(commit)', replace: '' },
   ),
   canary(
     'restored-tombstone-hides-writes',
     'A restored tombstone of an atomic key hides that later writes were forgotten.',
-    ['atomic-decide', 'a tombstone from below the floor does not prove that no later write happened'],
+    [
+      'protocol/atomic/atomic-decide',
+      'a tombstone from below the floor does not prove that no later write happened',
+    ],
     {
       file: 'src/protocol/atomic/decide.js',
       find: 'state.value === undefined && accepted <= floor',
@@ -358,7 +415,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     'owner-takes-over-fallback-totals',
     'A new owner takes over the totals that it made as a fallback, and loses those that are still in a hint.',
     [
-      'cluster-races',
+      'node/cluster-races',
       'a counter keeps the increments of a fallback that becomes an owner before its hint is delivered',
     ],
     { file: 'src/node/documents/change-writer.js', find: ' as a fallback`', replace: '`' },
