@@ -7,13 +7,13 @@ import { lastBackupOf } from '../protocol/backup/last-backup.js'
 import { presentMembers } from '../protocol/membership/state.js'
 import type { Measurements } from './administration.js'
 import type { MetricName, Series } from './metrics.js'
-import type { RunningNode } from './running.js'
 import { SLICE_KINDS } from './slices.js'
 import type { StorageGuard } from './storage/index.js'
+import type { NodeParts } from './wiring/parts.js'
 
 export function measurements(
   guard: StorageGuard,
-  running: RunningNode | undefined,
+  running: NodeParts | undefined,
   network: Pick<Network, 'inTheClear'> = {},
 ): Measurements {
   const out = storageMeasurements(guard)
@@ -110,7 +110,7 @@ function storageMeasurements(guard: StorageGuard): Map<Series, number> {
   ])
 }
 
-function healthMeasurements(running: RunningNode, out: Map<Series, number>): void {
+function healthMeasurements(running: NodeParts, out: Map<Series, number>): void {
   const { clientOutcomes, replicaAnswers, restarts, losses, membership } = running
   for (const [kind, outcome, requests] of clientOutcomes.totals)
     out.set(`client_requests_total{kind="${kind}",outcome="${outcome}"}`, requests)
@@ -134,7 +134,7 @@ function healthMeasurements(running: RunningNode, out: Map<Series, number>): voi
   const lastBackup = lastBackupOf(membership.state)
   out.set('last_backup_timestamp_seconds', (lastBackup?.endedMs ?? 0) / 1_000)
   out.set('backup_overdue_after_seconds', lastBackup?.overdueSeconds ?? 0)
-  const { hostAheadMs, isInDoubt } = running.clock.report
+  const { hostAheadMs, isInDoubt } = running.ports.clock.report
   out.set('clock_offset_seconds', hostAheadMs / 1_000)
   out.set('clock_in_doubt', isInDoubt ? 1 : 0)
   out.set('lost_partitions', lost)
@@ -152,7 +152,7 @@ function sliceMeasurements({ slices }: StorageGuard, out: Map<Series, number>): 
   }
 }
 
-function gcMeasurements({ tombstoneGc, requests: { replica } }: RunningNode, out: Map<Series, number>): void {
+function gcMeasurements({ tombstoneGc, requests: { replica } }: NodeParts, out: Map<Series, number>): void {
   const { rounds, stopped, collected, pruned } = tombstoneGc.counts
   out.set('tombstones', replica.tombstones.count)
   out.set('reaping_rounds_total', rounds)
@@ -165,7 +165,7 @@ function gcMeasurements({ tombstoneGc, requests: { replica } }: RunningNode, out
   out.set('reaping_stopped_by', tombstoneGc.stoppedBy.length)
 }
 
-function expiryMeasurements({ expiryBacklog }: RunningNode, out: Map<Series, number>): void {
+function expiryMeasurements({ expiryBacklog }: NodeParts, out: Map<Series, number>): void {
   out.set('expiry_waiting_keys', expiryBacklog.keys)
   out.set('expiry_waiting_bytes', expiryBacklog.bytes)
   out.set('expiry_stopped_by', expiryBacklog.stoppedBy.length)
@@ -174,7 +174,7 @@ function expiryMeasurements({ expiryBacklog }: RunningNode, out: Map<Series, num
 }
 
 function watchMeasurements(
-  { watches, watchReads, atomicKeys, publisher }: RunningNode,
+  { watches, watchReads, atomicKeys, publisher }: NodeParts,
   out: Map<Series, number>,
 ): void {
   out.set('watches', watches.size)
@@ -190,7 +190,7 @@ function watchMeasurements(
   out.set('watch_queued_bytes', watches.memory.bytes)
 }
 
-function refillMeasurements({ membership, refillProgress }: RunningNode, out: Map<Series, number>): void {
+function refillMeasurements({ membership, refillProgress }: NodeParts, out: Map<Series, number>): void {
   const { incomplete } = membership.own
   const refill = refillProgress.of(membership.self)
   out.set('rebuilding', incomplete ? 1 : 0)
@@ -199,7 +199,7 @@ function refillMeasurements({ membership, refillProgress }: RunningNode, out: Ma
   out.set('refill_seconds_left', refill?.secondsLeft ?? 0)
 }
 
-function transferMeasurements({ transfers, peers }: RunningNode, out: Map<Series, number>): void {
+function transferMeasurements({ transfers, peers }: NodeParts, out: Map<Series, number>): void {
   const { partitionTransfer, cleanup, moving, throttle } = transfers
   const move = transfers.progress((peer) => peers.isUp(peer))
   out.set('partitions_moving', moving)
@@ -213,7 +213,7 @@ function transferMeasurements({ transfers, peers }: RunningNode, out: Map<Series
   out.set('partitions_wait_for_members_away', away.size)
 }
 
-function entropyMeasurements({ antiEntropy }: RunningNode, out: Map<Series, number>): void {
+function entropyMeasurements({ antiEntropy }: NodeParts, out: Map<Series, number>): void {
   const { counts } = antiEntropy
   const { trees } = antiEntropy.treeStore
   out.set('exchanges_total{result="same"}', counts.same)

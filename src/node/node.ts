@@ -160,8 +160,8 @@ export class RotundaNode implements Database {
         fenced: () => this.#running?.fenced(),
         reopened: (report) => this.#running?.reopened(report),
         stuck: (message) => this.#fatal({ kind: 'stuck', message }),
-        unreadable: (rowKey) => this.#running?.rebuilder.unreadable(rowKey),
-        incomplete: (rowKey) => this.#running?.rebuilder.suspect(rowKey),
+        unreadable: (rowKey) => this.#running?.parts.rebuilder.unreadable(rowKey),
+        incomplete: (rowKey) => this.#running?.parts.rebuilder.suspect(rowKey),
       },
     )
     this.#hello = {
@@ -211,13 +211,14 @@ export class RotundaNode implements Database {
     this.locks.interrupt()
     this.#stopping = true
     this.#joiner?.close()
-    this.#running?.hintReplay.stop()
-    this.#running?.watches.stop()
-    this.#running?.requests.forwards.refuseWrites()
+    this.#running?.parts.hintReplay.stop()
+    this.#running?.parts.watches.stop()
+    this.#running?.parts.requests.forwards.refuseWrites()
     const untilMs = this.#ports.clock.monotonicMs() + DRAIN_MS
     const drain = (): void => {
       const running = this.#running
-      const idle = running === undefined || (running.isIdle && running.requests.forwards.writesHaveStopped)
+      const idle =
+        running === undefined || (running.isIdle && running.parts.requests.forwards.writesHaveStopped)
       if (!idle && this.#ports.clock.monotonicMs() < untilMs)
         this.#ports.scheduler.after(DRAIN_STEP_MS, drain)
       else this.#close(done)
@@ -226,7 +227,7 @@ export class RotundaNode implements Database {
   }
 
   get requestLimit(): number {
-    return this.#running?.requests.admission.limit ?? limits.requestsInFlight
+    return this.#running?.parts.requests.admission.limit ?? limits.requestsInFlight
   }
 
   get largestRowBytes(): number {
@@ -234,28 +235,28 @@ export class RotundaNode implements Database {
   }
 
   admits(inProgress: number, headroom: number): boolean {
-    const sharing = this.#running?.atomicKeys.sharing ?? 0
-    return this.#running?.requests.admission.admits(inProgress - sharing, headroom) ?? true
+    const sharing = this.#running?.parts.atomicKeys.sharing ?? 0
+    return this.#running?.parts.requests.admission.admits(inProgress - sharing, headroom) ?? true
   }
 
   flooded(caller: string, underWay: number): void {
-    this.#running?.clientOutcomes.flooded(caller, underWay)
+    this.#running?.parts.clientOutcomes.flooded(caller, underWay)
   }
 
   retryAfterSeconds(): number {
-    return this.#running?.requests.admission.retryAfterSeconds() ?? 1
+    return this.#running?.parts.requests.admission.retryAfterSeconds() ?? 1
   }
 
   /** Refusals during a start or stop are part of a planned restart. `health` reports a node that stays unready. */
   answered(kind: RequestKind, error: ErrorCode | undefined): void {
     if (error === 'NOT_READY' && this.#serving() === undefined) return
-    this.#running?.clientOutcomes.count(kind, error)
+    this.#running?.parts.clientOutcomes.count(kind, error)
   }
 
   get(request: GetRequest, done: (outcome: Found | Failure) => void): void {
     const running = this.#serving()
     if (running === undefined) return done(this.#notReady)
-    running.requests.coordinator.get(request, this.#timed(running, done))
+    running.parts.requests.coordinator.get(request, this.#timed(running, done))
   }
 
   write(request: WriteRequest, done: (outcome: Written | Failure) => void): void {
@@ -266,7 +267,7 @@ export class RotundaNode implements Database {
     // values.
     if (request.operation !== undefined && running.mayReadBacklog()) return done(WAS_PAUSED)
     if (this.#cannotStamp(request)) return done(CHECKS_CLOCK)
-    running.requests.coordinator.write(request, this.#timed(running, done))
+    running.parts.requests.coordinator.write(request, this.#timed(running, done))
   }
 
   changeDocument(request: DocumentRequest, done: (outcome: Written | Failure) => void): void {
@@ -274,7 +275,7 @@ export class RotundaNode implements Database {
     if (running === undefined) return done(this.#notReady)
     if (request.operation !== undefined && running.mayReadBacklog()) return done(WAS_PAUSED)
     if (this.#cannotStamp(request)) return done(CHECKS_CLOCK)
-    running.requests.coordinator.changeDocument(request, this.#timed(running, done))
+    running.parts.requests.coordinator.changeDocument(request, this.#timed(running, done))
   }
 
   atomic(request: AtomicRequest, done: (outcome: AtomicDone | Failure) => void): void {
@@ -285,29 +286,29 @@ export class RotundaNode implements Database {
       return done({ ...WAS_PAUSED, begun: false })
     if (request.operation.kind !== 'get' && this.clock.isChecking)
       return done({ ...CHECKS_CLOCK, begun: false })
-    running.atomicKeys.request(request, this.#timed(running, done))
+    running.parts.atomicKeys.request(request, this.#timed(running, done))
   }
 
   list(request: ListRequest, done: (outcome: Listed | Failure) => void): void {
     const running = this.#serving()
     if (running === undefined) return done(this.#notReady)
     if (request.precedesWrites && running.mayReadBacklog()) return done(WAS_PAUSED)
-    running.listing.begin(request, running.enter(), done)
+    running.parts.listing.begin(request, running.enter(), done)
   }
 
   bucketNames(request: BucketNamesRequest, done: (outcome: BucketsFound | Failure) => void): void {
     const running = this.#serving()
     if (running === undefined) return done(this.#notReady)
     running.enter()
-    running.bucketNames.ask(request, done)
+    running.parts.bucketNames.ask(request, done)
   }
 
   watch(request: WatchRequest, wake: () => void): Watch | Failure {
     const running = this.#serving()
     if (running === undefined) return this.#notReady
     running.enter()
-    const isUpgraded = running.membershipService.versions.inUse.wire >= WIRE_OF_WATCHES
-    return isUpgraded ? running.watches.begin(request, wake) : NO_WATCHES
+    const isUpgraded = running.parts.membershipService.versions.inUse.wire >= WIRE_OF_WATCHES
+    return isUpgraded ? running.parts.watches.begin(request, wake) : NO_WATCHES
   }
 
   explain(request: ExplainRequest, done: (outcome: Explained | Failure) => void): void {
@@ -316,8 +317,8 @@ export class RotundaNode implements Database {
     running.enter()
     const { bucket, key, deadlineMs } = request
     const rowKey = makeRowKey(bucket, key)
-    const where = explainPlacement(running.membership, rowKey)
-    running.requests.coordinator.explain(rowKey, deadlineMs, (answers) =>
+    const where = explainPlacement(running.parts.membership, rowKey)
+    running.parts.requests.coordinator.explain(rowKey, deadlineMs, (answers) =>
       done(where(keyHash(bucket, key), answers)),
     )
   }
@@ -331,12 +332,12 @@ export class RotundaNode implements Database {
   }
 
   get zone(): string | undefined {
-    const membership = this.#running?.membership
+    const membership = this.#running?.parts.membership
     return membership?.ring.hasZones ? membership.ring.zones.of(membership.self) : undefined
   }
 
   bucket(bucket: Uint8Array): BucketView | undefined {
-    return this.#running?.buckets.view(bucket)
+    return this.#running?.parts.buckets.view(bucket)
   }
 
   setBucket(request: BucketRequest, done: (outcome: BucketSet | Failure) => void): void {
@@ -344,63 +345,65 @@ export class RotundaNode implements Database {
     if (running === undefined) return done(this.#notReady)
     running.enter()
     const needsExpiry = request.properties?.newest === true || request.properties?.ttlMs !== undefined
-    if (needsExpiry && !running.membershipService.versions.hasExpiry) return done(NO_EXPIRY)
+    if (needsExpiry && !running.parts.membershipService.versions.hasExpiry) return done(NO_EXPIRY)
     const needsSites = isSiteQuorum(request.properties?.r) || isSiteQuorum(request.properties?.w)
-    if (needsSites && !running.membershipService.versions.hasSites) return done(NO_SITES)
-    running.buckets.put(request, running.secondCopy.after('membership', request, done))
+    if (needsSites && !running.parts.membershipService.versions.hasSites) return done(NO_SITES)
+    running.parts.buckets.put(request, running.parts.secondCopy.after('membership', request, done))
   }
 
   get tokenBook(): TokenSet {
-    return this.#running?.tokens.book ?? NO_TOKENS
+    return this.#running?.parts.tokens.book ?? NO_TOKENS
   }
 
   changeToken(request: TokenChange, done: (outcome: TokenChanged | Failure) => void): void {
     const running = this.#serving()
     if (running === undefined) return done(this.#notReady)
     running.enter()
-    running.tokens.change(request, running.secondCopy.after('tokens', request, done))
+    running.parts.tokens.change(request, running.parts.secondCopy.after('tokens', request, done))
   }
 
   view(request: ViewRequest, done: (outcome: Viewed | Failure) => void): void {
     const running = this.#serving()
     if (running === undefined) done(this.#notReady)
-    else running.backups.view(request, done)
+    else running.parts.backups.view(request, done)
   }
 
   repair(request: RepairRequest, done: (outcome: Repaired | Failure) => void): void {
     const running = this.#serving()
     if (running === undefined) done(this.#notReady)
-    else running.backups.repair(request, done)
+    else running.parts.backups.repair(request, done)
   }
 
   copy(request: CopyRequest, done: (outcome: CopiedRange | Failure) => void): void {
     const running = this.#serving()
     if (running === undefined) done(this.#notReady)
-    else running.backups.copy(request, done)
+    else running.parts.backups.copy(request, done)
   }
 
   restore(request: RestoreRequest, done: (outcome: Restored | Failure) => void): void {
     const running = this.#serving()
     if (running === undefined) done(this.#notReady)
-    else running.backups.restore(request, done)
+    else running.parts.backups.restore(request, done)
   }
 
   recordBackup(request: BackupRecord, done: (outcome: Recorded | Failure) => void): void {
     const running = this.#serving()
     if (running === undefined) done(this.#notReady)
-    else running.backups.record(request, done)
+    else running.parts.backups.record(request, done)
   }
 
   savedBuckets(): readonly SavedBucket[] | undefined {
-    return this.#running && savedBuckets(this.#running.membership.buckets)
+    return this.#running && savedBuckets(this.#running.parts.membership.buckets)
   }
 
   change(request: ChangeRequest | ClusterChangeRequest, done: (outcome: Changed | Failure) => void): void {
     const running = this.#serving()
     if (running === undefined) return done(this.#notReady)
     running.enter()
-    const confirm = running.secondCopy.after('membership', request, done)
-    running.membershipService.changes.record(request, (outcome) => confirm(this.#namingStalledDisk(outcome)))
+    const confirm = running.parts.secondCopy.after('membership', request, done)
+    running.parts.membershipService.changes.record(request, (outcome) =>
+      confirm(this.#namingStalledDisk(outcome)),
+    )
   }
 
   #namingStalledDisk(outcome: Changed | Failure): Changed | Failure {
@@ -415,33 +418,38 @@ export class RotundaNode implements Database {
     const running = this.#serving()
     if (running === undefined) return done(this.#notReady)
     running.enter()
-    running.losses.acknowledge(request, running.secondCopy.after('losses', request, done))
+    running.parts.losses.acknowledge(request, running.parts.secondCopy.after('losses', request, done))
   }
 
   plan(request: PlanRequest): Planned | Failure {
     const running = this.#serving()
     if (running === undefined) return this.#notReady
-    return plan(request, running.membership, running.antiEntropy.treeStore.trees, running.peers)
+    return plan(
+      request,
+      running.parts.membership,
+      running.parts.antiEntropy.treeStore.trees,
+      running.parts.peers,
+    )
   }
 
   cluster(): ClusterView {
     const running = this.#running
-    if (running !== undefined) return clusterView(running, () => this.#condition(running))
+    if (running !== undefined) return clusterView(running.parts, () => this.#condition(running))
     return { ...NO_CLUSTER, waitsFor: this.#reasons().join('; ') }
   }
 
   ring(): RingView {
-    if (this.#running !== undefined) return ringView(this.#running.membership)
+    if (this.#running !== undefined) return ringView(this.#running.parts.membership)
     return { partitions: 0, n: 0, ringDigest: '', members: [], owners: [] }
   }
 
   ownerLists(): (readonly (readonly string[])[])[] {
-    const ring = this.#running?.membership.ring
+    const ring = this.#running?.parts.membership.ring
     return ring?.owners.map((_, partition) => ring.listsOf(partition)) ?? []
   }
 
   unsettled(isForReadiness = false): readonly string[] {
-    const settling = this.#running?.settling
+    const settling = this.#running?.parts.settling
     return (isForReadiness ? settling?.reasonsForReadiness : settling?.reasons) ?? this.#unready()
   }
 
@@ -449,22 +457,24 @@ export class RotundaNode implements Database {
     const reasons = this.#reasons()
     const running = this.#running
     const warnings =
-      running === undefined ? [] : warningsOf(this.#guard, running.membership, running.rebuilder.suspectRows)
+      running === undefined
+        ? []
+        : warningsOf(this.#guard, running.parts.membership, running.parts.rebuilder.suspectRows)
     const { warning } = this.#foreignCluster
-    for (const one of [warning, running?.rollback.warning]) if (one !== undefined) warnings.push(one)
-    for (const { why, reason } of running?.identity.conflicts ?? [])
+    for (const one of [warning, running?.parts.rollback.warning]) if (one !== undefined) warnings.push(one)
+    for (const { why, reason } of running?.parts.identity.conflicts ?? [])
       if (why === 'split') warnings.push(reason)
     return { live: true, ready: reasons.length === 0, reasons, warnings }
   }
 
   measurements(): Measurements {
-    const all = measurements(this.#guard, this.#running, this.#ports.network)
+    const all = measurements(this.#guard, this.#running?.parts, this.#ports.network)
     return new Map(all).set('lock_waiters', this.locks.size)
   }
 
   /** The root of each partition's hash tree as hex, '' while it is being built: nodes that hold the same rows have the same. */
   treeRoots(): string[] {
-    const trees = this.#running?.antiEntropy.treeStore.trees
+    const trees = this.#running?.parts.antiEntropy.treeStore.trees
     if (trees === undefined) return []
     const root = (partition: number) =>
       trees.isReady(partition) ? trees.roots([partition]).toString('hex') : ''
@@ -473,7 +483,7 @@ export class RotundaNode implements Database {
 
   #condition(running: RunningNode): Condition {
     return conditionOf({
-      running,
+      running: running.parts,
       guard: this.#guard,
       ports: this.#ports,
       options: this.#options,
@@ -493,7 +503,7 @@ export class RotundaNode implements Database {
     if (this.#running.lacksMembership)
       return ['the membership was lost with other rows; the node waits for a member to call']
     if (this.#awaitsPeers) return [this.#running.doubt ?? 'the other members have not been reached yet']
-    return reasonsNotReady(this.#running, this.#guard)
+    return reasonsNotReady(this.#running.parts, this.#guard)
   }
 
   /** Reports the latency of successful requests to the governor, which paces background work by it. */
@@ -503,7 +513,7 @@ export class RotundaNode implements Database {
   ): (outcome: Outcome) => void {
     const beganMs = running.enter()
     return (outcome) => {
-      if (outcome.status === 'ok') running.governor.served(this.#ports.clock.monotonicMs() - beganMs)
+      if (outcome.status === 'ok') running.parts.governor.served(this.#ports.clock.monotonicMs() - beganMs)
       done(outcome)
     }
   }
@@ -534,7 +544,8 @@ export class RotundaNode implements Database {
    */
   get #awaitsPeers(): boolean {
     if (this.#running === undefined) return false
-    const { membership, peers, doubt, clocks } = this.#running
+    const { doubt } = this.#running
+    const { membership, peers, clocks } = this.#running.parts
     if (membership.isOut || doubt !== undefined) return true
     if (this.#ports.clock.monotonicMs() >= this.#awaitPeersUntilMs) return false
     const isUntried = (id: string) =>
@@ -580,9 +591,10 @@ export class RotundaNode implements Database {
     const fatal = (failure: StartFailure) => this.#fatal(failure)
     const coresChanged = (names: readonly string[]) => this.onCores(names)
     const unready = () => this.#unready()
-    const listener = { fatal, coresChanged, unready, condition: () => this.#condition(running) }
-    const founders = this.#joiner?.founders
-    const running = new RunningNode(this.#ports, this.#guard, started, this.#options, listener, founders)
+    const view = () => clusterView(running.parts, () => this.#condition(running))
+    const founders = this.#joiner?.founders ?? 1
+    const inputs = { ports: this.#ports, guard: this.#guard, started, options: this.#options, founders }
+    const running: RunningNode = new RunningNode(inputs, { fatal, coresChanged, unready, view })
     const { id: nodeId, boot, incarnation } = started.own
     const { births: _, ...hello } = this.#hello
     this.#hello = { ...hello, nodeId, boot, incarnation, clusterId: started.state.birth.clusterId }
@@ -624,7 +636,7 @@ export class RotundaNode implements Database {
 
   #describe(peerId: string | undefined, theirs: Hello | undefined): Hello {
     if (this.#running === undefined) return this.#hello
-    const { membership, identity, rollback } = this.#running
+    const { membership, identity, rollback } = this.#running.parts
     const { boot, incarnation } = membership.own
     const speaks = admittedVersions(membership.state, speaksOf(membership.own))
     const hello = { ...this.#hello, boot, incarnation, ...announced(speaks) }
@@ -654,15 +666,16 @@ export class RotundaNode implements Database {
       drained: (peer) => this.#running?.drained(peer),
       peerDialFailed: (peer) => {
         this.#unreachable.add(peer)
-        this.#running?.identity.dialFailed(peer)
+        this.#running?.parts.identity.dialFailed(peer)
       },
       dialFailed: (address, reason) => this.#joiner?.dialFailed(address, reason),
       dialReached: (address, peer) => this.#joiner?.dialReached(address, peer),
       stranger: (hello) => {
-        if (this.#started?.isStandalone === false) this.#running?.identity.metStranger(hello)
+        if (this.#started?.isStandalone === false) this.#running?.parts.identity.metStranger(hello)
       },
       sought: (caller, name) => this.#sought(caller, name),
-      refused: (hello, why, reason) => this.#running?.membershipService.versions.refused(hello, why, reason),
+      refused: (hello, why, reason) =>
+        this.#running?.parts.membershipService.versions.refused(hello, why, reason),
     }
   }
 
@@ -678,7 +691,7 @@ export class RotundaNode implements Database {
     if (name !== this.#options.name || caller.clusterId === '' || caller.clusterId === clusterId) return
     if (this.#running === undefined) return this.#joiner?.sought(caller)
     if (this.#started!.isStandalone || this.#mistake !== undefined) return
-    const mistake = this.#foreignCluster.reasonToAbandon(caller, this.#running)
+    const mistake = this.#foreignCluster.reasonToAbandon(caller, this.#running.parts.membership)
     if (mistake !== undefined) this.#abandonCluster(mistake, caller, this.#running)
   }
 
@@ -695,8 +708,8 @@ export class RotundaNode implements Database {
     const drain = (): void => {
       if (this.#stopping || this.#ended) return
       if (!running.isIdle && clock.monotonicMs() < untilMs) scheduler.after(DRAIN_STEP_MS, drain)
-      else if (running.requests.replica.isEmpty) this.#switchCluster(caller, running)
-      else if (this.#options.join.length > 0 && isYoung(running.membership.state, clock.wallMs()))
+      else if (running.parts.requests.replica.isEmpty) this.#switchCluster(caller, running)
+      else if (this.#options.join.length > 0 && isYoung(running.parts.membership.state, clock.wallMs()))
         this.#fatal({
           kind: 'superseded',
           message: `${mistake}.`,
@@ -715,7 +728,7 @@ export class RotundaNode implements Database {
     this.#running = undefined
     this.#mistake = undefined
     network.setPeers([])
-    for (const peer of running.peers.allIds) network.drop(peer, 'the cluster is given up')
+    for (const peer of running.parts.peers.allIds) network.drop(peer, 'the cluster is given up')
     const { incarnation, boot } = this.#guard
     const report = { ...this.#started!.report, incarnation, boot }
     this.#newStartup([...new Set([...this.#options.join, peerAddress])]).rejoin(report)
@@ -743,7 +756,7 @@ export class RotundaNode implements Database {
       const running = this.#running
       if (running === undefined) close()
       // The trees come last, because they are valid only if nothing is written after them.
-      else running.publisher.save(() => running.antiEntropy.treeStore.save(close))
+      else running.parts.publisher.save(() => running.parts.antiEntropy.treeStore.save(close))
     }
     // Stop the network first: messages that arrive now would be lost, and closing the storage can be slow.
     if (this.#networkUp) this.#ports.network.stop(save)

@@ -1,6 +1,6 @@
 /**
  * Background services and the dispatch of events to them. A service implements only the hooks that it needs.
- * running.ts lists all services.
+ * wiring/parts.ts lists all services.
  */
 import type { Hello } from '../ports/network.js'
 import type { BackgroundTask } from '../protocol/background/governor.js'

@@ -1,10 +1,16 @@
 /** Trends for diagnostics: stalled hint replay or tombstone GC, shrinking disk space, and a saturated main thread. */
-import type { RunningNode } from './running.js'
+import type { Peers } from './peers/peers.js'
+import type { RequestPath } from './requests/request-path.js'
 import { FreeSpaceTrend } from './storage/free-space.js'
+import type { TombstoneGc } from './tombstone-gc/tombstone-gc.js'
 
 const SAMPLE_MS = 1_000
 
-type Watched = Pick<RunningNode, 'peers' | 'requests' | 'tombstoneGc'>
+interface Watched {
+  readonly peers: Peers
+  readonly requests: RequestPath
+  readonly tombstoneGc: TombstoneGc
+}
 
 export class Trends {
   readonly freeSpace = new FreeSpaceTrend()

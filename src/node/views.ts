@@ -23,8 +23,8 @@ import type { Explained } from './administration.js'
 import type { ClusterView, Condition, MemberView, RingView } from './cluster-view.js'
 import { reasonsForNoQuorum } from './health/quorum-reach.js'
 import type { InnerPorts, NodeOptions } from './options.js'
-import type { RunningNode } from './running.js'
 import type { StorageGuard } from './storage/index.js'
+import type { NodeParts } from './wiring/parts.js'
 
 export const NO_CLUSTER: ClusterView = {
   clusterId: '',
@@ -48,7 +48,7 @@ export const NO_CLUSTER: ClusterView = {
   condition: undefined,
 }
 
-export function clusterView(running: RunningNode, condition: () => Condition): ClusterView {
+export function clusterView(running: NodeParts, condition: () => Condition): ClusterView {
   const { membership, peers, transfers, tombstoneGc } = running
   const { replica } = running.requests
   const { versions } = running.membershipService
@@ -130,7 +130,7 @@ function statuses({ state, ring }: Membership): (id: string) => MemberView['stat
 }
 
 function memberView(
-  { membership, peers, refillProgress, nowMs }: RunningNode,
+  { membership, peers, refillProgress, ports }: NodeParts,
   id: string,
   status: MemberView['status'],
 ): MemberView {
@@ -139,6 +139,7 @@ function memberView(
   const { name, peerAddress, incomplete } = facts
   const successor = successorOf(membership.state, id)
   const isSelf = id === membership.self
+  const nowMs = ports.clock.monotonicMs()
   const heardMs = isSelf ? nowMs : peers.heardMs(id)
   return {
     id,
@@ -192,7 +193,7 @@ export function explainPlacement(
 
 /** Why this node cannot coordinate requests; empty if it can. */
 export function reasonsNotReady(
-  { membership, peers, membershipService, startupMembers }: RunningNode,
+  { membership, peers, membershipService, startupMembers }: NodeParts,
   guard: StorageGuard,
 ): string[] {
   const storage = guard.state === 'open' ? [] : [`the storage is ${guard.state}`]
@@ -223,7 +224,7 @@ export function warningsOf(guard: StorageGuard, membership: Membership, rowsToRe
   return warnings
 }
 
-function expiryOf({ expiryBacklog, membership }: RunningNode): Condition['expiry'] {
+function expiryOf({ expiryBacklog, membership }: NodeParts): Condition['expiry'] {
   if (!expiryBacklog.isUsed) return undefined
   const { keys, bytes, stoppedBy, leftOut, growthBytesPerSecond } = expiryBacklog
   const nameOf = (member: string) => factsOf(membership.state, member)?.name ?? member
@@ -237,7 +238,7 @@ function expiryOf({ expiryBacklog, membership }: RunningNode): Condition['expiry
 }
 
 interface ConditionDeps extends Pick<Condition, 'reasons' | 'knownElsewhere'> {
-  readonly running: RunningNode
+  readonly running: NodeParts
   readonly guard: StorageGuard
   readonly ports: Pick<InnerPorts, 'clock' | 'host' | 'certificate' | 'network'>
   readonly options: Pick<NodeOptions, 'build' | 'exposure' | 'unmerged' | 'hintBytes' | 'minFreeBytes'>

@@ -20,7 +20,7 @@ export const BUILDS: Readonly<Record<string, readonly Patch[]>> = {
   'small-frames': [
     {
       file: 'src/node/running.js',
-      find: 'this.counts.framesIn++;',
+      find: 'this.parts.counts.framesIn++;',
       replace: 'if (bytes.length > 20_000) return;',
     },
   ],

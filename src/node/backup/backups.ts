@@ -3,7 +3,9 @@
  * another member, and records when a backup has ended.
  */
 import { limits } from '../../common/limits.js'
+import type { Governor } from '../../protocol/background/governor.js'
 import { knowsBackupOf, withBackup } from '../../protocol/backup/last-backup.js'
+import type { Membership } from '../../protocol/membership/membership.js'
 import { presentMembers } from '../../protocol/membership/state.js'
 import { type CopiedRow, decodeRows, encodeRows, rowBytes } from '../../wire/backup-rows.js'
 import { WireError } from '../../wire/bytes.js'
@@ -28,14 +30,18 @@ import type {
   Viewed,
   ViewRequest,
 } from '../administration.js'
-import type { ClusterView, Condition } from '../cluster-view.js'
+import type { AtomicKeys } from '../atomic/atomic-keys.js'
+import type { ClusterView } from '../cluster-view.js'
+import type { MembershipService } from '../membership/membership-service.js'
 import type { NodePorts } from '../options.js'
 import type { Answered, MemberProxy } from '../peers/member-proxy.js'
+import type { TableRepair } from '../repair/table-repair.js'
+import type { RequestPath } from '../requests/request-path.js'
 import type { Database, Failure } from '../requests.js'
-import type { RunningListener, RunningNode } from '../running.js'
 import type { Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
-import { clusterView, decodeView, encodeView } from '../views.js'
+import type { TombstoneGc } from '../tombstone-gc/tombstone-gc.js'
+import { decodeView, encodeView } from '../views.js'
 import { BackupReader } from './backup-reader.js'
 import { Restorer } from './restorer.js'
 
@@ -62,33 +68,36 @@ const RETRY_MS = 25
 
 type Done<Outcome> = (outcome: Outcome | Failure) => void
 
+export interface BackupsDeps extends Pick<NodePorts, 'clock' | 'scheduler'> {
+  readonly guard: StorageGuard
+  readonly membership: Membership
+  readonly governor: Governor
+  readonly requests: RequestPath
+  readonly membershipService: MembershipService
+  readonly atomicKeys: AtomicKeys
+  readonly tableRepair: TableRepair
+  readonly tombstoneGc: TombstoneGc
+  readonly memberProxy: MemberProxy
+  view(): ClusterView
+  /** Call at the start of each outside event. Detects process pauses and returns the time. */
+  enter(): number
+  lacksMembership(): boolean
+}
+
 export class Backups implements Service, Pick<Database, 'copy' | 'restore' | 'view'> {
-  readonly #ports: Pick<NodePorts, 'clock' | 'scheduler'>
-  readonly #running: RunningNode
+  readonly #deps: BackupsDeps
   readonly #memberProxy: MemberProxy
-  readonly #condition: () => Condition
   readonly #reader: BackupReader
   readonly #restorer: Restorer
   #busyUntilMs = 0
 
-  constructor(
-    {
-      clock,
-      scheduler,
-      condition,
-    }: Pick<NodePorts, 'clock' | 'scheduler'> & Pick<RunningListener, 'condition'>,
-    guard: StorageGuard,
-    running: RunningNode,
-    memberProxy: MemberProxy,
-  ) {
-    const { membership, governor } = running
-    const { replica, conversations, coordinator } = running.requests
-    this.#ports = { clock, scheduler }
-    this.#running = running
-    this.#memberProxy = memberProxy
-    this.#condition = condition
+  constructor(deps: BackupsDeps) {
+    const { clock, scheduler, guard, membership, governor } = deps
+    const { replica, conversations, coordinator } = deps.requests
+    this.#deps = deps
+    this.#memberProxy = deps.memberProxy
     this.#reader = new BackupReader({ clock, scheduler, guard, membership, governor, replica })
-    const history = () => running.tombstoneGc.history
+    const history = () => deps.tombstoneGc.history
     this.#restorer = new Restorer({
       clock,
       scheduler,
@@ -98,20 +107,19 @@ export class Backups implements Service, Pick<Database, 'copy' | 'restore' | 'vi
       conversations,
       coordinator,
       history,
-      atomicKeys: running.atomicKeys,
+      atomicKeys: deps.atomicKeys,
     })
   }
 
   /** The rate limit is refilled by ticks, and the slow ticks of an idle node would lose more than half of it. */
   get isBusy(): boolean {
-    return this.#restorer.isBusy || this.#ports.clock.monotonicMs() < this.#busyUntilMs
+    return this.#restorer.isBusy || this.#deps.clock.monotonicMs() < this.#busyUntilMs
   }
 
   /** Answers once the record is on this node's disk. */
   record({ deadlineMs, ...news }: BackupRecord, done: Done<Recorded>): void {
-    const { clock, scheduler } = this.#ports
-    const { membership, membershipService } = this.#running
-    this.#running.enter()
+    const { clock, scheduler, membership, membershipService } = this.#deps
+    this.#deps.enter()
     const recorded = withBackup(membership.latest, clock.wallMs(), news)
     membershipService.offer(recorded)
     const wait = (): void => {
@@ -123,7 +131,7 @@ export class Backups implements Service, Pick<Database, 'copy' | 'restore' | 'vi
   }
 
   view({ member, deadlineMs }: ViewRequest, done: Done<Viewed>): void {
-    this.#running.enter()
+    this.#deps.enter()
     const other = this.#other(member)
     if (other === undefined) done({ status: 'ok', cluster: this.#view })
     else
@@ -133,8 +141,8 @@ export class Backups implements Service, Pick<Database, 'copy' | 'restore' | 'vi
   }
 
   repair({ member, deadlineMs }: RepairRequest, done: Done<Repaired>): void {
-    const { tableRepair, membershipService } = this.#running
-    this.#running.enter()
+    const { tableRepair, membershipService } = this.#deps
+    this.#deps.enter()
     const other = this.#other(member)
     if (other === undefined) tableRepair.begin(deadlineMs, done)
     else if (membershipService.versions.wireWith(other) < WIRE_OF_REPAIR_REQUESTS) done(NO_REPAIR)
@@ -146,7 +154,7 @@ export class Backups implements Service, Pick<Database, 'copy' | 'restore' | 'vi
 
   copy(request: CopyRequest, done: Done<CopiedRange>): void {
     const { of, from, to = NOTHING, deadlineMs } = request
-    this.#busyUntilMs = this.#running.enter() + BUSY_MS
+    this.#busyUntilMs = this.#deps.enter() + BUSY_MS
     const other = this.#other(request.member)
     if (other === undefined) this.#reader.begin(request, done)
     else
@@ -156,13 +164,10 @@ export class Backups implements Service, Pick<Database, 'copy' | 'restore' | 'vi
   }
 
   restore(request: RestoreRequest, done: Done<Restored>): void {
-    this.#busyUntilMs = this.#running.enter() + BUSY_MS
+    this.#busyUntilMs = this.#deps.enter() + BUSY_MS
     const other = this.#other(request.member)
     if (other === undefined) this.#restore(request, done)
-    else if (
-      request.isDryRun &&
-      this.#running.membershipService.versions.wireWith(other) < WIRE_OF_DRY_RESTORES
-    )
+    else if (request.isDryRun && this.#deps.membershipService.versions.wireWith(other) < WIRE_OF_DRY_RESTORES)
       done(NO_DRY_RUN)
     else this.#forwardRows(other, request, done)
   }
@@ -170,11 +175,11 @@ export class Backups implements Service, Pick<Database, 'copy' | 'restore' | 'vi
   /** Answers a request that another member proxied. */
   answer(request: MemberRequest, deadlineMs: number, done: Done<Answered>): void {
     if (request.kind === 'view') return done({ status: 'ok', body: encodeView(this.#view) })
-    if (this.#running.lacksMembership || this.#running.membership.isOut) return done(NO_MEMBER)
-    this.#busyUntilMs = this.#ports.clock.monotonicMs() + BUSY_MS
+    if (this.#deps.lacksMembership() || this.#deps.membership.isOut) return done(NO_MEMBER)
+    this.#busyUntilMs = this.#deps.clock.monotonicMs() + BUSY_MS
     switch (request.kind) {
       case 'repair':
-        return this.#running.tableRepair.begin(deadlineMs, (outcome) =>
+        return this.#deps.tableRepair.begin(deadlineMs, (outcome) =>
           done(outcome.status === 'error' ? outcome : { status: 'ok', body: encodeRepaired(outcome.tables) }),
         )
       case 'restore': {
@@ -196,17 +201,17 @@ export class Backups implements Service, Pick<Database, 'copy' | 'restore' | 'vi
   }
 
   get #view(): ClusterView {
-    return clusterView(this.#running, this.#condition)
+    return this.#deps.view()
   }
 
   /** The member to proxy to; undefined if the request is for this node. */
   #other(member: string | undefined): string | undefined {
-    return member === this.#running.membership.self ? undefined : member
+    return member === this.#deps.membership.self ? undefined : member
   }
 
   /** Only a member may restore. Other nodes take no part in GC rounds, and cannot tell which keys were collected. */
   #restore(request: RestoreRequest, done: Done<Restored>): void {
-    const { confirmed, state, self } = this.#running.membership
+    const { confirmed, state, self } = this.#deps.membership
     if (confirmed && presentMembers(state).some(({ id }) => id === self)) this.#restorer.begin(request, done)
     else done(NO_MEMBER)
   }

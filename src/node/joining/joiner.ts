@@ -14,6 +14,7 @@ import type { Hello, Network } from '../../ports/network.js'
 import type { Random } from '../../ports/random.js'
 import { Bootstrap, type BootstrapEffect, isStray } from '../../protocol/joining/bootstrap.js'
 import { SeenClusters } from '../../protocol/joining/seen-clusters.js'
+import type { Membership } from '../../protocol/membership/membership.js'
 import { ByteWriter, WireError } from '../../wire/bytes.js'
 import {
   decodeBatch,
@@ -22,7 +23,6 @@ import {
   type JoinRequest,
   type Message,
 } from '../../wire/messages.js'
-import type { RunningNode } from '../running.js'
 
 /** The retry delay is random, up to twice this, so that two joining nodes do not keep colliding. */
 const ASK_EVERY_MS = 100
@@ -324,7 +324,7 @@ export class ForeignClusterCheck {
   }
 
   /** Why this node must abandon its cluster. Undefined if it stays. */
-  reasonToAbandon({ name, peerAddress }: Hello, { membership }: RunningNode): string | undefined {
+  reasonToAbandon({ name, peerAddress }: Hello, membership: Membership): string | undefined {
     const known = `${name} (${peerAddress}) knows this node as a member of its cluster`
     if (isStray(membership.state, this.#clock.wallMs()))
       return `${known}, but this node has started or joined another one on an empty disk`

@@ -1,0 +1,72 @@
+/** What every group of services builds on: the ports, the membership, the peers and the request path. */
+
+import { limits } from '../../common/limits.js'
+import { Governor } from '../../protocol/background/governor.js'
+import { Membership } from '../../protocol/membership/membership.js'
+import type { Message } from '../../wire/messages.js'
+import type { ClusterView } from '../cluster-view.js'
+import { PlacementWarnings } from '../health/placement-warnings.js'
+import { ReplicaAnswers } from '../health/replica-answers.js'
+import { StartupMembers } from '../joining/startup-members.js'
+import { newCounts } from '../metrics.js'
+import type { InnerPorts, NodeOptions, StartFailure } from '../options.js'
+import { Peers } from '../peers/peers.js'
+import { type NodeServices, RequestPath } from '../requests/request-path.js'
+import type { Started } from '../startup.js'
+import type { StorageGuard } from '../storage/index.js'
+
+/** What services report to the running node, and ask of it. */
+export interface NodeHooks {
+  fatal(failure: StartFailure): void
+  coresChanged(names: readonly string[]): void
+  /** Why the node is not ready, or is about to stop. */
+  unready(): readonly string[]
+  view(): ClusterView
+  /** Call at the start of each outside event. Detects process pauses and returns the time. */
+  enter(): number
+  lacksMembership(): boolean
+  /** Peers know no later run of this data directory. */
+  confirmed(): void
+  /** A clone has run as this member, or the directory has gone back. */
+  reclaim(boot: number): void
+}
+
+export interface Inputs {
+  readonly ports: InnerPorts
+  readonly guard: StorageGuard
+  readonly started: Started
+  readonly options: NodeOptions
+  readonly hooks: NodeHooks
+  /** The number of nodes that have just founded the cluster together. */
+  readonly founders: number
+}
+
+export type Shared = ReturnType<typeof wireShared>
+export type Base = Shared & ReturnType<typeof wireRequests>
+
+export function wireShared(inputs: Inputs) {
+  const { ports, started, options, founders } = inputs
+  const nowMs = ports.clock.monotonicMs()
+  const peers = new Peers()
+  const membership = new Membership(started.state, started.own)
+  return {
+    ...inputs,
+    peers,
+    membership,
+    counts: newCounts(),
+    replicaAnswers: new ReplicaAnswers(peers),
+    startupMembers: new StartupMembers(ports.clock, membership, options.awaitMembers, founders),
+    placementWarnings: new PlacementWarnings(membership, options.given, ports.log),
+    governor: new Governor(nowMs, limits.background),
+  }
+}
+
+export function wireRequests({ ports, guard, started, options }: Shared, later: NodeServices) {
+  const requests = new RequestPath(ports, guard, later, started, options)
+  /** Sends a message that expects no answer on the control channel. */
+  const send = (to: string, message: Message): void => {
+    requests.outbox.post(to, 'control', message)
+    requests.wake()
+  }
+  return { requests, send }
+}

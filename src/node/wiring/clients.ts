@@ -1,0 +1,105 @@
+/** What clients use besides plain reads and writes: buckets, tokens, atomic keys and listing. */
+
+import { withFloor } from '../../protocol/atomic/floor.js'
+import { presentMembers } from '../../protocol/membership/state.js'
+import { Adoptions } from '../atomic/adoptions.js'
+import { AtomicKeys } from '../atomic/atomic-keys.js'
+import { Electorates } from '../atomic/electorates.js'
+import { BucketSettings } from '../buckets/bucket-settings.js'
+import type { AtomicAvailability } from '../health/atomic-availability.js'
+import { BucketNames } from '../listing/bucket-names.js'
+import { KeyLister } from '../listing/key-lister.js'
+import { Listing } from '../listing/listing.js'
+import type { Rebuilder } from '../repair/rebuilder.js'
+import { TokenService } from '../tokens/tokens.js'
+import type { Base } from './base.js'
+import type { Cluster } from './cluster.js'
+
+interface Later {
+  readonly rebuilder: Rebuilder
+  readonly atomicAvailability: AtomicAvailability
+}
+
+export type Settings = ReturnType<typeof wireSettings>
+export type Atomic = ReturnType<typeof wireAtomic>
+
+export function wireSettings(base: Base, { membershipService, wireInUse, wireWith }: Cluster) {
+  const { guard, membership, peers } = base
+  const { clock, log } = base.ports
+  const { outbox, wake } = base.requests
+  const buckets = new BucketSettings(membership, (bucket, properties) =>
+    membershipService.setBucket(bucket, properties),
+  )
+  const tokens = new TokenService({
+    clock,
+    log,
+    guard,
+    peers,
+    membership,
+    outbox,
+    others: () => presentMembers(membership.latest).flatMap(({ id }) => (id === membership.self ? [] : id)),
+    wake,
+    wireWith,
+    wireInUse,
+  })
+  return { buckets, tokens }
+}
+
+export function wireAtomic(base: Base, { membershipService, wireInUse, wireWith }: Cluster, later: Later) {
+  const { guard, options, membership, peers, startupMembers } = base
+  const { clock, random } = base.ports
+  const { admission, conversations, coordinator, forwards, replica, outbox, reads, reply } = base.requests
+  const adoptions = new Adoptions({ clock, membership, wireWith, reply })
+  const raiseFloor = (floor: number) => {
+    const raised = withFloor(membership.latest, membership.self, floor)
+    if (raised !== membership.latest) membershipService.offer(raised)
+  }
+  const atomicKeys = new AtomicKeys({
+    clock,
+    random,
+    guard,
+    membership,
+    peers,
+    conversations,
+    replica,
+    reads,
+    reply,
+    forwards,
+    outbox,
+    admission,
+    startupMembers,
+    wireInUse,
+    wireWith,
+    adoptions,
+    raiseFloor,
+    spareOwners: coordinator.spareOwners,
+    electorates: new Electorates(membership),
+    durability: options.durability,
+    allLead: options.atomicAllLead === true,
+    holdsWrites: () => membershipService.holdsWrites,
+    suspect: (rowKey) => later.rebuilder.suspect(rowKey),
+    refusedForUpgrade: () => later.atomicAvailability.refused(),
+  })
+  return { adoptions, atomicKeys, raiseFloor }
+}
+
+export function wireListing(base: Base, { wireInUse, wireWith }: Cluster, { atomicKeys }: Atomic) {
+  const { guard, membership, peers } = base
+  const { clock } = base.ports
+  const { conversations, coordinator, replica, perform, reply } = base.requests
+  return {
+    bucketNames: new BucketNames({ membership, conversations, perform, wireInUse, wireWith }),
+    keyLister: new KeyLister({ clock, guard, replica, membership, reply }),
+    listing: new Listing({
+      clock,
+      membership,
+      peers,
+      coordinator,
+      atomicKeys,
+      conversations,
+      perform,
+      wireInUse,
+      wireWith,
+    }),
+  }
+}

@@ -1,0 +1,102 @@
+/** Who is a member and who is up: failure detection, gossip, and the checks for clones and restored directories. */
+
+import { WIRE_OF_PROGRESS } from '../../wire/versions.js'
+import { IdentityService } from '../identity/identity-service.js'
+import { ProgressBook } from '../identity/progress-book.js'
+import { RollbackCheck } from '../identity/rollback-check.js'
+import { MembershipService } from '../membership/membership-service.js'
+import { PeerMonitor } from '../peers/peers.js'
+import type { Services } from '../service.js'
+import type { Base } from './base.js'
+
+interface Later {
+  readonly services: Services
+  readonly identity: IdentityService
+  readonly progress: ProgressBook
+}
+
+export type Cluster = ReturnType<typeof wireMembership>
+export type Identity = ReturnType<typeof wireIdentity>
+
+export function wireMembership(base: Base, later: Later) {
+  const { guard, options, hooks, membership, peers, counts } = base
+  const { clock, random, scheduler, log, audit, network } = base.ports
+  const { replica, outbox, reply, wake } = base.requests
+  const peerMonitor = new PeerMonitor(clock.monotonicMs(), {
+    random,
+    log,
+    peers,
+    counts,
+    reply,
+    probe: (to, message) => outbox.post(to, 'control', message),
+    suspected: (to) => later.services.away({ kind: 'suspected', to }),
+  })
+  const { speaks, join: seeds, seedsAfterMs, cores } = options
+  const membershipService: MembershipService = new MembershipService({
+    clock,
+    random,
+    log,
+    audit,
+    scheduler,
+    network,
+    guard,
+    membership,
+    peers,
+    outbox,
+    replica,
+    wake,
+    speaks,
+    seeds,
+    seedsAfterMs,
+    cores,
+    fatal: hooks.fatal,
+    coresChanged: hooks.coresChanged,
+    confirmed: hooks.confirmed,
+    adopted: (ringChanged) => later.services.adopted(ringChanged),
+    accepting: (peer) => {
+      if (wireWith(peer) >= WIRE_OF_PROGRESS) outbox.post(peer, 'control', later.progress.forNewMember)
+    },
+    overtaken: (from, rival) => later.identity.overtaken(from, rival),
+  })
+  const wireInUse = () => membershipService.versions.inUse.wire
+  const wireWith = (peer: string) => membershipService.versions.wireWith(peer)
+  return { peerMonitor, membershipService, wireInUse, wireWith }
+}
+
+export function wireIdentity(base: Base, { peerMonitor, wireWith }: Cluster) {
+  const { guard, started, membership, peers } = base
+  const { clock, log, network } = base.ports
+  const { reply, wake } = base.requests
+  const { fatal, reclaim } = base.hooks
+  const identity = new IdentityService({
+    clock,
+    log,
+    network,
+    guard,
+    membership,
+    peers,
+    trees: started.trees,
+    fatal,
+    starts: started.starts,
+    challenge: (peer, number) => {
+      peerMonitor.challenge(peer, number)
+      wake()
+    },
+    reclaim,
+  })
+  const wentBack = () => {
+    for (const peer of peers.ids) network.drop(peer, 'this database has lost the end of its log')
+  }
+  const progress = new ProgressBook({ guard, membership, peers, reply, wireWith, wentBack }, started)
+  const rollback = new RollbackCheck({
+    clock,
+    log,
+    membership,
+    peers,
+    fatal,
+    book: progress,
+    hasMajority: (heardAfterMs) => identity.hasMajority(heardAfterMs),
+    refill: () => reclaim(membership.own.boot),
+  })
+  return { identity, progress, rollback }
+}

@@ -1,0 +1,55 @@
+/** What frees space: tombstone GC, the removal of expired values, and the pruning of version vectors. */
+
+import { limits } from '../../common/limits.js'
+import { WIRE_OF_REMOVALS } from '../../wire/versions.js'
+import { ExpiryBacklog } from '../expiry/expiry-backlog.js'
+import { PrunableFingerprints } from '../requests/prunable-fingerprints.js'
+import { gcTimings, TombstoneGc } from '../tombstone-gc/tombstone-gc.js'
+import type { Watches } from '../watch/watches.js'
+import type { Base } from './base.js'
+import type { Atomic } from './clients.js'
+import type { Cluster, Identity } from './cluster.js'
+
+export type Gc = ReturnType<typeof wireGc>
+
+export function wireGc(
+  base: Base,
+  { membershipService, wireInUse }: Cluster,
+  { progress }: Identity,
+  { atomicKeys, raiseFloor }: Atomic,
+  later: { readonly watches: Watches },
+) {
+  const { guard, started, options, membership, peers, governor } = base
+  const { clock, random, log } = base.ports
+  const { conversations, replica, reads, perform, reply } = base.requests
+  const afterMs = options.prunableAfterMs ?? limits.prunableAfterMs
+  const prunable = new PrunableFingerprints({ membership, peers, afterMs, wireInUse })
+  const timings = gcTimings(options)
+  const tombstoneGc = new TombstoneGc({
+    clock,
+    random,
+    log,
+    guard,
+    membership,
+    conversations,
+    replica,
+    peers,
+    governor,
+    trees: started.trees,
+    reads,
+    reply,
+    perform,
+    ...timings,
+    isRemembered: (rowKey) => {
+      atomicKeys.endStreak(rowKey)
+      return later.watches.remembers(rowKey)
+    },
+    begun: started.history,
+    progress,
+    raiseFloor,
+    hasExpiry: () => membershipService.versions.hasExpiry,
+    hasRemovals: () => wireInUse() >= WIRE_OF_REMOVALS,
+  })
+  const expiryBacklog = new ExpiryBacklog({ clock, guard, replica, governor, tombstoneGc, ...timings })
+  return { prunable, tombstoneGc, expiryBacklog }
+}

@@ -1,0 +1,57 @@
+/** What the node observes about itself and its cluster, for the doctor, the alerts and `/health/settled`. */
+
+import { AtomicAvailability } from '../health/atomic-availability.js'
+import { ClientOutcomes } from '../health/client-outcomes.js'
+import { Restarts } from '../health/restarts.js'
+import { Settling } from '../health/settling.js'
+import type { HintReplay } from '../hints/hint-replay.js'
+import { SecondCopy } from '../identity/second-copy.js'
+import { LossRegister } from '../losses/loss-register.js'
+import type { Rebuilder } from '../repair/rebuilder.js'
+import { DiskStallMonitor } from '../replica/disk-stall-monitor.js'
+import { ClockComparison } from '../time/clock-comparison.js'
+import type { Base } from './base.js'
+import type { Settings } from './clients.js'
+import type { Cluster } from './cluster.js'
+
+export type Health = ReturnType<typeof wireHealth>
+
+export function wireHealth(base: Base, { wireWith }: Cluster, { tokens }: Settings) {
+  const { guard, started, membership, peers, send } = base
+  const { clock, log } = base.ports
+  const { durability } = base.options
+  const { lacksMembership } = base.hooks
+  const clientOutcomes = new ClientOutcomes(clock)
+  const diskStalls = new DiskStallMonitor(guard, log)
+  const restarts = new Restarts({ clock, membership, guard })
+  const clocks = new ClockComparison({ clock, membership, peers, lacksMembership, wireWith, send })
+  const atomicAvailability = new AtomicAvailability({ clock, membership, peers, durability, wireWith, send })
+  const losses = new LossRegister({ clock, log, guard, membership, peers, send, wireWith })
+  restarts.recordStart(started.report)
+  losses.load()
+  const registers = { tokens, losses }
+  const secondCopy = new SecondCopy({ clock, guard, membership, peers, registers, send, wireWith })
+  return { clientOutcomes, diskStalls, restarts, clocks, atomicAvailability, losses, secondCopy }
+}
+
+export function wireSettling(
+  { guard, hooks, membership, peers, send }: Base,
+  { wireWith }: Cluster,
+  hintReplay: HintReplay,
+  rebuilder: Rebuilder,
+) {
+  const settling = new Settling({
+    membership,
+    peers,
+    unready: hooks.unready,
+    // With one replica there is nothing to wait for, and clients have no other node for its readable keys.
+    damage: () =>
+      membership.ring.n === 1
+        ? { tables: 0, rows: 0 }
+        : { tables: guard.stats.tablesDamaged, rows: rebuilder.suspectRows },
+    hasHintsFor: (peer) => hintReplay.hasHintsFor(peer),
+    wireWith,
+    send,
+  })
+  return { settling }
+}

@@ -1,0 +1,116 @@
+/** What brings rows to their owners: hint replay, transfers, anti-entropy, and the repair of a damaged or lost disk. */
+
+import { AntiEntropy, exchangeSettings } from '../anti-entropy/anti-entropy.js'
+import { HintReplay } from '../hints/hint-replay.js'
+import { Rebalancer } from '../rebalance/rebalancer.js'
+import { Rebuilder } from '../repair/rebuilder.js'
+import { RefillProgress } from '../repair/refill-progress.js'
+import { TableRepair } from '../repair/table-repair.js'
+import type { Base } from './base.js'
+import type { Atomic } from './clients.js'
+import type { Cluster } from './cluster.js'
+import type { Health } from './health.js'
+
+export type Handoff = ReturnType<typeof wireHandoff>
+export type Repair = ReturnType<typeof wireRepair>
+
+export function wireHandoff(base: Base, { membershipService }: Cluster) {
+  const { guard, membership, peers, governor } = base
+  const { clock, random, log } = base.ports
+  const { conversations, coordinator, replica, throttle } = base.requests
+  const { trees } = base.started
+  const hintReplay = new HintReplay({
+    clock,
+    random,
+    peers,
+    membership,
+    replica,
+    conversations,
+    coordinator,
+    governor,
+    guard,
+  })
+  const transfers = new Rebalancer({
+    clock,
+    log,
+    guard,
+    membership,
+    conversations,
+    replica,
+    trees,
+    governor,
+    throttle,
+    offer: (state) => membershipService.offer(state),
+  })
+  return { hintReplay, transfers }
+}
+
+export function wireRepair(
+  base: Base,
+  { membershipService, wireWith }: Cluster,
+  { adoptions }: Atomic,
+  { losses }: Health,
+  { hintReplay, transfers }: Handoff,
+) {
+  const { guard, started, options, membership, peers, governor, send } = base
+  const { clock, random, log, engine } = base.ports
+  const { conversations, coordinator, replica, reads, throttle, perform, reply } = base.requests
+  const { trees, indexHasGaps } = started
+  const canRepair = engine.repair !== undefined
+  const tableRepair = new TableRepair({ clock, log, guard, membership, peers, canRepair })
+  const antiEntropy: AntiEntropy = new AntiEntropy({
+    clock,
+    random,
+    log,
+    guard,
+    membership,
+    conversations,
+    replica,
+    peers,
+    trees,
+    indexHasGaps,
+    governor,
+    reads,
+    throttle,
+    reply,
+    perform,
+    ...exchangeSettings(options),
+    hintReplay,
+    partitionTransfer: transfers.partitionTransfer,
+    refill: () => rebuilder.refill,
+    adoptions,
+    scanFailed: (peer) => tableRepair.holdsUp(peer),
+  })
+  const rebuilder = new Rebuilder(
+    {
+      clock,
+      log,
+      guard,
+      membership,
+      conversations,
+      coordinator,
+      peers,
+      governor,
+      trees,
+      perform,
+      mayCompare: () => antiEntropy.mayCompare,
+      completed: () => membershipService.describeSelf({ incomplete: false }),
+      losses,
+      durability: options.durability,
+      adoptions,
+      revise: () => membershipService.describeSelf({}),
+    },
+    started,
+  )
+  const bytesPulled = () => antiEntropy.counts.bytesPulled
+  const refillProgress = new RefillProgress({
+    clock,
+    membership,
+    peers,
+    send,
+    wireWith,
+    rebuilder,
+    bytesPulled,
+  })
+  return { tableRepair, antiEntropy, rebuilder, refillProgress }
+}
