@@ -3,7 +3,7 @@
  *
  *   npm test                                   the quick ones
  *   npm run test:slow                          all others, those in Rust first; `-- --only-rust` and `-- --no-rust` run a half
- *   npm test -- dist/test/unit/row.test.js     one file, quick or slow
+ *   npm test -- dist/test/unit/wire/frame.test.js   one file, quick or slow
  *   npm test -- --times                        ends with the time of each file, as the slow run always does
  */
 import { spawnSync } from 'node:child_process'
