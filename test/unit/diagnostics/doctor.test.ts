@@ -364,7 +364,7 @@ test('disk: the worst that is seen, alone', (t) => {
   ])
   t.regex(disk(stored({ ...bad, state: 'open', stalledSeconds: 0 }))[0]!.problem, /damaged table/)
   t.regex(disk(stored({ rowsDamaged: 2 }))[0]!.problem, /damaged rows 2, reopened storage 0$/)
-  t.regex(disk(survey({ ...well('n1'), incomplete: true }))[0]!.problem, /filled again/)
+  t.regex(disk(survey({ ...well('n1'), incomplete: true }))[0]!.problem, /being refilled/)
   // The free-space check reports this instead.
   t.deepEqual(disk(stored({ state: 'fenced', freeBytes: 0 })), [])
 })
