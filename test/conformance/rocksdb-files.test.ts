@@ -155,6 +155,8 @@ test('a MANIFEST that was cut anywhere names tables that were in force before, a
 })
 
 test('however large the MANIFEST is, a start reads it, in little memory, and minds no half-written table', async (t) => {
+  // Keys of a megabyte make huge index blocks. Verifying them takes minutes on a busy machine.
+  t.timeout(600_000)
   const large = join(directory, 'large')
   const engine = new RocksdbEngine(large, { writeBufferBytes: 64 * 1024 })
   await asked((done) => engine.open(done))
