@@ -86,6 +86,6 @@ const session = [
 await cluster.killNode(2)
 await sleep(NOTICED_MS)
 session.push(await typed(url, 'doctor'))
-writeFileSync(`${PICTURES}terminal.svg`, terminalPicture(session, 'A conflict, and a node that is away'))
+writeFileSync(`${PICTURES}terminal.svg`, terminalPicture(session, 'A conflict, and a node that is down'))
 ended.abort()
 await loaded

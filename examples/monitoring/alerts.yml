@@ -140,12 +140,12 @@ groups:
         expr: rotunda_tls_certificate_days_left < 14
         labels: { severity: ticket }
         annotations:
-          summary: 'the certificate of {{ $labels.instance }} ends in {{ $value | humanize }} days'
+          summary: 'the certificate of {{ $labels.instance }} expires in {{ $value | humanize }} days'
       - alert: RotundaClientAuthorityEnds
         expr: rotunda_tls_client_ca_days_left < 14
         labels: { severity: ticket }
         annotations:
-          summary: 'the authority of the clients of {{ $labels.instance }} ends in {{ $value | humanize }} days'
+          summary: 'the CA of the clients of {{ $labels.instance }} expires in {{ $value | humanize }} days'
       - alert: RotundaAuditNotWritten
         expr: increase(rotunda_audit_lines_not_written_total[15m]) > 0
         labels: { severity: ticket }
@@ -156,7 +156,7 @@ groups:
         for: 1h
         labels: { severity: ticket }
         annotations:
-          summary: '{{ $labels.instance }} talks to {{ $value }} members in the clear'
+          summary: '{{ $labels.instance }} talks to {{ $value }} members without encryption'
       - alert: RotundaHintsStay
         expr: rotunda_hints_held > 0 and on () (min(up{job="rotunda"}) == 1)
         for: 30m
@@ -185,7 +185,7 @@ groups:
         for: 10m
         labels: { severity: ticket }
         annotations:
-          summary: 'partition transfers wait for a member that is away'
+          summary: 'partition transfers wait for a member that is unreachable'
       - alert: RotundaTombstonesStay
         expr: rotunda_reaping_stopped_by > 0
         for: 12h

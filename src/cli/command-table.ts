@@ -307,7 +307,7 @@ export const ATOMIC_COMMANDS: readonly Command[] = [
     notes: [
       'The command gets the fencing token in ROTUNDA_LOCK_VERSION. It runs in a process group of its own, without a controlling terminal, and signals are passed on to that group. It inherits all open file descriptors.',
       'Under nohup, or wherever no standard stream is a terminal, a hangup ends neither the command nor the wait for the lock. In a service, SIGHUP is passed on to a command that handles it.',
-      'If the lock is lost, the group gets SIGTERM, and SIGKILL before the lease ends. So it does when this process is killed. Processes that outlive the command, such as a filter of its log, get 10 s to finish under the lock.',
+      'If the lock is lost, the group gets SIGTERM, and SIGKILL before the lease expires. The same happens if this process is killed. Processes that outlive the command, such as a filter of its log, get 10 s to finish under the lock.',
       "The exit code is the command's, and never 0 if the lock was lost. If it was not run: 75, another holds the lock; 69, the cluster cannot serve it; 1, the token is refused; 126 or 127, it cannot be started.",
     ],
     examples: [
@@ -482,7 +482,7 @@ const TABLE: readonly Command[] = [
     notes: [
       'Exit code 0 if, without these members, every partition keeps a majority of owners that are up and complete, and every bucket can meet its own r and w. Else 1, with the reason. With N = 1 or 2 no owner can be spared.',
       'Run it before each restart or swap of a machine. It reserves nothing, so stop the members before you ask for others.',
-      '--wait ends at once if waiting cannot help. Nodes of earlier releases can be asked too.',
+      '--wait gives up at once if waiting cannot help. Nodes of earlier releases can be asked too.',
     ],
     examples: ['rotunda ok-to-stop n2 --wait', 'rotunda ok-to-stop --zone east'],
     load: async () => (await import('./commands/ok-to-stop.js')).okToStop,
@@ -514,7 +514,7 @@ const TABLE: readonly Command[] = [
     operands: [{ name: 'COPIES' }],
     settings: ['wait', 'json', 'url', 'timeout', 'config'],
     notes: [
-      'New owners are filled first, then quorums follow. Owners that are no longer needed are cleaned up.',
+      'New owners first receive their data, and only then do the quorums change. Former owners delete their copies.',
     ],
     examples: ['rotunda ring copies 3'],
     load: async () => (await import('./commands/ring.js')).copies,
@@ -545,7 +545,7 @@ const TABLE: readonly Command[] = [
     settings: ['wait', 'json', 'url', 'timeout', 'config'],
     notes: [
       'No request fails because of it. "rotunda status" shows the progress. The member can never rejoin under the same identity.',
-      'With --wait the command ends when its process has stopped. Keep its directory until then.',
+      'With --wait the command returns when its process has stopped. Keep its directory until then.',
       'Name all members of a site at once, with commas. One by one, the last would get a copy of everything.',
     ],
     examples: ['rotunda leave n3 --wait', 'rotunda leave n4,n5,n6 --wait'],
@@ -560,7 +560,7 @@ const TABLE: readonly Command[] = [
     notes: [
       'Needs a majority of the members, and is refused while one of them reaches MEMBER.',
       'Also refused if atomic keys would lose the majority of their owners.',
-      'Its partitions get new owners, which are filled from the other replicas. Name several dead members at once, with commas.',
+      'Its partitions get new owners, which copy the data from the other replicas. Name several dead members at once, with commas.',
       'If it has the last copy of partitions, the command says so first, and on a terminal waits ten seconds for Ctrl-C.',
     ],
     examples: ['rotunda remove n3', 'rotunda remove n4,n5,n6 --force --wait'],
@@ -687,7 +687,7 @@ const TABLE: readonly Command[] = [
       'Clients are served meanwhile. The backup holds every write acknowledged before it started: versions, contexts and deletions included.',
       'One address is enough, also a load balancer’s: any node forwards requests to the others.',
       'Exit code 1 if some data could not be read from a member, or if --keep needs --force. The backup is there all the same.',
-      '--keep also spares a point that is being read, the newest old one that is whole, and the last one before a loss of data that is not acknowledged.',
+      '--keep also spares a point that is being read, the newest old one that is complete, and the last one before a loss of data that is not acknowledged.',
       'If it is interrupted, run it again: it continues, and brings the files that it has up to date. In a series it begins the point again.',
       'With --data it reads the directory of a stopped or removed node instead, without a cluster.',
       'ROTUNDA_DATA is ignored here. --name and --mysql-… are those of the node, if its rows are in MySQL.',

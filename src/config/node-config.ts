@@ -146,7 +146,7 @@ function tlsOf(
   given: Invocation['given'],
 ): CertificateFiles | undefined {
   if (given.has('tlsClientAuth') && tlsClientCa === undefined)
-    throw new UsageError('--tls-client-auth needs --tls-client-ca FILE, the authorities of the clients')
+    throw new UsageError('--tls-client-auth needs --tls-client-ca FILE, the CAs of the clients')
   if (tlsClientCa !== undefined && tlsCert === undefined)
     throw new UsageError('--tls-client-ca needs TLS: give --tls-cert and --tls-key as well')
   if (tlsCert === undefined && tlsKey === undefined) return undefined

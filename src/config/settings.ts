@@ -145,7 +145,7 @@ export const SETTINGS = {
   tlsClientCa: {
     flag: 'tls-client-ca',
     shape: 'FILE',
-    help: 'Ask clients for a certificate signed by one of these authorities (PEM). Read again when it changes.',
+    help: 'Ask clients for a certificate signed by one of these CAs (PEM). Read again when it changes.',
     parse: path,
     without: 'no client certificates',
   },
@@ -240,7 +240,7 @@ export const SETTINGS = {
   engine: {
     flag: 'engine',
     shape: 'rocksdb|lmdb|log|mysql|memory',
-    help: 'The storage engine; memory keeps nothing after the process ends.',
+    help: 'The storage engine; memory keeps nothing after the process exits.',
     parse: oneOf('rocksdb', 'lmdb', 'log', 'mysql', 'memory'),
     fallback: 'rocksdb',
   },
@@ -260,7 +260,7 @@ export const SETTINGS = {
   mysqlCa: {
     flag: 'mysql-ca',
     shape: 'FILE',
-    help: 'Use TLS with the MySQL server, and trust these authorities (PEM).',
+    help: 'Use TLS with the MySQL server, and trust these CAs (PEM).',
     parse: path,
     without: 'no TLS',
   },
@@ -302,7 +302,7 @@ export const SETTINGS = {
   hintBytes: {
     flag: 'hint-bytes',
     shape: 'SIZE',
-    help: 'Disk space for hinted handoff: writes kept for nodes that are away.',
+    help: 'Disk space for hinted handoff: writes kept for nodes that are down.',
     parse: bytes(0, 1024 ** 5),
     fallback: bytesText(limits.hintBytes),
   },
@@ -343,7 +343,7 @@ export const SETTINGS = {
   },
   stopWithParent: {
     flag: 'stop-with-parent',
-    help: 'Stop cleanly when standard input ends, because the parent process has ended.',
+    help: 'Stop cleanly when standard input closes, because the parent process has exited.',
     parse: toggle,
     fallback: 'false',
   },
@@ -387,7 +387,7 @@ export const SETTINGS = {
   ca: {
     flag: 'ca',
     shape: 'FILE',
-    help: 'For https:// URLs: trust only these authorities (PEM).',
+    help: 'For https:// URLs: trust only these CAs (PEM).',
     parse: path,
     without: 'those that Node.js trusts, and those in NODE_EXTRA_CA_CERTS',
   },
@@ -519,7 +519,7 @@ export const SETTINGS = {
   operation: {
     flag: 'operation',
     shape: 'ID',
-    help: 'A name for this write, up to 64 characters. Repeated under the same name, it is still one write.',
+    help: 'An idempotency key of up to 64 characters. A write that is retried with the same one counts once.',
     parse: headerText,
   },
   contentType: {
@@ -705,7 +705,7 @@ export const SETTINGS = {
   overdueAfter: {
     flag: 'overdue-after',
     shape: 'DURATION',
-    help: 'The doctor and an alert speak up if no backup follows within this time, such as 3h or 8d; none: never.',
+    help: 'The doctor and an alert warn if no backup follows within this time, such as 3h or 8d; none: never.',
     parse: timeSpan,
     without: 'as at the last backup, and at first 26h',
   },
@@ -724,7 +724,7 @@ export const SETTINGS = {
   at: {
     flag: 'at',
     shape: 'TIME',
-    help: 'Take the last point of the series that had ended by then, such as 2030-01-31T13:00Z.',
+    help: 'Take the last point of the series that had finished by then, such as 2030-01-31T13:00Z.',
     parse: time,
     without: 'the newest',
   },
@@ -767,7 +767,7 @@ export const SETTINGS = {
   restoreAtomic: {
     flag: 'atomic',
     longName: 'restore-atomic',
-    help: 'With --overwrite or --into: write the atomic keys of the bucket too. Spent tokens come back.',
+    help: 'With --overwrite or --into: write the atomic keys of the bucket too. One-time tokens that were used since become valid again.',
     parse: toggle,
     fallback: 'false',
   },
@@ -791,7 +791,7 @@ export const SETTINGS = {
   },
   force: {
     flag: 'force',
-    help: 'Do it without a majority of the members, or of the owners of atomic keys. If the others are only cut off, writes that they acknowledged are lost.',
+    help: 'Go ahead without a majority of the members, or of the owners of atomic keys. If the others still run behind a network partition, writes that they acknowledged are lost.',
     parse: toggle,
     fallback: 'false',
   },

@@ -4,7 +4,7 @@ const TIMEOUT_MS = 5_000
 const TOKEN = 'rotunda-token'
 const EVENT_STREAM = 'text/event-stream'
 const NO_NODE = 'the server there is not a Rotunda node'
-const OLDER_BUILD = 'it runs an older build than this page. Reload to get the page of that build.'
+const OLDER_BUILD = 'it runs an older build than this dashboard. Reload to get the dashboard of that build.'
 
 /** The node answered with an error. */
 export class ApiError extends Error {

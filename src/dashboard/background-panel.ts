@@ -23,19 +23,19 @@ export function backgroundPanel({ cluster, look }: Snapshot): Node {
     item(
       'Hinted handoff',
       hints === 0 ? 'none' : `${hints}`,
-      hints === 0 ? 'No member has missed a write' : 'Hints: writes kept for members that were away',
+      hints === 0 ? 'No member has missed a write' : 'Hints: writes kept for members that were down',
     ),
     item(
       'Rebalancing',
       cluster.transfers === 0 ? 'none' : `${cluster.transfers}`,
       cluster.transfers === 0
         ? 'All partitions are where they belong'
-        : 'Partitions on their way to other owners',
+        : 'Partitions that are moving to other owners',
     ),
     item(
       'Anti-entropy',
       compared.length === 0 ? '–' : `${duration(Math.max(...compared))} ago`,
-      'Since then every partition was found equal on its owners',
+      'Since then, the owners of every partition were found to hold the same data',
     ),
     item(
       'Tombstones',
@@ -62,7 +62,7 @@ function expiryItem(reports: readonly Report[]): Node {
 
 function backupItem(members: Survey['members']): Node {
   const last = lastBackupIn({ members })
-  if (!last?.endedMs) return item('Last backup', 'none', 'No whole backup is recorded')
+  if (!last?.endedMs) return item('Last backup', 'none', 'No complete backup is recorded')
   const { ageSeconds, overdueSeconds } = last
   const limit = overdueSeconds === 0 ? 'Never counts as overdue' : `Overdue after ${duration(overdueSeconds)}`
   return item('Last backup', `${duration(ageSeconds)} ago`, limit)

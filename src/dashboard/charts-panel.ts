@@ -32,13 +32,13 @@ const CHARTS: readonly Chart[] = [
     ],
   },
   {
-    title: 'Time to answer',
+    title: 'Latency',
     unit: ' ms',
     least: 5,
     text: milliseconds,
     lines: [
-      { name: 'half within', style: 'first', field: 'p50Ms' },
-      { name: '99 % within', style: 'second', field: 'p99Ms' },
+      { name: 'median', style: 'first', field: 'p50Ms' },
+      { name: '99th percentile', style: 'second', field: 'p99Ms' },
     ],
   },
 ]

@@ -37,12 +37,12 @@ export class Failover {
       return ['The data shown is from that time. Looking for another member …']
     if (found === 'nobody')
       return [
-        'The data shown is from that time, and no other member answers this browser. The page resumes when the node is back.',
+        'The data shown is from that time, and no other member answers this browser. The dashboard resumes when the node is back.',
       ]
     const again = token.value === undefined ? '' : ' It will ask for your token again.'
     const isLeaving = this.#leaving !== undefined
     return [
-      `The data shown is from that time. ${found.name} answers${isLeaving ? ', and the page switches to it in a moment' : ''}.${again}`,
+      `The data shown is from that time. ${found.name} answers${isLeaving ? ', and the dashboard switches to it in a moment' : ''}.${again}`,
       html('span', { class: 'row' }, [
         html('a', { class: 'button main', href: urlOf(found) }, `Continue at ${found.name}`),
         isLeaving && button('Stay here', () => this.#stay()),

@@ -164,7 +164,7 @@ function lost(seen: Snapshot): Child {
     const reload = button('Reload', () => location.reload(), 'main')
     return sentence({
       mood: 'soon',
-      sentence: 'The node runs an older build than this page.',
+      sentence: 'The node runs an older build than this dashboard.',
       meaning: [`What you see is from ${timeText(seen.answeredMs)}.`, html('span', { class: 'row' }, reload)],
     })
   }

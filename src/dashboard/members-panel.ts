@@ -100,7 +100,7 @@ function stateOf(member: Host): Child[] {
   ]
   if (address === '') return signed('○', 'soon', 'has not joined yet')
   if (liveness === 'suspected') return signed('◐', 'now', `silent${since}`)
-  if (liveness === 'down') return signed('✕', 'now', `away${since}`)
+  if (liveness === 'down') return signed('✕', 'now', `down${since}`)
   if (incomplete) return signed('◐', 'soon', 'rebuilding')
   if (status === 'joining') return signed('◔', 'busy', 'joining')
   if (status === 'leaving') return signed('◕', 'busy', 'leaving')

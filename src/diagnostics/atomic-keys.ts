@@ -16,7 +16,7 @@ const WORDS: Readonly<Record<AtomicBlocker['reason'], Words>> = {
     is: ['runs an older build', 'run older builds'],
     remedy: (names) => `upgrade ${names} (docs/upgrading.md)`,
   },
-  away: { is: ['is away', 'are away'], remedy: (names) => `bring ${names} back` },
+  away: { is: ['is unreachable', 'are unreachable'], remedy: (names) => `bring ${names} back` },
   os: {
     is: ['runs with durability os and never votes', 'run with durability os and never vote'],
     remedy: (names) => `restart ${names} with --durability fsync`,

@@ -4,6 +4,7 @@
  */
 import { bytesText, duration } from './amounts.js'
 import { allMembersHealthy, type Check, perMember } from './finding.js'
+import { withReason } from './members.js'
 
 const HINTS_STALLED_SECONDS = 5 * 60
 /** An anti-entropy round takes minutes in a large cluster, and may first wait ten minutes for hint replay. */
@@ -16,7 +17,7 @@ const hintsNearLimit = perMember(({ name }, { hints: { bytes, limitBytes } }) =>
       urgency: 'soon',
       problem: `${name} keeps ${bytesText(bytes)} of hints for others; its limit is ${bytesText(limitBytes)}`,
       remedy:
-        'Bring back the members that are away, and keep its directory: hints may be the only copies of writes',
+        'Bring back the members that are down, and keep its directory: hints may be the only copies of writes',
     }
   )
 })
@@ -45,7 +46,7 @@ const neverCompared = perMember(({ name }, { comparedSeconds, storage: { tablesD
 })
 
 const gcStalled = perMember(({ name }, { reapingStillSeconds }, { tombstones, reapingStoppedBy }) => {
-  const because = reapingStoppedBy.map((member) => `${member.name} (${member.reason})`).join(', ')
+  const because = reapingStoppedBy.map(withReason).join(', ')
   return (
     tombstones > 0 &&
     reapingStillSeconds >= GC_STALLED_SECONDS && {

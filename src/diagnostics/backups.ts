@@ -26,8 +26,8 @@ export const overdueBackup: Check = (survey) => {
       members: [],
       problem:
         last.endedMs === 0
-          ? 'A backup is overdue: a job has tried, but this cluster has never had a whole one'
-          : `A backup is overdue: the last whole one ended ${duration(last.ageSeconds)} ago, at ${ended}`,
+          ? 'A backup is overdue: a job has tried, but this cluster has never had a complete one'
+          : `A backup is overdue: the last complete one finished ${duration(last.ageSeconds)} ago, at ${ended}`,
       remedy: `Read the log of the job that runs rotunda backup. The limit is ${duration(last.overdueSeconds)}, and its --overdue-after sets another`,
     },
   ]

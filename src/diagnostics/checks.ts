@@ -98,7 +98,7 @@ const STOPPING = new Set([
 /** The most urgent first. */
 export function findingsOf(survey: Survey): readonly Finding[] {
   const missing = missingMembers(survey).map(({ name }) => name)
-  const caution = `but stop no member while ${joinNames(missing)} ${missing.length === 1 ? 'is' : 'are'} away`
+  const caution = `but stop no member while ${joinNames(missing)} ${missing.length === 1 ? 'is' : 'are'} unreachable`
   const all = Object.values(CHECKS)
     .flat()
     .flatMap((check) => {

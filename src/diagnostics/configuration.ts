@@ -36,7 +36,7 @@ const wrongClocks: Check = ({ members }) => {
     const effect = follows
       ? `values with a TTL expire ${apartMs > 0 ? 'early' : 'late'} there`
       : isOutvoted
-        ? 'it goes by the other clocks, as long as most of them agree'
+        ? 'it uses the other clocks, as long as most of them agree'
         : 'no majority of the clocks agrees, so the nodes keep the time that they had'
     return {
       urgency: follows || Math.abs(apartMs) > FAR_MS ? 'now' : 'soon',
@@ -52,7 +52,7 @@ const unknownTime = perHost(
     time?.basis === 'unknown' &&
     time.isInDoubt && {
       urgency: 'now',
-      problem: `${name} cannot tell the time, since no other clock confirms its own: locks and atomic values end late there, or not at all`,
+      problem: `${name} cannot tell the time, since no other clock confirms its own: locks and atomic values expire late there, or not at all`,
       remedy: 'Bring the other members back, and run NTP on all machines',
     },
 )
@@ -95,7 +95,7 @@ export const links: Check = ({ members }) => {
     {
       urgency: 'later',
       members: names,
-      problem: `Other members talk to ${joinNames(names)} in the clear, so anyone on the network path can read the traffic`,
+      problem: `Other members talk to ${joinNames(names)} without encryption, so anyone on the network path can read the traffic`,
       remedy:
         'Finish the upgrade, and start all without --peer-links clear, or all with it: docs/operations.md#the-network',
     },

@@ -3,7 +3,7 @@ import type { ConditionJson, ExpiryJson } from '../common/cluster-json.js'
 import { limits } from '../common/limits.js'
 import { bytesText, count, duration } from './amounts.js'
 import type { Check, Finding } from './finding.js'
-import { joinNames, processesByHost } from './members.js'
+import { joinNames, processesByHost, withReason } from './members.js'
 import type { SurveyedMember } from './survey.js'
 
 const HOUR_SECONDS = 3_600
@@ -115,7 +115,7 @@ function amountOf({ name, keys, bytes }: Backlog): string {
 }
 
 function namesOf(members: ExpiryJson['waitsFor']): string {
-  return joinNames([...new Set(members.map(({ name, reason }) => `${name} (${reason})`))])
+  return joinNames([...new Set(members.map(withReason))])
 }
 
 function spanOf(seconds: number): string {

@@ -37,7 +37,7 @@ export const clones: Check = (survey) =>
       urgency: 'soon',
       members: [name],
       problem: refusal.reason,
-      remedy: `Make sure that the second process has stopped. If it was the original ${name}, frozen or cut off, restore its writes: docs/backup.md#from-a-data-directory. Make staging clusters from backups`,
+      remedy: `Make sure that the second process has stopped. If it was the original ${name}, frozen or unreachable, restore its writes: docs/backup.md#from-a-data-directory. Make staging clusters from backups`,
     }
   })
 

@@ -70,6 +70,11 @@ export function joinNames(names: readonly string[]): string {
   return names.length < 2 ? names.join() : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`
 }
 
+/** "n1 (unreachable)": a member that background work waits for. The API calls that reason `away`. */
+export function withReason({ name, reason }: { readonly name: string; readonly reason: string }): string {
+  return `${name} (${reason === 'away' ? 'unreachable' : reason})`
+}
+
 export function partitionsOwned({ members, partitions }: RingJson): Map<string, number> {
   const counts = members.map(() => 0)
   for (const owners of partitions) for (const index of owners) counts[index]!++

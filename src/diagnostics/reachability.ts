@@ -56,8 +56,8 @@ export const network: Check = (survey) => {
     {
       urgency: 'now',
       members: names,
-      problem: `The network may be split: ${survey.asked} cannot reach ${joinNames(names)}, which may still be serving clients`,
-      remedy: `Check the network between the peer ports first (docs/troubleshooting.md#several-members-are-away), and ask the other side: rotunda doctor --url ${urlOf(first)}`,
+      problem: `There may be a network partition: ${survey.asked} cannot reach ${joinNames(names)}, which may still be serving clients`,
+      remedy: `Check the network between the peer ports first (docs/troubleshooting.md#several-members-are-unreachable), and ask the other side: rotunda doctor --url ${urlOf(first)}`,
     },
   ]
 }
@@ -83,20 +83,20 @@ export const away: Check = (survey) => {
       if (isSplit && !isCoreName(name))
         return {
           ...found,
-          problem: `${name} has been away ${since}`,
+          problem: `${name} has been unreachable ${since}`,
           remedy: 'Does its process run? If not, start it again by the same command, on the same directory',
         }
       if (survey.members.some((other) => other.name === name && isReached(survey, other)))
         return {
           ...found,
-          problem: `${name} is a member twice, and as one of them it has been away ${since}`,
+          problem: `${name} is a member twice, and as one of them it has been unreachable ${since}`,
           remedy: `Are both the same machine, or is the other one gone for good? Only then: rotunda remove ${member.id}`,
         }
       if (isCoreName(name))
-        return { ...found, problem: `${name} has been away ${since}`, remedy: startedBy(name) }
+        return { ...found, problem: `${name} has been unreachable ${since}`, remedy: startedBy(name) }
       return {
         ...found,
-        problem: `${name} has been away ${since}`,
+        problem: `${name} has been unreachable ${since}`,
         remedy: `Start it again by the same command; if it runs, check the network. Is its machine gone for good? Only then: rotunda replace ${name} NEW, or rotunda remove ${name}`,
       }
     })

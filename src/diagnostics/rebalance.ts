@@ -72,7 +72,7 @@ function rateText({ perSecond, leftSeconds }: MoveJson, arrived: TransferProgres
 /** Describes the progress, and what to do if it is blocked. */
 export function moveLines(move: MoveJson, arrived?: TransferProgress): string[] {
   const { partitions, left } = move
-  const head = `${left} of ${count(partitions, 'partition')} still on the way to other owners`
+  const head = `${left} of ${count(partitions, 'partition')} still moving to other owners`
   return [`${head}${size(move, arrived)}${rateText(move, arrived)}`, ...blockerLines(move)]
 }
 
@@ -119,7 +119,8 @@ export function barText(move: MoveJson, arrived: TransferProgress | undefined): 
   const isKnown = arrived !== undefined && arrived.of > 0
   const bytes = isKnown ? `, ${shorter(bytesText(arrived.bytes), bytesText(arrived.of))}` : ''
   if (away.length === 0) return `${head}${bytes}, ${isKnown ? pace(arrived) : pacePartitions(move)}`
-  const more = away.length === 1 ? ', which is away' : ` and ${away.length - 1} more, which are away`
+  const more =
+    away.length === 1 ? ', which is unreachable' : ` and ${away.length - 1} more, which are unreachable`
   return `${head}${bytes}; waits for ${away[0]}${more}`
 }
 

@@ -14,9 +14,9 @@ const OVER_SECONDS = 10
 
 const CAUSES: Readonly<Record<string, { readonly words: string; readonly remedy: string }>> = {
   QUORUM_UNMET: {
-    words: 'refused for too few replicas',
+    words: 'refused for lack of a quorum',
     remedy:
-      'Bring back the members that are away or cannot write; "rotunda explain BUCKET KEY" asks each replica',
+      'Bring back the members that are down or cannot write; "rotunda explain BUCKET KEY" asks each replica',
   },
   TIMEOUT: {
     words: 'timed out',

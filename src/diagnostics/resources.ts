@@ -111,20 +111,20 @@ export const freeSpace = perHost(({ name }, { storage }) => {
   if (isFull(storage))
     return {
       urgency: 'now',
-      problem: `${name} has no room: ${bytesText(freeBytes)} are free, and it takes no rows below ${bytesText(floorBytes)}`,
+      problem: `${name} is out of disk space: ${bytesText(freeBytes)} are free, and it refuses writes below ${bytesText(floorBytes)}`,
       remedy,
     }
   const leftSeconds = secondsLeft(storage)
   if (leftSeconds < DAY_SECONDS)
     return {
       urgency: 'soon',
-      problem: `${name} will have no room in about ${duration(leftSeconds)}, at the recent rate: ${bytesText(freeBytes)} are free`,
+      problem: `${name} will be out of disk space in about ${duration(leftSeconds)}, at the recent rate: ${bytesText(freeBytes)} are free`,
       remedy,
     }
   return (
     freeBytes < 2 * floorBytes && {
       urgency: 'soon',
-      problem: `${name} has ${bytesText(freeBytes)} of room left, and takes no rows below ${bytesText(floorBytes)}`,
+      problem: `${name} has ${bytesText(freeBytes)} of disk space left, and refuses writes below ${bytesText(floorBytes)}`,
       remedy,
     }
   )
@@ -174,9 +174,9 @@ export const disk = perHost(({ name, incomplete }, { storage }, { isOnlyCopy }, 
   if (tablesDamaged > 0)
     return {
       urgency: 'now',
-      problem: `${name} has a damaged table: it lists nothing, and is not compared with the others`,
+      problem: `${name} has a damaged table: it serves no listings, and takes no part in anti-entropy`,
       remedy:
-        'Start members that are away: table repair then continues. If it does not with all members up: docs/operations.md#a-lost-disk',
+        'Start the members that are down: table repair then continues. If it does not with all members up: docs/operations.md#a-lost-disk',
     }
   const refill = refillOf(processes)
   if (incomplete)
@@ -219,17 +219,17 @@ export const clientAuthorities = perHost(({ name }, { clientAuthoritiesEndMs, wa
   if (clientAuthoritiesEndMs == null) return false
   const leftMs = clientAuthoritiesEndMs - wallMs
   const remedy =
-    'Put the next one beside it in the file of --tls-client-ca, and renew the certificates of clients: docs/security.md#client-certificates'
+    'Add the new CA beside it in the file of --tls-client-ca, and renew the certificates of clients: docs/security.md#client-certificates'
   if (leftMs <= 0)
     return {
       urgency: 'now',
-      problem: `the authority of ${name}'s clients has expired: their certificates are refused`,
+      problem: `the CA of ${name}'s clients has expired: their certificates are refused`,
       remedy,
     }
   return (
     leftMs < SOON_MS && {
       urgency: 'soon',
-      problem: `the authority of ${name}'s clients expires in ${textOf(leftMs)}`,
+      problem: `the CA of ${name}'s clients expires in ${textOf(leftMs)}`,
       remedy,
     }
   )

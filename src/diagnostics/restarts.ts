@@ -33,7 +33,7 @@ function loopFinding(name: string, { starts, crashes, lastSeconds }: RestartsJso
   return {
     urgency: isGoingOn ? 'now' : 'soon',
     members: [name],
-    problem: `${name} ${isGoingOn ? 'keeps' : 'kept'} starting: ${starts} times in the last hour${how}, last ${duration(lastSeconds)} ago`,
+    problem: `${name} ${isGoingOn ? 'keeps' : 'kept'} restarting: ${starts} times in the last hour${how}, last ${duration(lastSeconds)} ago`,
     remedy:
       crashes >= CRASHES
         ? 'Read its log before each start. If it ends abruptly, it was killed: look at its memory limit (dmesg, OOMKilled) and its liveness probe'

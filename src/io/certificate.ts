@@ -94,16 +94,16 @@ function authoritiesOf(
   nowMs: number,
 ): readonly X509Certificate[] | undefined {
   if (path === undefined || bytes === undefined) return undefined
-  const about = `the file of clients' authorities ${path}`
-  const found = chainOf(about, pemText(about, bytes), "--tls-client-ca names the authorities' certificates")
+  const about = `the file of clients' CAs ${path}`
+  const found = chainOf(about, pemText(about, bytes), "--tls-client-ca names the CAs' certificates")
   // Operators may also trust self-signed certificates of single clients.
   const other = found.findIndex((one) => !one.ca && !one.checkIssued(one))
   if (other !== -1)
     throw new CertificateError(
-      `certificate ${other + 1} in ${path} is not a CA certificate: --tls-client-ca takes the authorities that sign client certificates, not the clients' own`,
+      `certificate ${other + 1} in ${path} is not a CA certificate: --tls-client-ca takes the CAs that sign client certificates, not the clients' own`,
     )
   if (found.every(({ validTo }) => Date.parse(validTo) <= nowMs))
-    throw new CertificateError(`all authorities in ${path} have expired: renew them`)
+    throw new CertificateError(`all CAs in ${path} have expired: renew them`)
   return found
 }
 
@@ -158,7 +158,7 @@ function misfit(files: CertificateFiles, chain: readonly X509Certificate[], key:
   const place = chain.findIndex((one) => one.checkPrivateKey(key))
   return place === -1
     ? `the key in ${files.key} does not belong to the certificate in ${certificate}: name the two files that were made together`
-    : `the key in ${files.key} belongs to certificate ${place + 1} in ${certificate}: the node's own goes first, then those of its authorities`
+    : `the key in ${files.key} belongs to certificate ${place + 1} in ${certificate}: the node's own goes first, then those of its CAs`
 }
 
 /** Some clients find their way around such a chain, others do not. */
@@ -166,8 +166,8 @@ function weakLinks(path: string, chain: readonly X509Certificate[], nowMs: numbe
   return chain.slice(1).flatMap((one, index) => {
     const name = `certificate ${index + 2} in ${path}`
     if (!chain[index]!.checkIssued(one))
-      return `${name} does not belong to the authority that signed the one before it`
-    return Date.parse(one.validTo) <= nowMs ? `${name} ended on ${day(one.validTo)}` : []
+      return `${name} does not belong to the CA that signed the one before it`
+    return Date.parse(one.validTo) <= nowMs ? `${name} expired on ${day(one.validTo)}` : []
   })
 }
 
@@ -204,7 +204,7 @@ async function read({ certificate, key, clientAuthorities }: CertificateFiles): 
     certificate: await contentsOf('the certificate file', certificate),
     key: await contentsOf('the key file', key),
     ...(clientAuthorities !== undefined && {
-      clientAuthorities: await contentsOf("the file of clients' authorities", clientAuthorities),
+      clientAuthorities: await contentsOf("the file of clients' CAs", clientAuthorities),
     }),
   }
 }
@@ -319,7 +319,7 @@ export class RenewedCertificate {
     const { certificate, clientAuthorities } = this.#files
     this.#logEnd(`the certificate in ${certificate}`, this.endsMs, nowMs)
     const { clientAuthoritiesEndMs: endMs } = this
-    if (endMs !== undefined) this.#logEnd(`the last authority in ${clientAuthorities}`, endMs, nowMs)
+    if (endMs !== undefined) this.#logEnd(`the last CA in ${clientAuthorities}`, endMs, nowMs)
   }
 
   #logEnd(what: string, endMs: number, nowMs: number): void {

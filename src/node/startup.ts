@@ -445,9 +445,9 @@ function birthProblem(n: number, partitions: number): string | undefined {
 const UNREADABLE =
   'The data directory holds data, but no record of its node: the identity or membership record in its database'
 const WHAT_TO_DO =
-  'It is left untouched. Set it aside, do not delete it, and start the node under the same --name with --join and an empty directory: the other members fill it again, and a single node needs a restore of a backup. "rotunda backup --data DIR OUT" reads what the old one holds.'
+  'It is left untouched. Set it aside, do not delete it, and start the node under the same --name with --join and an empty directory: the other members refill it, and a single node needs a restore of a backup. "rotunda backup --data DIR OUT" reads what the old one holds.'
 const LOST =
-  'The database in this directory is empty, although it was used before. Start with --join to be filled again by the other members, or on a new directory.'
+  'The database in this directory is empty, although it was used before. Start with --join to be refilled by the other members, or on a new directory.'
 
 /**
  * Whether a directory without a cluster may found one. It may not if its node was a member and the database has lost

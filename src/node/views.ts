@@ -219,7 +219,7 @@ export function warningsOf(guard: StorageGuard, membership: Membership, rowsToRe
   if (guard.refusal(false) === 'full')
     warnings.push('free disk space is below --free-space-floor: this node takes no rows until there is more')
   if (membership.own.incomplete)
-    warnings.push('this replica lost rows and is being filled again; it does not count for reads until then')
+    warnings.push('this replica lost rows and is being refilled; it does not count for reads until then')
   if (rowsToRecover > 0) warnings.push(`${rowsToRecover} rows are being fetched from other replicas`)
   return warnings
 }

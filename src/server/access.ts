@@ -425,11 +425,11 @@ const FAULTS: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: 'has expired',
   CERT_NOT_YET_VALID: 'is not valid yet',
   INVALID_PURPOSE: 'is not made for clients (extended key usage clientAuth)',
-  UNABLE_TO_GET_ISSUER_CERT: 'is signed by an authority that this node does not trust',
-  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: 'is signed by an authority that this node does not trust',
-  UNABLE_TO_VERIFY_LEAF_SIGNATURE: 'is signed by an authority that this node does not trust',
+  UNABLE_TO_GET_ISSUER_CERT: 'is signed by a CA that this node does not trust',
+  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: 'is signed by a CA that this node does not trust',
+  UNABLE_TO_VERIFY_LEAF_SIGNATURE: 'is signed by a CA that this node does not trust',
   DEPTH_ZERO_SELF_SIGNED_CERT: 'is self-signed',
-  SELF_SIGNED_CERT_IN_CHAIN: 'is signed by an authority that this node does not trust',
+  SELF_SIGNED_CERT_IN_CHAIN: 'is signed by a CA that this node does not trust',
 }
 
 /** Call it after the handshake. Undefined if the client sent no certificate. */

@@ -91,7 +91,7 @@ test('the doctor says which atomic keys lack a majority, and their owner is remo
   t.regex((await run(n1, 'doctor')).said, RegExp(`${finding}.*: n3 runs with durability os.*\n +Restart n3`))
   await n3.kill()
   await untilBlocked('away')
-  t.regex((await run(n1, 'doctor')).said, RegExp(`${finding}.*: n3 is away\n +Bring n3 back`))
+  t.regex((await run(n1, 'doctor')).said, RegExp(`${finding}.*: n3 is unreachable\n +Bring n3 back`))
   t.true((await n1.metric('atomic_unserved_partitions')) >= 170)
 
   t.regex(

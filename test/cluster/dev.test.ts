@@ -123,7 +123,7 @@ test.serial('a node that cannot start ends the attempt, and its line says why', 
   const dev = launch(t, await firstPort(), ['--data', data])
   t.is(await dev.ended, 1)
   t.regex(dev.output(), /^n1: rotunda: .*rows/m)
-  t.regex(dev.output(), /^rotunda: n1 ended with exit code 1/m)
+  t.regex(dev.output(), /^rotunda: n1 exited with code 1/m)
 })
 
 test.serial('when dev itself is killed its nodes do not stay behind', async (t) => {

@@ -50,7 +50,10 @@ test('one member is gone; then one has no room, and one a wrong clock', async (t
   const cluster = await TestCluster.start(t)
   const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
   await n3.kill()
-  await says(t, n1, [/^now {4}n3 has been away for \d+ s$/, /^ {7}Start it again .* rotunda replace n3 NEW/])
+  await says(t, n1, [
+    /^now {4}n3 has been unreachable for \d+ s$/,
+    /^ {7}Start it again .* rotunda replace n3 NEW/,
+  ])
 
   await n2.stop()
   const hurried = as(t, n2, 'hurried')
@@ -58,9 +61,9 @@ test('one member is gone; then one has no room, and one a wrong clock', async (t
   n3.launch('--free-space-floor', '100000GiB')
   await Promise.all([hurried.untilReady(), n3.untilReady()])
   await says(t, n1, [
-    /^now {4}n3 has no room: .* are free, and it takes no rows below 107 TB$/,
+    /^now {4}n3 is out of disk space: .* are free, and it refuses writes below 107 TB$/,
     /^ {7}Make room/,
-    /^now {4}n2's clock is (59|60)\.\d\d s ahead of n[13]'s, give or take 0\.\d\d s: it goes by the other clocks, .*$/,
+    /^now {4}n2's clock is (59|60)\.\d\d s ahead of n[13]'s, give or take 0\.\d\d s: it uses the other clocks, .*$/,
     /^ {7}Run NTP/,
   ])
   await until('status names the clock', async () =>

@@ -209,7 +209,7 @@ test.serial(
     const { stdout } = await rotunda(['status', '--url', nodes[0]!.url])
     t.regex(
       `${stdout}`,
-      /expired values are removed without n3 \(away\), but their keys wait for it: n\d holds \d+ keys/,
+      /expired values are removed without n3 \(unreachable\), but their keys wait for it: n\d holds \d+ keys/,
     )
     nodes.push(await start('n3'))
     for (const key of keys) await untilStored(key, 0)
@@ -231,7 +231,7 @@ test.serial('removal waits while two members are away, and the doctor says what 
   const { stdout } = await rotunda(['doctor', '--url', nodes[0]!.url])
   t.regex(
     `${stdout}`,
-    /expired values wait for n\d \(away\) and n\d \(away\): n1 holds about [\d.]+ KB in \d+ keys/,
+    /expired values wait for n\d \(unreachable\) and n\d \(unreachable\): n1 holds about [\d.]+ KB in \d+ keys/,
   )
   nodes.push(await start('n2'), await start('n3'))
   for (let index = 0; index < 24; index++) await untilStored(`two/k${index}`, 0)

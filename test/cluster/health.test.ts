@@ -32,7 +32,7 @@ test('a member that keeps starting is named by itself, and by others while it is
   t.is(await n2.metric('member_crashes{member="n2"}'), 3)
   await n2.kill()
   const { code, said } = await run(n1, 'doctor')
-  t.regex(said, /^now +n2 keeps starting: 4 times in the last hour, 3 of them after a crash or kill/m)
+  t.regex(said, /^now +n2 keeps restarting: 4 times in the last hour, 3 of them after a crash or kill/m)
   t.is(code, 1)
 })
 

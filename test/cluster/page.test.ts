@@ -29,7 +29,7 @@ inChromium(
     t.is(await page.run("document.querySelectorAll('.members tbody tr').length"), 3)
 
     await n3!.kill()
-    await untilText(page, 'h1', /^n3 has been away for \d+ s/)
+    await untilText(page, 'h1', /^n3 has been unreachable for \d+ s/)
     await untilText(page, '.verdict', /Clients are served: each key has at least 2 of its 3 copies/)
     n3!.launch()
     await untilText(page, 'h1', /^All is well/)
@@ -41,7 +41,7 @@ inChromium(
     await n1.kill()
     await untilText(page, 'h1', /^n1 has not answered since \d\d:\d\d:\d\d/)
     await untilText(page, 'header', /as n[234] sees it/)
-    await untilText(page, 'h1', /^n1 has been away/)
+    await untilText(page, 'h1', /^n1 has been unreachable/)
   },
 )
 
@@ -154,7 +154,7 @@ inChromium(
     })
 
     process.kill(second(), 'SIGSTOP')
-    await untilText(page, '.members tbody', /^n1[\s\S]*n1\/2 (silent|away) for \d+ s/)
+    await untilText(page, '.members tbody', /^n1[\s\S]*n1\/2 (silent|down) for \d+ s/)
     process.kill(second(), 'SIGCONT')
     await untilText(page, 'h1', /^All is well/)
   },

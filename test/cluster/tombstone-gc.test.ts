@@ -68,7 +68,7 @@ test.serial(
       [['n3', 'away']],
     )
     const status = await rotunda(['status', '--url', n1.url])
-    t.regex(status.stdout.toString(), /^20 tombstones; tombstone GC waits for n3 \(away\)$/m)
+    t.regex(status.stdout.toString(), /^20 tombstones; tombstone GC waits for n3 \(unreachable\)$/m)
 
     n3.launch()
     await cluster.untilWhole()

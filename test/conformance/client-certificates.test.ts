@@ -62,7 +62,7 @@ async function ask(
 const REFUSED: readonly (readonly [Pair | undefined, RegExp])[] = [
   [undefined, /^This node requires a client certificate, and none was shown/],
   [ended, /^The client's certificate has expired;/],
-  [stranger, /^The client's certificate is signed by an authority that this node does not trust;/],
+  [stranger, /^The client's certificate is signed by a CA that this node does not trust;/],
   [alone, /^The client's certificate is self-signed;/],
   [forServers, /^The client's certificate is not made for clients/],
 ]

@@ -53,7 +53,7 @@ backup:
   keep: 7d
   # More flags of `rotunda backup`. Set --force or --adopt for one run only.
   flags: []
-  # The doctor and the alert speak up when the last backup is older.
+  # The doctor and the alert warn when the last backup is older.
   overdueAfter: 3h
   # With requireAuth: a secret with an API token of scope `admin` as `token`. Make it like that of the monitor.
   tokenSecretName: rotunda-backup

@@ -46,7 +46,7 @@ export class Outage {
       const giveUp = (): void => {
         const cause = this.#cause
         if (cause === undefined) return
-        const message = `the cluster is away, so the store stopped waiting after an earlier ${cause.code}`
+        const message = `the cluster is unreachable, so the store stopped waiting after an earlier ${cause.code}`
         reject(new RotundaError({ code: cause.code, message, isRetryable: true, isIndeterminate }, { cause }))
       }
       const timer = setTimeout(() => (this.#cause ? giveUp() : void this.#round?.then(giveUp)), WAIT_MS)

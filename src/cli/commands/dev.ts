@@ -389,7 +389,7 @@ class Supervisor {
     this.#quickDeaths.set(name, deaths)
     const what = `${name} (pid ${node.pid}) ${code === 0 ? 'was asked to stop' : how}; the others keep running.`
     if (deaths > MAX_QUICK_EXITS) {
-      say(`${what} It stays down: it ended ${deaths} times in a row right after its start.`)
+      say(`${what} It stays down: it exited ${deaths} times in a row right after its start.`)
     } else {
       say(`${what} It starts again in ${RESTART_DELAY_MS / 1000} s.`)
       this.#scheduleRestart(plan)
@@ -452,7 +452,7 @@ class NodeProcess {
         resolve()
       })
       this.#child.once('close', (code, signal) => {
-        listener.ended(signal === null ? `ended with exit code ${code}` : `was killed by ${signal}`, code)
+        listener.ended(signal === null ? `exited with code ${code}` : `was killed by ${signal}`, code)
         resolve()
       })
     })

@@ -50,7 +50,7 @@ function explainedText(
   const { versions, held } = lettered(replicas)
   const owners = preferenceList.filter(({ owner }) => owner).map(({ name }) => name)
   const rest = preferenceList.filter(({ owner }) => !owner).map(({ name }) => name)
-  const then = rest.length === 0 || isAtomic ? '' : `; fallbacks, where they are away: ${rest.join(', ')}`
+  const then = rest.length === 0 || isAtomic ? '' : `; fallbacks, if owners are down: ${rest.join(', ')}`
   const zoneOf = new Map(preferenceList.map(({ name, zone = '' }) => [name, zone]))
   const hasZones = new Set(zoneOf.values()).size > 1
   const rows = replicas.map((replica, index) => [

@@ -77,7 +77,7 @@ export async function record(
 
 function movingText(moving: number): string {
   if (moving === 0) return 'No partition moves.'
-  return `${moving === 1 ? '1 partition is' : `${moving} partitions are`} on the way to other owners; "rotunda status" shows the progress.`
+  return `${moving === 1 ? '1 partition is' : `${moving} partitions are`} moving to other owners; "rotunda status" shows the progress.`
 }
 
 export const leave = (invocation: Invocation): Promise<number> => change('leave', invocation, {})
@@ -228,7 +228,7 @@ async function untilStopped(
   await tell(
     isWatched
       ? `${name} has left and stopped. Its directory can be deleted.`
-      : `${name} has left. Its directory can be deleted once its process has ended, which cannot be seen from here.`,
+      : `${name} has left. Its directory can be deleted once its process has exited, which cannot be seen from here.`,
   )
 }
 

@@ -12,6 +12,7 @@ import {
   partitionsOwned,
   processesByHost,
   sharedAddresses,
+  withReason,
 } from '../../diagnostics/members.js'
 import { diskLines, moveLines, TransferMeter, type TransferProgress } from '../../diagnostics/rebalance.js'
 import { refillOf, refillText } from '../../diagnostics/refill.js'
@@ -138,7 +139,7 @@ function statusText(
     transfers > 0 && `${asked?.name ?? 'this node'} has ${cluster.toHandOver ?? 0} to transfer`,
     // Earlier builds do not send this field.
     reapingStoppedBy?.length > 0 &&
-      `${count(tombstones, 'tombstone')}; tombstone GC waits for ${reapingStoppedBy.map(({ name, reason }) => `${name} (${reason})`).join(', ')}`,
+      `${count(tombstones, 'tombstone')}; tombstone GC waits for ${reapingStoppedBy.map(withReason).join(', ')}`,
   ]
   // Earlier builds do not send this field.
   const refused = (cluster.refused ?? []).map(({ reason }) => `refused: ${reason}`)

@@ -117,7 +117,7 @@ export async function listTokens({ settings }: Invocation): Promise<number> {
     scopesInWords(scopes),
   ])
   if (settings.json) await printJson(tokens)
-  else await printLine(table(['ID', 'NAME', 'SHOWN BY', 'SCOPES', 'MADE', 'ENDS', 'ACCESS'], rows))
+  else await printLine(table(['ID', 'NAME', 'SHOWN BY', 'SCOPES', 'MADE', 'EXPIRES', 'ACCESS'], rows))
   return 0
 }
 

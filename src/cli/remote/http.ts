@@ -131,7 +131,7 @@ export function unreachable(url: URL, error: unknown): string {
     case 'SELF_SIGNED_CERT_IN_CHAIN':
     case 'UNABLE_TO_GET_ISSUER_CERT_LOCALLY':
     case 'UNABLE_TO_VERIFY_LEAF_SIGNATURE':
-      return `the certificate of ${origin} is not trusted here: name the file of its authority with --ca, or in NODE_EXTRA_CA_CERTS`
+      return `the certificate of ${origin} is not trusted here: name the file of its CA with --ca, or in NODE_EXTRA_CA_CERTS`
     case 'ERR_TLS_CERT_ALTNAME_INVALID':
       return `the certificate of ${origin} is for other names than ${hostname}: use one of them in --url`
     case 'CERT_HAS_EXPIRED':

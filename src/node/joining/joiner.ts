@@ -343,5 +343,5 @@ export class ForeignClusterCheck {
 
 /** Advice for a node that has stored keys in the wrong cluster. Only the operator knows whether they matter. */
 export function recoveryAdvice(mistake: string, through: string): string {
-  return `${mistake}. It has stored keys there, so it does not switch automatically. Set its data directory aside, do not delete it, and start the node under the same --name with --join ${through} and an empty one: the other members fill it again, and "rotunda backup --data DIR OUT" reads the old one. Or start it with --new-cluster if what it holds is what is wanted.`
+  return `${mistake}. It has stored keys there, so it does not switch automatically. Set its data directory aside, do not delete it, and start the node under the same --name with --join ${through} and an empty one: the other members refill it, and "rotunda backup --data DIR OUT" reads the old one. Or start it with --new-cluster if what it holds is what is wanted.`
 }

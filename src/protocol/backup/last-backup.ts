@@ -1,5 +1,5 @@
 /**
- * When the last whole backup ended, when the next one is overdue, and which cluster this one was restored from.
+ * When the last complete backup finished, when the next one is overdue, and which cluster this one was restored from.
  *
  * These are two reserved registers among the bucket properties, which older builds gossip and store too. The `author`
  * field of each holds two values in hex. The stamp is a plain counter, so the next backup corrects a record with a

@@ -205,7 +205,7 @@ export class DocumentWrite implements Deriver {
     const { writers, terms, names } = document
     const limit = limits.documentEntries
     if (Math.max(writers.length, terms.length, names.length) > limit)
-      throw tooLarge('The bookkeeping of the document is full: put its JSON again', { limit })
+      throw tooLarge('The CRDT metadata of the document is full: put its JSON again', { limit })
     const isDue = document.unswept >= Math.min(SWEEP_CHANGES, keptNames)
     return encodeDocument(isDue ? withTotals(document, keptNames) : document, buffer)
   }
@@ -219,7 +219,7 @@ export class DocumentWrite implements Deriver {
     const gotBytes = encoded.value.length
     const fieldBytes = (document: Document) => encodeDocument(document, SHARED_BUFFER).fieldBytes
     if (gotBytes <= limitBytes || fieldBytes(changed) <= fieldBytes(before)) return encoded
-    const sentence = `The document would have ${gotBytes} bytes with its bookkeeping, and a value has at most ${limitBytes}. Remove fields, or set counters to their values, which drops the record of their increments`
+    const sentence = `The document would have ${gotBytes} bytes with its CRDT metadata, and a value has at most ${limitBytes}. Remove fields, or set counters to their values, which drops the record of their increments`
     throw tooLarge(sentence, { limitBytes, gotBytes })
   }
 

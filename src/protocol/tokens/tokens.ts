@@ -184,7 +184,7 @@ export function whyNoRoom(
   if (bytesOf(records) < limits.gossipedTokensBytes) return undefined
   const revocations = records.filter((record) => record.revoked).length
   const expired = records.length - valid.length - revocations
-  const reason = `The room for tokens is taken by ${valid.length} valid ones, ${revocations} revoked ones, which are freed once every member is up, and ${expired} expired ones, which are freed a day after their end`
+  const reason = `The room for tokens is taken by ${valid.length} valid ones, ${revocations} revoked ones, which are freed once every member is up, and ${expired} expired ones, which are freed a day after they expire`
   return { reason, passes: true }
 }
 

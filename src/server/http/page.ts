@@ -69,7 +69,8 @@ function file(name: string, type: string, summary: string): Route {
   })
 }
 
-const MISSING = 'The files of the page are not beside the code of this node: was it bundled without them?'
+const MISSING =
+  'The files of the dashboard are not beside the code of this node: was it bundled without them?'
 
 function send(exchange: Exchange, type: string, bytes: Uint8Array): void {
   const etag = `"${createHash('sha256').update(bytes).digest('base64url')}"`
@@ -93,7 +94,7 @@ function send(exchange: Exchange, type: string, bytes: Uint8Array): void {
 }
 
 export const PAGE_ROUTES: Readonly<Record<string, readonly Route[]>> = {
-  [PAGE_PATH]: [file('index.html', 'text/html', 'The page for operators. `GET /` is the same for browsers')],
+  [PAGE_PATH]: [file('index.html', 'text/html', 'The dashboard. `GET /` is the same for browsers')],
   [`${PAGE_PATH}/page.js`]: [file('page.js', 'text/javascript', 'Its script')],
   [`${PAGE_PATH}/page.css`]: [file('page.css', 'text/css', 'Its style')],
   [`${PAGE_PATH}/icon.svg`]: [file('icon.svg', 'image/svg+xml', 'Its icon')],

@@ -146,7 +146,7 @@ test('status and ring: aligned tables, or the JSON as it came', async (t) => {
     [
       '2 members as longer-name sees them; N 3, R 2, W 2, 4 partitions',
       'Copies of each key: 0 to 1 in east, 1 in west',
-      '2 tombstones; tombstone GC waits for n1 (away)',
+      '2 tombstones; tombstone GC waits for n1 (unreachable)',
       '',
       'NAME         ADDRESS         ZONE  WEIGHT  STATUS  LIVENESS        PARTITIONS',
       'longer-name  127.0.0.1:7401  west     2.5  member  up, rebuilding           4',
@@ -222,7 +222,7 @@ test('a plan in words, and the request that it is; changes of the cluster', asyn
   const split = await rotunda(['ring', 'split', '--url', url])
   t.is(
     split.stdout.toString(),
-    'There are 128 partitions. 3 partitions are on the way to other owners; "rotunda status" shows the progress.\n',
+    'There are 128 partitions. 3 partitions are moving to other owners; "rotunda status" shows the progress.\n',
   )
   const copies = await rotunda(['ring', 'copies', '5', '--url', url])
   t.regex(copies.stdout.toString(), /^The replication factor N is 5\. 3 partitions are/)

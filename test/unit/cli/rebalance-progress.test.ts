@@ -48,11 +48,11 @@ test('the text beside the bar fits into 80 columns, and says what it waits for',
     ({ id: name, name, task: 'hand-over', partitions: 3, isThere }) as const
   t.is(
     barText({ ...MOVE, waitsFor: [waits('n1', true), waits('n2')] }, arrived),
-    '44 of 144 partitions, 1.23 of 22.4 MB; waits for n2, which is away',
+    '44 of 144 partitions, 1.23 of 22.4 MB; waits for n2, which is unreachable',
   )
   t.regex(
     barText({ ...MOVE, waitsFor: [waits('n2'), waits('n3'), waits('n2')] }, undefined),
-    /; waits for n2 and 1 more, which are away$/,
+    /; waits for n2 and 1 more, which are unreachable$/,
   )
 })
 
@@ -92,8 +92,8 @@ test('--wait adds up what has arrived at the members that can be asked', async (
   const { code, stdout } = await rotunda(['weight', 'n2', '2', '--wait', '--url', `http://${n1}`])
   t.is(code, 0)
   t.deepEqual(stdout.toString().split('\n'), [
-    'n2 has another weight. 144 partitions are on the way to other owners; "rotunda status" shows the progress.',
-    '100 of 144 partitions still on the way to other owners, about 1.20 MB',
+    'n2 has another weight. 144 partitions are moving to other owners; "rotunda status" shows the progress.',
+    '100 of 144 partitions still moving to other owners, about 1.20 MB',
     'All partitions are where they belong.',
     '',
   ])

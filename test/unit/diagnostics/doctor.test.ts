@@ -106,7 +106,7 @@ test('atomic keys without a majority are urgent, and a member that never votes i
       urgency: 'now',
       members: ['n3', 'n4', 'n5', 'n6'],
       problem:
-        'The atomic keys of 64 of 256 partitions (about 25 % of the keys) cannot be served at n2: n3 is away; n4 is being refilled; n5 and n6 were removed and their partitions are still moving',
+        'The atomic keys of 64 of 256 partitions (about 25 % of the keys) cannot be served at n2: n3 is unreachable; n4 is being refilled; n5 and n6 were removed and their partitions are still moving',
       remedy:
         'Bring n3 back, or wait for the refill of n4, which needs the other owners, or wait for the rebalancing ("rotunda status" shows its progress)',
     },
@@ -197,7 +197,7 @@ test('a backup is overdue by the newest record, and only in a cluster that has h
     )
   t.deepEqual(at(3), [])
   t.deepEqual(problems(at(4)), [
-    'A backup is overdue: the last whole one ended 3 h ago, at 1970-01-01 01:00:00 UTC',
+    'A backup is overdue: the last complete one finished 3 h ago, at 1970-01-01 01:00:00 UTC',
   ])
   t.deepEqual(at(4_000, 0), [])
   t.deepEqual(findingsOf(survey(well('n1', { wallMs: 4_000 * HOUR }), well('n2'))), [])
@@ -220,7 +220,7 @@ test('expired values that wait are told once, with their growth and the time unt
     survey(well('n1', { expiry: waiting }), well('n2', { expiry: waiting, storage: small })),
   )
   t.deepEqual(problems(found), [
-    'expired values wait for n4 (away): n2 holds about 1.00 GB in 500 keys, growing by 1.00 GB an hour; the disk of n2 is full in about 9 h',
+    'expired values wait for n4 (unreachable): n2 holds about 1.00 GB in 500 keys, growing by 1.00 GB an hour; the disk of n2 is full in about 9 h',
   ])
   t.is(found[0]?.urgency, 'soon')
   const partial = { ...none, leftOut: [n4], growthBytesPerHour: 100 * MB }
@@ -252,10 +252,10 @@ test('a member that nobody reaches is away, for as long as the one says that hea
   const lost = (silentSeconds: number | null) => [member('n3', { liveness: 'down', silentSeconds })]
   const gone = { ...member('n3', { liveness: 'down' }), report: undefined }
   const seen = survey(well('n1', {}, { misses: lost(600) }), well('n2', {}, { misses: lost(300) }), gone)
-  t.deepEqual(problems(away(seen)), ['n3 has been away for 5 min'])
+  t.deepEqual(problems(away(seen)), ['n3 has been unreachable for 5 min'])
   t.deepEqual(cutOff(seen), [])
   t.deepEqual(problems(away(survey(well('n1', {}, { misses: lost(null) }), gone))), [
-    'n3 has been away since before n1 started',
+    'n3 has been unreachable since before n1 started',
   ])
   const frozen = { ...gone, liveness: 'suspected' as const }
   t.regex(
@@ -268,7 +268,7 @@ test('two members with one name are told by their ids', (t) => {
   const old = { ...member('n3', { id: 'id-old', liveness: 'down' }), report: undefined }
   const misses = [{ ...old, silentSeconds: 300 }]
   const found = away(survey(well('n1', {}, { misses }), well('n3', {}, { misses }), old))
-  t.deepEqual(problems(found), ['n3 is a member twice, and as one of them it has been away for 5 min'])
+  t.deepEqual(problems(found), ['n3 is a member twice, and as one of them it has been unreachable for 5 min'])
   t.regex(found[0]!.remedy, /: rotunda remove id-old$/)
   t.deepEqual(duplicateNames(survey(well('n1'), well('n3'), old)), [])
   const other = { ...well('n3'), id: 'id-other', address: 'other:7400' }
@@ -282,12 +282,14 @@ test('a process of a member is told apart only while the first one is there, whi
   const lost = { ...down('n2/2'), report: undefined }
   const missed = { misses: [down('n2/2')] }
   const [found, ...others] = away(survey(well('n1', {}, missed), well('n2', {}, missed), lost))
-  t.is(found!.problem, 'n2/2 has been away for 5 min')
+  t.is(found!.problem, 'n2/2 has been unreachable for 5 min')
   t.regex(found!.remedy, /^n2 restarts it automatically/)
   t.deepEqual(others, [])
   const misses = [down('n2'), down('n2/2')]
   const first = { ...down('n2'), report: undefined }
-  t.deepEqual(problems(away(survey(well('n1', {}, { misses }), first, lost))), ['n2 has been away for 5 min'])
+  t.deepEqual(problems(away(survey(well('n1', {}, { misses }), first, lost))), [
+    'n2 has been unreachable for 5 min',
+  ])
   const awaited = { ...member('n2/3', { address: '' }), report: undefined }
   t.regex(pendingJoins(survey(well('n1'), awaited))[0]!.remedy, /core-ended/)
 })
@@ -337,7 +339,10 @@ test('who cannot serve for want of others says so; what its storage lacks is tol
 })
 
 test('room: full below the floor, near it below twice as much', (t) => {
-  t.regex(freeSpace(stored({ freeBytes: 100 * MB - 1 }))[0]!.problem, /^n1 has no room: 100 MB are free/)
+  t.regex(
+    freeSpace(stored({ freeBytes: 100 * MB - 1 }))[0]!.problem,
+    /^n1 is out of disk space: 100 MB are free/,
+  )
   t.is(freeSpace(stored({ freeBytes: 100 * MB }))[0]!.urgency, 'soon')
   t.is(freeSpace(stored({ freeBytes: 200 * MB - 1 })).length, 1)
   t.deepEqual(freeSpace(stored({ freeBytes: 200 * MB })), [])
@@ -349,7 +354,7 @@ test('room: a forecast for a day, and none where nothing is known or nothing shr
   const inHours = (hours: number) => ({ freeBytes, shrinking: { bytes: 10 * GB, seconds: hours * 3_600 } })
   t.regex(
     freeSpace(stored(inHours(23)))[0]!.problem,
-    /^n1 will have no room in about 23 h, .* 10\.1 GB are free$/,
+    /^n1 will be out of disk space in about 23 h, .* 10\.1 GB are free$/,
   )
   t.deepEqual(freeSpace(stored(inHours(24))), [])
   t.deepEqual(freeSpace(stored({ freeBytes, shrinking: null })), [])
@@ -376,8 +381,8 @@ test('clocks: urgent if one is far off, or if its node follows it', (t) => {
     const found = clocks(survey(well('n1'), wrong, well('n3')))
     return found.map(({ urgency, problem }) => `${urgency} ${problem}`).join('\n')
   }
-  t.regex(rated(5_000, 'agreed'), /^soon .*: it goes by the other clocks/)
-  t.regex(rated(-300_000, 'agreed'), /^now .*: it goes by the other clocks/)
+  t.regex(rated(5_000, 'agreed'), /^soon .*: it uses the other clocks/)
+  t.regex(rated(-300_000, 'agreed'), /^now .*: it uses the other clocks/)
   t.regex(rated(5_000, 'carried', true), /^soon .*: no majority of the clocks agrees/)
   t.regex(rated(5_000), /^now .* expire early there$/)
   t.regex(rated(0, 'unknown', true), /^now n2 cannot tell the time/)
@@ -497,7 +502,7 @@ test('certificates: from two weeks before their end', (t) => {
   const ofClients = (leftMs: number) =>
     clientAuthorities(survey(well('n1', { wallMs: 5 * day, clientAuthoritiesEndMs: 5 * day + leftMs })))
   t.deepEqual(ofClients(14 * day), [])
-  t.deepEqual(problems(ofClients(3 * day)), ["the authority of n1's clients expires in 3 days"])
+  t.deepEqual(problems(ofClients(3 * day)), ["the CA of n1's clients expires in 3 days"])
   t.is(ofClients(0)[0]!.urgency, 'now')
   t.deepEqual(clientAuthorities(survey(well('n1'))), [])
 })
@@ -551,7 +556,7 @@ test('what the processes of a member share is told once, of the member', (t) => 
   const fuller = { storage: { ...STORAGE, freeBytes: 50 * MB } }
   t.regex(
     problems(freeSpace(survey(well('n1', full), well('n1/2', fuller)))).join('\n'),
-    /^n1\/2 has no room[^\n]*$/,
+    /^n1\/2 is out of disk space[^\n]*$/,
   )
   const ahead = (aheadMs: number, uncertainMs: number) => ({ clock: { aheadMs, uncertainMs } })
   const hurried = survey(
@@ -586,7 +591,7 @@ test('with several members or half of them away, the network comes first and no 
     ['a', 'b'],
   ] as const) {
     const found = findingsOf(without([...here], [...gone], troubled))
-    t.regex(found[0]!.problem, /^The network may be split/)
+    t.regex(found[0]!.problem, /^There may be a network partition/)
     t.deepEqual(found[0]!.members, [...gone])
     t.notRegex(JSON.stringify(found), /remove|replace/)
   }
@@ -597,7 +602,10 @@ test('with several members or half of them away, the network comes first and no 
 
 test('advice to restart a member says to wait while another one is away', (t) => {
   const few = { means: { ...MEANS, openFilesLimit: 256 } }
-  t.regex(findingsOf(without(['n1', 'n2'], ['n3'], few)).at(-1)!.remedy, /stop no member while n3 is away/)
+  t.regex(
+    findingsOf(without(['n1', 'n2'], ['n3'], few)).at(-1)!.remedy,
+    /stop no member while n3 is unreachable/,
+  )
   t.notRegex(findingsOf(without(['n1', 'n2'], [], few)).at(-1)!.remedy, /stop no member/)
 })
 

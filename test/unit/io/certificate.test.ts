@@ -126,7 +126,7 @@ test('a chain that some clients cannot follow is taken, with a warning', (t) => 
   t.deepEqual(taken({ ...below, certificate: whole }).warnings, [])
   t.regex(
     taken({ ...below, certificate: Buffer.concat([own, authority]) }).warnings[0]!,
-    /certificate 2 in C does not belong to the authority/,
+    /certificate 2 in C does not belong to the CA/,
   )
 })
 

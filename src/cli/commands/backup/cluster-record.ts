@@ -17,7 +17,7 @@ export async function recordBackup(members: Members, settings: Settings): Promis
       members,
       overdueSecondsOf(settings),
       {},
-      'the backup is whole, but the cluster has not recorded it',
+      'the backup is complete, but the cluster has not recorded it',
     )
 }
 

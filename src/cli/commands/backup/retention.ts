@@ -1,7 +1,7 @@
 /**
  * What `--keep` drops from a series. An old point stays if a recovery may need it:
  *
- * - the newest old one, which has the state as of the cutoff, and the newest old one that is whole;
+ * - the newest old one, which has the state as of the cutoff, and the newest old one that is complete;
  * - the last one before a loss of data, until the loss is acknowledged;
  * - one that is being read (readers.ts).
  */

@@ -85,7 +85,7 @@ export const readBackupPage = defineRoute({
   description: "Only this member's rows: a backup combines those of all owners, as `rotunda backup` does.",
   query: {
     member: MEMBER,
-    of: word('Rows with their objects, rows with digests of them, or hints for owners that are away.', [
+    of: word('Rows with their objects, rows with digests of them, or hints for owners that are down.', [
       'rows',
       'digests',
       'kept',

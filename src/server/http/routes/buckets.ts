@@ -74,7 +74,7 @@ const PROPERTIES = {
   sloppy: property<boolean>(
     FLAG,
     'is true or false',
-    'Sloppy quorum: do fallbacks for owners that are away count towards R and W? They do by default.',
+    'Sloppy quorum: do fallbacks for owners that are down count towards R and W? They do by default.',
   ),
   resolve: property<string>(
     RESOLVE,

@@ -213,7 +213,7 @@ const CONDITION = new NamedSchema(
     ),
     clientAuthoritiesEndMs: described(
       AMOUNT,
-      'When the last authority for client certificates expires; null: clients are not asked for certificates.',
+      'When the last CA for client certificates expires; null: clients are not asked for certificates.',
     ),
     means: RESOURCES,
     busyPercent: described(
@@ -449,7 +449,7 @@ const CLUSTER = new NamedSchema(
     pendingHints: COUNT,
     tombstones: { ...COUNT, description: 'Keys of which this node holds nothing but tombstones.' },
     reapingStoppedBy: listOf(GC_BLOCKER, 'Members that tombstone GC on this node waits for.'),
-    transfers: { ...COUNT, description: 'Partitions on their way to other owners.' },
+    transfers: { ...COUNT, description: 'Partitions that are moving to other owners.' },
     toHandOver: { ...COUNT, description: 'The moving partitions that this node still has to transfer.' },
     move: {
       description: 'The progress of rebalancing; null if no partition is moving.',

@@ -51,7 +51,7 @@ const REPLICA = new NamedSchema(
       answer: { enum: ['ok', 'missing', 'unknown', 'timeout', 'down', 'refused'] },
       tookMs: { type: ['number', 'null'] },
       reason: { type: ['string', 'null'], description: 'Why there is no answer.' },
-      hint: { ...FLAG, description: 'A hint: a copy that a fallback keeps for an owner that was away.' },
+      hint: { ...FLAG, description: 'A hint: a copy that a fallback keeps for an owner that was down.' },
       incomplete: { ...FLAG, description: 'This replica may lack rows and does not count towards R.' },
       clock: listOf(CLOCK_ENTRY),
       versions: listOf(DOTTED),

@@ -60,7 +60,7 @@ function onHangUp({ request: { socket }, response, answered, server }: Exchange,
 
 export const acquireLock = defineRoute({
   ...ofOperation('lock.acquire', {
-    ttl: leaseTime('The lease: the lock ends after this many seconds unless it is renewed. Default: 30.'),
+    ttl: leaseTime('The lease: the lock expires after this many seconds unless it is renewed. Default: 30.'),
     wait: number('How long to wait for the lock, in milliseconds.', 0, limits.lockWaitMs, 0),
     label: text('Tells others who holds the lock.', limits.lockLabelBytes),
     timeout: { ...TIMEOUT, description: 'How long each step may take apart from the wait, in milliseconds.' },
@@ -94,7 +94,7 @@ export const acquireLock = defineRoute({
 export const renewLock = defineRoute({
   ...ofOperation('lock.renew', {
     lease: LEASE,
-    ttl: leaseTime('The lock ends this many seconds from now. Default: its last ttl.'),
+    ttl: leaseTime('The lock expires this many seconds from now. Default: its last ttl.'),
     timeout: TIMEOUT,
   }),
   summary: 'Renew the lease of a lock',

@@ -169,7 +169,7 @@ function tlsFamilies({ certificate, handshakes, clock }: ServerState): MetricFam
       : [
           gauge(
             `${PREFIX}tls_client_ca_days_left`,
-            'Days until the last authority of clients expires',
+            'Days until the last CA of clients expires',
             (clientAuthoritiesEndMs - clock.wallMs()) / DAY_MS,
           ),
         ]),

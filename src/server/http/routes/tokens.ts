@@ -267,7 +267,7 @@ export const narrowToken = defineRoute({
   ...ofOperation('narrow', { timeout: TIMEOUT }),
   summary: 'Make a short-lived token for some keys',
   description:
-    "Nothing is stored. The caller's own token must have the scopes for every entry, and the new one ends with it at the latest. A narrow token cannot make another. A node with --anonymous-narrow-tokens also makes one for a caller without a token.",
+    "Nothing is stored. The caller's own token must have the scopes for every entry, and the new one expires with it at the latest. A narrow token cannot make another. A node with --anonymous-narrow-tokens also makes one for a caller without a token.",
   body: jsonBody({
     name: 'NarrowTokenWanted',
     what: 'A description of a narrow token',
