@@ -15,6 +15,7 @@ const SOURCES = [
   'crates/log/Cargo.toml',
   'Cargo.toml',
   'Cargo.lock',
+  '.cargo/config.toml',
 ]
 
 /** Beside each binary: the digest of the sources that it was made from. */

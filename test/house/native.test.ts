@@ -3,7 +3,7 @@ import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writ
 import os from 'node:os'
 import path from 'node:path'
 import test from 'ava'
-import { type Runtime, wouldAbort } from '#native'
+import { findBinary, type Runtime, wouldAbort } from '#native'
 import { ROOT } from './repository.js'
 
 /** Tests the native loaders in scratch folders: their errors for missing parts, and what they must never do. */
@@ -125,6 +125,16 @@ test('a damaged core is an error with a cause, not an exception from nowhere', (
 test('both bindings load here', (t) => {
   t.is(loadIn(ROOT, 'loadKernel').out, 'loaded\n')
   t.is(loadIn(ROOT, 'loadRocksdb').out, 'loaded\n')
+})
+
+const onWindows = process.platform === 'win32' ? test : test.skip
+
+onWindows('the core needs no Visual C++ runtime, which a clean Windows lacks', (t) => {
+  const imports = readFileSync(findBinary(path.join(ROOT, 'native', 'kernel'))!, 'latin1').match(
+    /[\w-]+\.dll/gi,
+  )
+  t.regex(`${imports}`, /kernel32/i)
+  t.notRegex(`${imports}`, /vcruntime/i)
 })
 
 test('prepare without Rust is one sentence and exit code 1', (t) => {
