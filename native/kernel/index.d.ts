@@ -31,6 +31,9 @@ export declare function coversContext(object: Uint8Array, context: Uint8Array): 
 /** CRC-32C, continuing from `seed`. */
 export declare function crc32c(bytes: Uint8Array, seed: number): number
 
+/** Ends all members but this process with this exit code. Does not wait for them. */
+export declare function endOthersInJob(code: number): void
+
 /**
  * Exits at once with this code. Node's own exit joins the thread pool, and hangs if a thread is stuck on a disk or
  * database.
@@ -40,11 +43,17 @@ export declare function endProcess(code: number): void
 /** Exits with this code after the delay, even if the main thread is blocked on a full pipe. */
 export declare function endProcessWithin(code: number, ms: number): void
 
+/** Puts this process and all that it starts from now on into a job. Throws if that fails, as it does outside Windows. */
+export declare function enterJob(): void
+
 /** The fragment size (`f_frsize`) of the file system that holds `path`, in bytes; 0 if unknown. */
 export declare function fragmentBytes(path: Uint8Array): number
 
 /** True if `file` is a pipe or socket whose reader has closed it. Writes nothing and does not wait. False on Windows. */
 export declare function isReaderGone(file: number): boolean
+
+/** True if the job has a member other than this process. */
+export declare function jobHasOthers(): boolean
 
 /** All 64 bits of the key hash, big endian, into `out`. */
 export declare function keyHash(bucket: Uint8Array, key: Uint8Array, out: Buffer): number
@@ -145,6 +154,9 @@ export declare function openFilesLimit(): number
 /** Decodes and verifies the text at `start` in place. Returns the offset of its mac, or -4 for an invalid token. */
 export declare function openToken(keys: Uint8Array, buffer: Buffer, start: number, textBytes: number): number
 
+/** True if the system's calls read the bytes of a path as UTF-8. Windows does only if that is its code page. */
+export declare function pathsAreUtf8(): boolean
+
 /** The handle of a checkpoint after these changes, all of them, with the help of an earlier one. */
 export declare function placementAdvance(handle: number, packed: Uint8Array): number
 
@@ -183,6 +195,9 @@ export declare function sealRowKey(rowKey: Buffer): number
 
 /** Seals `buffer[start..end]` with the first of `keys`; the number of characters of its text, which is put behind the mac. */
 export declare function sealToken(keys: Uint8Array, buffer: Buffer, start: number, end: number): number
+
+/** An existing path with the short (8.3) name of each part that has one. Null if Windows does not tell, and elsewhere. */
+export declare function shortPath(path: string): string | null
 
 /** Writes each sibling's visibility into `out`: 0 a hidden retry, 1 a repeat of an equal version, 2 shown. */
 export declare function siblingVisibilities(object: Uint8Array, out: Buffer): number

@@ -2,11 +2,22 @@
 import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { constants } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
 
 const LOOK_MS = 10
-/** Windows has no process groups, so only the command itself is stopped there. */
-const HAS_GROUPS = process.platform !== 'win32'
+/** The exit code of processes that are stopped on Windows: what a shell reports for SIGTERM. */
+const TERMINATED = 128 + constants.signals.SIGTERM
+
+/** Windows has no process groups, so a job object holds the processes. And Node alone starts no `.cmd` file, such as npm. */
+const windows =
+  process.platform === 'win32'
+    ? {
+        job: await import('../kernel/index.js'),
+        spawn: createRequire(import.meta.url)('cross-spawn') as typeof spawn,
+      }
+    : undefined
 
 /** Stops the group when its standard input closes, which also happens if this process is killed. */
 const WATCHDOG = 'read -r line; kill -TERM -"$1" && sleep "$2" && kill -KILL -"$1"'
@@ -21,16 +32,17 @@ export class ProcessGroup {
   #watchdog: ChildProcess | undefined
   #stopped: Promise<void> | undefined
 
-  /** `stopMs`: the time from SIGTERM to SIGKILL. */
+  /** `stopMs`: the time from SIGTERM to SIGKILL. On Windows, the group has all processes that this one starts from now on. */
   constructor(command: readonly string[], start: Start, stopMs: number) {
     this.#stopMs = stopMs
     this.ended = this.#run(command, start)
   }
 
   async #run([program, ...args]: readonly string[], start: Start): Promise<number | NodeJS.Signals> {
-    const child = spawn(program!, args, { ...start, detached: HAS_GROUPS })
+    windows?.job.enterJob()
+    const child = windows?.spawn(program!, args, start) ?? spawn(program!, args, { ...start, detached: true })
     this.#child = child
-    if (HAS_GROUPS && child.pid !== undefined) {
+    if (windows === undefined && child.pid !== undefined) {
       const script = ['-c', WATCHDOG, 'rotunda-lock-watchdog', `${child.pid}`, `${this.#stopMs / 1_000}`]
       this.#watchdog = spawn('/bin/sh', script, { stdio: ['pipe', 'ignore', 'ignore'], detached: true })
       // An image without a shell does without it.
@@ -44,8 +56,14 @@ export class ProcessGroup {
   signal(signal: NodeJS.Signals | 0): boolean {
     const child = this.#child
     if (child?.pid === undefined) return false
+    if (windows !== undefined) {
+      const isLeft = windows.job.jobHasOthers()
+      // The console itself sends Ctrl-C and the hangup to all its processes. Windows has no other way to ask for a stop.
+      if (signal === 'SIGTERM' || signal === 'SIGKILL') windows.job.endOthersInJob(TERMINATED)
+      return isLeft
+    }
     try {
-      return HAS_GROUPS ? process.kill(-child.pid, signal) : child.kill(signal)
+      return process.kill(-child.pid, signal)
     } catch {
       return false
     }

@@ -1,4 +1,4 @@
-/** System calls that Node lacks: process exit, limits, closed pipes, disk space and file locks (crates/kernel-napi). */
+/** System calls that Node lacks: process exit, limits, closed pipes, disk space, paths, file locks and job objects (crates/kernel-napi). */
 import { binding } from './binding.js'
 
 /**
@@ -52,4 +52,32 @@ export function lockFile(path: string): 'held' | 'taken' | 'impossible' {
 
 export function unlockFile(path: string): void {
   binding.unlockFile(path)
+}
+
+/** An existing path with the short (8.3) name of each part that has one. Undefined if Windows does not tell, and elsewhere. */
+export function shortPath(path: string): string | undefined {
+  return binding.shortPath(path) ?? undefined
+}
+
+/** True if the system's calls read the bytes of a path as UTF-8. Windows does only if that is its code page. */
+export function pathsAreUtf8(): boolean {
+  return binding.pathsAreUtf8()
+}
+
+/**
+ * Puts this process and all that it starts from now on into a job object. Windows ends them all when this process
+ * exits or is killed. Throws if that fails, as it does on other systems.
+ */
+export function enterJob(): void {
+  binding.enterJob()
+}
+
+/** True if the job has a member other than this process. */
+export function jobHasOthers(): boolean {
+  return binding.jobHasOthers()
+}
+
+/** Ends all members of the job but this process, with this exit code. Does not wait for them. */
+export function endOthersInJob(code: number): void {
+  binding.endOthersInJob(code)
 }

@@ -39,3 +39,43 @@ fn allocate(file: i32, from: i64, to: i64) -> bool {
 fn allocate(_file: i32, _from: i64, _to: i64) -> bool {
     false
 }
+
+/// An existing path with the short (8.3) name of each part that has one. Null if Windows does not tell, and elsewhere.
+#[napi(catch_unwind)]
+pub fn short_path(path: String) -> Option<String> {
+    short_path_of(&path)
+}
+
+#[cfg(windows)]
+fn short_path_of(path: &str) -> Option<String> {
+    use windows_sys::Win32::Storage::FileSystem::GetShortPathNameW;
+    const LONGEST_PATH: u32 = 32_768;
+    let long: Vec<u16> = path.encode_utf16().chain([0]).collect();
+    let mut short = vec![0; LONGEST_PATH as usize];
+    // SAFETY: `long` is NUL-terminated, and `short` is as long as the call is told.
+    let length = unsafe { GetShortPathNameW(long.as_ptr(), short.as_mut_ptr(), LONGEST_PATH) };
+    String::from_utf16(short.get(..length as usize)?).ok().filter(|short| !short.is_empty())
+}
+
+#[cfg(not(windows))]
+fn short_path_of(_path: &str) -> Option<String> {
+    None
+}
+
+/// True if the system's calls read the bytes of a path as UTF-8. Windows does only if that is its code page.
+#[napi(catch_unwind)]
+pub fn paths_are_utf8() -> bool {
+    code_page_is_utf8()
+}
+
+#[cfg(windows)]
+fn code_page_is_utf8() -> bool {
+    use windows_sys::Win32::Globalization::{CP_UTF8, GetACP};
+    // SAFETY: it takes nothing and returns a number.
+    unsafe { GetACP() == CP_UTF8 }
+}
+
+#[cfg(not(windows))]
+fn code_page_is_utf8() -> bool {
+    true
+}

@@ -8,6 +8,7 @@ mod boundary;
 mod deadline;
 mod digest;
 mod disk;
+mod job;
 mod lock;
 mod log;
 mod merkle;
