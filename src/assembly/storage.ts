@@ -36,7 +36,7 @@ export async function storagePorts(
   cacheBytes: number,
   memory: ProcessMemory,
 ): Promise<StoragePorts> {
-  const { engine, dataDirectory, minFreeBytes } = config
+  const { engine, dataDirectory, minFreeBytes, keepsWorkingDirectory = false } = config
   // The memory engine ignores the directory's contents.
   if (engine === 'memory') return inMemory(memory, cacheBytes)
   makeDirectory(dataDirectory)
@@ -46,7 +46,7 @@ export async function storagePorts(
       const { RocksdbEngine } = await import('../io/engines/rocksdb/engine.js')
       const { RocksdbSpace } = await import('../io/engines/rocksdb/room.js')
       const { sideFile, space, writeBufferBytes } = await onDisk(dataDirectory)
-      const options = { maxOpenFiles: tables, writeBufferBytes, minFreeBytes }
+      const options = { maxOpenFiles: tables, writeBufferBytes, minFreeBytes, keepsWorkingDirectory }
       const rocksdb = new RocksdbEngine(join(dataDirectory, 'rows'), options)
       return { engine: rocksdb, sideFile, space: new RocksdbSpace(rocksdb.room, space), minFreeBytes }
     }

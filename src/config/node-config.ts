@@ -48,6 +48,8 @@ export interface NodeConfig {
   readonly place: ReplacedMember | undefined
   /** Time to cancel a replacement that loses data, if an operator is watching. */
   readonly lastChanceMs?: number
+  /** True in the command. A program that embeds a node may change its working directory. */
+  readonly keepsWorkingDirectory?: boolean
   readonly zone: string
   readonly awaitMembers: number
   readonly weight: number

@@ -78,7 +78,8 @@ async function runOnce({
   onServing,
 }: Run): Promise<End> {
   await checkPeerListen(config.peerListen)
-  const composed = await composeNode({ ...config, lastChanceMs: lastChanceMs() }, secret, log, {
+  const ofCommand = { lastChanceMs: lastChanceMs(), keepsWorkingDirectory: true }
+  const composed = await composeNode({ ...config, ...ofCommand }, secret, log, {
     processes,
     cores,
   })

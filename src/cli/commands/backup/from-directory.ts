@@ -78,8 +78,10 @@ async function engineOf(directory: string, settings: Settings): Promise<Engine> 
   const [engine, rows] = [ownerOf(directory), join(directory, 'rows')]
   if (engine === 'mysql') return mysqlEngineOf(resolve(directory), settings)
   if (!existsSync(rows)) throw new Fault(`${directory} has lost its database: ${rows} does not exist`)
-  if (engine === 'rocksdb')
-    return new (await import('../../../io/engines/rocksdb/engine.js')).RocksdbEngine(rows)
+  if (engine === 'rocksdb') {
+    const { RocksdbEngine } = await import('../../../io/engines/rocksdb/engine.js')
+    return new RocksdbEngine(rows, { keepsWorkingDirectory: true })
+  }
   if (engine === 'lmdb') return new (await import('../../../io/engines/lmdb.js')).LmdbEngine(rows)
   if (engine === 'log') return new (await import('../../../io/engines/log.js')).LogEngine(rows)
   throw new Fault(`${directory} belongs to the engine ${engine}, which this version does not know`)

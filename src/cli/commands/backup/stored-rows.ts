@@ -126,7 +126,7 @@ export class StoredRows {
     this.#copy = scratch
     await rm(scratch, { recursive: true, force: true })
     await cp(join(this.directory, 'rows'), join(scratch, 'rows'), { recursive: true, dereference: true })
-    const engine = new RocksdbEngine(join(scratch, 'rows'))
+    const engine = new RocksdbEngine(join(scratch, 'rows'), { keepsWorkingDirectory: true })
     this.#engine = engine
     // Fails again, and tells this engine which tables to repair.
     await this.#openAndProbe().catch(() => {})

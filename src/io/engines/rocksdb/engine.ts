@@ -6,6 +6,7 @@
  * call reaches it while it is closed (gate.ts), and no iterator reads a damaged block (scan.ts).
  */
 
+import { closeSync, openSync } from 'node:fs'
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { loadRocksdb as loadPackage } from '#native'
@@ -31,6 +32,7 @@ import { repairTables } from './repair/repair.js'
 import { RocksdbTables, type VerificationBounds } from './repair/tables.js'
 import { RocksdbRoom } from './room.js'
 import { type Cursor, type ScanDeps, scanVerified } from './scan.js'
+import { pathForRocksdb, windowsPaths } from './windows-path.js'
 
 const KiB = 1024
 const MiB = 1024 * KiB
@@ -49,6 +51,8 @@ interface RocksdbOptions {
    */
   readonly flush?: (path: string) => Promise<void>
   readonly verification?: Partial<VerificationBounds>
+  /** The process never changes its working directory, so RocksDB may be given a relative path. */
+  readonly keepsWorkingDirectory?: boolean
 }
 
 const DEFAULTS: RocksdbOptions & Required<Omit<RocksdbOptions, 'flush'>> = {
@@ -57,6 +61,7 @@ const DEFAULTS: RocksdbOptions & Required<Omit<RocksdbOptions, 'flush'>> = {
   maxOpenFiles: 4096,
   minFreeBytes: 0,
   verification: {},
+  keepsWorkingDirectory: false,
   ...(NEEDS_FLUSH && { flush: flushDrive }),
 }
 
@@ -128,7 +133,7 @@ export class RocksdbEngine implements Engine {
   }
 
   #openDatabase(createIfMissing: boolean, readOnly: boolean, done: Completion<void>): void {
-    const { blockCacheBytes, writeBufferBytes, maxOpenFiles } = this.#options
+    const { blockCacheBytes, writeBufferBytes, maxOpenFiles, keepsWorkingDirectory } = this.#options
     const settings = {
       createIfMissing,
       readOnly,
@@ -136,7 +141,7 @@ export class RocksdbEngine implements Engine {
       writeBufferSize: writeBufferBytes,
       maxOpenFiles,
     }
-    const database = loaded(this.#directory, done)
+    const database = loaded(this.#directory, keepsWorkingDirectory, done)
     database?.open(settings, (error) => {
       if (!error) {
         this.#database = database
@@ -295,10 +300,17 @@ export class RocksdbEngine implements Engine {
   }
 }
 
-/** A missing native binding fails the open instead of crashing. */
-function loaded(directory: string, done: Completion<void>): RocksDatabase | undefined {
+/** A missing native binding, or a path that RocksDB cannot take, fails the open instead of crashing. */
+function loaded(
+  directory: string,
+  keepsWorkingDirectory: boolean,
+  done: Completion<void>,
+): RocksDatabase | undefined {
   try {
-    return loadRocksdb()(directory)
+    const isWindows = process.platform === 'win32'
+    return loadRocksdb()(
+      isWindows ? pathForRocksdb(directory, windowsPaths(keepsWorkingDirectory)) : directory,
+    )
   } catch (cause) {
     const sentence = cause instanceof Error ? cause.message : String(cause)
     setImmediate(() => done(new EngineError('unavailable', sentence, { cause })))
@@ -391,13 +403,25 @@ const ERROR_PATTERNS: readonly (readonly [RegExp, EngineErrorKind])[] = [
 function rocksdbError(cause: unknown, directory = 'it'): EngineError {
   const text = cause instanceof Error ? cause.message : String(cause)
   const kind = ERROR_PATTERNS.find(([pattern]) => pattern.test(text))?.[1] ?? 'unknown'
-  if (kind === 'locked') {
+  if (kind === 'locked' || (/failed to create lock file/i.test(text) && isBusy(join(directory, 'LOCK')))) {
     const locked = `${directory} is locked: stop that process, or name another directory with --data`
-    return new EngineError(kind, locked, { cause })
+    return new EngineError('locked', locked, { cause })
   }
   const isOurs = /lock hold by current process/i.test(text)
   const ours = `another node of this process has ${directory} open: stop it, or choose another directory`
   return new EngineError(kind, isOurs ? ours : text, { cause })
+}
+
+/** True if Windows refuses the file because another handle has it open. RocksDB says so only in the user's language. */
+function isBusy(file: string): boolean {
+  // Elsewhere, closing the file would release this process's lock on it.
+  if (process.platform !== 'win32') return false
+  try {
+    closeSync(openSync(file, 'r'))
+    return false
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'EBUSY'
+  }
 }
 
 type Callback<T> = (error: Error | null | undefined, result: T) => void
