@@ -3,8 +3,9 @@
  * startup fast.
  */
 
+import { PACES } from '../common/cluster-json.js'
 import { NODE_SETTINGS, SHARED_NODE_SETTINGS } from '../config/node-settings.js'
-import { cleanText, label, path } from '../config/parsers.js'
+import { cleanText, label, oneOf, path } from '../config/parsers.js'
 import type { Invocation, SettingKey } from '../config/settings.js'
 
 const BUCKET: Operand = { name: 'BUCKET' }
@@ -581,6 +582,21 @@ const TABLE: readonly Command[] = [
     ],
     examples: ['rotunda replace n3 n4'],
     load: async () => (await import('./commands/membership.js')).replaceMember,
+  },
+  {
+    name: 'pace',
+    synonyms: ['throttle', 'speed', 'hurry'],
+    summary: 'Show how fast data may move, or set it for all members.',
+    operands: [{ name: 'PACE', check: oneOf(...PACES), optional: true }],
+    settings: ['paceFor', 'json', 'url', 'timeout', 'config'],
+    flagsOnly: ['paceFor'],
+    notes: [
+      'PACE is for refills, moves of partitions and hinted handoff. It needs no restart, and members that are down follow when they return.',
+      "gentle: they slow down whenever clients do. normal, the default: they keep a share of each node's time. urgent: they do not yield to clients.",
+      '--transfer-rate stays the upper limit at every pace.',
+    ],
+    examples: ['rotunda pace', 'rotunda pace urgent --for 2h'],
+    load: async () => (await import('./commands/pace.js')).pace,
   },
   {
     name: 'repair',

@@ -212,6 +212,33 @@ export interface ConditionJson {
   readonly atomic?: AtomicKeysJson | null
   /** Null if the cluster has never had a whole backup, and expects none. */
   readonly lastBackup?: LastBackupJson | null
+  readonly pace?: PaceJson | null
+}
+
+/** `gentle`: moving data is background work like any other. `urgent`: it does not yield to clients. */
+export const PACES = ['gentle', 'normal', 'urgent'] as const
+export type Pace = (typeof PACES)[number]
+
+export interface PaceInEffectJson {
+  readonly pace: Pace
+  /** When it ends, and which pace follows. Null: it lasts. */
+  readonly untilMs: number | null
+  readonly afterwards: Pace | null
+}
+
+/** How fast one node may move data. */
+export interface PaceJson extends PaceInEffectJson {
+  /** The share of its time, 0 to 1, that refills, moves and hinted handoff may take now. */
+  readonly share: number
+  readonly limitedBy: 'nothing' | 'clients' | 'pace'
+  /** Its part of `--transfer-rate`, in bytes per second. */
+  readonly transferRate: number | null
+}
+
+/** The answer to `POST /v1/cluster/pace`. */
+export interface PaceSetJson extends PaceInEffectJson {
+  /** The names of members whose builds have no paces. */
+  readonly notFollowing: readonly string[]
 }
 
 export interface LastBackupJson {

@@ -577,6 +577,14 @@ export const limits = {
   restartsCounted: 100,
   /** Acknowledgements of lost data that wait for the local disk. */
   lossAcknowledgements: 64,
+  /** The cluster register, which is gossiped whole. Builds refuse a larger one, so raising these needs a wire version. */
+  registerEntries: 64,
+  registerNameBytes: 64,
+  registerValueBytes: KiB,
+  /** Changes of the register that wait for the disk. */
+  registerWrites: 64,
+  /** The longest time for which a pace can be set. One without a time lasts. */
+  paceSeconds: 30 * 86_400,
   /** Records of losses by disks that are kept for each cause. An incident makes one for each owner at most. */
   diskLosses: 64,
   /** A large entry of Next.js or unstorage is stored in parts of this size, so that 32 siblings of one fit into a key. */

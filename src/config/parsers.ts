@@ -205,6 +205,13 @@ export function leaseMs(text: string): number {
   return ms >= 100 ? ms : wants('a time of 100ms or more, such as 90s or 30m', text)
 }
 
+export function paceSeconds(text: string): number {
+  const seconds = Math.round((durationMs(text) ?? 0) / 1_000)
+  return seconds >= 1 && seconds <= limits.paceSeconds
+    ? seconds
+    : wants('a time with its unit from 1s to 30d, such as 2h', text)
+}
+
 export function lockLabel(text: string): string {
   const fits = Buffer.byteLength(text) <= limits.lockLabelBytes && !/\p{Cc}/u.test(text)
   return fits ? text : wants(`at most ${limits.lockLabelBytes} bytes without control characters`, text)

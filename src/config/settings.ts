@@ -27,6 +27,7 @@ import {
   nodeUrls,
   oneOf,
   type Parser,
+  paceSeconds,
   path,
   positive,
   powerOfTwo,
@@ -521,6 +522,14 @@ export const SETTINGS = {
     shape: 'ID',
     help: 'An idempotency key of up to 64 characters. A write that is retried with the same one counts once.',
     parse: headerText,
+  },
+  paceFor: {
+    flag: 'for',
+    longName: 'pace-for',
+    shape: 'DURATION',
+    help: 'How long the pace holds, such as 2h. Then the last pace that was set without --for returns.',
+    parse: paceSeconds,
+    without: 'until another is set',
   },
   contentType: {
     flag: 'content-type',

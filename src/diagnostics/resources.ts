@@ -183,7 +183,8 @@ export const disk = perHost(({ name, incomplete }, { storage }, { isOnlyCopy }, 
     return {
       urgency: 'soon',
       problem: `${name} lost rows, and is being refilled from the others${refill ? `: ${refillText(refill)}` : ''}`,
-      remedy: 'Stop no other member until "rotunda status" does not say rebuilding any more',
+      remedy:
+        'Stop no other member while "rotunda status" says rebuilding; "rotunda pace" shows what limits the refill, and can hurry it',
     }
   return (
     rowsDamaged + fences > 0 && {

@@ -3,8 +3,9 @@
  * requests.ts, failures are values and `done` is called once.
  */
 
-import type { LossForecastJson, PartitionShareJson, PlanJson } from '../common/cluster-json.js'
+import type { LossForecastJson, Pace, PartitionShareJson, PlanJson } from '../common/cluster-json.js'
 import type { Failure } from '../common/errors.js'
+import type { PaceInEffect } from '../protocol/background/pace-setting.js'
 import type { SavedBucket } from '../protocol/backup/bucket-list.js'
 import type { BackupNews } from '../protocol/backup/last-backup.js'
 import type { ReplicaAnswer } from '../protocol/coordinator/explain.js'
@@ -148,6 +149,18 @@ export interface LossAcknowledgement {
 
 export type LossAcknowledged = Recorded
 
+export interface PaceRequest {
+  readonly pace: Pace
+  /** 0: it lasts. */
+  readonly forMs: number
+  readonly deadlineMs: number
+}
+
+export interface PaceSet extends Recorded, PaceInEffect {
+  /** The names of members whose builds have no paces. */
+  readonly notFollowing: readonly string[]
+}
+
 /** `member` is an id. */
 export interface ViewRequest {
   readonly member: string
@@ -273,6 +286,8 @@ export interface Administration {
   change(request: ChangeRequest | ClusterChangeRequest, done: (outcome: Changed | Failure) => void): void
   /** Ends the reports of a loss of data, on all members. */
   acknowledgeLoss(request: LossAcknowledgement, done: (outcome: LossAcknowledged | Failure) => void): void
+  /** Sets how fast data may move, on all members. */
+  setPace(request: PaceRequest, done: (outcome: PaceSet | Failure) => void): void
   /** Computes what a change would move, without recording it. */
   plan(request: PlanRequest): Planned | Failure
   cluster(): ClusterView

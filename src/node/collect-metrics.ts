@@ -1,5 +1,6 @@
 /** Collects the current values of the metrics that metrics.ts declares. */
 
+import { PACES } from '../common/cluster-json.js'
 import { limits } from '../common/limits.js'
 import type { Network } from '../ports/network.js'
 import { TASKS } from '../protocol/background/governor.js'
@@ -29,12 +30,8 @@ export function measurements(
   out.set('queue_delay_seconds{queue="loop"}', admission.lateMs / 1_000)
   out.set('queue_delay_seconds{queue="disk"}', admission.behindMs / 1_000)
   out.set('peer_requests_refused_total', admission.counts.floods)
-  const { governor } = running
-  for (const task of TASKS) out.set(`background_units_total{task="${task}"}`, governor.spentBy(task))
-  out.set('background_grant', governor.rateLimit)
+  governorMeasurements(running, out)
   sliceMeasurements(guard, out)
-  out.set('request_p99_seconds{when="now"}', governor.p99Ms / 1_000)
-  out.set('request_p99_seconds{when="quiet"}', governor.quietMs / 1_000)
   out.set('requests_in_flight', conversations.size)
   out.set('replica_operations', replica.operations)
   out.set('peers_connected', running.peers.ids.length)
@@ -141,6 +138,15 @@ function healthMeasurements(running: NodeParts, out: Map<Series, number>): void 
   out.set('damaged_partitions', damaged)
   out.set('repairs_without_quorum_total', losses.repairsWithoutQuorum)
   out.set('atomic_unserved_partitions', running.atomicAvailability.report?.unserved ?? 0)
+}
+
+function governorMeasurements({ governor }: NodeParts, out: Map<Series, number>): void {
+  for (const task of TASKS) out.set(`background_units_total{task="${task}"}`, governor.spentBy(task))
+  out.set('background_grant', governor.rateLimit)
+  for (const pace of PACES) out.set(`pace{pace="${pace}"}`, pace === governor.pace ? 1 : 0)
+  out.set('pace_share_ratio', governor.moving.share)
+  out.set('request_p99_seconds{when="now"}', governor.p99Ms / 1_000)
+  out.set('request_p99_seconds{when="quiet"}', governor.quietMs / 1_000)
 }
 
 function sliceMeasurements({ slices }: StorageGuard, out: Map<Series, number>): void {

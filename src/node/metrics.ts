@@ -34,6 +34,8 @@ export const METRICS = {
   peer_requests_refused_total: 'Requests of other members refused because of overload',
   background_units_total: 'Background work by task; a unit is about the work of one request',
   background_grant: 'Background rate limit: units a second for each task',
+  pace: '1 for the pace at which this node moves data: gentle, normal or urgent',
+  pace_share_ratio: "The share of this node's time that refills, moves and hinted handoff may take now",
   background_slices_total: 'Steps of background work, by task',
   background_slice_seconds: 'How long a step of background work blocks the event loop, by task',
   background_slice_longest_seconds: 'The longest step of background work since the start, by task',

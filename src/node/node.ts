@@ -27,6 +27,8 @@ import type {
   LossAcknowledged,
   LossAcknowledgement,
   Measurements,
+  PaceRequest,
+  PaceSet,
   Planned,
   PlanRequest,
   Recorded,
@@ -419,6 +421,15 @@ export class RotundaNode implements Database {
     if (running === undefined) return done(this.#notReady)
     running.enter()
     running.parts.losses.acknowledge(request, running.parts.secondCopy.after('losses', request, done))
+  }
+
+  setPace(request: PaceRequest, done: (outcome: PaceSet | Failure) => void): void {
+    const running = this.#serving()
+    if (running === undefined) return done(this.#notReady)
+    running.enter()
+    const answer = (outcome: Recorded | Failure) =>
+      done(outcome.status === 'ok' ? running.parts.pace.answerTo(outcome) : outcome)
+    running.parts.pace.set(request, running.parts.secondCopy.after('register', request, answer))
   }
 
   plan(request: PlanRequest): Planned | Failure {

@@ -34,6 +34,8 @@ export const RECORDS = {
   logHistory: 'change-logs',
   /** How far this directory and those of the other members have come. Earlier builds ignore it. */
   progress: 'progress',
+  /** The cluster register. Earlier builds ignore it. */
+  register: 'register',
   /** Never stored. A write to it completes once all earlier writes have. */
   barrier: 'barrier',
 } as const

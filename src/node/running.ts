@@ -51,8 +51,8 @@ export class RunningNode {
   leave(): void {
     this.parts.hintReplay.stop()
     this.parts.requests.coordinator.refuseDeferred()
-    const { atomicKeys, buckets, bucketNames, tokens, losses, secondCopy } = this.parts
-    for (const service of [atomicKeys, buckets, bucketNames, tokens, losses, secondCopy])
+    const { atomicKeys, buckets, bucketNames, tokens, losses, register, secondCopy } = this.parts
+    for (const service of [atomicKeys, buckets, bucketNames, tokens, losses, register, secondCopy])
       service.tick(Number.POSITIVE_INFINITY)
     this.parts.membershipService.changes.expire(Number.POSITIVE_INFINITY)
     this.stop()

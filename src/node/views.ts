@@ -241,7 +241,10 @@ interface ConditionDeps extends Pick<Condition, 'reasons' | 'knownElsewhere'> {
   readonly running: NodeParts
   readonly guard: StorageGuard
   readonly ports: Pick<InnerPorts, 'clock' | 'host' | 'certificate' | 'network'>
-  readonly options: Pick<NodeOptions, 'build' | 'exposure' | 'unmerged' | 'hintBytes' | 'minFreeBytes'>
+  readonly options: Pick<
+    NodeOptions,
+    'build' | 'exposure' | 'unmerged' | 'hintBytes' | 'minFreeBytes' | 'transferRate'
+  >
 }
 
 export function conditionOf(deps: ConditionDeps): Condition {
@@ -289,5 +292,6 @@ export function conditionOf(deps: ConditionDeps): Condition {
     losses: running.losses.open,
     atomic: running.atomicAvailability.report,
     lastBackup: lastBackupOf(running.membership.state),
+    pace: { ...running.pace.inEffect, ...running.governor.moving, transferRate: options.transferRate },
   }
 }

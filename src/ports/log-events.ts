@@ -43,6 +43,7 @@ export const LOG_EVENTS = {
   'must-stop': 'this node cannot go on and must stop',
   'old-copy-kept': 'the data directory is an old copy that cannot be replaced: deleted values may be back',
   'old-copy-refused': 'a member was started on an old copy of its data directory, and gets no link',
+  'pace-changed': 'data moves at another pace: an operator has set it, or its time is over',
   'partitions-damaged': 'every copy of some partitions had lost rows: keys may be missing or outdated',
   'partitions-lost': 'a removal or empty disks left partitions without any copy: restore a backup',
   'peer-answers-again': 'a suspected member answers again',

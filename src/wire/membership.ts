@@ -149,6 +149,13 @@ export interface LossesKnown<Type extends string = 'lossesKnown'> {
   readonly losses: Uint8Array
 }
 
+/** The whole cluster register, as the sender knows it. Wire version 14. */
+export interface RegisterKnown {
+  readonly type: 'registerKnown'
+  readonly id: number
+  readonly register: Uint8Array
+}
+
 /** How far the sender's directory has come. Wire version 13. */
 export interface ProgressMade {
   readonly type: 'progressMade'
@@ -162,7 +169,7 @@ export interface ProgressKnown {
   readonly record: Uint8Array
 }
 
-/** Asks a peer to save the membership, tokens and losses that it has been sent. Wire version 13. */
+/** Asks a peer to save the membership, tokens, losses and register that it has been sent. Wire version 13. */
 export interface SaveAsk {
   readonly type: 'saveAsk'
   readonly id: number
@@ -192,6 +199,7 @@ export type MembershipMessage =
   | ProgressKnown
   | SaveAsk
   | SaveDone
+  | RegisterKnown
   | LossesKnown<'diskLossesKnown'>
 
 const idText = text(64)
@@ -252,4 +260,5 @@ export const MEMBERSHIP_CODEC = familyCodec<MembershipMessage>({
   saveAsk: {},
   saveDone: {},
   diskLossesKnown: { losses: rest },
+  registerKnown: { register: rest },
 })

@@ -100,6 +100,7 @@ const CODECS: readonly Codec[] = [
     saveAsk: 162,
     saveDone: 163,
     diskLossesKnown: 150,
+    registerKnown: 164,
   }),
   family(ENTROPY_CODEC, {
     treeRoots: 40,

@@ -54,6 +54,7 @@ export interface SupportedVersions {
  *   A proxied restore can be a dry run. Pairwise.
  * - 14: the answer to a forwarded request says whether a fallback counted. Pairwise.
  *   A forwarded write can fail with DOCUMENT_CHANGED. Pairwise.
+ *   Gossip of the cluster register (message 164). Pairwise.
  *   A node tells how far its refill has come (message 171). Pairwise.
  */
 export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 14 }, storage: { min: 1, max: 1 } }
@@ -133,6 +134,9 @@ export const WIRE_OF_SPARE_OWNERS = 12
 
 /** From this wire version on peers tell each other their `standing`. */
 export const WIRE_OF_STANDING = 13
+
+/** From this wire version on members gossip the cluster register, and follow the pace in it. */
+export const WIRE_OF_REGISTER = 14
 
 /** From this wire version on a node tells how far its refill has come. */
 export const WIRE_OF_REFILL_PROGRESS = 14

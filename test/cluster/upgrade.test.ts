@@ -15,6 +15,7 @@ import {
   WIRE_OF_DOCUMENT_REMOVALS,
   WIRE_OF_DOCUMENTS,
   WIRE_OF_LOCKS,
+  WIRE_OF_REGISTER,
 } from '../../src/wire/versions.js'
 import { buildRelease, checkoutOf, launcherOf } from '../releases/build.js'
 import { FIRST, isInHistory, notRun, PREVIOUS, RELEASES, type Release } from '../releases/table.js'
@@ -37,6 +38,7 @@ const BEFORE_ATOMIC_KEYS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_ATOMIC
 const BEFORE_DOCUMENTS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_DOCUMENTS)!
 const BEFORE_REPLACE = RELEASES.findLast(({ wire }) => wire < WIRE_OF_DOCUMENT_REMOVALS)!
 const BEFORE_LOCKS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_LOCKS)!
+const BEFORE_PACES = RELEASES.findLast(({ wire }) => wire < WIRE_OF_REGISTER)!
 const PLANTER = new URL('./plant-build.js', import.meta.url).href
 
 /** A release, or the name of a patched build in builds.ts. */
@@ -45,7 +47,15 @@ type Build = Release | string
 test.before('build the releases', async (t) => {
   t.timeout(30 * 60_000)
   for (const release of [
-    ...new Set([PREVIOUS, FIRST, BEFORE_ATOMIC_KEYS, BEFORE_DOCUMENTS, BEFORE_REPLACE, BEFORE_LOCKS]),
+    ...new Set([
+      PREVIOUS,
+      FIRST,
+      BEFORE_ATOMIC_KEYS,
+      BEFORE_DOCUMENTS,
+      BEFORE_REPLACE,
+      BEFORE_LOCKS,
+      BEFORE_PACES,
+    ]),
   ].filter(isInHistory))
     await buildRelease(release)
 })
@@ -489,6 +499,20 @@ testWith(PREVIOUS, 'the doctor and the metrics show an unfinished upgrade', asyn
   }
   // The alert RotundaVersionsMixed counts the values of this label.
   t.deepEqual(labels, [VERSION, PREVIOUS.version])
+})
+
+testWith(BEFORE_PACES, 'an older member is named by rotunda pace, and follows once upgraded', async (t) => {
+  const mixed = new MixedCluster(t, await TestCluster.prepare(t, { nodes: 2 }))
+  mixed.nodes[1] = as(mixed.nodes[1]!, BEFORE_PACES)
+  await mixed.start()
+  const pace = (at: number, ...args: string[]) => rotunda(['pace', ...args, '--url', mixed.nodes[at]!.url])
+  t.regex((await pace(1, 'urgent')).stderr, /runs an earlier release, which has no paces/)
+  t.regex((await pace(0, 'urgent')).stdout.toString(), /^An earlier release runs on n2,/m)
+  t.regex((await pace(0)).stdout.toString(), /^n1 +urgent .*\nn2 +gentle +its release/m)
+  await mixed.exchange(1)
+  await until('n2 follows', async () => (await mixed.nodes[1]!.metric('pace{pace="urgent"}')) === 1)
+  // The older build ignores the saved register.
+  await mixed.exchange(1, BEFORE_PACES)
 })
 
 testWith(

@@ -39,6 +39,8 @@ import type {
   Explained,
   ExplainRequest,
   Measurements,
+  PaceRequest,
+  PaceSet,
   Planned,
   PlanRequest,
   Restored,
@@ -307,6 +309,12 @@ export class MemoryDatabase implements Database {
 
   acknowledgeLoss(_request: unknown, done: Done<{ readonly status: 'ok' }>): void {
     setImmediate(() => done({ status: 'ok' }))
+  }
+
+  setPace({ pace }: PaceRequest, done: Done<PaceSet>): void {
+    setImmediate(() =>
+      done({ status: 'ok', pace, untilMs: undefined, afterwards: undefined, notFollowing: [] }),
+    )
   }
 
   cluster(): ClusterView {

@@ -258,6 +258,7 @@ export const message = fc.oneof(
   of('saveDone', {}),
   of('progressKnown', { record: bytes(200) }),
   of('lossesKnown', { losses: bytes(200) }),
+  of('registerKnown', { register: bytes(200) }),
   of('diskLossesKnown', { losses: bytes(200) }),
   of('birth', {
     word: fc.constantFrom('ask' as const, 'yes' as const, 'no' as const, 'withdrawn' as const),

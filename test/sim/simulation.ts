@@ -43,6 +43,7 @@ import { JoinLeaveScenario } from './scenarios/join-leave.js'
 import { ListingScenario } from './scenarios/listings.js'
 import { loseFounders } from './scenarios/lost-founders.js'
 import { MinorityRemovalScenario } from './scenarios/minority-removal.js'
+import { PaceScenario } from './scenarios/paces.js'
 import { ReplicationFactorScenario } from './scenarios/replication-factor.js'
 import { ReweightScenario } from './scenarios/reweight.js'
 import { RingSplitScenario } from './scenarios/ring-split.js'
@@ -266,6 +267,7 @@ export class Simulation {
     const others = [
       nemesis,
       ...operators,
+      new PaceScenario(this.#world, this.#prng.split('pacer'), this.#counters),
       ...(this.#config.lists ? [new ListingScenario(this.#deps, this.#prng.split('listings'))] : []),
       ...lasting,
     ]

@@ -14,6 +14,7 @@ import {
   sharedAddresses,
   withReason,
 } from '../../diagnostics/members.js'
+import { paceText } from '../../diagnostics/pace.js'
 import { diskLines, moveLines, TransferMeter, type TransferProgress } from '../../diagnostics/rebalance.js'
 import { refillOf, refillText } from '../../diagnostics/refill.js'
 import { chooseUrl } from '../remote/choose-url.js'
@@ -131,11 +132,13 @@ function statusText(
     ]
   })
   const settings = `N ${n}, R ${r}, W ${w}, ${q} partitions${inUse(cluster)}`
+  const pace = cluster.condition?.pace
   const work = [
     copiesByZone(members, ring),
     pendingHints > 0 && `${count(pendingHints, 'hint')} waiting`,
     ...hosts.flatMap(refillLines),
     ...(cluster.move == null ? [] : moveLines(cluster.move, arrived)),
+    pace != null && pace.pace !== 'normal' && `Data moves at the pace ${paceText(pace)}`,
     transfers > 0 && `${asked?.name ?? 'this node'} has ${cluster.toHandOver ?? 0} to transfer`,
     // Earlier builds do not send this field.
     reapingStoppedBy?.length > 0 &&

@@ -1,6 +1,7 @@
 /**
  * Holds back the answer to an operator's change until a second member has it on its disk. Until then the change would be
- * lost with this node. That goes for all gossiped state: the membership, bucket properties, tokens and losses.
+ * lost with this node. That goes for all gossiped state: the membership, bucket properties, tokens, losses
+ * and the cluster register.
  *
  * If no member confirms, the change is in effect all the same, and its answer carries a warning. An operator must be
  * able to repair a cluster from its last node.
@@ -11,7 +12,7 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { isAwaited, presentMembers } from '../../protocol/membership/state.js'
 import { hostOf } from '../../protocol/membership/table.js'
 import type { Message } from '../../wire/messages.js'
-import { WIRE_OF_SECOND_COPIES } from '../../wire/versions.js'
+import { WIRE_OF_REGISTER, WIRE_OF_SECOND_COPIES } from '../../wire/versions.js'
 import type { Recorded } from '../administration.js'
 import { RECORDS } from '../records.js'
 import type { Failure } from '../requests.js'
@@ -35,7 +36,7 @@ interface SecondCopyDeps {
   readonly peers: { isUp(id: string): boolean }
   /** The gossiped records outside the membership. */
   readonly registers: Readonly<
-    Record<'tokens' | 'losses', { readonly isSaved: boolean; tellAll(peer: string): void }>
+    Record<'tokens' | 'losses' | 'register', { readonly isSaved: boolean; tellAll(peer: string): void }>
   >
   send(to: string, message: Message): void
   wireWith(peer: string): number
@@ -64,7 +65,7 @@ export class SecondCopy implements Service {
 
   /** Wraps the `done` of a change of this record, which is called once the change is on this node's disk. */
   after<Outcome extends Recorded>(
-    record: 'membership' | 'tokens' | 'losses',
+    record: 'membership' | 'tokens' | 'losses' | 'register',
     { deadlineMs }: { readonly deadlineMs: number },
     done: (outcome: Outcome | Failure) => void,
   ): (outcome: Outcome | Failure) => void {
@@ -74,9 +75,8 @@ export class SecondCopy implements Service {
       const others = this.#otherMembers()
       if (others.length === 0) return done(outcome)
       const end = (isConfirmed: boolean) => done(isConfirmed ? outcome : { ...outcome, warning: UNCONFIRMED })
-      const asked = others
-        .filter((id) => peers.isUp(id) && wireWith(id) >= WIRE_OF_SECOND_COPIES)
-        .slice(0, ASKED)
+      const wire = record === 'register' ? WIRE_OF_REGISTER : WIRE_OF_SECOND_COPIES
+      const asked = others.filter((id) => peers.isUp(id) && wireWith(id) >= wire).slice(0, ASKED)
       if (asked.length === 0 || this.#waiting.size >= limits.secondCopies) return end(false)
       const id = ++this.#id
       const untilMs = Math.min(deadlineMs - MARGIN_MS, clock.monotonicMs() + limits.secondCopyMs)

@@ -7,6 +7,8 @@ import { Settling } from '../health/settling.js'
 import type { HintReplay } from '../hints/hint-replay.js'
 import { SecondCopy } from '../identity/second-copy.js'
 import { LossRegister } from '../losses/loss-register.js'
+import { PaceService } from '../membership/pace-service.js'
+import { RegisterService } from '../membership/register-service.js'
 import type { Rebuilder } from '../repair/rebuilder.js'
 import { DiskStallMonitor } from '../replica/disk-stall-monitor.js'
 import { ClockComparison } from '../time/clock-comparison.js'
@@ -17,7 +19,7 @@ import type { Cluster } from './cluster.js'
 export type Health = ReturnType<typeof wireHealth>
 
 export function wireHealth(base: Base, { wireWith }: Cluster, { tokens }: Settings) {
-  const { guard, started, membership, peers, send } = base
+  const { guard, governor, started, membership, peers, send } = base
   const { clock, log } = base.ports
   const { durability } = base.options
   const { lacksMembership } = base.hooks
@@ -29,9 +31,22 @@ export function wireHealth(base: Base, { wireWith }: Cluster, { tokens }: Settin
   const losses = new LossRegister({ clock, log, guard, membership, peers, send, wireWith })
   restarts.recordStart(started.report)
   losses.load()
-  const registers = { tokens, losses }
+  const register = new RegisterService({ clock, guard, membership, peers, send, wireWith })
+  register.load()
+  const pace = new PaceService({ clock, log, membership, governor, register })
+  const registers = { tokens, losses, register }
   const secondCopy = new SecondCopy({ clock, guard, membership, peers, registers, send, wireWith })
-  return { clientOutcomes, diskStalls, restarts, clocks, atomicAvailability, losses, secondCopy }
+  return {
+    clientOutcomes,
+    diskStalls,
+    restarts,
+    clocks,
+    atomicAvailability,
+    losses,
+    register,
+    pace,
+    secondCopy,
+  }
 }
 
 export function wireSettling(

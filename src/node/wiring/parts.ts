@@ -83,6 +83,8 @@ function inEventOrder(parts: NodeParts): Service[] {
     parts.placementWarnings,
     parts.atomicAvailability,
     parts.losses,
+    parts.register,
+    parts.pace,
     parts.secondCopy,
     parts.memberProxy,
     parts.identity,

@@ -15,11 +15,24 @@
  *
  * The limit is in units per second and applies to each task separately, so none can starve another. A unit is about
  * the work of one client request. A task asks whether it may go on and reports its cost. Any debt is paid off before
- * its next step. Time comes only from `tick`.
+ * its next step.
+ *
+ * That loop alone would starve repair: any page of rows delays some request, so the limit falls to its lowest. But how
+ * long a copy is missing decides whether data is lost. So work that restores copies or moves partitions keeps a share
+ * of the node's time, and the loop governs only what lies above it. Pages of rows are charged the time that they really
+ * take here, disk included, so the share holds on any hardware. The operator's pace can lift or remove the share.
  */
+
+import type { Pace } from '../../common/cluster-json.js'
 
 export const TASKS = ['handoff', 'exchange', 'rebuild', 'trees', 'reaping', 'backup', 'restore'] as const
 export type BackgroundTask = (typeof TASKS)[number]
+
+export interface Moving {
+  /** The share of this node's time, 0 to 1, that refills, moves and hinted handoff may take now. */
+  readonly share: number
+  readonly limitedBy: 'nothing' | 'clients' | 'pace'
+}
 
 /**
  * The cost of a refill page on each side: up to 64 rows, read by the sender and merged, written and synced by the
@@ -72,8 +85,17 @@ const WEIGHT_OF_SLOWER = 1 / 32
 const QUIET_SHARE = 1 / 2
 /** Unused tokens accumulate for this long. */
 const BURST_MS = 100
+/** The share of time that moving data keeps at the normal pace. */
+const KEPT_SHARE = 0.5
+/** Bounds of the time that pages have saved or overdrawn. One stalled write must not stop them for long. */
+const MOST_CREDIT_MS = 25
+const MOST_DEBT_MS = 500
+/** `hurry` holds for this long. */
+const HURRY_MS = 5_000
+const UNLIMITED = 1e9
 
 export class Governor {
+  pace: Pace = 'normal'
   readonly #options: GovernorOptions
   #rateLimit: number
   #quietMs = 0
@@ -90,12 +112,20 @@ export class Governor {
   /** The last window had enough answers: clients are at work. */
   #isBusy = false
   #probing = false
+  #wasIdle = true
+  /** The share of moving data beside clients, at the normal pace. */
+  #share = KEPT_SHARE
+  #hurriesUntilMs = Number.NEGATIVE_INFINITY
+  #pagesAtWork = 0
+  #creditMs = 0
+  #creditedMs: number
 
   constructor(nowMs: number, options: GovernorOptions) {
     this.#options = options
     this.#rateLimit = this.#start
     this.#beganMs = nowMs
     this.#tickedMs = nowMs
+    this.#creditedMs = nowMs
     for (const task of TASKS) this.#tokens.set(task, 1)
     for (const task of TASKS) this.#spentBy.set(task, 0)
   }
@@ -103,6 +133,47 @@ export class Governor {
   /** Units a second for each task. */
   get rateLimit(): number {
     return this.#probing ? 0 : this.#rateLimit
+  }
+
+  get moving(): Moving {
+    if (this.pace === 'gentle') return { share: this.#rateLimit / this.#options.most, limitedBy: 'pace' }
+    if (this.yieldsToClients && this.#share < 1) return { share: this.#share, limitedBy: 'clients' }
+    return { share: 1, limitedBy: 'nothing' }
+  }
+
+  /** True if clients are at work, and moving data should delay them little. */
+  get yieldsToClients(): boolean {
+    return this.pace !== 'urgent' && (!this.#wasIdle || this.#latencies.total >= IDLE_SAMPLES)
+  }
+
+  /** Exchanges and tree scans serve a refill or a move now. For a few seconds they count as moving data. */
+  hurry(): void {
+    this.#hurriesUntilMs = this.#tickedMs + HURRY_MS
+  }
+
+  /** May a page of rows be asked for, or read for a peer? */
+  mayPage(nowMs: number): boolean {
+    this.#credit(nowMs)
+    return this.pace === 'gentle' ? this.may('rebuild') : this.#creditMs >= 0 || this.moving.share === 1
+  }
+
+  /** This node begins to read or to merge a page. Pages that overlap are charged their time once. */
+  pageBegan(nowMs: number): void {
+    this.#credit(nowMs)
+    this.#pagesAtWork++
+  }
+
+  pageEnded(nowMs: number, rows: number): void {
+    this.#credit(nowMs)
+    this.#pagesAtWork--
+    this.spend('rebuild', 1 + (rows * REFILL_PAGE_UNITS) / REFILL_PAGE_ROWS)
+  }
+
+  #credit(nowMs: number): void {
+    const gain = this.moving.share - Math.min(1, this.#pagesAtWork)
+    const creditMs = this.#creditMs + gain * Math.max(0, nowMs - this.#creditedMs)
+    this.#creditMs = Math.max(-MOST_DEBT_MS, Math.min(MOST_CREDIT_MS, creditMs))
+    this.#creditedMs = nowMs
   }
 
   /** The p99 of clients' requests without background work, in ms; 0 while it is not known. */
@@ -157,10 +228,21 @@ export class Governor {
 
   /** Also discards tokens saved under a higher limit, so that a probe is quiet from its start. */
   #refill(passedMs: number): void {
-    const { rateLimit } = this
-    const most = this.#probing ? 0 : Math.max(1, (rateLimit * BURST_MS) / 1_000)
-    for (const [task, tokens] of this.#tokens)
-      this.#tokens.set(task, Math.min(most, tokens + (rateLimit * passedMs) / 1_000))
+    for (const [task, tokens] of this.#tokens) {
+      const limit = this.#limitOf(task)
+      const most = limit === 0 ? 0 : Math.max(1, (limit * BURST_MS) / 1_000)
+      this.#tokens.set(task, Math.min(most, tokens + (limit * passedMs) / 1_000))
+    }
+  }
+
+  /** Moving data that is not paged turns its share into units. The highest limit stands for two nodes' time. */
+  #limitOf(task: BackgroundTask): number {
+    const isHurried = this.#tickedMs < this.#hurriesUntilMs && (task === 'exchange' || task === 'trees')
+    const movesData = task === 'rebuild' || task === 'handoff' || isHurried
+    if (this.pace === 'gentle' || !movesData) return this.rateLimit
+    const { share } = this.moving
+    if (share === 1 || task === 'rebuild') return UNLIMITED
+    return Math.max(this.rateLimit, (share * this.#options.most) / 2)
   }
 
   #closeWindow(lastedMs: number, nowMs: number): void {
@@ -169,9 +251,12 @@ export class Governor {
     const isIdle = total * this.#options.windowMs < IDLE_SAMPLES * lastedMs
     if (known) this.#p99Ms = this.#latencies.quantile(0.99)
     this.#isBusy = known
+    this.#wasIdle = isIdle
     const quiet = this.#spent <= (QUIET_SHARE * this.#options.least * lastedMs) / 1_000
     if (known && quiet) this.#updateBaseline()
     else if (known) this.#noisyWindows++
+    const isFastEnough = known && this.#p99Ms <= FAST_ENOUGH * this.#quietMs
+    this.#share = isFastEnough && !quiet ? Math.min(1, this.#share * GROWTH) : KEPT_SHARE
     const spentRate = (this.#spent * 1_000) / lastedMs
     const used = spentRate >= this.rateLimit / 4
     const hasProbed = this.#probing
@@ -179,7 +264,7 @@ export class Governor {
     else if (known && !quiet && this.#isTooSlow) this.#cut(spentRate)
     else if (!used) this.#set(Math.min(this.#rateLimit, Math.max(this.#start, 2 * spentRate)))
     else if (isIdle) this.#set(this.#rateLimit * 4)
-    else if (known && this.#p99Ms <= FAST_ENOUGH * this.#quietMs) this.#set(this.#rateLimit * GROWTH)
+    else if (isFastEnough) this.#set(this.#rateLimit * GROWTH)
     const every = this.#rateLimit > this.#options.least ? PROBE_EVERY : PROBE_EVERY_AT_MIN_RATE
     // Never probe twice in a row. With too few requests for a p99, probing would otherwise stop all work for good.
     this.#probing = !hasProbed && (this.#noisyWindows >= every || (known && this.#quietWindows === 0))

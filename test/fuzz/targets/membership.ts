@@ -1,6 +1,8 @@
 /** Fuzzes the membership state, as gossiped and stored. */
 
+import { deepStrictEqual } from 'node:assert'
 import { decodeRestarts, encodeRestarts } from '../../../src/node/records.js'
+import { decodePace, encodePace } from '../../../src/protocol/background/pace-setting.js'
 import { decodeProgressRecord, encodeProgressRecord } from '../../../src/protocol/identity/rollback.js'
 import { decodeDiskLosses, encodeDiskLosses } from '../../../src/protocol/losses/disk-losses.js'
 import { decodeLosses, encodeLosses } from '../../../src/protocol/losses/losses.js'
@@ -12,6 +14,7 @@ import {
   rumour,
   summaryOf,
 } from '../../../src/protocol/membership/gossip.js'
+import { decodeRegister, encodeRegister } from '../../../src/protocol/membership/register.js'
 import { decodeState, encodeState } from '../../../src/protocol/membership/state-codec.js'
 import { decodeTokens, encodeTokens } from '../../../src/protocol/tokens/tokens.js'
 import { WireError } from '../../../src/wire/bytes.js'
@@ -115,6 +118,29 @@ const restarts: Target = {
   run: (bytes) => roundTrip(bytes, decodeRestarts, encodeRestarts, WireError),
 }
 
+const URGENT = encodePace({ lasting: 'gentle', timed: 'urgent', setMs: 2 ** 40, forMs: 7_200_000 })
+
+const register: Target = {
+  name: 'register',
+  seeds: () => [
+    encodeRegister([
+      { name: 'later', stamp: 1, value: new Uint8Array(0) },
+      { name: 'pace', stamp: 2 ** 40, value: URGENT },
+    ]),
+  ],
+  run: (bytes) => roundTrip(bytes, decodeRegister, encodeRegister, WireError),
+}
+
+/** Any bytes are a setting, which its own encoding keeps. */
+const pace: Target = {
+  name: 'pace',
+  seeds: () => [URGENT],
+  run(bytes) {
+    const setting = decodePace(bytes)
+    deepStrictEqual(decodePace(encodePace(setting)), setting)
+  },
+}
+
 export const MEMBERSHIP: readonly Target[] = [
   states,
   news,
@@ -124,4 +150,6 @@ export const MEMBERSHIP: readonly Target[] = [
   diskLosses,
   progress,
   restarts,
+  register,
+  pace,
 ]

@@ -79,7 +79,7 @@ test('every setting can be given as flag, as variable and as key, and means the 
     devListen: '0.0.0.0', key64: 'true', conflicts: 'true', prefix: 'a', limit: '5', replaceValue: 'true', newCluster: 'true',
     peerLinks: 'clear', tlsCert: 'c.pem', tlsKey: 'k.pem', ca: 'ca.pem', tlsClientCa: 'ca.pem', tlsClientAuth: 'optional',
     cert: 'c.pem', key: 'k.pem', byCertificate: 'true', auditLog: 'a.log',
-    noWait: 'true', lockTimeout: '90000', lease: '90s', label: 'me', start: 'a', end: 'b', reverse: 'true', values: 'true',
+    noWait: 'true', lockTimeout: '90000', lease: '90s', paceFor: '2h', label: 'me', start: 'a', end: 'b', reverse: 'true', values: 'true',
     exact: 'true', anonymousNarrowTokens: 'true', noInitial: 'true', cursor: 'c', atomic: 'true',
     requireAuth: 'true', under: 'a/', seconds: '5', inFlight: '7', benchValueBytes: '5', keys: '9', reads: '90', rate: '8', tokenFile: 't', out: 'o', scope: 'read,write:a', ends: '2030-01-31',
   } // biome-ignore format: one table

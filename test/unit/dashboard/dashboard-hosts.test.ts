@@ -54,3 +54,10 @@ test('members of one process each stay as they are', (t) => {
   t.is(hosts.cluster, cluster)
   t.is(hosts.ring, ring)
 })
+
+test('the refill of one process counts as its part of the member', (t) => {
+  const refill = { done: 0.5, bytesPerSecond: 9, secondsLeft: 7 }
+  const refilled = { ...process('a/2'), incomplete: true, refill }
+  const { cluster } = groupByHost(...seen([process('a'), refilled]))
+  t.deepEqual(cluster.members[0]!.wholeRefill, { ...refill, done: 0.75 })
+})

@@ -35,6 +35,7 @@ import { featuresOf } from '../../values.js'
 import { defineRoute, inJson, MEMBER_HEADER, memberHeader, sendJson } from '../route.js'
 import { AMOUNT, COUNT, FLAG, type Json, listOf, NamedSchema, object, project, TEXT } from '../schema.js'
 import { MEMBER, TIMEOUT } from '../url.js'
+import { PACE_SHOWN } from './pace.js'
 
 function described(schema: Json, description: string): Json {
   return { ...schema, description }
@@ -232,6 +233,7 @@ const CONDITION = new NamedSchema(
     restarts: listOrNull(RESTARTS, 'Members that have restarted in the last hour, as far as it has seen.'),
     losses: listOrNull(LOSS, 'Losses of data that have not been acknowledged.'),
     atomic: ATOMIC_KEYS,
+    pace: PACE_SHOWN,
     lastBackup: {
       ...object<keyof LastBackupJson>({
         endedMs: described(

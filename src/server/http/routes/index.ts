@@ -46,6 +46,7 @@ import { listKeys } from './keys.js'
 import { acquireLock, releaseLock, renewLock, showLockHolder } from './locks.js'
 import { showMetrics } from './metrics.js'
 import { showOkToStop } from './ok-to-stop.js'
+import { setPace } from './pace.js'
 import { listTokens, makeToken, narrowToken, revokeToken } from './tokens.js'
 import { deleteValue, getValue, putValue, touchValue } from './values.js'
 import { withWatch } from './watch.js'
@@ -136,6 +137,7 @@ const BY_PATH: Readonly<Record<string, readonly Route[]>> = {
   '/v1/cluster/copies': [copies],
   '/v1/cluster/repair': [repair],
   '/v1/cluster/acknowledge-loss': [acknowledgeLoss],
+  '/v1/cluster/pace': [setPace],
   '/v1/cluster/backup': [readBackupPage],
   '/v1/cluster/backup/buckets': [listBucketProperties],
   '/v1/cluster/backup/done': [recordBackup],

@@ -1,0 +1,58 @@
+/** `rotunda pace`: shows how fast data may move, or sets it for all members. */
+import type { PaceSetJson } from '../../common/cluster-json.js'
+import { Fault, UsageError } from '../../config/errors.js'
+import type { Invocation } from '../../config/settings.js'
+import { joinNames } from '../../diagnostics/members.js'
+import { PACE_MEANINGS, paceRow, pacesOf, paceText } from '../../diagnostics/pace.js'
+import { ask, json } from '../remote/http.js'
+import { surveyCluster, view } from '../remote/member-routes.js'
+import { printJson, printLine, table } from '../terminal.js'
+
+type Settings = Invocation['settings']
+
+export async function pace({ settings, operands }: Invocation): Promise<number> {
+  const [wanted] = operands
+  if (wanted !== undefined) await set(wanted.toLowerCase(), settings)
+  else if (settings.paceFor === undefined) await show(settings)
+  else throw new UsageError('--for needs a pace, as in: rotunda pace urgent --for 2h')
+  return 0
+}
+
+async function show({ url, timeout: timeoutMs, json: asJson }: Settings): Promise<void> {
+  const survey = await surveyCluster(url, timeoutMs)
+  if (typeof survey === 'string') throw new Fault(`the node is not a member of a cluster yet: ${survey}`)
+  const members = pacesOf(survey)
+  const asked = survey.members.find(({ liveness }) => liveness === 'self')?.report?.condition?.pace
+  const {
+    pace = 'gentle',
+    untilMs = null,
+    afterwards = null,
+  } = asked ?? members.find((member) => member.pace !== null)?.pace ?? {}
+  const inEffect = { pace, untilMs, afterwards }
+  if (asJson) return await printJson({ ...inEffect, members })
+  const rows = table(['NAME', 'PACE', 'SHARE OF TIME', 'LIMITED BY'], members.map(paceRow))
+  await printLine(`The pace is ${paceText(inEffect)}.\n${PACE_MEANINGS[pace]}\n\n${rows}`)
+}
+
+async function set(pace: string, settings: Settings): Promise<void> {
+  const { url, timeout: timeoutMs, paceFor: forSeconds } = settings
+  const body = Buffer.from(JSON.stringify({ pace, forSeconds }))
+  const query = { timeout: timeoutMs?.toString() }
+  const answer = await ask(url, { method: 'POST', path: '/v1/cluster/pace', query, body, timeoutMs })
+  // `view` throws if the address is that of no node at all.
+  if (answer.status === 404 && (await view(url, undefined, timeoutMs)) !== undefined)
+    throw new Fault(
+      `${url.origin} runs an earlier release, which has no paces: name an upgraded member with --url`,
+    )
+  const result = json<PaceSetJson>(answer, url, ['pace', 'notFollowing'])
+  if (result.pace !== pace)
+    throw new Fault(
+      `another request has set the pace to ${paceText(result)}: run this command again to replace it`,
+    )
+  if (settings.json) return await printJson(result)
+  await printLine(`The pace is now ${paceText(result)}.\n${PACE_MEANINGS[result.pace]}`)
+  if (result.notFollowing.length > 0)
+    await printLine(
+      `An earlier release runs on ${joinNames(result.notFollowing)}, where the pace stays gentle until the upgrade.`,
+    )
+}
