@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import test from 'ava'
-import { RocksdbEngine } from '../../src/io/engines/rocksdb/engine.js'
+import { loadRocksdb, RocksdbEngine } from '../../src/io/engines/rocksdb/engine.js'
 import { walHasGap } from '../../src/io/engines/rocksdb/repair/log.js'
 import { RocksdbManifest } from '../../src/io/engines/rocksdb/repair/manifest.js'
 import { verifyTable } from '../../src/io/engines/rocksdb/repair/table.js'
@@ -154,20 +154,21 @@ test('a MANIFEST that was cut anywhere names tables that were in force before, a
   t.is(await new RocksdbManifest(join(directory, 'nowhere')).tables(), undefined)
 })
 
-test('however large the MANIFEST is, a start reads it, in little memory, and minds no half-written table', async (t) => {
-  // Keys of a megabyte make huge index blocks. Verifying them takes minutes on a busy machine.
-  t.timeout(600_000)
+test('a start reads a MANIFEST of 256 MiB in little memory, and ignores a half-written table', async (t) => {
   const large = join(directory, 'large')
-  const engine = new RocksdbEngine(large, { writeBufferBytes: 64 * 1024 })
-  await asked((done) => engine.open(done))
+  // The binding writes alone. The engine would list the tables every second, with these huge keys in hexadecimal.
+  const raw = loadRocksdb()(large)
+  const options = { createIfMissing: true, cacheSize: MiB, writeBufferSize: 64 * 1024, maxOpenFiles: 4_096 }
+  t.falsy(await new Promise((done) => raw.open(options, done)))
   const manifest = () => join(large, readFileSync(join(large, 'CURRENT'), 'latin1').trim())
   // The MANIFEST holds the first and last key of every table, and each batch here becomes a table.
   let rows = 0
   for (; statSync(manifest()).size <= 256 * MiB; rows++) {
-    const key = Buffer.alloc(MiB, `${rows % 3} ${rows} `)
-    await asked((done) => engine.batch([{ type: 'put', key, value: Buffer.from('v') }], false, done))
+    const batch = raw.batch()
+    batch.put(Buffer.alloc(MiB, `${rows % 3} ${rows} `), Buffer.from('v'))
+    t.falsy(await new Promise((done) => batch.write({ sync: false }, done)))
   }
-  await asked((done) => engine.close(done))
+  await new Promise((done) => raw.close(done))
   const before = process.memoryUsage().rss
   const inForce = await new RocksdbManifest(large).tables()
   t.true(process.memoryUsage().rss - before < 64 * MiB)

@@ -3,6 +3,7 @@
 import { createHash } from 'node:crypto'
 import {
   cpSync,
+  existsSync,
   fstatSync,
   mkdtempSync,
   readdirSync,
@@ -13,7 +14,7 @@ import {
 } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import test from 'ava'
 import { toPromise } from '../../src/io/engines/gate.js'
 import { loadRocksdb, RocksdbEngine } from '../../src/io/engines/rocksdb/engine.js'
@@ -96,6 +97,42 @@ test.serial('the first scan for one row verifies a small part of the database', 
   t.true(verifiedBytes() < tableBytes() / 10, `${verifiedBytes()} of ${tableBytes()} bytes`)
 })
 
+test.serial('a scan across many small tables does not begin again for each', async (t) => {
+  const prototype = Object.getPrototypeOf(loadRocksdb()(database))
+  const original = prototype._iterator
+  t.teardown(() => Object.assign(prototype, { _iterator: original }))
+  let iterators = 0
+  prototype._iterator = function (options: unknown) {
+    iterators++
+    return original.call(this, options)
+  }
+  for (const reverse of [false, true]) {
+    const engine = await opened(database)
+    const { rows } = await scan(engine, { from: keyOf(0), reverse, maxRows: 10_000, maxBytes: 1 << 24 })
+    await close(engine)
+    t.is(rows.length, live.size)
+  }
+  t.is(iterators, 2)
+})
+
+test.serial("RocksDB's compaction refuses a damaged table that nobody has verified", async (t) => {
+  const [sound, damaged] = [join(directory, 'compacted'), damagedCopy('not-compacted')]
+  cpSync(database, sound, { recursive: true })
+  const holder = basename(
+    tables().find((path) => readFileSync(path).includes(valueAt(5_250).subarray(50, 80)))!,
+  )
+  // The range does not hold the damaged key. Tables of level 0 reach from it over the damaged table.
+  for (const path of [sound, damaged]) await compact(keyOf(1_000), keyOf(1_001), path)
+  t.false(existsSync(join(sound, holder)), 'the compaction takes this table in')
+  t.true(existsSync(join(damaged, holder)))
+  const engine = await opened(damaged)
+  await t.throwsAsync(
+    toPromise((done) => engine.getMany([keyOf(5_250)], done)),
+    { message: /checksum/ },
+  )
+  await close(engine)
+})
+
 test.serial('a scan fails at a damaged block, and then so do all others', async (t) => {
   const engine = await opened(damagedCopy('met'))
   const elsewhere = { from: keyOf(0), maxRows: 1, maxBytes: 1 }
@@ -170,8 +207,8 @@ async function session(puts: readonly number[], deletions: readonly number[]): P
   await close(engine)
 }
 
-async function compact(from: Buffer, to: Buffer): Promise<void> {
-  const raw = loadRocksdb()(database)
+async function compact(from: Buffer, to: Buffer, path = database): Promise<void> {
+  const raw = loadRocksdb()(path)
   const options = { createIfMissing: false, cacheSize: 1 << 20, writeBufferSize: 1 << 26, maxOpenFiles: 100 }
   await new Promise((resolve) => raw.open(options, resolve))
   await new Promise((resolve) => raw.compactRange(from, to, resolve))

@@ -259,7 +259,8 @@ export class RocksdbEngine implements Engine {
 
   /** RocksDB runs these one at a time, and pauses its own compactions meanwhile. */
   async #compact(from: Buffer, to: Buffer): Promise<void> {
-    // A compaction reads tables as an iterator does.
+    // RocksDB verifies every block that it compacts, also in tables beyond the range. But the binding hides the failure,
+    // so damage in the range is looked for first.
     const { tables } = this.room
     await this.#tables.checkWhole(
       tables.filter(({ firstKey, lastKey }) => firstKey.compare(to) <= 0 && lastKey.compare(from) >= 0),

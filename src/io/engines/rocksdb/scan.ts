@@ -33,6 +33,12 @@ export interface ScanDeps {
 /** 1 is towards greater keys. */
 type Direction = 1 | -1
 
+/** A key up to which a scan may go next, and the table in which it lies. */
+interface Edge {
+  readonly table: Table
+  readonly key: Buffer
+}
+
 const BLOCK_BYTES = 4096
 /** The keys of one table that are tried at a time. */
 const CANDIDATES = 8
@@ -123,7 +129,7 @@ function touched(tables: readonly Table[], { low, high }: Span): Table[] {
 }
 
 /**
- * Yields live keys beyond `start`, the first about `reach` bytes of a table away, and each further one twice as far
+ * Yields live keys beyond `start`, the first about `reach` bytes of a run away, and each further one twice as far
  * again. It slows down once at `end`, to find a key just beyond it. An undefined `start` is the end of the keys.
  */
 async function* stopsFrom(
@@ -136,22 +142,27 @@ async function* stopsFrom(
   const isBeyond = (key: Uint8Array, other: Uint8Array | undefined) =>
     other === undefined || direction * Buffer.compare(key, other) > 0
   for (let at = start; ; reach *= 2) {
-    const ahead: { readonly table: Table; readonly edge: Buffer }[] = []
+    const edges: Edge[] = []
     for (const run of runsOf(deps.tables())) {
-      const table =
+      const ahead =
         direction > 0
-          ? run.find(({ lastKey }) => isBeyond(lastKey, at))
-          : run.findLast(({ firstKey }) => isBeyond(firstKey, at))
-      if (table !== undefined) ahead.push({ table, edge: await edgeOf(deps, table, direction, at, reach) })
+          ? run.filter(({ lastKey }) => isBeyond(lastKey, at))
+          : run.filter(({ firstKey }) => isBeyond(firstKey, at)).reverse()
+      const edge = ahead.length > 0 ? await edgeOf(deps, ahead, direction, at, reach) : undefined
+      if (edge !== undefined) edges.push(edge)
     }
-    // The densest table sets the pace, and has the most candidates.
-    const edge = ahead.sort((one, other) => direction * one.edge.compare(other.edge))[0]?.edge
-    if (edge === undefined) return undefined
-    if (end !== undefined && isBeyond(end, at) && isBeyond(edge, end)) {
+    // The densest run sets the pace, and has the most candidates.
+    const [densest] = edges.sort((one, other) => direction * one.key.compare(other.key))
+    if (end !== undefined && isBeyond(end, at) && (densest === undefined || isBeyond(densest.key, end))) {
       ;[at, reach] = [end, BLOCK_BYTES / 2]
       continue
     }
-    for (const { table } of ahead) {
+    if (densest === undefined) return undefined
+    const edge = densest.key
+    const around = deps
+      .tables()
+      .filter((one) => one.firstKey.compare(edge) <= 0 && one.lastKey.compare(edge) >= 0)
+    for (const table of new Set([densest.table, ...around])) {
       const near = (await keysNear(deps, table, direction, edge)).filter((key) => !isBeyond(key, edge))
       const candidates = near.filter((key) => isBeyond(key, at)).slice(0, CANDIDATES)
       const stop = candidates[(await deps.areLive(candidates)).indexOf(true)]
@@ -163,19 +174,31 @@ async function* stopsFrom(
   }
 }
 
-/** A key that lies at least one block and about `reach` bytes beyond `key` in this table, or else the table's end. */
+/**
+ * A key that lies at least one block and about `reach` bytes beyond `key` in a run, and its table. `tables` are those
+ * of the run that have keys beyond `key`, the nearest first. There is no such key if the run ends sooner.
+ */
 async function edgeOf(
   { verified }: ScanDeps,
-  table: Table,
+  tables: readonly Table[],
   direction: Direction,
   key: Uint8Array | undefined,
   reach: number,
-): Promise<Buffer> {
-  const edge = await verified.withBlocks(table, (blocks) => {
-    const there = blocks.away(blocks.find(key ?? table.lastKey), direction * reach) - (direction > 0 ? 0 : 2)
+): Promise<Edge | undefined> {
+  let [table, passedBytes] = [tables[0]!, 0]
+  // Whole tables are skipped by their size. A stop in each would make a long scan begin again for each.
+  for (const next of tables.slice(1)) {
+    if (passedBytes + table.bytes > reach) break
+    passedBytes += table.bytes
+    table = next
+  }
+  const inside = await verified.withBlocks(table, (blocks) => {
+    const from = blocks.find(key ?? table.lastKey)
+    const there = blocks.away(from, direction * (reach - passedBytes)) - (direction > 0 ? 0 : 2)
     return there >= 0 && there < blocks.count - 1 ? blocks.separator(there) : undefined
   })
-  return edge ?? (direction > 0 ? table.lastKey : table.firstKey)
+  if (inside === undefined && table === tables.at(-1)) return undefined
+  return { table, key: inside ?? (direction > 0 ? table.lastKey : table.firstKey) }
 }
 
 /** The keys of the two blocks that a scan passes last on its way to `edge`, the furthest first. */
