@@ -133,12 +133,3 @@ class Reader {
     throw new JsonSyntaxError(end, 'a string cannot contain a control character')
   }
 }
-
-/** For texts whose faults need no explanation. */
-export function jsonOrUndefined(text: string): unknown {
-  try {
-    return JSON.parse(text) ?? undefined
-  } catch {
-    return undefined
-  }
-}

@@ -5,8 +5,8 @@ import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
+import { HttpMembers } from '../../src/cli/commands/backup/http-members.js'
 import * as manifests from '../../src/cli/commands/backup/manifest.js'
-import { Members } from '../../src/cli/commands/backup/members.js'
 import { connect } from '../../src/client/node.js'
 import { ROOT } from '../house/repository.js'
 import { TestCluster } from './cluster.js'
@@ -269,7 +269,7 @@ test.serial('an overwrite destroys nothing that a flawed backup cannot speak for
 test.serial('each process of a node is reached after a listing has left a connection open', async (t) => {
   const { node } = await world(t, 1, ['--cores', '2'])
   await untilRebalanced([node], ['n1', 'n1/2'])
-  const members = await Members.find(new URL(node.url))
+  const members = await HttpMembers.find(new URL(node.url))
   t.teardown(() => members.close())
   const [first, second] = members.all.toSorted((one, other) => one.name.length - other.name.length)
   await members.ask(first!, { method: 'GET', path: '/v1/atomic/b' }, false)

@@ -1,6 +1,5 @@
 /** Three owners of everything, which answer the page requests of a backup without HTTP. Tests change their rows. */
-import type { Member, Members } from '../../src/cli/commands/backup/members.js'
-import type { HttpRequest } from '../../src/cli/remote/http.js'
+import type { Member, MemberAnswer, MemberRequest, Members } from '../../src/cli/commands/backup/members.js'
 import type { LossJson } from '../../src/common/cluster-json.js'
 import { digestOf } from '../../src/kernel/index.js'
 import { type CopiedRow, encodePage } from '../../src/wire/backup-rows.js'
@@ -64,7 +63,11 @@ export class FakeMembers {
     return { status: 200, headers: {}, body: Buffer.from('{"buckets":[]}') }
   }
 
-  async ask({ id }: Member, { query }: HttpRequest) {
+  json({ body }: MemberAnswer): unknown {
+    return JSON.parse(body.toString())
+  }
+
+  async ask({ id }: Member, { query }: MemberRequest) {
     const { rows, hints, isAway } = this.member(id)!
     if (isAway) return undefined
     const { of, from = '', to = 'g' } = query!

@@ -2,8 +2,9 @@
 import { NOTHING_AT_PATH } from '../../common/errors.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation, Settings } from '../../config/settings.js'
+import { shownKey } from '../../io/plain-json.js'
 import { ask, errorBody, type HttpRequest, type HttpResponse, refusal } from '../remote/http.js'
-import { expiryOf, expirySentence, keyPath, refuseOldNode, shownKey } from '../remote/keys.js'
+import { expiryOf, expirySentence, keyPath, refuseOldNode } from '../remote/keys.js'
 import { isInteractive, print, printJson, printLine } from '../terminal.js'
 import { valueBytes } from './put.js'
 

@@ -6,9 +6,10 @@ import {
 } from '../../common/document-upgrade.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
+import { shownKey } from '../../io/plain-json.js'
 import { decodeText, TextFileError } from '../../io/text-file.js'
 import { ask, errorBody } from '../remote/http.js'
-import { kvPath, reportWrite, shownKey } from '../remote/keys.js'
+import { kvPath, reportWrite } from '../remote/keys.js'
 import { valueBytes } from './put.js'
 
 /** `rotunda change BUCKET KEY [CHANGE]`: changes a document by the operators in the argument, a file or standard input. */

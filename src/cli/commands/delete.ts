@@ -1,6 +1,7 @@
 import type { Invocation } from '../../config/settings.js'
+import { shownKey } from '../../io/plain-json.js'
 import { ask } from '../remote/http.js'
-import { kvPath, reportWrite, shownKey } from '../remote/keys.js'
+import { kvPath, reportWrite } from '../remote/keys.js'
 
 /** `rotunda delete BUCKET KEY`. */
 export async function remove({ settings, operands }: Invocation): Promise<number> {

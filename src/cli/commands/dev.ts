@@ -17,9 +17,9 @@ import { environmentVariable, type Invocation, setting } from '../../config/sett
 import { isUp } from '../../diagnostics/members.js'
 import { isThere } from '../../io/files.js'
 import { Output } from '../../io/output.js'
+import { jsonOrUndefined } from '../../io/plain-json.js'
 import { readableLine } from '../../io/readable-line.js'
 import { ensureSecret } from '../../io/secret.js'
-import { jsonOrUndefined } from '../json-object.js'
 import { ask } from '../remote/http.js'
 import { onNpmGone, onParentGone, onStopSignals } from '../stop-signal.js'
 

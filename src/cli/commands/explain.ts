@@ -3,9 +3,10 @@
 import { UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { answerText, type Explained, lettered, verdict, versionText } from '../../diagnostics/replicas.js'
+import { shownKey } from '../../io/plain-json.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import { ask, json } from '../remote/http.js'
-import { refuseOldNode, shownKey } from '../remote/keys.js'
+import { refuseOldNode } from '../remote/keys.js'
 import { oneLine, printJson, printLine, table } from '../terminal.js'
 
 export async function explain({ settings, operands }: Invocation): Promise<number> {

@@ -1,7 +1,8 @@
 import { Fault } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
+import { shownKey } from '../../io/plain-json.js'
 import { ask, type HttpResponse, isFromNode, json, refusal } from '../remote/http.js'
-import { expiryOf, expirySentence, kvPath, shownKey } from '../remote/keys.js'
+import { expiryOf, expirySentence, kvPath } from '../remote/keys.js'
 import { isInteractive, print, printError, printJson } from '../terminal.js'
 
 const SLOPPY = 'too few owners of the key could be reached, so this answer may lack acknowledged writes'

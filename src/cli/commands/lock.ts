@@ -8,10 +8,11 @@ import { RotundaError } from '../../client/errors.js'
 import { DEFAULT_LEASE_MS } from '../../common/lock-value.js'
 import { Fault } from '../../config/errors.js'
 import { type Invocation, LOCK_VERSION_VARIABLE } from '../../config/settings.js'
+import { shownKey } from '../../io/plain-json.js'
 import { inheritedDescriptors } from '../inherited-descriptors.js'
 import { ProcessGroup } from '../process-group.js'
 import { connectClient, faultOf } from '../remote/client.js'
-import { checked64, shownKey } from '../remote/keys.js'
+import { checked64 } from '../remote/keys.js'
 import { printError } from '../terminal.js'
 
 /** EX_TEMPFAIL and EX_UNAVAILABLE of sysexits.h. */

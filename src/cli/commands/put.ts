@@ -2,9 +2,10 @@ import { createReadStream } from 'node:fs'
 import { limits } from '../../common/limits.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
+import { shownKey } from '../../io/plain-json.js'
 import { whyUnreadable } from '../../io/text-file.js'
 import { ask } from '../remote/http.js'
-import { kvPath, reportWrite, shownKey } from '../remote/keys.js'
+import { kvPath, reportWrite } from '../remote/keys.js'
 
 /** `rotunda put BUCKET KEY [VALUE]`: stores the argument, a file or standard input. */
 export async function put({ settings, operands }: Invocation): Promise<number> {

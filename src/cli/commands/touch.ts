@@ -1,8 +1,9 @@
 import { NOTHING_AT_PATH } from '../../common/errors.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
+import { shownKey } from '../../io/plain-json.js'
 import { ask, codeOf, refusal } from '../remote/http.js'
-import { expiryOf, expirySentence, kvPath, shownKey } from '../remote/keys.js'
+import { expiryOf, expirySentence, kvPath } from '../remote/keys.js'
 import { isInteractive, printJson, printLine } from '../terminal.js'
 
 /** `rotunda touch BUCKET KEY --ttl DURATION`: extends the life of a value. */

@@ -1,7 +1,7 @@
 /** Chooses the node that a command asks, if --url names several. */
 import { setMaxListeners } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { jsonOrUndefined } from '../json-object.js'
+import { jsonOrUndefined } from '../../io/plain-json.js'
 import { ask } from './http.js'
 
 /** An address keeps its place in the list this long. Then any that is ready will do. */

@@ -8,7 +8,7 @@ import { ERRORS, type ErrorCode, NOTHING_AT_PATH } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import { VERSION } from '../../common/version.js'
 import { Fault, UsageError } from '../../config/errors.js'
-import { jsonOrUndefined } from '../json-object.js'
+import { jsonOrUndefined } from '../../io/plain-json.js'
 import { printError } from '../terminal.js'
 import { credentials, tlsOptions } from './credentials.js'
 

@@ -4,7 +4,6 @@ import { NOTHING_AT_PATH } from '../../common/errors.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Settings } from '../../config/settings.js'
 import { timeText } from '../../diagnostics/replicas.js'
-import { plainJson } from '../../io/plain-json.js'
 import { isInteractive, printJson, printLine } from '../terminal.js'
 import { errorBody, type HttpResponse, isFromNode, refusal } from './http.js'
 
@@ -56,12 +55,6 @@ export function checked64(text: string, name: string): string {
 
 export function base64(text: string): string {
   return Buffer.from(text).toString('base64url')
-}
-
-/** Formats any key for one line, without control characters. */
-export function shownKey(bucket: string, key: string): string {
-  const path = `${bucket}/${key}`
-  return /^[\p{L}\p{N}\p{P}\p{S}\p{M} ]+$/u.test(path) ? path : plainJson(JSON.stringify(path))
 }
 
 /** Prints the result of put or delete. Scripts get no output unless they ask for the context. */

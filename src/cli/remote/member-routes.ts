@@ -13,8 +13,8 @@ import type { ClusterJson, MemberJson } from '../../common/cluster-json.js'
 import { coreIn } from '../../common/core-address.js'
 import { Fault } from '../../config/errors.js'
 import { type Survey, supportsMemberProxy, surveyMembers, type View } from '../../diagnostics/survey.js'
+import { jsonOrUndefined } from '../../io/plain-json.js'
 import { clientAddress } from '../../wire/client-address.js'
-import { jsonOrUndefined } from '../json-object.js'
 import { ask, codeOf, type HttpRequest, type HttpResponse, json } from './http.js'
 
 export type KnownMember = Pick<MemberJson, 'id' | 'name' | 'address' | 'tls' | 'speaks'>

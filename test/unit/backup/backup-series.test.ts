@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import fc from 'fast-check'
 import { addPoint, type PointOptions } from '../../../src/cli/commands/backup/add-point.js'
+import { TERMINAL } from '../../../src/cli/commands/backup/progress-bar.js'
 import { boundsOf, RangeSource } from '../../../src/cli/commands/backup/range-source.js'
 import { earlierKeepSeconds } from '../../../src/cli/commands/backup/retention.js'
 import { loadPoint, pointAt, pointsIn } from '../../../src/cli/commands/backup/series.js'
@@ -31,7 +32,7 @@ function world(t: ExecutionContext) {
   for (const key of KEYS) cluster.set(key, objectOf('a', { value: key.repeat(10) }))
   const directory = join(scratch, 'series')
   const add = async (keepSeconds?: number, to = directory) =>
-    (await addPoint(to, cluster.asMembers, { keep: keepSeconds, forceKeep: true })).manifest
+    (await addPoint(to, cluster.asMembers, TERMINAL, { keep: keepSeconds, forceKeep: true })).manifest
   return { scratch, directory, cluster, add, now: () => textOf(cluster.all[0]!.rows) }
 }
 
@@ -99,7 +100,7 @@ test.serial(
     n1!.rows.delete(KEYS[20]!)
     n3!.isAway = true
     t.deepEqual((await add()).absent, ['n3'])
-    t.deepEqual(await contentOf(await StoredBackup.open(directory)), textOf(wanted))
+    t.deepEqual(await contentOf(await StoredBackup.open(directory, TERMINAL.warn)), textOf(wanted))
   },
 )
 
@@ -113,13 +114,14 @@ test.serial('a damaged layer is not built upon', async (t) => {
   await t.throwsAsync(listed(directory), { message: /7f\.rows is damaged/ })
   cluster.set(KEYS[13]!, undefined)
   await add()
-  t.deepEqual(await contentOf(await StoredBackup.open(directory)), now())
+  t.deepEqual(await contentOf(await StoredBackup.open(directory, TERMINAL.warn)), now())
 })
 
 test.serial('--at takes the last point that had ended, and never passes over a damaged one', async (t) => {
   const { directory, add } = world(t)
   const [first, second] = [await add(), await add()]
-  const at = async (time?: string) => (await StoredBackup.open(directory, time)).manifest.backup
+  const at = async (time?: string) =>
+    (await StoredBackup.open(directory, TERMINAL.warn, time)).manifest.backup
   t.is(await at(), second.backup)
   t.is(await at(second.ended!), second.backup)
   t.is(await at(new Date(Date.parse(second.ended!) - 1).toISOString()), first.backup)
@@ -146,7 +148,7 @@ test.serial('layers do not pile up, and dropped points free their room', async (
   for (let round = 0; round < 8; round++) {
     for (const key of KEYS) cluster.set(key, objectOf('b', { value: `${round}`.repeat(100) }))
     await add()
-    const newest = await StoredBackup.open(directory)
+    const newest = await StoredBackup.open(directory, TERMINAL.warn)
     t.true(newest.layers(0x7f).length <= 3)
     newest.close()
   }
@@ -186,7 +188,7 @@ function calendar(t: ExecutionContext) {
   // Only the cluster's time of a point moves: the host dates it by `new Date()`. It must be old by both.
   const run = async (day: number, options: PointOptions = { keep: WEEK }) => {
     Date.now = () => realNow() + day * DAY * 1_000
-    await addPoint(made.directory, made.cluster.asMembers, options)
+    await addPoint(made.directory, made.cluster.asMembers, TERMINAL, options)
     return (await pointsIn(made.directory)).map(({ number }) => number)
   }
   return { ...made, run }
@@ -234,7 +236,10 @@ test.serial('a much shorter --keep drops nothing, however often it runs, until i
   await run(0)
   await run(0, {})
   t.deepEqual(await run(1, { keep: 360 }), [1, 2, 3, 4])
-  t.like(await addPoint(directory, cluster.asMembers, { keep: 360 }), { dropped: 0, longerKeep: WEEK })
+  t.like(await addPoint(directory, cluster.asMembers, TERMINAL, { keep: 360 }), {
+    dropped: 0,
+    longerKeep: WEEK,
+  })
   t.deepEqual(await run(1, { keep: 360, forceKeep: true }), [3, 4, 5, 6])
   t.deepEqual(await run(2, { keep: 360 }), [6, 7])
 })
@@ -252,10 +257,10 @@ test.serial('a point stays while it is read, and for a day after its reader was 
   const { directory, cluster, run, now } = calendar(t)
   const keep = { keep: 60 }
   await run(0, keep)
-  const [killed, wanted] = [await StoredBackup.open(directory), now()]
+  const [killed, wanted] = [await StoredBackup.open(directory, TERMINAL.warn), now()]
   for (const key of KEYS) cluster.set(key, undefined)
   await run(0, keep)
-  const reader = await StoredBackup.open(directory)
+  const reader = await StoredBackup.open(directory, TERMINAL.warn)
   await run(0, keep)
   t.deepEqual(await run(0.5, keep), [1, 2, 3, 4])
   t.deepEqual(await contentOf(killed), wanted)

@@ -2,7 +2,7 @@
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import test, { type ExecutionContext } from 'ava'
-import { Members } from '../../../src/cli/commands/backup/members.js'
+import { HttpMembers } from '../../../src/cli/commands/backup/http-members.js'
 import { RangeSource } from '../../../src/cli/commands/backup/range-source.js'
 import { digestOf, makeRowKey } from '../../../src/kernel/index.js'
 import { type CopiedRow, encodePage } from '../../../src/wire/backup-rows.js'
@@ -136,7 +136,7 @@ async function cluster(t: ExecutionContext, build: Build = {}) {
     t.teardown(() => server.close())
   }
   const urls = servers.map((server) => `http://127.0.0.1:${(server.address() as AddressInfo).port}`)
-  const found = await Members.find(new URL(isBalanced ? await balancer(t, urls) : urls[0]!))
+  const found = await HttpMembers.find(new URL(isBalanced ? await balancer(t, urls) : urls[0]!))
   t.teardown(() => found.close())
   const source = new RangeSource(found, await found.ring())
   const read = async (): Promise<CopiedRow[]> => {

@@ -1,13 +1,16 @@
 /** An overwrite beside keys that cannot be written, and beside atomic keys whose write time is outdated. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'ava'
+import { HttpMembers } from '../../../src/cli/commands/backup/http-members.js'
 import * as manifests from '../../../src/cli/commands/backup/manifest.js'
-import { Members } from '../../../src/cli/commands/backup/members.js'
+import type { Members } from '../../../src/cli/commands/backup/members.js'
 import { OverwriteTarget } from '../../../src/cli/commands/backup/overwrite-target.js'
 import { boundsOf, RangeSource } from '../../../src/cli/commands/backup/range-source.js'
-import { Examples, report, Tally } from '../../../src/cli/commands/backup/restore-report.js'
+import { report } from '../../../src/cli/commands/backup/restore-report.js'
 import { StoredBackup } from '../../../src/cli/commands/backup/stored-backup.js'
+import { Examples, Tally } from '../../../src/cli/commands/backup/tally.js'
 import type { HttpRequest } from '../../../src/cli/remote/http.js'
+import { printError } from '../../../src/cli/terminal.js'
 import { connect } from '../../../src/client/node.js'
 import type { Invocation, Settings } from '../../../src/config/settings.js'
 import { makeRowKey, splitRowKey } from '../../../src/kernel/index.js'
@@ -16,6 +19,7 @@ import { type Overwrite, overwrite } from '../../../src/server/overwrite.js'
 import type { ServerState } from '../../../src/server/state.js'
 import { startTestCluster } from '../../../src/testing/index.js'
 import { type CopiedRow, decodeRows } from '../../../src/wire/backup-rows.js'
+import { FakeMembers } from '../../model/fake-members.js'
 import { objectOf } from '../../model/objects.js'
 
 const SETTINGS = { bucket: 'b', overwrite: true, dryRun: false } as Settings
@@ -41,13 +45,13 @@ async function overwritten(keys: readonly string[], reason: string) {
       body: Buffer.from(JSON.stringify(answer)),
     }
   }
-  const members = { nowMs: Date.now(), askAny } as unknown as Members
+  const members = { nowMs: Date.now(), askAny, json: FakeMembers.prototype.json } as unknown as Members
   const object = objectOf('a', { value: 'v' })
   const rows = keys.map((key) => ({ rowKey: makeRowKey(Buffer.from('b'), Buffer.from(key)), object }))
   // Without their hashes, they are in the given order.
   for (const { rowKey } of rows) rowKey.fill(0, 0, 2)
   const tally = new Tally(new Examples())
-  await new OverwriteTarget(members, BACKUP, SETTINGS).restore(rows, tally)
+  await new OverwriteTarget(members, BACKUP, SETTINGS, printError).restore(rows, tally)
   const outcome = { backup: BACKUP, tally, skipped: 0, canTell: true, damaged: [], warnings: [] }
   const properties = { set: [], failed: [] }
   return { written, code: await report({ ...outcome, properties }, { settings: SETTINGS } as Invocation) }
@@ -85,7 +89,7 @@ for (const isMixed of [false, true])
       const cluster = await startTestCluster()
       const [db, members] = [
         await connect(cluster.urls[0]!, { timeoutMs: 30_000 }),
-        await Members.find(new URL(cluster.urls[0]!)),
+        await HttpMembers.find(new URL(cluster.urls[0]!)),
       ]
       t.teardown(async () => {
         members.close()
@@ -105,7 +109,7 @@ for (const isMixed of [false, true])
       const empty = { manifest: BACKUP.manifest, rows: () => [] } as unknown as StoredBackup
       const tally = new Tally(new Examples())
       for (const isAtomic of [false, true])
-        await new OverwriteTarget(members, empty, SETTINGS).prune(isAtomic, begunMs, tally)
+        await new OverwriteTarget(members, empty, SETTINGS, printError).prune(isAtomic, begunMs, tally)
       t.like(tally.counts, { removed: 2, spared: 4, newer: 4 })
       for (const keys of [plain, atomic])
         for (const key of ['old', 'new', 'rewritten']) t.is((await keys.get(key)).found, key !== 'old', key)
@@ -118,7 +122,7 @@ test.serial(
     const cluster = await startTestCluster()
     const [db, members] = [
       await connect(cluster.urls[0]!, { timeoutMs: 30_000 }),
-      await Members.find(new URL(cluster.urls[0]!)),
+      await HttpMembers.find(new URL(cluster.urls[0]!)),
     ]
     t.teardown(async () => {
       members.close()
@@ -172,7 +176,7 @@ test.serial('--written-after restores a counter with an expiry that was incremen
   const cluster = await startTestCluster()
   const [db, members] = [
     await connect(cluster.urls[0]!, { timeoutMs: 30_000 }),
-    await Members.find(new URL(cluster.urls[0]!)),
+    await HttpMembers.find(new URL(cluster.urls[0]!)),
   ]
   t.teardown(async () => {
     members.close()
@@ -191,7 +195,7 @@ test.serial('--written-after restores a counter with an expiry that was incremen
   for (const key of ['early', 'lasting']) await counters.increment(key, 1)
   const restoreAfter = async (timeMs: number) => {
     const settings = { ...SETTINGS, writtenAfter: new Date(timeMs).toISOString() }
-    const target = new OverwriteTarget(members, BACKUP, settings)
+    const target = new OverwriteTarget(members, BACKUP, settings, printError)
     for (const row of saved) await target.restore([row], new Tally(new Examples()))
   }
   const value = async (key: string) => (await counters.get(key)).value

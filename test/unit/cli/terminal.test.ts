@@ -1,7 +1,7 @@
 /** Untrusted text must not control the terminal or break a line. */
 import test from 'ava'
-import { shownKey } from '../../../src/cli/remote/keys.js'
 import { jsonText, oneLine, table } from '../../../src/cli/terminal.js'
+import { shownKey } from '../../../src/io/plain-json.js'
 
 /** Colours, a C1 clear-screen, a bidi override, all kinds of line ends, and DEL. */
 const HOSTILE = 'a\u001b[31m\u009b2J\u202eb\r\nc\u2028d\u0085e\u007f'

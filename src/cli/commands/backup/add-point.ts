@@ -4,11 +4,11 @@ import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Fault, withPath } from '../../../config/errors.js'
 import { makeDirectory, syncDirectory } from '../../../io/files.js'
-import { printError } from '../../terminal.js'
 import { copySince, copyWhole } from './copy-range.js'
 import { LiveBackup } from './live-backup.js'
 import * as manifests from './manifest.js'
 import type { Members } from './members.js'
+import type { Output, Warn } from './output.js'
 import type { RangeContent } from './range-file.js'
 import { type Cutoff, dropPoints, earlierKeepSeconds, KEEP_ALL, manifestOf } from './retention.js'
 import * as series from './series.js'
@@ -41,15 +41,21 @@ export interface AddedPoint {
   readonly longerKeep: number | undefined
 }
 
-export function addPoint(directory: string, members: Members, options: PointOptions): Promise<AddedPoint> {
+export function addPoint(
+  directory: string,
+  members: Members,
+  output: Output,
+  options: PointOptions,
+): Promise<AddedPoint> {
   return series.withSeries(directory, async () => {
     const { keep, forceKeep, adopt, overdueSeconds } = options
+    const { warn } = output
     const points = await series.pointsIn(directory)
     const last = points.at(-1)
-    const earlier = last && (await earlierBackup(directory, last))
+    const earlier = last && (await earlierBackup(directory, last, warn))
     if (!adopt) await checkCluster(directory, points, members)
     // Killed runs must not fill the disk.
-    await dropPoints(directory)
+    await dropPoints(directory, warn)
     const hadSeconds = earlierKeepSeconds(points, earlier?.manifest)
     const longerKeep =
       typeof keep === 'number' && !forceKeep && keep * MUCH_SHORTER < hadSeconds ? hadSeconds : undefined
@@ -60,7 +66,7 @@ export function addPoint(directory: string, members: Members, options: PointOpti
     }
     const apartMs = Math.abs(Date.now() - members.nowMs)
     if (apartMs > CLOCKS_APART_MS)
-      printError(
+      warn(
         `this host's clock and the cluster's time are ${Math.round(apartMs / 60_000)} minutes apart: set the wrong one. Points are dated by this host, and dropped only when they are old by both`,
       )
     const keepSeconds =
@@ -74,25 +80,25 @@ export function addPoint(directory: string, members: Members, options: PointOpti
     }
     for (let dropped = 0; ; ) {
       try {
-        const manifest = await writePoint(directory, members, point)
-        if (before() !== KEEP_ALL) dropped += await dropPoints(directory, before())
+        const manifest = await writePoint(directory, members, output, point)
+        if (before() !== KEEP_ALL) dropped += await dropPoints(directory, warn, before())
         return { manifest, dropped, longerKeep }
       } catch (error) {
         if (!DISK_IS_FULL.includes((error as NodeJS.ErrnoException).code ?? '')) throw error
         // Only now do old points go before the new one exists: otherwise no later run would ever have room.
-        const more = await dropPoints(directory, before())
+        const more = await dropPoints(directory, warn, before())
         if (more === 0) throw withPath(error, directory)
-        printError(`the disk of ${directory} is full: the points older than --keep were dropped first`)
+        warn(`the disk of ${directory} is full: the points older than --keep were dropped first`)
         dropped += more
       }
     }
   })
 }
 
-async function earlierBackup(directory: string, point: series.Point) {
+async function earlierBackup(directory: string, point: series.Point, warn: Warn) {
   const manifest = await series.loadPoint(directory, point).catch((error: unknown) => {
     if (!(error instanceof Fault)) throw error
-    printError(`${error.message}: all rows are read from the cluster again`)
+    warn(`${error.message}: all rows are read from the cluster again`)
   })
   return manifest === undefined ? undefined : new StoredBackup(directory, manifest)
 }
@@ -130,9 +136,14 @@ interface NewPoint {
   readonly overdueSeconds: number | undefined
 }
 
-async function writePoint(directory: string, members: Members, point: NewPoint): Promise<manifests.Manifest> {
+async function writePoint(
+  directory: string,
+  members: Members,
+  output: Output,
+  point: NewPoint,
+): Promise<manifests.Manifest> {
   const { number, earlier, keepSeconds } = point
-  const live = await LiveBackup.begin(members, point.overdueSeconds)
+  const live = await LiveBackup.begin(members, output, point.overdueSeconds)
   const name = series.pointName(number, live.manifest)
   const rows = join(directory, series.ROWS, name)
   makeDirectory(rows)

@@ -1,29 +1,17 @@
-/**
- * `rotunda backup DIR`: copies every key of a live cluster, one file per 256th of the hash space.
- *
- * An interrupted backup continues when run again. Its finished files are compared with the cluster and brought up to
- * date, so the result is as new as a backup into an empty directory, however long ago the first run was.
- */
+/** `rotunda backup DIR`: chooses the kind of backup by the flags, and prints the result. */
 
-import { mkdir, readdir, rm } from 'node:fs/promises'
-import { join } from 'node:path'
-import { Fault, UsageError } from '../../../config/errors.js'
+import { UsageError } from '../../../config/errors.js'
 import { durationWords } from '../../../config/quantities.js'
 import type { Invocation, Settings } from '../../../config/settings.js'
 import { count } from '../../../diagnostics/amounts.js'
 import { lossText } from '../../../diagnostics/losses.js'
-import { syncDirectory } from '../../../io/files.js'
 import { printError, printJson, printLine } from '../../terminal.js'
 import { type AddedPoint, addPoint } from './add-point.js'
 import { overdueSecondsOf, recordBackup, recordFailure } from './cluster-record.js'
-import { copySince, copyWhole } from './copy-range.js'
-import { LiveBackup } from './live-backup.js'
+import { copyCluster } from './copy-cluster.js'
+import { HttpMembers } from './http-members.js'
 import * as manifests from './manifest.js'
-import { Members } from './members.js'
-import { keysOf, size } from './progress-bar.js'
-import { PARTIAL, RANGES, type RangeEnd, rangeName, readRangeFile } from './range-file.js'
-import { isSeries } from './series.js'
-import { StoredBackup } from './stored-backup.js'
+import { keysOf, size, TERMINAL } from './progress-bar.js'
 
 export async function backup({ settings, operands }: Invocation): Promise<number> {
   const [directory] = operands as [string]
@@ -31,12 +19,12 @@ export async function backup({ settings, operands }: Invocation): Promise<number
   if (settings.forceKeep && settings.keep === undefined) throw new UsageError('--force needs --keep')
   if (settings.adopt && !settings.series) throw new UsageError('--adopt needs --series')
   if (settings.data !== undefined) return await ofDataDirectory(settings.data, directory, settings)
-  const members = await Members.find(settings.url)
+  const members = await HttpMembers.find(settings.url)
   try {
     const overdueSeconds = overdueSecondsOf(settings)
     const taking = settings.series
-      ? addPoint(directory, members, { ...settings, overdueSeconds })
-      : copyCluster(directory, members, overdueSeconds)
+      ? addPoint(directory, members, TERMINAL, { ...settings, overdueSeconds })
+      : copyCluster(directory, members, TERMINAL, overdueSeconds)
     const taken = await taking.catch(async (error: unknown) => {
       await recordFailure(members, settings)
       throw error
@@ -78,7 +66,7 @@ async function report(directory: string, taken: AddedPoint, settings: Settings):
 async function ofDataDirectory(data: string, directory: string, settings: Settings): Promise<number> {
   if (settings.series) throw new UsageError('--series is for a running cluster, and is not given with --data')
   const { backupDirectory } = await import('./from-directory.js')
-  const manifest = await backupDirectory(data, directory, settings)
+  const manifest = await backupDirectory(data, directory, settings, TERMINAL)
   if (settings.json) await printJson(manifest)
   else await printLine(summary(directory, manifest))
   for (const damaged of manifest.absent)
@@ -94,61 +82,4 @@ function summary(
   const added = series === undefined ? '' : `; ${size(series.addedBytes)} added`
   const gone = dropped === 0 ? '' : `, ${count(dropped, 'old point')} dropped`
   return `${keysOf(rows)}, ${size(bytes)}, in ${directory}${added}${gone}; content ${content}`
-}
-
-async function copyCluster(
-  directory: string,
-  members: Members,
-  overdueSeconds?: number,
-): Promise<AddedPoint> {
-  await mkdir(directory, { recursive: true, mode: 0o700 })
-  const found = await unfinishedIn(directory, members)
-  const live = await LiveBackup.begin(members, overdueSeconds, found?.backup)
-  // An unfinished manifest keeps the GC marks of the first run, which are the right ones for a salvage of its files.
-  if (found === undefined) await manifests.save(directory, live.manifest)
-  const names = await readdir(directory)
-  for (const name of names) if (name.endsWith(PARTIAL)) await rm(join(directory, name), { force: true })
-  if (found !== undefined) {
-    const done = names.filter((name) => name.endsWith('.rows')).length
-    printError(
-      `continuing the backup begun at ${found.begun}: its ${done} of ${RANGES} files are brought up to date`,
-    )
-  }
-  const earlier = new StoredBackup(directory, live.manifest)
-  const ends = new Map<number, RangeEnd>()
-  const copied = await live.copy(directory, async (copy) => {
-    const name = rangeName(copy.head.range)
-    const { file } = names.includes(name)
-      ? await copySince(copy, earlier, 'all if changed')
-      : await copyWhole(copy, 'all if changed')
-    const end = file ?? (await readRangeFile(join(directory, name))).end
-    if (end === undefined)
-      throw new Fault(`${join(directory, name)} has changed meanwhile: run the backup again`)
-    ends.set(copy.head.range, end)
-  })
-  const manifest = manifests.end(copied, ends, [])
-  await syncDirectory(directory)
-  await manifests.save(directory, manifest)
-  return { manifest, dropped: 0, longerKeep: undefined }
-}
-
-/** The manifest of an interrupted backup of this cluster; undefined if the directory is empty. Otherwise throws Fault. */
-async function unfinishedIn(directory: string, members: Members): Promise<manifests.Manifest | undefined> {
-  const found = await manifests.load(directory)
-  if (found === undefined) {
-    if (await isSeries(directory)) throw new Fault(`${directory} holds a series: --series adds a point to it`)
-    if ((await readdir(directory)).every((name) => name.endsWith(PARTIAL))) return undefined
-    throw new Fault(`${directory} is not empty, and holds no backup: name another directory`)
-  }
-  if (found.ended !== null)
-    throw new Fault(
-      `${directory} holds the backup of ${found.begun}, which is complete: name another directory`,
-    )
-  if (found.directory !== undefined)
-    throw new Fault(
-      `the unfinished backup in ${directory} is of the data directory ${found.directory}: name another directory`,
-    )
-  if (found.cluster !== members.clusterId)
-    throw new Fault(`the unfinished backup in ${directory} is of another cluster: name another directory`)
-  return found
 }

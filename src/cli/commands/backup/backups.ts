@@ -22,7 +22,9 @@ export async function listBackups({ settings, operands }: Invocation): Promise<n
   // Points share most of their files.
   const checked = new Map<string, DamagedFile | undefined>()
   const listings = new Map<string, ReadonlySet<string>>()
-  const single = (await isSeries(directory)) ? undefined : await StoredBackup.open(directory, undefined, true)
+  const single = (await isSeries(directory))
+    ? undefined
+    : await StoredBackup.open(directory, printError, undefined, true)
   const points = single === undefined ? await pointsIn(directory) : [undefined]
   // The job may drop a point while this runs. Its files are then gone, and that is no damage.
   const isDropped = async (point?: Point) =>

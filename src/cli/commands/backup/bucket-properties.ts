@@ -2,14 +2,13 @@
 
 import { Fault, UsageError } from '../../../config/errors.js'
 import type { SavedBucket } from '../../../protocol/backup/bucket-list.js'
-import { json } from '../../remote/http.js'
 import type { Members } from './members.js'
 
 /** Undefined if a member runs a build that cannot list them. */
 export async function propertiesIn(members: Members): Promise<readonly SavedBucket[] | undefined> {
   if (!members.isUpgraded) return undefined
   const answer = await members.askAny({ method: 'GET', path: '/v1/cluster/backup/buckets' })
-  return json<{ buckets: SavedBucket[] }>(answer, members.url, ['buckets']).buckets
+  return members.json<{ buckets: SavedBucket[] }>(answer, ['buckets']).buckets
 }
 
 export interface RestoredProperties {

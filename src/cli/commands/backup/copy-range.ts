@@ -2,8 +2,7 @@
 
 import { createHash } from 'node:crypto'
 import { type CopiedRow, encodeRows } from '../../../wire/backup-rows.js'
-import { printError } from '../../terminal.js'
-import type { ProgressBar } from './progress-bar.js'
+import type { Progress, Warn } from './output.js'
 import { type RangeContent, type RangeEnd, RangeFileWriter, type RangeHead } from './range-file.js'
 import { boundsOf, type RangeSource } from './range-source.js'
 import { DamageFault, type StoredBackup } from './stored-backup.js'
@@ -12,7 +11,8 @@ const NOTHING = new Uint8Array(0)
 
 export interface RangeCopy {
   readonly source: RangeSource
-  readonly bar: ProgressBar
+  readonly bar: Progress
+  readonly warn: Warn
   /** Where the file goes. */
   readonly directory: string
   readonly head: RangeHead
@@ -70,7 +70,7 @@ export async function copySince(
     })
   } catch (error) {
     if (!(error instanceof DamageFault)) throw error
-    printError(`${error.message}: its rows are read from the cluster again`)
+    copy.warn(`${error.message}: its rows are read from the cluster again`)
     return { ...(await copyWhole(copy, written)), isAnew: true }
   }
 }

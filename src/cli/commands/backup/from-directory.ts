@@ -17,9 +17,8 @@ import { digestText, Ring } from '../../../protocol/membership/ring.js'
 import { factsOf, presentMembers } from '../../../protocol/membership/state.js'
 import { runOf } from '../../../protocol/tombstone-gc/history.js'
 import { WireError } from '../../../wire/bytes.js'
-import { printError } from '../../terminal.js'
 import * as manifests from './manifest.js'
-import { ProgressBar } from './progress-bar.js'
+import type { Output, Warn } from './output.js'
 import { PARTIAL, RANGES, type RangeEnd, writeRange } from './range-file.js'
 import { join as mergeObjects } from './range-source.js'
 import { mergeSorted } from './sorted-rows.js'
@@ -34,14 +33,20 @@ export async function backupDirectory(
   data: string,
   out: string,
   settings: Settings,
+  output: Output,
 ): Promise<manifests.Manifest> {
   const stores: StoredRows[] = []
-  for (const directory of databasesIn(data))
+  for (const directory of databasesIn(data, output.warn))
     stores.push(new StoredRows(directory, await engineOf(directory, settings)))
   await prepare(out, resolve(data))
   try {
     for (const [index, store] of stores.entries()) await store.open(join(out, `repair-${index}${PARTIAL}`))
-    return await copy(stores, out, { ...manifests.begin(clusterOf(stores)), directory: resolve(data) })
+    return await copy(
+      stores,
+      out,
+      { ...manifests.begin(clusterOf(stores)), directory: resolve(data) },
+      output,
+    )
   } catch (error) {
     if (!(error instanceof EngineError || error instanceof WireError)) throw error
     throw new Fault(`${data} cannot be read: ${error.message}`)
@@ -51,12 +56,12 @@ export async function backupDirectory(
 }
 
 /** The directory itself and those of the member's worker processes. */
-function databasesIn(data: string): string[] {
+function databasesIn(data: string, warn: Warn): string[] {
   if (!existsSync(data)) throw new UsageError(`--data: ${data} does not exist`)
   const all = [data, ...subdirectories(data, (name) => CORE_DIRECTORY.test(name))]
   for (const directory of all)
     for (const aside of subdirectories(directory, (name) => setAsideAtMs(name) !== undefined))
-      printError(`${aside} is not included: name it with --data for a backup of its own`)
+      warn(`${aside} is not included: name it with --data for a backup of its own`)
   const found = all.filter(hasData)
   if (found.length === 0) throw new UsageError(`--data: ${data} is not a node's data directory`)
   return found
@@ -150,10 +155,11 @@ async function copy(
   stores: readonly StoredRows[],
   out: string,
   begun: manifests.Manifest,
+  output: Output,
 ): Promise<manifests.Manifest> {
   await manifests.save(out, begun)
   const { backup, cluster } = begun
-  const bar = new ProgressBar('Backup', RANGES)
+  const bar = output.progress('Backup', RANGES)
   const ends = new Map<number, RangeEnd>()
   try {
     for (let range = 0; range < RANGES; range++) {

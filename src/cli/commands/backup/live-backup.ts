@@ -2,12 +2,11 @@
 
 import { openLosses } from '../../../diagnostics/losses.js'
 import { forEachConcurrently } from '../../concurrency.js'
-import { printError } from '../../terminal.js'
 import { propertiesIn } from './bucket-properties.js'
 import type { RangeCopy } from './copy-range.js'
 import * as manifests from './manifest.js'
 import type { Members } from './members.js'
-import { ProgressBar } from './progress-bar.js'
+import type { Output } from './output.js'
 import { RANGES } from './range-file.js'
 import { RangeSource } from './range-source.js'
 
@@ -18,14 +17,21 @@ export class LiveBackup {
   /** Unfinished. */
   readonly manifest: manifests.Manifest
   readonly #members: Members
+  readonly #output: Output
 
-  private constructor(members: Members, manifest: manifests.Manifest) {
+  private constructor(members: Members, output: Output, manifest: manifests.Manifest) {
     this.#members = members
+    this.#output = output
     this.manifest = manifest
   }
 
   /** `overdueAfter`: the new limit in seconds, if any. `backup`: the id of an interrupted backup that goes on. */
-  static async begin(members: Members, overdueAfter?: number, backup?: string): Promise<LiveBackup> {
+  static async begin(
+    members: Members,
+    output: Output,
+    overdueAfter?: number,
+    backup?: string,
+  ): Promise<LiveBackup> {
     const ring = await members.ring()
     // Record the GC histories before reading: the backup may resurrect keys that are collected after this point.
     const known = await Promise.all(
@@ -37,7 +43,7 @@ export class LiveBackup {
     )
     const buckets = await propertiesIn(members)
     if (buckets === undefined)
-      printError('the properties of buckets are not included, because a member runs a release before 0.3.0')
+      output.warn('the properties of buckets are not included, because a member runs a release before 0.3.0')
     const { clusterId: cluster, settings } = members
     const found = { cluster, n: settings.n, q: ring.q, ring: ring.digest, members: known }
     const overdueSeconds = overdueAfter ?? members.lastBackup?.overdueSeconds
@@ -46,7 +52,7 @@ export class LiveBackup {
       ...(buckets && { buckets }),
       ...(overdueSeconds !== undefined && { overdueSeconds }),
     })
-    return new LiveBackup(members, { ...manifest, backup: backup ?? manifest.backup })
+    return new LiveBackup(members, output, { ...manifest, backup: backup ?? manifest.backup })
   }
 
   /** Calls `each` for every range. Returns the manifest with what is known after that, but still unfinished. */
@@ -54,10 +60,10 @@ export class LiveBackup {
     const members = this.#members
     const { backup, cluster } = this.manifest
     const source = new RangeSource(members, await members.ring())
-    const bar = new ProgressBar('Backup', RANGES)
+    const bar = this.#output.progress('Backup', RANGES)
     try {
       await forEachConcurrently(Array(RANGES).keys(), CONCURRENCY, async (range) => {
-        await each({ source, bar, directory, head: { backup, cluster, range } })
+        await each({ source, bar, warn: this.#output.warn, directory, head: { backup, cluster, range } })
         bar.step()
       })
     } finally {

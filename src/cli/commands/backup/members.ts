@@ -1,16 +1,8 @@
-/** Sends the requests of backup and restore to specific members, with keep-alive connections and retries. */
+/** What backup and restore need of a running cluster. The command implements it over HTTP (cli/remote/http-members.ts). */
 
-import { Agent } from 'node:http'
-import { Agent as SecureAgent } from 'node:https'
-import { setTimeout as sleep } from 'node:timers/promises'
-import { backoffMs } from '../../../common/backoff.js'
-import type { ClusterJson, LastBackupJson, RingJson } from '../../../common/cluster-json.js'
-import { Fault } from '../../../config/errors.js'
-import { WIRE_OF_ATOMIC_KEYS, WIRE_OF_DRY_RESTORES, WIRE_OF_RECOVERY } from '../../../wire/versions.js'
-import { ask, type HttpRequest, type HttpResponse, json, refusal } from '../../remote/http.js'
-import { ignoreFault, type KnownMember, MemberRoutes, type Route } from '../../remote/member-routes.js'
+import type { ClusterJson, LastBackupJson, MemberJson } from '../../../common/cluster-json.js'
 
-export type Member = KnownMember
+export type Member = Pick<MemberJson, 'id' | 'name' | 'address' | 'tls' | 'speaks'>
 
 /** The current placement table, as one node has it. */
 export interface RingSnapshot {
@@ -20,204 +12,49 @@ export interface RingSnapshot {
   readonly owners: readonly (readonly string[])[]
 }
 
-/** For one request, including all its retries. */
-const TIMEOUT_MS = 60_000
-const INITIAL_BACKOFF_MS = 50
-const MAX_BACKOFF_MS = 2_000
-/** Failed attempts, across its routes, after which a member counts as down. */
-const REACHED_TRIES = 4
-/** Nodes behind one address may know different tables for a moment, and one of them may just have gone. */
-const RING_ATTEMPTS = 20
-const ROUNDS = 4
-/** The node is busy or starting, or a balancer has not yet noticed that it is gone. */
-const RETRY_STATUSES = [502, 503, 504]
+export interface MemberRequest {
+  readonly method: 'GET' | 'PUT' | 'POST'
+  readonly path: string
+  readonly query?: Readonly<Record<string, string | undefined>>
+  readonly headers?: Readonly<Record<string, string>>
+  readonly body?: Uint8Array
+  /** The node's deadline. */
+  readonly timeoutMs?: number
+}
 
-export class Members {
-  readonly #url: URL
-  readonly #agents: readonly [Agent, SecureAgent]
-  readonly #routes: MemberRoutes
-  #cluster: ClusterJson
-  #members: readonly Member[] = []
-  /** Ids of members that used up their retries. They get one attempt per request until they answer again. */
-  readonly #silent = new Set<string>()
-  readonly #wallOffsetMs: number
-  #turn = 0
+export interface MemberAnswer {
+  readonly status: number
+  readonly headers: { readonly 'content-type'?: string | undefined }
+  readonly body: Buffer
+}
 
-  private constructor(url: URL, cluster: ClusterJson) {
-    this.#url = url
-    const kept = { keepAlive: true, maxSockets: 16 }
-    const [plain, secure] = [new Agent(kept), new SecureAgent(kept)]
-    this.#agents = [plain, secure]
-    this.#routes = new MemberRoutes(url, ({ protocol }) => (protocol === 'https:' ? secure : plain))
-    this.#cluster = cluster
-    const { wallMs = Date.now(), time } = cluster.condition ?? {}
-    this.#wallOffsetMs = wallMs - (time?.hostAheadMs ?? 0) - performance.now()
-    this.#updateMembers(cluster)
-  }
-
-  static async find(url: URL): Promise<Members> {
-    return new Members(url, await clusterOf(url))
-  }
-
-  get clusterId(): string {
-    return this.#cluster.clusterId
-  }
-
-  get settings(): Pick<ClusterJson, 'n' | 'q' | 'ringDigest'> {
-    return this.#cluster
-  }
-
-  /** As of the last look at the cluster. 0 if it has never used atomic keys. */
-  get atomicFloor(): number {
-    return this.#cluster.condition?.atomic?.floor ?? 0
-  }
-
-  /** False if a member runs a build without them. */
-  get supportsAtomicKeys(): boolean {
-    return (this.#cluster.versions?.wire ?? 1) >= WIRE_OF_ATOMIC_KEYS
-  }
-
-  /** False if a member runs a release before 0.3.0. */
-  get isUpgraded(): boolean {
-    return (this.#cluster.versions?.wire ?? 1) >= WIRE_OF_DRY_RESTORES
-  }
-
-  /** False if a member runs a release before 0.4.0. */
-  get supportsRecovery(): boolean {
-    return (this.#cluster.versions?.wire ?? 1) >= WIRE_OF_RECOVERY
-  }
-
-  /** As of the last look at the cluster. */
-  get lastBackup(): LastBackupJson | undefined {
-    return this.#cluster.condition?.lastBackup ?? undefined
-  }
-
+/** The properties are as of the last call of `ring`. */
+export interface Members {
+  readonly clusterId: string
+  readonly settings: Pick<ClusterJson, 'n' | 'q' | 'ringDigest'>
+  readonly all: readonly Member[]
+  /** 0 if the cluster has never used atomic keys. */
+  readonly atomicFloor: number
+  readonly lastBackup: LastBackupJson | undefined
   /** The cluster's wall time, by which values expire. */
-  get nowMs(): number {
-    return Math.round(this.#wallOffsetMs + performance.now())
-  }
-
-  get all(): readonly Member[] {
-    return this.#members
-  }
-
-  member(id: string): Member | undefined {
-    return this.#members.find((member) => member.id === id)
-  }
-
-  close(): void {
-    for (const agent of this.#agents) agent.destroy()
-  }
-
-  /** For error messages. */
-  get url(): URL {
-    return this.#url
-  }
-
-  /** Refreshes the members and the placement table from the --url node, or else from the first member that answers. */
-  async ring(): Promise<RingSnapshot> {
-    const own = await Promise.all(this.#members.map((member) => this.#routes.to(member)))
-    const urls = new Map([this.#url, ...own.flat().map(({ url }) => url)].map((url) => [url.href, url]))
-    let fault: unknown
-    for (let round = 0; round < ROUNDS; round++) {
-      if (round > 0) await sleep(backoffMs(round + 1, INITIAL_BACKOFF_MS))
-      for (const url of urls.values()) {
-        try {
-          return await this.#ringOf(url)
-        } catch (error) {
-          if (!(error instanceof Fault)) throw error
-          fault ??= error
-        }
-      }
-    }
-    throw fault
-  }
-
-  async #ringOf(url: URL): Promise<RingSnapshot> {
-    for (let attempts = 0; attempts < RING_ATTEMPTS; attempts++) {
-      const cluster = await clusterOf(url)
-      // Another node may listen at its address by now.
-      if (cluster.clusterId !== this.clusterId)
-        throw new Fault(`the node at ${url.origin} belongs to another cluster`)
-      const answer = await page(url, '/v1/cluster/ring')
-      const ring = json<RingJson>(answer, url, ['members', 'partitions', 'ringDigest'])
-      if (ring.ringDigest === cluster.ringDigest) {
-        this.#cluster = cluster
-        this.#updateMembers(cluster)
-        const owners = ring.partitions.map((indices) => indices.map((index) => ring.members[index]!.id))
-        return { q: ring.q, digest: ring.ringDigest, owners }
-      }
-      await sleep(INITIAL_BACKOFF_MS)
-    }
-    throw new Fault(`the table of owners at ${url.origin} keeps changing`)
-  }
-
-  /** The member's own view, if it is reachable. */
-  async view(member: Member): Promise<ClusterJson | undefined> {
-    const answer = await this.ask(member, { method: 'GET', path: '/v1/cluster' })
-    if (answer === undefined) return undefined
-    const found = json<ClusterJson>(answer, this.#url, ['clusterId', 'self'])
-    // Another node may listen at its address by now.
-    return found.self === member.id && found.clusterId === this.clusterId ? found : undefined
-  }
-
-  /** For requests that any member can serve. They take turns. Throws Fault if none does. */
-  async askAny(httpRequest: HttpRequest): Promise<HttpResponse> {
-    const [members, first] = [this.#members, this.#turn++]
-    for (const index of members.keys()) {
-      const answer = await this.ask(members[(first + index) % members.length]!, httpRequest, false)
-      if (answer !== undefined) return answer
-    }
-    throw new Fault(`no member serves ${httpRequest.path}: check them with "rotunda status"`)
-  }
-
+  readonly nowMs: number
+  /** False if a member runs a build without atomic keys. */
+  readonly supportsAtomicKeys: boolean
+  /** False if a member runs a release before 0.3.0. */
+  readonly isUpgraded: boolean
+  /** False if a member runs a release before 0.4.0. */
+  readonly supportsRecovery: boolean
+  member(id: string): Member | undefined
+  /** Refreshes the members and the placement table. */
+  ring(): Promise<RingSnapshot>
+  /** The member's own view of the cluster; undefined if it is unreachable. */
+  view(member: Member): Promise<ClusterJson | undefined>
+  /** True if it is still a member. */
+  isThere(member: Member): Promise<boolean>
   /** Retries while the member is busy or starting. Undefined if it is down. Other errors are thrown. */
-  async ask(member: Member, httpRequest: HttpRequest, mayName = true): Promise<HttpResponse | undefined> {
-    const untilMs = performance.now() + TIMEOUT_MS
-    let unreached = 0
-    for (let pauses = 0; ; pauses++) {
-      const routes = await this.#routes.to(member)
-      const route: Route | undefined = routes[unreached % routes.length]
-      const answer =
-        route &&
-        (await this.#routes.ask({ ...route, isNamed: route.isNamed && mayName }, member, httpRequest))
-      if (answer === undefined) unreached++
-      else if (answer.status === 200 || answer.status === 204) {
-        this.#silent.delete(member.id)
-        return answer
-      } else if (!RETRY_STATUSES.includes(answer.status)) throw refusal(answer, this.#url)
-      if (unreached >= REACHED_TRIES || performance.now() >= untilMs || this.#silent.has(member.id)) {
-        this.#silent.add(member.id)
-        return undefined
-      }
-      await sleep(backoffMs(pauses, INITIAL_BACKOFF_MS, MAX_BACKOFF_MS))
-    }
-  }
-
-  /** Whether it is a member still. */
-  async isThere({ id }: Member): Promise<boolean> {
-    const cluster = await clusterOf(this.#url).catch(ignoreFault)
-    if (cluster !== undefined && cluster.clusterId === this.clusterId) this.#updateMembers(cluster)
-    return this.member(id) !== undefined
-  }
-
-  /** Skips replacements that have not joined yet: they have no data and no address. */
-  #updateMembers({ members }: ClusterJson): void {
-    this.#members = members.filter(({ status, address }) => status !== 'removed' && address !== '')
-    this.#routes.setMembers(this.#members)
-  }
-}
-
-async function page(url: URL, path: string): Promise<HttpResponse> {
-  for (let round = 1; ; round++) {
-    const answer = await ask(url, { method: 'GET', path })
-    if (!RETRY_STATUSES.includes(answer.status) || round === ROUNDS) return answer
-    await sleep(backoffMs(round, INITIAL_BACKOFF_MS))
-  }
-}
-
-async function clusterOf(url: URL): Promise<ClusterJson> {
-  const cluster = json<ClusterJson>(await page(url, '/v1/cluster'), url, ['clusterId', 'members', 'self'])
-  if (cluster.clusterId === '') throw new Fault(`the node at ${url.origin} is not a member of a cluster yet`)
-  return cluster
+  ask(member: Member, request: MemberRequest): Promise<MemberAnswer | undefined>
+  /** For requests that any member can serve. Members take turns. Throws Fault if none answers. */
+  askAny(request: MemberRequest): Promise<MemberAnswer>
+  /** Parses an answer. Throws Fault unless it is a JSON object with these fields. */
+  json<T extends object>(answer: MemberAnswer, fields: readonly (keyof T)[]): T
 }

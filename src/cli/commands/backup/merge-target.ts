@@ -14,12 +14,11 @@ import type { SavedBucket } from '../../../protocol/backup/bucket-list.js'
 import type { HistoryMark } from '../../../protocol/tombstone-gc/history.js'
 import { effectOfMerge } from '../../../server/restore-effects.js'
 import { type CopiedRow, encodeRows } from '../../../wire/backup-rows.js'
-import { json } from '../../remote/http.js'
 import type { Manifest } from './manifest.js'
 import type { Member, Members, RingSnapshot } from './members.js'
 import { type ComparedRow, RangeSource } from './range-source.js'
-import type { Tally } from './restore-report.js'
 import type { Page } from './sorted-rows.js'
+import type { Tally } from './tally.js'
 
 interface Outcome {
   readonly written: number
@@ -176,7 +175,7 @@ export class MergeTarget implements RestoreTarget {
         timeoutMs: BATCH_MS,
       })
       if (answer === undefined) continue
-      last = json<Outcome>(answer, members.url, ['written', 'known', 'held', 'failed'])
+      last = members.json<Outcome>(answer, ['written', 'known', 'held', 'failed'])
       if (last.failed > 0) continue
       tally.addAll({ written: dryRun ? 0 : last.written, known: last.known, held: last.held })
       return last.held

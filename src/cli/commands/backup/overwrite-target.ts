@@ -11,15 +11,13 @@ import { atomicBucket } from '../../../protocol/atomic/key-space.js'
 import { type RestoreEffect, shownIn } from '../../../server/restore-effects.js'
 import { type CopiedRow, encodeRows } from '../../../wire/backup-rows.js'
 import { forEachConcurrently } from '../../concurrency.js'
-import { json } from '../../remote/http.js'
-import { base64, bucketPath } from '../../remote/keys.js'
-import { printError } from '../../terminal.js'
 import type { Members } from './members.js'
 import { BATCH_MS, describingQuery, type RestoreTarget, TRIES } from './merge-target.js'
+import type { Warn } from './output.js'
 import { RANGES } from './range-file.js'
-import { shownRow, type Tally } from './restore-report.js'
 import { ascending, type Page, RowCursor, RowSorter } from './sorted-rows.js'
 import { rowsOfBucket, type StoredBackup } from './stored-backup.js'
+import { shownRow, type Tally } from './tally.js'
 
 const NOTHING = new Uint8Array(0)
 const RETRY_MS = 250
@@ -53,14 +51,16 @@ export class OverwriteTarget implements RestoreTarget {
   readonly #members: Members
   readonly #backup: StoredBackup
   readonly #settings: Settings
+  readonly #warn: Warn
   /** When the backup began. Its host's clock may have been ahead, but it cannot be later than now. */
   readonly #begunMs: number
   #unservedKeys = 0
 
-  constructor(members: Members, backup: StoredBackup, settings: Settings) {
+  constructor(members: Members, backup: StoredBackup, settings: Settings, warn: Warn) {
     this.#members = members
     this.#backup = backup
     this.#settings = settings
+    this.#warn = warn
     this.#begunMs = Math.min(Date.parse(backup.manifest.begun), members.nowMs)
   }
 
@@ -124,11 +124,15 @@ export class OverwriteTarget implements RestoreTarget {
   async *#lacking(isAtomic: boolean, saved: RowCursor): AsyncGenerator<Page> {
     const { bucket, into = bucket!, prefix } = this.#settings
     const stored = isAtomic ? atomicBucket(Buffer.from(into)) : Buffer.from(into)
-    const path = bucketPath(into, isAtomic ? 'atomic' : 'kv')
+    const path = `/v1/${isAtomic ? 'atomic' : 'kv'}64/${Buffer.from(into).toString('base64url')}`
     for (let cursor: string | null | undefined; cursor !== null; ) {
-      const query = { prefix: prefix && base64(prefix), limit: String(LISTED_KEYS), cursor }
+      const query = {
+        prefix: prefix && Buffer.from(prefix).toString('base64url'),
+        limit: String(LISTED_KEYS),
+        cursor,
+      }
       const answer = await this.#members.askAny({ method: 'GET', path, query })
-      const page: KeyPage = json<KeyPage>(answer, this.#members.url, ['keys', 'cursor'])
+      const page: KeyPage = this.#members.json<KeyPage>(answer, ['keys', 'cursor'])
       const rows: CopiedRow[] = []
       for (const listed of page.keys) {
         const key = typeof listed === 'string' ? Buffer.from(listed) : Buffer.from(listed.key64, 'base64url')
@@ -146,7 +150,7 @@ export class OverwriteTarget implements RestoreTarget {
     if (rows.length === 0) return rows
     const { effects, reason } = await this.#ask(rows, { dryRun: 'true', writtenAfter: String(beforeMs - 1) })
     if (effects.includes('failed'))
-      printError(`some keys could not be read for --prune: ${reason ?? 'TIMEOUT'}`)
+      this.#warn(`some keys could not be read for --prune: ${reason ?? 'TIMEOUT'}`)
     const spared = rows.filter((_, index) => effects[index] === 'removed')
     for (const row of spared) tally.note('newer', row)
     tally.add('spared', spared.length)
@@ -167,7 +171,7 @@ export class OverwriteTarget implements RestoreTarget {
       body: encodeRows(rows),
       timeoutMs: BATCH_MS,
     })
-    return json<Answer>(answer, this.#members.url, ['effects'])
+    return this.#members.json<Answer>(answer, ['effects'])
   }
 
   /** --written-after narrows the window further. */
@@ -200,7 +204,7 @@ export class OverwriteTarget implements RestoreTarget {
 
   #giveUp(row: CopiedRow, reason: string, tally: Tally): void {
     const why = reason.replace(/\.$/, '')
-    printError(`${shownRow(row)} cannot be written: ${why}`)
+    this.#warn(`${shownRow(row)} cannot be written: ${why}`)
     tally.add('failed', 1)
     if (mayPass(reason) && ++this.#unservedKeys > MAX_UNSERVED_KEYS)
       throw new Fault(

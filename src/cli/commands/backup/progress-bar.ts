@@ -1,8 +1,9 @@
 /** The progress bar of backup and restore, shown if standard error is a terminal. */
 import { SingleBar } from 'cli-progress'
 import { printError } from '../../terminal.js'
+import type { Output, Progress } from './output.js'
 
-export class ProgressBar {
+export class ProgressBar implements Progress {
   readonly #bar: SingleBar
   readonly #logging: NodeJS.Timeout | undefined
   #steps = 0
@@ -26,7 +27,6 @@ export class ProgressBar {
     this.#bar.update(this.#shown)
   }
 
-  /** One range is done. */
   step(): void {
     this.#steps++
     this.#bar.increment(1, this.#shown)
@@ -40,6 +40,11 @@ export class ProgressBar {
   get #shown(): { rows: string; size: string } {
     return { rows: count(this.#rows), size: size(this.#bytes) }
   }
+}
+
+export const TERMINAL: Output = {
+  warn: printError,
+  progress: (title, steps, logEveryMs) => new ProgressBar(title, steps, logEveryMs),
 }
 
 /** 1234567 as 1,234,567. */

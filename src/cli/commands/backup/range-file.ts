@@ -20,7 +20,7 @@ import { syncFile } from '../../../io/files.js'
 import { crc32c } from '../../../kernel/index.js'
 import { type CopiedRow, encodeRows, rowBytes } from '../../../wire/backup-rows.js'
 import { ByteReader, ByteWriter, WireError } from '../../../wire/bytes.js'
-import type { ProgressBar } from './progress-bar.js'
+import type { Progress } from './output.js'
 import { PAGE_BYTES, PAGE_ROWS } from './sorted-rows.js'
 
 export const RANGES = 256
@@ -235,7 +235,7 @@ export async function writeRange(
   directory: string,
   head: RangeHead,
   pages: AsyncIterable<readonly CopiedRow[]>,
-  bar: ProgressBar,
+  bar: Progress,
 ): Promise<RangeEnd> {
   const writer = await RangeFileWriter.create(directory, head)
   try {

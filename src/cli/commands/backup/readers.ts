@@ -9,7 +9,7 @@ import { randomBytes } from 'node:crypto'
 import { rmSync } from 'node:fs'
 import { readdir, rm, stat, utimes, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { printError } from '../../terminal.js'
+import type { Warn } from './output.js'
 
 /** How long after an interruption a restore continues. */
 export const MAX_PAUSE_MS = 24 * 3_600_000
@@ -17,12 +17,12 @@ const TOUCH_EVERY_MS = 60_000
 const MARKER = /^reading-(.+)-[0-9a-f]{8}$/
 
 /** Returns the function that ends the reading. Check afterwards that the point is still there. */
-export async function markAsRead(directory: string, point: string): Promise<() => void> {
+export async function markAsRead(directory: string, point: string, warn: Warn): Promise<() => void> {
   const path = join(directory, `reading-${point}-${randomBytes(4).toString('hex')}`)
   try {
     await writeFile(path, '', { mode: 0o600 })
   } catch (error) {
-    printError(
+    warn(
       `warning: ${directory} cannot be written (${(error as NodeJS.ErrnoException).code}), so a backup with --keep could drop the point while it is read. If a job adds to this series, pause it`,
     )
     return () => {}

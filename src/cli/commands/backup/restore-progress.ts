@@ -4,10 +4,10 @@ import { createHash } from 'node:crypto'
 import { access, constants, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { jsonOrUndefined } from '../../json-object.js'
+import { jsonOrUndefined } from '../../../io/plain-json.js'
 import { replaceFile } from './manifest.js'
-import type { Counts } from './restore-report.js'
 import type { StoredBackup } from './stored-backup.js'
+import type { Counts } from './tally.js'
 
 interface SavedProgress {
   readonly savedMs: number

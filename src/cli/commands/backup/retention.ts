@@ -11,8 +11,8 @@ import { join } from 'node:path'
 import { Fault } from '../../../config/errors.js'
 import { lossKey } from '../../../diagnostics/losses.js'
 import { syncDirectory } from '../../../io/files.js'
-import { printError } from '../../terminal.js'
 import type { Manifest } from './manifest.js'
+import type { Warn } from './output.js'
 import { PARTIAL, RANGES, rangeName } from './range-file.js'
 import { pointsBeingRead } from './readers.js'
 import { loadPoint, POINTS, type Point, pointNamed, pointsIn, ROWS, savePoint, writersOf } from './series.js'
@@ -44,7 +44,7 @@ export function earlierKeepSeconds(points: readonly Point[], last: Manifest | un
 }
 
 /** Drops the points that had ended before the cutoff by both clocks, and deletes unneeded files. Returns how many. */
-export async function dropPoints(directory: string, before = KEEP_ALL): Promise<number> {
+export async function dropPoints(directory: string, warn: Warn, before = KEEP_ALL): Promise<number> {
   const read = await pointsBeingRead(directory)
   let dropped = 0
   for (const point of before === KEEP_ALL ? [] : await expiredPoints(directory, before)) {
@@ -60,7 +60,7 @@ export async function dropPoints(directory: string, before = KEEP_ALL): Promise<
     if (name.endsWith(PARTIAL)) await rm(join(directory, POINTS, name))
   // After a power cut, no manifest may come back without its layers.
   await syncDirectory(join(directory, POINTS))
-  await deleteUnusedLayers(directory)
+  await deleteUnusedLayers(directory, warn)
   return dropped
 }
 
@@ -103,13 +103,13 @@ async function isWhole(backup: StoredBackup, listings: Map<string, ReadonlySet<s
   return absent.length === 0 && losses === undefined && (await backup.missingFiles(listings)).length === 0
 }
 
-async function deleteUnusedLayers(directory: string): Promise<void> {
+async function deleteUnusedLayers(directory: string, warn: Warn): Promise<void> {
   /** For each point that wrote layers: which of its ranges are still needed. */
   const needed = new Map<string, Set<string>>()
   for (const point of await pointsIn(directory)) {
     const manifest = await manifestOf(directory, point)
     if (manifest === undefined)
-      return printError(
+      return warn(
         `${join(directory, POINTS, point.name)}.json cannot be read: no rows are deleted while it is there`,
       )
     for (let range = 0; range < RANGES; range++)

@@ -8,6 +8,7 @@ import { splitRowKey } from '../../../kernel/index.js'
 import { atomicBucket } from '../../../protocol/atomic/key-space.js'
 import { type CopiedRow, decodeRows } from '../../../wire/backup-rows.js'
 import * as manifests from './manifest.js'
+import type { Warn } from './output.js'
 import { RANGES, RangeFileReader, rangeName, readRangeFile, type Verdict } from './range-file.js'
 import { markAsRead } from './readers.js'
 import { isSeries, layersOf, loadPoint, pointAt } from './series.js'
@@ -48,10 +49,15 @@ export class StoredBackup {
   }
 
   /** Of a series it takes the last point that had ended by `at`, or else the newest, and holds it until `close`. Throws Fault. */
-  static async open(directory: string, at?: string, takesUnfinished = false): Promise<StoredBackup> {
+  static async open(
+    directory: string,
+    warn: Warn,
+    at?: string,
+    takesUnfinished = false,
+  ): Promise<StoredBackup> {
     if (await isSeries(directory)) {
       const point = await pointAt(directory, at)
-      const close = await markAsRead(directory, point.name)
+      const close = await markAsRead(directory, point.name, warn)
       try {
         return new StoredBackup(directory, await loadPoint(directory, point), close)
       } catch (error) {

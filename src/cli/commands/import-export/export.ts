@@ -68,7 +68,7 @@ async function sourceOf(bucket: string, settings: Invocation['settings']) {
   if (settings.from !== undefined) {
     const { lossWarnings, StoredBackup } = await import('../backup/stored-backup.js')
     const { entriesOfBackup } = await import('./from-backup.js')
-    const backup = await StoredBackup.open(settings.from, settings.at)
+    const backup = await StoredBackup.open(settings.from, printError, settings.at)
     // Ctrl-C and a closed pipe end the process at once.
     process.once('exit', backup.close)
     for (const warning of lossWarnings(backup)) printError(`warning: ${warning}`)
