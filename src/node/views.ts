@@ -1,7 +1,7 @@
 /** Builds the reports of a running node: cluster, ring, key placement, health and condition. */
 
 import { limits } from '../common/limits.js'
-import { lastBackupOf } from '../protocol/backup/last-backup.js'
+import { lastBackupOf } from '../protocol/backups/last-backup.js'
 import type { ReplicaAnswer } from '../protocol/coordinator/explain.js'
 import { quorum } from '../protocol/coordinator/quorum.js'
 import type { Membership } from '../protocol/membership/membership.js'

@@ -1,6 +1,6 @@
 /** Backup and restore, and the proxy that passes an operator's request on to another member. */
 
-import { Backups } from '../backup/backups.js'
+import { Backups } from '../backups/backups.js'
 import { MemberProxy } from '../peers/member-proxy.js'
 import type { Base } from './base.js'
 import type { Atomic } from './clients.js'

@@ -1,6 +1,6 @@
 /** Files: RocksDB's own, backups, and what people write. */
 
-import * as range from '../../../src/cli/commands/backup/range-file.js'
+import * as range from '../../../src/backup/files/range-file.js'
 import { entryIn, InvalidEntry, lineOf } from '../../../src/cli/commands/import-export/entry.js'
 import { JsonSyntaxError, parseJsonObject } from '../../../src/cli/json-object.js'
 import { configurationFile } from '../../../src/cli/resolve.js'

@@ -71,7 +71,7 @@ export const HISTORY_CANARIES: readonly Canary[] = [
     focus: BACKED,
     patches: [
       {
-        file: 'src/node/backup/restorer.js',
+        file: 'src/node/backups/restorer.js',
         find: 'const isFree = request.allowReaped',
         replace: 'const isFree = true || request.allowReaped',
       },
@@ -85,7 +85,7 @@ export const HISTORY_CANARIES: readonly Canary[] = [
     focus: BACKED,
     patches: [
       {
-        file: 'src/node/backup/restorer.js',
+        file: 'src/node/backups/restorer.js',
         find: "done('held')",
         replace: "done('known')",
       },

@@ -1,16 +1,16 @@
 /** `rotunda backup DIR`: chooses the kind of backup by the flags, and prints the result. */
 
+import * as manifests from '../../../backup/files/manifest.js'
+import { type AddedPoint, addPoint } from '../../../backup/take/add-point.js'
+import { copyCluster } from '../../../backup/take/copy-cluster.js'
 import { UsageError } from '../../../config/errors.js'
 import { durationWords } from '../../../config/quantities.js'
 import type { Invocation, Settings } from '../../../config/settings.js'
 import { count } from '../../../diagnostics/amounts.js'
 import { lossText } from '../../../diagnostics/losses.js'
+import { HttpMembers } from '../../remote/http-members.js'
 import { printError, printJson, printLine } from '../../terminal.js'
-import { type AddedPoint, addPoint } from './add-point.js'
 import { overdueSecondsOf, recordBackup, recordFailure } from './cluster-record.js'
-import { copyCluster } from './copy-cluster.js'
-import { HttpMembers } from './http-members.js'
-import * as manifests from './manifest.js'
 import { keysOf, size, TERMINAL } from './progress-bar.js'
 
 export async function backup({ settings, operands }: Invocation): Promise<number> {
@@ -65,7 +65,7 @@ async function report(directory: string, taken: AddedPoint, settings: Settings):
 
 async function ofDataDirectory(data: string, directory: string, settings: Settings): Promise<number> {
   if (settings.series) throw new UsageError('--series is for a running cluster, and is not given with --data')
-  const { backupDirectory } = await import('./from-directory.js')
+  const { backupDirectory } = await import('../../../backup/take/from-directory.js')
   const manifest = await backupDirectory(data, directory, settings, TERMINAL)
   if (settings.json) await printJson(manifest)
   else await printLine(summary(directory, manifest))

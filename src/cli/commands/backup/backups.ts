@@ -1,13 +1,13 @@
 /** `rotunda backups DIR`: lists the points of a series, or a single backup, and checks their files. */
 
+import * as manifests from '../../../backup/files/manifest.js'
+import { RANGES } from '../../../backup/files/range-file.js'
+import { isSeries, loadPoint, type Point, pointsIn } from '../../../backup/files/series.js'
+import { type DamagedFile, damageText, StoredBackup } from '../../../backup/files/stored-backup.js'
 import { Fault } from '../../../config/errors.js'
 import type { Invocation } from '../../../config/settings.js'
 import { printError, printJson, printLine, table } from '../../terminal.js'
-import * as manifests from './manifest.js'
 import { count, ProgressBar, size } from './progress-bar.js'
-import { RANGES } from './range-file.js'
-import { isSeries, loadPoint, type Point, pointsIn } from './series.js'
-import { type DamagedFile, damageText, StoredBackup } from './stored-backup.js'
 
 /** An entry of --json. `missing` and `damaged` have names of files. `damaged` is absent without --verify. */
 type Listed = ReturnType<typeof manifests.summaryOf> & {

@@ -1,10 +1,10 @@
-/** Tells the cluster about its backups (protocol/backup/last-backup.ts), for the doctor, the metrics and the next backup. */
+/** Tells the cluster about its backups (protocol/backups/last-backup.ts), for the doctor, the metrics and the next backup. */
 
+import type { Manifest } from '../../../backup/files/manifest.js'
+import type { Members } from '../../../backup/members.js'
 import { Fault } from '../../../config/errors.js'
 import type { Settings } from '../../../config/settings.js'
 import { printError } from '../../terminal.js'
-import type { Manifest } from './manifest.js'
-import type { Members } from './members.js'
 
 /** The value of --overdue-after as the cluster stores it; 0: never. */
 export function overdueSecondsOf({ overdueAfter }: Settings): number | undefined {

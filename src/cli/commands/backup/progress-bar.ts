@@ -1,7 +1,7 @@
 /** The progress bar of backup and restore, shown if standard error is a terminal. */
 import { SingleBar } from 'cli-progress'
+import type { Output, Progress } from '../../../backup/output.js'
 import { printError } from '../../terminal.js'
-import type { Output, Progress } from './output.js'
 
 export class ProgressBar implements Progress {
   readonly #bar: SingleBar

@@ -1,12 +1,12 @@
 /** Prints the outcome of a restore: what clients will see, what was left out, and what to run next. */
 
+import { damageText, lossWarnings } from '../../../backup/files/stored-backup.js'
+import type { RestoreOutcome } from '../../../backup/restore/restore.js'
+import { COUNTS, type Counts } from '../../../backup/restore/tally.js'
 import type { Invocation, Settings } from '../../../config/settings.js'
 import type { RestoreEffect } from '../../../server/restore-effects.js'
 import { oneLine, printError, printJson, printLine } from '../../terminal.js'
 import { count, keysOf } from './progress-bar.js'
-import type { RestoreOutcome } from './restorer.js'
-import { damageText, lossWarnings } from './stored-backup.js'
-import { COUNTS, type Counts } from './tally.js'
 
 type Totals = Required<Counts> & { readonly differ: number }
 

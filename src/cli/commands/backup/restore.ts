@@ -1,19 +1,19 @@
 /** `rotunda restore DIR`: checks the flags against the backup and the cluster, restores, and prints the outcome. */
 
+import { RANGES } from '../../../backup/files/range-file.js'
+import { rowsOfBucket, StoredBackup } from '../../../backup/files/stored-backup.js'
+import type { Members } from '../../../backup/members.js'
+import { isRewrite, Restore } from '../../../backup/restore/restore.js'
 import { limits } from '../../../common/limits.js'
 import { Fault, UsageError } from '../../../config/errors.js'
 import type { Invocation, Settings } from '../../../config/settings.js'
 import { shownIn } from '../../../server/restore-effects.js'
 import type { CopiedRow } from '../../../wire/backup-rows.js'
+import { HttpMembers } from '../../remote/http-members.js'
 import { printError } from '../../terminal.js'
 import { recordRecovery } from './cluster-record.js'
-import { HttpMembers } from './http-members.js'
-import type { Members } from './members.js'
 import { TERMINAL } from './progress-bar.js'
-import { RANGES } from './range-file.js'
 import { report } from './restore-report.js'
-import { isRewrite, Restore } from './restorer.js'
-import { rowsOfBucket, StoredBackup } from './stored-backup.js'
 
 /** A time may come from another machine's clock. A wrong zone is off by much more. */
 const CLOCK_SLACK_MS = 5 * 60_000

@@ -1,10 +1,10 @@
 /** `rotunda bench`: loads a running cluster, and shows how fast it answers. */
 import { randomBytes } from 'node:crypto'
 import type { Client } from '../../../client/client.js'
+import { forEachConcurrently } from '../../../common/concurrency.js'
 import { isLoopback } from '../../../config/parsers.js'
 import type { Invocation } from '../../../config/settings.js'
 import { count } from '../../../diagnostics/amounts.js'
-import { forEachConcurrently } from '../../concurrency.js'
 import { connectClient, faultOf, listKeys } from '../../remote/client.js'
 import { onStopSignals } from '../../stop-signal.js'
 import { LiveLine, printError, printJson, printLine, table } from '../../terminal.js'

@@ -66,7 +66,7 @@ interface PendingEntry {
 
 async function sourceOf(bucket: string, settings: Invocation['settings']) {
   if (settings.from !== undefined) {
-    const { lossWarnings, StoredBackup } = await import('../backup/stored-backup.js')
+    const { lossWarnings, StoredBackup } = await import('../../../backup/files/stored-backup.js')
     const { entriesOfBackup } = await import('./from-backup.js')
     const backup = await StoredBackup.open(settings.from, printError, settings.at)
     // Ctrl-C and a closed pipe end the process at once.

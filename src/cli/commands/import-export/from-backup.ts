@@ -1,13 +1,13 @@
 /** `rotunda export BUCKET --from DIR`: the keys of a bucket as a backup has them, without a cluster. */
 
+import { RANGES } from '../../../backup/files/range-file.js'
+import { rowsOfBucket, type StoredBackup } from '../../../backup/files/stored-backup.js'
+import { RowSorter } from '../../../backup/sorted-rows.js'
 import type { Settings } from '../../../config/settings.js'
 import { splitRowKey } from '../../../kernel/index.js'
 import { attributeFields } from '../../../server/attribute-fields.js'
 import { shownIn } from '../../../server/restore-effects.js'
 import { expiresAt } from '../../../server/values.js'
-import { RANGES } from '../backup/range-file.js'
-import { RowSorter } from '../backup/sorted-rows.js'
-import { rowsOfBucket, type StoredBackup } from '../backup/stored-backup.js'
 import type { Entry } from './entry.js'
 
 /** In key order, and without values that have expired by now. Throws Fault before the first if a file is damaged. */

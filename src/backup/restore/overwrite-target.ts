@@ -1,0 +1,218 @@
+/** Sends the rows of one bucket to be written anew (src/server/overwrite.ts), and deletes the keys that the backup lacks. */
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import { backoffMs } from '../../common/backoff.js'
+import { forEachConcurrently } from '../../common/concurrency.js'
+import { ERRORS, type ErrorCode } from '../../common/errors.js'
+import { Fault } from '../../config/errors.js'
+import type { Settings } from '../../config/settings.js'
+import { count } from '../../diagnostics/amounts.js'
+import { makeRowKey, splitRowKey } from '../../kernel/index.js'
+import { atomicBucket } from '../../protocol/atomic/key-space.js'
+import { type RestoreEffect, shownIn } from '../../server/restore-effects.js'
+import { type CopiedRow, encodeRows } from '../../wire/backup-rows.js'
+import { RANGES } from '../files/range-file.js'
+import { rowsOfBucket, type StoredBackup } from '../files/stored-backup.js'
+import type { Members } from '../members.js'
+import type { Warn } from '../output.js'
+import { ascending, type Page, RowCursor, RowSorter } from '../sorted-rows.js'
+import { BATCH_MS, describingQuery, type RestoreTarget, TRIES } from './merge-target.js'
+import { shownRow, type Tally } from './tally.js'
+
+const NOTHING = new Uint8Array(0)
+const RETRY_MS = 250
+const LISTED_KEYS = 1_000
+const PRUNES_AT_ONCE = 4
+/** If more keys than this keep failing with errors that may pass, the cluster is at fault, and the run ends. */
+const MAX_UNSERVED_KEYS = 16
+
+interface Answer {
+  readonly effects: readonly (RestoreEffect | 'failed')[]
+  /** Absent if 0, and from nodes before 0.4.0. */
+  readonly undated?: number
+  readonly spared?: number
+  /** `CODE: message`, of the first row that has failed. The later ones may not have been tried. */
+  readonly reason?: string
+}
+
+/** Limits a request to the keys that were last written between two times. */
+interface Window {
+  readonly afterMs?: number | undefined
+  readonly beforeMs?: number | undefined
+}
+
+interface KeyPage {
+  readonly keys: readonly (string | { readonly key64: string })[]
+  readonly cursor: string | null
+}
+
+export class OverwriteTarget implements RestoreTarget {
+  readonly canTell = true
+  readonly #members: Members
+  readonly #backup: StoredBackup
+  readonly #settings: Settings
+  readonly #warn: Warn
+  /** When the backup began. Its host's clock may have been ahead, but it cannot be later than now. */
+  readonly #begunMs: number
+  #unservedKeys = 0
+
+  constructor(members: Members, backup: StoredBackup, settings: Settings, warn: Warn) {
+    this.#members = members
+    this.#backup = backup
+    this.#settings = settings
+    this.#warn = warn
+    this.#begunMs = Math.min(Date.parse(backup.manifest.begun), members.nowMs)
+  }
+
+  /** True if the backup could not ask a member, or came after a loss. It may lack older keys, which are not pruned. */
+  get sparesOlderKeys(): boolean {
+    const { absent, losses } = this.#backup.manifest
+    return (absent.length > 0 || losses !== undefined) && this.#settings.into === undefined
+  }
+
+  async restore(rows: Page, tally: Tally): Promise<void> {
+    await this.#send(
+      rows.filter((row) => this.#hadValue(row)),
+      tally,
+    )
+  }
+
+  /** A sentence if versions may exist that no read of the owners sees. Ask before writing, which makes hints itself. */
+  async hiddenWrites(): Promise<string | undefined> {
+    const { all } = this.#members
+    const views = await Promise.all(all.map((member) => this.#members.view(member)))
+    const hints = views.reduce((sum, view) => sum + (view?.pendingHints ?? 0), 0)
+    const away = all.filter((_, index) => views[index] === undefined).map(({ name }) => name)
+    const reasons = [
+      ...(away.length > 0 ? [`${away.join(', ')} cannot be asked`] : []),
+      ...(hints > 0 ? [`members hold ${count(hints, 'hint')}`] : []),
+    ]
+    if (reasons.length === 0) return undefined
+    return `${reasons.join(', and ')}: a bad write that is only there will return as a sibling. Run this again when "rotunda status" shows all members up and no hints`
+  }
+
+  /**
+   * Lists the bucket, and compares that with the backup's keys in the same order. It spares keys that were written
+   * since `beforeMs`. Throws DamageFault before it deletes.
+   */
+  async prune(isAtomic: boolean, beforeMs: number, tally: Tally): Promise<void> {
+    const { bucket, prefix } = this.#settings
+    const isMeant = rowsOfBucket(bucket!, prefix, isAtomic)
+    const sorter = new RowSorter()
+    try {
+      for (let range = 0; range < RANGES; range++)
+        for await (const page of this.#backup.rows(range)) {
+          const rows = page.filter((row) => isMeant(row) && this.#hadValue(row))
+          await sorter.add(rows.map(({ rowKey }) => ({ rowKey: splitRowKey(rowKey).key, object: NOTHING })))
+        }
+      const afterMs = this.sparesOlderKeys ? this.#begunMs : undefined
+      const lacking = this.#lacking(isAtomic, new RowCursor(sorter.sorted()))
+      await forEachConcurrently(lacking, PRUNES_AT_ONCE, async (rows) => {
+        if (this.#members.supportsRecovery) await this.#send(rows, tally, { afterMs, beforeMs })
+        else await this.#send(await this.#writtenBefore(rows, beforeMs, tally), tally, { afterMs })
+      })
+    } finally {
+      await sorter.close()
+    }
+  }
+
+  /** A key that was deleted or had expired counts as lacking, whether or not its row had been collected yet. */
+  #hadValue({ object }: CopiedRow): boolean {
+    return shownIn(object, this.#begunMs, false).length > 0
+  }
+
+  async *#lacking(isAtomic: boolean, saved: RowCursor): AsyncGenerator<Page> {
+    const { bucket, into = bucket!, prefix } = this.#settings
+    const stored = isAtomic ? atomicBucket(Buffer.from(into)) : Buffer.from(into)
+    const path = `/v1/${isAtomic ? 'atomic' : 'kv'}64/${Buffer.from(into).toString('base64url')}`
+    for (let cursor: string | null | undefined; cursor !== null; ) {
+      const query = {
+        prefix: prefix && Buffer.from(prefix).toString('base64url'),
+        limit: String(LISTED_KEYS),
+        cursor,
+      }
+      const answer = await this.#members.askAny({ method: 'GET', path, query })
+      const page: KeyPage = this.#members.json<KeyPage>(answer, ['keys', 'cursor'])
+      const rows: CopiedRow[] = []
+      for (const listed of page.keys) {
+        const key = typeof listed === 'string' ? Buffer.from(listed) : Buffer.from(listed.key64, 'base64url')
+        while ((saved.row ?? (await saved.fill())) && key.compare(saved.row!.rowKey) > 0) saved.advance()
+        if (saved.row === undefined || !key.equals(saved.row.rowKey))
+          rows.push({ rowKey: makeRowKey(stored, key), object: NOTHING })
+      }
+      yield rows.sort(ascending)
+      cursor = page.cursor
+    }
+  }
+
+  /** For nodes before 0.4.0, which lack `writtenBefore`: a dry run tells which of the keys are older. */
+  async #writtenBefore(rows: Page, beforeMs: number, tally: Tally): Promise<Page> {
+    if (rows.length === 0) return rows
+    const { effects, reason } = await this.#ask(rows, { dryRun: 'true', writtenAfter: String(beforeMs - 1) })
+    if (effects.includes('failed'))
+      this.#warn(`some keys could not be read for --prune: ${reason ?? 'TIMEOUT'}`)
+    const spared = rows.filter((_, index) => effects[index] === 'removed')
+    for (const row of spared) tally.note('newer', row)
+    tally.add('spared', spared.length)
+    tally.add('failed', effects.filter((effect) => effect === 'failed').length)
+    return rows.filter((_, index) => effects[index] === 'newer')
+  }
+
+  async #ask(rows: Page, query: Readonly<Record<string, string | undefined>>): Promise<Answer> {
+    const answer = await this.#members.askAny({
+      method: 'POST',
+      path: '/v1/cluster/overwrite',
+      query: {
+        ...describingQuery(this.#backup.manifest, this.#settings),
+        ...query,
+        timeout: String(BATCH_MS),
+      },
+      headers: { 'Content-Type': 'application/octet-stream' },
+      body: encodeRows(rows),
+      timeoutMs: BATCH_MS,
+    })
+    return this.#members.json<Answer>(answer, ['effects'])
+  }
+
+  /** --written-after narrows the window further. */
+  async #send(rows: Page, tally: Tally, { afterMs, beforeMs }: Window = {}): Promise<void> {
+    const { overwrite, writtenAfter, noRevive, dryRun } = this.#settings
+    const timesMs = [afterMs ?? [], writtenAfter === undefined ? [] : Date.parse(writtenAfter)].flat()
+    const query = {
+      values: overwrite ? undefined : 'keep',
+      writtenAfter: timesMs.length === 0 ? undefined : String(Math.max(0, ...timesMs)),
+      writtenBefore: beforeMs?.toString(),
+      undated: noRevive ? 'keep' : undefined,
+    }
+    for (let [left, failures] = [rows, 0]; left.length > 0; ) {
+      const { effects, reason, undated = 0, spared = 0 } = await this.#ask(left, query)
+      tally.addAll({ undated, spared })
+      for (const [index, effect] of effects.entries()) {
+        if (effect === 'failed') continue
+        tally.note(effect, left[index]!)
+        if (!dryRun && ['returned', 'changed', 'removed'].includes(effect)) tally.add('written', 1)
+      }
+      const failed = left.filter((_, index) => effects[index] === 'failed')
+      const isRefused = reason !== undefined && !mayPass(reason)
+      failures = isRefused || failed.length < left.length ? 0 : failures + 1
+      if (reason !== undefined && (isRefused || failures >= TRIES))
+        this.#giveUp(failed.shift()!, reason, tally)
+      else if (reason !== undefined) await sleep(backoffMs(failures, RETRY_MS))
+      left = failed
+    }
+  }
+
+  #giveUp(row: CopiedRow, reason: string, tally: Tally): void {
+    const why = reason.replace(/\.$/, '')
+    this.#warn(`${shownRow(row)} cannot be written: ${why}`)
+    tally.add('failed', 1)
+    if (mayPass(reason) && ++this.#unservedKeys > MAX_UNSERVED_KEYS)
+      throw new Fault(
+        `keys cannot be written (${why}): check the cluster with "rotunda status", and run the same command again to continue`,
+      )
+  }
+}
+
+function mayPass(reason: string): boolean {
+  return ERRORS[reason.split(':')[0] as ErrorCode]?.retry !== false
+}

@@ -1,0 +1,226 @@
+/**
+ * Reads a backup range by range, and hands the chosen rows to one of two targets. A merge
+ * (merge-target.ts) loses nothing newer. With --overwrite or --into the rows become new writes (overwrite-target.ts).
+ */
+
+import { forEachConcurrently } from '../../common/concurrency.js'
+import type { Settings } from '../../config/settings.js'
+import { isAtomicRowKey } from '../../protocol/atomic/key-space.js'
+import type { SavedBucket } from '../../protocol/backups/bucket-list.js'
+import type { CopiedRow } from '../../wire/backup-rows.js'
+import { propertiesIn, type RestoredProperties, restoreProperties } from '../bucket-properties.js'
+import { RANGES } from '../files/range-file.js'
+import { MAX_PAUSE_MS } from '../files/readers.js'
+import { type DamagedFile, rowsOfBucket, type StoredBackup } from '../files/stored-backup.js'
+import type { Members } from '../members.js'
+import type { Output, Progress } from '../output.js'
+import { inFullPages, type Page, type Pages } from '../sorted-rows.js'
+import { BATCH_MS, MergeTarget, type RestoreTarget } from './merge-target.js'
+import { OverwriteTarget } from './overwrite-target.js'
+import { RestoreProgress } from './restore-progress.js'
+import { Examples, Tally } from './tally.js'
+
+/** Ranges in flight, so that reading files overlaps with requests. */
+const CONCURRENCY = 6
+/** Without a terminal, progress is a line at this interval. */
+const LOG_EVERY_MS = 30_000
+
+export interface RestoreOutcome {
+  readonly backup: StoredBackup
+  readonly tally: Tally
+  /** Ranges that an earlier run had done. */
+  readonly skipped: number
+  /** A member could tell what may have been deleted since. */
+  readonly canTell: boolean
+  readonly damaged: readonly DamagedFile[]
+  readonly properties: RestoredProperties
+  readonly warnings: readonly string[]
+}
+
+/** True if the rows become new writes instead of being merged. */
+export function isRewrite({ overwrite, into }: Settings): boolean {
+  return overwrite || into !== undefined
+}
+
+export class Restore {
+  readonly #backup: StoredBackup
+  readonly #members: Members
+  readonly #settings: Settings
+  readonly #output: Output
+  readonly #tally = new Tally(new Examples())
+  readonly #damaged: DamagedFile[] = []
+  readonly #isChosen: (row: CopiedRow) => boolean
+  #floor: Promise<void> | undefined
+  /** A salvage has read layers below a damaged one. */
+  #hasOlderRows = false
+
+  constructor(backup: StoredBackup, members: Members, settings: Settings, output: Output) {
+    this.#backup = backup
+    this.#members = members
+    this.#settings = settings
+    this.#output = output
+    const { bucket, prefix } = settings
+    const tests =
+      bucket === undefined ? [() => true] : [false, true].map((is) => rowsOfBucket(bucket, prefix, is))
+    this.#isChosen = (row) => tests.some((test) => test(row))
+  }
+
+  /** `begunMs`: when the command began, by the cluster's time. */
+  async run(begunMs: number): Promise<RestoreOutcome> {
+    const [backup, members, settings, tally] = [this.#backup, this.#members, this.#settings, this.#tally]
+    const { bucket, overwrite, prune, restoreAtomic, dryRun, writtenAfter } = settings
+    // Properties come first: they decide how the restored keys read.
+    const saved = this.#savedBuckets()
+    const present = await propertiesIn(members)
+    const properties = await restoreProperties(members, saved, present, dryRun)
+    const buckets = [...(present ?? []), ...saved.filter((one) => properties.set.includes(one.bucket))]
+    const rewrite = isRewrite(settings)
+      ? new OverwriteTarget(members, backup, settings, this.#output.warn)
+      : undefined
+    const target =
+      rewrite ?? (await MergeTarget.find({ members, manifest: backup.manifest, settings, buckets }))
+    const hidden = overwrite ? await rewrite?.hiddenWrites() : undefined
+    const warnings = hidden === undefined ? [] : [hidden]
+    const { ended } = backup.manifest
+    if (writtenAfter !== undefined && ended !== null && ended > writtenAfter)
+      warnings.push(
+        `the backup ended at ${ended}, after --written-after: bad writes that it holds are not taken back`,
+      )
+    if (writtenAfter !== undefined && !members.supportsRecovery)
+      warnings.push(
+        'a member runs a release before 0.4.0, so keys whose time of deletion is unknown come back without being counted apart',
+      )
+    if (bucket === undefined) await this.#raiseFloor()
+    const progress = await this.#progress(begunMs)
+    const done = progress.earlier
+    const then = overwrite ? ', and are checked again at the end' : ''
+    if (done.size > 0)
+      this.#output.warn(`continuing where it stopped: ${done.size} of ${RANGES} ranges are done${then}`)
+    // The bad writes may have gone on after the interrupted run, so an overwrite skips nothing.
+    const skipped = overwrite ? 0 : done.size
+    const ranges = [...Array(RANGES).keys()].sort(
+      (one, other) => Number(done.has(one)) - Number(done.has(other)),
+    )
+    const bar = this.#output.progress(dryRun ? 'Dry run' : 'Restore', RANGES + Number(prune), LOG_EVERY_MS)
+    try {
+      await forEachConcurrently(ranges, CONCURRENCY, async (range) => {
+        const earlier = overwrite ? undefined : done.get(range)
+        // `keys` and `written` tell the work of this run.
+        if (earlier === undefined) await this.#range(range, target, progress, bar)
+        else tally.addAll({ ...earlier, keys: 0, written: 0, known: 0 })
+        bar.step()
+      })
+      if (prune && this.#damaged.length > 0)
+        warnings.push('nothing was pruned, because the backup is damaged')
+      else if (prune) {
+        for (const isAtomic of restoreAtomic ? [false, true] : [false])
+          await rewrite?.prune(isAtomic, progress.begunMs, tally)
+        const { absent } = backup.manifest
+        const lacks = absent.length > 0 ? `only ${absent.join(', ')} held` : 'was lost'
+        if (rewrite?.sparesOlderKeys)
+          warnings.push(
+            `the backup lacks what ${lacks}, so keys that are older than the backup were not pruned`,
+          )
+      }
+      if (this.#hasOlderRows)
+        warnings.push('keys whose later changes are in a damaged file may be as in an earlier point')
+    } finally {
+      bar.stop()
+      await progress.flush()
+    }
+    await progress.remove()
+    return { backup, tally, skipped, canTell: target.canTell, damaged: this.#damaged, properties, warnings }
+  }
+
+  #savedBuckets(): readonly SavedBucket[] {
+    const { bucket, into = bucket } = this.#settings
+    const { buckets = [] } = this.#backup.manifest
+    return into === undefined
+      ? buckets
+      : buckets.flatMap((one) => (one.bucket === bucket ? { ...one, bucket: into } : []))
+  }
+
+  async #progress(begunMs: number): Promise<RestoreProgress> {
+    const { dryRun, allowReaped, bucket, prefix, into, overwrite, writtenAfter, restoreAtomic } =
+      this.#settings
+    if (dryRun) return new RestoreProgress(begunMs)
+    const what = {
+      cluster: this.#members.clusterId,
+      allowReaped,
+      bucket,
+      prefix,
+      into,
+      overwrite,
+      writtenAfter,
+      restoreAtomic,
+    }
+    return RestoreProgress.load(this.#backup, what, MAX_PAUSE_MS, begunMs)
+  }
+
+  async #range(
+    range: number,
+    target: RestoreTarget,
+    progress: RestoreProgress,
+    bar: Progress,
+  ): Promise<void> {
+    const { salvage, overwrite } = this.#settings
+    // Verify all its files before restoring any of them.
+    let lastDamaged = -1
+    for (const [index, layer] of this.#backup.layers(range).entries()) {
+      const damaged = await this.#backup.check(layer)
+      if (damaged === undefined) continue
+      this.#damaged.push(damaged)
+      lastDamaged = index
+    }
+    const isDamaged = lastDamaged >= 0
+    if (isDamaged && !salvage) return
+    // Rows below a damaged layer may be out of date. A merge can use them, but they must not replace newer values.
+    const firstLayer = overwrite ? Math.max(0, lastDamaged) : 0
+    this.#hasOlderRows ||= firstLayer < lastDamaged
+    const pages = this.#backup.rows(range, salvage, firstLayer)
+    const tally = new Tally(this.#tally.examples)
+    for await (const rows of inFullPages(this.#chosen(pages, tally, bar))) {
+      if (rows.some(({ rowKey }) => isAtomicRowKey(rowKey))) await this.#raiseFloor()
+      await target.restore(rows, tally)
+    }
+    this.#tally.addAll(tally.counts)
+    // A later run must come back for what was left out, and report it again.
+    const { unsupported = 0, failed = 0 } = tally.counts
+    if (!isDamaged && unsupported + failed === 0) progress.done(range, tally.counts)
+  }
+
+  async *#chosen(pages: Pages, tally: Tally, bar: Progress): AsyncGenerator<Page> {
+    const settings = this.#settings
+    const isUnasked = isRewrite(settings) && !settings.restoreAtomic
+    // An older build would take atomic keys for plain ones.
+    const takesAtomic = !isUnasked && this.#members.supportsAtomicKeys
+    for await (const page of pages) {
+      const chosen = page.filter(this.#isChosen)
+      const rows = takesAtomic ? chosen : chosen.filter(({ rowKey }) => !isAtomicRowKey(rowKey))
+      tally.add('keys', chosen.length)
+      tally.add(isUnasked ? 'atomic' : 'unsupported', chosen.length - rows.length)
+      bar.read(
+        chosen.length,
+        chosen.reduce((sum, { object }) => sum + object.length, 0),
+      )
+      yield rows
+    }
+  }
+
+  /** Keeps the versions of atomic keys growing, also of those that the backup's cluster had forgotten. */
+  async #raiseFloor(): Promise<void> {
+    const { atomicFloor } = this.#backup.manifest
+    if (atomicFloor === undefined || this.#settings.dryRun || !this.#members.supportsAtomicKeys) return
+    this.#floor ??= this.#members
+      .askAny({
+        method: 'POST',
+        path: '/v1/cluster/restore',
+        query: { floor: String(atomicFloor), timeout: String(BATCH_MS) },
+        headers: { 'Content-Type': 'application/octet-stream' },
+        body: new Uint8Array(0),
+        timeoutMs: BATCH_MS,
+      })
+      .then(() => {})
+    await this.#floor
+  }
+}
