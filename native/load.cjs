@@ -81,19 +81,33 @@ function findBinary(folder) {
   }
 }
 
-/** The advice in an error message: a checkout can build, an installed package cannot. */
-function remedy() {
+/** The advice in an error message: a checkout can build, an installed package cannot. `cause` is the error of a load. */
+function remedy(cause) {
   if (fs.existsSync(path.join(__dirname, '..', 'Cargo.toml'))) return 'Run `npm run prepare` to build it.'
-  const shipped = shippedTargets()
-  return `This package was made for ${shipped.length > 0 ? shipped.join(', ') : 'no platform'}: use one of these, or build Rotunda from its repository.`
+  const build = 'build Rotunda from its repository'
+  if (/`GLIBC(XX)?_[\d.]+' not found/.test(cause?.message))
+    return `This package was built on a newer Linux than this one: ${build} here, or use a newer system.`
+  if (cause !== undefined) return `Install the package again, or ${build}.`
+  const shipped = shippedTargets(__dirname).map(targetName)
+  if (shipped.length === 0) return `This package has no binaries: ${build}.`
+  return `This package was made for ${shipped.join(', ')}: use one of these, or ${build}.`
 }
 
-function shippedTargets() {
-  try {
-    return fs.readdirSync(path.join(KERNEL_FOLDER, 'prebuilds')).sort()
-  } catch {
-    return []
-  }
+/** The targets for which a package's folder `native` holds both bindings. */
+function shippedTargets(native) {
+  const withRocksdb = new Set(prebuiltTargets(path.join(native, 'rocksdb')).map(targetName))
+  return prebuiltTargets(path.join(native, 'kernel')).filter((target) => withRocksdb.has(targetName(target)))
+}
+
+/** Reads the targets from names such as prebuilds/linux-x64/kernel.napi.musl.node. */
+function prebuiltTargets(folder) {
+  const prebuilds = path.join(folder, 'prebuilds')
+  const files = fs.existsSync(prebuilds) ? fs.readdirSync(prebuilds, { recursive: true }) : []
+  return files
+    .sort()
+    .map((file) => /^(\w+)-(\w+)[\\/]\w+\.napi(?:\.(glibc|musl))?\.node$/.exec(file))
+    .filter((match) => match !== null)
+    .map(([, platform, arch, libc = '']) => ({ platform, arch, libc }))
 }
 
 /** Loads the native core. Throws NativeError `KERNEL_MISSING` or `KERNEL_UNLOADABLE`. */
@@ -108,7 +122,7 @@ function loadKernel() {
   } catch (cause) {
     throw new NativeError(
       'KERNEL_UNLOADABLE',
-      `Rotunda's native core cannot be loaded (${cause.message}). ${remedy()}`,
+      `Rotunda's native core cannot be loaded (${cause.message}). ${remedy(cause)}`,
       { cause },
     )
   }
@@ -163,7 +177,7 @@ function loadRocksdb() {
   } catch (cause) {
     throw new NativeError(
       'ROCKSDB_UNLOADABLE',
-      `RocksDB's native binding cannot be loaded (${cause.message}). ${remedy()}`,
+      `RocksDB's native binding cannot be loaded (${cause.message}). ${remedy(cause)}`,
       { cause },
     )
   } finally {
@@ -172,4 +186,13 @@ function loadRocksdb() {
   }
 }
 
-module.exports = { loadKernel, loadRocksdb, NativeError, wouldAbort, thisRuntime, targetName, findBinary }
+module.exports = {
+  loadKernel,
+  loadRocksdb,
+  NativeError,
+  wouldAbort,
+  thisRuntime,
+  targetName,
+  findBinary,
+  shippedTargets,
+}

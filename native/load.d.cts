@@ -29,10 +29,13 @@ export function loadRocksdb(): unknown
 /** True where loading `file` would end the process. `stockFolder` is where the package `rocksdb` is installed. */
 export function wouldAbort(file: string, stockFolder: string, runtime: Runtime): boolean
 
+/** The targets for which a package's folder `native` holds both bindings. */
+export function shippedTargets(native: string): Omit<Runtime, 'nodeMajor'>[]
+
 export function thisRuntime(): Runtime
 
 /** `linux-x64-glibc`, `darwin-arm64`, `win32-x64`: for messages and file names. */
-export function targetName(runtime: Runtime): string
+export function targetName(runtime: Omit<Runtime, 'nodeMajor'>): string
 
 /** The binary that would be loaded from a folder laid out for node-gyp-build (build/Release, prebuilds), or undefined. */
 export function findBinary(folder: string): string | undefined

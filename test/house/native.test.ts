@@ -3,7 +3,7 @@ import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writ
 import os from 'node:os'
 import path from 'node:path'
 import test from 'ava'
-import { findBinary, type Runtime, wouldAbort } from '#native'
+import { findBinary, type Runtime, thisRuntime, wouldAbort } from '#native'
 import { ROOT } from './repository.js'
 
 /** Tests the native loaders in scratch folders: their errors for missing parts, and what they must never do. */
@@ -107,12 +107,46 @@ test('a ROCKSDB_PREBUILD with nothing in it is said, not passed over', (t) => {
   t.regex(said.out, /^NativeError ROCKSDB_MISSING .*ROCKSDB_PREBUILD=/)
 })
 
-test('a checkout without the core says how to build it, an installed package for what it was made', (t) => {
+test('a checkout without the core says how to build it', (t) => {
   const said = loadIn(emptyCheckout('Cargo.toml'), 'loadKernel')
   t.regex(said.out, /^NativeError KERNEL_MISSING .*Run `npm run prepare` to build it/)
-  const installed = emptyCheckout()
-  mkdirSync(path.join(installed, 'native', 'kernel', 'prebuilds', 'sunos-sparc'), { recursive: true })
-  t.regex(loadIn(installed, 'loadKernel').out, /^NativeError KERNEL_MISSING .*was made for sunos-sparc/)
+})
+
+/** An installed package with these files below native/. */
+function packageWith(files: Record<string, string | Buffer>): string {
+  const folder = emptyCheckout()
+  for (const [name, content] of Object.entries(files)) {
+    const file = path.join(folder, 'native', name)
+    mkdirSync(path.dirname(file), { recursive: true })
+    writeFileSync(file, content)
+  }
+  return folder
+}
+
+test('a package for other platforms names those that have both bindings, with their libc', (t) => {
+  const folder = packageWith({
+    'kernel/prebuilds/linux-s390x/kernel.napi.glibc.node': '',
+    'kernel/prebuilds/linux-s390x/kernel.napi.musl.node': '',
+    'kernel/prebuilds/sunos-sparc/kernel.napi.node': '',
+    'rocksdb/prebuilds/linux-s390x/rocksdb.napi.glibc.node': '',
+    'rocksdb/prebuilds/sunos-sparc/rocksdb.napi.node': '',
+  })
+  t.regex(
+    loadIn(folder, 'loadKernel').out,
+    /^NativeError KERNEL_MISSING .*was made for linux-s390x-glibc, sunos-sparc: use one of these/,
+  )
+})
+
+const withGlibc = thisRuntime().libc === 'glibc' ? test : test.skip
+
+withGlibc('a package that needs a newer glibc says so', (t) => {
+  const core = readFileSync(findBinary(path.join(ROOT, 'native', 'kernel'))!, 'latin1')
+  const newer = Buffer.from(core.replaceAll(/GLIBC_2\.\d\d\0/g, 'GLIBC_2.99\0'), 'latin1')
+  const folder = packageWith({ [`kernel/prebuilds/linux-${process.arch}/kernel.napi.glibc.node`]: newer })
+  t.regex(
+    loadIn(folder, 'loadKernel').out,
+    /^NativeError KERNEL_UNLOADABLE .*GLIBC_2\.99.*built on a newer Linux than this one/,
+  )
 })
 
 test('a damaged core is an error with a cause, not an exception from nowhere', (t) => {
