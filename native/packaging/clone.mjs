@@ -10,7 +10,8 @@ import { stage } from './stage.mjs'
 /** Stages the package over the clone. The manifest's `files` excludes the rest of the clone. */
 export function becomePackage() {
   const folder = mkdtempSync(path.join(ROOT, 'package-'))
-  stage(folder)
+  // Every machine builds its own binaries. A lock file would record this one's platform, and npm would refuse the others.
+  stage(folder, { anyPlatform: true })
   for (const entry of readdirSync(folder)) {
     rmSync(path.join(ROOT, entry), { recursive: true, force: true })
     renameSync(path.join(folder, entry), path.join(ROOT, entry))

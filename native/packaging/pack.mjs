@@ -18,12 +18,12 @@ import { stageClient } from './client.mjs'
 import { npmScript } from './npm.mjs'
 import { stage } from './stage.mjs'
 
-/** Packs into `out` and gives the tarball's path. */
-export async function pack(out) {
+/** Packs into `out` and returns the tarball's path. The options are those of `stage`. */
+export async function pack(out, options) {
   await prepareKernel()
   await prepareRocksdb({ toShip: true })
   await compile()
-  return tarballOf(stage, out)
+  return tarballOf((folder) => stage(folder, options), out)
 }
 
 /** The same for the client library alone. */

@@ -27,17 +27,21 @@ const LICENCES = [
   'deps/snappy/snappy-1.1.7/COPYING',
 ]
 
-export function stage(folder) {
+/**
+ * `prebuilt` is the folder whose kernel/prebuilds and rocksdb/prebuilds hold binaries of other platforms.
+ * `anyPlatform` lets npm install the package where it has no binaries.
+ */
+export function stage(folder, { prebuilt = path.join(ROOT, 'native'), anyPlatform = false } = {}) {
   stagePages(folder)
   for (const file of AS_IT_IS) copy(file, folder)
   cpSync(path.join(ROOT, 'dist', 'src'), path.join(folder, 'dist', 'src'), {
     recursive: true,
     filter: (from) => !from.endsWith('.map'),
   })
-  for (const name of ['kernel', 'rocksdb']) stageBinaries(name, folder)
+  for (const name of ['kernel', 'rocksdb']) stageBinaries(name, prebuilt, folder)
   stageBundle(folder)
   nameThirdParties(folder)
-  writeManifest(folder)
+  writeManifest(folder, anyPlatform ? {} : platformFields(loader.shippedTargets(path.join(folder, 'native'))))
 }
 
 function nameThirdParties(folder) {
@@ -56,8 +60,8 @@ function copy(file, folder) {
 }
 
 /** Copies all collected prebuilds, and the local binary if this platform has no prebuild. */
-function stageBinaries(name, folder) {
-  const gathered = path.join(ROOT, 'native', name, 'prebuilds')
+function stageBinaries(name, prebuilt, folder) {
+  const gathered = path.join(prebuilt, name, 'prebuilds')
   const to = path.join(folder, 'native', name, 'prebuilds')
   if (existsSync(gathered)) cpSync(gathered, to, { recursive: true, filter: isNoStamp })
   const file = path.join(to, prebuildPath(name, loader.thisRuntime()))
@@ -120,8 +124,19 @@ function closureOf(name, found = new Set()) {
   return found
 }
 
-function writeManifest(folder) {
-  const manifest = readJson(path.join(ROOT, 'package.json'))
+/**
+ * The fields by which npm refuses to install a package on another platform. It checks each by itself, so a missing
+ * combination, such as Windows on ARM, is left to the loader to report.
+ */
+function platformFields(targets) {
+  const all = (property) => [...new Set(targets.map((target) => target[property]))].sort()
+  // With `libc`, npm refuses every system but Linux.
+  const libc = all('libc').includes('') ? undefined : all('libc')
+  return { os: all('platform'), cpu: all('arch'), libc }
+}
+
+function writeManifest(folder, fields) {
+  const manifest = { ...readJson(path.join(ROOT, 'package.json')), ...fields }
   for (const field of NOT_PUBLISHED) delete manifest[field]
   manifest.files = readdirSync(folder).filter((entry) => entry !== 'node_modules')
   writeJson(path.join(folder, 'package.json'), manifest)

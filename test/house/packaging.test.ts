@@ -8,10 +8,12 @@ import {
   readFileSync,
   rmSync,
   symlinkSync,
+  writeFileSync,
 } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
 import test from 'ava'
+import { thisRuntime } from '#native'
 import { ROOT } from './repository.js'
 import { documents } from './rules/documents.js'
 
@@ -48,6 +50,7 @@ test('a clone that npm packs becomes the package: built, without scripts, with p
   t.deepEqual(node(folder, 'native/prepare.mjs'), { status: 0, out: '' })
   const manifest = JSON.parse(readFileSync(path.join(folder, 'package.json'), 'utf8'))
   t.false('scripts' in manifest || 'private' in manifest)
+  t.false('os' in manifest || 'cpu' in manifest || 'libc' in manifest)
   t.deepEqual(manifest.bundleDependencies, ['rocksdb'])
   const pages = ['CHANGELOG.md', 'LICENSE', 'README.md', 'SECURITY.md', 'THIRD-PARTY-NOTICES.txt']
   t.deepEqual(manifest.files, [...pages, 'dist', 'docs', 'native', 'sbom.cdx.json'])
@@ -70,6 +73,36 @@ test('a clone that npm packs becomes the package: built, without scripts, with p
   t.regex(readme, /npx rotunda dev/)
   t.regex(readme, /\[JavaScript client\]\(docs\/client\.md\)/)
   t.notRegex(readme, /npm (ci|start|test|run)|CONTRIBUTING/)
+})
+
+/** The platform fields of a package that holds these prebuilds beside this machine's binaries. */
+function platformFields(...prebuilds: string[]) {
+  const folder = mkdtempSync(path.join(scratch, 'staged-'))
+  const [staged, prebuilt] = [path.join(folder, 'package'), path.join(folder, 'prebuilt')]
+  for (const file of prebuilds.map((name) => path.join(prebuilt, name))) {
+    mkdirSync(path.dirname(file), { recursive: true })
+    writeFileSync(file, '')
+  }
+  const script = `import { stage } from './native/packaging/stage.mjs'
+    stage(process.argv[1], { prebuilt: process.argv[2] })`
+  const { status, out } = node(ROOT, '--input-type=module', '-e', script, staged, prebuilt)
+  if (status !== 0) throw new Error(out)
+  const { os, cpu, libc } = JSON.parse(readFileSync(path.join(staged, 'package.json'), 'utf8'))
+  return { os, cpu, libc }
+}
+
+test('a package tells npm the platform that it was packed on', (t) => {
+  const { platform, arch, libc } = thisRuntime()
+  t.deepEqual(platformFields(), { os: [platform], cpu: [arch], libc: libc === '' ? undefined : [libc] })
+})
+
+test('a package names every platform with both bindings, and no libc unless all are Linux', (t) => {
+  const fields = platformFields(
+    'kernel/prebuilds/aix-ppc64/kernel.napi.node',
+    'rocksdb/prebuilds/aix-ppc64/rocksdb.napi.node',
+    'kernel/prebuilds/sunos-sparc/kernel.napi.node',
+  )
+  t.deepEqual(fields, { os: ['aix', process.platform], cpu: [process.arch, 'ppc64'].sort(), libc: undefined })
 })
 
 const withTerminal = process.platform === 'linux' && existsSync('/usr/bin/script') ? test : test.skip
