@@ -75,6 +75,30 @@ jobs:
           npx rotunda dev --nodes 1 --stop-with-parent < <(sleep 20) | tee said
           grep '^Ready to serve' said
 
+  # The image of the manual, built from the sources and used.
+  image:
+    name: image on ${{ matrix.os }}
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 40
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [ubuntu-latest, ubuntu-24.04-arm]
+    steps:
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+        with:
+          persist-credentials: false
+      - run: docker build --tag rotunda --file examples/deployment/Dockerfile .
+      - name: Start three nodes, write through one and read through another
+        working-directory: examples/deployment
+        timeout-minutes: 5
+        run: |
+          head -c 32 /dev/urandom | base64 > secret && chmod 400 secret && sudo chown 1000 secret
+          docker compose up --wait
+          token="$(docker compose exec -T a rotunda token create root --scope admin --secret-file /run/secrets/rotunda)"
+          curl --fail-with-body --oauth2-bearer "$token" -X PUT --data-binary milk http://127.0.0.1:7400/v1/kv/carts/alice
+          test "$(curl --fail --retry 5 --retry-all-errors --oauth2-bearer "$token" http://127.0.0.1:7402/v1/kv/carts/alice)" = milk
+
   # Everything that CONTRIBUTING asks for, with its linters, the simulator and the tarball.
   everything:
     runs-on: ubuntu-latest

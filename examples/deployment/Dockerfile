@@ -1,7 +1,22 @@
-# An image of the package that `npm run pack` makes: docker build --tag rotunda --file examples/deployment/Dockerfile dist/package
-# It needs no root, and writes to /data and /tmp alone.
-FROM node:22-slim
-COPY rotunda-*.tgz /tmp/
+# Builds Rotunda from a checkout, for amd64 or arm64: docker build --tag rotunda --file examples/deployment/Dockerfile .
+# The image needs no root, and writes to /data and /tmp alone.
+
+# All stages are of one Debian release, because the core needs the glibc that it was built with.
+FROM rust:1-slim-bookworm AS rust
+
+# This image has the C++ compiler, make and Python that RocksDB needs on arm64.
+FROM node:22-bookworm AS build
+COPY --from=rust /usr/local/cargo /usr/local/cargo
+COPY --from=rust /usr/local/rustup /usr/local/rustup
+ENV CARGO_HOME=/usr/local/cargo RUSTUP_HOME=/usr/local/rustup PATH=/usr/local/cargo/bin:$PATH
+WORKDIR /source
+COPY package.json package-lock.json .npmrc ./
+RUN npm ci --no-audit
+COPY . .
+RUN npm run pack
+
+FROM node:22-bookworm-slim
+COPY --from=build /source/dist/package/rotunda-*.tgz /tmp/
 RUN npm install --global --no-audit --no-fund /tmp/rotunda-*.tgz \
  && rm -rf /tmp/rotunda-*.tgz /root/.npm \
  && install --directory --owner=node --group=node /data
