@@ -48,7 +48,7 @@ import { ForeignClusterCheck, Joiner, recoveryAdvice } from './joining/joiner.js
 import type { InnerPorts, NodeOptions, NodePorts, StartFailure } from './options.js'
 import { plan } from './rebalance/planning.js'
 import { encodeStandalone, RECORDS } from './records.js'
-import { NO_EXPIRY, NO_SITES } from './requests/refusals.js'
+import { NO_EXPIRY, NO_SITES } from './refusals.js'
 import type {
   AtomicDone,
   AtomicRequest,

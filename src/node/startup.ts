@@ -14,7 +14,6 @@ import { GcHistory } from '../protocol/tombstone-gc/history.js'
 import { WireError } from '../wire/bytes.js'
 import type { JoinAnswer } from '../wire/messages.js'
 import { rangeText, SPEAKS, type SupportedVersions, WIRE_OF_SESSIONS } from '../wire/versions.js'
-import { loadTrees, saysIndexHasGaps } from './anti-entropy/tree-store.js'
 import type { NodeOptions, NodePorts, StartFailure } from './options.js'
 import type { Identity } from './records.js'
 import {
@@ -26,8 +25,9 @@ import {
   encodeStarts,
   RECORDS,
 } from './records.js'
+import { UnseenRanges } from './replica/tombstones.js'
+import { loadTrees, saysIndexHasGaps } from './replica/tree-store.js'
 import type { OpenReport, RowRead, StorageGuard, WriteOperation } from './storage/index.js'
-import { UnseenRanges } from './tombstone-gc/tombstones.js'
 
 const DEFAULT_N = 3
 const DEFAULT_PARTITIONS = 256

@@ -32,17 +32,17 @@ import type { PartitionTransfer } from '../../protocol/transfer/partition-transf
 import type { EntropyMessage } from '../../wire/anti-entropy.js'
 import { ByteWriter } from '../../wire/bytes.js'
 import { type Digest64, encodeMessage, type Message } from '../../wire/messages.js'
+import type { InFlightTracker } from '../in-flight-tracker.js'
 import type { NodeOptions } from '../options.js'
 import type { Conversations } from '../peers/conversations.js'
 import type { Peers } from '../peers/peers.js'
-import type { StreamThrottle } from '../rebalance/stream-throttle.js'
 import type { Replica } from '../replica/replica.js'
-import type { InFlightTracker } from '../requests/in-flight-tracker.js'
+import { TreeStore } from '../replica/tree-store.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
+import type { StreamThrottle } from '../streaming/stream-throttle.js'
 import { ExchangeResponder } from './exchange-responder.js'
 import { SegmentLister } from './segment-lister.js'
-import { TreeStore } from './tree-store.js'
 
 /** The buffer size kept for measuring encoded messages. */
 const KEPT_BYTES = 64 * 1024

@@ -19,10 +19,10 @@ import {
   type TreePosition,
   type TreeRoots,
 } from '../../wire/messages.js'
-import type { OutgoingRow, StreamThrottle } from '../rebalance/stream-throttle.js'
+import type { InFlightTracker } from '../in-flight-tracker.js'
 import { type Replica, readEach } from '../replica/replica.js'
-import type { InFlightTracker } from '../requests/in-flight-tracker.js'
 import type { StorageGuard } from '../storage/index.js'
+import type { OutgoingRow, StreamThrottle } from '../streaming/stream-throttle.js'
 import type { SegmentLister } from './segment-lister.js'
 
 const NOTHING = new Uint8Array(0)

@@ -12,7 +12,7 @@ import { type DurableBy, type Failure, holdersOf, type Placement } from '../../p
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
 import type { MembershipService } from '../membership/membership-service.js'
 import type { Conversations } from '../peers/conversations.js'
-import type { PrunableFingerprints } from '../requests/prunable-fingerprints.js'
+import type { PrunableFingerprints } from '../replica/prunable-fingerprints.js'
 import { ChangeQueue, type Ended, type QueuedChange } from './change-queue.js'
 
 const NOTHING = new Uint8Array(0)

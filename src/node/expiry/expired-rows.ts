@@ -18,11 +18,11 @@ import { type Membership, resolvesNewest } from '../../protocol/membership/membe
 import { ExpiryClock } from '../../protocol/tombstone-gc/expiry-clock.js'
 import type { GcCandidate } from '../../protocol/tombstone-gc/round.js'
 import { Urgency } from '../../protocol/tombstone-gc/urgency.js'
+import type { ExpiryEntry } from '../replica/expiry-index.js'
 import { type LocalRow, type Replica, readEach } from '../replica/replica.js'
 import { indexedExpiryMs } from '../storage/format.js'
 import type { StorageGuard } from '../storage/index.js'
 import type { ClusterClock } from '../time/cluster-clock.js'
-import type { ExpiryEntry } from './expiry-index.js'
 
 export interface ExpiredRowsDeps {
   readonly clock: ClusterClock

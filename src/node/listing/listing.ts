@@ -26,8 +26,8 @@ import { WIRE_OF_CONFLICT_MARKS, WIRE_OF_RANGES, WIRE_OF_SITES } from '../../wir
 import type { AtomicKeys } from '../atomic/atomic-keys.js'
 import { type Conversations, staleRingPauseMs } from '../peers/conversations.js'
 import { valueBytesOf } from '../peers/outbox.js'
+import { NO_SITES, OVERLOADED, outOfRange } from '../refusals.js'
 import type { Coordinator } from '../requests/coordinator.js'
-import { NO_SITES, OVERLOADED, outOfRange } from '../requests/refusals.js'
 import type { Failure, Listed, ListRequest, QuorumChoice } from '../requests.js'
 import type { PeerUnavailable, Service } from '../service.js'
 

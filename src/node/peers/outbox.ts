@@ -15,7 +15,7 @@ import { remoteFailure } from '../../protocol/coordinator/forward.js'
 import { atomicValueBytes } from '../../wire/atomic.js'
 import { ByteWriter } from '../../wire/bytes.js'
 import { encodeMessage, type Message, ReplicaStatus } from '../../wire/messages.js'
-import { OVERLOADED } from '../requests/refusals.js'
+import { OVERLOADED } from '../refusals.js'
 import type { Failure } from '../requests.js'
 import { PING } from './peers.js'
 

@@ -12,7 +12,7 @@ import { RowTransferMachine } from '../../protocol/transfer/row-transfer.js'
 import type { Conversations } from '../peers/conversations.js'
 import type { Replica } from '../replica/replica.js'
 import type { StorageGuard } from '../storage/index.js'
-import type { StreamThrottle } from './stream-throttle.js'
+import type { StreamThrottle } from '../streaming/stream-throttle.js'
 
 const ROOT_BYTES = 16
 /** The rows in flight at once. */

@@ -19,9 +19,9 @@ import { UnreadableRows } from '../repair/unreadable-rows.js'
 import type { Replica } from '../replica/replica.js'
 import type { Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
+import type { StreamThrottle } from '../streaming/stream-throttle.js'
 import { Cleanup } from './cleanup.js'
 import { sizesOf } from './planning.js'
-import type { StreamThrottle } from './stream-throttle.js'
 
 /** Progress is recorded in batches, because each record goes to every member. */
 const RECORD_EVERY_MS = 200

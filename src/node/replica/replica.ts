@@ -20,14 +20,14 @@ import {
   KeyQueues,
 } from '../../protocol/replica/key-queues.js'
 import { GcWatchList } from '../../protocol/tombstone-gc/watch-list.js'
-import { ExpiryIndex } from '../expiry/expiry-index.js'
 import { HeldRows } from '../held-rows.js'
-import { Hints } from '../hints/hints.js'
 import type { SliceKind } from '../slices.js'
 import { releaseBytes, reserveBytes } from '../storage/free-space.js'
 import type { Lost, RecordRead, RowRead, ScannedRow, StorageFault, StorageGuard } from '../storage/index.js'
-import { Tombstones, type UnseenRanges } from '../tombstone-gc/tombstones.js'
+import { ExpiryIndex } from './expiry-index.js'
+import { Hints } from './hints.js'
 import { localFault } from './local-fault.js'
+import { Tombstones, type UnseenRanges } from './tombstones.js'
 
 /** The result of a local read. `known` is false if there may be an unreadable row. */
 export interface LocalRow {

@@ -33,11 +33,6 @@ import {
 } from '../../wire/versions.js'
 import type { StartupMembers } from '../joining/startup-members.js'
 import type { Counts } from '../metrics.js'
-import type { Replica } from '../replica/replica.js'
-import type { DocumentRequest, Failure, Found, GetRequest, WriteRequest } from '../requests.js'
-import type { CoordinatedRead, ReadDone, WriteDone } from './coordinated.js'
-import { Forwarder, type ForwarderDeps } from './forwarder.js'
-import { ReadReplicaSelector } from './read-replica-selector.js'
 import {
   isOutOfRange,
   NO_DOCUMENTS,
@@ -49,7 +44,12 @@ import {
   OVERLOADED,
   outOfRange,
   unreachable,
-} from './refusals.js'
+} from '../refusals.js'
+import type { Replica } from '../replica/replica.js'
+import type { DocumentRequest, Failure, Found, GetRequest, WriteRequest } from '../requests.js'
+import type { CoordinatedRead, ReadDone, WriteDone } from './coordinated.js'
+import { Forwarder, type ForwarderDeps } from './forwarder.js'
+import { ReadReplicaSelector } from './read-replica-selector.js'
 import type { SpareOwners } from './spare-owners.js'
 import { WriteRunner, type WriteRunnerDeps } from './write-runner.js'
 

@@ -12,11 +12,11 @@ import { decodeOrder } from '../../protocol/documents/order.js'
 import type { ForwardRead, ForwardWrite, Message } from '../../wire/messages.js'
 import { WIRE_OF_SLOPPY_ANSWERS, WIRE_OF_STALE_READS } from '../../wire/versions.js'
 import type { Peers } from '../peers/peers.js'
+import { isBegun, OVERLOADED } from '../refusals.js'
 import type { Failure, Found } from '../requests.js'
 import type { Admission } from './admission.js'
 import type { Coordinator } from './coordinator.js'
 import { choiceOf } from './forwarder.js'
-import { isBegun, OVERLOADED } from './refusals.js'
 
 export interface ForwardHandlerDeps {
   readonly clock: Clock

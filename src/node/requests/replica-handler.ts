@@ -21,15 +21,15 @@ import {
 } from '../../wire/messages.js'
 import { Copy } from '../../wire/scans.js'
 import { WIRE_OF_DISK_LOSSES, WIRE_OF_SITES } from '../../wire/versions.js'
+import type { InFlightTracker } from '../in-flight-tracker.js'
 import type { Outbox } from '../peers/outbox.js'
 import { PeerLatencySampler } from '../peers/peer-latency-sampler.js'
-import type { StreamThrottle } from '../rebalance/stream-throttle.js'
 import { type LocalRow, lacksVersions, type Replica } from '../replica/replica.js'
 import type { ScanPage, StorageGuard } from '../storage/index.js'
+import type { StreamThrottle } from '../streaming/stream-throttle.js'
 import type { Admission } from './admission.js'
 import { DeferredRequests } from './deferred-requests.js'
 import { GatheredWrites } from './gathered-writes.js'
-import type { InFlightTracker } from './in-flight-tracker.js'
 
 const NOTHING = new Uint8Array(0)
 const ABSENT = new Uint8Array(16)

@@ -30,11 +30,11 @@ import {
 import { ExpiredRows } from '../expiry/expired-rows.js'
 import type { NodeOptions } from '../options.js'
 import { type LocalRow, readEach } from '../replica/replica.js'
+import type { Tombstone } from '../replica/tombstones.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { ReopenReport } from '../storage/index.js'
 import type { ClusterClock } from '../time/cluster-clock.js'
 import { GcResponder, type GcResponderDeps } from './gc-responder.js'
-import type { Tombstone } from './tombstones.js'
 
 /** A page of the tombstone scan costs as much as one of a tree scan. */
 const SCAN_UNITS = 8

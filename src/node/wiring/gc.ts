@@ -2,8 +2,8 @@
 
 import { limits } from '../../common/limits.js'
 import { WIRE_OF_REMOVALS } from '../../wire/versions.js'
-import { ExpiryBacklog } from '../expiry/expiry-backlog.js'
-import { PrunableFingerprints } from '../requests/prunable-fingerprints.js'
+import { ExpiryBacklog } from '../health/expiry-backlog.js'
+import { PrunableFingerprints } from '../replica/prunable-fingerprints.js'
 import { gcTimings, TombstoneGc } from '../tombstone-gc/tombstone-gc.js'
 import type { Watches } from '../watch/watches.js'
 import type { Base } from './base.js'

@@ -49,7 +49,7 @@ export const ANTI_ENTROPY_CANARIES: readonly Canary[] = [
     focus: plus(EXCHANGES, ['clean-restart', 'kill'], { spanMs: 8_000 }),
     patches: [
       {
-        file: 'src/node/anti-entropy/tree-store.js',
+        file: 'src/node/replica/tree-store.js',
         find: 'mark?.commit === report.lastCommit - 1 && isSplitOf(mark.partitions, partitions) && report.clean',
         replace: 'true',
       },

@@ -89,7 +89,7 @@ export const EXPIRY_CANARIES: readonly Canary[] = [
     skewed(3_600_000),
   ),
   canary('expiry-index-never-rewinds', 'A key that was busy when its turn came stays on the disks.', [
-    { file: 'src/node/expiry/expiry-index.js', find: 'this.#rewindsLeft === 0', replace: 'true' },
+    { file: 'src/node/replica/expiry-index.js', find: 'this.#rewindsLeft === 0', replace: 'true' },
   ]),
   canary(
     'expiry-waits-for-all',

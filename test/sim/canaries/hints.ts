@@ -2,7 +2,7 @@
 import { type Canary, CROWD, plus } from './canary.js'
 
 const HINT_QUEUES = 'src/protocol/hints/hint-queues.js'
-const HINTS = 'src/node/hints/hints.js'
+const HINTS = 'src/node/replica/hints.js'
 
 /** Owners are often down, and there are spare nodes to act as fallbacks. */
 const AWAY = plus(CROWD, ['sloppy', 'kill', 'partition-single'], {

@@ -269,7 +269,7 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     focus: RETRIES,
     patches: [
       {
-        file: 'src/node/requests/prunable-fingerprints.js',
+        file: 'src/node/replica/prunable-fingerprints.js',
         find: 'return { beforeMs, table: this.#table };',
         replace: 'return undefined;',
       },

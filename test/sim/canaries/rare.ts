@@ -130,14 +130,14 @@ export const RARE_CANARIES: readonly Canary[] = [
   canary(
     'hint-released-during-a-count',
     'A hint that goes while all are counted is taken off a count that does not have it yet.',
-    ['node/hints/hints', 'what lands while all is counted is counted once'],
-    { file: 'src/node/hints/hints.js', find: 'return this.#recount();', replace: '{}' },
+    ['node/replica/hints', 'what lands while all is counted is counted once'],
+    { file: 'src/node/replica/hints.js', find: 'return this.#recount();', replace: '{}' },
   ),
   canary(
     'damaged-hint-stays-counted',
     'A hint whose record was damaged stays in the count, so its node can never leave.',
-    ['node/hints/hints', 'a hint whose record was damaged is no longer counted once it is gone'],
-    { file: 'src/node/hints/hints.js', find: 'hasNone && this.#mayCountTooMany', replace: 'false' },
+    ['node/replica/hints', 'a hint whose record was damaged is no longer counted once it is gone'],
+    { file: 'src/node/replica/hints.js', find: 'hasNone && this.#mayCountTooMany', replace: 'false' },
   ),
   canary(
     'exchange-takes-old-answer',

@@ -158,7 +158,7 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
     }),
     patches: [
       {
-        file: 'src/node/tombstone-gc/tombstones.js',
+        file: 'src/node/replica/tombstones.js',
         find: "return unusedEntries(object) > this.#unusedEntries ? 'prunable' : undefined;",
         replace: 'return undefined;',
       },

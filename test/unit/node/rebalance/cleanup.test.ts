@@ -3,7 +3,7 @@
 import test from 'ava'
 import { Cleanup, type CleanupDeps } from '../../../../src/node/rebalance/cleanup.js'
 import { Replica } from '../../../../src/node/replica/replica.js'
-import { UnseenRanges } from '../../../../src/node/tombstone-gc/tombstones.js'
+import { UnseenRanges } from '../../../../src/node/replica/tombstones.js'
 import { Trees } from '../../../../src/protocol/anti-entropy/trees.js'
 import type { StateMachine } from '../../../../src/protocol/effects.js'
 import { ActorSource } from '../../../../src/protocol/replica/actor-source.js'

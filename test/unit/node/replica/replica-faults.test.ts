@@ -2,7 +2,7 @@
 import test from 'ava'
 import { digestOf } from '../../../../src/kernel/index.js'
 import { Replica } from '../../../../src/node/replica/replica.js'
-import { UnseenRanges } from '../../../../src/node/tombstone-gc/tombstones.js'
+import { UnseenRanges } from '../../../../src/node/replica/tombstones.js'
 import { Trees } from '../../../../src/protocol/anti-entropy/trees.js'
 import { ActorSource } from '../../../../src/protocol/replica/actor-source.js'
 import type { KeyOperation } from '../../../../src/protocol/replica/key-operation.js'

@@ -1,7 +1,7 @@
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
+import { InFlightTracker } from '../../../../src/node/in-flight-tracker.js'
 import { Admission } from '../../../../src/node/requests/admission.js'
-import { InFlightTracker } from '../../../../src/node/requests/in-flight-tracker.js'
 import { ReplicaHandler, type ReplicaHandlerDeps } from '../../../../src/node/requests/replica-handler.js'
 import { newStats } from '../../../../src/node/storage/guard.js'
 import type { GuardStats } from '../../../../src/node/storage/index.js'

@@ -2,8 +2,8 @@
 
 import test from 'ava'
 import { digestOf, makeRowKey } from '../../../../src/kernel/index.js'
+import { InFlightTracker } from '../../../../src/node/in-flight-tracker.js'
 import type { LocalRow } from '../../../../src/node/replica/replica.js'
-import { InFlightTracker } from '../../../../src/node/requests/in-flight-tracker.js'
 import { Slices } from '../../../../src/node/slices.js'
 import { StorageFault, type WriteOperation } from '../../../../src/node/storage/index.js'
 import { GcResponder, type GcResponderDeps } from '../../../../src/node/tombstone-gc/gc-responder.js'

@@ -1,7 +1,7 @@
 import test from 'ava'
 import type { Failure } from '../../../../src/common/errors.js'
 import { liveCovered, objectClock, objectDigest, rowObject } from '../../../../src/kernel/index.js'
-import { isBegun } from '../../../../src/node/requests/refusals.js'
+import { isBegun } from '../../../../src/node/refusals.js'
 import { ReadMachine } from '../../../../src/protocol/coordinator/read.js'
 import {
   contextToReplace,

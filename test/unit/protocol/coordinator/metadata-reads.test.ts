@@ -3,7 +3,7 @@
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import { metadataOf, objectClock, rowObject } from '../../../../src/kernel/index.js'
-import { InFlightTracker } from '../../../../src/node/requests/in-flight-tracker.js'
+import { InFlightTracker } from '../../../../src/node/in-flight-tracker.js'
 import { ReplicaHandler, type ReplicaHandlerDeps } from '../../../../src/node/requests/replica-handler.js'
 import { ReadMachine } from '../../../../src/protocol/coordinator/read.js'
 import type { Effect } from '../../../../src/protocol/effects.js'

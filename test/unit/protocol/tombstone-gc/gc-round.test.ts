@@ -1,6 +1,6 @@
 import test from 'ava'
 import { makeRowKey, objectDigest } from '../../../../src/kernel/index.js'
-import { InFlightTracker } from '../../../../src/node/requests/in-flight-tracker.js'
+import { InFlightTracker } from '../../../../src/node/in-flight-tracker.js'
 import {
   allKeys,
   bothKeys,

@@ -1,7 +1,7 @@
 /** Trees over restarts: kept where the stop was clean and nothing was committed since, else built by a scan. */
 import test from 'ava'
-import { INDEX_HAS_GAPS, loadTrees, TreeStore } from '../../../../src/node/anti-entropy/tree-store.js'
 import { RECORDS } from '../../../../src/node/records.js'
+import { INDEX_HAS_GAPS, loadTrees, TreeStore } from '../../../../src/node/replica/tree-store.js'
 import type { OpenReport, RowRead } from '../../../../src/node/storage/index.js'
 import type { Trees } from '../../../../src/protocol/anti-entropy/trees.js'
 import { Governor } from '../../../../src/protocol/background/governor.js'

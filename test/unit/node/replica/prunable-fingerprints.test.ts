@@ -1,6 +1,6 @@
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import { PrunableFingerprints } from '../../../../src/node/requests/prunable-fingerprints.js'
+import { PrunableFingerprints } from '../../../../src/node/replica/prunable-fingerprints.js'
 import type { Membership } from '../../../../src/protocol/membership/membership.js'
 import { WIRE_OF_FINGERPRINTS } from '../../../../src/wire/versions.js'
 

@@ -1,9 +1,9 @@
 /** Tombstone tracking across restarts: a start scans only the ranges that the previous stop recorded. */
 import test from 'ava'
-import { loadTrees, TreeStore } from '../../../../src/node/anti-entropy/tree-store.js'
 import { RECORDS } from '../../../../src/node/records.js'
+import { rangeOf, Tombstones, UnseenRanges } from '../../../../src/node/replica/tombstones.js'
+import { loadTrees, TreeStore } from '../../../../src/node/replica/tree-store.js'
 import type { OpenReport } from '../../../../src/node/storage/index.js'
-import { rangeOf, Tombstones, UnseenRanges } from '../../../../src/node/tombstone-gc/tombstones.js'
 import type { Trees } from '../../../../src/protocol/anti-entropy/trees.js'
 import { Governor } from '../../../../src/protocol/background/governor.js'
 import { putRow } from '../../../model/objects.js'

@@ -29,7 +29,6 @@ import type { HintRef } from '../../protocol/hints/replay.js'
 import type { ActorSource } from '../../protocol/replica/actor-source.js'
 import { unlessMalformed } from '../../wire/records.js'
 import { RECORDS } from '../records.js'
-import { localFault } from '../replica/local-fault.js'
 import { afterPrefix } from '../storage/format.js'
 import { releaseBytes, reserveBytes } from '../storage/free-space.js'
 import type {
@@ -40,6 +39,7 @@ import type {
   StorageGuard,
   WriteOperation,
 } from '../storage/index.js'
+import { localFault } from './local-fault.js'
 
 const PAGE_ROWS = 512
 const LOAD_RETRY_MS = 500

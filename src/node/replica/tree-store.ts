@@ -14,10 +14,10 @@ import { type TreePage, Trees } from '../../protocol/anti-entropy/trees.js'
 import type { Governor } from '../../protocol/background/governor.js'
 import { type ByteReader, ByteWriter } from '../../wire/bytes.js'
 import { readVersioned } from '../../wire/records.js'
-import type { ExpiryIndex } from '../expiry/expiry-index.js'
 import { RECORDS } from '../records.js'
 import type { OpenReport, RowRead, ScannedRow, StorageGuard, WriteOperation } from '../storage/index.js'
-import type { Tombstones } from '../tombstone-gc/tombstones.js'
+import type { ExpiryIndex } from './expiry-index.js'
+import type { Tombstones } from './tombstones.js'
 
 /** Version 2 counted rows per tree, and a split cannot divide that count. Such trees are rebuilt. */
 const VERSION = 3

@@ -1,8 +1,8 @@
 /** Failures of requests that were refused before they began. */
 
-import { DOCUMENTS_NEED_UPGRADE, REPLACE_NEEDS_UPGRADE } from '../../common/document-upgrade.js'
-import { resolveQuorum } from '../../protocol/coordinator/quorum.js'
-import type { Failure, QuorumChoice } from '../requests.js'
+import { DOCUMENTS_NEED_UPGRADE, REPLACE_NEEDS_UPGRADE } from '../common/document-upgrade.js'
+import { resolveQuorum } from '../protocol/coordinator/quorum.js'
+import type { Failure, QuorumChoice } from './requests.js'
 
 export const OVERLOADED: Failure = { status: 'error', code: 'OVERLOADED' }
 
