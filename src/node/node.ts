@@ -44,8 +44,9 @@ import type {
 import { LockWaiters } from './atomic/lock-waiters.js'
 import type { ClusterView, Condition, Health, RingView } from './cluster-view.js'
 import { measurements } from './collect-metrics.js'
+import type { Database } from './database.js'
 import { ForeignClusterCheck, Joiner, recoveryAdvice } from './joining/joiner.js'
-import type { InnerPorts, NodeOptions, NodePorts, StartFailure } from './options.js'
+import type { NodeOptions, NodePorts, StartFailure } from './options.js'
 import { plan } from './rebalance/planning.js'
 import { encodeStandalone, RECORDS } from './records.js'
 import { NO_EXPIRY, NO_SITES } from './refusals.js'
@@ -54,7 +55,6 @@ import type {
   AtomicRequest,
   BucketNamesRequest,
   BucketsFound,
-  Database,
   DocumentRequest,
   Failure,
   Found,
@@ -70,15 +70,9 @@ import { RunningNode } from './running.js'
 import { type Started, Startup } from './startup.js'
 import { type OpenReport, StorageGuard } from './storage/index.js'
 import { ClusterClock } from './time/cluster-clock.js'
-import {
-  clusterView,
-  conditionOf,
-  explainPlacement,
-  NO_CLUSTER,
-  reasonsNotReady,
-  ringView,
-  warningsOf,
-} from './views.js'
+import { NO_CLUSTER } from './view-codec.js'
+import { clusterView, conditionOf, explainPlacement, reasonsNotReady, ringView, warningsOf } from './views.js'
+import type { InnerPorts } from './wiring/base.js'
 
 /** How long `stop` lets requests in flight finish. */
 const DRAIN_MS = 5000

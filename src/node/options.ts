@@ -11,7 +11,6 @@ import type { Scheduler } from '../ports/scheduler.js'
 import type { ReplacedMember } from '../wire/messages.js'
 import type { SupportedVersions } from '../wire/versions.js'
 import type { Durability } from './storage/index.js'
-import type { ClusterClock } from './time/cluster-clock.js'
 
 export type { ReplacedMember }
 
@@ -32,11 +31,6 @@ export interface NodePorts {
   readonly certificate?:
     | { readonly endsMs: number; readonly clientAuthoritiesEndMs?: number | undefined }
     | undefined
-}
-
-/** The ports within a node, whose clock shows the cluster's time. */
-export interface InnerPorts extends NodePorts {
-  readonly clock: ClusterClock
 }
 
 export interface NodeOptions {

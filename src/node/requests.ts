@@ -11,7 +11,6 @@ import type { QuorumChoice } from '../protocol/coordinator/quorum.js'
 import type { Change } from '../protocol/documents/change.js'
 import type { AtomicOperation, AtomicResult, AtomicValue } from '../wire/atomic-operation.js'
 import type { BucketRange, KeyRange, WriteKind } from '../wire/messages.js'
-import type { Administration } from './administration.js'
 
 export type { Failure, QuorumChoice }
 
@@ -254,6 +253,3 @@ export interface DataRequests {
   /** Call `next` first. `wake` is called in a later step of the event loop, never from within `watch` or `next`. */
   watch(request: WatchRequest, wake: () => void): Watch | Failure
 }
-
-/** The node as the server sees it. */
-export interface Database extends DataRequests, Administration {}

@@ -2,9 +2,8 @@
 
 import type { Channel, Hello } from '../ports/network.js'
 import { ActorSource } from '../protocol/replica/actor-source.js'
-import type { InnerPorts } from './options.js'
 import type { ReopenReport } from './storage/index.js'
-import type { Inputs, NodeHooks } from './wiring/base.js'
+import type { InnerPorts, Inputs, NodeHooks } from './wiring/base.js'
 import { type NodeParts, wireNode } from './wiring/parts.js'
 
 const BUSY_TICK_MS = 25

@@ -17,36 +17,14 @@ import {
 import { hostsByProcess } from '../protocol/membership/table.js'
 import { speaksOf } from '../protocol/membership/versions.js'
 import { runOf } from '../protocol/tombstone-gc/history.js'
-import { WireError } from '../wire/bytes.js'
 import { clientAddress } from '../wire/client-address.js'
 import type { Explained } from './administration.js'
 import type { ClusterView, Condition, MemberView, RingView } from './cluster-view.js'
 import { reasonsForNoQuorum } from './health/quorum-reach.js'
-import type { InnerPorts, NodeOptions } from './options.js'
+import type { NodeOptions } from './options.js'
 import type { StorageGuard } from './storage/index.js'
+import type { InnerPorts } from './wiring/base.js'
 import type { NodeParts } from './wiring/parts.js'
-
-export const NO_CLUSTER: ClusterView = {
-  clusterId: '',
-  self: '',
-  n: 0,
-  r: 0,
-  w: 0,
-  partitions: 0,
-  ringDigest: '',
-  members: [],
-  versions: { wire: 0, storage: 0 },
-  refused: [],
-  pendingHints: 0,
-  tombstones: 0,
-  reapingStoppedBy: [],
-  transfers: 0,
-  toHandOver: 0,
-  move: undefined,
-  reapHistory: undefined,
-  waitsFor: undefined,
-  condition: undefined,
-}
 
 export function clusterView(running: NodeParts, condition: () => Condition): ClusterView {
   const { membership, peers, transfers, tombstoneGc } = running
@@ -90,26 +68,6 @@ export function clusterView(running: NodeParts, condition: () => Condition): Clu
       return condition()
     },
   }
-}
-
-/** Encodes a view for another member. Fields that a build omits are decoded as in NO_CLUSTER. */
-export function encodeView(view: ClusterView): Buffer {
-  return Buffer.from(JSON.stringify(view))
-}
-
-/** Throws WireError. */
-export function decodeView(bytes: Uint8Array): ClusterView {
-  try {
-    const view = { ...NO_CLUSTER, ...(JSON.parse(Buffer.from(bytes).toString()) as Partial<ClusterView>) }
-    return { ...view, members: view.members.map(ofAnyBuild) }
-  } catch {
-    throw new WireError('a view of the cluster is not JSON')
-  }
-}
-
-/** Earlier builds have no `tls` field and pass addresses on as advertised. */
-function ofAnyBuild(member: MemberView): MemberView {
-  return member.tls === undefined ? { ...member, ...clientAddress(member.address) } : member
 }
 
 function isJoined({ state }: Membership, id: string): boolean {

@@ -52,13 +52,13 @@ import type {
 } from '../../src/node/administration.js'
 import { LockWaiters } from '../../src/node/atomic/lock-waiters.js'
 import type { ClusterView, Health, RingView } from '../../src/node/cluster-view.js'
+import type { Database } from '../../src/node/database.js'
 import type { Series } from '../../src/node/metrics.js'
 import type {
   AtomicDone,
   AtomicRequest,
   BucketNamesRequest,
   BucketsFound,
-  Database,
   DocumentRequest,
   Failure,
   Found,

@@ -1,6 +1,7 @@
 /** A simulated host: a disk, clocks and an address that outlive its processes, and the process that now runs a node. */
+
+import type { Database } from '../../src/node/database.js'
 import type { NodePorts, StartFailure } from '../../src/node/options.js'
-import type { Database } from '../../src/node/requests.js'
 import type { ClusterClock } from '../../src/node/time/cluster-clock.js'
 import { Counters } from './counters.js'
 import { type DiskImage, SimDisk } from './disk.js'

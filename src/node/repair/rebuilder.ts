@@ -13,7 +13,7 @@ import { usesAtomicKeys } from '../../protocol/atomic/floor.js'
 import { isAtomicRowKey } from '../../protocol/atomic/key-space.js'
 import { type Governor, REFILL_PAGE_UNITS, refillPagesAtOnce } from '../../protocol/background/governor.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
-import type { Effect, Input, IoEffect } from '../../protocol/effects.js'
+import type { Effect, Input, IoEffect, Placement } from '../../protocol/effects.js'
 import { copiesOf } from '../../protocol/losses/losses.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { type ClusterState, factsOf, removed } from '../../protocol/membership/state.js'
@@ -27,7 +27,6 @@ import type { LossRegister } from '../losses/loss-register.js'
 import type { Conversations } from '../peers/conversations.js'
 import type { Peers } from '../peers/peers.js'
 import { RECORDS } from '../records.js'
-import type { Coordinator } from '../requests/coordinator.js'
 import type { PeerUnavailable, Service } from '../service.js'
 import type { Started } from '../startup.js'
 import type { Durability, Lost, ReopenReport, StorageGuard } from '../storage/index.js'
@@ -46,7 +45,7 @@ interface RebuilderDeps {
   readonly guard: StorageGuard
   readonly membership: Membership
   readonly conversations: Conversations
-  readonly coordinator: Coordinator
+  readonly coordinator: { placement(rowKey: Uint8Array): Placement }
   readonly peers: Peers
   readonly governor: Governor
   readonly trees: Trees

@@ -9,11 +9,17 @@ import { PlacementWarnings } from '../health/placement-warnings.js'
 import { ReplicaAnswers } from '../health/replica-answers.js'
 import { StartupMembers } from '../joining/startup-members.js'
 import { newCounts } from '../metrics.js'
-import type { InnerPorts, NodeOptions, StartFailure } from '../options.js'
+import type { NodeOptions, NodePorts, StartFailure } from '../options.js'
 import { Peers } from '../peers/peers.js'
 import { type NodeServices, RequestPath } from '../requests/request-path.js'
 import type { Started } from '../startup.js'
 import type { StorageGuard } from '../storage/index.js'
+import type { ClusterClock } from '../time/cluster-clock.js'
+
+/** The ports within a node, whose clock shows the cluster's time. */
+export interface InnerPorts extends NodePorts {
+  readonly clock: ClusterClock
+}
 
 /** What services report to the running node, and ask of it. */
 export interface NodeHooks {

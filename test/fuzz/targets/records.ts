@@ -11,7 +11,7 @@ import {
 } from '../../../src/node/records.js'
 import * as boot from '../../../src/node/storage/format.js'
 import { openPayload, openRecord, sealRecord } from '../../../src/node/storage/format.js'
-import { decodeView } from '../../../src/node/views.js'
+import { decodeView } from '../../../src/node/view-codec.js'
 import { NO_NAMES, withName } from '../../../src/protocol/atomic/names.js'
 import { decodeReceipts, encodeReceipts } from '../../../src/protocol/atomic/receipts.js'
 import {

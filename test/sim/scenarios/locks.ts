@@ -1,6 +1,7 @@
 /** Workers that take turns at one lock through any node. They hang up, lose answers, repeat requests and die. */
 import { isGrantedTo, lockIn } from '../../../src/common/lock-value.js'
-import type { AtomicDone, Database, Failure, LockSeen } from '../../../src/node/requests.js'
+import type { Database } from '../../../src/node/database.js'
+import type { AtomicDone, Failure, LockSeen } from '../../../src/node/requests.js'
 import { Caller, type ClientWorld } from '../caller.js'
 import { type AtomicCheck, LOCK_BUCKET, LOCK_KEY } from '../check/atomic-check.js'
 import { LockCheck } from '../check/lock-check.js'
