@@ -146,6 +146,8 @@ test('a cycle of imports is an error; a long function and six parameters get adv
   const found = lint([
     ['src/node/a.ts', `import './b.js'`],
     ['src/node/b.ts', `import './a.js'`],
+    ['src/node/c.ts', `import type { D } from './d.js'`],
+    ['src/node/d.ts', `import type { C } from './c.js'`],
     ['src/node/long.ts', functionOf(71)],
     ['src/node/short.ts', functionOf(70)],
     ['src/node/six.ts', 'export function f(a, b, c, d, e, f) {}'],
@@ -153,5 +155,5 @@ test('a cycle of imports is an error; a long function and six parameters get adv
   ])
   const cycle = ['error lint/suspicious/noImportCycles']
   const long = ['warning lint/complexity/noExcessiveLinesPerFunction']
-  t.deepEqual(found, [cycle, cycle, long, [], ['notice lint/complexity/useMaxParams'], []])
+  t.deepEqual(found, [cycle, cycle, cycle, cycle, long, [], ['notice lint/complexity/useMaxParams'], []])
 })

@@ -5,6 +5,7 @@ import { catchUnwind, pureKernel } from './rules/borders.js'
 import { deadFiles } from './rules/dead-files.js'
 import { anchorsOf, documents } from './rules/documents.js'
 import { names } from './rules/file-names.js'
+import { nodeOrder } from './rules/node-order.js'
 import { assertions, leftovers, switchedOff } from './rules/tests-that-test.js'
 import { traces } from './rules/traces.js'
 
@@ -85,6 +86,24 @@ test('dead files: what no entry reaches is found, also when a test or another de
   t.deepEqual(
     deadFiles(sources).map(({ path }) => path),
     ['src/dead.ts', 'src/deader.ts'],
+  )
+})
+
+test('order of src/node: upward imports are found, types included, and so is an outdated order', (t) => {
+  const sources = [
+    file('src/node/node.ts', `import './watch/topic.js'\nimport '../wire/bytes.js'`),
+    file('src/node/watch/topic.ts', `import './feeds.js'\nimport '../storage/guard.js'`),
+    file('src/node/storage/guard.ts', `\nimport type { T } from '../watch/topic.js'\nimport('../node.js')`),
+    file('src/node/new/thing.ts', ''),
+  ]
+  t.deepEqual(
+    printed(nodeOrder(sources, ['node.ts', 'watch/', 'old/', 'storage/'])).map((line) => line.split(',')[0]),
+    [
+      'src/node/storage/guard.ts:2 imports src/node/watch/topic.ts',
+      'src/node/storage/guard.ts:3 imports src/node/node.ts',
+      'src/node/new/thing.ts:1 give new/ a place in test/house/rules/node-order.ts',
+      'test/house/rules/node-order.ts:1 src/node/old/ is gone',
+    ],
   )
 })
 

@@ -17,13 +17,22 @@ import { makeDirectory } from '../../io/files.js'
 import { lockFile, unlockFile } from '../../kernel/index.js'
 import * as manifests from './manifest.js'
 import { rangeName } from './range-file.js'
-import type { Layer } from './stored-backup.js'
 
 export const POINTS = 'points'
 export const ROWS = 'rows'
 const LOCK = 'lock'
 /** The number of the point, when it began, and the start of its id. */
 const NAME = /^(\d{6,})-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z-([0-9a-f]{8})$/
+
+/** One of the files that a range is read from. */
+export interface Layer {
+  readonly name: string
+  readonly range: number
+  /** The start of the id of the backup that wrote it. */
+  readonly backup: string
+  /** Its hash, if the manifest has it. */
+  readonly file?: string | undefined
+}
 
 export interface Point {
   readonly name: string

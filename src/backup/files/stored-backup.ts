@@ -12,7 +12,7 @@ import { mergeSorted, type Page } from '../sorted-rows.js'
 import * as manifests from './manifest.js'
 import { RANGES, RangeFileReader, rangeName, readRangeFile, type Verdict } from './range-file.js'
 import { markAsRead } from './readers.js'
-import { isSeries, layersOf, loadPoint, pointAt } from './series.js'
+import { isSeries, type Layer, layersOf, loadPoint, pointAt } from './series.js'
 
 export interface DamagedFile {
   /** Its path within the backup's directory. */
@@ -22,16 +22,6 @@ export interface DamagedFile {
   readonly intact: number
   /** Its head names this backup and range, so its intact blocks may be salvaged. */
   readonly isOurs: boolean
-}
-
-/** One of the files that a range is read from. */
-export interface Layer {
-  readonly name: string
-  readonly range: number
-  /** The start of the id of the backup that wrote it. */
-  readonly backup: string
-  /** Its hash, if the manifest has it. */
-  readonly file?: string | undefined
 }
 
 export class DamageFault extends Fault {}

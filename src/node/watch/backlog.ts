@@ -3,7 +3,18 @@
  * takes all that wait as one batch, so a cursor that was made at that moment is true at the batch's end.
  */
 import { limits } from '../../common/limits.js'
-import type { Change } from './topic.js'
+
+/** A state to show. All watchers of the topic get the same one. */
+export interface Change {
+  readonly type: 'change'
+  readonly name: string
+  readonly key: Uint8Array
+  readonly object: Uint8Array | undefined
+  /** The number of backlogs that hold it. */
+  holders: number
+  /** Only for a single key. */
+  readonly cursor: Buffer | undefined
+}
 
 /** The memory of all backlogs of a node. A change counts once, however many of them hold it. */
 export interface BacklogMemory {

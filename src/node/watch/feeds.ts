@@ -4,12 +4,17 @@
  */
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
-import type { LogPosition, Message } from '../../wire/messages.js'
+import type { KeyRange, LogPosition, Message } from '../../wire/messages.js'
 import type { Conversations } from '../peers/conversations.js'
-import type { Topic } from './topic.js'
+
+/** What a feed needs of its topic. */
+interface Subscriber {
+  readonly range: KeyRange
+  asked(feed: { readonly retryMs: number }): void
+}
 
 /** The subscription of one topic to one member. */
-export interface Feed {
+export interface Feed<Topic extends Subscriber> {
   readonly topic: Topic
   readonly member: string
   /**
@@ -44,23 +49,23 @@ export const ANSWER_MS = 2_000
 const SLICE = 192
 const PAUSE_MS = 10
 
-export class Feeds {
+export class Feeds<Topic extends Subscriber> {
   readonly #deps: FeedsDeps
   /** By the id of their subscription. */
-  readonly #asked = new Map<number, Feed>()
-  readonly #queued = new Set<Feed>()
+  readonly #asked = new Map<number, Feed<Topic>>()
+  readonly #queued = new Set<Feed<Topic>>()
   #leftInSlice = SLICE
 
   constructor(deps: FeedsDeps) {
     this.#deps = deps
   }
 
-  get(id: number): Feed | undefined {
+  get(id: number): Feed<Topic> | undefined {
     return this.#asked.get(id)
   }
 
   /** The feed must not be `asked` or `live`. */
-  subscribe(feed: Feed): void {
+  subscribe(feed: Feed<Topic>): void {
     const { clock, scheduler, conversations, hasWatches, reply } = this.#deps
     feed.state = !hasWatches(feed.member) ? 'away' : this.#leftInSlice === 0 ? 'queued' : 'asked'
     if (feed.state === 'queued') this.#queued.add(feed)
@@ -73,7 +78,7 @@ export class Feeds {
     reply(feed.member, { type: 'watchSubscribe', id: feed.id, range: feed.topic.range })
   }
 
-  unsubscribe(feed: Feed): void {
+  unsubscribe(feed: Feed<Topic>): void {
     const { id, member } = feed
     this.#queued.delete(feed)
     feed.state = 'ended'

@@ -1,7 +1,8 @@
 /** Watches one key. Its cursor is a digest of the state that it showed, so it needs no member's log. */
 import { isKeyCursor, keyCursor } from '../../protocol/watch/cursor.js'
 import type { WatchRequest } from '../requests.js'
-import type { Change, Topic } from './topic.js'
+import type { Change } from './backlog.js'
+import type { Topic } from './topic.js'
 import { type Standing, Watcher, type WatcherHost } from './watcher.js'
 
 /** Differs from the cursor of every state. */

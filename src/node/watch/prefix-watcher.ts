@@ -17,8 +17,9 @@ import { decodeProgress, encodeProgress, type Progress, sameRules } from '../../
 import { Gaps } from '../../protocol/watch/gaps.js'
 import type { LogPosition } from '../../wire/messages.js'
 import type { WatchRequest } from '../requests.js'
+import type { Change } from './backlog.js'
 import { sizeOf } from './backlog.js'
-import { type Change, isFound, type Topic } from './topic.js'
+import { isFound, type Topic } from './topic.js'
 import { type GoodPage, type RestartReason, type Standing, Watcher, type WatcherHost } from './watcher.js'
 
 type Intake = 'live' | 'paused' | 'rejoined'

@@ -8,9 +8,8 @@
 import { latin1 } from '../../common/bytes.js'
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
-import { sizeOf } from './backlog.js'
+import { type Change, sizeOf } from './backlog.js'
 import type { Page, Row } from './quorum-reads.js'
-import type { Change } from './topic.js'
 
 export type PageTaker = (page: Page<Change>) => void
 /** Reads a page when its turn has come, if `begins` then returns true. */

@@ -29,21 +29,10 @@ import { keyCursor, type ReadRules, sameRules } from '../../protocol/watch/curso
 import { awayMark, isSteady, logIdOf } from '../../protocol/watch/log-history.js'
 import { nameOfRow } from '../../protocol/watch/ranges.js'
 import type { ChangeNotice, KeyRange, LogPosition, WatchChanges } from '../../wire/messages.js'
+import type { Change } from './backlog.js'
 import { ANSWER_MS, type Feed, type Feeds } from './feeds.js'
 import type { QuorumReads, Replay } from './quorum-reads.js'
 import { type PageRead, type PageTaker, SharedPages } from './shared-pages.js'
-
-/** A state to show. All watchers of the topic get the same one. */
-export interface Change {
-  readonly type: 'change'
-  readonly name: string
-  readonly key: Uint8Array
-  readonly object: Uint8Array | undefined
-  /** The number of backlogs that hold it. */
-  holders: number
-  /** Only for a single key. */
-  readonly cursor: Buffer | undefined
-}
 
 export interface TopicListener {
   changed(change: Change, basis: Basis): void
@@ -63,7 +52,7 @@ export interface TopicDeps {
   readonly clock: Clock
   readonly membership: Membership
   readonly reads: Pick<QuorumReads, 'key' | 'scan' | 'replay'>
-  readonly feeds: Pick<Feeds, 'subscribe' | 'unsubscribe'>
+  readonly feeds: Pick<Feeds<Topic>, 'subscribe' | 'unsubscribe'>
   /** The memory of all kept pages of the node. */
   readonly keptPages: { bytes: number }
   /** Connected and not suspected. */
@@ -90,7 +79,7 @@ const NOTHING = new Uint8Array(0)
 export class Topic {
   readonly range: KeyRange
   readonly listeners = new Set<TopicListener>()
-  readonly feeds = new Map<string, Feed>()
+  readonly feeds = new Map<string, Feed<Topic>>()
   readonly #deps: TopicDeps
   /** Only for a single key. */
   readonly #rowKey: Uint8Array | undefined
@@ -235,13 +224,13 @@ export class Topic {
   }
 
   /** The subscription is on its way to the member. */
-  asked({ retryMs }: Feed): void {
+  asked({ retryMs }: Feed<Topic>): void {
     this.#patientUntilMs = Math.min(this.#patientUntilMs, retryMs)
     this.#deps.startTicks(this)
   }
 
   /** The subscription is over. A later tick asks again: soon, unless the member has refused it. */
-  ended(feed: Feed): void {
+  ended(feed: Feed<Topic>): void {
     const { feeds, clock, startTicks } = this.#deps
     const wasLive = feed.state === 'live'
     feeds.unsubscribe(feed)
@@ -250,7 +239,7 @@ export class Topic {
     if (wasLive) for (const listener of [...this.listeners]) listener.feedChanged(feed.member, undefined)
   }
 
-  received(feed: Feed, { number, upTo, incomplete, notices }: WatchChanges): void {
+  received(feed: Feed<Topic>, { number, upTo, incomplete, notices }: WatchChanges): void {
     // A frame may come twice. One that is missing cannot be made up for.
     if (number < feed.number) return
     if (number > feed.number) return this.ended(feed)
@@ -334,7 +323,7 @@ export class Topic {
     return marks.size === 0 || isSteady(membership) ? marks : new Map()
   }
 
-  #hasFeed(state: Feed['state']): boolean {
+  #hasFeed(state: Feed<Topic>['state']): boolean {
     for (const feed of this.feeds.values()) if (feed.state === state) return true
     return false
   }
@@ -349,7 +338,7 @@ export class Topic {
     }
   }
 
-  #began(feed: Feed, position: LogPosition): void {
+  #began(feed: Feed<Topic>, position: LogPosition): void {
     if (feed.log !== 0 && feed.log !== position.log) this.#keys.distrust()
     feed.log = position.log
     this.#recheck()

@@ -18,9 +18,10 @@ import type { Basis } from '../../protocol/watch/changed-keys.js'
 import type { GapReport } from '../../protocol/watch/gaps.js'
 import type { LogPosition } from '../../wire/messages.js'
 import type { Failure, Watch, WatchEvent, WatchRequest } from '../requests.js'
+import type { Change } from './backlog.js'
 import { Backlog, type BacklogMemory } from './backlog.js'
 import type { Page } from './quorum-reads.js'
-import type { Change, Topic, TopicListener } from './topic.js'
+import type { Topic, TopicListener } from './topic.js'
 
 export type RestartReason = 'cursor' | 'members' | 'slow'
 

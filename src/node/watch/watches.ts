@@ -67,7 +67,7 @@ export class Watches implements Service, WatcherHost {
   readonly #watchers = new Set<Watcher>()
   readonly #topics = new Map<string, Topic>()
   readonly #index = new RangeIndex<Topic>()
-  readonly #feeds: Feeds
+  readonly #feeds: Feeds<Topic>
   readonly #gapReports: GapReports
   /** The estimated memory of each watcher and topic without their changes, and the sum. */
   readonly #sizes = new Map<Watcher | Topic, number>()
@@ -93,7 +93,7 @@ export class Watches implements Service, WatcherHost {
     this.maxKeys = deps.watchQueueKeys
     const { clock, membership, reads } = deps
     this.clock = clock
-    this.#feeds = new Feeds(deps)
+    this.#feeds = new Feeds<Topic>(deps)
     this.#gapReports = new GapReports(deps)
     this.#topicDeps = {
       clock,

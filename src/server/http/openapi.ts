@@ -5,8 +5,7 @@
 import { ERRORS, type ErrorCode } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import type { Permission } from '../access.js'
-import type { Route } from './route.js'
-import type { RouteAt } from './routes/index.js'
+import type { Route, RouteAt } from './route.js'
 import { BASE64URL, COUNT, FLAG, type Json, NamedSchema, object, TEXT, TIME } from './schema.js'
 import { isAtomicPath } from './url.js'
 

@@ -281,3 +281,8 @@ export const WARNING_HEADER: Json = {
     schema: TEXT,
   },
 }
+
+/** A route at a path, which is written as in the OpenAPI document. */
+export interface RouteAt extends Route {
+  readonly path: string
+}

@@ -3,6 +3,7 @@ import { catchUnwind, pureKernel } from './borders.js'
 import { deadFiles } from './dead-files.js'
 import { documents } from './documents.js'
 import { names } from './file-names.js'
+import { nodeOrder } from './node-order.js'
 import { assertions, leftovers, switchedOff } from './tests-that-test.js'
 import { traces } from './traces.js'
 
@@ -13,6 +14,7 @@ export const RULES: Readonly<Record<string, (sources: readonly Source[]) => Find
   'no test is switched off': switchedOff,
   'what is left to do is in an issue': leftovers,
   'no source file is dead': (sources) => deadFiles(sources),
+  'imports within src/node run downward': (sources) => nodeOrder(sources),
   'documents lead somewhere': documents,
   'no trace of a build machine': traces,
   'no panic crosses into JavaScript': catchUnwind,

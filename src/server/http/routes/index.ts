@@ -3,7 +3,7 @@
 import { type OperationEntry, operationNamed, type RequestName } from '../../../common/operations.js'
 import { openapiDocument } from '../openapi.js'
 import { PAGE_ROUTES } from '../page.js'
-import { defineRoute, type Route, sendJson } from '../route.js'
+import { defineRoute, type Route, type RouteAt, sendJson } from '../route.js'
 import type { Json } from '../schema.js'
 import {
   ATOMIC_BUCKET_PATH,
@@ -153,11 +153,6 @@ const BY_PATH: Readonly<Record<string, readonly Route[]>> = {
   '/health/settled': [showSettled, forHaproxy(showSettled)],
   '/openapi.json': [showOpenapi],
   ...PAGE_ROUTES,
-}
-
-/** A route at a path, which is written as in the OpenAPI document. */
-export interface RouteAt extends Route {
-  readonly path: string
 }
 
 function withHead(route: Route): readonly Route[] {
