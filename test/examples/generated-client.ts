@@ -3,15 +3,16 @@
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { startNode } from '../../src/index.js'
 import { ROUTES } from '../../src/server/http/routes/index.js'
+import { ROOT } from '../house/repository.js'
 
 const GENERATOR = 'openapi-python-client==0.29.1'
-const TESTS = join(import.meta.dirname, '..', '..', '..', 'test', 'examples', 'generated_client_test.py')
+const TESTS = join(ROOT, 'test', 'examples', 'generated_client_test.py')
 const PYTHON = process.platform === 'win32' ? 'python' : 'python3'
 
 test('a generated client in Python', { timeout: 300_000 }, async (t) => {
@@ -40,4 +41,8 @@ test('a generated client in Python', { timeout: 300_000 }, async (t) => {
   const modules = readdirSync(join(folder, 'generated', 'api', 'default'))
   assert.equal(modules.filter((name) => name !== '__init__.py').length, ROUTES.length)
   await run(TESTS, '--verbose')
+
+  const sample = /```python\n(.*?)```/s.exec(readFileSync(join(ROOT, 'docs', 'http.md'), 'utf8'))![1]!
+  const program = sample.replaceAll('rotunda_client', 'generated').replace('http://127.0.0.1:7400', node.url)
+  await run('-c', `${program}assert answer.content == b"milk"`)
 })

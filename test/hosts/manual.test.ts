@@ -7,7 +7,6 @@ import { transform } from 'esbuild'
 import { startTestCluster } from '../../src/testing/index.js'
 import { ROOT, repositorySources } from '../house/repository.js'
 import { application, runNode } from './application.js'
-import { PAGES_WITH_OWN_TESTS } from './samples.js'
 
 const page = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
 
@@ -24,6 +23,9 @@ const CART_PAGES = [
   'native/packaging/README.md',
   'native/packaging/client-readme.md',
 ]
+
+/** Their tests run their samples in order, and with the faults that they describe. */
+const PAGES_WITH_OWN_TESTS = ['docs/tutorial.md', 'docs/recipes.md']
 
 const mergesIn = (text: string): string[] => blocks(text, 'ts|js').filter((code) => /\bmerge:/.test(code))
 
@@ -110,12 +112,6 @@ test.serial('docs/client.md: the merge of the first program keeps concurrent vis
   const later = { ...visit('/c')(before), seenAt: before.seenAt + 60_000 }
   await cluster.conflict(profiles, 'bob', [later, visit('/b')(before)])
   t.deepEqual((await profiles.get('bob')).value, { pages: ['/a', '/b', '/c'], seenAt: later.seenAt })
-})
-
-test.serial('docs/test-cluster.md: the cart keeps the changes of both sides of a cut', async (t) => {
-  const program = blocks(page('docs/test-cluster.md'), 'js').find((code) => code.includes('.documents('))!
-  const { ending, output } = await runNode(application(t, { 'cut.mjs': program }), 'cut.mjs')
-  t.is(ending, 0, output)
 })
 
 test('docs/client.md: the list of who is online shows who comes and goes', async (t) => {

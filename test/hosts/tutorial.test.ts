@@ -5,13 +5,13 @@
 import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
 import test from 'ava'
 import { launch, untilReady } from '../cluster/dev-process.js'
 import { freePorts } from '../cluster/free-ports.js'
 import { LAUNCHER } from '../cluster/run.js'
 import { until } from '../cluster/until.js'
 import { ROOT } from '../house/repository.js'
+import { samplesOf } from '../samples/samples.js'
 import { application, runNode } from './application.js'
 
 const PAGE = readFileSync(join(ROOT, 'docs/tutorial.md'), 'utf8').split('## Without JavaScript')[0]!
@@ -37,11 +37,16 @@ function steps(url: string): { args: string[]; shown: string }[] {
   })
 }
 
+test('each sample of the tutorial is started by a step, or imported by another', (t) => {
+  const started = ['crowd.mjs', ...steps('').map(({ args }) => args[0])]
+  const isRun = (file: string) => started.includes(file) || PAGE.includes(` from './${file}'`)
+  const files = samplesOf('docs/tutorial.md').map(({ file }) => file)
+  t.deepEqual(files, Object.keys(programs([])).filter(isRun))
+})
+
 test('the programs print what the tutorial shows, and every vote counts while a node is killed', async (t) => {
   const dev = launch(t, (await freePorts(1))[0]!, [])
   const folder = application(t, programs(dev.urls))
-  const { stageClient } = await import(pathToFileURL(join(ROOT, 'native/packaging/client.mjs')).href)
-  stageClient(join(folder, 'node_modules', 'rotunda-client'))
   await untilReady(dev)
 
   const typed = steps(dev.urls[0]!)

@@ -3,10 +3,12 @@
  *
  * A sample may use names that it does not declare. Such a name comes from an earlier sample of its page and language,
  * whose declaration is then copied in, or else from GIVEN. A sample that begins with `// name.mjs` is that file.
+ * A sample that is only a part of a program gets the rest from frames.ts.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { lineAt, ROOT } from '../house/repository.js'
+import { FRAMES } from './frames.js'
 
 export interface Sample {
   readonly page: string
@@ -18,11 +20,12 @@ export interface Sample {
   readonly program: string
 }
 
-/** Pages with tests of their own, which run their samples in order and with the faults that they describe. */
-export const PAGES_WITH_OWN_TESTS = ['docs/tutorial.md', 'docs/recipes.md']
-
 /** What the manual takes for granted. A sample with a new name of this kind needs a line here. */
-export const GIVEN = `import type { NextFunction, Request, Response } from 'express'
+export const GIVEN = `import strict from 'node:assert/strict'
+import { once } from 'node:events'
+import type { AddressInfo } from 'node:net'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Express, Request } from 'express'
 import type {} from 'express-session'
 import { connect } from 'rotunda-client'
 export { connect, newest, open } from 'rotunda-client'
@@ -41,21 +44,38 @@ export const userId = 'alice'
 export const myId = '1'
 export const myName = 'Ada'
 export const label = 'a process'
-export const secret = 'a secret'
+export const secret = 'a secret of more than thirty-two characters'
 export const lead = async (_signal: AbortSignal, _version: number) => console.log('leading')
-
-// Stand-ins for the objects of a web framework.
-export const app: any = { use() {} }
 export const req = { sessionID: 'a session' } as Request
-export let res: Response
-export let next: NextFunction
-export let fastifySession: any
-export let rateLimit: any
-export let betterAuth: any
-export let database: any
-export let createStorage: any
 declare module 'express-session' {
   interface SessionData { user: string; userId: string }
+}
+
+// For the frames.
+export const assert: Record<'ok' | 'equal' | 'deepEqual', (...values: any[]) => void> = strict
+export async function until(isMet: () => boolean) {
+  for (const endMs = Date.now() + 60_000; !isMet(); await sleep(10)) assert.ok(Date.now() < endMs, 'never: ' + isMet)
+}
+export async function served(app: Express) {
+  const server = app.listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  return 'http://127.0.0.1:' + (server.address() as AddressInfo).port
+}
+export async function checkLogin(url: string) {
+  await db.bucket('sessions').clear()
+  const headers = { 'x-forwarded-proto': 'https' }
+  const login = await fetch(url + '/login', { headers, redirect: 'manual' })
+  await login.text()
+  const cookie = login.headers.get('set-cookie')!.split(';')[0]!
+  assert.equal(await (await fetch(url, { headers: { ...headers, cookie } })).text(), user)
+  assert.equal(await db.bucket('sessions').count(), 1)
+}
+export const statusOf = (url: string) => async () => (await fetch(url)).status
+export async function checkLimit(request: () => Promise<number>) {
+  const counters = db.atomic('rate-limits')
+  for await (const key of counters.keys()) await counters.delete(key)
+  const statuses = await Promise.all(Array.from({ length: 7 }, request))
+  assert.deepEqual([statuses.sort(), await counters.count()], [[200, 200, 200, 200, 200, 429, 429], 1])
 }
 `
 
@@ -120,20 +140,25 @@ function borrowed(own: readonly Statement[], earlier: readonly Statement[]): Sta
   return earlier.filter((statement) => taken.has(statement))
 }
 
+export function textOf(page: string): string {
+  return readFileSync(join(ROOT, page), 'utf8').replaceAll('\r\n', '\n')
+}
+
 export function samplesOf(page: string): Sample[] {
-  const text = readFileSync(join(ROOT, page), 'utf8').replaceAll('\r\n', '\n')
+  const text = textOf(page)
   const values = GIVEN_STATEMENTS.filter(({ code }) => !code.startsWith('import type'))
   const earlier = { mjs: [...values], mts: [...GIVEN_STATEMENTS] }
-  const fences = text.matchAll(/^( *)```(js|ts|javascript|typescript)\n(.*?)^\1```/gms)
+  const fences = text.matchAll(/^( *)```(js|ts)\n(.*?)^\1```/gms)
   return [...fences].map(({ 1: indent, 2: language, 3: indented, index }) => {
     const code = indented!.replace(new RegExp(`^${indent}`, 'gm'), '')
     const extension = language!.startsWith('t') ? 'mts' : 'mjs'
-    const own = statementsOf(code)
+    const frame = FRAMES.find((one) => one.page === page && code.includes(one.text))
+    const framed = frame?.around(code) ?? code
     const named = /^\/\/ ([\w.-]+\.[cm]?[jt]s)\n/.exec(code)?.[1]
-    const before = borrowed(own, named ? values : earlier[extension])
-    if (named === undefined) earlier[extension].push(...own)
+    const before = borrowed(statementsOf(framed), named ? values : earlier[extension])
+    if (named === undefined) earlier[extension].push(...statementsOf(code))
     const line = lineAt(text, index)
-    const program = [...before.map((one) => one.code), code].join('\n')
+    const program = [...before.map((one) => one.code), framed].join('\n')
     return { page, line, code, file: named ?? `line-${line}.${extension}`, program }
   })
 }
