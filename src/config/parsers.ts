@@ -1,6 +1,6 @@
 /**
- * Parsers for the settings in config.ts. Each throws a UsageError whose message follows the setting's name: "--n" + "
- * wants …".
+ * Parsers for the settings in settings.ts. Each throws a UsageError whose message follows the name of the setting:
+ * "--n" + " wants …".
  */
 
 import { existsSync } from 'node:fs'

@@ -3,7 +3,7 @@ import { printed, type Source } from './repository.js'
 import { typesUsedOnce } from './rules/advice.js'
 import { catchUnwind, pureKernel } from './rules/borders.js'
 import { deadFiles } from './rules/dead-files.js'
-import { anchorsOf, documents } from './rules/documents.js'
+import { anchorsOf, comments, documents } from './rules/documents.js'
 import { names } from './rules/file-names.js'
 import { nodeOrder } from './rules/node-order.js'
 import { assertions, leftovers, switchedOff } from './rules/tests-that-test.js'
@@ -116,16 +116,34 @@ test('documents: dead links, wrong anchors and files that are not there are foun
       '[dead](c.md)',
       '[no such heading](b.md#three)',
       'see `src/gone.ts` and `src/there.ts`',
+      'see `src/gone/` and `test/unit`',
       '```md',
       '[an example](nowhere.md)',
       '```',
     ].join('\n'),
   )
-  const others = [file('docs/b.md', '# B'), file('README.md', '# Two'), file('src/there.ts', '')]
+  const others = [
+    file('docs/b.md', '# B'),
+    file('README.md', '# Two'),
+    file('src/there.ts', ''),
+    file('test/unit/a.ts', ''),
+  ]
   t.deepEqual(
     documents([page, ...others]).map(({ line }) => line),
-    [3, 4, 5],
+    [3, 4, 5, 6],
   )
+})
+
+test('comments: a file that is gone is found in a comment, but not in code', (t) => {
+  const text = [
+    '// See b/there.ts and ../there.ts.',
+    joined('/', '** See c/there.ts and gone.md. */'),
+    `read('gone.ts')`,
+  ]
+  t.deepEqual(printed(comments([file('src/b/there.ts', text.join('\n'))])), [
+    'src/b/there.ts:2 no such file: c/there.ts',
+    'src/b/there.ts:2 no such file: gone.md',
+  ])
 })
 
 test('documents: headings that repeat get numbered anchors', (t) => {

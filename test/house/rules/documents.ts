@@ -1,10 +1,13 @@
 import path from 'node:path'
-import { type Finding, lineAt, type Source } from '../repository.js'
+import { type Finding, lineAt, type Source, withoutComments } from '../repository.js'
 
 /** `[text](target)` and `[text]: target`. */
 const LINK = /\]\(\s*<?([^)\s>]+)>?[^)]*\)|^\[[^\]]+\]:\s*(\S+)/gm
-/** A path in backticks, such as `src/common/limits.ts`, which must exist. */
-const NAMED_FILE = /`((?:src|native|crates|test|bench|docs|examples)\/[\w./-]+\.\w+)`/g
+/** A path in backticks, such as `src/common/limits.ts` or the folder `src/common`, which must exist. */
+const NAMED_FILE =
+  /`((?:src|native|crates|test|bench|docs|examples)\/[\w./-]+\.\w+|(?:src|test|bench)\/[\w/-]*\w)\/?`/g
+/** A source file in a comment, named by the end of its path: limits.ts or common/limits.ts. */
+const FILE_IN_COMMENT = /(?<![\w./*-])(?:\.\.?\/)*((?:[\w-]+\/)*[\w-]+(?:\.test)?\.(?:ts|rs|md))\b/g
 
 /** Links between our own documents and to our own files lead somewhere; so do paths named in backticks. */
 export function documents(sources: readonly Source[]): Finding[] {
@@ -14,6 +17,21 @@ export function documents(sources: readonly Source[]): Finding[] {
   return sources
     .filter(({ path: file }) => file.endsWith('.md'))
     .flatMap((page) => [...brokenLinks(page, byPath, exists), ...brokenNames(page, exists)])
+}
+
+/** The files that comments name exist. */
+export function comments(sources: readonly Source[]): Finding[] {
+  const endings = new Set(
+    sources.flatMap(({ path: file }) => file.split('/').map((_, at, parts) => parts.slice(at).join('/'))),
+  )
+  return sources
+    .filter(({ path: file }) => /\.(ts|rs)$/.test(file))
+    .flatMap(({ path: file, text }) => {
+      const code = withoutComments(text)
+      return [...text.matchAll(FILE_IN_COMMENT)]
+        .filter((match) => code[match.index] === ' ' && !endings.has(match[1]!))
+        .map((match) => ({ path: file, line: lineAt(text, match.index), what: `no such file: ${match[1]}` }))
+    })
 }
 
 function ancestors(file: string): string[] {

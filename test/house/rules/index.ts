@@ -1,7 +1,7 @@
 import type { Finding, Source } from '../repository.js'
 import { catchUnwind, pureKernel } from './borders.js'
 import { deadFiles } from './dead-files.js'
-import { documents } from './documents.js'
+import { comments, documents } from './documents.js'
 import { names } from './file-names.js'
 import { nodeOrder } from './node-order.js'
 import { assertions, leftovers, switchedOff } from './tests-that-test.js'
@@ -16,6 +16,7 @@ export const RULES: Readonly<Record<string, (sources: readonly Source[]) => Find
   'no source file is dead': (sources) => deadFiles(sources),
   'imports within src/node run downward': (sources) => nodeOrder(sources),
   'documents lead somewhere': documents,
+  'comments name files that exist': comments,
   'no trace of a build machine': traces,
   'no panic crosses into JavaScript': catchUnwind,
   'the kernel is pure': pureKernel,
