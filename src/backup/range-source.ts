@@ -28,10 +28,10 @@ const TRIES = 60
 const RETRY_MS = 500
 const NOTHING = new Uint8Array(0)
 const HASH_BITS = 16
-/** A comparison holds this many bytes of saved rows, and as many of fetched ones beside the pages in flight. */
+/** A comparison holds at most this many bytes of saved rows, and as many of fetched rows, plus the pages in flight. */
 const COMPARED_BYTES = 4 * 1024 * 1024
 const FETCHES_AT_ONCE = 4
-/** With more runs of keys on which the owners differ, one read of all that lies between them is cheaper. */
+/** If the owners differ on more runs of keys than this, it is cheaper to read the whole span at once. */
 const MAX_DISPUTED_RUNS = 16
 
 /** Row keys in [from, to). An empty `to` means no upper bound. */
@@ -44,7 +44,10 @@ interface Chunk extends Range {
   readonly rows: readonly CopiedRow[]
 }
 
-/** The keys of a chunk with the digest that all owners have. It is empty if they differ, or if a hint has the key. */
+/**
+ * The keys of a chunk, each with the digest on which all owners agree. The digest is empty if they differ, or if a hint
+ * has the key.
+ */
 interface Survey extends Chunk {
   /** A complete owner, and the ring under which it was read. */
   readonly owner: Member
@@ -56,7 +59,7 @@ export interface ComparedRow {
   /** The row's object in the earlier backup, and in the cluster. Undefined if that side lacks the row. */
   readonly saved: Uint8Array | undefined
   present: Uint8Array | undefined
-  /** All owners that answered had the same. */
+  /** True if all owners that answered had the same object. */
   readonly isAgreed: boolean
 }
 
@@ -69,7 +72,7 @@ export function boundsOf(first: number): Range {
 interface MemberRows {
   readonly rows: readonly CopiedRow[]
   readonly incomplete: boolean
-  /** Where they end. Empty if they reach the end of the range. */
+  /** The row key at which the next page begins. Empty if the rows reach the end of the range. */
   readonly next: Uint8Array
 }
 
@@ -169,14 +172,17 @@ export class RangeSource {
     }
   }
 
-  /** Digests tell no sizes. So it fetches by pages, and hands over the finished rows whenever enough bytes are held. */
+  /**
+   * Digests do not reveal sizes, so this fetches page by page, and yields the finished rows whenever it holds enough
+   * bytes.
+   */
   async *#fetch({ rows, runs }: Comparison, survey: Survey): AsyncGenerator<readonly ComparedRow[]> {
     const [agreed, disputed] = [true, false].map((is) => runs.filter((run) => run[0]!.isAgreed === is))
     let left = [
       ...agreed!,
       ...(disputed!.length > MAX_DISPUTED_RUNS ? [disputed!.splice(0).flat()] : disputed!),
     ]
-    // The runs that were joined would keep their rows after those are handed over.
+    // Otherwise the merged runs would keep their rows in memory after those are yielded.
     runs.length = 0
     let heldBytes = 0
     while (rows.length > 0) {
@@ -217,7 +223,7 @@ export class RangeSource {
     const fetched = takeWhile(run, isBefore(to))
     for (const row of fetched) {
       const object = found.get(nameOf(row))
-      // A copy, or one small row would keep its whole page.
+      // Copy the object, so that one small row does not keep its whole page in memory.
       row.present = object && Buffer.from(object)
     }
     return fetched
@@ -264,7 +270,10 @@ export class RangeSource {
     return { from, to, rows, owner, ring }
   }
 
-  /** Reads one chunk from the start of the range. Of `rows`, the other owners' are given only where they differ. */
+  /**
+   * Reads one chunk from the start of the range. The other owners' rows are included only where they differ from the
+   * first owner's.
+   */
   async #quorum({ from, to: end }: Range, of: 'rows' | 'digests') {
     const ring = this.#ring
     const partition = partitionOf(from, Math.log2(ring.q))

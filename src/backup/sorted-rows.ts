@@ -18,7 +18,7 @@ const descending: Order = (one, other) => ascending(other, one)
 export const PAGE_ROWS = 1024
 export const PAGE_BYTES = 512 * 1024
 
-/** The same rows in full pages. A row above the limit of bytes gets a page of its own. */
+/** Regroups the rows into full pages. A row above the byte limit gets a page of its own. */
 export async function* inFullPages(pages: Pages): AsyncGenerator<Page> {
   let [full, bytes] = [[] as CopiedRow[], 0]
   for await (const page of pages)
@@ -45,7 +45,7 @@ export class RowCursor {
     })()
   }
 
-  /** Undefined at the end of a page: `fill` goes on. */
+  /** Undefined at the end of a page: call `fill` to continue. */
   get row(): CopiedRow | undefined {
     return this.#page[this.#at]
   }
@@ -87,7 +87,7 @@ export async function* mergeSorted(
       for (const cursor of cursors) if (cursor.row === undefined) await cursor.fill()
       const unfinished = cursors.filter(({ row }) => row !== undefined)
       if (unfinished.length === 0) return
-      // No later page has a row up to the end of the page that ends first.
+      // Rows up to the earliest end of a page can be merged now, because later pages have only larger keys.
       const bound = unfinished
         .map(({ lastOfPage }) => lastOfPage!)
         .reduce((a, b) => (order(a, b) <= 0 ? a : b))
@@ -111,7 +111,7 @@ export async function* mergeSorted(
 /** What a sorter holds in memory, and how many files it merges at once. */
 const SORT_BOUNDS = { rows: 65_536, bytes: 16 * 1024 * 1024, files: 32 }
 
-/** An external merge sort of rows with distinct keys. Its files are in the temporary directory, and have no names. */
+/** An external merge sort of rows with distinct keys. Its temporary files are unlinked as soon as they are open. */
 export class RowSorter {
   readonly #isReversed: boolean
   readonly #bounds: typeof SORT_BOUNDS
@@ -127,7 +127,7 @@ export class RowSorter {
 
   async add(rows: Page): Promise<void> {
     for (const row of rows) {
-      // A copy, because a few rows must not keep all the blocks that they came from.
+      // Copy the row, so that a few rows do not keep the blocks that they came from in memory.
       const bytes = Buffer.concat([row.rowKey, row.object])
       this.#rows.push({
         rowKey: bytes.subarray(0, row.rowKey.length),

@@ -50,14 +50,19 @@ export interface Manifest {
   readonly absent: readonly string[]
   /** Losses of data that were not acknowledged when it ended. It may lack their keys. Absent if there were none. */
   readonly losses?: readonly LossJson[]
-  /** The cluster's limit for overdue backups, which a cluster that is restored from this one takes over. */
+  /**
+   * The age at which the cluster counts a backup as overdue. A cluster that is restored from this backup inherits it.
+   */
   readonly overdueSeconds?: number
   readonly rows: number
   readonly bytes: number
   /** SHA-256 of all range hashes. Equal for two backups of the same rows. */
   readonly content: string
   readonly ranges: readonly RangeSummary[]
-  /** No atomic key that the cluster has forgotten had a higher version. Absent if it has never used any. */
+  /**
+   * An upper bound for the versions of atomic keys that the cluster has collected. Absent if it has never used atomic
+   * keys.
+   */
   readonly atomicFloor?: number
   /** The buckets that have properties. Absent in backups of releases before 0.3.0. */
   readonly buckets?: readonly SavedBucket[]
@@ -70,7 +75,7 @@ export interface SeriesPoint {
   readonly addedBytes: number
   /** When it ended by the cluster's time. `ended` is by the clock of the backup's host. */
   readonly clusterEnded?: string
-  /** The --keep in force. A run without the flag, or with a much shorter time, passes on that of the point before. */
+  /** The --keep in force. A run without the flag, or with a much shorter time, inherits it from the previous point. */
   readonly keepSeconds?: number
   /** The names of the points that wrote its layers. */
   readonly writers: readonly string[]
@@ -101,7 +106,7 @@ export function end(
   return { ...endPoint(manifest, ends), absent: [...new Set([...manifest.absent, ...absent])].sort(), ranges }
 }
 
-/** The same without a list of files. */
+/** Completes the manifest of a point of a series, which has no list of files. */
 export function endPoint(manifest: Manifest, contents: ReadonlyMap<number, RangeContent>): Manifest {
   const ranges = inOrder(contents)
   const content = createHash('sha256')

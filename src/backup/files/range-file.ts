@@ -302,7 +302,7 @@ export class RangeFileReader {
     this.#path = path
   }
 
-  /** Of what has been read so far. */
+  /** The verdict on the part of the file that has been read so far. */
   get verdict(): Verdict {
     const damage = this.#damage.slice(0, SHOWN_DAMAGE)
     return {

@@ -75,7 +75,7 @@ export class StoredRows {
     )
   }
 
-  /** The same of its hints: after a sloppy quorum they may be the only copies of a write. */
+  /** Like `rows`, for the node's hints. After a sloppy quorum they may be the only copies of a write. */
   hints(range: number): AsyncGenerator<readonly CopiedRow[]> {
     return this.#scan(recordKey('fallback', Uint8Array.of(range)), ({ key, value }) => {
       const payload = openPayload(key, value)

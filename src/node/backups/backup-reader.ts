@@ -106,7 +106,7 @@ export class BackupReader {
       if (failed) return done(this.#unreadable)
       const kept = records.map(({ key, value }) => ({ rowKey: key, object: fallbackObject(value) }))
       const incomplete = damaged || kept.some(({ object }) => object === undefined)
-      // An owner's record holds no row: its hints refer to its own.
+      // Skip records without a row. An owner's hints have none, because they refer to its own row.
       const rows = kept.flatMap(({ rowKey, object = NOTHING }) =>
         object.length > 0 ? [{ rowKey, object }] : [],
       )
@@ -114,7 +114,7 @@ export class BackupReader {
     })
   }
 
-  /** An only copy keeps its damaged table until an operator acts, so asking again is of no use. */
+  /** Without another replica, a damaged table stays until an operator acts, so a retry cannot succeed. */
   get #unreadable(): Failure {
     const { guard, membership } = this.#deps
     const lasts = guard.stats.tablesDamaged > 0 && membership.ring.n === 1

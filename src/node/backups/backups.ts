@@ -63,7 +63,7 @@ const NO_REPAIR: Failure = {
 }
 const NOT_RECORDED: Failure = { status: 'error', code: 'TIMEOUT' }
 const NOTHING = new Uint8Array(0)
-/** The command's next request is expected for this long. */
+/** The node counts as busy for this long after a request of a backup or restore, because another will follow. */
 const BUSY_MS = 2_000
 const RETRY_MS = 25
 
@@ -112,7 +112,10 @@ export class Backups implements Service, Pick<Database, 'copy' | 'restore' | 'vi
     })
   }
 
-  /** The rate limit is refilled by ticks, and the slow ticks of an idle node would lose more than half of it. */
+  /**
+   * Keeps ticks fast during a backup. Ticks refill the rate limit, and an idle node's slow ticks would halve the rate
+   * or worse.
+   */
   get isBusy(): boolean {
     return this.#restorer.isBusy || this.#deps.clock.monotonicMs() < this.#busyUntilMs
   }

@@ -9,14 +9,14 @@ import type { ChangeOrder } from '../../protocol/documents/order.js'
 import type { Failure, Written } from '../requests.js'
 
 export interface QueuedChange {
-  /** Its `value` is the order as it is forwarded. */
+  /** The write for this change. Its `value` is the encoded change, for forwarding. */
   readonly write: CoordinatedWrite
   readonly order: ChangeOrder
   /** Undefined once it is answered. */
   done: ((outcome: Written | Failure) => void) | undefined
 }
 
-/** Takes the outcome for each change of a write. */
+/** Called when a write ends, with a function that gives the outcome of each of its changes. */
 export type Ended = (outcomeOf: (change: QueuedChange) => Written | Failure) => void
 
 interface DocumentQueue {

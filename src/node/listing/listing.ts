@@ -48,14 +48,14 @@ interface Page {
   readonly request: ListRequest
   readonly r: QuorumChoice
   readonly done: (outcome: Listed | Failure) => void
-  /** No further round begins after this time. */
+  /** Halfway to the deadline. No further round begins after it. */
   readonly halfTimeMs: number
   readonly keys: Uint8Array[]
   readonly objects: Uint8Array[]
   bytes: number
   /** At `local`: the zone has too few owners, so all members are asked. */
   borrows: boolean
-  /** The rounds that have ended well, and the last key that they examined. */
+  /** The number of rounds that have succeeded, and the last key that they examined. */
   rounds: number
   after: Uint8Array | undefined
   /** The rounds that met a member with another ring, and when the next one is due. */
@@ -81,7 +81,7 @@ function askedOf(members: Asked['members'], voters: Asked['voters'], copies: num
 }
 
 const NOTHING = new Uint8Array(0)
-/** Each further round asks for so many times as many keys. */
+/** Each further round asks for this many times as many keys. */
 const ROUND_GROWTH = 4
 
 const NO_RANGES: Failure = { status: 'error', code: 'BAD_PARAM', message: RANGES_NEED_UPGRADE }
@@ -218,7 +218,7 @@ export class Listing implements Service {
     const { ring, self } = membership
     const { request, rounds, after = NOTHING } = page
     const { bucket, prefix, start = NOTHING, end = NOTHING, reverse = false, values, conflicts } = request
-    // Three standard deviations more than a member's share seldom leave a page short.
+    // Asking for three standard deviations more than a member's share rarely leaves a page short.
     const wanted = wantedBy(page)
     const expected = wanted * share
     const first = conflicts ? wanted : Math.min(wanted, expected + 3 * Math.sqrt(expected) + 1)
@@ -231,7 +231,7 @@ export class Listing implements Service {
     return { type: 'listRange', ...common, start, end, reverse, valueBytes, skipped }
   }
 
-  /** Pages pile up while they wait for a slow member. Large ones are given up then. */
+  /** Bounds the memory of pages that wait for a slow member, by giving up large ones. */
   #hold(id: number, bytes: number): void {
     const round = this.#rounds.get(id)
     if (round === undefined) return
@@ -267,7 +267,7 @@ export class Listing implements Service {
     this.#rounds.delete(machine.id)
     this.#heldBytes -= heldBytes
     if (outcome.status === 'ok') this.#add(page, outcome)
-    // The next page meets the failure again, if it lasts.
+    // Return the keys found so far. If the failure lasts, the next page reports it.
     else if (page.rounds > 0) answer(page, page.after)
     else if (outcome.code === 'QUORUM_UNMET' && machine.isStale) this.#again.push(page)
     else if (outcome.code === 'QUORUM_UNMET' && page.r === 'local' && !page.borrows) {
@@ -314,7 +314,7 @@ export class Listing implements Service {
   }
 }
 
-/** One key more than the page has room for tells whether it is the last. */
+/** Asks for one key more than fits, to learn whether this is the last page. */
 function wantedBy({ request: { limit, conflicts }, keys }: Page): number {
   return conflicts ? limit : limit - keys.length + 1
 }

@@ -68,7 +68,7 @@ export class LossRegister implements Service {
   #warnAtMs = 0
   /** The table that was last searched for partitions without a copy. */
   #searched: Table | undefined
-  /** Changes so far, and those that are on the disk. */
+  /** The number of changes made, and of those that are on the disk. */
   #changes = 0
   #written = 0
   /** Nothing is written before the stored records are loaded. */
@@ -76,7 +76,10 @@ export class LossRegister implements Service {
   #isWriting = false
   #tellAtMs = 0
   #turn = 0
-  /** Peers that have linked since the last turn. One that was still joining could not be told then. */
+  /**
+   * Peers that have connected since the last periodic send. One that was still joining could not be sent the records
+   * then.
+   */
   readonly #linked = new Set<string>()
   #waiting: Waiting[] = []
 
@@ -124,7 +127,7 @@ export class LossRegister implements Service {
     if (partitions.length === 0) return
     const owners = partitions.flatMap((partition) => ring.owners[partition]!)
     const members = [...new Set(owners.map((id) => hostOf(state, id)))]
-    // Later than all others, or a clock that is behind would have it dropped as the oldest.
+    // Date it after all other records. With a clock that is behind, it would otherwise be dropped as the oldest.
     const atMs = Math.max(0, Math.floor(clock.wallMs()), ...this.#diskLosses.map((loss) => loss.atMs + 1))
     this.#learnOfDisks([{ by, atMs, cause, partitions, of, members, acknowledged: false }])
     this.#tell(this.#deps.peers.ids)
@@ -150,7 +153,7 @@ export class LossRegister implements Service {
     this.#answer()
   }
 
-  /** Answered once this node has it on its disk. Acknowledging twice changes nothing. */
+  /** Calls back once the acknowledgement is on this node's disk. Acknowledging twice changes nothing. */
   acknowledge({ member, deadlineMs }: LossAcknowledgement, done: Waiting['done']): void {
     if (!this.#isLoaded) return done({ status: 'error', code: 'NOT_READY' })
     if (this.#waiting.length >= limits.lossAcknowledgements)
@@ -163,7 +166,7 @@ export class LossRegister implements Service {
       const message = `No loss of data is recorded for ${member}; "rotunda doctor" lists those that are.`
       return done({ status: 'error', code: 'NOT_FOUND', message })
     }
-    // The records of one cause are shown as one loss, and so they go together.
+    // The records of one cause are shown as one loss, so they are acknowledged together.
     const disks = DISK_CAUSES.map((cause) => this.#openOf(cause)).filter((open) => open.some(namesMember))
     this.#learn(removals.map((loss) => ({ ...loss, acknowledged: true })))
     this.#learnOfDisks(disks.flat().map((loss) => ({ ...loss, acknowledged: true })))

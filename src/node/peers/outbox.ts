@@ -129,7 +129,7 @@ export class Outbox {
     this.#append(bundle, message, 0)
   }
 
-  /** Sends at the end of this turn what `postSoon` has kept for the peer. */
+  /** Sends the messages that `postSoon` holds for the peer at the end of this turn. */
   hurry(peer: string): void {
     const bundle = this.#bundles.data.get(peer)
     if (bundle?.cancelTimer === undefined) return

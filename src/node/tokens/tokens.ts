@@ -89,7 +89,7 @@ export class TokenService implements Service {
   /** The records that are not retired. */
   #book = new TokenSet()
   #digest: Uint8Array = digestOf(encodeTokens([]))
-  /** Changes so far, and those that are on the disk. */
+  /** The number of changes made, and of those that are on the disk. */
   #changes = 0
   #written = 0
   /** Writes wait until the stored records are loaded. */
@@ -121,7 +121,7 @@ export class TokenService implements Service {
     return this.#book
   }
 
-  /** Answered once this node has it on its disk. */
+  /** Calls back once the change is on this node's disk. */
   change({ kind, record, deadlineMs }: TokenChange, done: Waiting['done']): void {
     if (this.#waiting.length + this.#proposals.size >= limits.tokenChanges)
       return done({ status: 'error', code: 'OVERLOADED' })
@@ -302,7 +302,7 @@ export class TokenService implements Service {
     this.#write()
   }
 
-  /** Follows the wall clock in both directions. */
+  /** Retires records by the wall clock, and brings them back if the clock is set back. */
   #updateBook(): void {
     const wallMs = this.#deps.clock.wallMs()
     const records = this.#stored.filter((record) => !isRetired(record, wallMs))

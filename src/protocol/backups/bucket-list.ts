@@ -3,7 +3,7 @@ import type { BucketProperties } from '../buckets/buckets.js'
 
 export interface SavedBucket {
   readonly bucket: string
-  /** The body of `PUT /v1/buckets/{bucket}`, without those that are not set. */
+  /** The body of `PUT /v1/buckets/{bucket}`, without the properties that are not set. */
   readonly properties: Partial<Pick<BucketProperties, 'r' | 'w' | 'sloppy'>> & {
     readonly resolve?: 'newest'
     readonly ttlSeconds?: number

@@ -42,9 +42,15 @@ export function lastBackupOf(state: ClusterState) {
 }
 
 export interface BackupNews {
-  /** The age at which it counts as overdue; 0: never. Default: as before, so that a backup by hand keeps a timer's. */
+  /**
+   * The age at which the backup counts as overdue; 0: never. Default: unchanged, so that a manual backup keeps a
+   * scheduled job's limit.
+   */
   readonly overdueSeconds: number | undefined
-  /** No backup has ended now. This time stands in if the cluster has had none; 0: one is due. */
+  /**
+   * Set if no backup has just ended. It is recorded as the last backup's end if the cluster has had none; 0 means that
+   * one is due.
+   */
   readonly endedMs?: number | undefined
   /** The id of the cluster whose backup has just been restored here. */
   readonly restoredFrom?: string | undefined

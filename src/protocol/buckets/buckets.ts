@@ -41,9 +41,9 @@ const HAS_TTL = 32
 const DROPPED = 255
 const ID = /^[0-9a-f]{32}$/
 
-/** No client can name a bucket that begins so and goes on. */
+/** The prefix of reserved registers. No client can name a bucket that has it and is longer. */
 const RESERVED = String.fromCharCode(...ATOMIC_PREFIX)
-/** The register that ends all settings up to its stamp (dropped-buckets.ts). */
+/** The register that cancels all settings up to its stamp (dropped-buckets.ts). */
 export const HORIZON = `${RESERVED}horizon`
 /** The author of the settings that were issued again with it. It wins against every member at the same stamp. */
 export const HORIZON_AUTHOR = 'f'.repeat(32)

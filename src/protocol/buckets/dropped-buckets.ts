@@ -25,7 +25,7 @@ import { speaksOf } from '../membership/versions.js'
 import { type BucketRegister, HORIZON, HORIZON_AUTHOR, isSetting, mergeBuckets } from './buckets.js'
 import { settingsIn, storedRegisters } from './site-quorums.js'
 
-/** Fewer are not worth issuing all settings again, unless room is short. */
+/** With fewer dropped buckets, reissuing all settings is not worth it, unless the limit of buckets is near. */
 const MIN_DROPPED = 64
 /** A peer's digest may be some changes behind. */
 const STATES_REMEMBERED = 64
@@ -55,7 +55,7 @@ export function membersWithoutHorizon(state: ClusterState): readonly string[] {
 
 /** Finds the stamp up to which all members have the same settings. */
 export class DroppedBuckets {
-  /** While there is something to free: the member that does it, which the others show their digests. */
+  /** The member that frees registers, to which the others send their digests. Undefined if there is nothing to free. */
   collector: string | undefined
   /** The highest stamp of this node's recent states, by their digests. */
   readonly #stamps = new Map<string, number>()
@@ -84,7 +84,7 @@ export class DroppedBuckets {
     this.#shown.set(this.#self, highest)
   }
 
-  /** A member has this digest on its disk. */
+  /** Notes that a member has saved the state with this digest. */
   shown(member: string, digest: Uint8Array): void {
     const stamp = this.#stamps.get(latin1(digest))
     if (stamp !== undefined) this.#shown.set(member, stamp)

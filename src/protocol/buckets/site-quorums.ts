@@ -12,10 +12,13 @@ import { isSiteQuorum, type QuorumChoice } from '../coordinator/quorum.js'
 import type { BucketProperties, BucketRegister } from './buckets.js'
 
 const PREFIX = latin1(atomicBucket(Buffer.from('sites ')))
-/** In the second register, by number. */
+/** The site quorums, indexed by the number that the second register stores. */
 const WORDS = [undefined, 'local', 'zones'] as const
 
-/** The word itself, or what replaces it while a member does not know it. */
+/**
+ * The quorum to store for builds without site quorums: `quorum` for `local`, `all` for `zones`, and any other
+ * unchanged.
+ */
 export function standIn(choice: QuorumChoice | undefined): QuorumChoice | undefined {
   return choice === 'local' ? 'quorum' : choice === 'zones' ? 'all' : choice
 }

@@ -7,7 +7,7 @@ import { latin1 } from '../../common/bytes.js'
 import { limits } from '../../common/limits.js'
 import { RETIRED_AFTER_MS, type TokenRecord } from './tokens.js'
 
-/** A revocation that is gossiped also reaches members that come later, so a few just stay. */
+/** Fewer revocations than this stay in the gossip, so that members that join later get them too. */
 const MIN_REVOKED = 256
 /** A peer's digest may be some changes behind. */
 const DIGESTS_REMEMBERED = 256
@@ -20,7 +20,7 @@ export class RevokedTokens {
   /** By member: the number of the latest set that it has shown. */
   readonly #shown = new Map<string, number>()
   #number = 0
-  /** True while there are many revocations, or room is short. */
+  /** True while there are many revocations, or the limit of tokens is near. */
   isDue = false
 
   /** Call it with each new set of gossiped records. */

@@ -26,7 +26,7 @@ export interface Grant {
 export interface TokenRecord {
   /** The token's SHA-256, as 64 hex digits. */
   readonly hash: string
-  /** For people; '' once it is revoked. */
+  /** A label for operators; '' once the token is revoked. */
   readonly name: string
   /** Wall time, in ms since the Unix epoch. */
   readonly madeMs: number

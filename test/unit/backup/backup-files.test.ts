@@ -40,7 +40,7 @@ async function readBack(path: string) {
   return { rows, verdict }
 }
 
-test('rows come back in their order, whatever they are and however many', async (t) => {
+test('a range file returns any rows in the order in which they were written', async (t) => {
   const bytes = fc.uint8Array({ minLength: 2, maxLength: 300 })
   await fc.assert(
     fc.asyncProperty(fc.uniqueArray(bytes, { maxLength: 40, selector: String }), async (objects) => {
@@ -66,7 +66,7 @@ test('rows come back in their order, whatever they are and however many', async 
   )
 })
 
-test('a bit that has turned anywhere is found', async (t) => {
+test('a flipped bit anywhere in a range file is detected', async (t) => {
   const directory = directoryOf(t)
   const rows = rowsByRange(600)[0x11]!.map((row) => ({ ...row, rowKey: Buffer.from(row.rowKey) }))
   const { path } = await written(directory, rows)
@@ -81,7 +81,7 @@ test('a bit that has turned anywhere is found', async (t) => {
   }
 })
 
-test('a file cut short anywhere, or with something behind its end, is damaged', async (t) => {
+test('a range file that is truncated or has trailing bytes is damaged', async (t) => {
   const { path } = await written(directoryOf(t), rowsByRange(600)[0x11]!)
   const bytes = readFileSync(path)
   for (let length = 0; length < bytes.length; length++) {
@@ -92,7 +92,7 @@ test('a file cut short anywhere, or with something behind its end, is damaged', 
   t.deepEqual((await readRangeFile(path)).damage, ['something follows its end'])
 })
 
-test('of a damaged file the blocks that are whole can still be read', async (t) => {
+test('the intact blocks of a damaged file can still be read', async (t) => {
   const rows = largeRows(10)
   const { path } = await written(directoryOf(t), rows)
   const bytes = readFileSync(path)
@@ -109,7 +109,7 @@ test('of a damaged file the blocks that are whole can still be read', async (t) 
   )
 })
 
-test('a block of another file is none of this one', async (t) => {
+test('a block from another file fails its checksum', async (t) => {
   const [one, other] = [directoryOf(t), directoryOf(t)]
   const { path } = await written(one, largeRows(4))
   const writer = await RangeFileWriter.create(other, { ...HEAD, backup: 'd'.repeat(32) })
@@ -122,7 +122,7 @@ test('a block of another file is none of this one', async (t) => {
   t.true((await readRangeFile(path)).damage.length > 0)
 })
 
-test('what was abandoned leaves nothing, and a file has its name only when it is whole', async (t) => {
+test('an abandoned file is deleted, and a file gets its name only when it is complete', async (t) => {
   const directory = directoryOf(t)
   const writer = await RangeFileWriter.create(directory, HEAD)
   await writer.add(largeRows(4))
@@ -131,7 +131,7 @@ test('what was abandoned leaves nothing, and a file has its name only when it is
   t.deepEqual(readdirSync(directory), [])
 })
 
-test('the manifest comes back as it was, and a changed one is refused', async (t) => {
+test('a manifest is loaded as it was saved, and an altered one is refused', async (t) => {
   const directory = directoryOf(t)
   t.is(await manifests.load(directory), undefined)
   const manifest = await makeBackup(directory, rowsByRange(100))
@@ -145,7 +145,7 @@ test('the manifest comes back as it was, and a changed one is refused', async (t
   }
 })
 
-test('two backups of the same rows have the same content, whatever blocks they are in', async (t) => {
+test('two backups of the same rows have the same content hash, whatever their block boundaries', async (t) => {
   const [one, other] = [directoryOf(t), directoryOf(t)]
   const first = await makeBackup(one, rowsByRange(300))
   const second = await makeBackup(other, rowsByRange(300))

@@ -80,31 +80,28 @@ test.serial('a point fetches and stores only what has changed, and changes no fi
   t.is((await add()).series!.addedBytes, 0)
 })
 
-test.serial(
-  'a point has the join of owners that differ, and of hints, also with a member away',
-  async (t) => {
-    const { directory, cluster, add } = world(t)
-    await add()
-    const [n1, n2, n3] = cluster.all
-    const wanted = new Map(n1!.rows)
-    const addAt = (rows: Rows, key: string, actor: string) => {
-      const object = objectOf(actor, { value: actor })
-      rows.set(key, joinObjects(rows.get(key) ?? object, object)!)
-      wanted.set(key, joinObjects(wanted.get(key) ?? object, object)!)
-    }
-    addAt(n1!.rows, KEYS[1]!, 'b')
-    addAt(n2!.rows, KEYS[1]!, 'c')
-    addAt(n2!.rows, '0000016250', 'd')
-    addAt(n1!.hints, KEYS[14]!, 'e')
-    addAt(n2!.hints, 'ff00016250', 'f')
-    n1!.rows.delete(KEYS[20]!)
-    n3!.isAway = true
-    t.deepEqual((await add()).absent, ['n3'])
-    t.deepEqual(await contentOf(await StoredBackup.open(directory, TERMINAL.warn)), textOf(wanted))
-  },
-)
+test.serial('a point merges owners that differ and hints, also with a member down', async (t) => {
+  const { directory, cluster, add } = world(t)
+  await add()
+  const [n1, n2, n3] = cluster.all
+  const wanted = new Map(n1!.rows)
+  const addAt = (rows: Rows, key: string, actor: string) => {
+    const object = objectOf(actor, { value: actor })
+    rows.set(key, joinObjects(rows.get(key) ?? object, object)!)
+    wanted.set(key, joinObjects(wanted.get(key) ?? object, object)!)
+  }
+  addAt(n1!.rows, KEYS[1]!, 'b')
+  addAt(n2!.rows, KEYS[1]!, 'c')
+  addAt(n2!.rows, '0000016250', 'd')
+  addAt(n1!.hints, KEYS[14]!, 'e')
+  addAt(n2!.hints, 'ff00016250', 'f')
+  n1!.rows.delete(KEYS[20]!)
+  n3!.isAway = true
+  t.deepEqual((await add()).absent, ['n3'])
+  t.deepEqual(await contentOf(await StoredBackup.open(directory, TERMINAL.warn)), textOf(wanted))
+})
 
-test.serial('a damaged layer is not built upon', async (t) => {
+test.serial('a new point does not build on a damaged layer', async (t) => {
   const { directory, cluster, add, now } = world(t)
   await add()
   const name = [...filesIn(directory).keys()].find((one) => one.endsWith('7f.rows'))!
@@ -157,24 +154,27 @@ test.serial('layers do not pile up, and dropped points free their room', async (
   t.is([...filesIn(directory).keys()].filter((name) => name.endsWith('.rows')).length, RANGES.length)
 })
 
-test.serial('a point is dropped only when it is old by the host and by the cluster', async (t) => {
-  const { directory, cluster, add } = world(t)
-  const [hourMs, realNow] = [3_600_000, Date.now]
-  t.teardown(() => {
-    Date.now = realNow
-  })
-  const keptAt = async (hostHours: number, clusterHours: number) => {
-    Date.now = () => realNow() + hostHours * hourMs
-    cluster.aheadMs = (clusterHours - hostHours) * hourMs
-    await add(3_600)
-    return (await pointsIn(directory)).map(({ number }) => number)
-  }
-  await keptAt(0, 0)
-  t.deepEqual(await keptAt(48, 0), [1, 2])
-  t.deepEqual(await keptAt(0, 48), [1, 2, 3])
-  // By the cluster, the third has just ended. The second is the newest of the old ones.
-  t.deepEqual(await keptAt(48, 48), [2, 3, 4])
-})
+test.serial(
+  'a point is dropped only when it is old by both the clock of the host and that of the cluster',
+  async (t) => {
+    const { directory, cluster, add } = world(t)
+    const [hourMs, realNow] = [3_600_000, Date.now]
+    t.teardown(() => {
+      Date.now = realNow
+    })
+    const keptAt = async (hostHours: number, clusterHours: number) => {
+      Date.now = () => realNow() + hostHours * hourMs
+      cluster.aheadMs = (clusterHours - hostHours) * hourMs
+      await add(3_600)
+      return (await pointsIn(directory)).map(({ number }) => number)
+    }
+    await keptAt(0, 0)
+    t.deepEqual(await keptAt(48, 0), [1, 2])
+    t.deepEqual(await keptAt(0, 48), [1, 2, 3])
+    // By the cluster, the third has just ended. The second is the newest of the old ones.
+    t.deepEqual(await keptAt(48, 48), [2, 3, 4])
+  },
+)
 
 const [DAY, WEEK] = [86_400, 7 * 86_400]
 
@@ -244,7 +244,7 @@ test.serial('a much shorter --keep drops nothing, however often it runs, until i
   t.deepEqual(await run(2, { keep: 360 }), [6, 7])
 })
 
-test('a series that records no --keep has kept the time that its points span', (t) => {
+test('if a series records no --keep, the time that its points span counts as its --keep', (t) => {
   const points = ['2030-01-01T00:00:00Z', '2030-01-08T00:20:00Z'].map((begun) => ({
     name: '',
     number: 1,
@@ -270,7 +270,7 @@ test.serial('a point stays while it is read, and for a day after its reader was 
   t.deepEqual(readdirSync(directory).sort(), ['lock', 'points', 'rows'])
 })
 
-test.serial('backups calls no point whole whose files are missing', async (t) => {
+test.serial('rotunda backups does not list a point with missing files as whole', async (t) => {
   const { directory, cluster, add } = world(t)
   await add()
   cluster.set(KEYS[0]!, undefined)

@@ -151,7 +151,7 @@ const shown = (rows: readonly CopiedRow[]) =>
   rows.map(({ rowKey, object }) => [KEYS.findIndex((key) => key.equals(rowKey)), valuesOf(object)])
 const plain = ROWS.map((_, index) => [index, [`v${index}`]])
 
-test('owners that hold the same are asked for their rows once, over as many pages as it takes', async (t) => {
+test('rows on which the owners agree are fetched only once, over several pages', async (t) => {
   for (const q of [1, 256, 65_536]) {
     const { nodes, source, read } = await cluster(t, { q })
     t.deepEqual(shown(await read()), plain, `${q} partitions`)
@@ -163,7 +163,7 @@ test('owners that hold the same are asked for their rows once, over as many page
   }
 })
 
-test('what only one owner holds is in it, and so is what another one has besides', async (t) => {
+test('the result includes rows that only one owner holds', async (t) => {
   const { nodes, read } = await cluster(t)
   nodes[0].rows = ROWS.slice(0, 6)
   nodes[1].rows = [...ROWS.slice(0, 2), value('newer', 2), ...ROWS.slice(3)]
@@ -176,7 +176,7 @@ test('what only one owner holds is in it, and so is what another one has besides
   t.deepEqual(rows[2], [2, ['newer', 'v2']])
 })
 
-test('what is kept for owners that are away is in it, and is asked for before any owner', async (t) => {
+test('the result includes hints, which are read before any owner', async (t) => {
   const { nodes, log, read } = await cluster(t)
   for (const node of nodes) node.rows = ROWS.slice(0, 7)
   nodes[2].kept = [value('kept', 1), ROWS[7]!]
@@ -188,14 +188,14 @@ test('what is kept for owners that are away is in it, and is asked for before an
   t.true(log[3]!.startsWith('rows'))
 })
 
-test('more is kept than fits a page: the rest is not forgotten', async (t) => {
+test('hints that exceed one page are all read', async (t) => {
   const { nodes, read } = await cluster(t)
   for (const node of nodes) node.rows = []
   nodes[1].kept = ROWS
   t.deepEqual(shown(await read()), plain)
 })
 
-test('one owner that is away or lacks rows may be done without; it is named, and two may not', async (t) => {
+test('one owner may be down or incomplete and is then named, but two may not', async (t) => {
   const { nodes, source, read } = await cluster(t)
   nodes[1].away = true
   t.deepEqual(shown(await read()), plain)
@@ -207,7 +207,7 @@ test('one owner that is away or lacks rows may be done without; it is named, and
   t.deepEqual(shown(await lacking.read()), plain)
 })
 
-test('the node that was named may go meanwhile: others know the ring as well', async (t) => {
+test('the read goes on if the --url node stops, with the ring of another member', async (t) => {
   const { world, nodes, source, read } = await cluster(t)
   world.ring = '3'.repeat(16)
   nodes[0].away = true
@@ -215,7 +215,7 @@ test('the node that was named may go meanwhile: others know the ring as well', a
   t.deepEqual([...source.absent], ['n1'])
 })
 
-test('with fewer complete owners than a quorum it waits until there are enough', async (t) => {
+test('the read waits until a quorum of complete owners is available', async (t) => {
   const { nodes, read } = await cluster(t)
   for (const node of nodes.slice(0, 2)) node.incomplete = true
   const reading = read()
@@ -224,7 +224,7 @@ test('with fewer complete owners than a quorum it waits until there are enough',
   t.deepEqual(shown(await reading), plain)
 })
 
-test('pages of another ring do not count: the owners are those of the ring that all have', async (t) => {
+test('pages read under another ring are discarded and read again from the owners of the new ring', async (t) => {
   const { world, nodes, read } = await cluster(t)
   world.ring = '1'.repeat(16)
   nodes[0].ring = '0'.repeat(16)
@@ -235,7 +235,7 @@ test('pages of another ring do not count: the owners are those of the ring that 
   t.deepEqual(shown(await reading)[1], [1, ['late', 'v1']])
 })
 
-test('owners that are not read are not waited for: a list of two needs both', async (t) => {
+test('only the current owners are asked for rows, and a list of two owners needs both', async (t) => {
   const { world, nodes, source, read } = await cluster(t)
   world.owners = [0, 1]
   world.ring = '2'.repeat(16)
@@ -251,7 +251,7 @@ function differ(nodes: readonly FakeNode[]): void {
     node.rows = ROWS.filter((_, row) => row % 3 === index || row === 0)
 }
 
-test('each member is asked by name: at its own address, else through whoever can be reached', async (t) => {
+test('a request names its member, and goes to its own address or else through a reachable node', async (t) => {
   const nowhere = (port: number, index: number) => (index === 0 ? `127.0.0.1:${port}` : `127.0.0.1:${index}`)
   const ways: Record<string, Build> = {
     'addresses of their own': {},
@@ -272,14 +272,14 @@ test('each member is asked by name: at its own address, else through whoever can
   }
 })
 
-test('members of an earlier build are asked at their own addresses, also where a balancer was named', async (t) => {
+test('members of an earlier build are asked at their own addresses, even if --url is a load balancer', async (t) => {
   const { nodes, source, read } = await cluster(t, { isBalanced: true })
   differ(nodes)
   t.deepEqual(shown(await read()), plain)
   t.deepEqual([...source.absent], [])
 })
 
-test('members of an earlier build that tell one address are not asked at all', async (t) => {
+test('members of an earlier build that advertise the same address are not asked', async (t) => {
   await t.throwsAsync(cluster(t, { addressOf: () => '127.0.0.1:1' }), {
     message:
       /^n\d and n\d tell clients the same address, 127\.0\.0\.1:1, .* give each its own with --advertise/,

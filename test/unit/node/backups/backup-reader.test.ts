@@ -83,7 +83,7 @@ function node() {
   return { state, ring, timers, ask, pageOf }
 }
 
-test('rows are shown as objects, without what is this node’s own, or as digests of them', (t) => {
+test('a page holds the objects of rows or their digests, without node-local metadata', (t) => {
   const { pageOf } = node()
   const { rows, incomplete, ring, next } = pageOf('rows')
   t.deepEqual([incomplete, ring, next.length], [false, '0000000100000002', 0])
@@ -91,7 +91,7 @@ test('rows are shown as objects, without what is this node’s own, or as digest
   t.deepEqual(Buffer.from(pageOf('digests').rows[0]!.object), Buffer.from(digestOf(rowObject(ROW))))
 })
 
-test('whatever may be missing makes the page one that does not count', (t) => {
+test('a page is marked incomplete if rows may be missing from it', (t) => {
   const marked = Buffer.from(ROW)
   setIncomplete(marked, true)
   const spoils: Record<string, (state: ReturnType<typeof node>['state']) => void> = {
@@ -110,7 +110,7 @@ test('whatever may be missing makes the page one that does not count', (t) => {
   }
 })
 
-test('a page that cannot be read is no page', (t) => {
+test('a page that cannot be read is answered with a failure', (t) => {
   const { state, ask } = node()
   state.page = { rows: [], next: undefined, damaged: true, failed: true }
   t.like(ask('rows')()!, { status: 'error', code: 'NOT_READY' })
@@ -118,7 +118,7 @@ test('a page that cannot be read is no page', (t) => {
   t.like(ask('kept')()!, { status: 'error', code: 'NOT_READY' })
 })
 
-test('a damaged table is final only for an only copy', (t) => {
+test('a damaged table is a permanent failure only if no other node has a copy', (t) => {
   const { state, ring, ask } = node()
   state.page = { rows: [], next: undefined, damaged: true, failed: true }
   state.stats.tablesDamaged = 1
@@ -136,7 +136,7 @@ test('rows that were read while the ring changed are read again', (t) => {
   t.is(state.scans, 2)
 })
 
-test('what is kept for others is shown; a record for this node’s own row holds nothing', (t) => {
+test('a page of hints has the objects of fallback records, and skips hints that refer to a local row', (t) => {
   const { state, pageOf } = node()
   const record = (row: Uint8Array) => encodeFallback({ number: 1, targets: ['ab'.repeat(16)], row })
   const other = makeRowKey(Buffer.from('b'), Buffer.from('other'))
@@ -177,7 +177,7 @@ test('a page waits for the rate limit, and is refused when time is up; an empty 
   t.is(ask('kept')()?.status, 'ok')
 })
 
-test('more pages than fit are refused at once', (t) => {
+test('page requests beyond the limit are refused at once', (t) => {
   const { state, ask } = node()
   state.isAllowed = false
   for (let page = 0; page < 32; page++) t.is(ask('rows')(), undefined)

@@ -85,14 +85,14 @@ const NEWER = rowObject(
   putRow(putRow(NOTHING, 'a', { value: 'old' }), 'b', { value: 'new', context: objectClock(VALUE) }),
 )
 
-test('where nothing can have gone since the backup, a row is joined without a look at what is there', (t) => {
+test('a row is merged without a read if tombstone GC cannot have touched its key since the backup', (t) => {
   const { state, restored } = world()
   t.like(restored(VALUE)()!, { written: 1, known: 0, held: 0, failed: 0 })
   t.is(state.reads, 0)
   t.deepEqual(state.written, [VALUE])
 })
 
-test('where it can, a value of which the cluster holds nothing is left out', (t) => {
+test('a value that the cluster lacks is held back if tombstone GC may have touched its key', (t) => {
   const { state, history, restored } = world()
   history.recordRound([KEY])
   t.like(restored(VALUE)()!, { written: 0, held: 1 })
@@ -102,7 +102,7 @@ test('where it can, a value of which the cluster holds nothing is left out', (t)
   t.like(restored(DELETED)()!, { written: 1, held: 0 })
 })
 
-test('a member whose history begins after the backup holds every key back', (t) => {
+test('a member whose GC history begins after the backup holds every key back', (t) => {
   const { state, restored } = world()
   state.history = new GcHistory('ffffffffffffffff', false, 1)
   t.like(restored(VALUE)()!, { held: 1 })
@@ -110,7 +110,7 @@ test('a member whose history begins after the backup holds every key back', (t) 
   t.like(restored(VALUE)()!, { held: 0, written: 1 })
 })
 
-test('what the owners hold decides: what they know is not written, what they removed stays removed', (t) => {
+test('after the owners are read, versions that they know are not written, and removed ones stay removed', (t) => {
   const { state, history, restored } = world()
   history.recordRound([KEY])
   for (const held of [VALUE, DELETED, NEWER]) {
@@ -128,7 +128,7 @@ test('what the owners hold decides: what they know is not written, what they rem
   t.is(state.written.length, 1)
 })
 
-test('what is written where the owners were read holds what they removed', (t) => {
+test('a write after a read of the owners includes their removals', (t) => {
   const { state, history, restored } = world()
   history.recordRound([KEY])
   const sibling = { value: 'beside' }
@@ -140,7 +140,7 @@ test('what is written where the owners were read holds what they removed', (t) =
   t.deepEqual(valuesOf(state.written[0]), ['beside'])
 })
 
-test('what cannot be read or does not reach a quorum has failed', (t) => {
+test('a row fails if its owners cannot be read or it reaches no quorum', (t) => {
   const { state, history, restored } = world()
   state.outcomes = ['failed']
   t.like(restored(VALUE)()!, { failed: 1, written: 0 })
@@ -149,7 +149,7 @@ test('what cannot be read or does not reach a quorum has failed', (t) => {
   t.like(restored(VALUE)()!, { failed: 1 })
 })
 
-test('under another table the row is looked at anew', (t) => {
+test('a row is checked again after a ring change', (t) => {
   const { state, history, timers, restored } = world()
   state.outcomes = ['moved']
   const outcome = restored(VALUE)
@@ -196,7 +196,7 @@ test('an atomic key that may have been collected does not get its value back', (
   t.deepEqual(state.written, [])
 })
 
-test('atomic keys wait for the record of their first use, and give their place back if that fails', (t) => {
+test('atomic keys wait until their first use is recorded, and their batch is released if that fails', (t) => {
   const { state, timers, restored } = world()
   state.floorIsRaised = { status: 'error', code: 'NOT_READY' }
   for (let batch = 0; batch < 9; batch++)
@@ -212,7 +212,7 @@ test('atomic keys wait for the record of their first use, and give their place b
   t.like(second!()!, { code: 'TIMEOUT' })
 })
 
-test('more batches than fit are refused at once', (t) => {
+test('batches beyond the limit are refused at once', (t) => {
   const { state, restored } = world()
   state.unitsLeft = 0
   const waiting = Array.from({ length: 8 }, () => restored(VALUE))

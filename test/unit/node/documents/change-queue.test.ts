@@ -38,7 +38,7 @@ function queueWithClock() {
   return { time, queue: new Queue({ monotonicMs: () => time.nowMs } as Clock) }
 }
 
-test('changes that gather share a write, if they ask for the same quorum and are not too many', (t) => {
+test('queued changes share a write if they ask for the same quorum and fit within its limit', (t) => {
   const { queue } = queueWithClock()
   queue.send(1 + limits.changesInWrite + 3)
   queue.send(2, { w: 3 })

@@ -143,7 +143,7 @@ test("without the site's only copy, a listing goes on unless it names local itse
   t.is(list(cluster, n1, { r: 'local' }), 'QUORUM_UNMET')
 })
 
-test('values come with the pages, also with a member away, and never from an owner that is behind', (t) => {
+test('pages include values, also with a member down, and never from a stale owner', (t) => {
   const cluster = ScriptedCluster.formed(5, { exchangeEveryMs: 0 })
   const n1 = filled(cluster)
   const readsOf = (shown: string) => {
@@ -275,7 +275,7 @@ test('expired values stay while a partition has no majority', (t) => {
   t.is(valuesOn(n1), before)
 })
 
-test('each member is waited for by itself, and less long if the disk fills', (t) => {
+test('expiry waits for each member separately, and for less time if the disk fills', (t) => {
   const ring = {
     members: ['a', 'b', 'c', 'd'],
     owners: [

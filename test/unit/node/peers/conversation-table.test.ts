@@ -13,7 +13,7 @@ const steps = fc.array(
   { maxLength: 2_000 },
 )
 
-test('it holds what a map would hold', (t) => {
+test('the table behaves like a Map', (t) => {
   fc.assert(
     fc.property(fc.integer({ min: 1, max: 0x7fff_fff0 }), steps, (firstId, run) => {
       const table = new ConversationTable<object>(firstId)
@@ -49,7 +49,7 @@ test('it holds what a map would hold', (t) => {
   t.pass()
 })
 
-test('it grows with what is under way, and numbers begin anew after the last', (t) => {
+test('the table grows with its entries, and ids wrap around after the last', (t) => {
   const table = new ConversationTable<number>(0xffff_ff00)
   const given = new Set<number>()
   for (let i = 0; i < 20_000; i++) {
@@ -64,14 +64,14 @@ test('it grows with what is under way, and numbers begin anew after the last', (
   for (const id of given) t.true(table.get(id) !== undefined)
 })
 
-test('a number in use is refused', (t) => {
+test('an id that is in use is refused', (t) => {
   const table = new ConversationTable<string>(0)
   table.set(5, 'a')
   t.throws(() => table.set(5, 'b'), { instanceOf: RangeError })
   t.is(table.get(5), 'a')
 })
 
-test('a number that was given out long ago and not used finds a place', (t) => {
+test('an id that was issued long ago can still be inserted', (t) => {
   const table = new ConversationTable<string>(0)
   const early = table.nextId()
   const late = early + 1024

@@ -96,7 +96,7 @@ const ok = (bytes: number): Answered => ({ status: 'ok', body: Buffer.alloc(byte
 const codes = (outcomes: readonly (Answered | Failure)[]) =>
   outcomes.map((outcome) => (outcome.status === 'error' ? outcome.code : outcome.body.length))
 
-test('a request goes to the member that is meant with the time that is left, and its answer comes back', (t) => {
+test('a request is proxied to its member with the remaining time, and the answer is returned', (t) => {
   const { ask, asked, deliver, state, sent } = pair()
   state.nowMs = 300
   const outcomes = ask(PAGE)
@@ -111,7 +111,7 @@ test('a request goes to the member that is meant with the time that is left, and
   t.deepEqual(sent, [])
 })
 
-test('a failure comes back as it was, word for word', (t) => {
+test('a failure of the member is returned unchanged', (t) => {
   const { ask, asked, deliver } = pair()
   const outcomes = ask(PAGE)
   deliver()
@@ -120,7 +120,7 @@ test('a failure comes back as it was, word for word', (t) => {
   t.like(outcomes[0]!, { status: 'error', code: 'NOT_READY', message: 'Not now.', numbers: { n: 3 } })
 })
 
-test('who cannot be asked is named at once, and nothing is sent', (t) => {
+test('a request for an unreachable member fails at once, and nothing is sent', (t) => {
   const { ask, state, sent } = pair()
   state.wire = 2
   t.like(ask(VIEW)[0]!, { code: 'NOT_PASSED_ON' })
@@ -131,7 +131,7 @@ test('who cannot be asked is named at once, and nothing is sent', (t) => {
   t.deepEqual(sent, [])
 })
 
-test('a link that breaks: nothing was done, but for rows, whose outcome is unknown', (t) => {
+test('after a broken link a request counts as not done, but the outcome of restored rows is unknown', (t) => {
   const { ask, deliver, n1, state } = pair()
   const [page, restored] = [ask(PAGE), ask(rows(10))]
   deliver()
@@ -140,7 +140,7 @@ test('a link that breaks: nothing was done, but for rows, whose outcome is unkno
   t.deepEqual(codes([...page, ...restored]), ['NOT_PASSED_ON', 'TIMEOUT'])
 })
 
-test('time runs out: before it left nothing was done; a late answer is ignored', (t) => {
+test('a request that times out before it is sent counts as not done, and a late answer is ignored', (t) => {
   const { ask, asked, deliver, n1, state, turnTimers } = pair()
   const left = ask(PAGE)
   deliver()
@@ -158,7 +158,7 @@ test('time runs out: before it left nothing was done; a late answer is ignored',
   t.is(left.length, 1)
 })
 
-test('pages pass when they are granted, and are paid for by what they weigh', (t) => {
+test('pages wait for the rate limit, and are charged by their size', (t) => {
   const { ask, asked, deliver, state, turnTimers } = pair()
   state.grants = false
   const outcomes = ask(PAGE)
@@ -174,7 +174,7 @@ test('pages pass when they are granted, and are paid for by what they weigh', (t
   t.is(state.spent, 2)
 })
 
-test('pages take a part of the window and no more: the next leaves when the one before is there', (t) => {
+test('pages use only part of the window: the next is sent when the previous one is acknowledged', (t) => {
   const { ask, asked, deliver, sent } = pair()
   const outcomes = Array.from({ length: 6 }, () => ask(PAGE))
   deliver()
@@ -191,7 +191,7 @@ test('pages take a part of the window and no more: the next leaves when the one 
   t.deepEqual(codes(outcomes.flat()), Array(6).fill(1_500_000))
 })
 
-test('rows for another member keep to the same part of the window', (t) => {
+test('rows for another member are limited to the same part of the window', (t) => {
   const { ask, asked, deliver } = pair()
   const outcomes = [ask(rows(3_000_000)), ask(rows(3_000_000)), ask(VIEW)]
   deliver()
@@ -206,7 +206,7 @@ test('rows for another member keep to the same part of the window', (t) => {
   t.deepEqual(outcomes.map(codes), [[1], [], []])
 })
 
-test('a window that clients fill: the answer is sent again, until it is too late', async (t) => {
+test('an answer is sent again until its deadline if client traffic fills the window', async (t) => {
   const { ask, asked, deliver, state, turnTimers, n2 } = pair()
   const turn = () => new Promise((resolve) => setImmediate(resolve))
   const [first, second] = [ask(PAGE), ask(PAGE, 2_000)]
@@ -222,7 +222,7 @@ test('a window that clients fill: the answer is sent again, until it is too late
   t.deepEqual([codes(first), codes(second)], [[], [5_000]])
 })
 
-test('more than is passed on at a time to one member is refused, and so is what no frame holds', (t) => {
+test('requests beyond the limit for one member are refused, and so are those too large for a frame', (t) => {
   const { ask, asked, deliver } = pair()
   const begun = Array.from({ length: limits.proxiedAtOnce }, () => ask(PAGE))
   t.deepEqual(codes(ask(PAGE)), ['OVERLOADED'])

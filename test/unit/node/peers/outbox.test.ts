@@ -101,7 +101,7 @@ test('while a connection is congested values wait and small messages pass; then 
   t.deepEqual(left(), ['replicaWrite:4'])
 })
 
-test('a connection that becomes congested again takes no more than fits', (t) => {
+test('a connection that becomes congested again gets no more than fits', (t) => {
   const { world, post, left, crowd, outbox } = scene()
   crowd()
   for (let id = 1; id <= 5; id++) post(write(id, 300 * KiB), id)
@@ -122,7 +122,7 @@ test('a connection that becomes congested again takes no more than fits', (t) =>
   ])
 })
 
-test('small values do not wait for large ones, nor large ones for ever', (t) => {
+test('small values do not wait for large ones, and large ones do not starve', (t) => {
   const { post, left, crowd, drained } = scene()
   crowd()
   post(write(1, 1_000 * KiB), 1)
@@ -143,7 +143,7 @@ test('small values do not wait for large ones, nor large ones for ever', (t) => 
   t.is(order.indexOf('replicaWrite:2'), 13)
 })
 
-test('a flush, and the answer to the ping of a node that stood still, pass nothing', (t) => {
+test('a flush, and the pong for a node that was paused, never overtake other messages', (t) => {
   const { post, left, crowd, drained, world } = scene()
   crowd()
   post(write(1, 200 * KiB), 1)
@@ -162,7 +162,7 @@ test('a flush, and the answer to the ping of a node that stood still, pass nothi
   t.false(world.isCongested)
 })
 
-test('who waits for nothing any more is not sent; who waits for a peer that is away hears that nothing was', (t) => {
+test('messages of closed conversations are dropped, and those for a peer that is down are reported as unsent', (t) => {
   const { post, left, crowd, drained, outbox, world } = scene()
   crowd()
   for (const id of [1, 2, 3]) post(write(id, 1_000), id)
@@ -183,7 +183,7 @@ test('who waits for nothing any more is not sent; who waits for a peer that is a
   t.deepEqual(left(), [])
 })
 
-test('an answer that does not fit goes without its value; a repair does not go', (t) => {
+test('an answer that does not fit is sent without its value, and a read repair is dropped', (t) => {
   const { post, left, crowd, world, outbox } = scene()
   crowd()
   const bytes = 8 * KiB * KiB
@@ -206,7 +206,7 @@ test('an answer that does not fit goes without its value; a repair does not go',
   t.is(outbox.repairsLeftOut, 1)
 })
 
-test('an object that no frame can hold is answered for all the same', (t) => {
+test('a request is answered even if its object is too large for any frame', (t) => {
   const { post, world, outbox } = scene()
   post(row(1, limits.peerDataFrameBytes))
   post(write(2, limits.peerDataFrameBytes), 2)
@@ -231,7 +231,7 @@ test('an object that no frame can hold is answered for all the same', (t) => {
   )
 })
 
-test('answers that would be large are made one at a time, when the connection drains', (t) => {
+test('large answers are built one at a time, when the connection drains', (t) => {
   const { post, left, crowd, drained, outbox } = scene()
   const made: number[] = []
   const dones: (() => void)[] = []
@@ -257,7 +257,7 @@ test('answers that would be large are made one at a time, when the connection dr
   t.false(outbox.isCongested('peer'))
 })
 
-test('a thousand answers that are made at once end no stack', (t) => {
+test('a thousand answers that are built synchronously do not overflow the stack', (t) => {
   const { crowd, drained, outbox } = scene()
   let made = 0
   crowd()
@@ -270,7 +270,7 @@ test('a thousand answers that are made at once end no stack', (t) => {
   t.is(made, 50_000)
 })
 
-test('a connection that takes not even words is ended, so that both sides know; gossip is said again', (t) => {
+test('a connection too full for small messages is closed, while gossip is only dropped', (t) => {
   const { post, outbox, world } = scene()
   world.result = 'full'
   post(written(1))
@@ -289,7 +289,7 @@ test('a connection that takes not even words is ended, so that both sides know; 
   t.is(world.dropped.length, 1)
 })
 
-test('a held message rides on the next frame, and leaves by itself only when it is released', (t) => {
+test('a held message is sent with the next frame, and alone only after it is released', (t) => {
   const { outbox, post, left } = scene()
   const hold = (id: number) => outbox.hold('peer', { type: 'watchDropped', id })
   hold(1)
@@ -306,7 +306,7 @@ test('a held message rides on the next frame, and leaves by itself only when it 
   t.deepEqual(left(), ['watchDropped:4'])
 })
 
-test('an answer that can wait leaves with the next frame, when it is hurried, or after its time', (t) => {
+test('an answer that can wait is sent with the next frame, when it is hurried, or after its delay', (t) => {
   const { world, outbox, post, left } = scene()
   outbox.postSoon('peer', written(1))
   t.deepEqual(left(), [])

@@ -2,7 +2,7 @@ import test from 'ava'
 import { Peers } from '../../../../src/node/peers/peers.js'
 import type { Hello } from '../../../../src/ports/network.js'
 
-test('peers are near whose round trip is not much longer than the shortest', (t) => {
+test('a peer counts as near if its round trip is not much longer than the shortest', (t) => {
   const peers = new Peers()
   const roundTrips = { a: 1, b: 4, c: 21, d: 22 }
   for (const [nodeId, tookMs] of Object.entries(roundTrips)) {
@@ -17,7 +17,7 @@ test('peers are near whose round trip is not much longer than the shortest', (t)
   t.deepEqual(peers.near(['c']), ['c'])
 })
 
-test('a peer that has turned a write away is left alone for a moment, unless all have', (t) => {
+test('a peer that has refused a write is avoided for a moment, unless all peers have refused', (t) => {
   const peers = new Peers()
   for (const nodeId of ['a', 'b']) peers.connected({ nodeId, clusterId: 'one' } as Hello, 0)
   t.deepEqual(peers.willing(['a', 'b'], 0), ['a', 'b'])

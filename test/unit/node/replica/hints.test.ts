@@ -76,7 +76,7 @@ class Scene {
   }
 }
 
-test('record and hints are in one batch; what is kept can be found by key and by target', (t) => {
+test('a record and its hints are written in one batch, and can be found by key and by target', (t) => {
   const scene = new Scene()
   t.false(scene.hints.mayHold(KEY))
   scene.keep('one', A, B)
@@ -98,7 +98,7 @@ test('record and hints are in one batch; what is kept can be found by key and by
   t.is(scene.read(), undefined)
 })
 
-test('a hint without a row counts with its key, which is on the disk twice', (t) => {
+test('a hint without a row counts its key twice, as it is stored', (t) => {
   const scene = new Scene()
   const rowKey = Buffer.concat([KEY, Buffer.alloc(1_000, 'k')])
   const object = new Uint8Array(0)
@@ -107,7 +107,7 @@ test('a hint without a row counts with its key, which is on the disk twice', (t)
   t.true(scene.hints.count.bytes > 2_000)
 })
 
-test('a start counts what is there, and scans nothing where nothing is', (t) => {
+test('stored hints are counted at start, and an empty store is not scanned', (t) => {
   const first = new Scene()
   first.keep('one', A, B)
   const { bytes } = first.hints.count
@@ -125,7 +125,7 @@ test('a start counts what is there, and scans nothing where nothing is', (t) => 
   t.is(third.hints.refusal(10, false), undefined)
 })
 
-test('until what is there has been counted nothing is taken, and every look-up looks', (t) => {
+test('until stored hints are counted, new ones are refused and every lookup reads the disk', (t) => {
   const first = new Scene()
   first.keep('one', A)
   first.world.close()
@@ -147,7 +147,7 @@ test('until what is there has been counted nothing is taken, and every look-up l
   t.is(hints.count.hints, 1)
 })
 
-test('what lands while all is counted is counted once', (t) => {
+test('a hint that is committed during the count is counted once', (t) => {
   const scene = new Scene()
   scene.keep('one', A, B)
   const kept = scene.read()
@@ -155,11 +155,7 @@ test('what lands while all is counted is counted once', (t) => {
   scene.world.engine.failScans.push('io')
   scene.hints.reopened('nothing')
   scene.world.timeline.run()
-  t.is(
-    scene.hints.refusal(1, false),
-    'unavailable',
-    'the first page failed, and is asked for again after a while',
-  )
+  t.is(scene.hints.refusal(1, false), 'unavailable', 'a failed page of the count is read again after a pause')
   scene.hints.submit(KEY, { kind: 'release', conversation: 2, target: A, number })
   scene.run()
   scene.world.timeline.advance(1_000)
@@ -170,7 +166,7 @@ test('what lands while all is counted is counted once', (t) => {
   t.deepEqual([scene.hints.count.hints, scene.hints.count.bytes], [0, 0])
 })
 
-test('beyond the cap a hint is refused, one that counts for nothing beyond half of it; nothing is dropped', (t) => {
+test('hints are refused above the cap, spare hints above half of it, and none is dropped', (t) => {
   const scene = new Scene(undefined, 1_000)
   scene.keep('one', A)
   const { bytes } = scene.hints.count
@@ -182,7 +178,7 @@ test('beyond the cap a hint is refused, one that counts for nothing beyond half 
   t.is(scene.hints.count.hints, 1)
 })
 
-test('a damaged record is lost: its hint goes when its turn comes, and the key can be kept anew', (t) => {
+test('the hint of a damaged record is dropped at its replay, and the key can get a new hint', (t) => {
   const scene = new Scene()
   scene.keep('one', A)
   const name = `f${textOf(KEY)}`
@@ -208,7 +204,7 @@ test('a hint whose record was damaged is no longer counted once it is gone', (t)
   t.true(scene.hints.isEmpty)
 })
 
-test('guard: a record is shown when its batch has ended, and never as missing where it cannot be read', (t) => {
+test('the storage guard shows a record once its batch is committed, and never reports an unreadable one as missing', (t) => {
   const { world } = new Scene()
   const read = (): RecordRead | 'none yet' => {
     let answer: RecordRead | 'none yet' = 'none yet'

@@ -23,7 +23,7 @@ function world() {
   }
 }
 
-test('versions carry nothing before all members know of it', (t) => {
+test('versions carry no fingerprints until all members support them', (t) => {
   const { prunable, versions } = world()
   versions.wire = WIRE_OF_FINGERPRINTS - 1
   t.is(prunable.at(WALL_MS), undefined)
@@ -31,7 +31,7 @@ test('versions carry nothing before all members know of it', (t) => {
   t.is(prunable.at(WALL_MS)?.table.length, limits.prunableBytes)
 })
 
-test('only while all members are there, and have been for a while, old versions are taken to have reached all', (t) => {
+test('old versions count as replicated everywhere only after all members have been up for a while', (t) => {
   const { prunable, away } = world()
   const known = () => prunable.at(WALL_MS)?.beforeMs
   prunable.tick(0)

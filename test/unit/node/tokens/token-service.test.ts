@@ -187,7 +187,7 @@ test('retired tokens free their names and places, and only the oldest leave the 
   t.deepEqual(decodeTokens(disk).at(-1), old.at(-1))
 })
 
-test('a prefix of 256 bytes that an earlier build stored costs no token', (t) => {
+test('no token is lost to a prefix of 256 bytes that an earlier build stored', (t) => {
   const members = new Members('a', 'b')
   const odd = token(2, {
     name: 'odd',
@@ -199,7 +199,7 @@ test('a prefix of 256 bytes that an earlier build stored costs no token', (t) =>
   for (const live of members.live) t.deepEqual(live, [token(1), { ...odd, grants: grants('write') }])
 })
 
-test('beside earlier builds tokens are made, but none for a whole name', (t) => {
+test('with members of earlier builds, tokens can be made, but not with a scope for an exact bucket', (t) => {
   const members = new Members('a', 'b')
   members.wire = 8
   t.regex(members.ask({ b: token(1, { grants: grants('read=a') }) })[0]!, /once all members are upgraded/)
@@ -209,7 +209,7 @@ test('beside earlier builds tokens are made, but none for a whole name', (t) => 
 const many = (count: number, more: Partial<TokenRecord> = {}) =>
   Array.from({ length: count }, (_, at) => token(at + 1, { name: `t${at}`, ...more }))
 
-test('revocations stay in the gossip while a member is away', (t) => {
+test('revocations stay in the gossip while a member is down', (t) => {
   const members = new Members('a', 'b', 'c')
   members.disks.set('a', encodeTokens(many(300).map(revoked)))
   members.disks.set('c', encodeTokens(many(300)))

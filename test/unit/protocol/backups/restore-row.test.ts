@@ -31,7 +31,7 @@ function begun(placement: Partial<Placement> = {}) {
 
 const here: Input = { kind: 'committed', fault: undefined }
 
-test('all owners are given the object, to be on their disks; here it is joined', (t) => {
+test('the object is sent to all owners as a durable write, and merged locally', (t) => {
   const { out } = begun()
   t.deepEqual(
     out.map((effect) => (effect.kind === 'send' ? effect.to : effect.kind)),
@@ -48,7 +48,7 @@ test('all owners are given the object, to be on their disks; here it is joined',
   )
 })
 
-test('it is written when a quorum has it and nobody is waited for any more', (t) => {
+test('the row is written once a quorum has it and no answer is outstanding', (t) => {
   const { step, written, outcome } = begun()
   step(here)
   written('b')
@@ -59,7 +59,7 @@ test('it is written when a quorum has it and nobody is waited for any more', (t)
   t.is(outcome(), 'written')
 })
 
-test('without a quorum it has failed, also when time is up', (t) => {
+test('the row fails without a quorum, also at the deadline', (t) => {
   const few = begun()
   few.step({ kind: 'committed', fault: 'full' })
   few.written('b')
@@ -71,7 +71,7 @@ test('without a quorum it has failed, also when time is up', (t) => {
   t.is(late.outcome(), 'failed')
 })
 
-test('a quorum of each list in force is wanted', (t) => {
+test('the row needs a quorum of the current owners and of the pending ones', (t) => {
   const lists = { others: [['me', 'd', 'e']], holders: ['me', 'b', 'c', 'd', 'e'] }
   const old = begun(lists)
   old.step(here)
@@ -85,7 +85,7 @@ test('a quorum of each list in force is wanted', (t) => {
   t.is(both.outcome(), 'written')
 })
 
-test('under another table it ends, and whoever has a newer state is learned from', (t) => {
+test('a ring change ends the attempt, and the node learns the newer state from the peer that has it', (t) => {
   const refused = begun()
   refused.step(here)
   refused.written('b', ReplicaStatus.stale)

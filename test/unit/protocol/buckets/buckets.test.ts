@@ -60,7 +60,7 @@ function stateWith(buckets: readonly BucketRegister[]): ClusterState {
   }
 }
 
-test('settings merge alike in any order, any number of times', (t) => {
+test('merging bucket settings is commutative, associative and idempotent', (t) => {
   t.notThrows(() => {
     fc.assert(
       fc.property(registers, registers, registers, (a, b, c) => {
@@ -77,7 +77,7 @@ test('settings merge alike in any order, any number of times', (t) => {
   })
 })
 
-test('a state with settings goes through bytes and back, and decodes to nothing else', (t) => {
+test('a state with bucket settings survives encoding, and other bytes do not decode to it', (t) => {
   t.notThrows(() => {
     fc.assert(
       fc.property(registers, fc.nat(), fc.nat(255), (buckets, at, byte) => {
@@ -99,7 +99,7 @@ test('a state with settings goes through bytes and back, and decodes to nothing 
   })
 })
 
-test('a state from before there were settings has none', (t) => {
+test('a state from a build without bucket settings has none', (t) => {
   const bytes = Buffer.from(encodeState(stateWith([])))
   const old = Buffer.concat([Buffer.of(1), bytes.subarray(1, bytes.length - 4)])
   t.deepEqual(decodeState(old), stateWith([]))
@@ -139,7 +139,7 @@ test('the state stays readable when more members have come and gone than a clust
   t.deepEqual([decoded.facts.length, decoded.moves?.left.length], [facts.length, facts.length])
 })
 
-test('a setting is in force once it is persisted; two at once are two stamps, and the later one stays', (t) => {
+test('a setting takes effect once it is saved, and of two at once the later one wins', (t) => {
   const state = stateWith([])
   const membership = new Membership(state, state.facts[0]!)
   const out: MembershipEffect[] = []

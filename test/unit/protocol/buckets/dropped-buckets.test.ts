@@ -92,7 +92,7 @@ const tenants = (from: number, count: number) => Array.from({ length: count }, (
 const viewOf = ({ node }: SimHost, name: string) => (node as RotundaNode).bucket(Buffer.from(name))
 const FREED = 'bucket-properties-freed'
 
-test('nothing is freed while a member is away, and what it sets meanwhile stays', (t) => {
+test('nothing is freed while a member is down, and what it sets meanwhile stays', (t) => {
   for (const place of [0, 1]) {
     const cluster = ScriptedCluster.formed(2)
     const [here, away] = [cluster.hosts[place]!, cluster.hosts[1 - place]!]
@@ -114,7 +114,7 @@ test('nothing is freed while a member is away, and what it sets meanwhile stays'
   }
 })
 
-test('beside 0.2.0 dropped buckets fill the room, and the upgrade frees it', (t) => {
+test('with a member of 0.2.0, dropped buckets count against the limit until it is upgraded', (t) => {
   const cluster = ScriptedCluster.formed(1, { speaks: { ...SPEAKS, wire: { min: 2, max: 12 } } })
   const host = cluster.hosts[0]!
   for (let from = 0; from < limits.buckets; from += 256)

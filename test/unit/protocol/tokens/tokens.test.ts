@@ -46,7 +46,7 @@ test('merging is commutative, associative and idempotent', (t) => {
   t.notThrows(() => fc.assert(law))
 })
 
-test('a revoked token comes back with no old state', (t) => {
+test('merging an old state never brings back a revoked token', (t) => {
   const law = fc.property(records, record, (old, one) => {
     const now = mergeTokens(mergeTokens(old, [one]), [revoked(one)])
     for (const merged of [mergeTokens(now, old), mergeTokens(old, now), mergeTokens(now, [one])])
@@ -55,7 +55,7 @@ test('a revoked token comes back with no old state', (t) => {
   t.notThrows(() => fc.assert(law))
 })
 
-test('every set comes back from its bytes; others are a WireError', (t) => {
+test('every set of tokens survives encoding, and invalid bytes throw WireError', (t) => {
   const law = fc.property(records, fc.nat(), fc.nat(255), (all, at, byte) => {
     const bytes = encodeTokens(all)
     t.deepEqual(decodeTokens(bytes), all)
@@ -69,7 +69,7 @@ test('every set comes back from its bytes; others are a WireError', (t) => {
   t.notThrows(() => fc.assert(law))
 })
 
-test('a token opens nothing from its end on, and is retired a day later', (t) => {
+test('an expired token grants nothing, and is retired a day later', (t) => {
   const one = { hash: 'a'.repeat(64), name: 'x', madeMs: 1, endsMs: 1_000, revoked: false, grants: [] }
   const book = new TokenSet([one])
   t.is(book.find(one.hash, 999), one)
@@ -78,7 +78,7 @@ test('a token opens nothing from its end on, and is retired a day later', (t) =>
   t.true(isRetired(one, 1_001 + DAY_MS))
 })
 
-test('a prefix covers buckets that begin with its bytes, and nothing that concerns no single one', (t) => {
+test('a prefix grants the buckets that begin with it, but no request that names no bucket', (t) => {
   const may = (grants: Grant[], scope: Grant['scope'], bucket?: string) =>
     allows(
       { hash: '', name: '', madeMs: 0, endsMs: 0, revoked: false, grants },
@@ -105,7 +105,7 @@ function withScope(text: string): TokenRecord {
   }
 }
 
-test('a whole name covers one bucket', (t) => {
+test('an exact scope grants one bucket', (t) => {
   const [one] = decodeTokens(encodeTokens([withScope('read=catalog')])) as [TokenRecord]
   const read = ['catalo', 'catalog', 'catalog-internal'].filter((name) =>
     allows(one, 'read', Buffer.from(name)),
