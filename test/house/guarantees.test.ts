@@ -54,8 +54,8 @@ const GUARANTEES: readonly Guarantee[] = [
         'where the one who was asked is away the next one is, though it may hold it in memory; this node comes last',
       ],
       'unit/node/storage/guard-buffered.test.ts': [
-        'stopped while it cannot write: what is lost is counted and told, and the stop is not clean',
-        'a kill takes what was in memory; the next start says so, in whatever mode, until it is recorded',
+        'a stop that cannot write reports how much is lost, and is unclean',
+        'a kill loses buffered rows, and every later start reports that until the loss is recorded',
       ],
     },
   },

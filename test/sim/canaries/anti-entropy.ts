@@ -61,7 +61,7 @@ export const ANTI_ENTROPY_CANARIES: readonly Canary[] = [
       'A tree is built by a scan, and what is committed behind its back while a page is read is forgotten.',
     test: {
       file: 'unit/protocol/anti-entropy/trees',
-      title: 'whatever happens beside a scan, the trees are what the rows make',
+      title: 'the trees match the rows, whatever is written during a scan',
     },
     patches: [
       {

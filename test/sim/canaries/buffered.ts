@@ -37,8 +37,7 @@ export const BUFFERED_CANARIES: readonly Canary[] = [
       'A node that was killed counts towards R at once: its log is whole, and what it had acknowledged from memory is not looked for.',
     test: {
       file: 'unit/node/storage/guard-buffered',
-      title:
-        'a kill takes what was in memory; the next start says so, in whatever mode, until it is recorded',
+      title: 'a kill loses buffered rows, and every later start reports that until the loss is recorded',
     },
     patches: [
       {

@@ -130,7 +130,7 @@ export const RARE_CANARIES: readonly Canary[] = [
   canary(
     'hint-released-during-a-count',
     'A hint that goes while all are counted is taken off a count that does not have it yet.',
-    ['node/replica/hints', 'what lands while all is counted is counted once'],
+    ['node/replica/hints', 'a hint that is committed during the count is counted once'],
     { file: 'src/node/replica/hints.js', find: 'return this.#recount();', replace: '{}' },
   ),
   canary(

@@ -14,7 +14,7 @@ export const TENANT_CANARIES: readonly Canary[] = [
     description: 'Dropped properties are freed while a member is away, which ends what it has set meanwhile.',
     test: {
       file: 'unit/protocol/buckets/dropped-buckets',
-      title: 'nothing is freed while a member is away, and what it sets meanwhile stays',
+      title: 'nothing is freed while a member is down, and what it sets meanwhile stays',
     },
     patches: [
       {
@@ -29,7 +29,7 @@ export const TENANT_CANARIES: readonly Canary[] = [
     description: 'A revocation leaves the gossip before every member has it.',
     test: {
       file: 'unit/node/tokens/token-service',
-      title: 'revocations stay in the gossip while a member is away',
+      title: 'revocations stay in the gossip while a member is down',
     },
     patches: [
       {

@@ -121,7 +121,7 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
     description: 'A member confirms a key while what it had sent of it before is still on its way.',
     test: {
       file: 'unit/node/tombstone-gc/gc-responder',
-      title: 'it says nothing before what was being read is sent, and before all that was sent has arrived',
+      title: 'a member answers only after its pending reads are sent and all its messages have arrived',
     },
     patches: [
       {

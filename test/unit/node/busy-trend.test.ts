@@ -14,7 +14,7 @@ function after(minutes: number, share: (minute: number) => number): number | und
   return busy.percent
 }
 
-test('nothing is said before ten minutes have been seen', (t) => {
+test('no busy percentage is reported before ten minutes have been sampled', (t) => {
   t.is(
     after(9, () => 0.5),
     undefined,
@@ -25,7 +25,7 @@ test('nothing is said before ten minutes have been seen', (t) => {
   )
 })
 
-test('the last ten minutes count', (t) => {
+test('the busy percentage covers the last ten minutes', (t) => {
   t.is(
     after(30, (minute) => (minute < 20 ? 1 : 0)),
     0,
@@ -36,7 +36,7 @@ test('the last ten minutes count', (t) => {
   )
 })
 
-test('looks that come late count for the time that they cover', (t) => {
+test('a late sample is weighted by the time that it covers', (t) => {
   const busy = new BusyTrend()
   for (let sample = 0; sample <= 10; sample++) busy.sample(3 * sample * MINUTE_MS, 2 * sample * MINUTE_MS)
   t.is(busy.percent, 67)

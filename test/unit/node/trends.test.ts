@@ -20,11 +20,11 @@ function world() {
   return { count, tombstones, counts, peers, pass }
 }
 
-test('nothing stands still where there is nothing to do', (t) => {
+test('nothing counts as stalled without hints or tombstones', (t) => {
   t.deepEqual(world().pass(60), { hints: 0, reaping: 0 })
 })
 
-test('hints stand still from when none was replayed', (t) => {
+test('hints count as stalled from the last replay on', (t) => {
   const { count, pass } = world()
   pass(5)
   count.hints = 9
@@ -33,7 +33,7 @@ test('hints stand still from when none was replayed', (t) => {
   t.is(pass(10).hints, 9)
 })
 
-test('tombstones stand still until some go, also those that others collect', (t) => {
+test('tombstones count as stalled until some are removed, also by another member', (t) => {
   const { tombstones, counts, pass } = world()
   pass(5)
   tombstones.count = 5
@@ -46,7 +46,7 @@ test('tombstones stand still until some go, also those that others collect', (t)
   t.is(pass(10).reaping, 9)
 })
 
-test('who comes or goes begins it anew: what waited for it is only now to be done', (t) => {
+test('the stall time restarts when a peer connects or disconnects', (t) => {
   const { count, tombstones, peers, pass } = world()
   pass(5)
   count.hints = 9

@@ -43,7 +43,7 @@ function stateOf(ranges: readonly (SupportedVersions | undefined)[]): ClusterSta
   }
 }
 
-test('the highest common version, and a sentence where there is none', (t) => {
+test('negotiation gives the highest common version, or an explanation if there is none', (t) => {
   t.is(highestCommon({ min: 1, max: 4 }, { min: 2, max: 3 }), 3)
   t.is(highestCommon({ min: 1, max: 1 }, { min: 2, max: 3 }), undefined)
   const n1 = { name: 'n1', build: '', speaks: speaks([1, 2], [2, 2]) }
@@ -53,14 +53,14 @@ test('the highest common version, and a sentence where there is none', (t) => {
   t.is(mismatch(n2, n1), 'n2 (Rotunda 0.9) speaks storage version 1 and n1 2: n2 is too old for n1')
 })
 
-test('the wire version in use is what all speak, down to the one that says nothing; it falls again', (t) => {
+test('the wire version in use is the highest that all members speak, counting those that announce none, and can fall', (t) => {
   const own = speaks([1, 3])
   const both = versionsInUse(stateOf([own, speaks([1, 2])]), own)
   t.is(both.wire, 2)
   t.is(versionsInUse(stateOf([own, speaks([2, 3]), undefined]), own, both).wire, 2)
 })
 
-test('a machine for which a place is kept holds nothing up before it has come', (t) => {
+test('a replacement that has not joined yet does not hold the version back', (t) => {
   const own = speaks([1, 3], [2, 2])
   const { facts, ...rest } = stateOf([own, own, undefined])
   const waiting = { ...rest, facts: facts.map((one, at) => (at === 2 ? { ...one, boot: 0 } : one)) }
@@ -79,7 +79,7 @@ test('the storage version in use is what all have recorded, and never falls', (t
   t.is(readableByAll(stateOf([own, undefined]), own), 1)
 })
 
-test('one that most others refuse is the odd one out, unless somebody talked to it', (t) => {
+test('a node that most others refuse counts as the incompatible one, unless a peer has accepted it', (t) => {
   t.true(isIncompatibleNode(2, 2, false))
   t.false(isIncompatibleNode(2, 2, true))
   t.false(isIncompatibleNode(2, 1, false))
@@ -87,7 +87,7 @@ test('one that most others refuse is the odd one out, unless somebody talked to 
   t.false(isIncompatibleNode(0, 0, false))
 })
 
-test('facts that say nothing new are written as before; what they say survives the codec and merging', (t) => {
+test('facts without new fields keep their old encoding, and new fields survive encoding and merging', (t) => {
   t.deepEqual(asFacts(FIRST, 1), {})
   t.deepEqual(asFacts(speaks([1, 2], [1, 2]), 2), { speaks: speaks([1, 2], [2, 2]) })
   const silent = stateOf([undefined, undefined])
@@ -106,7 +106,7 @@ test('facts that say nothing new are written as before; what they say survives t
   t.throws(() => decodeState(redundant), { message: /what silence says/ })
 })
 
-test('the identity says which storage version a directory may hold; the first is written as before', (t) => {
+test('the identity record holds the storage version of the directory, and keeps its old encoding for the first', (t) => {
   const identity = { nodeId: ids[0]!, name: 'n1', bootBase: 3, storage: 1 }
   t.is(encodeIdentity(identity)[0], 1)
   t.deepEqual(decodeIdentity(encodeIdentity(identity)), identity)

@@ -5,7 +5,7 @@ import { ReplicaAnswers } from '../../../../src/node/health/replica-answers.js'
 import { Restarts } from '../../../../src/node/health/restarts.js'
 import type { ClusterState } from '../../../../src/protocol/membership/state.js'
 
-test('failures count for a minute, by kind and cause; errors of the client are none', (t) => {
+test('failures count for a minute, by kind and cause, and client errors do not count', (t) => {
   let nowMs = 0
   const outcomes = new ClientOutcomes({ monotonicMs: () => nowMs })
   const pass = (seconds: number) => {

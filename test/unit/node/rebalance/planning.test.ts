@@ -84,7 +84,7 @@ function sharesAfter({ members }: Planned): Record<string, number> {
   return Object.fromEntries(present.map(({ name, after }) => [name, after!.partitions]))
 }
 
-test('what is planned for members that are there is what happens when it is recorded', (t) => {
+test('a plan for existing members matches what happens when the change is recorded', (t) => {
   const member = idOf(2)
   const place = { member, weight: 1, zone: '' }
   const cases: [PlanRequest, Act][] = [
@@ -123,7 +123,7 @@ test('what is planned for members that are there is what happens when it is reco
   }
 })
 
-test('a host that is to come gets its due from all others, and a replacement exactly what the dead one had', (t) => {
+test('a new host is planned its share from all others, and a replacement exactly the partitions of the dead member', (t) => {
   const join = planned({ kind: 'join', member: 'n9', weight: 2 })
   t.deepEqual(
     join.moves.map(({ to }) => to),
@@ -138,7 +138,7 @@ test('a host that is to come gets its due from all others, and a replacement exa
   t.is(replace.members.find(({ name }) => name === 'n3')!.after, undefined)
 })
 
-test('bytes are those of the rows that are here, and their mean where they are not', (t) => {
+test('a plan takes the bytes of local partitions, and their mean for the others', (t) => {
   const { moves, known } = planned({ kind: 'leave', member: 'n2' })
   t.is(known, 48)
   const [partitions, bytes] = moves.reduce(
@@ -152,7 +152,7 @@ test('bytes are those of the rows that are here, and their mean where they are n
   t.true(empty.status === 'ok' && empty.known === 0 && empty.moves.every((move) => move.bytes === undefined))
 })
 
-test('a split moves nothing, and what cannot be is refused with the reason', (t) => {
+test('a planned split moves nothing, and an impossible plan is refused with the reason', (t) => {
   const split = planned({ kind: 'split' })
   t.deepEqual(split.moves, [])
   t.deepEqual(split.partitions, { before: Q, after: 2 * Q })
@@ -170,7 +170,7 @@ test('a split moves nothing, and what cannot be is refused with the reason', (t)
   t.true(alone.status === 'error' && alone.message === 'The last member cannot leave or be removed.')
 })
 
-test('nothing is remembered of a plan', (t) => {
+test('planning changes no state', (t) => {
   const membership = cluster(4)
   const before = membership.ring.table
   planned({ kind: 'join', member: 'n9' }, membership)

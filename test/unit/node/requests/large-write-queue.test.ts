@@ -21,7 +21,7 @@ function scene() {
   return { world, writes, take, end }
 }
 
-test('as many as fit begin at once, the others in their order as room is made', (t) => {
+test('large writes begin at once if they fit, and the others in order as memory is freed', (t) => {
   const { world, writes, take, end } = scene()
   const half = limits.largeWriteBytes / 2
   take('a', half)
@@ -36,7 +36,7 @@ test('as many as fit begin at once, the others in their order as room is made', 
   t.deepEqual(world.log, ['a', 'b', 'c', 'd'])
 })
 
-test('one larger than all the room goes alone', (t) => {
+test('a write larger than the whole limit runs alone', (t) => {
   const { world, take, end } = scene()
   take('a', 1)
   take('huge', 2 * limits.largeWriteBytes)
@@ -49,7 +49,7 @@ test('one larger than all the room goes alone', (t) => {
   t.deepEqual(world.log, ['a', 'huge', 'b'])
 })
 
-test('what cannot be done in the time that is left is refused before it begins', (t) => {
+test('a write that cannot finish before its deadline is refused before it begins', (t) => {
   const { world, writes, take, end } = scene()
   take('a', limits.largeWriteBytes)
   take('b', MiB, 1_000)
@@ -68,7 +68,7 @@ test('what cannot be done in the time that is left is refused before it begins',
   t.deepEqual(world.log.at(-1), 'd', 'where nobody waits it is tried in any case')
 })
 
-test('more than may wait is refused at once', (t) => {
+test('writes beyond the limit of the queue are refused at once', (t) => {
   const { world, take } = scene()
   take('a', limits.largeWriteBytes)
   take('b', limits.largeWriteBytesWaiting)

@@ -43,7 +43,7 @@ class Loop {
   }
 }
 
-test('whatever is looked at, the limit is whole and between least and most; least itself is never below 1', (t) => {
+test('the limit is always an integer between its minimum and maximum, and at least 1', (t) => {
   const waits = fc.array(
     fc.tuple(fc.oneof(fc.constant(0), fc.double({ min: 0, max: 1e6, noNaN: true })), fc.nat(20_000)),
     { maxLength: 200 },
@@ -64,7 +64,7 @@ test('whatever is looked at, the limit is whole and between least and most; leas
   t.pass()
 })
 
-test('a queue that stands is cut down to the target, and what is served stays as much', (t) => {
+test('a standing queue is reduced to the target delay without losing throughput', (t) => {
   const loop = new Loop(2)
   loop.run(1_000, () => 100)
   loop.run(4_000, () => 10)
@@ -86,7 +86,7 @@ test('a burst that is worked off within the target causes no refusal, however la
   t.pass()
 })
 
-test('one long pause changes nothing: it is a look among many', (t) => {
+test('one long pause among many samples does not change the limit', (t) => {
   const limiter = new Limiter(0, OPTIONS)
   for (let sample = 0; sample < 400; sample++) {
     limiter.admits(100)
@@ -106,7 +106,7 @@ test('after a flood the limit comes back to where it was, within seconds, and le
   t.is(loop.shed, shed)
 })
 
-test('a limit is not lowered again before what was in progress has come down to it', (t) => {
+test('the limit is not lowered again until the requests in flight have fallen to it', (t) => {
   const limiter = new Limiter(0, OPTIONS)
   const sample = (inProgress: number, from: number) => {
     for (let i = from; i < from + 12; i++) {
@@ -122,7 +122,7 @@ test('a limit is not lowered again before what was in progress has come down to 
   t.true(sample(400, 36) < 300)
 })
 
-test('those who are shed are told different seconds, evenly; more of them are told more', (t) => {
+test('shed requests get evenly spread retry delays, which grow with their number', (t) => {
   const spread = new RetryJitter()
   const counts = (answers: number) => {
     const seconds = new Map<number, number>()

@@ -67,7 +67,7 @@ test('any difference between mark and watermark costs the incarnation', (t) => {
   }
 })
 
-test('the slot written last counts, and a damaged one not at all', (t) => {
+test('the slot that was written last is used, and a damaged one is ignored', (t) => {
   const { mark, watermark } = stopped(5)
   const older = { ...watermark, sequence: 8, commit: 70, clean: false }
   for (const slots of [
@@ -84,7 +84,7 @@ test('the slot written last counts, and a damaged one not at all', (t) => {
   })
 })
 
-test('marks and watermarks come back as they were, and not with any bit changed', (t) => {
+test('marks and watermarks survive encoding, and any flipped bit is detected', (t) => {
   const { mark, watermark } = stopped(4_000_000_000)
   const name = Buffer.from('scommit')
   t.deepEqual(decodeMark(name, encodeMark(crc32c(name), mark)), mark)

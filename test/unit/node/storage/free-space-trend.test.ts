@@ -10,17 +10,17 @@ function trend(minutes: number, freeBytes: (minute: number) => number): FreeSpac
   return room
 }
 
-test('nothing is said before a quarter of an hour has been seen', (t) => {
+test('no trend of free space is reported in the first quarter of an hour', (t) => {
   t.is(trend(14, (minute) => 1_000 - minute).shrinking, undefined)
   t.deepEqual(trend(15, (minute) => 1_000 - minute).shrinking, { bytes: 10, seconds: 600 })
 })
 
-test('a steady fall is told as it is, from the last hour', (t) => {
+test('a steady fall of free space is reported at its rate over the last hour', (t) => {
   const room = trend(500, (minute) => 1_000_000 - 7 * minute)
   t.deepEqual(room.shrinking, { bytes: 7 * 40, seconds: 2_400 })
 })
 
-test('what comes and goes, or comes once, is no fall', (t) => {
+test('fluctuations and a single drop do not count as a fall', (t) => {
   const compacting = trend(60, (minute) => (minute % 10 < 5 ? 1_000 : 200))
   t.is(compacting.shrinking?.bytes, 0)
   for (const when of [5, 25, 45])
@@ -28,7 +28,7 @@ test('what comes and goes, or comes once, is no fall', (t) => {
   t.is(trend(60, (minute) => 1_000 + minute).shrinking?.bytes, 0)
 })
 
-test('looks between the minutes, and before anything was measured, do not count', (t) => {
+test('samples between full minutes, and before the first measurement, are ignored', (t) => {
   const room = new FreeSpaceTrend()
   for (let ms = 0; ms < 14 * MINUTE_MS; ms += 250) room.sample(ms, 1_000)
   t.is(room.shrinking, undefined)

@@ -26,7 +26,7 @@ function valueAt(world: World, key: string): string | undefined {
 
 const dropOf = (key: string) => ({ type: 'drop', rowKey: rowKeyOf(key) }) as const
 
-test('a row is acknowledged and shown before the disk has it, and written out a moment later with others', (t) => {
+test('a buffered row is acknowledged and readable before it is on disk, and is written shortly after with others', (t) => {
   const world = opened()
   const writes = [world.put('a', '1'), world.put('b', '2')]
   world.timeline.run()
@@ -46,7 +46,7 @@ test('a row is acknowledged and shown before the disk has it, and written out a 
   t.is(world.engine.calls.length, 1)
 })
 
-test('what is to be written out at once does not wait for others', (t) => {
+test('a row that must be flushed at once does not wait for others', (t) => {
   const world = new World(undefined, { durability: 'memory' })
   world.open()
   world.engine.calls.length = 0
@@ -63,7 +63,7 @@ test('what is to be written out at once does not wait for others', (t) => {
   t.is(world.engine.calls.length, 1, 'nothing waits')
 })
 
-test('records wait for the disk as ever, and rows before them are on it first', (t) => {
+test('records still wait for the disk, and earlier rows reach it first', (t) => {
   const world = opened()
   world.put('a', '1')
   const record = world.write({ type: 'system', name: 'membership', value: Buffer.from('m') })
@@ -77,7 +77,7 @@ test('records wait for the disk as ever, and rows before them are on it first', 
   t.true(world.guard.isDurable(rowKeyOf('a')))
 })
 
-test('who wants a row on the disk is told when it is there, and hurries it', (t) => {
+test('a caller that needs a row on disk hurries its flush, and is called back after it', (t) => {
   const world = opened()
   const told: boolean[] = []
   world.guard.whenDurable((durable) => told.push(durable))
@@ -97,7 +97,7 @@ test('who wants a row on the disk is told when it is there, and hurries it', (t)
   t.false(world.guard.isDurable(rowKeyOf('b')))
 })
 
-test('who wants what is being written does not hurry what comes after it, nor does it keep that from being written', (t) => {
+test('waiting for a batch in flight neither hurries nor blocks later rows', (t) => {
   const world = opened()
   world.put('a', '1')
   world.engine.holdBatches = true
@@ -112,7 +112,7 @@ test('who wants what is being written does not hurry what comes after it, nor do
   t.is(world.engine.calls.length, 2)
 })
 
-test('a dropped row is not there, also while the disk still has it', (t) => {
+test('a dropped row reads as missing while it is still on disk', (t) => {
   const world = opened()
   world.put('a', '1')
   world.timeline.advance(limits.bufferMs)
@@ -169,7 +169,7 @@ test('beyond the bound an acknowledgement waits for the disk; nothing is refused
   t.is(world.guard.stats.bufferedBytes, 0)
 })
 
-test('many bytes do not wait for the time', (t) => {
+test('a buffer with many bytes is flushed before its timer', (t) => {
   const world = opened()
   const half = 'x'.repeat(limits.bufferBatchBytes / 2)
   world.put('a', half)
@@ -191,7 +191,7 @@ test('a clean stop writes everything out; the incarnation is kept, and nothing i
   t.is(valueAt(next, 'a'), 'there')
 })
 
-test('a kill takes what was in memory; the next start says so, in whatever mode, until it is recorded', (t) => {
+test('a kill loses buffered rows, and every later start reports that until the loss is recorded', (t) => {
   const world = opened()
   world.put('a', '1')
   world.timeline.advance(limits.bufferMs)
@@ -214,7 +214,7 @@ test('a kill takes what was in memory; the next start says so, in whatever mode,
   )
 })
 
-test('the first start of a directory, cut off before it promised anything, has lost nothing', (t) => {
+test('a first start that is killed before it acknowledged anything reports no loss', (t) => {
   const world = new World(undefined, { durability: 'buffered' })
   world.slotWriteMs = 10
   world.guard.open(() => {})
@@ -279,7 +279,7 @@ test('after a fence no row is written over a newer one of its key, and its index
   t.is(world.guard.stats.bufferedBytes, 0)
 })
 
-test('stopped while it cannot write: what is lost is counted and told, and the stop is not clean', (t) => {
+test('a stop that cannot write reports how much is lost, and is unclean', (t) => {
   const world = opened()
   world.put('a', '1')
   world.put('b', '2')
@@ -305,7 +305,7 @@ test('a stop whose last batch fails says what is lost', (t) => {
   t.is(killed(world).open().lost, 'tail')
 })
 
-test('the side file fails while a batch is under way: the batch lands, what waits behind it is written after the reopen', (t) => {
+test('if the side file fails during a batch, the batch is committed, and queued writes follow after the reopen', (t) => {
   const world = opened()
   world.put('a', '1')
   world.timeline.advance(limits.bufferMs)

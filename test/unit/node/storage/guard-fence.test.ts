@@ -2,7 +2,7 @@ import test from 'ava'
 import type { BatchFailure } from './scripted-engine.js'
 import { nameOf, rowKeyOf, World } from './storage-world.js'
 
-test('a failed write fences: close, new incarnation into the side file, reopen, look, mark, open', (t) => {
+test('a failed write fences the storage: it closes, saves a new incarnation, reopens, checks the batch and resumes', (t) => {
   const world = World.opened()
   const before = world.guard.incarnation
   world.failToPut({ kind: 'io', keeps: 'nothing' })
@@ -34,7 +34,7 @@ test('the new incarnation is in the side file before the engine is reopened', (t
   t.not(report.incarnation, before)
 })
 
-test('what the failed batch left is told: whole, absent, partly', (t) => {
+test('the reopen reports whether the failed batch is on disk wholly, partly or not at all', (t) => {
   const left = (keeps: BatchFailure['keeps']) => {
     const world = World.opened()
     world.failToPut({ kind: 'io', keeps })
@@ -93,7 +93,7 @@ test('the writes of the failed batch are indeterminate, those that waited never 
   t.is(world.readNow('d'), undefined)
 })
 
-test('while fenced, durable rows in memory are read, all else is unreadable; the failed batch never shows', (t) => {
+test('while fenced, only durable cached rows are readable, and the failed batch is never visible', (t) => {
   const world = World.opened()
   world.put('k', 'acknowledged')
   world.timeline.run()
@@ -106,7 +106,7 @@ test('while fenced, durable rows in memory are read, all else is unreadable; the
   t.is(world.readNow('k'), 'unreadable')
 })
 
-test('while it cannot be opened for writing it is opened for reading, and shows only what was acknowledged', (t) => {
+test('an engine that cannot be opened for writing is opened read-only, and shows only acknowledged rows', (t) => {
   const world = World.opened()
   world.engine.canOpenReadOnly()
   world.put('k', 'acknowledged')
@@ -124,7 +124,7 @@ test('while it cannot be opened for writing it is opened for reading, and shows 
   t.true(world.readNow('k') instanceof Uint8Array)
 })
 
-test('a database that has lost acknowledged rows is not read meanwhile, and says so when it is back', (t) => {
+test('a database that has lost acknowledged rows serves no reads while fenced, and reports the loss when it reopens', (t) => {
   const world = World.opened()
   world.engine.canOpenReadOnly()
   const snapshot = new Map(world.disk.rows)
@@ -215,7 +215,7 @@ test('any step of the reopening may fail and is tried again', (t) => {
   }
 })
 
-test('a side file that cannot be written fences too; a batch under way then still counts', (t) => {
+test('a failed write of the side file fences too, and a batch in flight still counts', (t) => {
   const world = World.opened()
   const write = world.put('k', 'v')
   world.timeline.run()
@@ -235,7 +235,7 @@ test('a side file that cannot be written fences too; a batch under way then stil
   t.true(world.readNow('under way') instanceof Uint8Array)
 })
 
-test('a batch that fails under a fence that has fallen already is looked for as well', (t) => {
+test('a batch that fails when the storage is already fenced is checked at the reopen too', (t) => {
   const world = World.opened()
   world.failSlotWrites.push('io')
   world.engine.holdBatches = true
@@ -269,7 +269,7 @@ test('a full disk gives up the reserve, refuses rows, and takes the reserve back
   t.true(world.disk.reserve)
 })
 
-test('closing a fenced guard ends it, unclean, whatever it was about to do', (t) => {
+test('closing a fenced guard is an unclean stop, at any step of the reopening', (t) => {
   for (const waitMs of [0, 30, 5000]) {
     const world = World.opened()
     for (let i = 0; i < 20; i++) world.engine.failOpens.push('io')
@@ -288,7 +288,7 @@ test('closing a fenced guard ends it, unclean, whatever it was about to do', (t)
   }
 })
 
-test('a write that fails while closing: told, not reopened, and the stop is unclean', (t) => {
+test('a write that fails while closing is reported, causes no reopen, and makes the stop unclean', (t) => {
   const world = World.opened()
   world.engine.holdBatches = true
   const write = world.put('k', 'v')
@@ -322,7 +322,7 @@ test('commit numbers never repeat over a fence', (t) => {
   t.true(after > doubtful)
 })
 
-test('damaged tables are taken out behind a fence: the loss is in the side file before anything changes, and told', (t) => {
+test('damaged tables are removed while fenced, and the loss is first saved in the side file and then reported', (t) => {
   const world = World.opened()
   const before = world.guard.incarnation
   world.engine.canRepair()
@@ -343,7 +343,7 @@ test('damaged tables are taken out behind a fence: the loss is in the side file 
   t.is(new World(world.disk).open().lost, 'tail')
 })
 
-test('what cannot be repaired is opened as it is, once', (t) => {
+test('a database that cannot be repaired is opened as it is, once', (t) => {
   const world = World.opened()
   world.engine.canRepair('full')
   world.engine.failOpens.push('io')

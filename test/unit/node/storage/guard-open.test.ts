@@ -169,7 +169,7 @@ test('a missing or damaged mark is a lost tail, and later commits are beyond any
   }
 })
 
-test('a hole in the log is a loss, told at every start until the node has recorded it', (t) => {
+test('a hole in the log is a loss, reported at every start until the node has recorded it', (t) => {
   const { disk, incarnation } = used('clean')
   disk.logGap = true
   const first = new World(disk)
@@ -212,7 +212,7 @@ test('killed at any point of the start that finds a loss, the next start still t
   }
 })
 
-test('hasRows: from the first row on, for ever', (t) => {
+test('hasRows is true from the first row on, and stays true', (t) => {
   const world = new World()
   t.false(world.open().hasRows)
   world.write({ type: 'system', name: 'identity', value: Buffer.from('me') })
@@ -228,7 +228,7 @@ test('hasRows: from the first row on, for ever', (t) => {
   t.true(new World(world.disk).open().hasRows)
 })
 
-test('one damaged slot: the older one may say clean, the database gives it away', (t) => {
+test('if one slot is damaged and the older one says clean, the database reveals the unclean stop', (t) => {
   const { disk, incarnation } = used('clean')
   const world = new World(disk)
   world.open()
@@ -248,7 +248,7 @@ test('one damaged slot: the older one may say clean, the database gives it away'
   }
 })
 
-test('what cannot be opened says why in one sentence and writes nothing', (t) => {
+test('a directory that cannot be opened gives the reason in one sentence, and is not written to', (t) => {
   const sentences: [EngineErrorKind, RegExp][] = [
     ['corrupt', /^The database is damaged and cannot be opened; .*\.$/],
     ['locked', /^Another process uses the data directory; .*\.$/],

@@ -54,7 +54,7 @@ test('pages of rows and of keys go on where the last ended', (t) => {
   t.is(new Set(keys).size, 25)
 })
 
-test('a scan reports a damaged row where it is; damaged index rows and a failing engine are told', (t) => {
+test('a scan reports a damaged row at its position, and also damaged index rows and engine failures', (t) => {
   const world = opened()
   for (const name of ['a', 'b', 'c']) world.put(name, 'v')
   world.timeline.run()
@@ -92,7 +92,7 @@ test('a scan reports a damaged row where it is; damaged index rows and a failing
   t.is(world.guard.stats.tablesDamaged, 0)
 })
 
-test('system records survive a restart, are checked, and go', (t) => {
+test('system records survive a restart, have checksums, and can be deleted', (t) => {
   const world = opened()
   world.write({ type: 'system', name: 'identity', value: Buffer.from('me') })
   world.timeline.run()

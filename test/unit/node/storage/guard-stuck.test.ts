@@ -3,7 +3,7 @@ import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import { World } from './storage-world.js'
 
-test('an engine that does not close is told of, once, and stays fenced', (t) => {
+test('an engine that does not close is reported once, and stays fenced', (t) => {
   const world = World.opened()
   world.engine.neverCloses = true
   world.failToPut({ kind: 'io', keeps: 'nothing' })
@@ -21,7 +21,7 @@ test('an engine that does not close is told of, once, and stays fenced', (t) => 
   t.is(new World(world.disk).open().lost, 'nothing')
 })
 
-test('an engine that closes in time is not told of later', (t) => {
+test('an engine that closes in time is not reported as stuck later', (t) => {
   const world = World.opened()
   world.failToPut({ kind: 'io', keeps: 'nothing' })
   world.timeline.advance(10 * limits.storageCloseMs)

@@ -51,7 +51,7 @@ test('a row of a batch that fails is never shown, however early the engine showe
   t.true(page().damaged)
 })
 
-test('all writes of a turn are one batch with one sync; what comes meanwhile is the next', (t) => {
+test('all writes of a turn form one batch with one sync, and later writes form the next', (t) => {
   const world = opened()
   world.engine.holdBatches = true
   const first = [world.put('a', '1'), world.put('b', '2'), world.put('c', '3')]
@@ -71,7 +71,7 @@ test('all writes of a turn are one batch with one sync; what comes meanwhile is 
   t.is(world.guard.stats.commits, 2)
 })
 
-test('while the disk stands still no new row is promised; what was is kept, and all goes on when it moves', (t) => {
+test('a stalled disk takes no new rows, keeps the admitted ones, and resumes when it recovers', (t) => {
   const world = opened()
   world.engine.holdBatches = true
   const first = world.put('a', '1')
@@ -128,7 +128,7 @@ test('a batch is bounded by operations and by bytes; a single larger write goes 
   t.deepEqual(world.engine.calls, [size(1), size(1), size(1)])
 })
 
-test('writes of one key in one batch: the last counts', (t) => {
+test('of several writes of one key in a batch, the last wins', (t) => {
   const world = opened()
   world.put('k', 'first')
   world.put('k', 'second')
@@ -142,7 +142,7 @@ test('writes of one key in one batch: the last counts', (t) => {
   t.true(holds(again.readNow('k'), 'second'))
 })
 
-test('reads of a turn are one look-up, cached rows none', (t) => {
+test('the reads of a turn share one lookup, and cached rows need none', (t) => {
   const world = opened()
   world.put('a', '1')
   world.timeline.run()
@@ -239,7 +239,7 @@ test('beyond the bounds of the queue writes are refused, and nothing of them is 
   t.is(world.guard.refusal(), undefined)
 })
 
-test('a refusal counts once, when it is one and not when it is only asked about', (t) => {
+test('a refusal is counted once, and asking whether a write would be refused counts nothing', (t) => {
   const world = opened()
   world.disk.freeBytes = 1
   world.timeline.advance(limits.storageMeasureMs)
@@ -276,7 +276,7 @@ test('below the floor of free space rows are refused, removals and records are n
   t.is(world.guard.state, 'open')
 })
 
-test('below the floor tombstones are taken while a quarter of it is left: else nothing could free space', (t) => {
+test('below the floor tombstones are accepted while a quarter of it is left, so that space can be freed', (t) => {
   const world = opened({ minFreeBytes: 1000 })
   let asked = 0
   const removes = (answer: boolean) => () => {
@@ -299,7 +299,7 @@ test('below the floor tombstones are taken while a quarter of it is left: else n
   t.is(world.guard.stats.refusedFull, 5)
 })
 
-test('what waits and what was written since the last measurement count against the floor', (t) => {
+test('queued bytes, and those written since the last measurement, count against the floor', (t) => {
   const world = opened({ minFreeBytes: 1000 })
   world.disk.freeBytes = 3000
   world.timeline.advance(limits.storageMeasureMs)
@@ -315,7 +315,7 @@ test('what waits and what was written since the last measurement count against t
   t.is(world.guard.refusal(), 'full')
 })
 
-test('near the floor what was freed counts at once: nothing is refused that fits', (t) => {
+test('near the floor freed space counts at once, so that no write that fits is refused', (t) => {
   const world = opened({ minFreeBytes: 1000 })
   world.disk.freeBytes = 1500
   world.timeline.advance(limits.storageMeasureMs)
@@ -327,7 +327,7 @@ test('near the floor what was freed counts at once: nothing is refused that fits
   t.is(world.guard.refusal(), undefined)
 })
 
-test('after close nothing reaches the engine; what waited was written, and close waited for it', (t) => {
+test('close waits until queued writes are written, and nothing reaches the engine after it', (t) => {
   const world = opened()
   world.engine.holdBatches = true
   const first = world.put('a', '1')

@@ -19,7 +19,7 @@ const step: fc.Arbitrary<Step> = fc.record({
   bytes: fc.nat(700),
 })
 
-test('whatever happens, it holds the last row of a key or nothing, within its budget', (t) => {
+test('the cache always holds the last row of a key or nothing, and stays within its budget', (t) => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 300 }), (steps) => {
       const cache = new RowCache(BUDGET_BYTES)
@@ -57,7 +57,7 @@ test('whatever happens, it holds the last row of a key or nothing, within its bu
   t.pass()
 })
 
-test('what is used stays while others come and go; what is not used goes', (t) => {
+test('rows that are used stay in the cache, and unused ones are evicted', (t) => {
   const cache = new RowCache(200_000)
   cache.set(keyOf('used'), new Uint8Array(100))
   cache.set(keyOf('unused'), new Uint8Array(100))
@@ -117,7 +117,7 @@ test('large rows are kept as they are: the last few of them, and of each key the
   t.is(cache.get(keyOf('m')), undefined)
 })
 
-test('cleared, it holds nothing', (t) => {
+test('a cleared cache is empty', (t) => {
   const cache = new RowCache(100_000)
   cache.set(keyOf('k'), new Uint8Array(10))
   t.is(cache.get(keyOf('k'))?.length, 10)
@@ -126,7 +126,7 @@ test('cleared, it holds nothing', (t) => {
   t.is(cache.bytes, 0)
 })
 
-test('what was handed out stays as it is, however much comes after', (t) => {
+test('a row that was returned is not changed by later inserts', (t) => {
   const cache = new RowCache(100_000)
   cache.set(keyOf('k'), Buffer.from('the row'))
   const row = cache.get(keyOf('k'))!
@@ -135,14 +135,14 @@ test('what was handed out stays as it is, however much comes after', (t) => {
   t.is(cache.get(keyOf('k')), undefined)
 })
 
-test('without a budget nothing is kept', (t) => {
+test('a cache with a budget of zero keeps nothing', (t) => {
   const cache = new RowCache(0)
   cache.set(keyOf('k'), new Uint8Array(1))
   t.is(cache.get(keyOf('k')), undefined)
   t.is(cache.bytes, 0)
 })
 
-test('a row made in the memory of the cache is kept where it is, however much later it becomes durable', (t) => {
+test('a row allocated in the memory of the cache is not copied, however late it becomes durable', (t) => {
   const cache = new RowCache(4_000_000)
   const made = Array.from({ length: 40 }, (_, i) => {
     const name = keyOf(`key${i}`)
@@ -165,7 +165,7 @@ test('a row made before the cache was cleared is copied', (t) => {
   t.deepEqual(Buffer.from(cache.get(keyOf('k'))!), Buffer.alloc(100, 3))
 })
 
-test('keys of one hash are told apart, also where one of them has gone', (t) => {
+test('keys with the same hash are told apart, also after one of them is removed', (t) => {
   const [one, other] = collidingKeys()
   const cache = new RowCache(100_000)
   cache.set(one, Buffer.from('one'))
@@ -197,7 +197,7 @@ function collidingKeys(): readonly [Buffer, Buffer] {
   }
 }
 
-test('an index over many comings and goings is a map', (t) => {
+test('the index behaves like a Map over many inserts and deletes', (t) => {
   const hash = fc.nat(7).map((low) => (low * 0x9e3779b9) | 0)
   const step = fc.record({ hash, place: fc.nat(40), adds: fc.boolean() })
   fc.assert(

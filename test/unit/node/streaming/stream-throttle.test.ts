@@ -38,7 +38,7 @@ test('rows of partitions that move are counted once each when they leave, others
   t.deepEqual([throttle.rowsSent, throttle.bytesSent], [6, 187])
 })
 
-test('with a rate it is counted when it leaves, and not at all where nobody waits for it any more', (t) => {
+test('with a rate limit a row is counted when it is sent, and not at all if its conversation has ended', (t) => {
   const throttle = new StreamThrottle(membership(1), 0, 100 * KiB)
   const said: string[] = []
   const departure = (name: string, isWanted: boolean) => ({
@@ -110,7 +110,7 @@ test('an exchange whose rows wait for the rate says so, and holds no question of
   t.false(throttle.isWaiting)
 })
 
-test('what the governor has not granted waits in its order, questions and rows alike', (t) => {
+test('questions and rows wait in order until the governor grants them', (t) => {
   const { sent, governor, departures } = sending(undefined)
   const one: Exchanging = { name: 'a', rowsWaiting: 0 }
   governor.units = 1

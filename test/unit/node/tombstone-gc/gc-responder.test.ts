@@ -121,7 +121,7 @@ function member() {
   return { answers, world, said, dropped, gcWatchList, reads, flushes, writes, ask, flushed, confirms }
 }
 
-test('an owner with just this tombstone, or with nothing, confirms it; another member with nothing, too', (t) => {
+test('an owner confirms a tombstone if it holds only that or nothing, and another member if it holds nothing', (t) => {
   t.true(member().confirms())
   const empty = member()
   empty.world.row = MISSING
@@ -145,7 +145,7 @@ test('a member answers once its own mark is saved, and confirms once those of th
   t.like(said[1], { status: ReplicaStatus.unavailable })
 })
 
-test('whatever may hold something older keeps it from confirming', (t) => {
+test('a member does not confirm a tombstone while it may hold an older version', (t) => {
   type World = ReturnType<typeof member>['world']
   const spoils: Record<string, (world: World) => void> = {
     'another object': (world) =>
@@ -171,7 +171,7 @@ test('whatever may hold something older keeps it from confirming', (t) => {
   }
 })
 
-test('it says nothing before what was being read is sent, and before all that was sent has arrived', (t) => {
+test('a member answers only after its pending reads are sent and all its messages have arrived', (t) => {
   const { reads, said, flushes, ask, flushed } = member()
   const begun = reads.enter()
   ask()
@@ -186,7 +186,7 @@ test('it says nothing before what was being read is sent, and before all that wa
   t.like(said[1], { type: 'gcAnswer', status: ReplicaStatus.ok })
 })
 
-test('what touches the key while it looks, or afterwards, takes its word back', (t) => {
+test('touching a key during or after the check withdraws its confirmation', (t) => {
   const { gcWatchList, said, ask, flushed, answers, writes } = member()
   ask()
   gcWatchList.touched(KEY)
@@ -226,7 +226,7 @@ test('a key whose state a watch remembers is not agreed to', (t) => {
   t.deepEqual(said[1]?.type === 'gcAnswer' && [...said[1].clean], [0])
 })
 
-test('it drops nothing in a round that it does not know, and says what has gone when it has', (t) => {
+test('a member drops nothing in an unknown round, and reports dropped keys only once they are gone', (t) => {
   const { answers, said, dropped, world, confirms } = member()
   answers.drop('a', { type: 'gcDrop', id: 7, clean: Uint8Array.of(1) })
   answers.agree('a', { type: 'gcAgree', id: 7, clean: Uint8Array.of(1) })
@@ -270,14 +270,14 @@ test('a large round is dropped batch by batch, and answered after the last', (t)
   t.deepEqual(last?.type === 'gcDropped' && keysIn(last.clean, 5), [0, 1, 3, 4])
 })
 
-test('more keys than a round has are refused', (t) => {
+test('a request with more keys than a round may have is refused', (t) => {
   const { answers, said } = member()
   const keys = Array.from({ length: 513 }, () => ({ rowKey: KEY, digest: digestOf(GONE) }))
   answers.ask('a', { type: 'gcAsk', id: 7, state: STATE, keys })
   t.like(said[0], { type: 'gcAnswer', status: ReplicaStatus.refused })
 })
 
-test('what may go because of its word is written down before it gives it, and what is touched meanwhile it does not confirm', (t) => {
+test('a member saves its GC history before it confirms, and does not confirm keys that are touched meanwhile', (t) => {
   const { answers, said, world, writes, gcWatchList, confirms } = member()
   const history = new GcHistory('00112233aabbccdd', true, 1)
   world.history = history

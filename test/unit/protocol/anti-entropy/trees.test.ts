@@ -115,7 +115,7 @@ function act(database: Database, prng: Prng): void {
   else database.trees.flush()
 }
 
-test('whatever happens beside a scan, the trees are what the rows make', (t) => {
+test('the trees match the rows, whatever is written during a scan', (t) => {
   let commitsBesidePages = 0
   for (let seed = 1; seed <= 120; seed++) {
     const prng = new Prng(`trees ${seed}`)
@@ -130,7 +130,7 @@ test('whatever happens beside a scan, the trees are what the rows make', (t) => 
   t.true(commitsBesidePages > 40, 'scans were under way')
 })
 
-test('trees that are split, whatever is going on, are what the rows make of the parts, and count their rows', (t) => {
+test('trees that are split at any moment match the rows of their parts, and count them', (t) => {
   let scansBeside = 0
   for (let seed = 1; seed <= 120; seed++) {
     const prng = new Prng(`split ${seed}`)
@@ -151,7 +151,7 @@ test('trees that are split, whatever is going on, are what the rows make of the 
   t.true(scansBeside > 40, 'scans were under way')
 })
 
-test('a tree is not ready while it is stale or being built, and says nothing then', (t) => {
+test('a tree is not ready and gives no hashes while it is stale or being built', (t) => {
   const database = new Database(true)
   t.is(database.trees.stale, 0)
   for (const [row] of MADE) database.put(row!)
@@ -169,7 +169,7 @@ test('a tree is not ready while it is stale or being built, and says nothing the
   t.deepEqual(database.trees.roots(ALL), database.rootsOfRows())
 })
 
-test('what was not right is noticed, and everything built anew', (t) => {
+test('an inconsistency is detected, and all trees are rebuilt', (t) => {
   const database = new Database(true)
   const [row] = MADE[0]!
   // A row is taken out that was never put in.
@@ -182,7 +182,7 @@ test('what was not right is noticed, and everything built anew', (t) => {
   t.deepEqual(database.trees.roots(ALL), database.rootsOfRows())
 })
 
-test('pages make the trees again; pages of something else make none', (t) => {
+test('saved pages restore the trees, and foreign pages are refused', (t) => {
   const database = new Database(true)
   for (const [row] of MADE) database.put(row!)
   const copied = (page: TreePage): TreePage => ({ ...page, packed: Buffer.from(page.packed) })

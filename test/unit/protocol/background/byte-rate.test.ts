@@ -45,7 +45,7 @@ class World {
   }
 }
 
-test('without a rate everything leaves within the call, whatever its size', (t) => {
+test('without a rate limit everything is sent within the call, whatever its size', (t) => {
   const world = new World(undefined)
   for (let i = 0; i < 3; i++) world.send('given', `${i}`, 100 * MiB)
   t.deepEqual(
@@ -59,7 +59,7 @@ test('without a rate everything leaves within the call, whatever its size', (t) 
   t.false(world.rate.isWaiting)
 })
 
-test('the rate is kept over every stretch of time, and used to the full while there is something to send', (t) => {
+test('the rate is never exceeded in any interval, and is fully used while there is data to send', (t) => {
   const world = new World(MiB)
   for (let i = 0; i < 4_000; i++) world.send('given', `${i}`, 1_000 + ((i * 7_919) % 20_000))
   world.run(20)
@@ -75,7 +75,7 @@ test('the rate is kept over every stretch of time, and used to the full while th
   )
 })
 
-test('what was not used is not saved up', (t) => {
+test('unused rate does not accumulate', (t) => {
   const world = new World(MiB)
   world.run(3_600)
   for (let i = 0; i < 1_000; i++) world.send('given', `${i}`, 10 * KiB)
@@ -83,7 +83,7 @@ test('what was not used is not saved up', (t) => {
   t.true(world.bytes() <= 1.25 * MiB + 10 * KiB)
 })
 
-test('a row larger than all that is kept goes too, and is paid for before the next', (t) => {
+test('a row larger than the burst is sent too, and is paid for before the next', (t) => {
   const world = new World(64 * KiB)
   world.send('given', 'large', 8 * MiB)
   world.send('given', 'next', 1)
@@ -96,7 +96,7 @@ test('a row larger than all that is kept goes too, and is paid for before the ne
   t.is(world.left.length, 2)
 })
 
-test('streams take turns: an answer does not wait behind all that is given, and the other way round', (t) => {
+test('streams take turns, so that answers and pushed rows do not wait behind each other', (t) => {
   const world = new World(MiB)
   for (let i = 0; i < 2_000; i++) world.send('given', `g${i}`, 16 * KiB)
   world.send('asked', 'answer', 128 * KiB)
@@ -114,7 +114,7 @@ test('streams take turns: an answer does not wait behind all that is given, and 
   )
 })
 
-test('what nobody waits for any more is dropped, and costs nothing', (t) => {
+test('an item that is no longer awaited is dropped, and costs nothing', (t) => {
   const world = new World(64 * KiB)
   world.send('given', 'first', MiB)
   world.send('asked', 'late', MiB, 10_000)
@@ -127,7 +127,7 @@ test('what nobody waits for any more is dropped, and costs nothing', (t) => {
   )
 })
 
-test('work that learns afterwards what it sends gets its turn among the others, once', (t) => {
+test('work whose size is known only afterwards gets one turn among the others', (t) => {
   const world = new World(MiB)
   for (let i = 0; i < 200; i++) world.send('given', `${i}`, 64 * KiB)
   let pages = 0
