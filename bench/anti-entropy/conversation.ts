@@ -48,7 +48,8 @@ export class Conversation {
       return lastId
     }
     const named = { id: lastId, nextId, peer: peer.id, ring: RING, ringOf: () => RING }
-    const whole = { ...named, chunk: 0, partitions, rankOf: () => 0, deadlineMs: 60_000, ...task }
+    const usual = { chunk: 0, rankOf: () => 0, isCopying: () => false, deadlineMs: 60_000 }
+    const whole = { ...named, ...usual, partitions, ...task }
     this.exchange = new Exchange(whole, asker.trees)
   }
 

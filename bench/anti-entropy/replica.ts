@@ -91,9 +91,14 @@ export class MemoryReplica {
       shared: (peer) => (members.includes(peer) ? all : []),
       reply: (_to, message) => this.said.push(message),
       scanFailed: () => {},
+      isCopying: (_peer, partition) => this.copying.has(partition),
+      isDropping: () => false,
       compared: (peer, chunk, same) => this.compared.push({ peer, chunk, same }),
     })
   }
+
+  /** The partitions that it says it is copying. */
+  readonly copying = new Set<number>()
 
   get rows(): readonly StoredRow[] {
     return this.#rows
@@ -155,6 +160,7 @@ export class MemoryReplica {
       get state() {
         return replica.state
       },
+      whenDurable: (done: (durable: boolean) => void) => done(true),
       scan: (range: RowRange, done: (page: ScanPage) => void) => {
         this.scans++
         setImmediate(() => done(this.#scan(range)))

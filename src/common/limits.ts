@@ -439,6 +439,8 @@ export const limits = {
   exchangePartitions: 256,
   /** Default of how many exchanges one node conducts at a time, each with another peer. */
   exchanges: 2,
+  /** Pages of whole partitions that one node has asked for at a time. */
+  copyLanes: 8,
   /** The lowest --transfer-rate. It sends a value of the default maximum size in about 30 seconds. */
   minTransferRate: 32 * KiB,
   /** An exchange is aborted after this long, and soon resumes with the remaining differences. */

@@ -28,6 +28,8 @@ export const RECORDS = {
   diskLosses: 'disk-losses',
   /** How much this replica has of each partition while it is refilled. Earlier builds ignore it. */
   copies: 'copies',
+  /** The partitions that have been copied here for a move under way. Earlier builds ignore it. */
+  arrived: 'arrived',
   /** The latest starts in this directory. Earlier builds ignore it. */
   starts: 'starts',
   /** The change logs through which this member has kept its rows, for watches. Earlier builds ignore it. */

@@ -52,6 +52,8 @@ export interface Started {
   readonly rebuild: Uint8Array | undefined
   /** What that rebuild had of each partition. */
   readonly copies: Uint8Array | undefined
+  /** The partitions that were copied here for a move. */
+  readonly arrived: Uint8Array | undefined
   readonly trees: Trees
   /** Where tombstones of earlier starts may be. */
   readonly unseen: UnseenRanges
@@ -152,6 +154,7 @@ export class Startup {
       RECORDS.membership,
       RECORDS.rebuild,
       RECORDS.copies,
+      RECORDS.arrived,
       RECORDS.trees,
       RECORDS.tombstones,
       RECORDS.gcHistory,
@@ -348,6 +351,7 @@ export class Startup {
         unseen: UnseenRanges.resume(this.#records.get(RECORDS.tombstones), report),
         history,
         copies: this.#readable(RECORDS.copies),
+        arrived: this.#readable(RECORDS.arrived),
         changeLog: this.#readable(RECORDS.changeLog),
         logHistory: this.#readable(RECORDS.logHistory),
         progress: this.#records.get(RECORDS.progress),
@@ -377,10 +381,12 @@ export class Startup {
   #saveIdentity(identity: Identity, state: ClusterState, done: () => void): void {
     this.#records.delete(RECORDS.starts)
     this.#records.delete(RECORDS.copies)
+    this.#records.delete(RECORDS.arrived)
     const old = this.#isRejoining
       ? [
           RECORDS.rebuild,
           RECORDS.copies,
+          RECORDS.arrived,
           RECORDS.trees,
           RECORDS.tombstones,
           RECORDS.gcHistory,

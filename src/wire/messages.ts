@@ -79,6 +79,7 @@ const CODECS: readonly Codec[] = [
     listRange: 205,
     listFirstKeys: 206,
     firstKeys: 207,
+    partitionRead: 208,
   }),
   family(MEMBERSHIP_CODEC, {
     gossipDigest: 20,

@@ -35,6 +35,12 @@ export interface RangeRead {
   readonly maxRows: number
   readonly maxBytes: number
 }
+/** Like `RangeRead`, and answered like it. Several may be in flight. Wire version 14. */
+export interface PartitionRead extends Omit<RangeRead, 'type'> {
+  readonly type: 'partitionRead'
+  /** The range ends before this partition. `ring` is the digest of the partitions up to there. */
+  readonly end: number
+}
 /** How much a replica has of a partition: nothing to rely on, all but some rows that it lost, or all. */
 export const Copy = { none: 0, part: 1, whole: 2 } as const
 export type Copy = (typeof Copy)[keyof typeof Copy]
@@ -126,6 +132,7 @@ export interface FirstKeys extends Pick<BucketPage, 'id' | 'incomplete'> {
 
 export type ScanMessage =
   | RangeRead
+  | PartitionRead
   | RangeRows
   | ListKeys
   | ListRange
@@ -147,6 +154,7 @@ const ofBuckets = { limit: u32, from: keyBytes, to: keyBytes }
 
 export const SCAN_CODEC = familyCodec<ScanMessage>({
   rangeRead: { ring: digest64, maxRows: u32, maxBytes: u32, from: rest },
+  partitionRead: { ring: digest64, maxRows: u32, maxBytes: u32, end: u32, from: rest },
   rangeRows: { write: encodeRangeRows, read: decodeRangeRows },
   listKeys: ofPrefix,
   listRange: {

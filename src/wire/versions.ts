@@ -56,6 +56,8 @@ export interface SupportedVersions {
  *   A forwarded write can fail with DOCUMENT_CHANGED. Pairwise.
  *   Gossip of the cluster register (message 164). Pairwise.
  *   A node tells how far its refill has come (message 171). Pairwise.
+ *   Runs of partitions are copied side by side (message 208). An exchange leaves out what is being copied, and its
+ *   answers rest on durable rows. Pairwise.
  */
 export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 14 }, storage: { min: 1, max: 1 } }
 
@@ -140,6 +142,9 @@ export const WIRE_OF_REGISTER = 14
 
 /** From this wire version on a node tells how far its refill has come. */
 export const WIRE_OF_REFILL_PROGRESS = 14
+
+/** Pairwise. With an older peer, a refill has one page in flight, and a move sends its rows by exchanges and cleanup. */
+export const WIRE_OF_PARTITION_READS = 14
 
 /** From this wire version on members tell how far their directories have come. */
 export const WIRE_OF_PROGRESS = 13

@@ -183,6 +183,7 @@ export const message = fc.oneof(
   ),
   of('forwardWriteDone', { outcome: fc.oneof(failure, written) }),
   of('rangeRead', { ring, maxRows: u32, maxBytes: u32, from: bytes(50) }),
+  of('partitionRead', { ring, maxRows: u32, maxBytes: u32, end: u32, from: bytes(50) }),
   of('rangeRows', {
     status,
     incomplete: fc.boolean(),

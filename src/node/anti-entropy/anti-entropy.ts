@@ -12,6 +12,7 @@ import {
   type ExchangeEffect,
   type ExchangeInput,
   type ExchangeOutcome,
+  HAND_OVER,
   NOT_BEGUN,
 } from '../../protocol/anti-entropy/exchange.js'
 import type { TreeRefill } from '../../protocol/anti-entropy/refill.js'
@@ -28,10 +29,12 @@ import type { Effect } from '../../protocol/effects.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { sameDigest } from '../../protocol/membership/ring.js'
 import { factsOf } from '../../protocol/membership/state.js'
+import type { HandOver } from '../../protocol/transfer/hand-over.js'
 import type { PartitionTransfer } from '../../protocol/transfer/partition-transfer.js'
 import type { EntropyMessage } from '../../wire/anti-entropy.js'
 import { ByteWriter } from '../../wire/bytes.js'
 import { type Digest64, encodeMessage, type Message } from '../../wire/messages.js'
+import { WIRE_OF_PARTITION_READS } from '../../wire/versions.js'
 import type { InFlightTracker } from '../in-flight-tracker.js'
 import type { NodeOptions } from '../options.js'
 import type { Conversations } from '../peers/conversations.js'
@@ -74,6 +77,13 @@ export interface AntiEntropyDeps {
   scanFailed(peer: string): void
   /** Requests exchanges with pending owners. */
   readonly partitionTransfer: PartitionTransfer
+  /** Requests exchanges for the partitions that this node no longer holds. */
+  readonly handOver: HandOver
+  /** True while this node is copying the partition. */
+  isCopying(partition: number): boolean
+  /** True while cleanup drops rows of it. */
+  isDropping(partition: number): boolean
+  wireWith(peer: string): number
   reply(to: string, message: Message): void
   perform(effect: Extract<Effect, { kind: 'send' | 'merge' }>): void
 }
@@ -88,7 +98,7 @@ interface RunningExchange extends Sender {
   readonly requester: Requester | undefined
 }
 
-type Requester = TreeRefill | PartitionTransfer
+type Requester = TreeRefill | PartitionTransfer | HandOver
 
 export class AntiEntropy implements Service {
   readonly task = 'exchange'
@@ -166,6 +176,9 @@ export class AntiEntropy implements Service {
       reads,
       shared: (peer) => this.#shared.get(peer) ?? [],
       waits: (peer, chunk) => this.#waitsForHints(peer, chunk),
+      isCopying: (peer, partition) =>
+        deps.wireWith(peer) >= WIRE_OF_PARTITION_READS && deps.isCopying(partition),
+      isDropping: deps.isDropping,
       reply: (to, message) => this.#reply(to, message),
       scanFailed: deps.scanFailed,
       compared: (peer, chunk, same) => {
@@ -225,6 +238,7 @@ export class AntiEntropy implements Service {
   }
 
   tick(nowMs: number): void {
+    if (this.#servesMove) this.#deps.governor.hurry()
     this.treeStore.tick(nowMs)
     for (const { exchange, rowsWaiting } of [...this.#running.values()]) {
       if (rowsWaiting > 0) exchange.extendTimeout(nowMs)
@@ -233,6 +247,15 @@ export class AntiEntropy implements Service {
     this.#lister.tick()
     this.#throttle.release()
     this.#begin(nowMs)
+  }
+
+  /** True while exchanges and trees decide when a refill or a move ends, here or at a peer. */
+  get #servesMove(): boolean {
+    const { membership, handOver } = this.#deps
+    const isRefilled = (id: string) =>
+      factsOf(membership.state, id)?.incomplete === true && this.#deps.peers.isUp(id)
+    if (membership.own.incomplete || membership.ring.moving.size > 0 || handOver.isWaiting) return true
+    return this.isBusy && [...this.#shared.keys()].some(isRefilled)
   }
 
   #plan(): void {
@@ -263,7 +286,7 @@ export class AntiEntropy implements Service {
     const where = { peer, ring: membership.ring.holdersDigest, ringOf, chunk: number, partitions }
     const rankOf = (partition: number) =>
       requester === partitionTransfer ? partitionTransfer.rankOf(partition) : 0
-    const task = { id, nextId, ...where, rankOf, deadlineMs }
+    const task = { id, nextId, ...where, rankOf, isCopying: this.#deps.isCopying, deadlineMs }
     const exchange = new Exchange(task, trees)
     if (requester === undefined) this.#dueMs.set(peer, nowMs)
     this.#running.set(id, {
@@ -277,14 +300,16 @@ export class AntiEntropy implements Service {
     this.#run(exchange, (out) => exchange.start(nowMs, out))
   }
 
-  /** Refills go first, then partition transfers, then scheduled exchanges. */
+  /** Refills go first, then partition transfers and cleanup, then scheduled exchanges. */
   #next(nowMs: number): { chunk: Chunk | undefined; requester: Requester | undefined } {
-    const { everyMs, partitionTransfer } = this.#deps
+    const { everyMs, partitionTransfer, handOver } = this.#deps
     const requester = this.#deps.refill() ?? partitionTransfer
     const isUsable = (peer: string) =>
       requester === partitionTransfer || this.#deps.adoptions.mayRefillFrom(peer)
     const chunk = requester.next(nowMs, (peer) => this.#mayAsk(peer) && isUsable(peer))
     if (chunk !== undefined || requester !== partitionTransfer) return { chunk, requester }
+    const unowned = handOver.next(nowMs, (peer) => this.#mayAsk(peer))
+    if (unowned !== undefined) return { chunk: unowned, requester: handOver }
     const isDue = (due: Chunk) =>
       this.#isFree(due.peer) &&
       !this.#waitsForHints(due.peer, due.chunk) &&
@@ -388,8 +413,11 @@ export class AntiEntropy implements Service {
     counts.keysPulled += pulled
     counts.keysPushed += pushed
     counts.falseAlarms += falseAlarms
-    if (isWhole(outcome)) this.syncTimes.completed(chunk.peer, chunk.chunk, begunMs)
-    if (result !== 'same') log.debug('exchange', { peer: chunk.peer, chunk: chunk.chunk, ...outcome })
+    const skipped = outcome.skipped.length
+    if (isWhole(outcome) && skipped === 0 && chunk.chunk !== HAND_OVER)
+      this.syncTimes.completed(chunk.peer, chunk.chunk, begunMs)
+    if (result !== 'same')
+      log.debug('exchange', { peer: chunk.peer, chunk: chunk.chunk, ...outcome, skipped })
     this.#reschedule(chunk, outcome, requester)
   }
 }

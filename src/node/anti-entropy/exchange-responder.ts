@@ -1,9 +1,14 @@
-/** Answers a peer's anti-entropy requests. It keeps no state from one request to the next. */
+/**
+ * Answers a peer's anti-entropy requests. It keeps no state from one request to the next.
+ *
+ * An answer leaves only when the rows that it rests on are on disk, because a former owner drops its own rows on the
+ * strength of it (cleanup.ts). Lists of keys come from scans, which wait for the disk themselves.
+ */
 
 import { limits } from '../../common/limits.js'
 import { DIGEST_BYTES, digestOf } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
-import { type ListedRow, relate } from '../../protocol/anti-entropy/exchange.js'
+import { COPYING_ROOT, type ListedRow, relate } from '../../protocol/anti-entropy/exchange.js'
 import { chunkOf } from '../../protocol/anti-entropy/schedule.js'
 import { digestOfRoots, RING_BITS, type Trees } from '../../protocol/anti-entropy/trees.js'
 import type { Membership } from '../../protocol/membership/membership.js'
@@ -41,6 +46,10 @@ export interface ExchangeResponderDeps {
   shared(peer: string): readonly number[]
   /** True if this chunk should wait for hint replay to the peer. */
   waits(peer: string, chunk: number): boolean
+  /** True if this node is copying the partition, and the peer can be told so. */
+  isCopying(peer: string, partition: number): boolean
+  /** True while cleanup drops rows of it, which its tree still shows. */
+  isDropping(partition: number): boolean
   reply(to: string, message: EntropyMessage): void
   /** Called when a peer has compared this chunk's roots with ours. */
   compared(peer: string, chunk: number, same: boolean): void
@@ -58,7 +67,7 @@ export class ExchangeResponder {
   }
 
   roots(from: string, { id, ring, chunk, digest }: TreeRoots): void {
-    const { trees, shared, waits, reply, compared } = this.#deps
+    const { trees, shared, waits, reply, compared, isCopying } = this.#deps
     const partitions = chunkOf(shared(from), chunk)
     const none = partitions.length === 0 ? ReplicaStatus.refused : undefined
     const busy = waits(from, chunk) ? ReplicaStatus.overloaded : undefined
@@ -73,9 +82,10 @@ export class ExchangeResponder {
     compared(from, chunk, same)
     const incomplete =
       this.#isIncomplete || partitions.some((partition) => trees.hasUnreadableRows(partition))
-    if (same)
-      reply(from, { type: 'treeRootsFound', id, status: ReplicaStatus.same, incomplete, roots: NOTHING })
-    else reply(from, { type: 'treeRootsFound', id, status: ReplicaStatus.ok, incomplete, roots })
+    for (const [index, partition] of partitions.entries())
+      if (!same && isCopying(from, partition)) roots.set(COPYING_ROOT, index * COPYING_ROOT.length)
+    const found = same ? { status: ReplicaStatus.same, roots: NOTHING } : { status: ReplicaStatus.ok, roots }
+    this.#whenDurable({ type: 'treeRootsFound', id, incomplete, ...found }, (answer) => reply(from, answer))
   }
 
   nodes(from: string, { id, ring, places }: TreeNodes): void {
@@ -90,14 +100,8 @@ export class ExchangeResponder {
       return
     }
     const nodes = places.map(({ partition, level, node }) => trees.below(partition, level, node))
-    const incomplete = this.#isIncomplete
-    reply(from, {
-      type: 'treeNodesFound',
-      id,
-      status: ReplicaStatus.ok,
-      incomplete,
-      nodes: Buffer.concat(nodes),
-    })
+    const found = { status: ReplicaStatus.ok, incomplete: this.#isIncomplete, nodes: Buffer.concat(nodes) }
+    this.#whenDurable({ type: 'treeNodesFound', id, ...found }, (answer) => reply(from, answer))
   }
 
   keys(from: string, { id, ring, from: start, segments }: SegmentKeys): void {
@@ -158,9 +162,20 @@ export class ExchangeResponder {
           incomplete,
           rows: answers,
         } as const
-        this.#send(from, rows.filter(isSent), message, () => reads.leave(begun))
+        this.#whenDurable<SegmentRowsFound>(message, (answer) =>
+          this.#send(from, rows.filter(isSent), answer, () => reads.leave(begun)),
+        )
       },
     })
+  }
+
+  #whenDurable<Answer extends EntropyMessage & { status: ReplicaStatus }>(
+    answer: Answer,
+    send: (answer: Answer) => void,
+  ): void {
+    this.#deps.guard.whenDurable((durable) =>
+      send(durable ? answer : { ...answer, status: ReplicaStatus.unavailable }),
+    )
   }
 
   /** Sends through the stream throttle. The answer is dropped if it waits until the peer has given up. */
@@ -189,6 +204,7 @@ export class ExchangeResponder {
     if (!sameDigest(ring, membership.ring.holdersDigest)) return ReplicaStatus.stale
     const { partitions: count } = trees.shape
     if (partitions.some((partition) => partition >= count)) return ReplicaStatus.refused
+    if (partitions.some(this.#deps.isDropping)) return ReplicaStatus.overloaded
     const ready = guard.state === 'open' && partitions.every((partition) => trees.isReady(partition))
     return ready ? undefined : ReplicaStatus.unavailable
   }

@@ -1,56 +1,56 @@
 /**
- * Removes rows that this node no longer owns. Each row is sent to all its owners, and dropped once they all have it on
- * disk. The hash trees show where such rows remain, so cleanup saves no state. It checks them when the ring changes
- * and when such a row appears.
+ * Removes rows that this node no longer owns, once all their owners have them on disk (hand-over.ts). The hash trees
+ * show where such rows remain, so cleanup saves no state. It checks them when the ring changes and when such a row is
+ * written.
  */
 import { digestOf, rowObject } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
-import type { Log } from '../../ports/log.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'
+import type { Governor } from '../../protocol/background/governor.js'
 import type { Membership } from '../../protocol/membership/membership.js'
+import { HandOver, type Unowned } from '../../protocol/transfer/hand-over.js'
 import { RowTransferMachine } from '../../protocol/transfer/row-transfer.js'
+import { WIRE_OF_PARTITION_READS } from '../../wire/versions.js'
 import type { Conversations } from '../peers/conversations.js'
 import type { Replica } from '../replica/replica.js'
-import type { StorageGuard } from '../storage/index.js'
-import type { StreamThrottle } from '../streaming/stream-throttle.js'
+import type { ScanPage, StorageGuard } from '../storage/index.js'
+import type { OutgoingRow, StreamThrottle } from '../streaming/stream-throttle.js'
 
 const ROOT_BYTES = 16
-/** The rows in flight at once. */
-const PAGE_ROWS = 64
-const PAGE_BYTES = 1024 * 1024
+/** The rows in flight at once, where each is sent before it is dropped. */
+const SENT_PAGE = { maxRows: 64, maxBytes: 1024 * 1024 }
 const ROW_MS = 10_000
 const RETRY_MS = 1_000
 
 export interface CleanupDeps {
   readonly clock: Clock
-  readonly log: Log
   readonly guard: StorageGuard
   readonly membership: Membership
   readonly conversations: Conversations
   readonly replica: Replica
   readonly trees: Trees
+  readonly governor: Governor
   readonly throttle: StreamThrottle
+  /** The lowest version if the peer is not connected. */
+  wireWith(peer: string): number
+  isConnected(peer: string): boolean
 }
 
 export class Cleanup {
   dropped = 0
+  readonly handOver = new HandOver()
   readonly #deps: CleanupDeps
   /** True if unowned rows may remain. */
   #isWanted = true
-  #scanAtMs = 0
-  /** The rows of the present page that are being sent or dropped. */
-  #open = 0
-  #scanning = false
-  #failed = false
-  /** Where the next scan begins, after a page that had only unreadable rows. */
-  #after: Uint8Array | undefined
-  #ticket = 0
-  /** The drops in flight. */
-  readonly #tickets = new Set<number>()
+  #surveyAtMs = 0
+  #pageAtMs = 0
+  #partitions = 0
+  /** The partition of which a page is being read, sent or dropped. */
+  #cleaning: number | undefined
 
   constructor(deps: CleanupDeps) {
     this.#deps = deps
-    deps.replica.onAppeared = (rowKey) => this.#appeared(rowKey)
+    deps.replica.onWritten = (rowKey) => this.#written(rowKey)
   }
 
   /** True if this node holds no unowned rows. */
@@ -62,112 +62,136 @@ export class Cleanup {
     return this.#isWanted
   }
 
+  /** True while the partition's tree may show rows that are about to go. It may have come back to this node since. */
+  isDropping(partition: number): boolean {
+    const { partitions } = this.#deps.membership.ring
+    return this.#cleaning !== undefined && (this.#cleaning === partition || partitions !== this.#partitions)
+  }
+
   /** Call when the ring may have changed. */
   rescan(): void {
+    const { holders, partitions } = this.#deps.membership.ring
+    this.handOver.place(holders, partitions !== this.#partitions)
     this.#isWanted = true
-    this.#scanAtMs = 0
+    this.#surveyAtMs = 0
+    this.#pageAtMs = 0
   }
 
   /**
-   * Handles a row that is new to the trees. It may arrive after the scan that followed a move, as a late write or the
-   * repair of a damaged row. Without another scan it would stay here and block tombstone GC for its key.
+   * An unowned row may arrive after the survey that followed a move, as a late write or the repair of a damaged row.
+   * Without another survey it would stay here and block tombstone GC for its key.
    */
-  #appeared(rowKey: Uint8Array): void {
+  #written(rowKey: Uint8Array): void {
     const { ring, self } = this.#deps.membership
-    if (!ring.holdersOf(rowKey).includes(self)) this.#isWanted = true
+    if (ring.holdersOf(rowKey).includes(self)) return
+    this.handOver.remove(ring.partitionOf(rowKey))
+    this.#isWanted = true
   }
 
-  /** `take` asks the rate limit for one page. */
-  tick(take: () => boolean): void {
-    const { clock, guard } = this.#deps
-    if (!this.#isWanted || this.#scanning || this.#open > 0 || guard.state !== 'open') return
+  tick(): void {
+    const { clock, guard, governor, throttle } = this.#deps
+    if (!this.#isWanted || this.#cleaning !== undefined || guard.state !== 'open') return
     const nowMs = clock.monotonicMs()
-    if (nowMs < this.#scanAtMs) return
-    const partition = this.#nextUnownedPartition()
-    if (partition === undefined || !take()) return
-    this.#scan(partition)
+    if (nowMs >= this.#surveyAtMs) this.#survey(nowMs)
+    const next = nowMs >= this.#pageAtMs ? this.handOver.nextToClean() : undefined
+    if (next !== undefined && governor.mayPage(nowMs) && (!next.isByRows || throttle.mayCleanUp()))
+      this.#scan(next)
   }
 
-  /** Takes the result of a drop. False if the ticket does not belong to cleanup. */
-  dropFinished(ticket: number, gone: boolean): boolean {
-    if (!this.#tickets.delete(ticket)) return false
-    if (gone) this.dropped++
-    else this.#failed = true
-    this.#closeRow()
-    return true
-  }
-
-  /** The first unowned partition that has rows. Partitions whose trees are not ready are checked later. */
-  #nextUnownedPartition(): number | undefined {
-    const { membership, trees } = this.#deps
+  /** Finds the unowned partitions that have rows. Those whose trees are not ready are checked later. */
+  #survey(nowMs: number): void {
+    const { membership, trees, wireWith, isConnected } = this.#deps
     const { ring, self } = membership
     const others: number[] = []
     for (let p = 0; p < ring.partitions; p++) if (!ring.holders[p]!.includes(self)) others.push(p)
     const roots = trees.roots(others)
-    const hasRows = (_: number, index: number) =>
-      roots.subarray(index * ROOT_BYTES, (index + 1) * ROOT_BYTES).some((byte) => byte !== 0)
-    const found = others.find((partition, index) => trees.isReady(partition) && hasRows(partition, index))
-    if (found === undefined && others.every((partition) => trees.isReady(partition))) this.#isWanted = false
-    if (found === undefined) this.#scanAtMs = this.#deps.clock.monotonicMs() + RETRY_MS
-    return found
+    const isOlder = (peer: string) => isConnected(peer) && wireWith(peer) < WIRE_OF_PARTITION_READS
+    for (const [index, partition] of others.entries()) {
+      const hasRows = roots.subarray(index * ROOT_BYTES, (index + 1) * ROOT_BYTES).some((byte) => byte !== 0)
+      const holders = ring.holders[partition]!
+      if (!hasRows || !trees.isReady(partition)) this.handOver.remove(partition)
+      else this.handOver.add(partition, holders, !trees.leavesOutRows(partition) && !holders.some(isOlder))
+    }
+    this.#partitions = ring.partitions
+    this.#isWanted = this.handOver.isWaiting || others.some((partition) => !trees.isReady(partition))
+    this.#surveyAtMs = nowMs + RETRY_MS
   }
 
-  #scan(partition: number): void {
-    const { guard, membership, throttle } = this.#deps
-    const { ring } = membership
-    const { from: start, to } = ring.rangeOf(partition)
-    const from =
-      this.#after !== undefined && ring.partitionOf(this.#after) === partition ? this.#after : start
-    this.#scanning = true
-    this.#failed = false
-    const maxBytes = Math.min(PAGE_BYTES, Math.ceil(throttle.pieceBytes))
-    const range = { from, maxRows: PAGE_ROWS, maxBytes, ...(to === undefined ? {} : { to }) }
-    guard.scan(range, ({ rows, next, failed }) => {
-      if (!failed && rows.every(({ row }) => row === 'unreadable')) this.#skip(partition, next)
-      this.#scanning = false
-      this.#open = 1
-      this.#failed = failed
-      for (const { rowKey, row } of rows) {
-        if (row === 'unreadable') this.#failed = true
-        else {
-          this.#open++
-          this.#transferRow(rowKey, rowObject(row))
-        }
-      }
-      this.#closeRow()
-    })
+  #scan(unowned: Unowned): void {
+    const { clock, guard, membership, governor, throttle } = this.#deps
+    const { from, to } = membership.ring.rangeOf(unowned.partition)
+    const size = unowned.isByRows
+      ? { ...SENT_PAGE, maxBytes: Math.min(SENT_PAGE.maxBytes, Math.ceil(throttle.pieceBytes)) }
+      : governor.pageSize
+    this.#cleaning = unowned.partition
+    governor.pageBegan(clock.monotonicMs())
+    guard.scan({ from: unowned.cursor ?? from, ...(to && { to }), ...size }, (page) =>
+      guard.slices.run('handoff', () => this.#clean(unowned, page)),
+    )
   }
 
-  /** Goes on behind a page that has nothing to send. At the partition's end, its tree is built anew without such rows. */
-  #skip(partition: number, next: Uint8Array | undefined): void {
-    this.#after = next
-    if (next === undefined) this.#deps.trees.invalidatePartition(partition)
+  /** Unreadable rows stay. A page that fails is read again after a delay. */
+  #clean(unowned: Unowned, page: ScanPage): void {
+    const { clock, governor } = this.#deps
+    const isProved = this.handOver.isProved(unowned)
+    const mayGo = isProved || (unowned.isByRows && this.handOver.isCurrent(unowned))
+    const pageEnded = () => governor.pageEnded(clock.monotonicMs(), page.rows.length)
+    let [open, hasFailed] = [1, page.failed || !mayGo]
+    const closed = (isDone: boolean) => {
+      hasFailed ||= !isDone
+      if (--open > 0) return
+      if (isProved) pageEnded()
+      this.#cleaning = undefined
+      if (hasFailed) this.#pageAtMs = clock.monotonicMs() + RETRY_MS
+      else this.#passed(unowned, page)
+      this.tick()
+    }
+    // Waiting for other nodes is no work of this one.
+    if (!isProved) pageEnded()
+    for (const { rowKey, row } of mayGo ? page.rows : []) {
+      if (row === 'unreadable') continue
+      open++
+      if (isProved) this.#drop({ rowKey, object: rowObject(row) }, closed)
+      else this.#transferRow({ rowKey: Buffer.from(rowKey), object: Buffer.from(rowObject(row)) }, closed)
+    }
+    closed(true)
   }
 
-  #transferRow(rowKey: Uint8Array, object: Uint8Array): void {
-    const { conversations, membership, clock, replica, throttle } = this.#deps
+  /** A tree that still shows rows at the partition's end is built anew, without those that cannot be read. */
+  #passed(unowned: Unowned, { next }: ScanPage): void {
+    const { trees } = this.#deps
+    unowned.cursor = next
+    if (next !== undefined || !this.handOver.isCurrent(unowned)) return
+    this.handOver.remove(unowned.partition)
+    if (trees.roots([unowned.partition]).some((byte) => byte !== 0))
+      trees.invalidatePartition(unowned.partition)
+    if (!this.handOver.isWaiting) this.#surveyAtMs = 0
+  }
+
+  #transferRow(row: OutgoingRow, closed: (isDone: boolean) => void): void {
+    const { conversations, membership, clock, throttle } = this.#deps
     const nowMs = clock.monotonicMs()
     const { ring, self } = membership
-    const row = { rowKey: Buffer.from(rowKey), object: Buffer.from(object) }
     const id = conversations.nextId()
-    const machine = new RowTransferMachine(id, self, row, ring.placementOf(rowKey), nowMs + ROW_MS)
-    throttle.countCleanedUp(row, ring.holdersOf(rowKey).length)
-    conversations.begin(machine, nowMs, (outcome) => {
-      if (outcome !== 'held') {
-        this.#failed = true
-        this.#closeRow()
-        return
-      }
-      this.#ticket--
-      this.#tickets.add(this.#ticket)
-      const digest = digestOf(row.object)
-      replica.submit(row.rowKey, { kind: 'drop', digest, ticket: this.#ticket, isElsewhere: true })
-    })
+    const machine = new RowTransferMachine(id, self, row, ring.placementOf(row.rowKey), nowMs + ROW_MS)
+    throttle.countCleanedUp(row, ring.holdersOf(row.rowKey).length)
+    conversations.begin(machine, nowMs, (outcome) =>
+      outcome === 'held' ? this.#drop(row, closed) : closed(false),
+    )
   }
 
-  /** A page ends with its last row. Failed rows are retried after a delay. */
-  #closeRow(): void {
-    this.#open--
-    if (this.#open === 0 && this.#failed) this.#scanAtMs = this.#deps.clock.monotonicMs() + RETRY_MS
+  /** The row stays if it has changed since it was read. */
+  #drop({ rowKey, object }: OutgoingRow, closed: (isDone: boolean) => void): void {
+    const done = (fault: unknown) => {
+      if (fault === undefined) this.dropped++
+      closed(fault === undefined)
+    }
+    this.#deps.replica.submit(rowKey, {
+      kind: 'drop',
+      digest: digestOf(object),
+      ticket: 0,
+      isElsewhere: true,
+      done,
+    })
   }
 }

@@ -17,7 +17,7 @@ import type { Conversations } from '../peers/conversations.js'
 import { RECORDS } from '../records.js'
 import { UnreadableRows } from '../repair/unreadable-rows.js'
 import type { Replica } from '../replica/replica.js'
-import type { Service } from '../service.js'
+import type { PeerUnavailable, Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
 import type { StreamThrottle } from '../streaming/stream-throttle.js'
 import { Cleanup } from './cleanup.js'
@@ -36,6 +36,8 @@ interface RebalancerDeps {
   readonly trees: Trees
   readonly governor: Governor
   readonly throttle: StreamThrottle
+  wireWith(peer: string): number
+  isConnected(peer: string): boolean
   offer(state: ClusterState): void
 }
 
@@ -118,6 +120,10 @@ export class Rebalancer implements Service {
     this.#isDrained = replica.submitBarrier()
   }
 
+  away({ kind, to }: PeerUnavailable): void {
+    if (kind === 'lost') this.cleanup.handOver.distrust(to)
+  }
+
   tick(nowMs: number): void {
     const { governor, membership, throttle } = this.#deps
     throttle.tick(nowMs)
@@ -128,9 +134,8 @@ export class Rebalancer implements Service {
       this.#record()
       this.#leave()
     }
-    const take = () => governor.take('handoff', CLEANUP_UNITS)
-    this.cleanup.tick(() => governor.may('handoff') && throttle.mayCleanUp() && take())
-    this.unreadableRows.tick(nowMs, take)
+    this.cleanup.tick()
+    this.unreadableRows.tick(nowMs, () => governor.take('handoff', CLEANUP_UNITS))
   }
 
   /** Queues an empty write, which completes after all earlier ones. */

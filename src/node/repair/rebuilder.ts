@@ -11,25 +11,23 @@ import { sharedPartitions } from '../../protocol/anti-entropy/schedule.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'
 import { usesAtomicKeys } from '../../protocol/atomic/floor.js'
 import { isAtomicRowKey } from '../../protocol/atomic/key-space.js'
-import { type Governor, REFILL_PAGE_UNITS, refillPagesAtOnce } from '../../protocol/background/governor.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
-import type { Effect, Input, IoEffect, Placement } from '../../protocol/effects.js'
+import type { Placement } from '../../protocol/effects.js'
 import { copiesOf } from '../../protocol/losses/losses.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { type ClusterState, factsOf, removed } from '../../protocol/membership/state.js'
 import { OwnCopies } from '../../protocol/replica/own-copies.js'
-import type { RebuildEffect, RebuildProgress } from '../../protocol/replica/rebuild.js'
-import { BY_TREES, decodeProgress, isByTrees, Rebuild } from '../../protocol/replica/rebuild.js'
+import { BY_TREES, decodeCovered, encodeCovered, isByTrees, Rebuild } from '../../protocol/replica/rebuild.js'
 import { RecoverRowMachine } from '../../protocol/replica/recover-row.js'
-import { WireError } from '../../wire/bytes.js'
 import { Copy } from '../../wire/scans.js'
 import type { LossRegister } from '../losses/loss-register.js'
 import type { Conversations } from '../peers/conversations.js'
 import type { Peers } from '../peers/peers.js'
 import { RECORDS } from '../records.js'
-import type { PeerUnavailable, Service } from '../service.js'
+import type { Service } from '../service.js'
 import type { Started } from '../startup.js'
 import type { Durability, Lost, ReopenReport, StorageGuard } from '../storage/index.js'
+import type { PageReceiver } from '../streaming/page-receiver.js'
 import { RefillMeter } from './refill-meter.js'
 
 const ROW_DEADLINE_MS = 5000
@@ -47,13 +45,12 @@ interface RebuilderDeps {
   readonly conversations: Conversations
   readonly coordinator: { placement(rowKey: Uint8Array): Placement }
   readonly peers: Peers
-  readonly governor: Governor
+  readonly receiver: Pick<PageReceiver, 'refillBy' | 'lost'>
   readonly trees: Trees
   readonly losses: Pick<LossRegister, 'found' | 'foundWithoutQuorum' | 'whenSaved'>
   readonly durability: Durability
   /** True if this node can build hash trees and may compare them. */
   mayCompare(): boolean
-  perform(effect: IoEffect): void
   completed(): void
   readonly adoptions: { mayRefillFrom(peer: string): boolean }
   /** Gives this node's facts a new revision. */
@@ -82,6 +79,7 @@ export class Rebuilder implements Service {
   /** False if all that was lost is what a crash may take in this durability mode. */
   #hasLostDurableRows: boolean
   #savedCopies = -1
+  #savedCovered = 0
   /** Counts the refills that were begun. */
   #begun = 0
   #sources: { readonly state: ClusterState; readonly lists: readonly (readonly string[])[] } | undefined
@@ -118,6 +116,7 @@ export class Rebuilder implements Service {
   /** Starts a rebuild if rows were lost and there are other members. */
   reopened({ lost, mended }: Pick<ReopenReport, 'lost' | 'mended'>): void {
     if (lost === 'nothing') return
+    this.#deps.receiver.lost(lost)
     this.#lost(lost, mended > 0)
     if (this.#deps.membership.ring.members.length < 2) this.#lostAlone()
     else this.#begin(undefined)
@@ -150,7 +149,7 @@ export class Rebuilder implements Service {
   }
 
   #begin(progress: Uint8Array | undefined): void {
-    const { membership, conversations, log, mayCompare } = this.#deps
+    const { membership, log, mayCompare } = this.#deps
     const { ring, self } = membership
     const gone = removed(membership.state)
     // Each partition held here is refilled from the owners that serve its reads.
@@ -160,26 +159,45 @@ export class Rebuilder implements Service {
     this.#saveCopies()
     const resumed = progress !== undefined
     this.#begun++
-    this.#rebuild = undefined
     this.#refill = undefined
-    if (this.#byTrees && mayCompare()) this.#compareTrees(new Map())
+    if (this.#byTrees && mayCompare()) this.#compareTrees()
     else {
       const sourcesOf = (partition: number) => this.#sourcesOf(partition)
-      const task = { id: conversations.nextId(), self, ring, removed: gone, copies, sourcesOf }
-      this.#rebuild = new Rebuild({ ...task, mayCompare: mayCompare() }, readProgress(progress))
-      // The cursor of an earlier refill says nothing about what has been lost since.
+      const task = { self, ring, removed: gone, copies, sourcesOf, mayCompare: mayCompare() }
+      this.#savedCovered = decodeCovered(progress)
+      this.#copyBy(new Rebuild(task, this.#savedCovered))
+      // The progress of an earlier refill says nothing about what has been lost since.
       if (!resumed) this.#saveProgress(undefined)
     }
     const by = this.#refill === undefined ? 'scans' : 'trees'
     log.info('rebuild-begun', { partitions: mine.length, by, resumed })
   }
 
-  /** `sources`: the owners that partitions were just copied from. They need no comparison. */
-  #compareTrees(sources: ReadonlyMap<number, string>): void {
+  #copyBy(rebuild: Rebuild | undefined): void {
+    const { receiver, adoptions } = this.#deps
+    this.#rebuild = rebuild
+    receiver.refillBy(
+      rebuild && {
+        wantedFrom: (partition) => rebuild.wantedFrom(partition),
+        copied: (result) => rebuild.copied(result),
+        mayAsk: (peer) => adoptions.mayRefillFrom(peer),
+        fetched: (rows) => this.meter.fetched(rows),
+        idle: () => this.#review(rebuild),
+      },
+    )
+  }
+
+  #review(rebuild: Rebuild): void {
+    const state = rebuild.review()
+    if (state === 'streamed') this.#compareTrees()
+    else if (state === 'complete') this.#complete()
+  }
+
+  #compareTrees(): void {
     const { ring, self, state } = this.#deps.membership
-    this.#rebuild = undefined
+    this.#copyBy(undefined)
     this.#refill = new TreeRefill(self, ring, sharedPartitions(ring.holders, self), removed(state))
-    this.#refill.copied(sources)
+    this.#saveCopies()
     this.#saveProgress(BY_TREES)
   }
 
@@ -201,39 +219,14 @@ export class Rebuilder implements Service {
     this.#suspects.set(name, { rowKey: new Uint8Array(rowKey), revision: own.revision })
   }
 
-  owns(id: number): boolean {
-    return this.#rebuild?.id === id
-  }
-
-  step(_: number, input: Input): void {
-    this.#onInput(input)
-  }
-
-  away(input: PeerUnavailable): void {
-    this.#onInput(input)
-  }
-
-  #onInput(input: Input): void {
-    const nowMs = this.#deps.clock.monotonicMs()
-    this.#run((out) => this.#rebuild?.step(input, nowMs, out))
-    this.#requestNextPage(nowMs)
-  }
-
   tick(nowMs: number): void {
     this.#checkRefill()
-    this.#requestNextPage(nowMs)
     if (this.isBusy) this.#saveCopies()
+    if (this.#rebuild !== undefined && this.#rebuild.covered !== this.#savedCovered) {
+      this.#savedCovered = this.#rebuild.covered
+      this.#saveProgress(encodeCovered(this.#savedCovered))
+    }
     if (this.#suspects.size > 0 && nowMs >= this.#rowsAgainMs) this.#recoverRows(nowMs)
-  }
-
-  /** Does nothing until the previous page is done. Pages are small so that they delay other work little. */
-  #requestNextPage(nowMs: number): void {
-    const { peers, governor, adoptions, membership } = this.#deps
-    if (this.#rebuild === undefined || !governor.may('rebuild')) return
-    const up = peers.ids.filter((id) => peers.isUp(id) && adoptions.mayRefillFrom(id))
-    const isRefilled = (id: string) => Number(factsOf(membership.state, id)?.incomplete === true)
-    up.sort((one, other) => isRefilled(one) - isRefilled(other))
-    this.#run((out) => this.#rebuild?.tick(nowMs, up, out))
   }
 
   #checkRefill(): void {
@@ -252,37 +245,7 @@ export class Rebuilder implements Service {
     this.#begin(undefined)
   }
 
-  #run(step: (out: RebuildEffect[]) => void): void {
-    const out: RebuildEffect[] = []
-    step(out)
-    for (const effect of out) this.#perform(effect)
-  }
-
-  #perform(effect: RebuildEffect): void {
-    if (effect.kind === 'merge') this.meter.fetched(effect.rowKey, effect.object)
-    if (effect.kind === 'progress') this.#saveProgress(effect.bytes)
-    else if (effect.kind === 'streamed') this.#compareTrees(effect.sources)
-    else if (effect.kind === 'complete') this.#complete()
-    else if (effect.kind === 'send') this.#ask(effect)
-    else if (effect.kind !== 'done' && effect.kind !== 'close') this.#deps.perform(effect)
-  }
-
-  #ask(effect: Effect & { kind: 'send' }): void {
-    const { governor, perform } = this.#deps
-    const { message } = effect
-    const pages = refillPagesAtOnce(governor.rateLimit)
-    governor.spend('rebuild', pages * REFILL_PAGE_UNITS)
-    perform(
-      message.type === 'rangeRead'
-        ? {
-            ...effect,
-            message: { ...message, maxRows: pages * message.maxRows, maxBytes: pages * message.maxBytes },
-          }
-        : effect,
-    )
-  }
-
-  /** Does not wait for the disk: a stale cursor only costs reading a page twice. */
+  /** Does not wait for the disk: stale progress only costs copying a partition twice. */
   #saveProgress(value: Uint8Array | undefined): void {
     this.#deps.guard.write([{ type: 'system', name: RECORDS.rebuild, value }], () => {})
   }
@@ -326,7 +289,7 @@ export class Rebuilder implements Service {
   #complete(): void {
     const refill = (this.#rebuild ?? this.#refill)!
     this.#report((partition) => refill.soundOwners(partition))
-    this.#rebuild = undefined
+    this.#copyBy(undefined)
     this.#refill = undefined
     // After a crash, a node that is complete would not find the loss again.
     const begun = this.#begun
@@ -419,14 +382,4 @@ function mayMissWrites(owners: readonly string[], sound: number): boolean {
 function copiesAtStart({ state, own, copies, rebuild }: Started): OwnCopies {
   if (factsOf(state, own.id)?.incomplete !== true) return new OwnCopies(Copy.whole)
   return (copies && OwnCopies.decode(copies)) ?? new OwnCopies(isByTrees(rebuild) ? Copy.part : Copy.none)
-}
-
-function readProgress(bytes: Uint8Array | undefined): RebuildProgress | undefined {
-  if (bytes === undefined) return undefined
-  try {
-    return decodeProgress(bytes)
-  } catch (error) {
-    if (!(error instanceof WireError)) throw error
-    return undefined
-  }
 }

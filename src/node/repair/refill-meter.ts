@@ -10,7 +10,7 @@
  */
 import type { Ring } from '../../protocol/membership/ring.js'
 import type { OwnCopies } from '../../protocol/replica/own-copies.js'
-import { Copy } from '../../wire/scans.js'
+import { Copy, type RangeRows } from '../../wire/scans.js'
 import type { RefillEstimate } from '../../wire/standing.js'
 
 const COPY_WEIGHT = 0.95
@@ -44,11 +44,13 @@ export class RefillMeter {
   #held = 0
   #samples: Sample[] = []
 
-  /** Call for each row that a scan of another owner has brought. */
-  fetched(rowKey: Uint8Array, object: Uint8Array): void {
-    this.#bytesCopied += rowKey.length + object.length
+  /** Call for each page that was copied from another owner. */
+  fetched(rows: RangeRows['rows']): void {
     this.#reached ??= new Uint8Array(PREFIXES)
-    this.#reached[(rowKey[0]! << 8) | rowKey[1]!] = 1
+    for (const { rowKey, object } of rows) {
+      this.#bytesCopied += rowKey.length + object.length
+      this.#reached[(rowKey[0]! << 8) | rowKey[1]!] = 1
+    }
   }
 
   /** Call when a refill has ended, or has to begin again. */

@@ -73,8 +73,8 @@ export class Replica {
   readonly gcWatchList = new GcWatchList()
   readonly tombstones: Tombstones
   readonly expiryIndex: ExpiryIndex
-  /** Called, after the trees are updated, when a row was or may have been written for a key that had no readable one. */
-  onAppeared: (rowKey: Uint8Array) => void = () => {}
+  /** Called, after the trees are updated, when a row was or may have been written. */
+  onWritten: (rowKey: Uint8Array) => void = () => {}
   /** Called with the commits that reads can see now, before they are acknowledged. */
   onCommitted: (commits: readonly KeyCommit[]) => void = () => {}
   readonly #guard: StorageGuard
@@ -263,7 +263,7 @@ export class Replica {
         this.tombstones.forget(rowKey)
       }
     if (fault === undefined || fault.indeterminate)
-      for (const commit of commits) if (commit.type === 'row' && commit.isNew) this.onAppeared(commit.rowKey)
+      for (const commit of commits) if (commit.type === 'row') this.onWritten(commit.rowKey)
     for (const { expiryMs, expiryBeforeMs } of commits)
       if (expiryMs > 0) this.expiryIndex.added(expiryMs, expiryBeforeMs === 0)
     if (fault === undefined) this.onCommitted(commits)

@@ -1,40 +1,34 @@
-/** The replica's side of peer requests: writes, hints, reads and range scans. */
+/** The replica's side of peer requests: writes, hints and reads. */
 
 import { limits } from '../../common/limits.js'
-import { liveCount, metadataOf, objectDigest, rowObject } from '../../kernel/index.js'
+import { liveCount, metadataOf, objectDigest } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
-import { type Governor, REFILL_PAGE_ROWS, REFILL_PAGE_UNITS } from '../../protocol/background/governor.js'
+import type { Governor } from '../../protocol/background/governor.js'
 import { holdersOf, type LocalFault } from '../../protocol/effects.js'
 import { isNodeId } from '../../protocol/hints/record.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import { type Ring, sameDigest } from '../../protocol/membership/ring.js'
+import { sameDigest } from '../../protocol/membership/ring.js'
 import {
   type Digest64,
   type HintedWrite,
   type Message,
-  type RangeRead,
   type ReplicaRead,
   type ReplicaRow,
   ReplicaStatus,
   type ReplicaWrite,
 } from '../../wire/messages.js'
-import { Copy } from '../../wire/scans.js'
 import { WIRE_OF_DISK_LOSSES, WIRE_OF_SITES } from '../../wire/versions.js'
 import type { InFlightTracker } from '../in-flight-tracker.js'
 import type { Outbox } from '../peers/outbox.js'
 import { PeerLatencySampler } from '../peers/peer-latency-sampler.js'
-import { type LocalRow, lacksVersions, type Replica } from '../replica/replica.js'
-import type { ScanPage, StorageGuard } from '../storage/index.js'
-import type { StreamThrottle } from '../streaming/stream-throttle.js'
+import type { LocalRow, Replica } from '../replica/replica.js'
 import type { Admission } from './admission.js'
 import { DeferredRequests } from './deferred-requests.js'
 import { GatheredWrites } from './gathered-writes.js'
 
 const NOTHING = new Uint8Array(0)
 const ABSENT = new Uint8Array(16)
-const PAGE_ROWS = 512
-const PAGE_BYTES = 1024 * 1024
 /** A larger object is not queued for a congested peer. Its row is read again when the connection drains. */
 const HELD_BYTES = 64 * 1024
 
@@ -42,31 +36,22 @@ export interface ReplicaHandlerDeps {
   readonly clock: Clock
   readonly scheduler: Scheduler
   readonly replica: Replica
-  readonly guard: StorageGuard
   readonly membership: Membership
   readonly admission: Admission
   readonly governor: Governor
   /** Rows that were read and not yet sent. */
   readonly reads: InFlightTracker
-  readonly throttle: StreamThrottle
   readonly outbox: Pick<Outbox, 'isCongested' | 'answerLater' | 'postSoon' | 'hurry'>
   /** For a larger object only the metadata is sent, if the coordinator has a copy to compare it with. */
   readonly inlineObjectBytes: number
   reply(to: string, message: Message): void
   wireWith(peer: string): number
-  /** How much this replica has of the partitions from this one on, while it is refilled. */
-  copiesFrom(partition: number): Uint8Array
-  /** A peer that is being refilled has got no page. */
-  scanFailed(peer: string): void
 }
 
 export class ReplicaHandler {
   readonly gathered: GatheredWrites
   readonly #deps: ReplicaHandlerDeps
   readonly #digest = new Uint8Array(16)
-  /** Peers with a range read in progress. Each gets one at a time, so that bulk work cannot crowd out requests. */
-  readonly #bulk = new Set<string>()
-
   readonly #latency: PeerLatencySampler
   readonly #deferred: DeferredRequests
 
@@ -224,61 +209,6 @@ export class ReplicaHandler {
     })
   }
 
-  range(from: string, { id, ring, from: start, maxRows, maxBytes }: RangeRead): void {
-    const { guard, membership, reads, governor, throttle } = this.#deps
-    // With a different ring, the peer would own different rows.
-    if (!sameDigest(ring, membership.ring.digest)) {
-      this.#refuseRange(from, id, ReplicaStatus.stale)
-      return
-    }
-    const pages = Math.ceil(Math.min(maxRows, PAGE_ROWS) / REFILL_PAGE_ROWS) || 1
-    if (this.#bulk.has(from) || !governor.take('rebuild', pages * REFILL_PAGE_UNITS)) {
-      this.#refuseRange(from, id, ReplicaStatus.overloaded)
-      return
-    }
-    this.#bulk.add(from)
-    const limit = {
-      maxRows: Math.min(maxRows, PAGE_ROWS) || 1,
-      maxBytes: Math.min(maxBytes, PAGE_BYTES, Math.ceil(throttle.pieceBytes)) || 1,
-    }
-    const begun = reads.enter()
-    const first = start.length < 2 ? 0 : membership.ring.partitionOf(start)
-    // Taken before the scan, which may miss what is copied meanwhile.
-    const copies = membership.own.incomplete ? this.#deps.copiesFrom(first) : undefined
-    guard.scan({ from: nextHeldBy(from, membership.ring, first) ?? start, ...limit }, (page) => {
-      const over = () => {
-        this.#bulk.delete(from)
-        reads.leave(begun)
-      }
-      if (page.failed) {
-        this.#deps.scanFailed(from)
-        this.#refuseRange(from, id, ReplicaStatus.unavailable)
-        over()
-      } else guard.slices.run('rebuild', () => this.#page(from, id, page, { first, copies }, over))
-    })
-  }
-
-  #page(to: string, id: number, page: ScanPage, before: BeforeScan, sent: () => void): void {
-    const { membership, wireWith } = this.#deps
-    const mine = page.rows.filter(
-      ({ rowKey, row }) => row !== 'unreadable' && membership.ring.holdersOf(rowKey).includes(to),
-    )
-    const rows = mine.map(({ rowKey, row }) => ({ rowKey, object: rowObjectOf(row) }))
-    const incomplete =
-      before.copies !== undefined ||
-      membership.own.incomplete ||
-      page.damaged ||
-      page.rows.some(lacksVersions)
-    const tells = incomplete && wireWith(to) >= WIRE_OF_DISK_LOSSES
-    const doubt = { incomplete, ...(tells && { copies: copiesOn(page, before, membership.ring) }) }
-    const next = page.next ?? NOTHING
-    const leave = () => {
-      this.#deps.reply(to, { type: 'rangeRows', id, status: ReplicaStatus.ok, ...doubt, next, rows })
-      sent()
-    }
-    this.#deps.throttle.send('pages', rows, { leave })
-  }
-
   #overload(): LocalFault | undefined {
     return this.#deps.admission.isFlooded() ? 'overloaded' : undefined
   }
@@ -297,10 +227,6 @@ export class ReplicaHandler {
     const mayWait = !this.gathered.isEmpty && this.gathered.answered(to, id)
     if (mayWait && status === ReplicaStatus.ok) this.#deps.outbox.postSoon(to, answer)
     else this.#deps.reply(to, answer)
-  }
-
-  #refuseRange(to: string, id: number, status: ReplicaStatus): void {
-    this.#deps.reply(to, { type: 'rangeRows', id, status, incomplete: true, next: NOTHING, rows: [] })
   }
 
   #readReply(id: number, row: LocalRow, asked: Uint8Array): ReplicaRow {
@@ -333,34 +259,6 @@ export class ReplicaHandler {
     objectDigest(object, this.#digest)
     return Buffer.compare(asked, this.#digest) === 0 ? ReplicaStatus.same : ReplicaStatus.ok
   }
-}
-
-/** The partition in which a scan begins, and this replica's copies from there on, unless all are whole. */
-interface BeforeScan {
-  readonly first: number
-  readonly copies: Uint8Array | undefined
-}
-
-/** This replica's copy of each partition that the page touches. */
-function copiesOn({ rows, next, damaged }: ScanPage, { first, copies }: BeforeScan, ring: Ring): Uint8Array {
-  const last = next === undefined ? ring.partitions - 1 : ring.partitionOf(next)
-  const hurt = new Set(rows.filter(lacksVersions).map(({ rowKey }) => ring.partitionOf(rowKey)))
-  return Uint8Array.from({ length: last - first + 1 }, (_, index) => {
-    // Damage that is not tied to a row may hide any.
-    const isHurt = hurt.size === 0 ? damaged : hurt.has(first + index)
-    return Math.min(copies?.[index] ?? Copy.whole, isHurt ? Copy.part : Copy.whole)
-  })
-}
-
-/** Where a scan for `asker` goes on, if that does not hold the partition. In a large cluster it holds few of ours. */
-function nextHeldBy(asker: string, ring: Ring, partition: number): Uint8Array | undefined {
-  let next = partition
-  while (next < ring.partitions - 1 && !ring.holders[next]!.includes(asker)) next++
-  return next === partition ? undefined : ring.rangeOf(next).from
-}
-
-function rowObjectOf(row: Uint8Array | 'unreadable'): Uint8Array {
-  return row === 'unreadable' ? NOTHING : rowObject(row)
 }
 
 export function statusOf(fault: LocalFault | 'refused'): ReplicaStatus {

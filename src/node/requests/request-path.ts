@@ -32,9 +32,7 @@ import type { NodeOptions, NodePorts } from '../options.js'
 import { Conversations } from '../peers/conversations.js'
 import { Outbox } from '../peers/outbox.js'
 import type { Peers } from '../peers/peers.js'
-import type { Rebalancer } from '../rebalance/rebalancer.js'
 import type { Rebuilder } from '../repair/rebuilder.js'
-import type { TableRepair } from '../repair/table-repair.js'
 import type { PrunableFingerprints } from '../replica/prunable-fingerprints.js'
 import { needsDisk, Replica } from '../replica/replica.js'
 import type { Service, Services } from '../service.js'
@@ -58,8 +56,6 @@ export interface NodeServices {
   readonly membershipService: MembershipService
   readonly prunable: PrunableFingerprints
   readonly rebuilder: Rebuilder
-  readonly tableRepair: TableRepair
-  readonly transfers: Rebalancer
   readonly tombstoneGc: TombstoneGc
   readonly replicaAnswers: ReplicaAnswers
 }
@@ -145,24 +141,20 @@ export class RequestPath {
     this.conversations = new Conversations((random.below(0xffff_fff0) % FIRST_IDS) + 1, perform, bug, begun)
     const { outbox, replica, conversations } = this
     this.admission = new Admission(clock.monotonicMs(), guard.stats, () => replica.operations)
-    const { admission, reads, throttle } = this
+    const { admission, reads } = this
     const { inlineObjectBytes = limits.inlineObjectBytes, steadyMs = limits.steadyMs } = options
     this.#replicaHandler = new ReplicaHandler({
       clock,
       scheduler,
-      guard,
       membership,
       governor,
       replica,
       reads,
-      throttle,
       admission,
       outbox,
       reply,
       inlineObjectBytes,
       wireWith: (peer) => node.membershipService.versions.wireWith(peer),
-      copiesFrom: (partition) => node.rebuilder.copies.from(partition),
-      scanFailed: (peer) => node.tableRepair.holdsUp(peer),
     })
     this.coordinator = new Coordinator({
       clock,
@@ -349,9 +341,6 @@ export class RequestPath {
         return
       case 'hintedWrite':
         replicaHandler.hint(from, message)
-        return
-      case 'rangeRead':
-        replicaHandler.range(from, message)
         return
       default:
         // Some of these confirm all that came before them.
@@ -546,7 +535,9 @@ export class RequestPath {
       case 'committed': {
         const { operation, fault } = effect
         const buffered = this.replica.isBuffered && !needsDisk(operation)
-        if (operation.kind === 'drop') this.#dropped(operation.ticket, fault === undefined)
+        if (operation.kind !== 'write' && operation.done !== undefined) operation.done(fault)
+        else if (operation.kind === 'drop')
+          this.#node.tombstoneGc.dropFinished(operation.ticket, fault === undefined)
         else if (operation.kind === 'merge' && operation.vote !== undefined) operation.vote.done(fault)
         else if (operation.kind === 'merge' && operation.peer !== '')
           this.#replicaHandler.stored(operation.peer, operation.messageId, fault, buffered)
@@ -577,12 +568,6 @@ export class RequestPath {
       this.#updatePlacement(conversation)
     })
     this.#retryTimers.set(conversation, cancel)
-  }
-
-  /** A row that was to be dropped is gone, or stays because it has changed. */
-  #dropped(ticket: number, gone: boolean): void {
-    if (!this.#node.transfers.cleanup.dropFinished(ticket, gone))
-      this.#node.tombstoneGc.dropFinished(ticket, gone)
   }
 
   /** Gives an input to the conversation with this id, if it still runs. */

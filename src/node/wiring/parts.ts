@@ -95,6 +95,9 @@ function inEventOrder(parts: NodeParts): Service[] {
     parts.adoptions,
     parts.atomicKeys,
     parts.rebuilder,
+    // After the rebuilder, whose plan it follows.
+    parts.pageReceiver,
+    parts.pageSender,
     parts.refillProgress,
     // These two share one rate limit, and hints have priority.
     parts.hintReplay,

@@ -6,6 +6,8 @@ import { Rebalancer } from '../rebalance/rebalancer.js'
 import { Rebuilder } from '../repair/rebuilder.js'
 import { RefillProgress } from '../repair/refill-progress.js'
 import { TableRepair } from '../repair/table-repair.js'
+import { PageReceiver } from '../streaming/page-receiver.js'
+import { PageSender, type PageSenderDeps } from '../streaming/page-sender.js'
 import type { Base } from './base.js'
 import type { Atomic } from './clients.js'
 import type { Cluster } from './cluster.js'
@@ -14,7 +16,7 @@ import type { Health } from './health.js'
 export type Handoff = ReturnType<typeof wireHandoff>
 export type Repair = ReturnType<typeof wireRepair>
 
-export function wireHandoff(base: Base, { membershipService }: Cluster) {
+export function wireHandoff(base: Base, { membershipService, wireWith }: Cluster) {
   const { guard, membership, peers, governor } = base
   const { clock, random, log } = base.ports
   const { conversations, coordinator, replica, throttle } = base.requests
@@ -40,9 +42,22 @@ export function wireHandoff(base: Base, { membershipService }: Cluster) {
     trees,
     governor,
     throttle,
+    wireWith,
+    isConnected: (peer) => peers.isConnected(peer),
     offer: (state) => membershipService.offer(state),
   })
   return { hintReplay, transfers }
+}
+
+function wirePages(base: Base, repair: Pick<PageSenderDeps, 'wireWith' | 'copiesFrom' | 'scanFailed'>) {
+  const { guard, started, membership, peers, governor } = base
+  const { conversations, replica, reads, throttle, outbox, perform, reply } = base.requests
+  const shared = { clock: base.ports.clock, guard, membership, governor, ...repair }
+  const nextId = () => conversations.nextId()
+  return {
+    pageSender: new PageSender({ ...shared, reads, throttle, outbox, reply }),
+    pageReceiver: new PageReceiver({ ...shared, peers, replica, nextId, perform }, started.arrived),
+  }
 }
 
 export function wireRepair(
@@ -58,6 +73,9 @@ export function wireRepair(
   const { trees, indexHasGaps } = started
   const canRepair = engine.repair !== undefined
   const tableRepair = new TableRepair({ clock, log, guard, membership, peers, canRepair })
+  const scanFailed = (peer: string) => tableRepair.holdsUp(peer)
+  const copiesFrom = (partition: number) => rebuilder.copies.from(partition)
+  const { pageSender, pageReceiver } = wirePages(base, { wireWith, copiesFrom, scanFailed })
   const antiEntropy: AntiEntropy = new AntiEntropy({
     clock,
     random,
@@ -77,11 +95,15 @@ export function wireRepair(
     ...exchangeSettings(options),
     hintReplay,
     partitionTransfer: transfers.partitionTransfer,
+    handOver: transfers.cleanup.handOver,
+    isDropping: (partition) => transfers.cleanup.isDropping(partition),
+    isCopying: (partition) => pageReceiver.isCopying(partition),
+    wireWith,
     refill: () => rebuilder.refill,
     adoptions,
-    scanFailed: (peer) => tableRepair.holdsUp(peer),
+    scanFailed,
   })
-  const rebuilder = new Rebuilder(
+  const rebuilder: Rebuilder = new Rebuilder(
     {
       clock,
       log,
@@ -90,9 +112,8 @@ export function wireRepair(
       conversations,
       coordinator,
       peers,
-      governor,
+      receiver: pageReceiver,
       trees,
-      perform,
       mayCompare: () => antiEntropy.mayCompare,
       completed: () => membershipService.describeSelf({ incomplete: false }),
       losses,
@@ -112,5 +133,5 @@ export function wireRepair(
     rebuilder,
     bytesPulled,
   })
-  return { tableRepair, antiEntropy, rebuilder, refillProgress }
+  return { tableRepair, antiEntropy, rebuilder, refillProgress, pageSender, pageReceiver }
 }

@@ -11,6 +11,10 @@
  *                                          ◀──       objects that we lack, and which of ours it wants
  *     rows that the peer lacks             ──▶       merges them
  *
+ * A partition that either side is still copying is left out. The peer says so by a root of all ones.
+ *
+ * A former owner uses the same steps to hand a partition over (`HAND_OVER`). It begins below the roots, and takes nothing.
+ *
  * Rows are never overwritten: on both sides the key queue merges them with the present row. The comparison is often
  * out of date, which at worst sends a row needlessly. The peer keeps no state between requests, so an exchange can
  * stop at any point.
@@ -36,6 +40,12 @@ import { digestOfRoots, type Trees } from './trees.js'
 const NODE_BYTES = 16
 const NOTHING = new Uint8Array(0)
 
+/** In place of the root of a partition that is being copied. From wire version 14 on. */
+export const COPYING_ROOT = Buffer.alloc(NODE_BYTES, 0xff)
+
+/** In place of a chunk's number: the partitions are not held here, and the peer is to get what it lacks of them. */
+export const HAND_OVER = -1
+
 export interface ExchangeTask {
   /** The id of the exchange and of its first request. */
   readonly id: number
@@ -51,6 +61,8 @@ export interface ExchangeTask {
   readonly partitions: readonly number[]
   /** Orders differing partitions: the lowest rank first, and among equals the last partition. */
   rankOf(partition: number): number
+  /** True while this node is copying the partition. */
+  isCopying(partition: number): boolean
   readonly deadlineMs: number
 }
 
@@ -86,6 +98,8 @@ export interface ExchangeOutcome {
   readonly result: 'same' | 'repaired' | 'late' | 'silent' | 'lost' | 'storage' | keyof typeof ReplicaStatus
   /** Partitions whose roots differed. */
   readonly differing: number
+  /** Those of them that were left out, because one side is copying them. */
+  readonly skipped: readonly number[]
   /** Rows taken from the peer, and sent to it. */
   readonly pulled: number
   readonly pushed: number
@@ -124,6 +138,7 @@ export class Exchange {
   #untilMs = 0
   #ended = false
   #differing = 0
+  readonly #skipped: number[] = []
   #pulled = 0
   #pushed = 0
   #falseAlarms = 0
@@ -139,6 +154,10 @@ export class Exchange {
 
   start(nowMs: number, out: ExchangeEffect[]): void {
     const { ring, chunk, partitions } = this.task
+    if (chunk === HAND_OVER) {
+      this.#nodes = partitions.map((partition) => ({ partition, level: 0, node: 0 }))
+      return this.#next(nowMs, out)
+    }
     const digest = digestOfRoots(this.#trees.roots(partitions))
     this.#ask({ type: 'treeRoots', id: this.question, ring, chunk, digest }, 'treeRootsFound', nowMs, out)
   }
@@ -177,6 +196,10 @@ export class Exchange {
   /** The ring has changed, or the node has no time for it. */
   abandon(out: ExchangeEffect[]): void {
     if (!this.#ended) this.#end('stale', out)
+  }
+
+  get #isHandOver(): boolean {
+    return this.task.chunk === HAND_OVER
   }
 
   #isAsked(message: Message): boolean {
@@ -223,7 +246,9 @@ export class Exchange {
       const [from, to] = [index * NODE_BYTES, (index + 1) * NODE_BYTES]
       if (mine.compare(roots, from, to, from, to) === 0) return
       this.#differing++
-      this.#nodes.push({ partition, level: 0, node: 0 })
+      if (this.task.isCopying(partition) || COPYING_ROOT.compare(roots, from, to) === 0)
+        this.#skipped.push(partition)
+      else this.#nodes.push({ partition, level: 0, node: 0 })
     })
     // They are taken from the end.
     const { rankOf } = this.task
@@ -312,7 +337,8 @@ export class Exchange {
     const end = earlierEnd(next, theirs.next)
     const { wants, gives } = differences(rows, theirs.keys, end)
     if (theirs.keys.some(isUnreadable)) this.#doubtful = true
-    this.#toPull.push(...wants)
+    if (this.#isHandOver && rows.some(({ object }) => object === undefined)) this.#doubtful = true
+    this.#toPull.push(...(this.#isHandOver ? wants.filter(({ object }) => object !== undefined) : wants))
     this.#toPush.push(...gives)
     const found = round.found + wants.length + gives.length
     this.#round = end.length > 0 ? { ...round, from: end, found } : undefined
@@ -337,7 +363,7 @@ export class Exchange {
     rows.forEach(({ wants, object }, index) => {
       const difference = asked[index]!
       if (wants && difference.object !== undefined) this.#toPush.push(difference)
-      if (object.length === 0) return
+      if (object.length === 0 || this.#isHandOver) return
       this.#merging++
       const { rowKey } = difference
       out.push({ kind: 'merge', conversation: this.task.id, rowKey, object })
@@ -391,8 +417,11 @@ export class Exchange {
   #end(result: ExchangeOutcome['result'], out: ExchangeEffect[]): void {
     this.#ended = true
     const [differing, pulled, pushed] = [this.#differing, this.#pulled, this.#pushed]
-    const [falseAlarms, doubtful] = [this.#falseAlarms, this.#doubtful]
-    out.push({ kind: 'ended', outcome: { result, differing, pulled, pushed, falseAlarms, doubtful } })
+    const [skipped, falseAlarms, doubtful] = [this.#skipped, this.#falseAlarms, this.#doubtful]
+    out.push({
+      kind: 'ended',
+      outcome: { result, differing, skipped, pulled, pushed, falseAlarms, doubtful },
+    })
   }
 }
 
@@ -400,6 +429,7 @@ export class Exchange {
 export const NOT_BEGUN: ExchangeOutcome = {
   result: 'unavailable',
   differing: 0,
+  skipped: [],
   pulled: 0,
   pushed: 0,
   falseAlarms: 0,

@@ -10,7 +10,7 @@
  */
 import { quorum } from '../coordinator/quorum.js'
 import type { ExchangeOutcome } from './exchange.js'
-import { type Chunk, chunkOf, chunksOf, isWhole } from './schedule.js'
+import { type Chunk, chunkOf, chunksOf, comparedOf, isWhole } from './schedule.js'
 
 /** Delays before a failed or a doubtful chunk is retried. */
 const RETRY_MS = 500
@@ -73,12 +73,6 @@ export class TreeRefill {
     )
   }
 
-  /** These partitions were just copied whole, each from a complete peer. That counts like a sound exchange. */
-  copied(sources: ReadonlyMap<number, string>): void {
-    for (const [partition, peer] of sources) this.#heard(partition, peer, true)
-    this.#chunks = this.#chunks.filter((one) => this.#isUseful(one))
-  }
-
   /** Every partition of this node is covered: it counts again. */
   get isComplete(): boolean {
     return this.#left.size === 0
@@ -113,7 +107,7 @@ export class TreeRefill {
     const whole = isWhole(outcome)
     chunk.dueMs = nowMs + (whole ? DOUBTFUL_MS : RETRY_MS)
     if (!whole) return
-    for (const partition of chunk.partitions) this.#heard(partition, chunk.peer, !outcome.doubtful)
+    for (const partition of comparedOf(chunk, outcome)) this.#heard(partition, chunk.peer, !outcome.doubtful)
     this.#chunks = this.#chunks.filter((one) => this.#isUseful(one))
   }
 

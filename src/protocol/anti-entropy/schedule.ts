@@ -120,7 +120,12 @@ export class Schedule {
   }
 }
 
-/** True if the exchange repaired every difference that existed when it began. */
+/** The partitions of a chunk that an exchange has not left out. */
+export function comparedOf({ partitions }: Chunk, { skipped }: ExchangeOutcome): readonly number[] {
+  return skipped.length === 0 ? partitions : partitions.filter((partition) => !skipped.includes(partition))
+}
+
+/** True if the exchange repaired every difference that existed when it began, in all partitions but those left out. */
 export function isWhole({ result }: ExchangeOutcome): boolean {
   return result === 'same' || result === 'repaired'
 }

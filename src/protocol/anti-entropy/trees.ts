@@ -80,7 +80,7 @@ export class Trees {
   readonly #handles = new Map<number, number>()
   #states: Uint8Array
   #stale: number
-  /** Partitions with unreadable rows, each with a serial number. */
+  /** Partitions with unreadable rows, each with a serial number; 0 once the rows are given up. */
   #unreadableMarks = new Map<number, number>()
   #lastMark = 0
   #scan: TreeScan | undefined
@@ -139,17 +139,22 @@ export class Trees {
 
   /** True if a row was unreadable when this tree was built, so the tree is incomplete. */
   hasUnreadableRows(partition: number): boolean {
+    return this.unreadableMarkOf(partition) !== undefined
+  }
+
+  /** The same, even if those rows were given up. They are still on disk, and may become readable. */
+  leavesOutRows(partition: number): boolean {
     return this.#unreadableMarks.has(partition)
   }
 
   /** A number that changes whenever a scan finds an unreadable row in this partition. */
   unreadableMarkOf(partition: number): number | undefined {
-    return this.#unreadableMarks.get(partition)
+    return this.#unreadableMarks.get(partition) || undefined
   }
 
   /** Call if no other node has anything of the unreadable rows. The tree counts as complete until its next rebuild. */
   clearUnreadableMark(partition: number, mark: number): void {
-    if (this.#unreadableMarks.get(partition) === mark) this.#unreadableMarks.delete(partition)
+    if (this.#unreadableMarks.get(partition) === mark) this.#unreadableMarks.set(partition, 0)
   }
 
   /** A row was committed; `after` undefined: dropped. Bytes must stay as they are until the end of the turn. */

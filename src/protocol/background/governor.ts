@@ -34,20 +34,17 @@ export interface Moving {
   readonly limitedBy: 'nothing' | 'clients' | 'pace'
 }
 
-/**
- * The cost of a refill page on each side: up to 64 rows, read by the sender and merged, written and synced by the
- * receiver.
- */
-export const REFILL_PAGE_UNITS = 32
-export const REFILL_PAGE_ROWS = 64
-
-/**
- * How many pages a refill asks for in one request. Each request costs a round trip and a sync, so single pages could
- * not use a high limit.
- */
-export function refillPagesAtOnce(rateLimit: number): number {
-  return Math.max(1, Math.min(8, Math.floor(rateLimit / 10 / REFILL_PAGE_UNITS)))
+export interface PageSize {
+  readonly maxRows: number
+  readonly maxBytes: number
 }
+
+/** Clients wait while a page is read or merged, so it is smaller beside them. */
+const PAGE: PageSize = { maxRows: 1_024, maxBytes: 512 * 1024 }
+const PAGE_BESIDE_CLIENTS: PageSize = { maxRows: 256, maxBytes: 256 * 1024 }
+const GENTLE_PAGE: PageSize = { maxRows: 64, maxBytes: 128 * 1024 }
+/** The cost of a row of a page, on each side. */
+const UNITS_PER_ROW = 0.5
 
 /** The cost of a cleanup page: up to 64 rows, each written to all its owners and dropped here. */
 export const CLEANUP_UNITS = 64
@@ -146,6 +143,12 @@ export class Governor {
     return this.pace !== 'urgent' && (!this.#wasIdle || this.#latencies.total >= IDLE_SAMPLES)
   }
 
+  /** The most that one page may hold now. A larger row goes alone. */
+  get pageSize(): PageSize {
+    if (this.pace === 'gentle') return GENTLE_PAGE
+    return this.yieldsToClients ? PAGE_BESIDE_CLIENTS : PAGE
+  }
+
   /** Exchanges and tree scans serve a refill or a move now. For a few seconds they count as moving data. */
   hurry(): void {
     this.#hurriesUntilMs = this.#tickedMs + HURRY_MS
@@ -166,7 +169,7 @@ export class Governor {
   pageEnded(nowMs: number, rows: number): void {
     this.#credit(nowMs)
     this.#pagesAtWork--
-    this.spend('rebuild', 1 + (rows * REFILL_PAGE_UNITS) / REFILL_PAGE_ROWS)
+    this.spend('rebuild', 1 + rows * UNITS_PER_ROW)
   }
 
   #credit(nowMs: number): void {

@@ -183,6 +183,16 @@ export class Ring {
     return this.#placements[this.partitionOf(rowKey)]!
   }
 
+  /** Like `digest`, for the partitions from `first` up to `end` alone. It outlasts the cutovers of others. */
+  digestOfRun(first: number, end: number): Digest64 {
+    const writer = new ByteWriter(8 * (end - first))
+    for (const { ring } of this.#placements.slice(first, end)) {
+      writer.u32(ring.high)
+      writer.u32(ring.low)
+    }
+    return digest64(writer.take())
+  }
+
   /** The owners that reads ask, then the other lists in which a write needs a quorum. */
   listsOf(partition: number): readonly (readonly string[])[] {
     const { owners, others } = this.#lists[partition]!

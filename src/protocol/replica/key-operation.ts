@@ -22,6 +22,8 @@ export interface KeyMerge {
   readonly completes?: boolean
   /** Wait for the disk in every durability mode. `Replica` handles this; the queue ignores it. */
   readonly durable?: boolean
+  /** Takes the result in place of a conversation or peer. */
+  readonly done?: (fault: LocalFault | 'refused' | undefined) => void
   /** For an atomic key. It takes the result in place of a conversation or peer. */
   readonly vote?: PendingVote
 }
@@ -49,8 +51,10 @@ export interface KeyDrop {
   readonly kind: 'drop'
   /** The object's digest, 16 bytes. */
   readonly digest: Uint8Array
-  /** Identifies the caller that waits. */
+  /** Identifies the round of tombstone GC that waits. */
   readonly ticket: number
+  /** Takes the result in its place. */
+  readonly done?: KeyMerge['done']
   /** This node does not own the key and all owners have this state, so live values are dropped too. */
   readonly isElsewhere?: boolean
   /** Drop only these expired values. Their dots stay in the version vector. */

@@ -69,6 +69,15 @@ export class OwnCopies {
     this.revision++
   }
 
+  /** Forgets the copies of all other partitions. */
+  keepOnly(isKept: (partition: number) => boolean): void {
+    for (const [partition, copy] of this.#copies.entries()) {
+      if (copy === Copy.none || isKept(partition)) continue
+      this.#copies[partition] = Copy.none
+      this.revision++
+    }
+  }
+
   /** Rows were lost: no copy is better than `most` now. */
   lost(most: Copy): void {
     this.#copies = this.#copies.map((copy) => Math.min(copy, most))

@@ -1,9 +1,10 @@
 /**
  * Plans this node's partition transfers to new owners (paper 4.9; docs/internals/correctness.md).
  *
- * Each older owner compares hash trees with every new owner and sends the missing rows. An exchange that starts after
- * this node adopted the new table covers every row that it accepted before. Coordinators send later writes to both
- * lists. So one clean exchange with each new owner is enough, however many writes go on.
+ * A new owner first copies the partition from one of the present owners (arrivals.ts). Then each older owner compares
+ * hash trees with every new owner and sends the missing rows. An exchange that starts after this node adopted the
+ * new table covers every row that it accepted before. Coordinators send later writes to both lists. So
+ * one clean exchange with each new owner is enough, however many writes go on.
  *
  *     adopt the table ─► drain writes in flight ─► exchange with each new owner ─► record "transferred"
  *                     ─► wait for the other old owners ─► acknowledge the cutover
@@ -12,13 +13,23 @@
  */
 
 import type { ExchangeOutcome } from '../anti-entropy/exchange.js'
-import { type Chunk, chunkOf, chunksOf, isWhole, sharedPartitions } from '../anti-entropy/schedule.js'
+import {
+  type Chunk,
+  chunkOf,
+  chunksOf,
+  comparedOf,
+  isWhole,
+  sharedPartitions,
+} from '../anti-entropy/schedule.js'
 import { nextTransferStep, type TransferRecord } from '../membership/moves.js'
 import type { Ring } from '../membership/ring.js'
 
 /** The retry delays after an aborted exchange, and after an inconclusive one. */
 const RETRY_MS = 500
 const DOUBTFUL_MS = 2_000
+
+/** A partition that is still being copied is compared again after an eighth of the time so far, within these bounds. */
+const COPYING_MS = { least: 250, most: 30_000 }
 
 /** The rank of a partition that this node only receives. */
 const LAST = 255
@@ -54,6 +65,8 @@ export class PartitionTransfer {
   #drained = false
   /** The inputs of the latest plan. */
   #planned: { readonly moving: Ring['moving']; readonly own: readonly TransferRecord[] } | undefined
+  /** When the first exchange of this epoch began. */
+  #begunMs: number | undefined
   readonly #running = new Set<Chunk>()
   readonly #retryAtMs = new Map<string, number>()
 
@@ -102,6 +115,7 @@ export class PartitionTransfer {
     if (isNew) {
       this.#epoch++
       this.#drained = false
+      this.#begunMs = undefined
     }
     return isNew
   }
@@ -121,6 +135,7 @@ export class PartitionTransfer {
         if ((this.#retryAtMs.get(`${peer} ${chunk}`) ?? 0) > nowMs) continue
         if (partitions.every((partition) => !this.#isOpen(partition, peer))) continue
         const next: Comparison = { peer, chunk, partitions, dueMs: nowMs, failures: 0, epoch: this.#epoch }
+        this.#begunMs ??= nowMs
         this.#running.add(next)
         return next
       }
@@ -138,13 +153,20 @@ export class PartitionTransfer {
   }
 
   ended(chunk: Chunk, outcome: ExchangeOutcome, nowMs: number): void {
-    const { peer, partitions } = chunk
+    const { peer } = chunk
     const isCurrentEpoch = this.#running.delete(chunk) && (chunk as Comparison).epoch === this.#epoch
     const whole = isWhole(outcome)
     const isSound = whole && !outcome.doubtful && isCurrentEpoch
-    this.#retryAtMs.set(`${peer} ${chunk.chunk}`, nowMs + (isSound ? 0 : whole ? DOUBTFUL_MS : RETRY_MS))
+    const delayMs = isSound ? this.#copyingMs(outcome, nowMs) : whole ? DOUBTFUL_MS : RETRY_MS
+    this.#retryAtMs.set(`${peer} ${chunk.chunk}`, nowMs + delayMs)
     if (!isSound) return
-    for (const partition of partitions) this.#entries.get(partition)?.covered.set(peer, this.#bootOf(peer))
+    for (const partition of comparedOf(chunk, outcome))
+      this.#entries.get(partition)?.covered.set(peer, this.#bootOf(peer))
+  }
+
+  #copyingMs({ skipped }: ExchangeOutcome, nowMs: number): number {
+    if (skipped.length === 0) return 0
+    return Math.max(COPYING_MS.least, Math.min(COPYING_MS.most, (nowMs - (this.#begunMs ?? nowMs)) / 8))
   }
 
   /** `isFullyReadable`: whether this node knows all its rows of a partition for certain. */

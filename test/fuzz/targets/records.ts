@@ -22,7 +22,7 @@ import {
 } from '../../../src/protocol/atomic/register.js'
 import * as hints from '../../../src/protocol/hints/record.js'
 import { OwnCopies } from '../../../src/protocol/replica/own-copies.js'
-import { decodeProgress } from '../../../src/protocol/replica/rebuild.js'
+import { decodeCovered } from '../../../src/protocol/replica/rebuild.js'
 import { decodeResult, encodeResult } from '../../../src/wire/atomic.js'
 import { WireError } from '../../../src/wire/bytes.js'
 import { decoded, roundTrip, type Target } from '../target.js'
@@ -61,7 +61,7 @@ const notes: Target = {
     decodeStandalone(bytes)
     decodeStarts(bytes)
     OwnCopies.decode(bytes)?.resize(64)
-    decoded(() => decodeProgress(bytes), WireError)
+    decodeCovered(bytes)
     decoded(() => decodeView(bytes), WireError)
   },
 }

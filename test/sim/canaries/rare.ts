@@ -180,7 +180,36 @@ export const RARE_CANARIES: readonly Canary[] = [
       'node/rebalance/cleanup',
       'so is one that could not be read, and was fetched after its partition had moved away',
     ],
-    { file: 'src/node/replica/replica.js', find: 'this.onAppeared(commit.rowKey);', replace: '{}' },
+    { file: 'src/node/replica/replica.js', find: 'this.onWritten(commit.rowKey);', replace: '{}' },
+  ),
+  canary(
+    'hand-over-outlasts-a-write',
+    'A former owner drops a row that came after it had compared the partition with the owners.',
+    ['node/rebalance/cleanup', 'a write, a lost connection or another owner makes the comparison void'],
+    {
+      file: 'src/node/rebalance/cleanup.js',
+      find: 'this.handOver.remove(ring.partitionOf(rowKey));',
+      replace: '',
+    },
+  ),
+  canary(
+    'left-out-counts-as-compared',
+    'A partition that an exchange has left out counts towards the majority of a refill, and as transferred.',
+    ['protocol/anti-entropy/refill', 'a partition that an exchange has left out is compared again'],
+    { file: 'src/protocol/anti-entropy/schedule.js', find: 'skipped.length === 0 ?', replace: 'true ?' },
+  ),
+  canary(
+    'refill-counts-after-one-copy',
+    'A refilled node counts again when it has copied each partition from one owner.',
+    [
+      'node/repair/refill-pages',
+      'a refilled node does not count while it has heard only one of two other owners',
+    ],
+    {
+      file: 'src/node/repair/rebuilder.js',
+      find: "if (state === 'streamed')",
+      replace: "if (state === 'streamed') this.#complete(); else if (false)",
+    },
   ),
   canary(
     'left-node-takes-hints',

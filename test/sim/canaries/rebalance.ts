@@ -78,6 +78,11 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
         replace: 'if (!ring.table.lists[p].includes(self))',
       },
       {
+        file: 'src/protocol/transfer/hand-over.js',
+        find: 'entry.holders.every((holder) => entry.covered.has(holder))',
+        replace: 'entry.covered.size > 0',
+      },
+      {
         file: 'src/protocol/transfer/row-transfer.js',
         find: 'if (holders.includes(this.#self))',
         replace: 'if (false)',

@@ -217,7 +217,7 @@ test('a local read goes on while an owner of its zone is being refilled', (t) =>
   const cluster = ScriptedCluster.inSites('aaabbb', 1, { n: 4 })
   cluster.write(cluster.hosts[0]!, 'put', 'k')
   const [emptied] = ownersOf(cluster, 'k', 'a') as [SimHost]
-  cluster.filter(({ type }) => type === 'rangeRead' || type === 'treeRoots')
+  cluster.filter(({ type }) => type === 'partitionRead' || type === 'treeRoots')
   cluster.kill([emptied])
   emptied.disk.wipe()
   cluster.wait(10_000)

@@ -1,10 +1,13 @@
 /** Cleanup transfers and drops unowned rows, including those that appear after its scan. */
 
 import test from 'ava'
+import { limits } from '../../../../src/common/limits.js'
 import { Cleanup, type CleanupDeps } from '../../../../src/node/rebalance/cleanup.js'
 import { Replica } from '../../../../src/node/replica/replica.js'
 import { UnseenRanges } from '../../../../src/node/replica/tombstones.js'
+import { NOT_BEGUN } from '../../../../src/protocol/anti-entropy/exchange.js'
 import { Trees } from '../../../../src/protocol/anti-entropy/trees.js'
+import { Governor } from '../../../../src/protocol/background/governor.js'
 import type { StateMachine } from '../../../../src/protocol/effects.js'
 import { ActorSource } from '../../../../src/protocol/replica/actor-source.js'
 import { objectOf } from '../../../model/objects.js'
@@ -23,6 +26,8 @@ class Node {
   readonly cleanup: Cleanup
   readonly transferred: StateMachine[] = []
   holders: readonly string[] = OTHERS
+  /** That of the owners. By default they cannot prove by their trees what they have. */
+  wire = 13
 
   constructor(disk = new Disk()) {
     this.world = new World(disk)
@@ -41,7 +46,7 @@ class Node {
     this.replica = new Replica(stores, new ActorSource('00'.repeat(8), 1), true, this.trees, {
       keyEffect: (effect) => {
         if (effect.kind === 'committed' && effect.operation.kind === 'drop')
-          this.cleanup.dropFinished(effect.operation.ticket, effect.fault === undefined)
+          effect.operation.done?.(effect.fault)
       },
       hintEffect: quiet,
       wake: quiet,
@@ -53,6 +58,7 @@ class Node {
         return Array.from({ length: PARTITIONS }, holders)
       },
       holdersOf: holders,
+      partitionOf: (rowKey: Uint8Array) => rowKey[0]! >> 6,
       rangeOf: () => ({ from: new Uint8Array(0), to: undefined }),
       placementOf: () => ({ ring: { high: 1, low: 2 }, owners: OTHERS, beyond: [] }),
     }
@@ -63,20 +69,40 @@ class Node {
         done('held')
       },
     }
-    const throttle = { pieceBytes: 1 << 20, countCleanedUp: quiet }
+    const throttle = { pieceBytes: 1 << 20, countCleanedUp: quiet, mayCleanUp: () => true }
     const deps = { clock, log, guard, membership: { self: 'me', ring }, conversations, throttle }
     this.cleanup = new Cleanup({
       ...deps,
       replica: this.replica,
       trees: this.trees,
+      governor: new Governor(0, limits.background),
+      wireWith: () => this.wire,
+      isConnected: () => true,
     } as unknown as CleanupDeps)
   }
 
   /** A row arrives from an owner or a coordinator. */
-  merge(): void {
-    const object = objectOf('x', { value: 'of k' })
+  merge(actor = 'x'): void {
+    const object = objectOf(actor, { value: 'of k' })
     const merge = { kind: 'merge', conversation: 0, peer: '', messageId: 0, object, completes: true } as const
     this.replica.submit(rowKeyOf(KEY), merge)
+  }
+
+  /** Ends up to `count` comparisons with owners, and returns those owners. */
+  compare(count = OTHERS.length, outcome = {}): string {
+    const { handOver } = this.cleanup
+    let peers = ''
+    while (peers.length < count) {
+      const chunk = handOver.next(0, () => true)
+      if (chunk === undefined) break
+      handOver.ended(chunk, { ...NOT_BEGUN, result: 'repaired', ...outcome }, 0)
+      peers += chunk.peer
+    }
+    return peers
+  }
+
+  get hasRow(): boolean {
+    return this.world.disk.rows.has(nameOf(KEY))
   }
 
   commit(): void {
@@ -88,7 +114,7 @@ class Node {
   ticks(): void {
     for (let second = 0; second < 5; second++) {
       this.world.timeline.advance(1_000)
-      this.cleanup.tick(() => true)
+      this.cleanup.tick()
       this.commit()
       for (let wish = this.trees.nextScan(); wish !== undefined; wish = this.trees.nextScan())
         this.trees.scanned(this.world.scan()())
@@ -99,7 +125,7 @@ class Node {
 /** A node whose first scan has found nothing. */
 function looked(disk?: Disk): Node {
   const node = new Node(disk)
-  node.cleanup.tick(() => true)
+  node.cleanup.tick()
   return node
 }
 
@@ -107,7 +133,7 @@ test('a row whose write ends only after the node has looked is passed on and dro
   const node = new Node()
   node.merge()
   node.world.timeline.run()
-  node.cleanup.tick(() => true)
+  node.cleanup.tick()
   t.true(node.cleanup.isClean, 'nothing is on the disk yet')
   node.commit()
   t.true(node.world.disk.rows.has(nameOf(KEY)))
@@ -139,7 +165,7 @@ test('so is one that could not be read, and was fetched after its partition had 
 test('a row that this node owns stays, and makes it look for nothing', (t) => {
   const node = new Node()
   node.holders = ['me', 'a']
-  node.cleanup.tick(() => true)
+  node.cleanup.tick()
   node.merge()
   node.world.timeline.run()
   node.commit()
@@ -147,4 +173,65 @@ test('a row that this node owns stays, and makes it look for nothing', (t) => {
   node.ticks()
   t.true(node.world.disk.rows.has(nameOf(KEY)))
   t.is(node.transferred.length, 0)
+})
+
+/** A node with one unowned row, whose owners can compare trees. */
+function withRow(): Node {
+  const node = new Node()
+  node.wire = 14
+  node.merge()
+  node.world.timeline.run()
+  node.commit()
+  node.ticks()
+  return node
+}
+
+test('a row is dropped without being sent once every owner has been compared with', (t) => {
+  const node = withRow()
+  t.is(node.compare(2), 'ab')
+  node.ticks()
+  t.true(node.hasRow)
+  t.is(node.compare(), 'c')
+  node.ticks()
+  t.deepEqual([node.hasRow, node.transferred.length, node.cleanup.isClean], [false, 0, true])
+})
+
+test('a write, a lost connection or another owner makes the comparison void', (t) => {
+  const changes: [string, (node: Node) => void][] = [
+    [
+      'abc',
+      (node) => {
+        node.merge('y')
+        node.world.timeline.run()
+        node.commit()
+      },
+    ],
+    ['b', (node) => node.cleanup.handOver.distrust('b')],
+    [
+      'abd',
+      (node) => {
+        node.holders = ['a', 'b', 'd']
+        node.cleanup.rescan()
+      },
+    ],
+  ]
+  for (const [again, change] of changes) {
+    const node = withRow()
+    node.compare()
+    change(node)
+    node.ticks()
+    t.true(node.hasRow)
+    t.is(node.compare(), again)
+    node.ticks()
+    t.false(node.hasRow)
+  }
+})
+
+test('after a doubtful comparison, or one that cannot end in time, the row is sent before it is dropped', (t) => {
+  for (const outcome of [{ doubtful: true }, { result: 'late' }]) {
+    const node = withRow()
+    node.compare(1, outcome)
+    node.ticks()
+    t.deepEqual([node.hasRow, node.transferred.length], [false, 1])
+  }
 })

@@ -78,3 +78,23 @@ test('a refill that is interrupted does not fetch its finished partitions again'
   t.true(rows < 1.3 * keys.length, `${rows} rows were sent`)
   t.true(keys.every((key) => cluster.has(wiped, key) === true))
 })
+
+test('a refilled node does not count while it has heard only one of two other owners', (t) => {
+  const cluster = ScriptedCluster.formed(3, { n: 3, partitions: PARTITIONS })
+  const [first, away, wiped] = [cluster.hosts[0]!, cluster.hosts[1]!, cluster.hosts[2]!]
+  // This write is on two disks, and one of them is about to be lost.
+  cluster.filter(({ type }, _, to) => to === first && (type === 'replicaWrite' || type.startsWith('tree')))
+  cluster.write(away, 'put', 'key', 2)
+  cluster.kill([away, wiped])
+  cluster.filter()
+  wiped.disk.wipe()
+  cluster.start([wiped])
+  cluster.wait(20_000)
+  t.not(cluster.has(first, 'key', 2), false)
+  t.deepEqual(cluster.logged('rebuild-complete'), [])
+
+  cluster.start([away])
+  cluster.settle()
+  cluster.kill([away])
+  t.true(cluster.has(wiped, 'key', 2))
+})

@@ -19,7 +19,7 @@ function emptyReplica() {
 test('the estimate counts whole partitions, and the others by their last row', (t) => {
   const { meter, state } = emptyReplica()
   t.deepEqual(meter.sample(0, state), { done: 0, bytesPerSecond: 0, secondsLeft: undefined })
-  meter.fetched(Uint8Array.of(0x20, 0), new Uint8Array(9_998))
+  meter.fetched([{ rowKey: Uint8Array.of(0x20, 0), object: new Uint8Array(9_998) }])
   t.deepEqual(meter.sample(10_000, state), { done: 0.237, bytesPerSecond: 1_000, secondsLeft: 33 })
   state.copies.gained(0, Copy.whole)
   t.like(meter.sample(20_000, state), { done: 0.475, secondsLeft: 23 })

@@ -14,6 +14,7 @@ import {
   Exchange,
   type ExchangeEffect,
   type ExchangeInput,
+  HAND_OVER,
 } from '../../../../src/protocol/anti-entropy/exchange.js'
 import type { Message } from '../../../../src/wire/messages.js'
 
@@ -218,6 +219,33 @@ test('what came between the comparing and the sending is joined, not overwritten
   for (const actor of [1, 2, 3, 4]) t.true(objects(a)[0]!.includes(Buffer.alloc(14, actor).toString('hex')))
 })
 
+test('a partition that either side is copying is left out', async (t) => {
+  const { a, b } = pair(rows(0, 200), rows(200, 400))
+  b.copying.add(1)
+  const { outcome } = await new Conversation(a, b, ALL, { isCopying: (partition) => partition === 2 }).run()
+  t.like(outcome, { result: 'repaired', skipped: [1, 2] })
+  const differing = ALL.filter((partition) => !a.trees.roots([partition]).equals(b.trees.roots([partition])))
+  t.deepEqual(differing, [1, 2])
+})
+
+test('a hand-over gives what the peer lacks, and takes nothing', async (t) => {
+  const { a, b } = pair(
+    [...rows(0, 50), ...rows(50, 60, 2), ...rows(60, 65)],
+    [...rows(0, 60), ...rows(100, 130)],
+  )
+  const before = objects(a)
+  const { outcome } = await new Conversation(a, b, ALL, { chunk: HAND_OVER }).run()
+  t.like(outcome, { result: 'repaired', pulled: 0, pushed: 15, doubtful: false })
+  t.deepEqual(objects(a), before)
+  t.like((await new Conversation(a, b, ALL, { chunk: HAND_OVER }).run()).outcome, { pushed: 0 })
+})
+
+test('a hand-over proves nothing if a row cannot be read here', async (t) => {
+  const [bad, ...good] = rows(0, 10)
+  const { a, b } = pair([{ rowKey: bad!.rowKey, row: 'unreadable' }, ...good], rows(0, 10))
+  t.true((await new Conversation(a, b, ALL, { chunk: HAND_OVER }).run()).outcome.doubtful)
+})
+
 /** Ends an exchange by changing one answer. */
 async function endedBy(change: (message: Message) => Message): Promise<string> {
   const { a, b } = pair(rows(0, 40, 2), rows(0, 60))
@@ -249,7 +277,7 @@ function started(deadlineMs = 60_000): { exchange: Exchange; a: MemoryReplica; o
   let lastId = 7
   const nextId = () => ++lastId
   const where = { peer: 'b', ring: RING, ringOf: () => RING, chunk: 0, partitions: ALL }
-  const task = { id: 7, nextId, ...where, rankOf: () => 0, deadlineMs }
+  const task = { id: 7, nextId, ...where, rankOf: () => 0, isCopying: () => false, deadlineMs }
   const exchange = new Exchange(task, a.trees)
   const out: ExchangeEffect[] = []
   exchange.start(0, out)
@@ -368,7 +396,10 @@ test('questions that make no sense, or come under another table, are refused', (
 test('while rows that it gives are held back here it goes on waiting for the peer; else it gives up', (t) => {
   const { a } = pair(rows(0, 10), [])
   const where = { peer: 'b', ring: RING, ringOf: () => RING, chunk: 0, partitions: ALL, rankOf: () => 0 }
-  const exchange = new Exchange({ id: 1, nextId: () => 2, deadlineMs: 60_000, ...where }, a.trees)
+  const exchange = new Exchange(
+    { id: 1, nextId: () => 2, deadlineMs: 60_000, isCopying: () => false, ...where },
+    a.trees,
+  )
   const out: ExchangeEffect[] = []
   exchange.start(0, out)
   for (let nowMs = 0; nowMs <= 10 * limits.exchangeAnswerMs; nowMs += 1_000) {

@@ -180,7 +180,8 @@ test('owners that are emptied in turn lose the partitions that the first had not
   cluster.until('n1 has one page', () => pages > 1)
   cluster.wait(1_000)
   const copied = cluster.keys.keys.filter((key) => cluster.keys.isOn(n1, key))
-  const whole = Math.max(...copied.map((key) => cluster.keys.partitionOf(key, PARTITIONS)))
+  // The page has reached the end of its run of partitions.
+  const whole = 1 + Math.max(...copied.map((key) => cluster.keys.partitionOf(key, PARTITIONS)))
   // What it has copied is remembered through a restart.
   n1.crash(false)
   cluster.wipe(n2, n3)

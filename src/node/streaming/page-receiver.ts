@@ -1,0 +1,204 @@
+/**
+ * Runs this node's `PartitionCopier`: it chooses the sources, paces the requests and merges the pages. It follows the
+ * plan of a refill while there is one, and otherwise fetches the partitions that move to this node.
+ */
+import type { Clock } from '../../ports/clock.js'
+import type { Governor } from '../../protocol/background/governor.js'
+import type { Input, IoEffect } from '../../protocol/effects.js'
+import type { Membership } from '../../protocol/membership/membership.js'
+import { factsOf } from '../../protocol/membership/state.js'
+import { OwnCopies } from '../../protocol/replica/own-copies.js'
+import { Arrivals } from '../../protocol/transfer/arrivals.js'
+import {
+  type CopierEffect,
+  type CopyPlan,
+  PartitionCopier,
+  type Source,
+} from '../../protocol/transfer/partition-copier.js'
+import { Copy, type RangeRows } from '../../wire/scans.js'
+import { WIRE_OF_PARTITION_READS } from '../../wire/versions.js'
+import type { Peers } from '../peers/peers.js'
+import { RECORDS } from '../records.js'
+import type { Replica } from '../replica/replica.js'
+import type { PeerUnavailable, Service } from '../service.js'
+import type { ReopenReport, StorageGuard } from '../storage/index.js'
+
+/** About the time to merge a page. One more lane covers this much of a round trip. */
+const PAGE_MS = 12
+
+interface PageReceiverDeps {
+  readonly clock: Clock
+  readonly guard: StorageGuard
+  readonly membership: Membership
+  readonly peers: Peers
+  readonly governor: Governor
+  readonly replica: Replica
+  nextId(): number
+  perform(effect: IoEffect): void
+  wireWith(peer: string): number
+}
+
+/** What a refill adds to its plan. */
+export interface RefillPlan extends CopyPlan {
+  mayAsk(peer: string): boolean
+  fetched(rows: RangeRows['rows']): void
+  /** No lane is open. */
+  idle(): void
+}
+
+export class PageReceiver implements Service {
+  readonly task = 'rebuild'
+  readonly #deps: PageReceiverDeps
+  readonly #copier: PartitionCopier
+  readonly #arrivals: Arrivals
+  #refill: RefillPlan | undefined
+  #plan: CopyPlan
+  #savedArrivals = 0
+
+  /** `arrived`: the record of `Arrivals`, from before the start. */
+  constructor(deps: PageReceiverDeps, arrived: Uint8Array | undefined) {
+    const { membership, wireWith, nextId } = deps
+    const record = (arrived && OwnCopies.decode(arrived)) ?? new OwnCopies(Copy.none)
+    this.#deps = deps
+    this.#copier = new PartitionCopier(membership.ring, nextId)
+    this.#arrivals = new Arrivals(
+      membership.self,
+      record,
+      (peer) => wireWith(peer) >= WIRE_OF_PARTITION_READS,
+    )
+    this.#plan = this.#arrivals
+    this.adopted()
+  }
+
+  get isBusy(): boolean {
+    return this.#refill !== undefined || this.#arrivals.isWaiting
+  }
+
+  /** True while a partition is still to be copied. Exchanges leave it out, since they would send its rows again. */
+  isCopying(partition: number): boolean {
+    return this.#plan.wantedFrom(partition).length > 0
+  }
+
+  /** Undefined ends the copying for a refill. */
+  refillBy(refill: RefillPlan | undefined): void {
+    if (refill === this.#refill) return
+    const arrivals = this.#arrivals
+    this.#refill = refill
+    this.#plan =
+      refill === undefined
+        ? arrivals
+        : {
+            wantedFrom: (partition) => refill.wantedFrom(partition),
+            copied: (result) => {
+              arrivals.copied(result)
+              refill.copied(result)
+            },
+          }
+    this.adopted()
+  }
+
+  /** Call when rows were lost here. */
+  lost(lost: ReopenReport['lost']): void {
+    this.#copier.forget()
+    if (lost === 'everything') this.#arrivals.record.lost(Copy.none)
+  }
+
+  adopted(): void {
+    const { ring } = this.#deps.membership
+    this.#arrivals.place(ring)
+    this.#copier.follow(this.#plan, ring)
+  }
+
+  owns(id: number): boolean {
+    return this.#copier.owns(id)
+  }
+
+  step(_: number, input: Input): void {
+    const nowMs = this.#deps.clock.monotonicMs()
+    if (input.kind === 'unsent') this.#copier.interrupted(input.to, nowMs)
+    if (input.kind !== 'answer' || input.message.type !== 'rangeRows') return
+    const out: CopierEffect[] = []
+    this.#copier.answered(input.from, input.message, nowMs, out)
+    this.#perform(out)
+  }
+
+  away({ to }: PeerUnavailable): void {
+    this.#copier.interrupted(to, this.#deps.clock.monotonicMs())
+  }
+
+  tick(nowMs: number): void {
+    this.#advance(nowMs)
+    this.#saveArrivals()
+  }
+
+  #advance(nowMs: number): void {
+    const { governor, guard } = this.#deps
+    if (this.#copier.isIdle) this.#refill?.idle()
+    if (!this.isBusy || guard.state !== 'open' || !governor.mayPage(nowMs)) return
+    const page = governor.pageSize
+    const out: CopierEffect[] = []
+    this.#copier.advance({ nowMs, sources: this.#sources(), page }, out)
+    this.#perform(out)
+  }
+
+  /** Complete peers come before incomplete ones, and then near peers before far ones. */
+  #sources(): ReadonlyMap<string, Source> {
+    const { peers, membership, governor, wireWith } = this.#deps
+    const up = peers.ids.filter((id) => peers.isUp(id) && this.#refill?.mayAsk(id) !== false)
+    const near = new Set(peers.near(up))
+    // Pages that arrive together are merged together, and clients wait behind them.
+    const nearLanes = governor.yieldsToClients ? 1 : 3
+    const sourceOf = (id: string): Source => ({
+      rank: (factsOf(membership.state, id)?.incomplete === true ? 2 : 0) + (near.has(id) ? 0 : 1),
+      lanes: nearLanes + Math.round((2 * peers.oneWayMs(id)) / PAGE_MS),
+      isOlder: wireWith(id) < WIRE_OF_PARTITION_READS,
+    })
+    return new Map(up.map((id) => [id, sourceOf(id)]))
+  }
+
+  #perform(effects: readonly CopierEffect[]): void {
+    for (const effect of effects) {
+      if (effect.kind === 'send') this.#deps.perform(effect)
+      else this.#merge(effect.id, effect.rows)
+    }
+  }
+
+  /** All rows are submitted in the turn in which they arrive, so that tombstone GC notices them. */
+  #merge(id: number, rows: RangeRows['rows']): void {
+    const { clock, governor, replica } = this.#deps
+    let isStored = replica.refusal(() => rows.length === 0) === undefined
+    let open = 1
+    const done = (fault: unknown) => {
+      isStored &&= fault === undefined
+      if (--open > 0) return
+      const nowMs = clock.monotonicMs()
+      governor.pageEnded(nowMs, rows.length)
+      this.#copier.merged(id, isStored, nowMs)
+      this.#advance(nowMs)
+    }
+    governor.pageBegan(clock.monotonicMs())
+    if (isStored) {
+      this.#refill?.fetched(rows)
+      open += rows.length
+      for (const { rowKey, object } of rows)
+        replica.submit(rowKey, {
+          kind: 'merge',
+          conversation: 0,
+          peer: '',
+          messageId: 0,
+          object,
+          durable: true,
+          done,
+        })
+    }
+    done(undefined)
+  }
+
+  /** Does not wait for the disk: a stale record only costs copying a partition twice. */
+  #saveArrivals(): void {
+    const { record } = this.#arrivals
+    if (this.#savedArrivals === record.revision) return
+    this.#savedArrivals = record.revision
+    this.#deps.guard.write([{ type: 'system', name: RECORDS.arrived, value: record.encode() }], () => {})
+  }
+}

@@ -1,0 +1,57 @@
+/**
+ * Plans what a pending owner copies: each partition that moves to it, once, from one of the present owners.
+ *
+ * This only saves time. A move ends by the comparisons of partition-transfer.ts, which send whatever the copy lacks.
+ * So any copy will do, and a partition is left to them if no owner can serve it.
+ */
+import { Copy } from '../../wire/scans.js'
+import type { Ring } from '../membership/ring.js'
+import type { OwnCopies } from '../replica/own-copies.js'
+import type { Copied, CopyPlan } from './partition-copier.js'
+
+export class Arrivals implements CopyPlan {
+  /** `whole` for each incoming partition that needs no copy any more. Saved, so that a restart does not repeat them. */
+  readonly record: OwnCopies
+  readonly #self: string
+  readonly #serves: (peer: string) => boolean
+  /** The present owners of each partition that this node is to get. */
+  #incoming: ReadonlyMap<number, readonly string[]> = new Map()
+
+  /** `serves`: whether a peer is connected and can send whole partitions. */
+  constructor(self: string, record: OwnCopies, serves: (peer: string) => boolean) {
+    this.#self = self
+    this.record = record
+    this.#serves = serves
+  }
+
+  /** True if some partition has yet to be copied. */
+  get isWaiting(): boolean {
+    for (const partition of this.#incoming.keys()) if (this.record.of(partition) !== Copy.whole) return true
+    return false
+  }
+
+  place(ring: Pick<Ring, 'partitions' | 'moving' | 'owners'>): void {
+    const incoming = new Map<number, readonly string[]>()
+    for (const [partition, { current, pending }] of ring.moving) {
+      const owners = ring.owners[partition]!
+      const isNew = !current.includes(this.#self) && !owners.includes(this.#self)
+      if (isNew && pending.at(-1)!.list.includes(this.#self)) incoming.set(partition, owners)
+    }
+    this.#incoming = incoming
+    this.record.resize(ring.partitions)
+    this.record.keepOnly((partition) => incoming.has(partition))
+  }
+
+  wantedFrom(partition: number): readonly string[] {
+    const owners = this.#incoming.get(partition)
+    return owners === undefined || this.record.of(partition) === Copy.whole ? [] : owners.filter(this.#serves)
+  }
+
+  copied({ partition }: Pick<Copied, 'partition'>): void {
+    if (this.#incoming.has(partition)) this.record.gained(partition, Copy.whole)
+  }
+
+  refused(partition: number): void {
+    this.copied({ partition })
+  }
+}

@@ -1,0 +1,301 @@
+/**
+ * Copies whole partitions from peers, page by page. A refill and a new owner use it alike: a `CopyPlan` says which
+ * partitions are wanted from whom.
+ *
+ * A lane copies a run of neighbouring partitions from one peer, and has one page in flight:
+ *
+ *     ask for a page ─► merge its rows through the key queues ─► ask for the next
+ *
+ * Several lanes run at once, so that the peer reads and the network carries while this node writes. The farther the
+ * peer, the more lanes. A lane that is cut off leaves a bookmark, from which the same peer goes on later.
+ *
+ * Rows travel in the order of their hashes. Writes that come meanwhile go to this node anyway, as to any holder.
+ */
+import { limits } from '../../common/limits.js'
+import { type Message, type RangeRows, ReplicaStatus } from '../../wire/messages.js'
+import { Copy } from '../../wire/scans.js'
+import type { Ring } from '../membership/ring.js'
+
+const ANSWER_MS = 10_000
+const RETRY_MS = 500
+/** A peer whose queue is full is ready soon. */
+const OVERLOADED_MS = 100
+/** A peer that answers this often with another ring is passed over. With a full disk it never adopts ours. */
+const STALE_ANSWERS = 10
+/** With nothing to copy, the plan is asked again after this time. */
+const IDLE_MS = 200
+/** A lane covers at most this share of the ring, so that there is work for all lanes. */
+const RUNS = 16
+
+/** A partition has been merged here, as one peer has it. */
+export interface Copied {
+  readonly partition: number
+  readonly from: string
+  /** How much the peer had of it. */
+  readonly copy: Copy
+  /** The peer was complete and could read every row. */
+  readonly isSound: boolean
+  /** False if the copy began under an earlier plan, when the peer may not have been an owner. */
+  readonly isCurrent: boolean
+}
+
+export interface CopyPlan {
+  /** The peers from which this partition is still wanted. It is copied from one at a time. */
+  wantedFrom(partition: number): readonly string[]
+  copied(result: Copied): void
+  /** The peer cannot scan this partition. If the plan still wants it, the peer is asked again later. */
+  refused?(partition: number, peer: string): void
+}
+
+export interface Source {
+  /** The lowest is asked. */
+  readonly rank: number
+  /** The most lanes that this node runs, counting those of other peers, when it opens one to this peer. */
+  readonly lanes: number
+  /** It runs a build that serves one page at a time, and knows no end of a run. */
+  readonly isOlder: boolean
+}
+
+export type CopierEffect =
+  | { readonly kind: 'send'; readonly conversation: number; readonly to: string; readonly message: Message }
+  /** Merge these rows durably, and then call `merged`. */
+  | { readonly kind: 'merge-page'; readonly id: number; readonly rows: RangeRows['rows'] }
+
+export type CopierRing = Pick<Ring, 'digest' | 'partitions' | 'partitionOf' | 'rangeOf' | 'digestOfRun'>
+
+/** What this node may do now. */
+export interface Chance {
+  readonly nowMs: number
+  /** The peers that may be asked. */
+  readonly sources: ReadonlyMap<string, Source>
+  readonly page: { readonly maxRows: number; readonly maxBytes: number }
+}
+
+/** How far a partition has been copied from one peer. */
+interface Bookmark {
+  readonly peer: string
+  partition: number
+  cursor: Uint8Array
+  /** The worst that the peer has said so far of this partition. */
+  copy: Copy
+  isSound: boolean
+  isCurrent: boolean
+}
+
+interface Lane extends Bookmark {
+  /** The partition after the run. */
+  readonly end: number
+  /** Of the request for the page at the cursor. It is kept for a retry, so that a late answer still counts. */
+  id: number
+  askAtMs: number
+  staleAnswers: number
+  /** The latest request had no end of the run in it. */
+  isOlder: boolean
+  merging: RangeRows | undefined
+}
+
+export class PartitionCopier {
+  readonly #nextId: () => number
+  #ring: CopierRing
+  #plan: CopyPlan | undefined
+  #lanes: Lane[] = []
+  /** By partition. */
+  readonly #bookmarks = new Map<number, Bookmark>()
+  /** Peers that could not scan are passed over until this time, so that they hold up no other. */
+  readonly #refusedUntilMs = new Map<string, number>()
+  /** Where the search for the next run begins. */
+  #searchFrom = 0
+  #searchAtMs = 0
+
+  constructor(ring: CopierRing, nextId: () => number) {
+    this.#ring = ring
+    this.#nextId = nextId
+  }
+
+  get isIdle(): boolean {
+    return this.#lanes.length === 0
+  }
+
+  owns(id: number): boolean {
+    return this.#lanes.some((lane) => lane.id === id)
+  }
+
+  /** Call when the plan or the ring has changed. Lanes that are still wanted go on. */
+  follow(plan: CopyPlan, ring: CopierRing): void {
+    if (ring.partitions !== this.#ring.partitions) this.forget()
+    if (plan !== this.#plan)
+      for (const one of [...this.#lanes, ...this.#bookmarks.values()]) one.isCurrent = false
+    this.#plan = plan
+    this.#ring = ring
+    this.#searchAtMs = 0
+    for (const lane of this.#lanes)
+      if (this.#endOfRun(lane.partition, lane.peer, lane.end) < lane.end) this.#cut(lane)
+    for (const [partition, { peer }] of this.#bookmarks)
+      if (!this.#wants(partition, peer)) this.#bookmarks.delete(partition)
+  }
+
+  /** Call when rows were lost here: what was copied of unfinished partitions may be gone. */
+  forget(): void {
+    this.#lanes = []
+    this.#bookmarks.clear()
+    this.#searchFrom = 0
+  }
+
+  /** Asks for the pages that are due, and opens lanes. Call often, and after each `merged`. */
+  advance(chance: Chance, out: CopierEffect[]): void {
+    for (const lane of this.#lanes) if (!chance.sources.has(lane.peer) && !lane.merging) this.#cut(lane)
+    while (this.#openLane(chance));
+    // Lanes beyond the limit wait, as when clients have come since they were opened.
+    for (const [index, lane] of this.#lanes.entries())
+      if (!lane.merging && chance.nowMs >= lane.askAtMs && index < chance.sources.get(lane.peer)!.lanes)
+        this.#ask(lane, chance, out)
+  }
+
+  answered(from: string, page: RangeRows, nowMs: number, out: CopierEffect[]): void {
+    const lane = this.#lanes.find(({ id, peer }) => id === page.id && peer === from)
+    if (lane === undefined || lane.merging) return
+    const { status } = page
+    lane.staleAnswers = status === ReplicaStatus.stale ? lane.staleAnswers + 1 : 0
+    if (status === ReplicaStatus.ok) {
+      lane.merging = page
+      out.push({ kind: 'merge-page', id: lane.id, rows: page.rows })
+    } else if (status === ReplicaStatus.unavailable || lane.staleAnswers >= STALE_ANSWERS) {
+      this.#cut(lane)
+      this.#refusedUntilMs.set(from, nowMs + RETRY_MS)
+      if (status === ReplicaStatus.unavailable) this.#plan?.refused?.(lane.partition, from)
+    } else lane.askAtMs = nowMs + (status === ReplicaStatus.overloaded ? OVERLOADED_MS : RETRY_MS)
+  }
+
+  /** The page is asked for again unless every row was stored. */
+  merged(id: number, isStored: boolean, nowMs: number): void {
+    const lane = this.#lanes.find((one) => one.id === id)
+    const page = lane?.merging
+    if (lane === undefined || page === undefined) return
+    lane.merging = undefined
+    lane.id = this.#nextId()
+    lane.askAtMs = isStored ? nowMs : nowMs + RETRY_MS
+    if (isStored) this.#pass(lane, page)
+  }
+
+  /** Requests to this peer, or its answers, may have been lost. */
+  interrupted(peer: string, nowMs: number): void {
+    for (const lane of this.#lanes) if (lane.peer === peer) lane.askAtMs = nowMs + RETRY_MS
+  }
+
+  /** Moves the cursor past a page. Each partition that it leaves is here now. */
+  #pass(lane: Lane, { next, incomplete, copies }: RangeRows): void {
+    const isEnd = next.length === 0
+    const ringEnd = lane.isOlder ? this.#ring.partitions : lane.end
+    const last = isEnd ? ringEnd - 1 : this.#ring.partitionOf(next)
+    for (; lane.partition < lane.end && lane.partition <= last; lane.partition++) {
+      const { partition, peer: from } = lane
+      // Builds before wire version 13 do not say what they lack.
+      const said = incomplete ? (copies?.at(partition - last - 1) ?? Copy.none) : Copy.whole
+      lane.copy = Math.min(lane.copy, said) as Copy
+      lane.isSound &&= !incomplete
+      if (partition === last && !isEnd) break
+      this.#plan?.copied({
+        partition,
+        from,
+        copy: lane.copy,
+        isSound: lane.isSound,
+        isCurrent: lane.isCurrent,
+      })
+      lane.copy = Copy.whole
+      lane.isSound = true
+    }
+    lane.cursor = next
+    if (lane.partition >= lane.end) this.#close(lane)
+  }
+
+  #ask(lane: Lane, { nowMs, sources, page }: Chance, out: CopierEffect[]): void {
+    const { id, peer: to, cursor: from, partition, end } = lane
+    const ring = this.#ring
+    lane.askAtMs = nowMs + ANSWER_MS
+    lane.isOlder = sources.get(to)!.isOlder
+    const message: Message = lane.isOlder
+      ? { type: 'rangeRead', id, ring: ring.digest, from, ...page }
+      : { type: 'partitionRead', id, ring: ring.digestOfRun(partition, end), end, from, ...page }
+    out.push({ kind: 'send', conversation: id, to, message })
+  }
+
+  /** Opens a lane at the next wanted partition. False if there is none, or no room for it. */
+  #openLane(chance: Chance): boolean {
+    const { partitions } = this.#ring
+    const free = this.#freeSources(chance)
+    if (this.#plan === undefined || free.size === 0 || chance.nowMs < this.#searchAtMs) return false
+    for (let looked = 0; looked < partitions; looked++) {
+      const partition = (this.#searchFrom + looked) % partitions
+      const peer = this.#isInLane(partition) ? undefined : this.#bestSource(partition, chance)
+      if (peer === undefined || !free.has(peer)) continue
+      this.#open(partition, peer)
+      return true
+    }
+    this.#searchAtMs = chance.nowMs + IDLE_MS
+    return false
+  }
+
+  #freeSources({ sources }: Chance): ReadonlySet<string> {
+    const isFree = ([peer, { lanes, isOlder }]: [string, Source]) =>
+      this.#lanes.length < Math.min(lanes, limits.copyLanes) && !(isOlder && this.#lanesOf(peer) > 0)
+    return new Set([...sources].filter(isFree).map(([peer]) => peer))
+  }
+
+  /** The peer of a bookmark, or else the least busy of the best rank. */
+  #bestSource(partition: number, { sources, nowMs }: Chance): string | undefined {
+    const isUsable = (peer: string) => sources.has(peer) && nowMs >= (this.#refusedUntilMs.get(peer) ?? 0)
+    const usable = this.#plan!.wantedFrom(partition).filter(isUsable)
+    const begun = this.#bookmarks.get(partition)?.peer
+    if (begun !== undefined && usable.includes(begun)) return begun
+    const cost = (peer: string) => sources.get(peer)!.rank * (limits.copyLanes + 1) + this.#lanesOf(peer)
+    return usable.sort((one, other) => cost(one) - cost(other))[0]
+  }
+
+  #open(partition: number, peer: string): void {
+    const { partitions } = this.#ring
+    const most = Math.min(partitions, partition + Math.ceil(partitions / RUNS))
+    const isTaken = (other: number) => this.#isInLane(other) || this.#bookmarks.has(other)
+    let end = this.#endOfRun(partition, peer, most)
+    for (let other = end - 1; other > partition; other--) if (isTaken(other)) end = other
+    const begun = this.#bookmarks.get(partition)
+    this.#bookmarks.delete(partition)
+    const cursor = this.#ring.rangeOf(partition).from
+    const fresh = { peer, partition, cursor, copy: Copy.whole, isSound: true, isCurrent: true }
+    const start = begun?.peer === peer ? begun : fresh
+    const unasked = { askAtMs: 0, staleAnswers: 0, isOlder: false, merging: undefined }
+    this.#lanes.push({ ...start, ...unasked, end, id: this.#nextId() })
+    this.#searchFrom = end
+  }
+
+  /** The first partition from `first` on that is not wanted from this peer; at most `most`. */
+  #endOfRun(first: number, peer: string, most: number): number {
+    let end = first
+    while (end < most && this.#wants(end, peer)) end++
+    return end
+  }
+
+  #cut(lane: Lane): void {
+    const { peer, partition, cursor, copy, isSound, isCurrent } = lane
+    const hasBegun = Buffer.compare(cursor, this.#ring.rangeOf(partition).from) > 0
+    if (hasBegun) this.#bookmarks.set(partition, { peer, partition, cursor, copy, isSound, isCurrent })
+    this.#searchFrom = partition
+    this.#close(lane)
+  }
+
+  #close(lane: Lane): void {
+    this.#lanes = this.#lanes.filter((other) => other !== lane)
+    this.#searchAtMs = 0
+  }
+
+  #wants(partition: number, peer: string): boolean {
+    return this.#plan?.wantedFrom(partition).includes(peer) === true
+  }
+
+  #isInLane(partition: number): boolean {
+    return this.#lanes.some((lane) => lane.partition <= partition && partition < lane.end)
+  }
+
+  #lanesOf(peer: string): number {
+    return this.#lanes.filter((lane) => lane.peer === peer).length
+  }
+}

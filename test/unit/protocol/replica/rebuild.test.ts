@@ -1,0 +1,237 @@
+/** An empty replica copies its partitions: from whom, how many pages at a time, and when it counts again. */
+import test from 'ava'
+import { OwnCopies } from '../../../../src/protocol/replica/own-copies.js'
+import { decodeCovered, encodeCovered, Rebuild } from '../../../../src/protocol/replica/rebuild.js'
+import { type CopierEffect, PartitionCopier } from '../../../../src/protocol/transfer/partition-copier.js'
+import { type RangeRows, ReplicaStatus } from '../../../../src/wire/messages.js'
+import { Copy, type PartitionRead } from '../../../../src/wire/scans.js'
+
+const { none, part, whole } = Copy
+const DIGEST = { high: 0, low: 0 }
+const LAST_PAGE = {
+  type: 'rangeRows',
+  status: ReplicaStatus.ok,
+  incomplete: false,
+  next: Uint8Array.of(),
+  rows: [],
+} as const
+
+type Answer = (peer: string, partition: number) => Partial<RangeRows>
+
+/** The refill of `a`, whose partitions b and c own too. */
+class Refill {
+  readonly copies = new OwnCopies(none)
+  readonly ring
+  readonly copier: PartitionCopier
+  rebuild!: Rebuild
+  peers = ['b', 'c', 'd']
+  source = { lanes: 1, isOlder: false }
+  rankOf = (peer: string) => this.peers.indexOf(peer)
+  nowMs = 0
+  readonly #task
+
+  constructor({ partitions = 2, sources = ['a', 'b', 'c'], mayCompare = false, covered = 0 } = {}) {
+    const owners = Array.from({ length: partitions }, () => ['a', 'b', 'c'])
+    const width = 256 / partitions
+    this.ring = {
+      ...{ digest: DIGEST, digestOfRun: () => DIGEST, partitions, owners, holders: owners },
+      partitionOf: (rowKey: Uint8Array) => Math.floor(rowKey[0]! / width),
+      rangeOf: (partition: number) => ({ from: Uint8Array.of(partition * width, 0), to: undefined }),
+    }
+    let lastId = 0
+    this.copier = new PartitionCopier(this.ring, () => ++lastId)
+    this.copies.resize(partitions)
+    this.#task = {
+      self: 'a',
+      ring: this.ring,
+      removed: [],
+      copies: this.copies,
+      mayCompare,
+      sourcesOf: () => sources,
+    }
+    this.plan(covered)
+  }
+
+  plan(covered = 0): void {
+    this.rebuild = new Rebuild(this.#task, covered)
+    this.copier.follow(this.rebuild, this.ring)
+  }
+
+  /** The requests that are due after this time. */
+  asks(afterMs = 1): (PartitionRead & { to: string })[] {
+    this.nowMs += afterMs
+    const sources = new Map(this.peers.map((peer) => [peer, { ...this.source, rank: this.rankOf(peer) }]))
+    const out: CopierEffect[] = []
+    this.copier.advance({ nowMs: this.nowMs, sources, page: { maxRows: 10, maxBytes: 1_000 } }, out)
+    return out.flatMap((one) =>
+      one.kind === 'send' ? [{ ...(one.message as PartitionRead), to: one.to }] : [],
+    )
+  }
+
+  /** True if the page was taken. */
+  answer({ id, to }: { id: number; to: string }, page: Partial<RangeRows> = {}, isStored = true): boolean {
+    const out: CopierEffect[] = []
+    this.copier.answered(to, { ...LAST_PAGE, id, ...page }, this.nowMs, out)
+    if (out.length > 0) this.copier.merged(id, isStored, this.nowMs)
+    return out.length > 0
+  }
+
+  /** Answers each request with the last page of its run. `asked` lists peers and partitions. */
+  run(answer: Answer) {
+    const asked: string[] = []
+    for (let round = 0; round < 14 && this.rebuild.review() === undefined; round++)
+      for (const ask of this.asks(300)) {
+        const partition = this.ring.partitionOf(ask.from)
+        asked.push(`${ask.to}${partition}`)
+        this.answer(ask, answer(ask.to, partition))
+      }
+    return { asked: asked.join(' '), copies: [...this.copies.from(0)], end: this.rebuild.review() }
+  }
+}
+
+const lacking = (copy: Copy) => ({ incomplete: true, copies: Uint8Array.of(copy) })
+const midway = (first: number) => ({ next: Uint8Array.of(first, 7) })
+
+test('the best copy of each partition is taken, also from owners that are being refilled', (t) => {
+  t.deepEqual(
+    new Refill().run((peer, partition) => lacking((peer === 'b') === (partition === 0) ? whole : none)),
+    { asked: 'b0 b1 c0 c1', copies: [whole, whole], end: 'complete' },
+  )
+  t.deepEqual(
+    new Refill().run((peer, partition) => lacking(peer === 'b' && partition === 0 ? part : none)),
+    { asked: 'b0 b1 c0 c1 b0 b1 c0 c1', copies: [part, none], end: 'complete' },
+  )
+})
+
+test('an owner that has copied a partition since it was asked is asked again', (t) => {
+  let pages = 0
+  const result = new Refill().run(() => lacking(++pages > 4 ? whole : none))
+  t.deepEqual(result, { asked: 'b0 b1 c0 c1 b0 b1', copies: [whole, whole], end: 'complete' })
+})
+
+test('a partition that no owner has is taken from the node that it was transferred to', (t) => {
+  const result = new Refill({ sources: ['a', 'b', 'c', 'd'] }).run((peer) =>
+    peer === 'd' ? {} : lacking(none),
+  )
+  t.like(result, { copies: [whole, whole], end: 'complete' })
+})
+
+test('an owner that cannot scan is waited for, and holds up no other', (t) => {
+  const result = new Refill().run((peer) => (peer === 'b' ? { status: ReplicaStatus.unavailable } : {}))
+  t.like(result, { copies: [whole, whole], end: undefined })
+})
+
+test('an owner that never adopts the ring is passed over', (t) => {
+  const refill = new Refill({ partitions: 1, mayCompare: true })
+  let [ask] = refill.asks()
+  for (let tries = 0; tries < 20 && ask?.to !== 'c'; tries++) {
+    if (ask) refill.answer(ask, { status: ReplicaStatus.stale })
+    ;[ask] = refill.asks(400).concat(refill.asks(0))
+    ask ??= refill.asks(100)[0]
+  }
+  t.is(ask?.to, 'c')
+})
+
+test('where trees can be compared, each partition is copied from one owner', (t) => {
+  const result = new Refill({ mayCompare: true }).run(() => ({}))
+  t.deepEqual(result, { asked: 'b0 b1', copies: [whole, whole], end: 'streamed' })
+})
+
+test('if no owner has a partition whole, all are copied from a majority before the refill ends', (t) => {
+  const refill = new Refill({ mayCompare: true })
+  const result = refill.run((_, partition) => (partition === 0 ? {} : lacking(part)))
+  t.deepEqual(result, { asked: 'b0 b1 c1 c0 b1 c1', copies: [whole, part], end: 'complete' })
+  t.deepEqual([refill.rebuild.soundOwners(0), refill.rebuild.soundOwners(1)], [2, 0])
+})
+
+test('a restart keeps the partitions that a majority has covered', (t) => {
+  const first = new Refill()
+  first.run((peer, partition) =>
+    peer === 'c' && partition === 1 ? { status: ReplicaStatus.unavailable } : {},
+  )
+  const second = new Refill({ covered: decodeCovered(encodeCovered(first.rebuild.covered)) })
+  second.copies.gained(0, whole)
+  t.like(
+    second.run(() => ({})),
+    { asked: 'b1 c1', end: 'complete' },
+  )
+  t.is(second.rebuild.soundOwners(0), 2)
+  t.is(decodeCovered(encodeCovered(65_536)), 65_536)
+})
+
+test('lanes are spread over equal sources, cover different partitions, and are bounded', (t) => {
+  const refill = new Refill({ partitions: 64, mayCompare: true })
+  refill.source = { lanes: 100, isOlder: false }
+  refill.rankOf = () => 0
+  const asks = refill.asks()
+  t.is(asks.map(({ to }) => to).join(''), 'bcbcbcbc')
+  t.deepEqual(
+    asks.map(({ from, end }) => [refill.ring.partitionOf(from), end]),
+    [0, 4, 8, 12, 16, 20, 24, 28].map((first) => [first, first + 4]),
+  )
+  t.deepEqual(refill.asks(), [])
+})
+
+test('an older build gets one request at a time, and its page may pass the end of the run', (t) => {
+  const refill = new Refill({ partitions: 32, mayCompare: true })
+  refill.source = { lanes: 8, isOlder: true }
+  const asks = refill.asks()
+  t.deepEqual(
+    asks.map(({ type, to }) => `${type} ${to}`),
+    ['rangeRead b'],
+  )
+  refill.answer(asks[0]!, {
+    ...midway(3 * 8),
+    incomplete: true,
+    copies: Uint8Array.of(whole, part, none, none),
+  })
+  t.deepEqual([...refill.copies.from(0).subarray(0, 3)], [whole, part, none])
+})
+
+test('a page that was not stored is asked for again, and a late or repeated answer counts once', (t) => {
+  const refill = new Refill({ mayCompare: true })
+  const [first] = refill.asks()
+  refill.answer(first!, {}, false)
+  t.is(refill.copies.of(0), none)
+  const [second] = refill.asks(1_000)
+  t.deepEqual(second!.from, first!.from)
+  t.is(refill.asks(10_000)[0]!.id, second!.id)
+  t.deepEqual([refill.answer(second!, midway(1)), refill.answer(second!)], [true, false])
+  t.is(refill.copies.of(0), none)
+})
+
+test('a partition goes on from its last page when its source returns, and starts over at another', (t) => {
+  for (const [peers, from] of [
+    [
+      ['b', 'c'],
+      [1, 7],
+    ],
+    [['c'], [0, 0]],
+  ] as const) {
+    const refill = new Refill({ mayCompare: true })
+    refill.answer(refill.asks()[0]!, midway(1))
+    refill.peers = []
+    refill.asks()
+    refill.peers = [...peers]
+    t.deepEqual([...refill.asks(1_000)[0]!.from], [...from])
+  }
+})
+
+test('a copy outlasts a new plan, but does not count towards its majority', (t) => {
+  const refill = new Refill()
+  refill.answer(refill.asks()[0]!, midway(1))
+  refill.plan()
+  const [ask] = refill.asks()
+  t.deepEqual([...ask!.from], [1, 7])
+  refill.answer(ask!)
+  t.deepEqual([refill.copies.of(0), refill.rebuild.soundOwners(0)], [whole, 0])
+})
+
+test('a partition starts over after rows were lost here', (t) => {
+  const refill = new Refill()
+  refill.answer(refill.asks()[0]!, midway(1))
+  const [before] = refill.asks()
+  refill.copier.forget()
+  t.false(refill.answer(before!))
+  t.deepEqual([...refill.asks()[0]!.from], [0, 0])
+})
