@@ -130,7 +130,7 @@ export class HintReplayMachine implements StateMachine<ReplayOutcome> {
 }
 
 /** Limits of replays in flight to one target. A larger hint goes alone. */
-const MAX_IN_FLIGHT = 32
+const MAX_IN_FLIGHT = 256
 const MAX_BYTES_IN_FLIGHT = 4 * 1024 * 1024
 /** Limits of one batch. A larger hint is a batch by itself. */
 const BATCH = 16
@@ -172,7 +172,7 @@ interface Queue {
 }
 
 /**
- * Decides when to replay which hints. Each reachable target gets its hints in key order, a few at a time, so that a
+ * Decides when to replay which hints. Each reachable target gets its hints in key order, a bounded number at a time, so that a
  * returning node is not flooded. A failure causes exponential backoff with jitter, and then a new pass from the start.
  * Replayed hints are deleted, so no position needs to survive a failure or a restart.
  *
@@ -260,7 +260,9 @@ export class ReplayScheduler {
     if (outcome === 'stuck') queue.stuck++
     if (outcome !== 'failed') {
       queue.failures = 0
-      this.#replay(queue, out)
+      // The next page does not wait for a tick.
+      if (queue.next !== undefined) this.#advance(queue, nowMs, out)
+      else this.#replay(queue, out)
       return
     }
     this.#failed(queue, nowMs, chance)

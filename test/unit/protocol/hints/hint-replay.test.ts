@@ -77,14 +77,14 @@ test('a target is being handed its hints as long as it takes them', (t) => {
 test('pages are replayed in order, a bounded number and bounded bytes at a time', (t) => {
   const handoff = new ReplayScheduler()
   tick(handoff, 0)
-  const all = hints(60)
+  const all = hints(300)
   const replayed = (effects: readonly ReplayEffect[]) =>
     effects.map((effect) => effect.kind === 'replay' && effect.hint)
-  t.deepEqual(replayed(page(handoff, all, Uint8Array.of(9), 0)), all.slice(0, 32))
+  t.deepEqual(replayed(page(handoff, all, Uint8Array.of(9), 0)), all.slice(0, 256))
   const next = all.slice(0, 16).map((hint) => replayed(ended(handoff, hint, 'done', 1)))
-  t.deepEqual(next, [...Array<[]>(15).fill([]), all.slice(32, 48)], 'the next begin together')
-  for (const hint of all.slice(16)) ended(handoff, hint, 'done', 2)
-  t.deepEqual(tick(handoff, 3), [{ kind: 'scan', target: 'a', from: Uint8Array.of(9) }])
+  t.deepEqual(next, [...Array<[]>(15).fill([]), all.slice(256, 272)], 'the next begin together')
+  for (const hint of all.slice(16, -1)) ended(handoff, hint, 'done', 2)
+  t.deepEqual(ended(handoff, all.at(-1)!, 'done', 3), [{ kind: 'scan', target: 'a', from: Uint8Array.of(9) }])
   const large = hints(4, 3 * 1024 * 1024)
   t.is(page(handoff, large, undefined, 4).length, 1, 'two would be more bytes than may be under way')
   t.is(page(new ReplayScheduler(), hints(1, 2 ** 30), undefined, 0).length, 0, 'nobody asked for this page')
@@ -98,8 +98,8 @@ test('a batch passes the rate limit as a whole, and holds a bounded number of by
   })
   tick(handoff, 0)
   t.is(page(handoff, hints(20, 30_000), undefined, 0).length, 2)
-  t.is(tick(handoff, 25).length, 16, 'while a whole batch fits')
-  t.deepEqual(asked, Array<[number, number]>(10).fill([2, 60_000]))
+  t.is(tick(handoff, 25).length, 18)
+  t.deepEqual(asked, Array<[number, number]>(11).fill([2, 60_000]))
 })
 
 test('one larger than the bound goes alone', (t) => {
