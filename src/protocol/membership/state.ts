@@ -294,18 +294,28 @@ export function removedBy(act: Act): string | undefined {
   return act.kind === 'remove' ? act.member : undefined
 }
 
+/** Caches a function of a state. States are immutable, and each tick of a node asks the same questions. */
+function cached<T extends object>(compute: (state: ClusterState) => T): (state: ClusterState) => T {
+  const results = new WeakMap<ClusterState, T>()
+  return (state) => {
+    if (!results.has(state)) results.set(state, compute(state))
+    return results.get(state)!
+  }
+}
+
 /** Ids that were removed or replaced, sorted. Nothing waits for them. */
-export function removed(state: ClusterState): readonly string[] {
+export const removed = cached((state): readonly string[] => {
   const asked = new Set(state.changes.flatMap((change) => removedBy(change) ?? []))
   if (asked.size === 0) return NO_IDS
   const isAsked = (id: string) => asked.has(id) || asked.has(hostOf(state, id))
   return tableOf(state.birth, state.changes).gone.filter(isAsked)
-}
+})
 
 /** Ids that are no longer contacted: removed, or finished leaving. */
-export function gone(state: ClusterState): ReadonlySet<string> {
-  return new Set([...removed(state), ...(state.moves?.left ?? []), ...neverStarted(state)])
-}
+export const gone = cached(
+  (state): ReadonlySet<string> =>
+    new Set([...removed(state), ...(state.moves?.left ?? []), ...neverStarted(state)]),
+)
 
 /** Extra processes that their member dropped before they ever started. */
 function neverStarted(state: ClusterState): readonly string[] {
@@ -316,12 +326,12 @@ function neverStarted(state: ClusterState): readonly string[] {
 }
 
 /** The processes that have joined and are not gone, sorted by id. Includes those that are leaving. */
-export function presentMembers(state: ClusterState): readonly MemberFacts[] {
+export const presentMembers = cached((state): readonly MemberFacts[] => {
   const away = gone(state)
   const joined = new Set(state.changes.filter(isArrival).map(({ member }) => member))
   const cores = hostsByProcess(state.changes)
   return state.facts.filter(({ id }) => (joined.has(id) || cores.has(id)) && !away.has(id))
-}
+})
 
 /** True if the act adds a member. */
 export function isArrival({ kind }: Act): boolean {
