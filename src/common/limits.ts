@@ -511,11 +511,9 @@ export const limits = {
   gcRoundMs: 20_000,
   /** Timeout for all members to confirm that messages sent to them have arrived. */
   gcFlushMs: 10_000,
-  /** Tombstones tracked in memory. Further ones are found by a disk scan after these are collected. */
+  /** Tombstones tracked in memory. Further ones wait in an index on the disk. */
   tombstones: 131_072,
   tombstoneBytes: 32 * MiB,
-  /** Between two pages of the scan that finds tombstones of earlier starts: four megabytes a second at most. */
-  tombstoneScanMs: 250,
   /** Size of a backup page, similar to a tree scan's, and concurrent page requests. */
   backupPageRows: 1_024,
   backupPageBytes: MiB,

@@ -84,7 +84,7 @@ async function buildTrees(guard: StorageGuard, trees: Trees): Promise<void> {
   const treeStore = new TreeStore({
     expiryIndex: { repair() {} },
     ...{ clock: systemClock, log, guard, trees, governor },
-    tombstones: { observeScan: quiet, record: () => new Uint8Array(0) },
+    tombstones: { observeScan: quiet, save: (done) => done(), record: () => new Uint8Array(0) },
     indexHasGaps: false,
   })
   while (trees.stale > 0) {
@@ -119,7 +119,7 @@ async function listAll(guard: StorageGuard, trees: Trees): Promise<Uint8Array[]>
 }
 
 async function findTombstones({ tombstones }: Replica): Promise<void> {
-  for (let nowMs = 0; !tombstones.isComplete; nowMs += limits.tombstoneScanMs) {
+  for (let nowMs = 0; !tombstones.isComplete; nowMs += 250) {
     tombstones.tick(
       nowMs,
       () => true,

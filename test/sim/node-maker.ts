@@ -49,6 +49,7 @@ export function makeNode(config: Config, onOldRelease: () => void): NodeMaker {
       gcEveryMs: config.gcEveryMs,
       gcAfterMs: config.gcAfterMs,
       unusedEntries: config.unusedEntries,
+      tombstoneBytes: config.tombstoneBytes,
       prunableAfterMs: config.prunableAfterMs,
       documentOperations: config.documentOperations,
       sharesClock: config.ownClocks,

@@ -73,6 +73,8 @@ export interface Config {
   readonly gcAfterMs: number
   /** Version-vector entries without a sibling that are tolerated before pruning. */
   readonly unusedEntries: number
+  /** A small table sends tombstones through the index on the disk. */
+  readonly tombstoneBytes: number
   /** The number of hosts that join or leave while clients work. */
   readonly changes: number
   /** The lossy host dies permanently, and is removed or replaced. */
@@ -253,6 +255,7 @@ const AS_SHIPPED = {
   gcEveryMs: limits.gcEveryMs,
   gcAfterMs: limits.gcAfterMs,
   unusedEntries: limits.unusedEntries,
+  tombstoneBytes: limits.tombstoneBytes,
   prunableAfterMs: limits.prunableAfterMs,
   steadyMs: limits.steadyMs,
   hintBytes: limits.hintBytes,
@@ -374,6 +377,7 @@ function drawOptions(prng: Prng, faults: number) {
     prunableAfterMs: pick('prunableAfterMs', [3_000, 10_000, limits.prunableAfterMs]),
     // Includes 0: an owner that has missed writes must do no harm.
     steadyMs: pick('steadyMs', [0, 0, 1_000, limits.steadyMs]),
+    tombstoneBytes: pick('tombstoneBytes', [400, limits.tombstoneBytes]),
   }
 }
 

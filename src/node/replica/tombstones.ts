@@ -1,10 +1,11 @@
 /**
  * Tracks the candidates for tombstone GC: rows with only tombstones, and rows whose version vector has many actors
- * without a sibling. It learns of them from commits, from the scans that build hash trees, and from a slow scan of the
- * ranges where an earlier run may have left some. A node without such rows spends nothing on GC.
+ * without a sibling. It learns of them from commits, from the scans that build hash trees, and from the tombstone
+ * index. It scans rows itself only where an earlier release has left candidates, or entries of the index could not be
+ * written. A node without such rows spends nothing on GC.
  *
- * After a long absence of a member there are more candidates than the table holds. It then gives up those that other
- * nodes propose. Otherwise each node's table could fill with keys for which their proposers have no room.
+ * After a long absence of a member there are more candidates than the table holds. The rest goes to the index, first
+ * those that other nodes propose. Otherwise each node's table could fill with keys for which their proposers have no room.
  */
 
 import { latin1 } from '../../common/bytes.js'
@@ -17,6 +18,7 @@ import { isDeleted } from '../../protocol/documents/versions.js'
 import { ByteWriter } from '../../wire/bytes.js'
 import { readVersioned } from '../../wire/records.js'
 import type { OpenReport, RowRead, StorageGuard } from '../storage/index.js'
+import { TombstoneIndex } from './tombstone-index.js'
 
 const RETRY_MS = 1_000
 /** The most entries that one call of `due` examines. */
@@ -77,6 +79,9 @@ export class Tombstones {
   /** The number of entries that hold a value. */
   #live = 0
   readonly #unseen: UnseenRanges
+  readonly #index: TombstoneIndex
+  /** The node is stopping, and its candidates go to the index. */
+  #isSaved = false
   /** The ranges being scanned, and the position in them. */
   #run: (RangeRun & { readonly cursor: Uint8Array }) | undefined
   /** Keys committed while a page is being read. The page is out of date for them. */
@@ -85,7 +90,7 @@ export class Tombstones {
   /** A live iterator over `#found`: it sees insertions and deletions. */
   #walk: Iterator<Tombstone, undefined> | undefined
   #generation = 0
-  /** The table has overflowed, and not all ranges have been scanned since. */
+  /** The table has overflowed, and has not caught up since. */
   #hasOverflowed = false
   /** See `SCATTERED_RANGES`. It holds until the pass is over. */
   #isScattered = false
@@ -94,6 +99,7 @@ export class Tombstones {
   constructor(guard: StorageGuard, unseen: UnseenRanges, unusedEntries: number, maxBytes: number) {
     this.#guard = guard
     this.#unseen = unseen
+    this.#index = new TombstoneIndex(guard, unseen.mayBeIndexed, (rowKey) => unseen.defer(rowKey))
     this.#maxBytes = maxBytes
     this.#unusedEntries = unusedEntries
   }
@@ -108,7 +114,7 @@ export class Tombstones {
     return this.#live
   }
 
-  /** True if the table is half full, and a disk scan for the rest can still be avoided. */
+  /** True if the table is half full, and still holds all candidates. */
   get isAboutToOverflow(): boolean {
     return this.isComplete && !this.#hasCapacity(1 / 2)
   }
@@ -119,9 +125,9 @@ export class Tombstones {
     return unusedEntries(object) > this.#unusedEntries ? 'prunable' : undefined
   }
 
-  /** True once every range that may hold a candidate has been scanned. */
+  /** True once all candidates are in the table. */
   get isComplete(): boolean {
-    return this.#unseen.unseen + this.#unseen.deferred === 0
+    return this.#unseen.unseen + this.#unseen.deferred === 0 && this.#index.isEmpty
   }
 
   /** A row was committed in place of `before`; undefined: dropped. */
@@ -177,10 +183,19 @@ export class Tombstones {
     for (const partition of ready) this.#unseen.saw(rangesOf(partition, partitions))
   }
 
+  /** Writes all candidates to the index. Call it at a clean stop, after the last row and before `record`. */
+  save(done: () => void): void {
+    this.#isSaved = true
+    this.restart()
+    this.#index.addAll(
+      Array.from(this.#found.values(), ({ rowKey }) => rowKey),
+      done,
+    )
+  }
+
   /** Encodes the state for a start that directly follows this commit. */
   record(commit: number): Uint8Array {
-    const known = [...this.#found.values()].map(({ rowKey }) => rowKey)
-    return this.#unseen.record(commit, known)
+    return this.#unseen.record(commit, !this.#index.isEmpty)
   }
 
   /**
@@ -194,25 +209,59 @@ export class Tombstones {
   }
 
   /**
-   * Scans the next page if one is due and `isAllowed`. That is never while trees are built, since `observeScan` sees
-   * the rows then. `isMine` is true for the keys that this node proposes.
+   * Reads the next page of the index or of rows if one is due and `isAllowed`. That is never while trees are built,
+   * since `observeScan` sees the rows then. `isMine` is true for the keys that this node proposes.
    */
   tick(nowMs: number, isAllowed: () => boolean, isMine: (rowKey: Uint8Array) => boolean): void {
     this.nowMs = nowMs
+    if (this.#isSaved) return
+    this.#index.flush()
     if (this.isComplete) this.#hasOverflowed = false
     if (this.#unseen.unseen === 0) this.#isScattered = false
     // Only after a whole pass, or ranges that are deferred again and again would keep it from the later ones.
     const canResumeDeferred =
       this.#unseen.unseen === 0 && this.#unseen.deferred > 0 && this.#hasCapacity(1 / 2)
-    if (this.#unseen.unseen === 0 && !canResumeDeferred) return
+    const canLoad = this.#index.isDue(nowMs) && this.#hasCapacity(1 / 2)
+    if (this.#unseen.unseen === 0 && !canResumeDeferred && !canLoad) return
     if (this.#since !== undefined || nowMs < this.#nextMs) return
     if (this.#guard.state !== 'open' || !isAllowed()) return
+    if (canLoad) return this.#load(isMine)
     if (canResumeDeferred) {
       this.#unseen.resumeDeferred()
       // Restart the current range too: some of its rows may have been deferred.
       this.#run = undefined
     }
     this.#scan(isMine)
+  }
+
+  /** Moves a page of the index into the table. It reads no rows for which there is no room. */
+  #load(isMine: (rowKey: Uint8Array) => boolean): void {
+    const [guard, generation, since] = [this.#guard, this.#generation, new Set<string>()]
+    const shareOf = (rowKey: Uint8Array) => (isMine(rowKey) ? 1 : SHARE_OF_OTHERS)
+    const fail = () => {
+      this.#since = undefined
+      this.#nextMs = this.nowMs + RETRY_MS
+    }
+    this.#since = since
+    this.#index.read(this.nowMs, (page) => {
+      if (generation !== this.#generation) return
+      if (page === undefined) return fail()
+      const wanted = page.rowKeys.filter((rowKey) => this.#hasCapacity(shareOf(rowKey)))
+      const take = (rows: readonly RowRead[]) => {
+        if (generation !== this.#generation) return
+        if (guard.state !== 'open') return fail()
+        this.#since = undefined
+        // An unreadable row is seen again when it is recovered.
+        const taken = wanted.filter((rowKey, at) => {
+          if (since.has(latin1(rowKey)) || !this.#hasCapacity(shareOf(rowKey))) return false
+          if (rows[at] !== 'unreadable') this.#saw(rowKey, rows[at])
+          return true
+        })
+        this.#index.passed(page, taken, this.nowMs)
+      }
+      if (wanted.length === 0) take([])
+      else guard.read(wanted, (rows) => guard.slices.run('reaping', () => take(rows)))
+    })
   }
 
   #scan(isMine: (rowKey: Uint8Array) => boolean): void {
@@ -225,7 +274,7 @@ export class Tombstones {
       if (generation !== this.#generation) return
       const since = this.#since!
       this.#since = undefined
-      this.#nextMs = this.nowMs + (failed ? RETRY_MS : limits.tombstoneScanMs)
+      if (failed) this.#nextMs = this.nowMs + RETRY_MS
       if (failed || this.#guard.state !== 'open') return
       this.#guard.slices.run('reaping', () => {
         for (const { rowKey, row } of rows) {
@@ -264,10 +313,10 @@ export class Tombstones {
     } else this.#defer(rowKey)
   }
 
-  /** Leaves a candidate to a later scan. */
+  /** Leaves a candidate to the index. */
   #defer(rowKey: Uint8Array): void {
     this.#forget(latin1(rowKey))
-    this.#unseen.defer(rowKey)
+    this.#index.add(rowKey)
     this.#hasOverflowed = true
   }
 
@@ -299,6 +348,8 @@ function bytesWithoutValue(rowKey: Uint8Array, row: Uint8Array | undefined): num
  * limit of spare entries: older records lack those.
  */
 const VERSION = 1
+/** The same record, if the index has entries. An earlier release, which knows no index, then scans all rows. */
+const VERSION_WITH_INDEX = 2
 const RANGES = 2 ** 16
 
 const SEEN = 0
@@ -316,19 +367,22 @@ export interface RangeRun {
  * begin a row key.
  *
  *     range    0  1  2  3  4  5  6  7  8 …
- *     state    ·  ·  u  u  u  ·  d  ·  ·      u: unseen (a run of three)    d: deferred, the table was full
+ *     state    ·  ·  u  u  u  ·  d  ·  ·      u: unseen (a run of three)    d: deferred, a write failed
  *
- * A clean stop saves the ranges that hold tombstones, and the next start scans only those. The record shares its
+ * A clean stop saves the ranges that are left, and the next start scans only those. The record shares its
  * commit and its validity with the mark of the hash trees (tree-store.ts). After any other stop, rebuilding the trees
  * reads all rows anyway.
  */
 export class UnseenRanges {
+  /** The tombstone index may have had entries at the start. The record cannot tell: an earlier release may have written it. */
+  mayBeIndexed: boolean
   readonly #states = new Uint8Array(RANGES)
   /** The number of ranges in each state. */
   readonly #counts = [RANGES, 0, 0]
 
   /** `isEmpty`: there is no row. */
   constructor(isEmpty: boolean) {
+    this.mayBeIndexed = !isEmpty
     if (!isEmpty) this.#setAll(SEEN, UNSEEN)
   }
 
@@ -357,7 +411,7 @@ export class UnseenRanges {
     for (let range = first; range < end; range++) if (this.#states[range] === UNSEEN) this.#set(range, SEEN)
   }
 
-  /** Notes that a candidate in this key's range did not fit into the table. */
+  /** Notes that a candidate in this key's range is neither in the table nor in the index. */
   defer(rowKey: Uint8Array): void {
     this.#set(rangeOf(rowKey), DEFERRED)
   }
@@ -385,16 +439,15 @@ export class UnseenRanges {
     this.#states[range] = state
   }
 
-  /** Encodes the ranges that are not scanned yet or hold `known` keys, for a start that directly follows this commit. */
-  record(commit: number, known: Iterable<Uint8Array>): Uint8Array {
+  /** Encodes the ranges that are not scanned yet, for a start that directly follows this commit. */
+  record(commit: number, isIndexed: boolean): Uint8Array {
     const bits = new Uint8Array(RANGES / 8)
     const add = (range: number) => {
       bits[range >> 3]! |= 1 << (range & 7)
     }
     for (let range = 0; range < RANGES; range++) if (this.#states[range] !== SEEN) add(range)
-    for (const rowKey of known) add(rangeOf(rowKey))
     const writer = new ByteWriter(16 + bits.length)
-    writer.u8(VERSION)
+    writer.u8(isIndexed ? VERSION_WITH_INDEX : VERSION)
     writer.u53(commit)
     writer.raw(bits)
     return writer.take()
@@ -409,6 +462,7 @@ export class UnseenRanges {
     const bits = isGood ? bitsOf(record, lastCommit - 1) : undefined
     if (bits === undefined) return new UnseenRanges(!hasRows)
     const ranges = new UnseenRanges(true)
+    ranges.mayBeIndexed = hasRows
     for (let range = 0; range < RANGES; range++)
       if ((bits[range >> 3]! & (1 << (range & 7))) !== 0) ranges.#set(range, UNSEEN)
     return ranges
@@ -417,7 +471,8 @@ export class UnseenRanges {
 
 /** Undefined if the record is malformed or from another commit. That is safe: it only saves work. */
 function bitsOf(record: Uint8Array, commit: number): Uint8Array | undefined {
-  return readVersioned(record, VERSION, (reader) =>
+  const version = record[0] === VERSION_WITH_INDEX ? VERSION_WITH_INDEX : VERSION
+  return readVersioned(record, version, (reader) =>
     reader.u53() === commit ? reader.raw(RANGES / 8) : undefined,
   )
 }

@@ -115,7 +115,7 @@ export interface TreeStoreDeps {
   readonly trees: Trees
   readonly governor: Governor
   /** Observes the rebuild scan, and saves its state with the trees. */
-  readonly tombstones: Pick<Tombstones, 'observeScan' | 'record'>
+  readonly tombstones: Pick<Tombstones, 'observeScan' | 'save' | 'record'>
   readonly expiryIndex: Pick<ExpiryIndex, 'repair'>
   /** Index rows may have been lost, while their rows were not. */
   readonly indexHasGaps: boolean
@@ -193,8 +193,8 @@ export class TreeStore {
     if (guard.state !== 'open' || this.#indexHasGaps) return done()
     // This write removes the old mark, and completes after all queued rows.
     guard.write([{ type: 'system', name: RECORDS.trees, value: undefined }], (fault) => {
-      if (fault === undefined && trees.stale === 0) this.#write(trees.pages(), guard.lastCommit, 0, done)
-      else done()
+      if (fault !== undefined || trees.stale > 0) return done()
+      this.#deps.tombstones.save(() => this.#write(trees.pages(), guard.lastCommit, 0, done))
     })
   }
 

@@ -6,6 +6,7 @@
  *   d [row key]                       a row (the row key is hash bits, bucket length, bucket, key)
  *   i [bucket length][bucket][key]    the key index, for listings in key order
  *   f [row key]                       a fallback record: data kept for owners that were down
+ *   g [row key]                       the tombstone index: a candidate for GC that is not tracked in memory
  *   h [16 bytes of node id][row key]  a hint: replay that record to this node
  *   s [name]                          the node's own records
  *   t [first segment, u32]            a page of the hash trees, valid only after a clean stop
@@ -22,7 +23,7 @@ const INDEX = 0x69
 const SYSTEM = 0x73
 
 /** Key spaces of sealed records other than the node's own. */
-const RECORD_SPACES = { fallback: 0x66, hint: 0x68, tree: 0x74, expiry: 0x78 } as const
+const RECORD_SPACES = { fallback: 0x66, hint: 0x68, tree: 0x74, expiry: 0x78, tombstone: 0x67 } as const
 
 /** A row key begins with a hash of this length. The key index leaves it out. */
 const HASH_BYTES = 2

@@ -144,7 +144,7 @@ export type RowRead = Uint8Array | undefined | 'unreadable'
 /** `damaged` means that the record itself is corrupt, so a retry will not help. */
 export type RecordRead = RowRead | 'damaged'
 
-export type RecordSpace = 'fallback' | 'hint' | 'tree' | 'expiry'
+export type RecordSpace = 'fallback' | 'hint' | 'tree' | 'expiry' | 'tombstone'
 
 export type WriteOperation =
   /** Envelope and object, not yet sealed. `isNew`: this node has no row for the key, so its index row goes into the same batch. */

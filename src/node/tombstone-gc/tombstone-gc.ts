@@ -36,7 +36,7 @@ import type { ReopenReport } from '../storage/index.js'
 import type { ClusterClock } from '../time/cluster-clock.js'
 import { GcResponder, type GcResponderDeps } from './gc-responder.js'
 
-/** A page of the tombstone scan costs as much as one of a tree scan. */
+/** A page of the search for tombstones costs as much as one of a tree scan. It spends that budget, to starve no round. */
 const SCAN_UNITS = 8
 /** A round costs reads on every member and drops on the owners. For scale, a put is one write on each owner. */
 const READS_PER_UNIT = 8
@@ -240,14 +240,14 @@ export class TombstoneGc implements Service {
     )
     replica.tombstones.tick(
       nowMs,
-      () => trees.stale === 0 && governor.take('reaping', SCAN_UNITS),
+      () => trees.stale === 0 && governor.take('trees', SCAN_UNITS),
       this.#isMine,
     )
     if (this.#round !== undefined || this.#readingCandidates) return
     this.#hasExpired = this.expiredRows.isDue(nowMs)
     if (!governor.may('reaping')) return
     const hasTombstones = nowMs >= this.#nextMs && replica.tombstones.count + replica.tombstones.prunable > 0
-    // Expiry makes tombstones. They go first once their table is half full, because an overflow costs a disk scan.
+    // Expiry makes tombstones. They go first once their table is half full, because an overflow costs writes to the disk.
     const yields = hasTombstones && (this.#wasExpiry || replica.tombstones.isAboutToOverflow)
     this.#wasExpiry = this.#hasExpired && !yields
     if (this.#wasExpiry) return this.#beginExpiry()

@@ -1,9 +1,9 @@
-/** Tombstone tracking across restarts: a start scans only the ranges that the previous stop recorded. */
+/** Tombstone tracking across restarts: a start reads only the keys that the previous stop recorded. */
 import test from 'ava'
 import { RECORDS } from '../../../../src/node/records.js'
 import { rangeOf, Tombstones, UnseenRanges } from '../../../../src/node/replica/tombstones.js'
 import { loadTrees, TreeStore } from '../../../../src/node/replica/tree-store.js'
-import type { OpenReport } from '../../../../src/node/storage/index.js'
+import { type OpenReport, StorageFault } from '../../../../src/node/storage/index.js'
 import type { Trees } from '../../../../src/protocol/anti-entropy/trees.js'
 import { Governor } from '../../../../src/protocol/background/governor.js'
 import { putRow } from '../../../model/objects.js'
@@ -119,22 +119,40 @@ function diskWith(...deleted: string[]): Disk {
   return node.stop()
 }
 
-test('after a clean stop without tombstones a start looks at no row', (t) => {
+test('after a clean stop without tombstones a start reads only the empty index', (t) => {
   const node = new Node(diskWith())
-  t.is(node.search(), 0)
+  node.world.guard.scan = () => t.fail('rows were scanned')
+  t.is(node.search(), 1)
   t.true(node.tombstones.isComplete)
 })
 
-test('after a clean stop the ranges that hold tombstones are looked at, and no others', (t) => {
+test('after a clean stop a start finds the tombstones in the index, and scans no rows', (t) => {
   const node = new Node(diskWith('key 12', 'key 30'))
-  t.is(node.unseen.unseen, 2)
+  t.is(node.unseen.unseen, 0)
   t.deepEqual(node.known, [])
-  t.is(node.search(), 2)
+  t.is(node.search(), 1)
   t.deepEqual(node.known, ['key 12', 'key 30'])
   node.drop('key 30')
   const again = new Node(node.stop())
   t.is(again.search(), 1)
   t.deepEqual(again.known, ['key 12'])
+})
+
+test('a downgrade ignores the index, and the next upgrade removes its stale entries', (t) => {
+  const hasEntries = ({ rows }: Disk) => [...rows.keys()].some((key) => key.startsWith('g'))
+  const old = new Node(diskWith('key 12', 'key 30'))
+  const record = old.world.systemNow(RECORDS.tombstones) as Uint8Array
+  t.not(record[0], 1, 'an earlier release reads version 1 only, so it scans all rows')
+  // The earlier release collects one tombstone, and records the range of the other.
+  old.drop('key 30')
+  old.unseen.defer(rowKeyOf('key 12'))
+  old.tombstones.record = (commit) => old.unseen.record(commit, false)
+  const disk = old.stop()
+  t.true(hasEntries(disk))
+  const again = new Node(disk)
+  again.search()
+  t.deepEqual(again.known, ['key 12'])
+  t.false(hasEntries(disk))
 })
 
 test('what one start has not come to look at, the next one does', (t) => {
@@ -143,13 +161,13 @@ test('what one start has not come to look at, the next one does', (t) => {
   t.deepEqual(again.known, ['key 12', 'key 30'])
 })
 
-test('after any other end they are found while the trees are built, and the search reads nothing', (t) => {
+test('after any other end they are found while the trees are built, and the search reads only the index', (t) => {
   const node = new Node(diskWith('key 12', 'key 30'), (report) => ({ ...report, clean: false }))
   t.is(node.search(), 0, 'it waits for the trees')
   t.deepEqual(node.known, [])
   node.buildTrees()
   t.deepEqual(node.known, ['key 12', 'key 30'])
-  t.is(node.search(), 0)
+  t.is(node.search(), 1)
   t.true(node.tombstones.isComplete)
 })
 
@@ -201,6 +219,51 @@ test('tombstones that overflow the table are found when the others have gone, al
   t.deepEqual([...gone, ...again.known].sort(), [...deleted].sort())
 })
 
+test('an overflow costs no scan of rows, and leaves nothing in the index', (t) => {
+  const node = new Node(diskWith(), undefined, 700)
+  const deleted = KEYS.slice(0, 20)
+  for (const key of deleted) node.put(key, true)
+  node.world.guard.scan = () => t.fail('rows were scanned')
+  const gone: string[] = []
+  for (let rounds = 0; rounds < 20; rounds++) {
+    node.search()
+    gone.push(...node.known)
+    for (const key of node.known) node.drop(key)
+  }
+  t.deepEqual(gone.sort(), deleted)
+  t.true(node.tombstones.isComplete)
+  t.false([...node.world.disk.rows.keys()].some((key) => key.startsWith('g')))
+})
+
+test('tombstones whose entries the index could not write are found by a scan', (t) => {
+  const node = new Node(diskWith(), undefined, 700)
+  const deleted = KEYS.slice(0, 8)
+  for (const key of deleted) node.put(key, true)
+  const { guard, timeline } = node.world
+  const { write } = guard
+  guard.write = (_, done) => done(new StorageFault('overloaded', 'too many writes'))
+  node.tombstones.tick(
+    timeline.nowMs,
+    () => false,
+    () => true,
+  )
+  guard.write = write
+  const gone = node.known
+  for (const key of gone) node.drop(key)
+  node.search()
+  t.deepEqual([...gone, ...node.known].sort(), deleted)
+})
+
+test('the ranges that an earlier release has recorded are scanned', (t) => {
+  const node = new Node(new Disk())
+  for (const key of KEYS) node.put(key, key === 'key 12')
+  node.tombstones.forget(rowKeyOf('key 12'))
+  node.unseen.defer(rowKeyOf('key 12'))
+  const again = new Node(node.stop())
+  t.is(again.search(), 2, 'the index, and one range')
+  t.deepEqual(again.known, ['key 12'])
+})
+
 test('after an overflow the keys of other nodes make way for those that this one proposes', (t) => {
   const node = new Node(new Disk(), undefined, 700)
   for (const key of KEYS) node.put(key, true)
@@ -223,7 +286,8 @@ test('after an overflow the keys of other nodes make way for those that this one
 
 test('many scattered tombstones are found in a few pages after a clean stop', (t) => {
   const node = new Node(diskWith(...Array.from({ length: 400 }, (_, index) => `k${10_000 + index}`)))
-  t.true(node.search() < 5)
+  const pages = Math.ceil(400 / node.world.guard.rowsAtOnce)
+  t.true(node.search() <= pages && pages < 10)
   t.is(node.known.length, 400)
 })
 

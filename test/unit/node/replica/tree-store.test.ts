@@ -40,7 +40,11 @@ class Node {
     const governor = new Governor(0, { least: 1e9, most: 1e9, windowMs: 500, longestMs: 5_000 })
     governor.tick(1_000)
     const { guard } = this.world
-    const tombstones = { observeScan: () => {}, record: () => new Uint8Array(0) }
+    const tombstones = {
+      save: (done: () => void) => done(),
+      observeScan: () => {},
+      record: () => new Uint8Array(0),
+    }
     this.treeStore = new TreeStore({
       expiryIndex: { repair() {} },
       clock,

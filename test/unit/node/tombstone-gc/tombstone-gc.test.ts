@@ -76,16 +76,25 @@ function coordinator() {
     governor.tick(nowMs)
     tombstoneGc.tick(nowMs)
   }
-  return { governor, asked, scans, tick, owe: (units: number) => governor.spend('reaping', units) }
+  return { governor, asked, scans, tick }
 }
 
-test('no round begins and no page is scanned while tombstone GC owes units, and both do once they are paid off', (t) => {
-  const { governor, asked, scans, tick, owe } = coordinator()
-  owe(governor.rateLimit)
+test('no round begins while tombstone GC owes units, and one does once they are paid off', (t) => {
+  const { governor, asked, tick } = coordinator()
+  governor.spend('reaping', governor.rateLimit)
   for (let ms = 0; ms < 450; ms += 25) tick(25)
-  t.deepEqual([asked.length, scans.includes(true)], [0, false])
+  t.is(asked.length, 0)
   for (let ms = 0; ms < 600; ms += 25) tick(25)
-  t.deepEqual([asked.length, scans.includes(true)], [1, true])
+  t.is(asked.length, 1)
+})
+
+test('the search for tombstones obeys the budget of scans, and holds up no round', (t) => {
+  const { governor, asked, scans, tick } = coordinator()
+  governor.spend('trees', governor.rateLimit)
+  for (let ms = 0; ms < 450; ms += 25) tick(25)
+  t.deepEqual([asked.length, scans.includes(true)], [1, false])
+  for (let ms = 0; ms < 600; ms += 25) tick(25)
+  t.true(scans.includes(true))
 })
 
 test('a round takes no more keys than the rate limit allows, and is paid for', (t) => {
