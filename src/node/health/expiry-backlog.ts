@@ -5,6 +5,7 @@
  * Overdue values are counted in the expiry index about once a minute, so the figures survive a restart. Their size is
  * estimated from a few rows. On a healthy node that is one empty page.
  */
+import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Governor } from '../../protocol/background/governor.js'
 import { type Replica, readEach } from '../replica/replica.js'
@@ -31,8 +32,8 @@ const COUNT_EVERY = 12
 const OVERDUE_AFTER = 2
 const PAGE_ENTRIES = 1_024
 const PAGE_UNITS = 4
-/** A large backlog is counted at 4,000 keys a second at most. */
-const PAGE_PAUSE_MS = 250
+/** Counting takes this share of tombstone GC's rate limit. The rest is for removing what it counts. */
+const SHARE_OF_LIMIT = 1 / 6
 /** Rows that are read for their size: of the first page, and of each further one. */
 const FIRST_SAMPLES = 16
 const FURTHER_SAMPLES = 1
@@ -145,12 +146,13 @@ export class ExpiryBacklog implements Service {
   }
 
   #counted(count: Count, next: Uint8Array | undefined): void {
-    const { clock, replica } = this.#deps
+    const { clock, replica, governor } = this.#deps
     if (count.sampledRows > 0) this.#meanBytes = count.sampledBytes / count.sampledRows
     if (next !== undefined) {
       this.#keys = Math.max(this.#keys, count.keys)
       count.from = next
-      this.#nextMs = clock.monotonicMs() + PAGE_PAUSE_MS
+      const unitsPerSecond = SHARE_OF_LIMIT * Math.max(governor.rateLimit, limits.background.least)
+      this.#nextMs = clock.monotonicMs() + (1_000 * PAGE_UNITS) / unitsPerSecond
       return
     }
     this.#keys = count.keys

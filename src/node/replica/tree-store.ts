@@ -159,8 +159,10 @@ export class TreeStore {
   }
 
   tick(nowMs: number): void {
-    const { trees, log } = this.#deps
+    const { trees, log, governor } = this.#deps
     if (nowMs >= this.#rebuildMs) this.#rebuildOldest(nowMs)
+    // After a crash, all repair of this node waits for the trees. The periodic rebuild of one tree can take its time.
+    if (trees.stale > 1 && !this.cannotScan) governor.hurry()
     if (trees.stale > 0 !== this.#building) {
       this.#building = !this.#building
       log.info(this.#building ? 'trees-building' : 'trees-ready', { partitions: trees.shape.partitions })

@@ -17,6 +17,8 @@ class Node {
   readonly world: World
   readonly trees: Trees
   readonly treeStore: TreeStore
+  /** How often the governor was asked to hurry. */
+  hurries = 0
   readonly events: string[] = []
 
   constructor(
@@ -39,6 +41,7 @@ class Node {
     const { clock } = this.world.timeline
     const governor = new Governor(0, { least: 1e9, most: 1e9, windowMs: 500, longestMs: 5_000 })
     governor.tick(1_000)
+    governor.hurry = () => void this.hurries++
     const { guard } = this.world
     const tombstones = {
       save: (done: () => void) => done(),
@@ -153,6 +156,15 @@ test('after any other end they are built by a scan, and are the same', (t) => {
   t.deepEqual(unclean.events, ['trees-building'])
   unclean.tick()
   t.deepEqual(unclean.events, ['trees-building', 'trees-ready'])
+})
+
+test('the rebuild after a crash runs at the pace of moving data, and that of a single tree does not', (t) => {
+  const node = new Node(filled().disk, (report) => ({ ...report, clean: false }))
+  node.tick()
+  t.is(node.hurries, 1)
+  node.trees.invalidatePartition(2)
+  node.tick()
+  t.deepEqual([node.hurries, node.trees.stale], [1, 0])
 })
 
 test('a commit after the trees were kept makes them worthless', (t) => {
