@@ -24,6 +24,8 @@ export interface RefillEstimate {
 interface RefillProgressMessage extends RefillEstimate {
   readonly type: 'refillProgress'
   readonly id: number
+  /** The sender still copies rows from an owner that has not refused it. */
+  readonly isCopying: boolean
 }
 
 export type StandingMessage = Standing | RefillProgressMessage
@@ -47,5 +49,5 @@ const secondsLeft: Field<number | undefined> = {
 
 export const STANDING_CODEC = familyCodec<StandingMessage>({
   standing: { hasHints: flag, reason: text(0xffff) },
-  refillProgress: { done: share, bytesPerSecond: u53, secondsLeft },
+  refillProgress: { done: share, bytesPerSecond: u53, isCopying: flag, secondsLeft },
 })

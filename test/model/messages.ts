@@ -411,6 +411,7 @@ export const message = fc.oneof(
   of('refillProgress', {
     done: fc.double({ min: 0, max: 1, noNaN: true }),
     bytesPerSecond: fc.maxSafeNat(),
+    isCopying: fc.boolean(),
     secondsLeft: fc.option(fc.maxSafeNat(), { nil: undefined }),
   }),
   ...(['timeAsk', 'timeAnswer'] as const).map((type) =>

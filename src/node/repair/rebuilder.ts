@@ -104,6 +104,11 @@ export class Rebuilder implements Service {
     return this.#rebuild !== undefined || this.#refill !== undefined
   }
 
+  /** See `Rebuild.isCopying`. */
+  get isCopying(): boolean {
+    return this.#rebuild?.isCopying === true
+  }
+
   /** Set while the replica is refilled by comparing trees. */
   get refill(): TreeRefill | undefined {
     return this.#refill
@@ -180,6 +185,7 @@ export class Rebuilder implements Service {
       rebuild && {
         wantedFrom: (partition) => rebuild.wantedFrom(partition),
         copied: (result) => rebuild.copied(result),
+        refused: (partition, peer) => rebuild.refused(partition, peer),
         mayAsk: (peer) => adoptions.mayRefillFrom(peer),
         fetched: (rows) => this.meter.fetched(rows),
         idle: () => this.#review(rebuild),

@@ -22,21 +22,27 @@ interface RefillProgressDeps {
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly membership: Pick<Membership, 'self' | 'own' | 'ring' | 'state'>
   readonly peers: { readonly ids: readonly string[] }
-  readonly rebuilder: Pick<Rebuilder, 'isBusy' | 'copies' | 'refill' | 'meter'>
+  readonly rebuilder: Pick<Rebuilder, 'isBusy' | 'isCopying' | 'copies' | 'refill' | 'meter'>
   /** A count of the bytes that comparisons have fetched. */
   bytesPulled(): number
   send(to: string, message: Message): void
   wireWith(peer: string): number
 }
 
+interface Report {
+  readonly estimate: RefillEstimate
+  readonly isCopying: boolean
+  readonly atMs: number
+}
+
 export class RefillProgress implements Service {
   readonly handlers: MessageHandlers = {
-    refillProgress: (from, { done, bytesPerSecond, secondsLeft }) =>
-      this.#note(from, { done, bytesPerSecond, secondsLeft }),
+    refillProgress: (from, { done, bytesPerSecond, secondsLeft, isCopying }) =>
+      this.#note(from, { done, bytesPerSecond, secondsLeft }, isCopying),
   }
   readonly #deps: RefillProgressDeps
   /** Of this node and of connected peers. */
-  readonly #known = new Map<string, { readonly estimate: RefillEstimate; readonly atMs: number }>()
+  readonly #known = new Map<string, Report>()
   #tellAtMs = 0
 
   constructor(deps: RefillProgressDeps) {
@@ -51,6 +57,11 @@ export class RefillProgress implements Service {
     return clock.monotonicMs() - known.atMs <= MISSED * this.#everyMs ? known.estimate : undefined
   }
 
+  /** True until a member reports that it copies from no owner. False for a build that does not report. */
+  isCopying(member: string): boolean {
+    return this.#known.get(member)?.isCopying ?? this.#deps.wireWith(member) >= WIRE_OF_REFILL_PROGRESS
+  }
+
   away({ to }: PeerUnavailable): void {
     this.#known.delete(to)
   }
@@ -62,23 +73,26 @@ export class RefillProgress implements Service {
   tick(nowMs: number): void {
     const { membership, peers, rebuilder, bytesPulled, send, wireWith } = this.#deps
     const { self, ring, own } = membership
-    const { meter, copies, refill } = rebuilder
+    const { meter, copies, refill, isCopying } = rebuilder
     if (!own.incomplete) meter.reset()
+    // A report says nothing about the member's next refill.
+    for (const member of this.#known.keys())
+      if (factsOf(membership.state, member)?.incomplete !== true) this.#known.delete(member)
     if (!rebuilder.isBusy || nowMs < this.#tellAtMs) return
     this.#tellAtMs = nowMs + this.#everyMs
     const compared = refill?.shareCovered
     const estimate = meter.sample(nowMs, { self, ring, copies, compared, bytesPulled: bytesPulled() })
-    this.#note(self, estimate)
+    this.#note(self, estimate, isCopying)
     for (const peer of peers.ids)
       if (wireWith(peer) >= WIRE_OF_REFILL_PROGRESS)
-        send(peer, { type: 'refillProgress', id: 0, ...estimate })
+        send(peer, { type: 'refillProgress', id: 0, isCopying, ...estimate })
   }
 
   get #everyMs(): number {
     return Math.max(TELL_EVERY_MS, this.#deps.peers.ids.length * TELL_EVERY_MS_PER_PEER)
   }
 
-  #note(member: string, estimate: RefillEstimate): void {
-    this.#known.set(member, { estimate, atMs: this.#deps.clock.monotonicMs() })
+  #note(member: string, estimate: RefillEstimate, isCopying: boolean): void {
+    this.#known.set(member, { estimate, isCopying, atMs: this.#deps.clock.monotonicMs() })
   }
 }

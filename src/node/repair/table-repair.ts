@@ -9,8 +9,12 @@
  *    from a majority of the other owners (rebuilder.ts).
  *
  * A node with a damaged table cannot scan, so it refills no other owner. If it waited for that one to be complete, both
- * would wait for ever. It does not go ahead sooner, since two incomplete owners fail reads: a refill turns to other
- * owners when it is refused, and keeps asking only once it has all that they have.
+ * would wait for ever. Going ahead at once is bad too, since two incomplete owners fail reads. So the rule is:
+ *
+ *     A repair waits for a refill that it has refused only while that refill copies rows from another owner.
+ *
+ * The refill says so in its progress reports (refill-progress.ts). That copying waits for no repair, so there is no
+ * cycle. An earlier build sends no reports, and is not waited for.
  *
  * The only owner of a partition keeps the table, because an unreadable row gives an error while a removed row looks
  * missing. It gives that up when partitions must move or an operator asks (`rotunda repair`), and the refill then
@@ -38,8 +42,6 @@ const BACKOFF_MS = 60_000
 const MAX_BACKOFF_MS = 3_600_000
 /** The shortest interval between checks of all tables after reads have found damage. */
 const SEARCH_MS = 60_000
-/** A refill that is refused for this long, with no longer pause between its requests, has nothing else to do. */
-const HELD_UP_MS = 3_000
 
 const HAS_OTHER_COPIES: Failure = {
   status: 'error',
@@ -71,6 +73,8 @@ interface TableRepairDeps {
   readonly membership: Membership
   readonly peers: { isUp(id: string): boolean }
   readonly canRepair: boolean
+  /** True while this member's refill may be copying rows from an owner that serves it. */
+  isCopying(member: string): boolean
 }
 
 export class TableRepair implements Service {
@@ -84,8 +88,8 @@ export class TableRepair implements Service {
   #waits = false
   /** `tablesRepaired` before the last attempt, if there was one. */
   #repairedBefore: number | undefined
-  /** By member whose refill this node refuses: since when, and when last. */
-  readonly #refused = new Map<string, { readonly sinceMs: number; readonly lastMs: number }>()
+  /** The members whose present refill this node has refused because of its damage. */
+  readonly #refused = new Set<string>()
   /** The operator who waits for a repair. */
   #asked: { readonly deadlineMs: number; readonly done: (outcome: Repaired | Failure) => void } | undefined
 
@@ -96,10 +100,12 @@ export class TableRepair implements Service {
 
   /** Call when a peer's request fails because this node cannot scan. */
   holdsUp(peer: string): void {
-    const { clock, membership } = this.#deps
-    if (factsOf(membership.state, peer)?.incomplete !== true) return
-    const lastMs = clock.monotonicMs()
-    this.#refused.set(peer, { sinceMs: this.#refused.get(peer)?.sinceMs ?? lastMs, lastMs })
+    if (this.#isRefilling(peer)) this.#refused.add(peer)
+  }
+
+  #isRefilling(peer: string): boolean {
+    const { membership, peers } = this.#deps
+    return peers.isUp(peer) && factsOf(membership.state, peer)?.incomplete === true
   }
 
   /** Gives up the unreadable rows of an only copy. Answers when the database is open again. */
@@ -125,18 +131,18 @@ export class TableRepair implements Service {
 
   tick(nowMs: number): void {
     if (this.#asked !== undefined && nowMs >= this.#asked.deadlineMs) this.#answer(GOES_ON)
-    for (const [peer, { lastMs }] of this.#refused)
-      if (nowMs - lastMs > HELD_UP_MS) this.#refused.delete(peer)
-    const { guard, log, canRepair } = this.#deps
-    if (!canRepair || guard.state !== 'open') return
+    const { guard, log, canRepair, isCopying } = this.#deps
     const { tablesDamaged, rowsDamaged } = guard.stats
+    for (const peer of this.#refused)
+      if (tablesDamaged === 0 || !this.#isRefilling(peer)) this.#refused.delete(peer)
+    if (!canRepair || guard.state !== 'open') return
     if (tablesDamaged === 0) {
       this.#waits = false
       const isDue = !this.#hasSearched || rowsDamaged > this.#rowsDamaged
       if (isDue && nowMs >= this.#searchMs) this.#search(nowMs, rowsDamaged)
       return
     }
-    const holdsUpRefill = [...this.#refused.values()].some((one) => one.lastMs - one.sinceMs >= HELD_UP_MS)
+    const holdsUpRefill = [...this.#refused].some((peer) => !isCopying(peer))
     // A failed repair is tried again only for a refill, because every attempt marks this node as having lost rows.
     const isHopeless = this.#repairedBefore === guard.stats.tablesRepaired && !holdsUpRefill
     if (isHopeless || nowMs < this.#nextMs) return

@@ -89,6 +89,7 @@ export class PageReceiver implements Service {
         ? arrivals
         : {
             wantedFrom: (partition) => refill.wantedFrom(partition),
+            refused: (partition, peer) => refill.refused?.(partition, peer),
             copied: (result) => {
               arrivals.copied(result)
               refill.copied(result)

@@ -72,7 +72,8 @@ export function wireRepair(
   const { conversations, coordinator, replica, reads, throttle, perform, reply } = base.requests
   const { trees, indexHasGaps } = started
   const canRepair = engine.repair !== undefined
-  const tableRepair = new TableRepair({ clock, log, guard, membership, peers, canRepair })
+  const isCopying = (member: string): boolean => refillProgress.isCopying(member)
+  const tableRepair = new TableRepair({ clock, log, guard, membership, peers, canRepair, isCopying })
   const scanFailed = (peer: string) => tableRepair.holdsUp(peer)
   const copiesFrom = (partition: number) => rebuilder.copies.from(partition)
   const { pageSender, pageReceiver } = wirePages(base, { wireWith, copiesFrom, scanFailed })

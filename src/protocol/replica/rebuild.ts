@@ -49,6 +49,8 @@ export class Rebuild implements CopyPlan {
   readonly #task: RebuildTask
   /** For each partition that this node holds. */
   readonly #heard = new Map<number, Heard>()
+  /** Peers that could not scan, and have given no partition since. */
+  readonly #refusing = new Set<string>()
   #pass: 'stream' | 'majority' | 'rescan'
   #covered: number
 
@@ -89,7 +91,18 @@ export class Rebuild implements CopyPlan {
     )
   }
 
+  /** True while a partition is wanted from a peer that has not refused. The repair of a table waits for that. */
+  get isCopying(): boolean {
+    const serves = (peer: string) => !this.#refusing.has(peer)
+    return [...this.#heard.keys()].some((partition) => this.wantedFrom(partition).some(serves))
+  }
+
+  refused(_: number, peer: string): void {
+    this.#refusing.add(peer)
+  }
+
   copied({ partition, from, copy, isSound, isCurrent }: Copied): void {
+    this.#refusing.delete(from)
     const heard = this.#heard.get(partition)!
     this.#task.copies.gained(partition, copy)
     if (!isCurrent) return

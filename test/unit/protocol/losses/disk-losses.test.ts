@@ -273,6 +273,36 @@ test('a refill and the repair of a table do not wait for each other', (t) => {
   cluster.reports(0)
 })
 
+test('the repair of a table waits while a refill copies from another owner, however long that takes', (t) => {
+  const cluster = new Cluster(t)
+  const [n1, n2, n3] = cluster.hosts
+  cluster.wipe(n1)
+  cluster.spoilTable(n2, SOME)
+  filterMessages(
+    cluster.world.fabric,
+    ({ type }, from) => type === 'rangeRows' && from === n3.identity.peerAddress,
+  )
+  for (const host of [n1, n2]) cluster.world.start(host)
+  cluster.wait(30_000)
+  t.is(cluster.logged('storage-mended'), 0)
+  filterMessages(cluster.world.fabric, undefined)
+  cluster.untilWhole()
+  t.is(cluster.logged('storage-mended'), 1)
+  t.deepEqual(cluster.keys.read(10_000), ALL_THERE)
+})
+
+test('a refill ends although both other owners have a damaged table', (t) => {
+  const cluster = new Cluster(t)
+  const [n1, n2, n3] = cluster.hosts
+  cluster.wipe(n1)
+  cluster.spoilTable(n2, cluster.keys.keys.slice(0, 10))
+  cluster.spoilTable(n3, cluster.keys.keys.slice(10, 20))
+  for (const host of [n1, n2, n3]) cluster.world.start(host)
+  cluster.untilWhole()
+  t.is(cluster.logged('storage-mended'), 2)
+  t.deepEqual(cluster.keys.read(10_000), ALL_THERE)
+})
+
 test('two nodes with a damaged table each are both repaired', (t) => {
   const cluster = new Cluster(t)
   const [n1, n2, n3] = cluster.hosts
