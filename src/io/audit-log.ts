@@ -6,7 +6,7 @@
  * - Refused callers must not fill the disk: equal refusals are only counted for a minute, and the number of distinct
  *   ones is limited.
  */
-import { appendFile } from 'node:fs/promises'
+import { appendFile, stat } from 'node:fs/promises'
 import { limits } from '../common/limits.js'
 import { clearInterval, clearTimeout, setInterval, setTimeout } from '../common/real-timers.js'
 import type { Audit, AuditEntry } from '../ports/audit.js'
@@ -39,6 +39,8 @@ function lineOf(fields: object): string {
 export async function checkAuditLog(path: string): Promise<void> {
   try {
     await appendFile(path, '', { mode: MODE })
+    // Windows opens a directory for appending.
+    if ((await stat(path)).isDirectory()) throw Object.assign(new Error(path), { code: 'EISDIR' })
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
     const why =

@@ -97,6 +97,8 @@ export function makeDirectory(path: string): void {
     if (at === dirname(at)) break
     at = dirname(at)
   }
+  if (missing.length > 0 && isFile(at))
+    throw Object.assign(new Error(`ENOTDIR: not a directory, mkdir '${path}'`), { code: 'ENOTDIR' })
   for (const directory of missing.reverse()) make(directory)
   if (missing.length === 0 && !statSync(path).isDirectory()) mkdirSync(path)
 }
@@ -113,6 +115,11 @@ function make(directory: string): void {
 
 export function isThere(path: string): boolean {
   return statSync(path, { throwIfNoEntry: false }) !== undefined
+}
+
+/** For a path below a file, Windows says ENOENT and not ENOTDIR. This tells it from a missing directory. */
+export function isFile(path: string): boolean {
+  return statSync(path, { throwIfNoEntry: false })?.isFile() === true
 }
 
 /** Why a file or directory cannot be made there, in words. */

@@ -8,7 +8,7 @@ import { open, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { LossJson } from '../../common/cluster-json.js'
 import { Fault } from '../../config/errors.js'
-import { syncDirectory, syncFile, withFile } from '../../io/files.js'
+import { isFile, syncDirectory, syncFile, withFile } from '../../io/files.js'
 import { jsonOrUndefined } from '../../io/plain-json.js'
 import type { SavedBucket } from '../../protocol/backups/bucket-list.js'
 import type { HistoryMark } from '../../protocol/tombstone-gc/history.js'
@@ -153,8 +153,8 @@ export async function load(directory: string, name = NAME): Promise<Manifest | u
     text = await readFile(path, 'utf8')
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
-    if (code === 'ENOENT') return undefined
-    if (code === 'ENOTDIR')
+    if (code === 'ENOENT' && !isFile(directory)) return undefined
+    if (code === 'ENOENT' || code === 'ENOTDIR')
       throw new Fault(
         `${directory} is a file, but a backup is a directory: "rotunda import" stores lines of JSON`,
       )

@@ -145,6 +145,13 @@ test('a manifest is loaded as it was saved, and an altered one is refused', asyn
   }
 })
 
+test('a file in the place of a backup is not taken for a missing one', async (t) => {
+  const file = join(directoryOf(t), 'export.jsonl')
+  t.is(await manifests.load(file), undefined)
+  writeFileSync(file, '')
+  await t.throwsAsync(manifests.load(file), { message: /is a file, but a backup is a directory/ })
+})
+
 test('two backups of the same rows have the same content hash, whatever their block boundaries', async (t) => {
   const [one, other] = [directoryOf(t), directoryOf(t)]
   const first = await makeBackup(one, rowsByRange(300))
