@@ -62,7 +62,8 @@ test('rocksdb: where its own sync is not enough, a batch is on the disk when the
   const flushes: (() => void)[] = []
   let failure: NodeJS.ErrnoException | undefined
   const flush = async (path: string) => {
-    await flushDrive(path)
+    // Only macOS needs the flush, and Windows cannot sync a file that is open for reading.
+    if (process.platform !== 'win32') await flushDrive(path)
     await new Promise<void>((resolve) => flushes.push(resolve))
     if (failure !== undefined) throw failure
   }

@@ -272,7 +272,10 @@ test('a key that is in the file twice: the last one counts, with a warning', (t)
   t.deepEqual(warnings, ['c gives zone more than once; line 2, column 2 counts'])
 })
 
-test('a directory whose name has the quotes in it is named: it may hold data', (t) => {
+// Windows allows no double quote in a name.
+const onPosix = process.platform === 'win32' ? test.skip : test
+
+onPosix('a directory whose name has the quotes in it is named: it may hold data', (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'rotunda-config-'))
   t.teardown(() => rmSync(directory, { recursive: true }))
   const quoted = join(directory, '"')

@@ -80,10 +80,10 @@ test('what is no certificate, or no key', (t) => {
     refused({ certificate: keyBy('x509', '-in', pair.certificate, '-outform', 'DER') }),
     /^the certificate file C is binary/,
   )
-  const half = Buffer.from(good.certificate.toString().replace(/\n.*\n/, '\n'))
+  const half = Buffer.from(good.certificate.toString().replace(/\n[^\n]*\n/, '\n'))
   t.regex(refused({ certificate: half }), /^the certificate file C is damaged/)
   t.regex(
-    refused({ key: Buffer.from(good.key.toString().replace(/\n.*\n/, '\n')) }),
+    refused({ key: Buffer.from(good.key.toString().replace(/\n[^\n]*\n/, '\n')) }),
     /^the key file K is damaged/,
   )
   t.regex(refused({ key: Buffer.alloc(1024 * 1024, 'x') }), /^the key file K is too large/)
