@@ -1,15 +1,14 @@
 /** The API lists a multi-core member once for each process. This groups the processes and their partitions by host. */
 
-import type { ClusterJson, MemberJson, RefillJson, RingJson } from '../common/cluster-json.js'
+import type { ClusterJson, MemberJson, RingJson } from '../common/cluster-json.js'
 import { hostName } from '../common/core-names.js'
 import { isUp, processesByHost } from '../diagnostics/members.js'
 import { refillOf } from '../diagnostics/refill.js'
 
+/** Its `refill` is that of all its processes together. */
 export interface Host extends MemberJson {
   /** One of the host's other processes that is down or not ready, even if the first is healthy. */
   readonly unhealthyProcess?: MemberJson | undefined
-  /** The refill of all its processes together, if it has several. */
-  readonly wholeRefill?: RefillJson | undefined
 }
 
 export interface HostView {
@@ -33,11 +32,7 @@ export function groupByHost(cluster: ClusterJson, ring: RingJson): HostView {
     cluster: {
       ...cluster,
       self: idOf(cluster.self),
-      members: hosts.map(([first, ...further]) => ({
-        ...first,
-        unhealthyProcess: further.find(isUnhealthy),
-        wholeRefill: refillOf([first, ...further]),
-      })),
+      members: hosts.map(asHost),
     },
     ring: {
       ...ring,
@@ -45,6 +40,12 @@ export function groupByHost(cluster: ClusterJson, ring: RingJson): HostView {
       partitions: ring.partitions.map((partition) => partition.map((index) => indices[index]!)),
     },
   }
+}
+
+function asHost(processes: readonly [MemberJson, ...MemberJson[]]): Host {
+  const [{ refill: _, ...first }, ...further] = processes
+  const refill = refillOf(processes)
+  return { ...first, ...(refill && { refill }), unhealthyProcess: further.find(isUnhealthy) }
 }
 
 function isUnhealthy(member: MemberJson): boolean {

@@ -107,8 +107,7 @@ function stateOf(member: Host): Child[] {
   return signed('●', 'well', 'up')
 }
 
-function refillProgress(member: Host): Child[] {
-  const refill = member.wholeRefill ?? member.refill
+function refillProgress({ refill }: Host): Child[] {
   return refill === undefined ? [] : [html('small', {}, refillText(refill))]
 }
 

@@ -59,5 +59,13 @@ test('the refill of one process counts as its part of the member', (t) => {
   const refill = { done: 0.5, bytesPerSecond: 9, secondsLeft: 7 }
   const refilled = { ...process('a/2'), incomplete: true, refill }
   const { cluster } = groupByHost(...seen([process('a'), refilled]))
-  t.deepEqual(cluster.members[0]!.wholeRefill, { ...refill, done: 0.75 })
+  t.deepEqual(cluster.members[0]!.refill, { ...refill, done: 0.75 })
+})
+
+test('the refill of the first process is not shown as that of the member', (t) => {
+  const refill = { done: 0.9, bytesPerSecond: 9, secondsLeft: 7 }
+  const silent = { ...process('a/2'), incomplete: true }
+  const first = { ...process('a'), incomplete: true, refill }
+  const { cluster } = groupByHost(...seen([first, silent]))
+  t.is(cluster.members[0]!.refill, undefined)
 })
