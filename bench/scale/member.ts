@@ -77,6 +77,7 @@ export class Member {
       ...{ clock, random: prng, log: QUIET_LOG, network, membership, peers, outbox: this.#outbox },
       ...{ scheduler: this.#scheduler(), guard: this.#guard(), replica: EMPTY, speaks: SPEAKS },
       ...{ seeds: [], seedsAfterMs: undefined, cores: undefined, coresChanged: () => {} },
+      startupMembers: { isTooSmall: false },
       ...{ wake: () => this.#wake(), adopted: () => {}, confirmed: () => {}, overtaken: () => {} },
       accepting: () => {},
       fatal: ({ message }) => {

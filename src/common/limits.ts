@@ -159,6 +159,8 @@ export const limits = {
   youngClusterMs: 600_000,
   /** Client writes wait at most this long for the founding nodes to join. An earlier write would get fewer replicas. */
   awaitFoundersMs: 10_000,
+  /** A member's new process may take this long to start on a busy machine. After that, writes do not wait for it. */
+  awaitCoreMs: 60_000,
   /**
    * Peer requests that name owners this node has heard of but not saved yet wait until it has: at most this many, this
    * many bytes (keys and objects, not frames), this long.

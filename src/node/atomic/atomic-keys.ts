@@ -47,6 +47,7 @@ export interface AtomicKeysDeps extends VoterDeps, FirstUseDeps {
   readonly spareOwners: SpareOwners
   readonly outbox: Pick<Outbox, 'hold'>
   readonly startupMembers: { readonly isTooSmall: boolean }
+  readonly startingCores: { has(id: string): boolean }
   refusedForUpgrade(): void
   /** See `NodeOptions.atomicAllLead`. */
   readonly allLead: boolean
@@ -475,7 +476,15 @@ export class AtomicKeys implements Service {
     const first = near[this.counts.rounds % near.length]
     const voters = first === undefined ? able : [first, ...able.filter((holder) => holder !== first)]
     const lateAfterMs = peers.lateAfterMs(first ?? self)
-    return { electorate, voters, floor: electorates.floor, lateAfterMs, hasStreaks: this.#hasStreaks(rowKey) }
+    const starting = electorate.holders.filter((holder) => this.#deps.startingCores.has(holder))
+    return {
+      electorate,
+      voters,
+      starting,
+      floor: electorates.floor,
+      lateAfterMs,
+      hasStreaks: this.#hasStreaks(rowKey),
+    }
   }
 }
 

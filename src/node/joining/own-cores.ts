@@ -19,6 +19,7 @@ import {
 } from '../../protocol/membership/state.js'
 import { hostOf } from '../../protocol/membership/table.js'
 import { WIRE_OF_CORE_ADDRESSES } from '../../wire/versions.js'
+import type { StartupMembers } from './startup-members.js'
 
 interface OwnCoresDeps {
   /** The number of processes. Undefined keeps the present number. */
@@ -26,6 +27,7 @@ interface OwnCoresDeps {
   /** Called with the names of all extra processes whenever they change. */
   onChanged(names: readonly string[]): void
   readonly membership: Membership
+  readonly startupMembers: Pick<StartupMembers, 'isTooSmall'>
   readonly clock: Pick<Clock, 'wallMs'>
   readonly log: Pick<Log, 'info' | 'warn'>
   wireInUse(): number
@@ -45,10 +47,12 @@ export class OwnCores {
 
   tick(): void {
     this.#reportChanges()
-    const { wanted, membership, wireInUse } = this.#deps
+    const { wanted, membership, startupMembers, wireInUse } = this.#deps
     if (wanted === undefined || !membership.confirmed || membership.isAdopting) return
     const further = this.#further
     if (further === undefined || further.length + 1 === wanted) return
+    // A new process does not know the founders, and would take writes without them. Their joins would wait for it too.
+    if (further.length + 1 < wanted && startupMembers.isTooSmall) return
     if (wireInUse() >= WIRE_OF_CORE_ADDRESSES) this.#record(further, wanted)
     else this.#warn()
   }

@@ -26,6 +26,7 @@ import type { JoinAnswer, Message } from '../../wire/messages.js'
 import { FIRST, SPEAKS, type SupportedVersions } from '../../wire/versions.js'
 import { OwnCores } from '../joining/own-cores.js'
 import { SeedDialer } from '../joining/seed-dialer.js'
+import type { StartupMembers } from '../joining/startup-members.js'
 import type { StartFailure } from '../options.js'
 import type { Outbox } from '../peers/outbox.js'
 import type { Peers } from '../peers/peers.js'
@@ -59,6 +60,7 @@ interface MembershipServiceDeps {
   readonly seedsAfterMs: number | undefined
   /** The number of processes that this member should have. Undefined keeps the present number. */
   readonly cores: number | undefined
+  readonly startupMembers: Pick<StartupMembers, 'isTooSmall'>
   coresChanged(names: readonly string[]): void
   wake(): void
   adopted(ringChanged: boolean): void
@@ -109,6 +111,7 @@ export class MembershipService implements Service {
     this.#cores = new OwnCores({
       wanted: deps.cores,
       onChanged: deps.coresChanged,
+      startupMembers: deps.startupMembers,
       membership,
       clock,
       log,

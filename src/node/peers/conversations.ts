@@ -92,6 +92,12 @@ export class Conversations {
     return this.#entries.get(id) !== undefined
   }
 
+  /** The deadline of a conversation whose caller still waits. */
+  awaitedUntilMs(id: number): number | undefined {
+    const entry = this.#entries.get(id)
+    return entry?.answered === false ? entry.machine.deadlineMs : undefined
+  }
+
   nextId(): number {
     return this.#entries.nextId()
   }

@@ -44,6 +44,7 @@ import { Admission } from './admission.js'
 import { Coordinator } from './coordinator.js'
 import { ForwardHandler } from './forward-handler.js'
 import { ReplicaHandler } from './replica-handler.js'
+import { StartingCores } from './starting-cores.js'
 
 /** The rest of the running node. `services` and the members below it are created after the request path, so the constructor must not read them. */
 export interface NodeServices {
@@ -100,6 +101,7 @@ export class RequestPath {
   /** Rows that were read and not yet sent. */
   readonly reads = new InFlightTracker()
   readonly throttle: StreamThrottle
+  readonly startingCores: StartingCores
   readonly #ports: NodePorts
   readonly #node: NodeServices
   readonly #replicaHandler: ReplicaHandler
@@ -140,6 +142,16 @@ export class RequestPath {
     const bug = (error: unknown) => this.#reportBug(error)
     this.conversations = new Conversations((random.below(0xffff_fff0) % FIRST_IDS) + 1, perform, bug, begun)
     const { outbox, replica, conversations } = this
+    this.startingCores = new StartingCores({
+      clock,
+      membership,
+      peers,
+      conversations,
+      send: (to, write) => {
+        // A closed write must stay unsent: tombstone GC no longer sees it.
+        if (conversations.has(write.id)) this.#sendToPeer(to, write, write.id)
+      },
+    })
     this.admission = new Admission(clock.monotonicMs(), guard.stats, () => replica.operations)
     const { admission, reads } = this
     const { inlineObjectBytes = limits.inlineObjectBytes, steadyMs = limits.steadyMs } = options
@@ -264,11 +276,13 @@ export class RequestPath {
         conversations.stepAll(input, clock.monotonicMs())
       },
       adopted: () => {
+        this.startingCores.adopted()
         conversations.place(membership.ring, clock.monotonicMs())
         this.#adopted()
       },
       tick: (nowMs, pausedMs) => {
         outbox.tick()
+        this.startingCores.tick(nowMs)
         this.#replicaHandler.gathered.release()
         if (!outbox.isEmpty) this.wake()
         conversations.expire(nowMs, pausedMs)
@@ -420,7 +434,12 @@ export class RequestPath {
     if (message.type === 'replicaWrite' && conversation === 0) this.#node.counts.repairsSent++
     if (message.type === 'forwardRead' || message.type === 'forwardWrite') this.#node.counts.forwarded++
     if (to === this.#node.membership.self) this.#dispatch(to, message, 'data')
-    else if (!this.#node.peers.ask(to)) this.#route(conversation, { kind: 'unsent', to })
+    else if (message.id !== conversation || !this.startingCores.holds(to, message))
+      this.#sendToPeer(to, message, conversation)
+  }
+
+  #sendToPeer(to: string, message: Message, conversation: number): void {
+    if (!this.#node.peers.ask(to)) this.#route(conversation, { kind: 'unsent', to })
     else {
       if (conversation !== 0 && isForReplica(message)) this.#node.replicaAnswers.sent(to)
       this.post(to, message, conversation)

@@ -68,6 +68,7 @@ export function wireAtomic(base: Base, { membershipService, wireInUse, wireWith 
     outbox,
     admission,
     startupMembers,
+    startingCores: base.requests.startingCores,
     wireInUse,
     wireWith,
     adoptions,

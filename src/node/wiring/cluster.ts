@@ -49,6 +49,7 @@ export function wireMembership(base: Base, later: Later) {
     seeds,
     seedsAfterMs,
     cores,
+    startupMembers: base.startupMembers,
     fatal: hooks.fatal,
     coresChanged: hooks.coresChanged,
     confirmed: hooks.confirmed,

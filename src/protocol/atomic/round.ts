@@ -43,6 +43,8 @@ export interface Outlook {
   readonly electorate: Electorate
   /** The holders that are up and complete, in the order in which a read asks them. */
   readonly voters: readonly string[]
+  /** The holders that are new processes of members, and are about to connect. */
+  readonly starting?: readonly string[]
   readonly floor: number
   /** How long a voter usually takes at most. */
   readonly lateAfterMs: number
@@ -99,6 +101,8 @@ const PAUSE_MS = 25
 const LONGEST_PAUSE_MS = 200
 /** A round that has proposed a write waits this long for a majority to return, to spare its client the doubt. */
 const PATIENCE_MS = 1_000
+/** How often a round looks whether the processes that it waits for have started. */
+const START_PAUSE_MS = 100
 const NEVER = Number.POSITIVE_INFINITY
 const NOTHING = new Uint8Array(0)
 const NO_NODES: readonly string[] = []
@@ -412,7 +416,16 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
     this.#enter('pause', nowMs + this.#context.chance(boundMs))
   }
 
+  /** True if only processes that are starting are missing for a majority, and there is time to look again. */
+  #awaitsStart(nowMs: number): boolean {
+    const { voters, starting = [] } = this.#outlook
+    if (this.#hasMajority((node) => voters.includes(node))) return false
+    if (this.#requests.some(({ deadlineMs }) => nowMs + 2 * START_PAUSE_MS >= deadlineMs)) return false
+    return this.#hasMajority((node) => voters.includes(node) || starting.includes(node))
+  }
+
   #noMajority(nowMs: number, out: Effects): void {
+    if (this.#awaitsStart(nowMs)) return this.#enter('pause', nowMs + START_PAUSE_MS)
     if (this.#requests.some(({ proposals }) => proposals.length > 0)) {
       this.#patientUntilMs = Math.min(this.#patientUntilMs, nowMs + PATIENCE_MS)
       const isFull = [...this.#dissents.values()].includes('full')
