@@ -46,7 +46,7 @@ test('tombstones count as stalled until some are removed, also by another member
   t.is(pass(10).reaping, 9)
 })
 
-test('the stall time restarts when a peer connects or disconnects', (t) => {
+test('the stall time restarts when a peer goes down or comes back', (t) => {
   const { count, tombstones, peers, pass } = world()
   pass(5)
   count.hints = 9

@@ -277,7 +277,7 @@ test('a request with more keys than a round may have is refused', (t) => {
   t.like(said[0], { type: 'gcAnswer', status: ReplicaStatus.refused })
 })
 
-test('a member saves its GC history before it confirms, and does not confirm keys that are touched meanwhile', (t) => {
+test('a member saves its GC history before it agrees, and does not agree to keys that are touched meanwhile', (t) => {
   const { answers, said, world, writes, gcWatchList, confirms } = member()
   const history = new GcHistory('00112233aabbccdd', true, 1)
   world.history = history
