@@ -204,7 +204,7 @@ jobs:
           path: dist/package
           if-no-files-found: error
 
-  # Installed and used where nothing is compiled, on each platform that it was made for.
+  # Installed without a compiler and taken through the tour (native/packaging/tour.mjs), on each platform that it was made for.
   try-tarball:
     name: tarball on ${{ matrix.os }}, Node ${{ matrix.node }}
     needs: tarball
@@ -231,3 +231,24 @@ jobs:
           name: tarball
           path: package
       - run: npm run check-tarball -- package/*.tgz
+
+  # The same tour on Alpine. Actions do not run in its containers on ARM, so the runner starts one.
+  try-tarball-musl:
+    name: tarball on Alpine on ${{ matrix.os }}, Node ${{ matrix.node }}
+    needs: tarball
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 20
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [ubuntu-latest, ubuntu-24.04-arm]
+        node: [20, 24, 26]
+    steps:
+      - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with:
+          name: tarball
+          path: package
+      - run: docker run --rm --init -v "$PWD:/source:ro" -w /source node:${{ matrix.node }}-alpine node native/packaging/tour.mjs package/*.tgz

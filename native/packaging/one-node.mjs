@@ -5,9 +5,9 @@ import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
 
-/** How long a start may take on a slow machine before the check gives up; not a promise about speed. */
-const PATIENCE_MS = 60_000
-const STOP_PATIENCE_MS = 20_000
+/** How long a start may take on a slow or emulated machine before the check gives up. */
+const PATIENCE_MS = 300_000
+const STOP_PATIENCE_MS = 60_000
 
 /** Below the ephemeral range, so that a request to one node cannot take the port of the next. */
 const FIRST_PORT = 12_000
@@ -31,23 +31,31 @@ function isFree(port) {
 
 /**
  * Runs a script with Node and resolves when /health/ready says so at each of the `urls`. Throws with the output when it does not.
- * `asGroup` stops the whole group as Ctrl-C in a terminal does, for what npm starts.
+ * `asGroup` stops the whole group as Ctrl-C in a terminal does, for what npm starts. `closeInput` stops a node that has
+ * `--stop-with-parent`, which is the only clean way on Windows.
  */
 export async function startNode({ script, args, cwd, env, urls, asGroup = false }) {
-  const stdio = ['ignore', 'pipe', 'pipe']
-  const child = spawn(process.execPath, [script, ...args], { cwd, env, stdio, detached: asGroup })
+  const child = spawn(process.execPath, [script, ...args], { cwd, env, detached: asGroup })
   let output = ''
   for (const stream of [child.stdout, child.stderr]) {
     stream.on('data', (chunk) => {
       output += chunk
     })
   }
-  const node = { output: () => output, exitCode: () => child.exitCode, stop: () => stop(child, asGroup) }
+  const signal = (name) => (asGroup ? endGroup(child.pid, name) : child.kill(name))
+  const kill = () => signal('SIGKILL')
+  const node = {
+    output: () => output,
+    exitCode: () => child.exitCode,
+    stop: () => stop(child, () => signal('SIGINT'), kill),
+    closeInput: () => stop(child, () => child.stdin.end(), kill),
+    kill: () => stop(child, kill, kill),
+  }
   const deadline = performance.now() + PATIENCE_MS
   while (!(await Promise.all(urls.map(isReady))).every(Boolean)) {
-    if (child.exitCode !== null || performance.now() > deadline) {
+    if (hasExited(child) || performance.now() > deadline) {
       await node.stop()
-      throw new Error(`it did not become ready (exit code ${child.exitCode}):\n${output}`)
+      throw new Error(`it did not become ready (exit: ${child.exitCode ?? child.signalCode}):\n${output}`)
     }
     await pause(100)
   }
@@ -62,12 +70,16 @@ export async function isReady(url) {
   }
 }
 
-async function stop(child, asGroup) {
-  if (child.exitCode !== null || child.signalCode !== null) return
+function hasExited(child) {
+  return child.exitCode !== null || child.signalCode !== null
+}
+
+/** Calls `ask`, and `force` if the child has not exited in time. */
+async function stop(child, ask, force) {
+  if (hasExited(child)) return
   const gone = once(child, 'exit')
-  const end = (signal) => (asGroup ? endGroup(child.pid, signal) : child.kill(signal))
-  end('SIGINT')
-  const timer = setTimeout(() => end('SIGKILL'), STOP_PATIENCE_MS)
+  ask()
+  const timer = setTimeout(force, STOP_PATIENCE_MS)
   await gone
   clearTimeout(timer)
 }
