@@ -367,8 +367,8 @@ class Supervisor {
       this.#away.delete(plan.name)
       if (this.#phase === 'running') this.#cameBack(plan)
     }
-    // Failed dials are expected while a node is down, so hide them.
-    const knownAnyway = event === 'dial-failed' && this.#away.size > 0
+    // Failed dials are expected while a node is down or all are stopping, so hide them.
+    const knownAnyway = event === 'dial-failed' && (this.#away.size > 0 || this.#phase === 'stopping')
     if (!knownAnyway && LEVELS.indexOf(level) >= LEVELS.indexOf(this.#options.level)) {
       say(readableLine(text).trimEnd())
     }
