@@ -4,7 +4,13 @@ import type { NodeSettings } from './embedded/settings.js'
 import type { StartedNode } from './embedded/start-node.js'
 
 export type { Database } from './client/client.js'
-export { ERRORS, type ErrorCode, type ErrorKind, type ErrorNumbers } from './common/errors.js'
+export {
+  ERRORS,
+  type ErrorCode,
+  type ErrorKind,
+  type ErrorNumbers,
+  type ErrorReason,
+} from './common/errors.js'
 export { VERSION } from './common/version.js'
 export type { NodeSettings } from './embedded/settings.js'
 export type { StartedNode } from './embedded/start-node.js'

@@ -59,7 +59,13 @@ export function listenError(host: string, port: number): Promise<NodeJS.ErrnoExc
 
 /** `flag` names the setting to change. */
 export function cannotListen(flag: string, address: HostPort, error: NodeJS.ErrnoException): Fault {
-  return new Fault(whyNot(`--${flag}`, address, error))
+  return new Fault(whyNot(`--${flag}`, address, error), { cause: error })
+}
+
+/** True if a node did not start because its port is taken. The network's port reports only Node's text, with the code in it. */
+export function isPortInUse(error: unknown): boolean {
+  const { cause, message } = Object(error)
+  return cause?.code === 'EADDRINUSE' || `${message}`.includes('listen EADDRINUSE')
 }
 
 function whyNot(flag: string, address: HostPort, { code, message }: NodeJS.ErrnoException): string {

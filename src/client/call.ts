@@ -7,7 +7,7 @@
  * the first attempt that may have begun.
  */
 import { backoffMs, jittered } from '../common/backoff.js'
-import type { ErrorCode } from '../common/errors.js'
+import type { ErrorCode, ErrorReason } from '../common/errors.js'
 import { sayingWritten } from '../common/written.js'
 import { afterInput, type Deadline, onAbort } from './deadline.js'
 import type { Attempt, ClientErrorCode, ErrorFacts } from './errors.js'
@@ -73,7 +73,11 @@ const MAX_BACKOFF_MS = 1_000
 const FORGOTTEN =
   'the key has changed too often since an unanswered attempt of this write, which may have succeeded'
 
-export type ErrorReply = Reply & { readonly code: ErrorCode; readonly message: string }
+export type ErrorReply = Reply & {
+  readonly code: ErrorCode
+  readonly message: string
+  readonly reason?: ErrorReason
+}
 
 interface Try {
   readonly target: Target
@@ -411,6 +415,7 @@ export class Call {
       failure: {
         ...(mayLackToken && (this.#signOut ?? this.#request.token?.failure)),
         code,
+        reason: code === this.#error?.code ? this.#error.reason : undefined,
         message: why === '' ? told : `${told} (${why})`,
         isRetryable: isPassing && (this.#isRepeatable || !isIndeterminate),
         isIndeterminate,

@@ -1,5 +1,5 @@
 /** The errors of client calls. `code` identifies each one, so callers need no `instanceof`. */
-import type { ErrorCode } from '../common/errors.js'
+import type { ErrorCode, ErrorReason } from '../common/errors.js'
 import { sayingWritten, type WrittenState } from '../common/written.js'
 
 /** The server's codes (docs/errors.md) and those that only a client knows. */
@@ -24,6 +24,7 @@ export interface Attempt {
 export interface ErrorFacts {
   readonly code: ClientErrorCode
   readonly message: string
+  readonly reason?: ErrorReason | undefined
   readonly isRetryable: boolean
   /** A write that may or may not have happened. */
   readonly isIndeterminate: boolean
@@ -42,6 +43,8 @@ const BRAND = Symbol.for('rotunda.client-error')
 export class RotundaError extends Error {
   override readonly name: string = 'RotundaError'
   declare readonly code: ClientErrorCode
+  /** Tells some cases of one code apart (docs/errors.md). Nodes before 0.4.0 give none. */
+  declare readonly reason?: ErrorReason
   declare readonly isRetryable: boolean
   declare readonly isIndeterminate: boolean
   /** `maybe` if it is indeterminate. */
@@ -68,6 +71,7 @@ export class RotundaError extends Error {
     this.written = isIndeterminate ? 'maybe' : 'no'
     this.attempts = facts.attempts ?? []
     this.numbers = facts.numbers ?? {}
+    if (facts.reason !== undefined) this.reason = facts.reason
     if (facts.operation !== undefined) this.operation = facts.operation
   }
 }

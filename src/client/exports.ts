@@ -1,4 +1,6 @@
 /** The exports that the Node and browser builds share. */
+
+export type { ErrorReason } from '../common/errors.js'
 export type {
   AtomicBucket,
   AtomicChange,

@@ -1,7 +1,8 @@
 /** Listings of a range of keys, for plain and atomic buckets alike: `keys`, `entries`, `page` and `count`. */
 
 import { encoder } from '../common/msgpack.js'
-import { lacksRanges, RANGES_NEED_UPGRADE } from '../common/ranges.js'
+import { NO_RANGES } from '../common/needs-upgrade.js'
+import { lacksRanges } from '../common/older-answers.js'
 import { checkOption, checkOptions, OPTIONS } from './arguments.js'
 import { inBatches } from './bulk.js'
 import type { Caller, CallOptions } from './client.js'
@@ -254,9 +255,9 @@ export class Listing<Value> {
     try {
       return await ask({ ...plain, ...range, r, values: values || undefined })
     } catch (error) {
-      if (!(error instanceof RotundaError) || !lacksRanges(error.message)) throw error
+      if (!(error instanceof RotundaError) || !lacksRanges(error)) throw error
       if (range.start || range.end || range.reverse || r === 'local')
-        throw new RotundaError({ ...error, message: RANGES_NEED_UPGRADE })
+        throw new RotundaError({ ...error, ...NO_RANGES })
       return await ask(plain)
     }
   }

@@ -5,6 +5,7 @@ import { clearTimeout, performance, setImmediate, setTimeout } from '../common/r
 import { badArgument, checkOption } from './arguments.js'
 import { bound } from './async-context.js'
 import { LONG_BODY_BYTES, type Platform, type PlatformSocket, refusedSocket } from './platform.js'
+import { isPlaintextAnswer } from './transport/runtime-errors.js'
 import { WebSocket } from './ws.js'
 
 /** True if no proxy can read the connection, because it is encrypted or on loopback. */
@@ -42,9 +43,6 @@ async function reasonOf(refusal: HttpAnswer): Promise<string> {
     return `it answered with HTTP ${refusal.statusCode}`
   }
 }
-
-/** OpenSSL's errors for a plaintext answer, which vary by version. */
-const NO_TLS = /wrong version number|packet length too long/
 
 const { connect, isIP } = process.getBuiltinModule('node:net')
 const { connect: connectSecurely, createSecureContext } = process.getBuiltinModule('node:tls')
@@ -140,7 +138,7 @@ function openSocket(url: string, protocol: string, tls: ConnectionOptions = {}):
     ),
   )
   webSocket.on('error', (error: Error & { code?: string }) => {
-    const said = NO_TLS.test(error.message) ? 'it does not speak TLS' : error.message
+    const said = isPlaintextAnswer(error) ? 'it does not speak TLS' : error.message
     lastError ||= said || error.code || 'the connection failed'
   })
   webSocket.on('unexpected-response', async (_request, response) => {

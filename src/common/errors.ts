@@ -223,11 +223,26 @@ export const ERRORS = {
 
 export type ErrorCode = keyof typeof ERRORS
 
-/** The NOT_READY message for a change of the cluster that must wait for an earlier one. `--wait` looks for it. */
-export const STILL_MOVING = 'Partitions are still moving because of an earlier change; nothing was recorded.'
+/** The cases that programs must tell apart within one code, as the field `reason` names them. */
+export const REASONS = {
+  'no-route': 'The path is no route of Rotunda, as opposed to a missing key.',
+  'no-certificate': 'The node requires a client certificate, and got none.',
+  'certificate-refused': "The client's certificate is invalid, or has no scopes.",
+  'connection-lost':
+    'The node passed the write on and lost that connection. More time would not have helped.',
+  'still-moving': 'A change of the cluster must wait for the partitions of an earlier one.',
+  'needs-force': 'A removal could lose data, and is only done with `force`.',
+  'see-doctor': '`rotunda doctor` shows what to do next.',
+  'documents-need-upgrade': 'A member is too old for documents.',
+  'replace-needs-upgrade': 'A member is too old for the operators `replace`, `replaceAll` and `update`.',
+  'ranges-need-upgrade':
+    'A member is too old for listings with `start`, `end`, `reverse`, `values` or `r=local`.',
+} as const
 
-/** The NOT_FOUND message for an unknown route. Clients use it to tell a wrong URL from a missing key. */
-export const NOTHING_AT_PATH = "Nothing of Rotunda's is at this path."
+export type ErrorReason = keyof typeof REASONS
+
+/** Released commands know this error by its sentence, so that must stay. */
+export const NO_SUCH_ROUTE = { reason: 'no-route', message: "Nothing of Rotunda's is at this path." } as const
 
 /** Numbers that explain an error, such as `needed`, `got`, `n`, `limitBytes`. */
 export type ErrorNumbers = Readonly<Record<string, number>>
@@ -235,11 +250,13 @@ export type ErrorNumbers = Readonly<Record<string, number>>
 export class RotundaError extends Error {
   readonly code: ErrorCode
   readonly numbers: ErrorNumbers
-  constructor(code: ErrorCode, detail?: string, numbers: ErrorNumbers = {}) {
+  readonly reason: ErrorReason | undefined
+  constructor(code: ErrorCode, detail?: string, numbers: ErrorNumbers = {}, reason?: ErrorReason) {
     super(detail === undefined ? ERRORS[code].sentence : detail)
     this.name = 'RotundaError'
     this.code = code
     this.numbers = numbers
+    this.reason = reason
   }
 }
 
@@ -250,6 +267,8 @@ export interface Failure {
   /** Replaces the table's sentence where something more precise can be said. */
   readonly message?: string
   readonly numbers?: ErrorNumbers
+  /** Only the node that answers the client can give one: messages between nodes do not carry it. */
+  readonly reason?: ErrorReason | undefined
   /** The write certainly never started, whatever the code implies, so another owner may be tried. */
   readonly begun?: false
   /** What the client is told of its write, where that is known better than by the code. */
@@ -275,7 +294,7 @@ export function messageOfRead(code: ErrorCode, message: string = ERRORS[code].se
 export function failedWrite(failure: Refusal): { readonly message: string; readonly written: WrittenState } {
   const { code, message = ERRORS[code].sentence } = failure
   const written = writtenOf(failure)
-  // Clients tell a missing key from a wrong path by the exact sentence.
+  // Released clients tell a missing key from a wrong path by the exact sentence.
   return {
     message: code === 'NOT_FOUND' && written === 'no' ? message : sayingWritten(message, written),
     written,

@@ -5,7 +5,7 @@
 import { rmSync } from 'node:fs'
 import { type ComposedNode, composeNode, endAudit, type MakeNode } from '../assembly/compose.js'
 import { markAsClone, prepareDataDirectory } from '../assembly/data-directory.js'
-import { checkPeerListen, listen, withPorts } from '../assembly/listen.js'
+import { checkPeerListen, isPortInUse, listen, withPorts } from '../assembly/listen.js'
 import { setAside } from '../assembly/storage.js'
 import { bound } from '../client/async-context.js'
 import type { AtomicBucket } from '../client/atomic/atomic.js'
@@ -30,7 +30,6 @@ import { type NodeSettings, planOf } from './settings.js'
 const READY_STEP_MS = 5
 
 const PORT_TRIES = 10
-const PORT_IN_USE = /EADDRINUSE|another process listens at/
 
 const NO_LOG: Log = { debug() {}, info() {}, warn() {}, error() {} }
 
@@ -146,7 +145,7 @@ export async function startNode(
         return new StartedNode(config, composed, client, remove)
       } catch (error) {
         // The port is advertised, so it is picked before the node listens. Another process may take it in between.
-        if (!isAnyPort || tries === PORT_TRIES || !PORT_IN_USE.test(String(error))) throw error
+        if (!isAnyPort || tries === PORT_TRIES || !isPortInUse(error)) throw error
       }
     }
   } catch (error) {

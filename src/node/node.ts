@@ -673,7 +673,7 @@ export class RotundaNode implements Database {
         this.#unreachable.add(peer)
         this.#running?.parts.identity.dialFailed(peer)
       },
-      dialFailed: (address, reason) => this.#joiner?.dialFailed(address, reason),
+      dialFailed: (address, reason, text) => this.#joiner?.dialFailed(address, reason, text),
       dialReached: (address, peer) => this.#joiner?.dialReached(address, peer),
       stranger: (hello) => {
         if (this.#started?.isStandalone === false) this.#running?.parts.identity.metStranger(hello)

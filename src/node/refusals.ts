@@ -1,6 +1,6 @@
 /** Failures of requests that were refused before they began. */
 
-import { DOCUMENTS_NEED_UPGRADE, REPLACE_NEEDS_UPGRADE } from '../common/document-upgrade.js'
+import * as upgrade from '../common/needs-upgrade.js'
 import { resolveQuorum } from '../protocol/coordinator/quorum.js'
 import type { Failure, QuorumChoice } from './requests.js'
 
@@ -69,10 +69,6 @@ export const NO_EXPIRY: Failure = {
     'Expiry and resolve: newest work once every member is upgraded, and one still runs an older build; nothing was written.',
 }
 
-export const NO_DOCUMENTS: Failure = {
-  status: 'error',
-  code: 'BAD_PARAM',
-  message: DOCUMENTS_NEED_UPGRADE,
-}
+export const NO_DOCUMENTS: Failure = { status: 'error', ...upgrade.NO_DOCUMENTS }
 
-export const NO_REPLACE: Failure = { ...NO_DOCUMENTS, message: REPLACE_NEEDS_UPGRADE }
+export const NO_REPLACE: Failure = { status: 'error', ...upgrade.NO_REPLACE }

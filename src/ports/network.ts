@@ -17,6 +17,26 @@ export interface NamedPeer {
   readonly name?: string
 }
 
+export type DialFailure =
+  | 'unreachable'
+  | 'deadline'
+  /** Closed before our proof was answered: their secret is another one, or they are busy. */
+  | 'refused'
+  /** Their secret is another one. */
+  | 'bad-proof'
+  | 'malformed'
+  /** Another node than the one expected lives there. */
+  | 'wrong-node'
+  /** The address leads back to this node. */
+  | 'same-node'
+  | 'other-cluster'
+  | 'no-common-version'
+  | 'in-the-clear'
+  | 'no-such-link'
+  | 'duplicate'
+  | 'too-many-peers'
+  | 'stopping'
+
 export interface NetworkSink {
   /**
    * Whether to link with this compatible node. Asked in every handshake of a control connection, also when the other
@@ -37,12 +57,8 @@ export interface NetworkSink {
    * first.
    */
   drained?(peerId: string): void
-  /**
-   * An address given to `dial` could not be connected, or refused. Retried until given up. `reason` begins with one of these
-   * names and a colon: unreachable, deadline, refused (closed without a word: probably another secret), bad-proof (its secret is
-   * another), malformed, same-node (it leads back to this node), other-cluster, no-common-version, too-many-peers, stopping.
-   */
-  dialFailed(address: string, reason: string): void
+  /** An address given to `dial` could not be connected, or refused. Retried until given up. `text` is for people. */
+  dialFailed(address: string, reason: DialFailure, text: string): void
   /** An attempt to connect to a peer of `setPeers` failed. Retried for as long as it is one. */
   peerDialFailed?(peerId: string): void
   /**

@@ -15,7 +15,7 @@
 import { createHash, createHmac, hkdfSync, timingSafeEqual } from 'node:crypto'
 import { BlockList, isIP, isIPv4, isIPv6 } from 'node:net'
 import type { TLSSocket } from 'node:tls'
-import { RotundaError } from '../common/errors.js'
+import { type ErrorReason, RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import type { Administration } from '../node/administration.js'
 import type { DataRequests } from '../node/requests.js'
@@ -260,7 +260,8 @@ export class Access {
   /** Throws UNAUTHENTICATED if the certificate is invalid, or required and missing. */
   requireCertificate(certificate: ClientCertificate | undefined): void {
     const objection = this.#certificateError(certificate)
-    if (objection !== undefined) throw unauthenticated(objection)
+    if (objection !== undefined)
+      throw unauthenticated(objection, certificate === undefined ? 'no-certificate' : 'certificate-refused')
   }
 
   /** Throws UNAUTHENTICATED or FORBIDDEN. It runs for every request, so a revocation applies at once. Only narrow tokens need `keys`. */
@@ -278,7 +279,9 @@ export class Access {
       if (records.some((record) => allows(record, scope, bucket))) return
       if (records.length === 0) {
         if (!this.required && needs !== 'operator') return
-        throw unauthenticated(caller.certificate === undefined ? NO_TOKEN : NO_SCOPES)
+        throw caller.certificate === undefined
+          ? unauthenticated(NO_TOKEN)
+          : unauthenticated(NO_SCOPES, 'certificate-refused')
       }
     }
     const shown = caller.hash === undefined ? 'certificate' : 'token'
@@ -407,8 +410,8 @@ const INVALID_NARROW =
 const NO_PARENT =
   'A narrow token is made from an API token, and this request has no valid one: see rotunda token create. No token was made.'
 
-function unauthenticated(message: string): RotundaError {
-  return new RotundaError('UNAUTHENTICATED', message)
+function unauthenticated(message: string, reason?: ErrorReason): RotundaError {
+  return new RotundaError('UNAUTHENTICATED', message, {}, reason)
 }
 
 // Client certificates

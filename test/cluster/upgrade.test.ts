@@ -7,7 +7,8 @@ import { pathToFileURL } from 'node:url'
 import { isDeepStrictEqual } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
 import { connect } from '../../src/client/node.js'
-import { DOCUMENTS_NEED_UPGRADE, needsUpgrade } from '../../src/common/document-upgrade.js'
+import { NO_DOCUMENTS } from '../../src/common/needs-upgrade.js'
+import { changeUpgradeError } from '../../src/common/older-answers.js'
 import { VERSION } from '../../src/common/version.js'
 import {
   SPEAKS,
@@ -343,11 +344,11 @@ testWith(
             .documents('carts')
             .change('k', milk, options)
             .catch((error) => error)
-          t.like(error, { code: 'BAD_PARAM', message: DOCUMENTS_NEED_UPGRADE, isIndeterminate: false })
+          t.like(error, { code: 'BAD_PARAM', message: NO_DOCUMENTS.message, isIndeterminate: false })
         }
       }
       const { code, stderr } = await rotunda(['change', 'carts', 'k', JSON.stringify(milk), '--url', url])
-      t.deepEqual([code, stderr], [1, `rotunda: ${DOCUMENTS_NEED_UPGRADE}\n`])
+      t.deepEqual([code, stderr], [1, `rotunda: ${NO_DOCUMENTS.message}\n`])
       t.is((await http('GET', kv(url, 'carts', 'k', '?r=all'))).status, 404)
     }
     t.false(
@@ -423,7 +424,7 @@ testWith(
     for (const node of [0, 1]) {
       t.is((await patch(node, 'kept', milk)).status, 204)
       const { error } = JSON.parse(`${(await patch(node, 'kept', { replace: {} })).body}`)
-      t.true(needsUpgrade(error), error.message)
+      t.truthy(changeUpgradeError(error), error.message)
     }
     await shows('kept', cart(3))
 

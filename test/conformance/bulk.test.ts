@@ -5,7 +5,7 @@ import test from 'ava'
 import { Client } from '../../src/client/client.js'
 import { nodePlatform } from '../../src/client/node-platform.js'
 import { limits } from '../../src/common/limits.js'
-import { RANGES_NEED_UPGRADE } from '../../src/common/ranges.js'
+import { NO_RANGES } from '../../src/common/needs-upgrade.js'
 import { LocalTargets } from '../../src/embedded/local-targets.js'
 import { type Scope, TokenSet } from '../../src/protocol/tokens/tokens.js'
 import { hashOf } from '../../src/server/access.js'
@@ -89,7 +89,7 @@ test('with an older node, entries reads each key, and a range is refused in one 
   )
   t.deepEqual((await bucket.page({ limit: 2, reverse: false })).entries, pairs(2))
   for (const range of [{ start: 'k' }, { end: 'k' }, { reverse: true }])
-    t.like(await rejection(bucket.page(range)), { code: 'BAD_PARAM', message: RANGES_NEED_UPGRADE })
+    t.like(await rejection(bucket.page(range)), { code: 'BAD_PARAM', message: NO_RANGES.message })
 })
 
 test('entries makes no read of single keys', async (t) => {

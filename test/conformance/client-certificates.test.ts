@@ -44,6 +44,7 @@ function tlsOf(shown: Pair | undefined): ClientTls {
 interface Said {
   readonly status: number
   readonly message: string
+  readonly reason: string | undefined
 }
 
 async function ask(
@@ -56,7 +57,7 @@ async function ask(
   const [response] = await once(request(options as object).end(), 'response')
   const text = (await response.toArray()).join('')
   const { error } = text.startsWith('{') ? JSON.parse(text) : { error: undefined }
-  return { status: response.statusCode, message: error?.message ?? '' }
+  return { status: response.statusCode, message: error?.message ?? '', reason: error?.reason }
 }
 
 const REFUSED: readonly (readonly [Pair | undefined, RegExp])[] = [
@@ -67,13 +68,14 @@ const REFUSED: readonly (readonly [Pair | undefined, RegExp])[] = [
   [forServers, /^The client's certificate is not made for clients/],
 ]
 
-test('who shows no good certificate is told why, at once, and may still ask for health', async (t) => {
+test('a client without a valid certificate is told why at once, and may still ask for health', async (t) => {
   const server = await serverWith(t)
   t.is((await ask(server, carts)).status, 404)
   for (const [shown, message] of REFUSED) {
     const refused = await ask(server, shown)
     t.is(refused.status, 401)
     t.regex(refused.message, message)
+    t.is(refused.reason, shown === undefined ? 'no-certificate' : 'certificate-refused')
     t.is((await ask(server, shown, '/health/ready')).status, 200)
     t.is((await ask(server, shown, '/v1/nothing')).status, 401)
   }
@@ -129,6 +131,7 @@ test('a certificate opens the connection; what its name may do has to be said, a
   const status = async (path: string, headers = {}) => (await ask(server, carts, path, headers)).status
   t.is(await status('/v1/kv/shop-a/k'), 401)
   t.regex((await ask(server, carts)).message, /^The certificate has no scopes here/)
+  t.is((await ask(server, carts)).reason, 'certificate-refused')
   const token = `rotunda_${'x'.repeat(43)}`
   const all = grant('root', { hash: hashOf(token), grants: [{ scope: 'admin', prefix: '' }] })
   // An ordinary token of the same name gives the certificate no scopes.

@@ -134,9 +134,7 @@ export const peerScenarios: Record<string, Scenario> = {
       const address = await world.address(a.id, to.id)
       a.call(() => a.network.dial(address))
       const seen = () =>
-        a.events.some(
-          (e) => e.type === 'failed' && e.address === address && e.reason.startsWith(`${reason}:`),
-        )
+        a.events.some((e) => e.type === 'failed' && e.address === address && e.reason === reason)
       await world.until(seen, reason)
       a.call(() => a.network.undial(address))
     }

@@ -3,7 +3,7 @@
  * processes die, ways are cut and the other side connects from its end.
  */
 import { checkCompatibility, refusalText } from '../../src/io/network/handshake.js'
-import type { Hello } from '../../src/ports/network.js'
+import type { DialFailure, Hello } from '../../src/ports/network.js'
 import type { Connection } from './connection.js'
 import type { SimNetwork } from './network.js'
 
@@ -14,7 +14,7 @@ export type DialOutcome =
   | { readonly status: 'up'; readonly peerId: string }
   /** The two are already connected. */
   | { readonly status: 'duplicate'; readonly peerId: string }
-  | { readonly status: 'failed'; readonly reason: string }
+  | { readonly status: 'failed'; readonly reason: DialFailure; readonly text: string }
 
 export class Dial {
   readonly #dialler: SimNetwork
@@ -39,7 +39,7 @@ export class Dial {
     this.#dialler.fabric.timeline.after(HANDSHAKE_MS, 'handshake timeout', () => {
       if (this.#done === undefined) return
       this.#abandon('the handshake took too long')
-      this.#finish({ status: 'failed', reason: 'deadline: the handshake took too long' })
+      this.#finish({ status: 'failed', reason: 'deadline', text: 'the handshake took too long' })
     })
     this.#travel(true, () => this.#reached())
   }
@@ -70,7 +70,8 @@ export class Dial {
     const { fabric, process } = this.#dialler
     if (fabric.isDark(this.#address)) return
     const acceptor = fabric.listener(this.#address)
-    const refused = (): void => this.#finish({ status: 'failed', reason: 'unreachable: connection refused' })
+    const refused = (): void =>
+      this.#finish({ status: 'failed', reason: 'unreachable', text: 'connection refused' })
     if (acceptor === undefined) return this.#travel(false, () => process.enter('refused', refused))
     const prove = () => this.#prove(acceptor, this.#dialler.hello(acceptor.hello().nodeId))
     this.#travel(false, () => process.enter('challenge', prove))
@@ -93,12 +94,12 @@ export class Dial {
     if (isSought) acceptor.sink.sought?.(hello, name)
     if (verdict === 'other-cluster' || (isSought && verdict === 'welcome')) acceptor.sink.stranger?.(hello)
     if (verdict === 'other-cluster' || verdict === 'no-common-version') this.#unlike(acceptor, verdict, hello)
-    else if (verdict !== 'welcome') this.#refuse(answer, `${verdict}: refused by the acceptor`)
+    else if (verdict !== 'welcome') this.#refuse(answer, verdict, 'refused by the acceptor')
     else if (isAnother)
-      this.#refuse(answer, 'wrong-node: another node answers there', () => {
+      this.#refuse(answer, 'wrong-node', 'another node answers there', () => {
         if (isSought) this.#dialler.sink.stranger?.(answer)
       })
-    else if (acceptor.fabric.isConnected(acceptor, this.#dialler)) this.#refuse(answer, 'duplicate')
+    else if (acceptor.fabric.isConnected(acceptor, this.#dialler)) this.#refuse(answer, 'duplicate', '')
     else this.#admit(acceptor, hello)
   }
 
@@ -106,7 +107,7 @@ export class Dial {
     const isAdmitted = acceptor.sink.admits?.(hello, false) ?? true
     const answer = acceptor.hello(hello.nodeId, hello)
     if (isAdmitted) this.#accept(acceptor, answer, hello)
-    else this.#refuse(answer, 'duplicate', () => this.#dialler.sink.admits?.(answer, true))
+    else this.#refuse(answer, 'duplicate', '', () => this.#dialler.sink.admits?.(answer, true))
   }
 
   #accept(acceptor: SimNetwork, answer: Hello, hello: Hello): void {
@@ -127,7 +128,7 @@ export class Dial {
       this.#abandon('not admitted')
       return this.#finish({ status: 'duplicate', peerId })
     }
-    if (connection.isBroken) return this.#finish({ status: 'failed', reason: 'unreachable: closed' })
+    if (connection.isBroken) return this.#finish({ status: 'failed', reason: 'unreachable', text: 'closed' })
     this.#connection = undefined
     this.#dialler.adopt(connection)
     this.#dialler.raise(connection)
@@ -139,16 +140,16 @@ export class Dial {
     const answer = acceptor.hello()
     acceptor.sink.refused?.(hello, verdict, refusalText(verdict, answer, hello))
     const text = refusalText(verdict, hello, answer)
-    this.#refuse(answer, `${verdict}: ${text}`, () => {
+    this.#refuse(answer, verdict, text, () => {
       if (verdict === 'other-cluster') this.#dialler.sink.stranger?.(answer)
       this.#dialler.sink.refused?.(answer, verdict, text)
     })
   }
 
-  #refuse(answer: Hello, reason: string, told: () => void = () => {}): void {
+  #refuse(answer: Hello, reason: DialFailure, text: string, told: () => void = () => {}): void {
     const peerId = answer.nodeId
     const outcome: DialOutcome =
-      reason === 'duplicate' ? { status: 'duplicate', peerId } : { status: 'failed', reason }
+      reason === 'duplicate' ? { status: 'duplicate', peerId } : { status: 'failed', reason, text }
     this.#travel(false, () =>
       this.#dialler.process.enter('refusal', () => {
         told()

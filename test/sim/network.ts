@@ -259,7 +259,7 @@ export class SimNetwork implements Network {
     if (!target.wanted || this.#stopped) return
     if (outcome.status === 'failed') {
       this.#try(target, this.#backoffMs(target))
-      if (target.id === undefined) this.sink.dialFailed(target.address, outcome.reason)
+      if (target.id === undefined) this.sink.dialFailed(target.address, outcome.reason, outcome.text)
       else this.sink.peerDialFailed?.(target.id)
     } else if (!this.isUp(outcome.peerId)) this.#try(target, this.#backoffMs(target))
     else {

@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { backoffMs } from '../../common/backoff.js'
 import { forEachConcurrently } from '../../common/concurrency.js'
 import { ERRORS, type ErrorCode } from '../../common/errors.js'
+import { codeOfFailedRow } from '../../common/older-answers.js'
 import { Fault } from '../../config/errors.js'
 import type { Settings } from '../../config/settings.js'
 import { count } from '../../diagnostics/amounts.js'
@@ -33,6 +34,8 @@ interface Answer {
   readonly spared?: number
   /** `CODE: message`, of the first row that has failed. The later ones may not have been tried. */
   readonly reason?: string
+  /** That code. Absent from nodes before 0.4.0. */
+  readonly code?: string
 }
 
 /** Limits a request to the keys that were last written between two times. */
@@ -185,7 +188,8 @@ export class OverwriteTarget implements RestoreTarget {
       undated: noRevive ? 'keep' : undefined,
     }
     for (let [left, failures] = [rows, 0]; left.length > 0; ) {
-      const { effects, reason, undated = 0, spared = 0 } = await this.#ask(left, query)
+      const answer = await this.#ask(left, query)
+      const { effects, reason, undated = 0, spared = 0 } = answer
       tally.addAll({ undated, spared })
       for (const [index, effect] of effects.entries()) {
         if (effect === 'failed') continue
@@ -193,26 +197,22 @@ export class OverwriteTarget implements RestoreTarget {
         if (!dryRun && ['returned', 'changed', 'removed'].includes(effect)) tally.add('written', 1)
       }
       const failed = left.filter((_, index) => effects[index] === 'failed')
-      const isRefused = reason !== undefined && !mayPass(reason)
+      const isRefused = ERRORS[codeOfFailedRow(answer) as ErrorCode]?.retry === false
       failures = isRefused || failed.length < left.length ? 0 : failures + 1
       if (reason !== undefined && (isRefused || failures >= TRIES))
-        this.#giveUp(failed.shift()!, reason, tally)
+        this.#giveUp(failed.shift()!, reason, isRefused, tally)
       else if (reason !== undefined) await sleep(backoffMs(failures, RETRY_MS))
       left = failed
     }
   }
 
-  #giveUp(row: CopiedRow, reason: string, tally: Tally): void {
+  #giveUp(row: CopiedRow, reason: string, isRefused: boolean, tally: Tally): void {
     const why = reason.replace(/\.$/, '')
     this.#warn(`${shownRow(row)} cannot be written: ${why}`)
     tally.add('failed', 1)
-    if (mayPass(reason) && ++this.#unservedKeys > MAX_UNSERVED_KEYS)
+    if (!isRefused && ++this.#unservedKeys > MAX_UNSERVED_KEYS)
       throw new Fault(
         `keys cannot be written (${why}): check the cluster with "rotunda status", and run the same command again to continue`,
       )
   }
-}
-
-function mayPass(reason: string): boolean {
-  return ERRORS[reason.split(':')[0] as ErrorCode]?.retry !== false
 }

@@ -1,5 +1,5 @@
 /** `rotunda atomic get|create|replace|delete|increment`: one request for an atomic key, without retries. */
-import { NOTHING_AT_PATH } from '../../common/errors.js'
+import { reasonOf } from '../../common/older-answers.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation, Settings } from '../../config/settings.js'
 import { shownKey } from '../../io/plain-json.js'
@@ -110,8 +110,9 @@ async function askKey(invocation: Invocation, request: Request): Promise<Answer>
 }
 
 function faultOf(answer: HttpResponse, name: string, { url, operation }: Settings): Error {
-  const { code, message, version, forgotten } = errorBody(answer) ?? ({} as Record<string, unknown>)
-  if (code === 'NOT_FOUND' && message !== NOTHING_AT_PATH) return new Fault(`nothing is stored at ${name}`)
+  const error = errorBody(answer)
+  const { code, version, forgotten } = error ?? ({} as Record<string, unknown>)
+  if (code === 'NOT_FOUND' && reasonOf(error) !== 'no-route') return new Fault(`nothing is stored at ${name}`)
   if (code === 'CONDITION_FAILED') {
     const state = version === undefined ? 'is missing' : `is there, with the version ${version}`
     const fate =

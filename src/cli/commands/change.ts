@@ -1,9 +1,4 @@
-import {
-  DOCUMENTS_NEED_UPGRADE,
-  isUnknownChange,
-  needsUpgrade,
-  REPLACE_NEEDS_UPGRADE,
-} from '../../common/document-upgrade.js'
+import { changeUpgradeError } from '../../common/older-answers.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { shownKey } from '../../io/plain-json.js'
@@ -23,10 +18,8 @@ export async function change({ settings, operands }: Invocation): Promise<number
     body: await changeBytes(argument, settings.file),
     timeoutMs: settings.timeout,
   })
-  const error = errorBody(answer)
-  if (error !== undefined && (isUnknownChange(error) || error.message === DOCUMENTS_NEED_UPGRADE))
-    throw new Fault(DOCUMENTS_NEED_UPGRADE)
-  if (error !== undefined && needsUpgrade(error)) throw new Fault(REPLACE_NEEDS_UPGRADE)
+  const tooOld = changeUpgradeError(errorBody(answer))
+  if (tooOld !== undefined) throw new Fault(tooOld.message)
   await reportWrite(answer, settings, `Changed ${shownKey(bucket, key)}.`)
   return 0
 }

@@ -1,7 +1,7 @@
 import { Fault } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { shownKey } from '../../io/plain-json.js'
-import { ask, type HttpResponse, isFromNode, json, refusal } from '../remote/http.js'
+import { ask, codeOf, type HttpResponse, isFromNode, json, refusal } from '../remote/http.js'
 import { expiryOf, expirySentence, kvPath } from '../remote/keys.js'
 import { isInteractive, print, printError, printJson } from '../terminal.js'
 
@@ -40,10 +40,8 @@ export async function get({ settings, operands }: Invocation): Promise<number> {
 }
 
 /** A node's 404 for a key has its JSON error and varies by Accept. Any other 404 means a wrong server or path. */
-function isMissing({ headers, body }: HttpResponse): boolean {
-  const isOurs =
-    headers['content-type']?.startsWith('application/json') === true && body.includes('"NOT_FOUND"')
-  return isOurs && headers.vary?.toLowerCase().includes('accept') === true
+function isMissing(answer: HttpResponse): boolean {
+  return codeOf(answer) === 'NOT_FOUND' && answer.headers.vary?.toLowerCase().includes('accept') === true
 }
 
 function showContext({ headers }: HttpResponse): void {

@@ -4,7 +4,8 @@ import { isUtf8 } from 'node:buffer'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { backoffMs } from '../../common/backoff.js'
 import { limits } from '../../common/limits.js'
-import { lacksRanges, RANGES_NEED_UPGRADE } from '../../common/ranges.js'
+import { NO_RANGES } from '../../common/needs-upgrade.js'
+import { lacksRanges } from '../../common/older-answers.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { bytesText } from '../../diagnostics/amounts.js'
@@ -131,8 +132,7 @@ async function* pages<Item>(
       const query = { ...listing.query, cursor, limit: `${pageSize(left)}`, timeout: timeout?.toString() }
       const answer = await askWithRetries(url, { method: 'GET', path, query, timeoutMs: timeout, agent })
       if (atomic) refuseOldNode(answer, url)
-      if (answer.status >= 400 && lacksRanges(errorBody(answer)?.message ?? ''))
-        throw new Fault(RANGES_NEED_UPGRADE)
+      if (answer.status >= 400 && lacksRanges(errorBody(answer))) throw new Fault(NO_RANGES.message)
       if (member === 'buckets' && codeOf(answer) === 'NOT_FOUND' && url.pathname === '/')
         throw new Fault(`${url.origin} runs a version that cannot list buckets: upgrade it, or name a BUCKET`)
       const page = json<Record<typeof member, Item[]> & { cursor: string | null }>(answer, url, [

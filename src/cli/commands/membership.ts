@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClusterJson, LossForecastJson, MemberJson, PlanJson } from '../../common/cluster-json.js'
 import { hostName } from '../../common/core-names.js'
-import { STILL_MOVING } from '../../common/errors.js'
+import { reasonOf } from '../../common/older-answers.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { count } from '../../diagnostics/amounts.js'
@@ -51,9 +51,11 @@ export async function record(
   const query = { timeout: timeoutMs?.toString() }
   const post = () => ask(url, { method: 'POST', path: `/v1/cluster/${kind}`, query, body, timeoutMs })
   let answer = await post()
-  while (errorBody(answer)?.message === STILL_MOVING) {
+  while (reasonOf(errorBody(answer)) === 'still-moving') {
     if (!settings.wait)
-      throw new Fault(`NOT_READY: ${STILL_MOVING} With --wait the command waits for them first.`)
+      throw new Fault(
+        `NOT_READY: ${errorBody(answer)!.message} With --wait the command waits for them first.`,
+      )
     if (!settings.json) await printLine('Waiting for the partitions of an earlier change.')
     await untilMoved(url, undefined, timeoutMs, settings.json)
     // Behind a balancer, the node that is asked next may not have seen the end yet.

@@ -1,7 +1,8 @@
 /** `rotunda ok-to-stop`: asks whether the cluster can do without some members now. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { RingJson, StopVerdictJson } from '../../common/cluster-json.js'
-import { ERRORS, NOTHING_AT_PATH, RotundaError } from '../../common/errors.js'
+import { RotundaError } from '../../common/errors.js'
+import { isPlainNotFound, lacksParameter, reasonOf } from '../../common/older-answers.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { joinNames, urlOf } from '../../diagnostics/members.js'
@@ -71,13 +72,12 @@ async function verdictOf(
       if (!(error instanceof Fault) || performance.now() >= untilMs) throw error
       answer = await sleep(POLL_MS, undefined)
     }
-  const { code, message } = errorBody(answer) ?? {}
-  if (message === NOTHING_AT_PATH || message === ERRORS.NOT_FOUND.sentence)
-    return judgeHere(request, url, timeoutMs)
+  const error = errorBody(answer)
+  if (reasonOf(error) === 'no-route' || isPlainNotFound(error)) return judgeHere(request, url, timeoutMs)
   // 0.3.0 looks at nothing but majorities, and lacks the parameter.
-  if (request.majorityOnly && message?.startsWith('Unknown parameter "majorityOnly"'))
+  if (request.majorityOnly && lacksParameter(error, 'majorityOnly'))
     return verdictOf({ ...request, majorityOnly: false }, url, timeoutMs, patienceMs)
-  const status = code === 'NOT_OK_TO_STOP' ? 200 : answer.status
+  const status = error?.code === 'NOT_OK_TO_STOP' ? 200 : answer.status
   const { okToStop, members, reasons, waitingHelps } = json<StopVerdictJson>({ ...answer, status }, url, [
     'okToStop',
   ])
@@ -103,6 +103,6 @@ async function judgeHere(request: StopRequest, url: URL, timeoutMs: number | und
     return direct?.cluster.self === id ? direct : undefined
   }
   return judgeStop(request, own, lists, askMember).catch((error: unknown) => {
-    throw error instanceof RotundaError ? new Fault(withAdvice(error.code, error.message)) : error
+    throw error instanceof RotundaError ? new Fault(withAdvice(error)) : error
   })
 }

@@ -1,8 +1,8 @@
-import { NOTHING_AT_PATH } from '../../common/errors.js'
+import { reasonOf } from '../../common/older-answers.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { shownKey } from '../../io/plain-json.js'
-import { ask, codeOf, refusal } from '../remote/http.js'
+import { ask, codeOf, errorBody, refusal } from '../remote/http.js'
 import { expiryOf, expirySentence, kvPath } from '../remote/keys.js'
 import { isInteractive, printJson, printLine } from '../terminal.js'
 
@@ -20,7 +20,7 @@ export async function touch({ settings, operands }: Invocation): Promise<number>
     timeoutMs: settings.timeout,
   })
   const name = shownKey(bucket, key)
-  if (codeOf(answer) === 'NOT_FOUND' && !answer.body.includes(NOTHING_AT_PATH))
+  if (codeOf(answer) === 'NOT_FOUND' && reasonOf(errorBody(answer)) !== 'no-route')
     throw new Fault(`nothing is stored at ${name}, or it has expired`)
   if (codeOf(answer) === 'METHOD_NOT_ALLOWED')
     throw new Fault(`${url.origin} runs a version without expiry: upgrade all members first`)

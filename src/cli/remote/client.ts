@@ -2,7 +2,8 @@
 import type { Client, ClientOptions } from '../../client/client.js'
 import { RotundaError } from '../../client/errors.js'
 import { connect } from '../../client/node.js'
-import { lacksRanges, RANGES_NEED_UPGRADE } from '../../common/ranges.js'
+import { NO_RANGES } from '../../common/needs-upgrade.js'
+import { lacksRanges } from '../../common/older-answers.js'
 import { Fault } from '../../config/errors.js'
 import type { Settings } from '../../config/settings.js'
 import { tlsOptions, tokenOption } from './credentials.js'
@@ -28,7 +29,7 @@ export async function connectClient(
 /** Turns a client error into a Fault. Other errors are bugs and stay unchanged. */
 export function faultOf(error: unknown): unknown {
   if (!(error instanceof RotundaError)) return error
-  return new Fault(lacksRanges(error.message) ? RANGES_NEED_UPGRADE : withAdvice(error.code, error.message))
+  return new Fault(lacksRanges(error) ? NO_RANGES.message : withAdvice(error))
 }
 
 const PAGE_KEYS = 1_000

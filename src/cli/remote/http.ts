@@ -4,8 +4,9 @@
  */
 
 import type { Agent, IncomingHttpHeaders, IncomingMessage } from 'node:http'
-import { ERRORS, type ErrorCode, NOTHING_AT_PATH } from '../../common/errors.js'
+import type { ErrorCode, ErrorReason } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
+import { type AnsweredError, isPlainNotFound, reasonOf, wroteNothing } from '../../common/older-answers.js'
 import { VERSION } from '../../common/version.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import { jsonOrUndefined } from '../../io/plain-json.js'
@@ -143,7 +144,7 @@ export function unreachable(url: URL, error: unknown): string {
   }
 }
 
-interface ErrorBody {
+interface ErrorBody extends AnsweredError {
   readonly code: string
   readonly message: string
   readonly [number: string]: unknown
@@ -162,23 +163,25 @@ const ADVICE: Partial<Record<ErrorCode, string>> = {
   TIMEOUT: 'read the key to see, or allow more with --timeout',
 }
 
+/** These replace the advice of the code. Undefined: the message has its own. */
+const ADVICE_BY_REASON: Partial<Record<ErrorReason, string | undefined>> = {
+  'see-doctor': undefined,
+  'certificate-refused': undefined,
+  'no-certificate': 'send one with --cert FILE and --key FILE',
+  'connection-lost': 'read the key to see',
+}
+
 /** Formats an error of the client library in the same way. */
-export function withAdvice(code: string, message: string): string {
-  const next = adviceFor(code, message)
-  return `${code}: ${message.replace(/\.$/, '')}${next === undefined ? '' : `; ${next}`}`
+export function withAdvice(error: AnsweredError & { readonly message: string }): string {
+  const next = adviceFor(error)
+  return `${error.code}: ${error.message.replace(/\.$/, '')}${next === undefined ? '' : `; ${next}`}`
 }
 
-function adviceFor(code: string, message: string): string | undefined {
-  if (message.includes('"rotunda doctor"')) return undefined
-  if (code === 'TIMEOUT' && /nothing was/i.test(message)) return 'allow more with --timeout'
-  // More time would not have helped.
-  if (code === 'TIMEOUT' && message.includes('connection to it was lost')) return 'read the key to see'
-  return ADVICE[code as ErrorCode]
-}
-
-/** The advice about tokens does not apply. Other certificate errors include their own. */
-function certificateAdvice(message: string): string | undefined {
-  return /none was shown/.test(message) ? 'send one with --cert FILE and --key FILE' : undefined
+function adviceFor(error: AnsweredError): string | undefined {
+  const reason = reasonOf(error)
+  if (reason !== undefined && Object.hasOwn(ADVICE_BY_REASON, reason)) return ADVICE_BY_REASON[reason]
+  if (error.code === 'TIMEOUT' && wroteNothing(error)) return 'allow more with --timeout'
+  return ADVICE[error.code as ErrorCode]
 }
 
 /** The error to throw for an unexpected response. */
@@ -188,11 +191,11 @@ export function refusal(answer: HttpResponse, url: URL): Error {
   if (isOfNoPath(error, url)) return noPath(url)
   const { code, message } = error
   // It has its numbers and its advice, and ends with a command to copy.
-  if (message.endsWith(' --force')) return new Fault(`${code}: ${message}`)
+  if (reasonOf(error) === 'needs-force') return new Fault(`${code}: ${message}`)
   const numbers = Object.entries(error).filter(([, value]) => typeof value === 'number')
   const facts =
     numbers.length === 0 ? '' : ` (${numbers.map(([name, value]) => `${name} ${value}`).join(', ')})`
-  const next = /certificate/.test(message) ? certificateAdvice(message) : adviceFor(code, message)
+  const next = adviceFor(error)
   const told = `${message.replace(/\.$/, '')}${facts}`
   const line = `${code}: ${told}${next === undefined ? '.' : `; ${next}`}`
   return answer.status === 400 ? new UsageError(line) : new Fault(line)
@@ -211,8 +214,9 @@ function noNode({ status }: HttpResponse, { origin }: URL): Fault {
 }
 
 /** With a wrong base path, a request matches no route or is taken for a key. */
-function isOfNoPath({ code, message }: ErrorBody, { pathname }: URL): boolean {
-  if (code === 'NOT_FOUND') return message === NOTHING_AT_PATH || message === ERRORS.NOT_FOUND.sentence
+function isOfNoPath(error: ErrorBody, { pathname }: URL): boolean {
+  const { code } = error
+  if (code === 'NOT_FOUND') return reasonOf(error) === 'no-route' || isPlainNotFound(error)
   return /\/v1(\/|$)/.test(pathname) && (code === 'BAD_KEY' || code === 'METHOD_NOT_ALLOWED')
 }
 

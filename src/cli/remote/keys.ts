@@ -1,6 +1,6 @@
 /** URL paths and output that the key commands share. Keys are bytes; binary ones are written in base64url with --key64. */
 
-import { NOTHING_AT_PATH } from '../../common/errors.js'
+import { lacksParameter, reasonOf } from '../../common/older-answers.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Settings } from '../../config/settings.js'
 import { timeText } from '../../diagnostics/replicas.js'
@@ -33,11 +33,8 @@ export function bucketPath(bucket: string, space: KeySpace = 'kv'): string {
 
 /** Throws Fault if this answer to a request for atomic keys comes from a node that knows none. */
 export function refuseOldNode(answer: HttpResponse, url: URL): void {
-  const message = errorBody(answer)?.message ?? ''
-  if (
-    (message === NOTHING_AT_PATH && url.pathname === '/') ||
-    message.startsWith('Unknown parameter "atomic"')
-  )
+  const error = errorBody(answer)
+  if ((reasonOf(error) === 'no-route' && url.pathname === '/') || lacksParameter(error, 'atomic'))
     throw new Fault(`${url.origin} runs a version without atomic keys: upgrade all members first`)
 }
 

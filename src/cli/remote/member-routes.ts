@@ -11,11 +11,12 @@ import type { Agent } from 'node:http'
 import { performance } from 'node:perf_hooks'
 import type { ClusterJson, MemberJson } from '../../common/cluster-json.js'
 import { coreIn } from '../../common/core-address.js'
+import { lacksParameter } from '../../common/older-answers.js'
 import { Fault } from '../../config/errors.js'
 import { type Survey, supportsMemberProxy, surveyMembers, type View } from '../../diagnostics/survey.js'
 import { jsonOrUndefined } from '../../io/plain-json.js'
 import { clientAddress } from '../../wire/client-address.js'
-import { ask, codeOf, type HttpRequest, type HttpResponse, json } from './http.js'
+import { ask, codeOf, errorBody, type HttpRequest, type HttpResponse, json } from './http.js'
 
 export type KnownMember = Pick<MemberJson, 'id' | 'name' | 'address' | 'tls' | 'speaks'>
 
@@ -128,7 +129,7 @@ export class MemberRoutes {
  */
 export function isFromMember(answer: HttpResponse, member: string): boolean {
   if (codeOf(answer) === 'NOT_PASSED_ON') return false
-  if (answer.status === 400 && answer.body.includes('Unknown parameter \\"member\\"')) return false
+  if (answer.status === 400 && lacksParameter(errorBody(answer), 'member')) return false
   return (answer.headers['rotunda-member'] ?? member) === member
 }
 

@@ -1,5 +1,7 @@
 /** The requests for one atomic key, with values as bytes. Calls that take several of them are in atomic.ts and lock.ts. */
+
 import { backoffMs } from '../../common/backoff.js'
+import { lacksParameter } from '../../common/older-answers.js'
 import { checkFields } from '../arguments.js'
 import { boundOnce } from '../async-context.js'
 import { queueIdOf } from '../bucket.js'
@@ -75,7 +77,7 @@ export class AtomicKey {
    */
   unconditional(op: string, fields: Fields, deadline: Deadline): Promise<AtomicReply | undefined> {
     return this.ask(op, { unconditional: true, ...fields }, deadline).catch((error) => {
-      if (!/^Unknown \w+ "(unconditional|return)"/.test(error?.message)) throw error
+      if (!lacksParameter(error, 'unconditional', 'return')) throw error
       return undefined
     })
   }

@@ -1,11 +1,7 @@
 /** The client's API for a bucket of documents: JSON objects that are changed in place. See docs/documents.md. */
-import {
-  DOCUMENTS_NEED_UPGRADE,
-  isUnknownChange,
-  needsUpgrade,
-  REPLACE_NEEDS_UPGRADE,
-} from '../../common/document-upgrade.js'
+
 import { decoder, encoder } from '../../common/msgpack.js'
+import { changeUpgradeError } from '../../common/older-answers.js'
 import { checkOption, checkOptions, checkWrite } from '../arguments.js'
 import {
   type BucketOptions,
@@ -153,8 +149,9 @@ export class DocumentBucket<Document extends object> extends PlainBucket<Documen
       return writtenIn(await this.#request(key, text, how, deadline))
     } catch (error) {
       if (!(error instanceof RotundaError)) throw error
-      // `needsUpgrade` also holds for an earlier attempt that got no answer, so that wrote nothing.
-      if (needsUpgrade(error) || (error.code === 'TOO_LARGE' && !error.isIndeterminate)) return undefined
+      // A cluster that is too old has also refused an earlier attempt that got no answer.
+      if (changeUpgradeError(error) || (error.code === 'TOO_LARGE' && !error.isIndeterminate))
+        return undefined
       throw error
     }
   }
@@ -206,9 +203,8 @@ export class DocumentBucket<Document extends object> extends PlainBucket<Documen
         this.#remember(key, text, how, sinceMs)
         throw asIndeterminate(error)
       }
-      if (!needsUpgrade(error) || error.message === DOCUMENTS_NEED_UPGRADE) throw error
-      const message = isUnknownChange(error) ? DOCUMENTS_NEED_UPGRADE : REPLACE_NEEDS_UPGRADE
-      throw new RotundaError({ ...error, code: 'BAD_PARAM', message })
+      const tooOld = changeUpgradeError(error)
+      throw tooOld === undefined ? error : new RotundaError({ ...error, ...tooOld })
     }
   }
 }

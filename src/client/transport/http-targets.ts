@@ -5,12 +5,14 @@
 
 import type { ErrorCode } from '../../common/errors.js'
 import { encoder } from '../../common/msgpack.js'
+import { isPlainNotFound } from '../../common/older-answers.js'
 import { isAtomicRequest, operationNamed } from '../../common/operations.js'
 import { concatBytes } from '../codecs.js'
 import { answerTimer } from '../deadline.js'
 import { LONG_BODY_BYTES, type Platform, type Timer } from '../platform.js'
 import { DISTANCE_PINGS, HomeZone, inZoneOfKey } from './home-zone.js'
 import { md5Top32 } from './md5.js'
+import { isDenoConnectError, rejectsCacheOption } from './runtime-errors.js'
 import {
   creditFor,
   type Fields,
@@ -25,11 +27,6 @@ import { noTokenText } from './token-source.js'
 
 const OK = 200
 const NOT_FOUND = 404
-/**
- * Every build's message for a missing key. Other 404s mean a wrong path, such as one that still has a gateway's
- * prefix.
- */
-const NO_SUCH_KEY = 'There is nothing here.'
 const NO_CONTENT = 204
 const MULTIPLE_CHOICES = 300
 const LINE_FEED = 10
@@ -159,7 +156,7 @@ function lostBy(error: Error): Lost {
   const { message, cause } = error
   const reason = cause instanceof Error && cause.message !== '' ? cause.message : message
   // Browsers do not say why a fetch has failed. Node tells it in the cause, Bun in the error, and Deno only in words.
-  if (reason.includes('client error (Connect)')) return { status: 'lost', reason, mayHaveBegun: false }
+  if (isDenoConnectError(reason)) return { status: 'lost', reason, mayHaveBegun: false }
   const { code, syscall } = Object(cause ?? error)
   const isUnsent =
     code === NO_TOKEN ||
@@ -318,11 +315,8 @@ async function errorOf(response: Response, op: unknown, context: string | undefi
   // Gateways have errors of the same shape. Browsers hide the header from pages of other origins.
   const isMarked = headers.has('Rotunda-Request-Id') || response.type === 'cors'
   if (!isMarked || typeof error?.code !== 'string') return foreignReply(response)
-  if (
-    status === NOT_FOUND &&
-    /value|atomic/.test(`${operationNamed(op)?.path}`) &&
-    error.message === NO_SUCH_KEY
-  )
+  // Other 404s mean a wrong path, such as one that still has a gateway's prefix.
+  if (status === NOT_FOUND && /value|atomic/.test(`${operationNamed(op)?.path}`) && isPlainNotFound(error))
     return { status: 'missing', context }
   const mayBe = status >= 500 && !NEVER_WRITTEN.includes(error.code)
   return { status: 'error', written: mayBe ? 'maybe' : 'no', ...error, value: atomicValueIn(error) }
@@ -510,13 +504,13 @@ class HttpTarget implements Target {
 
   probe(): void {}
 
-  /** Bypasses the browser cache. Cloudflare Workers with an older compatibility date reject the option before sending. */
+  /** Bypasses the browser cache, if the runtime knows the option. */
   async #fetchUncached(url: string, request: RequestInit): Promise<Response> {
     try {
       if (this.#knowsCacheOption)
         return await this.#platform.fetch(url, { ...request, cache: 'no-store' } as RequestInit)
     } catch (error) {
-      if (!/'cache'|cache mode/.test((error as Error).message)) throw error
+      if (!rejectsCacheOption(error as Error)) throw error
       this.#knowsCacheOption = false
     }
     return this.#platform.fetch(url, request)

@@ -1,4 +1,5 @@
 /** The interface between calls and transports. A target is a node that a request can be sent to. */
+import { type AnsweredError, lacksOp, lacksParameter } from '../../common/older-answers.js'
 import { isAtomicRequest, operationNamed } from '../../common/operations.js'
 
 /** Request fields, named as in the WebSocket protocol. The transport adds `id`. */
@@ -65,13 +66,19 @@ export function creditFor(change: Reply): number {
 
 /** A node without atomic keys knows neither their ops nor their paths. This gives the error that upgraded members give. */
 export function asUpgradeError<Answer extends Reply | Lost>(fields: Fields, reply: Answer): Answer {
-  const { code, message } = reply as Reply
+  const error = reply as AnsweredError
   const isUnknown =
-    code === 'NOT_FOUND' || (code === 'BAD_PARAM' && /^(No op|Unknown \w+ "atomic")/.test(`${message}`))
+    error.code === 'NOT_FOUND' ||
+    (error.code === 'BAD_PARAM' && (lacksOp(error) || lacksParameter(error, 'atomic')))
   if (!isUnknown || !isAtomicRequest(fields)) return reply
   // A node of 0.2.0 has the atomic key of a lock, which the caller can write itself.
   if (operationNamed(fields.op)?.path === 'lock') return { status: 'unsupported' } as Answer
-  return { ...reply, code: 'NOT_READY', message: 'Atomic keys work once every member is upgraded.' }
+  return {
+    ...reply,
+    code: 'NOT_READY',
+    reason: undefined,
+    message: 'Atomic keys work once every member is upgraded.',
+  }
 }
 
 /** A watch on one node. */

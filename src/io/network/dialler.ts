@@ -3,7 +3,7 @@
 import { backoffMs } from '../../common/backoff.js'
 import { clearTimeout, setTimeout } from '../../common/real-timers.js'
 import type { Clock } from '../../ports/clock.js'
-import type { Channel, Hello, HelloSource, NamedPeer } from '../../ports/network.js'
+import type { Channel, DialFailure, Hello, HelloSource, NamedPeer } from '../../ports/network.js'
 import type { Random } from '../../ports/random.js'
 import { WireError } from '../../wire/bytes.js'
 import { LINK_BYTES, NONCE_BYTES, type Verdict } from '../../wire/handshake.js'
@@ -12,14 +12,13 @@ import {
   checkCompatibility,
   DiallerHandshake,
   HandshakeError,
-  type HandshakeFault,
   type Keyring,
   mustEncrypt,
   refusalText,
 } from './handshake.js'
 import { Link, type LinkListener, type Links, type OpenDial } from './link.js'
 import type { NetworkTiming } from './options.js'
-import type { EndCause, PeerSocket } from './peer-socket.js'
+import type { EndCause, Ending, PeerSocket } from './peer-socket.js'
 
 /** A stopping or overloaded node also hangs up, but not at the proof several times in a row. */
 const REFUSALS_OF_OTHER_SECRET = 2
@@ -159,16 +158,6 @@ export interface LinkDeps {
   isNamed(peerId: string): boolean
 }
 
-export type DialFailure =
-  | 'unreachable'
-  | 'deadline'
-  /** Closed before our proof was answered: their secret is another one, or they are busy. */
-  | 'refused'
-  /** Another node than the one expected lives there. */
-  | 'wrong-node'
-  | HandshakeFault
-  | Exclude<Verdict, 'welcome'>
-
 export type Outcome =
   | { readonly kind: 'linked'; readonly peerId: string }
   /** There is a link or another dial with this node already. */
@@ -257,7 +246,7 @@ export class DialAttempt implements OpenDial {
     }
     socket.onEnd = (ending) => {
       if (!opened && this.#mayTryInTheClear(socket, channel)) return this.#connect(channel, address)
-      if (!opened) return this.#fail('unreachable', noPeerText(ending.text))
+      if (!opened) return this.#fail('unreachable', noPeerText(ending))
       const reason = failureOf(ending.cause)
       const isDoubt = reason === 'refused' && this.challenged
       this.#fail(reason, isDoubt ? `it rejected our proof: the two secrets may differ` : ending.text)
@@ -436,9 +425,10 @@ export class DialAttempt implements OpenDial {
 }
 
 /** Explains the errors of an address that is not a peer port. */
-function noPeerText(text: string): string {
-  if (text.includes('ECONNREFUSED')) return `nothing listens there (${text})`
-  const isOther = /^(Unexpected server response|Parse Error)/.test(text)
+function noPeerText({ code, text }: Ending): string {
+  if (code === 'ECONNREFUSED') return `nothing listens there (${text})`
+  // ws has no code for an HTTP answer that is no upgrade.
+  const isOther = code?.startsWith('HPE_') || text.startsWith('Unexpected server response')
   return isOther ? `this is not a node's peer port, --peer-listen (${text})` : text
 }
 

@@ -13,6 +13,8 @@ export const PEER_PATH = /^(\/\d{1,3})?\/peer$/
 export interface Ending {
   readonly cause: EndCause
   readonly text: string
+  /** Node's code, if an error ended it. */
+  readonly code?: string | undefined
 }
 
 export type EndCause =
@@ -184,7 +186,7 @@ export class PeerSocket {
 
 function endingOf(error: NodeJS.ErrnoException): Ending {
   const text = error.message === '' ? String(error.code ?? error.name) : error.message
-  return { cause: error.code?.startsWith('WS_ERR') ? 'malformed' : 'broken', text }
+  return { cause: error.code?.startsWith('WS_ERR') ? 'malformed' : 'broken', text, code: error.code }
 }
 
 /** 1006: the TCP connection ended without a close frame. */

@@ -298,8 +298,7 @@ export class WsNetwork implements Network {
     this.#tellRefused(reason, text, outcome.hello)
     process.nextTick(() => {
       const { peerId } = dialler
-      if (this.#seeds.get(dialler.address) === dialler)
-        this.#sink?.dialFailed(dialler.address, `${reason}: ${text}`)
+      if (this.#seeds.get(dialler.address) === dialler) this.#sink?.dialFailed(dialler.address, reason, text)
       else if (peerId !== undefined && this.#named.get(peerId) === dialler)
         this.#sink?.peerDialFailed?.(peerId)
     })

@@ -10,7 +10,7 @@ import { isCoreName } from '../../common/core-names.js'
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
-import type { Hello, Network } from '../../ports/network.js'
+import type { DialFailure, Hello, Network } from '../../ports/network.js'
 import type { Random } from '../../ports/random.js'
 import { Bootstrap, type BootstrapEffect, isStray } from '../../protocol/joining/bootstrap.js'
 import { SeenClusters } from '../../protocol/joining/seen-clusters.js'
@@ -160,12 +160,12 @@ export class Joiner {
     this.#deps.network.dial(peerAddress)
   }
 
-  dialFailed(address: string, reason: string): void {
+  dialFailed(address: string, reason: DialFailure, text: string): void {
     this.#untried.delete(address)
-    if (reason.startsWith('same-node')) return this.#bootstrap.reached(address, this.#deps.request.nodeId)
-    this.#bootstrap.failed(address, reason.replace(/^[a-z-]+: /, ''))
-    if (/^(bad-proof|other-cluster|no-common-version)/.test(reason))
-      this.#end(() => this.#deps.refused(`Cannot join through ${address}: ${reason}`))
+    if (reason === 'same-node') return this.#bootstrap.reached(address, this.#deps.request.nodeId)
+    this.#bootstrap.failed(address, text)
+    if (reason === 'bad-proof' || reason === 'other-cluster' || reason === 'no-common-version')
+      this.#end(() => this.#deps.refused(`Cannot join through ${address}: ${reason}: ${text}`))
   }
 
   frame(peer: string, bytes: Uint8Array): void {

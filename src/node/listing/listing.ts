@@ -5,7 +5,7 @@
  */
 
 import { limits } from '../../common/limits.js'
-import { RANGES_NEED_UPGRADE } from '../../common/ranges.js'
+import { NO_RANGES } from '../../common/needs-upgrade.js'
 import { makeRowKey } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import { isAtomicBucket } from '../../protocol/atomic/key-space.js'
@@ -84,7 +84,6 @@ const NOTHING = new Uint8Array(0)
 /** Each further round asks for this many times as many keys. */
 const ROUND_GROWTH = 4
 
-const NO_RANGES: Failure = { status: 'error', code: 'BAD_PARAM', message: RANGES_NEED_UPGRADE }
 const NO_ATOMIC_R: Failure = {
   status: 'error',
   code: 'BAD_PARAM',
@@ -124,7 +123,7 @@ export class Listing implements Service {
   begin(request: ListRequest, nowMs: number, done: Page['done']): void {
     const { membership, wireInUse } = this.#deps
     const { n } = membership.ring
-    if (needsRanges(request) && wireInUse() < WIRE_OF_RANGES) return done(NO_RANGES)
+    if (needsRanges(request) && wireInUse() < WIRE_OF_RANGES) return done({ status: 'error', ...NO_RANGES })
     if (request.r !== undefined && isAtomicBucket(request.bucket)) return done(NO_ATOMIC_R)
     // A bucket's r=one is for single reads: a listing that rests on one owner would miss keys.
     const isLocal = !isAtomicBucket(request.bucket) && propertiesOf(membership, request.bucket)?.r === 'local'

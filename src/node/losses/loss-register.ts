@@ -164,7 +164,7 @@ export class LossRegister implements Service {
     const removals = [...this.#losses.values()].filter((loss) => isMeant(loss.member))
     if (removals.length === 0 && !this.#diskLosses.some(namesMember)) {
       const message = `No loss of data is recorded for ${member}; "rotunda doctor" lists those that are.`
-      return done({ status: 'error', code: 'NOT_FOUND', message })
+      return done({ status: 'error', code: 'NOT_FOUND', message, reason: 'see-doctor' })
     }
     // The records of one cause are shown as one loss, so they are acknowledged together.
     const disks = DISK_CAUSES.map((cause) => this.#openOf(cause)).filter((open) => open.some(namesMember))

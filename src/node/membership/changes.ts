@@ -12,7 +12,6 @@
  */
 
 import type { LossForecastJson } from '../../common/cluster-json.js'
-import { STILL_MOVING } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
@@ -129,8 +128,7 @@ export class MembershipChanges {
   #recordOfCluster(request: ClusterChangeRequest, done: Waiting['done']): void {
     const { ring } = this.#deps.membership
     const amount = amountOf(request, ring.table)
-    const isBusy =
-      this.#isBusy() ?? this.#unconfirmed() ?? (ring.moving.size > 0 ? notReady(STILL_MOVING) : undefined)
+    const isBusy = this.#isBusy() ?? this.#unconfirmed() ?? (ring.moving.size > 0 ? STILL_MOVING : undefined)
     const refusal = isBusy ?? amountRefusal(request.kind, amount, ring.table)
     if (refusal !== undefined) done(refusal)
     else this.#write([clusterAct(request.kind, amount)], request.deadlineMs, done)
@@ -146,7 +144,7 @@ export class MembershipChanges {
     if (presentMembers(state).some(({ name, id }) => name === by || id === by))
       return done(refused(nameTakenText(by)))
     const old = findReplaceable(membership, member, (id) => peers.isConnected(id))
-    if ('verdict' in old) return done(old.verdict === 'later' ? notReady(STILL_MOVING) : refused(old.reason))
+    if ('verdict' in old) return done(old.verdict === 'later' ? STILL_MOVING : refused(old.reason))
     if (force !== true) return this.#beginVote({ request, members: [old.id], at: 0, done })
     const newcomer = placeholderFacts(newId(), by)
     const isIn = (now: ClusterState) => successorOf(now, old.id) === newcomer.id
@@ -203,6 +201,7 @@ export class MembershipChanges {
       status: 'error',
       code: 'QUORUM_UNMET',
       message,
+      reason: 'needs-force',
       numbers: { needed, got, n: members },
       begun: false,
     }
@@ -211,7 +210,8 @@ export class MembershipChanges {
   #atomicRefusal({ vote, request, members, at }: Voting, nowMs: number): Failure | undefined {
     const { membership, removals } = this.#deps
     const message = majorityLossText(membership, members, request.member, commandOf(request))
-    if (message !== undefined) return { status: 'error', code: 'QUORUM_UNMET', message, begun: false }
+    if (message !== undefined)
+      return { status: 'error', code: 'QUORUM_UNMET', message, reason: 'needs-force', begun: false }
     if (vote.guarding.size === 0 && removals.agree(membership, members[at]!, nowMs)) return undefined
     return notReady(otherRemovalText(request.member))
   }
@@ -291,7 +291,9 @@ export class MembershipChanges {
   /** Until it has heard a member, this node's view of the cluster may be outdated. */
   #unconfirmed(): Failure | undefined {
     if (this.#deps.membership.confirmed) return undefined
-    return notReady(this.#connected().length === 0 ? ALONE : JUST_STARTED)
+    return this.#connected().length === 0
+      ? { ...notReady(ALONE), reason: 'see-doctor' }
+      : notReady(JUST_STARTED)
   }
 
   /** Call often. */
@@ -317,12 +319,17 @@ export class MembershipChanges {
     }
     const unconfirmed = this.#unconfirmed()
     if (unconfirmed !== undefined) return unconfirmed
-    if (ring.moving.size > 0) return notReady(STILL_MOVING)
+    if (ring.moving.size > 0) return STILL_MOVING
     if (departed(state).has(id)) return refused(`${member} is leaving already.`)
     return undefined
   }
 }
 
+/** `--wait` of released commands knows this error by its sentence, so that must stay. */
+const STILL_MOVING: Failure = {
+  ...notReady('Partitions are still moving because of an earlier change; nothing was recorded.'),
+  reason: 'still-moving',
+}
 const ALONE =
   'No member can be reached from this node; nothing was changed. "rotunda doctor" says what to check.'
 const JUST_STARTED = 'This node is still comparing its view with the other members; nothing was changed.'

@@ -252,6 +252,7 @@ export class MemberProxy implements Service {
 const TIMEOUT: Failure = { status: 'error', code: 'TIMEOUT' }
 const MEMBER_LOST: Failure = {
   ...TIMEOUT,
+  reason: 'connection-lost',
   message:
     'The rows were passed on to a member, and the connection to it was lost before it answered. They may or may not have been restored.',
 }

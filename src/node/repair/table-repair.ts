@@ -64,6 +64,7 @@ const GOES_ON: Failure = {
   status: 'error',
   code: 'TIMEOUT',
   message: 'The repair goes on; "rotunda doctor" shows when it has ended.',
+  reason: 'see-doctor',
 }
 
 interface TableRepairDeps {

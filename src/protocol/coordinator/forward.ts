@@ -111,7 +111,8 @@ export class ForwardMachine<Body extends ForwardBody>
         return
       case 'lost':
         if (!this.#asked.has(input.to)) return
-        if (this.#isWriteSent) this.#finish(out, { ...indeterminate(), message: OWNER_LOST })
+        if (this.#isWriteSent)
+          this.#finish(out, { ...indeterminate(), message: OWNER_LOST, reason: 'connection-lost' })
         else this.#tryNext(input.to, nowMs, out)
         return
       case 'late':

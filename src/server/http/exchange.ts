@@ -33,6 +33,7 @@ import { classify, type Target } from './url.js'
 export interface ErrorDetails {
   readonly message?: string | undefined
   readonly numbers?: ErrorNumbers | undefined
+  readonly reason?: Failure['reason']
   readonly begun?: Failure['begun']
   readonly written?: Failure['written']
   /** Further members of `error`. */
@@ -54,10 +55,11 @@ const ONE_WRITE_BYTES = 8 * 1024
 
 /** The JSON of an error: code, sentence and numbers; nothing of the request is repeated in it. */
 export function errorJson(code: ErrorCode, details: ErrorDetails, isWrite: boolean): string {
-  const { message, numbers, fields } = details
+  const { message, reason, numbers, fields } = details
   const error = {
     code,
     message: messageOfRead(code, message),
+    reason,
     ...numbers,
     ...fields,
     ...(isWrite && failedWrite({ ...(details as Failure), code })),
@@ -191,7 +193,7 @@ export class Exchange implements PipelinedRequest, SocketExchange {
   failWith(error: unknown, written?: Failure['written']): void {
     this.release()
     if (error instanceof RotundaError) {
-      this.fail(error.code, { message: error.message, numbers: error.numbers, written })
+      this.fail(error.code, { message: error.message, reason: error.reason, numbers: error.numbers, written })
       return
     }
     const requestId = this.server.requestId()

@@ -2,7 +2,7 @@
  * Builds the OpenAPI document from the routes. @fastify/swagger describes only what Fastify parses and validates,
  * which is nothing here (see server.ts), so it would need every route declared twice.
  */
-import { ERRORS, type ErrorCode } from '../../common/errors.js'
+import { ERRORS, type ErrorCode, REASONS } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import type { Permission } from '../access.js'
 import type { Route, RouteAt } from './route.js'
@@ -181,12 +181,17 @@ const OF_WRITES = {
   },
 }
 
+const REASON = {
+  ...TEXT,
+  description: `Tells cases of one code apart. Later versions may add to these: ${Object.keys(REASONS).join(', ')}.`,
+}
+
 const ERROR = new NamedSchema(
   'Error',
   object(
     {
       error: {
-        ...object({ code: { enum: Object.keys(ERRORS) }, message: TEXT }, OF_WRITES),
+        ...object({ code: { enum: Object.keys(ERRORS) }, message: TEXT }, { reason: REASON, ...OF_WRITES }),
         description: 'Numbers that explain the error come with the code, such as needed, got, n, limitBytes.',
         additionalProperties: true,
       },

@@ -10,7 +10,7 @@
 import { type IncomingMessage, METHODS, type ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import fastify, { type FastifyInstance } from 'fastify'
-import { NOTHING_AT_PATH, RotundaError } from '../../common/errors.js'
+import { NO_SUCH_ROUTE, RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import type { OperationEntry } from '../../common/operations.js'
 import { clearTimeout, setImmediate, setTimeout } from '../../common/real-timers.js'
@@ -39,7 +39,7 @@ const PAGE = classify(PAGE_PATH)
 
 function answerNoRoute(exchange: Exchange): void {
   const methods = methodsOf(exchange.target.path)
-  if (methods === undefined) exchange.fail('NOT_FOUND', { message: NOTHING_AT_PATH })
+  if (methods === undefined) exchange.fail('NOT_FOUND', NO_SUCH_ROUTE)
   else exchange.fail('METHOD_NOT_ALLOWED', { headers: ['Allow', methods.join(', ')] })
 }
 

@@ -15,11 +15,12 @@ export type Answer = { readonly status: string } & Readonly<Record<string, unkno
 
 /** An error answer. A failed write says whether it may have happened. */
 export function errorAnswer(op: unknown, failure: Omit<Failure, 'status'>): Answer {
-  const { code, message, numbers } = failure
+  const { code, message, reason, numbers } = failure
   return {
     status: 'error',
     code,
     message: messageOfRead(code, message),
+    ...(reason && { reason }),
     ...numbers,
     ...(operationNamed(op)?.writes && failedWrite(failure)),
   }

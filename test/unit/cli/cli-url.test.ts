@@ -2,7 +2,7 @@
 import { type AddressInfo, createServer as createTcpServer } from 'node:net'
 import test from 'ava'
 import { unreachable } from '../../../src/cli/remote/http.js'
-import { NOTHING_AT_PATH } from '../../../src/common/errors.js'
+import { NO_SUCH_ROUTE } from '../../../src/common/errors.js'
 import { rotunda } from '../../cluster/run.js'
 import { isOneLine, json, node } from './answering-server.js'
 
@@ -38,7 +38,7 @@ test("a member that is not there: the node's own words, and where to look", asyn
 })
 
 test('a node at the URL, but not at that path of it', async (t) => {
-  const body = JSON.stringify({ error: { code: 'NOT_FOUND', message: NOTHING_AT_PATH } })
+  const body = JSON.stringify({ error: { code: 'NOT_FOUND', message: NO_SUCH_ROUTE.message } })
   const { url } = await node({ status: 404, headers: json, body })
   for (const words of [
     'get b k',
@@ -60,7 +60,7 @@ test('a node at the URL, but not at that path of it', async (t) => {
 test('a URL that goes on where the commands begin', async (t) => {
   const { url } = await node((path) => {
     const code = path.startsWith('/v1/kv/') ? 'BAD_KEY' : 'NOT_FOUND'
-    const message = code === 'BAD_KEY' ? 'The key contains a slash; write it as %2F.' : NOTHING_AT_PATH
+    const message = code === 'BAD_KEY' ? 'The key contains a slash; write it as %2F.' : NO_SUCH_ROUTE.message
     return {
       status: code === 'BAD_KEY' ? 400 : 404,
       headers: json,

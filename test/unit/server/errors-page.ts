@@ -1,5 +1,5 @@
 /** docs/errors.md, made from the table of errors. A test keeps the file equal to this. */
-import { ERRORS, type ErrorCode, type ErrorKind, writtenOf } from '../../../src/common/errors.js'
+import { ERRORS, type ErrorCode, type ErrorKind, REASONS, writtenOf } from '../../../src/common/errors.js'
 
 const HEAD = `# Errors
 
@@ -22,6 +22,15 @@ Two columns of the table say what you can do after an error:
 | --- | --- | --- | --- | --- |
 `
 
+const REASONS_HEAD = `
+## Reasons
+
+Some errors have a field \`reason\`, which tells cases of one code apart. Later versions may add reasons, and nodes before 0.4.0 give none.
+
+| reason | meaning |
+| --- | --- |
+`
+
 function row([code, kind]: [string, ErrorKind]): string {
   const again = kind.retry ? 'yes' : 'no'
   const written = writtenOf({ code: code as ErrorCode })
@@ -32,5 +41,6 @@ function row([code, kind]: [string, ErrorKind]): string {
 export function errorsPage(): string {
   const kinds = Object.entries(ERRORS) as [ErrorCode, ErrorKind][]
   const byStatus = kinds.sort(([, a], [, b]) => a.status - b.status)
-  return `${HEAD}${byStatus.map(row).join('\n')}\n`
+  const reasons = Object.entries(REASONS).map(([reason, meaning]) => `| \`${reason}\` | ${meaning} |`)
+  return `${HEAD}${byStatus.map(row).join('\n')}\n${REASONS_HEAD}${reasons.join('\n')}\n`
 }

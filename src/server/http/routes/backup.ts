@@ -342,6 +342,7 @@ export const overwriteKeys = defineRoute({
               ...COUNT,
               description: 'How many keys stay because of `writtenBefore`. Absent if none.',
             },
+            code: { ...TEXT, description: 'The code of the error that `reason` describes.' },
             reason: {
               ...TEXT,
               description: 'Why a row has failed. Absent if only the time was too short for it.',
@@ -377,7 +378,13 @@ export const overwriteKeys = defineRoute({
       withCallback(server, 'restore', () => overwrite(server, request)),
       ({ effects, undated, spared, failure }) => {
         const reason = failure && `${failure.code}: ${failure.message ?? ERRORS[failure.code].sentence}`
-        sendJson(exchange, { effects, undated: undated || undefined, spared: spared || undefined, reason })
+        sendJson(exchange, {
+          effects,
+          undated: undated || undefined,
+          spared: spared || undefined,
+          code: failure?.code,
+          reason,
+        })
       },
     )
   },

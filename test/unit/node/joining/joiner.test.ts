@@ -59,7 +59,7 @@ test('a node joins through a member of its list, not through a copy of the clust
   const [copy, member] = [{ ...callOf('copy:2', OURS), nodeId: 'd'.repeat(32) }, callOf('b:2', OURS)]
   const { joiner, asked } = joinerOf(['b:2'])
   joiner.peerUp(copy.nodeId, copy)
-  joiner.dialFailed('b:2', 'unreachable: no route')
+  joiner.dialFailed('b:2', 'unreachable', 'no route')
   joiner.tick(0)
   t.deepEqual(asked, [])
   joiner.peerUp(member.nodeId, member)

@@ -260,7 +260,7 @@ test('the last member that owns anything is not given up', (t) => {
   t.is(staleReservation(going, AGAIN), undefined)
 })
 
-test('of two members with one name the one that is away is removed or replaced, and the one that is there leaves', (t) => {
+test('if two members share a name, remove and replace take the one that is down, and leave the one that is up', (t) => {
   const asked = (kind: 'remove' | 'leave' | 'replace', there: readonly string[]) => {
     const membership = new Membership(TWICE, TWICE.facts[0]!)
     membership.confirm([])
@@ -268,7 +268,7 @@ test('of two members with one name the one that is away is removed or replaced, 
     changesAt(membership, there).record(
       { kind, member: 'n4', by: 'n5', force: true, deadlineMs: 1 },
       (outcome) => {
-        refusal = outcome.status === 'error' ? (outcome.message ?? outcome.code) : ''
+        refusal = outcome.status === 'error' ? (outcome.reason ?? outcome.message ?? outcome.code) : ''
       },
     )
     return refusal || membership.latest.changes.at(-1)
@@ -276,17 +276,14 @@ test('of two members with one name the one that is away is removed or replaced, 
   t.like(asked('remove', [N2, N3, ONCE]), { kind: 'remove', member: AGAIN })
   t.like(asked('remove', [N2, N3, AGAIN]), { kind: 'remove', member: ONCE })
   t.like(asked('replace', [N2, N3, AGAIN]), { kind: 'replace', replaced: ONCE })
-  t.is(
-    asked('leave', [N2, N3, AGAIN]),
-    'Partitions are still moving because of an earlier change; nothing was recorded.',
-  )
+  t.is(asked('leave', [N2, N3, AGAIN]), 'still-moving')
   const which = `2 members are named n4: say which one by its id, ${ONCE} or ${AGAIN}.`
   t.is(asked('remove', [N2, N3]), which)
   t.is(asked('replace', [N2, N3]), which)
   t.is(asked('leave', [N2, N3, ONCE, AGAIN]), which)
 })
 
-test('nobody is let in under a name that one of two members bears who is there', (t) => {
+test('a node cannot join under a name that two members share while one of them is up', (t) => {
   const request: JoinRequest = {
     type: 'joinRequest',
     ...{ id: 1, nodeId: idOf(34), name: 'n4', address: 'n4:1', peerAddress: 'n4:2' },
@@ -310,7 +307,7 @@ function removal(there: readonly string[], { force = false, isConfirmed = true }
   const changes = changesAt(membership, there)
   let refusal = ''
   changes.record({ kind: 'remove', member: 'n3', force, deadlineMs: 5_000 }, (outcome) => {
-    if (outcome.status === 'error') refusal = `${outcome.code} ${outcome.message}`
+    if (outcome.status === 'error') refusal = `${outcome.code} ${outcome.reason} ${outcome.message}`
   })
   return {
     answer: (verdict: 'ready' | 'busy', id = 1) =>
@@ -323,7 +320,7 @@ function removal(there: readonly string[], { force = false, isConfirmed = true }
 }
 
 test('a removal needs the answers of a majority, or force', (t) => {
-  t.regex(removal([]).end(), /^QUORUM_UNMET .*would be lost.*rotunda remove n3 --force$/)
+  t.regex(removal([]).end(), /^QUORUM_UNMET needs-force .*would be lost.*rotunda remove n3 --force$/)
   t.regex(removal([N2]).end(), /^QUORUM_UNMET/, 'a connection is no answer')
   const [agreed, outdated] = [removal([N2]), removal([N2])]
   agreed.answer('ready')

@@ -1,6 +1,6 @@
 /** Listings, the list of buckets, watches and the removal of expired values in scripted clusters, with members away. */
 import test from 'ava'
-import { RANGES_NEED_UPGRADE } from '../../../../src/common/ranges.js'
+import { NO_RANGES } from '../../../../src/common/needs-upgrade.js'
 import { decodeObject } from '../../../../src/kernel/index.js'
 import type {
   BucketsFound,
@@ -235,7 +235,7 @@ test('with a member of the last release, prefixes are listed and ranges are refu
   cluster.filter(({ type }) => sent.add(type) && false)
   t.deepEqual([list(cluster, n1), buckets(cluster, n1)], [KEYS, ['b?']])
   for (const more of [{ start: BUCKET }, { end: BUCKET }, { reverse: true }, { values: true }])
-    t.is(list(cluster, n1, more), RANGES_NEED_UPGRADE)
+    t.is(list(cluster, n1, more), NO_RANGES.message)
   t.deepEqual([...sent].filter((type) => type.startsWith('list')).sort(), ['listBuckets', 'listKeys'])
 })
 

@@ -40,7 +40,7 @@ test('forward: a write goes to a second owner only if the first certainly did no
   begin(lost)
   const out = step(lost, { kind: 'lost', to: 'b' })
   t.deepEqual(sent(out), [])
-  t.like(outcome(out), { code: 'TIMEOUT' })
+  t.like(outcome(out), { code: 'TIMEOUT', reason: 'connection-lost' })
   t.regex(JSON.stringify(outcome(out)), /connection to it was lost.*may or may not/)
   const unsent = new ForwardMachine(3, FORWARD, targets, 3, 100)
   begin(unsent)

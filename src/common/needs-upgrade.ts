@@ -1,0 +1,22 @@
+/** The refusals of nodes while a member is too old. Clients and commands give them for a node that is too old itself. */
+
+export const NO_DOCUMENTS = {
+  code: 'BAD_PARAM',
+  reason: 'documents-need-upgrade',
+  message:
+    'Documents work once every member is upgraded, and one still runs an older build; nothing was written.',
+} as const
+
+export const NO_REPLACE = {
+  code: 'BAD_PARAM',
+  reason: 'replace-needs-upgrade',
+  message:
+    'The operators replace, replaceAll and update work once every member is upgraded, and one still runs an older build; nothing was written.',
+} as const
+
+export const NO_RANGES = {
+  code: 'BAD_PARAM',
+  reason: 'ranges-need-upgrade',
+  message:
+    'Listings take start, end, reverse, values and r=local once every member is upgraded, and one still runs an older build.',
+} as const
