@@ -18,7 +18,7 @@ import {
   type Write,
 } from '../../src/kernel/index.js'
 import { DeleteMachine, TouchMachine } from '../../src/protocol/coordinator/read-then-write.js'
-import type { CoordinatedWrite, WritePlan, WriteTask } from '../../src/protocol/coordinator/write.js'
+import type { CoordinatedWrite, WritePlan, WriteTask } from '../../src/protocol/coordinator/write-plan.js'
 import type { Change } from '../../src/protocol/documents/change.js'
 import { hashOf } from '../../src/protocol/documents/document.js'
 import { type DocumentRules, DocumentWrite } from '../../src/protocol/documents/document-write.js'

@@ -4,7 +4,7 @@
  */
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
-import type { CoordinatedWrite } from '../../protocol/coordinator/write.js'
+import type { CoordinatedWrite } from '../../protocol/coordinator/write-plan.js'
 import type { ChangeOrder } from '../../protocol/documents/order.js'
 import type { Failure, Written } from '../requests.js'
 

@@ -2,7 +2,7 @@
 import { decodeObject, readContext, splitRowKey } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import { markedIf, quorum, quorumOf, withinZone } from '../../protocol/coordinator/quorum.js'
-import type { Written } from '../../protocol/coordinator/write.js'
+import type { Written } from '../../protocol/coordinator/write-plan.js'
 import { ChangeMachine } from '../../protocol/documents/change-machine.js'
 import { hashOf } from '../../protocol/documents/document.js'
 import { DocumentWrite } from '../../protocol/documents/document-write.js'

@@ -18,7 +18,7 @@ import {
 } from '../../protocol/coordinator/quorum.js'
 import { ReadMachine } from '../../protocol/coordinator/read.js'
 import { contextToReplace } from '../../protocol/coordinator/read-then-write.js'
-import type { CoordinatedWrite } from '../../protocol/coordinator/write.js'
+import type { CoordinatedWrite } from '../../protocol/coordinator/write-plan.js'
 import { replacesFields } from '../../protocol/documents/change.js'
 import { encodeOrder } from '../../protocol/documents/order.js'
 import { visibleVersions } from '../../protocol/documents/versions.js'

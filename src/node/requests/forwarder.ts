@@ -13,7 +13,7 @@ import {
   ForwardMachine,
 } from '../../protocol/coordinator/forward.js'
 import { withinZone } from '../../protocol/coordinator/quorum.js'
-import type { CoordinatedWrite } from '../../protocol/coordinator/write.js'
+import type { CoordinatedWrite } from '../../protocol/coordinator/write-plan.js'
 import type { Placement } from '../../protocol/effects.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import type { ForwardAtomicDone, ForwardWriteDone } from '../../wire/messages.js'

@@ -14,12 +14,9 @@ import {
   ReplaceMachine,
   TouchMachine,
 } from '../../protocol/coordinator/read-then-write.js'
-import {
-  type CoordinatedWrite,
-  FULL_OF_EXPIRED,
-  WriteMachine,
-  type WritePlan,
-} from '../../protocol/coordinator/write.js'
+import { WriteMachine } from '../../protocol/coordinator/write.js'
+import { FULL_OF_EXPIRED } from '../../protocol/coordinator/write-outcomes.js'
+import type { CoordinatedWrite, WritePlan } from '../../protocol/coordinator/write-plan.js'
 import type { DurableBy, Placement, StateMachine } from '../../protocol/effects.js'
 import { type Membership, resolvesNewest } from '../../protocol/membership/membership.js'
 import type { Message } from '../../wire/messages.js'

@@ -27,7 +27,7 @@ import type {
 import type { Effect, Input, StateMachine } from '../effects.js'
 import { markedIf } from './quorum.js'
 import type { Found } from './read.js'
-import type { Written } from './write.js'
+import type { Written } from './write-plan.js'
 
 export type ForwardedWrite = Omit<ForwardWrite, 'id' | 'leftMs'>
 type ForwardedAtomic = Omit<ForwardAtomic, 'id' | 'leftMs'>

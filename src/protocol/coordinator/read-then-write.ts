@@ -23,7 +23,8 @@ import { visibleVersions } from '../documents/versions.js'
 import type { Effect, Input, Placement, StateMachine, WriteFields } from '../effects.js'
 import { markedIf, type QuorumChoice } from './quorum.js'
 import { type Found, ReadMachine } from './read.js'
-import { type CoordinatedWrite, WriteMachine, type WritePlan, type WriteTask, type Written } from './write.js'
+import { WriteMachine } from './write.js'
+import type { CoordinatedWrite, WritePlan, WriteTask, Written } from './write-plan.js'
 
 const NOTHING = new Uint8Array(0)
 

@@ -6,7 +6,7 @@
 import type { Failure } from '../../common/errors.js'
 import { quorum } from '../coordinator/quorum.js'
 import { type FirstRead, ReadThenWriteMachine } from '../coordinator/read-then-write.js'
-import type { CoordinatedWrite, WritePlan, WriteTask, Written } from '../coordinator/write.js'
+import type { CoordinatedWrite, WritePlan, WriteTask, Written } from '../coordinator/write-plan.js'
 import type { Effect, Input } from '../effects.js'
 import type { DocumentWrite } from './document-write.js'
 

@@ -12,7 +12,7 @@ export const BUFFERED_CANARIES: readonly Canary[] = [
     focus: BUFFERED,
     patches: [
       {
-        file: 'src/protocol/coordinator/write.js',
+        file: 'src/protocol/coordinator/durable-copy.js',
         find: "this.#exists = by === 'nobody';",
         replace: 'this.#exists = true;',
       },

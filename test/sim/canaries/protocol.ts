@@ -314,8 +314,8 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     focus: CROWD,
     patches: [
       {
-        file: `${COORDINATOR}/write.js`,
-        find: 'if (this.#actor !== undefined && siblingCount(object) === 1)',
+        file: `${COORDINATOR}/write-outcomes.js`,
+        find: 'if (actor !== undefined && siblingCount(object) === 1)',
         replace: 'if (true)',
       },
     ],

@@ -100,7 +100,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     ],
     {
       file: 'src/protocol/coordinator/write.js',
-      find: 'buffered !== true && (this.#ownRow || this.#sloppy)',
+      find: 'buffered !== true && (this.#local.isInOwnRow || this.#write.sloppy)',
       replace: 'buffered !== true',
     },
   ),
@@ -110,7 +110,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     ['protocol/coordinator/durable-copy', 'the hint on a fallback is not the durable copy of a strict write'],
     {
       file: 'src/protocol/coordinator/write.js',
-      find: 'this.#sloppy || this.#tally.fallbackTarget(from) === undefined',
+      find: 'this.#write.sloppy || !this.#isFallback(from)',
       replace: 'true',
     },
   ),

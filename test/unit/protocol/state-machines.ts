@@ -1,6 +1,6 @@
 /** Helpers that start and step the coordinator's state machines and inspect their effects. */
 import { makeRowKey } from '../../../src/kernel/index.js'
-import type { CoordinatedWrite } from '../../../src/protocol/coordinator/write.js'
+import type { CoordinatedWrite } from '../../../src/protocol/coordinator/write-plan.js'
 import type { Effect, StateMachine } from '../../../src/protocol/effects.js'
 
 export const NOTHING = new Uint8Array(0)

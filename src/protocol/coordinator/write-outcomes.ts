@@ -1,0 +1,104 @@
+/** What a quorum write (write.ts) tells its client: the new context, or why it failed. */
+import type { Failure } from '../../common/errors.js'
+import {
+  CODES,
+  contextAfterWrite,
+  decodeObject,
+  earliestExpiryMs,
+  readContext,
+  siblingCount,
+} from '../../kernel/index.js'
+import type { LocalFault } from '../effects.js'
+import type { QuorumTally } from './quorum.js'
+import type { WriteTask } from './write-plan.js'
+
+/** The refusal of a key at its limit of siblings, if some of them have expired. See `MakeRoomMachine`. */
+export const FULL_OF_EXPIRED: Failure = { status: 'error', code: 'TOO_MANY_SIBLINGS' }
+
+const NO_SECOND_ZONE =
+  'The write needs nodes in two zones, and has not reached a second one. It may still survive.'
+
+const NO_ACTOR = new Uint8Array(14)
+const NOTHING = new Uint8Array(0)
+
+/**
+ * Covers this write and what it replaced, but no sibling that the client has not seen. `actor` minted the dot; it is
+ * undefined for a retry. `given` is the context of the client's request.
+ */
+export function contextForClient(
+  object: Uint8Array,
+  actor: Uint8Array | undefined,
+  task: WriteTask,
+  given: Uint8Array = NOTHING,
+): Uint8Array {
+  if (actor !== undefined && siblingCount(object) === 1) return readContext(object)
+  const { operation = NOTHING } = task.kind === 'write' ? task.write : task
+  return contextAfterWrite(
+    object,
+    ownDot(object, actor, operation),
+    task.kind === 'write' ? task.context : given,
+  )
+}
+
+/** This write's dot: the newest of the local actor or, for a retry, that of the sibling with its operation id. */
+function ownDot(object: Uint8Array, actor: Uint8Array | undefined, operation: Uint8Array) {
+  let own = { actor: NO_ACTOR as Uint8Array, counter: 0 }
+  for (const { dot, operation: theirs } of decodeObject(object).siblings) {
+    const isOwn =
+      actor !== undefined
+        ? Buffer.compare(dot.actor, actor) === 0 && dot.counter > own.counter
+        : operation.length > 0 && Buffer.compare(theirs, operation) === 0
+    if (isOwn) own = dot
+  }
+  return own
+}
+
+/** Too few nodes can store the write. `isDiskFull`: one of them has refused it for lack of space. */
+export function quorumUnmet(tally: QuorumTally, isDiskFull: boolean): Failure {
+  const numbers = { needed: tally.needed, got: tally.reachable, n: tally.voters.length }
+  if (isDiskFull) return { status: 'error', code: 'STORAGE_FULL', numbers }
+  if (tally.lacksSecondZone)
+    return { status: 'error', code: 'QUORUM_UNMET', message: NO_SECOND_ZONE, numbers }
+  return { status: 'error', code: 'QUORUM_UNMET', numbers }
+}
+
+/** The kernel refused to apply the write to `object`. */
+export function notApplied(code: number, object: Uint8Array, task: WriteTask): Failure {
+  switch (code) {
+    case CODES.TOO_MANY_SIBLINGS:
+      return hasExpiredSibling(object, task)
+        ? FULL_OF_EXPIRED
+        : { status: 'error', code: 'TOO_MANY_SIBLINGS' }
+    case CODES.BAD_CONTEXT:
+      return { status: 'error', code: 'BAD_CONTEXT' }
+    default:
+      return { status: 'error', code: 'INTERNAL', message: `The write could not be applied (code ${code}).` }
+  }
+}
+
+function hasExpiredSibling(object: Uint8Array, task: WriteTask): boolean {
+  if (object.length === 0 || task.kind !== 'write') return false
+  const expiryMs = earliestExpiryMs(object)
+  return expiryMs > 0 && expiryMs <= task.write.wallMs
+}
+
+/** The local replica refused before a dot was minted. */
+export function notBegun(fault: LocalFault): Failure {
+  switch (fault) {
+    case 'overloaded':
+      return { status: 'error', code: 'OVERLOADED' }
+    case 'full':
+      return {
+        status: 'error',
+        code: 'STORAGE_FULL',
+        message: 'The storage of this node is full; nothing was written.',
+        begun: false,
+      }
+    case 'unavailable':
+      return {
+        status: 'error',
+        code: 'NOT_READY',
+        message: 'This node cannot write to its disk now; nothing was written.',
+      }
+  }
+}
