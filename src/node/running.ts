@@ -2,6 +2,7 @@
 
 import type { Channel, Hello } from '../ports/network.js'
 import { ActorSource } from '../protocol/replica/actor-source.js'
+import { answerHello } from './identity/handshake.js'
 import type { ReopenReport } from './storage/index.js'
 import type { InnerPorts, Inputs, NodeHooks } from './wiring/base.js'
 import { type NodeParts, wireNode } from './wiring/parts.js'
@@ -70,7 +71,7 @@ export class RunningNode {
 
   /** Whether to link with this peer. */
   admits(hello: Hello, isDialled: boolean): boolean {
-    return this.parts.identity.admits(hello, isDialled) && this.parts.rollback.admits(hello, isDialled)
+    return answerHello(this.parts, hello, isDialled).links
   }
 
   get isIdle(): boolean {

@@ -1,5 +1,5 @@
 /**
- * Runs the identity rules (protocol/identity/identity.ts) on a node. It answers for the node in handshakes, looks for
+ * Runs the identity rules (protocol/identity/identity.ts) on a node. It supplies their part of a handshake, looks for
  * removed members that still serve, and words the conflicts for the operator.
  */
 import type { RefusedNode } from '../../common/cluster-json.js'
@@ -10,6 +10,7 @@ import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { NamedPeer, Network } from '../../ports/network.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'
+import type { HandshakeAction, IdentityFacts } from '../../protocol/identity/handshake-cases.js'
 import { type IdentityEffect, IdentityGuard } from '../../protocol/identity/identity.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import {
@@ -118,14 +119,21 @@ export class IdentityService implements Service {
     }
   }
 
-  admits(hello: Hello, isDialled: boolean): boolean {
-    if (hello.clusterId === '') return true
-    return this.#run((nowMs, out) => this.#guard.admits(hello, isDialled, nowMs, out))
+  establish(): void {
+    this.#guard.establish(this.#deps.clock.monotonicMs())
+  }
+
+  factsAbout(hello: Hello, isDialled: boolean): IdentityFacts {
+    return this.#guard.factsAbout(hello, isDialled, this.#deps.clock.monotonicMs())
+  }
+
+  perform(action: HandshakeAction, hello: Hello): void {
+    this.#run((nowMs, out) => this.#guard.perform(action, hello, nowMs, out))
   }
 
   /**
-   * A node was met at a member's address or a listed one, or has met this one so. It is of a second cluster if it has
-   * another cluster id, or stays unknown here.
+   * A dial to a member's address or a listed one, by this node or the other, has reached an unexpected node. That belongs
+   * to a second cluster if it has another cluster id, or stays unknown here.
    */
   metStranger(hello: Hello): void {
     const { nodeId, clusterId, name, peerAddress } = hello
@@ -197,11 +205,10 @@ export class IdentityService implements Service {
     this.#removed = found
   }
 
-  #run<Result>(step: (nowMs: number, out: IdentityEffect[]) => Result): Result {
+  #run(step: (nowMs: number, out: IdentityEffect[]) => void): void {
     const out: IdentityEffect[] = []
-    const result = step(this.#deps.clock.monotonicMs(), out)
+    step(this.#deps.clock.monotonicMs(), out)
     for (const effect of out) this.#perform(effect)
-    return result
   }
 
   #perform(effect: IdentityEffect): void {

@@ -96,13 +96,15 @@ export class ProgressBook implements Service {
     return this.#heard.get(member) ?? NO_PROGRESS
   }
 
-  /** True, once, if a peer has heard of commits that this directory lacks. A machine may be reverted with its memory. */
-  noticesLoss(heard: Progress): boolean {
+  /** True if a peer has heard of commits that this directory lacks, until `noteLoss`. A machine may be reverted with its memory. */
+  isNewLoss(heard: Progress): boolean {
     const { membership, guard } = this.#deps
     const isRewound = heard.boot === membership.own.boot && heard.commit > guard.lastCommit
-    if (this.#hasNoticed || !(isRewound || hasLostCommits(this.#starts, heard))) return false
+    return !this.#hasNoticed && (isRewound || hasLostCommits(this.#starts, heard))
+  }
+
+  noteLoss(): void {
     this.#hasNoticed = true
-    return true
   }
 
   /** Counts a round. Call it after the rows were checked. */

@@ -1,13 +1,14 @@
 /**
- * Compares progress in each handshake (protocol/identity/rollback.ts). It refuses and advises peers that are old
- * copies, and acts if this node's own directory has gone back.
+ * Compares progress in each handshake (protocol/identity/rollback.ts). It advises peers that are old copies, and acts if
+ * this node's own directory has gone back. Who gets a link is decided in protocol/identity/handshake-cases.ts.
  */
 import type { Hello, HelloMarks } from '../../common/hello.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
+import type { HandshakeAction, RollbackFacts } from '../../protocol/identity/handshake-cases.js'
 import { adviceFor, isBehind, type OtherCopy } from '../../protocol/identity/rollback.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import { factsOf, presentMembers, removed } from '../../protocol/membership/state.js'
+import { factsOf, presentMembers } from '../../protocol/membership/state.js'
 import { speaksOf } from '../../protocol/membership/versions.js'
 import { WIRE_OF_PROGRESS } from '../../wire/versions.js'
 import type { StartFailure } from '../options.js'
@@ -66,24 +67,30 @@ export class RollbackCheck implements Service {
     return { marks: { mark: book.mark, heard: book.heardOf(peer), advice } }
   }
 
-  /** Ask only about a process that the identity rules admit: the marks of a clone say nothing about its member. */
-  admits(hello: Hello, isDialled: boolean): boolean {
-    const { nodeId, name, marks } = hello
-    const { book, log, membership, refill } = this.#deps
-    // Only a link tells a removed node of its removal, and it ends that node, old copy or not.
-    if (hello.view?.claim === 'removed' || removed(membership.state).includes(nodeId)) return true
-    if (marks === undefined) return this.#objection === undefined
-    if (isBehind(book.mark, marks.heard)) {
-      if (!this.#isHeeded(hello, isDialled)) return false
-      this.#noteObjection(name, marks)
-    } else if (book.noticesLoss(marks.heard)) {
+  /** Changes nothing. Builds before `WIRE_OF_PROGRESS` send no marks. */
+  factsAbout({ nodeId, peerAddress, marks }: Hello): RollbackFacts {
+    const { book, membership } = this.#deps
+    return {
+      knowsLaterMark: marks !== undefined && isBehind(book.mark, marks.heard),
+      knowsLostCommits: marks !== undefined && book.isNewLoss(marks.heard),
+      isBehindItsMark: marks !== undefined && isBehind(marks.mark, book.heardOf(nodeId)),
+      isAtSavedAddress: factsOf(membership.state, nodeId)?.peerAddress === peerAddress,
+      isSelfOldCopy: this.#objection !== undefined,
+    }
+  }
+
+  /** Performs an action of a handshake's decision, if it concerns rollbacks. */
+  perform(action: HandshakeAction, { nodeId, name, marks }: Hello): void {
+    const { book, log, refill } = this.#deps
+    if (action === 'note-self-is-old-copy') this.#noteObjection(name, marks!)
+    else if (action === 'note-peer-is-old-copy') {
+      if (!this.#oldCopies.has(nodeId)) log.warn('old-copy-refused', { peer: nodeId, name })
+      this.#oldCopies.add(nodeId)
+    } else if (action === 'refill') {
+      book.noteLoss()
       log.warn('rebuilding', { reason: `${name} has heard of writes that this directory has lost` })
       refill()
     }
-    if (!isBehind(marks.mark, book.heardOf(nodeId))) return this.#objection === undefined
-    if (!this.#oldCopies.has(nodeId)) log.warn('old-copy-refused', { peer: nodeId, name })
-    this.#oldCopies.add(nodeId)
-    return false
   }
 
   peerUp(peer: string): void {
@@ -100,14 +107,6 @@ export class RollbackCheck implements Service {
       this.#keep(marks, `${found}. It has served with a majority of the members since`)
     else if (marks.advice === 'set-aside' && (!hadMajority || nowMs - firstMs >= MAJORITY_MS))
       fatal(oldCopyFailure(membership, `${found}.`))
-  }
-
-  /**
-   * A staging cluster runs rounds of its own, and so has later marks of every member. Any copy can dial in, so a caller
-   * is heeded only from its member's address.
-   */
-  #isHeeded({ nodeId, peerAddress }: Hello, isDialled: boolean): boolean {
-    return isDialled || factsOf(this.#deps.membership.state, nodeId)?.peerAddress === peerAddress
   }
 
   #noteObjection(name: string, marks: HelloMarks): void {

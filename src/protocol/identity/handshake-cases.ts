@@ -1,15 +1,17 @@
 /**
- * What a node does with the hello of a process that has its cluster id. identity.ts explains the rules.
+ * Decides whether to link with a peer that has sent its hello. This table is the whole decision, and it changes nothing:
+ * node/identity/handshake.ts gathers the facts before, and performs the actions after.
  *
- * A hello takes two steps. The first of `KINDS` that fits says what the peer is; only there does order matter. Within a
- * kind, the cases exclude each other and cover everything, so they can be read and changed one at a time. The tests
- * check that for all handshakes, and demand an example of each case.
+ * The cases are tried from the top. Each one that fits adds its action, and the first with a verdict ends the search.
+ * So a case may assume that no verdict above it has applied. The tests demand an example of each case.
  */
 
-/** What is known about the peer at a handshake. */
-export interface Handshake {
+/** Which process the peer is, and which process it takes this node for. identity.ts explains the rules. */
+export interface IdentityFacts {
   /** This node has dialled it. Otherwise it has called, as any copy can. */
   readonly isDialled: boolean
+  /** It has no cluster yet. */
+  readonly wantsToJoin: boolean
   readonly isMember: boolean
   /** This node's membership has it as removed. */
   readonly isRemoved: boolean
@@ -24,8 +26,12 @@ export interface Handshake {
   /** It is not at its member's known address. */
   readonly hasMoved: boolean
   readonly knownAddress: 'none' | 'untried' | 'linked' | 'failed'
+  /** It first called so long ago that its member's known address must have been tried. */
+  readonly hasWaited: boolean
   /** Its membership has this node as removed. */
   readonly saysRemoved: boolean
+  /** No majority stands against that removal, and the other members have had time to answer. */
+  readonly isRemovalFinal: boolean
   /** It has a majority, and does not give way to this node. */
   readonly saysApart: boolean
   /** It knows no start of this node. */
@@ -46,113 +52,129 @@ export interface Handshake {
   }
 }
 
-/** Only those that begin with `link` can end in a link. */
-type Reaction =
-  | 'link'
-  | 'link-after-wait'
-  | 'link-unless-outvoted'
-  | 'refuse'
-  | 'challenge-first-process'
-  | 'note-objection'
+/** Whether a data directory has gone back in time. rollback.ts explains the rules. */
+export interface RollbackFacts {
+  /** It knows a GC mark of this node that this directory has not reached. */
+  readonly knowsLaterMark: boolean
+  /** It has heard of commits of this node that this directory lacks. */
+  readonly knowsLostCommits: boolean
+  /** Its GC mark is behind the one that this node knows of it. */
+  readonly isBehindItsMark: boolean
+  /** It is at its member's address in the saved membership. */
+  readonly isAtSavedAddress: boolean
+  /** An earlier handshake has shown that this node's directory is an old copy. */
+  readonly isSelfOldCopy: boolean
+}
+
+export type Handshake = IdentityFacts & RollbackFacts
+
+/** Performed by `IdentityGuard`. */
+type IdentityAction =
   | 'report-split'
   | 'report-unverified'
+  | 'challenge-first-process'
+  | 'note-removal'
+  | 'note-objection'
+  | 'withdraw-objection'
+  | 'note-displaced-session'
+  | 'note-caller'
+
+/** Performed by `RollbackCheck`. */
+export type RollbackAction = 'note-self-is-old-copy' | 'note-peer-is-old-copy' | 'refill'
+
+export type HandshakeAction = IdentityAction | RollbackAction
 
 type Test = (peer: Handshake) => boolean
-
-/** The first that fits applies. Each comment says why the kind comes before those below. */
-const KINDS = [
-  // A removed node has no say, whatever it claims.
-  ['removed', (p) => p.isRemoved],
-  // Nor has a possible clone.
-  ['second process', (p) => p.isSecondProcess],
-  // A removal is final, whichever start reports it.
-  ['remover', (p) => p.saysRemoved],
-  // What an old copy knows of this node is out of date.
-  ['old copy', (p) => p.isEarlierStart],
-  // A start that is known to be foreign is also missing from the record.
-  ['objector', (p) => p.objects],
-  // It may be a copy of any node, known or not.
-  ['unverified caller', (p) => !p.isDialled && p.knowsUnrecordedStart && p.here.hadCompany],
-  ['unknown node', (p) => !p.isMember],
-  ['member', () => true],
-] as const satisfies readonly (readonly [string, Test])[]
-
-type Kind = (typeof KINDS)[number][0]
+type Case = readonly [
+  name: string,
+  fits: Test,
+  verdict: 'link' | 'refuse' | 'go on',
+  action?: HandshakeAction,
+]
 
 const standsApart: Test = (p) => p.saysRemoved || p.saysApart
 const hasOwnMajority: Test = (p) => p.isEstablished && p.saysApart
 const isHeeded: Test = (p) => p.isDialled || p.here.heedsCallers
 const neitherGivesWay: Test = (p) => p.isEstablished && (p.here.isEstablished || !p.here.hadCompany)
-const isIgnored: Test = (p) => !isHeeded(p) && !neitherGivesWay(p)
-const onlyCallsFromElsewhere: Test = (p) => p.hasMoved && p.knownAddress === 'failed'
-/** It may have joined a cluster of copies. A real new member knows this node, and is heard of by gossip. */
+const cannotBeDialled: Test = (p) => p.hasMoved && p.knownAddress === 'failed'
+const isUnverified: Test = (p) => !p.isDialled && p.knowsUnrecordedStart && p.here.hadCompany
+/** A real new member knows this node, and is heard of by gossip. */
 const mayBeOfCopies: Test = (p) => p.saysUnknown || p.here.copiesCall
-const isOfCopies: Test = (p) => !p.isDialled && p.hasMoved && p.hasOtherMajority
-const mayRunAtKnownAddress: Test = (p) => !p.isDialled && p.hasMoved && p.knownAddress === 'untried'
+const callsFromNewAddress: Test = (p) => p.isMember && !p.isDialled && p.hasMoved
+const mayRunAtKnownAddress: Test = (p) => callsFromNewAddress(p) && p.knownAddress === 'untried'
+const callsFromElsewhere: Test = (p) => !p.isDialled && !p.isAtSavedAddress
 
-export const HANDSHAKE_CASES = {
-  removed: {
-    'a removed node that goes on serving': [standsApart, 'report-split'],
-    // The link tells it of its removal.
-    'a removed node that calls': [(p) => !standsApart(p) && !p.isDialled, 'link'],
-    'a removed node that was probed': [(p) => !standsApart(p) && p.isDialled, 'refuse'],
-  },
-  'second process': {
-    'a second process of a member': [() => true, 'challenge-first-process'],
-  },
-  remover: {
-    'a dialled member that has removed this node': [(p) => p.isDialled, 'link-unless-outvoted'],
-    'a caller that has removed this node': [(p) => !p.isDialled, 'refuse'],
-  },
-  'old copy': {
-    'an old copy with a majority of its own': [hasOwnMajority, 'report-split'],
-    'an old copy': [(p) => !hasOwnMajority(p), 'refuse'],
-  },
-  objector: {
-    'an objector that is believed': [isHeeded, 'note-objection'],
-    'a calling objector of another cluster': [(p) => !isHeeded(p) && neitherGivesWay(p), 'report-split'],
-    'a calling objector that cannot be dialled': [
-      (p) => isIgnored(p) && onlyCallsFromElsewhere(p),
-      'report-unverified',
-    ],
-    // This node's own dial will bring the objection.
-    'a calling objector': [(p) => isIgnored(p) && !onlyCallsFromElsewhere(p), 'refuse'],
-  },
-  'unverified caller': {
-    'an unverified caller that cannot be dialled': [onlyCallsFromElsewhere, 'report-unverified'],
-    // This node's own dial will link them.
-    'an unverified caller': [(p) => !onlyCallsFromElsewhere(p), 'refuse'],
-  },
-  'unknown node': {
-    'an unknown node that may belong to copies': [mayBeOfCopies, 'refuse'],
-    'a new member': [(p) => !mayBeOfCopies(p), 'link'],
-  },
-  member: {
-    // If it is the member after all, gossip will say so.
-    'a member of a cluster of copies': [isOfCopies, 'refuse'],
-    'a member that calls from a new address': [
-      (p) => !isOfCopies(p) && mayRunAtKnownAddress(p),
-      'link-after-wait',
-    ],
-    'a member': [(p) => !isOfCopies(p) && !mayRunAtKnownAddress(p), 'link'],
-  },
-} as const satisfies Record<Kind, Record<string, readonly [Test, Reaction]>>
+// biome-ignore format: one case a line
+export const HANDSHAKE_CASES = [
+  // A node without a cluster claims nothing. An old copy must not sponsor it.
+  ['a joining node while this node is an old copy', (p) => p.wantsToJoin && p.isSelfOldCopy && !p.isRemoved, 'refuse'],
+  ['a joining node', (p) => p.wantsToJoin, 'link'],
 
-export type HandshakeCaseName = { [K in Kind]: keyof (typeof HANDSHAKE_CASES)[K] }[Kind]
+  // A removed node has no say, whatever it claims. Only a link tells it of its removal.
+  ['a removed node that goes on serving', (p) => p.isRemoved && standsApart(p), 'refuse', 'report-split'],
+  ['a removed node that calls', (p) => p.isRemoved && !p.isDialled, 'link'],
+  ['a removed node that was probed', (p) => p.isRemoved, 'refuse'],
 
-export interface HandshakeCase {
-  readonly name: string
-  readonly reaction: Reaction
-  /** The peer accepts this process as its member. */
-  readonly hasNoObjection: boolean
+  // A possible clone has no say either.
+  ['a second process of a member', (p) => p.isSecondProcess, 'refuse', 'challenge-first-process'],
+
+  // A removal counts whichever start reports it. The link ends this node.
+  ['a caller that has removed this node', (p) => p.saysRemoved && !p.isDialled, 'refuse'],
+  ['a member that has removed this node for good', (p) => p.saysRemoved && p.isRemovalFinal, 'link', 'note-removal'],
+  ['a dialled member that has removed this node', (p) => p.saysRemoved, 'refuse', 'note-removal'],
+
+  // What an earlier start knows of this node is out of date.
+  ['an earlier start with a majority of its own', (p) => p.isEarlierStart && hasOwnMajority(p), 'refuse', 'report-split'],
+  ['an earlier start', (p) => p.isEarlierStart, 'refuse'],
+
+  // Any copy can call, so a caller's objection is not believed. This node's own dial will bring it.
+  ['an objector that is believed', (p) => p.objects && isHeeded(p), 'refuse', 'note-objection'],
+  ['a calling objector of another cluster', (p) => p.objects && neitherGivesWay(p), 'refuse', 'report-split'],
+  ['a calling objector that cannot be dialled', (p) => p.objects && cannotBeDialled(p), 'refuse', 'report-unverified'],
+  ['a calling objector', (p) => p.objects, 'refuse'],
+
+  // It may be a copy of any node. If it is not, this node's own dial will link them.
+  ['an unverified caller that cannot be dialled', (p) => isUnverified(p) && cannotBeDialled(p), 'refuse', 'report-unverified'],
+  ['an unverified caller', isUnverified, 'refuse'],
+
+  // From here on, the peer accepts this process as its member.
+  ['a dialled peer without an objection', (p) => p.isDialled, 'go on', 'withdraw-objection'],
+  ['a peer that admits this new start', (p) => !p.here.isEstablished, 'go on', 'note-displaced-session'],
+
+  // It may belong to a cluster of copies. If it does not, gossip will say so.
+  ['an unknown node that may belong to copies', (p) => !p.isMember && mayBeOfCopies(p), 'refuse'],
+  ['a member of a cluster of copies', (p) => callsFromNewAddress(p) && p.hasOtherMajority, 'refuse'],
+  ['a member that calls from a new address', (p) => mayRunAtKnownAddress(p) && !p.hasWaited, 'refuse', 'note-caller'],
+  ['a member at a new address that has waited', mayRunAtKnownAddress, 'go on', 'note-caller'],
+
+  // From here on, the peer is no clone, so its marks count. A staging cluster has later marks of every member.
+  ['a caller from elsewhere with a later mark', (p) => p.knowsLaterMark && callsFromElsewhere(p), 'refuse'],
+  ['a peer that shows this node to be an old copy', (p) => p.knowsLaterMark, 'go on', 'note-self-is-old-copy'],
+  ['a peer that knows of lost commits', (p) => p.knowsLostCommits && !p.knowsLaterMark, 'go on', 'refill'],
+  ['an old copy', (p) => p.isBehindItsMark, 'refuse', 'note-peer-is-old-copy'],
+  ['a peer while this node is an old copy', (p) => p.knowsLaterMark || p.isSelfOldCopy, 'refuse'],
+
+  ['a member, known or new', () => true, 'link'],
+] as const satisfies readonly Case[]
+
+export type HandshakeCaseName = (typeof HANDSHAKE_CASES)[number][0]
+
+export interface HandshakeDecision {
+  readonly links: boolean
+  /** To be performed in this order. */
+  readonly actions: readonly HandshakeAction[]
+  /** The cases that fit. The last has given the verdict. */
+  readonly cases: readonly HandshakeCaseName[]
 }
 
-export function handshakeCase(peer: Handshake): HandshakeCase {
-  const [kind] = KINDS.find(([, fits]) => fits(peer))!
-  const cases = Object.entries<readonly [Test, Reaction]>(HANDSHAKE_CASES[kind])
-  const fitting = cases.filter(([, [fits]]) => fits(peer))
-  if (fitting.length !== 1)
-    throw new Error(`${fitting.length} cases of "${kind}" fit ${JSON.stringify(peer)}`)
-  const [name, [, reaction]] = fitting[0]!
-  return { name, reaction, hasNoObjection: kind === 'unknown node' || kind === 'member' }
+export function decideHandshake(peer: Handshake): HandshakeDecision {
+  const actions: HandshakeAction[] = []
+  const cases: HandshakeCaseName[] = []
+  for (const [name, fits, verdict, action] of HANDSHAKE_CASES) {
+    if (!fits(peer)) continue
+    cases.push(name)
+    if (action !== undefined) actions.push(action)
+    if (verdict !== 'go on') return { links: verdict === 'link', actions, cases }
+  }
+  throw new Error('the last case fits every handshake')
 }

@@ -21,7 +21,7 @@
  * 5. Two nodes that have removed each other never link: merging their states would end one side.
  * 6. A peer that knows a start which is missing from this directory's record is linked only if this node has dialled it.
  *
- * handshake-cases.ts lists what is done with each kind of hello. This file keeps what is remembered between them.
+ * handshake-cases.ts decides each handshake. This file supplies facts for that, and remembers what handshakes have shown.
  */
 
 import type { Hello, PeerView } from '../../common/hello.js'
@@ -38,7 +38,7 @@ import {
   type Start,
 } from '../membership/state.js'
 import { hostOf } from '../membership/table.js'
-import { type Handshake, type HandshakeCase, handshakeCase } from './handshake-cases.js'
+import type { HandshakeAction, IdentityFacts, RollbackAction } from './handshake-cases.js'
 
 /** An objection lapses after this time. A refused node dials again within ten seconds. */
 const OBJECTION_MS = 15_000
@@ -80,6 +80,9 @@ interface Objection {
   readonly firstMs: number
   readonly lastMs: number
 }
+
+/** By the objector's node id. */
+type Objections = ReadonlyMap<string, Objection>
 
 /** A process that asked for a link in the place of another. */
 interface Caller {
@@ -160,47 +163,15 @@ export class IdentityGuard {
     return this.#callers.get(startName(theirs))?.isClone === true ? 'running' : 'linked'
   }
 
-  /** Whether to link with a process of this cluster's id. `isDialled`: this node has dialled it. */
-  admits(hello: Hello, isDialled: boolean, nowMs: number, out: IdentityEffect[]): boolean {
-    this.#establish(nowMs)
-    const { reaction, hasNoObjection } = this.caseOf(hello, isDialled, nowMs)
-    const { nodeId: id, view } = hello
-    if (hasNoObjection && isDialled) this.#objections.delete(id)
-    if (hasNoObjection && view !== undefined && !this.#isEstablished) this.#displace(view.session)
-    switch (reaction) {
-      case 'link':
-        return true
-      case 'link-after-wait':
-        return nowMs - this.#callerOf(hello, nowMs).firstMs >= this.#hearMs
-      case 'link-unless-outvoted':
-        return this.#acceptsRemoval(hello, nowMs, out)
-      case 'refuse':
-        break
-      case 'challenge-first-process':
-        this.#challenge(hello, nowMs, out)
-        break
-      case 'note-objection':
-        this.#object(hello, claimOf(hello), view!.boot, nowMs, out)
-        break
-      case 'report-split':
-        this.#reportSplit(hello, nowMs, out)
-        break
-      case 'report-unverified':
-        out.push({ kind: 'unverified', hello })
-        break
-      default:
-        reaction satisfies never
-    }
-    return false
-  }
-
-  /** The row of `HANDSHAKE_CASES` that applies. Changes nothing. */
-  caseOf(hello: Hello, isDialled: boolean, nowMs: number): HandshakeCase {
+  /** Changes nothing. `isDialled`: this node has dialled the peer. */
+  factsAbout(hello: Hello, isDialled: boolean, nowMs: number): IdentityFacts {
     const { nodeId: id, boot, session, view } = hello
     const facts = factsOf(this.#membership.latest, id)
-    const isKnownClone = this.#callers.get(startName(hello))?.isClone === true && facts?.session !== session
-    return handshakeCase({
+    const caller = this.#callers.get(startName(hello))
+    const isKnownClone = caller?.isClone === true && facts?.session !== session
+    return {
       isDialled,
+      wantsToJoin: hello.clusterId === '',
       isMember: facts !== undefined,
       isRemoved: removed(this.#membership.state).includes(id),
       isEstablished: hello.isEstablished === true,
@@ -214,7 +185,9 @@ export class IdentityGuard {
         facts !== undefined && session !== undefined && isOtherLaterStart(facts, { boot, session }),
       hasMoved: hello.peerAddress !== facts?.peerAddress,
       knownAddress: this.#knownAddressOf(facts),
+      hasWaited: nowMs - (caller?.firstMs ?? nowMs) >= this.#hearMs,
       saysRemoved: view?.claim === 'removed',
+      isRemovalFinal: view?.claim === 'removed' && this.#isRemovalFinal(hello, nowMs),
       saysApart: view?.isApart === true,
       saysUnknown: view?.boot === 0,
       objects: view !== undefined && (view.claim !== 'none' || this.#isForeign(view)),
@@ -225,10 +198,43 @@ export class IdentityGuard {
         heedsCallers: this.#heedsCallers(nowMs),
         copiesCall: nowMs - this.#cloneRefusedMs <= OBJECTION_MS,
       },
-    })
+    }
   }
 
-  #knownAddressOf(facts: MemberFacts | undefined): Handshake['knownAddress'] {
+  /** Performs an action of a handshake's decision, if it concerns identity. */
+  perform(action: HandshakeAction, hello: Hello, nowMs: number, out: IdentityEffect[]): void {
+    switch (action) {
+      case 'report-split':
+        this.#reportSplit(hello, nowMs, out)
+        break
+      case 'report-unverified':
+        out.push({ kind: 'unverified', hello })
+        break
+      case 'challenge-first-process':
+        this.#challenge(hello, nowMs, out)
+        break
+      case 'note-removal':
+        this.#object(hello, 'removed', 0, nowMs, out)
+        this.establish(nowMs)
+        break
+      case 'note-objection':
+        this.#object(hello, claimOf(hello), hello.view!.boot, nowMs, out)
+        break
+      case 'withdraw-objection':
+        this.#objections.delete(hello.nodeId)
+        break
+      case 'note-displaced-session':
+        if (hello.view !== undefined) this.#displace(hello.view.session)
+        break
+      case 'note-caller':
+        this.#callerOf(hello, nowMs)
+        break
+      default:
+        action satisfies RollbackAction
+    }
+  }
+
+  #knownAddressOf(facts: MemberFacts | undefined): IdentityFacts['knownAddress'] {
     if (facts === undefined) return 'none'
     if (this.#unreachable.has(facts.id)) return 'failed'
     if (isAwaited(facts)) return 'none'
@@ -268,16 +274,15 @@ export class IdentityGuard {
     out.push({ kind: 'split', hello, cause: isRemoved ? 'removal' : 'copy' })
   }
 
-  /** True if this node links with a member that has removed it, and so learns of it and ends. */
-  #acceptsRemoval(hello: Hello, nowMs: number, out: IdentityEffect[]): boolean {
-    this.#object(hello, 'removed', 0, nowMs, out)
-    this.#establish(nowMs)
+  /** True if this node must accept that this member has removed it. It is judged as if the objection were noted already. */
+  #isRemovalFinal(hello: Hello, nowMs: number): boolean {
     if (this.#apart.has(hello.nodeId) || nowMs - this.#mutualRemovalMs < OBJECTION_MS) return false
-    if (this.#isEstablished && this.hasMajority()) return false
+    const objection = this.#objectionOf(hello, 'removed', 0, nowMs)
+    const objections = new Map(this.#objections).set(hello.nodeId, objection)
+    if (this.#isEstablished ? this.hasMajority() : this.#mayEstablish(objections, nowMs)) return false
     // The members that this node has removed are asked first: the removals may be mutual.
     const hasRemoved = removed(this.#membership.state).length > 0
-    const { firstMs } = this.#objections.get(hello.nodeId)!
-    return nowMs - firstMs >= this.#hearMs || (!hasRemoved && this.#hasTriedAll())
+    return nowMs - objection.firstMs >= this.#hearMs || (!hasRemoved && this.#hasTriedAll(objections))
   }
 
   /** A second process is called a clone once the first has answered a ping that was sent after the second called. */
@@ -313,8 +318,12 @@ export class IdentityGuard {
 
   #object(hello: Hello, claim: Objection['claim'], boot: number, nowMs: number, out: IdentityEffect[]): void {
     if (this.#apart.has(hello.nodeId)) out.push(splitBy(hello, claim))
+    this.#objections.set(hello.nodeId, this.#objectionOf(hello, claim, boot, nowMs))
+  }
+
+  #objectionOf(hello: Hello, claim: Objection['claim'], boot: number, nowMs: number): Objection {
     const { firstMs = nowMs } = this.#objections.get(hello.nodeId) ?? {}
-    this.#objections.set(hello.nodeId, { claim, hello, boot, firstMs, lastMs: nowMs })
+    return { claim, hello, boot, firstMs, lastMs: nowMs }
   }
 
   #displace(session: string): void {
@@ -362,7 +371,7 @@ export class IdentityGuard {
   }
 
   tick(nowMs: number, out: IdentityEffect[]): void {
-    this.#establish(nowMs)
+    this.establish(nowMs)
     for (const [id, { claim, hello, firstMs, lastMs }] of this.#objections) {
       if (nowMs - lastMs > OBJECTION_MS) this.#objections.delete(id)
       // After a freeze the links look alive for a moment, so the majority must have been heard since.
@@ -387,27 +396,31 @@ export class IdentityGuard {
     if (first === undefined) return
     if (this.#isEstablished) {
       if (this.hasMajority() || !this.#isMajority(against.map(({ hello }) => hello.nodeId))) return
-    } else if (nowMs - first.firstMs < this.#hearMs && !this.#hasTriedAll()) return
+    } else if (nowMs - first.firstMs < this.#hearMs && !this.#hasTriedAll(this.#objections)) return
     if (against.some(({ claim }) => claim === 'running'))
       out.push({ kind: 'is-clone', wasEstablished: this.#isEstablished })
     else if (!all.some(({ claim }) => claim === 'linked')) out.push({ kind: 'is-outdated', boot: first.boot })
   }
 
-  #establish(nowMs: number): void {
-    if (this.#isEstablished || !this.hasMajority()) return
-    if (nowMs - this.#startedMs < this.#hearMs && !this.#hasTriedAll()) return
-    const objections = [...this.#objections.values()]
+  /** Makes this node established if a majority has admitted it by now. */
+  establish(nowMs: number): void {
+    this.#isEstablished ||= this.#mayEstablish(this.#objections, nowMs)
+  }
+
+  #mayEstablish(objections: Objections, nowMs: number): boolean {
+    if (!this.hasMajority()) return false
+    if (nowMs - this.#startedMs < this.#hearMs && !this.#hasTriedAll(objections)) return false
     // Copies that were started together would be a majority by themselves.
     const isVouchedFor = this.#links.ids.some((id) => this.#links.helloOf(id)?.isEstablished)
-    if (objections.length > 0 && !isVouchedFor) return
+    if (objections.size > 0 && !isVouchedFor) return false
     // A process that this directory knows is no copy, and it still hears the original.
     const hearsOriginal = ({ claim, hello }: Objection) =>
       (claim === 'linked' || claim === 'running') &&
       factsOf(this.#membership.state, hello.nodeId)?.session === hello.session
-    this.#isEstablished = this.#movedFrom === undefined || !objections.some(hearsOriginal)
+    return this.#movedFrom === undefined || ![...objections.values()].some(hearsOriginal)
   }
 
-  /** A founder that never had company has no majority. */
+  /** A founder that has always been the only member has no majority. */
   hasMajority(heardAfterMs?: number): boolean {
     return this.#hadCompany() && this.#isMajority(this.#admitting(heardAfterMs))
   }
@@ -440,10 +453,10 @@ export class IdentityGuard {
     return got >= needed
   }
 
-  #hasTriedAll(): boolean {
+  #hasTriedAll(objections: Objections): boolean {
     const { state, self } = this.#membership
     const isTried = (id: string) =>
-      this.#links.helloOf(id) !== undefined || this.#unreachable.has(id) || this.#objections.has(id)
+      this.#links.helloOf(id) !== undefined || this.#unreachable.has(id) || objections.has(id)
     return presentMembers(state).every((facts) => facts.id === self || isAwaited(facts) || isTried(facts.id))
   }
 }

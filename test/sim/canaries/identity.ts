@@ -66,13 +66,19 @@ export const IDENTITY_CANARIES: readonly Canary[] = [
     "out.push({ kind: 'is-outdated', boot: rival.boot });",
     { clones: 'beside' },
   ),
-  canary(
-    'halves-link-again',
-    'Halves that have removed each other exchange their states.',
-    'switch (reaction) {',
-    "switch (removed(this.#membership.state).includes(id) ? 'link' : reaction) {",
-    { clones: 'beside' },
-  ),
+  {
+    name: 'halves-link-again',
+    description: 'Halves that have removed each other exchange their states.',
+    breaks: ['identity', 'A12'],
+    patches: [
+      {
+        file: 'src/protocol/identity/handshake-cases.js',
+        find: "(p) => p.isRemoved && standsApart(p), 'refuse', 'report-split'",
+        replace: "(p) => p.isRemoved, 'link'",
+      },
+    ],
+    focus: { ...CLONES, clones: 'beside' },
+  },
   {
     name: 'founders-stay-apart',
     description:

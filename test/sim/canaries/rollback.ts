@@ -30,7 +30,7 @@ export const ROLLBACK_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/node/identity/rollback-check.js',
-        find: 'book.noticesLoss(marks.heard)',
+        find: 'book.isNewLoss(marks.heard)',
         replace: 'false',
       },
     ],

@@ -2,9 +2,11 @@
 import test from 'ava'
 import type { Hello } from '../../../../src/common/hello.js'
 import { isLiveRow } from '../../../../src/kernel/index.js'
+import { answerHello } from '../../../../src/node/identity/handshake.js'
 import { RollbackCheck } from '../../../../src/node/identity/rollback-check.js'
 import type { AtomicDone } from '../../../../src/node/requests.js'
 import type { Durability } from '../../../../src/node/storage/index.js'
+import type { IdentityFacts } from '../../../../src/protocol/identity/handshake-cases.js'
 import { adviceFor, NO_PROGRESS, type OtherCopy } from '../../../../src/protocol/identity/rollback.js'
 import { ABSENT, type AtomicOperation } from '../../../../src/wire/atomic-operation.js'
 import { SPEAKS } from '../../../../src/wire/versions.js'
@@ -334,13 +336,14 @@ test('a staging copy that calls with later marks does not stop a member', (t) =>
     const check = new RollbackCheck({
       clock: { monotonicMs: () => 0 },
       membership: { state: { birth, changes: [], facts: [member] } },
-      book: { mark: own, heardOf: () => own },
+      book: { mark: own, heardOf: () => own, isNewLoss: () => false },
       hasMajority: () => false,
     } as unknown as ConstructorParameters<typeof RollbackCheck>[0])
     const marks = { mark: later, heard: later, advice: 'set-aside' }
-    t.false(
-      check.admits({ nodeId: member.id, name: 'n2', peerAddress, marks } as unknown as Hello, isDialled),
-    )
+    const hello = { nodeId: member.id, name: 'n2', peerAddress, marks } as unknown as Hello
+    const facts = { isDialled, isMember: true, here: {} } as IdentityFacts
+    const identity = { establish() {}, factsAbout: () => facts, perform() {} }
+    t.false(answerHello({ identity, rollback: check }, hello, isDialled).links)
     return check.doubt
   }
   t.is(doubtAfter('staging2:7500', false), undefined)

@@ -1,11 +1,12 @@
 /** The rules that tell a member from its clone, case by case. */
 import test from 'ava'
 import type { Hello, PeerView } from '../../../../src/common/hello.js'
+import { answerHello } from '../../../../src/node/identity/handshake.js'
 import {
   HANDSHAKE_CASES,
-  type Handshake,
+  type HandshakeAction,
   type HandshakeCaseName,
-  handshakeCase,
+  type RollbackFacts,
 } from '../../../../src/protocol/identity/handshake-cases.js'
 import { type IdentityEffect, IdentityGuard } from '../../../../src/protocol/identity/identity.js'
 import { SeenClusters } from '../../../../src/protocol/joining/seen-clusters.js'
@@ -41,6 +42,14 @@ function helloOf(member: number, more: Partial<Hello> = {}, view: Partial<PeerVi
     view: { boot: 1, session: sessionOf(1, 1), claim: 'none', isApart: false, ...view },
     ...more,
   }
+}
+
+const NO_ROLLBACK: RollbackFacts = {
+  knowsLaterMark: false,
+  knowsLostCommits: false,
+  isBehindItsMark: false,
+  isAtSavedAddress: false,
+  isSelfOldCopy: false,
 }
 
 /** n1 of three members, just restarted. `gone`: further members, which it has removed. `cores`: further processes of n3. */
@@ -91,12 +100,24 @@ function restarted(
     HEAR_MS,
     0,
   )
+  const identity = {
+    establish: () => guard.establish(world.nowMs),
+    factsAbout: (hello: Hello, isDialled: boolean) => guard.factsAbout(hello, isDialled, world.nowMs),
+    perform: (action: HandshakeAction, hello: Hello) => guard.perform(action, hello, world.nowMs, world.out),
+  }
+  const answer = (hello: Hello, isDialled: boolean, marks: Partial<RollbackFacts> = {}) =>
+    answerHello(
+      { identity, rollback: { factsAbout: () => ({ ...NO_ROLLBACK, ...marks }), perform() {} } },
+      hello,
+      isDialled,
+    )
   return {
     guard,
+    answer,
     world,
     linked,
     link: (hello: Hello) => linked.set(hello.nodeId, hello),
-    admits: (hello: Hello, isDialled: boolean) => guard.admits(hello, isDialled, world.nowMs, world.out),
+    admits: (hello: Hello, isDialled: boolean) => answer(hello, isDialled).links,
     /** The kinds of all effects since the last call. */
     after(ms: number) {
       world.nowMs += ms
@@ -115,14 +136,34 @@ interface Example {
   readonly hello: Hello
   readonly isDialled?: true
   readonly before?: (n1: ReturnType<typeof restarted>) => void
+  readonly marks?: Partial<RollbackFacts>
   readonly links?: true
+  readonly actions?: readonly HandshakeAction[]
   readonly effects?: readonly IdentityEffect['kind'][]
   /** The objection that keeps n1 from serving afterwards. */
   readonly doubt?: string
 }
 
-/** Where it can, an example also fits the kinds below its own, so that a change of their order fails here. */
+const DISPLACED = 'note-displaced-session'
+
+/** Where it can, an example also fits the cases below its own, so that a change of their order fails here. */
 const EXAMPLES: Record<HandshakeCaseName, Example> = {
+  'a joining node while this node is an old copy': {
+    hello: helloOf(4, { clusterId: '' }),
+    marks: { isSelfOldCopy: true },
+  },
+  'a joining node': { hello: helloOf(5, { clusterId: '' }, { claim: 'removed' }), links: true },
+  'a member that has removed this node for good': {
+    before: (n1) => {
+      n1.admits(helloOf(2, {}, { claim: 'removed' }), true)
+      n1.after(HEAR_MS)
+    },
+    hello: helloOf(2, {}, { claim: 'removed' }),
+    isDialled: true,
+    marks: { isSelfOldCopy: true },
+    links: true,
+    doubt: 'removed',
+  },
   'a removed node that goes on serving': { hello: helloOf(5, {}, { claim: 'removed' }), effects: ['split'] },
   'a removed node that calls': {
     before: (n1) => n1.link(helloOf(5, { boot: 2 })),
@@ -141,11 +182,11 @@ const EXAMPLES: Record<HandshakeCaseName, Example> = {
     doubt: 'removed',
   },
   'a caller that has removed this node': { hello: helloOf(2, {}, { claim: 'removed' }) },
-  'an old copy with a majority of its own': {
+  'an earlier start with a majority of its own': {
     hello: helloOf(2, { boot: 0 }, { ...LATER, isApart: true }),
     effects: ['split'],
   },
-  'an old copy': { hello: helloOf(2, { boot: 0 }, LATER), isDialled: true },
+  'an earlier start': { hello: helloOf(2, { boot: 0 }, LATER), isDialled: true },
   'an objector that is believed': { hello: helloOf(2, {}, LATER), isDialled: true, doubt: 'later' },
   'a calling objector of another cluster': {
     before: (n1) => {
@@ -168,7 +209,13 @@ const EXAMPLES: Record<HandshakeCaseName, Example> = {
   },
   'an unverified caller': { hello: helloOf(4, {}, UNRECORDED) },
   'an unknown node that may belong to copies': { hello: helloOf(4, {}, { boot: 0 }), isDialled: true },
-  'a new member': { hello: helloOf(4), links: true },
+  'a dialled peer without an objection': {
+    before: (n1) => n1.admits(helloOf(2, {}, LATER), true),
+    hello: helloOf(2),
+    isDialled: true,
+    links: true,
+  },
+  'a peer that admits this new start': { hello: helloOf(2), links: true, actions: [DISPLACED] },
   'a member of a cluster of copies': {
     before: (n1) => {
       n1.link(helloOf(3))
@@ -178,29 +225,83 @@ const EXAMPLES: Record<HandshakeCaseName, Example> = {
     hello: helloOf(2, { ...MOVED, boot: 2 }),
   },
   'a member that calls from a new address': { hello: helloOf(2, MOVED) },
-  'a member': { hello: helloOf(2), links: true },
+  'a member at a new address that has waited': {
+    before: (n1) => {
+      n1.admits(helloOf(2, MOVED), false)
+      n1.after(HEAR_MS)
+    },
+    hello: helloOf(2, MOVED),
+    links: true,
+  },
+  'a caller from elsewhere with a later mark': {
+    hello: helloOf(2),
+    marks: { knowsLaterMark: true, isBehindItsMark: true },
+    actions: [DISPLACED],
+  },
+  'a peer that shows this node to be an old copy': {
+    hello: helloOf(2),
+    marks: { knowsLaterMark: true, knowsLostCommits: true, isAtSavedAddress: true },
+    actions: [DISPLACED, 'note-self-is-old-copy'],
+  },
+  'a peer that knows of lost commits': {
+    hello: helloOf(2),
+    marks: { knowsLostCommits: true },
+    links: true,
+    actions: [DISPLACED, 'refill'],
+  },
+  'an old copy': {
+    hello: helloOf(2),
+    marks: { isBehindItsMark: true, knowsLostCommits: true, isSelfOldCopy: true },
+    actions: [DISPLACED, 'refill', 'note-peer-is-old-copy'],
+  },
+  'a peer while this node is an old copy': { hello: helloOf(2), marks: { isSelfOldCopy: true } },
+  'a member, known or new': { hello: helloOf(4), links: true },
 }
 
-for (const name of Object.values(HANDSHAKE_CASES).flatMap(Object.keys))
+for (const [name] of HANDSHAKE_CASES)
   test(`handshake with ${name}`, (t) => {
     const {
       hello,
       isDialled = false,
       before,
+      marks,
       links = false,
+      actions,
       effects = [],
       doubt,
-    } = EXAMPLES[name as HandshakeCaseName]
+    } = EXAMPLES[name]
     const n1 = restarted({}, [], [5])
     before?.(n1)
-    t.is(n1.guard.caseOf(hello, isDialled, n1.world.nowMs).name, name)
-    t.is(n1.admits(hello, isDialled), links)
+    const decision = n1.answer(hello, isDialled, marks)
+    t.true(decision.cases.includes(name), decision.cases.join('; '))
+    t.is(decision.links, links)
+    if (actions !== undefined) t.deepEqual(decision.actions, actions)
     t.deepEqual(
       n1.world.out.map(({ kind }) => kind),
       [...effects],
     )
     t.is<string | undefined, string | undefined>(n1.guard.doubt?.claim, doubt)
   })
+
+test('the marks of a peer that may be a clone change nothing', (t) => {
+  const names = HANDSHAKE_CASES.map(([name]) => name)
+  const alarming = {
+    knowsLaterMark: true,
+    knowsLostCommits: true,
+    isBehindItsMark: true,
+    isAtSavedAddress: true,
+  }
+  for (const name of names.slice(0, names.indexOf('a member at a new address that has waited'))) {
+    const { hello, isDialled = false, before, marks, links } = EXAMPLES[name]
+    if (links) continue
+    const [plain, alarmed] = [marks, { ...marks, ...alarming }].map((facts) => {
+      const n1 = restarted({}, [], [5])
+      before?.(n1)
+      return n1.answer(hello, isDialled, facts)
+    })
+    t.deepEqual(alarmed, plain, name)
+  }
+})
 
 test('two majorities that share a member but no process are one cluster', (t) => {
   const admitsN2 = (linked: readonly number[]) => {
@@ -214,33 +315,6 @@ test('two majorities that share a member but no process are one cluster', (t) =>
   t.true(admitsN2([3]), 'n2 may have its majority with the other process of n3')
   t.true(admitsN2([4]))
   t.false(admitsN2([3, 4]))
-})
-
-test('exactly one case fits every handshake', (t) => {
-  const reached = new Set<string>()
-  for (let bits = 0; bits < 1 << 19; bits++) {
-    let at = 2
-    const bit = () => ((bits >> at++) & 1) === 1
-    const peer: Handshake = {
-      knownAddress: (['none', 'untried', 'linked', 'failed'] as const)[bits & 3]!,
-      isDialled: bit(),
-      isMember: bit(),
-      isRemoved: bit(),
-      isEstablished: bit(),
-      hasOtherMajority: bit(),
-      isSecondProcess: bit(),
-      isEarlierStart: bit(),
-      hasMoved: bit(),
-      saysRemoved: bit(),
-      saysApart: bit(),
-      saysUnknown: bit(),
-      objects: bit(),
-      knowsUnrecordedStart: bit(),
-      here: { isEstablished: bit(), hadCompany: bit(), heedsCallers: bit(), copiesCall: bit() },
-    }
-    reached.add(handshakeCase(peer).name)
-  }
-  t.deepEqual([...reached].sort(), Object.keys(EXAMPLES).sort())
 })
 
 test('a second process is called a clone only when the first has answered since', (t) => {
