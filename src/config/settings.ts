@@ -312,7 +312,7 @@ export const SETTINGS = {
     shape: 'SIZE',
     help: 'The most bytes that this node sends per second to move and repair data.',
     parse: bytes(limits.minTransferRate, 1024 ** 4),
-    without: "as much as clients' latency allows",
+    without: 'as much as the pace allows',
   },
   transfers: {
     flag: 'transfers',

@@ -33,6 +33,8 @@ interface PageReceiverDeps {
   readonly peers: Peers
   readonly governor: Governor
   readonly replica: Replica
+  /** The most peers to copy from at a time: `--transfers`. */
+  readonly peersAtOnce: number
   nextId(): number
   perform(effect: IoEffect): void
   wireWith(peer: string): number
@@ -133,12 +135,12 @@ export class PageReceiver implements Service {
   }
 
   #advance(nowMs: number): void {
-    const { governor, guard } = this.#deps
+    const { governor, guard, peersAtOnce } = this.#deps
     if (this.#copier.isIdle) this.#refill?.idle()
     if (!this.isBusy || guard.state !== 'open' || !governor.mayPage(nowMs)) return
     const page = governor.pageSize
     const out: CopierEffect[] = []
-    this.#copier.advance({ nowMs, sources: this.#sources(), page }, out)
+    this.#copier.advance({ nowMs, sources: this.#sources(), peersAtOnce, page }, out)
     this.#perform(out)
   }
 

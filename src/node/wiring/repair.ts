@@ -54,9 +54,13 @@ function wirePages(base: Base, repair: Pick<PageSenderDeps, 'wireWith' | 'copies
   const { conversations, replica, reads, throttle, outbox, perform, reply } = base.requests
   const shared = { clock: base.ports.clock, guard, membership, governor, ...repair }
   const nextId = () => conversations.nextId()
+  const peersAtOnce = exchangeSettings(base.options).atOnce
   return {
     pageSender: new PageSender({ ...shared, reads, throttle, outbox, reply }),
-    pageReceiver: new PageReceiver({ ...shared, peers, replica, nextId, perform }, started.arrived),
+    pageReceiver: new PageReceiver(
+      { ...shared, peers, peersAtOnce, replica, nextId, perform },
+      started.arrived,
+    ),
   }
 }
 

@@ -68,6 +68,8 @@ export interface Chance {
   readonly nowMs: number
   /** The peers that may be asked. */
   readonly sources: ReadonlyMap<string, Source>
+  /** The most peers to copy from at a time. */
+  readonly peersAtOnce: number
   readonly page: { readonly maxRows: number; readonly maxBytes: number }
 }
 
@@ -226,7 +228,7 @@ export class PartitionCopier {
     if (this.#plan === undefined || free.size === 0 || chance.nowMs < this.#searchAtMs) return false
     for (let looked = 0; looked < partitions; looked++) {
       const partition = (this.#searchFrom + looked) % partitions
-      const peer = this.#isInLane(partition) ? undefined : this.#bestSource(partition, chance)
+      const peer = this.#isInLane(partition) ? undefined : this.#bestSource(partition, chance, free)
       if (peer === undefined || !free.has(peer)) continue
       this.#open(partition, peer)
       return true
@@ -235,19 +237,22 @@ export class PartitionCopier {
     return false
   }
 
-  #freeSources({ sources }: Chance): ReadonlySet<string> {
+  #freeSources({ sources, peersAtOnce }: Chance): ReadonlySet<string> {
+    const busy = new Set(this.#lanes.map(({ peer }) => peer))
     const isFree = ([peer, { lanes, isOlder }]: [string, Source]) =>
-      this.#lanes.length < Math.min(lanes, limits.copyLanes) && !(isOlder && this.#lanesOf(peer) > 0)
+      this.#lanes.length < Math.min(lanes, limits.copyLanes) &&
+      (busy.has(peer) ? !isOlder : busy.size < peersAtOnce)
     return new Set([...sources].filter(isFree).map(([peer]) => peer))
   }
 
   /** The peer of a bookmark, or else the least busy of the best rank. */
-  #bestSource(partition: number, { sources, nowMs }: Chance): string | undefined {
+  #bestSource(partition: number, { sources, nowMs }: Chance, free: ReadonlySet<string>): string | undefined {
     const isUsable = (peer: string) => sources.has(peer) && nowMs >= (this.#refusedUntilMs.get(peer) ?? 0)
     const usable = this.#plan!.wantedFrom(partition).filter(isUsable)
     const begun = this.#bookmarks.get(partition)?.peer
     if (begun !== undefined && usable.includes(begun)) return begun
-    const cost = (peer: string) => sources.get(peer)!.rank * (limits.copyLanes + 1) + this.#lanesOf(peer)
+    const load = (peer: string) => (free.has(peer) ? this.#lanesOf(peer) : limits.copyLanes)
+    const cost = (peer: string) => sources.get(peer)!.rank * (limits.copyLanes + 1) + load(peer)
     return usable.sort((one, other) => cost(one) - cost(other))[0]
   }
 

@@ -27,6 +27,7 @@ class Refill {
   peers = ['b', 'c', 'd']
   source = { lanes: 1, isOlder: false }
   rankOf = (peer: string) => this.peers.indexOf(peer)
+  peersAtOnce = 2
   nowMs = 0
   readonly #task
 
@@ -62,7 +63,10 @@ class Refill {
     this.nowMs += afterMs
     const sources = new Map(this.peers.map((peer) => [peer, { ...this.source, rank: this.rankOf(peer) }]))
     const out: CopierEffect[] = []
-    this.copier.advance({ nowMs: this.nowMs, sources, page: { maxRows: 10, maxBytes: 1_000 } }, out)
+    this.copier.advance(
+      { nowMs: this.nowMs, sources, peersAtOnce: this.peersAtOnce, page: { maxRows: 10, maxBytes: 1_000 } },
+      out,
+    )
     return out.flatMap((one) =>
       one.kind === 'send' ? [{ ...(one.message as PartitionRead), to: one.to }] : [],
     )
@@ -170,6 +174,15 @@ test('lanes are spread over equal sources, cover different partitions, and are b
     [0, 4, 8, 12, 16, 20, 24, 28].map((first) => [first, first + 4]),
   )
   t.deepEqual(refill.asks(), [])
+})
+
+test('all lanes go to one source if only one is allowed at a time', (t) => {
+  const refill = new Refill({ partitions: 64, mayCompare: true })
+  Object.assign(refill, { source: { lanes: 3, isOlder: false }, rankOf: () => 0, peersAtOnce: 1 })
+  t.deepEqual(
+    refill.asks().map(({ to }) => to),
+    ['b', 'b', 'b'],
+  )
 })
 
 test('an older build gets one request at a time, and its page may pass the end of the run', (t) => {
