@@ -29,7 +29,7 @@ export type NetworkEvent =
   | { readonly type: 'down'; readonly peer: string; readonly reason: string }
   | { readonly type: 'frame'; readonly peer: string; readonly channel: Channel; readonly bytes: Uint8Array }
   | { readonly type: 'room'; readonly peer: string }
-  | { readonly type: 'failed'; readonly address: string; readonly reason: string }
+  | { readonly type: 'failed'; readonly address: string; readonly reason: string; readonly text: string }
   | { readonly type: 'stranger'; readonly peer: string }
   | { readonly type: 'reached'; readonly address: string; readonly peer: string }
 
@@ -140,9 +140,9 @@ export class TestNode implements NetworkSink {
     this.events.push({ type: 'room', peer })
   }
 
-  dialFailed(address: string, reason: string): void {
+  dialFailed(address: string, reason: string, text: string): void {
     this.#check('dialFailed')
-    this.events.push({ type: 'failed', address, reason })
+    this.events.push({ type: 'failed', address, reason, text })
   }
 
   stranger({ nodeId }: Hello): void {

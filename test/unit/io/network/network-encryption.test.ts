@@ -133,7 +133,8 @@ test.serial('nobody between two nodes that encrypt can make them speak in the cl
   a.call(() => a.network.dial(address))
   await eventually(() => a.count('failed') > 1 && stats(b).refused['in-the-clear']! > 1, 'both refuse')
   const failed = a.events.find((event) => event.type === 'failed')
-  t.regex(failed?.reason ?? '', /^in-the-clear: node-b and node-a both encrypt .* blocks TLS$/)
+  t.is(failed?.reason, 'in-the-clear')
+  t.regex(failed?.text ?? '', /^node-b and node-a both encrypt .* blocks TLS$/)
   t.is(a.count('up') + b.count('up'), 0)
 })
 

@@ -119,7 +119,8 @@ test.serial('another secret keeps two nodes apart, and both can say so', async (
     other.call(() => other.network.dial(network.address))
     await eventually(() => other.count('failed') > 0, 'refused')
     const failed = other.events.find((event) => event.type === 'failed')
-    t.regex(failed?.reason ?? '', /^refused: .* the two secrets may differ$/)
+    t.is(failed?.reason, 'refused')
+    t.regex(failed?.text ?? '', / the two secrets may differ$/)
     t.true(network.stats().refused['bad-proof']! > 0)
     t.is(node.count('up') + other.count('up'), 0)
   })
@@ -198,7 +199,7 @@ test.serial('an acceptor that does not know the secret is not believed', async (
     node.call(() => node.network.dial(`127.0.0.1:${(impostor.address() as { port: number }).port}`))
     await eventually(() => node.count('failed') > 0, 'failed')
     const failed = node.events.find((event) => event.type === 'failed')
-    t.regex(failed?.reason ?? '', /^bad-proof:/)
+    t.is(failed?.reason, 'bad-proof')
     impostor.close()
     for (const client of impostor.clients) client.terminate()
   })
@@ -306,7 +307,8 @@ test.serial('an address where no peer port listens is told as a failure, whateve
       () => new Set(node.events.map((e) => e.type === 'failed' && e.address)).size === 5,
       'all failed',
     )
-    for (const event of node.events) t.regex(event.type === 'failed' ? event.reason : '', /^unreachable: ./)
+    for (const event of node.events)
+      t.regex(event.type === 'failed' ? `${event.reason}: ${event.text}` : '', /^unreachable: ./)
     babbler.close()
   })
 })
