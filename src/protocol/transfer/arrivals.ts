@@ -1,8 +1,9 @@
 /**
  * Plans what a pending owner copies: each partition that moves to it, once, from one of the present owners.
  *
- * This only saves time. A move ends by the comparisons of partition-transfer.ts, which send whatever the copy lacks.
- * So any copy will do, and a partition is left to them if no owner can serve it.
+ * The copy makes a move faster, but its safety does not depend on it. Afterwards each old owner compares hash trees
+ * with the new one, and sends the rows that are missing (partition-transfer.ts). So a partial copy is enough, and a
+ * partition that no owner can scan is not copied at all.
  */
 import { Copy } from '../../wire/scans.js'
 import type { Ring } from '../membership/ring.js'
