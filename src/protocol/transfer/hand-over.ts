@@ -13,8 +13,8 @@ import { type Chunk, isWhole } from '../anti-entropy/schedule.js'
 import { sameNodes } from '../membership/moves.js'
 
 const RETRY_MS = 500
-/** A holder whose trees cannot be compared for this long gets the rows themselves. */
-const UNAVAILABLE_MS = 30_000
+/** After so many failed comparisons in a row a holder gets the rows themselves. It may be restarting in a loop. */
+const MAX_FAILURES = 60
 
 /** A partition that this node does not hold, and has rows of. */
 export interface Unowned {
@@ -36,7 +36,7 @@ interface Comparison extends Chunk {
 export class HandOver {
   readonly #entries = new Map<number, Unowned>()
   readonly #retryAtMs = new Map<string, number>()
-  readonly #unavailableSinceMs = new Map<string, number>()
+  readonly #failures = new Map<string, number>()
   /** Partitions per exchange. An exchange that ran out of time would find the same differences again, so it is halved. */
   #atOnce: number = limits.exchangePlaces
 
@@ -113,12 +113,10 @@ export class HandOver {
   ended(chunk: Chunk, outcome: ExchangeOutcome, nowMs: number): void {
     const { peer, entries } = chunk as Comparison
     const { result, doubtful } = outcome
-    const sinceMs = this.#unavailableSinceMs.get(peer) ?? nowMs
-    if (result === 'unavailable') this.#unavailableSinceMs.set(peer, sinceMs)
-    else this.#unavailableSinceMs.delete(peer)
+    const failures = isWhole(outcome) ? 0 : (this.#failures.get(peer) ?? 0) + 1
+    this.#failures.set(peer, failures)
     if (result === 'late') this.#atOnce = Math.ceil(entries.length / 2)
-    const isHopeless =
-      result === 'late' ? entries.length === 1 : result === 'unavailable' && nowMs - sinceMs >= UNAVAILABLE_MS
+    const isHopeless = result === 'late' ? entries.length === 1 : failures >= MAX_FAILURES
     if (!isWhole(outcome)) this.#retryAtMs.set(peer, nowMs + RETRY_MS)
     for (const entry of entries) {
       if (isWhole(outcome) ? doubtful : isHopeless) entry.isByRows = true
