@@ -2,6 +2,7 @@
  * Runs this node's `PartitionCopier`: it chooses the sources, paces the requests and merges the pages. It follows the
  * plan of a refill while there is one, and otherwise fetches the partitions that move to this node.
  */
+import { liveCount } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Governor } from '../../protocol/background/governor.js'
 import type { Input, IoEffect } from '../../protocol/effects.js'
@@ -169,7 +170,7 @@ export class PageReceiver implements Service {
   /** All rows are submitted in the turn in which they arrive, so that tombstone GC notices them. */
   #merge(id: number, rows: RangeRows['rows']): void {
     const { clock, governor, replica } = this.#deps
-    let isStored = replica.refusal(() => rows.length === 0) === undefined
+    let isStored = replica.refusal(() => rows.every(({ object }) => liveCount(object) === 0)) === undefined
     let open = 1
     const done = (fault: unknown) => {
       isStored &&= fault === undefined
