@@ -308,10 +308,21 @@ export class World {
     return hasOldCopy || this.deadHosts.hasLiveRemovedNode ? 'outdated node' : undefined
   }
 
+  get #hasFallbacks(): boolean {
+    return this.everMembers > Math.min(this.replicationFactors.least, this.config.nodes)
+  }
+
+  /** Why a write may have missed others, while no answer tells whether a fallback counted for its read. */
+  whyUnansweredMisses(wasSloppyAllowed: boolean): Excuse | undefined {
+    return this.whyQuorumsMiss(
+      wasSloppyAllowed,
+      wasSloppyAllowed && this.#hasFallbacks ? { sloppy: true } : {},
+    )
+  }
+
   /** Why a fallback may have counted for this answer. It goes by the mark, which it checks. */
-  whySloppy(wasAllowed: boolean, { sloppy }: Found): Excuse | undefined {
-    const hasFallbacks =
-      wasAllowed && this.everMembers > Math.min(this.replicationFactors.least, this.config.nodes)
+  whySloppy(wasAllowed: boolean, { sloppy }: Pick<Found, 'sloppy'>): Excuse | undefined {
+    const hasFallbacks = wasAllowed && this.#hasFallbacks
     if (sloppy && !hasFallbacks)
       this.#violations.add('A5', 'an answer is marked sloppy, and no fallback could count')
     if (sloppy) return 'sloppy'
@@ -319,7 +330,7 @@ export class World {
   }
 
   /** Why the quorum behind this answer may have no owner in common with another one. */
-  whyQuorumsMiss(wasSloppyAllowed: boolean, answer: Found): Excuse | undefined {
+  whyQuorumsMiss(wasSloppyAllowed: boolean, answer: Pick<Found, 'sloppy'>): Excuse | undefined {
     return (
       this.whySloppy(wasSloppyAllowed, answer) ?? (this.#forgetful.size > 1 ? 'lost from memory' : undefined)
     )

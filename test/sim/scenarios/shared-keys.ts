@@ -173,7 +173,8 @@ export class SharedKeyScenario {
     const ttlMs = kind !== 'delete' && prng.chance(0.2) ? prng.pick(TTLS_MS) : undefined
     const id = ++this.#begun
     const write: SharedWrite = {
-      ...{ id, kind, mayBeMissed: undefined, seen: held?.shown ?? [], begunMs: world.timeline.nowMs },
+      ...{ id, kind, seen: held?.shown ?? [], begunMs: world.timeline.nowMs },
+      mayBeMissed: world.whyUnansweredMisses(sloppy),
       ...{ expiryMs: NEVER, ackedMs: NEVER, endedMs: NEVER, isRefused: false },
     }
     key.writes.push(write)
