@@ -51,6 +51,7 @@ function checkout(): string {
     'crates',
     'Cargo.toml',
     'Cargo.lock',
+    '.cargo',
   ]) {
     cpSync(path.join(ROOT, file), path.join(folder, file), { recursive: true })
   }
