@@ -1,0 +1,89 @@
+/** When a former owner may drop a partition, and when it sends the rows themselves. */
+import test from 'ava'
+import type { ExchangeOutcome } from '../../../../src/protocol/anti-entropy/exchange.js'
+import { HandOver } from '../../../../src/protocol/transfer/hand-over.js'
+
+const SAME: ExchangeOutcome = {
+  result: 'same',
+  differing: 0,
+  skipped: [],
+  pulled: 0,
+  pushed: 0,
+  falseAlarms: 0,
+  doubtful: false,
+}
+
+/** Partition 0 is held by a and b. `compare` plays one comparison, a second after the last. */
+function handingOver() {
+  const handOver = new HandOver()
+  handOver.add(0, ['a', 'b'], true)
+  let nowMs = 0
+  const compare = (peer: string, outcome: Partial<ExchangeOutcome> = {}, meanwhile = () => {}) => {
+    nowMs += 1_000
+    const chunk = handOver.next(nowMs, (free) => free === peer)!
+    meanwhile()
+    handOver.ended(chunk, { ...SAME, ...outcome }, nowMs)
+  }
+  const decision = () => {
+    const next = handOver.nextToClean()
+    if (next === undefined) return 'wait'
+    return handOver.isProved(next) ? 'drop' : 'send rows'
+  }
+  return { handOver, compare, decision }
+}
+
+test('a partition is dropped only after a comparison with every holder', (t) => {
+  const { compare, decision } = handingOver()
+  compare('a')
+  t.is(decision(), 'wait')
+  compare('b', { result: 'repaired' })
+  t.is(decision(), 'drop')
+})
+
+test('a lost connection voids the comparison with that holder', (t) => {
+  const { handOver, compare, decision } = handingOver()
+  compare('a')
+  compare('b')
+  handOver.distrust('a')
+  t.is(decision(), 'wait')
+  compare('a')
+  t.is(decision(), 'drop')
+})
+
+test('a write during a comparison voids it', (t) => {
+  const { handOver, compare, decision } = handingOver()
+  compare('a', {}, () => {
+    handOver.remove(0)
+    handOver.add(0, ['a', 'b'], true)
+  })
+  compare('b')
+  t.is(decision(), 'wait')
+})
+
+test('a change of holders voids all comparisons', (t) => {
+  const { handOver, compare, decision } = handingOver()
+  compare('a')
+  compare('b')
+  handOver.place([['a', 'c']], false)
+  t.is(decision(), 'wait')
+})
+
+test('rows are sent if a holder may lack some that its tree does not show', (t) => {
+  const { compare, decision } = handingOver()
+  compare('a', { doubtful: true })
+  t.is(decision(), 'send rows')
+})
+
+test('rows are sent after sixty failed comparisons in a row', (t) => {
+  const { handOver, compare, decision } = handingOver()
+  const fail = (times: number) => {
+    for (let i = 0; i < times; i++) compare('a', { result: 'lost' })
+  }
+  fail(59)
+  compare('a')
+  handOver.distrust('a')
+  fail(59)
+  t.is(decision(), 'wait')
+  fail(1)
+  t.is(decision(), 'send rows')
+})
