@@ -20,7 +20,7 @@ export interface Entry extends Expiring<string> {
   readonly key?: string
   /** True if Keyv 5 gave the key without its namespace. Absent in the values of older stores. */
   readonly isBare?: boolean
-  /** Instead of a large `value`. Older stores see a miss. */
+  /** Set instead of `value` if the value is stored in parts. Older stores see a miss. */
   readonly parts?: Head
 }
 
@@ -34,7 +34,7 @@ interface LargeWrite {
 
 /** Keys of a cache are often paths. This is a noncharacter of Unicode, which is not for interchange. */
 const PARTS = '\u{10ffff}'
-/** Room for `until`. */
+/** The value limit, less room for the field `until`. */
 const MAX_CONTENT_BYTES = limits.valueBytes - 64
 
 /** Most values are decided without encoding them: a UTF-16 unit takes at most six bytes of JSON. */
@@ -49,7 +49,7 @@ function headsOf(versions: readonly Version<Entry>[]): Head[] {
 }
 
 export class Entries {
-  /** For single requests. It shows heads, not their values. */
+  /** The bucket itself. For a large value it gives the head, not the joined parts. */
   readonly bucket: Bucket<Entry>
   readonly #bytes: Bucket<Uint8Array>
   readonly #parts: Parts
@@ -71,7 +71,7 @@ export class Entries {
     this.#report = report
   }
 
-  /** Expired entries are among them. */
+  /** The result includes expired entries. */
   async getMany(keys: readonly string[]): Promise<(Entry | undefined)[]> {
     if (keys.some((key) => this.#turns.isBusy(key)))
       return await Promise.all(keys.map((key) => this.#inOrder(key, () => this.#get(key))))
@@ -174,7 +174,7 @@ export class Entries {
     await this.#parts.sweep(key, sinceMs).catch(this.#report)
   }
 
-  /** Of writes that have waited together, the last stands for all. */
+  /** Of several writes that have waited for the key together, only the last is written. */
   readonly #setLarge = async (key: string, writes: LargeWrite[]): Promise<void> => {
     const { bytes, rest, ttlMs } = writes.at(-1)!
     const sinceMs = Date.now()

@@ -30,7 +30,7 @@ export interface KeyvRotundaOptions {
 interface SetEntry {
   readonly key: string
   readonly value: unknown
-  /** From Keyv 6. */
+  /** Only Keyv 6 sets it. */
   readonly expires?: number | undefined
   readonly ttl?: number | undefined
 }
@@ -118,7 +118,7 @@ export class KeyvRotunda {
     return { compatible: true, store: 'keyvStorage', methods, expires: true } as const
   }
 
-  /** Keyv sets it. */
+  /** Keyv sets the namespace when it takes the store. */
   get namespace(): string | undefined {
     return this.#namespace
   }
@@ -250,7 +250,7 @@ export class KeyvRotunda {
     const ttlMs = typeof expires === 'number' ? expires - Date.now() : ttlMsOf(ttl)
     if (ttlMs !== undefined && ttlMs <= 0) await this.#entries.delete(stored)
     else await this.#entries.set(stored, content, ttlMs)
-    // It would show again once the new value has expired.
+    // The value that an older store wrote would come back once the new one has expired.
     await this.#deleteFormer(place)
     return true
   }

@@ -12,13 +12,13 @@ import { boundedTtlMs } from '../durations.js'
 import { pagesOf } from '../expiring.js'
 
 export interface Head {
-  /** Begins with the time of the write. */
+  /** The id of the write. It begins with the write's time. */
   readonly id: string
   readonly size: number
   readonly count: number
 }
 
-/** The keys of parts have this much of their value's, so that they can be cleared by prefix. */
+/** A part's key begins with this many characters of its value's key, so that a clear by prefix finds it. */
 export const PREFIX_CHARACTERS = 200
 const PARTS_AT_ONCE = 16
 /** Parts are written before their head, and must not expire before it. */

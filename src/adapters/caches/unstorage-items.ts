@@ -113,7 +113,7 @@ export class Items {
     }
   }
 
-  /** Of writes that have waited together, the last stands for all. */
+  /** Of several writes that have waited for the key together, only the last is written. */
   readonly #write: Perform<Item | undefined, void> = async (key, items, left) => {
     const item = items.at(-1)
     const old = await this.bucket().versions(key, left()).catch(unless('FORBIDDEN'))
@@ -134,7 +134,7 @@ export class Items {
     if (!written) await bucket.set(key, item.bytes, how)
   }
 
-  /** Resolves with their head. */
+  /** Writes the parts of a large item, and resolves with the head that names them. */
   async #writeParts(key: string, { bytes, ttlMs }: Item): Promise<Item> {
     const head = await this.#parts.write(key, bytes, ttlMs)
     return { bytes: CODECS.json.encode(head), contentType: HEAD_TYPE, ttlMs }

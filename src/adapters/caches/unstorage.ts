@@ -18,7 +18,7 @@ import { type ItemFacts, Items, isPart } from './unstorage-items.js'
 export interface RotundaDriverOptions extends ReportOptions {
   /** Default `unstorage`. */
   readonly bucket?: string
-  /** Stands before each key, with a colon. */
+  /** A prefix for each key. A colon is added after it. */
   readonly base?: string
   /** Seconds to live, for writes that name no `ttl`; -1: for ever. Default: the bucket's `ttlSeconds`, else for ever. */
   readonly ttl?: number

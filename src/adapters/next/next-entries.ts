@@ -71,7 +71,7 @@ export class Entries {
     return found
   }
 
-  /** Of writes that have waited together, the last stands for all. */
+  /** Of several writes that have waited for the key together, only the last is written. */
   readonly #write = async (key: string, writes: { bytes: Uint8Array; ttlMs: number }[]): Promise<void> => {
     const { bytes, ttlMs } = writes.at(-1)!
     const id = crypto.randomUUID()
@@ -95,7 +95,7 @@ export class Entries {
   }
 
   get #bucket(): Bucket<Part> {
-    // Not by time: of concurrent writes, the same one must win in every part.
+    // Siblings are not merged by time, because the same write must win in every part.
     const merge = (parts: Part[]) => parts.reduce((best, part) => (part.id > best.id ? part : best))
     return this.#line.bucket<Part>({ codec: 'msgpack', merge })
   }

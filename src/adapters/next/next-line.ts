@@ -1,4 +1,7 @@
-/** The way of the Next.js cache to the cluster. After a failure, requests do not wait for it until a probe has succeeded. */
+/**
+ * The connection of the Next.js cache to the cluster, with a circuit breaker. After a failure, requests do not wait for
+ * it until a probe has succeeded.
+ */
 import type { Bucket, BucketOptions } from '../../client/bucket.js'
 import type { Client } from '../../client/client.js'
 import type { RotundaError } from '../../client/errors.js'

@@ -18,9 +18,9 @@ import { type Line, nowMs } from './next-line.js'
 
 /** Times in milliseconds since 1970. */
 interface Mark {
-  /** The last revalidation. It rises with each. */
+  /** The time of the last revalidation. Each one raises it. */
   readonly revalidatedMs: number
-  /** The last one that allowed no stale entries, or 0. */
+  /** The time of the last revalidation that allowed no stale entries, or 0. */
   readonly expiredMs: number
   /** Until when stale entries may be served. */
   readonly staleUntilMs: number

@@ -80,7 +80,7 @@ export function createCacheHandler(
   return class RotundaCacheHandler {
     static get = (key: string, softTags?: string[]) => safely(() => useCache.get(key, softTags))
     static set = (key: string, pending: Promise<UseCacheEntry>) => safely(() => useCache.set(key, pending))
-    /** The mirror does that. */
+    /** Does nothing, because the mirror keeps the tags current. */
     static refreshTags = async () => {}
     /** Infinity means that `get` checks the soft tags. */
     static getExpiration = async () => Number.POSITIVE_INFINITY

@@ -39,9 +39,9 @@ interface Outcome {
   readonly refundError?: RotundaError | undefined
 }
 
-/** Each attempt may count. A third is for when the second has met the same dying node. */
+/** Each attempt may be counted as a hit. The third is for when the second has gone to the same dying node. */
 const MAX_ATTEMPTS = 3
-/** A refund takes a window for open if it has this long to go. */
+/** A refund treats a window as open if at least this much of it is left. */
 const OPEN_MARGIN_MS = 1_000
 
 export class Counters {
@@ -67,7 +67,7 @@ export class Counters {
     return this.#take(name, { by: 0 })
   }
 
-  /** Takes a hit back. It leaves no credit, in this window or the next. */
+  /** Takes a hit back. The count never goes below 0, in this window or the next. */
   refund(name: string): Promise<Count | undefined> {
     return this.#take(name, { by: -1 })
   }

@@ -7,7 +7,7 @@ import { type ReportOptions, reported, reporter } from '../report.js'
 import { type Count, Counters, type RateLimitOptions } from './counters.js'
 
 export interface RotundaStoreOptions extends RateLimitOptions, ReportOptions {
-  /** Stands before each key. Applications that share a bucket need different ones. */
+  /** A prefix for each key. Applications that share a bucket need different ones. */
   readonly prefix?: string
 }
 

@@ -41,7 +41,7 @@ export class SessionClaims {
     try {
       return await regenerate()
     } catch (error) {
-      // The user will try again.
+      // The claim is released, so that the user can try again.
       if (claim) await claims!.delete(key, { version: claim.version, timeoutMs: WAIT_MS }).catch(() => {})
       throw error
     }

@@ -37,7 +37,7 @@ interface SessionRecord extends Expiring<SessionData> {
   readonly revision?: number
   /** Where the cluster expires the record: its expiry when it was written. `until` is then GRACE_MS later, unless it has a lineage. */
   readonly expires?: number
-  /** The time of its write, which has covered no tombstone of a logout. */
+  /** The time of the write. It is set only if the write's context covered no tombstone of a logout. */
   readonly checkedMs?: number
   readonly listing?: Listing | undefined
   readonly lineage?: Lineage | undefined
@@ -53,15 +53,15 @@ export interface StoredSession {
 }
 
 export interface LiveSession extends StoredSession {
-  /** Of each of its versions. */
+  /** The revision of each of its versions. */
   readonly revisions: readonly number[]
-  /** It has one version, which the cluster expires. Any other session is extended by writing it again. */
+  /** True if it has one version, which the cluster expires. Any other session is extended by writing it again. */
   readonly isTouchable: boolean
   /** Absent without `userOf`. */
   readonly user: string | undefined
   /** It can be found by its user until then; 0 if it is unlisted. */
   readonly listedUntilMs: number
-  /** Of an unlisted session: its first write as such. */
+  /** When the session was first written without being listed for its user. */
   readonly savedAt: Date
 }
 

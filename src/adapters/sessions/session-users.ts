@@ -11,7 +11,7 @@ import type { Client } from '../../client/client.js'
 import { newest } from '../../client/merges.js'
 import { type Expiring, type ExpirySupport, pagesOf, purge } from '../expiring.js'
 
-/** What a session says about its entry. */
+/** What a session's record notes about its entry in the bucket of users. */
 export interface Listing {
   readonly user: string
   /** The entry lasts at least until then. 0 if the session is unlisted. */

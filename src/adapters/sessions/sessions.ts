@@ -46,7 +46,7 @@ interface Origin
   extends Pick<LiveSession, 'revisions' | 'expiryMs' | 'isTouchable' | 'listedUntilMs' | 'lineage'> {
   readonly id: string
   readonly lifeMs: number
-  /** Its cookie outlives the browser. */
+  /** True if the cookie is kept after the browser closes. */
   readonly isPersistent: boolean
   /** The load, and how many batches had ended when it began. Absent once the object has been saved. */
   readonly load?: { readonly read: SessionRead; readonly batches: number }
@@ -69,7 +69,7 @@ interface Change {
 
 /** Changes of one session that are written together, or its logout. Resolves with the session, if one was written. */
 interface Batch {
-  /** Further changes can join these until the write begins. */
+  /** The changes to write. More can join until the write begins. */
   gathering: Change[] | undefined
   readonly written: Promise<Written>
 }

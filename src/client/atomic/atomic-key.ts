@@ -17,7 +17,7 @@ export type AtomicReply = Reply & {
   /** Absent from a refusal if the token may not read. */
   readonly value?: Uint8Array
   readonly contentType: string
-  /** This is the refusal of a write whose earlier attempt got no answer. */
+  /** Set on the refusal of a retry whose first attempt got no answer. */
   readonly isRepeat?: true
 }
 
@@ -102,7 +102,7 @@ export class AtomicKey {
       const reply = await attempt(state)
       if (reply === undefined || isWritten(reply)) return reply ?? state
       state = reply
-      // A refusal shows the newest state, but a pause outdates it.
+      // Every other retry has no pause, because the state in the refusal is stale after one.
       const pauseMs = refusals % 2 === 1 ? 0 : backoff(refusals, state)
       if (pauseMs === 0) continue
       await deadline.pause(this.caller.platform.random() * pauseMs)

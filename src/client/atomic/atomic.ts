@@ -65,7 +65,7 @@ export type AtomicCreated<Value> = AtomicWritten | (AtomicRefused<Value> & Atomi
 export type AtomicChange<Value, Key = string> = AtomicRead<Value> & {
   readonly type: 'change'
   readonly key: Key
-  /** Covers only earlier events. */
+  /** Where a later watch can go on. Save it after handling this event, which that watch may show again. */
   readonly cursor: string | undefined
 }
 
@@ -73,7 +73,7 @@ export type AtomicWatchEvent<Value, Key = string> = WatchMark | AtomicChange<Val
 
 type Key = string | Uint8Array
 
-/** An endless wait is a series of these, which timers can count. */
+/** The longest time that a timer accepts. An endless wait is a series of such waits. */
 const LONGEST_WAIT_MS = 2e9
 
 function versionIn({ version, expiresAt }: AtomicReply): Versioned {

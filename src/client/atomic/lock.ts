@@ -88,7 +88,7 @@ function asUnserved(error: unknown): never {
   throw amended(error, { code: 'QUORUM_UNMET', message })
 }
 
-/** One caller's way through the queue, and then its lease. */
+/** One caller's claim on a lock: first its place in the queue, then its lease. */
 class Claim {
   readonly #aborter = new AbortController()
   readonly signal = this.#aborter.signal
@@ -103,7 +103,7 @@ class Claim {
   #leaseTimer: Timer | undefined
   /** Why the last renewal failed. */
   #failure: unknown
-  /** The key may name this claim, as its holder or in its queue. */
+  /** True if the stored lock may list this claim, as its holder or in its queue. */
   #mayBeNamed = false
   #isOver = false
   #released: Promise<void> | undefined
@@ -224,7 +224,7 @@ class Claim {
     return { version, signal, release, [Symbol.asyncDispose]: release }
   }
 
-  /** Asking the signal aborts it if the lease is over. */
+  /** Reads `signal.aborted` when the lease is due to end. That read aborts the signal if the lease is over. */
   #guardLease(): void {
     if (this.signal.aborted) return
     const delayMs = Math.min(Math.max(0, this.#leftMs), MAX_RENEW_MS)

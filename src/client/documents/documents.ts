@@ -116,7 +116,7 @@ export class DocumentBucket<Document extends object> extends PlainBucket<Documen
     return (await this.#tryAsChange(key, text, how, deadline)) ?? super.writeSet(key, value, how, deadline)
   }
 
-  /** The value that `merge` has made of siblings is put, which ends them. */
+  /** A value that `merge` has made of siblings is written by a put, which replaces them all. */
   protected override async writeUpdate(
     key: Key,
     draft: Draft,

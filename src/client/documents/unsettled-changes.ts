@@ -30,7 +30,7 @@ export class UnsettledChanges {
   readonly #changes = new Map<string, UnsettledChange>()
   #chars = 0
 
-  /** It stays after a repeat has succeeded: the other calls of a combination are still to come. */
+  /** An entry stays after a successful repeat, because the other calls of its combination may be repeated too. */
   add(document: string, operation: string, change: UnsettledChange): void {
     const id = `${operation} ${document}`
     if (this.#changes.has(id)) return

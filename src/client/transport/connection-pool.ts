@@ -28,7 +28,7 @@ interface Endpoint {
   readonly address: string
   /** The id of the expected member. Undefined for a configured URL. */
   readonly member: string | undefined
-  /** Several while connections race. */
+  /** There are several while attempts to connect race each other. */
   connections: Connection[]
   failures: number
   notBeforeMs: number
@@ -41,7 +41,7 @@ const FIRST_BACKOFF_MS = 50
 const MAX_BACKOFF_MS = 5_000
 const WRONG_NODE_BACKOFF_MS = 60_000
 const MAX_CONNECTIONS = 64
-/** Connections that may race to one address. */
+/** The most attempts that may race to connect to one address. */
 const MAX_RACING = 4
 /** The number of requests that a node accepts at a time on one connection. */
 const CALLS_PER_CONNECTION = 1_024
@@ -59,7 +59,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
   readonly #connections = new Set<Connection>()
   /** Calls that wait for a connection with capacity, oldest first. */
   readonly #waiting = new Set<() => void>()
-  /** Connections that are of use only if they lead to another node than this one. */
+  /** For each connection that `lookBehind` opens, the node that it must not lead to. */
   readonly #avoided = new WeakMap<Connection, string>()
   #dialTimer: Timer | undefined
   #topology: Topology | undefined
@@ -95,7 +95,10 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     return this.#options.token?.ask
   }
 
-  /** The old token serves meanwhile, so a function that is slow or fails holds up only the requests that were refused. */
+  /**
+   * Asks for a new token. The old one stays in use meanwhile, so a function that is slow or fails holds up only the
+   * requests that were refused.
+   */
   renewToken(sentMs: number): Promise<void> {
     if (this.#renewal === undefined || this.#renewal.sinceMs <= sentMs) {
       const sinceMs = this.#platform.monotonicMs()
@@ -115,14 +118,14 @@ export class ConnectionPool implements Targets, ConnectionEvents {
       for (const connection of this.#connections) connection.abandon(noTokenText(failure!.cause))
       return
     }
-    // It is asked without a connection too: a page that is offline must see a sign-out.
+    // The `token` function is asked even without a connection: a page that is offline must see a sign-out.
     const token = ask()
     token.catch(() => {})
     this.#authenticate(token)
     this.#dialAtOnce()
   }
 
-  /** Connections may have failed only for want of a token. */
+  /** Dials without the backoff, because connections may have failed only for lack of a token. */
   #dialAtOnce(): void {
     for (const endpoint of this.#endpoints) endpoint.notBeforeMs = 0
     if (this.#waiting.size > 0) this.#dialDue()
@@ -158,7 +161,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     return this.#awaitsHome(home) ? [] : home
   }
 
-  /** True at the start, while the given zone is not reached but soon may be. */
+  /** True shortly after the start, while calls still wait for a connection in the configured zone. */
   #awaitsHome(home: readonly Connection[]): boolean {
     const { given } = this.#home
     if (given === undefined || home.some(({ zone = given }) => zone === given)) return false
@@ -193,7 +196,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     const home = this.#preferred(this.#home.isLocal(fields))
     const hasFailed = (one: Connection) =>
       areBusy ? !isWrite && one.isStalled : one.isStalled || tried.includes(one)
-    // A read that could be hedged does not wait until a silent node is given up.
+    // A read that is not `local` leaves the zone as soon as all its nodes there are silent.
     const mayLeave = tried.length > 0 || (!isWrite && fields.r !== 'local' && home.length > 0)
     const staysHome = home.length < this.#connections.size && !(mayLeave && home.every(hasFailed))
     const allowed = staysHome ? connections.filter((one) => home.includes(one)) : connections
@@ -291,7 +294,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
   }
 
   capacityChanged(): void {
-    // A call that has to wait again joins the end.
+    // A call that has to wait again goes to the end of the queue.
     let left = this.#waiting.size
     for (const again of this.#waiting) {
       if (left-- === 0 || !this.#preferred(this.#home.hasLocalCalls).some(({ hasCapacity }) => hasCapacity))
@@ -398,7 +401,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
     return up.length > 0 ? up : down
   }
 
-  /** The quick owners in the zone of the first. If that has only one, and it is slow, the next zone takes its place. */
+  /** The fast owners in the first owner's zone. If that zone has only one owner, and it is slow, the next zone is used. */
   #inOneZone(owners: readonly Connection[], isWrite: boolean): readonly Connection[] {
     const first = inZoneOf(owners)
     return inZoneOf(this.#preferNear(first.length > 1 ? first : owners, isWrite))

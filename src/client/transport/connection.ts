@@ -20,7 +20,7 @@ export interface Hello {
   readonly maxFrameBytes: number
   readonly maxInFlight: number
   readonly maxValueBytes: number
-  /** What all members can do. Builds without expiry do not send it. */
+  /** The features that all members support. Builds without expiry do not send it. */
   readonly features?: readonly string[]
 }
 
@@ -92,7 +92,7 @@ export class Connection implements Target {
   readonly #timeoutMs: number
   #opening: Timer
   #queue: Outgoing[] = []
-  /** An estimate, including the values. */
+  /** The estimated size of the queued requests, with their values. */
   #queuedBytes = 0
   #flushIsDue = false
   /** The parts of a frame that is not complete yet. */
@@ -144,7 +144,7 @@ export class Connection implements Target {
     return this.state === 'open' && !this.isSuspected && !this.#isRetired
   }
 
-  /** It is slow to open or to answer a probe: another connection to its address may do better. */
+  /** True if it is slow to open or to answer a probe. Another connection to its address may do better. */
   get isStalled(): boolean {
     if (this.state !== 'opening') return this.#missedProbe
     const raceMs = Math.min(this.#timeoutMs * RACE_SHARE, MAX_RACE_MS)
@@ -163,7 +163,7 @@ export class Connection implements Target {
     return this.#zone
   }
 
-  /** Unlike a latency, it does not include a quorum. Infinity until the pings are answered. */
+  /** The round trip of a ping, which unlike a request waits for no quorum. Infinity until the pings are answered. */
   get roundTripMs(): number {
     return this.#pingsLeft > 0 ? Number.POSITIVE_INFINITY : this.#quickestMs
   }
@@ -259,7 +259,7 @@ export class Connection implements Target {
     this.#keepAlive = this.#platform.later(dueMs > 0 ? dueMs : KEEP_ALIVE_MS, check, true)
   }
 
-  /** Another connection has taken its place. Writes that it carries must still be answered or given up as usual. */
+  /** Call when another connection has replaced this one. Its writes in flight are still answered, or time out. */
   retire(): void {
     this.#isRetired = true
     if (!this.wasOpen || this.#pending.size === 0) this.abandon('another connection has replaced it')
@@ -333,7 +333,7 @@ export class Connection implements Target {
     this.lastHeardMs = this.#platform.monotonicMs()
   }
 
-  /** Bytes of a long frame have come. On a slow line the answer to a probe waits behind them. */
+  /** Call when part of a long frame arrives. On a slow link, the answer to a probe waits behind that frame. */
   #receiving(): void {
     if (this.state === 'closed') return
     const wasSuspected = this.isSuspected

@@ -12,16 +12,16 @@ import type { Fields } from './target.js'
 export interface Placed {
   /** Undefined if the node has not said, as in a cluster of one zone. */
   readonly zone: string | undefined
-  /** Its quickest answer. Infinity until that is known. */
+  /** The time of its quickest answer. Infinity until that is known. */
   readonly roundTripMs: number
 }
 
 /** A zone is much nearer if it is so both by this factor and by this time. Within this time, zones are equally near. */
 const NEARER_TIMES = 2
 const NEARER_MS = 5
-/** The first answers may be slow for other reasons than distance. */
+/** Distance is measured by several pings, because the first may be slow for other reasons. */
 export const DISTANCE_PINGS = 3
-/** With this many, all buckets count as `local`. */
+/** Once this many buckets have asked for `local`, all are treated as if they had. */
 const MAX_LOCAL_BUCKETS = 1_024
 
 export class HomeZone {

@@ -45,11 +45,11 @@ const TIMEOUT_FACTOR = 1.1
 
 /** A longer cursor of a watch goes in a header, where earlier builds take more. A short one needs no CORS preflight. */
 const URL_CURSOR_CHARS = 1_024
-/** Half of the head that a node takes. */
+/** Half of the size that a node accepts for a request's headers. */
 const MAX_CURSOR_CHARS = 32_768
-/** What proxies answer to a head that is too long for them. nginx takes 8 KiB for a line. */
+/** The statuses with which proxies refuse headers that are too long. nginx takes 8 KiB for a line. */
 const HEAD_REFUSED = [400, 414, 431]
-/** Like any text that is no cursor, it leads to a `restart`. */
+/** An invalid cursor, sent on purpose: the node answers it with a `restart`. */
 const UNUSABLE_CURSOR = '0'
 
 /**
@@ -327,10 +327,10 @@ class HttpTarget implements Target {
   /** There is nothing to probe: a request that takes too long is given up by its own deadline. */
   readonly lastHeardMs = Number.POSITIVE_INFINITY
   readonly hasPool = true
-  /** Both are learned from its answers. */
+  /** The zone and the round trip are learned from the node's answers. */
   zone: string | undefined
   roundTripMs = Number.POSITIVE_INFINITY
-  /** It has missed a ping of `check`, and answered nothing since. */
+  /** True if the node has missed a ping of `check`, and answered nothing since. */
   isDown = false
   #hasFailed = false
   #nextCheckMs = 0
@@ -416,7 +416,7 @@ class HttpTarget implements Target {
     }
   }
 
-  /** Pings it now and then after a lost request. Otherwise every call would begin in a zone that is gone. */
+  /** Pings the node now and then after a lost request. Otherwise every call would begin in a zone that is gone. */
   check(): void {
     if (!this.#hasFailed || this.zone === undefined) return
     const nowMs = this.#platform.monotonicMs()
@@ -437,7 +437,7 @@ class HttpTarget implements Target {
     })
   }
 
-  /** The window is kept here: while it is used up, the response is not read. */
+  /** Does the watch's flow control on this side: while the window is used up, the response is not read. */
   watch(fields: Fields, send: (reply: Reply | Lost) => void): Stream {
     const aborter = new AbortController()
     let windowBytes = fields.window as number

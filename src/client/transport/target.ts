@@ -12,7 +12,7 @@ export type Reply = { readonly status: string } & Readonly<Record<string, unknow
 export interface Lost {
   readonly status: 'lost'
   readonly reason: string
-  /** The node may have begun it. */
+  /** True if the node may have begun the request. */
   readonly mayHaveBegun: boolean
 }
 
@@ -59,7 +59,7 @@ export function valueBytesIn(reply: Reply): number {
   return versionsOf(reply).reduce((bytes, { value }) => bytes + value.length, atomicBytes)
 }
 
-/** The bytes of a watch's window that a `change` uses up. */
+/** How many bytes of a watch's flow-control window a `change` uses. */
 export function creditFor(change: Reply): number {
   return 256 + valueBytesIn(change)
 }
@@ -83,7 +83,7 @@ export function asUpgradeError<Answer extends Reply | Lost>(fields: Fields, repl
 
 /** A watch on one node. */
 export interface Stream {
-  /** Adds to the window. */
+  /** Lets the node send this many more bytes. */
   credit(bytes: number): void
   /** Must be called, also after an error or a loss. May be repeated. No answer follows. */
   readonly close: () => void
@@ -93,7 +93,7 @@ export interface Target {
   readonly address: string
   /** When it was last heard, on the platform's monotonic clock. */
   readonly lastHeardMs: number
-  /** It has been probed and has not answered yet. */
+  /** True while a probe is unanswered. */
   readonly isSuspected?: boolean
   /** Each request has a connection of its own, so a second one may get through where the first hangs. */
   readonly hasPool?: boolean
@@ -117,7 +117,7 @@ export interface TargetQuery {
   readonly isWrite: boolean
   /** The targets that this call has already tried. */
   readonly tried: readonly Target[]
-  /** They are overloaded, or slow with a `local` read. That is no reason to leave their zone. */
+  /** True if the tried targets are only overloaded, or slow with a `local` read. The call then stays in their zone. */
   readonly areBusy?: boolean
 }
 

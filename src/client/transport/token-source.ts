@@ -5,12 +5,12 @@ import { RotundaError } from '../errors.js'
 export type TokenEvent = 'user-changed' | 'signed-out'
 
 export class TokenSource {
-  /** False for a fixed text, for which it is no use to ask again. */
+  /** False if the token is a fixed string, so asking again cannot help. */
   readonly isFunction: boolean
   /** What the function has thrown, until it gives a token again. */
   failure: { readonly cause: unknown } | undefined
   readonly #token: () => string | Promise<string>
-  /** One for the pool, and one for each call and watch under way. */
+  /** The pool listens, and so does each call and watch under way. */
   readonly #listeners = new Set<(event: TokenEvent) => void>()
   #userChanges = 0
 
@@ -50,7 +50,7 @@ export class TokenSource {
     this.#tell('user-changed')
   }
 
-  /** Returns a function that ends this. */
+  /** Returns a function that removes the listener. */
   listen(listener: (event: TokenEvent) => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)

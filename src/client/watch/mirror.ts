@@ -38,7 +38,7 @@ export interface Mirror<Value> extends ReadonlyMap<string, Value>, AsyncDisposab
   readonly error: unknown
   /** What a listener last threw or rejected with. `onEvent` gets each such error. */
   readonly listenerError: unknown
-  /** Calls `listener` after each change of a key. Returns a function that ends this. It needs no `this`. */
+  /** Calls `listener` after each change of a key. Returns a function that removes the listener. It needs no `this`. */
   readonly subscribe: (listener: (key: string) => void) => () => void
   /** Like `subscribe`, for changes of `isComplete`, `isCurrent` and `error`. */
   readonly subscribeToStatus: (listener: () => void) => () => void
@@ -101,7 +101,7 @@ class LiveCopy<Value> implements Mirror<Value> {
   readonly #expiries = new ExpiryQueue()
   /** Between `restart` and `ready`: the keys that have not been shown again. */
   #unconfirmed: Set<string> | undefined
-  /** Changed keys of which listeners have not heard yet. A read never calls them. */
+  /** Changed keys that the listeners have not been told of yet. A read never calls a listener. */
   readonly #untold = new Set<string>()
   readonly #listenerFailed = (error: unknown): void => {
     this.listenerError = error
@@ -223,7 +223,7 @@ class LiveCopy<Value> implements Mirror<Value> {
       }
     } catch (error) {
       this.error = error
-      // The values are those of a user who has gone.
+      // After a sign-out or a change of the user, the values are dropped: they belong to the previous user.
       const isForbidden = (error as RotundaError | undefined)?.code === 'FORBIDDEN'
       if (isSignOut(error) || (isForbidden && watch.token?.isFunction)) {
         for (const key of [...this.#values.keys(), ...this.errors.keys()]) this.#remove(key)
@@ -255,7 +255,7 @@ class LiveCopy<Value> implements Mirror<Value> {
 
   #take(event: WatchChange<Value> | WatchError): void {
     const { key } = event
-    // Such a key is no text, so no read could name it.
+    // A binary key is left out, because the mirror's keys are strings.
     if (typeof key !== 'string') return
     this.#unconfirmed?.delete(key)
     if (event.type === 'error') {

@@ -46,7 +46,7 @@ export type WatchChange<Value, Key = string> = Read<Value> & {
   readonly key: Key
   /** Unmerged. Empty if the key was not found. */
   readonly versions: readonly Version<Value>[]
-  /** Covers only earlier events. */
+  /** Where a later watch can go on. Save it after handling this event, which that watch may show again. */
   readonly cursor: string | undefined
 }
 
@@ -57,7 +57,7 @@ export interface WatchError {
   readonly key: string | Uint8Array
   /** A SiblingsError, a CodecError, or what `merge` has thrown. */
   readonly error: Error
-  /** Covers only earlier events. */
+  /** Where a later watch can go on. Save it after handling this event, which that watch may show again. */
   readonly cursor: string | undefined
 }
 
@@ -86,7 +86,7 @@ export interface WatchHost {
 /** A node that is cut off says so every two seconds. After this long without that, it has the others back. */
 const CUT_OFF_MS = 5_000
 const CUT_OFF = 'it is cut off from the other nodes'
-/** Each new connection is a new target, so their number has no bound of its own. */
+/** Bounds the list of tried targets, which would grow with each new connection. */
 const MAX_TRIED = 64
 const FIRST_BACKOFF_MS = 50
 const MAX_BACKOFF_MS = 2_000
@@ -115,7 +115,7 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
   /** The targets that have failed since the last `ready`, and the addresses that have refused a token since the last answer. */
   #tried: Target[] = []
   #renewed: string[] = []
-  /** It was FORBIDDEN, and the `token` function has given another token since. */
+  /** True if the watch got FORBIDDEN, and the `token` function has given another token since. */
   #hasNewToken = false
   /** The error of a sign-out. */
   #signOut: RotundaError | undefined
@@ -219,7 +219,7 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
       this.#end()
       return
     }
-    // The stream runs by the token of the user before, so nothing more of it is shown.
+    // The stream was opened with the previous user's token, so nothing more of it is shown.
     this.#queue.unshift({ status: 'lost', reason: 'the user has changed' })
     this.#hasNewToken = false
     this.#wake()
