@@ -20,9 +20,12 @@ export interface RunWish {
   readonly timeoutMs?: number
 }
 
-/** The developer's own settings must not reach the processes under test. */
+/**
+ * The developer's own settings must not reach the processes under test. That includes extra CAs, which also make Node
+ * parse all root certificates at each start.
+ */
 export function cleanEnvironment(extra: Readonly<Record<string, string>> = {}): NodeJS.ProcessEnv {
-  const own = Object.entries(process.env).filter(([name]) => !name.startsWith('ROTUNDA_'))
+  const own = Object.entries(process.env).filter(([name]) => !/^(ROTUNDA_|NODE_EXTRA_CA_CERTS$)/.test(name))
   return { ...Object.fromEntries(own), ...extra }
 }
 

@@ -23,7 +23,8 @@ export async function started(
   // A separate process group can be signalled as a terminal would do it.
   const child = spawn('npm', ['run', script], {
     cwd: ROOT,
-    env: cleanEnvironment(env),
+    // An example may install packages, from a registry with its own CA.
+    env: { ...cleanEnvironment(env), NODE_EXTRA_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS },
     stdio: ['ignore', 'pipe', 'inherit'],
     detached: true,
   })
