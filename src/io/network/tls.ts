@@ -13,6 +13,9 @@ const VERSION = { minVersion: 'TLSv1.3', maxVersion: 'TLSv1.3' } as const
 /** The cheapest one first: both ends are ours. */
 const CIPHERS = 'TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256:TLS_AES_256_GCM_SHA384'
 
+/** No certificate is verified. Without this, Node parses all its root certificates at the start of each process. */
+const NO_CA: string[] = []
+
 /** The first byte of a TLS handshake record. No HTTP request begins with it. */
 export const TLS_HANDSHAKE = 0x16
 
@@ -24,6 +27,7 @@ export function ownIdentity(): SecureContext {
   return createSecureContext({
     ...VERSION,
     ciphers: CIPHERS,
+    ca: NO_CA,
     key: privateKey.export({ type: 'pkcs8', format: 'pem' }),
     cert: `-----BEGIN CERTIFICATE-----\n${certificate.toString('base64')}\n-----END CERTIFICATE-----\n`,
   })
@@ -39,7 +43,7 @@ export function dialEncrypted(host: string, port: number, core?: number): TLSSoc
   // Nothing is checked here: the proof that follows is what counts, and it cannot be passed on.
   const trust = { rejectUnauthorized: false, checkServerIdentity: () => undefined, servername: '' }
   const wanted = core === undefined ? {} : { ALPNProtocols: [coreProtocol(core)] }
-  return dial({ ...VERSION, ...trust, ...wanted, ciphers: CIPHERS, host, port })
+  return dial({ ...VERSION, ...trust, ...wanted, ciphers: CIPHERS, ca: NO_CA, host, port })
 }
 
 /** The channel binding, unique to one TLS connection (tls-exporter, RFC 9266); undefined without TLS. */
