@@ -58,8 +58,9 @@ export interface SupportedVersions {
  *   A node tells how far its refill has come (message 171). Pairwise.
  *   Runs of partitions are copied side by side (message 208). An exchange leaves out what is being copied, and its
  *   answers rest on durable rows. Pairwise.
+ * - 15: that of release 0.5.0.
  */
-export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 14 }, storage: { min: 1, max: 1 } }
+export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 15 }, storage: { min: 1, max: 1 } }
 
 export const WIRE_OF_MEMBER_PROXY = 3
 
