@@ -1,6 +1,6 @@
 /** The `rotunda` command: finds what to do, does it, and turns every way it can end into an exit code and at most one line. */
 import { COMMANDS, type Command } from './cli/command-table.js'
-import { print, printError } from './cli/terminal.js'
+import { print, printError, syncOutput } from './cli/terminal.js'
 import { systemErrorText, UsageError } from './config/errors.js'
 import { nearest } from './config/nearest.js'
 import type { Invocation } from './config/settings.js'
@@ -81,7 +81,9 @@ async function perform(command: Command, args: readonly string[]): Promise<numbe
     (await import('./cli/remote/credentials.js')).useToken(tokenFile)
   const run = await command.load()
   const asksNode = command.settings.includes('cluster') && invocation.settings.urls.length > 1
-  return run(asksNode ? await withChosenNode(invocation) : invocation)
+  const code = await run(asksNode ? await withChosenNode(invocation) : invocation)
+  syncOutput()
+  return code
 }
 
 /** If no node answers, the command still runs: it may need none, or wait for one, and has its own exit code for that. */

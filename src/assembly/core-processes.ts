@@ -5,7 +5,7 @@
  */
 
 import { type ChildProcess, fork } from 'node:child_process'
-import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -15,6 +15,8 @@ import { asksForValue, requestedCore } from '../common/core-address.js'
 import { coreName, coreNumber } from '../common/core-names.js'
 import type { NodeConfig } from '../config/node-config.js'
 import { isLoopback } from '../config/parsers.js'
+import { writeDurablyNow } from '../io/durable-file.js'
+import { syncDirectoryNow } from '../io/files.js'
 import { usableCores } from '../io/resources.js'
 import { HandoffChannel, type HandoffMessage } from '../io/socket-handoff.js'
 import type { Log } from '../ports/log.js'
@@ -255,9 +257,12 @@ const TAKEN = 'cores'
 export function withCores(config: NodeConfig): NodeConfig {
   const { cores, place, peerListen, dataDirectory } = config
   const record = join(dataDirectory, TAKEN)
-  if (cores !== undefined) rmSync(record, { force: true })
+  if (cores !== undefined && existsSync(record)) {
+    rmSync(record)
+    syncDirectoryNow(dataDirectory)
+  }
   if (cores !== undefined || place !== undefined || isLoopback(peerListen.host)) return config
-  if (!hasData(dataDirectory)) writeFileSync(record, `${usableCores()}\n`)
+  if (!hasData(dataDirectory)) writeDurablyNow(record, `${usableCores()}\n`)
   const taken = takenIn(record)
   return taken > 0 ? { ...config, cores: taken } : config
 }

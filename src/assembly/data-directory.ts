@@ -2,20 +2,12 @@
  * A node's data directory. It is private to this user and never a symlink. It belongs to one engine, because another
  * would find no rows and start empty beside them.
  */
-import {
-  accessSync,
-  constants,
-  existsSync,
-  lstatSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs'
+import { accessSync, constants, existsSync, lstatSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Fault } from '../config/errors.js'
-import { makeDirectory, syncDirectoryNow, whyNotMade } from '../io/files.js'
+import { writeDurablyNow } from '../io/durable-file.js'
+import { makeDirectory, whyNotMade } from '../io/files.js'
 import type { EngineName } from '../ports/engine.js'
 
 /** Creates the directory if needed, and returns warnings about its permissions. Throws Fault. */
@@ -56,8 +48,7 @@ const CLONE = 'clone'
 export function markAsClone(directory: string, message: string): string {
   const text = namingDirectory(message, directory)
   try {
-    writeFileSync(join(directory, CLONE), `${message}\n`, { mode: 0o600, flush: true })
-    syncDirectoryNow(directory)
+    writeDurablyNow(join(directory, CLONE), `${message}\n`)
     return text
   } catch (error) {
     return `${text} Do not start it again: it could not be marked (${(error as Error).message}).`
@@ -112,6 +103,5 @@ export function ownerOf(directory: string): string | undefined {
 
 /** Must be durable before the first row. */
 function record(directory: string, engine: EngineName): void {
-  writeFileSync(join(directory, RECORD), `${engine}\n`, { mode: 0o600, flush: true })
-  syncDirectoryNow(directory)
+  writeDurablyNow(join(directory, RECORD), `${engine}\n`)
 }

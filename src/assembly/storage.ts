@@ -1,7 +1,7 @@
 /** Creates a node's storage ports, importing only the engine in use, and sets aside data that must no longer be used. */
 
 import { X509Certificate } from 'node:crypto'
-import { existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, renameSync } from 'node:fs'
 import { statfs } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { limits } from '../common/limits.js'
@@ -9,6 +9,7 @@ import { Fault, UsageError } from '../config/errors.js'
 import type { MysqlSettings, NodeConfig } from '../config/node-config.js'
 import { parseMysqlUrl } from '../config/parsers.js'
 import { readSettingFile } from '../config/setting-file.js'
+import { writeDurablyNow } from '../io/durable-file.js'
 import type { MysqlServer } from '../io/engines/mysql-session.js'
 import type { MysqlTable } from '../io/engines/mysql-table.js'
 import { makeDirectory, syncDirectoryNow } from '../io/files.js'
@@ -177,8 +178,8 @@ export function setAsideAtMs(name: string): number | undefined {
 function setFilesAside(dataDirectory: string, wallMs: number, isUnmerged: boolean): string {
   const stamp = new Date(wallMs).toISOString().replace(/[:.]/g, '-')
   const aside = join(dataDirectory, `set-aside-${stamp}`)
-  mkdirSync(aside, { mode: 0o700 })
-  if (isUnmerged) writeFileSync(join(aside, UNMERGED), '', { mode: 0o600, flush: true })
+  makeDirectory(aside)
+  if (isUnmerged) writeDurablyNow(join(aside, UNMERGED), '')
   const present = new Set(readdirSync(dataDirectory))
   for (const name of NODE_FILES.filter((each) => present.has(each))) {
     renameSync(join(dataDirectory, name), join(aside, name))

@@ -1,11 +1,6 @@
-/**
- * The user's named clusters, in `clusters.json` in the configuration directory. The file holds paths of secrets, never
- * the secrets.
- */
-import { randomBytes } from 'node:crypto'
-import { renameSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { UsageError } from '../config/errors.js'
+import { writeDurablyNow } from '../io/durable-file.js'
 import { makeDirectory } from '../io/files.js'
 import { configurationDirectory } from '../io/secret.js'
 import { readTextFile, TextFileError } from '../io/text-file.js'
@@ -72,11 +67,5 @@ export function save(clusters: Clusters, path = clustersPath()): void {
   if (path === undefined)
     throw new UsageError('this user has no configuration directory: name one in XDG_CONFIG_HOME')
   makeDirectory(dirname(path))
-  const draft = `${path}.${randomBytes(4).toString('hex')}`
-  writeFileSync(draft, `${JSON.stringify(clusters, undefined, 2)}\n`, {
-    mode: 0o600,
-    flag: 'wx',
-    flush: true,
-  })
-  renameSync(draft, path)
+  writeDurablyNow(path, `${JSON.stringify(clusters, undefined, 2)}\n`)
 }

@@ -1,5 +1,5 @@
 /** Command output. Results go to standard output, and one-line errors to standard error. */
-import { fstatSync, writeFileSync } from 'node:fs'
+import { fstatSync, fsyncSync, writeFileSync } from 'node:fs'
 import { systemErrorText, withPath } from '../config/errors.js'
 import { plainJson } from '../io/plain-json.js'
 
@@ -12,11 +12,16 @@ export function lastChanceMs(): number {
   return process.stdin.isTTY && process.stderr.isTTY ? 10_000 : 0
 }
 
+let hasPrintedToFile = false
+
 /** Resolves once written. A closed pipe (| head) ends the command with exit code 0. */
 export async function print(content: string | Uint8Array): Promise<void> {
   try {
     // For a file, process.stdout reports success when the disk took only a part.
-    if (fstatSync(1).isFile()) return writeFileSync(1, content)
+    if (fstatSync(1).isFile()) {
+      hasPrintedToFile = true
+      return writeFileSync(1, content)
+    }
     await new Promise<void>((resolve, reject) => {
       process.stdout.write(content, (error) => (error ? reject(error) : resolve()))
     })
@@ -25,6 +30,16 @@ export async function print(content: string | Uint8Array): Promise<void> {
     if (code === 'EPIPE') process.exit(0)
     printError(systemErrorText(withPath(error, 'standard output')) ?? `standard output failed: ${message}`)
     process.exit(1)
+  }
+}
+
+/** Syncs the file that standard output is redirected to. It may hold an export, or the only copy of a token. */
+export function syncOutput(): void {
+  try {
+    if (hasPrintedToFile) fsyncSync(1)
+  } catch (error) {
+    // Some file systems cannot sync.
+    if ((error as NodeJS.ErrnoException).code !== 'EINVAL') throw withPath(error, 'standard output')
   }
 }
 

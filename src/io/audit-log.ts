@@ -6,11 +6,12 @@
  * - Refused callers must not fill the disk: equal refusals are only counted for a minute, and the number of distinct
  *   ones is limited.
  */
-import { appendFile, stat } from 'node:fs/promises'
+import { stat } from 'node:fs/promises'
 import { limits } from '../common/limits.js'
 import { clearInterval, clearTimeout, setInterval, setTimeout } from '../common/real-timers.js'
 import type { Audit, AuditEntry } from '../ports/audit.js'
 import type { Log } from '../ports/log.js'
+import { appendDurably } from './durable-file.js'
 import { plainJson } from './plain-json.js'
 import { whyUnreadable } from './text-file.js'
 
@@ -27,8 +28,6 @@ export interface AuditLogOptions {
   readonly countedMs?: number
 }
 
-/** Only the node's user may read the file. */
-const MODE = 0o600
 const COUNTED_MS = 60_000
 
 function lineOf(fields: object): string {
@@ -38,7 +37,7 @@ function lineOf(fields: object): string {
 /** Throws AuditLogError where no line could be written. */
 export async function checkAuditLog(path: string): Promise<void> {
   try {
-    await appendFile(path, '', { mode: MODE })
+    await appendDurably(path, '')
     // Windows opens a directory for appending.
     if ((await stat(path)).isDirectory()) throw Object.assign(new Error(path), { code: 'EISDIR' })
   } catch (error) {
@@ -145,7 +144,7 @@ export class AuditLog implements Audit {
       const lines = this.#waiting
       this.#waiting = []
       try {
-        await appendFile(path, (this.#isTorn ? '\n' : '') + lines.map(lineOf).join(''), { mode: MODE })
+        await appendDurably(path, (this.#isTorn ? '\n' : '') + lines.map(lineOf).join(''))
         this.#isTorn = false
         this.#isFailing = false
       } catch (error) {

@@ -84,12 +84,12 @@ export async function flushDrive(path: string): Promise<void> {
 export const NEEDS_FLUSH = process.platform === 'darwin'
 
 /**
- * Creates a private directory and its missing parents, and syncs each parent to make them durable. Throws mkdir's
+ * Creates a directory, private by default, and its missing parents, and syncs each parent to make them durable. Throws mkdir's
  * errors; EEXIST if something else has the name.
  *
  * `mkdirSync` with `recursive` would loop for ever where mkdir always says ENOENT, as in /proc.
  */
-export function makeDirectory(path: string): void {
+export function makeDirectory(path: string, mode = 0o700): void {
   const missing: string[] = []
   let at = resolve(path)
   while (!isThere(at)) {
@@ -99,13 +99,13 @@ export function makeDirectory(path: string): void {
   }
   if (missing.length > 0 && isFile(at))
     throw Object.assign(new Error(`ENOTDIR: not a directory, mkdir '${path}'`), { code: 'ENOTDIR' })
-  for (const directory of missing.reverse()) make(directory)
+  for (const directory of missing.reverse()) make(directory, mode)
   if (missing.length === 0 && !statSync(path).isDirectory()) mkdirSync(path)
 }
 
-function make(directory: string): void {
+function make(directory: string, mode: number): void {
   try {
-    mkdirSync(directory, { mode: 0o700 })
+    mkdirSync(directory, { mode })
     syncDirectoryNow(dirname(directory))
   } catch (error) {
     // Another process was faster.

@@ -8,21 +8,11 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { randomBytes } from 'node:crypto'
-import {
-  accessSync,
-  chmodSync,
-  constants,
-  linkSync,
-  lstatSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs'
+import { accessSync, chmodSync, constants, lstatSync, readFileSync, statSync } from 'node:fs'
 import { homedir, tmpdir, userInfo } from 'node:os'
 import { dirname, join } from 'node:path'
 import { limits } from '../common/limits.js'
+import { createDurablyNow, discard } from './durable-file.js'
 import { makeDirectory, whyNotMade } from './files.js'
 import { decodeText, TextFileError, whyUnreadable } from './text-file.js'
 
@@ -177,35 +167,13 @@ export function ensureSecret(path: string): string {
 
 /** Creates the file atomically, with mode 0600. If two processes race, the first wins. */
 function createSecret(path: string, content: string): void {
-  const draft = `${path}.${process.pid}.${randomBytes(4).toString('hex')}`
   try {
     makeDirectory(dirname(path))
-    writeFileSync(draft, content, { mode: 0o600, flag: 'wx', flush: true })
-    placeOnce(draft, path)
+    createDurablyNow(path, content)
   } catch (error) {
     const fault = error as NodeJS.ErrnoException
     if (fault.code !== 'EEXIST')
       throw new SecretError(`the secret file ${path} cannot be made: ${whyNotMade(fault)}`)
-  } finally {
-    discard(draft)
-  }
-}
-
-function discard(path: string): void {
-  try {
-    rmSync(path, { force: true })
-  } catch {
-    // It was never made.
-  }
-}
-
-/** A link fails where the name is taken; file systems without links get a rename, which the second of two racers would win. */
-function placeOnce(draft: string, path: string): void {
-  try {
-    linkSync(draft, path)
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'EEXIST') throw error
-    renameSync(draft, path)
   }
 }
 
@@ -258,7 +226,7 @@ function isWritableDirectory(path: string): boolean {
   const probe = join(path, `.probe-${process.pid}-${randomBytes(4).toString('hex')}`)
   try {
     makeDirectory(path)
-    writeFileSync(probe, '', { flag: 'wx', mode: 0o600 })
+    createDurablyNow(probe, '')
     return true
   } catch {
     return isReadable(join(path, 'secret'))

@@ -1,8 +1,8 @@
-import { type FileHandle, open, rename } from 'node:fs/promises'
-import { dirname } from 'node:path'
+import { type FileHandle, open } from 'node:fs/promises'
 import type { SideFile } from '../ports/disk.js'
 import type { Completion } from '../ports/engine.js'
-import { syncData, syncDirectory, syncFile, toCompletion, withFile } from './files.js'
+import { writeDurably } from './durable-file.js'
+import { syncData, toCompletion, withFile } from './files.js'
 
 /**
  * The side file on a disk: two slots, each in a block of its own so that a torn write of one cannot touch the other. A slot is
@@ -60,18 +60,8 @@ export class DiskSideFile implements SideFile {
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
     }
-    await this.#create()
+    await writeDurably(this.#path, Buffer.alloc(2 * BLOCK_BYTES))
     return open(this.#path, 'r+')
-  }
-
-  async #create(): Promise<void> {
-    const beside = `${this.#path}.new`
-    await withFile(open(beside, 'w'), async (file) => {
-      await file.write(Buffer.alloc(2 * BLOCK_BYTES))
-      await syncFile(file)
-    })
-    await rename(beside, this.#path)
-    await syncDirectory(dirname(this.#path))
   }
 }
 

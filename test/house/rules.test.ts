@@ -5,6 +5,7 @@ import { catchUnwind, pureKernel } from './rules/borders.js'
 import { deadFiles } from './rules/dead-files.js'
 import { anchorsOf, comments, documents } from './rules/documents.js'
 import { names } from './rules/file-names.js'
+import { fileWrites } from './rules/file-writes.js'
 import { nodeOrder } from './rules/node-order.js'
 import { assertions, leftovers, switchedOff } from './rules/tests-that-test.js'
 import { traces } from './rules/traces.js'
@@ -182,4 +183,13 @@ test('borders: what would make the kernel impure or a panic fatal is found', (t)
     file('crates/kernel/src/key.rs', 'use std::time::Instant;'),
   ]
   for (const source of bad) t.is(pureKernel([source]).length, 1, source.text)
+})
+
+test('file writes: a plain write is found, and a read is not', (t) => {
+  const text = "import 'node:fs'\nwriteFileSync(a, b)\nopen(a, 'r')\nopen(a, 'wx')"
+  const found = fileWrites([file('src/cli/a.ts', text), file('src/io/engines/a.ts', text)])
+  t.deepEqual(
+    found.map(({ line }) => line),
+    [2, 4],
+  )
 })

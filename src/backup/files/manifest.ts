@@ -4,11 +4,12 @@
  */
 
 import { createHash, randomBytes } from 'node:crypto'
-import { open, readFile, rename } from 'node:fs/promises'
+import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { LossJson } from '../../common/cluster-json.js'
 import { Fault } from '../../config/errors.js'
-import { isFile, syncDirectory, syncFile, withFile } from '../../io/files.js'
+import { writeDurably } from '../../io/durable-file.js'
+import { isFile } from '../../io/files.js'
 import { jsonOrUndefined } from '../../io/plain-json.js'
 import type { SavedBucket } from '../../protocol/backups/bucket-list.js'
 import type { HistoryMark } from '../../protocol/tombstone-gc/history.js'
@@ -171,17 +172,7 @@ export async function load(directory: string, name = NAME): Promise<Manifest | u
 export async function save(directory: string, manifest: Manifest, name = NAME): Promise<void> {
   const path = join(directory, name)
   const text = `${JSON.stringify({ ...manifest, checksum: checksum(manifest) }, undefined, 1)}\n`
-  await replaceFile(path, text)
-  await syncDirectory(directory)
-}
-
-export async function replaceFile(path: string, text: string): Promise<void> {
-  const partial = `${path}.${randomBytes(4).toString('hex')}.partial`
-  await withFile(open(partial, 'wx', 0o600), async (handle) => {
-    await handle.writeFile(text)
-    await syncFile(handle)
-  })
-  await rename(partial, path)
+  await writeDurably(path, text)
 }
 
 function checksum(manifest: Manifest): string {

@@ -13,10 +13,10 @@
  * A file is written under a temporary name, synced and then renamed. A file with its final name is complete.
  */
 
-import { createHash, randomBytes } from 'node:crypto'
-import { type FileHandle, open, rename, rm } from 'node:fs/promises'
+import { createHash } from 'node:crypto'
+import { type FileHandle, open } from 'node:fs/promises'
 import { join } from 'node:path'
-import { syncFile } from '../../io/files.js'
+import { Draft } from '../../io/durable-file.js'
 import { crc32c } from '../../kernel/index.js'
 import { type CopiedRow, encodeRows, rowBytes } from '../../wire/backup-rows.js'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
@@ -147,12 +147,8 @@ export function decodeEnd(bytes: Uint8Array): RangeEnd {
   return { rows, bytes: length, content, file }
 }
 
-export const PARTIAL = '.partial'
-
 export class RangeFileWriter {
-  readonly #handle: FileHandle
-  readonly #path: string
-  readonly #partial: string
+  readonly #draft: Draft
   readonly #seed: number
   readonly #file = createHash('sha256')
   readonly #content = createHash('sha256')
@@ -162,18 +158,15 @@ export class RangeFileWriter {
   #rows = 0
   #bytes = 0
 
-  private constructor(handle: FileHandle, path: string, partial: string, seed: number) {
-    this.#handle = handle
-    this.#path = path
-    this.#partial = partial
+  private constructor(draft: Draft, seed: number) {
+    this.#draft = draft
     this.#seed = seed
   }
 
   static async create(directory: string, head: RangeHead): Promise<RangeFileWriter> {
     const path = join(directory, rangeName(head.range))
-    const partial = `${path}.${randomBytes(4).toString('hex')}${PARTIAL}`
     const { bytes, seed } = encodeHead(head)
-    const writer = new RangeFileWriter(await open(partial, 'wx', 0o600), path, partial, seed)
+    const writer = new RangeFileWriter(await Draft.create(path), seed)
     await writer.#put(bytes)
     return writer
   }
@@ -195,17 +188,14 @@ export class RangeFileWriter {
     const found = { rows: this.#rows, bytes: this.#bytes, content: this.#content.digest('hex') }
     await this.#put(encodeEnd(found))
     const file = this.#file.digest('hex')
-    await this.#handle.writeFile(Buffer.from(file, 'hex'))
-    await syncFile(this.#handle)
-    await this.#handle.close()
-    await rename(this.#partial, this.#path)
+    await this.#draft.write(Buffer.from(file, 'hex'))
+    await this.#draft.place()
     return { ...found, file }
   }
 
   /** Deletes the partial file. */
   async abandon(): Promise<void> {
-    await this.#handle.close().catch(() => {})
-    await rm(this.#partial, { force: true })
+    await this.#draft.abandon()
   }
 
   async #putBlock(): Promise<void> {
@@ -226,7 +216,7 @@ export class RangeFileWriter {
 
   async #put(bytes: Buffer): Promise<void> {
     this.#file.update(bytes)
-    await this.#handle.writeFile(bytes)
+    await this.#draft.write(bytes)
   }
 }
 

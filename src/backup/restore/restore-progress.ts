@@ -4,8 +4,8 @@ import { createHash } from 'node:crypto'
 import { access, constants, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { writeDurably } from '../../io/durable-file.js'
 import { jsonOrUndefined } from '../../io/plain-json.js'
-import { replaceFile } from '../files/manifest.js'
 import type { StoredBackup } from '../files/stored-backup.js'
 import type { Counts } from './tally.js'
 
@@ -82,7 +82,7 @@ export class RestoreProgress {
     while (this.#isDue) {
       this.#isDue = false
       const saved: SavedProgress = { savedMs: Date.now(), begunMs: this.begunMs, done: this.#done }
-      await replaceFile(path, JSON.stringify(saved)).catch(() => {})
+      await writeDurably(path, JSON.stringify(saved)).catch(() => {})
     }
     this.#saving = undefined
   }

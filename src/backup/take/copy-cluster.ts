@@ -5,12 +5,13 @@
  * date, so the result is as new as a backup into an empty directory, however long ago the first run was.
  */
 
-import { mkdir, readdir, rm } from 'node:fs/promises'
+import { readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Fault } from '../../config/errors.js'
-import { syncDirectory } from '../../io/files.js'
+import { PARTIAL } from '../../io/durable-file.js'
+import { makeDirectory, syncDirectory } from '../../io/files.js'
 import * as manifests from '../files/manifest.js'
-import { PARTIAL, RANGES, type RangeEnd, rangeName, readRangeFile } from '../files/range-file.js'
+import { RANGES, type RangeEnd, rangeName, readRangeFile } from '../files/range-file.js'
 import { isSeries } from '../files/series.js'
 import { StoredBackup } from '../files/stored-backup.js'
 import type { Members } from '../members.js'
@@ -25,7 +26,7 @@ export async function copyCluster(
   output: Output,
   overdueSeconds?: number,
 ): Promise<AddedPoint> {
-  await mkdir(directory, { recursive: true, mode: 0o700 })
+  makeDirectory(directory)
   const found = await unfinishedIn(directory, members)
   const live = await LiveBackup.begin(members, output, overdueSeconds, found?.backup)
   // An unfinished manifest keeps the GC marks of the first run, which are the right ones for a salvage of its files.

@@ -1,14 +1,15 @@
 /** `rotunda backup --data DIR OUT`: an ordinary backup of what one data directory holds, made without a cluster. */
 
 import { existsSync, readdirSync } from 'node:fs'
-import { mkdir, readdir, rm } from 'node:fs/promises'
+import { readdir, rm } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import { hasData, ownerOf } from '../../assembly/data-directory.js'
 import { mysqlServer, setAsideAtMs } from '../../assembly/storage.js'
 import { coreName } from '../../common/core-names.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
-import { syncDirectory } from '../../io/files.js'
+import { PARTIAL } from '../../io/durable-file.js'
+import { makeDirectory, syncDirectory } from '../../io/files.js'
 import { type Engine, EngineError } from '../../ports/engine.js'
 import { floorOf } from '../../protocol/atomic/floor.js'
 import { savedBuckets } from '../../protocol/backups/bucket-list.js'
@@ -18,7 +19,7 @@ import { factsOf, presentMembers } from '../../protocol/membership/state.js'
 import { runOf } from '../../protocol/tombstone-gc/history.js'
 import { WireError } from '../../wire/bytes.js'
 import * as manifests from '../files/manifest.js'
-import { PARTIAL, RANGES, type RangeEnd, writeRange } from '../files/range-file.js'
+import { RANGES, type RangeEnd, writeRange } from '../files/range-file.js'
 import type { Output, Warn } from '../output.js'
 import { join as mergeObjects } from '../range-source.js'
 import { mergeSorted } from '../sorted-rows.js'
@@ -113,7 +114,7 @@ async function mysqlEngineOf(directory: string, settings: Settings): Promise<Eng
 
 /** An interrupted backup of the same directory is written anew: its node may have run since. */
 async function prepare(out: string, data: string): Promise<void> {
-  await mkdir(out, { recursive: true, mode: 0o700 })
+  makeDirectory(out)
   const [found, names] = [await manifests.load(out), await readdir(out)]
   const partial = names.filter((name) => name.endsWith(PARTIAL))
   const isInterrupted = found?.ended === null && found.directory === data

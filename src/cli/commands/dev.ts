@@ -1,7 +1,7 @@
 /** `rotunda dev`: plans, starts and supervises a cluster on this host, one process per node. */
 
 import { type ChildProcess, spawn } from 'node:child_process'
-import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { readFileSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -15,6 +15,7 @@ import { SHARED_NODE_SETTINGS } from '../../config/node-settings.js'
 import { hostPortText, isWildcard } from '../../config/parsers.js'
 import { environmentVariable, type Invocation, setting } from '../../config/settings.js'
 import { isUp } from '../../diagnostics/members.js'
+import { writeDurablyNow } from '../../io/durable-file.js'
 import { isThere } from '../../io/files.js'
 import { Output } from '../../io/output.js'
 import { jsonOrUndefined } from '../../io/plain-json.js'
@@ -239,7 +240,7 @@ function isPort(value: unknown): value is number {
 
 function writePeerPorts(root: string, plans: readonly NodePlan[]): void {
   const content = { version: 1, peerPorts: plans.map(({ peerPort }) => peerPort) }
-  writeFileSync(join(root, PORTS_FILE), `${JSON.stringify(content)}\n`, { mode: 0o600 })
+  writeDurablyNow(join(root, PORTS_FILE), `${JSON.stringify(content)}\n`)
 }
 
 /** Short compared with a node's startup, long compared with a request. */

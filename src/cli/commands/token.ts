@@ -1,8 +1,9 @@
 /** `rotunda token create`, `list` and `revoke`. */
 import { randomBytes } from 'node:crypto'
-import { fstatSync, rmSync, writeFileSync } from 'node:fs'
+import { fstatSync, rmSync } from 'node:fs'
 import { UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
+import { createDurablyNow } from '../../io/durable-file.js'
 import { readSecret, SecretError, userSecretPath } from '../../io/secret.js'
 import { type Grant, parseScope } from '../../protocol/tokens/tokens.js'
 import { hashOf, proofOf, TOKEN_PREFIX } from '../../server/access.js'
@@ -64,10 +65,9 @@ export async function createToken(invocation: Invocation): Promise<number> {
 /** Never overwrites: an existing file may hold the only copy of another token. */
 function saveToken(path: string, token: string): void {
   try {
-    writeFileSync(path, `${token}\n`, { mode: 0o600, flag: 'wx', flush: true })
+    createDurablyNow(path, `${token}\n`)
   } catch (error) {
-    const { code, syscall, message } = error as NodeJS.ErrnoException
-    if (syscall !== 'open') rmSync(path, { force: true })
+    const { code, message } = error as NodeJS.ErrnoException
     const why = code === 'EEXIST' ? 'exists already' : `cannot be written (${message.split(',')[0]})`
     throw new UsageError(`--out: the file ${path} ${why}; no token was made`)
   }

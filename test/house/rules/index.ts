@@ -3,6 +3,7 @@ import { catchUnwind, pureKernel } from './borders.js'
 import { deadFiles } from './dead-files.js'
 import { comments, documents } from './documents.js'
 import { names } from './file-names.js'
+import { fileWrites } from './file-writes.js'
 import { nodeOrder } from './node-order.js'
 import { assertions, leftovers, switchedOff } from './tests-that-test.js'
 import { traces } from './traces.js'
@@ -18,6 +19,7 @@ export const RULES: Readonly<Record<string, (sources: readonly Source[]) => Find
   'documents lead somewhere': documents,
   'comments name files that exist': comments,
   'no trace of a build machine': traces,
+  'files are written durably': fileWrites,
   'no panic crosses into JavaScript': catchUnwind,
   'the kernel is pure': pureKernel,
 }

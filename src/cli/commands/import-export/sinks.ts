@@ -1,11 +1,12 @@
 import { isUtf8 } from 'node:buffer'
-import { rmSync } from 'node:fs'
-import { lstat, mkdir, open, realpath, rename, rm, stat, writeFile } from 'node:fs/promises'
-import { basename, join } from 'node:path'
-import { PassThrough } from 'node:stream'
+import { lstat, mkdir, open, realpath, rm, stat, writeFile } from 'node:fs/promises'
+import { basename, dirname, join } from 'node:path'
+import { PassThrough, Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { createGzip } from 'node:zlib'
 import { Fault, withPath } from '../../../config/errors.js'
+import { Draft } from '../../../io/durable-file.js'
+import { makeDirectory, syncDirectory } from '../../../io/files.js'
 import { print } from '../../terminal.js'
 import { type Entry, InvalidEntry, lineOf } from './entry.js'
 
@@ -45,16 +46,31 @@ export async function toLines(to: string): Promise<Sink> {
   }
 }
 
-async function file(to: string) {
+/** Other programs read an export, so the user's umask decides who may. */
+const FILE_MODE = 0o666
+const DIRECTORY_MODE = 0o777
+
+async function draftOf(to: string): Promise<Pick<Draft, 'write' | 'commit' | 'abandon'>> {
   const there = await stat(to).catch(() => undefined)
+  if (there === undefined) return Draft.restart(to, FILE_MODE)
+  if (there.isFile()) return Draft.restart(await realpath(to), FILE_MODE)
   // A pipe or a device is written to as it is.
-  const isPlace = there !== undefined && !there.isFile()
-  const target = there === undefined ? to : await realpath(to)
-  const partial = isPlace ? target : `${target}.partial`
-  const handle = await open(partial, 'w').catch((error: NodeJS.ErrnoException) => {
+  const handle = await open(to, 'w')
+  return {
+    write: (content) => handle.writeFile(content),
+    commit: () => handle.close(),
+    abandon: async () => {},
+  }
+}
+
+async function file(to: string) {
+  const draft = await draftOf(to).catch((error: NodeJS.ErrnoException) => {
     throw error.code === 'ENOENT' ? new Fault(`the directory of ${to} does not exist`) : error
   })
-  const stream = handle.createWriteStream()
+  const stream = new Writable({
+    write: (chunk, _, written) => void draft.write(chunk).then(() => written(), written),
+    final: (ended) => void draft.commit().then(() => ended(), ended),
+  })
   const input = /\.gz$/i.test(to) ? createGzip() : new PassThrough()
   const done = pipeline(input, stream).catch((error) => {
     throw withPath(error, to)
@@ -71,11 +87,8 @@ async function file(to: string) {
     async end() {
       input.end()
       await done
-      if (!isPlace) await rename(partial, target)
     },
-    abandon() {
-      if (!isPlace) rmSync(partial, { force: true })
-    },
+    abandon: () => void draft.abandon(),
   }
 }
 
@@ -110,7 +123,7 @@ export function partsOf(key: Uint8Array, platform: NodeJS.Platform = process.pla
 }
 
 export async function toDirectory(to: string): Promise<Sink> {
-  await mkdir(to, { recursive: true })
+  makeDirectory(to, DIRECTORY_MODE)
   const files = new Files(await realpath(to))
   return {
     async make({ key, versions }) {
@@ -118,7 +131,7 @@ export async function toDirectory(to: string): Promise<Sink> {
       return ''
     },
     take: async () => {},
-    end: async () => {},
+    end: () => files.syncNames(),
     abandon: () => {},
   }
 }
@@ -129,6 +142,8 @@ const MAX_CACHED_DIRECTORIES = 1_000
 class Files {
   readonly #root: string
   readonly #known = new Map<string, Promise<string>>()
+  /** Directories with new names that are not synced yet. */
+  readonly #unsynced = new Set<string>()
 
   constructor(root: string) {
     this.#root = root
@@ -150,6 +165,13 @@ class Files {
       await this.#removeExisting(path, name)
       await create(path, value)
     }
+    if (this.#unsynced.add(dirname(path)).size >= MAX_CACHED_DIRECTORIES) await this.syncNames()
+  }
+
+  async syncNames(): Promise<void> {
+    const directories = [...this.#unsynced]
+    this.#unsynced.clear()
+    for (const directory of directories) await syncDirectory(directory)
   }
 
   /** Removes the file of an earlier export. */
@@ -179,6 +201,7 @@ class Files {
     const path = join(await this.#directory(parts.slice(0, -1)), name)
     try {
       await mkdir(path)
+      this.#unsynced.add(dirname(path))
     } catch (error) {
       if (!isThere(error)) throw asInvalidEntry(error)
       if (!(await lstat(path)).isDirectory())
@@ -201,7 +224,7 @@ class Files {
 /** Writes a new file, and leaves no part of it if the disk is full. */
 async function create(path: string, value: Uint8Array): Promise<void> {
   try {
-    await writeFile(path, value, { flag: 'wx' })
+    await writeFile(path, value, { flag: 'wx', flush: true })
   } catch (error) {
     if ((error as NodeJS.ErrnoException).syscall !== 'open') await rm(path, { force: true })
     throw withPath(error, path)
