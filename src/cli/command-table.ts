@@ -599,6 +599,19 @@ const TABLE: readonly Command[] = [
     load: async () => (await import('./commands/pace.js')).pace,
   },
   {
+    name: 'usage',
+    synonyms: ['du', 'df', 'space', 'size'],
+    summary: 'Show how much space each bucket and each member takes.',
+    operands: [],
+    settings: ['json', 'url', 'timeout', 'config'],
+    notes: [
+      "A bucket's figures are of one copy of its live values. A member's database also holds keys, versions, indexes, and deleted values that wait for compaction.",
+      'It reads no rows. A token sees the buckets that it may read.',
+    ],
+    examples: ['rotunda usage'],
+    load: async () => (await import('./commands/usage.js')).usage,
+  },
+  {
     name: 'repair',
     synonyms: ['fsck', 'mend'],
     summary: 'Give up the unreadable rows of a member that has their only copy.',

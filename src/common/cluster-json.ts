@@ -428,3 +428,35 @@ export interface ViewJson {
   readonly askedMs: number
   readonly answeredMs: number
 }
+
+/** The answer of `GET /v1/cluster/usage`. */
+export interface UsageJson {
+  /** The largest first. */
+  readonly buckets: readonly BucketUsageJson[]
+  readonly members: readonly MemberUsageJson[]
+  /** True if small buckets are left out. */
+  readonly hasMore: boolean
+  /** The share of the partitions that were counted, from 0 to 1. */
+  readonly coverage: number
+}
+
+/** One copy of a bucket's live values. */
+export interface BucketUsageJson {
+  readonly bucket: string
+  /** The exact name. Present only if it is not UTF-8. */
+  readonly bucket64?: string
+  readonly atomic: boolean
+  readonly keys: number
+  readonly bytes: number
+}
+
+/** A member with all its processes. */
+export interface MemberUsageJson {
+  readonly name: string
+  /** Its database on the disk. */
+  readonly bytes: number | null
+  /** Free space, less what is set aside for compaction. Rows are refused below --free-space-floor. */
+  readonly freeBytes: number | null
+  /** Present only if it has not answered: "n3 is down". */
+  readonly problem?: string
+}

@@ -516,6 +516,17 @@ export const limits = {
   /** Tombstones tracked in memory. Further ones wait in an index on the disk. */
   tombstones: 131_072,
   tombstoneBytes: 32 * MiB,
+  /**
+   * The memory for counting each bucket by its name: some 25,000 buckets. Further ones share the slots, each of which
+   * then has about a hundredth of a percent of their bytes.
+   */
+  usageNameBytes: 4 * MiB,
+  usageSlots: 8_192,
+  /** Sums by place on the ring, and as many by time of expiry, at about 80 bytes each. */
+  usageCells: 32_768,
+  /** The buckets in a report of usage, and in the metrics of a process. */
+  usageBuckets: 1_000,
+  usageMetricBuckets: 20,
   /** Size of a backup page, similar to a tree scan's, and concurrent page requests. */
   backupPageRows: 1_024,
   backupPageBytes: MiB,

@@ -17,6 +17,7 @@ import { loginPanel } from './login-panel.js'
 import { membersPanel } from './members-panel.js'
 import { rebalancePanel } from './rebalance-panel.js'
 import { RingPanel } from './ring-panel.js'
+import { SpacePanel } from './space-panel.js'
 
 /** From this age on, the reports of other members are not passed off as current. */
 const OLD_REPORT_SECONDS = 10
@@ -31,6 +32,7 @@ let [pointed, pressed]: [string | undefined, string | undefined] = [undefined, u
 /** Created once the node has answered, so users without a token see nothing. */
 let keysPanel: KeysPanel | undefined
 let bucketsPanel: BucketsPanel | undefined
+let spacePanel: SpacePanel | undefined
 
 function point(id: string | undefined): void {
   pointed = id
@@ -100,6 +102,7 @@ function content(state: State): Child[] {
       keysPanel?.close()
       keysPanel = undefined
       bucketsPanel = undefined
+      spacePanel = undefined
       return [loginPanel(state.refused, () => stream.open())]
     case 'silent':
       return [
@@ -129,6 +132,7 @@ function overview(seen: Snapshot): Child[] {
     seen.findings.some(({ urgency }) => urgency === 'now'),
     seen.cluster.features?.includes('atomic') === true,
   )
+  spacePanel ??= new SpacePanel(() => draw(known.state))
   keysPanel.consider(seen.isLost ? undefined : seen.cluster)
   const hosts = groupByHost(seen.cluster, seen.ring)
   ringPanel.show(hosts.cluster, hosts.ring, pointed ?? pressed, keysPanel.partition)
@@ -153,6 +157,7 @@ function overview(seen: Snapshot): Child[] {
       html('h2', {}, 'Background work'),
       backgroundPanel(seen),
     ),
+    html('section', { id: 'usage', class: 'card' }, spacePanel.panel()),
     html('section', { id: 'buckets', class: 'card' }, bucketsPanel.panel()),
     html('section', { id: 'keys', class: 'card' }, keysPanel.panel()),
     html('section', { id: 'changes', class: 'card' }, changesPanel.panel(hosts.cluster)),

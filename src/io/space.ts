@@ -1,6 +1,6 @@
 import { randomFillSync } from 'node:crypto'
-import { type FileHandle, open, rm, statfs } from 'node:fs/promises'
-import { dirname } from 'node:path'
+import { type FileHandle, open, readdir, rm, stat, statfs } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
 import { nextTurn } from '../common/real-timers.js'
 import { allocateBlocks, fragmentBytes } from '../kernel/index.js'
 import type { Space } from '../ports/disk.js'
@@ -92,4 +92,12 @@ async function append(file: FileHandle, bytes: number): Promise<void> {
     // Piece by piece: a sync of the whole at once would hold up the database's own.
     await syncData(file)
   }
+}
+
+/** The size of the files in a directory. Files that are deleted meanwhile count nothing. */
+export async function directoryBytes(directory: string): Promise<number> {
+  let bytes = 0
+  for (const name of await readdir(directory))
+    bytes += (await stat(join(directory, name)).catch(() => undefined))?.size ?? 0
+  return bytes
 }

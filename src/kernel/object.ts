@@ -436,6 +436,47 @@ export function earliestExpiryMs(bytes: Uint8Array, at = 0): number {
   return earliest
 }
 
+export interface ValueSummary {
+  values: number
+  tombstones: number
+  /** Of all values, without their attributes. */
+  bytes: number
+  /** When the last value expires; 0 if one never does. */
+  expiryMs: number
+}
+
+/** Sums up the object at offset `at` in `out`, without allocating. */
+export function summarizeValues(bytes: Uint8Array, at: number, out: ValueSummary): ValueSummary {
+  const reader = pastClock(bytes, at)
+  const siblings = countOf(reader)
+  let lasts = false
+  out.values = 0
+  out.bytes = 0
+  out.expiryMs = 0
+  for (let left = siblings; left > 0; left--) {
+    const length = reader.varint()
+    const next = reader.at + length
+    const flags = reader.byte()
+    if ((flags & TOMBSTONE) === 0) {
+      reader.skip(ACTOR_BYTES)
+      reader.varint()
+      reader.u48()
+      reader.skip(reader.byte())
+      if (flags & EXPIRY) out.expiryMs = Math.max(out.expiryMs, 1, reader.u48())
+      else lasts = true
+      reader.skip(reader.varint())
+      if (flags & EXTENSIONS) reader.skip(reader.varint())
+      out.values++
+      out.bytes += next - reader.at
+    }
+    if (reader.at > next) reader.fail('A sibling is longer than it says')
+    reader.skip(next - reader.at)
+  }
+  out.tombstones = siblings - out.values
+  if (lasts) out.expiryMs = 0
+  return out
+}
+
 /** Reused to save allocations: every put inspects objects on every node. */
 const sharedReader = new Reader(new Uint8Array(0), 'bad-object')
 

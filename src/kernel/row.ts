@@ -3,7 +3,7 @@
  * object. An empty Uint8Array is the row of a missing key.
  */
 import { binding, KernelError, outcome, wholeNumber } from './binding.js'
-import { ACTOR_BYTES, earliestExpiryMs, liveFrom } from './object.js'
+import { ACTOR_BYTES, earliestExpiryMs, liveFrom, summarizeValues, type ValueSummary } from './object.js'
 
 const KEY_HEAD_BYTES = 3
 const MAX_BUCKET_BYTES = 255
@@ -213,6 +213,11 @@ export function isLiveRow(row: Uint8Array): boolean {
 /** The earliest expiry time in a row, in wall milliseconds; 0 if no version expires. */
 export function rowExpiryMs(row: Uint8Array): number {
   return earliestExpiryMs(row, objectAt(row))
+}
+
+/** Sums up the values of a row's object in `out`. */
+export function rowValues(row: Uint8Array, out: ValueSummary): ValueSummary {
+  return summarizeValues(row, objectAt(row), out)
 }
 
 /** How many actors the clock of a row's object names; from 128 on, some number above 127. Looks at one byte. */

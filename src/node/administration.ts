@@ -3,7 +3,13 @@
  * requests.ts, failures are values and `done` is called once.
  */
 
-import type { LossForecastJson, Pace, PartitionShareJson, PlanJson } from '../common/cluster-json.js'
+import type {
+  LossForecastJson,
+  Pace,
+  PartitionShareJson,
+  PlanJson,
+  UsageJson,
+} from '../common/cluster-json.js'
 import type { Failure } from '../common/errors.js'
 import type { PaceInEffect } from '../protocol/background/pace-setting.js'
 import type { SavedBucket } from '../protocol/backups/bucket-list.js'
@@ -13,6 +19,7 @@ import type { QuorumChoice } from '../protocol/coordinator/quorum.js'
 import type { TokenRecord, TokenSet } from '../protocol/tokens/tokens.js'
 import type { HistoryMark } from '../protocol/tombstone-gc/history.js'
 import type { CopiedRow } from '../wire/backup-rows.js'
+import type { BucketAmount } from '../wire/space.js'
 import type { ClusterView, Health, RingView } from './cluster-view.js'
 import type { Series } from './metrics.js'
 
@@ -184,6 +191,15 @@ export interface Repaired {
   readonly tables: number
 }
 
+export interface UsageRequest {
+  readonly deadlineMs: number
+}
+
+export interface Usage extends Omit<UsageJson, 'buckets'> {
+  readonly status: 'ok'
+  readonly buckets: readonly BucketAmount[]
+}
+
 export interface CopyRequest {
   /** The id of the member to ask. Default: this node. */
   readonly member?: string | undefined
@@ -275,6 +291,10 @@ export interface Administration {
   view(request: ViewRequest, done: (outcome: Viewed | Failure) => void): void
   /** Gives up the unreadable rows of a process that has the only copy of its keys. */
   repair(request: RepairRequest, done: (outcome: Repaired | Failure) => void): void
+  /** Asks all members what takes their space. */
+  usage(request: UsageRequest, done: (outcome: Usage | Failure) => void): void
+  /** The largest buckets among this node's own rows. Empty while it counts them. */
+  ownBuckets(): readonly BucketAmount[]
   /** Reads a page of a member's rows for a backup. */
   copy(request: CopyRequest, done: (outcome: CopiedRange | Failure) => void): void
   /** Writes rows from a backup into the cluster. */

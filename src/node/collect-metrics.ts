@@ -18,6 +18,7 @@ export function measurements(
   network: Pick<Network, 'inTheClear'> = {},
 ): Measurements {
   const out = storageMeasurements(guard)
+  out.set('storage_database_bytes', guard.size.bytes)
   if (running === undefined) return out
   const { counts, requests } = running
   const { admission, conversations, coordinator, outbox, replica } = requests

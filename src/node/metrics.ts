@@ -22,6 +22,7 @@ export const METRICS = {
   storage_queued_bytes: 'Bytes of the writes that wait for the disk',
   storage_queued_reads: 'Reads that wait for the disk',
   storage_cache_bytes: 'Memory of the row cache',
+  storage_database_bytes: 'The size of the database on the disk; -1 before it was measured',
   storage_free_bytes: 'Free disk space, less what is set aside for compaction; -1 before it was measured',
   storage_stalled_seconds: 'How long an overdue write to the disk has taken so far; 0 if there is none',
   storage_open: '1 while the database is open for writes',

@@ -10,7 +10,9 @@ import { type SavedBucket, savedBuckets } from '../protocol/backups/bucket-list.
 import { isSiteQuorum } from '../protocol/coordinator/quorum.js'
 import { isYoung } from '../protocol/joining/bootstrap.js'
 import { admittedVersions, speaksOf } from '../protocol/membership/versions.js'
+import { largestBuckets } from '../protocol/replica/bucket-tally.js'
 import { TokenSet } from '../protocol/tokens/tokens.js'
+import type { BucketAmount } from '../wire/space.js'
 import { announced, SPEAKS, WIRE_OF_WATCHES } from '../wire/versions.js'
 import type {
   BackupRecord,
@@ -38,6 +40,8 @@ import type {
   RestoreRequest,
   TokenChange,
   TokenChanged,
+  Usage,
+  UsageRequest,
   Viewed,
   ViewRequest,
 } from './administration.js'
@@ -368,6 +372,19 @@ export class RotundaNode implements Database {
     const running = this.#serving()
     if (running === undefined) done(this.#notReady)
     else running.parts.backups.repair(request, done)
+  }
+
+  usage(request: UsageRequest, done: (outcome: Usage | Failure) => void): void {
+    const running = this.#serving()
+    if (running === undefined) return done(this.#notReady)
+    running.enter()
+    running.parts.usage.survey(request, done)
+  }
+
+  ownBuckets(): readonly BucketAmount[] {
+    const counts = this.#started?.bucketCounts
+    if (counts === undefined || counts.cursor !== undefined) return []
+    return largestBuckets(counts.tally.buckets(this.clock.wallMs()), limits.usageMetricBuckets)
   }
 
   copy(request: CopyRequest, done: (outcome: CopiedRange | Failure) => void): void {

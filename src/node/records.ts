@@ -11,6 +11,8 @@ export const RECORDS = {
   trees: 'trees',
   /** Where tombstones are, for the next start. Written with the trees' record. Earlier builds ignore it. */
   tombstones: 'tombstones',
+  /** The keys and bytes of each bucket. Written with the trees' record. Earlier builds ignore it. */
+  bucketCounts: 'usage',
   gcHistory: 'reaped',
   /** The history of tombstone GC by bucket. Earlier builds ignore it. */
   gcHistoryBuckets: 'reaped-buckets',

@@ -2,6 +2,7 @@
  * Opens the storage, reads the node's identity, and resumes, founds or joins a cluster. A directory that is unreadable
  * or has lost its identity never starts as if it were empty.
  */
+
 import { limits } from '../common/limits.js'
 import type { Trees } from '../protocol/anti-entropy/trees.js'
 import { removalMessage } from '../protocol/membership/replacement.js'
@@ -25,6 +26,7 @@ import {
   encodeStarts,
   RECORDS,
 } from './records.js'
+import { BucketCounts } from './replica/bucket-counts.js'
 import { UnseenRanges } from './replica/tombstones.js'
 import { loadTrees, saysIndexHasGaps } from './replica/tree-store.js'
 import type { OpenReport, RowRead, StorageGuard, WriteOperation } from './storage/index.js'
@@ -57,6 +59,7 @@ export interface Started {
   readonly trees: Trees
   /** Where tombstones of earlier starts may be. */
   readonly unseen: UnseenRanges
+  readonly bucketCounts: BucketCounts
   /** Undefined where none is kept. */
   readonly history: GcHistory
   /** The change log that an earlier run has saved. */
@@ -157,6 +160,7 @@ export class Startup {
       RECORDS.arrived,
       RECORDS.trees,
       RECORDS.tombstones,
+      RECORDS.bucketCounts,
       RECORDS.gcHistory,
       RECORDS.gcHistoryBuckets,
       RECORDS.changeLog,
@@ -349,6 +353,7 @@ export class Startup {
         indexHasGaps: saysIndexHasGaps(treesRecord),
         trees,
         unseen: UnseenRanges.resume(this.#records.get(RECORDS.tombstones), report),
+        bucketCounts: BucketCounts.resume(this.#records.get(RECORDS.bucketCounts), report),
         history,
         copies: this.#readable(RECORDS.copies),
         arrived: this.#readable(RECORDS.arrived),

@@ -104,6 +104,8 @@ export interface Engine {
   onDamage?(tell: (error: EngineError) => void): void
   /** Reads all that scans may read, and fails with `corrupt` if any of it is damaged. Absent if scans need no such check. */
   verify?(done: Completion<void>): void
+  /** The bytes that the database takes, with logs and dead rows. It reads no rows, and may be called while closed. */
+  size?(done: Completion<number>): void
   /** Finishes what is under way, then closes. An engine that was closed can be opened again. */
   close(done: Completion<void>): void
   /** One slot for each key, `undefined` where there is no row. `once`: they will not be asked for again, and need no place in a cache. */

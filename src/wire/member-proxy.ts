@@ -11,6 +11,7 @@ import {
   writeFailure,
 } from './bytes.js'
 import { choice, type Field, familyCodec, record, rest, shortBytes, text, u32, u53 } from './layout.js'
+import { SPACE_REQUEST, type SpaceRequest } from './space.js'
 
 /** The requests that can be addressed to one member. */
 export type MemberRequest =
@@ -18,6 +19,8 @@ export type MemberRequest =
   | { readonly kind: 'view' }
   /** Set its damaged tables aside, from wire version 14 on. */
   | { readonly kind: 'repair' }
+  /** Its use of disk space, from wire version 15 on. */
+  | ({ readonly kind: 'space' } & SpaceRequest)
   /** A page of its rows, for a backup. */
   | {
       readonly kind: 'rows' | 'digests' | 'kept'
@@ -60,7 +63,7 @@ export interface ProxyAck {
 export type ProxyMessage = ProxyRequest | ProxyAnswer | ProxyAck
 
 /** The order is the wire's: append only. */
-const KINDS = ['view', 'rows', 'digests', 'kept', 'restore', 'repair'] as const
+const KINDS = ['view', 'rows', 'digests', 'kept', 'restore', 'repair', 'space'] as const
 const HISTORY_BYTES = 16
 
 /** A bound may be one byte longer than a row key, to name the successor of the longest key. */
@@ -78,12 +81,14 @@ const request: Field<MemberRequest> = {
   write(writer, asked) {
     writer.u8(KINDS.indexOf(asked.kind))
     if (asked.kind === 'restore') restore.write(writer, asked)
+    else if (asked.kind === 'space') SPACE_REQUEST.write(writer, asked)
     else if (asked.kind !== 'view' && asked.kind !== 'repair') range.write(writer, asked)
   },
   read(body) {
     const kind = readChoice(body, KINDS)
     if (kind === 'view' || kind === 'repair') return { kind }
     if (kind === 'restore') return { kind, ...restore.read(body) }
+    if (kind === 'space') return { kind, ...SPACE_REQUEST.read(body) }
     const { from, to } = range.read(body)
     if (to.length > BOUND_BYTES) throw new WireError('the border of a range is longer than any row key')
     return { kind, from, to }

@@ -59,10 +59,14 @@ export interface SupportedVersions {
  *   Runs of partitions are copied side by side (message 208). An exchange leaves out what is being copied, and its
  *   answers rest on durable rows. Pairwise.
  * - 15: that of release 0.5.0.
+ *   Members report their use of disk space (pairwise), and compact on request (cluster-wide).
  */
 export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 15 }, storage: { min: 1, max: 1 } }
 
 export const WIRE_OF_MEMBER_PROXY = 3
+
+/** From this wire version on members answer requests about disk space. */
+export const WIRE_OF_SPACE = 15
 
 /** From this wire version on a forwarded put can have `replaces`. */
 export const WIRE_OF_REPLACING = 4

@@ -13,6 +13,7 @@ import { limits } from '../../src/common/limits.js'
 import { eventLoopScheduler, systemClock } from '../../src/io/clock.js'
 import { digestOf } from '../../src/kernel/index.js'
 import { SegmentLister } from '../../src/node/anti-entropy/segment-lister.js'
+import { BucketCounts } from '../../src/node/replica/bucket-counts.js'
 import { Replica, readEach } from '../../src/node/replica/replica.js'
 import { UnseenRanges } from '../../src/node/replica/tombstones.js'
 import { TreeStore } from '../../src/node/replica/tree-store.js'
@@ -82,6 +83,7 @@ function replicaOver(guard: StorageGuard, trees: Trees): Replica {
 
 async function buildTrees(guard: StorageGuard, trees: Trees): Promise<void> {
   const treeStore = new TreeStore({
+    bucketCounts: new BucketCounts(),
     expiryIndex: { repair() {} },
     ...{ clock: systemClock, log, guard, trees, governor },
     tombstones: { observeScan: quiet, save: (done) => done(), record: () => new Uint8Array(0) },

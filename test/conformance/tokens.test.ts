@@ -63,6 +63,7 @@ const ROUTES_NEED: Readonly<Record<string, Permission>> = {
   'POST /v1/cluster/repair': 'admin',
   'POST /v1/cluster/acknowledge-loss': 'admin',
   'POST /v1/cluster/pace': 'admin',
+  'GET /v1/cluster/usage': 'status',
   'GET /v1/cluster/backup': 'admin',
   'GET /v1/cluster/backup/buckets': 'admin',
   'POST /v1/cluster/backup/done': 'admin',

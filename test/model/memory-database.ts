@@ -2,6 +2,7 @@
  * An in-memory `Database` for testing the server: one replica, real causality (the kernel's applyWrite), no network
  * and no disk. Like a node, it answers in a later turn, unless `immediate` is set.
  */
+
 import { randomBytes as bytes } from 'node:crypto'
 import { ERRORS, type ErrorCode } from '../../src/common/errors.js'
 import { limits } from '../../src/common/limits.js'
@@ -47,6 +48,8 @@ import type {
   RestoreRequest,
   TokenChange,
   TokenChanged,
+  Usage,
+  UsageRequest,
   Viewed,
   ViewRequest,
 } from '../../src/node/administration.js'
@@ -76,6 +79,7 @@ import { mergeTokens, revoked, TokenSet } from '../../src/protocol/tokens/tokens
 import type { AtomicKey } from '../../src/server/atomic.js'
 import type { AtomicResult } from '../../src/wire/atomic-operation.js'
 import { encodePage } from '../../src/wire/backup-rows.js'
+import type { BucketAmount } from '../../src/wire/space.js'
 import { DocumentReplica } from './document-replica.js'
 import { ALONE, REFUSED } from './members.js'
 
@@ -309,6 +313,14 @@ export class MemoryDatabase implements Database {
 
   acknowledgeLoss(_request: unknown, done: Done<{ readonly status: 'ok' }>): void {
     setImmediate(() => done({ status: 'ok' }))
+  }
+
+  usage(_request: UsageRequest, done: Done<Usage>): void {
+    setImmediate(() => done({ status: 'ok', buckets: [], members: [], hasMore: false, coverage: 1 }))
+  }
+
+  ownBuckets(): readonly BucketAmount[] {
+    return []
   }
 
   setPace({ pace }: PaceRequest, done: Done<PaceSet>): void {

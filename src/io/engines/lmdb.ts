@@ -24,7 +24,7 @@ import {
   type ScanRow,
 } from '../../ports/engine.js'
 import { fileError, toCompletion } from '../files.js'
-import { DiskSpace } from '../space.js'
+import { DiskSpace, directoryBytes } from '../space.js'
 import { lockDirectory } from './directory-lock.js'
 import { Gate, refuse } from './gate.js'
 
@@ -64,6 +64,10 @@ export class LmdbEngine implements Engine {
   /** A normal open will do, because it writes only to space that is already allocated. */
   openReadOnly(done: Completion<void>): void {
     this.open(done)
+  }
+
+  size(done: Completion<number>): void {
+    toCompletion(directoryBytes(this.#directory), done)
   }
 
   close(done: Completion<void>): void {

@@ -18,6 +18,7 @@ import {
   type ScanRow,
 } from '../../ports/engine.js'
 import { toCompletion } from '../files.js'
+import { directoryBytes } from '../space.js'
 import { lockDirectory } from './directory-lock.js'
 import { Gate, refuse } from './gate.js'
 
@@ -55,6 +56,10 @@ export class LogEngine implements Engine {
 
   onTrouble(tell: (reason: string | null) => void): void {
     this.#tellTrouble = tell
+  }
+
+  size(done: Completion<number>): void {
+    toCompletion(directoryBytes(this.#directory), done)
   }
 
   close(done: Completion<void>): void {

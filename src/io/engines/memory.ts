@@ -63,6 +63,10 @@ export class MemoryEngine implements Engine, Space {
     this.#run(done, () => this.#collect(range))
   }
 
+  size(done: Completion<number>): void {
+    this.#later(() => done(undefined, this.#maxBytes - this.#freeBytes))
+  }
+
   measure(done: Completion<number>): void {
     this.#later(() => done(undefined, this.#freeBytes))
   }

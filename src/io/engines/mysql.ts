@@ -93,6 +93,19 @@ export class MysqlEngine implements Engine, Space {
     })
   }
 
+  /** The server's estimate. MySQL 8 would keep it for a day, and MariaDB skips the comment. */
+  size(done: Completion<number>): void {
+    this.#use(done, async ({ reader }) => {
+      await reader.query('SET @unused = 0 /*!80003 , SESSION information_schema_stats_expiry = 0 */')
+      const [row] = await reader.execute(
+        'SELECT data_length + index_length FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = ?',
+        [this.#options.table],
+      )
+      return Number(row?.[0] ?? -1)
+    })
+  }
+
+  /** The server cannot be asked for its free space. */
   measure(done: Completion<number>): void {
     setImmediate(done, undefined, performance.now() < this.#fullUntilMs ? 0 : UNLIMITED_BYTES)
   }

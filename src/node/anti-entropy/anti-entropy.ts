@@ -138,7 +138,7 @@ export class AntiEntropy implements Service {
 
   constructor(deps: AntiEntropyDeps) {
     this.#deps = deps
-    const { tombstones, expiryIndex } = deps.replica
+    const { tombstones, expiryIndex, bucketCounts } = deps.replica
     const { guard, membership, replica, trees, clock, random, reads, governor, throttle } = deps
     const { log, indexHasGaps } = deps
     this.treeStore = new TreeStore({
@@ -149,6 +149,7 @@ export class AntiEntropy implements Service {
       governor,
       tombstones,
       expiryIndex,
+      bucketCounts,
       indexHasGaps,
     })
     this.#chance = () => random.below(1024) / 1024

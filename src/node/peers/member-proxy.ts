@@ -263,6 +263,6 @@ function notPassedOn(why: string): Failure {
 }
 
 function taskOf({ kind }: MemberRequest): BackgroundTask | undefined {
-  if (kind === 'view' || kind === 'repair') return undefined
+  if (kind === 'view' || kind === 'repair' || kind === 'space') return undefined
   return kind === 'restore' ? 'restore' : 'backup'
 }

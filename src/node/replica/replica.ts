@@ -24,6 +24,7 @@ import { HeldRows } from '../held-rows.js'
 import type { SliceKind } from '../slices.js'
 import { releaseBytes, reserveBytes } from '../storage/free-space.js'
 import type { Lost, RecordRead, RowRead, ScannedRow, StorageFault, StorageGuard } from '../storage/index.js'
+import { BucketCounts } from './bucket-counts.js'
 import { ExpiryIndex } from './expiry-index.js'
 import { Hints } from './hints.js'
 import { localFault } from './local-fault.js'
@@ -51,6 +52,8 @@ interface ReplicaDeps {
   /** The memory budget for tracking tombstones. */
   readonly tombstoneBytes: number
   readonly lost: Lost
+  /** Default: those of an empty database. */
+  readonly bucketCounts?: BucketCounts
 }
 
 export interface ReplicaListener {
@@ -73,6 +76,7 @@ export class Replica {
   readonly gcWatchList = new GcWatchList()
   readonly tombstones: Tombstones
   readonly expiryIndex: ExpiryIndex
+  readonly bucketCounts: BucketCounts
   /** Called, after the trees are updated, when a row was or may have been written. */
   onWritten: (rowKey: Uint8Array) => void = () => {}
   /** Called with the commits that reads can see now, before they are acknowledged. */
@@ -104,6 +108,7 @@ export class Replica {
     this.hints = new Hints({ ...deps, touched: (rowKey) => gcWatchList.touched(rowKey) }, actors, listener)
     this.tombstones = new Tombstones(guard, deps.unseen, deps.unusedEntries, deps.tombstoneBytes)
     this.expiryIndex = new ExpiryIndex(guard, hasRows)
+    this.bucketCounts = deps.bucketCounts ?? new BucketCounts()
     this.#guard = guard
     this.#trees = trees
     this.#actors = actors
@@ -255,12 +260,14 @@ export class Replica {
       for (const { rowKey, before, row } of commits) {
         this.#trees.committed(rowKey, before, row)
         this.tombstones.committed(rowKey, row, before)
+        this.bucketCounts.committed(rowKey, before, row)
       }
     else if (fault.indeterminate)
       for (const { rowKey } of commits) {
         // The scan that builds the tree again finds the tombstone, if it is still there.
         this.#trees.invalidate(rowKey)
         this.tombstones.forget(rowKey)
+        this.bucketCounts.doubt()
       }
     if (fault === undefined || fault.indeterminate)
       for (const commit of commits) if (commit.type === 'row') this.onWritten(commit.rowKey)

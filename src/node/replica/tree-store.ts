@@ -16,6 +16,7 @@ import { type ByteReader, ByteWriter } from '../../wire/bytes.js'
 import { readVersioned } from '../../wire/records.js'
 import { RECORDS } from '../records.js'
 import type { OpenReport, RowRead, ScannedRow, StorageGuard, WriteOperation } from '../storage/index.js'
+import type { BucketCounts } from './bucket-counts.js'
 import type { ExpiryIndex } from './expiry-index.js'
 import type { Tombstones } from './tombstones.js'
 
@@ -117,6 +118,8 @@ export interface TreeStoreDeps {
   /** Observes the rebuild scan, and saves its state with the trees. */
   readonly tombstones: Pick<Tombstones, 'observeScan' | 'save' | 'record'>
   readonly expiryIndex: Pick<ExpiryIndex, 'repair'>
+  /** Is saved with the trees too. If it lacks rows when the trees are ready, the scan goes on for it alone. */
+  readonly bucketCounts: BucketCounts
   /** Index rows may have been lost, while their rows were not. */
   readonly indexHasGaps: boolean
 }
@@ -159,7 +162,8 @@ export class TreeStore {
   }
 
   tick(nowMs: number): void {
-    const { trees, log, governor } = this.#deps
+    const { trees, log, governor, bucketCounts, clock } = this.#deps
+    bucketCounts.wallMs = clock.wallMs()
     if (nowMs >= this.#rebuildMs) this.#rebuildOldest(nowMs)
     // After a crash, all repair of this node waits for the trees. The periodic rebuild of one tree can take its time.
     if (trees.stale > 1 && !this.cannotScan) governor.hurry()
@@ -184,6 +188,7 @@ export class TreeStore {
     const { guard, trees } = this.#deps
     if (index) this.#indexHasGaps = true
     this.#failures = 0
+    this.#deps.bucketCounts.recount()
     guard.slices.run('trees', () => trees.invalidateAll())
   }
 
@@ -218,14 +223,15 @@ export class TreeStore {
       })
   }
 
-  /** Saves the tombstone ranges with the mark, since both are valid under the same condition. */
+  /** Saves the tombstone ranges and the bucket counts with the mark, since all are valid under the same condition. */
   #writeMark(base: number, pages: number, done: () => void): void {
-    const { guard, trees, tombstones } = this.#deps
+    const { guard, trees, tombstones, bucketCounts } = this.#deps
     const commit = guard.lastCommit + 1
     const mark = encodeMark({ base, commit, partitions: trees.shape.partitions, pages })
     const records = [
       { type: 'system', name: RECORDS.trees, value: mark },
       { type: 'system', name: RECORDS.tombstones, value: tombstones.record(commit) },
+      { type: 'system', name: RECORDS.bucketCounts, value: bucketCounts.record(commit) },
     ] as const
     guard.write(records, done)
   }
@@ -261,12 +267,14 @@ export class TreeStore {
 
   /** Scans page after page, as fast as the rate limit allows. */
   #scan(): void {
-    const { guard, trees, governor, tombstones, expiryIndex, clock } = this.#deps
+    const { guard, trees, governor, tombstones, expiryIndex, bucketCounts, clock } = this.#deps
     if (this.#stopped || guard.state !== 'open') return
-    const request = trees.nextScan()
+    const forTrees = trees.nextScan()
+    const request = forTrees ?? (bucketCounts.cursor && { from: bucketCounts.cursor, to: undefined })
     if (request === undefined || !governor.take('trees', UNITS)) return
     this.#scanning = true
     const { from, to } = request
+    const count = bucketCounts.expect(request)
     const { fences } = guard.stats
     const range = { from, maxRows: limits.treeScanRows, maxBytes: limits.treeScanBytes }
     guard.scan(to === undefined ? range : { ...range, to }, ({ rows, next, failed }) => {
@@ -274,6 +282,8 @@ export class TreeStore {
       // A page read while storage was fenced may lack a row that exists afterwards.
       const good = !failed && guard.stats.fences === fences && guard.state === 'open'
       guard.slices.run('trees', () => {
+        count?.(good ? { rows, next } : undefined)
+        if (forTrees === undefined) return
         const scanned = trees.scanned(good ? { rows, next } : undefined)
         tombstones.observeScan(scanned, trees.shape.partitions)
         expiryIndex.repair(scanned.rows, clock.wallMs())

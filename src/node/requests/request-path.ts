@@ -189,7 +189,7 @@ export class RequestPath {
 
   #newReplica(
     guard: StorageGuard,
-    { own, report, hasRows, trees, unseen }: Started,
+    { own, report, hasRows, trees, unseen, bucketCounts }: Started,
     options: NodeOptions,
   ): Replica {
     const { scheduler, log, random } = this.#ports
@@ -201,6 +201,7 @@ export class RequestPath {
       log,
       hintBytes,
       unseen,
+      bucketCounts,
       unusedEntries,
       tombstoneBytes,
       lost: report.lost,

@@ -21,6 +21,7 @@ import type { RowMemory } from '../../protocol/replica/row-memory.js'
 import type { BucketRange } from '../../wire/messages.js'
 import { Slices } from '../slices.js'
 import { CommitQueue, type InFlightBatch, type RecordedPosition, WatermarkWriter } from './commit-queue.js'
+import { DatabaseSize } from './database-size.js'
 import { holdsData, recordKey, systemKey } from './format.js'
 import { FreeSpace } from './free-space.js'
 import { openStorage, rowKeysOf } from './opening.js'
@@ -66,6 +67,7 @@ export class StorageGuard {
   reservedBytes = 0
   /** Sizes lookups. Tell it of large rows and records that were stored before this start. */
   readonly largest = new LargestRow()
+  readonly size: DatabaseSize
   readonly #ports: GuardPorts
   readonly #listener: GuardListener
   readonly #turn: TurnQueue
@@ -111,6 +113,7 @@ export class StorageGuard {
       failed: (error, flight) => this.#failed(error, flight),
     })
     this.slices = slices
+    this.size = new DatabaseSize(ports.engine, scheduler)
     this.#turn = turn
     this.#engine = engine
     this.#cache = cache

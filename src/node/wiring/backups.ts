@@ -1,5 +1,6 @@
-/** Backup and restore, and the proxy that passes an operator's request on to another member. */
+/** The proxy that passes an operator's request on to another member, and its users: backup, restore and disk space. */
 
+import { encodeSpaceReport } from '../../wire/space.js'
 import { Backups } from '../backups/backups.js'
 import { MemberProxy } from '../peers/member-proxy.js'
 import type { Base } from './base.js'
@@ -7,15 +8,17 @@ import type { Atomic } from './clients.js'
 import type { Cluster } from './cluster.js'
 import type { Gc } from './gc.js'
 import type { Repair } from './repair.js'
+import { wireSpace } from './space.js'
 
 export function wireBackups(
   base: Base,
-  { membershipService, wireWith }: Cluster,
+  cluster: Cluster,
   { atomicKeys }: Atomic,
   { tableRepair }: Repair,
   { tombstoneGc }: Gc,
 ) {
   const { guard, membership, peers, governor, requests } = base
+  const { membershipService, wireWith } = cluster
   const { clock, scheduler } = base.ports
   const { conversations, perform, post } = requests
   const { view, enter, lacksMembership } = base.hooks
@@ -29,7 +32,12 @@ export function wireBackups(
     perform,
     post,
     wireWith,
-    answer: (...asked) => backups.answer(...asked),
+    answer: (request, deadlineMs, done) =>
+      request.kind === 'space'
+        ? space.spaceReports.answer(request, (report) =>
+            done({ status: 'ok', body: encodeSpaceReport(report) }),
+          )
+        : backups.answer(request, deadlineMs, done),
   })
   const backups = new Backups({
     clock,
@@ -47,5 +55,6 @@ export function wireBackups(
     enter,
     lacksMembership,
   })
-  return { memberProxy, backups }
+  const space = wireSpace(base, cluster, memberProxy)
+  return { memberProxy, backups, ...space }
 }

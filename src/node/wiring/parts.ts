@@ -108,6 +108,7 @@ function inEventOrder(parts: NodeParts): Service[] {
     parts.expiryBacklog,
     parts.settling,
     parts.backups,
+    parts.spaceReports,
     parts.publisher,
     parts.watchReads,
     parts.watches,

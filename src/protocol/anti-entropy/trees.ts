@@ -403,7 +403,7 @@ export interface ScannedRow {
 }
 
 /** One scan over adjacent partitions whose trees are being built. The head of this file explains why commits may go on. */
-class TreeScan {
+export class TreeScan {
   /** The first partition that is not behind the cursor, and the one after the last. */
   first: number
   end: number

@@ -230,7 +230,8 @@ export function allows(record: TokenRecord, scope: Scope, bucket: Uint8Array | u
 
 const prefixes = new Map<string, Uint8Array>()
 
-function covers({ prefix, exact }: Grant, bucket: Uint8Array | undefined): boolean {
+/** True if the grant is for this bucket. Undefined stands for all buckets. */
+export function covers({ prefix, exact }: Grant, bucket: Uint8Array | undefined): boolean {
   if (prefix === '') return true
   if (bucket === undefined) return false
   let bytes = prefixes.get(prefix)

@@ -24,6 +24,7 @@ import {
   type ScanRow,
 } from '../../../ports/engine.js'
 import { flushDrive, makeDirectory, NEEDS_FLUSH, toCompletion } from '../../files.js'
+import { directoryBytes } from '../../space.js'
 import { Gate, refuse, toPromise } from '../gate.js'
 import { type CompactionDeps, RocksdbCompaction } from './compaction.js'
 import { hasRoomToCompact, type ReclaimDeps, RocksdbReclaim } from './reclaim.js'
@@ -161,6 +162,10 @@ export class RocksdbEngine implements Engine {
     // Skip the table check, which the damaged tables would fail.
     const open = () => toPromise<void>((opened) => this.#openDatabase(false, false, opened))
     toCompletion(repairTables({ directory, aside, tables: this.#tables, engine: this, open }), done)
+  }
+
+  size(done: Completion<number>): void {
+    toCompletion(directoryBytes(this.#directory), done)
   }
 
   close(done: Completion<void>): void {

@@ -2,6 +2,7 @@
  * GET /metrics, in Prometheus' text format. Requests only add to plain arrays (request-metrics.ts, and the node's
  * own), which a scrape turns into metrics. prom-client keeps nothing between scrapes and is loaded at the first.
  */
+
 import type { Measurements } from '../../../node/administration.js'
 import { METRICS, type MetricName, type Series } from '../../../node/metrics.js'
 import {
@@ -14,8 +15,10 @@ import {
   type Sample,
 } from '../../request-metrics.js'
 import type { ServerState } from '../../state.js'
+import type { Exchange } from '../exchange.js'
 import { defineRoute, uncachedHeaders } from '../route.js'
 import { TEXT } from '../schema.js'
+import { bucketJson, mayListBucket } from './space.js'
 
 const PREFIX = 'rotunda_'
 const DAY_MS = 86_400_000
@@ -94,6 +97,23 @@ function versionsFamily({ readVersions }: ServerState): MetricFamily {
     type: 'counter',
     values: READ_VERSIONS.map((versions, at) => ({ labels: { versions }, value: readVersions[at]! })),
   }
+}
+
+function bucketFamilies({ database }: ServerState): MetricFamily[] {
+  const buckets = database.ownBuckets().map(bucketJson)
+  const family = (of: 'keys' | 'bytes', help: string): MetricFamily => ({
+    name: `${PREFIX}bucket_${of}`,
+    help,
+    type: 'gauge',
+    values: buckets.map(({ bucket, bucket64, atomic, [of]: value }) => ({
+      labels: { bucket, ...(bucket64 && { bucket64 }), atomic: `${atomic}` },
+      value,
+    })),
+  })
+  return [
+    family('keys', 'Keys with a live value on this replica, for its largest buckets'),
+    family('bytes', 'Bytes of live values on this replica, for its largest buckets'),
+  ]
 }
 
 function gauge(name: string, help: string, value: number, labels: Labels = {}): MetricFamily {
@@ -190,6 +210,7 @@ export function familiesOf(server: ServerState): MetricFamily[] {
     malformedFamily(server.measurements),
     ...requestFamilies('websocket', server.socketMetrics),
     versionsFamily(server),
+    ...bucketFamilies(server),
     ...nodeFamilies(server.database.measurements()),
   ]
 }
@@ -207,13 +228,15 @@ async function allFamilies(server: ServerState): Promise<readonly MetricFamily[]
   return [...families.values()]
 }
 
-/** All metrics in Prometheus' text form. */
-async function metricsText(server: ServerState): Promise<{ text: string; contentType: string }> {
+/** All metrics in Prometheus' text form, but for those of buckets that the caller may not list. */
+async function metricsText(exchange: Exchange): Promise<{ text: string; contentType: string }> {
   const { Registry } = await import('prom-client')
   const registry = new Registry()
-  for (const family of await allFamilies(server)) {
+  const mayList = mayListBucket(exchange)
+  for (const family of await allFamilies(exchange.server)) {
+    const values = family.values.filter(({ labels }) => labels.bucket === undefined || mayList(labels))
     // A registry asks its metrics for name, help, type and values, and nothing else.
-    const metric = { name: family.name, get: () => family }
+    const metric = { name: family.name, get: () => ({ ...family, values }) }
     registry.registerMetric(metric as unknown as Parameters<typeof registry.registerMetric>[0])
   }
   return { text: await registry.metrics(), contentType: registry.contentType }
@@ -226,7 +249,7 @@ export const showMetrics = defineRoute({
   summary: "Measurements in Prometheus' text form",
   answers: { 200: { content: { 'text/plain': { schema: TEXT } } } },
   work({ exchange }) {
-    metricsText(exchange.server).then(
+    metricsText(exchange).then(
       ({ text, contentType }) =>
         exchange.attempt(() => exchange.send(200, uncachedHeaders(contentType), text)),
       (error: unknown) => exchange.failWith(error),

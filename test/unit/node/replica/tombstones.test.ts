@@ -1,6 +1,8 @@
 /** Tombstone tracking across restarts: a start reads only the keys that the previous stop recorded. */
+
 import test from 'ava'
 import { RECORDS } from '../../../../src/node/records.js'
+import { BucketCounts } from '../../../../src/node/replica/bucket-counts.js'
 import { rangeOf, Tombstones, UnseenRanges } from '../../../../src/node/replica/tombstones.js'
 import { loadTrees, TreeStore } from '../../../../src/node/replica/tree-store.js'
 import { type OpenReport, StorageFault } from '../../../../src/node/storage/index.js'
@@ -46,6 +48,7 @@ class Node {
     governor.tick(1_000)
     const deps = { clock: timeline.clock, log, guard, governor, indexHasGaps: false }
     this.#treeStore = new TreeStore({
+      bucketCounts: new BucketCounts(),
       expiryIndex: { repair() {} },
       ...deps,
       trees: this.trees,

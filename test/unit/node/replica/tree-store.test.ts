@@ -1,6 +1,8 @@
 /** Trees over restarts: kept where the stop was clean and nothing was committed since, else built by a scan. */
+
 import test from 'ava'
 import { RECORDS } from '../../../../src/node/records.js'
+import { BucketCounts } from '../../../../src/node/replica/bucket-counts.js'
 import { INDEX_HAS_GAPS, loadTrees, TreeStore } from '../../../../src/node/replica/tree-store.js'
 import type { OpenReport, RowRead } from '../../../../src/node/storage/index.js'
 import type { Trees } from '../../../../src/protocol/anti-entropy/trees.js'
@@ -50,6 +52,7 @@ class Node {
     }
     this.treeStore = new TreeStore({
       expiryIndex: { repair() {} },
+      bucketCounts: new BucketCounts(),
       clock,
       log,
       guard,

@@ -1,0 +1,25 @@
+/** The words that `rotunda usage` and the dashboard share. */
+import type { BucketUsageJson, UsageJson } from '../common/cluster-json.js'
+import { bytesText } from './amounts.js'
+
+export function bucketLabel({ bucket, bucket64, atomic }: BucketUsageJson): string {
+  return `${bucket64 === undefined ? bucket : `base64url:${bucket64}`}${atomic ? ' (atomic)' : ''}`
+}
+
+export function sizeText(bytes: number | null): string {
+  return bytes === null ? 'unknown' : bytesText(bytes)
+}
+
+/** Sentences on what the figures lack. */
+export function usageNotes({ buckets, members, coverage, hasMore }: UsageJson): string[] {
+  const notes = members.flatMap(({ problem }) => (problem === undefined ? [] : [`${problem}.`]))
+  const why = 'are down, not upgraded, being refilled, or still counting their rows after a start'
+  if (coverage === 0) notes.push(`Buckets cannot be shown now: the members ${why}.`)
+  else if (coverage < 1)
+    notes.push(
+      `The buckets are estimated from ${Math.max(1, Math.floor(100 * coverage))} % of the partitions. The owners of the others ${why}.`,
+    )
+  else if (buckets.length === 0) notes.push('No bucket that you may read holds a value.')
+  if (hasMore) notes.push('Smaller buckets are left out.')
+  return notes
+}

@@ -1,0 +1,66 @@
+/** What members ask each other about disk space (wire version 15). It travels as a proxied request (member-proxy.ts). */
+import { limits } from '../common/limits.js'
+import { ByteReader, ByteWriter } from './bytes.js'
+import { choice, counted, type Field, f64, flag, record, text, u32 } from './layout.js'
+
+/** A place is the first 16 bits of a key's hash. */
+export const RING_PLACES = 65_536
+
+/** A process that takes part in a count of buckets, and the places of the ring whose rows it has counted. */
+export interface Counter {
+  readonly id: string
+  readonly places: number
+}
+
+export interface SpaceRequest {
+  readonly wants: 'report'
+  /** If there are any, the report has this process's part of their count. */
+  readonly counters: readonly Counter[]
+}
+
+export interface BucketAmount {
+  /** The stored name, in latin1. */
+  readonly name: string
+  readonly keys: number
+  readonly bytes: number
+}
+
+export interface SpaceReport {
+  /** The size of the database, and the free space for rows. -1: unknown. */
+  readonly bytes: number
+  readonly freeBytes: number
+  /** False if the member's other processes have free space of their own. */
+  readonly sharesDisk: boolean
+  /** See `Counter`. */
+  readonly places: number
+  readonly buckets: readonly BucketAmount[]
+  /** True if small buckets are left out. */
+  readonly hasMore: boolean
+}
+
+const ID = text(64)
+
+export const SPACE_REQUEST = record<SpaceRequest>({
+  wants: choice('report'),
+  counters: counted(record({ id: ID, places: u32 }), 6),
+})
+
+const REPORT: Field<SpaceReport> = record<SpaceReport>({
+  bytes: f64,
+  freeBytes: f64,
+  sharesDisk: flag,
+  places: u32,
+  buckets: counted(record({ name: text(2 * limits.bucketBytes), keys: f64, bytes: f64 }), 18),
+  hasMore: flag,
+})
+
+export function encodeSpaceReport(report: SpaceReport): Uint8Array {
+  const writer = new ByteWriter(256)
+  REPORT.write(writer, report)
+  return writer.take()
+}
+
+/** Later releases may append fields. Throws WireError. */
+export function decodeSpaceReport(body: Uint8Array): SpaceReport {
+  return REPORT.read(new ByteReader(body))
+}
