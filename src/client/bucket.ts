@@ -24,6 +24,8 @@ import {
   type RangeOptions,
 } from './listing.js'
 import type { Merge } from './merges.js'
+import type { Writable } from './schemas/types.js'
+import { SKIP, type Skip, type Skipped, type Updater } from './skip.js'
 import { traceMethods } from './tracing.js'
 import {
   creditFor,
@@ -42,7 +44,7 @@ import type { EndlessWatch, Watch, WatchEvent, WatchOptions } from './watch/watc
 
 export type Quorum = number | 'one' | 'quorum' | 'all' | 'local' | 'zones'
 
-export interface BucketOptions<Value> extends ValueOptions<Value> {
+export interface BucketOptions<Value, Input = unknown> extends ValueOptions<Value, Input> {
   /** Merges siblings into one value. Without it, reading a key with siblings rejects with SiblingsError. */
   readonly merge?: Merge<Value>
 }
@@ -118,6 +120,7 @@ export type { Written }
 
 export interface Updated<Value> extends Written {
   readonly value: Value
+  readonly skipped?: undefined
 }
 
 type Key = string | Uint8Array
@@ -204,9 +207,10 @@ function lastExpiry(versions: readonly Version<unknown>[]): { expiresAt: Date } 
 }
 
 /** Without its private members, so that a bucket of `rotunda` is also one of `rotunda-client`. */
-export interface Bucket<Value> extends Pick<PlainBucket<Value>, keyof PlainBucket<unknown>> {}
+export interface Bucket<Value, Input = never>
+  extends Pick<PlainBucket<Value, Input>, keyof PlainBucket<unknown>> {}
 
-export class PlainBucket<Value> {
+export class PlainBucket<Value, Input = never> {
   readonly #caller: Caller
   /** The size of all values read so far. `entries` sizes its batches by it. */
   #bytesRead = 0
@@ -215,6 +219,7 @@ export class PlainBucket<Value> {
   readonly #merge: Merge<Value> | undefined
   /** What a SiblingsError advises, if not the usual. */
   protected readonly siblingsAdvice: string | undefined
+  protected readonly holdsDocuments: boolean = false
 
   static {
     traceMethods<PlainBucket<unknown>>(
@@ -281,7 +286,11 @@ export class PlainBucket<Value> {
   }
 
   /** Replaces the current value. Concurrent sets by two clients become siblings. */
-  async set(key: Key, value: Value, options: SetOptions & RepeatOptions = {}): Promise<Written> {
+  async set(
+    key: Key,
+    value: Writable<Value, Input>,
+    options: SetOptions & RepeatOptions = {},
+  ): Promise<Written> {
     checkWrite('set', options, ['operation'])
     const deadline = this.#caller.deadline(options)
     const { w, ttlMs, operation } = options
@@ -290,7 +299,7 @@ export class PlainBucket<Value> {
   }
 
   /** Replaces what `context` has seen, and nothing else. */
-  async put(key: Key, value: Value, options: PutOptions): Promise<Written> {
+  async put(key: Key, value: Writable<Value, Input>, options: PutOptions): Promise<Written> {
     const { context, w, ttlMs, operation, ...rest } = options ?? {}
     if (context === undefined)
       throw new TypeError(
@@ -304,22 +313,33 @@ export class PlainBucket<Value> {
 
   /**
    * Reads the key, calls `change` once, and writes the result with the context of the read. Without `ttlMs` the value
-   * keeps its expiry.
+   * keeps its expiry. If `change` returns `SKIP`, nothing is written.
    *
    * One client runs its updates of a key in order, each on the previous result. There is no lock between clients:
    * their concurrent updates become siblings for `merge`, so two increments may count as one.
    */
+  update(
+    key: Key,
+    change: Updater<Value, Writable<Value, Input>>,
+    options?: ReadOptions & SetOptions,
+  ): Promise<Updated<Value>>
+  update(
+    key: Key,
+    change: Updater<Value, Writable<Value, Input> | Skip>,
+    options?: ReadOptions & SetOptions,
+  ): Promise<Updated<Value> | (Skipped<Value> & Marked)>
   async update(
     key: Key,
-    change: (value: Value | undefined) => Value | Promise<Value>,
+    change: Updater<Value, unknown>,
     options: ReadOptions & SetOptions = {},
-  ): Promise<Updated<Value>> {
+  ): Promise<Updated<Value> | (Skipped<Value> & Marked)> {
     if (typeof change !== 'function') throw badArgument('update takes a function; set takes a value')
     checkWrite('update', options)
     const deadline = this.#caller.deadline(options)
     const { r, w, ttlMs } = options
     const ttl = ttlField(ttlMs)
     let value!: Value
+    let skipped: Skipped<Value> | undefined
     let base!: Reply
     const update: Update = {
       kind: 'update',
@@ -327,14 +347,17 @@ export class PlainBucket<Value> {
       read: () => this.#read(key, r, deadline),
       draft: async (reply, before, run) => {
         base = reply
-        const read = this.#toRead(
-          key,
-          await this.#versions(key, before ? { status: 'value', versions: [before] } : reply, deadline),
-        )
-        value = await deadline.holds(run(() => change(read.value), deadline.timeoutMs))
-        const bytes = await this.#coder.encoded(key, value, deadline)
+        const current: Reply = before ? { status: 'value', versions: [before] } : reply
+        const { read, encode } = await this.#toEdit(key, current, deadline)
+        const returned = await deadline.holds(run(() => change(read.value), deadline.timeoutMs))
+        if (returned === SKIP) {
+          skipped = { skipped: true, value: read.value }
+          return undefined
+        }
+        const encoded = await encode(returned)
+        value = encoded.value
         return {
-          value: bytes,
+          value: encoded.bytes,
           contentType: this.#coder.codec.contentType,
           expiry: ttl ?? before?.expiry ?? sameExpiry(read),
           namesExpiry: ttl !== undefined || before?.namesExpiry === true,
@@ -343,7 +366,7 @@ export class PlainBucket<Value> {
       write: (draft, builtOn, shared) => this.writeUpdate(key, draft, builtOn, w, shared),
     }
     const written = await this.#inTurn(key, update, deadline)
-    return markedAs(base, { value, ...written })
+    return markedAs(base, skipped ?? { value, ...written })
   }
 
   /**
@@ -454,7 +477,10 @@ export class PlainBucket<Value> {
   }
 
   /** A `set` for each pair, of any number. Not atomic: after a failure, some are written. */
-  async setMany(entries: Many<readonly [key: Key, value: Value]>, options: SetOptions = {}): Promise<void> {
+  async setMany(
+    entries: Many<readonly [key: Key, value: Writable<Value, Input>]>,
+    options: SetOptions = {},
+  ): Promise<void> {
     checkWrite('setMany', options)
     await forMany(this.#caller, options, entries, async (entry) => {
       if (!Array.isArray(entry)) throw badArgument('setMany takes [key, value] pairs')
@@ -530,7 +556,7 @@ export class PlainBucket<Value> {
   #putInTurn(
     kind: 'overwrite' | 'put',
     key: Key,
-    value: Value,
+    value: unknown,
     given: Fields,
     deadline: Deadline,
   ): Promise<Written> {
@@ -572,6 +598,16 @@ export class PlainBucket<Value> {
           )
     const { context = null, etag } = reply as { context?: string; etag?: string }
     return markedAs(reply, etag === undefined ? { versions, context } : { versions, context, etag })
+  }
+
+  /** What `get` makes of an answer, and the function that encodes an edit of it. */
+  async #toEdit(key: Key, reply: Reply, deadline: Deadline) {
+    const all = await this.#versions(key, reply, deadline)
+    const versions = versionsOf(reply)
+      .map((raw, at) => [raw, all.versions[at]!.value] as const)
+      .sort(([one], [other]) => +new Date(other.writtenAt) - +new Date(one.writtenAt))
+    const encode = this.#coder.editor(key, versions, deadline, this.holdsDocuments)
+    return { read: this.#toRead(key, all), encode }
   }
 
   #toRead(key: Key, all: Versions<Value>): Read<Value> {
@@ -626,12 +662,12 @@ export class PlainBucket<Value> {
   }
 
   async #mergeSiblings(key: Key, w: unknown, deadline: Deadline): Promise<void> {
-    const all = await this.#versions(key, await this.#read(key, undefined, deadline), deadline)
-    if (all.versions.length < 2) return
-    const read = this.#toRead(key, all)
+    const reply = await this.#read(key, undefined, deadline)
+    if (versionsOf(reply).length < 2) return
+    const { read, encode } = await this.#toEdit(key, reply, deadline)
     await this.#put(
       key,
-      this.#coder.bytesOf(key, read.value!),
+      (await encode(read.value)).bytes,
       { context: read.context, w, ...sameExpiry(read) },
       deadline,
     )

@@ -15,6 +15,7 @@ import { UnsettledChanges } from './documents/unsettled-changes.js'
 import { RotundaError } from './errors.js'
 import { KeyQueue } from './key-queue.js'
 import type { Platform } from './platform.js'
+import type { Declared } from './schemas/types.js'
 import { traced } from './tracing.js'
 import type { Fields, Reply, Targets } from './transport/target.js'
 import { TokenSource } from './transport/token-source.js'
@@ -154,7 +155,10 @@ export class Client implements Caller {
   }
 
   /** Keys of one bucket. The codec and the merge belong to it: use the same ones wherever it is used. */
-  bucket<Value = unknown>(name: string | Uint8Array, options: BucketOptions<Value> = {}): Bucket<Value> {
+  bucket<Value = unknown, Input = unknown>(
+    name: string | Uint8Array,
+    options: BucketOptions<Value, Input> = {},
+  ): Bucket<Value, Declared<Input>> {
     return new PlainBucket(this, name, options)
   }
 
@@ -163,16 +167,19 @@ export class Client implements Caller {
     name: NameIfNotJson<Document>,
     options?: DocumentsOptions<Document> & { readonly schema?: undefined },
   ): Documents<Json<Document> & object>
-  documents<Document extends object = Record<string, unknown>>(
+  documents<Document extends object = Record<string, unknown>, Input = unknown>(
     name: string | Uint8Array,
-    options?: DocumentsOptions<Document>,
-  ): Documents<Document>
+    options?: DocumentsOptions<Document, Input>,
+  ): Documents<Document, Declared<Input>>
   documents(name: string | Uint8Array, options: DocumentsOptions<object> = {}): Documents<object> {
     return new DocumentBucket(this, name, options)
   }
 
   /** A bucket of atomic keys, with conditional writes. It is separate from the plain bucket of the same name. */
-  atomic<Value = unknown>(name: string | Uint8Array, options: ValueOptions<Value> = {}): AtomicBucket<Value> {
+  atomic<Value = unknown, Input = unknown>(
+    name: string | Uint8Array,
+    options: ValueOptions<Value, Input> = {},
+  ): AtomicBucket<Value, Declared<Input>> {
     return new AtomicKeys(this, name, options)
   }
 

@@ -230,12 +230,12 @@ export function jsonText(value: unknown): string {
 }
 
 /** The part of Standard Schema (https://standardschema.dev) that is used here: Zod, Valibot, ArkType and others have it. */
-export interface Schema<Value = unknown> {
+export interface Schema<Value = unknown, Input = unknown> {
   readonly '~standard': {
     readonly version: 1
     readonly vendor: string
     readonly validate: (value: unknown) => SchemaResult<Value> | Promise<SchemaResult<Value>>
-    readonly types?: { readonly input: unknown; readonly output: Value } | undefined
+    readonly types?: { readonly input: Input; readonly output: Value } | undefined
   }
 }
 

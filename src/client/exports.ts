@@ -8,6 +8,7 @@ export type {
   AtomicOutcome,
   AtomicRead,
   AtomicRefused,
+  AtomicUpdated,
   AtomicValue,
   AtomicWatchEvent,
   AtomicWriteOptions,
@@ -56,6 +57,8 @@ export {
 export type { ListError, ListOptions, Page, PageOptions, RangeOptions } from './listing.js'
 export { type Merge, maximum, newest, perField, union } from './merges.js'
 export type { TracedCall } from './platform.js'
+export type { Writable } from './schemas/types.js'
+export { SKIP, type Skip, type Skipped } from './skip.js'
 export type { ValueOptions } from './value-coder.js'
 export type { Mirror, MirrorOptions } from './watch/mirror.js'
 export type { Watch, WatchChange, WatchError, WatchEvent, WatchMark, WatchOptions } from './watch/watch.js'

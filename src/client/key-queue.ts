@@ -373,6 +373,11 @@ export class KeyQueue {
       this.#reject(job, new RotundaError({ code: 'TIMEOUT', message, isRetryable: true }))
     } else if (draft && this.#jobs.has(job))
       drafts.push({ job, versions: writing ? [before!] : versionsOf(read), ...draft })
+    else if (this.#jobs.has(job)) {
+      // It has declined to write. If it saw a draft that is not written yet, it shares that draft's fate.
+      if (drafts.length > 0) drafts.push({ ...before!, job })
+      else this.#resolve([job], undefined)
+    }
     // After a write, what was read is outdated: the batch must end.
     return writing ? Number.POSITIVE_INFINITY : (draft?.value.length ?? 0)
   }

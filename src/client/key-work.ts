@@ -60,8 +60,8 @@ export type RunCallback = <Result>(callback: () => Result, timeoutMs: number) =>
 export interface Update extends Shared {
   readonly kind: 'update'
   read(): Promise<Reply>
-  /** Builds on `before` if there is one, else on what was read. */
-  draft(read: Reply, before: Draft | undefined, run: RunCallback): Promise<Draft>
+  /** Builds on `before` if there is one, else on what was read. Undefined if the function declines to write. */
+  draft(read: Reply, before: Draft | undefined, run: RunCallback): Promise<Draft | undefined>
   write(draft: Draft, base: Base, deadline: Deadline): Promise<Written>
 }
 

@@ -3,16 +3,20 @@ import type { Caller } from './client.js'
 import { CODECS, type Codec, type CodecName, issueText, type Schema } from './codecs.js'
 import type { Deadline } from './deadline.js'
 import { CodecError } from './errors.js'
+import { type View, withStoredDigits } from './schemas/edits.js'
+import { type Encoded, type Refusal, SchemaWrite } from './schemas/schema-write.js'
+import { snapshotOf } from './schemas/trees.js'
 import type { RawVersion } from './transport/target.js'
 
-export interface ValueOptions<Value> {
+export interface ValueOptions<Value, Input = unknown> {
   /** How values become bytes. Default `json`. */
   readonly codec?: CodecName | Codec<Value>
-  /** Checks values that are read and written, and gives their type. */
-  readonly schema?: Schema<Value>
+  /** Checks values that are read and written, and gives their type. Reads give its output, and writes also take its input. */
+  readonly schema?: Schema<Value, Input>
 }
 
 type Key = string | Uint8Array
+type Stored = Pick<RawVersion, 'value' | 'contentType'>
 
 /** For the advice in an error: the codec of this content type if it reads the bytes, else `text` if that does. */
 function codecThatReads(bytes: Uint8Array, contentType: string): CodecName {
@@ -45,31 +49,62 @@ export class ValueCoder<Value> {
   }
 
   /** Checks and encodes a value, and counts its bytes for the call. Without a schema it does so at once. */
-  encoded(key: Key, value: Value, deadline: Deadline): Uint8Array | Promise<Uint8Array> {
-    const encode = (checked: Value): Uint8Array => {
-      const bytes = this.bytesOf(key, checked)
-      // An aborted call has been released already.
-      if (deadline.heldBytes > 0) this.#caller.charge(deadline, bytes?.length ?? 0)
-      return bytes
-    }
-    return this.schema === undefined ? encode(value) : this.checked(key, value, deadline).then(encode)
+  encoded(key: Key, value: unknown, deadline: Deadline): Uint8Array | Promise<Uint8Array> {
+    if (this.schema === undefined) return this.#charged(this.#bytesOf(key, value), deadline)
+    const search = new SchemaWrite(this.schema, this.codec).whole(value)
+    return this.#found(key, search, deadline).then(({ bytes }) => this.#charged(bytes, deadline))
   }
 
-  bytesOf(key: Key, value: Value): Uint8Array {
+  /**
+   * Returns the function that encodes the result of an update. Fields that were left alone keep their stored values.
+   * Call this before a merge or an update's function can mutate what was `read`: each version, the newest first.
+   */
+  editor(key: Key, read: readonly (readonly [Stored, Value])[], deadline: Deadline, isDocument = false) {
+    const { schema, codec } = this
+    const views: View[] = schema
+      ? read.map(([raw, shown]) => ({ stored: this.decoded(key, raw), shown: snapshotOf(shown) }))
+      : []
+    return async (returned: unknown): Promise<Encoded<Value>> => {
+      if (returned === undefined && codec === CODECS.json)
+        throw this.#refused(key, {
+          reason: 'the function returned undefined; return a value, or SKIP to write nothing',
+        })
+      const nowMs = isDocument ? this.#caller.platform.wallMs() : undefined
+      const { bytes, value } = schema
+        ? await this.#found(key, new SchemaWrite(schema, codec).edited(views, returned, nowMs), deadline)
+        : { bytes: this.#bytesOf(key, returned), value: returned }
+      const stored = codec === CODECS.json ? read.map(([raw]) => raw.value) : []
+      return { bytes: this.#charged(withStoredDigits(stored, bytes), deadline), value: value as Value }
+    }
+  }
+
+  async #found(key: Key, search: Promise<Encoded | Refusal>, deadline: Deadline): Promise<Encoded> {
+    // A circular value overflows the stack.
+    const result = await deadline.awaits(search.catch((cause): Refusal => ({ reason: `${cause}`, cause })))
+    if ('bytes' in result) return result
+    throw this.#refused(key, result)
+  }
+
+  #refused(key: Key, { reason, issues, cause }: Refusal): CodecError {
+    return new CodecError(`${this.nameOf(key)} was not written: ${reason}`, undefined, issues, cause)
+  }
+
+  #charged(bytes: Uint8Array, deadline: Deadline): Uint8Array {
+    // An aborted call has been released already.
+    if (deadline.heldBytes > 0) this.#caller.charge(deadline, bytes?.length ?? 0)
+    return bytes
+  }
+
+  #bytesOf(key: Key, value: unknown): Uint8Array {
     try {
       return this.codec.encode(value)
-    } catch (error) {
-      throw new CodecError(
-        `${this.nameOf(key)} was not written: ${(error as Error).message}`,
-        undefined,
-        [],
-        error,
-      )
+    } catch (cause) {
+      throw this.#refused(key, { reason: (cause as Error).message, cause })
     }
   }
 
   /** The schema has not checked the result yet. */
-  decoded(key: Key, { value: bytes, contentType }: Pick<RawVersion, 'value' | 'contentType'>): Value {
+  decoded(key: Key, { value: bytes, contentType }: Stored): Value {
     try {
       // A copy: the bytes are part of a frame, which would stay in memory with them. A Buffer's own slice() does not copy.
       return this.codec.decode(Uint8Array.prototype.slice.call(bytes)) as Value
@@ -85,13 +120,16 @@ export class ValueCoder<Value> {
     }
   }
 
-  /** `bytes`: those of a value that was read. */
-  async checked(key: Key, value: unknown, deadline: Deadline, bytes?: Uint8Array): Promise<Value> {
+  /** Runs the schema on a value that was read from `bytes`. */
+  async checked(key: Key, value: unknown, deadline: Deadline, bytes: Uint8Array): Promise<Value> {
     if (this.schema === undefined) return value as Value
     const checked = await deadline.awaits(this.schema['~standard'].validate(value))
     if (checked.issues === undefined) return checked.value
-    const does = bytes === undefined ? 'was not written' : 'holds a value that the schema refuses'
-    throw new CodecError(`${this.nameOf(key)} ${does}: ${issueText(checked)}`, bytes?.slice(), checked.issues)
+    throw new CodecError(
+      `${this.nameOf(key)} holds a value that the schema refuses: ${issueText(checked)}`,
+      bytes.slice(),
+      checked.issues,
+    )
   }
 
   nameOf(key: Key): string {

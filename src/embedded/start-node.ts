@@ -13,6 +13,7 @@ import type { Bucket, BucketOptions } from '../client/bucket.js'
 import type { BucketsOptions } from '../client/bulk.js'
 import { Client } from '../client/client.js'
 import { nodePlatform } from '../client/node-platform.js'
+import type { Declared } from '../client/schemas/types.js'
 import type { ValueOptions } from '../client/value-coder.js'
 import { limits } from '../common/limits.js'
 import { performance, sleep } from '../common/real-timers.js'
@@ -70,7 +71,10 @@ export class StartedNode {
   }
 
   /** The client's API without a network: see `rotunda/client`. */
-  bucket<Value = unknown>(name: string | Uint8Array, options: BucketOptions<Value> = {}): Bucket<Value> {
+  bucket<Value = unknown, Input = unknown>(
+    name: string | Uint8Array,
+    options: BucketOptions<Value, Input> = {},
+  ): Bucket<Value, Declared<Input>> {
     return this.#client.bucket(name, options)
   }
 
@@ -79,7 +83,10 @@ export class StartedNode {
     this.#client.documents(name, options)) as Client['documents']
 
   /** A bucket of atomic keys, as the client has it. */
-  atomic<Value = unknown>(name: string | Uint8Array, options: ValueOptions<Value> = {}): AtomicBucket<Value> {
+  atomic<Value = unknown, Input = unknown>(
+    name: string | Uint8Array,
+    options: ValueOptions<Value, Input> = {},
+  ): AtomicBucket<Value, Declared<Input>> {
     return this.#client.atomic(name, options)
   }
 

@@ -6,6 +6,7 @@ import type { AtomicBucket } from '../client/atomic/atomic.js'
 import type { Bucket, BucketOptions } from '../client/bucket.js'
 import type { Client } from '../client/client.js'
 import { open } from '../client/node.js'
+import type { Declared } from '../client/schemas/types.js'
 import type { ValueOptions } from '../client/value-coder.js'
 import type { NodeSettings } from '../embedded/settings.js'
 import type { Nodes } from './nodes.js'
@@ -34,11 +35,17 @@ export interface TestNode extends Pick<Client, 'buckets' | 'narrowToken'> {
   readonly name: NodeName
   readonly url: string
   /** A bucket whose calls all go to this node, also while it is paused or cut off. */
-  bucket<Value = unknown>(name: string | Uint8Array, options?: BucketOptions<Value>): Bucket<Value>
+  bucket<Value = unknown, Input = unknown>(
+    name: string | Uint8Array,
+    options?: BucketOptions<Value, Input>,
+  ): Bucket<Value, Declared<Input>>
   /** Documents whose calls all go to this node. */
   documents: Client['documents']
   /** The same for atomic keys. */
-  atomic<Value = unknown>(name: string | Uint8Array, options?: ValueOptions<Value>): AtomicBucket<Value>
+  atomic<Value = unknown, Input = unknown>(
+    name: string | Uint8Array,
+    options?: ValueOptions<Value, Input>,
+  ): AtomicBucket<Value, Declared<Input>>
 }
 
 export class TestCluster {
@@ -55,7 +62,10 @@ export class TestCluster {
   }
 
   /** A bucket whose calls go to any node that answers. The cluster can be passed in place of a client. */
-  bucket<Value = unknown>(name: string | Uint8Array, options?: BucketOptions<Value>): Bucket<Value> {
+  bucket<Value = unknown, Input = unknown>(
+    name: string | Uint8Array,
+    options?: BucketOptions<Value, Input>,
+  ): Bucket<Value, Declared<Input>> {
     return this.#client(this.urls).bucket(name, options)
   }
 
@@ -64,7 +74,10 @@ export class TestCluster {
     this.#client(this.urls).documents(name, options)) as Client['documents']
 
   /** A bucket of atomic keys whose calls go to any node that answers. They need a majority of their owners. */
-  atomic<Value = unknown>(name: string | Uint8Array, options?: ValueOptions<Value>): AtomicBucket<Value> {
+  atomic<Value = unknown, Input = unknown>(
+    name: string | Uint8Array,
+    options?: ValueOptions<Value, Input>,
+  ): AtomicBucket<Value, Declared<Input>> {
     return this.#client(this.urls).atomic(name, options)
   }
 

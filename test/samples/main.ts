@@ -26,7 +26,7 @@ const { versionOf } = await script('test/adapters/versions.mjs')
 
 const PEERS = '@fastify/rate-limit @fastify/session better-auth express-rate-limit express-session unstorage'
 const OTHERS = `@fastify/cookie@11 @nestjs/throttler@6 @opentelemetry/api@1 @types/express-session@1 @types/node@20
-  eventsource@4 express@5 fastify@5 rate-limiter-flexible@11 react@19 react-test-renderer@19`
+  eventsource@4 express@5 fastify@5 rate-limiter-flexible@11 react@19 react-test-renderer@19 zod@4`
 const LIBRARIES: string[] = [
   ...PEERS.split(' ').map((name) => versionOf(name, 'newest')),
   versionOf('keyv', 'newest', 5),

@@ -93,7 +93,7 @@ export class AtomicKey {
   async untilWritten(
     first: AtomicReply,
     deadline: Deadline,
-    attempt: (state: AtomicReply) => Promise<AtomicReply> | undefined,
+    attempt: (state: AtomicReply) => Promise<AtomicReply | undefined> | undefined,
     read = () => this.read(deadline),
     backoff = SHORT_BACKOFF,
   ): Promise<AtomicReply> {

@@ -14,6 +14,8 @@ import {
   type PageOptions,
   type RangeOptions,
 } from '../listing.js'
+import type { Writable } from '../schemas/types.js'
+import { SKIP, type Skip, type Skipped, type Updater } from '../skip.js'
 import { traceMethods } from '../tracing.js'
 import type { Fields } from '../transport/target.js'
 import { ValueCoder, type ValueOptions } from '../value-coder.js'
@@ -35,6 +37,10 @@ export interface Versioned {
 
 export interface AtomicValue<Value> extends Versioned {
   readonly value: Value
+}
+
+export interface AtomicUpdated<Value> extends AtomicValue<Value> {
+  readonly skipped?: undefined
 }
 
 interface NoValue {
@@ -109,9 +115,10 @@ async function writeOnce(
 }
 
 /** Without its private members, as `Bucket`. */
-export interface AtomicBucket<Value> extends Pick<AtomicKeys<Value>, keyof AtomicKeys<unknown>> {}
+export interface AtomicBucket<Value, Input = never>
+  extends Pick<AtomicKeys<Value, Input>, keyof AtomicKeys<unknown>> {}
 
-export class AtomicKeys<Value> {
+export class AtomicKeys<Value, Input = never> {
   readonly #caller: Caller
   readonly #name: Key
   readonly #coder: ValueCoder<Value>
@@ -153,7 +160,11 @@ export class AtomicKeys<Value> {
   }
 
   /** Writes only if the key is missing. Of any number of callers, one is told `written: true`. */
-  async create(key: Key, value: Value, options: AtomicWriteOptions = {}): Promise<AtomicCreated<Value>> {
+  async create(
+    key: Key,
+    value: Writable<Value, Input>,
+    options: AtomicWriteOptions = {},
+  ): Promise<AtomicCreated<Value>> {
     checkWrite('create', options)
     return (await this.#writeIf(key, undefined, value, options)) as AtomicCreated<Value>
   }
@@ -161,7 +172,7 @@ export class AtomicKeys<Value> {
   /** Writes only if the key still has `version`. The new value has its own `ttlMs`, or never expires. */
   async replace(
     key: Key,
-    value: Value,
+    value: Writable<Value, Input>,
     options: AtomicWriteOptions & { readonly version: number },
   ): Promise<AtomicOutcome<Value>> {
     const version = checkedVersion(options?.version)
@@ -191,7 +202,11 @@ export class AtomicKeys<Value> {
   }
 
   /** Writes the value, whether or not the key is there. */
-  async set(key: Key, value: Value, options: AtomicWriteOptions = {}): Promise<AtomicWritten> {
+  async set(
+    key: Key,
+    value: Writable<Value, Input>,
+    options: AtomicWriteOptions = {},
+  ): Promise<AtomicWritten> {
     checkWrite('atomic set', options)
     return await this.#call(key, options, async (it, deadline) => {
       const content = await this.#content(key, value, ttlField(options.ttlMs), deadline)
@@ -207,27 +222,48 @@ export class AtomicKeys<Value> {
 
   /**
    * Writes what `change` makes of the value, unless another write came between. Then `change` runs again, so it must
-   * have no other effects. Without `ttlMs` the value keeps its expiry.
+   * have no other effects. Without `ttlMs` the value keeps its expiry. If `change` returns `SKIP`, nothing is written.
    */
+  update(
+    key: Key,
+    change: Updater<Value, Writable<Value, Input>>,
+    options?: AtomicWriteOptions,
+  ): Promise<AtomicUpdated<Value>>
+  update(
+    key: Key,
+    change: Updater<Value, Writable<Value, Input> | Skip>,
+    options?: AtomicWriteOptions,
+  ): Promise<AtomicUpdated<Value> | Skipped<Value>>
   async update(
     key: Key,
-    change: (value: Value | undefined) => Value | Promise<Value>,
+    change: Updater<Value, unknown>,
     options: AtomicWriteOptions = {},
-  ): Promise<AtomicValue<Value>> {
+  ): Promise<AtomicUpdated<Value> | Skipped<Value>> {
     if (typeof change !== 'function') throw badArgument('update takes a function; set takes a value')
     checkWrite('atomic update', options)
     return await this.#call(key, options, async (it, deadline) => {
       const ttl = ttlField(options.ttlMs)
       let value!: Value
-      const attempt = async (state: AtomicReply): Promise<AtomicReply> => {
-        value = await deadline.holds(change((await this.#toRead(key, state, deadline)).value))
+      let skipped: Skipped<Value> | undefined
+      const attempt = async (state: AtomicReply): Promise<AtomicReply | undefined> => {
+        const read = await this.#toRead(key, state, deadline)
+        const stored = { value: state.value!, contentType: state.contentType }
+        const encode = this.#coder.editor(key, read.found ? [[stored, read.value]] : [], deadline)
+        const returned = await deadline.holds(change(read.value))
+        if (returned === SKIP) {
+          skipped = { skipped: true, value: read.value }
+          return undefined
+        }
+        const encoded = await encode(returned)
+        value = encoded.value
         const expiry = ttl ?? { expiresAt: state.expiresAt ?? undefined }
-        return writeOnce(it, state.version, await this.#content(key, value, expiry, deadline), deadline)
+        const { contentType } = this.#coder.codec
+        return writeOnce(it, state.version, { value: encoded.bytes, contentType, ...expiry }, deadline)
       }
       const reply = await it.inTurn('write ', deadline, async () =>
         it.untilWritten(await it.read(deadline), deadline, attempt),
       )
-      return { value, ...versionIn(reply) }
+      return skipped ?? { value, ...versionIn(reply) }
     })
   }
 
@@ -378,7 +414,7 @@ export class AtomicKeys<Value> {
   #writeIf(
     key: Key,
     version: number | undefined,
-    value: Value,
+    value: unknown,
     options: AtomicWriteOptions,
   ): Promise<AtomicOutcome<Value>> {
     return this.#call(key, options, async (it, deadline) => {
@@ -406,13 +442,18 @@ export class AtomicKeys<Value> {
     })
   }
 
-  async #content(key: Key, value: Value, expiry: Fields | undefined, deadline: Deadline): Promise<Fields> {
+  async #content(key: Key, value: unknown, expiry: Fields | undefined, deadline: Deadline): Promise<Fields> {
     const { contentType } = this.#coder.codec
     return { value: await this.#coder.encoded(key, value, deadline), contentType, ...expiry }
   }
 
   #valueIn(key: Key, { value, contentType }: AtomicReply, deadline: Deadline): Promise<Value> {
-    return this.#coder.checked(key, this.#coder.decoded(key, { value: value!, contentType }), deadline, value)
+    return this.#coder.checked(
+      key,
+      this.#coder.decoded(key, { value: value!, contentType }),
+      deadline,
+      value!,
+    )
   }
 
   async #toRead(key: Key, reply: AtomicReply, deadline: Deadline): Promise<AtomicRead<Value>> {

@@ -32,7 +32,7 @@ import { updateText } from './document-update.js'
 import { COMBINED } from './unsettled-changes.js'
 
 /** Documents are JSON, so there is no codec. `merge` is needed only where a `put` may meet other writes. */
-export type DocumentsOptions<Document> = Omit<BucketOptions<Document>, 'codec'>
+export type DocumentsOptions<Document, Input = unknown> = Omit<BucketOptions<Document, Input>, 'codec'>
 
 export interface ChangeOptions extends SetOptions, RepeatOptions {
   /** The document expires after this time, or never with `Infinity`. Default: it keeps its expiry, and a new one gets the bucket's. */
@@ -50,10 +50,11 @@ type Key = string | Uint8Array
  * `set` and `update` are changes here, so they merge with concurrent ones. Only `put` makes siblings. An `update` of a document
  * that was deleted since its read, and a `delete` whose context has missed a change, reject with DOCUMENT_CHANGED.
  */
-export interface Documents<Document extends object>
-  extends Pick<DocumentBucket<Document>, keyof DocumentBucket<object>> {}
+export interface Documents<Document extends object, Input = never>
+  extends Pick<DocumentBucket<Document, Input>, keyof DocumentBucket<object>> {}
 
-export class DocumentBucket<Document extends object> extends PlainBucket<Document> {
+export class DocumentBucket<Document extends object, Input = never> extends PlainBucket<Document, Input> {
+  protected override readonly holdsDocuments = true
   protected override readonly siblingsAdvice =
     'a put, import or restore has left a value beside the document: choose one and write it with set, or give the bucket a merge'
   readonly #caller: Caller
@@ -82,11 +83,11 @@ export class DocumentBucket<Document extends object> extends PlainBucket<Documen
    */
   change(
     key: Key,
-    change: Change<Document>,
+    change: Change<Document | Input>,
     options: ChangeOptions & { readonly return: true },
   ): Promise<Present<Document>>
-  change(key: Key, change: Change<Document>, options?: ChangeOptions): Promise<void>
-  async change(key: Key, change: Change<Document>, options: ChangeOptions = {}): Promise<unknown> {
+  change(key: Key, change: Change<Document | Input>, options?: ChangeOptions): Promise<void>
+  async change(key: Key, change: Change<Document | Input>, options: ChangeOptions = {}): Promise<unknown> {
     checkWrite('change', options, ['operation'])
     const deadline = this.#caller.deadline(options)
     const { w, ttlMs, operation } = options

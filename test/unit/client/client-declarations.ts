@@ -81,7 +81,7 @@ function declarationOf(checker: Checker, symbol: Declared): Declaration {
 function kindOf({ flags }: Declared): Declaration['kind'] {
   if (flags & (SymbolFlags.Function | SymbolFlags.Method)) return 'function'
   if (flags & (SymbolFlags.Interface | SymbolFlags.Class)) return 'object'
-  return flags & SymbolFlags.TypeAlias ? 'alias' : 'field'
+  return flags & (SymbolFlags.TypeAlias | SymbolFlags.Variable) ? 'alias' : 'field'
 }
 
 function membersOf(checker: Checker, symbol: Declared): Member[] {

@@ -22,7 +22,15 @@ const OBJECTS = [
 ] as const
 
 /** Types that only steer the compiler. They get no section. */
-const COMPILER_ONLY = ['NameIfNotJson', 'JsonHasNoSuchValue', 'NotJson', 'AnyFields', 'SchemaResult']
+const COMPILER_ONLY = [
+  'NameIfNotJson',
+  'JsonHasNoSuchValue',
+  'NotJson',
+  'AnyFields',
+  'Declared',
+  'Mixed',
+  'SchemaResult',
+]
 
 /** Descriptions of members that have no doc comment. */
 const NOTES: Readonly<Record<string, string>> = {

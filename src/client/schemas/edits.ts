@@ -1,0 +1,104 @@
+/**
+ * Carries the edits of an `update` over to the stored value. Its function sees only what the schema shows:
+ *
+ *     stored     { name: 'hall',  interval: 5,    site: 'Bonn' }
+ *     shown      { name: 'hall',  interval: 5000, unit: 'C' }       converted, dropped, filled
+ *     returned   { name: 'porch', interval: 5000, unit: 'C' }
+ *     written    { name: 'porch', interval: 5,    site: 'Bonn' }
+ */
+import { decoder, encoder } from '../../common/msgpack.js'
+import { jsonText } from '../codecs.js'
+import { counterparts, fieldOf, isFields, isSame, mapFields, origins } from './trees.js'
+
+/** One version, or a part of it. A key with siblings has several, the newest first. */
+export interface View {
+  readonly stored: unknown
+  readonly shown: unknown
+}
+
+function viewsOfField(views: readonly View[], name: string): View[] {
+  return views.map(({ stored, shown }) => ({ stored: fieldOf(stored, name), shown: fieldOf(shown, name) }))
+}
+
+function viewsOfElements(views: readonly View[], returned: readonly unknown[]): View[][] {
+  const all = views.flatMap(({ stored, shown }) =>
+    Array.isArray(stored) && Array.isArray(shown)
+      ? counterparts(stored, shown).map((one, at) => ({ stored: one, shown: shown[at] }))
+      : [],
+  )
+  const known = all.filter(({ stored }) => stored !== undefined)
+  const shown = known.map((view) => view.shown)
+  return origins(shown, returned).map((at) => (at === undefined ? [] : [known[at]!]))
+}
+
+/** The view that showed this very value. One that stores it comes before one that got it as a default. */
+function untouched(views: readonly View[], returned: unknown): View | undefined {
+  const equal = views.filter(({ shown }) => isSame(shown, returned))
+  return equal.find(({ stored }) => stored !== undefined) ?? equal[0]
+}
+
+/** The stored value with the edits. `isSparse`: of an object that is a default as a whole, only the edited fields are written. */
+export function withEdits(views: readonly View[], returned: unknown, isSparse = false): unknown {
+  if (views.length === 0) return returned
+  const objects = views.filter(({ stored, shown }) => isFields(stored) && isFields(shown))
+  const byField = (of: readonly View[]) =>
+    mapFields([returned, ...of.map(({ stored }) => stored)], (name) =>
+      withEdits(viewsOfField(of, name), fieldOf(returned, name), isSparse),
+    )
+  if (isFields(returned) && objects.length > 0) return byField(objects)
+  const view = untouched(views, returned)
+  // The returned instance of a class may differ in private state.
+  if (view) return isSame(view.stored, returned) ? returned : view.stored
+  if (Array.isArray(returned))
+    return viewsOfElements(views, returned).map((of, at) => withEdits(of, returned[at], isSparse))
+  return isSparse && isFields(returned) ? byField(views) : returned
+}
+
+/** A place that the function has edited, and that a read would show differently. */
+export interface Deviation {
+  readonly path: readonly (string | number)[]
+  readonly views: readonly View[]
+  /** Undefined for a default in an object that the function has made. */
+  readonly returned: unknown
+  readonly read: unknown
+}
+
+/** The returned value, with each deviation replaced by what `settle` gives for it. */
+export function mapDeviations(place: Deviation, settle: (deviation: Deviation) => unknown): unknown {
+  const { path, views, returned, read } = place
+  if (untouched(views, returned) || (returned === undefined && views.length > 0)) return returned
+  if (isFields(returned) && isFields(read)) {
+    const objects = views.filter(({ shown }) => isFields(shown))
+    return mapFields([returned, read], (name) => {
+      const field = { returned: fieldOf(returned, name), read: fieldOf(read, name) }
+      return mapDeviations({ path: [...path, name], views: viewsOfField(objects, name), ...field }, settle)
+    })
+  }
+  if (isSame(returned, read)) return returned
+  if (!Array.isArray(returned) || !Array.isArray(read) || returned.length !== read.length)
+    return settle(place)
+  const reads = counterparts(read, returned)
+  return viewsOfElements(views, returned).map((of, at) =>
+    mapDeviations({ path: [...path, at], views: of, returned: returned[at], read: reads[at] }, settle),
+  )
+}
+
+/** Strings are matched too, so that digits within them are skipped. */
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
+const LONG_NUMBER = /[\d.]{16}/
+
+/** JSON.parse rounds long numbers. This gives those that were not edited their stored digits again. */
+export function withStoredDigits(versions: readonly Uint8Array[], edited: Uint8Array): Uint8Array {
+  const texts = versions.map((bytes) => decoder.decode(bytes))
+  if (!texts.some((text) => LONG_NUMBER.test(text))) return edited
+  const json = decoder.decode(edited)
+  let mark = '#0#'
+  for (let n = 1; json.includes(mark); n++) mark = `#${n}#`
+  const quoted = (token: string) =>
+    token[0] !== '"' && LONG_NUMBER.test(token) && `${+token}` !== token ? `"${mark}${token}"` : token
+  const marked = texts.map((text) => text.replace(STRING_OR_NUMBER, quoted))
+  if (marked.every((text, at) => text === texts[at])) return edited
+  const views = texts.map((text, at) => ({ stored: JSON.parse(marked[at]!), shown: JSON.parse(text) }))
+  const exact = jsonText(withEdits(views, JSON.parse(json)))
+  return encoder.encode(exact.replace(new RegExp(`"${mark}([^"]+)"`, 'g'), '$1'))
+}

@@ -1,0 +1,256 @@
+/**
+ * Finds the bytes for one write through a schema. Every read runs the schema, so what is stored must be its input.
+ * Programs hold its output, and Standard Schema has no way back. So a few likely inputs are read back on trial, and
+ * the first that gives the wanted value is written.
+ */
+import { isDate, isSet } from '../../common/realms.js'
+import { type Codec, issueText, type Schema } from '../codecs.js'
+import { type Deviation, mapDeviations, type View, withEdits } from './edits.js'
+import {
+  counterparts,
+  type Fields,
+  fieldOf,
+  isFields,
+  isSame,
+  jsonOf,
+  mapFields,
+  mapLeaves,
+  restored,
+} from './trees.js'
+
+/** Bytes to write, and what a read makes of them. */
+export interface Encoded<Value = unknown> {
+  readonly bytes: Uint8Array
+  readonly value: Value
+}
+
+/** Why nothing can be written. */
+export interface Refusal {
+  readonly reason: string
+  readonly issues?: readonly unknown[]
+  readonly cause?: unknown
+}
+
+/** Leaves as they are; dates and the like as text; dates as milliseconds. */
+const FORMS: readonly ((leaf: unknown) => unknown)[] = [
+  (leaf) => (isDate(leaf) ? new Date(leaf.getTime()) : leaf),
+  (leaf) => (typeof leaf === 'bigint' ? `${leaf}` : isSet(leaf) ? [...leaf] : (jsonOf(leaf) ?? leaf)),
+  (leaf) => (isDate(leaf) ? leaf.getTime() : leaf),
+]
+
+const copyOf = (value: unknown): unknown => mapLeaves(value, FORMS[0]!)
+
+function* formsOf(value: unknown): Generator<unknown> {
+  yield value
+  for (const form of FORMS.slice(1)) {
+    const converted = mapLeaves(value, form)
+    if (!isSame(converted, value)) yield converted
+  }
+}
+
+/** The input with the defaults of the output. Unless `keepsAll`, without the fields that the schema has dropped. */
+function withDefaults(input: unknown, output: unknown, keepsAll = false): unknown {
+  if (Array.isArray(input) && Array.isArray(output))
+    return counterparts(output, input).map((one, at) => withDefaults(input[at], one, keepsAll))
+  if (!isFields(input) || !isFields(output)) return input === undefined ? output : input
+  return mapFields([output, keepsAll && input], (name) =>
+    withDefaults(fieldOf(input, name), fieldOf(output, name), keepsAll),
+  )
+}
+
+/** False if it holds a Date or the like. */
+function isPlain(value: unknown): boolean {
+  return isSame(mapLeaves(value, FORMS[1]!), value)
+}
+
+/** True if the function has plainly returned the schema's input, such as a text for a Date. */
+function isInput({ returned, read }: Deviation): boolean {
+  const kindOf = (value: unknown) => (isFields(value) ? '' : Object.prototype.toString.call(value))
+  return (
+    returned !== undefined && isPlain(returned) && read !== undefined && kindOf(returned) !== kindOf(read)
+  )
+}
+
+/** True if the edit has no effect, because the schema computes this field from others. */
+function isDerived({ views, read }: Deviation): boolean {
+  return read !== undefined && views.some(({ stored, shown }) => stored === undefined && isSame(shown, read))
+}
+
+/** A default within this distance of the clock is taken for the present time. */
+const NOW_MS = 60_000
+
+export class SchemaWrite {
+  readonly #schema: Schema
+  readonly #codec: Codec
+  /** The first of each kind. What the schema says helps more than what the codec says. */
+  #ofSchema: Refusal | undefined
+  #ofCodec: Refusal | undefined
+
+  constructor(schema: Schema, codec: Codec) {
+    this.#schema = schema
+    this.#codec = codec
+  }
+
+  /** For a write of a whole value. It stores the schema's output if that reads as itself, and else the input. */
+  async whole(value: unknown): Promise<Encoded | Refusal> {
+    const given = copyOf(value)
+    const checked = await this.#asInput(given, [])
+    // It is no input, so it may be an output, as `get` gave it.
+    if ('reason' in checked) return (await this.#inverted([], given)) ?? checked
+    const { input, output: wanted } = checked
+    const isWanted = (read: unknown) => isSame(read, wanted)
+    const plain = await this.#firstForm(wanted, isWanted)
+    if (plain) return plain
+    for (const stored of [withDefaults(input, wanted), input, withDefaults(input, wanted, true)]) {
+      const found = await this.#firstForm(stored, isWanted)
+      if (found) return found
+    }
+    // A schema that gives another output each time can only be asked whether it accepts the value.
+    const accepted = (await this.#readBack(withDefaults(input, wanted))) ?? (await this.#readBack(input))
+    return accepted ?? this.#unreadable()
+  }
+
+  #unreadable(): Refusal {
+    const { reason, ...rest } = this.#ofSchema ?? this.#ofCodec!
+    const advice = 'The schema must accept the stored form, such as an ISO text for a Date in JSON'
+    return { reason: `it could not be read back: ${reason}. ${advice}`, ...rest }
+  }
+
+  /**
+   * For an update: the stored value with the function's edits. `nowMs` is given for documents, whose new objects get no
+   * constant defaults: those would overwrite concurrent changes.
+   */
+  async edited(views: readonly View[], returned: unknown, nowMs?: number): Promise<Encoded | Refusal> {
+    const exact = await this.#firstForm(withEdits(views, returned, true), (read) => isSame(read, returned))
+    if (exact) return exact
+    const inverted = await this.#inverted(views, returned)
+    if (inverted) return inverted
+    const checked = await this.#asInput(returned, views)
+    if ('reason' in checked) return checked
+    const again = nowMs === undefined ? undefined : await this.#validated(copyOf(checked.input))
+    const fills = (filled: Deviation) => !again || !isConstant(filled, again.value, nowMs!)
+    return (
+      (await this.#normalized({ path: [], views, returned, read: checked.output }, fills)) ??
+      this.#unreadable()
+    )
+  }
+
+  /** The first form that the schema accepts, and whose converted leaves it gives back as they were. */
+  async #asInput(
+    returned: unknown,
+    views: readonly View[],
+  ): Promise<{ input: unknown; output: unknown } | Refusal> {
+    const refusals: Refusal[] = []
+    const stored = withEdits(views, returned)
+    for (const input of formsOf(stored)) {
+      this.#ofSchema = undefined
+      const output = await this.#validated(copyOf(input))
+      const isLost = (one: Deviation) => one.read !== undefined && !isPlain(one.returned)
+      if (!output) refusals.push(this.#ofSchema!)
+      else if (
+        input === stored ||
+        !deviationsIn({ path: [], views, returned, read: output.value }).some(isLost)
+      )
+        return { input, output: output.value }
+    }
+    // The form with the fewest issues names the real mistake, and not a Date that would have been converted.
+    return refusals.sort((one, other) => (one.issues?.length ?? 1) - (other.issues?.length ?? 1))[0]!
+  }
+
+  /**
+   * The schema may tidy an edit, as `trim` does: the tidy value is written, since it reads as itself. An edit that
+   * changes on every pass, such as seconds to milliseconds, is refused.
+   */
+  async #normalized(
+    top: Deviation,
+    fills: (filled: Deviation) => boolean,
+  ): Promise<Encoded | Refusal | undefined> {
+    const all = deviationsIn(top)
+    let wrong = all.find(isDerived)
+    const tidied = (keeps: (deviation: Deviation) => boolean) =>
+      mapDeviations(top, (one) =>
+        keeps(one) || (one.returned === undefined && !fills(one)) ? one.returned : one.read,
+      )
+    const wanted = tidied(() => false)
+    const isWanted = (read: unknown) => {
+      const [first] = deviationsIn({ ...top, returned: wanted, read })
+      wrong = first ?? wrong
+      return !first
+    }
+    if (!wrong)
+      for (const edit of [
+        wanted,
+        tidied(isInput),
+        tidied((one) => isInput(one) || one.returned === undefined),
+      ]) {
+        const found = await this.#firstForm(withEdits(top.views, edit), isWanted)
+        if (found) return found
+      }
+    const place = (wrong ?? all[0])?.path.join('.')
+    if (place === undefined) return undefined
+    return {
+      reason: `the schema converts ${place || 'the value'}, so a read would not give what the function returned. Write its stored form through a bucket without the schema, or use a two-way schema such as z.codec`,
+    }
+  }
+
+  /** Zod can run a schema backwards, unless it has a one-way transform. */
+  async #inverted(views: readonly View[], returned: unknown): Promise<Encoded | undefined> {
+    const schema = this.#schema as Schema & { encodeAsync?(output: unknown): Promise<unknown> }
+    if (!schema.encodeAsync) return undefined
+    try {
+      const inputs = views.map(async ({ stored, shown }) => ({
+        stored,
+        shown: await schema.encodeAsync!(restored(shown)),
+      }))
+      const stored = withEdits(await Promise.all(inputs), await schema.encodeAsync(returned))
+      return await this.#firstForm(stored, (read) => !deviationsIn({ path: [], views, returned, read })[0])
+    } catch {
+      return undefined
+    }
+  }
+
+  async #firstForm(stored: unknown, isRight: (read: unknown) => boolean): Promise<Encoded | undefined> {
+    for (const form of formsOf(stored)) {
+      const trial = await this.#readBack(form)
+      if (trial && isRight(trial.value)) return trial
+    }
+    return undefined
+  }
+
+  async #readBack(stored: unknown): Promise<Encoded | undefined> {
+    try {
+      const bytes = this.#codec.encode(stored)
+      const read = await this.#validated(this.#codec.decode(new Uint8Array(bytes)))
+      return read && { bytes, value: read.value }
+    } catch (cause) {
+      this.#ofCodec ??= { reason: (cause as Error)?.message, cause }
+      return undefined
+    }
+  }
+
+  async #validated(input: unknown): Promise<{ readonly value: unknown } | undefined> {
+    try {
+      const result = await this.#schema['~standard'].validate(input)
+      if (result.issues === undefined) return result
+      this.#ofSchema ??= { reason: issueText(result), issues: result.issues }
+    } catch (cause) {
+      this.#ofSchema ??= { reason: `the schema threw ${cause}`, cause }
+    }
+    return undefined
+  }
+}
+
+/** Defaults are left out. */
+function deviationsIn(top: Deviation): Deviation[] {
+  const all: Deviation[] = []
+  mapDeviations(top, (one) => one.returned !== undefined && all.push(one))
+  return all
+}
+
+/** False for a default that a later read would not give again: a random id, or the present time. `again`: a second read. */
+function isConstant({ path, read }: Deviation, again: unknown, nowMs: number): boolean {
+  const ms =
+    typeof read === 'string' ? Date.parse(read) : typeof read === 'number' || isDate(read) ? +read : 0
+  const second = path.reduce((value, name) => (value as Fields | undefined)?.[name], again)
+  return isSame(read, second) && ![ms, ms * 1_000].some((time) => Math.abs(time - nowMs) < NOW_MS)
+}

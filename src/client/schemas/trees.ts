@@ -1,0 +1,135 @@
+/** Values as trees: plain objects and arrays are the branches, and everything else is a leaf. */
+import { isBytes, isDate, isMap, isPlainObject, isSet } from '../../common/realms.js'
+
+export type Fields = Record<string, unknown>
+
+export function isFields(value: unknown): value is Fields {
+  return typeof value === 'object' && value !== null && isPlainObject(value)
+}
+
+/** Inherited names, such as `constructor`, are no fields. */
+export function fieldOf(value: unknown, name: string): unknown {
+  return isFields(value) && Object.hasOwn(value, name) ? value[name] : undefined
+}
+
+/** An object with the field names of all `sources`, without those whose value is undefined. */
+export function mapFields(sources: readonly unknown[], valueAt: (name: string) => unknown): Fields {
+  const names = [...new Set(sources.filter(isFields).flatMap(Object.keys))]
+  return Object.fromEntries(names.map((name) => [name, valueAt(name)]).filter(([, one]) => one !== undefined))
+}
+
+export function mapLeaves(value: unknown, map: (leaf: unknown) => unknown): unknown {
+  if (Array.isArray(value)) return value.map((element) => mapLeaves(element, map))
+  if (!isFields(value)) return map(value)
+  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, mapLeaves(field, map)]))
+}
+
+/** What an instance of a class held at one time. Instances cannot be copied in general. */
+class Snapshot {
+  readonly instance: object
+  readonly text: string
+  constructor(instance: object) {
+    this.instance = isDate(instance) ? new Date(instance.getTime()) : instance
+    this.text = fingerprint(instance)
+  }
+}
+
+/** A copy for comparisons, which later mutations of the value do not reach. */
+export function snapshotOf(value: unknown): unknown {
+  return mapLeaves(value, (leaf) => (typeof leaf === 'object' && leaf !== null ? new Snapshot(leaf) : leaf))
+}
+
+/** A snapshot as a value again. */
+export function restored(snapshot: unknown): unknown {
+  return mapLeaves(snapshot, (leaf) => (leaf instanceof Snapshot ? leaf.instance : leaf))
+}
+
+/** The fingerprint of an instance whose state is all private. */
+const OPAQUE = '<[object Object]{}>'
+
+/** Equal values have equal fingerprints. The order of fields does not count, nor do undefined fields. */
+export function fingerprint(value: unknown): string {
+  if (typeof value === 'string') return JSON.stringify(value)
+  if (typeof value !== 'object' || value === null) return typeof value + String(value)
+  if (value instanceof Snapshot) return value.text
+  if (Array.isArray(value)) return `[${value.map(fingerprint)}]`
+  if (isFields(value)) {
+    const names = Object.keys(value).filter((name) => value[name] !== undefined)
+    return `{${names.sort().map((name) => JSON.stringify(name) + fingerprint(value[name]))}}`
+  }
+  if (isBytes(value)) return `<${value.join()}>`
+  if (isDate(value)) return `<Date${value.getTime()}>`
+  const content = isMap(value) || isSet(value) ? [...value] : (jsonOf(value) ?? { ...value })
+  return `<${value}${fingerprint(content)}>`
+}
+
+export function jsonOf(value: unknown): unknown {
+  return (value as { toJSON?(): unknown } | undefined)?.toJSON?.()
+}
+
+export function isSame(one: unknown, other: unknown): boolean {
+  if (one instanceof Snapshot && one.text === OPAQUE) return one.instance === other
+  return one === other || (typeof one === typeof other && fingerprint(one) === fingerprint(other))
+}
+
+/** An edited element is looked for this far from its place, so that long arrays take linear time. */
+const MAX_SHIFT = 32
+/** Elements that differ in such a field are different things, however alike they are otherwise. */
+const IDENTIFIER = /^(_?id|uuid|key|sku)$/
+
+/**
+ * For each element of `after`, the index of the element of `before` that it was made from; undefined if it is new.
+ * Equal elements pair up first, and then those that share the most fields.
+ */
+export function origins(before: readonly unknown[], after: readonly unknown[]): (number | undefined)[] {
+  const equal = new Map<string, number[]>()
+  const prints = before.map(fingerprint)
+  const afterPrints = after.map(fingerprint)
+  const stays = (at: number) => before.length === after.length && prints[at] === afterPrints[at]
+  for (let at = before.length - 1; at >= 0; at--)
+    if (!stays(at) && !equal.get(prints[at]!)?.push(at)) equal.set(prints[at]!, [at])
+  const found = afterPrints.map((print, at) => (stays(at) ? at : equal.get(print)?.pop()))
+  const taken = new Set(found)
+  const left = [...before.keys()].filter((at) => !taken.has(at))
+  const edited = [...after.keys()].filter((at) => found[at] === undefined)
+  const byIdentifier = new Map(left.map((from) => [identifierOf(before[from]), from]))
+  const pairs = edited.flatMap((to, rank) => {
+    const identifier = identifierOf(after[to])
+    const near = left.slice(Math.max(0, rank - MAX_SHIFT), rank + MAX_SHIFT)
+    const named = byIdentifier.get(identifier)
+    if (named === undefined) return []
+    return (identifier ? [named, ...near] : near)
+      .map((from) => ({ from, to, score: likeness(before[from], after[to], from === to) }))
+      .filter(({ from, score }) => score > 0 && identifierOf(before[from]) === identifier)
+  })
+  pairs.sort((a, b) => b.score - a.score || Math.abs(a.from - a.to) - Math.abs(b.from - b.to))
+  for (const { from, to } of pairs) {
+    if (taken.has(from) || found[to] !== undefined) continue
+    found[to] = from
+    taken.add(from)
+  }
+  return found
+}
+
+function identifierOf(element: unknown): string {
+  if (!isFields(element)) return ''
+  const [name] = Object.keys(element)
+    .filter((one) => IDENTIFIER.test(one))
+    .sort()
+  return name === undefined ? '' : fingerprint(element[name])
+}
+
+/** The number of equal leaves. An element with one field has none left after an edit, so its place counts. */
+function likeness(one: unknown, other: unknown, isInPlace = false): number {
+  if (![one, other].every(isFields) && ![one, other].every(Array.isArray)) return Number(isSame(one, other))
+  const names = Object.keys(one as Fields)
+  const start = isInPlace && names.length === 1 ? 0.5 : 0
+  return names.reduce((sum, name) => sum + likeness((one as Fields)[name], (other as Fields)[name]), start)
+}
+
+/** For each element of `array`, its counterpart on the other side of a schema, which may have sorted or filtered them. */
+export function counterparts(others: readonly unknown[], array: readonly unknown[]): readonly unknown[] {
+  const found = origins(others, array)
+  if (others.length === array.length && found.includes(undefined)) return others
+  return found.map((at) => others[at ?? -1])
+}

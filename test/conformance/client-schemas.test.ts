@@ -1,0 +1,223 @@
+/** Writes through Zod, Valibot and ArkType, for each kind of key, on one real node. */
+import { type } from 'arktype'
+import test from 'ava'
+import * as v from 'valibot'
+import { z } from 'zod'
+import { type Bucket, perField, type Schema, SKIP } from '../../src/client/node.js'
+import { rejection } from './client-world.js'
+import { db, newBucket } from './expiry-world.js'
+
+interface Device {
+  name: string
+  unit: string
+  interval: number
+  tags: string[]
+  seenAt: Date
+  parts: { label: string; count: number }[]
+}
+
+const toMs = (seconds: number) => seconds * 1_000
+const toList = (text: string) => text.split(',')
+const toDate = (text: string) => new Date(text)
+
+const SCHEMAS = {
+  zod: z.object({
+    name: z.string().trim(),
+    unit: z.string().default('C'),
+    interval: z.number().transform(toMs),
+    tags: z.string().transform(toList),
+    seenAt: z.iso.datetime().transform(toDate),
+    parts: z.array(z.object({ label: z.string(), count: z.number() })),
+  }),
+  valibot: v.object({
+    name: v.pipe(v.string(), v.trim()),
+    unit: v.optional(v.string(), 'C'),
+    interval: v.pipe(v.number(), v.transform(toMs)),
+    tags: v.pipe(v.string(), v.transform(toList)),
+    seenAt: v.pipe(v.string(), v.isoTimestamp(), v.transform(toDate)),
+    parts: v.array(v.object({ label: v.string(), count: v.number() })),
+  }),
+  arktype: type({
+    '+': 'delete',
+    name: 'string.trim',
+    unit: "string = 'C'",
+    interval: type('number').pipe(toMs),
+    tags: type('string').pipe(toList),
+    seenAt: 'string.date.iso.parse',
+    parts: type({ '+': 'delete', label: 'string', count: 'number' }).array(),
+  }),
+}
+
+const [MAY, JUNE] = ['2026-05-01T00:00:00.000Z', '2026-06-01T00:00:00.000Z']
+const FAN = { label: 'fan', count: 1, maker: 'A' }
+const LED = { label: 'led', count: 2, maker: 'B' }
+const INPUT = { name: 'hall', interval: 5, tags: 'x,y', seenAt: MAY, parts: [] }
+const STORED = { ...INPUT, parts: [FAN, LED], site: 'Bonn' }
+const KINDS = ['bucket', 'documents', 'atomic'] as const
+
+/** A bucket with the schema, whose key `k` holds `first`. The calls that are used here are alike in all kinds. */
+async function opened<Value>(kind: (typeof KINDS)[number], schema: Schema<Value>, first?: unknown) {
+  const name = await newBucket()
+  const raw = db[kind as 'bucket'](name)
+  if (first !== undefined) await raw.set('k', first)
+  const typed = db[kind as 'bucket'](name, { schema }) as Bucket<Value, object>
+  return { name, raw, typed, stored: async () => (await raw.get('k')).value }
+}
+
+for (const kind of KINDS) {
+  for (const [library, schema] of Object.entries<Schema<Device>>(SCHEMAS)) {
+    test(`${library}, ${kind}: update writes only what its function changed`, async (t) => {
+      const { typed, stored } = await opened(kind, schema, STORED)
+      const { value } = await typed.update('k', (device) => ({ ...device, name: ' porch ' }))
+      t.deepEqual(await stored(), { ...STORED, name: 'porch' })
+      t.deepEqual(value, (await typed.get('k')).value!)
+      await typed.update('k', (device) => {
+        device!.seenAt.setUTCMonth(5)
+        device!.parts.shift()
+        device!.parts[0]!.count++
+        return { ...device, name: 'hall ', tags: 'z', isAdmin: true }
+      })
+      t.deepEqual(await stored(), { ...STORED, seenAt: JUNE, tags: 'z', parts: [{ ...LED, count: 3 }] })
+    })
+
+    test(`${library}, ${kind}: an update that would read back differently is refused`, async (t) => {
+      const { typed, stored } = await opened(kind, schema, STORED)
+      const edits = [
+        ['interval', { interval: 6_000 }],
+        ['interval', { interval: 6_000, tags: 'z' }],
+        ['tags', { tags: ['z'] }],
+        ['name', { name: 5, seenAt: new Date() }],
+        ['name', { name: new Date() }],
+        ['name', { name: undefined }],
+      ] as const
+      for (const [field, edit] of edits) {
+        const { code, message } = await rejection(typed.update('k', (device) => ({ ...device, ...edit })))
+        t.true(code === 'CODEC' && message.includes(field), message)
+      }
+      t.deepEqual(await stored(), STORED)
+    })
+
+    test(`${library}, ${kind}: set converts once, fills defaults and drops unknown fields`, async (t) => {
+      const { typed, stored } = await opened(kind, schema)
+      for (const seenAt of [MAY, new Date(MAY)]) {
+        await typed.set('k', { ...INPUT, seenAt, isAdmin: true })
+        t.deepEqual(await stored(), { ...INPUT, unit: 'C' })
+      }
+      t.like((await typed.get('k')).value, { interval: 5_000, tags: ['x', 'y'], seenAt: new Date(MAY) })
+    })
+  }
+
+  test(`${kind}: a Date is stored in a form that the schema reads, or refused`, async (t) => {
+    const at = new Date(MAY)
+    const forms = [
+      [z.coerce.date(), MAY],
+      [z.string().transform(toDate), MAY],
+      [z.number().transform((ms) => new Date(ms)), +at],
+    ] as const
+    for (const [field, form] of forms) {
+      const { typed, stored } = await opened(kind, z.object({ at: field }))
+      await typed.set('k', { at })
+      t.deepEqual(await stored(), { at: form })
+    }
+    for (const field of [z.date(), z.any(), z.string(), z.number().transform((s) => new Date(toMs(s)))]) {
+      const { typed, stored } = await opened(kind, z.object({ at: field }))
+      t.like(await rejection(typed.set('k', { at })), { code: 'CODEC' })
+      t.like(await rejection(typed.update('k', () => ({ at }))), { code: 'CODEC' })
+      t.is(await stored(), undefined)
+    }
+  })
+
+  test(`${kind}: update runs a z.codec backwards`, async (t) => {
+    const interval = z.codec(z.number(), z.number(), { decode: toMs, encode: (ms) => ms / 1_000 })
+    const { typed, stored } = await opened(kind, z.object({ interval }), STORED)
+    await typed.update('k', (device) => ({ interval: device!.interval + 1_000 }))
+    t.deepEqual(await stored(), { ...STORED, interval: 6 })
+  })
+
+  test(`${kind}: an update that creates a key stores its random and timed defaults`, async (t) => {
+    const id = z.string().default(() => crypto.randomUUID())
+    const schema = z.object({ id, at: z.number().default(Date.now), unit: z.string().default('C') })
+    const { typed, stored } = await opened(kind, schema)
+    const { unit, ...computed } = (await typed.update('k', () => ({}))).value
+    t.deepEqual(await stored(), kind === 'documents' ? computed : { unit, ...computed })
+  })
+
+  test(`${kind}: update keeps the digits of long numbers`, async (t) => {
+    const name = await newBucket()
+    const texts = db[kind === 'atomic' ? kind : 'bucket'](name, { codec: 'text' })
+    const json = (n: number) =>
+      `{"a":9007199254740993,"b":[9007199254740992,0.12345678901234567891],"n":${n}}`
+    await texts.set('k', json(1))
+    await db[kind as 'bucket']<object>(name).update('k', (old) => ({ ...old, n: 2 }))
+    t.is((await texts.get('k')).value, json(2))
+  })
+
+  test(`${kind}: an update that returns SKIP writes nothing`, async (t) => {
+    const { typed, raw, stored } = await opened(kind, z.object({ n: z.number() }), { n: 0 })
+    t.deepEqual(await typed.update('missing', () => SKIP), { skipped: true, value: undefined })
+    t.false((await raw.get('missing')).found)
+    const state = async () => ({ ...(await raw.get('k')), context: '' })
+    const before = await state()
+    t.deepEqual(await typed.update('k', async () => SKIP, { ttlMs: 1 }), { skipped: true, value: { n: 0 } })
+    t.deepEqual(await state(), before)
+    const upToThree = () => typed.update('k', (old) => (old!.n < 3 ? { n: old!.n + 1 } : SKIP))
+    const results = await Promise.all(Array.from({ length: 5 }, upToThree))
+    t.is(results.map(({ skipped, value }) => `${skipped ? '=' : '+'}${value!.n}`).join(), '+1,+2,+3,=3,=3')
+    t.deepEqual(await stored(), { n: 3 })
+    t.regex((await rejection(typed.update('k', () => undefined as never))).message, /or SKIP/)
+  })
+}
+
+test('a default does not overwrite a concurrent change of a document', async (t) => {
+  const look = z.object({ size: z.number().default(1), hue: z.number().default(1) }).prefault({})
+  const { name, typed, stored } = await opened('documents', z.object({ look }), { site: 'Bonn' })
+  const value = new TextEncoder().encode('{"set":{"look":{"hue":7}}}')
+  await typed.update('k', async (old) => {
+    await db.call({ op: 'change', bucket: name, key: 'k', value }, true, db.deadline({}))
+    return { look: { ...old!.look, size: 2 } }
+  })
+  t.deepEqual(await stored(), { site: 'Bonn', look: { hue: 7, size: 2 } })
+})
+
+test('an update of merged siblings keeps the unknown fields of each', async (t) => {
+  const { name, raw, stored } = await opened('bucket', SCHEMAS.zod, STORED)
+  await raw.put('k', { ...INPUT, parts: STORED.parts, interval: 7, floor: 2 }, { context: null })
+  const merged = db.bucket(name, { schema: SCHEMAS.zod, merge: perField() })
+  await merged.update('k', (device) => ({ ...device!, name: 'porch' }))
+  t.deepEqual(await stored(), { ...STORED, name: 'porch', interval: 7, floor: 2 })
+})
+
+test('unknown fields stay with their element of an array, also if the schema sorts it', async (t) => {
+  const lines = z.array(z.object({ id: z.number(), count: z.number() }))
+  const [one, two, three] = [1, 2, 3].map((id) => ({ id, count: 1, note: `of ${id}` }))
+  const sorted = lines.transform((all) => all.toSorted((a, b) => a.id - b.id))
+  const { typed, stored } = await opened('bucket', sorted, [three, one, two])
+  await typed.update('k', (all = []) => [{ id: 0, count: 1 }, all[1], { ...all[2], count: 2 }])
+  t.deepEqual(await stored(), [{ id: 0, count: 1 }, two, { ...three, count: 2 }])
+})
+
+test('an update of a field that the schema computes is refused', async (t) => {
+  const schema = z.object({ full_name: z.string() }).transform((row) => ({ name: row.full_name }))
+  const { typed, stored } = await opened('bucket', schema)
+  await typed.set('k', { full_name: 'hall' })
+  t.regex((await rejection(typed.update('k', () => ({ name: 'porch' })))).message, /converts name/)
+  t.deepEqual(await stored(), { full_name: 'hall' })
+})
+
+test('the types tell input from output', async (t) => {
+  const name = await newBucket()
+  const plain = db.bucket(name, { schema: SCHEMAS.zod })
+  const documents = db.documents(name, { schema: SCHEMAS.valibot })
+  const atomic = db.atomic(name, { schema: SCHEMAS.arktype })
+  await Promise.all([plain.set('p', INPUT), documents.set('d', INPUT), atomic.create('a', INPUT)])
+  await documents.change('d', { set: { seenAt: JUNE, tags: 'z' } })
+  const { value } = await atomic.update('a', (device) => ({ ...device!, tags: 'z' }))
+  t.deepEqual(value.tags satisfies string[], ['z'])
+  const released: Bucket<Device>[] = [plain, documents, db.bucket<Device>(name, { schema: SCHEMAS.zod })]
+  t.deepEqual((await released[0]!.get('d')).value?.seenAt, new Date(JUNE))
+  // @ts-expect-error: neither input nor output
+  await rejection(plain.set('p', { ...INPUT, tags: 5 }))
+  const optional = db.bucket<{ note?: string }>(name)
+  // @ts-expect-error: a skipped update may have no value
+  t.is((await optional.update('none', (old) => old ?? SKIP)).value satisfies object, undefined)
+})
