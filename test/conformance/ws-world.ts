@@ -94,6 +94,12 @@ export class Relay {
     for (const pair of this.#pairs) for (const socket of pair) socket.pause()
   }
 
+  /** While frozen, passes on up to this many of the held bytes, on each connection and in each direction. */
+  trickle(bytes: number): void {
+    for (const pair of this.#pairs)
+      for (const socket of pair) socket.read(Math.min(bytes, socket.readableLength))
+  }
+
   thaw(): void {
     this.#frozen = false
     for (const pair of this.#pairs) for (const socket of pair) socket.resume()
@@ -159,6 +165,10 @@ export class WsWorld implements NetworkWorld {
 
   thaw(a: string, b: string): void {
     for (const relay of this.#between(a, b)) relay.thaw()
+  }
+
+  trickle(a: string, b: string, bytes: number): void {
+    for (const relay of this.#between(a, b)) relay.trickle(bytes)
   }
 
   crash(id: string): void {

@@ -53,7 +53,10 @@ export class Connection {
   #taken = 0
   #takenAtTick = 0
   #readAtTick = 0
+  #writtenAtTick = 0
   #silentTicks = 0
+  /** Ticks in which this side sent nothing. */
+  #quietTicks = 0
   #stalledTicks = 0
 
   constructor(socket: PeerSocket, options: ConnectionOptions) {
@@ -111,9 +114,11 @@ export class Connection {
   /** Pings, and detects silence and stalls. Call it once a tick. */
   tick(): void {
     const { pingTicks, silentTicks, stalledTicks } = this.#options.timing
-    const { bytesRead, writableLength } = this.socket.raw
+    const { bytesRead, bytesWritten, writableLength } = this.socket.raw
     this.#silentTicks = bytesRead === this.#readAtTick ? this.#silentTicks + 1 : 0
     this.#readAtTick = bytesRead
+    this.#quietTicks = bytesWritten === this.#writtenAtTick ? this.#quietTicks + 1 : 0
+    this.#writtenAtTick = bytesWritten
     const stalled = writableLength > 0 && this.#taken === this.#takenAtTick
     this.#stalledTicks = stalled ? this.#stalledTicks + 1 : 0
     this.#takenAtTick = this.#taken
@@ -122,6 +127,8 @@ export class Connection {
       this.socket.destroy('stalled', `stalled: ${channel} takes nothing`)
     else if (this.#silentTicks >= silentTicks) this.socket.destroy('silent', `silent: nothing on ${channel}`)
     else if (this.#silentTicks > 0 && this.#silentTicks % pingTicks === 0) this.socket.ping()
+    // The peer's own ping waits behind its backlog. On a slow link it would give up before we could answer.
+    else if (this.#silentTicks === 0 && this.#quietTicks >= pingTicks) this.socket.ping()
   }
 
   #badLength(frameBytes: number): RangeError {
