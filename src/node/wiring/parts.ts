@@ -35,36 +35,56 @@ export interface NodeParts
 }
 
 export function wireNode(inputs: Inputs): Readonly<NodeParts> {
-  // Filled as the groups are created. A group that calls a later part gets this as `later`, and reads it in
-  // callbacks only.
-  const parts = {} as NodeParts
-  const add = <Group extends Partial<NodeParts>>(group: Group): Group => {
-    Object.assign(parts, group)
-    return group
+  const shared = wireShared(inputs)
+  // The parts that earlier ones call, from callbacks only. To read one too early throws, and names its group.
+  // biome-ignore format: one row a part
+  const later = {
+    ...shared,
+    get membershipService(): Cluster['membershipService'] { return cluster.membershipService },
+    get identity(): Identity['identity'] { return identity.identity },
+    get progress(): Identity['progress'] { return identity.progress },
+    get atomicAvailability(): Health['atomicAvailability'] { return health.atomicAvailability },
+    get rebuilder(): Repair['rebuilder'] { return repair.rebuilder },
+    get prunable(): Gc['prunable'] { return gc.prunable },
+    get tombstoneGc(): Gc['tombstoneGc'] { return gc.tombstoneGc },
+    get watches(): NodeParts['watches'] { return parts.watches },
+    get services(): Services { return services },
   }
-  const shared = add(wireShared(inputs))
-  const base = { ...shared, ...add(wireRequests(shared, parts)) }
-  const cluster = add(wireMembership(base, parts))
-  const identity = add(wireIdentity(base, cluster))
-  const settings = add(wireSettings(base, cluster))
-  const atomic = add(wireAtomic(base, cluster, parts))
-  add(wireListing(base, cluster, atomic))
-  const health = add(wireHealth(base, cluster, settings))
-  const handoff = add(wireHandoff(base, cluster))
-  const repair = add(wireRepair(base, cluster, atomic, health, handoff))
-  add(wireSettling(base, cluster, handoff.hintReplay, repair.rebuilder))
-  const gc = add(wireGc(base, cluster, identity, atomic, parts))
-  add(wireBackups(base, cluster, atomic, repair, gc))
-  add(wireWatches(base, cluster, atomic, repair))
-  add({ trends: new Trends(parts), services: new Services(inputs.guard.slices, inEventOrder(parts)) })
-  return parts
+  const base = { ...shared, ...wireRequests(shared, later) }
+  const cluster = wireMembership(base, later)
+  const identity = wireIdentity(base, cluster)
+  const settings = wireSettings(base, cluster)
+  const atomic = wireAtomic(base, cluster, later)
+  const listing = wireListing(base, cluster, atomic)
+  const health = wireHealth(base, cluster, settings)
+  const handoff = wireHandoff(base, cluster)
+  const repair = wireRepair(base, cluster, atomic, health, handoff)
+  const settling = wireSettling(base, cluster, handoff.hintReplay, repair.rebuilder)
+  const gc = wireGc(base, cluster, identity, atomic, later)
+  const parts = {
+    ...base,
+    ...cluster,
+    ...identity,
+    ...settings,
+    ...atomic,
+    ...listing,
+    ...health,
+    ...handoff,
+    ...repair,
+    ...settling,
+    ...gc,
+    ...wireBackups(base, cluster, atomic, repair, gc),
+    ...wireWatches(base, cluster, atomic, repair),
+  }
+  const services = new Services(inputs.guard.slices, inEventOrder(parts))
+  return { ...parts, services, trends: new Trends(parts) }
 }
 
 /**
  * Services get each tick and event in this order. A comment marks each place that is known to matter. Any change of
  * the order gives each seed of the simulator another history.
  */
-function inEventOrder(parts: NodeParts): Service[] {
+function inEventOrder(parts: Omit<NodeParts, 'services' | 'trends'>): Service[] {
   return [
     // First, so that the others know whether to keep waiting for a peer.
     parts.peerMonitor,
