@@ -2,7 +2,7 @@
 'use strict'
 
 /**
- * The `rotunda` command. It sizes libuv's thread pool and then hands over to dist/src/main.js.
+ * The `rotunda` command. It sizes libuv's thread pool and then hands over to src/main.ts, in the bundle.
  *
  * The size is read once, when the pool is first used. An ES module as the entry point is too late on Node 20: its own
  * source has by then been read through the pool. A CommonJS entry is read without it, so this file is one.
@@ -31,9 +31,9 @@ const LOADED_MS = 3_000
  */
 setTimeout(() => require('node:v8').setFlagsFromString('--heap-growing-percent=400'), LOADED_MS).unref()
 
-const main = path.join(__dirname, '..', 'dist', 'src', 'main.js')
+const main = path.join(__dirname, '..', 'dist', 'src', 'bundle', 'main.js')
 if (fs.existsSync(main)) {
-  import('../dist/src/main.js')
+  import('../dist/src/bundle/main.js')
 } else {
   const isInstalled = __dirname.split(path.sep).includes('node_modules')
   const remedy = isInstalled

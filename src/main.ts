@@ -4,6 +4,7 @@ import { print, printError, syncOutput } from './cli/terminal.js'
 import { systemErrorText, UsageError } from './config/errors.js'
 import { nearest } from './config/nearest.js'
 import type { Invocation } from './config/settings.js'
+import { withSourceLines } from './io/source-lines.js'
 
 const DONE = 0
 const FAULT = 1
@@ -110,7 +111,10 @@ function report(error: unknown): number {
   const refused = systemErrorText(error)
   if (error instanceof Error && EXPECTED_ERRORS.has(error.name)) printError(error.message)
   else if (refused !== undefined) printError(refused)
-  else process.stderr.write(`rotunda: a bug: ${error instanceof Error ? error.stack : String(error)}\n`)
+  else
+    process.stderr.write(
+      withSourceLines(`rotunda: a bug: ${error instanceof Error ? error.stack : String(error)}\n`),
+    )
   return FAULT
 }
 

@@ -1,4 +1,5 @@
 /** From a V8 CPU profile to a table: which functions used the time, alone and with all that they called. */
+import { withSourceLines } from '../../src/io/source-lines.js'
 
 export interface CpuProfile {
   readonly nodes: readonly ProfileNode[]
@@ -99,8 +100,9 @@ function describe(
   caller: ProfileNode | undefined,
 ): Pick<FunctionTime, 'name' | 'place' | 'owner'> {
   const { functionName, url, lineNumber } = node.callFrame
-  const path = shortened(url)
-  const place = path === '' ? '' : `${path}:${lineNumber + 1}`
+  const place =
+    url === '' ? '' : shortened(withSourceLines(`${url}:${lineNumber + 1}:0`)).replace(/(:\d+):0$/, '$1')
+  const path = place.replace(/:\d+$/, '')
   return { name: nameOf(node, caller), place, owner: ownerOf(functionName, path) }
 }
 

@@ -22,18 +22,19 @@ export async function compile() {
   if (readIfThere(STAMP) === wanted) return
   removeOrphans()
   say('Compiling TypeScript …')
-  const { code } = await run(process.execPath, [typescript(), '-p', path.join(ROOT, 'tsconfig.json')])
+  const { code } = await tsc('tsconfig.json')
   if (code !== 0) throw new Impossible('The TypeScript sources do not compile; the errors are above.')
   await buildDashboard()
   // Loaded here, where the development dependencies are known to be installed.
   await (await import('./inline-ws.mjs')).inlineWs()
+  await (await import('./bundle.mjs')).bundleCommand()
   await (await import('./commonjs.mjs')).makeCommonJs()
   writeFileSync(STAMP, wanted)
 }
 
 /** Bundles src/dashboard/ into one script and one style sheet. Only these sources are type-checked against the DOM. */
 async function buildDashboard() {
-  const { code } = await run(process.execPath, [typescript(), '-p', path.join(ROOT, 'src', 'dashboard')])
+  const { code } = await tsc('src/dashboard')
   if (code !== 0) throw new Impossible('The sources of the page do not compile; the errors are above.')
   const sources = ['page=src/dashboard/main.ts', 'page=src/dashboard/styles/page.css']
   const esbuild = path.join(ROOT, 'node_modules', 'esbuild', 'bin', 'esbuild')
@@ -51,6 +52,12 @@ function removeOrphans() {
     const source = file.replace(/^dist[\\/]/, '').replace(/(\.d\.ts|\.js|\.js\.map)$/, '.ts')
     if (source.endsWith('.ts') && !existsSync(path.join(ROOT, source))) rmSync(path.join(ROOT, file))
   }
+}
+
+/** Each further checker infers the same types again. With one, and fewer collections, a build takes half the CPU time. */
+function tsc(project) {
+  const args = [typescript(), '-p', path.join(ROOT, project), '--checkers', '1']
+  return run(process.execPath, args, { env: { GOGC: '300', ...process.env } })
 }
 
 function typescript() {

@@ -9,10 +9,10 @@ import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { fileURLToPath } from 'node:url'
 import { backoffMs } from '../common/backoff.js'
 import { asksForValue, requestedCore } from '../common/core-address.js'
 import { coreName, coreNumber } from '../common/core-names.js'
+import { LAUNCHER } from '../common/package-files.js'
 import type { NodeConfig } from '../config/node-config.js'
 import { isLoopback } from '../config/parsers.js'
 import { writeDurablyNow } from '../io/durable-file.js'
@@ -24,7 +24,6 @@ import type { SocketHandoff } from '../ports/network.js'
 import type { CoreMetrics } from '../server/state.js'
 import { hasData } from './data-directory.js'
 
-const LAUNCHER = fileURLToPath(new URL('../../../native/rotunda.cjs', import.meta.url))
 const INITIAL_BACKOFF_MS = 500
 const MAX_BACKOFF_MS = 30_000
 /** An exit after this much uptime is not a failed start. */

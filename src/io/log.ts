@@ -4,6 +4,7 @@ import { LOG_EVENTS, type LogEvent } from '../ports/log-events.js'
 import { Output } from './output.js'
 import { plainJson } from './plain-json.js'
 import { readableLine } from './readable-line.js'
+import { withSourceLines } from './source-lines.js'
 
 const LOG_LEVELS = ['debug', 'info', 'warn', 'error'] as const
 export type LogLevel = (typeof LOG_LEVELS)[number]
@@ -64,11 +65,12 @@ export function logTo(logger: Logger): Log {
   return { debug: write('debug'), info: write('info'), warn: write('warn'), error: write('error') }
 }
 
-/** Errors have no own enumerable fields, so that JSON would show `{}`. */
+/** Errors have no own enumerable fields, so that JSON would show `{}`. Any text may be a stack trace. */
 function plainErrors(fields: Record<string, unknown>): Record<string, unknown> {
   const plain: Record<string, unknown> = {}
   for (const [name, value] of Object.entries(fields)) {
-    plain[name] = value instanceof Error ? { message: value.message, stack: value.stack } : value
+    if (value instanceof Error) plain[name] = plainErrors({ message: value.message, stack: value.stack })
+    else plain[name] = typeof value === 'string' ? withSourceLines(value) : value
   }
   return plain
 }

@@ -5,6 +5,7 @@ import {
   mkdirSync,
   openSync,
   readdirSync,
+  readFileSync,
   renameSync,
   statSync,
   symlinkSync,
@@ -124,6 +125,24 @@ onPosix('an exception that nobody foresaw is logged, and ends the node with exit
   }
   t.is(last.event, 'uncaught')
   t.regex(last.error.stack, /bomb\.cjs/)
+})
+
+test.serial('a logged stack trace names source lines, not those of the bundle', async (t) => {
+  const { nodes, directory } = await TestCluster.prepare(t, { nodes: 1 })
+  const bomb = join(directory, 'bomb.cjs')
+  writeFileSync(
+    bomb,
+    `const { on } = process
+    process.on = function (event, listener) {
+      const error = new Error('unforeseen')
+      if (event === 'uncaughtException') setImmediate(() => { throw error })
+      return on.call(this, event, listener)
+    }`,
+  )
+  const { stdout } = await rotunda(startFlags(nodes[0]!), { env: { NODE_OPTIONS: `--require=${bomb}` } })
+  const source = readFileSync('src/cli/commands/start.ts', 'utf8').split('\n')
+  const line = source.findIndex((text) => text.includes("process.on('uncaughtException'")) + 1
+  t.regex(stdout.toString(), new RegExp(`at \\w+ \\(src/cli/commands/start\\.ts:${line}\\)`))
 })
 
 test.serial('a log that nobody reads any more does not end the node', async (t) => {

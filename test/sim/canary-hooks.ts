@@ -11,6 +11,13 @@ interface Loaded {
   readonly source: string | Uint8Array
 }
 
+/** The entries of the bundle (native/prepare/bundle.mjs), and their modules below dist/src. */
+const UNBUNDLED: Readonly<Record<string, string>> = {
+  'main.js': '/main.js',
+  'start-node.js': '/embedded/start-node.js',
+  'nodes.js': '/testing/nodes.js',
+}
+
 let planted: readonly Patch[] = []
 
 /** From now on, modules are loaded with these patches. */
@@ -21,12 +28,20 @@ export function plant(patches: readonly Patch[]): void {
     return
   }
   initialize(patches)
-  registerHooks({ load })
+  registerHooks({ resolve, load })
 }
 
 /** Called by Node in the hooks' thread, where hooks have one. */
 export function initialize(patches: readonly Patch[]): void {
   planted = patches
+}
+
+/** Patches fit single modules, so those are loaded in place of the bundle. */
+export function resolve(specifier: string, context: unknown, next: Next): unknown {
+  return next(
+    specifier.replace(/\/bundle\/([\w-]+\.js)$/, (all, file) => UNBUNDLED[file] ?? all),
+    context,
+  )
 }
 
 export function load(url: string, context: unknown, next: Next): unknown {

@@ -5,10 +5,10 @@ import { readFileSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { fileURLToPath } from 'node:url'
 import { prepareDataDirectory, temporaryDirectory } from '../../assembly/data-directory.js'
 import { cannotListen, isPortFree, listenError } from '../../assembly/listen.js'
 import type { ClusterJson } from '../../common/cluster-json.js'
+import { LAUNCHER } from '../../common/package-files.js'
 import { VERSION } from '../../common/version.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import { SHARED_NODE_SETTINGS } from '../../config/node-settings.js'
@@ -405,8 +405,6 @@ class Supervisor {
     this.#restartTimers.add(timer)
   }
 }
-
-const LAUNCHER = fileURLToPath(new URL('../../../../native/rotunda.cjs', import.meta.url))
 
 /** A node finishes its requests within 10 s. After this it counts as hung. */
 const TIMEOUT_MS = 15_000

@@ -5,6 +5,7 @@
  */
 import { createHash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
+import { DASHBOARD_FOLDER } from '../../common/package-files.js'
 import type { Exchange } from './exchange.js'
 import { matchesIfNoneMatch } from './representation.js'
 import { defineRoute, maySeeStatus, type Route } from './route.js'
@@ -12,9 +13,6 @@ import { TEXT } from './schema.js'
 
 /** Browsers get this for `GET /`. It has no trailing slash, so relative links work from both paths. */
 export const PAGE_PATH = '/page'
-
-/** Beside the compiled code. */
-const FOLDER = new URL('../../dashboard/', import.meta.url)
 
 const OK = 200
 const NOT_MODIFIED = 304
@@ -61,7 +59,7 @@ function file(name: string, type: string, summary: string): Route {
     },
     errors: ['NOT_FOUND'],
     work({ exchange }) {
-      readFile(new URL(name, FOLDER)).then(
+      readFile(new URL(name, DASHBOARD_FOLDER)).then(
         (bytes) => exchange.attempt(() => send(exchange, type, bytes)),
         () => exchange.fail('NOT_FOUND', { message: MISSING }),
       )
