@@ -1,11 +1,12 @@
-/** The rules of the house in biome.json get sources that break them, to show that they can fail. */
+/** The rules of the house in biome.json and rules/layers.ts get sources that break them, to show that they can fail. */
 import { spawnSync } from 'node:child_process'
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import os from 'node:os'
 import path from 'node:path'
 import test from 'ava'
 import { ROOT } from './repository.js'
+import { layers } from './rules/layers.js'
 
 const HOUSE_RULE = /plugin|Restricted|noConsole|Eval|noImportCycles|useMaxParams|noExcessiveLines/
 
@@ -31,13 +32,16 @@ function lint(files: readonly (readonly [path: string, code: string])[]): string
   )
 }
 
-/** The cases that Biome refuses. Each gets a file of its own, except those whose rule goes by the file's name. */
+/** The cases that are refused. Each gets a file of its own, except those whose rule goes by the file's name. */
 function refused(cases: readonly (readonly [path: string, code: string])[]) {
   const isNamed = (file: string) => /^src\/(main|common\/limits|common\/errors)\.ts$/.test(file)
   const found = lint(
     cases.map(([file, code], at) => [isNamed(file) ? file : file.replace('.ts', `${at}.ts`), code]),
   )
-  return cases.filter((_, at) => found[at]!.some((finding) => finding.startsWith('error')))
+  return cases.filter(
+    ([file, text], at) =>
+      layers([{ path: file, text }]).length > 0 || found[at]!.some((finding) => finding.startsWith('error')),
+  )
 }
 
 const REFUSED_IMPORTS: readonly (readonly [path: string, imported: string])[] = [
@@ -128,16 +132,11 @@ test('imports against the direction and banned calls are errors, and their looka
   t.deepEqual(refused([...imports, ...REFUSED_CODE, ...ALLOWED]), [...imports, ...REFUSED_CODE])
 })
 
-test('no two folders of src/ may import each other, so a new folder needs its rules', (t) => {
-  const entries = readdirSync(path.join(ROOT, 'src'), { withFileTypes: true })
-  const layers = entries.filter((entry) => entry.isDirectory()).map(({ name }) => name)
-  const importOf = (from: string, to: string) =>
-    [`src/${from}/a.ts`, `import { x } from '../${to}/b.js'`] as const
-  const pairs = layers.flatMap((one, at) => layers.slice(at + 1).map((other) => [one, other] as const))
-  const errors = new Set(refused(pairs.flatMap(([a, b]) => [importOf(a, b), importOf(b, a)])).map(String))
+test('a new folder of src/ needs a row in the table of layers, and no row may point upward', (t) => {
+  const found = layers([{ path: 'src/new/a.ts', text: '' }], { upper: 'lower', lower: 'upper Node' })
   t.deepEqual(
-    pairs.filter(([a, b]) => !errors.has(String(importOf(a, b))) && !errors.has(String(importOf(b, a)))),
-    [],
+    found.map(({ what }) => what),
+    ['upper is not below lower', 'give new a row in test/house/rules/layers.ts'],
   )
 })
 

@@ -4,6 +4,7 @@ import { deadFiles } from './dead-files.js'
 import { comments, documents } from './documents.js'
 import { names } from './file-names.js'
 import { fileWrites } from './file-writes.js'
+import { layers } from './layers.js'
 import { nodeOrder } from './node-order.js'
 import { assertions, leftovers, switchedOff } from './tests-that-test.js'
 import { traces } from './traces.js'
@@ -15,6 +16,7 @@ export const RULES: Readonly<Record<string, (sources: readonly Source[]) => Find
   'no test is switched off': switchedOff,
   'what is left to do is in an issue': leftovers,
   'no source file is dead': (sources) => deadFiles(sources),
+  'imports between the folders of src/ run downward': (sources) => layers(sources),
   'imports within src/node run downward': (sources) => nodeOrder(sources),
   'documents lead somewhere': documents,
   'comments name files that exist': comments,
