@@ -3,7 +3,7 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { CANARIES, canaryNamed, type SeedCanary, type TestCanary } from './canaries/index.js'
 import type { Search } from './canary-search.js'
-import { digestOf, lastCatches, recordCatch } from './canary-seeds.js'
+import { digestOf, hasTurn, lastCatches, recordCatch } from './canary-seeds.js'
 import { failsItsTest, withPassingTests } from './canary-test-run.js'
 import type { SearchJob } from './canary-worker.js'
 import { inWords } from './cli-replay.js'
@@ -16,7 +16,7 @@ const SLOW_SEEDS = 40
 
 export interface CanaryOptions {
   readonly only: readonly string[] | undefined
-  /** Leaves out the canaries whose digest is the recorded one. */
+  /** Leaves out the canaries whose digest is the recorded one, unless it is their turn today. */
   readonly changed: boolean
   /** Records nothing. */
   readonly check: boolean
@@ -33,7 +33,8 @@ interface Outcome {
 export async function playCanaries({ only, changed, check, processes }: CanaryOptions): Promise<number> {
   const named = only?.map(canaryNamed) ?? CANARIES
   const last = lastCatches()
-  const due = named.filter((canary) => !changed || last[canary.name]?.digest !== digestOf(canary))
+  const affected = named.filter((canary) => last[canary.name]?.digest !== digestOf(canary))
+  const due = named.filter((canary) => !changed || affected.includes(canary) || hasTurn(canary, Date.now()))
   const passing = await withPassingTests(due.filter((canary) => canary.test !== undefined))
   const waiting = due.values()
   const outcomes: Outcome[] = []
@@ -52,7 +53,7 @@ export async function playCanaries({ only, changed, check, processes }: CanaryOp
   console.log(
     `${due.length} of ${named.length} canaries played, ${count('stale')} stale, ${count('got away')} got away`,
   )
-  if (check && (changed ? due.length : count('stale')) > 0)
+  if (check && (changed ? affected.length : 0) + count('stale') > 0)
     console.log(`To record their seeds: npm run sim -- --canaries${changed ? ' --changed' : ''}`)
   return count('got away') === 0 && !outcomes.some(({ isUnsound }) => isUnsound) ? 0 : 1
 }

@@ -28,7 +28,7 @@ const USAGE = `Usage: npm run sim -- --seed N [--small] [--full] [--twice] [--ca
   --like N    small seeds with the cluster of seed N, and three of its features and faults: narrows a failing seed down
   --minutes   seeds from a random one on, for this long; without --small, half of the time goes to small ones
   --canaries  plays each canary's test or recorded seed; where a seed is stale, finds and records another
-  --changed   only canaries whose patched files, test or simulator have changed since they were recorded
+  --changed   only canaries whose patched files, test or checkers have changed, and today's seventh of the others
   --check     records nothing
   --canary    plants this known bug, and plays seeds with its focus
   --full      the transcript with every read, write and log line

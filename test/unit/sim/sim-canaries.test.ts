@@ -5,7 +5,7 @@ import { transform } from 'esbuild'
 import { BUILDS } from '../../cluster/builds.js'
 import { CANARIES, canaryNamed } from '../../sim/canaries/index.js'
 import { patched } from '../../sim/canary-hooks.js'
-import { digestOf } from '../../sim/canary-seeds.js'
+import { digestOf, hasTurn } from '../../sim/canary-seeds.js'
 import { INVARIANTS } from '../../sim/check/violation.js'
 
 const builds = Object.entries(BUILDS).map(([name, patches]) => ({ name: `build ${name}`, patches }))
@@ -50,16 +50,22 @@ test('the digest of a canary changes with a patched file or with what must catch
   const files = [
     'src/node/storage/commit-queue.ts',
     'test/sim/check/answer-check.ts',
-    'test/sim/swarm.ts',
     'src/node/replica/replica.ts',
     'test/unit/node/replica/replica-faults.test.ts',
     'test/sim/canaries/watch.ts',
+    'test/sim/swarm.ts',
+    'test/sim/check/document-check.ts',
     'src/main.ts',
   ]
   const covered = (name: string) => {
     const digestWith = (changed = '') => digestOf(canaryNamed(name), (path) => String(path === changed))
     return files.filter((file) => digestWith(file) !== digestWith())
   }
-  t.deepEqual(covered('acks-before-sync'), files.slice(0, 3))
-  t.deepEqual(covered('actors-begin-again'), files.slice(3, 5))
+  t.deepEqual(covered('acks-before-sync'), files.slice(0, 2))
+  t.deepEqual(covered('actors-begin-again'), files.slice(2, 4))
+})
+
+test('every canary has its turn once a week', (t) => {
+  const week = Array.from({ length: 7 }, (_, day) => Date.UTC(2027, 0, day))
+  for (const canary of CANARIES) t.is(week.filter((nowMs) => hasTurn(canary, nowMs)).length, 1, canary.name)
 })
