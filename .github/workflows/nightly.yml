@@ -1,4 +1,4 @@
-# What takes too long for every change: fresh seeds, all canaries, half an hour of faults on real processes, a million keys through a backup.
+# What takes too long for every change: fresh seeds, all canaries, all releases, half an hour of faults on real processes, a million keys through a backup.
 # Also vulnerabilities that became known in what we ship, though nothing changed here. A failing seed says how to replay it.
 name: Nightly
 
@@ -26,6 +26,7 @@ jobs:
           - { name: fresh seeds, command: 'npm run sim -- --minutes 100 --processes "$(nproc)"' }
           - { name: properties with a fresh seed, command: 'PROPERTY_SEED=$DAY npm test' }
           - { name: all canaries, command: 'npm run sim -- --canaries --check --processes "$(nproc)" | sed "s/^stale canary/::warning::&/"' }
+          - { name: all releases, command: 'RELEASES=all npm test -- dist/test/cluster/upgrade.test.js' }
           - { name: chaos, command: 'npm run chaos -- --minutes 30 --seed $DAY' }
           - { name: chaos with fallbacks, command: 'npm run chaos -- --minutes 30 --nodes 5 --seed $DAY' }
           - { name: histories of atomic keys, command: 'npm run linearizability -- --minutes 20 --nodes 5 --seed $DAY' }

@@ -19,7 +19,7 @@ import {
   WIRE_OF_REGISTER,
 } from '../../src/wire/versions.js'
 import { buildRelease, checkoutOf, launcherOf } from '../releases/build.js'
-import { FIRST, isInHistory, notRun, PREVIOUS, RELEASES, type Release } from '../releases/table.js'
+import { FIRST, isInHistory, MIXED, notRun, PREVIOUS, RELEASES, type Release } from '../releases/table.js'
 import { atomicKey } from './atomic.js'
 import { BUILD_VARIABLE } from './builds.js'
 import { TestCluster } from './cluster.js'
@@ -47,22 +47,12 @@ type Build = Release | string
 
 test.before('build the releases', async (t) => {
   t.timeout(30 * 60_000)
-  for (const release of [
-    ...new Set([
-      PREVIOUS,
-      FIRST,
-      BEFORE_ATOMIC_KEYS,
-      BEFORE_DOCUMENTS,
-      BEFORE_REPLACE,
-      BEFORE_LOCKS,
-      BEFORE_PACES,
-    ]),
-  ].filter(isInHistory))
-    await buildRelease(release)
+  for (const release of MIXED.filter(isInHistory)) await buildRelease(release)
 })
 
-/** Declares a test that runs a release. Where the history lacks that, it is skipped and its title says why. */
+/** Declares a test that runs a release, if that is one of `MIXED`. Where the history lacks it, the test is skipped and its title says why. */
 function testWith(release: Release, title: string, run: (t: ExecutionContext) => Promise<void>): void {
+  if (!MIXED.includes(release)) return
   const canRun = isInHistory(release)
   const declare = canRun ? test.serial : test.serial.skip
   declare(`with ${release.ref}: ${title}${canRun ? '' : ` (${notRun(release)})`}`, run)
@@ -232,7 +222,7 @@ async function watchedKeys(t: ExecutionContext, { url }: TestNode, bucket: strin
   return keys
 }
 
-for (const release of [PREVIOUS, FIRST])
+for (const release of MIXED)
   testWith(release, 'a rolling upgrade and back under load fails no request', async (t) => {
     const mixed = new MixedCluster(t, await TestCluster.prepare(t), release)
     await mixed.start()

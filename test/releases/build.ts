@@ -29,6 +29,8 @@ export async function buildRelease(release: Release): Promise<void> {
   const target = join(checkout, 'target')
   await run(process.execPath, ['native/prepare.mjs', '--compile'], checkout, {
     CARGO_TARGET_DIR: target,
+    // As in native/prepare/compile.mjs.
+    GOGC: '300',
     // test/run.mjs turns it off for test programs, and a release is built as it was shipped.
     CARGO_PROFILE_RELEASE_LTO: undefined,
   })

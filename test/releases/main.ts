@@ -1,8 +1,8 @@
 /** `npm run releases`: builds the releases that upgrade tests run, and prints where they are. Exit code 77: one is not in the history. */
 import { buildRelease, checkoutOf } from './build.js'
-import { FIRST, isInHistory, notRun, PREVIOUS } from './table.js'
+import { isInHistory, MIXED, notRun } from './table.js'
 
-for (const release of [PREVIOUS, FIRST]) {
+for (const release of MIXED) {
   if (isInHistory(release)) {
     await buildRelease(release)
     console.log(`${release.ref}: ${checkoutOf(release)}`)

@@ -28,9 +28,12 @@ export const RELEASES: readonly Release[] = Array.from(
   }),
 )
 
-/** The two ends of what this build must work with. Upgrade tests run both. */
+/** The two ends of what this build must work with. */
 export const FIRST = RELEASES[0]!
 export const PREVIOUS = RELEASES.at(-2)!
+
+/** Those that upgrade tests mix with this build: the latest two, or all with `RELEASES=all`, as in the nightly run. */
+export const MIXED = RELEASES.slice(process.env.RELEASES === 'all' ? 0 : -3, -1)
 
 /** A file as it was released. Undefined if the history lacks the release, as in a shallow clone, or git is missing. */
 export function releasedFile({ ref }: Release, file: string): string | undefined {
