@@ -66,25 +66,31 @@ test.serial('sites that are cut off go on with local, and have siblings afterwar
   await t.throwsAsync(startTestCluster({ sites: { east: 0 } }), { instanceOf: TypeError })
 })
 
-test.serial('a client with a zone finds it from a URL of another, and stays there in a burst', async (t) => {
-  const [east, west] = [cluster.site('east'), cluster.site('west')]
-  west.cut()
-  // On a starved machine the nodes at home can fail, and calls may then leave.
+/** Writes from a client of the west, which is cut off. Returns how many calls went east, and what failed meanwhile. */
+async function burst(t: ExecutionContext, name: string) {
+  const east = cluster.site('east')
   const failures = new Set<string>()
   const onEvent: ClientOptions['onEvent'] = (event) => {
     if (event.type === 'disconnected' && !event.reason.includes('replaced')) failures.add(event.reason)
     for (const { reason } of event.type === 'retried' ? event.attempts : [])
       if (!reason.startsWith('OVERLOADED')) failures.add(reason)
   }
-  const bucket = (await client(t, [east.urls[0]!], { zone: 'west', onEvent })).bucket('burst')
+  const bucket = (await client(t, [east.urls[0]!], { zone: 'west', onEvent })).bucket(name)
   const keys = Array.from({ length: 2_200 }, (_, at) => `k${at}`)
   await Promise.all(keys.map((key) => bucket.put(key, 1, { context: null, w: 'local' })))
   const strays = await Promise.all(
-    keys.map((key) => east.bucket('burst').get(key, { r: 'local', timeoutMs: 120_000 })),
+    keys.map((key) => east.bucket(name).get(key, { r: 'local', timeoutMs: 120_000 })),
   )
-  const left = strays.filter(({ found }) => found).length
-  if (failures.size > 0) t.log(`${left} calls left their zone, after: ${[...failures].join('; ')}`)
-  t.true(left === 0 || (failures.size > 0 && left < keys.length), `${left} calls left their zone`)
+  return { left: strays.filter(({ found }) => found).length, failures: [...failures] }
+}
+
+test.serial('a client with a zone finds it from a URL of another, and stays there in a burst', async (t) => {
+  cluster.site('west').cut()
+  let last = await burst(t, 'burst')
+  // On a starved machine the nodes at home can fail, and calls may then leave. Such a burst proves nothing.
+  for (let again = 1; again < 4 && last.left > 0 && last.failures.length > 0; again++)
+    last = await burst(t, `burst-${again}`)
+  t.is(last.left, 0, `calls left their zone; failures: [${last.failures.join('; ')}]`)
   await cluster.heal()
 })
 

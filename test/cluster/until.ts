@@ -1,3 +1,5 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+
 /** The most that one check and one sleep count towards the timeout, so that a paused host does not use it up. */
 const LOOK_MS = 15_000
 const PAUSE_MS = 200
@@ -20,4 +22,12 @@ export async function until(
     spentMs += Math.min(pausedMs - lookedMs, LOOK_MS) + Math.min(performance.now() - pausedMs, PAUSE_MS)
     if (spentMs > timeoutMs) throw new Error(`not within ${timeoutMs} ms: ${description}`)
   }
+}
+
+/**
+ * Waits for `count` turns of the event loop, of a millisecond or more each. Use it before asserting that a server in this
+ * process has not done something: on a slow machine, a single sleep can end before the server has had a turn.
+ */
+export async function turns(count: number): Promise<void> {
+  for (let turn = 0; turn < count; turn++) await sleep(1)
 }

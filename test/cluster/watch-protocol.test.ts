@@ -13,7 +13,7 @@ import type { NodeOptions } from '../../src/node/options.js'
 import { SPEAKS } from '../../src/wire/versions.js'
 import { type Said, SocketClient } from '../model/socket-client.js'
 import { rotunda } from './run.js'
-import { until } from './until.js'
+import { turns, until } from './until.js'
 
 const directory = mkdtempSync(join(tmpdir(), 'rotunda-watch-'))
 const secretFile = join(directory, 'secret')
@@ -360,7 +360,7 @@ test.serial('unwatch ends a watch in both forms, and what ends leaves nothing be
   socket.send({ id: 7, op: 'unwatch' }, { id: 9, op: 'unwatch', watch: 8 }, { id: 7, op: 'credit', bytes: 1 })
   await told.until('ok', 2)
   await bucket('g').set('k', '1')
-  await sleep(200)
+  await turns(200)
   t.deepEqual(told.story, ['ok', 'ok'])
   const stream = await events(t, 'kv/g')
   await stream.until('ready')
@@ -415,7 +415,7 @@ test.serial('one large value for many stalled streams leaves room for requests',
   const told = await watch(t, { bucket: 'o', key: 'other' })
   const heldMiB = async () => (await metric(node, 'http_response_bytes_in_flight')) / 2 ** 20
   await until('the sockets are full', async () => (await heldMiB()) > 128)
-  await sleep(500)
+  await turns(500)
   t.true((await heldMiB()) < 210)
   t.like(await told.socket.ask({ id: 8, op: 'get', bucket: 'o', key: 'k' }), { status: 'siblings' })
   leave()

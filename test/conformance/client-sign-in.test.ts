@@ -1,8 +1,8 @@
 /** A page whose user signs in and out, on a test cluster that has had no preparation. */
-import { setTimeout as sleep } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
 import { open } from '../../src/client/node.js'
 import { startTestCluster } from '../../src/testing/index.js'
+import { turns } from '../cluster/until.js'
 import { connected, rejection, until } from './client-world.js'
 
 const cluster = await startTestCluster()
@@ -208,7 +208,7 @@ test.serial('a client that is signed out does not go on asking', async (t) => {
   db.reauthenticate()
   await t.throwsAsync(carts.get('guest'), { code: 'UNAUTHENTICATED' })
   const { asked } = page
-  await sleep(200)
+  await turns(200)
   t.is(page.asked, asked)
 })
 

@@ -1,5 +1,6 @@
 /** HTTP connections that are kept alive: slow readers, bodies in pieces, and requests behind long answers. */
 import test from 'ava'
+import { turns } from '../cluster/until.js'
 import { type RawConnection, TestServer } from '../model/test-server.js'
 
 const HEAD = 'HTTP/1.1\r\nHost: localhost\r\n'
@@ -222,7 +223,7 @@ test('a body whose turn has not come stays with its client', async (t) => {
   connection.write(`PUT /v1/kv/b/k ${HEAD}Transfer-Encoding: chunked\r\n\r\n${piece}`)
   await sleep(50)
   for (let i = 0; i < 1_000; i++) connection.write(piece)
-  await sleep(500)
+  await turns(500)
   t.true(connection.socket.writableLength > 20 * 1024 * 1024, `${connection.socket.writableLength} wait`)
   connection.destroy()
 })

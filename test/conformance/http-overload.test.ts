@@ -1,5 +1,6 @@
 /** Overload: which requests are refused, when, with which error, and that refusals leak nothing. */
 import test from 'ava'
+import { turns } from '../cluster/until.js'
 import { codeOf, type RawConnection, statusOf, TestServer } from '../model/test-server.js'
 
 const HELD = 'rotunda_http_connections_waiting'
@@ -71,7 +72,7 @@ test.serial('a body that comes slowly holds no place', async (t) => {
   server.database.requestLimit = 1
   const slow = await server.connect()
   slow.write('PUT /v1/kv/b/slow HTTP/1.1\r\nHost: localhost\r\nContent-Length: 10\r\n\r\n12345')
-  await sleep(50)
+  await turns(50)
   t.is((await server.put('/v1/kv/b/k', 'x')).status, 204)
   slow.write('67890')
   t.is(statusOf(await slow.until((received) => received.includes('\r\n\r\n'))), 204)
@@ -90,7 +91,7 @@ test.serial(
     await untilWaiting(server, 1)
     const late = [await server.connect(), await server.connect()]
     for (const connection of late) connection.write('GET /v1/kv/b/late HTTP/1.1\r\nHost: localhost\r\n\r\n')
-    await sleep(200)
+    await turns(200)
     t.true((await metrics(watching)).includes(`${HELD} 2\n`))
     t.is(database.seen.length, 1)
     t.is(database.shed, 0)
