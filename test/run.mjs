@@ -7,7 +7,7 @@
  *   npm test -- --times                        ends with the time of each file, as the slow run always does
  */
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -44,7 +44,8 @@ function mostlyWaits(file) {
 function testFiles() {
   return readdirSync(path.join(root, 'dist', 'test'), { recursive: true })
     .map((file) => file.replaceAll(path.sep, '/'))
-    .filter((file) => file.endsWith('.test.js') && QUICK.some((start) => file.startsWith(start)) !== isSlow)
+    .filter((file) => file.endsWith('.test.js') && !file.startsWith('units/'))
+    .filter((file) => QUICK.some((start) => file.startsWith(start)) !== isSlow)
     .map((file) => `dist/test/${file}`)
 }
 
@@ -71,11 +72,32 @@ function printTimes(timesFile) {
     console.log(`${seconds.toFixed(1).padStart(9)}${cpu.toFixed(1).padStart(9)}  ${file}`)
 }
 
+/**
+ * Writes one file for each folder of unit/, which imports all its test files: a process for each costs more than most
+ * of their tests. Titles must therefore be unique within such a folder.
+ */
+function byFolder(units) {
+  const folderOf = (file) => file.split('/')[3]
+  mkdirSync(path.join(root, 'dist/test/units'), { recursive: true })
+  return [...new Set(units.map(folderOf))].map((folder) => {
+    const imports = units
+      .filter((file) => folderOf(file) === folder)
+      .map((file) => `import '../../../${file}'`)
+    // Without a turn of the event loop, results would not reach ava until the last synchronous test has ended.
+    const turn = `import test from 'ava'\ntest.afterEach(() => new Promise(setImmediate))\n`
+    const joined = `dist/test/units/${folder}.test.js`
+    writeFileSync(path.join(root, joined), [...imports, turn].join('\n'))
+    return joined
+  })
+}
+
 /** The arguments of each run of ava. */
 function runs() {
   if (given.length > 0) return [given]
   const files = testFiles()
-  if (!isSlow) return [files]
+  const isUnit = (file) => file.startsWith('dist/test/unit/')
+  // Serially, so that no test meets what one of another file has changed for its duration.
+  if (!isSlow) return [['--serial', ...byFolder(files.filter(isUnit))], files.filter((file) => !isUnit(file))]
   return [
     [`--concurrency=${WAITING_AT_ONCE}`, ...files.filter(mostlyWaits)],
     files.filter((file) => !mostlyWaits(file)),
