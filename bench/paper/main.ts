@@ -1,5 +1,5 @@
 /**
- * Reproduces the Dynamo paper's evaluation. `npm run paper [-- fig4|fig6|fig8|table2]` writes the tables and pictures
+ * Reproduces the Dynamo paper's evaluation. `npm run bench -- paper [fig4|fig6|fig8|table2]` writes the tables and pictures
  * of docs/internals/paper; `-- busy-fsync` and the like rerun one day of fig4. Figures 6 and 8 are deterministic simulations.
  * The others are measured on real nodes.
  */

@@ -1,6 +1,6 @@
 /**
- * The cost for each member by cluster size. `npm run scale` writes the table and picture of docs/internals/scale.md, and prints
- * the CPU time, which they omit. `npm run scale -- 30 100` only measures those sizes.
+ * The cost for each member by cluster size. `npm run bench -- scale` writes the table and picture of docs/internals/scale.md, and prints
+ * the CPU time, which they omit. `npm run bench -- scale 30 100` only measures those sizes.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { UsageError } from '../harness/options.js'

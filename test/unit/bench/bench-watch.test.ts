@@ -1,4 +1,4 @@
-/** The bookkeeping of `npm run bench:watch`: it must not flatter a watch that skips or misses states. */
+/** The bookkeeping of `npm run bench -- watch`: it must not flatter a watch that skips or misses states. */
 import test from 'ava'
 import { figure, quantiles, ratio } from '../../../bench/harness/report.js'
 import { Ledger } from '../../../bench/watch/ledger.js'
