@@ -55,6 +55,18 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: '{{ $labels.instance }} read damaged data from its disk'
+      - alert: RotundaCompactionFails
+        expr: increase(rotunda_storage_background_errors_total[3m]) > 0 or rotunda_storage_write_stall{writes="refused"} > 0
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: '{{ $labels.instance }} cannot compact its database, and refuses writes or soon will'
+      - alert: RotundaScrubLate
+        expr: rotunda_scrub_running_seconds > rotunda_scrub_period_seconds
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} has not checked all its data within --scrub-period'
       - alert: RotundaStorageReopened
         expr: increase(rotunda_storage_fences_total[15m]) > 0
         labels: { severity: ticket }

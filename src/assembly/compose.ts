@@ -86,6 +86,7 @@ export async function composeNode(
     cacheBytes,
     hintBytes: share(config.hintBytes),
     tombstoneBytes: shares.tombstoneBytes,
+    scrubPeriodMs: config.scrubPeriodMs,
     transfers: config.transfers,
     ...(config.transferRate !== undefined && { transferRate: share(config.transferRate) }),
     exposure: exposure(config),

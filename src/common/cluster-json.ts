@@ -175,6 +175,8 @@ export interface ConditionJson {
     /** With less free space the node accepts no rows. */
     readonly floorBytes: number
     readonly shrinking: { readonly bytes: number; readonly seconds: number } | null
+    /** Null if the engine is not RocksDB. */
+    readonly tables?: TablesJson | null
   }
   readonly hints: { readonly bytes: number; readonly limitBytes: number; readonly stillSeconds: number }
   readonly reapingStillSeconds: number
@@ -459,4 +461,19 @@ export interface MemberUsageJson {
   readonly freeBytes: number | null
   /** Present only if it has not answered: "n3 is down". */
   readonly problem?: string
+}
+
+/** Compaction and scrub of a node's tables. */
+export interface TablesJson {
+  readonly level0Tables: number
+  /** Failed flushes and compactions since the start, and whether one was in the last minute. */
+  readonly backgroundErrors: number
+  readonly compactionFails: boolean
+  /** What happens to writes until compaction has caught up. */
+  readonly stall: 'none' | 'slowed' | 'stopped' | 'refused'
+  /** When the last scrub of all tables ended, or 0. */
+  readonly scrubbedMs: number
+  /** How long the present scrub has taken; 0 between two. */
+  readonly scrubbingSeconds: number
+  readonly scrubPeriodSeconds: number
 }

@@ -411,6 +411,12 @@ export const limits = {
   storageQueueScans: 1_024,
   storageScanRows: 4_096,
   storageScanBytes: 4 * MiB,
+  /** A listing of up to this many keys relies on the scrub. A longer one verifies the blocks that it reads. */
+  quickScanRows: 256,
+  /** Default time in which the scrub reads all tables. With 100 GB it reads 2.3 MB a second, for half of that time. */
+  scrubPeriodMs: 86_400_000,
+  /** While compaction fails, rows are refused at this many tables in level 0. RocksDB slows writes at 20, and stops at 36. */
+  level0Tables: 16,
   /** How often free disk space is measured. */
   storageMeasureMs: 1_000,
   /** The reserve file is written after this many measurements. */

@@ -69,6 +69,7 @@ export interface NodeConfig {
   readonly valueBytes: number
   readonly cacheBytes: number | undefined
   readonly hintBytes: number
+  readonly scrubPeriodMs: number
   readonly transferRate: number | undefined
   readonly transfers: number
   readonly minFreeBytes: number
@@ -125,6 +126,7 @@ export function nodeConfig({ settings, given }: Pick<Invocation, 'settings' | 'g
     valueBytes: settings.valueBytes,
     cacheBytes: settings.cacheBytes,
     hintBytes: settings.hintBytes,
+    scrubPeriodMs: settings.scrubPeriod * 1000,
     transferRate: settings.transferRate,
     transfers: settings.transfers,
     minFreeBytes: settings.freeSpaceFloor,

@@ -41,6 +41,7 @@ export const NODE_SETTINGS = [
   ...SHARED_NODE_SETTINGS,
   'cacheBytes',
   'hintBytes',
+  'scrubPeriod',
   'transferRate',
   'transfers',
   'freeSpaceFloor',

@@ -307,6 +307,13 @@ export const SETTINGS = {
     parse: bytes(0, 1024 ** 5),
     fallback: bytesText(limits.hintBytes),
   },
+  scrubPeriod: {
+    flag: 'scrub-period',
+    shape: 'DURATION',
+    help: 'How often the node reads all its data files to find damage, such as 12h or 7d. Only with RocksDB.',
+    parse: duration('seconds', 60, 365 * 86_400),
+    fallback: `${limits.scrubPeriodMs / 3_600_000}h`,
+  },
   transferRate: {
     flag: 'transfer-rate',
     shape: 'SIZE',

@@ -41,6 +41,7 @@ import {
 } from './resources.js'
 import { restartLoops } from './restarts.js'
 import type { Survey } from './survey.js'
+import { compaction, lateScrub } from './tables.js'
 
 /** Keyed by topic, as the "All is well" line prints it. */
 const CHECKS: Readonly<Record<string, readonly Check[]>> = {
@@ -57,7 +58,7 @@ const CHECKS: Readonly<Record<string, readonly Check[]>> = {
     unknown,
   ],
   restarts: [restartLoops],
-  disks: [freeSpace, disk],
+  disks: [freeSpace, disk, compaction, lateScrub],
   requests: [unansweredRequests, floodingCallers, failingClients],
   'atomic keys': [atomicKeys],
   'lost data': [lostData, unmergedWrites],

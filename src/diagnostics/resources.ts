@@ -138,6 +138,7 @@ function isFull({ freeBytes, floorBytes }: ConditionJson['storage']): boolean {
 export function diskTrouble(storage: ConditionJson['storage']): string | undefined {
   if (storage.stalledSeconds > 0) return `has not finished a write for ${duration(storage.stalledSeconds)}`
   if (isFull(storage)) return 'is full'
+  if (storage.tables?.stall === 'refused') return 'takes no rows (the database cannot compact)'
   return storage.state === 'open' ? undefined : `takes no writes (the storage is ${storage.state})`
 }
 

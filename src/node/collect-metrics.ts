@@ -71,6 +71,7 @@ export function measurements(
   out.set('read_repairs_left_out_total', outbox.repairsLeftOut)
   out.set('gossip_frames_left_out_total', outbox.controlFramesLeftOut)
   refillMeasurements(running, out)
+  tableMeasurements(running, out)
   transferMeasurements(running, out)
   entropyMeasurements(running, out)
   gcMeasurements(running, out)
@@ -106,6 +107,18 @@ function storageMeasurements(guard: StorageGuard): Map<Series, number> {
     ['storage_stalled_seconds', guard.stalledMs / 1000],
     ['storage_open', guard.state === 'open' ? 1 : 0],
   ])
+}
+
+function tableMeasurements({ scrub }: NodeParts, out: Map<Series, number>): void {
+  const { report } = scrub
+  out.set('storage_level0_tables', report?.level0Tables ?? 0)
+  out.set('storage_background_errors_total', report?.backgroundErrors ?? 0)
+  for (const stall of ['slowed', 'stopped', 'refused'])
+    out.set(`storage_write_stall{writes="${stall}"}`, report?.stall === stall ? 1 : 0)
+  out.set('scrub_bytes_total', scrub.bytes)
+  out.set('scrub_last_timestamp_seconds', (report?.scrubbedMs ?? 0) / 1_000)
+  out.set('scrub_running_seconds', report?.scrubbingSeconds ?? 0)
+  out.set('scrub_period_seconds', report?.scrubPeriodSeconds ?? 0)
 }
 
 function healthMeasurements(running: NodeParts, out: Map<Series, number>): void {

@@ -11,6 +11,13 @@ export const METRICS = {
   storage_rows_damaged_total: 'Rows that were damaged on disk',
   storage_tables_damaged: '1 while a table of the database is damaged: no listings and no anti-entropy here',
   storage_tables_mended_total: 'Table repair: damaged tables removed from the database',
+  storage_level0_tables: 'Tables of RocksDB that wait for their first compaction',
+  storage_background_errors_total: 'Flushes and compactions of RocksDB that failed',
+  storage_write_stall: '1 while writes are slowed, stopped or refused until compaction has caught up',
+  scrub_bytes_total: 'Scrub: bytes of tables that were read to find damage',
+  scrub_last_timestamp_seconds: 'Scrub: when it last finished reading all tables; 0 if it never has',
+  scrub_running_seconds: 'Scrub: how long the present one has taken; 0 between two',
+  scrub_period_seconds: 'Scrub: how often it begins; 0 if the engine is not RocksDB',
   storage_fences_total: 'How often the database was closed, checked and reopened after a failed write',
   storage_refused_total:
     'Writes refused because the disk is full, or because too many wait for it (overloaded)',

@@ -118,6 +118,8 @@ export interface NodeOptions {
   readonly inlineObjectBytes?: number
   /** An owner that has been up this long is no more likely to be behind than others. Default `limits.steadyMs`. */
   readonly steadyMs?: number
+  /** How often the scrub reads all tables. Default `limits.scrubPeriodMs`. */
+  readonly scrubPeriodMs?: number
   /** Capacity for hints. Default `limits.hintBytes`. */
   readonly hintBytes?: number
   /** Memory for the keys of tombstones that are known; default `limits.tombstoneBytes`. */

@@ -40,6 +40,8 @@ export const RECORDS = {
   progress: 'progress',
   /** The cluster register. Earlier builds ignore it. */
   register: 'register',
+  /** How far the scrub has come. Earlier builds ignore it. */
+  scrub: 'scrub',
   /** Never stored. A write to it completes once all earlier writes have. */
   barrier: 'barrier',
 } as const
@@ -153,6 +155,32 @@ export function decodeRestarts(bytes: Uint8Array): readonly Restart[] {
   })
   reader.end()
   return restarts
+}
+
+/** One pass of the scrub over all tables. It is over when `after` has reached `last`. */
+export interface ScrubRound {
+  /** Wall times: when it began, and when the last whole round ended, or 0. */
+  readonly beganMs: number
+  readonly endedMs: number
+  /** Table numbers: the last that it has read, and the last that there was when it began. */
+  readonly after: number
+  readonly last: number
+}
+
+export function encodeScrubRound({ beganMs, endedMs, after, last }: ScrubRound): Uint8Array {
+  const writer = new ByteWriter(64)
+  writer.u8(1)
+  for (const field of [beganMs, endedMs, after, last]) writer.u53(Math.max(0, Math.floor(field)))
+  return writer.take()
+}
+
+/** Throws WireError for any invalid input. */
+export function decodeScrubRound(bytes: Uint8Array): ScrubRound {
+  const reader = new ByteReader(bytes)
+  if (reader.u8() !== 1) throw new WireError('the version of the scrub is unknown')
+  const round = { beganMs: reader.u53(), endedMs: reader.u53(), after: reader.u53(), last: reader.u53() }
+  reader.end()
+  return round
 }
 
 /** Decodes a record that the node can do without, because peers know it too. A missing or damaged one is empty. */

@@ -176,6 +176,7 @@ export function warningsOf(guard: StorageGuard, membership: Membership, rowsToRe
     )
   if (guard.refusal(false) === 'full')
     warnings.push('free disk space is below --free-space-floor: this node takes no rows until there is more')
+  if (guard.isClogged) warnings.push('the database cannot compact: this node takes no rows until it can')
   if (membership.own.incomplete)
     warnings.push('this replica lost rows and is being refilled; it does not count for reads until then')
   if (rowsToRecover > 0) warnings.push(`${rowsToRecover} rows are being fetched from other replicas`)
@@ -229,6 +230,7 @@ export function conditionOf(deps: ConditionDeps): Condition {
       freeBytes: stats.freeBytes < 0 ? undefined : stats.freeBytes,
       floorBytes: minFreeBytes,
       shrinking: trends.freeSpace.shrinking,
+      tables: running.scrub.report,
     },
     hints: {
       bytes: running.requests.replica.hints.count.bytes,

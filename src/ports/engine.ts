@@ -45,6 +45,8 @@ export interface ScanRange {
   readonly maxRows: number
   /** Stop after the row that reaches this many bytes of keys and values. */
   readonly maxBytes: number
+  /** A short scan that is made often. It may rely on an earlier check of the files, where others check what they read. */
+  readonly quick?: boolean
 }
 
 export interface ScanRow {
@@ -68,6 +70,33 @@ export interface RepairReport {
   readonly rowsSetAside: number
   /** Where the tables and these versions are. */
   readonly aside: string
+}
+
+/** The state of an engine that keeps its rows in immutable, numbered tables. */
+export interface TableHealth {
+  readonly bytes: number
+  /** The highest number of a table, or 0. */
+  readonly lastTable: number
+  readonly isDamaged: boolean
+  /** Some tables should be verified soon: after an open, or after a sign of damage. */
+  readonly hasSuspects: boolean
+  /** Tables that wait for their first compaction. */
+  readonly level0Tables: number
+  /** Failed flushes and compactions since the process started. */
+  readonly backgroundErrors: number
+  /** One has failed in the last minute. */
+  readonly isFailing: boolean
+  /** What the engine does to writes until compaction has caught up. */
+  readonly stall: 'none' | 'slowed' | 'stopped'
+}
+
+/** What to scrub: the suspects, or the tables whose numbers are above `after` and at most `last`. */
+export type ScrubTarget = 'suspects' | { readonly after: number; readonly last: number }
+
+export interface ScrubStep {
+  readonly bytes: number
+  /** The number of the table that this step has finished; `last` if the target has no table left. */
+  readonly finished?: number
 }
 
 export type Completion<T> = (error: EngineError | undefined, result: T) => void
@@ -100,12 +129,18 @@ export interface Engine {
   onBroken?(tell: (error: EngineError) => void): void
   /** Called with the reason when compaction fails, and with null when it works again. The engine keeps retrying. */
   onTrouble?(tell: (reason: string | null) => void): void
-  /** Called when the engine has found a damaged table by itself. Scans fail from then on, until `repair`. */
+  /** Called when the engine has found a damaged table. Scans fail from then on, until `repair`. */
   onDamage?(tell: (error: EngineError) => void): void
   /** Reads all that scans may read, and fails with `corrupt` if any of it is damaged. Absent if scans need no such check. */
   verify?(done: Completion<void>): void
   /** The bytes that the database takes, with logs and dead rows. It reads no rows, and may be called while closed. */
   size?(done: Completion<number>): void
+  /** Undefined while closed. Call it regularly: it is how the engine notices that its compactions fail. */
+  health?(): TableHealth | undefined
+  /** Verifies about a megabyte more of the target, one call at a time. Damage goes to `onDamage`, and is no error here. */
+  scrub?(target: ScrubTarget, done: Completion<ScrubStep>): void
+  /** A scan has given wrong bytes at these keys. The engine looks for damage there, and tells `onDamage`. */
+  doubt?(keys: readonly Uint8Array[]): void
   /** Finishes what is under way, then closes. An engine that was closed can be opened again. */
   close(done: Completion<void>): void
   /** One slot for each key, `undefined` where there is no row. `once`: they will not be asked for again, and need no place in a cache. */

@@ -39,6 +39,8 @@ export const LOG_EVENTS = {
   'membership-not-written': 'the membership could not be written to disk; the node tries again',
   'mending-put-off': 'table repair is postponed: the disk refused a write',
   'mending-waits': 'table repair waits for other members',
+  'scrub-complete': 'the scrub has read all tables of the database',
+  'scrub-put-off': 'the scrub cannot read a table now, and tries again',
   'time-stepped': "the cluster's time has stepped: most clocks have jumped, or this node had it wrong",
   'must-stop': 'this node cannot go on and must stop',
   'old-copy-kept': 'the data directory is an old copy that cannot be replaced: deleted values may be back',

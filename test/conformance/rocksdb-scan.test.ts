@@ -15,19 +15,24 @@ import {
 import { type FileHandle, open } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
 import test from 'ava'
 import { toPromise } from '../../src/io/engines/gate.js'
 import { loadRocksdb, RocksdbEngine } from '../../src/io/engines/rocksdb/engine.js'
-import type { BatchOperation, EngineError, ScanRange, ScanResult } from '../../src/ports/engine.js'
+import { verifyTable } from '../../src/io/engines/rocksdb/repair/table.js'
+import type { BatchOperation, EngineError, ScanRange, ScanResult, ScrubStep } from '../../src/ports/engine.js'
 
 const directory = mkdtempSync(join(tmpdir(), 'rotunda-scan-'))
 const database = join(directory, 'db')
 const KEYS = 6_000
 /** Scans verify only what they need, and nothing else does. */
-const LAZY = { verification: { atOnceBytes: 0, delayMs: 3_600_000 } }
+const LAZY = { verification: { atOnceBytes: 0, freshMs: 0 } }
 const live = new Set<number>()
 /** By inode: the byte ranges that the engine has read itself, which it does only to verify them. */
 const verified = new Map<number, [number, number][]>()
+/** Makes those reads fail, as a bad sector does. */
+let isUnreadable = (_from: number, _to: number) => false
 
 const keyOf = (index: number) => Buffer.from(`key-${String(index).padStart(5, '0')}`)
 const valueAt = (index: number) => createHash('shake256', { outputLength: 200 }).update(`${index}`).digest()
@@ -52,6 +57,8 @@ test.before(async () => {
   await file.close()
   const { read } = prototype
   prototype.read = function (this: FileHandle, bytes: Buffer, at: number, length: number, offset: number) {
+    if (isUnreadable(offset, offset + length))
+      return Promise.reject(Object.assign(new Error('i/o error'), { code: 'EIO' }))
     const { ino } = fstatSync(this.fd)
     verified.set(ino, [...(verified.get(ino) ?? []), [offset, offset + length]])
     return read.call(this, bytes, at, length, offset)
@@ -150,15 +157,133 @@ test.serial('after a read has met damage, the next scan finds it wherever it sca
   await close(engine)
 })
 
-test.serial('the background pass reports damage that no scan meets', async (t) => {
-  const engine = await opened(damagedCopy('passed'), { verification: { atOnceBytes: 0, delayMs: 50 } })
-  const running = setInterval(() => {}, 1_000)
-  t.teardown(() => clearInterval(running))
+test.serial('the scrub of suspects reports damage that no scan meets', async (t) => {
+  const engine = await opened(damagedCopy('passed'))
+  const told: EngineError[] = []
+  engine.onDamage((error) => told.push(error))
+  await scrubSuspects(engine)
+  t.deepEqual(
+    told.map(({ kind }) => kind),
+    ['corrupt'],
+  )
+  await close(engine)
+})
+
+test.serial(
+  'a round of the scrub finds damage in a trusted table, unless it has passed that table',
+  async (t) => {
+    const { engine, path } = await trusted('aged')
+    const holder = Number.parseInt(basename(damage(path)), 10)
+    const last = engine.health()!.lastTable
+    for (const [from, isDamaged] of [
+      [holder, false],
+      [0, true],
+    ] as const) {
+      for (let after = from; after < last; )
+        after = (await toPromise<ScrubStep>((done) => engine.scrub({ after, last }, done))).finished ?? after
+      t.like(engine.health(), { isDamaged })
+    }
+    await close(engine)
+  },
+)
+
+test.serial('a long scan finds damage that has appeared in a trusted table', async (t) => {
+  for (const reverse of [false, true]) {
+    const { engine, path } = await trusted(`long-${reverse}`)
+    const range = { from: keyOf(5_000), reverse, maxRows: 500, maxBytes: 1 << 20 }
+    await scan(engine, range)
+    damage(path)
+    await t.throwsAsync(scan(engine, range), { message: /damaged/ })
+    await close(engine)
+  }
+})
+
+test.serial('long scans of trusted tables give the same pages as quick ones', async (t) => {
+  const { engine } = await trusted('same')
+  for (let seed = 0; seed < 120; seed++) {
+    const first = below(KEYS, `first ${seed}`)
+    const to = seed % 5 > 0 && { to: keyOf(first + below(3_000, `end ${seed}`)) }
+    const range = {
+      from: keyOf(first),
+      ...to,
+      reverse: seed % 2 === 1,
+      maxRows: [1, 10, 300][seed % 3]!,
+      maxBytes: 9_000,
+    }
+    t.true(
+      isDeepStrictEqual(await scan(engine, range), await scan(engine, { ...range, quick: true })),
+      `seed ${seed}`,
+    )
+  }
+  await close(engine)
+})
+
+test.serial('a quick scan verifies nothing after a flush', async (t) => {
+  const path = join(directory, 'flushed')
+  const engine = new RocksdbEngine(path, { ...LAZY, writeBufferBytes: 64 * 1024 })
+  await toPromise<void>((done) => engine.open(done))
+  while (engine.room.tables.length === 0) await fillBuffer(engine)
+  verified.clear()
+  t.is((await scan(engine, { from: keyOf(0), quick: true, maxRows: 2, maxBytes: 1 << 20 })).rows.length, 2)
+  t.is(verified.size, 0)
+  await close(engine)
+})
+
+test.serial('doubt about a key finds the damage in its block', async (t) => {
+  const { engine, path } = await trusted('doubted')
+  damage(path)
   const told = new Promise<EngineError>((resolve) => engine.onDamage(resolve))
-  await scan(engine, { from: keyOf(0), maxRows: 1, maxBytes: 1 }).catch(() => {})
+  engine.doubt([keyOf(5_250)])
   t.is((await told).kind, 'corrupt')
   await close(engine)
 })
+
+test.serial('EIO is damage if it lasts, and the rest of the file can be read', async (t) => {
+  const [table] = tables().sort((one, other) => statSync(other).size - statSync(one).size)
+  t.teardown(() => {
+    isUnreadable = () => false
+  })
+  let failures = 1
+  isUnreadable = (from, to) => from < 9_000 && to > 8_192 && failures-- > 0
+  t.is(await verifyTable(table!, 'all'), undefined)
+  failures = Number.POSITIVE_INFINITY
+  t.regex((await verifyTable(table!, 'all'))!, /cannot read.*EIO/)
+  isUnreadable = () => true
+  await t.throwsAsync(verifyTable(table!, 'all'), { code: 'EIO' })
+})
+
+test.serial(
+  'a failing compaction leads to its damage, which is repaired although RocksDB has stopped writes',
+  async (t) => {
+    const path = join(directory, 'clogged')
+    cpSync(database, path, { recursive: true })
+    await compact(keyOf(0), keyOf(2 * KEYS), path)
+    const engine = new RocksdbEngine(path, { ...LAZY, writeBufferBytes: 64 * 1024 })
+    await toPromise<void>((done) => engine.open(done))
+    await scrubSuspects(engine)
+    damage(path)
+    while (!engine.health()!.isFailing)
+      await (engine.health()!.level0Tables < 6 ? fillBuffer(engine) : sleep(20))
+    await scrubSuspects(engine)
+    t.like(engine.health(), { isDamaged: true, stall: 'none' })
+    await close(engine)
+    // A replay of the log makes a table for each full write buffer, and never waits for compaction.
+    const roomy = new RocksdbEngine(path)
+    await toPromise<void>((done) => roomy.open(done))
+    for (let table = 0; table < 40; table++) await fillBuffer(roomy)
+    await close(roomy)
+    await t.throwsAsync(
+      toPromise((done) => engine.open(done)),
+      { message: /damaged.*no more writes/ },
+    )
+    await toPromise((done) => engine.repair(done))
+    await toPromise<void>((done) => engine.open(done))
+    await fillBuffer(engine)
+    const { rows } = await scan(engine, { from: keyOf(0), maxRows: KEYS, maxBytes: 1 << 24 })
+    t.true(rows.length < live.size && rows.length > live.size - 25, 'only the rows of one block are lost')
+    await close(engine)
+  },
+)
 
 test.serial('a check of all tables finds damage that no scan has met', async (t) => {
   const engine = await opened(damagedCopy('whole'))
@@ -244,16 +369,42 @@ function verifiedBytes(): number {
   return ranges.reduce((sum, [from, to]) => sum + to - from, 0)
 }
 
-/** Flips a bit in the value of key 5,250. */
+async function scrubSuspects(engine: RocksdbEngine): Promise<void> {
+  while (engine.health()!.hasSuspects) await toPromise((done) => engine.scrub('suspects', done))
+}
+
+/** Opens a copy of the database, and verifies all its tables. */
+async function trusted(name: string): Promise<{ engine: RocksdbEngine; path: string }> {
+  const path = join(directory, name)
+  cpSync(database, path, { recursive: true })
+  const engine = await opened(path)
+  await scrubSuspects(engine)
+  return { engine, path }
+}
+
+/** Writes more than the smallest write buffer, at both ends of the keys. */
+function fillBuffer(engine: RocksdbEngine): Promise<void> {
+  const puts = [0, KEYS + 9].map(
+    (index) => ({ type: 'put', key: keyOf(index), value: Buffer.alloc(50_000) }) as const,
+  )
+  return toPromise((done) => engine.batch(puts, false, done))
+}
+
 function damagedCopy(name: string): string {
   const path = join(directory, name)
   cpSync(database, path, { recursive: true })
-  for (const table of tables(path)) {
-    const bytes = readFileSync(table)
-    const at = bytes.indexOf(valueAt(5_250).subarray(50, 80))
-    if (at >= 0) writeFileSync(table, bytes.fill(bytes[at]! ^ 1, at, at + 1))
-  }
+  damage(path)
   return path
+}
+
+/** Flips a bit in the value of key 5,250, and returns its table. */
+function damage(path: string): string {
+  const part = valueAt(5_250).subarray(50, 80)
+  const table = tables(path).find((one) => readFileSync(one).includes(part))!
+  const bytes = readFileSync(table)
+  bytes[bytes.indexOf(part)]! ^= 1
+  writeFileSync(table, bytes, { flag: 'r+' })
+  return table
 }
 
 /** From an iterator's first read to its end, the tables hold only their verified bytes. Returns the way to undo it. */

@@ -1,7 +1,9 @@
 import type { Invocation } from '../../config/settings.js'
+import { duration } from '../../diagnostics/amounts.js'
 import { CHECK_TOPICS, findingsOf, notJoinedFinding } from '../../diagnostics/checks.js'
 import { type Finding, URGENCIES } from '../../diagnostics/finding.js'
 import { joinNames, processesByHost } from '../../diagnostics/members.js'
+import { scrubAgeSeconds } from '../../diagnostics/tables.js'
 import { surveyCluster } from '../remote/member-routes.js'
 import { oneLine, printJson, printLine } from '../terminal.js'
 
@@ -10,8 +12,9 @@ export async function doctor({ settings }: Invocation): Promise<number> {
   const survey = await surveyCluster(settings.url, settings.timeout)
   const findings = typeof survey === 'string' ? [notJoinedFinding(survey)] : findingsOf(survey)
   const members = typeof survey === 'string' ? [] : processesByHost(survey.members).map(([{ name }]) => name)
+  const scrubAge = typeof survey === 'string' ? null : scrubAgeSeconds(survey)
   if (settings.json) await printJson({ members, lookedAt: CHECK_TOPICS, findings })
-  else if (findings.length === 0) await printLine(allIsWell(members))
+  else if (findings.length === 0) await printLine(allIsWell(members, scrubAge))
   else await printLine(findings.map(lines).join('\n'))
   return findings.length === 0 ? 0 : 1
 }
@@ -23,7 +26,8 @@ function lines({ urgency, problem, remedy }: Finding): string {
   return `${urgency.padEnd(WIDEST)}${oneLine(problem)}\n${' '.repeat(WIDEST)}${oneLine(remedy)}`
 }
 
-function allIsWell(members: readonly string[]): string {
+function allIsWell(members: readonly string[], scrubAge: number | null): string {
   const whose = members.length === 1 ? '1 member' : `${members.length} members`
-  return `All is well with ${whose}: ${joinNames(CHECK_TOPICS)}`
+  const scrub = scrubAge === null ? '' : `. The last scrub ended at most ${duration(scrubAge)} ago`
+  return `All is well with ${whose}: ${joinNames(CHECK_TOPICS)}${scrub}`
 }

@@ -1,7 +1,7 @@
 /**
  * Removes damaged tables from this node's database when the cluster can spare the node.
  *
- * 1. A scan finds a damaged table.
+ * 1. A read, a scan or the scrub (scrub.ts) finds a damaged table.
  * 2. Wait until the other owners can serve reads alone, or until one of them cannot be refilled without this node.
  * 3. Rewrite the node's identity and membership, which may be in that table.
  * 4. The guard removes the table. Its unreadable rows are lost here.
@@ -157,7 +157,7 @@ export class TableRepair implements Service {
     }
   }
 
-  /** Any scan makes the engine verify the blocks where reads have failed, and all other tables in the background. */
+  /** Any scan fails if the engine knows of a damaged table. The first one also verifies a small database whole. */
   #search(nowMs: number, rowsDamaged: number): void {
     // The check after startup does not delay one for damage.
     if (this.#hasSearched) this.#searchMs = nowMs + SEARCH_MS

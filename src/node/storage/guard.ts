@@ -14,7 +14,14 @@
  */
 
 import { limits } from '../../common/limits.js'
-import type { Engine, EngineError } from '../../ports/engine.js'
+import type {
+  Completion,
+  Engine,
+  EngineError,
+  ScrubStep,
+  ScrubTarget,
+  TableHealth,
+} from '../../ports/engine.js'
 import type { Log } from '../../ports/log.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import type { RowMemory } from '../../protocol/replica/row-memory.js'
@@ -84,6 +91,7 @@ export class StorageGuard {
   readonly #recovery: Recovery
   #state: GuardState = 'closed'
   #epoch = { boot: 0, incarnation: '', lost: 'nothing' as Lost }
+  #health: TableHealth | undefined
   #failedFlight: InFlightBatch | undefined
   #whenClosed: (() => void)[] = []
 
@@ -201,6 +209,34 @@ export class StorageGuard {
   /** Removes damaged tables. Storage is fenced meanwhile. Unreadable rows are lost here, and the reopen report says so. */
   repair(): void {
     if (this.#state === 'open' && this.#engine.canRepair) this.#fence(TABLE_REPAIR)
+  }
+
+  /** As of the last `checkHealth`. Undefined if the engine has no tables. */
+  get health(): TableHealth | undefined {
+    return this.#health
+  }
+
+  /** Asks the engine. Call it regularly. */
+  checkHealth(): void {
+    const health = this.#state === 'open' ? this.#engine.health() : undefined
+    if (health === undefined) return
+    this.#health = health
+    this.stats.tablesDamaged = health.isDamaged ? 1 : 0
+  }
+
+  /** See `Engine.scrub`. Only while `health` is defined. */
+  scrub(target: ScrubTarget, done: Completion<ScrubStep>): void {
+    this.#engine.scrub(target, done)
+  }
+
+  /** True while rows are refused because the engine cannot compact. It would soon stop all writes, and a repair needs some. */
+  get isClogged(): boolean {
+    const health = this.#health
+    return (
+      health !== undefined &&
+      health.level0Tables >= limits.level0Tables &&
+      (health.isFailing || health.isDamaged)
+    )
   }
 
   /** Commits queued writes and closes, cleanly if nothing failed. May be called in any state. */
@@ -354,7 +390,8 @@ export class StorageGuard {
     if (holdsRow && this.reservedBytes >= limits.storageQueueBytes) return 'overloaded'
     // Reserved bytes overlap with queued bytes, hence the maximum. Buffered rows have released their reservation.
     const bytesAhead = Math.max(this.#commits.bytesAhead, this.reservedBytes + this.stats.bufferedBytes)
-    return holdsRow && this.#freeSpace.isLow(bytesAhead) ? 'full' : undefined
+    if (holdsRow && this.#freeSpace.isLow(bytesAhead)) return 'full'
+    return holdsRow && this.isClogged ? 'stalled' : undefined
   }
 
   #opened(report: OpenReport, done: (failure: undefined, report: OpenReport) => void): void {
@@ -437,6 +474,7 @@ export class StorageGuard {
     this.#cache.clear()
     this.#commits.resume(lastCommit, this.#epoch)
     this.#state = 'open'
+    this.checkHealth()
     this.#commits.restore(this.#buffer?.takeKept() ?? [])
     this.#watermark.follow()
     this.#freeSpace.measureNow()

@@ -7,6 +7,9 @@ import {
   type RepairReport,
   type ScanRange,
   type ScanResult,
+  type ScrubStep,
+  type ScrubTarget,
+  type TableHealth,
 } from '../../ports/engine.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import type { Turn } from './types.js'
@@ -134,6 +137,19 @@ export class OwnedEngine {
 
   scan(range: ScanRange, done: Completion<ScanResult>): void {
     this.#use(this.readable, done, (completion) => this.#engine.scan(range, completion))
+  }
+
+  health(): TableHealth | undefined {
+    return this.writable ? this.#engine.health?.() : undefined
+  }
+
+  /** Only for an engine that reports its health. */
+  scrub(target: ScrubTarget, done: Completion<ScrubStep>): void {
+    this.#use(this.writable, done, (completion) => this.#engine.scrub!(target, completion))
+  }
+
+  doubt(keys: readonly Uint8Array[]): void {
+    if (this.readable) this.#engine.doubt?.(keys)
   }
 
   #use<T>(allowed: boolean, done: Completion<T>, call: (completion: Completion<T>) => void): void {

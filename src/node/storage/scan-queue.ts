@@ -98,7 +98,8 @@ export class ScanQueue {
 
   index(asked: IndexRange, done: (page: IndexPage) => void, whole: boolean): void {
     const { bucket, maxRows, reverse = false } = asked
-    const range = { ...indexBounds(asked), reverse, maxRows, maxBytes: limits.storageScanBytes }
+    const quick = maxRows <= limits.quickScanRows
+    const range = { ...indexBounds(asked), reverse, quick, maxRows, maxBytes: limits.storageScanBytes }
     this.#enqueue(whole ? range : undefined, (result) =>
       done(result === undefined ? { keys: [], ...FAILED } : this.#indexPage(bucket, range, result)),
     )
@@ -110,6 +111,7 @@ export class ScanQueue {
    */
   #indexPage(bucket: Uint8Array, range: Bounds, result: ScanResult): IndexPage {
     const page = indexPage(bucket, range, result)
+    if (page.damaged) this.#doubt(range, result)
     if (!page.damaged || !inOrder(range, result) || !this.#deps.mayWrite()) return page
     const unreadable = result.rows.filter(({ key, value }) => openRecord(key, value) === 'damaged')
     const healed = unreadable.slice(0, INDEX_ROWS_HEALED).map(({ key }) => {
@@ -119,6 +121,12 @@ export class ScanQueue {
     })
     if (healed.length > 0) this.#deps.commits.add(healed, () => {})
     return page
+  }
+
+  /** A quick scan may have read a damaged block. Its keys may be wrong then, so its start is looked at too. */
+  #doubt({ from, to, reverse }: Bounds, { rows }: Pick<ScanResult, 'rows'>): void {
+    const damaged = rows.find(({ key, value }) => openRecord(key, value) === 'damaged')
+    this.#deps.engine.doubt([reverse ? to : from, ...(damaged ? [damaged.key] : [])])
   }
 
   /** Each read is queued separately, so other scans run in between. One read serves the seeks of several small buckets. */
@@ -137,12 +145,13 @@ export class ScanQueue {
       const from = step.value
       const known = ahead.get(from[1]!)?.find(({ key }) => Buffer.compare(key, from) >= 0)
       if (known !== undefined) return advance(known)
-      const range = { from, to, maxRows: BUCKET_ROWS_AHEAD, maxBytes: limits.storageScanBytes }
+      const range = { from, to, quick: true, maxRows: BUCKET_ROWS_AHEAD, maxBytes: limits.storageScanBytes }
       this.#enqueue(range, (result) => {
         if (result === undefined || !inOrder(range, result)) return done(undefined)
         if (result.rows.length === 0 && !result.done) return done(undefined)
         // A damaged row may have a wrong key, so no seek may pass over it.
         const damaged = result.rows.findIndex(({ key, value }) => openRecord(key, value) === 'damaged')
+        if (damaged >= 0) this.#doubt(range, result)
         ahead.set(from[1]!, damaged < 0 ? result.rows : result.rows.slice(0, damaged))
         advance(result.rows[0])
       })
@@ -154,6 +163,8 @@ export class ScanQueue {
     const range = {
       from: recordKey(space, asked.from),
       to: asked.to === undefined ? endOfRecords(space) : recordKey(space, asked.to),
+      // The expiry index is polled.
+      quick: space === 'expiry',
       maxRows: asked.maxRows,
       maxBytes: limits.storageScanBytes,
     }

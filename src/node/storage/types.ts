@@ -116,7 +116,7 @@ export type StorageFaultKind =
   | 'overloaded'
   /** Below the minimum of free space. */
   | 'full'
-  /** A batch has been in flight for too long. */
+  /** A batch has been in flight for too long, or the engine cannot compact. */
   | 'stalled'
   /** Storage was fenced before the write arrived, or while it was queued. */
   | 'fenced'
@@ -260,7 +260,7 @@ export interface GuardStats {
   rowsRead: number
   cacheHits: number
   rowsDamaged: number
-  /** 1 if the last scan found a damaged table. No scan succeeds meanwhile. */
+  /** 1 while a table is known to be damaged. No scan succeeds meanwhile. */
   tablesDamaged: number
   /** Damaged tables that were taken out of the database. */
   tablesRepaired: number

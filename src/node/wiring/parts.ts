@@ -90,6 +90,7 @@ function inEventOrder(parts: Omit<NodeParts, 'services' | 'trends'>): Service[] 
     parts.peerMonitor,
     parts.clocks,
     parts.diskStalls,
+    parts.scrub,
     parts.tableRepair,
     parts.requests.inFlight,
     parts.listing,

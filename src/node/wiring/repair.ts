@@ -1,10 +1,12 @@
 /** What brings rows to their owners: hint replay, transfers, anti-entropy, and the repair of a damaged or lost disk. */
 
+import { limits } from '../../common/limits.js'
 import { AntiEntropy, exchangeSettings } from '../anti-entropy/anti-entropy.js'
 import { HintReplay } from '../hints/hint-replay.js'
 import { Rebalancer } from '../rebalance/rebalancer.js'
 import { Rebuilder } from '../repair/rebuilder.js'
 import { RefillProgress } from '../repair/refill-progress.js'
+import { Scrub } from '../repair/scrub.js'
 import { TableRepair } from '../repair/table-repair.js'
 import { PageReceiver } from '../streaming/page-receiver.js'
 import { PageSender, type PageSenderDeps } from '../streaming/page-sender.js'
@@ -78,6 +80,13 @@ export function wireRepair(
   const canRepair = engine.repair !== undefined
   const isCopying = (member: string): boolean => refillProgress.isCopying(member)
   const tableRepair = new TableRepair({ clock, log, guard, membership, peers, canRepair, isCopying })
+  const scrub = new Scrub({
+    clock,
+    log,
+    guard,
+    governor,
+    periodMs: options.scrubPeriodMs ?? limits.scrubPeriodMs,
+  })
   const scanFailed = (peer: string) => tableRepair.holdsUp(peer)
   const copiesFrom = (partition: number) => rebuilder.copies.from(partition)
   const { pageSender, pageReceiver } = wirePages(base, { wireWith, copiesFrom, scanFailed })
@@ -138,5 +147,5 @@ export function wireRepair(
     rebuilder,
     bytesPulled,
   })
-  return { tableRepair, antiEntropy, rebuilder, refillProgress, pageSender, pageReceiver }
+  return { tableRepair, scrub, antiEntropy, rebuilder, refillProgress, pageSender, pageReceiver }
 }

@@ -25,7 +25,16 @@
 
 import type { Pace } from '../../common/cluster-json.js'
 
-export const TASKS = ['handoff', 'exchange', 'rebuild', 'trees', 'reaping', 'backup', 'restore'] as const
+export const TASKS = [
+  'handoff',
+  'exchange',
+  'rebuild',
+  'trees',
+  'reaping',
+  'backup',
+  'restore',
+  'scrub',
+] as const
 export type BackgroundTask = (typeof TASKS)[number]
 
 export interface Moving {

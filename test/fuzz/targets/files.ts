@@ -13,7 +13,8 @@ import {
   ManifestFormatError,
 } from '../../../src/io/engines/rocksdb/repair/manifest.js'
 import { snappyDecompress } from '../../../src/io/engines/rocksdb/repair/snappy.js'
-import { Damage, entries, indexEntries, rowsOf } from '../../../src/io/engines/rocksdb/repair/table.js'
+import { entries, indexEntries, rowsOf } from '../../../src/io/engines/rocksdb/repair/table.js'
+import { Damage } from '../../../src/io/engines/rocksdb/repair/table-file.js'
 import { decodeText, TextFileError } from '../../../src/io/text-file.js'
 import { crc32c } from '../../../src/kernel/index.js'
 import { WireError } from '../../../src/wire/bytes.js'

@@ -33,6 +33,7 @@ import {
   processor,
 } from '../../../src/diagnostics/resources.js'
 import type { Report, Survey, SurveyedMember } from '../../../src/diagnostics/survey.js'
+import { scrubAgeSeconds } from '../../../src/diagnostics/tables.js'
 import { anchorsOf } from '../../house/rules/documents.js'
 
 const MB = 1_000_000
@@ -372,6 +373,24 @@ test('disk: the worst that is seen, alone', (t) => {
   t.regex(disk(survey({ ...well('n1'), incomplete: true }))[0]!.problem, /being refilled/)
   // The free-space check reports this instead.
   t.deepEqual(disk(stored({ state: 'fenced', freeBytes: 0 })), [])
+})
+
+test('tables: failing compaction, stalls and a late scrub are reported', (t) => {
+  const sound: NonNullable<typeof STORAGE.tables> = {
+    ...{ level0Tables: 3, backgroundErrors: 2, compactionFails: false, stall: 'none' },
+    ...{ scrubbedMs: -9e6, scrubbingSeconds: 60, scrubPeriodSeconds: 3_600 },
+  }
+  const said = (more: Partial<typeof sound>) =>
+    findingsOf(stored({ tables: { ...sound, ...more } }))
+      .map(({ urgency, problem }) => `${urgency} ${problem}`)
+      .join()
+  t.is(said({ stall: 'stopped' }), '')
+  t.regex(said({ compactionFails: true }), /^soon .*2 background errors, 3 tables in level 0.* will refuse/)
+  t.regex(said({ stall: 'refused' }), /^now .* refuses writes/)
+  t.regex(said({ stall: 'slowed', level0Tables: 21 }), /^soon n1 has slowed its writes/)
+  t.regex(said({ scrubbingSeconds: 4_000 }), /^later .* the last ended 3 h ago/)
+  t.is(scrubAgeSeconds(stored({ tables: sound })), 9_000)
+  t.is(scrubAgeSeconds(stored({ tables: { ...sound, scrubbedMs: 0 } })), null)
 })
 
 test('clocks: urgent if one is far off, or if its node follows it', (t) => {

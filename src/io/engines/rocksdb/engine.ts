@@ -11,7 +11,7 @@ import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { loadRocksdb as loadPackage } from '#native'
 import { asBuffer } from '../../../common/bytes.js'
-import { setImmediate } from '../../../common/real-timers.js'
+import { performance, setImmediate, setTimeout } from '../../../common/real-timers.js'
 import {
   type BatchOperation,
   type Completion,
@@ -22,6 +22,9 @@ import {
   type ScanRange,
   type ScanResult,
   type ScanRow,
+  type ScrubStep,
+  type ScrubTarget,
+  type TableHealth,
 } from '../../../ports/engine.js'
 import { flushDrive, makeDirectory, NEEDS_FLUSH, toCompletion } from '../../files.js'
 import { directoryBytes } from '../../space.js'
@@ -75,6 +78,10 @@ const ROW_OVERHEAD_BYTES = 32
 /** How much an iterator reads ahead in one visit to the thread pool. */
 const SCAN_AHEAD_BYTES = MiB
 
+/** RocksDB repeats a failed compaction after a second, but a large one may take this long to fail again. */
+const FAILING_MS = 60_000
+const STUCK_POLL_MS = 100
+
 export class RocksdbEngine implements Engine {
   readonly name = 'rocksdb'
   readonly room: RocksdbRoom
@@ -85,6 +92,8 @@ export class RocksdbEngine implements Engine {
   #database: RocksDatabase | undefined
   #compaction: RocksdbCompaction | undefined
   #reclaim: RocksdbReclaim | undefined
+  /** Failed flushes and compactions. RocksDB counts them since the open. */
+  readonly #errors = { total: 0, sinceOpen: 0, lastMs: Number.NEGATIVE_INFINITY }
   #tellTrouble: (reason: string | null) => void = () => {}
   #tellDamage: (error: EngineError) => void = () => {}
 
@@ -111,6 +120,48 @@ export class RocksdbEngine implements Engine {
     this.#gate.run(() => this.#tables.checkWhole(this.room.tables), done)
   }
 
+  health(): TableHealth | undefined {
+    if (!this.#gate.isOpen) return undefined
+    const errors = this.#errors
+    const sinceOpen = this.#number('background-errors')
+    if (sinceOpen > errors.sinceOpen) {
+      Object.assign(errors, {
+        total: errors.total + sinceOpen - errors.sinceOpen,
+        sinceOpen,
+        lastMs: performance.now(),
+      })
+      // The binding does not tell why they fail.
+      if (this.#tables.damage === undefined) this.#tables.suspectAll()
+    }
+    const { tables } = this.room
+    const slowed = this.#number('actual-delayed-write-rate') > 0 ? 'slowed' : 'none'
+    return {
+      bytes: tables.reduce((sum, { bytes }) => sum + bytes, 0),
+      lastTable: tables.reduce((last, { number }) => Math.max(last, number), 0),
+      isDamaged: this.#tables.damage !== undefined,
+      hasSuspects: this.#tables.hasSuspects,
+      level0Tables: tables.filter(({ level }) => level === 0).length,
+      backgroundErrors: errors.total,
+      isFailing: performance.now() - errors.lastMs < FAILING_MS,
+      stall: this.#number('is-write-stopped') > 0 ? 'stopped' : slowed,
+    }
+  }
+
+  #number(property: string): number {
+    return Number(this.#database?.getProperty(`rocksdb.${property}`) ?? 0)
+  }
+
+  scrub(target: ScrubTarget, done: Completion<ScrubStep>): void {
+    this.#gate.run(() => this.#tables.scrub(target), done)
+  }
+
+  doubt(keys: readonly Uint8Array[]): void {
+    this.#gate.run(
+      () => this.#tables.doubt(keys),
+      () => {},
+    )
+  }
+
   examine(done: Completion<boolean>): void {
     toCompletion(walHasGap(this.#directory), done)
   }
@@ -118,7 +169,21 @@ export class RocksdbEngine implements Engine {
   open(done: Completion<void>): void {
     toCompletion(examineDirectory(this.#directory), (error, createIfMissing) => {
       if (error !== undefined) done(error)
-      else this.#openChecked(createIfMissing, false, done)
+      else
+        this.#openChecked(createIfMissing, false, (failed) =>
+          failed ? done(failed) : this.#unlessStuck(done),
+        )
+    })
+  }
+
+  /** Fails an open after which the first write would wait for ever, for a compaction that a damaged table prevents. */
+  #unlessStuck(done: Completion<void>): void {
+    if (this.#number('is-write-stopped') === 0) return done(undefined)
+    if (this.#number('background-errors') === 0)
+      return void setTimeout(() => this.#unlessStuck(done), STUCK_POLL_MS)
+    this.verify((error) => {
+      if (error?.kind !== 'corrupt') return done(undefined)
+      this.close(() => done(new EngineError('corrupt', `${error.message}, and RocksDB takes no more writes`)))
     })
   }
 
@@ -149,6 +214,8 @@ export class RocksdbEngine implements Engine {
         this.#compaction = new RocksdbCompaction(this.#compactionDeps())
         this.#reclaim = readOnly ? undefined : new RocksdbReclaim(this.#reclaimDeps())
         this.room.opened()
+        this.#tables.opened()
+        Object.assign(this.#errors, { sinceOpen: 0, lastMs: Number.NEGATIVE_INFINITY })
         this.#gate.open()
       }
       done(error ? rocksdbError(error, this.#directory) : undefined)
@@ -160,7 +227,8 @@ export class RocksdbEngine implements Engine {
     const directory = this.#directory
     const aside = `${directory}-damaged`
     // Skip the table check, which the damaged tables would fail.
-    const open = () => toPromise<void>((opened) => this.#openDatabase(false, false, opened))
+    const open = (readOnly: boolean) =>
+      toPromise<void>((opened) => this.#openDatabase(false, readOnly, opened))
     toCompletion(repairTables({ directory, aside, tables: this.#tables, engine: this, open }), done)
   }
 
@@ -177,7 +245,6 @@ export class RocksdbEngine implements Engine {
       this.#gate.shut(() => {
         // Only now, because scans that are under way need the list of tables.
         this.#database = undefined
-        this.#tables.stop()
         database.close((error) => done(failure(error)))
       })
   }
@@ -189,11 +256,18 @@ export class RocksdbEngine implements Engine {
   ): void {
     const database = this.#enter(done)
     database?.getMany(keys.map(asBuffer), { fillCache: !once }, (error, values) => {
-      this.#gate.leave()
-      const failed = failure(error)
-      if (failed?.kind === 'corrupt') this.#tables.doubt(keys)
-      done(failed, error ? [] : values)
+      if (!error) {
+        this.#gate.leave()
+        done(undefined, values)
+      } else this.#gate.follow(this.#explain(rocksdbError(error), keys), (_, failed) => done(failed, []))
     })
+  }
+
+  /** Looks for the damage that a read of these keys may have met. A bad sector then counts like a wrong checksum. */
+  async #explain(error: EngineError, keys: readonly Uint8Array[]): Promise<EngineError> {
+    if (error.kind !== 'corrupt' && error.kind !== 'io') return error
+    const isDamaged = await this.#tables.doubt(keys, error.message)
+    return isDamaged ? new EngineError('corrupt', error.message, { cause: error }) : error
   }
 
   batch(operations: readonly BatchOperation[], sync: boolean, done: Completion<void>): void {
@@ -226,7 +300,11 @@ export class RocksdbEngine implements Engine {
 
   scan(range: ScanRange, done: Completion<ScanResult>): void {
     const database = this.#enter(done)
-    if (database !== undefined) this.#gate.follow(scanVerified(this.#scanDeps(database), range), done)
+    if (database === undefined) return
+    const scanned = scanVerified(this.#scanDeps(database), range).catch(async (error: EngineError) => {
+      throw await this.#explain(error, [(range.reverse && range.to) || range.from])
+    })
+    this.#gate.follow(scanned, done)
   }
 
   #scanDeps(database: RocksDatabase): ScanDeps {

@@ -2,7 +2,7 @@
  * Scans that read verified blocks only (repair/tables.ts), and verify little more than they read.
  *
  * The binding gives an iterator no bound: it steps over deleted rows until it meets a live one, however far beyond its
- * range that is. So while tables are unverified, a scan first looks for a *stop*: a live key a little ahead. It takes
+ * range that is. So while tables are untrusted, a scan first looks for a *stop*: a live key a little ahead. It takes
  * candidates from the tables and tries them with point reads, which RocksDB verifies.
  *
  *     keys       from ········· deleted ···· stop ···················· to
@@ -10,6 +10,9 @@
  *
  * The iterator ends at the stop. If the page is not full by then, the scan begins again with a stop twice as far. A
  * reverse scan needs a second stop above its range, because it begins with a forward seek.
+ *
+ * Once all tables are trusted, a quick scan verifies nothing. Any other still verifies its range, since a disk may go
+ * bad at any time. But it takes any key for a stop, and relies on the scrub for deleted rows beyond it.
  */
 
 import type { ScanRange, ScanResult } from '../../../ports/engine.js'
@@ -45,28 +48,35 @@ const CANDIDATES = 8
 
 export async function scanVerified(deps: ScanDeps, range: ScanRange): Promise<ScanResult> {
   const { from, to, reverse } = range
-  let stops: AsyncGenerator<Buffer, undefined> | undefined
+  const isTrusted = await deps.verified.areTrusted(deps.tables())
+  if (isTrusted && range.quick) return readAll(deps.cursor(range))
+  const reach = 2 * Math.min(range.maxBytes, (range.maxRows + 1) * BLOCK_BYTES)
+  const find = isTrusted ? edgesFrom : stopsFrom
+  const stops = reverse ? find(deps, -1, to, from, reach) : find(deps, 1, from, to, reach)
   for (;;) {
-    const tables = deps.tables()
-    if (await deps.verified.areSound(tables)) {
-      const result = await readBetween(deps, range, tables)
-      if (result !== undefined) return result
-      continue
-    }
-    const reach = 2 * Math.min(range.maxBytes, (range.maxRows + 1) * BLOCK_BYTES)
-    stops ??= reverse ? stopsFrom(deps, -1, to, from, reach) : stopsFrom(deps, 1, from, to, reach)
     const { value: stop } = await stops.next()
-    const above = reverse && to !== undefined ? await stopsFrom(deps, 1, to, undefined, 1).next() : undefined
-    const [low, high] = reverse ? [stop, above?.value] : [undefined, stop]
     const cut = shortened(range, stop)
-    const span = {
-      low: reverse ? (low ?? Buffer.alloc(0)) : from,
-      high,
-      stops: [low ?? [], high ?? []].flat(),
-    }
-    const result = await readBetween(deps, cut, deps.tables(), span)
+    const result = isTrusted
+      ? await readTrusted(deps, cut)
+      : await readBetween(deps, cut, await spanOf(deps, range, stop))
     if (result !== undefined && (cut === range || !result.done)) return result
   }
+}
+
+function readAll(cursor: Cursor): Promise<ScanResult> {
+  return cursor.read().finally(() => cursor.end())
+}
+
+/** A table that appears during the check has just been written. */
+async function readTrusted(deps: ScanDeps, range: ScanRange): Promise<ScanResult> {
+  const { from, to } = range
+  const tables = runsOf(deps.tables()).flatMap((run) => {
+    const first = run.findLastIndex(({ firstKey }) => firstKey.compare(from) < 0)
+    const last = to === undefined ? -1 : run.findIndex(({ lastKey }) => lastKey.compare(to) > 0)
+    return run.slice(Math.max(0, first), last < 0 ? run.length : Math.max(first, last) + 1)
+  })
+  for (const table of tables) await deps.verified.checkBlocks(table, from, to)
+  return readAll(deps.cursor(range))
 }
 
 /** The part of the range before the stop. */
@@ -85,23 +95,29 @@ interface Span {
   readonly stops: readonly Buffer[]
 }
 
-/** Without a span, all tables must be verified. Undefined if the tables have changed, or a stop was deleted. */
-async function readBetween(
+async function spanOf(
   deps: ScanDeps,
-  range: ScanRange,
-  tables: readonly Table[],
-  span?: Span,
-): Promise<ScanResult | undefined> {
+  { from, to, reverse }: ScanRange,
+  stop: Buffer | undefined,
+): Promise<Span> {
+  const above = reverse && to !== undefined ? await stopsFrom(deps, 1, to, undefined, 1).next() : undefined
+  const [low, high] = reverse ? [stop, above?.value] : [undefined, stop]
+  return { low: reverse ? (low ?? Buffer.alloc(0)) : from, high, stops: [low ?? [], high ?? []].flat() }
+}
+
+/** Undefined if the tables have changed, or a stop was deleted. */
+async function readBetween(deps: ScanDeps, range: ScanRange, span: Span): Promise<ScanResult | undefined> {
+  const tables = deps.tables()
   // The three snapshots are taken in one turn. A key that is live in the outer two is live in the iterator's.
-  const before = span && deps.areLive(span.stops)
+  const before = deps.areLive(span.stops)
   const cursor = deps.cursor(range)
-  const after = span && deps.areLive(span.stops)
+  const after = deps.areLive(span.stops)
   try {
     const isSame = deps.tables() === tables
-    const live = span ? (await Promise.all([before, after])).flat() : []
+    const live = (await Promise.all([before, after])).flat()
     if (!isSame || live.includes(false)) return undefined
-    if (span !== undefined)
-      for (const table of touched(tables, span)) await deps.verified.checkBlocks(table, span.low, span.high)
+    for (const table of touched(tables, span))
+      await deps.verified.checkBlocks(table, span.low, span.high, range.quick)
     return await cursor.read()
   } finally {
     await cursor.end()
@@ -139,20 +155,10 @@ async function* stopsFrom(
   end: Uint8Array | undefined,
   reach: number,
 ): AsyncGenerator<Buffer, undefined> {
-  const isBeyond = (key: Uint8Array, other: Uint8Array | undefined) =>
-    other === undefined || direction * Buffer.compare(key, other) > 0
+  const isBeyond = beyond(direction)
   for (let at = start; ; reach *= 2) {
-    const edges: Edge[] = []
-    for (const run of runsOf(deps.tables())) {
-      const ahead =
-        direction > 0
-          ? run.filter(({ lastKey }) => isBeyond(lastKey, at))
-          : run.filter(({ firstKey }) => isBeyond(firstKey, at)).reverse()
-      const edge = ahead.length > 0 ? await edgeOf(deps, ahead, direction, at, reach) : undefined
-      if (edge !== undefined) edges.push(edge)
-    }
-    // The densest run sets the pace, and has the most candidates.
-    const [densest] = edges.sort((one, other) => direction * one.key.compare(other.key))
+    // The densest run has the most candidates.
+    const densest = await nearestEdge(deps, direction, at, reach)
     if (end !== undefined && isBeyond(end, at) && (densest === undefined || isBeyond(densest.key, end))) {
       ;[at, reach] = [end, BLOCK_BYTES / 2]
       continue
@@ -172,6 +178,48 @@ async function* stopsFrom(
     }
     if (isBeyond(edge, at)) at = edge
   }
+}
+
+/** Like `stopsFrom`, but the keys need not be live, and none lies beyond `end`. */
+async function* edgesFrom(
+  deps: ScanDeps,
+  direction: Direction,
+  start: Uint8Array | undefined,
+  end: Uint8Array | undefined,
+  reach: number,
+): AsyncGenerator<Buffer, undefined> {
+  const isBeyond = beyond(direction)
+  for (let at = start; ; reach *= 2) {
+    const edge = (await nearestEdge(deps, direction, at, reach))?.key
+    if (edge === undefined || (end !== undefined && isBeyond(edge, end))) return undefined
+    if (!isBeyond(edge, at)) continue
+    yield edge
+    at = edge
+  }
+}
+
+function beyond(direction: Direction): (key: Uint8Array, other: Uint8Array | undefined) => boolean {
+  return (key, other) => other === undefined || direction * Buffer.compare(key, other) > 0
+}
+
+/** The edge of the densest run, which sets the pace. */
+async function nearestEdge(
+  deps: ScanDeps,
+  direction: Direction,
+  at: Uint8Array | undefined,
+  reach: number,
+): Promise<Edge | undefined> {
+  const isBeyond = beyond(direction)
+  const edges: Edge[] = []
+  for (const run of runsOf(deps.tables())) {
+    const ahead =
+      direction > 0
+        ? run.filter(({ lastKey }) => isBeyond(lastKey, at))
+        : run.filter(({ firstKey }) => isBeyond(firstKey, at)).reverse()
+    const edge = ahead.length > 0 ? await edgeOf(deps, ahead, direction, at, reach) : undefined
+    if (edge !== undefined) edges.push(edge)
+  }
+  return edges.sort((one, other) => direction * one.key.compare(other.key))[0]
 }
 
 /**

@@ -41,10 +41,28 @@ function described(schema: Json, description: string): Json {
   return { ...schema, description }
 }
 
+const TABLES = {
+  ...object({
+    level0Tables: described(COUNT, 'Tables that wait for their first compaction.'),
+    backgroundErrors: described(COUNT, 'Failed flushes and compactions since the node started.'),
+    compactionFails: described(FLAG, 'One has failed in the last minute.'),
+    stall: described(
+      { enum: ['none', 'slowed', 'stopped', 'refused'] },
+      'What happens to writes until compaction has caught up.',
+    ),
+    scrubbedMs: described(COUNT, 'When the last scrub of all tables ended; 0 if none has.'),
+    scrubbingSeconds: described(COUNT, 'How long the present scrub has taken; 0 between two.'),
+    scrubPeriodSeconds: COUNT,
+  }),
+  type: ['object', 'null'],
+  description: 'Compaction and scrub of the data files. null: the engine is not RocksDB.',
+}
+
 const STORAGE = object({
   state: { enum: ['closed', 'opening', 'open', 'fenced', 'closing', 'failed'] },
   stalledSeconds: described(COUNT, 'How long an overdue write has been in progress.'),
   tablesDamaged: COUNT,
+  tables: TABLES,
   rowsDamaged: described(COUNT, 'Damaged rows found since the node started.'),
   fences: described(
     COUNT,

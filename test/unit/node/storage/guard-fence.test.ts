@@ -322,6 +322,16 @@ test('commit numbers never repeat over a fence', (t) => {
   t.true(after > doubtful)
 })
 
+test('rows are refused while tables pile up behind a failing compaction', (t) => {
+  const world = World.opened()
+  const refusal = (level0Tables: number, isFailing: boolean) => {
+    Object.assign(world.engine, { health: () => ({ level0Tables, isFailing, isDamaged: false }) })
+    world.guard.checkHealth()
+    return world.guard.refusal()
+  }
+  t.deepEqual([refusal(15, true), refusal(16, true), refusal(30, false)], [undefined, 'stalled', undefined])
+})
+
 test('damaged tables are removed while fenced, and the loss is first saved in the side file and then reported', (t) => {
   const world = World.opened()
   const before = world.guard.incarnation

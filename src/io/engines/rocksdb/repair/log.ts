@@ -10,7 +10,9 @@
 
 import { open, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
+import { encodeVarint } from '../../../../common/varint.js'
 import { crc32c } from '../../../../kernel/index.js'
+import type { BatchOperation } from '../../../../ports/engine.js'
 import { fileError, withFile } from '../../../files.js'
 
 export const LOG_BLOCK_BYTES = 32 * 1024
@@ -70,6 +72,23 @@ function recordOf(part: Buffer, kind: number): Buffer {
   return record
 }
 
+/**
+ * Encodes a batch as a write-ahead log holds it: [sequence number of its first operation, 8][count, 4], and for each
+ * operation its type, key and value.
+ */
+export function encodeBatch(operations: readonly BatchOperation[], sequence: number): Buffer {
+  const head = Buffer.alloc(12)
+  head.writeBigUInt64LE(BigInt(sequence))
+  head.writeUInt32LE(operations.length, 8)
+  const sized = (bytes: Uint8Array) => [Buffer.from(encodeVarint(bytes.length)), bytes]
+  const parts = operations.flatMap((one) =>
+    one.type === 'put'
+      ? [Buffer.of(1), ...sized(one.key), ...sized(one.value)]
+      : [Buffer.of(0), ...sized(one.key)],
+  )
+  return Buffer.concat([head, ...parts])
+}
+
 /** Blocks read at a time. */
 const READ_BLOCKS = 32
 
@@ -97,7 +116,7 @@ export async function walHasGap(directory: string): Promise<boolean> {
 }
 
 /** Oldest first. */
-async function logNames(directory: string): Promise<string[]> {
+export async function logNames(directory: string): Promise<string[]> {
   const names = await readdir(directory)
   return names
     .filter((name) => /^\d+\.log$/.test(name))

@@ -21,6 +21,8 @@ const READ_BLOCKS = 8
 const ATTEMPTS = 3
 
 export class RocksdbManifest {
+  /** The sequence number of the last write that is in a table, as of the last call of `tables`. */
+  lastSequence: number | undefined
   readonly #directory: string
   #name = ''
   /** The offset of the first record that has not been fully read. */
@@ -78,7 +80,12 @@ export class RocksdbManifest {
   #begin(name: string): void {
     this.#name = name
     this.#at = 0
+    this.lastSequence = undefined
     this.#tables = new Map()
+  }
+
+  #apply(edit: Buffer): void {
+    this.lastSequence = applyEdit(edit, this.#tables) ?? this.lastSequence
   }
 
   async #readOn(file: FileHandle): Promise<void> {
@@ -107,13 +114,13 @@ export class RocksdbManifest {
       const kind = blocks[at + 6]
       const piece = blocks.subarray(at + RECORD_HEAD_BYTES, end)
       at = end
-      if (kind === RECORD_KIND.full) applyEdit(piece, this.#tables)
+      if (kind === RECORD_KIND.full) this.#apply(piece)
       else {
         if (kind === RECORD_KIND.first) begun.length = 0
         else if (begun.length === 0) throw new ManifestFormatError('a record without its beginning')
         begun.push(Buffer.from(piece))
         if (kind !== RECORD_KIND.last) continue
-        applyEdit(Buffer.concat(begun), this.#tables)
+        this.#apply(Buffer.concat(begun))
       }
       begun.length = 0
       this.#at = from + at
@@ -129,7 +136,6 @@ const FIELDS: ReadonlyMap<number, string> = new Map([
   [1, 's'], // comparator
   [2, 'v'], // number of the oldest log
   [3, 'v'], // next file number
-  [4, 'v'], // last sequence
   [5, 'vs'], // compaction pointer: level, key
   [9, 'v'], // number of the log before
   [10, 'v'], // oldest log with prepared transactions
@@ -139,6 +145,7 @@ const FIELDS: ReadonlyMap<number, string> = new Map([
   [203, 'v'], // the highest one
   [300, 'v'], // part of an atomic group
 ])
+const LAST_SEQUENCE = 4
 /** level, number */
 const DELETED = 6
 /** Tags that add a table, with the fields that follow its level and number. */
@@ -155,16 +162,22 @@ const MAY_BE_IGNORED = 1 << 13
 
 export class ManifestFormatError extends Error {}
 
-/** Applies an edit to a map from table numbers to levels. May throw `ManifestFormatError` after applying a part. */
-export function applyEdit(edit: Uint8Array, tables: Map<number, number>): void {
+/**
+ * Applies an edit to a map from table numbers to levels, and returns its last sequence number, if it has one. May throw
+ * `ManifestFormatError` after applying a part.
+ */
+export function applyEdit(edit: Uint8Array, tables: Map<number, number>): number | undefined {
   const reader = new Fields(edit)
+  let lastSequence: number | undefined
   while (!reader.atEnd) {
     const tag = reader.varint()
     const added = ADDED.get(tag)
     if (tag === DELETED) tables.delete(reader.levelAndNumber().number)
     else if (added !== undefined) add(tag, added, reader, tables)
+    else if (tag === LAST_SEQUENCE) lastSequence = reader.varint()
     else reader.skip(FIELDS.get(tag) ?? ignorable(tag))
   }
+  return lastSequence
 }
 
 function ignorable(tag: number): string {

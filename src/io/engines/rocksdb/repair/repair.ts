@@ -10,15 +10,20 @@
  *    deleted since. They are saved to a file and deleted.
  * 3. The table is removed from the MANIFEST. Its file is kept with those versions in a directory beside the database.
  *
+ * These writes do not go through RocksDB, which stops all writes while its compactions fail. They go into a file that
+ * becomes its write-ahead log, and that it replays at the next open.
+ *
  * A crash before step 3 leaves all readable rows as they were. Unreadable rows may already be gone, so the caller
  * records the loss first.
  */
 
-import { copyFile, link, open } from 'node:fs/promises'
+import { copyFile, link, open, readdir, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type BatchOperation, type Engine, EngineError, type RepairReport } from '../../../../ports/engine.js'
+import { Draft, PARTIAL } from '../../../durable-file.js'
 import { makeDirectory, syncDirectory, syncFile, withFile } from '../../../files.js'
 import { toPromise } from '../../gate.js'
+import { encodeBatch, logNames, recordsOf } from './log.js'
 import { type Between, rowsOfTable, type TableRow } from './table.js'
 import type { RocksdbTables } from './tables.js'
 
@@ -30,7 +35,7 @@ interface RepairDeps {
   readonly tables: RocksdbTables
   readonly engine: Engine
   /** Opens the engine for the repair only. */
-  open(): Promise<void>
+  open(readOnly: boolean): Promise<void>
 }
 
 /** The limits of one lookup and one batch. */
@@ -42,17 +47,38 @@ export async function repairTables(deps: RepairDeps): Promise<RepairReport> {
   if (names.length === 0) throw new EngineError('corrupt', 'no damaged table can be read in part')
   makeDirectory(deps.aside)
   const repair = new Repair(deps, names)
-  await deps.open()
-  const database = new RepairDatabase(deps.engine)
-  try {
-    await repair.rewrite(database)
-  } finally {
-    await database.close()
-  }
+  // An open moves the rows of the log into a table, and leaves an empty log.
+  await deps.open(false)
+  await toPromise<void>((done) => deps.engine.close(done))
+  await replaceLog(deps, async (database) => {
+    await deps.open(true)
+    await repair.rewrite(database).finally(() => database.close())
+  })
   for (const name of names) await keep(join(deps.directory, name), join(deps.aside, name))
   await syncDirectory(deps.aside)
   await deps.tables.remove(names)
   return { tables: names, rowsKept: repair.rowsKept, rowsSetAside: repair.rowsSetAside, aside: deps.aside }
+}
+
+/** Puts the batches of `write` in place of the empty write-ahead log, all or none. */
+async function replaceLog(
+  { directory, tables, engine }: RepairDeps,
+  write: (database: RepairDatabase) => Promise<void>,
+): Promise<void> {
+  await tables.live()
+  const { lastSequence } = tables
+  const log = (await logNames(directory)).at(-1)
+  if (lastSequence === undefined || log === undefined || (await stat(join(directory, log))).size > 0)
+    throw new EngineError('corrupt', 'the database has no empty write-ahead log after an open')
+  for (const name of await readdir(directory)) if (name.endsWith(PARTIAL)) await rm(join(directory, name))
+  const draft = await Draft.create(join(directory, log))
+  try {
+    await write(new RepairDatabase(engine, draft, lastSequence))
+    await draft.commit()
+  } catch (error) {
+    await draft.abandon()
+    throw error
+  }
 }
 
 class Repair {
@@ -110,10 +136,10 @@ class Repair {
   }
 
   /**
-   * Deletes keys whose current value is unreadable, and sets the given version aside. With `anew`, it also rewrites
-   * the readable ones.
+   * Deletes keys whose current value is unreadable, and sets the given version aside. Rewrites the readable
+   * ones, also those of a damaged block: a weak sector fails one read and passes the next.
    */
-  async #rewriteRows(rows: readonly TableRow[], anew: boolean, database: RepairDatabase): Promise<void> {
+  async #rewriteRows(rows: readonly TableRow[], isOwn: boolean, database: RepairDatabase): Promise<void> {
     if (rows.length === 0) return
     const found = await database.getMany(rows.map(({ key }) => key))
     const operations: BatchOperation[] = []
@@ -124,12 +150,11 @@ class Repair {
       if (value === 'damaged') {
         older.push(row)
         operations.push({ type: 'del', key })
-      } else if (anew)
-        operations.push(value === undefined ? { type: 'del', key } : { type: 'put', key, value })
+      } else operations.push(value === undefined ? { type: 'del', key } : { type: 'put', key, value })
     })
     await this.#setAside(older)
     if (operations.length > 0) await database.batch(operations)
-    if (anew) this.rowsKept += rows.length - older.length
+    if (isOwn) this.rowsKept += rows.length - older.length
   }
 
   async #setAside(rows: readonly TableRow[]): Promise<void> {
@@ -168,14 +193,19 @@ async function keep(path: string, wanted: string): Promise<void> {
   }
 }
 
-type Calls = Pick<Engine, 'getMany' | 'batch' | 'close'>
+type Calls = Pick<Engine, 'getMany' | 'close'>
 
-/** The engine's calls as promises. */
+/** Reads from the engine, and writes to a log. Reads do not see the writes. */
 class RepairDatabase {
   readonly #engine: Calls
+  readonly #log: Draft
+  #logBytes = 0
+  #lastSequence: number
 
-  constructor(engine: Calls) {
+  constructor(engine: Calls, log: Draft, lastSequence: number) {
     this.#engine = engine
+    this.#log = log
+    this.#lastSequence = lastSequence
   }
 
   /** Returns `damaged` for each unreadable key. One such key fails the whole lookup, so each is then retried alone. */
@@ -192,7 +222,10 @@ class RepairDatabase {
   }
 
   batch(operations: readonly BatchOperation[]): Promise<void> {
-    return toPromise((done) => this.#engine.batch(operations, true, done))
+    const records = recordsOf(encodeBatch(operations, this.#lastSequence + 1), this.#logBytes)
+    this.#lastSequence += operations.length
+    this.#logBytes += records.length
+    return this.#log.write(records)
   }
 
   close(): Promise<void> {

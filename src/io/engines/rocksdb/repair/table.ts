@@ -8,11 +8,11 @@
  * points and their count.
  */
 
-import { type FileHandle, open } from 'node:fs/promises'
+import { performance } from '../../../../common/real-timers.js'
 import { EngineError } from '../../../../ports/engine.js'
-import { withFile } from '../../../files.js'
 import { isMaskedCrc } from './log.js'
 import { snappyDecompress, varint } from './snappy.js'
+import { Damage, TableFile } from './table-file.js'
 
 type TableDamage = string | undefined
 
@@ -35,15 +35,45 @@ const READ_BYTES = 1024 * 1024
 
 /**
  * Describes the damage, or returns undefined if there is none. Depth `ends` checks only what RocksDB reads when it
- * opens a table, except filter and index. Throws if the file cannot be read. `pause` runs after each megabyte, and may
- * throw to stop the check.
+ * opens a table, except filter and index. Throws if the file cannot be read.
  */
-export async function verifyTable(
-  path: string,
-  depth: 'ends' | 'all',
-  pause?: () => Promise<void>,
-): Promise<TableDamage> {
-  return withFile(open(path, 'r'), (file) => new Table(file).verify(depth, pause))
+export async function verifyTable(path: string, depth: 'ends' | 'all'): Promise<TableDamage> {
+  try {
+    if (depth === 'ends') await withTable(path, (table) => table.verifyEnds())
+    else for await (const _ of verifyInSteps(path, false));
+    return undefined
+  } catch (error) {
+    if (error instanceof Damage) return error.message
+    throw error
+  }
+}
+
+/**
+ * Verifies a whole table, and yields the bytes of each step: about a megabyte. The file is closed between steps, so
+ * the caller may stop at any. Throws `Damage`. `isDirect`: see `TableFile.use`.
+ */
+export async function* verifyInSteps(path: string, isDirect: boolean): AsyncGenerator<number, undefined> {
+  const index = await withTable(path, (table) => table.verifyMeta(), isDirect)
+  yield index.length
+  for (const run of runsOf(dataBlocks(index)))
+    yield await withTable(path, (table) => table.verifyRun(run), isDirect)
+}
+
+function withTable<T>(path: string, work: (table: Table) => Promise<T>, isDirect = false): Promise<T> {
+  return TableFile.use(path, (file) => work(new Table(file)), isDirect)
+}
+
+/** Groups neighbouring blocks, to be read at once. */
+function* runsOf(blocks: Iterable<Block>): Generator<readonly Block[]> {
+  let run: Block[] = []
+  for (const block of blocks) {
+    if (run.length > 0 && block.offset - run[0]!.offset >= READ_BYTES) {
+      yield run
+      run = []
+    }
+    run.push(block)
+  }
+  if (run.length > 0) yield run
 }
 
 /** The data blocks of one table, numbered in key order, and which of them are verified. Methods throw `Damage`. */
@@ -54,9 +84,11 @@ export class TableBlocks {
   /** Bytes after the key in a separator. */
   readonly #trailerBytes: number
   readonly #verified: Uint8Array
+  /** No block in `#verified` was read before this time. */
+  #sinceMs = performance.now()
 
   static async load(path: string): Promise<TableBlocks> {
-    const { index, hasTrailers } = await withFile(open(path, 'r'), (file) => new Table(file).index())
+    const { index, hasTrailers } = await withTable(path, (table) => table.index())
     return new TableBlocks(path, index, hasTrailers ? KEY_TRAILER_BYTES : 0)
   }
 
@@ -67,6 +99,10 @@ export class TableBlocks {
     this.count = (index.length - 4 - endOfEntries(index)) / 4
     if (this.count === 0 || endOfEntries(index) <= 0) throw new Damage('index')
     this.#verified = new Uint8Array(this.count)
+  }
+
+  get memoryBytes(): number {
+    return this.#index.length + this.count
   }
 
   /** No key of this block is greater, and no key of the next is smaller. */
@@ -88,23 +124,28 @@ export class TableBlocks {
 
   /**
    * Verifies what an iterator reads while it moves between two keys, both included: their blocks, and one more on each
-   * side. `high` undefined is the end.
+   * side. `high` undefined is the end. It skips blocks that it has verified within `maxAgeMs`.
    */
-  async verify(low: Uint8Array, high: Uint8Array | undefined): Promise<void> {
+  async verify(low: Uint8Array, high: Uint8Array | undefined, maxAgeMs: number): Promise<void> {
+    if (performance.now() - this.#sinceMs >= maxAgeMs) {
+      this.#verified.fill(0)
+      this.#sinceMs = performance.now()
+    }
     const first = Math.max(0, this.find(low) - 1)
     const beyond = (at: number) => high !== undefined && Buffer.compare(this.separator(at), high) > 0
     const last = Math.min(this.count - 1, this.#first(beyond) + 1)
     const blocks: Block[] = []
     for (let at = first; at <= last; at++) if (this.#verified[at] === 0) blocks.push(this.#entry(at).block)
     if (blocks.length === 0) return
-    await withFile(open(this.#path, 'r'), (file) => new Table(file).verifyBlocks(blocks))
+    await withTable(this.#path, async (table) => {
+      for (const run of runsOf(blocks)) await table.verifyRun(run)
+    })
     this.#verified.fill(1, first, last + 1)
   }
 
   /** The keys that have a value in these blocks, both included. */
   keys(first: number, last: number): Promise<Buffer[]> {
-    return withFile(open(this.#path, 'r'), async (file) => {
-      const table = new Table(file)
+    return withTable(this.#path, async (table) => {
       const keys: Buffer[] = []
       for (let at = Math.max(0, first); at <= Math.min(last, this.count - 1); at++)
         for (const { key, value } of rowsOf(await table.block(this.#entry(at).block)))
@@ -143,7 +184,7 @@ export async function* rowsOfTable(
   path: string,
   between: Between = { after: undefined, before: undefined },
 ): AsyncGenerator<readonly TableRow[] | 'damaged'> {
-  const file = await open(path, 'r')
+  const file = await TableFile.open(path)
   try {
     yield* new Table(file).rows(between)
   } catch (error) {
@@ -154,24 +195,23 @@ export async function* rowsOfTable(
 }
 
 class Table {
-  readonly #file: FileHandle
-  #bytes: number | undefined
+  readonly #file: TableFile
 
-  constructor(file: FileHandle) {
+  constructor(file: TableFile) {
     this.#file = file
   }
 
-  async verify(depth: 'ends' | 'all', pause?: () => Promise<void>): Promise<TableDamage> {
-    try {
-      const { metaindex, index } = await this.#footer()
-      const meta = await this.#metaBlocks(metaindex)
-      for (const { name, block } of meta) if (depth === 'all' || name === PROPERTIES) await this.block(block)
-      if (depth === 'all') await this.verifyBlocks(dataBlocks(await this.block(index)), pause)
-      return undefined
-    } catch (error) {
-      if (error instanceof Damage) return error.message
-      throw error
-    }
+  async verifyEnds(): Promise<void> {
+    const { metaindex } = await this.#footer()
+    for (const { name, block } of await this.#metaBlocks(metaindex))
+      if (name === PROPERTIES) await this.block(block)
+  }
+
+  /** Verifies all but the data blocks, and returns the index. */
+  async verifyMeta(): Promise<Buffer> {
+    const { metaindex, index } = await this.#footer()
+    for (const { block } of await this.#metaBlocks(metaindex)) await this.block(block)
+    return this.block(index)
   }
 
   /** `hasTrailers`: its separators end with a sequence number, because some key has versions in two blocks. */
@@ -203,9 +243,9 @@ class Table {
   }
 
   async #footer(): Promise<{ metaindex: Block; index: Block }> {
-    const size = await this.#size()
+    const size = this.#file.bytes
     if (size < FOOTER_BYTES) throw new Damage('too short')
-    const footer = await this.#read(size - FOOTER_BYTES, FOOTER_BYTES)
+    const footer = await this.#file.read(size - FOOTER_BYTES, FOOTER_BYTES)
     const known = footer.readBigUInt64LE(45) === MAGIC && footer.readUInt32LE(41) === FORMAT_VERSION
     if (!known || footer[0] !== CHECKSUM_CRC32C) throw new Damage('footer')
     const metaindex = blockAt(footer, 1)
@@ -221,53 +261,28 @@ class Table {
     }))
   }
 
-  /** Reads runs of neighbouring blocks at once. */
-  async verifyBlocks(blocks: Iterable<Block>, pause?: () => Promise<void>): Promise<void> {
-    let run: Block[] = []
-    for (const block of blocks) {
-      if (run.length > 0 && block.offset - run[0]!.offset >= READ_BYTES) {
-        await this.#checkRun(run)
-        await pause?.()
-        run = []
-      }
-      run.push(block)
-    }
-    if (run.length > 0) await this.#checkRun(run)
-  }
-
-  async #checkRun(blocks: readonly Block[]): Promise<void> {
+  /** Returns the bytes read. */
+  async verifyRun(blocks: readonly Block[]): Promise<number> {
     const { offset } = blocks[0]!
     const last = blocks.at(-1)!
     const end = last.offset + last.length + TRAILER_BYTES
-    const run = await this.#read(offset, end - offset)
+    const run = await this.#file.read(offset, end - offset)
     for (const block of blocks) {
       if (block.offset < offset || block.offset + block.length + TRAILER_BYTES > end)
         throw new Damage('index')
       checked(run.subarray(block.offset - offset), block)
     }
+    return run.length
   }
 
   /** A verified block's contents, decompressed. */
   async block(block: Block): Promise<Buffer> {
-    const raw = checked(await this.#read(block.offset, block.length + TRAILER_BYTES), block)
+    const raw = checked(await this.#file.read(block.offset, block.length + TRAILER_BYTES), block)
     const kind = raw[block.length]!
     const contents = raw.subarray(0, block.length)
     const plain = kind === SNAPPY ? snappyDecompress(contents, MAX_INDEX_BYTES) : contents
     if (plain === undefined || kind > SNAPPY) throw new Damage(`block at ${block.offset}`)
     return plain
-  }
-
-  async #size(): Promise<number> {
-    this.#bytes ??= (await this.#file.stat()).size
-    return this.#bytes
-  }
-
-  async #read(offset: number, length: number): Promise<Buffer> {
-    if (offset < 0 || offset + length > (await this.#size())) throw new Damage('a block beyond the end')
-    const bytes = Buffer.allocUnsafe(length)
-    const { bytesRead } = await this.#file.read(bytes, 0, length, offset)
-    if (bytesRead !== length) throw new Damage('too short')
-    return bytes
   }
 }
 
@@ -305,9 +320,6 @@ export interface TableRow {
   /** Undefined for a deletion. */
   readonly value: Buffer | undefined
 }
-
-/** The table is corrupt. */
-export class Damage extends Error {}
 
 /** Each key is followed by its operation type (the lowest byte) and sequence number (7 bytes). */
 const KEY_TRAILER_BYTES = 8

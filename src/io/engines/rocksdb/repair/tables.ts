@@ -1,25 +1,32 @@
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { clearTimeout, performance, setTimeout } from '../../../../common/real-timers.js'
-import { EngineError } from '../../../../ports/engine.js'
+import { performance } from '../../../../common/real-timers.js'
+import { EngineError, type ScrubStep, type ScrubTarget } from '../../../../ports/engine.js'
 import { fileError } from '../../../files.js'
 import type { Table } from '../room.js'
 import { RocksdbManifest } from './manifest.js'
-import { Damage, TableBlocks, verifyTable } from './table.js'
+import { TableBlocks, verifyInSteps, verifyTable } from './table.js'
+import { Damage } from './table-file.js'
 
 export interface VerificationBounds {
   /** If no more than this is unverified, a scan verifies it all. That is cheaper than finding out what it needs. */
   readonly atOnceBytes: number
-  /** The background pass begins this long after a scan has met unverified tables, so that it does not slow a start. */
-  readonly delayMs: number
-  /** Its pause after each megabyte, as a multiple of the time that it took. */
-  readonly rest: number
+  /** Memory for the indexes of tables that are verified in part. One takes about half a megabyte. */
+  readonly indexBytes: number
+  /** A long scan relies on a check of a block for this long, because its pages overlap. */
+  readonly freshMs: number
+  /** The pause between two searches of all tables. A full disk fails compactions again and again. */
+  readonly searchPauseMs: number
 }
 
-const BOUNDS: VerificationBounds = { atOnceBytes: 4 * 1024 * 1024, delayMs: 10_000, rest: 9 }
+const MiB = 1024 * 1024
+const BOUNDS: VerificationBounds = {
+  atOnceBytes: 4 * MiB,
+  indexBytes: 16 * MiB,
+  freshMs: 1_000,
+  searchPauseMs: 60_000,
+}
 
-/** Indexes kept in memory, of tables that are verified in part. One takes about half a megabyte. */
-const INDEXES = 32
 /** Tables whose ends are read at the same time. */
 const ENDS_AT_ONCE = 16
 
@@ -27,7 +34,7 @@ interface TablesDeps {
   readonly directory: string
   /** The tables of the open database. */
   tables(): readonly Table[]
-  /** Called when the background pass has found a damaged table. */
+  /** Called once for each table that is found damaged. */
   damaged(error: EngineError): void
 }
 
@@ -36,9 +43,11 @@ interface TablesDeps {
  * damaged block an iterator returns wrong bytes, silently skips rows, or crashes on an assertion. Damage at the end of
  * a table can crash the open.
  *
- * So the ends of all tables are verified before an open, and each block before the first iterator that may read it
- * (../scan.ts). A slow pass in the background verifies whole tables, which scans then read without a check. Once is
- * enough, because tables are immutable and names are never reused.
+ * So the ends of all tables are verified before an open, and scans verify blocks before they read them (../scan.ts).
+ * Quick scans skip that for *trusted* tables: those that RocksDB has written since the open, and those that have been
+ * verified whole since then. The scrub reads all tables again and again, because disks age.
+ *
+ * *Suspects* are scrubbed first: the tables found at the open, and all tables after a sign of damage.
  *
  * Only tables in the MANIFEST count. Others are still being written, or were left by a killed process.
  */
@@ -47,18 +56,19 @@ export class RocksdbTables {
   readonly #bounds: VerificationBounds
   readonly #directory: string
   readonly #manifest: RocksdbManifest
-  /** The numbers of the tables that are verified whole. */
-  #sound = new Set<number>()
+  /** Both hold table numbers. Each untrusted table is a suspect. */
+  #untrusted = new Set<number>()
+  #suspects = new Set<number>()
+  /** When `suspectAll` may begin another search. Infinity during one. */
+  #searchMs = 0
   /** Maps table names to a description of the damage. */
   #damaged = new Map<string, string>()
   /** By table number, the least recently used first. */
   #blocks = new Map<number, TableBlocks>()
-  /** The last list whose tables were all verified. */
-  #allSound: readonly Table[] | undefined
-  /** The keys of the last read that met damage. */
-  #suspects: readonly Uint8Array[] = []
-  /** The background pass, while it runs or waits. */
-  #pass: { timer?: NodeJS.Timeout; wake?: () => void } | undefined
+  /** The table that the scrub is reading, for each kind of target. */
+  #scrubbed: Partial<
+    Record<'suspects' | 'round', { number: number; steps: AsyncGenerator<number, undefined> }>
+  > = {}
 
   constructor(deps: TablesDeps, bounds: Partial<VerificationBounds> = {}) {
     this.#deps = deps
@@ -72,7 +82,6 @@ export class RocksdbTables {
    * unreadable MANIFEST is left for RocksDB to report, which then opens no table.
    */
   async checkEnds(): Promise<void> {
-    this.doubt([])
     this.#damaged = new Map()
     const names = await this.live()
     for (let at = 0; at < names.length; at += ENDS_AT_ONCE) {
@@ -83,69 +92,142 @@ export class RocksdbTables {
     }
   }
 
-  /** Forgets what was intact, because a read of these keys has met damage. The next scan looks at their blocks first. */
-  doubt(keys: readonly Uint8Array[]): void {
-    this.#sound = new Set()
+  /** Call after an open. */
+  opened(): void {
+    this.#untrusted = new Set(this.#deps.tables().map(({ number }) => number))
+    this.#suspects = new Set(this.#untrusted)
+    this.#searchMs = 0
     this.#blocks = new Map()
-    this.#allSound = undefined
-    this.#suspects = keys.map((key) => Buffer.from(key))
+    this.#scrubbed = {}
   }
 
-  /** Ends the background pass. Call at a close. */
-  stop(): void {
-    const pass = this.#pass
-    this.#pass = undefined
-    clearTimeout(pass?.timer)
-    pass?.wake?.()
+  get hasSuspects(): boolean {
+    return this.#suspects.size > 0
+  }
+
+  /** Describes a live table that is known to be damaged. */
+  get damage(): EngineError | undefined {
+    return this.#damageIn(this.#deps.tables())
+  }
+
+  /** Something has failed that damage in any table would explain. */
+  suspectAll(): void {
+    if (performance.now() < this.#searchMs) return
+    this.#suspects = new Set(this.#deps.tables().map(({ number }) => number))
+    if (this.hasSuspects) this.#searchMs = Number.POSITIVE_INFINITY
+    delete this.#scrubbed.suspects
   }
 
   /**
-   * Call before a scan. True if all these tables are verified, so that an iterator may go anywhere. Rejects with
-   * `corrupt` while one is known to be damaged.
+   * Looks for damage in the blocks of keys whose read has failed. If RocksDB's `message` names a table, only that one
+   * counts. True if there is damage. Never rejects.
    */
-  async areSound(tables: readonly Table[]): Promise<boolean> {
-    if (tables === this.#allSound) return true
-    const sound = this.#sound
-    const unverified = tables.filter((table) => this.#isUnverified(table))
-    const isLittle = unverified.reduce((sum, { bytes }) => sum + bytes, 0) <= this.#bounds.atOnceBytes
-    if (isLittle) await this.checkWhole(unverified)
-    else {
-      this.#beginPass()
-      await this.#checkSuspects(unverified)
+  async doubt(keys: readonly Uint8Array[], message = ''): Promise<boolean> {
+    const name = /\d+\.sst/.exec(message)?.[0]
+    const tables = this.#deps.tables().filter((table) => name === undefined || nameOf(table) === name)
+    try {
+      this.#refuseDamaged(tables)
+      for (const table of tables)
+        for (const key of keys)
+          if (table.firstKey.compare(key) <= 0 && table.lastKey.compare(key) >= 0)
+            await this.withBlocks(table, (blocks) => blocks.verify(key, key, 0))
+    } catch (error) {
+      if ((error as EngineError).kind === 'corrupt') return true
     }
+    this.suspectAll()
+    return false
+  }
+
+  /** Call before a scan. True if all these tables are trusted. Rejects with `corrupt` while one is known to be damaged. */
+  async areTrusted(tables: readonly Table[]): Promise<boolean> {
     this.#refuseDamaged(tables)
-    if (!isLittle || sound !== this.#sound) return false
-    this.#allSound = tables
-    this.#forgetAllBut(tables)
+    if (this.#untrusted.size === 0) return true
+    const untrusted = tables.filter(({ number }) => this.#untrusted.has(number))
+    if (untrusted.reduce((sum, { bytes }) => sum + bytes, 0) > this.#bounds.atOnceBytes) return false
+    await this.checkWhole(untrusted)
     return true
   }
 
-  /** Verifies these tables at full speed. Rejects with `corrupt` if one is damaged. */
+  /** Verifies the suspects among these tables at full speed. Rejects with `corrupt` if any of the tables is damaged. */
   async checkWhole(tables: readonly Table[]): Promise<void> {
-    for (const table of tables) if (this.#isUnverified(table)) await this.#checkTable(table)
+    for (const table of tables) {
+      if (!this.#suspects.has(table.number) || this.#damaged.has(nameOf(table))) continue
+      const damage = await this.#verify(nameOf(table), 'all')
+      if (damage === undefined) this.#settle(table.number)
+      else this.#found(table, damage)
+    }
     this.#refuseDamaged(tables)
   }
 
   /** Verifies the blocks that an iterator reads between two keys (`TableBlocks.verify`). */
-  async checkBlocks(table: Table, low: Uint8Array, high: Uint8Array | undefined): Promise<void> {
-    if (!this.#sound.has(table.number)) await this.withBlocks(table, (blocks) => blocks.verify(low, high))
+  async checkBlocks(
+    table: Table,
+    low: Uint8Array,
+    high: Uint8Array | undefined,
+    isQuick = false,
+  ): Promise<void> {
+    if (isQuick && !this.#untrusted.has(table.number)) return
+    const maxAgeMs = isQuick ? Number.POSITIVE_INFINITY : this.#bounds.freshMs
+    await this.withBlocks(table, (blocks) => blocks.verify(low, high, maxAgeMs))
   }
 
   /** Rejects with `corrupt` if `use` meets damage. Undefined if the file is gone: a compaction has just replaced it. */
   async withBlocks<T>(table: Table, use: (blocks: TableBlocks) => T | Promise<T>): Promise<T | undefined> {
-    const [name, kept] = [nameOf(table), this.#blocks]
     try {
-      const blocks = kept.get(table.number) ?? (await TableBlocks.load(join(this.#directory, name)))
-      kept.delete(table.number)
-      kept.set(table.number, blocks)
-      if (kept.size > INDEXES) kept.delete(kept.keys().next().value!)
+      const blocks = this.#blocks.get(table.number) ?? (await this.#load(table))
+      this.#blocks.delete(table.number)
+      this.#blocks.set(table.number, blocks)
       return await use(blocks)
     } catch (error) {
       if (!(error instanceof Damage)) return unlessMissing(error)
-      this.#damaged.set(name, error.message)
-      this.#allSound = undefined
-      throw isDamaged(name, error.message)
+      throw this.#found(table, error.message)
     }
+  }
+
+  async #load(table: Table): Promise<TableBlocks> {
+    const blocks = await TableBlocks.load(join(this.#directory, nameOf(table)))
+    const live = new Set(this.#deps.tables().map(({ number }) => number))
+    let bytes = blocks.memoryBytes
+    for (const [number, { memoryBytes }] of [...this.#blocks].reverse()) {
+      if (live.has(number)) bytes += memoryBytes
+      if (!live.has(number) || bytes > this.#bounds.indexBytes) this.#blocks.delete(number)
+    }
+    return blocks
+  }
+
+  /** One step of `Engine.scrub`. It goes on after damage, so that one repair removes all. */
+  async scrub(target: ScrubTarget): Promise<ScrubStep> {
+    const tables = this.#deps.tables()
+    if (target !== 'suspects') {
+      let next: Table | undefined
+      for (const table of tables)
+        if (table.number > target.after && table.number <= (next?.number ?? target.last)) next = table
+      return next === undefined ? { bytes: 0, finished: target.last } : this.#step(next, 'round')
+    }
+    // The upper levels come first: damage there stops all compaction.
+    const suspects = tables.filter(({ number }) => this.#suspects.has(number))
+    const next = suspects.find(({ number }) => number === this.#scrubbed.suspects?.number) ?? suspects[0]
+    if (next !== undefined) return this.#step(next, 'suspects')
+    for (const number of [...this.#suspects, ...this.#untrusted]) this.#settle(number)
+    return { bytes: 0 }
+  }
+
+  /** Suspects are read as RocksDB reads them, through the operating system's cache. A round tests the disk. */
+  async #step(table: Table, kind: 'suspects' | 'round'): Promise<ScrubStep> {
+    const [{ number }, name] = [table, nameOf(table)]
+    if (this.#scrubbed[kind]?.number !== number)
+      this.#scrubbed[kind] = { number, steps: verifyInSteps(join(this.#directory, name), kind === 'round') }
+    try {
+      const bytes = this.#damaged.has(name) ? undefined : (await this.#scrubbed[kind].steps.next()).value
+      if (bytes !== undefined) return { bytes }
+    } catch (error) {
+      delete this.#scrubbed[kind]
+      if (error instanceof Damage) this.#found(table, error.message)
+      else unlessMissing(error)
+    }
+    delete this.#scrubbed[kind]
+    if (kind === 'suspects') this.#settle(number)
+    return { bytes: 0, finished: number }
   }
 
   /** Returns the damaged tables that still let the database open, so that their intact blocks can be read. */
@@ -157,76 +239,43 @@ export class RocksdbTables {
     return repairable
   }
 
+  /** The sequence number of the last write that is in a table, as of the last call of `live`. */
+  get lastSequence(): number | undefined {
+    return this.#manifest.lastSequence
+  }
+
   /** Removes tables from the MANIFEST. The database must be closed. */
   async remove(names: readonly string[]): Promise<void> {
     await this.#manifest.remove(names.map(numberOf))
   }
 
-  #isUnverified(table: Table): boolean {
-    return !this.#sound.has(table.number) && !this.#damaged.has(nameOf(table))
+  /** The table is intact, known to be damaged, or gone. */
+  #settle(number: number): void {
+    this.#untrusted.delete(number)
+    this.#suspects.delete(number)
+    if (!this.hasSuspects && this.#searchMs === Number.POSITIVE_INFINITY)
+      this.#searchMs = performance.now() + this.#bounds.searchPauseMs
+  }
+
+  /** A disk with one bad sector often has more. */
+  #found(table: Table, damage: string): EngineError {
+    const name = nameOf(table)
+    const error = isDamaged(name, damage)
+    if (this.#damaged.has(name)) return error
+    this.#damaged.set(name, damage)
+    this.suspectAll()
+    this.#deps.damaged(error)
+    return error
+  }
+
+  #damageIn(tables: readonly Table[]): EngineError | undefined {
+    const name = this.#damaged.size > 0 && tables.map(nameOf).find((one) => this.#damaged.has(one))
+    return name ? isDamaged(name, this.#damaged.get(name)!) : undefined
   }
 
   #refuseDamaged(tables: readonly Table[]): void {
-    const name = this.#damaged.size > 0 && tables.map(nameOf).find((one) => this.#damaged.has(one))
-    if (name) throw isDamaged(name, this.#damaged.get(name)!)
-  }
-
-  #forgetAllBut(tables: readonly Table[]): void {
-    const live = new Set(tables.map(({ number }) => number))
-    for (const number of this.#sound) if (!live.has(number)) this.#sound.delete(number)
-  }
-
-  async #checkSuspects(tables: readonly Table[]): Promise<void> {
-    const keys = this.#suspects
-    this.#suspects = []
-    for (const key of keys)
-      for (const table of tables)
-        if (table.firstKey.compare(key) <= 0 && table.lastKey.compare(key) >= 0)
-          await this.checkBlocks(table, key, key)
-  }
-
-  /** Returns the damage, if any. */
-  async #checkTable(table: Table, pause?: () => Promise<void>): Promise<EngineError | undefined> {
-    // After a `doubt` meanwhile, the result goes into a set that is no longer used.
-    const [name, sound] = [nameOf(table), this.#sound]
-    const damage = await this.#verify(name, 'all', pause)
-    if (damage === undefined) {
-      sound.add(table.number)
-      return undefined
-    }
-    this.#damaged.set(name, damage)
-    return isDamaged(name, damage)
-  }
-
-  #beginPass(): void {
-    if (this.#pass !== undefined) return
-    const pass: { timer?: NodeJS.Timeout; wake?: () => void } = {}
-    this.#pass = pass
-    let wokeMs = 0
-    const sleep = async (ms: number) => {
-      if (this.#pass === pass)
-        await new Promise<void>((wake) => Object.assign(pass, { wake, timer: setTimeout(wake, ms).unref() }))
-      if (this.#pass !== pass) throw new EngineError('closed', 'the database is not open')
-      wokeMs = performance.now()
-    }
-    const pause = () => sleep((performance.now() - wokeMs) * this.#bounds.rest)
-    // If a file cannot be read now, the next scan begins another pass.
-    void sleep(this.#bounds.delayMs)
-      .then(() => this.#verifyRest(pause))
-      .catch(() => {})
-      .finally(() => this.#pass === pass && this.stop())
-  }
-
-  /** Takes the deepest tables first, which live longest. It goes on after damage, so that one repair removes all. */
-  async #verifyRest(pause: () => Promise<void>): Promise<void> {
-    for (const listed of this.#deps.tables().toReversed()) {
-      const tables = this.#deps.tables()
-      if (!this.#isUnverified(listed) || !tables.some(({ number }) => number === listed.number)) continue
-      const damage = await this.#checkTable(listed, pause)
-      await pause()
-      if (damage !== undefined) this.#deps.damaged(damage)
-    }
-    this.#forgetAllBut(this.#deps.tables())
+    const damage = this.#damageIn(tables)
+    if (damage !== undefined) throw damage
   }
 
   /** Returns the tables in the MANIFEST, or none if it is unreadable. Missing files are left for RocksDB to notice. */
@@ -242,8 +291,8 @@ export class RocksdbTables {
   }
 
   /** Describes the damage, if any. */
-  #verify(name: string, depth: 'ends' | 'all', pause?: () => Promise<void>): Promise<string | undefined> {
-    return verifyTable(join(this.#directory, name), depth, pause).catch(unlessMissing)
+  #verify(name: string, depth: 'ends' | 'all'): Promise<string | undefined> {
+    return verifyTable(join(this.#directory, name), depth).catch(unlessMissing)
   }
 }
 
