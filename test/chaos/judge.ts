@@ -9,6 +9,7 @@ import { coverReplaced, HistoryCheck } from '../sim/check/history-check.js'
 import { Violations } from '../sim/check/violation.js'
 import { KNOWS_NOTHING, type Knowledge, Ledger, type WriteEntry } from '../sim/ledger.js'
 import type { Completion, HistoryEvent, Invocation } from './history.js'
+import { RetriedWrites } from './retried-writes.js'
 
 export interface JudgedCluster {
   readonly nodes: number
@@ -38,11 +39,13 @@ export class Judge {
   readonly #contexts = new Map<number, Knowledge>()
   readonly #used = new Set<number>()
   readonly #finals = new Map<string, FinalRead[]>()
+  readonly #retries: RetriedWrites
   #nowMs = 0
 
   constructor(cluster: JudgedCluster) {
     this.#cluster = cluster
     this.violations = new Violations(() => this.#nowMs)
+    this.#retries = new RetriedWrites(this.ledger, cluster.nodes > cluster.n)
     this.#check = new HistoryCheck(this.ledger, this.violations, cluster.n)
   }
 
@@ -75,8 +78,7 @@ export class Judge {
     const { key, write, attempt, w = 0, valueBytes = 0 } = asked
     const known = this.ledger.find(write ?? 0)
     if (attempt !== 1 && known !== undefined) {
-      // A client sees no dots, so it cannot tell whether the first attempt had been replaced and forgotten.
-      known.mayComeBack = 'repeat after its replacement'
+      this.#retries.begun(known)
       return this.ledger.again(known)
     }
     const kind = asked.f === 'put' ? 'put' : 'delete'
@@ -113,6 +115,7 @@ export class Judge {
     const { type, op } = told
     const entry = this.ledger.find(asked.write ?? 0)
     if (entry === undefined) return
+    if (asked.attempt !== 1) this.#retries.ended(entry, told)
     if (type !== 'ok') return this.ledger.end(entry, type === 'fail' ? 'refused' : 'unknown')
     const sloppy = this.#whySloppy(told)
     if (entry.replacesAll && sloppy === undefined) coverReplaced(this.ledger, entry, begunAt, this.#cluster.n)
@@ -133,6 +136,7 @@ export class Judge {
       this.violations.add('A12', `${where} of ${asked.key} shows what nobody wrote: ${what}`)
     const seen = this.#identified(asked, told.seen ?? [], where)
     this.judged.reads += 1
+    for (const entry of seen) entry.mayComeBack ??= this.#retries.whyMayComeBack(entry)
     this.#check.shown(asked.key, seen, { begunAt, r: asked.r ?? 1, mayBeOld: this.#whySloppy(told) }, where)
     if (this.#used.has(told.op)) this.#contexts.set(told.op, this.#check.closure(asked.key, seen))
     if (asked.final === undefined) return

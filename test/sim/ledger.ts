@@ -70,7 +70,7 @@ export interface WriteEntry {
 }
 
 /** Replaced operations that a row remembers; a few less, for those of other clients that are under way. */
-const OPERATIONS_REMEMBERED = 10
+export const OPERATIONS_REMEMBERED = 10
 
 export class KeyLedger {
   readonly key: string

@@ -18,6 +18,7 @@ export const EXCUSES = {
   'repeat after its replacement': 'it was replaced before the client sent it again',
   'repeat after tombstone GC': 'The key was deleted between the attempts',
   'repeat beyond the names in a context': 'had seen more than 24 recent writes with idempotency keys',
+  'repeat on a node that was down': 'was down while the key got more than 256 further writes',
   'repeat at an old release': 'A member runs a version of Rotunda that cannot recognise such copies',
   'own earlier write': "A client's own earlier value may show as a sibling",
   'repeated change': 'if the document is deleted between them',

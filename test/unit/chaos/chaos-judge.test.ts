@@ -204,7 +204,7 @@ test('listings: what nobody wrote, what is out of order, what is missing and wha
   t.deepEqual(dead.found(), ['listing'])
 })
 
-test('what nobody knows may be there or not, now or later; a retry elsewhere may come back', (t) => {
+test('what nobody knows may be there or not, now or later', (t) => {
   const told = new Told()
   told.put(undefined, 'info')
   told.read([])
@@ -212,13 +212,27 @@ test('what nobody knows may be there or not, now or later; a retry elsewhere may
   told.put(undefined, 'never')
   told.read([1, 2])
   t.deepEqual(told.found(), [])
-  const retried = new Told()
-  const { write } = retried.put(undefined, 'info')
-  const seen = retried.read([1])
-  retried.put(seen)
-  retried.again(write, 'n2')
-  retried.read([1, 2])
-  t.deepEqual(retried.found(), [])
+})
+
+test('a retried put may come back only in the cases that the guarantees name', (t) => {
+  const found = (writesBefore: number, writesAfter: number, answer: Partial<Completion> = {}, nodes = 3) => {
+    const told = new Told()
+    let last = told.put(undefined, 'info').write
+    for (let left = writesBefore; left > 0; left--) last = told.put(told.read([last])).write
+    told.again(1, 'n2')
+    Object.assign(told.events.at(-1)!, answer)
+    for (let left = writesAfter; left > 0; left--) last = told.put(told.read([last])).write
+    told.read([1, last])
+    return [...new Set(told.found(nodes))]
+  }
+  t.deepEqual(found(1, 0), ['A2'])
+  t.deepEqual(found(0, 30), ['A2'])
+  t.deepEqual(found(1, 0, {}, 5), ['A2'])
+  t.deepEqual(found(17, 0), [], 'the row has forgotten the name')
+  t.deepEqual(found(1, 0, { sloppy: true }, 5), [], 'a fallback took the retry')
+  t.deepEqual(found(0, 17, { type: 'info' }), [], 'the retry may have arrived late')
+  t.deepEqual(found(0, 30, {}, 5), [], 'a context had too many names')
+  t.deepEqual(found(0, 257), [], 'a node may have been down all the time')
 })
 
 test('a read may miss a write only if one of them is marked sloppy; in the end none may', (t) => {
