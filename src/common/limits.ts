@@ -226,6 +226,15 @@ export const limits = {
   inlineObjectBytes: 4 * KiB,
   /** Bytes of stored hints, counted once per target, so that a long outage cannot fill the disk. */
   hintBytes: 4 * 1024 * MiB,
+  /** Hints in flight to one target, and in one batch, which must be no more. A larger hint goes alone. */
+  replays: 256,
+  replayBytes: 4 * MiB,
+  replayBatch: 16,
+  replayBatchBytes: 64 * KiB,
+  /** Rows that a replica gives to the storage in one call. They succeed or fail together. */
+  commitsPerWrite: 32,
+  /** Items of background work in one turn of the event loop, however little time they take. */
+  sliceItems: 1_024,
   /** Operations in one key queue. A hot key must not use up the memory. */
   keyQueueOperations: 4_096,
   /** Values above this are large: their writes take turns. */
@@ -329,6 +338,8 @@ export const limits = {
   contentTypes: 256,
   /** Largest frame on the peer data channel: the largest object with its siblings, plus a batch around it. */
   peerDataFrameBytes: 16 * MiB,
+  /** Messages for one peer leave at once when they have this many bytes, so that a frame stays well below the largest. */
+  bundleBytes: 256 * KiB,
   /** Largest frame on the control channel: the gossiped state of a full cluster. */
   peerControlFrameBytes: MiB,
   /** A frame travels in pieces of at most this (header included), so that nothing waits longer than for one of them. */
@@ -522,6 +533,8 @@ export const limits = {
   /** Tombstones tracked in memory. Further ones wait in an index on the disk. */
   tombstones: 131_072,
   tombstoneBytes: 32 * MiB,
+  /** Changes of that index in one write: half of `storageBatchOperations`. */
+  tombstoneIndexBatch: 2_048,
   /**
    * The memory for counting each bucket by its name: some 25,000 buckets. Further ones share the slots, each of which
    * then has about a hundredth of a percent of their bytes.

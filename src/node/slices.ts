@@ -4,12 +4,12 @@
  * A slice ends after two milliseconds or a fixed number of items. The item limit is for the simulator, where no time
  * passes within a turn. A single item is never split.
  */
+import { limits } from '../common/limits.js'
 import type { Clock } from '../ports/clock.js'
 import type { Scheduler } from '../ports/scheduler.js'
 import { type BackgroundTask, DurationHistogram, TASKS } from '../protocol/background/governor.js'
 
 const SLICE_MS = 2
-const SLICE_ITEMS = 1_024
 
 /** `scan`: rows of a page are verified, for whichever task. */
 export type SliceKind = BackgroundTask | 'scan'
@@ -56,7 +56,7 @@ export class Slices {
 
   #items(from: number, count: number, each: (index: number) => void): number {
     const untilMs = this.#clock.monotonicMs() + SLICE_MS
-    const end = Math.min(count, from + SLICE_ITEMS)
+    const end = Math.min(count, from + limits.sliceItems)
     let index = from
     while (index < end) {
       each(index++)

@@ -82,19 +82,22 @@ export class Client {
   }
 
   #act(): void {
-    const { config } = this.#deps.world
+    const { config, coldKeys } = this.#deps.world
     const key = this.#key()
     const host = this.#host()
     if (host.state !== 'up') return this.#think()
-    if (!this.#mayWrite() || this.#prng.chance(0.4)) this.#read(key, host)
+    const unwritten = coldKeys.find((cold) => !this.#deps.ledger.keys.get(cold)?.writes.length)
+    if (unwritten !== undefined) this.#put(unwritten, host)
+    else if (!this.#mayWrite() || this.#prng.chance(0.4)) this.#read(key, host)
     else if (this.#prng.chance(config.deletes)) this.#delete(key, host)
     else this.#put(key, host)
   }
 
   /** Key 0 is the hot one. */
   #key(): string {
-    const { keys } = this.#deps.world.config
-    return `k${this.#prng.chance(0.4) ? 0 : this.#prng.below(keys)}`
+    const { config, coldKeys } = this.#deps.world
+    if (coldKeys.length > 0 && this.#prng.chance(0.35)) return this.#prng.pick(coldKeys)
+    return `k${this.#prng.chance(0.4) ? 0 : this.#prng.below(config.keys)}`
   }
 
   #host(): SimHost {

@@ -8,6 +8,7 @@ import { Connection, type End } from './connection.js'
 import { Link, type LinkProfile } from './link.js'
 import type { SimNetwork } from './network.js'
 import type { Prng } from './prng.js'
+import type { SimProcess } from './process.js'
 import type { Timeline } from './timeline.js'
 
 export interface FabricSizes {
@@ -31,6 +32,8 @@ export class Fabric {
   readonly #dark = new Set<string>()
   /** Counts only those that were detected. */
   damagedFrames = 0
+  /** Sees every frame that a node sends. `from`, `to`: node ids. */
+  onSent: (frame: Buffer, sender: SimProcess, from: string, to: string) => void = () => {}
   /** If set, it gets every frame, and sends it or parts of it (message-filter.ts). */
   intercept:
     | ((frame: Uint8Array, from: string, to: string, send: (frame: Uint8Array) => void) => void)

@@ -3,6 +3,7 @@
  * stream of its own (swarm.ts), and says how to tell that it took effect (pairs.ts). A new one needs only an entry here.
  */
 import { limits } from '../../src/common/limits.js'
+import { drawLimits } from './drawn-limits.js'
 import { DISASTERS, FAULTS, type Fault, NETWORK_FAULTS } from './faults.js'
 import type { Prng } from './prng.js'
 import type { Config } from './swarm.js'
@@ -131,6 +132,15 @@ const OF_NODES = {
     chance: 0.3,
     needs: ['anti-entropy', 'tombstone-gc'],
     draw: () => ({ asShipped: true }),
+  },
+  'small-limits': {
+    effect: ['runs with small limits'],
+    chance: 0.6,
+    draw: (prng) => ({
+      limits: drawLimits(prng.split('limits')),
+      coldKeys: prng.pick([8, 12, 20]),
+      transferRate: prng.pick([0, 0, limits.minTransferRate]),
+    }),
   },
   buffered: {
     effect: ['acknowledged as buffered'],
@@ -284,6 +294,7 @@ export interface Exclusion {
 
 /** Only where the product promises nothing, or where the two cannot be at once. */
 export const EXCLUSIONS: readonly Exclusion[] = [
+  { names: ['as-shipped', 'small-limits'], why: 'they are values of one setting' },
   { names: ['buffered', 'memory'], why: 'they are values of one setting' },
   { names: ['buffered', 'unsynced-os'], why: 'they are values of one setting' },
   { names: ['memory', 'unsynced-os'], why: 'they are values of one setting' },

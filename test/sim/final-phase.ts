@@ -3,9 +3,9 @@
  * checked.
  */
 
-import { BUCKET, Caller, type ClientWorld } from './caller.js'
-import { FinalCheck, type FinalRow, partitionOfKey } from './check/final-check.js'
-import { rowNameOf } from './check/row-book.js'
+import { Caller, type ClientWorld } from './caller.js'
+import { engineKeyOf, FinalCheck, type FinalRow } from './check/final-check.js'
+import { partitionOfRow } from './check/row-book.js'
 import { SITES } from './check/site-check.js'
 import { treeFault } from './check/tree-check.js'
 import { Holdings } from './check/watch-check.js'
@@ -480,7 +480,7 @@ export class FinalPhase {
     const { world } = this.#deps
     const ring = world.hosts[0]?.node?.ring()
     if (ring === undefined) return []
-    const partition = partitionOfKey(BUCKET, key, ring.partitions)
+    const partition = partitionOfRow(engineKeyOf(key), ring.partitions)
     const owners = new Set((ring.owners[partition] ?? []).map((index) => ring.members[index]?.name))
     return world.hosts.map((host) => ({
       node: host.name,
@@ -500,9 +500,8 @@ function hasNoDamage(host: SimHost): boolean {
 }
 
 function rowOn(host: SimHost, key: string): Uint8Array | undefined {
-  const name = host.disk.keys().find((candidate) => rowNameOf(candidate)?.key === key)
-  if (name === undefined || host.disk.damaged.has(name)) return undefined
-  return host.disk.get(name)
+  const name = engineKeyOf(key)
+  return host.disk.damaged.has(name) ? undefined : host.disk.get(name)
 }
 
 function sumOf(counts: Iterable<number>): number {

@@ -126,6 +126,7 @@ export class SimNetwork implements Network {
     const windowBytes = channel === 'data' ? dataWindowBytes : controlWindowBytes
     // The real window is never smaller than the largest frame; here it may be, and then takes it when it is empty.
     if (pipe.unreadBytes > 0 && pipe.unreadBytes + frame.length > windowBytes) return 'full'
+    this.fabric.onSent(frame, this.process, connection.otherEnd(end).peerId, peerId)
     const { intercept } = this.fabric
     if (intercept === undefined) pipe.send(frame, inOrder)
     else

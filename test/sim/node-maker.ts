@@ -38,6 +38,7 @@ export function makeNode(config: Config, onOldRelease: () => void): NodeMaker {
       ...(place === undefined ? {} : { place: { of: place, weight: true, zone: config.sites === 0 } }),
       ...(isOld && { speaks: { ...SPEAKS, wire: { min: SPEAKS.wire.min, max: config.oldWire } } }),
       ...(!config.asShipped && cutDown),
+      ...(config.transferRate > 0 && { transferRate: config.transferRate }),
       n: config.n,
       partitions: config.partitions,
       durability: config.durability,

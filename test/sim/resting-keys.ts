@@ -3,7 +3,7 @@
  * replaces it.
  */
 import type { Failure } from '../../src/node/requests.js'
-import { rowNameOf } from './check/row-book.js'
+import { partitionOfRow, rowNameOf } from './check/row-book.js'
 import type { RunUntil } from './final-phase.js'
 import type { SimHost, SimulatedNode } from './host.js'
 import { readObject } from './object-reader.js'
@@ -95,10 +95,8 @@ export class RestingKeys {
     return this.#rows.get(key)!
   }
 
-  /** By the first bits of the key's hash, with which the name of its row begins. */
   partitionOf(key: string, partitions: number): number {
-    const row = this.rowOf(key)
-    return Math.floor(((256 * row.charCodeAt(1) + row.charCodeAt(2)) * partitions) / 65_536)
+    return partitionOfRow(this.rowOf(key), partitions)
   }
 
   /** True if the host's disk has the key's value, and can read it. */

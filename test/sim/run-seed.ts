@@ -1,14 +1,17 @@
-/** Runs one seed, in this process, with all bans in place. */
+/** Runs one seed, in this process, with all bans and its own limits in place. */
 import { ban } from './bans.js'
+import { imposeLimits } from './drawn-limits.js'
 import { Simulation, type Verdict } from './simulation.js'
 import { type ConfigOverrides, configure } from './swarm.js'
 
 export function runSeed(seed: number, overrides: ConfigOverrides = {}, keepTranscript = false): Verdict {
   const config = configure(seed, overrides)
   const lift = ban()
+  const restore = imposeLimits(config.limits)
   try {
     return new Simulation(config, keepTranscript).run()
   } finally {
+    restore()
     lift()
   }
 }

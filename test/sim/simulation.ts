@@ -14,16 +14,16 @@ import type { ClientWorld } from './caller.js'
 import { AnswerCheck } from './check/answer-check.js'
 import { BoundsCheck } from './check/bounds-check.js'
 import { checkDistinctHosts } from './check/distinct-hosts-check.js'
+import { engineKeyOf } from './check/final-check.js'
 import { GcHistoryCheck } from './check/gc-history-check.js'
 import { RepairCheck } from './check/repair-check.js'
-import { RowBook, rowNameOf } from './check/row-book.js'
+import { RowBook } from './check/row-book.js'
 import { type Violation, Violations, WITHOUT_BUDGET } from './check/violation.js'
 import { Client } from './client.js'
 import { Counters } from './counters.js'
-import { readFallback, rowKeyOfFallback } from './fallback-reader.js'
+import { fallbackKey, readFallback } from './fallback-reader.js'
 import { DISASTERS, type Fault } from './faults.js'
 import { FinalPhase } from './final-phase.js'
-import type { SimHost } from './host.js'
 import { Ledger } from './ledger.js'
 import { MemoryLosses } from './memory-losses.js'
 import { Nemesis } from './nemesis.js'
@@ -103,7 +103,7 @@ export class Simulation {
     this.#prng = new Prng(`seed ${config.seed}`)
     this.#timeline = new Timeline(this.#prng.split('timeline'), new Trace(keepTranscript))
     const asked = config.unbudgeted ? WITHOUT_BUDGET : undefined
-    this.#violations = new Violations(() => this.#timeline.nowMs, asked)
+    this.#violations = new Violations(() => this.#timeline.nowMs, asked, config.outlastsClaims)
     const book = new RowBook(this.#ledger, this.#violations)
     const world = this.#prng.split('world')
     this.#world = new World(config, this.#timeline, world, make, book, this.#violations, this.#counters)
@@ -173,6 +173,8 @@ export class Simulation {
 
   run(): Verdict {
     this.#timeline.trace.act(0, describe(this.#config))
+    if (this.#config.names.has('small-limits'))
+      this.#timeline.trace.act(0, `limits: ${JSON.stringify(this.#config.limits)}`)
     if (this.#config.isSmall) {
       if (this.#form()) this.#safety()
       this.#atomic?.judge()
@@ -326,23 +328,13 @@ export class Simulation {
     return held || (!this.#violations.any && done())
   }
 
-  #durableRows(key: string): DurableRow[] {
-    return this.#world.allHosts.map((host) => this.#durableRow(host, key))
-  }
-
-  #durableRow(host: SimHost, key: string): DurableRow {
-    const found: DurableRow = {
-      node: host.name,
-      row: undefined,
-      kept: undefined,
-      lostSomethingAt: host.lostSomethingAtMs,
-    }
-    for (const name of host.disk.keys()) {
-      if (!name.endsWith(key)) continue
-      if (rowNameOf(name)?.key === key) found.row = this.#world.durable(host, name)
-      else if (isKeptOf(name, key)) found.kept = keptRow(this.#world.durable(host, name))
-    }
-    return found
+  #durableRows(key: string) {
+    const name = engineKeyOf(key)
+    return this.#world.allHosts.map((host) => {
+      const durable = (engineKey: string) => host.disk.get(engineKey) && this.#world.durable(host, engineKey)
+      const kept = keptRow(durable(fallbackKey(name.slice(1))))
+      return { node: host.name, row: durable(name), kept, lostSomethingAt: host.lostSomethingAtMs }
+    })
   }
 
   #verdict(): Verdict {
@@ -350,6 +342,7 @@ export class Simulation {
     this.#world.measure()
     for (const [name, count] of this.#violations.falsified.counts) this.#counters.count(name, count)
     if (this.#config.unbudgeted) this.#counters.count('unbudgeted runs')
+    if (this.#config.names.has('small-limits')) this.#counters.count('runs with small limits')
     if (this.#config.asShipped) this.#counters.count('runs as shipped')
     if (this.#config.faults.has('harsh-network')) this.#counters.count('harsh network')
     this.#counters.count('unacknowledged writes shown once and not again', this.#deps.check.wentBack)
@@ -370,18 +363,6 @@ export class Simulation {
       transcript: trace.transcript(),
     }
   }
-}
-
-interface DurableRow {
-  readonly node: string
-  row: Uint8Array | undefined
-  kept: Uint8Array | undefined
-  readonly lostSomethingAt: number
-}
-
-function isKeptOf(engineKey: string, key: string): boolean {
-  const rowKey = rowKeyOfFallback(engineKey)
-  return rowKey !== undefined && rowNameOf(`d${rowKey}`)?.key === key
 }
 
 function keptRow(record: Uint8Array | undefined): Uint8Array | undefined {

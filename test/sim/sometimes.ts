@@ -4,6 +4,9 @@
  */
 const EXPECTED: Readonly<Record<string, string>> = {
   acknowledged: 'a write was acknowledged',
+  'claims checked: acknowledgements': "a replica's answer was held against its disk",
+  'claims checked: transferred rows': 'a transferred row was looked for on its new owner',
+  'claims checked: refilled rows': 'a row was looked for on a refilled node',
   'siblings seen': 'a read showed several versions',
   retries: 'a client sent an operation again',
   'deletes without context': 'a delete looked for itself what to remove',

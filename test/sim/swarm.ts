@@ -6,6 +6,7 @@
 import { limits } from '../../src/common/limits.js'
 import type { Durability } from '../../src/node/storage/index.js'
 import { WIRE_OF_FINGERPRINTS } from '../../src/wire/versions.js'
+import type { Limits } from './drawn-limits.js'
 import { DISASTERS, FAULTS, type Fault, NETWORK_FAULTS } from './faults.js'
 import { areExcluded, FEATURES, NAMES, type Name, RELEASED_WIRES, withNeeds } from './features.js'
 import { Prng } from './prng.js'
@@ -38,6 +39,14 @@ export interface Config {
   readonly spanMs: number
   /** Every option of the nodes that users cannot set has its default. Otherwise timers and capacities are cut down. */
   readonly asShipped: boolean
+  /** Those that differ from the real ones. */
+  readonly limits: Partial<Limits>
+  /** The number of further keys, which clients seldom write. */
+  readonly coldKeys: number
+  /** In bytes a second; 0: none. */
+  readonly transferRate: number
+  /** The run goes on after a false claim, to show which promise it breaks. Most canaries are there for those. */
+  readonly outlastsClaims: boolean
   /**
    * Every disk may lose data, not just one. Then the only checks are that no dot is minted twice, no corrupt byte is
    * served, nothing absent is acknowledged, and no node crashes.
@@ -188,6 +197,9 @@ const NO_FEATURES = {
   isSmall: false,
   durability: 'fsync',
   asShipped: false,
+  limits: {},
+  coldKeys: 0,
+  transferRate: 0,
   unbudgeted: false,
   roughStart: false,
   oddQuorums: 0,
@@ -280,7 +292,16 @@ export function configure(seed: number, overrides: ConfigOverrides = {}): Config
     FEATURES[name].draw?.(prng.split(`options of ${name}`)),
   )
   const faults = new Set(FAULTS.filter((fault) => names.has(fault)))
-  const base = { seed, names, faults, ...size, ...NO_FEATURES, ...drawOptions(prng, faults.size) }
+  const outlastsClaims = only !== undefined
+  const base = {
+    seed,
+    names,
+    faults,
+    outlastsClaims,
+    ...size,
+    ...NO_FEATURES,
+    ...drawOptions(prng, faults.size),
+  }
   const config: Config = Object.assign(base, ...options, fields)
   return { ...config, ...fitted(config, prng.split('fit')), ...fields }
 }
@@ -311,22 +332,24 @@ const NOT_IN_SMALL_SEEDS: readonly Name[] = [
   'rough-start',
   'unbudgeted',
   'lost-founders',
-  'sloppy',
 ]
 
+/** These change how all else runs, so a small seed may have them beside its three. */
+const SETTINGS: readonly Name[] = ['sloppy', 'small-limits']
+
 /**
- * A feature, a fault and one of either, beside the default of sloppy quorums. Few events go into a small seed, and its
+ * A feature, a fault and one of either, beside the `SETTINGS`. Few events go into a small seed, and its
  * features meet its faults all the time, so a second of them finds more than a second of ordinary seeds.
  */
 function drawSmall(prng: Prng, among: readonly Name[]): Name[] {
-  const names = among.filter((name) => ![...NOT_IN_SMALL_SEEDS, ...SCRIPTS].includes(name))
+  const names = among.filter((name) => ![...NOT_IN_SMALL_SEEDS, ...SETTINGS, ...SCRIPTS].includes(name))
   const isFault = (name: Name) => (FAULTS as readonly Name[]).includes(name)
   const shuffled = prng.shuffled(names)
   const pair = [shuffled.find(isFault), shuffled.find((name) => !isFault(name))]
   const three = [...pair, shuffled.findLast((name) => !pair.includes(name))].filter(
     (name) => name !== undefined,
   )
-  return among.includes('sloppy') && prng.chance(FEATURES.sloppy.chance!) ? [...three, 'sloppy'] : three
+  return [...three, ...SETTINGS.filter((name) => among.includes(name) && prng.chance(FEATURES[name].chance!))]
 }
 
 /** In random order, which decides between names that exclude each other. */
@@ -342,7 +365,8 @@ function drawNames(prng: Prng, { nodes, n }: Size): Name[] {
     const fits = nodes >= (least.nodes ?? 1) && Math.min(n, nodes) >= (least.n ?? 1)
     return fits && prng.split(name).chance(chance ?? weight * density)
   })
-  const rankOf = (name: Name) => prng.split(`rank of ${name}`).word()
+  // Small limits give way, so that a quarter of the seeds run as shipped.
+  const rankOf = (name: Name) => (name === 'small-limits' ? 2 ** 32 : prng.split(`rank of ${name}`).word())
   return drawn.sort((one, other) => rankOf(one) - rankOf(other))
 }
 
@@ -403,6 +427,8 @@ function fitted(config: Config, prng: Prng): Partial<Config> {
     ...(isBeforeFingerprints && { insists: 0 }),
     // A window holds at least one of the largest frames, as the real one does.
     ...(largeValues && { dataWindowBytes: 16 * 1024 * 1024 }),
+    // At the lowest rate, megabytes of siblings would outlast the final phase.
+    ...(largeValues && { transferRate: 32 * config.transferRate }),
     // With few names, the changes of a document are exact only if no node loses acknowledged ones.
     ...((losesData(config) || config.durability !== 'fsync') && {
       documentOperations: limits.documentOperations,

@@ -2,17 +2,22 @@
 
 import type { StartFailure } from '../../src/node/options.js'
 import type { Found } from '../../src/node/requests.js'
+import { BUCKET } from './caller.js'
+import { AckCheck } from './check/ack-check.js'
 import { isAtomic } from './check/atomic-check.js'
+import { CopyCheck } from './check/copy-check.js'
 import { isDocumentRow } from './check/document-check.js'
 import type { Excuse } from './check/excuses.js'
 import { isExpiring } from './check/expiry-check.js'
 import { HintCheck, type HintDisk } from './check/hint-check.js'
 import { type RowBook, rowNameOf } from './check/row-book.js'
+import { RowHistory } from './check/row-history.js'
 import { isShared } from './check/shared-key-check.js'
 import { isOfSites } from './check/site-check.js'
 import { TimeCheck } from './check/time-check.js'
 import { type GcDisk, ownersRead, TombstoneGcCheck } from './check/tombstone-gc-check.js'
 import type { Violations } from './check/violation.js'
+import { drawColdKeys } from './cold-keys.js'
 import type { Counters } from './counters.js'
 import { DeadHosts } from './dead-hosts.js'
 import type { SimDisk } from './disk.js'
@@ -62,6 +67,9 @@ export class World {
   /** Changes of N whose outcome is unknown. */
   readonly copiesInDoubt: number[] = []
   readonly logLines: LogLine[] = []
+  readonly coldKeys: readonly string[]
+  readonly rows: RowHistory
+  readonly copyCheck: CopyCheck
   readonly gcCheck: TombstoneGcCheck
   readonly time: TimeCheck
   readonly removals: Removals
@@ -123,6 +131,11 @@ export class World {
     )
     book.onPruned = (node, engineKey, key, gone) => this.gcCheck.pruned(node, engineKey, key, gone)
     this.fabric = new Fabric(timeline, prng.split('network'), fabricSizes(config))
+    this.coldKeys = drawColdKeys(prng.split('cold keys'), BUCKET, config.coldKeys)
+    this.rows = new RowHistory(book)
+    this.copyCheck = new CopyCheck(this, violations, counters)
+    const acks = new AckCheck(this, violations, counters)
+    this.fabric.onSent = (frame, sender, from, to) => acks.sent(frame, sender, from, to)
     const watcher = this.#watcher(book)
     const hosts: SimHost[] = []
     for (let number = 1; number <= config.nodes + config.changes + (config.death ? 1 : 0); number += 1) {
@@ -402,6 +415,9 @@ export class World {
       this.replicationFactors.least,
       () => this.timeline.nowMs,
     )
+    hints.isOver = (engineKey, { dot, expiryMs }) =>
+      this.allHosts.some(({ clock }) => expiryMs !== undefined && expiryMs <= clock.latestWallMs) ||
+      this.rows.wasCollected(engineKey, dot)
     return {
       log: (line) => this.#log(line),
       ended: (host, failure) => this.#ended(host, failure),
@@ -457,6 +473,8 @@ export class World {
     if (line.event === 'identity-confirmed') host?.recognised()
     if (line.event === 'storage-mended' && host !== undefined) host.lostSomethingAtMs = this.timeline.nowMs
     if (line.event === 'storage-buffer-lost' && host !== undefined) this.#memoryLost(host)
+    if (line.event === 'rebuild-begun' && host !== undefined) this.copyCheck.refillBegun(host)
+    if (line.event === 'rebuild-complete' && host !== undefined) this.copyCheck.refillComplete(host)
     if (line.event === 'ring-changed' && this.#founded) this.#hasChanged = true
     this.logLines.push(line)
     if (this.logLines.length > 2 * LOG_LINES) this.logLines.splice(0, LOG_LINES)
@@ -530,7 +548,7 @@ function ownersAt({ node }: SimHost, engineKey: string): number | undefined {
 }
 
 function watchDisk(host: SimHost, book: RowBook, hints: HintCheck, world: World): DiskWatcher {
-  const { gcCheck } = world
+  const { gcCheck, rows } = world
   return {
     written: (changes, before) => {
       hints.written(host.name, changes, before)
@@ -540,18 +558,21 @@ function watchDisk(host: SimHost, book: RowBook, hints: HintCheck, world: World)
       for (const [index, change] of changes.entries()) {
         const row = within.has(change.key) ? within.get(change.key) : before[index]
         within.set(change.key, change.value)
-        if (isQuiet(change.key) || isShared(change.key) || isOfSites(change.key) || isDocumentRow(change.key))
-          continue
-        if (isExpiring(change.key)) {
-          world.onExpiringRow(host, change.key, row, change.value)
-          continue
-        }
-        if (isAtomic(change.key)) {
-          world.onAtomicRow(host, change.key, row, change.value)
+        rows.written(host.name, change.key, row, change.value)
+        if (change.key === 'smembership' && change.value) world.copyCheck.membershipSaved(host, change.value)
+        const name = rowNameOf(change.key)
+        const isJudgedByReads = [isQuiet, isShared, isOfSites, isDocumentRow].some((is) => is(change.key))
+        if (isJudgedByReads || isExpiring(change.key) || isAtomic(change.key)) {
+          if (name !== undefined && row !== undefined && change.value === undefined)
+            gcCheck.droppedUnlisted(host.name, change.key, name.key, row, (dot) =>
+              rows.wasCollected(change.key, dot),
+            )
+          if (isJudgedByReads) continue
+          if (isExpiring(change.key)) world.onExpiringRow(host, change.key, row, change.value)
+          else world.onAtomicRow(host, change.key, row, change.value)
           continue
         }
         book.written(host.name, change.key, row, change.value)
-        const name = rowNameOf(change.key)
         if (name === undefined) continue
         if (row === undefined && change.value !== undefined)
           gcCheck.appeared(host.name, host.ups, change.key, name.key, change.value)

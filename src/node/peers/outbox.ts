@@ -47,14 +47,11 @@ export interface OutboxDeps {
   wake(): void
 }
 
-/** A bundle that has grown to this many bytes leaves at once, so that one frame stays well below the largest allowed. */
-const BUNDLE_BYTES = 256 * 1024
-
 /** A bundle's buffer shrinks to this size after sending. */
 const KEPT_BYTES = 64 * 1024
 
 /** Leaves space for headers and the rest of the bundle. */
-const LARGEST_BYTES = limits.peerDataFrameBytes - BUNDLE_BYTES - 4096
+const LARGEST_BYTES = limits.peerDataFrameBytes - limits.bundleBytes - 4096
 
 /**
  * Messages with at most this many value bytes bypass the queue. The window has space for one for each request in
@@ -265,7 +262,7 @@ export class Outbox {
     encodeMessage(bundle.writer, message)
     if (isFlush(message)) bundle.inOrder = true
     if (conversation !== 0) bundle.conversations.push(conversation)
-    if (bundle.writer.length >= BUNDLE_BYTES) this.#send(bundle)
+    if (bundle.writer.length >= limits.bundleBytes) this.#send(bundle)
   }
 
   #newBundle(peer: string, channel: Channel): Bundle {
@@ -334,8 +331,6 @@ interface Numbered {
   readonly number: number
 }
 
-/** Up to this size a value counts as small. */
-const SMALL_BYTES = 64 * 1024
 /** Bytes of small messages sent between two large ones. */
 const TURN_BYTES = 256 * 1024
 
@@ -372,7 +367,7 @@ export class SendQueue {
   }
 
   push(queued: QueuedMessage): void {
-    const places = queued.bytes > SMALL_BYTES ? this.#large : this.#small
+    const places = queued.bytes > limits.largeValueBytes ? this.#large : this.#small
     places.push({ queued, number: this.#number++ })
     if (queued.conversation === 0) this.#answerBytes += queued.bytes
   }

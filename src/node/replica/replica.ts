@@ -63,9 +63,6 @@ export interface ReplicaListener {
   wake(): void
 }
 
-/** Rows per call of `guard.write`. They succeed or fail together. */
-const COMMITS_PER_WRITE = 32
-
 const MISSING: LocalRow = { object: undefined, known: true, incomplete: false }
 const UNKNOWN: LocalRow = { object: undefined, known: false, incomplete: false }
 const DAMAGED: LocalRow = { ...UNKNOWN, isDamaged: true }
@@ -240,12 +237,12 @@ export class Replica {
 
   #flushRows(): void {
     const commits = this.#queues.flush()
-    if (commits.length > 0 && commits.length <= COMMITS_PER_WRITE) {
+    if (commits.length > 0 && commits.length <= limits.commitsPerWrite) {
       this.#write(commits)
       return
     }
-    for (let from = 0; from < commits.length; from += COMMITS_PER_WRITE) {
-      this.#write(commits.slice(from, from + COMMITS_PER_WRITE))
+    for (let from = 0; from < commits.length; from += limits.commitsPerWrite) {
+      this.#write(commits.slice(from, from + limits.commitsPerWrite))
     }
   }
 

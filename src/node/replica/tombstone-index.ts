@@ -8,11 +8,11 @@
  */
 
 import { latin1 } from '../../common/bytes.js'
+import { limits } from '../../common/limits.js'
 import type { StorageGuard } from '../storage/index.js'
 
 const NOTHING = new Uint8Array(0)
 const PAGE_ENTRIES = 512
-const BATCH_ENTRIES = 2_048
 /** The pause after a pass is as long as the pass, and at least this. Entries of other nodes may stay for long. */
 const REST_MS = 1_000
 
@@ -45,15 +45,17 @@ export class TombstoneIndex {
   add(rowKey: Uint8Array): void {
     this.#needsPass = true
     this.#changes.set(latin1(rowKey), true)
-    if (this.#changes.size >= BATCH_ENTRIES) this.flush()
+    if (this.#changes.size >= limits.tombstoneIndexBatch) this.flush()
   }
 
   /** Adds many keys, one batch at a time. */
   addAll(rowKeys: readonly Uint8Array[], done: () => void, first = 0): void {
-    const batch = rowKeys.slice(first, first + BATCH_ENTRIES)
+    const batch = rowKeys.slice(first, first + limits.tombstoneIndexBatch)
     for (const rowKey of batch) this.#changes.set(latin1(rowKey), true)
     this.#needsPass ||= batch.length > 0
-    this.flush(batch.length === 0 ? done : () => this.addAll(rowKeys, done, first + BATCH_ENTRIES))
+    this.flush(
+      batch.length === 0 ? done : () => this.addAll(rowKeys, done, first + limits.tombstoneIndexBatch),
+    )
   }
 
   /** Submits the changes so far. */

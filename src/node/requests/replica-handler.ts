@@ -29,8 +29,6 @@ import { GatheredWrites } from './gathered-writes.js'
 
 const NOTHING = new Uint8Array(0)
 const ABSENT = new Uint8Array(16)
-/** A larger object is not queued for a congested peer. Its row is read again when the connection drains. */
-const HELD_BYTES = 64 * 1024
 
 export interface ReplicaHandlerDeps {
   readonly clock: Clock
@@ -178,7 +176,9 @@ export class ReplicaHandler {
     this.#latency.began(from, id)
     this.#process(from, message, (answer) => {
       this.#latency.ended(from, id)
-      if (answer.object.length <= HELD_BYTES || !outbox.isCongested(from)) this.#deps.reply(from, answer)
+      // A large object is not queued for a congested peer.
+      if (answer.object.length <= limits.largeValueBytes || !outbox.isCongested(from))
+        this.#deps.reply(from, answer)
       else this.#replyLater(from, message, clock.monotonicMs() + leftMs)
     })
   }

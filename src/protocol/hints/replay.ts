@@ -7,7 +7,9 @@
  *
  * If the target no longer owns the key, the object goes to all present owners, and all must acknowledge it.
  */
+
 import { backoffMs, jittered } from '../../common/backoff.js'
+import { limits } from '../../common/limits.js'
 import { ReplicaStatus } from '../../wire/messages.js'
 import { type Effect, holdersOf, type Input, type Placement, type StateMachine } from '../effects.js'
 
@@ -129,12 +131,6 @@ export class HintReplayMachine implements StateMachine<ReplayOutcome> {
   }
 }
 
-/** Limits of replays in flight to one target. A larger hint goes alone. */
-const MAX_IN_FLIGHT = 256
-const MAX_BYTES_IN_FLIGHT = 4 * 1024 * 1024
-/** Limits of one batch. A larger hint is a batch by itself. */
-const BATCH = 16
-const BATCH_BYTES = 64 * 1024
 const MIN_BACKOFF_MS = 250
 const MAX_BACKOFF_MS = 30_000
 /** Each node waits a random time up to this before it replays to a target that has just returned. */
@@ -341,12 +337,12 @@ export class ReplayScheduler {
 function nextBatch({ hints, inFlight, bytes: bytesInFlight }: Queue): { count: number; bytes: number } {
   let count = 0
   let bytes = 0
-  if (inFlight > MAX_IN_FLIGHT - BATCH) return { count, bytes }
+  if (inFlight > limits.replays - limits.replayBatch) return { count, bytes }
   for (const hint of hints) {
     const sum = bytes + hint.bytes
-    const isTooMuch = sum > BATCH_BYTES && count > 0
-    const isOverLimit = bytesInFlight + sum > MAX_BYTES_IN_FLIGHT && inFlight + count > 0
-    if (count === BATCH || isTooMuch || isOverLimit) break
+    const isTooMuch = sum > limits.replayBatchBytes && count > 0
+    const isOverLimit = bytesInFlight + sum > limits.replayBytes && inFlight + count > 0
+    if (count === limits.replayBatch || isTooMuch || isOverLimit) break
     count++
     bytes = sum
   }

@@ -8,6 +8,7 @@ import { ANTI_ENTROPY_CANARIES } from './anti-entropy.js'
 import { ATOMIC_CANARIES } from './atomic.js'
 import { BUFFERED_CANARIES } from './buffered.js'
 import type { Canary } from './canary.js'
+import { CLAIM_CANARIES } from './claims.js'
 import { DOCUMENT_CANARIES } from './documents.js'
 import { EXPIRY_CANARIES } from './expiry.js'
 import { CANARIES_OF_ROWS } from './guarantees.js'
@@ -39,6 +40,7 @@ export const CANARIES: readonly Canary[] = [
   ...ANTI_ENTROPY_CANARIES,
   ...TOMBSTONE_GC_CANARIES,
   ...REBALANCE_CANARIES,
+  ...CLAIM_CANARIES,
   ...HISTORY_CANARIES,
   ...EXPIRY_CANARIES,
   ...TIME_CANARIES,

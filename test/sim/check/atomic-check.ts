@@ -28,6 +28,11 @@ export interface AtomicRow {
 const ACCEPTED = Buffer.from('accepted').toString('hex')
 const PROMISED = Buffer.from('promised').toString('hex')
 
+/** The dot that a row's clock has once it has reached this ballot. */
+export function dotOfBallot(kind: 'accepted' | 'promised', ballot: number): string {
+  return `${kind === 'accepted' ? ACCEPTED : PROMISED}ffffffffffff.${ballot}`
+}
+
 export function readAtomicRow(row: Uint8Array): AtomicRow {
   const { clock, siblings } = readRow(row).object
   const ballotOf = (name: string) => clock.highest(clock.actors.find((actor) => actor.startsWith(name)) ?? '')
@@ -102,6 +107,12 @@ export class AtomicCheck {
       const fault = history.fault()
       if (fault !== undefined) this.#violations.add('atomic', `${key}: ${fault}`)
     }
+  }
+
+  /** Measures the check of histories. */
+  falsify(): void {
+    if (!this.#violations.any)
+      for (const history of this.#histories.values()) history.falsify(this.#violations)
   }
 
   /** The rows of these keys that members hold, in words. */

@@ -10,8 +10,10 @@ import {
   type Call,
   MISSING,
   type Shown,
+  versionOf,
   whyNotLinearizable,
 } from './linearizability.js'
+import type { Violations } from './violation.js'
 
 /** A key remembers so many named writes. */
 const NAMES_KEPT = 32
@@ -61,10 +63,56 @@ export class AtomicHistory {
   }
 
   /** What is wrong with the history so far, in words. Open attempts count as unknown. */
-  fault(): string | undefined {
-    const wrong = this.#operations.find(isRefusedWrongly)
+  fault(reads = this.#reads, operations = this.#operations): string | undefined {
+    const wrong = operations.find(isRefusedWrongly)
     if (wrong !== undefined) return `a condition that held was refused: ${wordsOf(wrong)}`
-    return whyNotLinearizable([...this.#reads, ...this.#operations.flatMap((one) => this.#callsOf(one))])
+    return whyNotLinearizable([...reads, ...operations.flatMap((one) => this.#callsOf(one))])
+  }
+
+  /** Judges the history again with one stale read, and with one refused write that succeeds beside the winner. */
+  falsify(violations: Violations): void {
+    const [reads, operations] = [this.#reads, this.#operations]
+    const report = (fault: string | undefined) => fault !== undefined && violations.add('atomic', fault)
+    const calls = [...reads, ...operations.flatMap((one) => this.#callsOf(one))].filter(
+      (call) => versionOf(call) < NEVER,
+    )
+    const shown = calls
+      .filter(({ action }) => action.kind === 'read')
+      .sort((a, b) => versionOf(a) - versionOf(b))
+    const before = (read: Call) => shown.findLast((other) => versionOf(other) < versionOf(read))
+    violations.falsify(
+      'atomic reads',
+      // The events of watches start at 0, and may be old.
+      reads.filter((read) => read.start > 0 && versionOf(read) < NEVER && before(read)),
+      (read) =>
+        report(this.fault(reads.with(reads.indexOf(read), { ...read, action: before(read)!.action }))),
+      (read) => {
+        const stale = versionOf(before(read)!)
+        const wasKnown = calls.some((call) => versionOf(call) > stale && call.answer!.end < read.start)
+        return wasKnown ? undefined : 'not acknowledged'
+      },
+    )
+    const expected = ({ change, attempts }: Operation, is: Heard['is']) =>
+      change.kind === 'write' && attempts.at(-1)?.heard.is === is ? change.expects : ANY
+    const taken = new Set(
+      operations.map((one) => expected(one, 'done')).filter((version) => version > MISSING),
+    )
+    violations.falsify(
+      'atomic writes',
+      operations.filter((one) => taken.has(expected(one, 'refused'))),
+      (loser) => {
+        const last = loser.attempts.at(-1)!
+        // Below the version of the winner, so that no later answer gives it away.
+        const heard = {
+          ...(last.heard as Answer),
+          is: 'done',
+          version: expected(loser, 'refused') + 0.5,
+        } as const
+        const winner = { ...loser, attempts: loser.attempts.with(-1, { ...last, heard }) }
+        report(this.fault(reads, operations.with(operations.indexOf(loser), winner)))
+      },
+      () => undefined,
+    )
   }
 
   #callsOf(operation: Operation): Call[] {

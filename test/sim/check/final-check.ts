@@ -3,6 +3,7 @@
  * replicas agree.
  */
 import { createHash } from 'node:crypto'
+import { BUCKET } from '../caller.js'
 import type { Ledger, WriteEntry } from '../ledger.js'
 import { HistoryCheck } from './history-check.js'
 import type { RowBook } from './row-book.js'
@@ -24,6 +25,17 @@ export function partitionOfKey(bucket: string, key: string, partitions: number):
   ])
   const top = createHash('md5').update(bytes).digest().readUInt32BE(0)
   return Math.floor((top / 4294967296) * partitions)
+}
+
+const engineKeys = new Map<string, string>()
+
+/** The database key of the row of a plain key. */
+export function engineKeyOf(key: string): string {
+  if (!engineKeys.has(key)) {
+    const hash = partitionOfKey(BUCKET, key, 65_536)
+    engineKeys.set(key, `d${String.fromCharCode(hash >> 8, hash & 255, BUCKET.length)}${BUCKET}${key}`)
+  }
+  return engineKeys.get(key)!
 }
 
 export class FinalCheck {

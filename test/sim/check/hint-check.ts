@@ -4,7 +4,7 @@
  */
 
 import { fallbackKey, hintOf, readFallback } from '../fallback-reader.js'
-import type { ReadObject } from '../object-reader.js'
+import type { ReadObject, ReadSibling } from '../object-reader.js'
 import { isQuiet } from '../quiet-keys.js'
 import { isExpiring } from './expiry-check.js'
 import { type RowBook, rowNameOf } from './row-book.js'
@@ -29,6 +29,10 @@ export interface HintChange {
   readonly value: Uint8Array | undefined
 }
 
+function isUnlisted(rowKey: string): boolean {
+  return isExpiring(rowKey) || isQuiet(rowKey) || isShared(rowKey) || isOfSites(rowKey)
+}
+
 export class HintCheck {
   readonly #book: RowBook
   readonly #violations: Violations
@@ -38,6 +42,8 @@ export class HintCheck {
   readonly #names = new Map<string, string>()
 
   readonly #n: number
+  /** True if no owner needs this version any more. Only for buckets whose writes the ledger does not know. */
+  isOver: (engineKey: string, version: ReadSibling) => boolean = () => false
 
   /** `n`: copies of each key. */
   constructor(
@@ -58,7 +64,7 @@ export class HintCheck {
   written(holder: string, changes: readonly HintChange[], before: readonly (Uint8Array | undefined)[]): void {
     changes.forEach(({ key, value }, index) => {
       const hint = value === undefined && before[index] !== undefined ? hintOf(key) : undefined
-      if (hint === undefined || isExpiring(key) || isQuiet(key) || isShared(key) || isOfSites(key)) return
+      if (hint === undefined) return
       const record = changes.findIndex((change) => change.key === fallbackKey(hint.rowKey))
       const kept = this.#kept(holder, hint.target, before[record])
       if (kept !== undefined) this.#mustBeThere(holder, hint, kept)
@@ -80,7 +86,9 @@ export class HintCheck {
 
   #holds(disk: HintDisk, rowKey: string, kept: ReadObject): boolean {
     const row = disk.durable(`d${rowKey}`)
-    return row !== undefined && this.#book.parse(row).object.clock.covers(kept.clock)
+    const clock = row && this.#book.parse(row).object.clock
+    if (!isUnlisted(rowKey)) return clock?.covers(kept.clock) === true
+    return kept.siblings.every((version) => clock?.has(version.dot) || this.isOver(`d${rowKey}`, version))
   }
 
   #mustBeThere(
@@ -100,8 +108,8 @@ export class HintCheck {
     const key = rowNameOf(`d${rowKey}`)?.key
     if (key !== undefined && this.#book.allWasCollected(key, kept.clock)) return
     this.#violations.add(
-      'A8',
-      `${holder} gave up its hint for ${disk.name}, which does not hold durably what was kept for it`,
+      isUnlisted(rowKey) ? 'claims' : 'A8',
+      `${holder} gave up its hint of ${key} for ${disk.name}, which does not hold durably what was kept for it`,
     )
   }
 }

@@ -166,7 +166,8 @@ function missing(top: number): State {
 
 const endOf = ({ answer }: Call) => answer?.end ?? Number.POSITIVE_INFINITY
 
-function versionOf({ action, answer }: Call): number {
+/** The version that its answer tells, or Infinity. */
+export function versionOf({ action, answer }: Call): number {
   return (action.kind === 'read' ? action.found?.version : answer?.version) ?? Number.POSITIVE_INFINITY
 }
 

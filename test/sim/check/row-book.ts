@@ -31,6 +31,11 @@ export function rowNameOf(engineKey: string): RowName | undefined {
   return { bucket: engineKey.slice(BUCKET_LENGTH_AT + 1, keyAt), key: engineKey.slice(keyAt) }
 }
 
+/** By the bits of the hash with which the database key of a row begins. */
+export function partitionOfRow(engineKey: string, partitions: number): number {
+  return Math.floor(((256 * engineKey.charCodeAt(1) + engineKey.charCodeAt(2)) * partitions) / 65_536)
+}
+
 export class RowBook {
   readonly #ledger: Ledger
   readonly #violations: Violations

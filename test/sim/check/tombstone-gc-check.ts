@@ -4,9 +4,10 @@
  * the same way.
  */
 import type { RingView } from '../../../src/node/cluster-view.js'
+import { isDeleted } from '../../../src/protocol/documents/versions.js'
 import { fallbackKey, readFallback } from '../fallback-reader.js'
-import type { ReadClock, ReadObject } from '../object-reader.js'
-import type { RowBook } from './row-book.js'
+import type { ReadClock, ReadObject, ReadSibling } from '../object-reader.js'
+import { partitionOfRow, type RowBook } from './row-book.js'
 import type { Violations } from './violation.js'
 
 export interface GcDisk {
@@ -28,8 +29,7 @@ export interface GcDisk {
  * rows dropped now were released under the smaller one.
  */
 export function ownersRead({ n, owners, partitions }: RingView, engineKey: string): number {
-  const hash = engineKey.charCodeAt(1) * 256 + engineKey.charCodeAt(2)
-  return Math.min(n, owners[Math.floor((hash * partitions) / 65_536)]?.length ?? n)
+  return Math.min(n, owners[partitionOfRow(engineKey, partitions)]?.length ?? n)
 }
 
 /** A replica must not accept a state that it collected for this long, unless it has restarted. */
@@ -97,6 +97,36 @@ export class TombstoneGcCheck {
     this.onGone(holder, key, object.clock)
   }
 
+  /**
+   * As `dropped`, in a bucket whose writes the ledger does not know. A value that expires may stay on a member that is
+   * down, since no read shows it.
+   */
+  droppedUnlisted(
+    holder: string,
+    engineKey: string,
+    key: string,
+    before: Uint8Array,
+    isCollected: (dot: string) => boolean,
+  ): void {
+    const { object, objectBytes } = this.#book.parse(before)
+    const broken = (why: string) =>
+      this.#violations.add('claims', `${holder} dropped its row of ${key}, ${why}`)
+    if (!isDeleted(objectBytes)) {
+      const siblings = object.siblings.filter(({ dot }) => !isCollected(dot))
+      if (siblings.length > 0 && !this.#isElsewhere(holder, engineKey, { ...object, siblings }))
+        broken('whose values some owner lacks')
+      return
+    }
+    if (this.#isElsewhere(holder, engineKey, object)) return
+    const isCovered = ({ dot, tombstone, expiryMs }: ReadSibling) =>
+      !tombstone &&
+      expiryMs === undefined &&
+      object.clock.has(dot) &&
+      object.siblings.every((own) => own.dot !== dot)
+    for (const [where, { siblings }] of this.#copiesOf(engineKey))
+      if (siblings.some(isCovered)) broken(`and ${where} still holds a value that it covered`)
+  }
+
   /** True if as many other disks as there are owners cover the row: it was dropped after a transfer. */
   #isElsewhere(holder: string, engineKey: string, { siblings }: ReadObject): boolean {
     let copies = Number.POSITIVE_INFINITY
@@ -123,14 +153,19 @@ export class TombstoneGcCheck {
   }
 
   #lookEverywhere(engineKey: string, gone: ReadClock, what: string): void {
+    for (const [where, left] of this.#copiesOf(engineKey)) this.#nothingCovered(gone, left, what, where)
+  }
+
+  /** The rows and hints of a key on the disks that count, each with its place in words. */
+  *#copiesOf(engineKey: string): Generator<[string, ReadObject]> {
     for (const disk of this.#disks()) {
       if (disk.goneSinceMs !== undefined || disk.mayBeBehind()) continue
       const row = disk.get(engineKey)
-      if (row !== undefined) this.#nothingCovered(gone, this.#book.parse(row).object, what, disk.name)
+      if (row !== undefined) yield [disk.name, this.#book.parse(row).object]
       const record = disk.get(fallbackKey(engineKey.slice(1)))
       const kept = record === undefined ? undefined : readFallback(record).row
       if (kept !== undefined && kept.length > 0)
-        this.#nothingCovered(gone, this.#book.parse(kept).object, what, `what ${disk.name} keeps`)
+        yield [`what ${disk.name} keeps`, this.#book.parse(kept).object]
     }
   }
 

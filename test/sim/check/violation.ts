@@ -15,6 +15,7 @@ export const INVARIANTS = {
   A11: 'a bound was exceeded',
   A12: 'bytes were served or stored that nobody wrote, or a replica went back',
   A14: 'replicas that were alike were repaired',
+  claims: 'a node has acknowledged, completed or dropped something, and the disks do not bear that out',
   reaping: 'tombstones were not let go of, though the cluster was whole',
   histories: 'a member does not remember that a value of a backup may have been deleted since',
   expiry: 'a value ended too early or too late, or stayed on a disk',
@@ -55,6 +56,8 @@ export const LIES = {
   'deleted documents': 'a document also has a deleted change',
   'shared keys': 'a read of a shared key lacks a write',
   'deleted shared keys': 'a read of a shared key also shows a removed write',
+  'atomic reads': 'a read of an atomic key shows the version before',
+  'atomic writes': 'a second write succeeds on the same version',
   sites: 'a local read lacks the last write of its site',
 } as const
 
@@ -69,9 +72,12 @@ export class Violations {
   readonly #now: () => number
   readonly #asked: readonly Invariant[] | undefined
   readonly #found: Violation[] = []
+  readonly #outlastsClaims: boolean
+  #endsRun = false
 
   /** `asked`: the invariants that count; all of them without it. */
-  constructor(now: () => number, asked?: readonly Invariant[]) {
+  constructor(now: () => number, asked?: readonly Invariant[], outlastsClaims = false) {
+    this.#outlastsClaims = outlastsClaims
     this.#now = now
     this.#asked = asked
   }
@@ -82,6 +88,7 @@ export class Violations {
       return
     }
     if (this.#asked !== undefined && !this.#asked.includes(invariant)) return
+    this.#endsRun ||= invariant !== 'claims' || !this.#outlastsClaims
     const known = this.#found.filter((violation) => violation.invariant === invariant)
     if (known.length < MOST) this.#found.push({ invariant, timeMs: this.#now(), sentence })
   }
@@ -109,7 +116,8 @@ export class Violations {
     return this.#found
   }
 
+  /** Something was found that ends the run. */
   get any(): boolean {
-    return this.#found.length > 0
+    return this.#endsRun
   }
 }

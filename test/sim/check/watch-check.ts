@@ -152,7 +152,8 @@ export class Holdings {
         .filter(({ disk }) => !disk.damaged.has(engineKey))
         .map(({ disk }) => disk.get(engineKey))
         .map((row) => row && readRow(row))
-      if (new Set(rows.map((row) => row?.objectBytes.join())).size !== 1) this.unsettled.push(name.key)
+      if (new Set(rows.map((row) => row && Buffer.from(row.objectBytes).toString('latin1'))).size !== 1)
+        this.unsettled.push(name.key)
       const values = valuesOf(rows[0]?.object.siblings)
       this.#values.set(name.key, isNewest ? newestOf(values) : values)
     }

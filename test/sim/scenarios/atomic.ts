@@ -146,6 +146,7 @@ export class AtomicScenario {
 
   judge(): void {
     this.#check.judge()
+    this.#check.falsify()
     this.#locks?.judge()
   }
 

@@ -1,6 +1,9 @@
 /** The generator of seeds, and the count of pairs. No seed is played here: `npm run sim -- --pairs` does that. */
+import { readdirSync, readFileSync } from 'node:fs'
 import test from 'ava'
+import { limits } from '../../../src/common/limits.js'
 import { RELEASES } from '../../releases/table.js'
+import { DRAWN, NOT_DRAWN } from '../../sim/drawn-limits.js'
 import { areExcluded, NAMES, type Name, RELEASED_WIRES } from '../../sim/features.js'
 import { PAIRS, PairCounts, tookEffect } from '../../sim/pairs.js'
 import { seedsFrom } from '../../sim/seed-ranges.js'
@@ -14,6 +17,25 @@ test('the seeds of CI draw each pair of features and faults several times', (t) 
   for (const { names, unbudgeted } of CI_SEEDS.map((seed) => configure(seed)))
     if (!unbudgeted) pairs.add(names)
   t.deepEqual(pairs.below(3), [])
+})
+
+test('each limit that a node reads is drawn in drawn-limits.ts, or has a reason there', (t) => {
+  const code = readdirSync('src', { recursive: true, encoding: 'utf8' })
+    .filter((path) => /^(node|protocol|wire)\b.*\.ts$/.test(path))
+    .map((path) => readFileSync(`src/${path}`, 'utf8'))
+    .join('')
+  const read = new Set(code.match(/(?<=[^`]\blimits\.)\w+/g))
+  const listed = [...Object.keys(DRAWN), ...Object.values(NOT_DRAWN).flat()]
+  t.deepEqual(
+    [...read].filter((name) => name in limits && !name.endsWith('Ms') && !listed.includes(name)),
+    [],
+  )
+  // A module's constants are computed before any seed draws.
+  const readLate = new Set(code.replace(/^(export )?const .*/gm, '').match(/(?<=[^`]\blimits\.)\w+/g))
+  t.deepEqual(
+    Object.keys(DRAWN).filter((name) => !readLate.has(name)),
+    [],
+  )
 })
 
 test('no seed draws what is excluded', (t) => {

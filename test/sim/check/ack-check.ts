@@ -1,0 +1,117 @@
+/**
+ * Holds each answer of a replica against its disk as the answer leaves: an acknowledged write or hint is durable there,
+ * and so is the ballot of a vote. That covers repairs, replays and transfers, whose answers no client sees.
+ */
+import {
+  type AtomicAsk,
+  decodeBatch,
+  type HintedWrite,
+  type Message,
+  ReplicaStatus,
+  type ReplicaWrite,
+} from '../../../src/wire/messages.js'
+import type { Counters } from '../counters.js'
+import { fallbackKey } from '../fallback-reader.js'
+import type { SimHost } from '../host.js'
+import { readObject } from '../object-reader.js'
+import type { SimProcess } from '../process.js'
+import type { World } from '../world.js'
+import { dotOfBallot } from './atomic-check.js'
+import { rowNameOf } from './row-book.js'
+import type { Violations } from './violation.js'
+
+/** The numbers of these requests and their answers on the wire. Decoding the others would only cost time. */
+const WATCHED = new Set([1, 2, 17, 130, 131])
+const HEAD_BYTES = 9
+
+interface Request {
+  readonly message: ReplicaWrite | HintedWrite | AtomicAsk
+  readonly sentMs: number
+}
+
+export class AckCheck {
+  readonly #world: World
+  readonly #violations: Violations
+  readonly #counters: Counters
+  /** By asker, replica and id. An exchange sends several rows under one id. */
+  readonly #open = new Map<string, Request[]>()
+
+  constructor(world: World, violations: Violations, counters: Counters) {
+    this.#world = world
+    this.#violations = violations
+    this.#counters = counters
+  }
+
+  /** `from`, `to`: node ids. */
+  sent(frame: Buffer, sender: SimProcess, from: string, to: string): void {
+    for (let at = 0, end = 0; at < frame.length; at = end) {
+      end = at + HEAD_BYTES + frame.readUInt32LE(at + HEAD_BYTES - 4)
+      if (WATCHED.has(frame[at]!))
+        decodeBatch(frame.subarray(at, end), (message) => this.#take(message, sender, from, to))
+    }
+  }
+
+  #take(message: Message, sender: SimProcess, from: string, to: string): void {
+    const id = 'step' in message ? `${message.id}.${message.step}` : message.id
+    switch (message.type) {
+      case 'replicaWrite':
+        return this.#asked(`${message.origin ?? from} ${to} ${id}`, message)
+      case 'hintedWrite':
+      case 'atomicAsk':
+        return this.#asked(`${from} ${to} ${id}`, message)
+      case 'replicaWritten':
+      case 'atomicVote':
+        if (message.status === ReplicaStatus.ok) this.#acknowledged(`${to} ${from} ${id}`, sender)
+        return
+      default:
+    }
+  }
+
+  #asked(name: string, message: Request['message']): void {
+    if (message.id === 0) return
+    this.#open.set(name, [...(this.#open.get(name) ?? []), { message, sentMs: this.#world.timeline.nowMs }])
+  }
+
+  #acknowledged(name: string, sender: SimProcess): void {
+    const { allHosts, config } = this.#world
+    const host = allHosts.find(({ process }) => process === sender)
+    const open = this.#open.get(name)
+    if (host === undefined || open === undefined) return
+    this.#counters.count('claims checked: acknowledgements')
+    const at = open.findIndex((request) => this.#isStored(host, request))
+    if (at < 0) {
+      const { type, rowKey } = open[0]!.message
+      const { key } = rowNameOf(`d${textOf(rowKey)}`)!
+      return this.#violations.add(
+        'claims',
+        `${host.name} acknowledged a ${type} of ${key}, which its disk lacks`,
+      )
+    }
+    // That network repeats requests, and each copy is answered.
+    if (config.faults.has('harsh-network')) return
+    open.splice(at, 1)
+    if (open.length === 0) this.#open.delete(name)
+  }
+
+  #isStored(host: SimHost, { message, sentMs }: Request): boolean {
+    const { rows } = this.#world
+    const rowKey = textOf(message.rowKey)
+    const engineKey = message.type === 'hintedWrite' ? fallbackKey(rowKey) : `d${rowKey}`
+    const stored = this.#world.durable(host, engineKey)
+    const isThere = (dot: string) =>
+      rows.has(engineKey, stored, dot) ||
+      rows.wasDroppedBy(host.name, engineKey, dot) ||
+      rows.wasCollected(`d${rowKey}`, dot)
+    return host.lostSomethingAtMs >= sentMs || dotsIn(message).every(isThere)
+  }
+}
+
+function dotsIn(message: Request['message']): string[] {
+  if (message.type !== 'atomicAsk') return readObject(message.object).siblings.map(({ dot }) => dot)
+  if (message.phase === 'read') return []
+  return [dotOfBallot(message.phase === 'accept' ? 'accepted' : 'promised', message.ballot)]
+}
+
+function textOf(rowKey: Uint8Array): string {
+  return Buffer.from(rowKey).toString('latin1')
+}

@@ -1,0 +1,123 @@
+/**
+ * Holds a node's word that rows were copied against all disks, as it is given. Otherwise the other owners and
+ * anti-entropy would make up for a row that was left out, before any client could miss it.
+ *
+ * - A partition is transferred: each new owner has every version that this node has had since before the move.
+ * - A refill is complete: the node has every version that a majority of the other owners must have shown it.
+ */
+import type { TransferRecord } from '../../../src/protocol/membership/moves.js'
+import { decodeState } from '../../../src/protocol/membership/state-codec.js'
+import type { Counters } from '../counters.js'
+import type { SimHost } from '../host.js'
+import type { World } from '../world.js'
+import { partitionOfRow, rowNameOf } from './row-book.js'
+import type { Violations } from './violation.js'
+
+/** Seal and commit number. */
+const RECORD_HEAD_BYTES = 13
+
+interface Snapshot {
+  readonly atMs: number
+  readonly rows: ReadonlyMap<string, Uint8Array>
+}
+
+export class CopyCheck {
+  readonly #world: World
+  readonly #violations: Violations
+  readonly #counters: Counters
+  /** Each host's disk when its node last knew of no move. */
+  readonly #beforeMove = new Map<SimHost, Snapshot>()
+  /** For each host that is being refilled, all disks when that began. */
+  readonly #beforeRefill = new Map<SimHost, ReadonlyMap<SimHost, Snapshot>>()
+  readonly #checked = new Set<string>()
+
+  constructor(world: World, violations: Violations, counters: Counters) {
+    this.#world = world
+    this.#violations = violations
+    this.#counters = counters
+  }
+
+  /** A node saves a membership before it adopts it, or tells of it. */
+  membershipSaved(host: SimHost, record: Uint8Array): void {
+    if (host.state !== 'up') return
+    const { self, transfers } = host.node!.cluster()
+    if (transfers === 0) return void this.#beforeMove.set(host, this.#snapshot(host))
+    const { moves, facts } = decodeState(record.subarray(RECORD_HEAD_BYTES))
+    for (const own of moves?.transfers.filter(({ by }) => by === self) ?? [])
+      for (const [partition, list] of this.#unchecked(own, moves!.current.length)) {
+        const isNew = (id: string) => id !== self && !moves!.current[partition]!.list.includes(id)
+        const names = facts.filter(({ id }) => list.includes(id) && isNew(id)).map(({ name }) => name)
+        for (const owner of this.#hostsNamed(names))
+          this.#transferred(host, owner, (row) => partitionOfRow(row, moves!.current.length) === partition)
+      }
+  }
+
+  refillBegun(host: SimHost): void {
+    // A refill that is begun again keeps what it has copied.
+    if ((this.#beforeRefill.get(host)?.get(host)?.atMs ?? Number.NEGATIVE_INFINITY) > host.lostSomethingAtMs)
+      return
+    this.#beforeRefill.set(host, new Map(this.#world.allHosts.map((one) => [one, this.#snapshot(one)])))
+  }
+
+  refillComplete(host: SimHost): void {
+    const before = this.#beforeRefill.get(host)
+    this.#beforeRefill.delete(host)
+    if (before === undefined || host.lostSomethingAtMs > before.get(host)!.atMs) return
+    const { owners, members, partitions } = host.node!.ring()
+    for (const row of new Set([...before.values()].flatMap(({ rows }) => [...rows.keys()]))) {
+      const names = owners[partitionOfRow(row, partitions)]?.map((index) => members[index]!.name) ?? []
+      if (!names.includes(host.name)) continue
+      const others = this.#hostsNamed(names).filter((other) => other !== host)
+      const dots = others.flatMap((other) => this.#keptSince(before.get(other)!, other, row))
+      const isOwed = (dot: string) => 2 * dots.filter((one) => one === dot).length >= names.length - 1
+      this.#counters.count('claims checked: refilled rows')
+      if (dots.some((dot) => this.#lacks(host, row, dot) && isOwed(dot)))
+        this.#violations.add(
+          'claims',
+          `${host.name} calls its refill complete, and lacks a version of ${rowNameOf(row)!.key}`,
+        )
+    }
+  }
+
+  #unchecked({ by, table, transferred }: TransferRecord, partitions: number) {
+    return [...transferred].filter(([partition]) => {
+      const name = `${by} ${table} ${partition}/${partitions}`
+      return !this.#checked.has(name) && this.#checked.add(name)
+    })
+  }
+
+  #transferred(host: SimHost, owner: SimHost, isInPartition: (row: string) => boolean): void {
+    const before = this.#beforeMove.get(host)
+    if (before === undefined || this.#world.hasLostSince(owner, before.atMs)) return
+    for (const row of [...before.rows.keys()].filter(isInPartition)) {
+      this.#counters.count('claims checked: transferred rows')
+      if (this.#keptSince(before, host, row).some((dot) => this.#lacks(owner, row, dot)))
+        this.#violations.add(
+          'claims',
+          `${host.name} calls the partition of ${rowNameOf(row)!.key} transferred, and ${owner.name} lacks a version of it`,
+        )
+    }
+  }
+
+  /** The dots of the versions in the snapshot that the host could give to others all the time since. */
+  #keptSince({ rows: then, atMs }: Snapshot, host: SimHost, row: string): string[] {
+    const { rows } = this.#world
+    if (this.#world.hasLostSince(host, atMs)) return []
+    const dots = rows.objectIn(row, then.get(row))?.siblings.map(({ dot }) => dot) ?? []
+    return dots.filter((dot) => rows.has(row, host.disk.get(row), dot))
+  }
+
+  #lacks(host: SimHost, row: string, dot: string): boolean {
+    const { rows } = this.#world
+    return !rows.has(row, this.#world.durable(host, row), dot) && !rows.wasCollected(row, dot)
+  }
+
+  #snapshot({ disk }: SimHost): Snapshot {
+    const rows = [...disk.image().rows].filter(([key]) => key[0] === 'd' && !disk.damaged.has(key))
+    return { atMs: this.#world.timeline.nowMs, rows: new Map(rows) }
+  }
+
+  #hostsNamed(names: readonly string[]): SimHost[] {
+    return this.#world.allHosts.filter(({ name }) => names.includes(name))
+  }
+}
