@@ -24,7 +24,7 @@ export interface Feature {
 }
 
 /** The wire versions of the releases before this one (docs/upgrading.md). */
-export const RELEASED_WIRES = [2, 8, 10, 12, 13] as const
+export const RELEASED_WIRES = [2, 8, 10, 12, 13, 14] as const
 
 const OF_CLIENTS = {
   deletes: { effect: ['deletes'], weight: 1.6, draw: (prng) => ({ deletes: prng.pick([0.1, 0.3, 0.6]) }) },
@@ -177,7 +177,7 @@ const OF_NODES = {
   'old-wires': {
     effect: ['starts of an old release'],
     nodes: 2,
-    draw: (prng) => ({ mixed: true, oldWire: prng.pick([2, 2, ...RELEASED_WIRES]) }),
+    draw: (prng) => ({ mixed: true, oldWire: prng.pick([2, ...RELEASED_WIRES]) }),
   },
 } satisfies Record<string, Feature>
 
