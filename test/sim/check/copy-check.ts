@@ -16,6 +16,8 @@ import type { Violations } from './violation.js'
 /** Seal and commit number. */
 const RECORD_HEAD_BYTES = 13
 
+type Version = readonly [row: string, dot: string]
+
 interface Snapshot {
   readonly atMs: number
   readonly rows: ReadonlyMap<string, Uint8Array>
@@ -29,6 +31,8 @@ export class CopyCheck {
   readonly #beforeMove = new Map<SimHost, Snapshot>()
   /** For each host that is being refilled, all disks when that began. */
   readonly #beforeRefill = new Map<SimHost, ReadonlyMap<SimHost, Snapshot>>()
+  /** What a host's disk lacked when its refill ended. */
+  readonly #owed = new Map<SimHost, readonly Version[]>()
   readonly #checked = new Set<string>()
 
   constructor(world: World, violations: Violations, counters: Counters) {
@@ -39,10 +43,13 @@ export class CopyCheck {
 
   /** A node saves a membership before it adopts it, or tells of it. */
   membershipSaved(host: SimHost, record: Uint8Array): void {
-    if (host.state !== 'up') return
+    if (host.state !== 'up') return void this.#owed.delete(host)
     const { self, transfers } = host.node!.cluster()
+    const state = () => decodeState(record.subarray(RECORD_HEAD_BYTES))
+    if (this.#owed.has(host) && state().facts.some(({ id, incomplete }) => id === self && !incomplete))
+      this.#completionSaved(host)
     if (transfers === 0) return void this.#beforeMove.set(host, this.#snapshot(host))
-    const { moves, facts } = decodeState(record.subarray(RECORD_HEAD_BYTES))
+    const { moves, facts } = state()
     for (const own of moves?.transfers.filter(({ by }) => by === self) ?? [])
       for (const [partition, list] of this.#unchecked(own, moves!.current.length)) {
         const isNew = (id: string) => id !== self && !moves!.current[partition]!.list.includes(id)
@@ -53,6 +60,7 @@ export class CopyCheck {
   }
 
   refillBegun(host: SimHost): void {
+    this.#owed.delete(host)
     // A refill that is begun again keeps what it has copied.
     if ((this.#beforeRefill.get(host)?.get(host)?.atMs ?? Number.NEGATIVE_INFINITY) > host.lostSomethingAtMs)
       return
@@ -64,6 +72,7 @@ export class CopyCheck {
     this.#beforeRefill.delete(host)
     if (before === undefined || host.lostSomethingAtMs > before.get(host)!.atMs) return
     const { owners, members, partitions } = host.node!.ring()
+    const owed: Version[] = []
     for (const row of new Set([...before.values()].flatMap(({ rows }) => [...rows.keys()]))) {
       const names = owners[partitionOfRow(row, partitions)]?.map((index) => members[index]!.name) ?? []
       if (!names.includes(host.name)) continue
@@ -71,12 +80,20 @@ export class CopyCheck {
       const dots = others.flatMap((other) => this.#keptSince(before.get(other)!, other, row))
       const isOwed = (dot: string) => 2 * dots.filter((one) => one === dot).length >= names.length - 1
       this.#counters.count('claims checked: refilled rows')
-      if (dots.some((dot) => this.#lacks(host, row, dot) && isOwed(dot)))
+      for (const dot of dots) if (this.#lacks(host, row, dot) && isOwed(dot)) owed.push([row, dot])
+    }
+    if (owed.length > 0) this.#owed.set(host, owed)
+  }
+
+  /** In the buffered modes, the last rows reach the disk only just before the record that calls the node complete. */
+  #completionSaved(host: SimHost): void {
+    for (const [row, dot] of this.#owed.get(host)!)
+      if (!this.#world.rows.has(row, host.disk.get(row), dot))
         this.#violations.add(
           'claims',
           `${host.name} calls its refill complete, and lacks a version of ${rowNameOf(row)!.key}`,
         )
-    }
+    this.#owed.delete(host)
   }
 
   #unchecked({ by, table, transferred }: TransferRecord, partitions: number) {
