@@ -82,7 +82,8 @@ const STEPS = {
 const CAPACITIES = {
   storageQueueWrites: SOME,
   storageQueueBytes: ROOM,
-  storageQueueReads: SOME,
+  // A node that starts reads up to ten of its own records at once.
+  storageQueueReads: [12],
   storageQueueScans: SOME,
   keyQueueOperations: [2, 5],
   keyIncrements: [2, 5],
@@ -162,6 +163,7 @@ export const NOT_DRAWN: Readonly<Record<string, readonly (keyof Limits)[]>> = {
     'watchExpiries',
     'watchLogsRemembered',
   ],
+  'the simulated engine has no tables': ['level0Tables', 'quickScanRows'],
   'seeds reach it as it is': ['background', 'fewRequests', 'minAdmittedRequests', 'storageReserveAfter'],
   'it turns a request away at the door, as the fault `crowd` does': [
     'bucketChanges',

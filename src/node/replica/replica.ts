@@ -308,10 +308,11 @@ export class Replica {
 
   #readRow(effect: KeyEffect & { kind: 'read-row' }): void {
     const { rowKey, queue } = effect
-    this.#guard.read([rowKey], ([row]) => {
+    this.#guard.read([rowKey], ([row], isDamaged) => {
       const bytes = typeof row === 'object' ? row.length : 0
       if (!this.#heldRows.take(queue, bytes, () => this.#readRow(effect))) return
-      this.#queues.rowRead(queue, row, this.#effects)
+      if (row === 'unreadable' && !isDamaged) this.#queues.readFailed(queue, this.#effects)
+      else this.#queues.rowRead(queue, row, this.#effects)
       if (!queue.dirty) this.#heldRows.release(queue)
       this.#drain()
     })

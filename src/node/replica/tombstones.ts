@@ -247,20 +247,20 @@ export class Tombstones {
       if (generation !== this.#generation) return
       if (page === undefined) return fail()
       const wanted = page.rowKeys.filter((rowKey) => this.#hasCapacity(shareOf(rowKey)))
-      const take = (rows: readonly RowRead[]) => {
+      const take = (rows: readonly RowRead[], isDamaged: boolean) => {
         if (generation !== this.#generation) return
         if (guard.state !== 'open') return fail()
         this.#since = undefined
-        // An unreadable row is seen again when it is recovered.
+        // A damaged row is seen again when it is recovered. After any other failure of a read, its entry stays.
         const taken = wanted.filter((rowKey, at) => {
           if (since.has(latin1(rowKey)) || !this.#hasCapacity(shareOf(rowKey))) return false
           if (rows[at] !== 'unreadable') this.#saw(rowKey, rows[at])
-          return true
+          return rows[at] !== 'unreadable' || isDamaged
         })
         this.#index.passed(page, taken, this.nowMs)
       }
-      if (wanted.length === 0) take([])
-      else guard.read(wanted, (rows) => guard.slices.run('reaping', () => take(rows)))
+      if (wanted.length === 0) take([], false)
+      else guard.read(wanted, (rows, isDamaged) => guard.slices.run('reaping', () => take(rows, isDamaged)))
     })
   }
 

@@ -143,6 +143,11 @@ export class KeyQueues extends QueuesByKey<KeyQueue, KeyOperation, KeyEffect> {
     this.applyWaiting(queue, out)
   }
 
+  /** The read has failed for a reason that may pass. Writing over the row, as over a damaged one, would lose its versions. */
+  readFailed(queue: KeyQueue, out: KeyEffect[]): void {
+    this.fail(queue, 'unavailable', out)
+  }
+
   /** Everything applied since the last flush, as rows to commit. */
   flush(): KeyCommit[] {
     if (this.dirty.length === 0) return []

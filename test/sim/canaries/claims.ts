@@ -41,6 +41,17 @@ export const CLAIM_CANARIES: readonly Canary[] = [
     focus: MOVES,
   },
   {
+    name: 'overwrites-unread-row',
+    description: 'A row counts as damaged, and is written over, when the queue of reads is full.',
+    patches: [
+      { file: 'src/node/replica/replica.js', find: "row === 'unreadable' && !isDamaged", replace: 'false' },
+    ],
+    test: {
+      file: 'unit/node/replica/replica-faults',
+      title: 'a write is refused if its row cannot be read for a passing reason',
+    },
+  },
+  {
     name: 'transfers-first-pages',
     description: 'A partition counts as transferred after the first page of its copy and of its key list.',
     patches: FIRST_PAGES_ONLY,

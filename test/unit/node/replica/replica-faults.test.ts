@@ -1,8 +1,9 @@
 /** What a replica must keep right when its storage fails and is opened again. */
 import test from 'ava'
-import { digestOf } from '../../../../src/kernel/index.js'
+import { digestOf, liveCount } from '../../../../src/kernel/index.js'
 import { Replica } from '../../../../src/node/replica/replica.js'
 import { UnseenRanges } from '../../../../src/node/replica/tombstones.js'
+import { EngineError } from '../../../../src/ports/engine.js'
 import { Trees } from '../../../../src/protocol/anti-entropy/trees.js'
 import { ActorSource } from '../../../../src/protocol/replica/actor-source.js'
 import type { KeyOperation } from '../../../../src/protocol/replica/key-operation.js'
@@ -12,8 +13,7 @@ import { rowKeyOf, World } from '../storage/storage-world.js'
 
 const actors = () => new ActorSource('00'.repeat(8), 1)
 
-function opened() {
-  const world = new World()
+function opened(world = new World()) {
   world.open()
   const quiet = () => {}
   const deps = {
@@ -27,8 +27,12 @@ function opened() {
     lost: 'nothing',
   } as const
   const usedActors: string[] = []
+  const faults: unknown[] = []
   const replica = new Replica(deps, actors(), false, new Trees(4, true), {
-    keyEffect: (effect) => effect.kind === 'applied' && usedActors.push(String(effect.actor?.join())),
+    keyEffect: (effect) => {
+      if (effect.kind === 'applied') usedActors.push(String(effect.actor?.join()))
+      if (effect.kind === 'committed') faults.push(effect.fault)
+    },
     hintEffect: quiet,
     wake: quiet,
   })
@@ -38,7 +42,7 @@ function opened() {
     replica.flush()
     world.timeline.run()
   }
-  return { world, replica, submit, usedActors }
+  return { world, replica, submit, usedActors, faults }
 }
 
 test('a replica that is renewed twice in one incarnation gives no actor out twice', (t) => {
@@ -58,4 +62,22 @@ test('a tombstone is no longer counted after a failed write has dropped it all t
   world.engine.failBatches.push({ kind: 'io', keeps: 'all' })
   submit('k', { kind: 'drop', digest: digestOf(object), ticket: 0, mayWait: false })
   t.is(replica.tombstones.count, 0)
+})
+
+test('a write is refused if its row cannot be read for a passing reason', (t) => {
+  const { world, replica, submit, faults } = opened(new World(undefined, { cacheBytes: 0 }))
+  t.plan(2)
+  const write = { ...FIELDS, value: Buffer.from('first') }
+  const merge = () =>
+    submit('k', { kind: 'merge', conversation: 0, peer: '', messageId: 0, object: objectOf('x', {}) })
+  submit('k', { kind: 'write', conversation: 1, write, context: NOTHING })
+  const { getMany } = world.engine
+  world.engine.getMany = (_, fail) =>
+    world.timeline.soon(() => fail(new EngineError('io', 'too many open files'), []))
+  merge()
+  world.engine.getMany = getMany
+  merge()
+  t.deepEqual(faults, [undefined, 'unavailable', undefined])
+  replica.readOwn(rowKeyOf('k'), ({ object }) => t.is(liveCount(object!), 2))
+  world.timeline.run()
 })
