@@ -114,9 +114,10 @@ export const KEY_COMMANDS: readonly Command[] = [
     synonyms: ['flush', 'flushdb', 'truncate', 'empty'],
     summary: 'Delete all keys of a bucket, or those with a prefix.',
     operands: [BUCKET],
-    settings: ['prefix', 'timeout', 'json', 'url', 'config'],
+    settings: ['prefix', 'atomic', 'timeout', 'json', 'url', 'config'],
+    flagsOnly: ['atomic'],
     notes: [
-      'There is no confirmation, and only a backup brings the keys back. "rotunda list" with the same arguments shows which keys would be deleted. The properties of the bucket stay.',
+      'There is no confirmation, and only a backup brings the keys back. "rotunda list" with the same arguments shows which keys would be deleted. The properties of the bucket stay. With --atomic, locks are deleted too, even while they are held.',
       'Keys that are written meanwhile may stay or go. Ctrl-C stops it, and the same command deletes the rest. --timeout applies to each step.',
     ],
     examples: ['rotunda clear cache', 'rotunda clear carts --prefix guest-'],
@@ -240,7 +241,7 @@ export const ATOMIC_COMMANDS: readonly Command[] = [
     operands: [BUCKET, KEY],
     settings: ['key64', 'timeout', 'json', 'url', 'config'],
     notes: [
-      'Atomic keys are separate from plain ones, and need a majority of their owners. list, watch and explain take --atomic for them.',
+      'Atomic keys are separate from plain ones, and need a majority of their owners. list, watch, explain, clear, import and export take --atomic for them.',
       'Exit code 1 if nothing is stored. A terminal also shows the version; --json has it, and the value in base64.',
     ],
     examples: ['rotunda atomic get names alice'],

@@ -109,6 +109,15 @@ function isFlag(command: Command, text: string): boolean {
   return command.settings.some((key) => setting(key).flag === name)
 }
 
+/** The commands that do the same for an atomic key. */
+const ATOMIC_TWINS: Readonly<Record<string, string>> = {
+  get: 'get',
+  put: 'create',
+  delete: 'delete',
+  change: 'increment',
+  touch: 'replace',
+}
+
 function unknownFlag(command: Command, rawName: string): UsageError {
   const elsewhere = COMMANDS.filter(({ settings }) =>
     settings.some((key) => `--${setting(key).flag}` === rawName),
@@ -116,7 +125,9 @@ function unknownFlag(command: Command, rawName: string): UsageError {
   if (elsewhere.length > 0) {
     const names = elsewhere.map(({ name }) => name)
     const few = names.length > 4 ? [...names.slice(0, 3), `${names.length - 3} more`] : names
-    return new UsageError(`${command.name} takes no ${rawName}, which belongs to: ${few.join(', ')}`)
+    const twin = rawName === '--atomic' ? ATOMIC_TWINS[command.name] : undefined
+    const advice = twin === undefined ? '' : `; use "rotunda atomic ${twin}"`
+    return new UsageError(`${command.name} takes no ${rawName}, which belongs to: ${few.join(', ')}${advice}`)
   }
   const known = command.settings.map((key) => `--${setting(key).flag}`)
   const hint = rawName.startsWith('--') ? '' : ' (an operand that begins with a hyphen goes after --)'

@@ -1,6 +1,7 @@
 /** Argument checks. They run before a call takes any resource. */
 import { isBytes } from '../common/realms.js'
 import { RotundaError } from './errors.js'
+import { FOREIGN_TO_WRITES, type ForeignOption } from './foreign-options.js'
 import type { Fields } from './transport/target.js'
 
 export function badArgument(message: string): TypeError {
@@ -29,15 +30,20 @@ const WRITE_OPTIONS = new Set([...OPTIONS, ...Object.keys(CONDITIONS)])
 /** What a call for many keys may be thought to take. One that does not must say so: its result would be another. */
 const OF_RANGES = 'start end reverse limit cursor offset filter values'.split(' ')
 
+/** These are not searched for among the foreign options, to keep ordinary calls cheap. */
+const OF_MOST_CALLS = new Set(['timeoutMs', 'signal', 'r', 'w', 'ttlMs', 'context', 'operation'])
+
 export const LOCK_OPTIONS = new Set([...WRITE_OPTIONS, 'label'])
 
 /** What other libraries call our options. */
 const SYNONYMS: Readonly<Record<string, RegExp>> = {
-  ttlMs: /^(ex|px|maxage|expir(e|y|esin|esat|ation|ationttl))$/,
+  ttlMs: /^([ep]x(at)?|maxage|timetolive|(default|std)ttl|expir(e|y|es?(in|at|after)|ation(ttl|time)?))$/,
   timeoutMs: /^(connect|connection|request|command)timeout$/,
   signal: /^abortsignal$/,
   version: /^(if(match|version)|expectedversion|etag|revision)$/,
   operation: /^(operation(id|name)|idempoten(cy|t)(key|token)?)$/,
+  context: /^(vclock|vectorclock|causalcontext)$/,
+  prefix: /^(start|begin)swith$/,
   tls: /^(ssl|ca)$/,
   token: /^(api|auth)token$/,
   start: /^(gte?|from|after|since|begin|min|start(at|after|key))$/,
@@ -92,6 +98,18 @@ export function checkOptions(options: unknown, known = OPTIONS, call?: string): 
   }
 }
 
+/** Throws a TypeError that says what to use instead. */
+export function refuseForeign(call: string, options: object, foreign: readonly ForeignOption[]): void {
+  for (const name in options) {
+    const value = options[name as never]
+    if (value === undefined || OF_MOST_CALLS.has(name)) continue
+    const plain = name.toLowerCase().replace(/[_-]/g, '')
+    for (const [pattern, matters, advice] of foreign)
+      if (pattern.test(plain) && matters(value, call))
+        throw badArgument(`${call} has no option ${name}: ${advice}`)
+  }
+}
+
 /**
  * Checks the options of a write. A condition that it does not honour is refused: to ignore it would destroy newer data,
  * or count a change twice.
@@ -103,6 +121,7 @@ export function checkWrite(
   known = WRITE_OPTIONS,
 ): void {
   checkOptions(options, known)
+  refuseForeign(call, options as object, FOREIGN_TO_WRITES)
   const given = options as Fields
   for (const name of ['version', 'context', 'operation'] as const)
     if (given[name] !== undefined && !honoured.includes(name))

@@ -7,12 +7,22 @@ import {
   checkOption,
   checkOptions,
   checkWrite,
+  refuseForeign,
   WATCH_OPTIONS,
 } from './arguments.js'
-import { type ClearOptions, clearKeys, forMany, type Many } from './bulk.js'
+import {
+  type ClearOptions,
+  clearKeys,
+  forMany,
+  type GetManyOptions,
+  type Many,
+  type MaybeUnreadable,
+  readMany,
+} from './bulk.js'
 import type { Caller, CallOptions } from './client.js'
 import type { Deadline } from './deadline.js'
 import { RotundaError, repeatableAs, SiblingsError, type Version } from './errors.js'
+import { FOREIGN_SCOPES, FOREIGN_TO_PLAIN } from './foreign-options.js'
 import type { KeyQueue } from './key-queue.js'
 import type { Base, DocumentChange, Draft, Update, Work } from './key-work.js'
 import {
@@ -47,6 +57,10 @@ export type Quorum = number | 'one' | 'quorum' | 'all' | 'local' | 'zones'
 export interface BucketOptions<Value, Input = unknown> extends ValueOptions<Value, Input> {
   /** Merges siblings into one value. Without it, reading a key with siblings rejects with SiblingsError. */
   readonly merge?: Merge<Value>
+  /** For the reads through this object that name none. It goes before the client's. */
+  readonly r?: Quorum | undefined
+  /** Like `r`, for writes. */
+  readonly w?: Quorum | undefined
 }
 
 export interface ReadOptions extends CallOptions {
@@ -125,8 +139,6 @@ export interface Updated<Value> extends Written {
 
 type Key = string | Uint8Array
 
-/** Reads of one `getMany` that are under way at a time. */
-const READS_AT_ONCE = 1_000
 /** How often an update may merge a key's siblings to get below the sibling cap. */
 const MAX_MERGES = 16
 
@@ -216,6 +228,7 @@ export class PlainBucket<Value, Input = never> {
   #bytesRead = 0
   readonly #name: Key
   readonly #coder: ValueCoder<Value>
+  readonly #quorums: Pick<BucketOptions<Value>, 'r' | 'w'>
   readonly #merge: Merge<Value> | undefined
   /** What a SiblingsError advises, if not the usual. */
   protected readonly siblingsAdvice: string | undefined
@@ -231,7 +244,9 @@ export class PlainBucket<Value, Input = never> {
 
   constructor(caller: Caller, name: Key, options: BucketOptions<Value>) {
     checkOptions(options)
-    const { merge } = options
+    refuseForeign('a bucket', options, [...FOREIGN_SCOPES, ...FOREIGN_TO_PLAIN])
+    const { merge, r, w } = options
+    this.#quorums = { r, w }
     checkOption('merge', merge, typeof merge === 'function', 'a function')
     checkOption('ttlMs', (options as SetOptions).ttlMs, false, 'given to each write, not to the bucket')
     this.#caller = caller
@@ -244,43 +259,25 @@ export class PlainBucket<Value, Input = never> {
     const deadline = this.#caller.deadline(options)
     return this.#toRead(
       key,
-      await this.#versions(key, await this.#readInTurn(key, options.r, deadline), deadline),
+      await this.#versions(key, await this.#readInTurn(key, this.withQuorums(options).r, deadline), deadline),
     )
   }
 
-  /** Reads any number of keys within one timeout. Results are in the order of the keys. Rejects if any read does. */
-  async getMany(keys: readonly Key[], options: ReadOptions = {}): Promise<Read<Value>[]> {
-    if (!Array.isArray(keys)) throw badArgument('getMany takes an array of keys')
-    const deadline = this.#caller.deadline(options)
-    const all: Key[] = [...keys]
-    const reads = new Array<Read<Value>>(all.length)
-    let next = 0
-    const readOn = async (): Promise<void> => {
-      while (next < all.length) {
-        const index = next++
-        const key = all[index]!
-        reads[index] = this.#toRead(
-          key,
-          await this.#versions(key, await this.#readInTurn(key, options.r, deadline), deadline),
-        )
-      }
-    }
-    const readers = Math.min(all.length, READS_AT_ONCE)
-    this.#caller.admit(deadline, 0, readers)
-    const reading = Array.from({ length: readers }, readOn)
-    void Promise.allSettled(reading).then(() => this.#caller.release(deadline))
-    try {
-      await Promise.all(reading)
-      return reads
-    } finally {
-      next = all.length
-    }
+  /** Reads any number of keys within one timeout. Results are in the order of the keys. Without `onError` it rejects if any read does. */
+  async getMany(
+    keys: readonly Key[],
+    options: ReadOptions & GetManyOptions = {},
+  ): Promise<(Read<Value> & MaybeUnreadable)[]> {
+    const { r } = this.withQuorums(options)
+    const read = async (key: Key, deadline: Deadline) =>
+      this.#toRead(key, await this.#versions(key, await this.#readInTurn(key, r, deadline), deadline))
+    return await readMany(this.#caller, keys, options, read, { found: false, context: null })
   }
 
   /** Reads all siblings without merging them. A missing key has no versions. */
   async versions(key: Key, options: ReadOptions = {}): Promise<Versions<Value>> {
     const deadline = this.#caller.deadline(options)
-    const reply = await this.#readInTurn(key, options.r, deadline)
+    const reply = await this.#readInTurn(key, this.withQuorums(options).r, deadline)
     const all = await this.#versions(key, reply, deadline)
     return reply.tombstones === undefined ? all : { ...all, tombstones: reply.tombstones as number }
   }
@@ -293,14 +290,14 @@ export class PlainBucket<Value, Input = never> {
   ): Promise<Written> {
     checkWrite('set', options, ['operation'])
     const deadline = this.#caller.deadline(options)
-    const { w, ttlMs, operation } = options
+    const { w, ttlMs, operation } = this.withQuorums(options)
     const how = { w, operation, ...ttlField(ttlMs) }
     return await this.#putInTurn('overwrite', key, value, how, deadline)
   }
 
   /** Replaces what `context` has seen, and nothing else. */
   async put(key: Key, value: Writable<Value, Input>, options: PutOptions): Promise<Written> {
-    const { context, w, ttlMs, operation, ...rest } = options ?? {}
+    const { context, w, ttlMs, operation, ...rest } = this.withQuorums(options ?? {})
     if (context === undefined)
       throw new TypeError(
         'put takes { context }: the context of the value that it replaces, or null; use set to replace the current value',
@@ -336,7 +333,7 @@ export class PlainBucket<Value, Input = never> {
     if (typeof change !== 'function') throw badArgument('update takes a function; set takes a value')
     checkWrite('update', options)
     const deadline = this.#caller.deadline(options)
-    const { r, w, ttlMs } = options
+    const { r, w, ttlMs } = this.withQuorums(options)
     const ttl = ttlField(ttlMs)
     let value!: Value
     let skipped: Skipped<Value> | undefined
@@ -374,7 +371,7 @@ export class PlainBucket<Value, Input = never> {
    * It never shortens a life, makes a sibling or undoes a delete. A value that never expires stays so.
    */
   async touch(key: Key, options: TouchOptions): Promise<boolean> {
-    const { ttlMs, w, ...rest } = options ?? {}
+    const { ttlMs, w, ...rest } = this.withQuorums(options ?? {})
     const fields = { op: 'touch', bucket: this.#name, key, ttl: ttlOf(ttlMs), w }
     checkWrite('touch', options)
     const deadline = this.#caller.deadline(rest)
@@ -389,7 +386,7 @@ export class PlainBucket<Value, Input = never> {
   ): Promise<Written> {
     checkWrite('delete', options, ['context', 'operation'])
     const deadline = this.#caller.deadline(options)
-    const { context, w, operation = this.#caller.operation() } = options
+    const { context, w, operation = this.#caller.operation() } = this.withQuorums(options)
     const fields = { op: 'delete', bucket: this.#name, key, context, operation, w }
     checkFields(fields)
     // With a context it replaces nothing else, so it cannot stand for a `set` or another delete.
@@ -430,6 +427,7 @@ export class PlainBucket<Value, Input = never> {
   #listing(): Listing<Value> {
     return new Listing(this.#caller, {
       fields: { bucket: this.#name },
+      quorumOf: (options) => this.withQuorums(options as ReadOptions).r,
       get: (key, options) => this.get(key, options),
       readOf: (key, reply, deadline) => this.readOf(key, reply, deadline),
       bytesRead: () => this.#bytesRead,
@@ -447,6 +445,7 @@ export class PlainBucket<Value, Input = never> {
     options: WatchOptions<Watched> = {},
   ): Watch<WatchEvent<Value, Watched>> {
     const fields = { bucket: this.#name, ...watchFields(options) }
+    refuseForeign('a plain bucket', options, FOREIGN_TO_PLAIN)
     const { key, prefix, initial, cursor, ...rest } = options
     return this.#caller.watch(fields, rest, async (reply, cursor): Promise<WatchEvent<Value, Watched>> => {
       const changed = key ?? (reply.key as Key)
@@ -484,6 +483,8 @@ export class PlainBucket<Value, Input = never> {
     checkWrite('setMany', options)
     await forMany(this.#caller, options, entries, async (entry) => {
       if (!Array.isArray(entry)) throw badArgument('setMany takes [key, value] pairs')
+      if ((entry as unknown[])[2] !== undefined)
+        throw badArgument('setMany takes [key, value] pairs, and one object of options for all of them')
       await this.set(entry[0], entry[1], options)
     })
   }
@@ -496,7 +497,14 @@ export class PlainBucket<Value, Input = never> {
 
   /** Has the cluster delete all keys, or those with a prefix, and resolves with their number. Keys written meanwhile may stay or go. */
   clear(options: ClearOptions = {}): Promise<number> {
-    return clearKeys(this.#caller, this, this.#name, options)
+    return clearKeys(this.#caller, this, this.#name, options, this.#quorums.w)
+  }
+
+  /** The options of a call with the bucket's `r` and `w`. Refuses other stores' ways to ask for consistency. */
+  protected withQuorums<Options extends ReadOptions & WriteOptions>(options: Options): Options {
+    refuseForeign('a plain bucket', options, FOREIGN_TO_PLAIN)
+    const { r, w } = this.#quorums
+    return (r ?? w) === undefined ? options : { ...options, r: options.r ?? r, w: options.w ?? w }
   }
 
   /** Queues a change of a document, as one call of the client. */

@@ -1,8 +1,9 @@
-/** Calls for many keys, and the listing of buckets. The timeout applies to each key or step, not to the whole. */
-import { badArgument, checkOptions, OPTIONS } from './arguments.js'
+/** Calls for many keys, and the listing of buckets. Except in `getMany`, the timeout applies to each key or step. */
+import { badArgument, checkOption, checkOptions, OPTIONS } from './arguments.js'
 import type { Bucket, WriteOptions } from './bucket.js'
 import type { Caller, CallOptions } from './client.js'
-import { asIndeterminate, CodecError, type RotundaError, repeatableAs } from './errors.js'
+import type { Deadline } from './deadline.js'
+import { asIndeterminate, CodecError, RotundaError, repeatableAs } from './errors.js'
 import { traced } from './tracing.js'
 import type { Reply } from './transport/target.js'
 
@@ -18,6 +19,19 @@ export interface BucketsOptions extends CallOptions {
   readonly prefix?: string
   /** True: the buckets of atomic keys instead of the plain ones. */
   readonly atomic?: boolean
+}
+
+export interface GetManyOptions extends CallOptions {
+  /**
+   * Called for a key that cannot be read: a CodecError, a SiblingsError, or what `merge` has thrown. Its result then has
+   * `found: false` and that `error`. A timeout or a failed request still rejects the call.
+   */
+  readonly onError?: ((key: string | Uint8Array, error: Error) => unknown) | undefined
+}
+
+export interface MaybeUnreadable {
+  /** Set if the key exists, but could not be read. Only with `onError`. */
+  readonly error?: Error
 }
 
 export type Many<Item> = Iterable<Item> | AsyncIterable<Item>
@@ -85,6 +99,56 @@ export async function forMany<Item>(
   }
 }
 
+/** False for a timeout, an abort or a failed request, which say nothing about the entry. */
+export function isOfEntry(error: unknown, { signal }: CallOptions): boolean {
+  return (
+    !signal?.aborted &&
+    (!(error instanceof RotundaError) || error.code === 'CODEC' || error.code === 'SIBLINGS')
+  )
+}
+
+/** Reads of one `getMany` that are under way at a time. */
+const READS_AT_ONCE = 1_000
+
+/** `getMany`: one call with one deadline. `absent` is the result for a key that went to `onError`. */
+export async function readMany<Read>(
+  caller: Caller,
+  keys: readonly (string | Uint8Array)[],
+  options: GetManyOptions,
+  read: (key: string | Uint8Array, deadline: Deadline) => Promise<Read>,
+  absent: NoInfer<Read>,
+): Promise<Read[]> {
+  if (!Array.isArray(keys)) throw badArgument('getMany takes an array of keys')
+  const deadline = caller.deadline(options)
+  const { onError } = options
+  checkOption('onError', onError, typeof onError === 'function', 'a function')
+  const all = [...keys]
+  const reads = new Array<Read>(all.length)
+  let next = 0
+  const readOn = async (): Promise<void> => {
+    while (next < all.length) {
+      const index = next++
+      try {
+        reads[index] = await read(all[index], deadline)
+      } catch (error) {
+        if (!onError || !isOfEntry(error, options)) throw error
+        await deadline.awaits(onError(all[index], error as Error))
+        reads[index] = { ...absent, error }
+      }
+    }
+  }
+  const readers = Math.min(all.length, READS_AT_ONCE)
+  caller.admit(deadline, 0, readers)
+  const reading = Array.from({ length: readers }, readOn)
+  void Promise.allSettled(reading).then(() => caller.release(deadline))
+  try {
+    await Promise.all(reading)
+    return reads
+  } finally {
+    next = all.length
+  }
+}
+
 export async function* bucketNames(
   caller: Caller,
   options: BucketsOptions,
@@ -105,17 +169,26 @@ export async function* bucketNames(
   } while (cursor)
 }
 
+/** `clear('a')`, `clear([])` or a mistyped prefix must not empty the whole bucket. */
+export function checkClear(given: ClearOptions, others: readonly string[]): void {
+  if (
+    Object.prototype.toString.call(given) !== '[object Object]' ||
+    typeof (given.prefix ?? '') !== 'string' ||
+    Object.keys(given).some((name) => name !== 'prefix' && !others.includes(name))
+  )
+    throw badArgument(`clear takes { prefix: text, ${others.join(', ')} }`)
+}
+
 export async function clearKeys<Value>(
   caller: Caller,
   bucket: Bucket<Value>,
   name: string | Uint8Array,
   given: ClearOptions,
+  bucketW: WriteOptions['w'],
 ): Promise<number> {
+  checkClear(given, ['onProgress', 'w', 'timeoutMs', 'signal'])
   const { prefix, onProgress, ...options } = given
-  const { w, timeoutMs, signal, ...unknown } = options
-  // clear('a') or a mistyped prefix must not empty the whole bucket.
-  if (typeof given !== 'object' || typeof (prefix ?? '') !== 'string' || Object.keys(unknown).length > 0)
-    throw badArgument('clear takes { prefix: text, onProgress, w, timeoutMs, signal }')
+  const { w = bucketW } = options
   let deleted = 0
   let cursor: unknown
   do {

@@ -34,7 +34,7 @@ export type {
   WriteOptions,
   Written,
 } from './bucket.js'
-export type { BucketsOptions, ClearOptions } from './bulk.js'
+export type { BucketsOptions, ClearOptions, GetManyOptions } from './bulk.js'
 export type {
   CallOptions,
   Client,

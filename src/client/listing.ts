@@ -4,7 +4,7 @@ import { encoder } from '../common/msgpack.js'
 import { NO_RANGES } from '../common/needs-upgrade.js'
 import { lacksRanges } from '../common/older-answers.js'
 import { checkOption, checkOptions, OPTIONS } from './arguments.js'
-import { inBatches } from './bulk.js'
+import { inBatches, isOfEntry } from './bulk.js'
 import type { Caller, CallOptions } from './client.js'
 import { type Deadline, onAbort } from './deadline.js'
 import { CodecError, RotundaError } from './errors.js'
@@ -63,6 +63,8 @@ type Options = PageOptions & { readonly r?: unknown }
 export interface Listable<Value> {
   /** The fields of a request that name it. */
   readonly fields: Fields
+  /** The `r` of a call with these options. Atomic buckets have none. */
+  quorumOf?(options: CallOptions): unknown
   get(key: string, options: CallOptions): Read<Value>
   /** What `get` makes of a node's answer. */
   readOf(key: string, reply: Reply, deadline: Deadline): Read<Value>
@@ -232,7 +234,8 @@ export class Listing<Value> {
     wanted: number,
     deadline: Deadline,
   ): Promise<Answer> {
-    const { prefix, r } = options
+    const { prefix } = options
+    const r = this.#bucket.quorumOf?.(options) ?? options.r
     const plain = {
       op: 'list',
       ...this.#bucket.fields,
@@ -281,9 +284,7 @@ export class Listing<Value> {
           : bucket.get(text, options))
         return { key, found, value }
       } catch (error) {
-        // A timeout or a failed request says nothing about the entry.
-        const isOfCall = error instanceof RotundaError && error.code !== 'CODEC' && error.code !== 'SIBLINGS'
-        if (isOfCall || options.signal?.aborted) throw error
+        if (!isOfEntry(error, options)) throw error
         return { key, error }
       }
     }

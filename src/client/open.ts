@@ -1,9 +1,10 @@
 /** Creates a client on any platform: checks URLs and options, and picks the transport. */
 import { quorumSyntax, quorumWord } from '../common/quorum-words.js'
-import { badArgument, checkOption, checkOptions } from './arguments.js'
+import { badArgument, checkOption, checkOptions, refuseForeign } from './arguments.js'
 import { bound } from './async-context.js'
 import { Client, type ClientEvent, type ClientOptions, type Transport } from './client.js'
 import { DEFAULT_TIMEOUT_MS } from './deadline.js'
+import { FOREIGN_SCOPES } from './foreign-options.js'
 import type { Platform } from './platform.js'
 import { ConnectionPool } from './transport/connection-pool.js'
 import { HttpTargets } from './transport/http-targets.js'
@@ -41,6 +42,7 @@ function tokenOf(platform: Platform, { token, transport }: ClientOptions): Token
 
 function checkClientOptions(options: ClientOptions): void {
   checkOptions(options)
+  refuseForeign('a client', options, FOREIGN_SCOPES)
   const { token, transport, maxPending, onEvent, zone } = options
   checkOption('zone', zone, typeof zone === 'string' && zone !== '', 'the name of a zone')
   for (const name of ['r', 'w'] as const) {

@@ -1,4 +1,5 @@
 /** The codec and the schema of one bucket. Each failure is a CodecError that names the key. */
+import { checkOption } from './arguments.js'
 import type { Caller } from './client.js'
 import { CODECS, type Codec, type CodecName, issueText, type Schema } from './codecs.js'
 import type { Deadline } from './deadline.js'
@@ -45,6 +46,7 @@ export class ValueCoder<Value> {
     this.#bucket = bucket
     this.codec = typeof codec === 'string' ? CODECS[codec] : (codec as Codec)
     if (this.codec === undefined) throw new TypeError(`no codec is called ${codec}`)
+    checkOption('schema', schema, !!schema?.['~standard'], 'a Standard Schema, such as one of Zod')
     this.schema = schema
   }
 

@@ -51,6 +51,123 @@ test('a write refuses each condition that it does not honour, and sends nothing'
   }
 })
 
+test('options of other stores are refused with advice where ignoring them would do harm', async (t) => {
+  const client = new Client(nodePlatform, new LocalTargets(() => t.fail('it was sent')), {})
+  const [plain, documents, atomic] = [client.bucket('b'), client.documents('b'), client.atomic('b')]
+  const refused = (call: () => unknown, message: RegExp) =>
+    t.throwsAsync(async () => call(), { instanceOf: TypeError, message }, `${call}`)
+  const habits = [
+    [{ NX: true }, /use create/],
+    [{ overwrite: false }, /use create/],
+    [{ XX: true }, /SKIP/],
+    [{ upsert: false }, /SKIP/],
+    [{ ConditionExpression: 'a = b' }, /use version/],
+    [{ merge: true }, /use update/],
+    [{ KEEPTTL: true }, /update keeps/],
+    [{ expireIn: 5 }, /ttlMs/],
+    [{ GET: true }, /old value/],
+    [{ metadata: { a: 1 } }, /part of the value/],
+    [{ dry_run: true }, /carried out/],
+  ] as const
+  for (const bucket of [plain, documents, atomic]) {
+    for (const [options, advice] of habits) await refused(() => bucket.set('k', {}, options as never), advice)
+    await refused(() => bucket.delete('k', { recursive: true } as never), /clear/)
+    for (const keys of [[], new Set(['a']), /a/, { start: 'a' }])
+      await refused(() => bucket.clear(keys as never), /clear takes/)
+  }
+  const wrongKind = { atomic: true } as never
+  await refused(() => plain.get('k', wrongKind), /db\.atomic/)
+  await refused(() => plain.count(wrongKind), /db\.atomic/)
+  await refused(() => plain.watch(wrongKind), /db\.atomic/)
+  await refused(() => documents.change('k', {}, wrongKind), /db\.atomic/)
+  await refused(() => client.bucket('b', wrongKind), /db\.atomic/)
+  await refused(() => plain.get('k', { ConsistentRead: true } as never), /use r and w/)
+  await refused(() => client.atomic('b', { keyPrefix: 'tenant/' } as never), /name of the bucket/)
+  await refused(() => plain.setMany([['k', 1, { ttlMs: 5 }] as never]), /pairs/)
+})
+
+test('harmless extra options pass', async (t) => {
+  const name = await newBucket()
+  const options = { requestId: 7, nx: false, upsert: true, overwrite: true, merge: () => 1 } as never
+  for (const bucket of [db.bucket(name), db.documents(name), db.atomic(name)]) {
+    await bucket.set('k', { a: 1 }, options)
+    t.deepEqual((await bucket.get('k', options)).value, { a: 1 })
+  }
+})
+
+test('r and w of a bucket object apply to its calls that name none', async (t) => {
+  const { line, client } = unreliable()
+  const bucket = client.documents(await newBucket(), { r: 'all', w: 'all' })
+  await bucket.put('k', {}, { context: null })
+  await bucket.set('k', {})
+  await bucket.change('k', ADD_TEN)
+  await bucket.update('k', () => ({}))
+  await Promise.all([bucket.get('k'), bucket.getMany(['k']), bucket.page(), bucket.touch('k', { ttlMs: 1 })])
+  await bucket.delete('k')
+  await bucket.clear()
+  await bucket.get('k', { r: 'one' })
+  t.deepEqual(
+    line.sent.map(({ r, w }) => r ?? w),
+    [...new Array(11).fill('all'), 'one'],
+  )
+})
+
+test('HTTP and WebSocket refuse what a write would ignore', async (t) => {
+  const name = await newBucket()
+  const { context } = await db.bucket(name).set('k', { credits: 0 })
+  const requests = [
+    ['PATCH', `kv/${name}/k`, 'Rotunda-Context', context],
+    ['PATCH', `kv/${name}/k`, 'Idempotency-Key', 'a'],
+    ['PUT', `kv/${name}/k`, 'X-TTL', '5'],
+    ['DELETE', `kv/${name}/k`, 'X-Rotunda-Context', context],
+    ['PUT', `atomic/${name}/k?unconditional=true`, 'Rotunda-Version', '5'],
+    ['POST', `atomic/${name}/k?increment=1`, 'Idempotency-Key', 'a'],
+    ['POST', `buckets/${name}/clear`, 'If-Match', '"5"'],
+  ] as const
+  for (const [method, path, header, value] of requests) {
+    const body = /PUT|PATCH/.test(method) ? JSON.stringify(ADD_TEN) : null
+    const headers = { [header]: value, 'Content-Type': 'application/json' }
+    const answer = await fetch(`${node.url}/v1/${path}`, { method, headers, body })
+    t.regex(`${answer.status} ${await answer.text()}`, new RegExp(`^400 .*The header ${header} `))
+  }
+  for (const fields of [
+    { op: 'change', key: 'k', context },
+    { op: 'delete', key: 'k', version: 5 },
+    { op: 'clear', atomic: true },
+  ])
+    t.regex(
+      (await rejection(db.call({ bucket: name, ...fields }, true, db.deadline({})))).message,
+      /^Unknown field/,
+    )
+  t.deepEqual([(await db.bucket(name).get('k')).value, await db.atomic(name).count()], [{ credits: 0 }, 0])
+})
+
+for (const kind of ['bucket', 'atomic'] as const)
+  test(`getMany of ${kind} passes an unreadable value to onError, and keeps the order`, async (t) => {
+    const name = await newBucket()
+    const [bucket, texts] = [db[kind](name), db[kind](name, { codec: 'text' })]
+    await Promise.all([texts.set('bad', '{'), texts.set('good', '1')])
+    t.like(await rejection(bucket.getMany(['bad', 'good'])), { code: 'CODEC' })
+    const told: unknown[] = []
+    const onError = (key: unknown) => told.push(key)
+    const reads = await bucket.getMany(['bad', 'none', 'good'], { onError })
+    t.deepEqual(
+      reads.map(({ value, error }) => value ?? error?.name),
+      ['CodecError', undefined, 1],
+    )
+    t.like(await rejection(bucket.getMany([''], { onError })), { code: 'BAD_KEY' })
+    t.deepEqual(told, ['bad'])
+  })
+
+test('clear of atomic keys deletes those of the prefix, binary ones too, and no plain key', async (t) => {
+  const name = await newBucket()
+  const atomic = overHttp.atomic(name)
+  await db.bucket(name).set('a1', 1)
+  for (const key of ['a1', 'a2', Uint8Array.of(97, 255), 'b']) await atomic.set(key, 1)
+  t.is(await atomic.clear({ prefix: 'a' }), 3)
+  t.deepEqual([await atomic.count(), await db.bucket(name).count()], [1, 1])
+})
+
 test('the result of a read can be passed on as the options of the write that takes its condition', async (t) => {
   const name = await newBucket()
   const [plain, atomic] = [db.bucket(name), db.atomic(name)]

@@ -1,10 +1,12 @@
 /** `rotunda atomic get|create|replace|delete|increment`: one request for an atomic key, without retries. */
+
 import { reasonOf } from '../../common/older-answers.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation, Settings } from '../../config/settings.js'
 import { shownKey } from '../../io/plain-json.js'
 import { ask, errorBody, type HttpRequest, type HttpResponse, refusal } from '../remote/http.js'
 import { expiryOf, expirySentence, keyPath, refuseOldNode } from '../remote/keys.js'
+import { hasKey } from '../remote/other-kind.js'
 import { isInteractive, print, printJson, printLine } from '../terminal.js'
 import { valueBytes } from './put.js'
 
@@ -106,7 +108,11 @@ async function askKey(invocation: Invocation, request: Request): Promise<Answer>
   if (answer.status < 300 && version > 0 && answer.headers['rotunda-api'] !== undefined)
     return { ...answer, version, expiresAt: expiryOf(answer) }
   refuseOldNode(answer, settings.url)
-  throw faultOf(answer, nameOf(invocation), settings)
+  const fault = faultOf(answer, nameOf(invocation), settings)
+  const isMissing = answer.status === 404 || (answer.status === 412 && answer.headers.etag === undefined)
+  if (isMissing && (await hasKey('kv', operands[0]!, operands[1]!, settings)))
+    fault.message += '; a plain key has that name, and "rotunda get" shows it'
+  throw fault
 }
 
 function faultOf(answer: HttpResponse, name: string, { url, operation }: Settings): Error {

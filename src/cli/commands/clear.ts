@@ -3,6 +3,7 @@
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { connectClient, faultOf } from '../remote/client.js'
+import { warnOfOtherKind } from '../remote/other-kind.js'
 import { LiveLine, oneLine, printError, printJson, printLine } from '../terminal.js'
 
 /** Per step. Long enough to outlast overload or a brief outage of a node. */
@@ -25,8 +26,7 @@ export async function clear({ settings, operands }: Invocation): Promise<number>
   const interrupt = () => interrupted.abort()
   process.once('SIGINT', interrupt)
   try {
-    await client
-      .bucket(bucket)
+    await (settings.atomic ? client.atomic(bucket) : client.bucket(bucket))
       .clear({ prefix, onProgress, signal: interrupted.signal })
       .finally(() => line.end())
   } catch (error) {
@@ -43,5 +43,6 @@ export async function clear({ settings, operands }: Invocation): Promise<number>
   }
   if (settings.json) await printJson({ deleted })
   else await printLine(`Deleted ${amount()} of ${oneLine(bucket)}.`)
+  await warnOfOtherKind(bucket, settings)
   return 0
 }

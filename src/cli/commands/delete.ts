@@ -2,6 +2,8 @@ import type { Invocation } from '../../config/settings.js'
 import { shownKey } from '../../io/plain-json.js'
 import { ask } from '../remote/http.js'
 import { kvPath, reportWrite } from '../remote/keys.js'
+import { hasKey } from '../remote/other-kind.js'
+import { printError } from '../terminal.js'
 
 /** `rotunda delete BUCKET KEY`. */
 export async function remove({ settings, operands }: Invocation): Promise<number> {
@@ -14,5 +16,7 @@ export async function remove({ settings, operands }: Invocation): Promise<number
     timeoutMs: settings.timeout,
   })
   await reportWrite(answer, settings, `Deleted ${shownKey(bucket, key)}.`)
+  if (await hasKey('atomic', bucket, key, settings))
+    printError(`the atomic key ${shownKey(bucket, key)} is still there: "rotunda atomic delete" deletes it`)
   return 0
 }

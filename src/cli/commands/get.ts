@@ -3,6 +3,7 @@ import type { Invocation } from '../../config/settings.js'
 import { shownKey } from '../../io/plain-json.js'
 import { ask, codeOf, type HttpResponse, isFromNode, json, refusal } from '../remote/http.js'
 import { expiryOf, expirySentence, kvPath } from '../remote/keys.js'
+import { hasKey } from '../remote/other-kind.js'
 import { isInteractive, print, printError, printJson } from '../terminal.js'
 
 const SLOPPY = 'too few owners of the key could be reached, so this answer may lack acknowledged writes'
@@ -23,9 +24,10 @@ export async function get({ settings, operands }: Invocation): Promise<number> {
   if (answer.headers['rotunda-sloppy'] === 'true') printError(SLOPPY)
   if (answer.status === 404 && isMissing(answer)) {
     const typed = /^\w[\w.-]*$/.test(bucket) ? bucket : 'BUCKET'
-    const fault = new Fault(
-      `nothing is stored at ${name}; "rotunda list ${typed}" shows the keys of the bucket`,
-    )
+    const advice = (await hasKey('atomic', bucket, key, settings))
+      ? 'an atomic key has that name, and "rotunda atomic get" shows it'
+      : `"rotunda list ${typed}" shows the keys of the bucket`
+    const fault = new Fault(`nothing is stored at ${name}; ${advice}`)
     if (!every || !answer.body.includes('"versions"')) throw fault
     await printJson(json<{ versions: unknown }>(answer, settings.url, ['versions']))
     throw fault

@@ -12,6 +12,7 @@ import { bytesText } from '../../diagnostics/amounts.js'
 import { plainJson } from '../../io/plain-json.js'
 import { ask, codeOf, errorBody, type HttpRequest, type HttpResponse, json } from '../remote/http.js'
 import { base64, bucketPath, checked64, rangeText, refuseOldNode } from '../remote/keys.js'
+import { warnOfOtherKind } from '../remote/other-kind.js'
 import { isInteractive, print, printError } from '../terminal.js'
 
 /** A key in a response: text, or base64url if it is binary. */
@@ -42,9 +43,10 @@ interface Listing<Item> {
 
 export async function list({ settings, operands: [bucket] }: Invocation): Promise<number> {
   if (settings.atomic && settings.conflicts) throw new UsageError('atomic keys have no conflicts')
-  if (bucket === undefined) await printAll(bucketListing(settings), settings)
-  else if (settings.values) await printAll(entryListing(keyListing(bucket, settings), settings), settings)
-  else await printAll(keyListing(bucket, settings), settings)
+  if (bucket === undefined) await printAll(bucketListing(settings), bucket, settings)
+  else if (settings.values)
+    await printAll(entryListing(keyListing(bucket, settings), settings), bucket, settings)
+  else await printAll(keyListing(bucket, settings), bucket, settings)
   return 0
 }
 
@@ -103,7 +105,11 @@ function bucketListing(settings: Settings): Listing<BucketName> {
   }
 }
 
-async function printAll<Item>(listing: Listing<Item>, settings: Settings): Promise<void> {
+async function printAll<Item>(
+  listing: Listing<Item>,
+  bucket: string | undefined,
+  settings: Settings,
+): Promise<void> {
   const opening = `{"${listing.member}": [`
   let isEmpty = true
   for await (const items of pages(listing, settings)) {
@@ -115,6 +121,7 @@ async function printAll<Item>(listing: Listing<Item>, settings: Settings): Promi
   }
   if (settings.json) await print(isEmpty ? `${opening}]}\n` : '\n]}\n')
   else if (isEmpty && isInteractive()) printError(listing.whenEmpty)
+  if (isEmpty && !settings.conflicts) await warnOfOtherKind(bucket, settings)
 }
 
 /** Yields only non-empty pages. */

@@ -4,6 +4,7 @@ import type { Invocation } from '../../config/settings.js'
 import { shownKey } from '../../io/plain-json.js'
 import { ask, codeOf, errorBody, refusal } from '../remote/http.js'
 import { expiryOf, expirySentence, kvPath } from '../remote/keys.js'
+import { hasKey } from '../remote/other-kind.js'
 import { isInteractive, printJson, printLine } from '../terminal.js'
 
 /** `rotunda touch BUCKET KEY --ttl DURATION`: extends the life of a value. */
@@ -20,8 +21,12 @@ export async function touch({ settings, operands }: Invocation): Promise<number>
     timeoutMs: settings.timeout,
   })
   const name = shownKey(bucket, key)
-  if (codeOf(answer) === 'NOT_FOUND' && reasonOf(errorBody(answer)) !== 'no-route')
-    throw new Fault(`nothing is stored at ${name}, or it has expired`)
+  if (codeOf(answer) === 'NOT_FOUND' && reasonOf(errorBody(answer)) !== 'no-route') {
+    const advice = (await hasKey('atomic', bucket, key, settings))
+      ? '; an atomic key has that name, and "rotunda atomic replace --ttl" extends it'
+      : ''
+    throw new Fault(`nothing is stored at ${name}, or it has expired${advice}`)
+  }
   if (codeOf(answer) === 'METHOD_NOT_ALLOWED')
     throw new Fault(`${url.origin} runs a version without expiry: upgrade all members first`)
   if (answer.status !== 204 || answer.headers['rotunda-api'] === undefined) throw refusal(answer, url)

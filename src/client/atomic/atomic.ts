@@ -1,11 +1,27 @@
 /** The client's API for a bucket of atomic keys: linearizable reads and conditional writes. See docs/atomic.md. */
 import { lockIn } from '../../common/lock-value.js'
-import { badArgument, checkOption, checkOptions, checkWrite, LOCK_OPTIONS } from '../arguments.js'
+import {
+  badArgument,
+  checkOption,
+  checkOptions,
+  checkWrite,
+  LOCK_OPTIONS,
+  refuseForeign,
+} from '../arguments.js'
 import { asOneCall, ttlField, watchFields } from '../bucket.js'
+import {
+  type ClearOptions,
+  checkClear,
+  forMany,
+  type GetManyOptions,
+  type MaybeUnreadable,
+  readMany,
+} from '../bulk.js'
 import type { Caller, CallOptions } from '../client.js'
 import { CODECS } from '../codecs.js'
 import type { Deadline } from '../deadline.js'
 import { RotundaError } from '../errors.js'
+import { FOREIGN_SCOPES } from '../foreign-options.js'
 import {
   keyText,
   Listing,
@@ -86,6 +102,16 @@ function versionIn({ version, expiresAt }: AtomicReply): Versioned {
   return expiresAt ? { version: version!, expiresAt: new Date(expiresAt) } : { version: version! }
 }
 
+function refuseQuorums(options: CallOptions): void {
+  const { r, w, context } = options as Fields
+  checkOption(
+    'r, w and context',
+    r ?? w ?? context,
+    false,
+    'left out: an atomic key has a majority and a version',
+  )
+}
+
 function checkedVersion(version: unknown): number {
   if (Number.isSafeInteger(version) && (version as number) > 0) return version as number
   throw badArgument('version must be that of an earlier read or write')
@@ -128,6 +154,8 @@ export class AtomicKeys<Value, Input = never> {
       AtomicKeys,
       [
         'get',
+        'getMany',
+        'clear',
         'create',
         'replace',
         'delete',
@@ -146,6 +174,7 @@ export class AtomicKeys<Value, Input = never> {
 
   constructor(caller: Caller, name: Key, options: ValueOptions<Value>) {
     checkOptions(options)
+    refuseForeign('a bucket', options, FOREIGN_SCOPES)
     checkOption('ttlMs', (options as LockOptions).ttlMs, false, 'given to each write, not to the bucket')
     this.#caller = caller
     this.#name = name
@@ -157,6 +186,17 @@ export class AtomicKeys<Value, Input = never> {
     return this.#call(key, options, async (it, deadline) =>
       this.#toRead(key, await it.read(deadline), deadline),
     )
+  }
+
+  /** A `get` of each key, within one timeout. Results are in the order of the keys. They are no snapshot of one moment. */
+  async getMany(
+    keys: readonly Key[],
+    options: GetManyOptions = {},
+  ): Promise<(AtomicRead<Value> & MaybeUnreadable)[]> {
+    refuseQuorums(options)
+    const read = async (key: Key, deadline: Deadline) =>
+      this.#toRead(key, await new AtomicKey(this.#caller, this.#name, key).read(deadline), deadline)
+    return await readMany(this.#caller, keys, options, read, { found: false })
   }
 
   /** Writes only if the key is missing. Of any number of callers, one is told `written: true`. */
@@ -365,6 +405,24 @@ export class AtomicKeys<Value, Input = never> {
     return this.#listing().count(options)
   }
 
+  /**
+   * Deletes all keys, or those with a prefix, each by itself, and resolves with their number. Keys written meanwhile may
+   * stay or go. Locks are deleted too, even while they are held.
+   */
+  async clear(options: Omit<ClearOptions, 'w'> = {}): Promise<number> {
+    checkClear(options, ['onProgress', 'timeoutMs', 'signal'])
+    const { prefix, onProgress, ...rest } = options
+    let deleted = 0
+    const remove = async (key: Key): Promise<void> => {
+      if (!(await this.delete(key, rest)).written) return
+      deleted++
+      onProgress?.(deleted)
+    }
+    // A key that is no text goes to `onError`.
+    await forMany(this.#caller, rest, this.keys({ ...rest, prefix, onError: remove }), remove)
+    return deleted
+  }
+
   #listing(): Listing<Value> {
     return new Listing(this.#caller, {
       fields: { bucket: this.#name, atomic: true },
@@ -400,13 +458,7 @@ export class AtomicKeys<Value, Input = never> {
     work: (it: AtomicKey, deadline: Deadline) => Promise<Result>,
   ): Promise<Result> {
     const deadline = this.#caller.deadline(options)
-    const { r, w, context } = options as Fields
-    checkOption(
-      'r, w and context',
-      r ?? w ?? context,
-      false,
-      'left out: an atomic key has a majority and a version',
-    )
+    refuseQuorums(options)
     const it = new AtomicKey(this.#caller, this.#name, key)
     return await asOneCall(this.#caller, deadline, () => work(it, deadline))
   }

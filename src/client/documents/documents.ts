@@ -90,7 +90,7 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
   async change(key: Key, change: Change<Document | Input>, options: ChangeOptions = {}): Promise<unknown> {
     checkWrite('change', options, ['operation'])
     const deadline = this.#caller.deadline(options)
-    const { w, ttlMs, operation } = options
+    const { w, ttlMs, operation } = this.withQuorums(options)
     const how = { w, ...ttlField(ttlMs), return: options.return ? 'body' : undefined }
     const work: DocumentChange = {
       kind: 'change',

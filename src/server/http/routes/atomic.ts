@@ -27,6 +27,8 @@ import {
   OPERATION,
   operationOf,
   refuseHeader,
+  refuseIdempotencyKey,
+  refuseMisspeltHeaders,
   refuseReadConditions,
 } from './values.js'
 
@@ -48,7 +50,9 @@ function versionHeaders(written: Pick<AtomicValue, 'version' | 'expiryMs'>): Hea
 }
 
 /** Ignoring one of these would do what the client ruled out. Throws BAD_PARAM. */
-function refuseOtherConditions({ request: { fields } }: Exchange): void {
+function refuseOtherConditions(exchange: Exchange): void {
+  refuseMisspeltHeaders(exchange)
+  const { fields } = exchange.request
   const why = 'is not taken with an atomic key, whose writes name a version. Nothing was written.'
   if (fields['rotunda-context'] !== undefined) refuseHeader('Rotunda-Context', why)
   if (fields['if-modified-since'] !== undefined) refuseHeader('If-Modified-Since', why)
@@ -236,8 +240,9 @@ export const incrementAtomic = defineRoute({
     const { fields } = exchange.request
     if (fields['if-match'] !== undefined || fields['if-none-match'] !== undefined)
       throw badParameter('An increment takes no condition. Nothing was written')
-    if (fields['rotunda-operation'] !== undefined)
-      refuseHeader('Rotunda-Operation', 'is not taken with an increment, whose repeat would count again.')
+    const why = 'is not taken with an increment, whose repeat would count again.'
+    if (fields['rotunda-operation'] !== undefined) refuseHeader('Rotunda-Operation', why)
+    refuseIdempotencyKey(exchange, why)
     const given = { bucket, key, by, ttlMs: ttl, deadlineMs: sinceMs + timeout }
     exchange.carryOut('atomic.increment', given, (counted) =>
       sendJson(exchange, counted.count, versionHeaders(counted)),

@@ -30,6 +30,7 @@ import {
 import { BASE64URL, COUNT, closedObject, FLAG, type Json, listOf, NamedSchema, TEXT } from '../schema.js'
 import { number, quorum, quorumSchema, rawText, TIMEOUT, word } from '../url.js'
 import { prefixIn } from './keys.js'
+import { refuseAllConditions } from './values.js'
 
 // The list of buckets, and their properties
 
@@ -250,6 +251,7 @@ export const clearBucket = defineRoute({
   answers: { 200: { description: 'How many keys were deleted.', content: inJson(CLEARED) } },
   errors: ['QUORUM_UNMET', 'STORAGE_FULL'],
   work({ exchange, bucket, query: { cursor, w, timeout, ...query }, sinceMs }) {
+    refuseAllConditions(exchange, 'a clear')
     const { server, caller, target, audited } = exchange
     const prefix = prefixIn(query.prefix ?? '', target.base64)
     if (audited !== undefined) {

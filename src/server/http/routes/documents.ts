@@ -10,7 +10,15 @@ import { CONTEXT, EXPIRES, VALUE_RESPONSES } from '../representation.js'
 import { ofOperation, type Route } from '../route.js'
 import { closedObject, type Json, NamedSchema } from '../schema.js'
 import { AGE, bucketOf, keyOf, Query, TIMEOUT, TTL, word } from '../url.js'
-import { answerBody, answerWritten, operationOf, refuseWriteConditions, W, WRITE_HEADERS } from './values.js'
+import {
+  answerBody,
+  answerWritten,
+  operationOf,
+  refuseAllConditions,
+  refuseIdempotencyKey,
+  W,
+  WRITE_HEADERS,
+} from './values.js'
 
 const CHANGE = ofOperation('change', {
   w: W,
@@ -121,9 +129,11 @@ function change(exchange: Exchange): void {
   const key = keyOf(target)
   const { w, timeout, ttl, return: returned, age } = CHANGE_QUERY.read(target)
   const returnObject = returned === 'body'
-  refuseWriteConditions(exchange)
+  refuseAllConditions(exchange, 'a change')
   refuseAttributes(exchange)
   const operation = operationOf(exchange)
+  if (operation === undefined)
+    refuseIdempotencyKey(exchange, 'is unknown; use Rotunda-Operation. Nothing was written.')
   const parse = changeParser(request.fields['content-type'] ?? '')
   const then = (body: Uint8Array): void => {
     const deadlineMs = server.clock.monotonicMs() + timeout

@@ -55,11 +55,50 @@ export function refuseHeader(name: string, why: string): never {
   throw new RotundaError('BAD_PARAM', `The header ${name} ${why}`)
 }
 
+/** What clients guess, or know from other stores, each with what is meant. */
+const MISSPELT_HEADERS: readonly (readonly [name: RegExp, meant: string])[] = [
+  [/^((x-)?(rotunda-)?ttl|(x-)?rotunda-expires(-at|-in)?)$/i, 'the parameter ttl or expiresAt'],
+  [/^(x-rotunda-context|x-riak-vclock)$/i, 'Rotunda-Context'],
+  [/^(x-rotunda-operation|rotunda-(operation-id|idempotency-key))$/i, 'Rotunda-Operation'],
+  [/^(x-)?rotunda-(if-match|if-version|version)$/i, 'If-Match with an atomic key'],
+  [/^x-(rotunda|riak)-meta-/i, 'Rotunda-Meta-*'],
+  [/^(x-)?rotunda-(w|replace|create|prefix)$/i, 'the query parameter of that name'],
+]
+const ANY_MISSPELT = new RegExp(MISSPELT_HEADERS.map(([name]) => name.source).join('|'), 'i')
+
+/** For writes. Throws BAD_PARAM. */
+export function refuseMisspeltHeaders({ request: { rawHeaders } }: Exchange): void {
+  for (let at = 0; at < rawHeaders.length; at += 2) {
+    const name = rawHeaders[at]!
+    if (!ANY_MISSPELT.test(name)) continue
+    const [, meant] = MISSPELT_HEADERS.find(([pattern]) => pattern.test(name))!
+    refuseHeader(name.slice(0, 40), `is unknown; use ${meant}. Nothing was written.`)
+  }
+}
+
+/** For writes whose repeat counts again. Throws BAD_PARAM. */
+export function refuseIdempotencyKey({ request: { rawHeaders } }: Exchange, why: string): void {
+  if (rawHeaders.some((name, at) => at % 2 === 0 && /^(x-)?idempotency-key$/i.test(name)))
+    refuseHeader('Idempotency-Key', why)
+}
+
+/** For writes that have no condition at all. Throws BAD_PARAM. */
+export function refuseAllConditions(exchange: Exchange, write: string): void {
+  refuseWriteConditions(exchange)
+  if (exchange.request.fields['rotunda-context'])
+    refuseHeader(
+      'Rotunda-Context',
+      `is not taken with ${write}, only with a PUT or DELETE of a key. Nothing was written.`,
+    )
+}
+
 /**
  * Throws BAD_PARAM for conditional headers. Writes are ordered by context, not by ETag, and ignoring a condition would
  * do what the client ruled out.
  */
-export function refuseWriteConditions({ request: { fields } }: Exchange): void {
+export function refuseWriteConditions(exchange: Exchange): void {
+  refuseMisspeltHeaders(exchange)
+  const { fields } = exchange.request
   const why =
     'is not taken with this write; use Rotunda-Context, or an atomic key at /v1/atomic for a conditional write. Nothing was written.'
   if (fields['if-match'] !== undefined) refuseHeader('If-Match', why)
