@@ -33,6 +33,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
     'every machine swapped for an empty one in turn: how long it takes, and whether keys are lost',
   ],
   restore: ['backup/restore', 'a restore beside setMany, and the size of the second point of a series'],
+  import: ['import', 'an import of a million records as CSV and as JSON, beside setMany'],
   backups: ['backup/memory', 'the memory of backup, restore and export with ten million keys'],
   footprint: ['footprint', 'bytes on the disk for each value'],
   engines: ['engines/main', 'the storage engines, without a node'],

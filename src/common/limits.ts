@@ -631,6 +631,10 @@ export const limits = {
   nextCopiesBytes: 64 * MiB,
   /** Revalidated tags that wait for the cluster, and recent ones that a process keeps beside its mirror. */
   nextTags: 10_000,
+  /** Records of one import. The table that finds two with one key takes 1.3 GB at this size. */
+  importRecords: 50_000_000,
+  /** Columns of an export as CSV: as many as Excel and LibreOffice open. */
+  exportColumns: 16_384,
   /** Log output buffered for a stalled reader. More is dropped, so that logging never blocks. */
   outputChars: MiB,
   /**

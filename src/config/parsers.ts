@@ -252,6 +252,21 @@ export function memberName(text: string): string {
   return headerText(cleanText(text))
 }
 
+export function fieldNames(text: string): readonly string[] {
+  const names = text.split(',').map((name) => name.trim())
+  if (names.includes(''))
+    throw new UsageError(`wants names with commas between them, not ${JSON.stringify(text)}`)
+  return names
+}
+
+export function textEncoding(text: string): string {
+  try {
+    return new TextDecoder(text).encoding
+  } catch {
+    throw new UsageError(`wants an encoding such as windows-1250 or shift_jis, not ${JSON.stringify(text)}`)
+  }
+}
+
 export function toggle(text: string): boolean {
   if (['true', 'yes', 'on', '1'].includes(text.toLowerCase())) return true
   if (['false', 'no', 'off', '0'].includes(text.toLowerCase())) return false

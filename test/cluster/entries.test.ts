@@ -131,3 +131,37 @@ onPosix('an export that does not fit says so in one line, and leaves no part of 
     t.deepEqual(readdirSync(cwd), [], to)
   }
 })
+
+test.serial('records of a table work as documents, and come out as CSV without formulas', async (t) => {
+  const { directory, run } = await world(t)
+  const table = 'id;note;n\na;=1+1;-1,5\nb;"x, ""y""";9007199254740993\na;again;1\n'
+  t.like(await run('import b - --key-field id --numbers n', table), {
+    code: 1,
+    stderr: 'rotunda: line 4: its key "a" is also that of line 2\n',
+  })
+  await run('change b a', '{"increment":{"n":1},"add":{"@tags":["new"]}}')
+  const file = join(directory, 'b.CSV')
+  t.is((await run(`export b ${file} --reverse`)).code, 0)
+  t.deepEqual(readFileSync(file, 'utf8').split('\r\n'), [
+    "\ufeffkey,id,note,n,'@tags",
+    'b,b,"x, ""y""",9007199254740993,',
+    `a,a,'=1+1,-0.5,"[""new""]"`,
+    '',
+  ])
+})
+
+test.serial(
+  '--atomic imports, exports and clears atomic keys, and commands without it point to them',
+  async (t) => {
+    const { directory, run } = await world(t)
+    const lines = `{"key":"a","value":{"n":1}}\n{"key":"b","value":"x","expiresAt":"${new Date(Date.now() + 86_400_000).toISOString()}"}\n`
+    t.like(await run('import b - --atomic', lines), { code: 0, stderr: '' })
+    for (const command of ['get b a', 'delete b a', 'list b', 'clear b', 'export b -'])
+      t.regex((await run(command)).stderr, /atomic key/, command)
+    t.is((await run('export b - --atomic')).stdout.toString(), lines)
+    const backup = join(directory, 'backup')
+    await run(`backup ${backup}`)
+    t.is((await run('clear b --atomic')).stdout.toString(), 'Deleted 2 keys of b.\n')
+    t.is((await run(`export b --atomic --from ${backup}`)).stdout.toString(), lines)
+  },
+)

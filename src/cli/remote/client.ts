@@ -39,7 +39,7 @@ interface Page {
   readonly cursor: string | null
 }
 
-export type KeyRange = Partial<Pick<Settings, 'prefix' | 'start' | 'end' | 'reverse' | 'limit'>>
+export type KeyRange = Partial<Pick<Settings, 'prefix' | 'start' | 'end' | 'reverse' | 'limit' | 'atomic'>>
 
 /** The keys of a range, including binary ones. */
 export async function* listKeys(
@@ -53,7 +53,11 @@ export async function* listKeys(
   do {
     const limit = Math.min(left, PAGE_KEYS)
     const fields = { op: 'list', bucket, prefix, start, end, reverse: reverse || undefined, limit, cursor }
-    const page = (await client.call(fields, false, client.deadline({}))) as unknown as Page
+    const page = (await client.call(
+      range.atomic ? { ...fields, atomic: true } : fields,
+      false,
+      client.deadline({}),
+    )) as unknown as Page
     for (const key of page.keys) yield Buffer.from(key)
     left -= page.keys.length
     cursor = page.cursor ?? undefined

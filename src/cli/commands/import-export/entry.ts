@@ -103,7 +103,7 @@ type Fields = Readonly<Record<string, unknown>>
 
 /** Throws InvalidEntry. */
 export function entryIn(line: string): Entry {
-  const fields = parsed(line)
+  const fields = objectIn(line)
   const key = bytesOf(fields, 'key', 'key64')
   if (typeof key !== 'string' && !(key instanceof Uint8Array))
     throw new InvalidEntry(`its key is ${JSON.stringify(key)}: write it as a string, "${String(key)}"`)
@@ -127,7 +127,8 @@ export function entryIn(line: string): Entry {
   }
 }
 
-function parsed(line: string): Fields {
+/** Throws InvalidEntry. */
+export function objectIn(line: string): Fields {
   let value: unknown
   try {
     value = JSON.parse(line)
@@ -203,11 +204,19 @@ function expiryIn({ expiresAt }: Fields): Pick<Version, 'expiresAt'> {
 }
 
 /** The source text of a member's value, which keeps numbers beyond JavaScript's precision. `object` must be valid JSON. */
-function sourceOf(object: string, name: string): string {
-  const parts = elementsOf(object)
+export function sourceOf(object: string, name: string): string {
   // Of two with the same name the last one counts, as for JSON.parse.
-  const found = parts.findLast((part) => JSON.parse(part.slice(0, endOfText(part))) === name)!
-  return found.slice(found.indexOf(':', endOfText(found)) + 1).trim()
+  return membersOf(object).findLast(([one]) => one === name)![1]
+}
+
+/** The name and the source text of each member. `object` must be valid JSON. */
+export function membersOf(object: string): (readonly [name: string, json: string])[] {
+  return elementsOf(object)
+    .filter((part) => part !== '')
+    .map((part) => {
+      const end = endOfText(part)
+      return [JSON.parse(part.slice(0, end)), part.slice(part.indexOf(':', end) + 1).trim()]
+    })
 }
 
 /** The text of each element of a list, or of each member of an object with its name. */

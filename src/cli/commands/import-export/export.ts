@@ -1,4 +1,4 @@
-/** `rotunda export BUCKET FILE|DIR|-`: reads many keys at a time, and writes them in key order as JSON lines or files. */
+/** `rotunda export BUCKET FILE|DIR|-`: reads many keys at a time, and writes them in key order as JSON lines, a table or files. */
 
 import type { Client } from '../../../client/client.js'
 import { limits } from '../../../common/limits.js'
@@ -7,9 +7,11 @@ import type { Invocation } from '../../../config/settings.js'
 import { bytesText, duration } from '../../../diagnostics/amounts.js'
 import { connectClient, faultOf, type KeyRange, listKeys } from '../../remote/client.js'
 import { rangeText } from '../../remote/keys.js'
+import { warnOfOtherKind } from '../../remote/other-kind.js'
 import { jsonText, LiveLine, oneLine, print, printError } from '../../terminal.js'
-import { type Entry, InvalidEntry, SkippedEntries } from './entry.js'
+import { type Entry, InvalidEntry, SkippedEntries, type Version } from './entry.js'
 import { isDirectoryMeant, type Sink, toDirectory, toLines } from './sinks.js'
+import { delimiterFor, toColumns, toTable } from './table-sink.js'
 
 /** Per key. Long enough to outlast overload or a brief outage of a node. */
 const TIMEOUT_MS = 30_000
@@ -20,9 +22,9 @@ export async function exportEntries({ settings, operands }: Invocation): Promise
   if (settings.from === undefined && operands.length < 2)
     throw new UsageError('export needs FILE|DIR|-; usage: rotunda export BUCKET FILE|DIR|-')
   const source = await sourceOf(bucket, settings)
-  const sink = (await isDirectoryMeant(to)) ? await toDirectory(to) : await toLines(to)
-  const reader = new Reader(sink)
   const begunMs = performance.now()
+  const sink = await sinkFor(to, source.entries)
+  const reader = new Reader(sink)
   const seconds = () => (performance.now() - begunMs) / 1_000
   const line = new LiveLine(() => progress(reader, seconds()))
   const stopped = () => {
@@ -33,7 +35,7 @@ export async function exportEntries({ settings, operands }: Invocation): Promise
   }
   process.once('SIGINT', stopped)
   try {
-    await reader.read(source.entries)
+    await reader.read(source.entries())
     await sink.end()
   } catch (error) {
     sink.abandon()
@@ -46,6 +48,7 @@ export async function exportEntries({ settings, operands }: Invocation): Promise
   const { keys, bytes, leftOut } = reader
   leftOut.printError()
   if (keys + leftOut.count === 0) printError(`${bucket} has no keys${rangeText(settings)}`)
+  if (settings.from === undefined) await warnOfOtherKind(bucket, settings)
   const told = settings.json
     ? jsonText({
         ...{ bucket, exported: keys, bytes, notExported: leftOut.count, reasons: leftOut.told },
@@ -64,6 +67,23 @@ interface PendingEntry {
   readonly versions: Entry['versions'] | Promise<Entry['versions']>
 }
 
+async function sinkFor(to: string, entries: () => AsyncIterable<PendingEntry>): Promise<Sink> {
+  if (await isDirectoryMeant(to)) return toDirectory(to)
+  const delimiter = delimiterFor(to)
+  if (delimiter === undefined) return toLines(to)
+  const columns = new Set<string>()
+  const reader = new Reader(toColumns(columns))
+  const line = new LiveLine(() => `finding the columns: ${reader.keys.toLocaleString('en-US')} keys`)
+  try {
+    await reader.read(entries())
+  } catch (error) {
+    throw faultOf(error)
+  } finally {
+    line.end()
+  }
+  return toTable(to, delimiter, columns)
+}
+
 async function sourceOf(bucket: string, settings: Invocation['settings']) {
   if (settings.from !== undefined) {
     const { lossWarnings, StoredBackup } = await import('../../../backup/files/stored-backup.js')
@@ -72,18 +92,27 @@ async function sourceOf(bucket: string, settings: Invocation['settings']) {
     // Ctrl-C and a closed pipe end the process at once.
     process.once('exit', backup.close)
     for (const warning of lossWarnings(backup)) printError(`warning: ${warning}`)
-    return { entries: entriesOfBackup(backup, bucket, settings), close: async () => {} }
+    return { entries: () => entriesOfBackup(backup, bucket, settings), close: async () => {} }
   }
   if (settings.at !== undefined) throw new UsageError('--at needs --from')
   const client = await connectClient(settings.urls, { timeoutMs: TIMEOUT_MS })
-  return { entries: liveEntries(client, bucket, settings), close: () => client.close() }
+  return { entries: () => liveEntries(client, bucket, settings), close: () => client.close() }
 }
 
 async function* liveEntries(client: Client, bucket: string, range: KeyRange): AsyncGenerator<PendingEntry> {
   for await (const key of listKeys(client, bucket, range)) {
-    const reply = client.call({ op: 'get', bucket, key }, false, client.deadline({}))
-    yield { key, versions: reply.then((found) => (found as Partial<Entry>).versions ?? []) }
+    const reply = client.call(
+      { op: range.atomic ? 'atomic.get' : 'get', bucket, key },
+      false,
+      client.deadline({}),
+    )
+    yield { key, versions: reply.then(versionsIn) }
   }
+}
+
+/** The answer for an atomic key is its one version. */
+function versionsIn(reply: object): Entry['versions'] {
+  return 'value' in reply ? [reply as Version] : ((reply as Partial<Entry>).versions ?? [])
 }
 
 function progress({ keys, bytes }: Reader, seconds: number): string {

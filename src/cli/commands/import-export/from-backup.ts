@@ -5,10 +5,19 @@ import { rowsOfBucket, type StoredBackup } from '../../../backup/files/stored-ba
 import { RowSorter } from '../../../backup/sorted-rows.js'
 import type { Settings } from '../../../config/settings.js'
 import { splitRowKey } from '../../../kernel/index.js'
+import { atomicValueOf } from '../../../protocol/atomic/register.js'
+import { atomicExpiry } from '../../../server/atomic.js'
 import { attributeFields } from '../../../server/attribute-fields.js'
 import { shownIn } from '../../../server/restore-effects.js'
 import { expiresAt } from '../../../server/values.js'
 import type { Entry } from './entry.js'
+
+function liveAtomicValue(object: Uint8Array) {
+  const current = atomicValueOf(object)
+  if (current === undefined) return []
+  const expiryMs = atomicExpiry(current)
+  return expiryMs !== undefined && expiryMs <= Date.now() ? [] : [{ ...current, expiryMs }]
+}
 
 /** In key order, and without values that have expired by now. Throws Fault before the first if a file is damaged. */
 export async function* entriesOfBackup(
@@ -16,7 +25,7 @@ export async function* entriesOfBackup(
   bucket: string,
   range: Settings,
 ): AsyncGenerator<Entry> {
-  const isOfBucket = rowsOfBucket(bucket, range.prefix)
+  const isOfBucket = rowsOfBucket(bucket, range.prefix, range.atomic)
   const [start, end] = [range.start, range.end].map((text) => (text ? Buffer.from(text) : undefined))
   const isInRange = (key: Uint8Array) =>
     (start === undefined || start.compare(key) <= 0) && (end === undefined || end.compare(key) > 0)
@@ -35,7 +44,8 @@ export async function* entriesOfBackup(
     let left = range.limit ?? Number.POSITIVE_INFINITY
     for await (const page of sorter.sorted())
       for (const { rowKey: key, object } of page) {
-        const versions = shownIn(object, Date.now(), newest).map((sibling) => ({
+        const shown = range.atomic ? liveAtomicValue(object) : shownIn(object, Date.now(), newest)
+        const versions = shown.map((sibling) => ({
           value: sibling.value,
           ...attributeFields(sibling),
           expiresAt: expiresAt(sibling.expiryMs),

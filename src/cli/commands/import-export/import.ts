@@ -1,6 +1,6 @@
 /**
- * `rotunda import BUCKET FILE|DIR|-`: stores JSON lines, or the files of a directory with their paths as keys, many at
- * a time.
+ * `rotunda import BUCKET FILE|DIR|-`: stores the lines of an export, the records of a table or of JSON, or the files of
+ * a directory with their paths as keys, many at a time.
  */
 
 import { isUtf8 } from 'node:buffer'
@@ -14,8 +14,8 @@ import { RotundaError } from '../../../client/errors.js'
 import type { Fields, Reply } from '../../../client/transport/target.js'
 import { ConcurrencyLimiter } from '../../../common/concurrency.js'
 import { limits } from '../../../common/limits.js'
-import { Fault } from '../../../config/errors.js'
-import type { Invocation } from '../../../config/settings.js'
+import { Fault, UsageError } from '../../../config/errors.js'
+import type { Invocation, Settings } from '../../../config/settings.js'
 import { bytesText, count, duration } from '../../../diagnostics/amounts.js'
 import { whyUnreadable } from '../../../io/text-file.js'
 import { DOCUMENT_TYPE } from '../../../protocol/documents/origins.js'
@@ -24,10 +24,15 @@ import { connectClient, faultOf } from '../../remote/client.js'
 import { LiveLine, oneLine, printError, printJson, printLine } from '../../terminal.js'
 import { type Entry, entryIn, InvalidEntry, SkippedEntries, type Version } from './entry.js'
 import { linesOf } from './lines.js'
+import { placeText } from './records/record.js'
 
 /** Per key. Long enough to outlast overload or a brief outage of a node. */
 const TIMEOUT_MS = 30_000
 const EXIT_INTERRUPTED = 130
+
+const RECORDS_ADVICE = 'for CSV, TSV or JSON records, name the field that holds the key: --key-field NAME'
+/** What ordinary records are told when they are read as the lines of an export. */
+const OF_RECORDS = /^it (has no (key|value)|is not a JSON object)/
 
 interface Source {
   readonly items: AsyncIterable<Item>
@@ -37,10 +42,10 @@ interface Source {
 
 export async function importEntries({ settings, operands }: Invocation): Promise<number> {
   const [bucket, from] = operands as [string, string]
-  const source = await sourceOf(from)
+  const source = await sourceOf(from, settings)
   const client = await connectClient(settings.urls, { timeoutMs: TIMEOUT_MS })
   const begunMs = performance.now()
-  const writer = new Writer(client, bucket)
+  const writer = new Writer(client, bucket, settings.atomic)
   const seconds = () => (performance.now() - begunMs) / 1_000
   const line = new LiveLine(() => progress(writer, source.share(), seconds()))
   const stopped = () => {
@@ -50,8 +55,11 @@ export async function importEntries({ settings, operands }: Invocation): Promise
   }
   process.once('SIGINT', stopped)
   try {
-    await writer.store(placed(source.items, settings))
+    await writer.store(settings.prefix || settings.under ? placed(source.items, settings) : source.items)
   } catch (error) {
+    line.end()
+    // After an error of the cluster, the list would only repeat that error.
+    if (!writer.hasFailed) writer.leftOut.printError()
     if (!(error instanceof Fault) || writer.keys === 0) throw error
     throw new Fault(
       `${error.message}; ${count(writer.keys, 'key')} stored before: run it again to store the rest`,
@@ -63,6 +71,12 @@ export async function importEntries({ settings, operands }: Invocation): Promise
   }
   const { keys, bytes, leftOut } = writer
   leftOut.printError()
+  if (
+    keys === 0 &&
+    settings.keyField.length === 0 &&
+    leftOut.told.some(({ reason }) => OF_RECORDS.test(reason))
+  )
+    printError(RECORDS_ADVICE)
   if (writer.expired > 0)
     printError(`${count(writer.expired, 'key')} had expired already, and will not be shown`)
   if (keys + leftOut.count === 0)
@@ -86,10 +100,15 @@ function summaryText(bucket: string, { keys, bytes, leftOut }: Writer, seconds: 
   return leftOut.count === 0 ? stored : `${stored}; ${leftOut.count.toLocaleString('en-US')} not stored`
 }
 
-async function sourceOf(from: string): Promise<Source> {
+async function sourceOf(from: string, settings: Settings): Promise<Source> {
+  const hasRecords = settings.keyField.length > 0
+  if (!hasRecords && (settings.numbers.length > 0 || settings.encoding))
+    throw new UsageError('--numbers and --encoding need --key-field')
+  if (settings.decimal && settings.numbers.length === 0) throw new UsageError('--decimal needs --numbers')
+  const itemsOf = hasRecords ? itemsOfRecords : itemsOfLines
   if (from === '-') {
     if (process.stdin.isTTY) process.stderr.write('Type lines of JSON; end them with Ctrl-D.\n')
-    return { items: itemsOfLines(process.stdin, 'standard input'), share: () => undefined }
+    return { items: itemsOf(process.stdin, 'standard input', settings), share: () => undefined }
   }
   const there = await stat(from).catch((error) => {
     throw new Fault(`${from} ${whyUnreadable(error)}`)
@@ -100,20 +119,40 @@ async function sourceOf(from: string): Promise<Source> {
       (await pointsIn(from).catch(() => [])).length > 0
     )
       throw new Fault(`${from} is a backup: "rotunda restore" restores it, with all its buckets`)
+    if (hasRecords) throw new UsageError(`--key-field takes one file, but ${from} is a directory`)
     return { items: itemsOfFiles(from), share: () => undefined }
   }
   const stream = createReadStream(from, { highWaterMark: 256 * 1024 })
   const share = () =>
     there.isFile() && there.size > 0 ? Math.min(1, stream.bytesRead / there.size) : undefined
-  return { items: itemsOfLines(stream, from), share }
+  return { items: itemsOf(stream, from, settings), share }
+}
+
+async function* itemsOfRecords(
+  stream: AsyncIterable<Buffer>,
+  name: string,
+  settings: Settings,
+): AsyncGenerator<Item> {
+  const { recordsOf } = await import('./records/records.js')
+  for await (const record of recordsOf(stream, { ...settings, name, note: printError })) {
+    const place = placeText(record)
+    if (record.reason !== undefined) yield { place, reason: record.reason }
+    else {
+      const [key, value] = [Buffer.from(record.key), Buffer.from(record.json)]
+      const entry = () => ({ key, versions: [{ value, contentType: 'application/json' }] })
+      yield { place, key, bytes: value.length, entry }
+    }
+  }
 }
 
 async function* itemsOfLines(stream: AsyncIterable<Buffer>, name: string): AsyncGenerator<Item> {
   for await (const { number, text } of linesOf(stream, name)) {
     if (number === 1 && text?.trimStart().startsWith('['))
       throw new Fault(
-        `${name} holds a list, but import takes one JSON object a line: jq -c '.[]' FILE | rotunda import BUCKET -`,
+        `${name} holds a list, but import takes one JSON object a line: jq -c '.[]' FILE | rotunda import BUCKET -; ${RECORDS_ADVICE}`,
       )
+    if (number === 1 && /\.[ct]sv(\.gz)?$/i.test(name) && !/^\s*(\{|$)/.test(text ?? '?'))
+      throw new Fault(`${name} is a table; ${RECORDS_ADVICE}`)
     if (text?.trim() !== '') yield itemOf(`line ${number}`, text)
   }
 }
@@ -182,6 +221,7 @@ type Item = {
 export class Writer {
   readonly #client: Client
   readonly #bucket: string
+  readonly #isAtomic: boolean
   readonly #limiter = new ConcurrencyLimiter(CONCURRENCY, MAX_BYTES_IN_FLIGHT)
   /** The latest write in flight for each key. */
   readonly #last = new Map<string, Promise<void>>()
@@ -195,10 +235,15 @@ export class Writer {
   /** Aborts writes in flight after a fatal error, which they would also get. */
   readonly #ended = new AbortController()
 
-  constructor(client: Client, bucket: string) {
+  constructor(client: Client, bucket: string, isAtomic = false) {
+    this.#isAtomic = isAtomic
     this.#client = client
     this.#bucket = bucket
     setMaxListeners(CONCURRENCY, this.#ended.signal)
+  }
+
+  get hasFailed(): boolean {
+    return this.#fatalError !== undefined
   }
 
   /** Throws errors that would affect all remaining entries. */
@@ -228,6 +273,11 @@ export class Writer {
   async #store({ place, entry }: Exclude<Item, { reason: string }>): Promise<void> {
     try {
       const { key, versions } = await entry()
+      if (this.#isAtomic && versions.length > 1)
+        return this.leftOut.add(
+          place,
+          `it has ${versions.length} siblings, and an atomic key holds one value`,
+        )
       // The first version replaces the stored value. The others become its siblings.
       for (const [index, version] of versions.entries()) await this.#storeVersion(key, version, index === 0)
       this.keys++
@@ -242,6 +292,8 @@ export class Writer {
 
   /** A JSON object above the limit of a value may be a document that two sides of a partition have filled. */
   async #storeVersion(key: Uint8Array, version: Version, replace: boolean): Promise<void> {
+    if (this.#isAtomic)
+      return void (await this.#put(key, version, { op: 'atomic.replace', unconditional: true }))
     try {
       await this.#put(key, version, { replace })
     } catch (error) {

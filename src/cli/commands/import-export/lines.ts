@@ -60,11 +60,17 @@ async function* cut(source: AsyncIterable<Buffer>, name: string): AsyncGenerator
   if (begun.length > 0) yield Buffer.concat(begun)
 }
 
-/** Decompresses and converts to UTF-8. */
-async function plain(source: AsyncIterable<Buffer>, name: string): Promise<AsyncIterable<Buffer>> {
+/** Decompresses and converts to UTF-8. A byte-order mark goes before `encoding`. */
+export async function plain(
+  source: AsyncIterable<Buffer>,
+  name: string,
+  encoding?: string,
+): Promise<AsyncIterable<Buffer>> {
   const { first, all } = await begun(source)
   const begins = (hex: string) => first.toString('hex').startsWith(hex)
-  if (begins('1f8b')) return plain(unpacked(all, name), name)
+  if (begins('1f8b')) return plain(unpacked(all, name), name, encoding)
+  if (/\.(xlsx?|ods|numbers)$/i.test(name) && (begins('504b') || begins('d0cf')))
+    throw new Fault(`${name} is a workbook: save its sheet as CSV`)
   const packed = PACKED.find(([bytes]) => begins(bytes))
   if (packed !== undefined)
     throw new Fault(
@@ -73,15 +79,18 @@ async function plain(source: AsyncIterable<Buffer>, name: string): Promise<Async
   if (begins('fffe0000') || begins('0000feff')) throw new Fault(`${name} is in UTF-32: save it as UTF-8`)
   if (begins('fffe')) return recoded(all, 'utf-16le', name)
   if (begins('feff')) return recoded(all, 'utf-16be', name)
+  if (encoding !== undefined && !begins('efbbbf'))
+    return recoded(all, encoding, name, `is not valid ${encoding}`)
   if (/^(00..){2}|^(..00){2}/.test(first.toString('hex')))
     throw new Fault(`${name} is in UTF-16 without a byte-order mark: save it as UTF-8`)
   return all
 }
 
-async function begun(source: AsyncIterable<Buffer>) {
+/** The first bytes of a stream, and the whole stream. */
+export async function begun(source: AsyncIterable<Buffer>, bytes = FIRST_BYTES) {
   const iterator = source[Symbol.asyncIterator]()
   let first = Buffer.alloc(0)
-  while (first.length < FIRST_BYTES) {
+  while (first.length < bytes) {
     const next = await iterator.next()
     if (next.done === true) break
     first = Buffer.concat([first, next.value])
@@ -90,7 +99,7 @@ async function begun(source: AsyncIterable<Buffer>) {
     yield first
     yield* { [Symbol.asyncIterator]: () => iterator }
   }
-  return { first: first.subarray(0, FIRST_BYTES), all: all() }
+  return { first: first.subarray(0, bytes), all: all() }
 }
 
 async function* unpacked(source: AsyncIterable<Buffer>, name: string): AsyncGenerator<Buffer> {
@@ -109,6 +118,7 @@ async function* recoded(
   source: AsyncIterable<Buffer>,
   encoding: string,
   name: string,
+  fault = 'has a UTF-16 byte-order mark, but is not valid UTF-16',
 ): AsyncGenerator<Buffer> {
   const decoder = new TextDecoder(encoding, { fatal: true })
   try {
@@ -116,6 +126,6 @@ async function* recoded(
     yield Buffer.from(decoder.decode())
   } catch (error) {
     if (!(error instanceof TypeError)) throw error
-    throw new Fault(`${name} has a UTF-16 byte-order mark, but is not valid UTF-16: save it as UTF-8`)
+    throw new Fault(`${name} ${fault}: save it as UTF-8`)
   }
 }

@@ -1,0 +1,56 @@
+/** `rotunda import` of a file of records, beside `setMany` of the same records. Each gets new nodes. */
+import { createWriteStream } from 'node:fs'
+import { join } from 'node:path'
+import { pipeline } from 'node:stream/promises'
+import { connect } from '../src/client/node.js'
+import { measured } from './backup/command.js'
+import { Cluster } from './harness/cluster.js'
+import * as option from './harness/options.js'
+import { figure, printRow, printTable } from './harness/report.js'
+import { freshDirectory, options } from './harness/run.js'
+
+const FORMATS = ['csv', 'array', 'lines'] as const
+const { records, nodes, only } = options({
+  nodes: option.whole(3, 'nodes'),
+  records: option.whole(1_000_000, 'records', 1_000),
+  only: option.someOf(FORMATS, FORMATS, 'formats'),
+})
+
+function recordAt(at: number) {
+  return { id: `c${at}`, name: `Customer ${at}`, email: `c${at}@example.com`, city: 'Köln', balance: at / 4 }
+}
+
+function* textOf(format: (typeof FORMATS)[number]): Generator<string> {
+  yield { csv: `${Object.keys(recordAt(0))}\n`, array: '[', lines: '' }[format]
+  for (let at = 0; at < records; at++) {
+    const text = format === 'csv' ? Object.values(recordAt(at)) : JSON.stringify(recordAt(at))
+    yield `${text}${format !== 'array' ? '' : at < records - 1 ? ',' : ']'}\n`
+  }
+}
+
+function* entries(): Generator<[string, object]> {
+  for (let at = 0; at < records; at++) yield [`c${at}`, recordAt(at)]
+}
+
+const first = await Cluster.start({ nodes })
+const db = await connect(first.urls, { timeoutMs: 30_000 })
+const beganMs = performance.now()
+await db.bucket('b').setMany(entries())
+const setManySeconds = (performance.now() - beganMs) / 1_000
+await db.close()
+await first.stop()
+printTable(`${records} records of five fields`, ['', 'seconds', 'records/s', '× setMany', 'command, MiB'])
+printRow(['setMany', figure([setManySeconds]), figure([records / setManySeconds]), '1', ''])
+
+const file = join(freshDirectory(), 'records')
+for (const format of only) {
+  await pipeline(textOf(format), createWriteStream(file))
+  const cluster = await Cluster.start({ nodes })
+  const flags = ['--key-field', 'id', ...(format === 'csv' ? ['--numbers', 'balance'] : [])]
+  const { seconds, peakMiB } = await measured('import', 'b', file, ...flags, '--url', cluster.urls[0]!)
+  await cluster.stop()
+  printRow([
+    format,
+    ...[seconds, records / seconds, setManySeconds / seconds, peakMiB].map((value) => figure([value])),
+  ])
+}

@@ -1,0 +1,27 @@
+/** The cells of `--numbers`, as spreadsheets write them. They become JSON digit by digit, so no long number is rounded. */
+
+export type DecimalMark = 'point' | 'comma'
+
+/** Thousands may be grouped by the other mark, a space or an apostrophe. */
+function syntax(mark: string, other: string): RegExp {
+  const grouped = String.raw`[1-9]\d{0,2}(?:[${other}\s'’]\d{2,3})*[${other}\s'’]\d{3}`
+  return new RegExp(String.raw`^([-+−]?)(?=[${mark}]?\d)(\d*|${grouped})(?:[${mark}](\d*))?([eE][-+]?\d+)?$`)
+}
+
+const SYNTAX = { point: syntax('.', ','), comma: syntax(',', '.') }
+
+/** The cell as a JSON number; undefined if it is none with this mark. */
+export function numberIn(cell: string, mark: DecimalMark): string | undefined {
+  const [, sign, whole, fraction, exponent = ''] = SYNTAX[mark].exec(cell) ?? []
+  if (whole === undefined) return undefined
+  const digits = whole.replace(/\D/g, '').replace(/^0+/, '') || '0'
+  const json = `${sign === '' || sign === '+' ? '' : '-'}${digits}${fraction ? `.${fraction}` : ''}${exponent}`
+  return Number.isFinite(Number(json)) ? json : undefined
+}
+
+/** The mark that this cell proves. `1,5` proves the comma; `15` and `1,500` prove nothing. */
+export function markOf(cell: string): DecimalMark | undefined {
+  const [isPoint, isComma] = [SYNTAX.point.test(cell), SYNTAX.comma.test(cell)]
+  if (isPoint === isComma) return undefined
+  return isPoint ? 'point' : 'comma'
+}
