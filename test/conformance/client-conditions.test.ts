@@ -133,7 +133,7 @@ test('HTTP and WebSocket refuse what a write would ignore', async (t) => {
   for (const fields of [
     { op: 'change', key: 'k', context },
     { op: 'delete', key: 'k', version: 5 },
-    { op: 'clear', atomic: true },
+    { op: 'clear', key: 'other' },
   ])
     t.regex(
       (await rejection(db.call({ bucket: name, ...fields }, true, db.deadline({})))).message,

@@ -16,7 +16,7 @@ export async function remove({ settings, operands }: Invocation): Promise<number
     timeoutMs: settings.timeout,
   })
   await reportWrite(answer, settings, `Deleted ${shownKey(bucket, key)}.`)
-  if (await hasKey('atomic', bucket, key, settings))
+  if (settings.context === undefined && (await hasKey('atomic', bucket, key, settings)))
     printError(`the atomic key ${shownKey(bucket, key)} is still there: "rotunda atomic delete" deletes it`)
   return 0
 }

@@ -119,6 +119,7 @@ test('delete asks for it, with and without context', async (t) => {
     asked.map(({ method, headers }) => [method, headers['rotunda-context']]),
     [
       ['DELETE', undefined],
+      ['HEAD', undefined],
       ['DELETE', 'seen'],
     ],
   )

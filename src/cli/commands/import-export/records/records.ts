@@ -16,6 +16,8 @@ export interface RecordOptions extends TableOptions {
 const SAMPLE_BYTES = 256 * 1024
 /** The records of a block wait in memory for their turn. With small blocks they die young, which keeps the heap small. */
 const BLOCK_BYTES = 16 * 1024
+/** More zero bytes than this at its beginning mark a binary file. */
+const MAX_STRAY_NULS = 4
 const BOM = Buffer.from('\ufeff')
 
 /** Of two records with one key, the second comes with a reason. Throws Fault where the file cannot be read on. */
@@ -43,7 +45,7 @@ export async function* recordsOf(
 async function parsed(source: AsyncIterable<Buffer>, options: RecordOptions) {
   const { name, note, keyField, numbers, encoding } = options
   const { first, all } = await begun(await plain(source, name, encoding), SAMPLE_BYTES)
-  if (first.subarray(0, 512).includes(0))
+  if (first.subarray(0, 512).filter((byte) => byte === 0).length > MAX_STRAY_NULS)
     throw new Fault(`${name} is not a text file: save it as CSV or JSON`)
   const text = await begun(inUtf8(all, name, note), SAMPLE_BYTES)
   const start = text.first.subarray(0, BOM.length).equals(BOM) ? BOM.length : 0
@@ -52,6 +54,10 @@ async function parsed(source: AsyncIterable<Buffer>, options: RecordOptions) {
   if (sample.trim() === '' && text.first.length < SAMPLE_BYTES) return []
   // A title or a column may begin with a bracket too.
   if (!/^\s*(\{|\[\s*([[\]{"/]|-?[\d.]+\s*,|null|$))/.test(sample)) {
+    if (/\.(nd)?jsonl?(\.gz)?$/i.test(name))
+      throw new Fault(
+        `line 1 of ${name} must begin with [ or {, not ${quoted(sample.trim().split('\n', 1)[0]!)}`,
+      )
     // The last line of the sample may end within a number.
     const end =
       text.first.length < SAMPLE_BYTES ? 0 : Math.max(sample.lastIndexOf('\n'), sample.lastIndexOf('\r')) + 1
