@@ -1,4 +1,4 @@
-/** The recipes and commands of docs/atomic.md, taken from the page and run through three nodes. */
+/** The commands of docs/atomic.md and the short recipes for atomic keys, taken from the manual and run through three nodes. */
 import { exec, execFile, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -13,7 +13,9 @@ import { until } from '../cluster/until.js'
 import { rejection } from '../conformance/client-world.js'
 import { ROOT } from '../house/repository.js'
 
-const PAGE = readFileSync(join(ROOT, 'docs/atomic.md'), 'utf8')
+const PAGE = ['docs/atomic.md', 'docs/recipes.md']
+  .map((page) => readFileSync(join(ROOT, page), 'utf8'))
+  .join('')
 
 const cluster = await startTestCluster()
 const nodes = cluster.urls.map((url) => open(url, { direct: false, timeoutMs: 60_000 }))

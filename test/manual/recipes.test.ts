@@ -367,3 +367,87 @@ test.serial('offline page: two devices that sync at once keep the changes of bot
   t.deepEqual(await listWith(CODE), ['eggs', 'milk'])
   t.deepEqual(await listWith(naive('{ add: { entries: unsent } }', '{ set: { entries: kept() } }')), ['milk'])
 })
+
+/** The addresses after a backfill, between whose reads and writes customers have moved, ordered or were erased. */
+async function afterBackfill(code: string) {
+  const name = `${++scopes}-customers`
+  const [own, other] = [n1.documents(name), n3.documents(name)]
+  const app = load(scoped(n3, `${scopes}-`), code)
+  const rivals: Record<string, () => Promise<unknown>> = {
+    erased: () => other.deleteMany(['erased', 'gone']),
+    gone: async () => {},
+    moves: () => app.setAddress('moves', { city: 'Ulm' }),
+    orders: () => other.change('orders', { increment: { orders: 1 } }),
+  }
+  for (const id of Object.keys(rivals)) await other.set(id, { addressLine: 'Elm 1, Bonn', orders: 0 })
+  const raced = {
+    entries: () => own.entries(),
+    update: (id: string, change: (old: unknown) => never) =>
+      own.update(id, (old) => rivals[id]!().then(() => change(old))),
+  }
+  const { backfill } = load({ atomic() {}, documents: () => raced } as never, code)
+  const found = [await backfill(), await backfill()]
+  return {
+    found,
+    left: (await all(other.entries())).map(([id, one]) => [id, app.addressOf(one), one.orders]),
+  }
+}
+
+test.serial('a backfill keeps concurrent changes, and brings no erased customer back', async (t) => {
+  const wanted = {
+    found: [4, 0],
+    left: [
+      ['moves', { city: 'Ulm' }, 0],
+      ['orders', { street: 'Elm 1', city: 'Bonn' }, 1],
+    ],
+  }
+  t.deepEqual(await afterBackfill(CODE), wanted)
+  t.notDeepEqual(await afterBackfill(naive('convertedAddress: parse', 'address: parse')), wanted)
+})
+
+test.serial('a search index catches up after its feeder dies in any call of the index', async (t) => {
+  const [products, feeds] = [db.documents('products'), db.atomic('feeds')]
+  const entries = new Map([['stale', { n: 0, generation: 'old' }]])
+  let failing = ''
+  const unlessFailing = (method: string, work: () => unknown) =>
+    method === failing ? Promise.reject(LOST) : work()
+  const index = {
+    put: (key: string, { n }: { n: number }, generation: string) =>
+      unlessFailing('put', () => entries.set(key, { n, generation })),
+    remove: (key: string) => unlessFailing('remove', () => entries.delete(key)),
+    removeOtherGenerations: (kept: string) =>
+      unlessFailing('sweep', () => {
+        for (const [key, { generation }] of entries) if (generation !== kept) entries.delete(key)
+      }),
+  }
+  const diesIn = (method: string) => {
+    failing = method
+    return t.throwsAsync(load(n1).feedIndex(index, AbortSignal.timeout(60_000)), { is: LOST })
+  }
+  const reaches = async (wanted: string) => {
+    failing = ''
+    const stop = new AbortController()
+    const feeding = load(n3).feedIndex(index, stop.signal)
+    const shown = () =>
+      [...entries]
+        .map(([key, { n }]) => key + n)
+        .sort()
+        .join()
+    await until(
+      `the index has ${wanted}`,
+      async () => shown() === wanted && (await feeds.get('search')).found,
+    )
+    stop.abort(LOST)
+    await t.throwsAsync(feeding, { is: LOST })
+    return entries.get('a')!.generation
+  }
+  for (const key of ['a', 'b', 'c']) await products.set(key, { n: 1 })
+  await diesIn('sweep')
+  await products.delete('c')
+  const generation = await reaches('a1,b1')
+  await products.set('a', { n: 2 })
+  await diesIn('put')
+  await products.delete('b')
+  await diesIn('remove')
+  t.is(await reaches('a2'), generation)
+})

@@ -2,10 +2,11 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { compileFunction } from 'node:vm'
-import type { Database } from '../../src/client/node.js'
+import { type Database, SKIP } from '../../src/client/node.js'
 import { ROOT } from '../house/repository.js'
 
-const PAGE = readFileSync(join(ROOT, 'docs/recipes.md'), 'utf8')
+/** The tests in test/hosts run the recipes from this heading on. */
+const PAGE = readFileSync(join(ROOT, 'docs/recipes.md'), 'utf8').split('## Short recipes')[0]!
 
 export interface Order {
   status: string
@@ -39,6 +40,10 @@ export interface Recipes {
   ): Promise<number>
   openList(key: string): List
   keepInSync(list: List, show: (items: Item[], error: unknown) => void): Promise<never>
+  addressOf(customer: unknown): unknown
+  setAddress(id: string, address: object): Promise<void>
+  backfill(): Promise<number>
+  feedIndex(index: object, signal: AbortSignal): Promise<void>
 }
 
 export function blocks(language: string): string[] {
@@ -77,8 +82,9 @@ export function load(
     'db',
     'localStorage',
     'setTimeout',
+    'SKIP',
   ])
-  return make(db, localStorage, timer)
+  return make(db, localStorage, timer, SKIP)
 }
 
 /** Decides when a call is made, and what its caller gets. */

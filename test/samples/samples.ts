@@ -28,7 +28,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Express, Request } from 'express'
 import type {} from 'express-session'
 import { connect } from 'rotunda-client'
-export { connect, newest, open } from 'rotunda-client'
+export { connect, newest, open, SKIP } from 'rotunda-client'
 
 export type Cart = { items?: Record<string, number> }
 export type Order = { id: string }
@@ -121,8 +121,9 @@ const GIVEN_STATEMENTS: readonly Statement[] = [
   'connect',
   'newest',
   'open',
+  'SKIP',
 ].map((name) => ({
-  code: `import ${/^[A-Z]/.test(name) ? 'type ' : ''}{ ${name} } from '../given.mjs'`,
+  code: `import ${/^[A-Z][a-z]/.test(name) ? 'type ' : ''}{ ${name} } from '../given.mjs'`,
   names: [name],
 }))
 
