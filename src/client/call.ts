@@ -1,16 +1,18 @@
 /**
  * Retries, hedging and backoff for one call, and the window that limits the calls in flight.
  *
- * A late read is hedged: a second node gets it too, and the first answer wins. A write goes to a second node only
- * after the first attempt has failed or been abandoned. It keeps its operation id, value and context, so the cluster
- * treats all attempts as one write. An increment or an unconditional write of an atomic key has no id, so it ends with
- * the first attempt that may have begun.
+ * A late read is hedged, within a budget: a second node gets it too, and the first answer wins.
+ *
+ * A write goes to a second node only after the first attempt has failed or been abandoned. It keeps its operation id,
+ * value and context, so the cluster treats all attempts as one write. An increment or an unconditional write of an
+ * atomic key has no id, so it ends with the first attempt that may have begun.
  */
 import { backoffMs, jittered } from '../common/backoff.js'
 import type { ErrorCode, ErrorReason } from '../common/errors.js'
 import { sayingWritten } from '../common/written.js'
 import { afterInput, type Deadline, onAbort } from './deadline.js'
 import type { Attempt, ClientErrorCode, ErrorFacts } from './errors.js'
+import type { HedgeBudget } from './hedge-budget.js'
 import type { Platform, Timer } from './platform.js'
 import {
   asUpgradeError,
@@ -35,6 +37,7 @@ interface CallRequest {
   /** With one, UNAUTHENTICATED is retried, because the token may have been renewed. */
   readonly token: TokenSource | undefined
   readonly callWindow: CallWindow | undefined
+  readonly hedges: HedgeBudget
 }
 
 /** The codes with `retry` in the table of errors, whose sentences would add a kilobyte to the browser bundle. A test compares the two. */
@@ -292,8 +295,17 @@ export class Call {
       return
     const [first, second] = this.#tries
     if (second !== undefined && !this.#tries.every(({ target }) => target.isSuspected)) return
-    if (this.#askAnother() || !first!.target.hasPool) return
-    if (nowMs - first!.sinceMs >= this.#request.deadline.timeoutMs * RACE_SHARE) this.#send(first!.target)
+    const { target, sinceMs } = first!
+    const { fields, deadline, hedges } = this.#request
+    const hedge = (): boolean => {
+      if (this.#askAnother()) return true
+      const races = target.hasPool === true && nowMs - sinceMs >= deadline.timeoutMs * RACE_SHARE
+      if (races) this.#send(target)
+      return races
+    }
+    // By then a working node has answered, if only with TIMEOUT.
+    if (nowMs - sinceMs >= deadline.timeoutMs * SHARE_OF_TIME) hedge()
+    else hedges.spend(fields, target, sinceMs, nowMs, hedge)
   }
 
   /** Sends to a target that has not been tried. False if there is none. */
@@ -312,6 +324,8 @@ export class Call {
     // A failed condition is an answer, unless the key has forgotten whether an earlier attempt caused it.
     const isRefusal = code === 'CONDITION_FAILED' && !(forgotten && this.#mayBeWritten)
     if (isRefusal || code === 'LOCK_HELD' || (reply.status !== 'lost' && reply.status !== 'error')) {
+      const { fields, isWrite, hedges } = this.#request
+      if (!isWrite) hedges.answered(fields, one.target, one.sinceMs, this.#platform.monotonicMs())
       this.#end({ reply: (isRefusal && this.#mayBeWritten ? { ...reply, isRepeat: true } : reply) as Reply })
       return
     }

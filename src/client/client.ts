@@ -13,6 +13,7 @@ import type { Json } from './documents/document-change.js'
 import { DocumentBucket, type Documents, type DocumentsOptions } from './documents/documents.js'
 import { UnsettledChanges } from './documents/unsettled-changes.js'
 import { RotundaError } from './errors.js'
+import { HedgeBudget } from './hedge-budget.js'
 import { KeyQueue } from './key-queue.js'
 import type { Platform } from './platform.js'
 import type { Declared } from './schemas/types.js'
@@ -137,6 +138,7 @@ export class Client implements Caller {
   /** Admitted calls of the program. */
   #pending = 0
   #pendingBytes = 0
+  readonly #hedges = new HedgeBudget()
   readonly #window: CallWindow | undefined
   #name: string | undefined
   #operations = 0
@@ -333,7 +335,14 @@ export class Client implements Caller {
   #outcome(fields: Fields, isWrite: boolean, deadline: Deadline): Promise<Outcome> {
     return new Promise((resolve) => {
       const startMs = this.#platform.monotonicMs()
-      const request = { fields, isWrite, deadline, token: this.#token, callWindow: this.#window }
+      const request = {
+        fields,
+        isWrite,
+        deadline,
+        token: this.#token,
+        callWindow: this.#window,
+        hedges: this.#hedges,
+      }
       const call = new Call(this.#platform, this.#transport, request, (outcome) => {
         resolve(outcome)
         const { attempts } = call

@@ -25,7 +25,7 @@ const TOPOLOGY = {
 
 /** Zone a answers within 1 ms, and the others within `othersMs`. */
 async function threeZones(options: ClientOptions, othersMs = 1) {
-  const state = { nowMs: 0, slow: '', frozen: '' }
+  const state = { nowMs: 0, slow: '', frozen: '', busyMs: undefined as number | undefined, requests: 0 }
   const timers = new Set<{ dueMs: number; work: () => void }>()
   function later(ms: number, work: () => void) {
     const timer = { dueMs: state.nowMs + ms, work }
@@ -51,7 +51,10 @@ async function threeZones(options: ClientOptions, othersMs = 1) {
           const { id, op } = reader.read() as Fields
           if (op === 'ping') tell({ id, status: 'pong' })
           else if (op === 'topology') tell({ id, status: 'ok', ...TOPOLOGY })
-          else tell({ id, status: 'ok', zone }, zone === state.slow ? 2_000 : undefined)
+          else {
+            state.requests++
+            tell({ id, status: 'ok', zone }, zone === state.slow ? 2_000 : state.busyMs)
+          }
         }
       },
     }
@@ -96,7 +99,15 @@ async function threeZones(options: ClientOptions, othersMs = 1) {
   }
   await ask({ op: 'ping' })
   await finish(new Promise<void>((resolve) => later(500, resolve)))
-  return { state, ask, askAll }
+  const readAtOnce = (count: number) =>
+    finish(
+      Promise.all(
+        Array.from({ length: count }, (_, at) =>
+          client.call({ op: 'get', bucket: 'b', key: `k${at}` }, false, client.deadline({})),
+        ),
+      ),
+    )
+  return { state, ask, askAll, readAtOnce }
 }
 
 for (const [name, options, othersMs] of [
@@ -137,4 +148,28 @@ test('local calls and the later ones of their bucket stay in one of equally near
   t.deepEqual(await askAll({ op: 'get', r: 'local' }), written)
   t.deepEqual(await askAll({ op: 'get' }), written)
   t.deepEqual([...new Set(await askAll({ op: 'get', bucket: 'other' }))].sort(), ZONES)
+})
+
+test('few reads are hedged when all nodes become slow', async (t) => {
+  const { state, readAtOnce } = await threeZones({ zone: 'a' })
+  state.busyMs = 600
+  await readAtOnce(100)
+  t.is(state.requests, 110)
+})
+
+test('listings that take their usual time are not hedged, and a late get still is', async (t) => {
+  const { state, ask, askAll } = await threeZones({ zone: 'a' })
+  state.busyMs = 400
+  await askAll({ op: 'list' })
+  state.requests = 0
+  await askAll({ op: 'list' })
+  t.is(state.requests, KEYS.length)
+  await ask({ op: 'get' })
+  t.is(state.requests, KEYS.length + 2)
+})
+
+test('all reads leave a node that answers only pings', async (t) => {
+  const { state, readAtOnce } = await threeZones({ zone: 'a' })
+  state.slow = 'a'
+  t.false((await readAtOnce(100)).some(({ zone }) => zone === 'a'))
 })
