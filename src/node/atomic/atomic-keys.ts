@@ -19,7 +19,7 @@ import {
   type RoundRequest,
 } from '../../protocol/atomic/round.js'
 import { Streaks } from '../../protocol/atomic/streak.js'
-import { ForwardMachine, remoteFailure } from '../../protocol/coordinator/forward.js'
+import { ForwardMachine, remoteFailure, type Unreached } from '../../protocol/coordinator/forward.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import type { ForwardAtomic, ForwardAtomicDone, Ticket } from '../../wire/atomic.js'
 import { type AtomicOperation, needsWireOfLocks } from '../../wire/atomic-operation.js'
@@ -35,6 +35,7 @@ import type { AtomicDone, AtomicRequest, Failure } from '../requests.js'
 import type { MessageHandlers, Service } from '../service.js'
 import type { ClusterClock } from '../time/cluster-clock.js'
 import { advanceFirstUse, type FirstUseDeps } from './first-use.js'
+import { SlowOwners } from './slow-owners.js'
 import { Tickets } from './tickets.js'
 import { Voter, type VoterDeps } from './voter.js'
 
@@ -56,6 +57,7 @@ export interface AtomicKeysDeps extends VoterDeps, FirstUseDeps {
 }
 
 type Done = (outcome: AtomicDone | Failure) => void
+type Forwarded = (outcome: AtomicDone | Failure | Unreached) => void
 
 interface Waiting extends RoundRequest {
   readonly rowKey: Uint8Array
@@ -105,6 +107,7 @@ export class AtomicKeys implements Service {
   /** Unanswered increments by key, also those that this node has forwarded. */
   readonly #increments = new Map<string, number>()
   readonly #streaks = new Streaks()
+  readonly #slowOwners = new SlowOwners()
   readonly #tickets: Tickets
   /** Writes that wait for the cluster's members, or for the record of the first use. */
   #held: Waiting[] = []
@@ -177,6 +180,7 @@ export class AtomicKeys implements Service {
   /** With an infinite time, it answers all requests. */
   tick(nowMs: number): void {
     this.#streaks.tick(nowMs)
+    if (Number.isFinite(nowMs)) this.#slowOwners.tick(nowMs)
     if (this.#unanswered === 0) return
     const expire = (requests: readonly Waiting[]) => {
       for (const request of requests) if (nowMs >= request.deadlineMs) this.#fail(request, TIMEOUT)
@@ -257,7 +261,7 @@ export class AtomicKeys implements Service {
     return wireInUse() >= WIRE_OF_STREAKS && !electorates.of(rowKey).holders.some(isOlder)
   }
 
-  /** The owners before this node in the preference list that are reachable, not stopping, and know the operation. */
+  /** The owners before this node in the preference list that are reachable, neither stopping nor slow, and know the operation. */
   #ownersAhead({ rowKey, operation }: Waiting): readonly string[] {
     const { membership, peers, clock, wireWith } = this.#deps
     const owners = membership.ring.ownersOf(rowKey)
@@ -266,7 +270,10 @@ export class AtomicKeys implements Service {
     const nowMs = clock.monotonicMs()
     const wire = needsWireOfLocks(operation) ? WIRE_OF_LOCKS : 0
     const isAble = (owner: string) =>
-      peers.isUp(owner) && peers.isWilling(owner, nowMs) && wireWith(owner) >= wire
+      peers.isUp(owner) &&
+      peers.isWilling(owner, nowMs) &&
+      wireWith(owner) >= wire &&
+      !this.#slowOwners.isAvoided(owner)
     return (place < 0 ? owners : owners.slice(0, place)).filter(isAble)
   }
 
@@ -284,7 +291,7 @@ export class AtomicKeys implements Service {
     const ticket = issued ?? request.ticket
     const body = { type: 'forwardAtomic', rowKey, operation, ...(ticket && { ticket }) } as const
     const machine = new ForwardMachine(conversations.nextId(), body, targets, membership.ring.n, deadlineMs)
-    conversations.begin(machine, nowMs, (outcome) => {
+    let ended: Forwarded = (outcome) => {
       if (issued !== undefined) {
         if (outcome.status === 'error' && isInDoubt(outcome)) return this.#inquire(request, issued, outcome)
         this.#tickets.close(issued)
@@ -293,7 +300,47 @@ export class AtomicKeys implements Service {
       if (outcome.status !== 'unreached' && !isCutOff(outcome)) return this.#answer(request, outcome)
       request.mayPropose = true
       this.#enqueue(request)
+    }
+    const watched = this.#slowOwners.watch(nowMs, deadlineMs, () => {
+      const lateMs = clock.monotonicMs()
+      if (lateMs >= deadlineMs) return
+      const { awaited, mayBeApplied } = machine
+      for (const owner of awaited) this.#slowOwners.avoid(owner, lateMs)
+      // A lock's step may be made twice, so its first answer is not needed.
+      if (!mayBeApplied || (issued !== undefined && operation.kind === 'lock'))
+        for (const to of awaited) conversations.step(machine.id, { kind: 'suspected', to }, lateMs)
+      else if (issued !== undefined) ended = this.#inquireMeanwhile(request, issued, ended)
     })
+    conversations.begin(machine, nowMs, (outcome) => {
+      watched.onOverdue = undefined
+      ended(outcome)
+    })
+  }
+
+  /**
+   * Asks the key about an overdue write, and goes on listening to its owner, which may only be slow. The first
+   * certain answer counts. Returns the listener that takes the place of `ended`.
+   */
+  #inquireMeanwhile(request: Waiting, ticket: Ticket, ended: Forwarded): Forwarded {
+    let state: 'inquiring' | 'unknown' | 'settled' = 'inquiring'
+    let failure: Failure | Unreached | undefined
+    const told: Done = (outcome) => {
+      if (state === 'settled') return
+      state = outcome.status === 'ok' ? 'settled' : 'unknown'
+      if (outcome.status !== 'ok') return failure && ended(failure)
+      this.#tickets.close(ticket)
+      if (outcome.result === 'read') this.#route(request)
+      else this.#answer(request, outcome)
+    }
+    this.counts.inquiries++
+    this.#route(this.#open(request.rowKey, GET, ticket, request.deadlineMs, told))
+    return (outcome) => {
+      if (state === 'inquiring' && outcome.status !== 'ok') failure = outcome
+      else if (state !== 'settled') {
+        state = 'settled'
+        ended(outcome)
+      }
+    }
   }
 
   /** Asks the key whether a forwarded write was applied, and sends it anew if not. Otherwise `failure` stands. */

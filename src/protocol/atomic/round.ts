@@ -385,7 +385,7 @@ export class AtomicRound implements StateMachine<RoundOutcome> {
     const differ = this.#dissents.size > 0 || [...votes.values()].some((one) => !areAlike(one, first))
     if (differ || this.#awaited.size === 0) this.#askTheRest(nowMs, out)
     if (this.#awaited.size > 0) {
-      if (differ) this.#hurry(nowMs, true)
+      if (differ || !isSettled(first)) this.#hurry(nowMs, true)
     } else if (this.#hasMajority((node) => votes.has(node))) this.#prepare(nowMs, out)
     else if (this.#hasMajority((node) => this.#mayVoteLater(node))) this.#retry(nowMs, out)
     else this.#noMajority(nowMs, out)

@@ -123,6 +123,16 @@ export class ForwardMachine<Body extends ForwardBody>
     }
   }
 
+  /** The owners whose answer it waits for. */
+  get awaited(): readonly string[] {
+    return [...this.#asked]
+  }
+
+  /** True if an owner has the write. */
+  get mayBeApplied(): boolean {
+    return this.#isWriteSent
+  }
+
   get #mayHedge(): boolean {
     return this.#targets.length > 0 && !this.#isWriteSent
   }

@@ -373,6 +373,69 @@ test('a forwarded increment that reaches its owner after it was sent anew counts
   t.is(stage.value(b), '2')
 })
 
+/** Delays the messages of this type to and from `a`. Its pings pass, so it is not suspected. */
+function choke({ cluster, a }: Stage, delayed: Message['type']): () => void {
+  const held: (() => void)[] = []
+  cluster.filter(
+    ({ type }, from, to, send) => type === delayed && [from, to].includes(a) && held.push(send) > 0,
+  )
+  return () => {
+    cluster.filter()
+    for (const send of held) send()
+    cluster.wait(1_000)
+  }
+}
+
+for (const delayed of ['forwardAtomic', 'atomicVote', 'forwardAtomicDone'] as const)
+  test(`an increment goes around an owner whose ${delayed} is delayed, and counts once`, (t) => {
+    const stage = new Stage()
+    const { cluster, a, b, c } = stage
+    stage.ask(c)
+    const release = choke(stage, delayed)
+    const outcomes = stage.begin(b)
+    cluster.wait(2_500)
+    t.like(outcomes, [{ count: 2 }])
+    const next = stage.begin(b)
+    cluster.wait(200)
+    t.like(next, [{ count: 3 }], 'the owner is avoided')
+    t.is(stage.ask(c).count, 4, 'by way of the second owner')
+    release()
+    t.is(stage.value(a), '4')
+    cluster.wait(10_000)
+    stage.ask(a)
+    t.deepEqual(
+      stage.phasesOf(() => stage.ask(b)),
+      ONE_TRIP,
+      'it leads again',
+    )
+  })
+
+test('an overdue write takes the answer of its owner while the inquiry has none, and counts once', (t) => {
+  const stage = new Stage()
+  const { cluster, b } = stage
+  stage.ask(b)
+  let answer = () => {}
+  cluster.filter(({ type }, from, _, send) => {
+    if (type === 'forwardAtomicDone') answer = send
+    return type === 'forwardAtomicDone' || (type === 'atomicAsk' && from === b)
+  })
+  const outcomes = stage.begin(b)
+  cluster.wait(2_500)
+  answer()
+  cluster.wait(100)
+  t.like(outcomes, [{ count: 2 }])
+  cluster.filter()
+  cluster.wait(10_000)
+  t.is(stage.value(b), '2')
+})
+
+test('a get at a node that is no owner goes around a choked owner', (t) => {
+  const stage = new Stage({}, 4)
+  stage.ask(stage.d)
+  choke(stage, 'forwardAtomic')
+  t.is(stage.value(stage.d), '1')
+})
+
 test('the row of a key keeps only the receipts of writes in flight', (t) => {
   const stage = new Stage()
   stage.all(stage.c, INCREMENT, 200)

@@ -1,0 +1,45 @@
+/**
+ * Notices owners that answer pings, but leave forwarded requests unanswered, as behind a congested link. A forward is
+ * overdue while there is still time to serve it elsewhere. Its owner then leads no key for this node for a while.
+ */
+
+/** A forward is overdue after half of its time, within these bounds. Sooner, rounds would collide for a slow disk. */
+const LEAST_PATIENCE_MS = 500
+const MOST_PATIENCE_MS = 2_000
+const AVOIDED_MS = 10_000
+
+interface Watched {
+  readonly dueMs: number
+  /** The forwarder clears it when the answer comes. */
+  onOverdue: (() => void) | undefined
+}
+
+export class SlowOwners {
+  /** Each tick drops those that were answered. */
+  #watched: Watched[] = []
+  readonly #avoidedUntilMs = new Map<string, number>()
+
+  watch(nowMs: number, deadlineMs: number, onOverdue: () => void): Watched {
+    const patienceMs = Math.min(MOST_PATIENCE_MS, Math.max(LEAST_PATIENCE_MS, (deadlineMs - nowMs) / 2))
+    const watched = { dueMs: nowMs + patienceMs, onOverdue }
+    this.#watched.push(watched)
+    return watched
+  }
+
+  avoid(owner: string, nowMs: number): void {
+    this.#avoidedUntilMs.set(owner, nowMs + AVOIDED_MS)
+  }
+
+  isAvoided(owner: string): boolean {
+    return this.#avoidedUntilMs.has(owner)
+  }
+
+  tick(nowMs: number): void {
+    for (const [owner, untilMs] of this.#avoidedUntilMs)
+      if (nowMs >= untilMs) this.#avoidedUntilMs.delete(owner)
+    if (this.#watched.length === 0) return
+    const open = this.#watched.filter(({ onOverdue }) => onOverdue !== undefined)
+    this.#watched = open.filter(({ dueMs }) => nowMs < dueMs)
+    for (const watched of open) if (nowMs >= watched.dueMs) watched.onOverdue?.()
+  }
+}
