@@ -1,6 +1,7 @@
 /** The Platform for Node.js. A pending call keeps the process alive; sockets and background timers do not. */
 
 import { coreIn, coreProtocol } from '../common/core-address.js'
+import { sharedLookup } from '../common/name-lookup.js'
 import { clearTimeout, performance, setImmediate, setTimeout } from '../common/real-timers.js'
 import { badArgument, checkOption } from './arguments.js'
 import { bound } from './async-context.js'
@@ -63,11 +64,16 @@ export interface ClientTls {
 }
 
 /** Runs TLS over our own TCP socket, which `opened` receives. The socket that Node would create cannot be reset. */
-function secureConnection(url: string, tls: ConnectionOptions, opened: (tcp: Tcp) => void): typeof connect {
+function secureConnection(
+  url: string,
+  tls: ConnectionOptions,
+  lookup: ReturnType<typeof sharedLookup>,
+  opened: (tcp: Tcp) => void,
+): typeof connect {
   const { hostname, port, pathname } = new URL(url)
   const host = hostname.replace(/^\[|\]$/g, '')
   return () => {
-    const tcp = connect({ host, port: Number(port || 443) })
+    const tcp = connect({ host, port: Number(port || 443), lookup })
     opened(tcp)
     // A core is selected by ALPN. SNI takes only host names, not IP addresses.
     const core = coreIn(pathname)
@@ -83,13 +89,20 @@ function openSocket(url: string, protocol: string, tls: ConnectionOptions = {}):
   const resetBy = (tcp: Tcp): void => {
     reset = () => void tcp.resetAndDestroy()
   }
+  let isLookingUp = false
+  const lookup = sharedLookup((is) => {
+    isLookingUp = is
+    if (!is) socket.lookedUp?.()
+  })
   const isMasked = !isDirect(url)
   const webSocket = new WebSocket(url, protocol, {
     perMessageDeflate: false,
     // Masking stops proxies from mistaking frames for requests (RFC 6455, 10.3). Without proxies, a zero mask saves
     // that work.
     ...(isMasked ? {} : { generateMask: (mask: Buffer) => void mask.fill(0) }),
-    ...(url.startsWith('wss:') && { createConnection: secureConnection(url, tls, resetBy) }),
+    ...(url.startsWith('wss:')
+      ? { createConnection: secureConnection(url, tls, lookup, resetBy) }
+      : { lookup }),
     finishRequest(request) {
       request.on('socket', (socket) => {
         socket.unref()
@@ -101,6 +114,9 @@ function openSocket(url: string, protocol: string, tls: ConnectionOptions = {}):
   const socket: PlatformSocket = {
     received: () => {},
     closed: () => {},
+    get isLookingUp() {
+      return isLookingUp
+    },
     get isClosing() {
       return webSocket.readyState > webSocket.OPEN
     },
@@ -238,7 +254,7 @@ async function fetchSecurely(
   const { request } = process.getBuiltinModule('node:https')
   const answer = await new Promise<HttpAnswer>((resolve, reject) => {
     const sent = request(url, {
-      ...{ ...tls, method, agent: false },
+      ...{ ...tls, method, agent: false, lookup: sharedLookup() },
       headers: Object.fromEntries(new Headers(headers)),
       ...(signal && { signal }),
     })

@@ -1,7 +1,9 @@
 /** `rotunda/client` in Node. */
+
+import { wasSlowLookup } from '../common/name-lookup.js'
 import type { Client, ClientOptions } from './client.js'
 import { type ClientTls, nodePlatform, nodePlatformWith } from './node-platform.js'
-import { openOn, untilConnected } from './open.js'
+import { normalUrl, openOn, untilConnected } from './open.js'
 
 export * from './exports.js'
 export type { ClientTls }
@@ -20,10 +22,14 @@ export function open(urls: string | readonly string[], options: NodeClientOption
   return openOn(platform, true, urls, options)
 }
 
-/** Resolves with a client once a node answers. Rejects within `timeoutMs`, with the error of each address. */
+/**
+ * Resolves with a client once a node answers. Rejects within `timeoutMs`, with the error of each address. The wait for
+ * a slow name server does not count.
+ */
 export async function connect(
   urls: string | readonly string[],
   options?: NodeClientOptions,
 ): Promise<Client> {
-  return await untilConnected(open(urls, options))
+  const names = () => [urls].flat().map((url) => new URL(normalUrl(url)).hostname)
+  return await untilConnected(open(urls, options), () => wasSlowLookup(names()))
 }

@@ -11,7 +11,7 @@ import { HttpTargets } from './transport/http-targets.js'
 import { TokenSource } from './transport/token-source.js'
 
 /** Also accepts `n1:7400` and `ws://…`. */
-function normalUrl(given: unknown): string {
+export function normalUrl(given: unknown): string {
   const text = given instanceof URL ? given.href : given
   const refuse = (): never => {
     const shown =
@@ -87,12 +87,13 @@ export function openOn(
   return client
 }
 
-/** Resolves once any URL has answered. Rejects by the deadline, with the error of each address. */
-export async function untilConnected(client: Client): Promise<Client> {
+/** Resolves once any URL has answered. Rejects by the deadline, with the error of each address, unless `mayRetry` allows a second try. */
+export async function untilConnected(client: Client, mayRetry?: () => Promise<boolean>): Promise<Client> {
   try {
     await client.call({ op: 'ping' }, false, client.deadline({}))
     return client
   } catch (error) {
+    if (await mayRetry?.()) return await untilConnected(client)
     await client.close()
     throw error
   }

@@ -7,6 +7,9 @@ export interface PlatformSocket {
   received: (message: Uint8Array) => void
   /** Called when bytes of a message that is not complete yet have arrived, on platforms that show them. */
   receiving?: () => void
+  /** True while it waits for a name server, on platforms that show it. `lookedUp` is called after that. */
+  readonly isLookingUp?: boolean
+  lookedUp?: () => void
   /** Called once, even if the socket never opened. `code` is 1006 if there was no close frame. */
   closed: (code: number, reason: string) => void
   readonly unsentBytes: number

@@ -7,6 +7,7 @@ import test from 'ava'
 import { type ClientEvent, connect, open } from '../../src/client/node.js'
 import { nodePlatform } from '../../src/client/node-platform.js'
 import { type Platform, refusedSocket } from '../../src/client/platform.js'
+import { connectPeer } from '../../src/io/network/peer-socket.js'
 import { TcpProxy } from '../model/tcp-proxy.js'
 import { TestServer } from '../model/test-server.js'
 import { connected, manualClock, opened, openedOn, rejection, until, urlOf } from './client-world.js'
@@ -269,6 +270,29 @@ test.serial('URLs that were given are never forgotten, and their names are looke
     t.is(lookups, connections)
   }
 })
+
+test.serial(
+  'a look-up that outlasts the timeout is made once, and serves the client and peer connections',
+  async (t) => {
+    const server = await TestServer.during(t, { allowedHosts: ['slow.test'] })
+    const { lookup } = dns
+    let lookups = 0
+    dns.lookup = ((_: string, options: object, done: () => void) => {
+      lookups++
+      setTimeout(() => lookup('127.0.0.1', options, done), 3_500)
+    }) as never
+    t.teardown(() => {
+      dns.lookup = lookup
+    })
+    const db = await connect(`slow.test:${server.port}`, { direct: false, timeoutMs: 3_000 })
+    await db.close()
+    const peer = connectPeer(`slow.test:${server.port}`, false, 100)
+    await new Promise((resolve) => {
+      peer.onEnd = resolve
+    })
+    t.deepEqual([peer.isReached, lookups], [true, 1])
+  },
+)
 
 /** A node whose cluster has a second member, at an address that `other` serves. */
 async function withMember(t: Parameters<typeof TestServer.during>[0], id: string, other: TestServer) {

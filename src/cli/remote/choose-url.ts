@@ -1,6 +1,7 @@
 /** Chooses the node that a command asks, if --url names several. */
 import { setMaxListeners } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { wasSlowLookup } from '../../common/name-lookup.js'
 import { jsonOrUndefined } from '../../io/plain-json.js'
 import { ask } from './http.js'
 
@@ -34,7 +35,11 @@ export async function chooseUrl(urls: readonly URL[]): Promise<URL | undefined> 
 /** Undefined if no node answers there. */
 async function isReady(url: URL, signal: AbortSignal): Promise<boolean | undefined> {
   const request = { method: 'GET', path: '/health/ready', withinMs: PROBE_MS, signal } as const
-  const answer = await ask(url, request).catch(() => undefined)
+  const answer = await ask(url, request)
+    .catch(async () =>
+      (await wasSlowLookup([url.hostname])) && !signal.aborted ? ask(url, request) : undefined,
+    )
+    .catch(() => undefined)
   const health = answer && (jsonOrUndefined(answer.body.toString()) as { ready?: unknown; error?: unknown })
   return health?.ready === true || (health?.error === undefined ? undefined : false)
 }

@@ -6,6 +6,7 @@
 import type { Agent, IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import type { ErrorCode, ErrorReason } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
+import { sharedLookup, wasSlowLookup } from '../../common/name-lookup.js'
 import { type AnsweredError, isPlainNotFound, reasonOf, wroteNothing } from '../../common/older-answers.js'
 import { VERSION } from '../../common/version.js'
 import { Fault, UsageError } from '../../config/errors.js'
@@ -46,6 +47,10 @@ export async function ask(url: URL, httpRequest: HttpRequest): Promise<HttpRespo
   const allowedMs =
     httpRequest.withinMs ?? (httpRequest.timeoutMs ?? limits.defaultTimeoutMs) + NETWORK_MARGIN_MS
   const signal = AbortSignal.timeout(allowedMs)
+  let isLookingUp = false
+  const lookup = sharedLookup((is) => {
+    isLookingUp = is
+  })
   try {
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       const sent = request(address(url, httpRequest), {
@@ -54,6 +59,7 @@ export async function ask(url: URL, httpRequest: HttpRequest): Promise<HttpRespo
         agent: httpRequest.agent ?? false,
         ...tlsOptions(),
         signal,
+        lookup,
         maxHeaderSize: 2 * limits.headBytes,
       })
       httpRequest.signal?.addEventListener('abort', () => sent.destroy(), { once: true })
@@ -65,6 +71,12 @@ export async function ask(url: URL, httpRequest: HttpRequest): Promise<HttpRespo
     if (warning !== undefined) printError(`warning: ${warning}`)
     return { status: response.statusCode ?? 0, headers: response.headers, body: await wholeBody(response) }
   } catch (error) {
+    if (isLookingUp && signal.aborted) {
+      // Nothing was sent yet.
+      if (httpRequest.withinMs === undefined && (await wasSlowLookup([url.hostname])))
+        return ask(url, httpRequest)
+      throw new Fault(`no name server has answered for ${url.hostname}: check them, or use an IP address`)
+    }
     const { code } = error as NodeJS.ErrnoException
     const why = signal.aborted
       ? `${url.origin} did not answer within ${allowedMs} ms: is a Rotunda node running there?`

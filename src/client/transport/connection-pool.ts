@@ -86,9 +86,12 @@ export class ConnectionPool implements Targets, ConnectionEvents {
 
   /** The last error of each configured URL. */
   get connectErrors(): readonly { readonly address: string; readonly reason: string }[] {
-    return this.#endpoints.flatMap(({ member, address, lastError }) =>
-      member === undefined ? { address, reason: lastError || 'no answer yet' } : [],
-    )
+    return this.#endpoints.flatMap(({ member, address, lastError, connections }) => {
+      const silence = connections.some((one) => one.isLookingUp)
+        ? 'no name server has answered yet'
+        : 'no answer yet'
+      return member === undefined ? { address, reason: lastError || silence } : []
+    })
   }
 
   get token(): (() => Promise<string>) | undefined {

@@ -129,11 +129,20 @@ export class Connection implements Target {
     this.#opening = this.#startOpenTimer()
     socket.received = (message) => this.#received(message)
     socket.receiving = () => this.#receiving()
+    socket.lookedUp = () => {
+      if (this.state !== 'opening') return
+      this.#opening.cancel()
+      this.#opening = this.#startOpenTimer()
+    }
     socket.closed = (code, reason) => this.#closed(code, reason)
   }
 
   get inFlight(): number {
     return this.#pending.size
+  }
+
+  get isLookingUp(): boolean {
+    return this.#socket.isLookingUp === true
   }
 
   get isSuspected(): boolean {
@@ -147,6 +156,7 @@ export class Connection implements Target {
   /** True if it is slow to open or to answer a probe. Another connection to its address may do better. */
   get isStalled(): boolean {
     if (this.state !== 'opening') return this.#missedProbe
+    if (this.isLookingUp) return false
     const raceMs = Math.min(this.#timeoutMs * RACE_SHARE, MAX_RACE_MS)
     return this.#platform.monotonicMs() - this.lastHeardMs >= raceMs
   }
@@ -440,7 +450,10 @@ export class Connection implements Target {
 
   #startOpenTimer(): Timer {
     const openMs = Math.min(this.#timeoutMs, LONGEST_OPENING_MS)
-    return answerTimer(this.#platform, openMs, () => this.abandon(`it did not answer within ${openMs} ms`))
+    return answerTimer(this.#platform, openMs, () => {
+      // The resolver has a timeout of its own, and `lookedUp` starts this one again.
+      if (!this.isLookingUp) this.abandon(`it did not answer within ${openMs} ms`)
+    })
   }
 
   #opened(): void {

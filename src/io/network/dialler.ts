@@ -205,7 +205,7 @@ export class DialAttempt implements OpenDial {
     this.#done = done
     this.#isEncrypted = deps.hello().encrypts === true
     this.#linkId = Buffer.from(deps.random.bytes(LINK_BYTES)).toString('hex')
-    this.#deadline = setTimeout(() => this.#fail('deadline', 'took too long'), deps.timing.handshakeMs)
+    this.#deadline = setTimeout(() => this.#timedOut(), deps.timing.handshakeMs)
     this.#deadline.unref()
     deps.links.opened(this)
   }
@@ -228,6 +228,15 @@ export class DialAttempt implements OpenDial {
 
   abort(): void {
     this.#finish({ kind: 'aborted' }, 'not wanted any more')
+  }
+
+  /** A look-up goes on, and the next attempt gets its answer (name-lookup.ts). */
+  #timedOut(): void {
+    const isLookingUp = this.#socket?.isLookingUp()
+    this.#fail(
+      'deadline',
+      isLookingUp ? 'the look-up of its name is slow: a name server may be down' : 'took too long',
+    )
   }
 
   #connect(channel: Channel, address = this.#address): void {

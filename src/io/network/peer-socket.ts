@@ -3,6 +3,7 @@ import { TLSSocket } from 'node:tls'
 import { WebSocket } from 'ws'
 import { coreOf } from '../../common/core-address.js'
 import { limits } from '../../common/limits.js'
+import { sharedLookup } from '../../common/name-lookup.js'
 import { PIECE_BYTES } from '../../wire/frame.js'
 import { bindingOf, dialEncrypted } from './tls.js'
 
@@ -60,8 +61,14 @@ export function connectPeer(address: string, isEncrypted: boolean, closeMs: numb
   const url = new URL(`ws://${address}/peer`)
   if (!PEER_PATH.test(url.pathname) || url.username !== '' || url.search !== '' || url.hash !== '')
     throw new TypeError(`not an address: ${address}`)
+  let isLookingUp = false
+  const lookup = sharedLookup((is) => {
+    isLookingUp = is
+  })
   const dial = ({ host, port }: { readonly host: string; readonly port: number }): Socket => {
-    const socket = isEncrypted ? dialEncrypted(host, port, coreOf(address)) : connect({ host, port })
+    const socket = isEncrypted
+      ? dialEncrypted(host, port, coreOf(address), lookup)
+      : connect({ host, port, lookup })
     return socket.once('connect', () => {
       peer.isReached = true
     })
@@ -76,6 +83,7 @@ export function connectPeer(address: string, isEncrypted: boolean, closeMs: numb
       generateMask: (mask) => mask.fill(0),
     }),
   )
+  peer.isLookingUp = () => isLookingUp
   return peer
 }
 
@@ -92,6 +100,8 @@ export class PeerSocket {
   onGone: () => void = () => {}
   /** For outgoing sockets: the TCP connection succeeded. */
   isReached = false
+  /** For outgoing sockets: it still waits for a name server. */
+  isLookingUp = (): boolean => false
   readonly #ws: WebSocket
   #raw: Socket | undefined
   #ended = false

@@ -5,7 +5,7 @@
  * RFC 9266; docs/internals/protocol.md).
  */
 import { generateKeyPairSync, sign } from 'node:crypto'
-import type { Socket } from 'node:net'
+import type { LookupFunction, Socket } from 'node:net'
 import { createSecureContext, connect as dial, type SecureContext, TLSSocket } from 'node:tls'
 import { coreProtocol } from '../../common/core-address.js'
 
@@ -39,11 +39,11 @@ export function acceptEncrypted(raw: Socket, secureContext: SecureContext): TLSS
 }
 
 /** The dialler's end; `core`: the process that it wants there. */
-export function dialEncrypted(host: string, port: number, core?: number): TLSSocket {
+export function dialEncrypted(host: string, port: number, core?: number, lookup?: LookupFunction): TLSSocket {
   // Nothing is checked here: the proof that follows is what counts, and it cannot be passed on.
   const trust = { rejectUnauthorized: false, checkServerIdentity: () => undefined, servername: '' }
   const wanted = core === undefined ? {} : { ALPNProtocols: [coreProtocol(core)] }
-  return dial({ ...VERSION, ...trust, ...wanted, ciphers: CIPHERS, ca: NO_CA, host, port })
+  return dial({ ...VERSION, ...trust, ...wanted, ciphers: CIPHERS, ca: NO_CA, host, port, lookup })
 }
 
 /** The channel binding, unique to one TLS connection (tls-exporter, RFC 9266); undefined without TLS. */
