@@ -87,6 +87,11 @@ groups:
         labels: { severity: page }
         annotations:
           summary: 'every copy of {{ $value }} partitions had lost rows: restore a backup'
+      - alert: RotundaUnsyncedWritesLost
+        expr: max(rotunda_unsynced_loss_partitions) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: 'all owners of {{ $value }} partitions went down before they synced: acknowledged writes may be missing'
       - alert: RotundaRepairedWithoutQuorum
         expr: max(rotunda_repairs_without_quorum_total unless rotunda_repairs_without_quorum_total == rotunda_repairs_without_quorum_total offset 1h) > 0
         labels: { severity: page }
@@ -149,12 +154,12 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has no room for more connections'
       - alert: RotundaCertificateEnds
-        expr: rotunda_tls_certificate_days_left < 14
+        expr: rotunda_tls_certificate_days_left < 14 unless rotunda_tls_certificate_days_left >= rotunda_tls_certificate_warning_days
         labels: { severity: ticket }
         annotations:
           summary: 'the certificate of {{ $labels.instance }} expires in {{ $value | humanize }} days'
       - alert: RotundaClientAuthorityEnds
-        expr: rotunda_tls_client_ca_days_left < 14
+        expr: rotunda_tls_client_ca_days_left < 14 unless rotunda_tls_client_ca_days_left >= rotunda_tls_client_ca_warning_days
         labels: { severity: ticket }
         annotations:
           summary: 'the CA of the clients of {{ $labels.instance }} expires in {{ $value | humanize }} days'

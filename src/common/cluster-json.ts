@@ -188,8 +188,11 @@ export interface ConditionJson {
   readonly inTheClear?: readonly string[] | null
   /** When the server certificate expires. */
   readonly certificateEndsMs: number | null
-  /** When the last CA for client certificates expires. */
+  /** When the next CA for client certificates expires. */
   readonly clientAuthoritiesEndMs?: number | null
+  /** How long before these two ends a warning is due. Nodes before 0.5.0 do not say it. */
+  readonly certificateWarningMs?: number | null
+  readonly clientAuthoritiesWarningMs?: number | null
   /** The resources of the process. Null for a node without a host of its own. */
   readonly means: {
     readonly openFilesLimit: number | null
@@ -210,6 +213,7 @@ export interface ConditionJson {
   readonly restarts?: readonly RestartsJson[] | null
   /** Losses of data that no operator has acknowledged. */
   readonly losses?: readonly LossJson[] | null
+  readonly unsyncedLoss?: UnsyncedLossJson | null
   /** Null if the cluster does not use atomic keys. */
   readonly atomic?: AtomicKeysJson | null
   /** Null if the cluster has never had a whole backup, and expects none. */
@@ -304,6 +308,9 @@ export interface RestartsJson {
   readonly crashes: number
   readonly lastSeconds: number
 }
+
+/** All owners of `partitions` went down with writes that they may not have synced. */
+export type UnsyncedLossJson = Required<Omit<LossJson, 'cause'>>
 
 /** `partitions` of `of` were left without any copy, or with the cause `damage` without a whole one. */
 export interface LossJson {

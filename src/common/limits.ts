@@ -275,6 +275,8 @@ export const limits = {
   headTimeoutMs: 10_000,
   /** How often the certificate files are re-read. They are two small files, and a renewal should apply soon. */
   certificateReloadMs: 5_000,
+  /** The earliest warning of a certificate's expiry. It leaves time to order one by hand. */
+  certificateWarningMs: 14 * 24 * 3_600_000,
   /** A whole request must have arrived by then: 1 MiB at 20 KB/s. */
   requestTimeoutMs: 60_000,
   /** How often `headTimeoutMs` and `requestTimeoutMs` are checked. */

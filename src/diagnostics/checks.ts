@@ -17,7 +17,7 @@ import {
 import { expiry } from './expiry.js'
 import { type Check, type Finding, URGENCIES } from './finding.js'
 import { clones, splitCluster, unmergedWrites } from './identity.js'
-import { lostData } from './losses.js'
+import { lostData, unsyncedWrites } from './losses.js'
 import { joinNames } from './members.js'
 import {
   away,
@@ -61,7 +61,7 @@ const CHECKS: Readonly<Record<string, readonly Check[]>> = {
   disks: [freeSpace, disk, compaction, lateScrub],
   requests: [unansweredRequests, floodingCallers, failingClients],
   'atomic keys': [atomicKeys],
-  'lost data': [lostData, unmergedWrites],
+  'lost data': [lostData, unmergedWrites, unsyncedWrites],
   memory: [memory],
   'processor cores': [processor],
   'open files': [openFiles],

@@ -74,3 +74,15 @@ export const lostData: Check = ({ members }) =>
     problem: `${lossText(loss)} since ${timeText(new Date(loss.atMs).toISOString())}`,
     remedy: wayBackText(loss.name, loss.atMs),
   }))
+
+export const unsyncedWrites: Check = ({ members }) =>
+  members
+    .flatMap(({ report }) => report?.condition?.unsyncedLoss ?? [])
+    .sort((one, other) => other.partitions / other.of - one.partitions / one.of)
+    .slice(0, 1)
+    .map(({ name, members, partitions, of, atMs }) => ({
+      urgency: 'soon',
+      members,
+      problem: `Acknowledged writes may be missing: all owners of ${share(partitions, of)} went down without syncing their last writes, as in a power cut. They were back at ${timeText(new Date(atMs).toISOString())}`,
+      remedy: `Have your applications check or repeat the writes and deletes of the last minute before the outage. --durability fsync prevents this. Then: rotunda acknowledge-loss ${name}`,
+    }))

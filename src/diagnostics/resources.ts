@@ -198,18 +198,17 @@ export const disk = perHost(({ name, incomplete }, { storage }, { isOnlyCopy }, 
 })
 
 const DAY_MS = 24 * 3_600_000
-/** Automatic renewal happens earlier than this, so it must have failed. */
-const SOON_MS = 14 * DAY_MS
 
 /** Judged by the member's clock, although clients use their own. */
-export const certificates = perHost(({ name }, { certificateEndsMs, wallMs }) => {
+export const certificates = perHost(({ name }, { certificateEndsMs, certificateWarningMs, wallMs }) => {
   if (certificateEndsMs === null) return false
   const leftMs = certificateEndsMs - wallMs
-  const remedy = 'Renew its files; the node takes them within seconds: docs/security.md#the-files'
+  const remedy =
+    'Renew its files, also the intermediate certificates; the node takes them within seconds: docs/security.md#the-files'
   if (leftMs <= 0)
     return { urgency: 'now', problem: `${name}'s certificate has expired: clients refuse it`, remedy }
   return (
-    leftMs < SOON_MS && {
+    leftMs < (certificateWarningMs ?? limits.certificateWarningMs) && {
       urgency: 'soon',
       problem: `${name}'s certificate expires in ${textOf(leftMs)}`,
       remedy,
@@ -217,25 +216,27 @@ export const certificates = perHost(({ name }, { certificateEndsMs, wallMs }) =>
   )
 })
 
-export const clientAuthorities = perHost(({ name }, { clientAuthoritiesEndMs, wallMs }) => {
-  if (clientAuthoritiesEndMs == null) return false
-  const leftMs = clientAuthoritiesEndMs - wallMs
-  const remedy =
-    'Add the new CA beside it in the file of --tls-client-ca, and renew the certificates of clients: docs/security.md#client-certificates'
-  if (leftMs <= 0)
-    return {
-      urgency: 'now',
-      problem: `the CA of ${name}'s clients has expired: their certificates are refused`,
-      remedy,
-    }
-  return (
-    leftMs < SOON_MS && {
-      urgency: 'soon',
-      problem: `the CA of ${name}'s clients expires in ${textOf(leftMs)}`,
-      remedy,
-    }
-  )
-})
+export const clientAuthorities = perHost(
+  ({ name }, { clientAuthoritiesEndMs, clientAuthoritiesWarningMs, wallMs }) => {
+    if (clientAuthoritiesEndMs == null) return false
+    const leftMs = clientAuthoritiesEndMs - wallMs
+    const remedy =
+      'Add the new CA beside it in the file of --tls-client-ca, renew the certificates of clients, and remove the old one: docs/security.md#client-certificates'
+    if (leftMs <= 0)
+      return {
+        urgency: 'now',
+        problem: `the CA of ${name}'s clients has expired: their certificates are refused`,
+        remedy,
+      }
+    return (
+      leftMs < (clientAuthoritiesWarningMs ?? limits.certificateWarningMs) && {
+        urgency: 'soon',
+        problem: `the CA of ${name}'s clients expires in ${textOf(leftMs)}`,
+        remedy,
+      }
+    )
+  },
+)
 
 function textOf(leftMs: number): string {
   return leftMs < 2 * DAY_MS ? duration(leftMs / 1_000) : `${Math.floor(leftMs / DAY_MS)} days`

@@ -25,12 +25,19 @@ export interface CertificateBytes {
   readonly clientAuthorities?: Buffer | undefined
 }
 
+interface Expiry {
+  /** In wall milliseconds. */
+  readonly endsMs: number
+  /** With less time left, it should have been renewed. */
+  readonly warningMs: number
+}
+
 export interface Certificate {
   readonly options: SecureContextOptions
-  /** When the node's certificate expires, in wall milliseconds. */
-  readonly endsMs: number
-  /** When the last client authority expires; undefined if clients are not asked for certificates. */
-  readonly clientAuthoritiesEndMs: number | undefined
+  /** The node's certificate, and the intermediate ones that clients need. */
+  readonly chain: readonly X509Certificate[]
+  /** Undefined if clients are not asked for certificates. */
+  readonly clientAuthorities: readonly X509Certificate[] | undefined
   /** Sentences for the log: what some clients may not like about it. */
   readonly warnings: readonly string[]
 }
@@ -48,8 +55,13 @@ const CERTIFICATES =
 const KEY = /-----BEGIN (?:[A-Z0-9]+ )?PRIVATE KEY-----/
 const ENCRYPTED = /-----BEGIN ENCRYPTED PRIVATE KEY-----|^Proc-Type: 4,ENCRYPTED/m
 
-/** Throws CertificateError. */
-export function certificateOf(files: CertificateFiles, bytes: CertificateBytes, nowMs: number): Certificate {
+/** `kept`: the part that is in force already, and so may have expired. Throws CertificateError. */
+export function certificateOf(
+  files: CertificateFiles,
+  bytes: CertificateBytes,
+  nowMs: number,
+  kept: { readonly pair?: boolean; readonly authorities?: Certificate['clientAuthorities'] } = {},
+): Certificate {
   const about = `the certificate file ${files.certificate}`
   const text = pemText(about, bytes.certificate)
   const chain = chainOf(about, text, '--tls-cert names the certificate, --tls-key its key')
@@ -61,11 +73,11 @@ export function certificateOf(files: CertificateFiles, bytes: CertificateBytes, 
     throw new CertificateError(
       `the certificate in ${files.certificate} is not valid until ${day(own.validFrom)}: check this machine's clock`,
     )
-  if (endsMs <= nowMs)
+  if (endsMs <= nowMs && !kept.pair)
     throw new CertificateError(
       `the certificate in ${files.certificate} expired on ${day(own.validTo)}: renew it`,
     )
-  const authorities = authoritiesOf(files, bytes, nowMs)
+  const authorities = kept.authorities ?? authoritiesOf(files, bytes, nowMs)
   try {
     const options: SecureContextOptions = {
       cert: chain.map(String).join(''),
@@ -76,16 +88,62 @@ export function certificateOf(files: CertificateFiles, bytes: CertificateBytes, 
       honorCipherOrder: true,
       // Respect Node's --tls-min-v1.3.
       minVersion: DEFAULT_MIN_VERSION === 'TLSv1.3' ? 'TLSv1.3' : 'TLSv1.2',
-      ...(authorities && { ca: authorities.map(String) }),
+      ...(authorities && { ca: authorities.map((one) => trustedPem(one, authorities)) }),
     }
     createSecureContext(options)
-    const clientAuthoritiesEndMs =
-      authorities && Math.max(...authorities.map(({ validTo }) => Date.parse(validTo)))
     const warnings = weakLinks(files.certificate, chain, nowMs)
-    return { options, endsMs, clientAuthoritiesEndMs, warnings }
+    if (bytes.clientAuthorities?.includes('-----BEGIN X509 CRL'))
+      warnings.push(
+        `the revocation list in ${files.clientAuthorities} is ignored: use "rotunda token revoke"`,
+      )
+    // Clients use their own copy of a root.
+    const intermediates = chain.filter(
+      (one) => !one.checkIssued(one) && chain.some((other) => other.checkIssued(one)),
+    )
+    return {
+      options,
+      chain: [own, ...withoutReplaced(intermediates)],
+      clientAuthorities: authorities,
+      warnings,
+    }
   } catch (error) {
     throw new CertificateError(`${about} cannot be used for TLS (${reasonOf(error)}): make a new one`)
   }
+}
+
+/** Automatic renewal usually comes when a third of the lifetime is left, so with a quarter it has failed. */
+function expiryOf({ validFrom, validTo }: X509Certificate): Expiry {
+  const endsMs = Date.parse(validTo)
+  return { endsMs, warningMs: Math.min(limits.certificateWarningMs, (endsMs - Date.parse(validFrom)) / 4) }
+}
+
+/** Of those that are due for renewal, the first to expire. If none is, the first to become due. */
+function mostUrgent(certificates: readonly X509Certificate[], nowMs: number): Expiry {
+  const dueMs = ({ endsMs, warningMs }: Expiry) => Math.max(nowMs, endsMs - warningMs)
+  return certificates
+    .map(expiryOf)
+    .sort((one, other) => dueMs(one) - dueMs(other) || one.endsMs - other.endsMs)[0]!
+}
+
+/** Leaves out a CA that was issued again with the same name and key, for longer. */
+function withoutReplaced(all: readonly X509Certificate[]): X509Certificate[] {
+  const replaces = (later: X509Certificate, one: X509Certificate) =>
+    later.subject === one.subject &&
+    expiryOf(later).endsMs > expiryOf(one).endsMs &&
+    later.publicKey.equals(one.publicKey)
+  return all.filter((one) => !all.some((later) => replaces(later, one)))
+}
+
+/** What `openssl x509 -addtrust clientAuth` appends to a certificate. */
+const TRUSTED_FOR_CLIENTS = Buffer.from('300c300a06082b06010505070302', 'hex')
+
+/** OpenSSL trusts an intermediate CA without its root only if it is marked. The root would admit all its other CAs too. */
+function trustedPem(authority: X509Certificate, all: readonly X509Certificate[]): string {
+  if (all.some((issuer) => authority.checkIssued(issuer))) return String(authority)
+  const lines = Buffer.concat([authority.raw, TRUSTED_FOR_CLIENTS])
+    .toString('base64')
+    .replace(/.{1,64}/g, '$&\n')
+  return `-----BEGIN TRUSTED CERTIFICATE-----\n${lines}-----END TRUSTED CERTIFICATE-----\n`
 }
 
 function authoritiesOf(
@@ -183,8 +241,6 @@ function reasonOf(error: unknown): string {
 /** Certificate and key are written one after the other, so a mismatch is logged only if it persists. */
 const POLLS_BEFORE_WARNING = 2
 const DAY_MS = 24 * 3_600_000
-/** The doctor warns from the same day on. */
-const WARNING_DAYS = 14
 const NONE = Buffer.alloc(0)
 
 async function contentsOf(about: string, path: string): Promise<Buffer> {
@@ -199,14 +255,19 @@ async function contentsOf(about: string, path: string): Promise<Buffer> {
   }
 }
 
-async function read({ certificate, key, clientAuthorities }: CertificateFiles): Promise<CertificateBytes> {
+async function readPair({ certificate, key }: CertificateFiles): Promise<CertificateBytes> {
   return {
     certificate: await contentsOf('the certificate file', certificate),
     key: await contentsOf('the key file', key),
-    ...(clientAuthorities !== undefined && {
-      clientAuthorities: await contentsOf("the file of clients' CAs", clientAuthorities),
-    }),
   }
+}
+
+async function readAuthorities({ clientAuthorities: path }: CertificateFiles) {
+  return path === undefined ? {} : { clientAuthorities: await contentsOf("the file of clients' CAs", path) }
+}
+
+async function read(files: CertificateFiles): Promise<CertificateBytes> {
+  return { ...(await readPair(files)), ...(await readAuthorities(files)) }
 }
 
 /** Throws CertificateError where a node could not serve with these files. */
@@ -227,8 +288,8 @@ export class RenewedCertificate {
   #isLooking = false
   #objection = ''
   #looksWithIt = 0
-  /** By file: the days that were left when its end was last logged. */
-  readonly #loggedDays = new Map<string, number>()
+  /** By file: the end that was last logged, and the days that were left then. */
+  readonly #logged = new Map<string, string>()
 
   private constructor(files: CertificateFiles, contents: CertificateBytes, log: Log) {
     this.#files = files
@@ -256,12 +317,37 @@ export class RenewedCertificate {
     return this.#inForce.options
   }
 
+  get nowMs(): number {
+    return Date.now()
+  }
+
   get endsMs(): number {
-    return this.#inForce.endsMs
+    return mostUrgent(this.#inForce.chain, Date.now()).endsMs
+  }
+
+  get warningMs(): number {
+    return mostUrgent(this.#inForce.chain, Date.now()).warningMs
+  }
+
+  /** Changes only when their file does. */
+  get clientAuthorities(): Certificate['clientAuthorities'] {
+    return this.#inForce.clientAuthorities
   }
 
   get clientAuthoritiesEndMs(): number | undefined {
-    return this.#inForce.clientAuthoritiesEndMs
+    return this.#authoritiesExpiry(Date.now())?.endsMs
+  }
+
+  get clientAuthoritiesWarningMs(): number | undefined {
+    return this.#authoritiesExpiry(Date.now())?.warningMs
+  }
+
+  /** Each CA may have clients of its own. Bundles often keep expired ones, which count only if no other is left. */
+  #authoritiesExpiry(nowMs: number): Expiry | undefined {
+    const all = this.clientAuthorities
+    if (all === undefined) return undefined
+    const valid = all.filter((one) => expiryOf(one).endsMs > nowMs)
+    return mostUrgent(withoutReplaced(valid.length > 0 ? valid : all), nowMs)
   }
 
   /** Stops polling. */
@@ -274,25 +360,26 @@ export class RenewedCertificate {
     this.logEnds(Date.now())
     if (this.#isLooking) return
     this.#isLooking = true
-    try {
-      const found = await read(this.#files)
-      if (!this.#isInForce(found)) this.#take(found)
-      this.#looksWithIt = 0
-    } catch (error) {
-      this.#object(error instanceof CertificateError ? error.message : String(error))
-    } finally {
-      this.#isLooking = false
+    const objections: string[] = []
+    // Each on its own: a faulty key must not keep a withdrawn CA trusted, nor a faulty CA file stop renewals.
+    for (const readPart of [readPair, readAuthorities]) {
+      try {
+        this.#take({ ...this.#contents, ...(await readPart(this.#files)) })
+      } catch (error) {
+        objections.push(error instanceof CertificateError ? error.message : String(error))
+      }
     }
-  }
-
-  #isInForce(found: CertificateBytes): boolean {
-    const { certificate, key, clientAuthorities } = this.#contents
-    const isSame = certificate.equals(found.certificate) && key.equals(found.key)
-    return isSame && Buffer.compare(clientAuthorities ?? NONE, found.clientAuthorities ?? NONE) === 0
+    if (objections.length > 0) this.#object(objections.join('; '))
+    else this.#looksWithIt = 0
+    this.#isLooking = false
   }
 
   #take(found: CertificateBytes): void {
-    this.#inForce = certificateOf(this.#files, found, Date.now())
+    const { certificate, key, clientAuthorities = NONE } = this.#contents
+    const isSamePair = certificate.equals(found.certificate) && key.equals(found.key)
+    if (isSamePair && clientAuthorities.equals(found.clientAuthorities ?? NONE)) return
+    const kept = isSamePair ? { pair: true } : { authorities: this.clientAuthorities }
+    this.#inForce = certificateOf(this.#files, found, Date.now(), kept)
     this.#contents = found
     this.#log.info('certificate-renewed', { ends: new Date(this.endsMs).toISOString() })
     this.#warn()
@@ -314,22 +401,21 @@ export class RenewedCertificate {
     this.logEnds(Date.now())
   }
 
-  /** Logs daily from two weeks before expiry, at expiry, and daily after it. */
+  /** Logs daily once renewal is overdue, at expiry, and daily after it. */
   logEnds(nowMs: number): void {
     const { certificate, clientAuthorities } = this.#files
-    this.#logEnd(`the certificate in ${certificate}`, this.endsMs, nowMs)
-    const { clientAuthoritiesEndMs: endMs } = this
-    if (endMs !== undefined) this.#logEnd(`the last CA in ${clientAuthorities}`, endMs, nowMs)
+    this.#logEnd(`the certificate in ${certificate}`, mostUrgent(this.#inForce.chain, nowMs), nowMs)
+    const expiry = this.#authoritiesExpiry(nowMs)
+    if (expiry !== undefined) this.#logEnd(`a CA in ${clientAuthorities}`, expiry, nowMs)
   }
 
-  #logEnd(what: string, endMs: number, nowMs: number): void {
-    const days = Math.ceil((endMs - nowMs) / DAY_MS)
-    if (this.#loggedDays.get(what) === days) return
-    this.#loggedDays.set(what, days)
-    const ends = new Date(endMs).toISOString()
+  #logEnd(what: string, { endsMs, warningMs }: Expiry, nowMs: number): void {
+    const days = Math.ceil((endsMs - nowMs) / DAY_MS)
+    if (endsMs - nowMs > warningMs || this.#logged.get(what) === `${endsMs} ${days}`) return
+    this.#logged.set(what, `${endsMs} ${days}`)
+    const ends = new Date(endsMs).toISOString()
     const advice = 'renew the file; the node needs no restart'
     if (days <= 0) this.#log.error('certificate-expired', { reason: `${what} has expired`, ends, advice })
-    else if (days <= WARNING_DAYS)
-      this.#log.warn('certificate-expiring', { reason: `${what} expires soon`, ends, advice })
+    else this.#log.warn('certificate-expiring', { reason: `${what} expires soon`, ends, advice })
   }
 }

@@ -1,4 +1,5 @@
 import { type FileHandle, open } from 'node:fs/promises'
+import { uptime } from 'node:os'
 import type { SideFile } from '../ports/disk.js'
 import type { Completion } from '../ports/engine.js'
 import { writeDurably } from './durable-file.js'
@@ -17,6 +18,7 @@ type Slots = readonly [Uint8Array | undefined, Uint8Array | undefined]
 
 export class DiskSideFile implements SideFile {
   readonly #path: string
+  predatesHostStart = false
 
   constructor(path: string) {
     this.#path = path
@@ -32,10 +34,10 @@ export class DiskSideFile implements SideFile {
 
   async #read(): Promise<Slots> {
     try {
-      return await withFile(open(this.#path, 'r'), async (file) => [
-        await readSlot(file, 0),
-        await readSlot(file, 1),
-      ])
+      return await withFile(open(this.#path, 'r'), async (file) => {
+        this.predatesHostStart = (await file.stat()).mtimeMs < hostStartMs()
+        return [await readSlot(file, 0), await readSlot(file, 1)]
+      })
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [undefined, undefined]
       throw error
@@ -62,6 +64,15 @@ export class DiskSideFile implements SideFile {
     }
     await writeDurably(this.#path, Buffer.alloc(2 * BLOCK_BYTES))
     return open(this.#path, 'r+')
+  }
+}
+
+function hostStartMs(): number {
+  try {
+    return Date.now() - uptime() * 1_000
+  } catch {
+    // Some sandboxes hide it.
+    return 0
   }
 }
 

@@ -138,6 +138,8 @@ export const METRICS = {
   backup_overdue_after_seconds: 'The age at which the last backup counts as overdue; 0 if it never does',
   lost_partitions:
     'Partitions that removals or empty disks left without any copy, until the loss is acknowledged',
+  unsynced_loss_partitions:
+    'Partitions whose owners all went down with unsynced writes, until the loss is acknowledged',
   damaged_partitions: 'Partitions of which every copy had lost some rows, until the loss is acknowledged',
   repairs_without_quorum_total:
     'Refills and row repairs after a quorum of the owners had lost rows: writes that the others had missed are gone',

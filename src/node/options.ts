@@ -29,7 +29,12 @@ export interface NodePorts {
   readonly host?: Host
   /** The server's TLS certificate, for diagnostics. It may be renewed. Absent: clients are served without TLS. */
   readonly certificate?:
-    | { readonly endsMs: number; readonly clientAuthoritiesEndMs?: number | undefined }
+    | {
+        readonly endsMs: number
+        readonly warningMs?: number
+        readonly clientAuthoritiesEndMs?: number | undefined
+        readonly clientAuthoritiesWarningMs?: number | undefined
+      }
     | undefined
 }
 

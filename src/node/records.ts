@@ -28,6 +28,8 @@ export const RECORDS = {
   losses: 'losses',
   /** Partitions of which every owner has lost rows. Earlier builds ignore it. */
   diskLosses: 'disk-losses',
+  /** Those with the cause `unsynced`, which builds before 0.5.0 cannot read. */
+  unsyncedLosses: 'unsynced-losses',
   /** How much this replica has of each partition while it is refilled. Earlier builds ignore it. */
   copies: 'copies',
   /** The partitions that have been copied here for a move under way. Earlier builds ignore it. */

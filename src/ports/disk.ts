@@ -6,6 +6,8 @@ import type { Completion } from './engine.js'
  * Content, versions and checksums are the guard's business; this port moves bytes.
  */
 export interface SideFile {
+  /** Set by `read`: true if the host has started since the last write, so its page cache was lost. */
+  readonly predatesHostStart?: boolean
   /** Both slots, `undefined` where nothing was ever written or the slot cannot be read. */
   read(done: Completion<readonly [Uint8Array | undefined, Uint8Array | undefined]>): void
   /** Overwrites one slot (at most 512 bytes) and syncs it. */

@@ -14,7 +14,7 @@
  */
 import { createHash, createHmac, hkdfSync, timingSafeEqual } from 'node:crypto'
 import { BlockList, isIP, isIPv4, isIPv6 } from 'node:net'
-import type { TLSSocket } from 'node:tls'
+import type { PeerCertificate, TLSSocket } from 'node:tls'
 import { type ErrorReason, RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import type { Administration } from '../node/administration.js'
@@ -436,9 +436,16 @@ const FAULTS: Readonly<Record<string, string>> = {
 }
 
 /** Call it after the handshake. Undefined if the client sent no certificate. */
-export function clientCertificateOf(socket: TLSSocket): ClientCertificate | undefined {
-  const { subject, subjectaltname } = socket.getPeerCertificate()
+export function clientCertificateOf(
+  socket: TLSSocket,
+  peer: PeerCertificate,
+  nowMs: number,
+): ClientCertificate | undefined {
+  const { subject, subjectaltname } = peer
   if (subject === undefined) return undefined
+  // A resumed session has the verdict of its first handshake.
+  if (socket.authorized && Date.parse(peer.valid_to) <= nowMs)
+    return { name: undefined, fault: FAULTS.CERT_HAS_EXPIRED }
   if (socket.authorized) return { name: nameOf(subject.CN, subjectaltname), fault: undefined }
   const code = String(socket.authorizationError)
   return { name: undefined, fault: FAULTS[code] ?? `is invalid (${code})` }

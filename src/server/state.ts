@@ -1,5 +1,6 @@
 /** The options, services and counters that all requests of one server share. */
 
+import type { X509Certificate } from 'node:crypto'
 import type { Socket } from 'node:net'
 import type { SecureContextOptions } from 'node:tls'
 import type { ErrorCode, RotundaError } from '../common/errors.js'
@@ -274,7 +275,14 @@ export interface ServerCertificate {
   readonly options: SecureContextOptions
   /** When it expires, on the wall clock. */
   readonly endsMs: number
-  /** When the last CA for client certificates expires. */
+  /** With less time left, it should have been renewed. */
+  readonly warningMs: number
+  /** The host's time, by which OpenSSL judges certificates. The cluster's may differ. */
+  readonly nowMs: number
+  /** The CAs in `options`. Only a change of them replaces this list. */
+  readonly clientAuthorities?: readonly X509Certificate[] | undefined
+  readonly clientAuthoritiesWarningMs?: number | undefined
+  /** When the next CA for client certificates expires. */
   readonly clientAuthoritiesEndMs?: number | undefined
   stop(): void
 }

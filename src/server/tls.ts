@@ -11,6 +11,7 @@ import { createServer, type SecureContextOptions, type TLSSocket, type Server as
 import { readFirstBytes } from '../common/accept-connection.js'
 import { clearTimeout, setTimeout } from '../common/real-timers.js'
 import { clientCertificateOf } from './access.js'
+import { CertifiedConnections } from './certified-connections.js'
 import { AcceptQueue } from './http/accept-queue.js'
 import { rawAnswer } from './http/malformed.js'
 import type { ClientSocket } from './http/types.js'
@@ -31,9 +32,10 @@ export class TlsAcceptor {
   readonly #acceptQueue: AcceptQueue
   /** Never listens. It is given sockets, and verifies their certificates. */
   readonly #tls: TlsServer
+  readonly #certified: CertifiedConnections
   #options: SecureContextOptions
   /** Callbacks for running handshakes, by client address, which is all that links a raw socket to its TLS socket. */
-  readonly #pending = new Map<string, () => void>()
+  readonly #pending = new Map<string, (socket: TLSSocket) => void>()
   /** The number of failed handshakes. */
   failed = 0
 
@@ -43,6 +45,7 @@ export class TlsAcceptor {
     this.#certificate = certificate
     this.#httpServer = httpServer
     this.#acceptQueue = new AcceptQueue(server)
+    this.#certified = new CertifiedConnections(certificate)
     this.#options = certificate.options
     this.#tls = createServer({
       ...this.#options,
@@ -90,9 +93,14 @@ export class TlsAcceptor {
 
   #shakeHands(raw: Socket, done: () => void): void {
     const client = addressOf(raw)
-    const agreed = (): void => {
+    const { clientAuthorities } = this.#certificate
+    const agreed = (socket: TLSSocket & ClientSocket): void => {
       done()
       this.#server.connections.gone(raw)
+      if (clientAuthorities === undefined) return
+      const peer = socket.getPeerCertificate(true)
+      socket.certificate = clientCertificateOf(socket, peer, this.#certificate.nowMs)
+      if (socket.certificate !== undefined) this.#certified.add(socket, peer, clientAuthorities)
     }
     this.#pending.set(client, agreed)
     raw.once('close', () => {
@@ -113,9 +121,8 @@ export class TlsAcceptor {
     const done = this.#pending.get(client)
     if (done === undefined) return void socket.destroy()
     this.#pending.delete(client)
-    done()
+    done(socket)
     socket.allowHalfOpen = true
-    if (this.#options.ca !== undefined) (socket as ClientSocket).certificate = clientCertificateOf(socket)
     for (const listener of this.#listeners) listener.call(this.#httpServer, socket)
   }
 

@@ -60,6 +60,7 @@ export interface SupportedVersions {
  *   answers rest on durable rows. Pairwise.
  * - 15: that of release 0.5.0.
  *   Members report their use of disk space (pairwise), and compact on request (cluster-wide).
+ *   A loss can have the cause `unsynced`. Pairwise.
  */
 export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 15 }, storage: { min: 1, max: 1 } }
 
@@ -171,6 +172,9 @@ export const WIRE_OF_RANGES = 13
 
 /** From this wire version on a proxied request can ask for the repair of damaged tables. */
 export const WIRE_OF_REPAIR_REQUESTS = 14
+
+/** From this wire version on a node can read losses with the cause `unsynced`. */
+export const WIRE_OF_UNSYNCED_LOSSES = 15
 
 /** From this wire version on members accept narrow tokens. */
 export const WIRE_OF_NARROW_TOKENS = 13

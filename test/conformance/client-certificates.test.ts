@@ -1,6 +1,6 @@
 /** Client certificates: which are accepted, and which scopes their names get. */
 import { once } from 'node:events'
-import { copyFileSync, readFileSync } from 'node:fs'
+import { copyFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { request } from 'node:https'
 import { connect, type TLSSocket } from 'node:tls'
 import test, { type ExecutionContext } from 'ava'
@@ -207,4 +207,75 @@ test('a session that is taken up again, and authorities that change under runnin
   t.is(status, '401')
   open.destroy()
   late.destroy()
+})
+
+function bundle(name: string, ...pairs: Pair[]): string {
+  writeFileSync(made.path(name), pairs.map(({ certificate }) => readFileSync(certificate)).join(''))
+  return made.path(name)
+}
+
+/** An intermediate CA, and a client that sends it along with its own certificate. */
+function department(name: string): { by: Pair; client: Pair } {
+  const by = made.make(name, { isAuthority: true })
+  const own = made.make(`${name}-client`, { by })
+  return { by, client: { ...own, certificate: bundle(`${name}-chain`, own, by) } }
+}
+
+test('an intermediate CA alone admits its own clients, and no others of its root', async (t) => {
+  const [shop, office] = [department('shop'), department('office')]
+  const server = await serverWith(t, {}, undefined, shop.by.certificate)
+  t.is((await ask(server, shop.client)).status, 404)
+  const forServer = made.make('shop-server', { by: shop.by, extensions: 'extendedKeyUsage=serverAuth' })
+  for (const other of [office.client, carts, forServer]) t.is((await ask(server, other)).status, 401)
+})
+
+test('a withdrawn CA closes the connections of its clients and no others, even while the key file is faulty', async (t) => {
+  const { client } = department('stays')
+  const files = {
+    ...made.make('second'),
+    clientAuthorities: bundle('both', made.authority, others.make('old-ca', { isAuthority: true })),
+  }
+  const leaver = others.make('leaver', {
+    by: { certificate: others.path('old-ca.pem'), key: others.path('old-ca.key') },
+  })
+  const certificate = await RenewedCertificate.load(files, QUIET)
+  const server = await TestServer.during(t, { certificate, requireClientCertificate: true })
+  const [[staying], [leaving, , status]] = [
+    await sessionOf(server, tlsOf(client)),
+    await sessionOf(server, tlsOf(leaver)),
+  ]
+  t.teardown(() => staying.destroy())
+  t.is(status, '404')
+  const db = await connectClient(`https://127.0.0.1:${server.port}`, { tls: tlsOf(leaver), direct: false })
+  t.teardown(() => db.close())
+  await db.bucket('b').get('k')
+  copyFileSync(carts.key, files.key)
+  bundle('both', made.authority)
+  await until('it is closed', () => leaving.destroyed, 30_000)
+  await t.throwsAsync(db.bucket('b').get('k'), { code: 'UNAUTHENTICATED' })
+  t.false(staying.destroyed)
+})
+
+test.serial('a connection ends with its certificate, and a client with a renewed one goes on', async (t) => {
+  const server = await serverWith(t)
+  let shown = made.make('for-a-day', { days: 1 })
+  const [open, session] = await sessionOf(server, tlsOf(shown))
+  const events: string[] = []
+  const db = await connectClient(`https://127.0.0.1:${server.port}`, {
+    tls: () => tlsOf(shown),
+    direct: false,
+    onEvent: ({ type }) => void events.push(type),
+  })
+  t.teardown(() => db.close())
+  shown = carts
+  const { now } = Date
+  Date.now = () => now() + 2 * 86_400_000
+  t.teardown(() => {
+    Date.now = now
+  })
+  await until('both are closed', () => open.destroyed && events.includes('disconnected'))
+  await t.notThrowsAsync(db.bucket('b').set('k', 1))
+  const [resumed, , status] = await sessionOf(server, { session })
+  t.deepEqual([resumed.isSessionReused(), status], [true, '401'])
+  resumed.destroy()
 })

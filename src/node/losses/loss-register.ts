@@ -6,7 +6,7 @@
  * They are kept outside the membership state, whose format earlier builds must still read. There is at most one for
  * each removed member, and a limited number for disks.
  */
-import type { LossJson } from '../../common/cluster-json.js'
+import type { LossJson, UnsyncedLossJson } from '../../common/cluster-json.js'
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
@@ -30,7 +30,7 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { type Change, factsOf } from '../../protocol/membership/state.js'
 import { hostOf, type Table } from '../../protocol/membership/table.js'
 import type { Message } from '../../wire/messages.js'
-import { WIRE_OF_DISK_LOSSES, WIRE_OF_LOSSES } from '../../wire/versions.js'
+import { WIRE_OF_DISK_LOSSES, WIRE_OF_LOSSES, WIRE_OF_UNSYNCED_LOSSES } from '../../wire/versions.js'
 import type { LossAcknowledged, LossAcknowledgement } from '../administration.js'
 import { listIn, RECORDS } from '../records.js'
 import type { Failure } from '../requests.js'
@@ -96,11 +96,13 @@ export class LossRegister implements Service {
     const { guard } = this.#deps
     guard.readSystem(RECORDS.losses, (removals) => {
       guard.readSystem(RECORDS.diskLosses, (disks) => {
-        this.#learn(listIn(removals, decodeLosses))
-        this.#learnOfDisks(listIn(disks, decodeDiskLosses))
-        this.#isLoaded = true
-        this.adopted()
-        this.#write()
+        guard.readSystem(RECORDS.unsyncedLosses, (unsynced) => {
+          this.#learn(listIn(removals, decodeLosses))
+          this.#learnOfDisks([disks, unsynced].flatMap((record) => listIn(record, decodeDiskLosses)))
+          this.#isLoaded = true
+          this.adopted()
+          this.#write()
+        })
       })
     })
   }
@@ -113,8 +115,16 @@ export class LossRegister implements Service {
         const [name, atMs] = [this.#nameOf(id), this.#removalOf(id)?.atMs ?? 0]
         return { id, name, cause: 'removal', members: [name], partitions, of, atMs }
       })
-    const disks = DISK_CAUSES.flatMap((cause) => this.#summaryOf(this.#openOf(cause)) ?? [])
+    const disks = (['disks', 'damage'] as const).flatMap((cause) => {
+      const summary = this.#summaryOf(this.#openOf(cause))
+      return summary === undefined ? [] : { ...summary, cause }
+    })
     return [...removals, ...disks].sort((one, other) => one.atMs - other.atMs)
+  }
+
+  /** It is not among `open`: no backup has those writes, and later backups are as good as any. */
+  get unsynced(): UnsyncedLossJson | undefined {
+    return this.#summaryOf(this.#openOf('unsynced'))
   }
 
   /** Records a loss: no owner had a whole copy of these partitions. */
@@ -254,7 +264,12 @@ export class LossRegister implements Service {
       const open = this.#openOf(cause)
       if (open.every((loss) => before.includes(loss))) continue
       const { members, partitions, of } = this.#summaryOf(open)!
-      const event = cause === 'disks' ? 'partitions-lost' : 'partitions-damaged'
+      const event =
+        cause === 'disks'
+          ? 'partitions-lost'
+          : cause === 'damage'
+            ? 'partitions-damaged'
+            : 'unsynced-writes-lost'
       this.#deps.log.error(event, { members: members.join(), partitions, of })
     }
   }
@@ -264,9 +279,9 @@ export class LossRegister implements Service {
   }
 
   /** Records of one cause as one loss. It bears the name of its first member. */
-  #summaryOf(losses: readonly DiskLoss[]): Required<LossJson> | undefined {
+  #summaryOf(losses: readonly DiskLoss[]): UnsyncedLossJson | undefined {
     if (losses.length === 0) return undefined
-    const { cause, atMs } = losses[0]!
+    const { atMs } = losses[0]!
     const ids = [...new Set(losses.flatMap(({ members }) => members))]
     ids.sort((one, other) => (this.#nameOf(one) < this.#nameOf(other) ? -1 : 1))
     const members = ids.map((id) => this.#nameOf(id))
@@ -274,7 +289,6 @@ export class LossRegister implements Service {
     return {
       id: ids[0]!,
       name: members[0]!,
-      cause,
       members,
       partitions: partitionsOf(losses, of).size,
       of,
@@ -289,12 +303,26 @@ export class LossRegister implements Service {
         id: 0,
         losses: encodeLosses([...this.#losses.values()]),
       })
-    if (this.#diskLosses.length > 0)
-      this.#send(peers, WIRE_OF_DISK_LOSSES, {
-        type: 'diskLossesKnown',
-        id: 0,
-        losses: encodeDiskLosses(this.#diskLosses),
-      })
+    for (const { wire, losses } of this.#diskLists)
+      if (losses.length > 0)
+        this.#send(peers, wire, { type: 'diskLossesKnown', id: 0, losses: encodeDiskLosses(losses) })
+  }
+
+  /** Two lists, so that earlier builds still read the one that they know. */
+  get #diskLists() {
+    const all = this.#diskLosses
+    return [
+      {
+        name: RECORDS.diskLosses,
+        wire: WIRE_OF_DISK_LOSSES,
+        losses: all.filter(({ cause }) => cause !== 'unsynced'),
+      },
+      {
+        name: RECORDS.unsyncedLosses,
+        wire: WIRE_OF_UNSYNCED_LOSSES,
+        losses: all.filter(({ cause }) => cause === 'unsynced'),
+      },
+    ]
   }
 
   #send(peers: readonly string[], wire: number, message: Message): void {
@@ -310,7 +338,9 @@ export class LossRegister implements Service {
     const changes = this.#changes
     const records = [
       { type: 'system', name: RECORDS.losses, value: encodeLosses([...this.#losses.values()]) },
-      { type: 'system', name: RECORDS.diskLosses, value: encodeDiskLosses(this.#diskLosses) },
+      ...this.#diskLists.map(
+        ({ name, losses }) => ({ type: 'system', name, value: encodeDiskLosses(losses) }) as const,
+      ),
     ] as const
     this.#deps.guard.write(records, (fault) => {
       this.#isWriting = false

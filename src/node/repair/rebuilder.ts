@@ -288,8 +288,21 @@ export class Rebuilder implements Service {
     losses.found('damage', withCopy(Copy.part))
     const isShort = (partition: number) => mayMissWrites(ring.owners[partition]!, soundOwners(partition))
     if (this.#hasLostDurableRows) losses.foundWithoutQuorum(withCopy(Copy.whole).filter(isShort))
+    else
+      losses.found(
+        'unsynced',
+        withCopy(Copy.whole).filter((one) => soundOwners(one) === 0 && this.#acknowledgesUnsynced(one)),
+      )
     this.#hasLostDurableRows = false
     for (const partition of all) copies.gained(partition, Copy.whole)
+  }
+
+  /** True if writes of this partition are acknowledged before any disk has them. */
+  #acknowledgesUnsynced(partition: number): boolean {
+    const { durability, membership } = this.#deps
+    const owners = membership.ring.owners[partition]!
+    if (durability === 'fsync' || !owners.includes(membership.self)) return false
+    return durability !== 'buffered' || owners.length === 1
   }
 
   #complete(): void {

@@ -75,6 +75,7 @@ export class StorageGuard {
   /** Sizes lookups. Tell it of large rows and records that were stored before this start. */
   readonly largest = new LargestRow()
   readonly size: DatabaseSize
+  readonly #isUnsynced: boolean
   readonly #ports: GuardPorts
   readonly #listener: GuardListener
   readonly #turn: TurnQueue
@@ -104,6 +105,7 @@ export class StorageGuard {
     const slices = new Slices(clock, scheduler)
     const stuck = () => reportStuck(ports.engine, log, listener)
     const engine = new OwnedEngine({ engine: ports.engine, turn, scheduler, stuck })
+    this.#isUnsynced = options.durability === 'os'
     const cache = new RowCache(options.cacheBytes)
     const isBuffered = options.durability === 'buffered' || options.durability === 'memory'
     const buffer = isBuffered ? new WriteBuffer(stats) : undefined
@@ -188,6 +190,7 @@ export class StorageGuard {
       freeSpace: this.#freeSpace,
       random,
       buffered: this.isBuffered,
+      unsynced: this.#isUnsynced,
     }
     openStorage(deps, (failure, report) => {
       if (report === undefined) this.#notOpened(() => done(failure, undefined))

@@ -36,6 +36,8 @@ interface OpeningDeps {
   readonly random: Random
   /** Rows will be acknowledged before they are on the disk. */
   readonly buffered: boolean
+  /** Batches are not synced: durability `os`. */
+  readonly unsynced: boolean
 }
 
 export type Opened = (failure: OpenFailure | undefined, report: OpenReport | undefined) => void
@@ -118,9 +120,13 @@ class Opening {
   }
 
   #inspect(): void {
+    const lostPageCache = this.#deps.unsynced && this.#deps.sideFile.predatesHostStart === true
     inspect(this.#deps.engine, (error, inspection) => {
       if (error !== undefined) this.#giveUp(error)
-      else this.#record(assessDirectory({ slots: this.#slots, hasLogGap: this.#hasLogGap, ...inspection }))
+      else
+        this.#record(
+          assessDirectory({ slots: this.#slots, hasLogGap: this.#hasLogGap, lostPageCache, ...inspection }),
+        )
     })
   }
 
@@ -251,6 +257,8 @@ export interface DirectoryState {
   readonly empty: boolean
   /** The engine has left out writes from the middle of its log. */
   readonly hasLogGap: boolean
+  /** Unsynced batches may be gone, also those that came too late for the watermark to show it. */
+  readonly lostPageCache?: boolean
 }
 
 /** One slot of the side file. Undefined if it was never written. */
@@ -322,6 +330,7 @@ function lostIn(found: DirectoryState, watermark: Watermark | undefined, clean: 
   if (found.hasLogGap || watermark === undefined || found.mark === undefined || found.mark === 'damaged')
     return 'tail'
   if (watermark.buffered && !clean) return 'tail'
+  if (found.lostPageCache && !clean) return 'tail'
   return found.mark.commit < watermark.commit ? 'tail' : 'nothing'
 }
 

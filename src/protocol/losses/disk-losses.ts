@@ -9,8 +9,11 @@ import { limits } from '../../common/limits.js'
 import { asFlag, ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 import { isPartitionCount, readId } from '../membership/change-codec.js'
 
-/** `disks`: no owner had a copy. `damage`: every copy that was left lacked some rows. */
-export const DISK_CAUSES = ['disks', 'damage'] as const
+/**
+ * `disks`: no owner had a copy. `damage`: every copy that was left lacked some rows. `unsynced`: every owner went down
+ * with writes that its durability mode had not synced yet. Builds before 0.5.0 refuse a list with that cause.
+ */
+export const DISK_CAUSES = ['disks', 'damage', 'unsynced'] as const
 export type DiskCause = (typeof DISK_CAUSES)[number]
 
 export interface DiskLoss {

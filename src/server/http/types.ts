@@ -20,4 +20,6 @@ export type HeaderList = string[]
 export interface ClientSocket extends Socket {
   latestExchange?: SocketExchange
   certificate?: ClientCertificate | undefined
+  /** Set once a connection with a certificate is a WebSocket. It closes after the pending answers. */
+  endWebSocket?: (reason: string) => void
 }

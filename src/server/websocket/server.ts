@@ -132,6 +132,9 @@ export class ClientSockets {
       // This listener runs after that of ws.
       socket.on('data', () => connection.heardBytes())
       this.#connections.add(connection)
+      const client = socket as ClientSocket
+      if (client.certificate !== undefined)
+        client.endWebSocket = (reason) => connection.end(GOING_AWAY, reason)
       webSocket.on('close', () => {
         this.#connections.delete(connection)
         for (const wake of this.#closeWaiters.splice(0)) wake()

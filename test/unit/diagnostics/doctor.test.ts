@@ -20,6 +20,7 @@ import {
   refusedNodes,
 } from '../../../src/diagnostics/configuration.js'
 import { expiry } from '../../../src/diagnostics/expiry.js'
+import { unsyncedWrites } from '../../../src/diagnostics/losses.js'
 import { away, cutOff, pendingJoins, unableToServe, unknown } from '../../../src/diagnostics/reachability.js'
 import { diskLines } from '../../../src/diagnostics/rebalance.js'
 import {
@@ -524,6 +525,19 @@ test('certificates: from two weeks before their end', (t) => {
   t.deepEqual(problems(ofClients(3 * day)), ["the CA of n1's clients expires in 3 days"])
   t.is(ofClients(0)[0]!.urgency, 'now')
   t.deepEqual(clientAuthorities(survey(well('n1'))), [])
+})
+
+test('certificates: a short-lived one is reported only within its own warning time', (t) => {
+  const ending = (certificateEndsMs: number) =>
+    certificates(survey(well('n1', { wallMs: 0, certificateEndsMs, certificateWarningMs: 6_000 })))
+  t.deepEqual([ending(8_000).length, ending(5_000).length], [0, 1])
+})
+
+test('unsynced writes: one finding for all members, with the command that ends it', (t) => {
+  const unsyncedLoss = { id: 'a', name: 'n1', members: ['n1', 'n2'], partitions: 8, of: 8, atMs: 0 }
+  const found = unsyncedWrites(survey(well('n1', { unsyncedLoss }), well('n2', { unsyncedLoss })))
+  t.is(found.length, 1)
+  t.regex(`${found[0]!.problem} ${found[0]!.remedy}`, /writes may be missing.*acknowledge-loss n1$/)
 })
 
 test('who is let in: each sentence once, with all whom it concerns', (t) => {

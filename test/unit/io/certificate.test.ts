@@ -1,6 +1,7 @@
 /** Files that are given for a node's certificate and its key: those that people have, and what they are told of others. */
-import { chmodSync, readFileSync } from 'node:fs'
+import { appendFileSync, chmodSync, readFileSync } from 'node:fs'
 import test from 'ava'
+import type { CertificateFiles } from '../../../src/io/certificate.js'
 import { CertificateError, certificateOf, RenewedCertificate } from '../../../src/io/certificate.js'
 import { Certificates, type Pair } from '../../model/certificates.js'
 
@@ -42,7 +43,8 @@ function keyBy(...args: string[]): Buffer {
 }
 
 test('a certificate with its key: when it ends, and nothing to object to', (t) => {
-  const { endsMs, warnings } = taken({})
+  const { chain, warnings } = taken({})
+  const endsMs = Date.parse(chain[0]!.validTo)
   t.true(Math.abs(endsMs - Date.now() - 30 * DAY_MS) < DAY_MS)
   t.deepEqual(warnings, [])
 })
@@ -158,7 +160,7 @@ onUnix('a key that everybody may read is told of', async (t) => {
 test('the log warns daily from two weeks before the end, and says when it has come', async (t) => {
   const events: string[] = []
   const note = (event: string) => void events.push(event)
-  const renewed = await RenewedCertificate.load(made.make('ending'), {
+  const renewed = await RenewedCertificate.load(made.make('ending', { days: 90 }), {
     debug: note,
     info: note,
     warn: note,
@@ -170,4 +172,31 @@ test('the log warns daily from two weeks before the end, and says when it has co
     return events.splice(0).join()
   })
   t.deepEqual(logged, ['', 'certificate-expiring', '', 'certificate-expiring', 'certificate-expired', ''])
+})
+
+async function loaded(files: CertificateFiles) {
+  const events: string[] = []
+  const note = (event: string) => void events.push(event)
+  const renewed = await RenewedCertificate.load(files, { debug: note, info: note, warn: note, error: note })
+  renewed.stop()
+  return { renewed, events }
+}
+
+test('a certificate for one day is logged as expiring only in its last six hours', async (t) => {
+  const { renewed, events } = await loaded(made.make('short', { days: 1 }))
+  renewed.logEnds(renewed.endsMs - 0.26 * DAY_MS)
+  t.deepEqual(events, [])
+  renewed.logEnds(renewed.endsMs - 0.24 * DAY_MS)
+  t.deepEqual(events, ['certificate-expiring'])
+})
+
+test('an intermediate certificate or one of several CAs counts if it expires first', async (t) => {
+  const by = made.make('early', { days: 2, isAuthority: true })
+  const own = made.make('late', { by })
+  const clientAuthorities = made.make('expired', { days: 0, isAuthority: true }).certificate
+  for (const file of [own.certificate, clientAuthorities])
+    for (const { certificate } of [by, made.authority]) appendFileSync(file, readFileSync(certificate))
+  const { renewed } = await loaded({ ...own, clientAuthorities })
+  for (const endsMs of [renewed.endsMs, renewed.clientAuthoritiesEndMs!])
+    t.is(Math.round((endsMs - Date.now()) / DAY_MS), 2)
 })

@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, statSync, truncateSync, utimesSync, writeFileSync } from 'node:fs'
 import { open, statfs } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -28,6 +28,17 @@ test('each slot keeps its own last content; the file has its length from the fir
   await write(file, 1, Buffer.from('b'))
   t.deepEqual(await read(new DiskSideFile(path)), [Buffer.alloc(512, 7), Buffer.from('b')])
   t.is(statSync(path).size, size)
+})
+
+test('a side file tells whether the host has started since its last write', async (t) => {
+  const path = join(temporary(t), 'boots')
+  const file = new DiskSideFile(path)
+  await write(file, 0, Buffer.from('one'))
+  await read(file)
+  t.false(file.predatesHostStart)
+  utimesSync(path, 1, 1)
+  await read(file)
+  t.true(file.predatesHostStart)
 })
 
 test('more than a slot holds is refused, and the slot keeps what it has', async (t) => {

@@ -20,6 +20,7 @@ import type {
   RingJson,
   TimeJson,
   UnansweredJson,
+  UnsyncedLossJson,
 } from '../../../common/cluster-json.js'
 import type { Viewed } from '../../../node/administration.js'
 import type { ClusterView, RingView } from '../../../node/cluster-view.js'
@@ -228,12 +229,14 @@ const CONDITION = new NamedSchema(
     ),
     certificateEndsMs: described(
       AMOUNT,
-      "When the node's TLS certificate expires, in milliseconds since 1970; null: there is none.",
+      "When the node's TLS certificate or an intermediate one expires, in milliseconds since 1970; null: there is none.",
     ),
     clientAuthoritiesEndMs: described(
       AMOUNT,
-      'When the last CA for client certificates expires; null: clients are not asked for certificates.',
+      'When the next CA for client certificates expires; null: clients are not asked for certificates.',
     ),
+    certificateWarningMs: described(AMOUNT, 'With less time left, the certificate should have been renewed.'),
+    clientAuthoritiesWarningMs: described(AMOUNT, 'The same for that CA.'),
     means: RESOURCES,
     busyPercent: described(
       AMOUNT,
@@ -250,6 +253,19 @@ const CONDITION = new NamedSchema(
     unanswered: listOrNull(UNANSWERED, 'Members that answer its probes, but few of its requests.'),
     restarts: listOrNull(RESTARTS, 'Members that have restarted in the last hour, as far as it has seen.'),
     losses: listOrNull(LOSS, 'Losses of data that have not been acknowledged.'),
+    unsyncedLoss: {
+      ...object<keyof UnsyncedLossJson>({
+        id: described(TEXT, 'The first of `members`.'),
+        name: TEXT,
+        members: listOf(TEXT, 'The names of the owners.'),
+        partitions: COUNT,
+        of: COUNT,
+        atMs: described(COUNT, 'When it was found, in milliseconds since 1970.'),
+      }),
+      type: ['object', 'null'],
+      description:
+        'Partitions whose owners all went down with unsynced writes, as in a power cut with durability `os`; null once it is acknowledged.',
+    },
     atomic: ATOMIC_KEYS,
     pace: PACE_SHOWN,
     lastBackup: {

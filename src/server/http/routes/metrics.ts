@@ -181,16 +181,26 @@ function processFamilies(server: ServerState): MetricFamily[] {
 function tlsFamilies({ certificate, handshakes, clock }: ServerState): MetricFamily[] {
   if (certificate === undefined || handshakes === undefined) return []
   const daysLeft = (certificate.endsMs - clock.wallMs()) / DAY_MS
-  const { clientAuthoritiesEndMs } = certificate
+  const { warningMs, clientAuthoritiesEndMs, clientAuthoritiesWarningMs = 0 } = certificate
   return [
     gauge(`${PREFIX}tls_certificate_days_left`, 'Days until the certificate expires', daysLeft),
+    gauge(
+      `${PREFIX}tls_certificate_warning_days`,
+      'With fewer days left, the certificate should have been renewed',
+      warningMs / DAY_MS,
+    ),
     ...(clientAuthoritiesEndMs === undefined
       ? []
       : [
           gauge(
             `${PREFIX}tls_client_ca_days_left`,
-            'Days until the last CA of clients expires',
+            'Days until the next CA of clients expires',
             (clientAuthoritiesEndMs - clock.wallMs()) / DAY_MS,
+          ),
+          gauge(
+            `${PREFIX}tls_client_ca_warning_days`,
+            'With fewer days left, that CA should have been replaced',
+            clientAuthoritiesWarningMs / DAY_MS,
           ),
         ]),
     counter(

@@ -104,3 +104,16 @@ test('marks and watermarks survive encoding, and any flipped bit is detected', (
   for (let length = 0; length < record.length; length++)
     t.is(decodeWatermark(record.subarray(0, length)), 'damaged')
 })
+
+test('a lost page cache counts as a lost tail, unless the node had stopped cleanly', (t) => {
+  const { mark, watermark } = stopped(1)
+  const lost = (clean: boolean, lostPageCache: boolean) =>
+    assessDirectory({
+      slots: [undefined, { ...watermark, clean }],
+      mark,
+      empty: false,
+      hasLogGap: false,
+      lostPageCache,
+    }).lost
+  t.deepEqual([lost(false, true), lost(true, true), lost(false, false)], ['tail', 'nothing', 'nothing'])
+})

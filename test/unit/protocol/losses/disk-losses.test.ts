@@ -229,7 +229,7 @@ test('a single node reports that its log has lost synced writes, and only once',
   cluster.reports(0)
 })
 
-test('a rolling swap that waits, and a power cut of all nodes, are no loss', (t) => {
+test('a rolling swap that waits, and a power cut of all nodes, lose no partition', (t) => {
   for (const durability of ['fsync', 'buffered', 'os'] as const) {
     const cluster = new Cluster(t, { durability })
     for (const { disk } of cluster.hosts) disk.sync()
@@ -241,9 +241,33 @@ test('a rolling swap that waits, and a power cut of all nodes, are no loss', (t)
       cluster.untilWhole()
     }
     cluster.reports(0)
+    t.is(cluster.logged('unsynced-writes-lost') > 0, durability === 'os', durability)
     t.true(cluster.logged('rebuild-complete') >= 3, durability)
     t.is(cluster.logged('repaired-without-quorum'), 0, durability)
   }
+})
+
+test('in mode os, a power cut of all owners is reported until it is acknowledged, and that of one is not', (t) => {
+  const cluster = new Cluster(t, { durability: 'os' })
+  const reported = () => cluster.hosts.map(({ node }) => node!.measurements().get('unsynced_loss_partitions'))
+  const crash = (hosts: readonly SimHost[], losesPower: boolean) => {
+    for (const { disk } of cluster.hosts) disk.sync()
+    cluster.keys.write()
+    for (const host of hosts) host.crash(losesPower)
+    cluster.untilWhole()
+    return reported()
+  }
+  t.deepEqual(crash(cluster.hosts, false), [0, 0, 0])
+  t.deepEqual(crash([cluster.hosts[0]], true), [0, 0, 0])
+  t.deepEqual(crash(cluster.hosts, true), [PARTITIONS, PARTITIONS, PARTITIONS])
+  t.deepEqual(crash(cluster.hosts, false), [PARTITIONS, PARTITIONS, PARTITIONS], 'it is stored')
+  cluster.ask((node, deadlineMs, done) =>
+    node.acknowledgeLoss({ member: cluster.hosts[1].name, deadlineMs }, ({ status }) =>
+      done(status === 'ok' || undefined),
+    ),
+  )
+  cluster.wait(1_000)
+  t.deepEqual(reported(), [0, 0, 0])
 })
 
 test('two of three empty disks are no loss, but a warning', (t) => {
