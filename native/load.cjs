@@ -17,7 +17,12 @@ const fs = require('node:fs')
 const os = require('node:os')
 const path = require('node:path')
 const { isMainThread } = require('node:worker_threads')
-const nodeGypBuild = require('node-gyp-build')
+
+const IS_MUSL = process.platform === 'linux' && runsOnMusl()
+// The program may have loaded it already, with the wrong guess.
+if (IS_MUSL) delete require.cache[require.resolve('node-gyp-build')]
+if (IS_MUSL) delete require.cache[require.resolve('node-gyp-build/node-gyp-build.js')]
+const nodeGypBuild = withLibc(() => require('node-gyp-build'))
 
 const KERNEL_FOLDER = path.join(__dirname, 'kernel')
 const ROCKSDB_FOLDER = path.join(__dirname, 'rocksdb')
@@ -37,13 +42,32 @@ class NativeError extends Error {
   }
 }
 
+/** Goes by the C library that this process has loaded. That of glibc has a version in its name. */
+function runsOnMusl() {
+  try {
+    return /\/(ld-musl-\S+|libc\.so)( \(deleted\))?$/m.test(fs.readFileSync('/proc/self/maps', 'latin1'))
+  } catch {
+    return fs.existsSync('/etc/alpine-release')
+  }
+}
+
+/** node-gyp-build knows musl only on Alpine, or by the variable LIBC, which it reads when it is loaded. */
+function withLibc(load) {
+  if (!IS_MUSL || process.env.LIBC !== undefined) return load()
+  process.env.LIBC = 'musl'
+  try {
+    return load()
+  } finally {
+    delete process.env.LIBC
+  }
+}
+
 /** The properties of this process that decide which binary fits. */
 function thisRuntime() {
-  const musl = process.platform === 'linux' && fs.existsSync('/etc/alpine-release')
   return {
     platform: process.platform,
     arch: os.arch(),
-    libc: process.platform === 'linux' ? (musl ? 'musl' : 'glibc') : '',
+    libc: process.platform === 'linux' ? (IS_MUSL ? 'musl' : 'glibc') : '',
     nodeMajor: Number.parseInt(process.versions.node, 10),
   }
 }
@@ -173,7 +197,7 @@ function loadRocksdb() {
   process.env.ROCKSDB_PREBUILD = folder // read by the copy of node-gyp-build inside the require below
   try {
     keepLoaded(findBinary(folder))
-    return require('rocksdb')
+    return withLibc(() => require('rocksdb'))
   } catch (cause) {
     throw new NativeError(
       'ROCKSDB_UNLOADABLE',

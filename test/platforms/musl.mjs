@@ -1,6 +1,6 @@
 /**
- * Alpine on x64: a Node that is linked against musl, in a mount namespace with the files by which programs recognise
- * Alpine. The other programs in it, such as the shell, are the host's.
+ * musl on x64: a Node that is linked against it, in a mount namespace. Nothing there says Alpine, as on other systems
+ * with musl. The other programs in it, such as the shell, are the host's.
  */
 import { chmodSync, copyFileSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
@@ -26,7 +26,7 @@ export async function musl() {
     throw new NotRun('this host does not allow a mount namespace')
   await debianPackages('musl', 'musl-tools', 'python3-pip')
   const node = await muslNode()
-  const launcher = asAlpine(node, await newerLibc())
+  const launcher = onMusl(node, await newerLibc())
   const kernel = await crossCore('x86_64-unknown-linux-musl', {
     linker: 'musl-gcc',
     // Rust links musl statically by default, and then cannot make a shared library.
@@ -83,12 +83,11 @@ async function newerLibc() {
   return path.join(folder, LIBC)
 }
 
-/** Returns a script that runs this Node. The loader recognises Alpine by /etc/alpine-release, and npm by ldd. */
-function asAlpine(node, libc) {
-  const folder = path.join(WORK, 'alpine')
+/** Returns a script that runs this Node. npm recognises musl by ldd. */
+function onMusl(node, libc) {
+  const folder = path.join(WORK, 'musl-system')
   const etc = path.join(folder, 'etc')
   mkdirSync(etc, { recursive: true })
-  writeFileSync(path.join(etc, 'alpine-release'), '3.22.0\n')
   writeFileSync(path.join(etc, 'ld-musl-x86_64.path'), `${path.join(node, 'lib')}\n`)
   // In a container these are mounts, which an overlay does not show.
   for (const file of ['hosts', 'resolv.conf']) copyFileSync(path.join('/etc', file), path.join(etc, file))
