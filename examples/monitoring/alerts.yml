@@ -1,4 +1,5 @@
 # Alerts for a Rotunda cluster that Prometheus scrapes under the job name `rotunda`. docs/monitoring.md says of each what it means and what to do.
+# Several clusters must differ in one of the labels cluster, namespace and release. So each rule that combines series keeps these.
 groups:
   - name: rotunda
     rules:
@@ -8,6 +9,22 @@ groups:
         labels: { severity: page }
         annotations:
           summary: '{{ $labels.instance }} does not answer'
+      - alert: RotundaNodeMissing
+        expr: >-
+          count by (job, cluster, namespace, release) (rotunda_members) < max by (job, cluster, namespace, release) (rotunda_members)
+          unless on (job, cluster, namespace, release) up{job="rotunda"} == 0
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: 'a member is not among the targets of Prometheus'
+      - alert: RotundaClusterMissing
+        expr: >-
+          count by (job, cluster, namespace, release) (last_over_time(up{job="rotunda"}[1d]))
+          unless on (job, cluster, namespace, release) up{job="rotunda"}
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: 'no node of a cluster is among the targets of Prometheus'
       - alert: RotundaMemberAway
         expr: rotunda_peers_connected < rotunda_members - 1
         for: 2m
@@ -78,54 +95,54 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has lost rows that it held'
       - alert: RotundaDataLost
-        expr: max(rotunda_lost_partitions) > 0
+        expr: max by (job, cluster, namespace, release) (rotunda_lost_partitions) > 0
         labels: { severity: page }
         annotations:
           summary: 'a removal or empty disks left {{ $value }} partitions without any copy: restore a backup'
       - alert: RotundaDataMayBeLost
-        expr: max(rotunda_damaged_partitions) > 0
+        expr: max by (job, cluster, namespace, release) (rotunda_damaged_partitions) > 0
         labels: { severity: page }
         annotations:
           summary: 'every copy of {{ $value }} partitions had lost rows: restore a backup'
       - alert: RotundaUnsyncedWritesLost
-        expr: max(rotunda_unsynced_loss_partitions) > 0
+        expr: max by (job, cluster, namespace, release) (rotunda_unsynced_loss_partitions) > 0
         labels: { severity: ticket }
         annotations:
           summary: 'all owners of {{ $value }} partitions went down before they synced: acknowledged writes may be missing'
       - alert: RotundaRepairedWithoutQuorum
-        expr: max(rotunda_repairs_without_quorum_total unless rotunda_repairs_without_quorum_total == rotunda_repairs_without_quorum_total offset 1h) > 0
+        expr: max by (job, cluster, namespace, release) (rotunda_repairs_without_quorum_total unless rotunda_repairs_without_quorum_total == rotunda_repairs_without_quorum_total offset 1h) > 0
         labels: { severity: page }
         annotations:
           summary: 'a quorum of the owners of some keys had lost rows: writes that the other owners had missed are gone'
       - alert: RotundaAtomicKeysUnavailable
-        expr: max(rotunda_atomic_unserved_partitions) > 0
+        expr: max by (job, cluster, namespace, release) (rotunda_atomic_unserved_partitions) > 0
         for: 2m
         labels: { severity: page }
         annotations:
           summary: 'the atomic keys of {{ $value }} partitions cannot be served'
       - alert: RotundaClockWrong
-        expr: max by (instance) (abs(rotunda_clock_offset_seconds)) > 30 or max by (instance) (rotunda_clock_in_doubt) == 1
+        expr: max by (job, cluster, namespace, release, instance) (abs(rotunda_clock_offset_seconds)) > 30 or max by (job, cluster, namespace, release, instance) (rotunda_clock_in_doubt) == 1
         for: 2m
         labels: { severity: page }
         annotations:
           summary: 'the clock of {{ $labels.instance }} is far off, or it cannot tell the time'
       - alert: RotundaMemberKeepsStarting
-        expr: max by (member) (rotunda_member_crashes) >= 3 or max by (member) (rotunda_member_restarts) >= 6
+        expr: max by (job, cluster, namespace, release, member) (rotunda_member_crashes) >= 3 or max by (job, cluster, namespace, release, member) (rotunda_member_restarts) >= 6
         labels: { severity: page }
         annotations:
           summary: '{{ $labels.member }} has started {{ $value }} times or more within an hour'
       - alert: RotundaMemberUnresponsive
-        expr: max by (member) (max_over_time(rotunda_member_unresponsive[2m])) > 0
+        expr: max by (job, cluster, namespace, release, member) (max_over_time(rotunda_member_unresponsive[2m])) > 0
         for: 3m
         labels: { severity: page }
         annotations:
           summary: '{{ $labels.member }} answers probes, but not requests'
       - alert: RotundaMostRequestsFail
         expr: >-
-          sum by (instance, kind, outcome) (rate(rotunda_client_requests_total{outcome!="ok"}[2m])) > 0
-          and on (instance, kind) (
-            sum by (instance, kind) (rate(rotunda_client_requests_total{outcome!="ok"}[2m]))
-            > 0.5 * sum by (instance, kind) (rate(rotunda_client_requests_total[2m]))
+          sum by (job, cluster, namespace, release, instance, kind, outcome) (rate(rotunda_client_requests_total{outcome!="ok"}[2m])) > 0
+          and on (job, cluster, namespace, release, instance, kind) (
+            sum by (job, cluster, namespace, release, instance, kind) (rate(rotunda_client_requests_total{outcome!="ok"}[2m]))
+            > 0.5 * sum by (job, cluster, namespace, release, instance, kind) (rate(rotunda_client_requests_total[2m]))
           )
         for: 1m
         labels: { severity: page }
@@ -133,10 +150,10 @@ groups:
           summary: 'most {{ $labels.kind }}s at {{ $labels.instance }} fail: {{ $labels.outcome }}'
       - alert: RotundaRequestsFail
         expr: >-
-          sum by (instance, kind, outcome) (rate(rotunda_client_requests_total{outcome!="ok"}[5m])) > 0
-          and on (instance, kind) (
-            sum by (instance, kind) (rate(rotunda_client_requests_total{outcome!="ok"}[5m]))
-            > 0.01 * sum by (instance, kind) (rate(rotunda_client_requests_total[5m]))
+          sum by (job, cluster, namespace, release, instance, kind, outcome) (rate(rotunda_client_requests_total{outcome!="ok"}[5m])) > 0
+          and on (job, cluster, namespace, release, instance, kind) (
+            sum by (job, cluster, namespace, release, instance, kind) (rate(rotunda_client_requests_total{outcome!="ok"}[5m]))
+            > 0.01 * sum by (job, cluster, namespace, release, instance, kind) (rate(rotunda_client_requests_total[5m]))
           )
         for: 5m
         labels: { severity: page }
@@ -157,12 +174,12 @@ groups:
         expr: rotunda_tls_certificate_days_left < 14 unless rotunda_tls_certificate_days_left >= rotunda_tls_certificate_warning_days
         labels: { severity: ticket }
         annotations:
-          summary: 'the certificate of {{ $labels.instance }} expires in {{ $value | humanize }} days'
+          summary: 'the certificate of {{ $labels.instance }} expires in {{ $value | printf "%.2g" }} days'
       - alert: RotundaClientAuthorityEnds
         expr: rotunda_tls_client_ca_days_left < 14 unless rotunda_tls_client_ca_days_left >= rotunda_tls_client_ca_warning_days
         labels: { severity: ticket }
         annotations:
-          summary: 'the CA of the clients of {{ $labels.instance }} expires in {{ $value | humanize }} days'
+          summary: 'the CA of the clients of {{ $labels.instance }} expires in {{ $value | printf "%.2g" }} days'
       - alert: RotundaAuditNotWritten
         expr: increase(rotunda_audit_lines_not_written_total[15m]) > 0
         labels: { severity: ticket }
@@ -175,7 +192,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} talks to {{ $value }} members without encryption'
       - alert: RotundaHintsStay
-        expr: rotunda_hints_held > 0 and on () (min(up{job="rotunda"}) == 1)
+        expr: rotunda_hints_held > 0 and on (job, cluster, namespace, release) (min by (job, cluster, namespace, release) (up{job="rotunda"}) == 1)
         for: 30m
         labels: { severity: ticket }
         annotations:
@@ -217,26 +234,26 @@ groups:
           summary: 'expired values stay on the disk of {{ $labels.instance }}'
       - alert: RotundaExpiryFillsDisk
         expr: >-
-          (max by (instance) (rotunda_storage_free_bytes) - 128 * 1024 * 1024)
-          / (sum by (instance) (rotunda_expiry_growth_bytes_per_second) > 0) < 12 * 3600
+          (max by (job, cluster, namespace, release, instance) (rotunda_storage_free_bytes) - 128 * 1024 * 1024)
+          / (sum by (job, cluster, namespace, release, instance) (rotunda_expiry_growth_bytes_per_second) > 0) < 12 * 3600
         for: 15m
         labels: { severity: page }
         annotations:
           summary: 'what waits for removal fills the disk of {{ $labels.instance }} in {{ $value | humanizeDuration }}'
       - alert: RotundaBackupOverdue
-        expr: min(time() - rotunda_last_backup_timestamp_seconds - (rotunda_backup_overdue_after_seconds > 0)) > 0
+        expr: min by (job, cluster, namespace, release) (time() - rotunda_last_backup_timestamp_seconds - (rotunda_backup_overdue_after_seconds > 0)) > 0
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: 'backups have stopped: the next one is overdue by {{ $value | humanizeDuration }}'
       - alert: RotundaClockOff
-        expr: max by (instance) (abs(rotunda_clock_offset_seconds)) > 1 <= 30
+        expr: max by (job, cluster, namespace, release, instance) (abs(rotunda_clock_offset_seconds)) > 1 <= 30
         for: 10m
         labels: { severity: ticket }
         annotations:
           summary: 'the clock of {{ $labels.instance }} is {{ $value }} s off'
       - alert: RotundaVersionsMixed
-        expr: count(count by (version) (rotunda_node_info)) > 1
+        expr: count by (job, cluster, namespace, release) (count by (job, cluster, namespace, release, version) (rotunda_node_info)) > 1
         for: 6h
         labels: { severity: ticket }
         annotations:

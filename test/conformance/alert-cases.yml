@@ -129,3 +129,53 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, instance: b }
             exp_annotations: { summary: the clock of b is 5 s off }
+  - name: the backup of one cluster does not hide that of another
+    interval: 1m
+    input_series:
+      - { series: 'rotunda_last_backup_timestamp_seconds{instance="a",namespace="shop"}', values: 0x130 }
+      - { series: 'rotunda_backup_overdue_after_seconds{instance="a",namespace="shop"}', values: 3600x130 }
+      - { series: 'rotunda_last_backup_timestamp_seconds{instance="a",namespace="staging"}', values: 0+60x130 }
+      - { series: 'rotunda_backup_overdue_after_seconds{instance="a",namespace="staging"}', values: 3600x130 }
+    alert_rule_test:
+      - eval_time: 2h
+        alertname: RotundaBackupOverdue
+        exp_alerts:
+          - exp_labels: { severity: ticket, namespace: shop }
+            exp_annotations: { summary: 'backups have stopped: the next one is overdue by 1h 0m 0s' }
+  - name: one node vanishes from discovery, and then the other
+    interval: 1m
+    input_series:
+      - { series: 'up{job="rotunda",cluster="x",instance="a"}', values: 1x10 stale }
+      - { series: 'rotunda_members{job="rotunda",cluster="x",instance="a"}', values: 2x10 stale }
+      - { series: 'up{job="rotunda",cluster="x",instance="b"}', values: 1x20 stale }
+      - { series: 'rotunda_members{job="rotunda",cluster="x",instance="b"}', values: 2x20 stale }
+      - { series: 'up{job="rotunda",cluster="y",instance="a"}', values: 1x30 }
+      - { series: 'rotunda_members{job="rotunda",cluster="y",instance="a"}', values: 1x30 }
+    alert_rule_test:
+      - { eval_time: 10m, alertname: RotundaNodeMissing }
+      - eval_time: 19m
+        alertname: RotundaNodeMissing
+        exp_alerts:
+          - exp_labels: { severity: page, job: rotunda, cluster: x }
+            exp_annotations: { summary: 'a member is not among the targets of Prometheus' }
+      - { eval_time: 19m, alertname: RotundaClusterMissing }
+      - eval_time: 29m
+        alertname: RotundaClusterMissing
+        exp_alerts:
+          - exp_labels: { severity: page, job: rotunda, cluster: x }
+            exp_annotations: { summary: 'no node of a cluster is among the targets of Prometheus' }
+  - name: a certificate for one day, and one of a release that states no warning time
+    interval: 1m
+    input_series:
+      - { series: 'rotunda_tls_certificate_days_left{instance="a"}', values: 0.5 0.2 }
+      - { series: 'rotunda_tls_certificate_warning_days{instance="a"}', values: 0.25 0.25 }
+      - { series: 'rotunda_tls_certificate_days_left{instance="old"}', values: 15 13 }
+    alert_rule_test:
+      - { eval_time: 0m, alertname: RotundaCertificateEnds }
+      - eval_time: 1m
+        alertname: RotundaCertificateEnds
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: a }
+            exp_annotations: { summary: 'the certificate of a expires in 0.2 days' }
+          - exp_labels: { severity: ticket, instance: old }
+            exp_annotations: { summary: 'the certificate of old expires in 13 days' }

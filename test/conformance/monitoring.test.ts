@@ -80,3 +80,8 @@ withPromtool('the alerts fire for what clients get, and not for a rolling restar
   const { status, stdout, stderr } = spawnSync('promtool', ['test', 'rules', file], { encoding: 'utf8' })
   t.is(status, 0, stdout + stderr)
 })
+
+test('each rule that combines series keeps the labels that tell clusters apart', (t) => {
+  const mixing = /\b(?:min|max|sum|avg|count) ?\(.*|\b(?:by|on) \((?!job, cluster, namespace, release).*/g
+  t.deepEqual(rules.match(mixing), null)
+})
