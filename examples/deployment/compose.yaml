@@ -1,6 +1,8 @@
-# Three nodes on one machine, of the image that Dockerfile makes. First: head -c 32 /dev/urandom | base64 > secret; chown 1000 secret; chmod 400 secret
+# Three nodes on one machine, of the image that Dockerfile makes. The steps: docs/deployment.md#docker-compose
 x-node: &node
   image: rotunda
+  # Without a limit, each node sizes itself for the whole machine. A new node takes a core for each GiB.
+  mem_limit: 1g
   read_only: true
   tmpfs: [/tmp]
   cap_drop: [ALL]
@@ -10,7 +12,9 @@ x-node: &node
   secrets: [rotunda]
   # `docker compose up --wait NAME` returns when the node holds all its rows, and the next one may go.
   healthcheck:
-    test: [CMD, node, -e, "fetch('http://127.0.0.1:7400/health/settled').then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))"]
+    # One string, because podman-compose quotes a list wrongly.
+    test: >-
+      node -e "fetch('http://127.0.0.1:7400/health/settled').then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))"
     interval: 5s
     timeout: 5s
     start_period: 24h

@@ -757,6 +757,20 @@ export const SETTINGS = {
     parse: timeSpan,
     without: 'as at the last backup, and at first 26h',
   },
+  upload: {
+    flag: 'upload',
+    shape: 'COMMAND',
+    help: 'A shell command that copies the finished backup elsewhere. If it fails, the backup does not count, and becomes overdue.',
+    parse: (text: string) => text,
+    without: 'none',
+  },
+  waitForMembers: {
+    flag: 'wait-for-members',
+    shape: 'DURATION',
+    help: 'First wait up to this long, such as 2m, until the node is ready and reaches all members.',
+    parse: timeSpan,
+    without: 'none',
+  },
   verify: {
     flag: 'verify',
     help: 'Read all files, and check them.',

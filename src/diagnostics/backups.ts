@@ -28,7 +28,7 @@ export const overdueBackup: Check = (survey) => {
         last.endedMs === 0
           ? 'A backup is overdue: a job has tried, but this cluster has never had a complete one'
           : `A backup is overdue: the last complete one finished ${duration(last.ageSeconds)} ago, at ${ended}`,
-      remedy: `Read the log of the job that runs rotunda backup. The limit is ${duration(last.overdueSeconds)}, and its --overdue-after sets another`,
+      remedy: `Read the log of the job that runs rotunda backup: the backup or its upload may have failed. The limit is ${duration(last.overdueSeconds)}, and its --overdue-after sets another`,
     },
   ]
 }

@@ -12,6 +12,7 @@ import { parseAllDocuments } from 'yaml'
 import { ROOT } from '../house/repository.js'
 import { TestCluster } from './cluster.js'
 import type { Manifest } from './control-plane.js'
+import { http } from './http.js'
 import { rotunda } from './run.js'
 import { TestNode } from './test-node.js'
 import { until } from './until.js'
@@ -24,6 +25,7 @@ function render(...values: string[]) {
   const args = [
     'template',
     'db',
+    '--namespace=shop',
     join(ROOT, 'examples/deployment/helm'),
     ...values.flatMap((one) => ['--set', one]),
   ]
@@ -163,6 +165,16 @@ withHelm('install, upgrade, drains with lost volumes, a cold start and scaling l
   const set = new StatefulSet(t, await TestCluster.prepare(t, { nodes: 4 }))
   await set.apply()
   await set.untilAllReady()
+  const statusAs = async (host: string) =>
+    (await http('GET', `${set.pods[0]!.url}/v1/kv/b/k`, { headers: { host } })).status
+  for (const host of [
+    'db-clients',
+    'db-clients.shop',
+    'db-clients.shop.svc.cluster.local',
+    'db-0.db.shop.svc',
+  ])
+    t.is(await statusAs(host), 401, host)
+  t.is(await statusAs('db-clients.other'), 421)
   const url = ['--url', set.pods[0]!.url]
   const made = await rotunda([
     'token',

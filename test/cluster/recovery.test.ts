@@ -81,7 +81,8 @@ withRclone(
     t.is((await ask(first, ['delete', 'carts', 'early0'])).code, 0)
     const wanted = await ask(first, ['export', 'carts', '-'])
     t.is(wanted.said.match(/"key"/g)?.length, 24)
-    t.is((await job(first)).code, 1)
+    const partial = await job(first, '7d --wait-for-members 5s')
+    t.deepEqual([partial.code, /waiting for .*/.exec(partial.said)?.[0]], [1, 'waiting for n3'])
     t.deepEqual(await statesIn(remote), ['whole', 'without n3'])
 
     for (const node of old.nodes) await node.kill()
@@ -121,7 +122,12 @@ withRclone('the off-site copy loses only what --keep has dropped', async (t) => 
   const node = (await TestCluster.start(t, { nodes: 1, flags: FLAGS })).nodes[0]!
   const points = (directory: string) => readdirSync(join(directory, 'points')).sort()
   t.is((await ask(node, ['import', 'carts', '-'], lines('k', 5))).code, 0)
-  for (const _ of [1, 2]) t.like(await job(node), { code: 0 })
+  connect(false)
+  t.is((await job(node)).code, 1)
+  t.regex((await ask(node, ['doctor'])).said, /A backup is overdue.*upload/s)
+  connect(true)
+  t.like(await job(node, '7d --wait-for-members 1h'), { code: 0 })
+  t.notRegex((await ask(node, ['doctor'])).said, /overdue/)
   const before = points(remote)
 
   // A new disk while the remote is unreachable: a point is taken, and both histories survive.

@@ -19,7 +19,7 @@ test('compose.yaml: each node has a volume of its own, with a name that Compose 
 })
 
 test('the manual publishes a development cluster on loopback only', (t) => {
-  t.regex(read('docs/deployment.md'), /docker run -p 127\.0\.0\.1:\S+ rotunda dev/)
+  t.regex(read('docs/deployment.md'), /docker run -p 127\.0\.0\.1:\S+ --detach rotunda dev/)
 })
 
 test('the buffers of the nginx example hold the largest head', (t) => {

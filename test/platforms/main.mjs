@@ -1,8 +1,9 @@
 /**
  * Tries the package on platforms that a Linux x64 host can emulate. It builds their binaries, packs one tarball for
- * all of them as a release does, and lets each platform's own Node install it and take the tour.
+ * all of them as a release does, and lets each platform's own Node install it and take the tour. It also follows the
+ * deployment page, on systemd and in containers.
  *
- *   npm run platforms [-- windows musl arm]
+ *   npm run platforms [-- windows musl arm systemd containers]
  *
  * Exit code: 1 if a platform has failed, else 77 if one was not run, else 0.
  */
@@ -14,15 +15,18 @@ import { pack } from '../../native/packaging/pack.mjs'
 import { prebuildPath } from '../../native/packaging/stage.mjs'
 import { ROOT, say } from '../../native/prepare/run.mjs'
 import { arm } from './arm.mjs'
+import { containers } from './deployment/containers.mjs'
+import { systemd } from './deployment/systemd.mjs'
 import { musl } from './musl.mjs'
 import { NotRun, WORK } from './tools.mjs'
 import { windows } from './windows.mjs'
 
 /**
  * Each function prepares its platform, and returns its `runtime`, the paths of its two `binaries`, and a script that
- * runs its `node`. `pathThere` translates a path of the host, where that is needed.
+ * runs its `node`. `pathThere` translates a path of the host, where that is needed. A deployment returns only a `check` of
+ * the tarball, which rejects if it fails.
  */
-const PLATFORMS = { windows, musl, arm }
+const PLATFORMS = { windows, musl, arm, systemd, containers }
 
 /** Not native/, where `npm run pack` would find these unoptimised binaries and ship them. */
 const PREBUILT = path.join(WORK, 'prebuilt')
@@ -33,7 +37,7 @@ const TOUR_LIMIT_MS = 60 * 60_000
 async function prepare(name) {
   if (process.platform !== 'linux' || process.arch !== 'x64') throw new NotRun('it needs Linux on x64')
   const platform = await PLATFORMS[name]()
-  for (const [binding, file] of Object.entries(platform.binaries))
+  for (const [binding, file] of Object.entries(platform.binaries ?? {}))
     cpSync(file, path.join(PREBUILT, binding, 'prebuilds', prebuildPath(binding, platform.runtime)))
   return platform
 }
@@ -53,6 +57,19 @@ function passesTour(name, { node, pathThere = (file) => file }, tarball) {
   say(text + (error?.message ?? ''))
   // An emulator may exit with 0 although it has run nothing.
   return status === 0 && text.includes('The tour has passed.')
+}
+
+async function verdictOf(name, platform, tarball) {
+  if (platform.check === undefined)
+    return `${passesTour(name, platform, tarball) ? 'passed' : 'FAILED'}: ${name}`
+  try {
+    await platform.check(tarball)
+    return `passed: ${name}`
+  } catch (error) {
+    if (error instanceof NotRun) return `not run: ${name}, as ${error.message}`
+    say(error.stack)
+    return `FAILED: ${name}`
+  }
 }
 
 const asked = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(PLATFORMS)
@@ -79,9 +96,8 @@ for (const name of asked) {
 }
 
 const tarball = prepared.size > 0 ? await pack(out, { prebuilt: PREBUILT }) : undefined
-for (const [name, platform] of prepared)
-  verdicts.push(`${passesTour(name, platform, tarball) ? 'passed' : 'FAILED'}: ${name}`)
+for (const [name, platform] of prepared) verdicts.push(await verdictOf(name, platform, tarball))
 
 say(`\n${verdicts.join('\n')}`)
 if (verdicts.some((verdict) => verdict.startsWith('FAILED'))) process.exitCode = 1
-else if (prepared.size < asked.length) process.exitCode = 77
+else if (verdicts.some((verdict) => verdict.startsWith('not run'))) process.exitCode = 77

@@ -24,8 +24,10 @@ resources:
   requests: { cpu: 500m, memory: 1Gi }
   limits: { memory: 1Gi }
 
-# Names by which clients call the nodes, besides their own and that of the service.
+# Names by which clients call the nodes, besides their own and those of the service.
 allowHosts: []
+# The end of the service's full name, RELEASE-clients.NAMESPACE.svc.cluster.local.
+clusterDomain: cluster.local
 
 # A stopping node keeps serving for this many seconds, until clients are no longer routed to it.
 drainSeconds: 10

@@ -26,5 +26,6 @@ spec:
       relabelings:
         # The rules in examples/monitoring expect these labels.
         - { targetLabel: job, replacement: rotunda }
+        - { targetLabel: release, replacement: {{ .Release.Name | quote }} }
         - { sourceLabels: [__meta_kubernetes_pod_name], targetLabel: instance }
 {{- end }}

@@ -4,6 +4,13 @@
 {{- range $number := until (int .Values.replicas) -}}
 {{- $join = append $join (printf "%s-%d.%s:7500" $name $number $name) -}}
 {{- end -}}
+{{- /* Other namespaces use longer names. With --reuse-values there may be no clusterDomain. */ -}}
+{{- $hosts := list (printf "%s-clients" $name) -}}
+{{- range $ending := list "" ".svc" (printf ".svc.%s" (default "cluster.local" .Values.clusterDomain)) -}}
+{{- range $host := list (printf "%s-clients" $name) (printf "$(POD).%s" $name) -}}
+{{- $hosts = append $hosts (printf "%s.%s%s" $host $.Release.Namespace $ending) -}}
+{{- end -}}
+{{- end -}}
 {{- /* `helm upgrade --set image=…` forgets all earlier values, and would stop members that have not left. */ -}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
 {{- $image := (first .spec.template.spec.containers).image -}}
@@ -70,7 +77,7 @@ spec:
             - --peer-advertise=$(POD).{{ $name }}:7500
             - --join=$(JOIN)
             - --secret-file=/etc/rotunda/secret
-            - --allow-host={{ join "," (prepend .Values.allowHosts (printf "%s-clients" $name)) }}
+            - --allow-host={{ join "," (concat $hosts .Values.allowHosts) }}
             - --drain={{ .Values.drainSeconds }}
             {{- if .Values.tlsSecretName }}
             - --tls-cert=/etc/rotunda-tls/tls.crt

@@ -11,6 +11,7 @@ import { lossText } from '../../../diagnostics/losses.js'
 import { HttpMembers } from '../../remote/http-members.js'
 import { printError, printJson, printLine } from '../../terminal.js'
 import { overdueSecondsOf, recordBackup, recordFailure } from './cluster-record.js'
+import { untilMembersAreUp, upload } from './job-steps.js'
 import { keysOf, size, TERMINAL } from './progress-bar.js'
 
 export async function backup({ settings, operands }: Invocation): Promise<number> {
@@ -19,7 +20,7 @@ export async function backup({ settings, operands }: Invocation): Promise<number
   if (settings.forceKeep && settings.keep === undefined) throw new UsageError('--force needs --keep')
   if (settings.adopt && !settings.series) throw new UsageError('--adopt needs --series')
   if (settings.data !== undefined) return await ofDataDirectory(settings.data, directory, settings)
-  const members = await HttpMembers.find(settings.url)
+  const members = await HttpMembers.find(await untilMembersAreUp(settings))
   try {
     const overdueSeconds = overdueSecondsOf(settings)
     const taking = settings.series
@@ -29,8 +30,10 @@ export async function backup({ settings, operands }: Invocation): Promise<number
       await recordFailure(members, settings)
       throw error
     })
-    await (taken.manifest.absent.length === 0 ? recordBackup : recordFailure)(members, settings)
-    return await report(directory, taken, settings)
+    const isUploaded = await upload(settings)
+    await (taken.manifest.absent.length === 0 && isUploaded ? recordBackup : recordFailure)(members, settings)
+    const code = await report(directory, taken, settings)
+    return isUploaded ? code : 1
   } finally {
     members.close()
   }
@@ -71,7 +74,7 @@ async function ofDataDirectory(data: string, directory: string, settings: Settin
   else await printLine(summary(directory, manifest))
   for (const damaged of manifest.absent)
     printError(`${damaged} is damaged: the backup holds what could be read of it, and can be restored`)
-  return manifest.absent.length === 0 ? 0 : 1
+  return (await upload(settings)) && manifest.absent.length === 0 ? 0 : 1
 }
 
 function summary(
