@@ -204,6 +204,12 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
     patch(KEYS, 'if (round.leftOut.length > 0)', 'if (false)'),
   ),
   scripted(
+    'choked-owner-leads',
+    'A forwarded request waits until its deadline for an owner that answers only pings.',
+    'a get at a node that is no owner goes around a choked owner',
+    patch(KEYS, 'this.#slowOwners.tick(nowMs);', ';'),
+  ),
+  scripted(
     'no-fence',
     'An owner applies a forwarded write after its forwarder was told that it was not applied.',
     'a forwarded increment that reaches its owner after it was sent anew counts once',
