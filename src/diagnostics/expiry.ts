@@ -79,7 +79,7 @@ function stoppedFinding(backlog: Backlog): Finding {
 }
 
 function behindFinding(backlog: Backlog): Finding {
-  const remedy = 'It catches up by itself after an outage or a rebalance. If it keeps growing, add a node'
+  const remedy = 'It catches up by itself after an outage. If it keeps growing, add a node'
   return findingOf(backlog, `the removal of expired values is behind: ${amountOf(backlog)}`, remedy)
 }
 

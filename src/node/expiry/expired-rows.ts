@@ -223,8 +223,8 @@ export class ExpiredRows {
       return undefined
     }
     const { ring, self } = membership
-    const owners = ring.ownersOf(rowKey)
-    if (!owners.includes(self) || ring.moving.has(ring.partitionOf(rowKey))) return undefined
+    const owners = ring.holdersOf(rowKey)
+    if (!owners.includes(self)) return undefined
     let lastExpiryMs = firstExpiryMs
     for (const { expiryMs = 0 } of decodeObject(object).siblings)
       if (expiryMs <= pastMs) lastExpiryMs = Math.max(lastExpiryMs, expiryMs)

@@ -223,7 +223,7 @@ export class GcResponder {
 
   #owns(rowKey: Uint8Array): boolean {
     const { ring, self } = this.#deps.membership
-    return ring.ownersOf(rowKey).includes(self)
+    return ring.holdersOf(rowKey).includes(self)
   }
 
   #checkRows(keys: readonly GcKey[], done: () => void): void {

@@ -263,10 +263,9 @@ export class TombstoneGc implements Service {
     return freeBytes < 0 ? Number.POSITIVE_INFINITY : freeBytes - minFreeBytes
   }
 
-  /** Keys of a moving partition wait until the move is over. */
   readonly #isMine = (rowKey: Uint8Array): boolean => {
     const { ring, self } = this.#deps.membership
-    return ring.ownersOf(rowKey)[0] === self && !ring.moving.has(ring.partitionOf(rowKey))
+    return ring.ownersOf(rowKey)[0] === self
   }
 
   #begin(): void {
@@ -361,7 +360,7 @@ export class TombstoneGc implements Service {
     const digest = digestOf(object)
     const { rowKey, isLive } = tombstone
     const skipsHistory = isOnlyVersionExpired(object) && this.#deps.hasExpiry()
-    return [{ rowKey, isLive, digest, skipsHistory, owners: membership.ring.ownersOf(rowKey) }]
+    return [{ rowKey, isLive, digest, skipsHistory, owners: membership.ring.holdersOf(rowKey) }]
   }
 
   #startRound(keys: readonly GcCandidate[], without?: readonly string[]): void {

@@ -29,7 +29,7 @@ import type { Effect, Input } from '../effects.js'
 export interface GcCandidate extends GcKey {
   /** The row holds a value, so only spare version-vector entries or expired versions are removed. */
   readonly isLive: boolean
-  /** Node ids; this node is one of them. */
+  /** Node ids, also of pending owners; this node is one of them. */
   readonly owners: readonly string[]
 }
 

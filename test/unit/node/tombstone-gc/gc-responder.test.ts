@@ -68,7 +68,7 @@ function member() {
       get own() {
         return { incomplete: world.incomplete }
       },
-      ring: { ownersOf: () => world.owners },
+      ring: { holdersOf: () => world.owners },
     },
     conversations: { machines: () => world.talking },
     replica: {

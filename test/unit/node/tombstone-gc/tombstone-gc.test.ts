@@ -48,7 +48,7 @@ function coordinator() {
       confirmed: true,
       digest: new Uint8Array(16),
       own: { incomplete: false },
-      ring: { ownersOf: () => [SELF], partitionOf: () => 0, moving: new Map() },
+      ring: { ownersOf: () => [SELF], holdersOf: () => [SELF] },
       state: { changes: [{ kind: 'join', member: SELF }], facts: [{ id: SELF, incomplete: false }] },
     },
     replica: {
