@@ -17,6 +17,8 @@ export class Arrivals implements CopyPlan {
   readonly #serves: (peer: string) => boolean
   /** The present owners of each partition that this node is to get. */
   #incoming: ReadonlyMap<number, readonly string[]> = new Map()
+  /** By partition: the owners that could not scan it. */
+  readonly #refusing = new Map<number, readonly string[]>()
 
   /** `serves`: whether a peer is connected and can send whole partitions. */
   constructor(self: string, record: OwnCopies, serves: (peer: string) => boolean) {
@@ -39,20 +41,23 @@ export class Arrivals implements CopyPlan {
       if (isNew && pending.at(-1)!.list.includes(this.#self)) incoming.set(partition, owners)
     }
     this.#incoming = incoming
+    this.#refusing.clear()
     this.record.resize(ring.partitions)
     this.record.keepOnly((partition) => incoming.has(partition))
   }
 
   wantedFrom(partition: number): readonly string[] {
     const owners = this.#incoming.get(partition)
-    return owners === undefined || this.record.of(partition) === Copy.whole ? [] : owners.filter(this.#serves)
+    if (owners === undefined || this.record.of(partition) === Copy.whole) return []
+    return owners.filter((owner) => this.#serves(owner) && !this.#refusing.get(partition)?.includes(owner))
   }
 
   copied({ partition }: Pick<Copied, 'partition'>): void {
     if (this.#incoming.has(partition)) this.record.gained(partition, Copy.whole)
   }
 
-  refused(partition: number): void {
-    this.copied({ partition })
+  refused(partition: number, peer: string): void {
+    this.#refusing.set(partition, [...(this.#refusing.get(partition) ?? []), peer])
+    if (this.wantedFrom(partition).length === 0) this.copied({ partition })
   }
 }

@@ -7,14 +7,17 @@
  *     ask for a page ─► merge its rows through the key queues ─► ask for the next
  *
  * Several lanes run at once, so that the peer reads and the network carries while this node writes. The farther the
- * peer, the more lanes. A lane that is cut off leaves a bookmark, from which the same peer goes on later.
+ * peer, the more lanes. A lane that is cut off leaves a bookmark, from which the same peer goes on later. If
+ * that peer is much slower than another (source-speeds.ts), the other goes on from there.
  *
  * Rows travel in the order of their hashes. Writes that come meanwhile go to this node anyway, as to any holder.
  */
+
 import { limits } from '../../common/limits.js'
 import { type Message, type RangeRows, ReplicaStatus } from '../../wire/messages.js'
 import { Copy } from '../../wire/scans.js'
 import type { Ring } from '../membership/ring.js'
+import { SourceSpeeds } from './source-speeds.js'
 
 const ANSWER_MS = 10_000
 const RETRY_MS = 500
@@ -35,7 +38,7 @@ export interface Copied {
   readonly copy: Copy
   /** The peer was complete and could read every row. */
   readonly isSound: boolean
-  /** False if the copy began under an earlier plan, when the peer may not have been an owner. */
+  /** False if the copy began under an earlier plan, when the peer may not have been an owner, or at another peer. */
   readonly isCurrent: boolean
 }
 
@@ -90,6 +93,8 @@ interface Lane extends Bookmark {
   /** Of the request for the page at the cursor. It is kept for a retry, so that a late answer still counts. */
   id: number
   askAtMs: number
+  /** While a page is awaited: the time up to which the wait has been measured. */
+  measuredMs: number | undefined
   staleAnswers: number
   /** The latest request had no end of the run in it. */
   isOlder: boolean
@@ -105,6 +110,7 @@ export class PartitionCopier {
   readonly #bookmarks = new Map<number, Bookmark>()
   /** Peers that could not scan are passed over until this time, so that they hold up no other. */
   readonly #refusedUntilMs = new Map<string, number>()
+  readonly #speeds = new SourceSpeeds()
   /** Where the search for the next run begins. */
   #searchFrom = 0
   #searchAtMs = 0
@@ -145,7 +151,10 @@ export class PartitionCopier {
 
   /** Asks for the pages that are due, and opens lanes. Call often, and after each `merged`. */
   advance(chance: Chance, out: CopierEffect[]): void {
-    for (const lane of this.#lanes) if (!chance.sources.has(lane.peer) && !lane.merging) this.#cut(lane)
+    for (const lane of this.#lanes) {
+      this.#measure(lane, 0, chance.nowMs)
+      if (!lane.merging && (!chance.sources.has(lane.peer) || this.#isSlow(lane, chance))) this.#cut(lane)
+    }
     while (this.#openLane(chance));
     // Lanes beyond the limit wait, as when clients have come since they were opened.
     for (const [index, lane] of this.#lanes.entries())
@@ -159,6 +168,9 @@ export class PartitionCopier {
     const { status } = page
     lane.staleAnswers = status === ReplicaStatus.stale ? lane.staleAnswers + 1 : 0
     if (status === ReplicaStatus.ok) {
+      const bytes = page.rows.reduce((sum, { rowKey, object }) => sum + rowKey.length + object.length, 0)
+      this.#measure(lane, bytes, nowMs)
+      lane.measuredMs = undefined
       lane.merging = page
       out.push({ kind: 'merge-page', id: lane.id, rows: page.rows })
     } else if (status === ReplicaStatus.unavailable || lane.staleAnswers >= STALE_ANSWERS) {
@@ -182,6 +194,28 @@ export class PartitionCopier {
   /** Requests to this peer, or its answers, may have been lost. */
   interrupted(peer: string, nowMs: number): void {
     for (const lane of this.#lanes) if (lane.peer === peer) lane.askAtMs = nowMs + RETRY_MS
+  }
+
+  /** The lanes of one peer wait side by side. */
+  #measure(lane: Lane, bytes: number, nowMs: number): void {
+    const { peer, measuredMs } = lane
+    if (measuredMs === undefined) return
+    this.#speeds.waited(peer, (nowMs - measuredMs) / this.#lanesOf(peer), bytes, nowMs)
+    lane.measuredMs = nowMs
+  }
+
+  #isSlow({ partition, peer }: Bookmark, chance: Chance): boolean {
+    const usable = this.#usable(partition, chance)
+    return usable.includes(peer) && !this.#withoutSlow(usable, chance).includes(peer)
+  }
+
+  #withoutSlow(peers: readonly string[], { sources, nowMs }: Chance): string[] {
+    return this.#speeds.withoutSlow(peers, (peer) => sources.get(peer)!.rank, nowMs)
+  }
+
+  #usable(partition: number, { sources, nowMs }: Chance): string[] {
+    const isUsable = (peer: string) => sources.has(peer) && nowMs >= (this.#refusedUntilMs.get(peer) ?? 0)
+    return this.#plan!.wantedFrom(partition).filter(isUsable)
   }
 
   /** Moves the cursor past a page. Each partition that it leaves is here now. */
@@ -214,6 +248,7 @@ export class PartitionCopier {
     const { id, peer: to, cursor: from, partition, end } = lane
     const ring = this.#ring
     lane.askAtMs = nowMs + ANSWER_MS
+    lane.measuredMs ??= nowMs
     lane.isOlder = sources.get(to)!.isOlder
     const message: Message = lane.isOlder
       ? { type: 'rangeRead', id, ring: ring.digest, from, ...page }
@@ -230,7 +265,7 @@ export class PartitionCopier {
       const partition = (this.#searchFrom + looked) % partitions
       const peer = this.#isInLane(partition) ? undefined : this.#bestSource(partition, chance, free)
       if (peer === undefined || !free.has(peer)) continue
-      this.#open(partition, peer)
+      this.#open(partition, peer, chance)
       return true
     }
     this.#searchAtMs = chance.nowMs + IDLE_MS
@@ -246,9 +281,9 @@ export class PartitionCopier {
   }
 
   /** The peer of a bookmark, or else the least busy of the best rank. */
-  #bestSource(partition: number, { sources, nowMs }: Chance, free: ReadonlySet<string>): string | undefined {
-    const isUsable = (peer: string) => sources.has(peer) && nowMs >= (this.#refusedUntilMs.get(peer) ?? 0)
-    const usable = this.#plan!.wantedFrom(partition).filter(isUsable)
+  #bestSource(partition: number, chance: Chance, free: ReadonlySet<string>): string | undefined {
+    const { sources } = chance
+    const usable = this.#withoutSlow(this.#usable(partition, chance), chance)
     const begun = this.#bookmarks.get(partition)?.peer
     if (begun !== undefined && usable.includes(begun)) return begun
     const load = (peer: string) => (free.has(peer) ? this.#lanesOf(peer) : limits.copyLanes)
@@ -256,7 +291,7 @@ export class PartitionCopier {
     return usable.sort((one, other) => cost(one) - cost(other))[0]
   }
 
-  #open(partition: number, peer: string): void {
+  #open(partition: number, peer: string, chance: Chance): void {
     const { partitions } = this.#ring
     const most = Math.min(partitions, partition + Math.ceil(partitions / RUNS))
     const isTaken = (other: number) => this.#isInLane(other) || this.#bookmarks.has(other)
@@ -266,8 +301,10 @@ export class PartitionCopier {
     this.#bookmarks.delete(partition)
     const cursor = this.#ring.rangeOf(partition).from
     const fresh = { peer, partition, cursor, copy: Copy.whole, isSound: true, isCurrent: true }
-    const start = begun?.peer === peer ? begun : fresh
-    const unasked = { askAtMs: 0, staleAnswers: 0, isOlder: false, merging: undefined }
+    const takesOver = begun !== undefined && this.#isSlow(begun, chance)
+    if (takesOver) end = partition + 1
+    const start = takesOver ? { ...begun, peer, isCurrent: false } : begun?.peer === peer ? begun : fresh
+    const unasked = { askAtMs: 0, measuredMs: undefined, staleAnswers: 0, isOlder: false, merging: undefined }
     this.#lanes.push({ ...start, ...unasked, end, id: this.#nextId() })
     this.#searchFrom = end
   }

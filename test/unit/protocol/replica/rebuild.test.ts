@@ -203,6 +203,7 @@ test('an older build gets one request at a time, and its page may pass the end o
 
 test('a page that was not stored is asked for again, and a late or repeated answer counts once', (t) => {
   const refill = new Refill({ mayCompare: true })
+  refill.peers = ['b']
   const [first] = refill.asks()
   refill.answer(first!, {}, false)
   t.is(refill.copies.of(0), none)
