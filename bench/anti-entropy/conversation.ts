@@ -1,5 +1,6 @@
 /** Carries an exchange between two replicas in memory through the real codec, and counts every byte that would be on the wire. */
 
+import { limits } from '../../src/common/limits.js'
 import {
   Exchange,
   type ExchangeEffect,
@@ -48,7 +49,14 @@ export class Conversation {
       return lastId
     }
     const named = { id: lastId, nextId, peer: peer.id, ring: RING, ringOf: () => RING }
-    const usual = { chunk: 0, rankOf: () => 0, isCopying: () => false, deadlineMs: 60_000 }
+    const usual = {
+      chunk: 0,
+      rankOf: () => 0,
+      leavesOut: () => false,
+      purpose: 'repair' as const,
+      answerMs: limits.exchangeAnswerMs,
+      deadlineMs: 60_000,
+    }
     const whole = { ...named, ...usual, partitions, ...task }
     this.exchange = new Exchange(whole, asker.trees)
   }

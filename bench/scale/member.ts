@@ -74,6 +74,8 @@ export class Member {
       ...{ probe: tell, reply: tell, suspected: () => {} },
     })
     this.membershipService = new MembershipService({
+      moveBlockers: () => [],
+      shortageOf: () => undefined,
       ...{ clock, random: prng, log: QUIET_LOG, network, membership, peers, outbox: this.#outbox },
       ...{ scheduler: this.#scheduler(), guard: this.#guard(), replica: EMPTY, speaks: SPEAKS },
       ...{ seeds: [], seedsAfterMs: undefined, cores: undefined, coresChanged: () => {} },

@@ -220,6 +220,12 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: 'partition transfers wait for a member that is unreachable'
+      - alert: RotundaJobStalled
+        expr: rotunda_job_stalled == 1
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'a {{ $labels.task }} stands still on {{ $labels.instance }}; "rotunda doctor" says why'
       - alert: RotundaTombstonesStay
         expr: rotunda_reaping_stopped_by > 0
         for: 12h

@@ -34,7 +34,7 @@ export const NARROWED_BY: Readonly<Record<string, readonly SettingKey[]>> = {
   'atomic delete': [],
   'ring split': [],
   'ring copies': [],
-  leave: [],
+  leave: ['cancel'],
   remove: [],
   replace: [],
   'acknowledge-loss': [],

@@ -32,6 +32,8 @@ export interface ClusterJson {
   readonly transfers: number
   readonly toHandOver?: number
   readonly move?: MoveJson | null
+  /** Jobs that stand still, on this node or on those that it reaches. */
+  readonly stalls?: readonly StallJson[]
   readonly reapHistory?: GcHistoryJson | null
   /** Why the node is not a member yet, in words. */
   readonly waitsFor?: string | null
@@ -113,6 +115,8 @@ export interface MoveJson {
   /** The recent rate, as this node sees it. */
   readonly perSecond: number | null
   readonly leftSeconds: number | null
+  /** Why it stands still, in words. It has no time left then. */
+  readonly stalled?: string | null
   /** Rows of moving partitions that this node has sent since it started, and their bytes. A row sent to two nodes counts twice. */
   readonly rowsSent: number
   readonly bytesSent?: number
@@ -122,6 +126,20 @@ export interface MoveJson {
   readonly bytesArrived?: number
   /** The member that blocks the most partitions comes first. */
   readonly waitsFor: readonly MoveBlocker[]
+}
+
+/** `cleanup`: a former owner drops the rows that it has given away. Nodes send the index, so only append. */
+export const JOBS = ['move', 'refill', 'cleanup'] as const
+/** `unreadable`: it has damaged rows, or no hash trees yet. `silent`: it is up, but its answers fail or come too late. */
+export const STALL_REASONS = ['no-room', 'unreachable', 'disk', 'refilling', 'unreadable', 'silent'] as const
+
+export interface StallJson {
+  readonly job: (typeof JOBS)[number]
+  /** The name of the member whose refill or cleanup it is. Null for a move. */
+  readonly of: string | null
+  /** The name of the member that holds it up. */
+  readonly waitsFor: string
+  readonly reason: (typeof STALL_REASONS)[number]
 }
 
 export interface MoveBlocker {
@@ -174,6 +192,8 @@ export interface ConditionJson {
     readonly freeBytes: number | null
     /** With less free space the node accepts no rows. */
     readonly floorBytes: number
+    /** It refuses rows. That ends only at an eighth above the floor. */
+    readonly isFull?: boolean
     readonly shrinking: { readonly bytes: number; readonly seconds: number } | null
     /** Null if the engine is not RocksDB. */
     readonly tables?: TablesJson | null
@@ -357,6 +377,8 @@ export interface PlanJson {
     readonly name: string
     readonly before: ShareJson | null
     readonly after: ShareJson | null
+    readonly receivesBytes?: number | null
+    readonly roomBytes?: number | null
   }[]
 }
 

@@ -231,7 +231,9 @@ export const REASONS = {
   'connection-lost':
     'The node passed the write on and lost that connection. More time would not have helped.',
   'still-moving': 'A change of the cluster must wait for the partitions of an earlier one.',
-  'needs-force': 'A removal could lose data, and is only done with `force`.',
+  'needs-force':
+    'A removal could lose data, or a change does not fit on the disks. It is only done with `force`.',
+  'cancel-needs-upgrade': 'A member is too old for a leave to be cancelled.',
   'see-doctor': '`rotunda doctor` shows what to do next.',
   'documents-need-upgrade': 'A member is too old for documents.',
   'replace-needs-upgrade': 'A member is too old for the operators `replace`, `replaceAll` and `update`.',

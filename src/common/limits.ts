@@ -342,6 +342,11 @@ export const limits = {
   peerDataFrameBytes: 16 * MiB,
   /** Messages for one peer leave at once when they have this many bytes, so that a frame stays well below the largest. */
   bundleBytes: 256 * KiB,
+  /**
+   * Replicas merge siblings that each accepted separately, so a row can be larger than a frame. It travels in parts, up
+   * to the size that 32 nodes can accept for one key while all are cut off from each other.
+   */
+  peerMessageBytes: 256 * MiB,
   /** Largest frame on the control channel: the gossiped state of a full cluster. */
   peerControlFrameBytes: MiB,
   /** A frame travels in pieces of at most this (header included), so that nothing waits longer than for one of them. */
@@ -462,6 +467,8 @@ export const limits = {
   exchanges: 2,
   /** Pages of whole partitions that one node has asked for at a time. */
   copyLanes: 8,
+  /** Stalled jobs that a node reports. More than a few members that hold them up have a common cause. */
+  stallsReported: 16,
   /** The lowest --transfer-rate. It sends a value of the default maximum size in about 30 seconds. */
   minTransferRate: 32 * KiB,
   /** An exchange is aborted after this long, and soon resumes with the remaining differences. */

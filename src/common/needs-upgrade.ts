@@ -20,3 +20,10 @@ export const NO_RANGES = {
   message:
     'Listings take start, end, reverse, values and r=local once every member is upgraded, and one still runs an older build.',
 } as const
+
+export const NO_CANCEL = {
+  code: 'BAD_PARAM',
+  reason: 'cancel-needs-upgrade',
+  message:
+    'A leave can be cancelled once every member is upgraded, and one still runs an older build; nothing was changed.',
+} as const

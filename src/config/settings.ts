@@ -857,6 +857,19 @@ export const SETTINGS = {
     parse: toggle,
     fallback: 'false',
   },
+  forceFit: {
+    flag: 'force',
+    longName: 'force-fit',
+    help: 'Begin even if a member lacks the room for what it would receive. The move then stands still until there is room.',
+    parse: toggle,
+    fallback: 'false',
+  },
+  cancel: {
+    flag: 'cancel',
+    help: 'Take back a leave that has not ended.',
+    parse: toggle,
+    fallback: 'false',
+  },
   wait: {
     flag: 'wait',
     help: 'Wait until rebalancing has finished, also that of an earlier change, and show the progress.',

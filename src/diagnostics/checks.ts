@@ -40,6 +40,7 @@ import {
   processor,
 } from './resources.js'
 import { restartLoops } from './restarts.js'
+import { stalledJobs } from './stalls.js'
 import type { Survey } from './survey.js'
 import { compaction, lateScrub } from './tables.js'
 
@@ -72,6 +73,7 @@ const CHECKS: Readonly<Record<string, readonly Check[]>> = {
   addresses: [addresses, duplicateNames, refusedNodes],
   zones: [placement],
   builds: [builds],
+  'moves and refills': [stalledJobs],
   'hinted handoff': [hints],
   'anti-entropy': [antiEntropy],
   'tombstone GC': [tombstoneGc],

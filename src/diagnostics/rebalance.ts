@@ -61,7 +61,11 @@ function size({ bytesMoving }: MoveJson, arrived: TransferProgress | undefined):
   return bytes == null ? '' : `, about ${bytesText(bytes)}`
 }
 
-function rateText({ perSecond, leftSeconds }: MoveJson, arrived: TransferProgress | undefined): string {
+function rateText(
+  { perSecond, leftSeconds, stalled }: MoveJson,
+  arrived: TransferProgress | undefined,
+): string {
+  if (stalled != null) return `; the move stands still: ${stalled}`
   if (arrived?.leftSeconds !== undefined)
     return `; ${bytesText(arrived.perSecond)} a second, some ${duration(arrived.leftSeconds)} left`
   if (perSecond === null) return ''
@@ -118,6 +122,7 @@ export function barText(move: MoveJson, arrived: TransferProgress | undefined): 
   const away = [...new Set(waitsFor.filter(({ isThere }) => !isThere).map(({ name }) => name))]
   const isKnown = arrived !== undefined && arrived.of > 0
   const bytes = isKnown ? `, ${shorter(bytesText(arrived.bytes), bytesText(arrived.of))}` : ''
+  if (move.stalled != null) return `${head}; stands still: ${move.stalled}`
   if (away.length === 0) return `${head}${bytes}, ${isKnown ? pace(arrived) : pacePartitions(move)}`
   const more =
     away.length === 1 ? ', which is unreachable' : ` and ${away.length - 1} more, which are unreachable`

@@ -23,7 +23,10 @@ const CAUSES: Readonly<Record<string, { readonly words: string; readonly remedy:
     remedy:
       'Look for a slow disk, or a link that drops large packets; "rotunda explain BUCKET KEY" times each replica',
   },
-  STORAGE_FULL: { words: 'refused for full disks', remedy: 'Make room on the disks, or delete keys' },
+  STORAGE_FULL: {
+    words: 'refused for full disks',
+    remedy: 'Make room on the disks, delete keys, or add a node',
+  },
   OVERLOADED: {
     words: 'refused for overload',
     remedy: 'Send fewer requests at a time, or add a node: docs/operations.md#overload',

@@ -107,11 +107,11 @@ export const freeSpace = perHost(({ name }, { storage }) => {
   const { freeBytes, floorBytes } = storage
   if (freeBytes === null) return false
   const remedy =
-    'Make room on its disk or enlarge it, but delete no file of its database; with --engine memory give it more memory'
+    'Make room on its disk or enlarge it, but delete no file of its database; or delete keys, or add a node (docs/full-disks.md); with --engine memory give it more memory'
   if (isFull(storage))
     return {
       urgency: 'now',
-      problem: `${name} is out of disk space: ${bytesText(freeBytes)} are free, and it refuses writes below ${bytesText(floorBytes)}`,
+      problem: `${name} is out of disk space: ${bytesText(freeBytes)} are free, and it refuses writes below ${bytesText(freeBytes < floorBytes ? floorBytes : floorBytes * (9 / 8))}`,
       remedy,
     }
   const leftSeconds = secondsLeft(storage)
@@ -130,8 +130,8 @@ export const freeSpace = perHost(({ name }, { storage }) => {
   )
 })
 
-function isFull({ freeBytes, floorBytes }: ConditionJson['storage']): boolean {
-  return freeBytes !== null && freeBytes < floorBytes
+function isFull({ freeBytes, floorBytes, isFull = false }: ConditionJson['storage']): boolean {
+  return isFull || (freeBytes !== null && freeBytes < floorBytes)
 }
 
 /** Why a disk takes no rows now, as the end of a sentence on it. Undefined if it takes them. */

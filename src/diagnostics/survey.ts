@@ -2,7 +2,14 @@
  * The input of the checks: one node's view of the cluster, and each member's report on itself, fetched through that
  * node. The caller supplies them: the command asks by HTTP, and the dashboard has them pushed.
  */
-import type { ConditionJson, GcBlocker, MemberJson, RefusedNode, ViewJson } from '../common/cluster-json.js'
+import type {
+  ConditionJson,
+  GcBlocker,
+  MemberJson,
+  RefusedNode,
+  StallJson,
+  ViewJson,
+} from '../common/cluster-json.js'
 import { WIRE_OF_MEMBER_PROXY } from '../wire/versions.js'
 import { currentMembers, isAway } from './members.js'
 
@@ -33,6 +40,8 @@ export interface Survey {
   readonly asked: string
   /** Current members, sorted by name. */
   readonly members: readonly SurveyedMember[]
+  /** Absent if the asked node runs an older build. */
+  readonly stalls?: readonly StallJson[] | undefined
 }
 
 /** A member's response, timed by the local wall clock. */
@@ -58,7 +67,11 @@ export async function surveyMembers(own: View, ask: Ask): Promise<Survey | strin
     })
     members.push(...(await Promise.all(some)))
   }
-  return { asked: present.find(({ id }) => id === cluster.self)?.name ?? 'the asked node', members }
+  return {
+    asked: present.find(({ id }) => id === cluster.self)?.name ?? 'the asked node',
+    members,
+    stalls: cluster.stalls,
+  }
 }
 
 function reportOf({ cluster, askedMs, answeredMs }: View): Report {

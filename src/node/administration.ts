@@ -67,8 +67,10 @@ export interface ChangeRequest {
   readonly zone?: string | undefined
   /** For `replace`: the name of the new node. */
   readonly by?: string | undefined
-  /** For `remove` and `replace`: do not ask the other members. */
+  /** For `remove` and `replace`: do not ask the other members. For the others: begin even if the data does not fit. */
   readonly force?: boolean | undefined
+  /** For `leave`: take it back. */
+  readonly cancel?: boolean | undefined
   readonly deadlineMs: number
 }
 
@@ -77,7 +79,12 @@ export type ClusterChangeRequest =
   /** The new number of partitions, a power of two. Default: double the present one. */
   | { readonly kind: 'split'; readonly partitions?: number | undefined; readonly deadlineMs: number }
   /** The new replication factor, N. */
-  | { readonly kind: 'copies'; readonly copies: number; readonly deadlineMs: number }
+  | {
+      readonly kind: 'copies'
+      readonly copies: number
+      readonly force?: boolean | undefined
+      readonly deadlineMs: number
+    }
 
 /** A dry run of a change. Members are given by name or id; a future member by name. */
 export type PlanRequest =
@@ -117,6 +124,9 @@ export interface PlannedShare {
   /** Undefined: not a member before, or after. */
   readonly before: Share | undefined
   readonly after: Share | undefined
+  /** What it would be sent, and what moves may still copy to it. Undefined if unknown. */
+  readonly receivesBytes?: number | undefined
+  readonly roomBytes?: number | undefined
 }
 
 export interface Planned {

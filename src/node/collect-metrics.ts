@@ -1,6 +1,6 @@
 /** Collects the current values of the metrics that metrics.ts declares. */
 
-import { PACES } from '../common/cluster-json.js'
+import { JOBS, PACES } from '../common/cluster-json.js'
 import { limits } from '../common/limits.js'
 import type { Network } from '../ports/network.js'
 import { TASKS } from '../protocol/background/governor.js'
@@ -220,9 +220,11 @@ function refillMeasurements({ membership, refillProgress }: NodeParts, out: Map<
   out.set('refill_seconds_left', refill?.secondsLeft ?? 0)
 }
 
-function transferMeasurements({ transfers, peers }: NodeParts, out: Map<Series, number>): void {
+function transferMeasurements({ transfers, jobs }: NodeParts, out: Map<Series, number>): void {
   const { partitionTransfer, cleanup, moving, throttle } = transfers
-  const move = transfers.progress((peer) => peers.isUp(peer))
+  const { move } = jobs
+  for (const job of JOBS)
+    out.set(`job_stalled{task="${job}"}`, jobs.own.some((one) => one.job === job) ? 1 : 0)
   out.set('partitions_moving', moving)
   out.set('partitions_to_hand_over', partitionTransfer.left)
   out.set('partitions_moving_seconds_left', move?.leftSeconds ?? 0)

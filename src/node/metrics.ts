@@ -98,6 +98,7 @@ export const METRICS = {
   transfer_bytes_sent_total: 'Partition transfer: bytes sent to other owners',
   transfer_rows_dropped_total: 'Cleanup: rows removed here because other members own them now',
   transfer_rows_unreadable_total: 'Partition transfer: unreadable rows that no other member had',
+  job_stalled: '1 while a move, a refill or the cleanup after a move stands still on this node',
   partitions_wait_for_members_away: 'Rebalancing: members that it waits for and that are unreachable',
   exchanges_total: 'Anti-entropy: comparisons with another replica, by result',
   exchange_keys_repaired_total: 'Anti-entropy: keys repaired on this replica (pulled) or the other (pushed)',

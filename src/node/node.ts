@@ -451,6 +451,7 @@ export class RotundaNode implements Database {
       running.parts.membership,
       running.parts.antiEntropy.treeStore.trees,
       running.parts.peers,
+      (after) => running.parts.jobs.demandsOf(after),
     )
   }
 

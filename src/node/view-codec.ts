@@ -21,6 +21,7 @@ export const NO_CLUSTER: ClusterView = {
   transfers: 0,
   toHandOver: 0,
   move: undefined,
+  stalls: [],
   reapHistory: undefined,
   waitsFor: undefined,
   condition: undefined,

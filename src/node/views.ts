@@ -27,7 +27,7 @@ import type { InnerPorts } from './wiring/base.js'
 import type { NodeParts } from './wiring/parts.js'
 
 export function clusterView(running: NodeParts, condition: () => Condition): ClusterView {
-  const { membership, peers, transfers, tombstoneGc } = running
+  const { membership, transfers, tombstoneGc } = running
   const { replica } = running.requests
   const { versions } = running.membershipService
   const { history } = tombstoneGc
@@ -55,8 +55,9 @@ export function clusterView(running: NodeParts, condition: () => Condition): Clu
     toHandOver: transfers.partitionTransfer.left,
     /** A getter, because it visits every moving partition. */
     get move() {
-      return transfers.progress((peer) => peers.isUp(peer))
+      return running.jobs.move
     },
+    stalls: running.jobs.stalls,
     reapHistory: {
       history: history.name,
       rounds: history.rounds,
@@ -229,6 +230,7 @@ export function conditionOf(deps: ConditionDeps): Condition {
       fences: stats.fences,
       freeBytes: stats.freeBytes < 0 ? undefined : stats.freeBytes,
       floorBytes: minFreeBytes,
+      isFull: guard.refusal(false) === 'full',
       shrinking: trends.freeSpace.shrinking,
       tables: running.scrub.report,
     },

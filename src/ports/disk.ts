@@ -21,6 +21,8 @@ export interface SideFile {
 export interface Space {
   /** The part of the last measurement that the engine needs to compact. Absent if the minimum is enough. */
   readonly compactionBytes?: number
+  /** What the rows took at the last measurement. Absent if the engine does not compress them. */
+  readonly storedBytes?: number
   /** The size of the reserve. */
   readonly reserveBytes?: number
   /** Bytes that this process could still write there now; the reserve, while it is held, is not among them. */

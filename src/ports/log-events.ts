@@ -31,6 +31,8 @@ export const LOG_EVENTS = {
   'hints-found': 'hinted handoff: hints from before the start wait for replay',
   'identity-confirmed': 'the other members know of no later start of this node',
   'identity-reclaimed': 'a clone had run as this member: this node stays, and is refilled from the others',
+  'job-stalled': 'a move, a refill or the cleanup after a move stands still',
+  'cancel-too-late': 'a member had finished leaving before it heard of the cancel',
   'join-renewed': 'this node records its join again: the member that had admitted it was removed meanwhile',
   'join-later': 'a member cannot let this node join yet',
   'known-elsewhere': 'another cluster has this node as a member',

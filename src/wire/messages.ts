@@ -33,6 +33,7 @@ import {
 import type { FamilyCodec } from './layout.js'
 import { PROXY_CODEC, type ProxyMessage } from './member-proxy.js'
 import { MEMBERSHIP_CODEC, type MembershipMessage } from './membership.js'
+import { type MessagePart, PART_CODEC } from './parts.js'
 import { SCAN_CODEC, type ScanMessage } from './scans.js'
 import { STANDING_CODEC, type StandingMessage } from './standing.js'
 import { TIME_CODEC, type TimeMessage } from './time.js'
@@ -153,7 +154,8 @@ const CODECS: readonly Codec[] = [
       neverVotes: 140,
     },
   ),
-  family(STANDING_CODEC, { standing: 170, refillProgress: 171 }),
+  family(STANDING_CODEC, { standing: 170, refillProgress: 171, jobReport: 210 }),
+  family(PART_CODEC, { messagePart: 211 }),
   family(TIME_CODEC, { timeAsk: 190, timeAnswer: 191 }),
 ].flat()
 
@@ -357,6 +359,7 @@ export type Message =
   | WatchMessage
   | AtomicMessage
   | StandingMessage
+  | MessagePart
   | TimeMessage
 
 /** Appends one message with its head. Each peer has one writer for a turn, so bytes are copied only once. */

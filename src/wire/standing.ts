@@ -1,6 +1,7 @@
-/** What a node tells its peers of its own state: whether they can be settled, and how far its refill has come. */
+/** What a node tells its peers of its own state: whether they can be settled, and how its jobs get on. */
+import { JOBS, STALL_REASONS, type StallJson } from '../common/cluster-json.js'
 import { WireError } from './bytes.js'
-import { type Field, f64, familyCodec, flag, text, u53 } from './layout.js'
+import { choice, type Field, f64, familyCodec, flag, record, repeated, text, u53 } from './layout.js'
 
 /** Sent on every new connection, and again when it changes. Wire version 13. */
 export interface Standing {
@@ -28,7 +29,27 @@ interface RefillProgressMessage extends RefillEstimate {
   readonly isCopying: boolean
 }
 
-export type StandingMessage = Standing | RefillProgressMessage
+export interface Obstacle {
+  /** The id of the process that holds a job up. */
+  readonly member: string
+  readonly reason: StallJson['reason']
+}
+
+export interface Stall extends Obstacle {
+  readonly job: StallJson['job']
+}
+
+/** Sent on every new connection, and again when it changes much. Wire version 15. */
+export interface JobReport {
+  readonly type: 'jobReport'
+  readonly id: number
+  /** The bytes that moves may still copy to the sender. */
+  readonly roomBytes: number
+  /** The sender's jobs that stand still. */
+  readonly stalls: readonly Stall[]
+}
+
+export type StandingMessage = Standing | RefillProgressMessage | JobReport
 
 const share: Field<number> = {
   write: f64.write,
@@ -50,4 +71,10 @@ const secondsLeft: Field<number | undefined> = {
 export const STANDING_CODEC = familyCodec<StandingMessage>({
   standing: { hasHints: flag, reason: text(0xffff) },
   refillProgress: { done: share, bytesPerSecond: u53, isCopying: flag, secondsLeft },
+  jobReport: {
+    roomBytes: u53,
+    stalls: repeated(
+      record<Stall>({ job: choice(...JOBS), member: text(32), reason: choice(...STALL_REASONS) }),
+    ),
+  },
 })

@@ -61,6 +61,9 @@ export interface SupportedVersions {
  * - 15: that of release 0.5.0.
  *   Members report their use of disk space (pairwise), and compact on request (cluster-wide).
  *   A loss can have the cause `unsynced`. Pairwise.
+ *   A node tells its room for moves and its stalled jobs (message 210). Pairwise.
+ *   A message that is larger than a frame travels in parts (message 211). Pairwise.
+ *   A leave can be cancelled. Cluster-wide.
  */
 export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 15 }, storage: { min: 1, max: 1 } }
 
@@ -148,6 +151,15 @@ export const WIRE_OF_REGISTER = 14
 
 /** From this wire version on a node tells how far its refill has come. */
 export const WIRE_OF_REFILL_PROGRESS = 14
+
+/** From this wire version on a node tells its room for moves, and which of its jobs stand still. */
+export const WIRE_OF_JOB_REPORTS = 15
+
+/** From this wire version on a message can be larger than a frame. */
+export const WIRE_OF_MESSAGE_PARTS = 15
+
+/** From this wire version on members cope with a leave that ends just as it is cancelled. */
+export const WIRE_OF_CANCELLED_LEAVES = 15
 
 /** Pairwise. With an older peer, a refill has one page in flight, and a move sends its rows by exchanges and cleanup. */
 export const WIRE_OF_PARTITION_READS = 14

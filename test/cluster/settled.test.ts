@@ -122,7 +122,7 @@ test.serial('the steps for a site that is gone for good leave the other site in 
   // It holds the move up.
   east[2]!.signal('SIGSTOP')
   await until('they are removed', async () => (await run('remove', 'n4,n5,n6', '--force')).code === 0)
-  t.regex((await run('ring', 'copies', '3')).stderr, /still moving .* With --wait/)
+  t.regex((await run('leave', 'n2')).stderr, /still moving .* With --wait/)
   t.is(await asked(n1, 'member=n2&timeout=100'), 409)
   t.false(await n1.isSettled())
   const lowered = run('ring', 'copies', '3', '--wait')

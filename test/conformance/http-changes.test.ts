@@ -22,16 +22,16 @@ test.serial('a split takes the number of partitions, or none; a change of N take
   t.is((await server.post('/v1/cluster/split', '{}')).status, 200)
   t.deepEqual(asked(), { kind: 'split', partitions: undefined, hasDeadline: true })
   t.is((await server.post('/v1/cluster/copies', '{"copies":5}')).status, 200)
-  t.deepEqual(asked(), { kind: 'copies', copies: 5, hasDeadline: true })
+  t.deepEqual(asked(), { kind: 'copies', copies: 5, force: undefined, hasDeadline: true })
 })
 
 test.serial('a change of a member names it, and says what is to be', async (t) => {
   for (const [kind, body] of [
-    ['leave', { member: 'n1' }],
+    ['leave', { member: 'n1', force: false, cancel: true }],
     ['remove', { member: 'n1', force: true }],
     ['replace', { member: 'n1', by: 'n9', force: false }],
-    ['weight', { member: 'n1', weight: 2.5 }],
-    ['zone', { member: 'n1', zone: '' }],
+    ['weight', { member: 'n1', weight: 2.5, force: true }],
+    ['zone', { member: 'n1', zone: '', force: true }],
   ] as const) {
     t.is((await server.post(`/v1/cluster/${kind}`, JSON.stringify(body))).status, 200, kind)
     t.deepEqual(asked(), { kind, ...body, hasDeadline: true })
@@ -105,8 +105,20 @@ test.serial(
       movedBytes: 3_500_000,
       bytesKnownOf: 256,
       members: [
-        { name: 'n1', before: { partitions: 256, due: 256 }, after: { partitions: 253, due: 128 } },
-        { name: 'n2', before: null, after: { partitions: 3, due: 128 } },
+        {
+          name: 'n1',
+          before: { partitions: 256, due: 256 },
+          after: { partitions: 253, due: 128 },
+          receivesBytes: null,
+          roomBytes: null,
+        },
+        {
+          name: 'n2',
+          before: null,
+          after: { partitions: 3, due: 128 },
+          receivesBytes: 3_600_000,
+          roomBytes: 9e9,
+        },
       ],
     })
     for (const [query, wanted] of [

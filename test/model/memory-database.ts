@@ -299,7 +299,13 @@ export class MemoryDatabase implements Database {
       ],
       members: [
         { name: 'n1', before: { partitions: q, due: q }, after: { partitions: q - 3, due: q / 2 } },
-        { name: 'n2', before: undefined, after: { partitions: 3, due: q / 2 } },
+        {
+          name: 'n2',
+          receivesBytes: 3_600_000,
+          roomBytes: 9e9,
+          before: undefined,
+          after: { partitions: 3, due: q / 2 },
+        },
       ],
       known: q,
     }
@@ -353,6 +359,7 @@ export class MemoryDatabase implements Database {
       tombstones: 0,
       reapingStoppedBy: [],
       transfers: 0,
+      stalls: [],
       toHandOver: 0,
       move: undefined,
       reapHistory: { history: '00112233aabbccdd', rounds: 3, fromFoundation: true },

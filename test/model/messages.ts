@@ -408,6 +408,18 @@ export const message = fc.oneof(
   of('adoptionAsk', {}),
   of('neverVotes', {}),
   of('standing', { hasHints: fc.boolean(), reason: fc.string({ maxLength: 40 }) }),
+  of('messagePart', {
+    total: fc.nat(),
+    offset: fc.nat(),
+    bytes: fc.uint8Array().map((bytes) => Buffer.from(bytes)),
+  }),
+  of('jobReport', {
+    roomBytes: fc.maxSafeNat(),
+    stalls: fc.subarray([
+      { job: 'move', member: 'a'.repeat(32), reason: 'no-room' },
+      { job: 'cleanup', member: 'b'.repeat(32), reason: 'silent' },
+    ] as const satisfies unknown[]),
+  }),
   of('refillProgress', {
     done: fc.double({ min: 0, max: 1, noNaN: true }),
     bytesPerSecond: fc.maxSafeNat(),

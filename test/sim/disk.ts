@@ -62,6 +62,8 @@ export class SimDisk {
   slots: [Uint8Array | undefined, Uint8Array | undefined] = [undefined, undefined]
   /** Writes fail with `full`. */
   full = false
+  /** What it can hold. A node refuses rows long before its writes fail, so this only sets the free space. */
+  sizeBytes = Number.POSITIVE_INFINITY
   /** The number of coming writes and syncs that fail with `io`. */
   ioErrors = 0
   /** Added to every operation. */
@@ -85,6 +87,7 @@ export class SimDisk {
   #unsynced: Batch[] = []
   #recent: Hardened[] = []
   #holed = false
+  #usedBytes = 0
   #sortedKeys: string[] | undefined = []
 
   constructor(now: () => number = () => 0) {
@@ -107,6 +110,11 @@ export class SimDisk {
 
   get isEmpty(): boolean {
     return this.#durable.size === 0 && this.slots[0] === undefined && this.slots[1] === undefined
+  }
+
+  /** The keys and values that a process sees. Deleted ones are freed at once. */
+  get usedBytes(): number {
+    return this.#usedBytes
   }
 
   get hasDamagedTable(): boolean {
@@ -241,6 +249,7 @@ export class SimDisk {
 
   #see(change: Change): void {
     if ((change.value === undefined) === this.#visible.has(change.key)) this.#sortedKeys = undefined
+    this.#usedBytes += bytesOf(change.key, change.value) - bytesOf(change.key, this.#visible.get(change.key))
     put(this.#visible, change.key, change.value)
     this.damaged.delete(change.key)
   }
@@ -266,12 +275,18 @@ export class SimDisk {
     for (const batch of this.#unsynced)
       for (const change of batch.changes) put(this.#visible, change.key, change.value)
     this.#sortedKeys = undefined
+    this.#usedBytes = 0
+    for (const [key, value] of this.#visible) this.#usedBytes += bytesOf(key, value)
   }
 }
 
 function put(rows: Map<string, Uint8Array>, key: string, value: Uint8Array | undefined): void {
   if (value === undefined) rows.delete(key)
   else rows.set(key, value)
+}
+
+function bytesOf(key: string, value: Uint8Array | undefined): number {
+  return value === undefined ? 0 : key.length + value.length
 }
 
 function byteOrder(left: string, right: string): number {

@@ -48,6 +48,7 @@ const STEPS = {
   replays: FEW,
   replayBytes: BYTES,
   copyLanes: [1, 2],
+  stallsReported: [1, 2],
   treeScanRows: FEW,
   treeScanBytes: BYTES,
   treeUpdates: SOME,
@@ -138,6 +139,7 @@ export const NOT_DRAWN: Readonly<Record<string, readonly (keyof Limits)[]>> = {
     'operationBytes',
     'partitions',
     'peerDataFrameBytes',
+    'peerMessageBytes',
     'peerHandshakeMessageBytes',
     'registerEntries',
     'registerNameBytes',
@@ -180,6 +182,7 @@ export const NOT_DRAWN: Readonly<Record<string, readonly (keyof Limits)[]>> = {
     'watchSubscriptionBytes',
   ],
   'it bounds only what is reported or charged': [
+    'compactionBytes',
     'backupOverdueSeconds',
     'diskLosses',
     'exchangeAges',

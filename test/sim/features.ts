@@ -16,7 +16,14 @@ export interface Feature {
   /** The share of seeds that have it. Default: the seed's density, times `weight`. */
   readonly chance?: number
   readonly weight?: number
-  readonly needs?: readonly ('anti-entropy' | 'atomic' | 'tombstone-gc' | 'odd-quorums' | 'expiry')[]
+  readonly needs?: readonly (
+    | 'anti-entropy'
+    | 'atomic'
+    | 'tombstone-gc'
+    | 'odd-quorums'
+    | 'expiry'
+    | 'join-leave'
+  )[]
   /** The smallest cluster, N and wire version that it makes sense in. */
   readonly nodes?: number
   readonly n?: number
@@ -186,6 +193,19 @@ const OF_OPERATORS = {
   'join-leave': {
     effect: ['change join', 'change leave'],
     draw: (prng) => ({ changes: prng.pick([1, 1, 2, 3]) }),
+  },
+  'cancelled-leaves': {
+    effect: ['leaves cancelled', 'cancels refused'],
+    needs: ['join-leave'],
+    nodes: 2,
+    weight: 0.7,
+    draw: () => ({ cancels: true }),
+  },
+  'small-disks': {
+    effect: ['disks limited'],
+    needs: ['join-leave'],
+    weight: 0.7,
+    draw: () => ({ smallDisks: true }),
   },
   death: { effect: ['machine dead for ever'], n: 2, draw: () => ({ death: true }) },
   'mistaken-death': {

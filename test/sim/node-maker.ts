@@ -9,6 +9,7 @@ import type { NodeMaker } from './host.js'
 import { Prng } from './prng.js'
 import type { Config } from './swarm.js'
 
+export const FLOOR_BYTES = 64 * 1024
 /** Shorter than most faults. */
 const SEEDS_AFTER_MS = 500
 /** More than a seed writes. */
@@ -42,7 +43,7 @@ export function makeNode(config: Config, onOldRelease: () => void): NodeMaker {
       n: config.n,
       partitions: config.partitions,
       durability: config.durability,
-      minFreeBytes: 64 * 1024,
+      minFreeBytes: FLOOR_BYTES,
       cacheBytes,
       hintBytes: config.hintBytes,
       steadyMs: config.steadyMs,

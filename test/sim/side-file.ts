@@ -83,7 +83,13 @@ export class SimSpace implements Space {
   }
 
   measure(done: Completion<number>): void {
-    this.#later('space', () => done(undefined, this.#disk.full ? this.#prng.whole(0, 4096) : CAPACITY_BYTES))
+    this.#later('space', () => {
+      const { full, sizeBytes, usedBytes } = this.#disk
+      done(
+        undefined,
+        full ? this.#prng.whole(0, 4096) : Math.min(CAPACITY_BYTES, Math.max(0, sizeBytes - usedBytes)),
+      )
+    })
   }
 
   holdReserve(done: Completion<void>): void {

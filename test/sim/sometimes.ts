@@ -57,6 +57,8 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'log rebuild-begun': 'a replica that lost rows began to fetch them',
   'log rebuild-complete': 'such a replica became whole again',
   'log must-stop': 'a superseded node stopped itself',
+  'leaves cancelled': 'a leave was taken back',
+  'joins during a stall': 'a node was started to help a move that stood still',
   'log waiting-to-join': 'a node had to wait to be let in',
 }
 

@@ -86,6 +86,10 @@ export interface Config {
   readonly tombstoneBytes: number
   /** The number of hosts that join or leave while clients work. */
   readonly changes: number
+  /** Leaves are taken back, some just as they end. */
+  readonly cancels: boolean
+  /** Disks are nearly full when hosts join and leave, so that moves stand still. */
+  readonly smallDisks: boolean
   /** The lossy host dies permanently, and is removed or replaced. */
   readonly death: boolean
   /** It is not dead then, but cut off and taken for dead. */
@@ -216,6 +220,8 @@ const NO_FEATURES = {
   gcEveryMs: 0,
   gcAfterMs: 0,
   changes: 0,
+  cancels: false,
+  smallDisks: false,
   death: false,
   mistaken: false,
   islands: false,
@@ -411,10 +417,10 @@ function fitted(config: Config, prng: Prng): Partial<Config> {
   const least = (of: 'n' | 'wire') => Math.max(1, ...[...names].map((name) => FEATURES[name][of] ?? 1))
   // The promises of atomic keys end when half of a key's owners lose their data.
   const leastN = Math.max(least('n'), losesData(config) ? (config.atomicClients > 0 ? 3 : 2) : 1)
-  const nodes = Math.max(config.nodes, leastN + Math.min(1, copies.length))
+  const nodes = Math.max(config.nodes, leastN + Math.min(1, copies.length + Number(config.cancels)))
   // The checkers know one N at a time, but the effective N of a smaller cluster changes as it grows.
   const grows = changes + cores + copies.length > 0 || death
-  const n = Math.max(leastN, grows ? Math.min(config.n, nodes) : config.n)
+  const n = Math.max(leastN, grows ? Math.min(config.n, nodes - Number(config.cancels)) : config.n)
   const otherNs = copies.filter((other) => other !== n && other >= leastN && other <= nodes)
   // Features are refused while a member runs a release that lacks them.
   const oldWire = RELEASED_WIRES.find((wire) => wire >= Math.max(config.oldWire, least('wire')))

@@ -53,6 +53,8 @@ export class World {
   readonly allHosts: readonly SimHost[]
   /** Hosts that are known to be leaving. */
   readonly leaving = new Set<SimHost>()
+  /** The names of the hosts that may have refused rows for lack of disk space. */
+  readonly wereFull = new Set<string>()
   readonly deadHosts: DeadHosts
   /** The member that each replacement asks to replace. */
   readonly places = new Map<SimHost, string>()
@@ -138,7 +140,11 @@ export class World {
     this.fabric.onSent = (frame, sender, from, to) => acks.sent(frame, sender, from, to)
     const watcher = this.#watcher(book)
     const hosts: SimHost[] = []
-    for (let number = 1; number <= config.nodes + config.changes + (config.death ? 1 : 0); number += 1) {
+    for (
+      let number = 1;
+      number <= config.nodes + config.changes + Number(config.smallDisks) + (config.death ? 1 : 0);
+      number += 1
+    ) {
       const name = `n${number}`
       const identity = { name, address: `${name}:7400`, peerAddress: `${name}:7500` }
       hosts.push(new SimHost(identity, this.fabric, prng.split(`host ${name}`), watcher, make))
@@ -385,6 +391,7 @@ export class World {
     this.fabric.healAll()
     for (const host of this.hosts) {
       host.disk.full = false
+      host.disk.sizeBytes = Number.POSITIVE_INFINITY
       host.disk.ioErrors = 0
       host.disk.slowMs = 0
       host.disk.slowSyncMs = 0
@@ -445,6 +452,7 @@ export class World {
     return {
       name,
       copies: (engineKey) => Math.min(this.n, ownersAt(host, engineKey) ?? this.replicationFactors.least),
+      hasBeenFull: () => this.wereFull.has(name),
       mayBeBehind: () => hasLost && !isRefilled(host),
       goneSinceMs: this.deadHosts.goneSinceMs(host),
       mayHaveLost: (engineKey) => disk.damaged.has(engineKey) || (hasLost && this.#hasChanged),
@@ -476,6 +484,7 @@ export class World {
     if (line.event === 'rebuild-begun' && host !== undefined) this.copyCheck.refillBegun(host)
     if (line.event === 'rebuild-complete' && host !== undefined) this.copyCheck.refillComplete(host)
     if (line.event === 'ring-changed' && this.#founded) this.#hasChanged = true
+    if (line.event === 'storage-full') this.wereFull.add(line.node)
     this.logLines.push(line)
     if (this.logLines.length > 2 * LOG_LINES) this.logLines.splice(0, LOG_LINES)
   }

@@ -3,6 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClusterJson, LossForecastJson, MemberJson, PlanJson } from '../../common/cluster-json.js'
 import { hostName } from '../../common/core-names.js'
+import { NO_CANCEL } from '../../common/needs-upgrade.js'
 import { reasonOf } from '../../common/older-answers.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
@@ -22,8 +23,12 @@ export interface Changed {
   readonly loss?: LossForecastJson
 }
 
+/** These changes need not wait for a move that stands still. */
+const HELP_A_STALL = ['weight', 'zone', 'copies']
+
 const DONE: Readonly<Record<string, string>> = {
   leave: 'is leaving: its partitions are transferred to other members, and then it stops',
+  cancel: 'stays: its leave is cancelled',
   remove: 'is removed permanently',
   weight: 'has another weight',
   zone: 'has another zone',
@@ -34,7 +39,7 @@ async function change(kind: string, invocation: Invocation, further: object): Pr
   return record(kind, invocation, { member, ...further }, () =>
     member
       .split(',')
-      .map((one) => `${one} ${DONE[kind]}.`)
+      .map((one) => `${one} ${DONE['cancel' in further ? 'cancel' : kind]}.`)
       .join('\n'),
   )
 }
@@ -47,9 +52,21 @@ export async function record(
   told: (changed: Changed) => string,
 ): Promise<number> {
   const { url, timeout: timeoutMs } = settings
-  const body = Buffer.from(JSON.stringify(wanted))
   const query = { timeout: timeoutMs?.toString() }
-  const post = () => ask(url, { method: 'POST', path: `/v1/cluster/${kind}`, query, body, timeoutMs })
+  const send = (body: object) =>
+    ask(url, {
+      method: 'POST',
+      path: `/v1/cluster/${kind}`,
+      query,
+      body: Buffer.from(JSON.stringify(body)),
+      timeoutMs,
+    })
+  // Earlier builds check no room and refuse the field, so it is only sent when it is needed.
+  const post = async () => {
+    const first = await send(wanted)
+    const isForced = settings.forceFit && reasonOf(errorBody(first)) === 'needs-force'
+    return isForced ? send({ ...wanted, force: true }) : first
+  }
   let answer = await post()
   while (reasonOf(errorBody(answer)) === 'still-moving') {
     if (!settings.wait)
@@ -57,11 +74,13 @@ export async function record(
         `NOT_READY: ${errorBody(answer)!.message} With --wait the command waits for them first.`,
       )
     if (!settings.json) await printLine('Waiting for the partitions of an earlier change.')
-    await untilMoved(url, undefined, timeoutMs, settings.json)
+    await untilMoved(url, undefined, timeoutMs, settings.json, HELP_A_STALL.includes(kind))
     // Behind a balancer, the node that is asked next may not have seen the end yet.
     await sleep(POLL_MS)
     answer = await post()
   }
+  if (errorBody(answer)?.message.includes('takes no "cancel"'))
+    throw new UsageError(`${NO_CANCEL.code}: ${NO_CANCEL.message}`)
   const changed = json<Changed>(answer, url, ['recorded', 'moving'])
   if (!settings.json) await printLine(`${told(changed)} ${movingText(changed.moving)}`)
   if (changed.loss !== undefined && changed.loss.partitions > 0) {
@@ -71,7 +90,8 @@ export async function record(
     else await printLine(text)
   }
   const recordedBy = answer.headers['rotunda-member'] as string | undefined
-  if (settings.wait && kind === 'leave') await untilLeft(operands[0]!, recordedBy, settings)
+  if (settings.wait && kind === 'leave' && !settings.cancel)
+    await untilLeft(operands[0]!, recordedBy, settings)
   else if (settings.wait) await untilMoved(url, recordedBy, timeoutMs, settings.json)
   if (settings.json) await printJson(changed)
   return 0
@@ -82,7 +102,8 @@ function movingText(moving: number): string {
   return `${moving === 1 ? '1 partition is' : `${moving} partitions are`} moving to other owners; "rotunda status" shows the progress.`
 }
 
-export const leave = (invocation: Invocation): Promise<number> => change('leave', invocation, {})
+export const leave = (invocation: Invocation): Promise<number> =>
+  change('leave', invocation, invocation.settings.cancel ? { cancel: true } : {})
 
 export async function removeMember(invocation: Invocation): Promise<number> {
   await warnOfLoss(invocation)
@@ -214,6 +235,11 @@ async function untilStopped(
       return tell(`${name} no longer answers. Keep its directory until another member shows it as removed.`)
     }
     if (cluster.members.every(({ id, status }) => !processes.includes(id) || status === 'removed')) break
+    const { status } = cluster.members.find(({ id }) => id === leaver.id) ?? leaver
+    // Another node may not have heard of the leave yet.
+    const stays = status === 'member' || status === 'joining'
+    if (stays && performance.now() - toldMs >= LINE_MS)
+      throw new Fault(`the leave of ${name} was cancelled: keep its directory`)
     if (performance.now() - toldMs < LINE_MS) continue
     toldMs = performance.now()
     await tell(`${name} ${lastWork(cluster, leaver)}: keep its directory.`)

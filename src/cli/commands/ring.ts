@@ -123,13 +123,16 @@ function planText(plan: PlanJson, member: string): string {
     ]),
   )
   const shares = table(
-    ['NAME', 'PARTITIONS NOW', 'TARGET NOW', 'THEN', 'TARGET THEN'],
-    members.map(({ name, before, after }) => [
+    ['NAME', 'PARTITIONS NOW', 'TARGET NOW', 'THEN', 'TARGET THEN', 'RECEIVES', 'ROOM'],
+    members.map(({ name, before, after, receivesBytes, roomBytes }) => [
       name,
       before?.partitions ?? 0,
       Number((before?.due ?? 0).toFixed(1)),
       after?.partitions ?? 0,
       Number((after?.due ?? 0).toFixed(1)),
+      ...[receivesBytes, roomBytes].map((bytes) =>
+        after === null ? '-' : bytes == null ? 'unknown' : bytesText(bytes),
+      ),
     ]),
   )
   const loss = plan.loss !== undefined && forecastText(member, plan.loss)

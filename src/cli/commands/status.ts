@@ -17,6 +17,7 @@ import {
 import { paceText } from '../../diagnostics/pace.js'
 import { diskLines, moveLines, TransferMeter, type TransferProgress } from '../../diagnostics/rebalance.js'
 import { refillOf, refillText } from '../../diagnostics/refill.js'
+import { stalledJobs } from '../../diagnostics/stalls.js'
 import { chooseUrl } from '../remote/choose-url.js'
 import { ask, json } from '../remote/http.js'
 import { ignoreFault, MemberRoutes, surveyCluster } from '../remote/member-routes.js'
@@ -101,7 +102,9 @@ async function warningLines(url: URL, { condition, move, members }: ClusterJson)
   const look = await surveyCluster(url, CLOCK_MS)
   if (typeof look === 'string') return []
   const isChanging = move != null || members.some(({ status }) => status === 'leaving')
-  const problems = [...lostData(look), ...clocks(look), ...expiry(look), ...placement(look)].map(
+  // The line on the move says it already.
+  const stalls = stalledJobs({ ...look, stalls: look.stalls?.filter(({ job }) => job !== 'move') })
+  const problems = [...stalls, ...lostData(look), ...clocks(look), ...expiry(look), ...placement(look)].map(
     ({ problem }) => problem,
   )
   return [...(isChanging ? diskLines(look) : []), ...problems]

@@ -19,12 +19,13 @@ const POLL_MS = 500
 /** The interval of progress lines without a terminal. */
 const LINE_MS = 5_000
 
-/** Waits until the member that recorded the change sees no moving partition. */
+/** Waits until the member that recorded the change sees no moving partition, or with `orStalled` a stall. */
 export async function untilMoved(
   url: URL,
   recordedBy: string | undefined,
   timeoutMs: number | undefined,
   isSilent: boolean,
+  orStalled = false,
 ): Promise<void> {
   const reporter = isSilent ? SILENT : isInteractive() ? await progressBar() : lines()
   const arrivals = new TransferMeter()
@@ -35,6 +36,7 @@ export async function untilMoved(
     const cluster = json<ClusterJson>(await look(url, recordedBy, timeoutMs), url, ['members', 'transfers'])
     const { transfers, move } = cluster
     if (transfers === 0 || move == null) return reporter.end()
+    if (orStalled && move.stalled != null) return reporter.stop?.()
     if (!isSilent) arrivals.look(performance.now(), await bytesAwaited(routes, cluster))
     if (!isSilent && performance.now() >= surveyAtMs) {
       disks = await blockingDiskLines(url)
@@ -68,6 +70,8 @@ export async function look(
 
 interface ProgressReporter {
   show(move: MoveJson, arrived: TransferProgress | undefined, disks: readonly string[]): void | Promise<void>
+  /** Ends the display of a move that goes on. */
+  stop?(): void
   end(): void | Promise<void>
 }
 
@@ -111,6 +115,10 @@ async function progressBar(): Promise<ProgressReporter> {
       } else shown.update(value, { text })
       total = move.partitions
       bytes = arrived?.of ?? 0
+    },
+    stop() {
+      process.off('SIGINT', interrupted)
+      shown.stop()
     },
     end() {
       if (total === 0) return

@@ -12,10 +12,10 @@ import {
   type ExchangeEffect,
   type ExchangeInput,
   type ExchangeOutcome,
-  HAND_OVER,
+  type ExchangeTask,
   NOT_BEGUN,
 } from '../../protocol/anti-entropy/exchange.js'
-import type { TreeRefill } from '../../protocol/anti-entropy/refill.js'
+import { TreeRefill } from '../../protocol/anti-entropy/refill.js'
 import {
   type Chunk,
   chunksOf,
@@ -34,6 +34,7 @@ import type { PartitionTransfer } from '../../protocol/transfer/partition-transf
 import type { EntropyMessage } from '../../wire/anti-entropy.js'
 import { ByteWriter } from '../../wire/bytes.js'
 import { type Digest64, encodeMessage, type Message } from '../../wire/messages.js'
+import type { Obstacle } from '../../wire/standing.js'
 import { WIRE_OF_PARTITION_READS } from '../../wire/versions.js'
 import type { InFlightTracker } from '../in-flight-tracker.js'
 import type { NodeOptions } from '../options.js'
@@ -98,7 +99,7 @@ interface RunningExchange extends Sender {
   readonly requester: Requester | undefined
 }
 
-type Requester = TreeRefill | PartitionTransfer | HandOver
+export type Requester = TreeRefill | PartitionTransfer | HandOver
 
 export class AntiEntropy implements Service {
   readonly task = 'exchange'
@@ -132,6 +133,10 @@ export class AntiEntropy implements Service {
   #holding: Digest64
   /** When the last scheduled exchange with each peer started. */
   readonly #dueMs = new Map<string, number>()
+  /** By peer: why the last exchange of a move or a refill achieved nothing. */
+  readonly #obstacles = new WeakMap<Requester, Map<string, Obstacle>>()
+  /** By peer: a longer timeout, after one has passed. A large row on a slow link would otherwise never arrive. */
+  readonly #answerMs = new Map<string, number>()
   #gapMs = 0
   readonly #writer = new ByteWriter(1024)
   readonly #chance: () => number
@@ -206,6 +211,14 @@ export class AntiEntropy implements Service {
     return this.#exchangeOf(id) !== undefined
   }
 
+  /** What keeps the requester's exchanges with this peer from getting on, if anything. */
+  obstacleOf(requester: Requester, peer: string, nowMs: number): Obstacle | undefined {
+    // An exchange that has outlasted its timeout gets answers.
+    for (const { chunk, begunMs, exchange } of this.#running.values())
+      if (chunk.peer === peer && nowMs - begunMs > exchange.task.answerMs) return undefined
+    return this.#obstacles.get(requester)?.get(peer)
+  }
+
   /** Finds an exchange by its own id or that of its open request. */
   #exchangeOf(id: number): Exchange | undefined {
     if (this.#running.size === 0) return undefined
@@ -265,6 +278,7 @@ export class AntiEntropy implements Service {
     this.#holding = ring.holdersDigest
     this.#shared = sharedPartitions(ring.holders, self)
     this.syncTimes.begin(this.#shared)
+    this.#answerMs.clear()
     for (const peer of this.#dueMs.keys()) if (!this.#shared.has(peer)) this.#dueMs.delete(peer)
     this.#schedule.plan(self, this.#shared, clock.monotonicMs(), this.#chance)
   }
@@ -287,7 +301,21 @@ export class AntiEntropy implements Service {
     const where = { peer, ring: membership.ring.holdersDigest, ringOf, chunk: number, partitions }
     const rankOf = (partition: number) =>
       requester === partitionTransfer ? partitionTransfer.rankOf(partition) : 0
-    const task = { id, nextId, ...where, rankOf, isCopying: this.#deps.isCopying, deadlineMs }
+    // Only a transfer's own partitions are compared, so that the differences in others do not delay it.
+    const leavesOut = (partition: number) =>
+      this.#deps.isCopying(partition) ||
+      (requester === partitionTransfer && !partitionTransfer.waitsFor(peer, partition))
+    const answerMs = this.#answerMs.get(peer) ?? limits.exchangeAnswerMs
+    const task = {
+      id,
+      nextId,
+      ...where,
+      rankOf,
+      leavesOut,
+      purpose: purposeOf(requester),
+      answerMs,
+      deadlineMs,
+    }
     const exchange = new Exchange(task, trees)
     if (requester === undefined) this.#dueMs.set(peer, nowMs)
     this.#running.set(id, {
@@ -320,8 +348,23 @@ export class AntiEntropy implements Service {
 
   #reschedule(chunk: Chunk, outcome: ExchangeOutcome, requester: Requester | undefined): void {
     const nowMs = this.#deps.clock.monotonicMs()
-    if (requester === undefined) this.#schedule.ended(chunk, outcome, nowMs, this.#chance)
-    else requester.ended(chunk, outcome, nowMs)
+    if (requester === undefined) return this.#schedule.ended(chunk, outcome, nowMs, this.#chance)
+    requester.ended(chunk, outcome, nowMs)
+    const obstacles = this.#obstacles.get(requester) ?? new Map<string, Obstacle>()
+    const obstacle = this.#obstacleIn(outcome, chunk.peer, requester)
+    this.#obstacles.set(requester, obstacles)
+    if (obstacle === undefined) obstacles.delete(chunk.peer)
+    else obstacles.set(chunk.peer, obstacle)
+  }
+
+  #obstacleIn(outcome: ExchangeOutcome, peer: string, requester: Requester): Obstacle | undefined {
+    const { result, pulled, pushed, doubtful, unsent = [] } = outcome
+    if (outcome === NOT_BEGUN || result === 'storage')
+      return { member: this.#deps.membership.self, reason: 'unreadable' }
+    if (!(requester instanceof TreeRefill) && [...unsent].some((one) => requester.waitsFor(peer, one)))
+      return { member: peer, reason: 'no-room' }
+    if (pulled + pushed > 0 || (isWhole(outcome) && !doubtful)) return undefined
+    return { member: peer, reason: isWhole(outcome) || result === 'unavailable' ? 'unreadable' : 'silent' }
   }
 
   /** Scheduled exchanges skip a replica that is being refilled: it would get the same rows twice. */
@@ -402,7 +445,7 @@ export class AntiEntropy implements Service {
   }
 
   #ended(id: number, outcome: ExchangeOutcome): void {
-    const { chunk, begun, begunMs, requester } = this.#running.get(id)!
+    const { exchange, chunk, begun, begunMs, requester } = this.#running.get(id)!
     const { log, reads } = this.#deps
     const { counts } = this
     this.#running.delete(id)
@@ -415,12 +458,27 @@ export class AntiEntropy implements Service {
     counts.keysPushed += pushed
     counts.falseAlarms += falseAlarms
     const skipped = outcome.skipped.length
-    if (isWhole(outcome) && skipped === 0 && chunk.chunk !== HAND_OVER)
+    const { purpose, answerMs } = exchange.task
+    if (result === 'silent') this.#answerMs.set(chunk.peer, Math.min(2 * answerMs, limits.exchangeMs))
+    else if (isWhole(outcome)) this.#answerMs.delete(chunk.peer)
+    const wasMutual = purpose !== 'give' && skipped === 0 && outcome.unsent === undefined
+    if (result === 'same' || (result === 'repaired' && wasMutual))
       this.syncTimes.completed(chunk.peer, chunk.chunk, begunMs)
     if (result !== 'same')
-      log.debug('exchange', { peer: chunk.peer, chunk: chunk.chunk, ...outcome, skipped })
+      log.debug('exchange', {
+        peer: chunk.peer,
+        chunk: chunk.chunk,
+        ...outcome,
+        skipped,
+        unsent: outcome.unsent?.size ?? 0,
+      })
     this.#reschedule(chunk, outcome, requester)
   }
+}
+
+function purposeOf(requester: Requester | undefined): ExchangeTask['purpose'] {
+  if (requester === undefined) return 'repair'
+  return requester instanceof TreeRefill ? 'take' : 'give'
 }
 
 export function exchangeSettings(options: NodeOptions): Pick<AntiEntropyDeps, 'everyMs' | 'atOnce'> {

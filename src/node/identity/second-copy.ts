@@ -74,7 +74,10 @@ export class SecondCopy implements Service {
       const { clock, membership, peers, registers, send, wireWith } = this.#deps
       const others = this.#otherMembers()
       if (others.length === 0) return done(outcome)
-      const end = (isConfirmed: boolean) => done(isConfirmed ? outcome : { ...outcome, warning: UNCONFIRMED })
+      const end = (isConfirmed: boolean) =>
+        done(
+          isConfirmed ? outcome : { ...outcome, warning: `${outcome.warning ?? ''} ${UNCONFIRMED}`.trim() },
+        )
       const wire = record === 'register' ? WIRE_OF_REGISTER : WIRE_OF_SECOND_COPIES
       const asked = others.filter((id) => peers.isUp(id) && wireWith(id) >= wire).slice(0, ASKED)
       if (asked.length === 0 || this.#waiting.size >= limits.secondCopies) return end(false)

@@ -3,8 +3,8 @@
  * is done once it is on this node's disk; second-copy.ts then has it confirmed. The cluster view shows the rebalancing that follows.
  *
  * Changes go one at a time: while partitions move, this node refuses further ones. Removing or replacing a dead member
- * is the exception, because the move may be waiting for it. Concurrent changes on different members are safe
- * (docs/internals/correctness.md).
+ * is an exception, because the move may be waiting for it. So are the cancel of a leave, and the changes that can help a
+ * move that stands still. Concurrent changes on different members are safe (docs/internals/correctness.md).
  *
  * A removal or replacement is put to a vote first (removal-vote.ts), unless the operator forces it. The vote also
  * keeps a majority of the owners of atomic keys (protocol/atomic/removals.ts). Several members get a vote each, and are
@@ -13,12 +13,14 @@
 
 import type { LossForecastJson } from '../../common/cluster-json.js'
 import { limits } from '../../common/limits.js'
+import { NO_CANCEL } from '../../common/needs-upgrade.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import { type AgreedRemovals, majorityLossText, otherRemovalText } from '../../protocol/atomic/removals.js'
 import { forecastLoss } from '../../protocol/losses/losses.js'
 import { isPartitionCount } from '../../protocol/membership/change-codec.js'
 import type { Membership } from '../../protocol/membership/membership.js'
+import { cancelOf, leftDespiteCancel, withActs } from '../../protocol/membership/redirect.js'
 import { noMajorityText, RemovalVote, turnoutOf } from '../../protocol/membership/removal-vote.js'
 import {
   ambiguousNameText,
@@ -35,6 +37,7 @@ import {
   clusterAct,
   departed,
   factsOf,
+  gone,
   type MemberFacts,
   nextChange,
   presentMembers,
@@ -44,6 +47,7 @@ import {
 } from '../../protocol/membership/state.js'
 import { hostOf, type Table } from '../../protocol/membership/table.js'
 import type { JoinPrepared, Message } from '../../wire/messages.js'
+import { WIRE_OF_CANCELLED_LEAVES } from '../../wire/versions.js'
 import type { Changed, ChangeRequest, ClusterChangeRequest } from '../administration.js'
 import type { Peers } from '../peers/peers.js'
 import type { Failure } from '../requests.js'
@@ -53,12 +57,17 @@ const MAX_WAITING = 64
 /** A vote gets half of its request's time, and at most this much. */
 const LONGEST_VOTE_MS = 10_000
 
-interface ChangesDeps {
+export interface ChangesDeps {
   readonly membership: Membership
   readonly clock: Clock
   readonly log: Pick<Log, 'info'>
   readonly peers: { isConnected(id: string): boolean }
   readonly removals: AgreedRemovals
+  wireInUse(): number
+  /** The names of the members because of which the move stands still. */
+  moveBlockers(): readonly string[]
+  /** Which members lack the room for their partitions in this state, in words. Undefined if none does. */
+  shortageOf(state: ClusterState): string | undefined
   newId(): string
   offer(state: ClusterState): void
   send(to: string, message: Message): void
@@ -94,6 +103,7 @@ export class MembershipChanges {
   record(request: ChangeRequest | ClusterChangeRequest, done: Waiting['done']): void {
     if (request.kind === 'split' || request.kind === 'copies') return this.#recordOfCluster(request, done)
     if (request.kind === 'replace') return this.#replace(request, done)
+    if (request.cancel === true) return this.#cancel(request, done)
     const { membership, peers } = this.#deps
     const acts = new Map<string, Act>()
     for (const name of namesIn(request)) {
@@ -116,7 +126,29 @@ export class MembershipChanges {
     if (request.kind === 'remove' && request.force !== true)
       return this.#beginVote({ request, members, at: 0, done })
     const answer = request.kind === 'remove' ? this.#withLoss(members, done) : done
-    this.#write([...acts.values()], request.deadlineMs, answer)
+    this.#write([...acts.values()], request, answer)
+  }
+
+  #cancel(request: ChangeRequest, done: Waiting['done']): void {
+    const { membership, peers, wireInUse } = this.#deps
+    const { state } = membership
+    const refusal = this.#isBusy() ?? this.#unconfirmed()
+    if (refusal !== undefined) return done(refusal)
+    if (wireInUse() < WIRE_OF_CANCELLED_LEAVES) return done({ status: 'error', ...NO_CANCEL })
+    const acts = new Map<string, readonly Act[]>()
+    for (const name of namesIn(request)) {
+      const member = resolveMember({ kind: 'leave', member: name }, membership, peers)
+      if ('status' in member) {
+        const hasGone = member.code === 'NOT_FOUND' && state.facts.some((one) => one.name === name)
+        return done(hasGone ? { ...member, message: hasGoneText(name) } : member)
+      }
+      if (!departed(state).has(member.id))
+        return done(refused(`${name} is not leaving; nothing was changed.`))
+      const cancel = cancelOf(state, member.id)
+      if (cancel === undefined) return done(refused(olderLeaveText(name)))
+      acts.set(member.id, cancel)
+    }
+    this.#write([...acts.values()].flat(), request, done)
   }
 
   /** Adds the cost of removing the members to the answer. Call it before the removal. */
@@ -128,10 +160,12 @@ export class MembershipChanges {
   #recordOfCluster(request: ClusterChangeRequest, done: Waiting['done']): void {
     const { ring } = this.#deps.membership
     const amount = amountOf(request, ring.table)
-    const isBusy = this.#isBusy() ?? this.#unconfirmed() ?? (ring.moving.size > 0 ? STILL_MOVING : undefined)
+    const mayHelp = request.kind === 'copies' && this.#deps.moveBlockers().length > 0
+    const isBusy =
+      this.#isBusy() ?? this.#unconfirmed() ?? (ring.moving.size > 0 && !mayHelp ? STILL_MOVING : undefined)
     const refusal = isBusy ?? amountRefusal(request.kind, amount, ring.table)
     if (refusal !== undefined) done(refusal)
-    else this.#write([clusterAct(request.kind, amount)], request.deadlineMs, done)
+    else this.#write([clusterAct(request.kind, amount)], request, done)
   }
 
   /** Reserves the member's place for a host named `by`, which has not joined yet. */
@@ -226,10 +260,17 @@ export class MembershipChanges {
   }
 
   /** The acts take effect together, so no partition moves to owners that it has only in between. */
-  #write(acts: readonly Act[], deadlineMs: number, done: Waiting['done']): void {
-    const { membership, clock } = this.#deps
-    let { state } = membership
-    for (const act of acts) state = withChange(state, nextChange(state, membership.self, act, clock.wallMs()))
+  #write(acts: readonly Act[], request: ChangeRequest | ClusterChangeRequest, answer: Waiting['done']): void {
+    const { membership, clock, shortageOf } = this.#deps
+    const { deadlineMs } = request
+    const state = withActs(membership.state, acts, membership.self, clock.wallMs())
+    // A cancel gives a member back what it held. A removal is forced by now.
+    const shortage = 'cancel' in request && request.cancel ? undefined : shortageOf(state)
+    const mayStall = 'force' in request && request.force
+    if (shortage !== undefined && !mayStall) return answer(doesNotFit(shortage))
+    const warning = `The move will stand still until there is more disk space: ${shortage}.`
+    const done: Waiting['done'] = (outcome) =>
+      answer(outcome.status === 'ok' && shortage !== undefined ? { ...outcome, warning } : outcome)
     const { stamp, author } = state.changes.at(-1)!
     const isIn = ({ changes }: ClusterState) =>
       changes.some((one) => one.stamp === stamp && one.author === author)
@@ -246,6 +287,7 @@ export class MembershipChanges {
   adopted(): void {
     this.#renewVoidJoin()
     this.#dropStaleReservation()
+    this.#removeLeaver()
     const waiting = this.#waiting
     if (waiting.length === 0) return
     this.#waiting = []
@@ -276,6 +318,18 @@ export class MembershipChanges {
     log.info('place-given-up', { member: place.name, id: place.id })
     const act = { kind: 'remove', member: place.id, weight: 1, zone: '' } as const
     this.#deps.offer(withChange(latest, nextChange(latest, self, act, clock.wallMs())))
+  }
+
+  /** A cancel came too late. The process holds nothing, and partitions would wait for it for ever. */
+  #removeLeaver(): void {
+    const { membership, clock, log } = this.#deps
+    const { latest, self, confirmed } = membership
+    const member = confirmed && !gone(latest).has(self) ? leftDespiteCancel(latest) : undefined
+    if (member === undefined) return
+    log.info('cancel-too-late', { member: factsOf(latest, member)?.name ?? member })
+    this.#deps.offer(
+      withActs(latest, [{ kind: 'remove', member, weight: 1, zone: '' }], self, clock.wallMs()),
+    )
   }
 
   get #changed(): Changed {
@@ -319,7 +373,9 @@ export class MembershipChanges {
     }
     const unconfirmed = this.#unconfirmed()
     if (unconfirmed !== undefined) return unconfirmed
-    if (ring.moving.size > 0) return STILL_MOVING
+    const blockers = this.#deps.moveBlockers()
+    const mayHelp = kind === 'leave' ? blockers.includes(factsOf(state, id)!.name) : blockers.length > 0
+    if (ring.moving.size > 0 && !mayHelp) return STILL_MOVING
     if (departed(state).has(id)) return refused(`${member} is leaving already.`)
     return undefined
   }
@@ -334,6 +390,19 @@ const ALONE =
   'No member can be reached from this node; nothing was changed. "rotunda doctor" says what to check.'
 const JUST_STARTED = 'This node is still comparing its view with the other members; nothing was changed.'
 const LAST = 'The last member cannot leave or be removed.'
+
+function doesNotFit(shortage: string): Failure {
+  const message = `The data does not fit: ${shortage}. Nothing was changed. Add a node or free disk space first, or begin anyway with --force`
+  return { status: 'error', code: 'STORAGE_FULL', message, reason: 'needs-force', begun: false }
+}
+
+function hasGoneText(name: string): string {
+  return `${name} has left already, or was removed. To bring it back, start it with an empty data directory.`
+}
+
+function olderLeaveText(name: string): string {
+  return `The leave of ${name} was begun by an older release, and cannot be cancelled. If it stands still, add a node.`
+}
 
 function given({ weight, zone }: ChangeRequest): { weight?: number; zone?: string } {
   return { ...(weight === undefined ? {} : { weight }), ...(zone === undefined ? {} : { zone }) }

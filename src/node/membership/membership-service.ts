@@ -35,13 +35,13 @@ import { RECORDS } from '../records.js'
 import type { Replica } from '../replica/replica.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { StorageGuard } from '../storage/index.js'
-import { MembershipChanges } from './changes.js'
+import { type ChangesDeps, MembershipChanges } from './changes.js'
 
 const PERSIST_AGAIN_MS = 500
 /** A node that has left exits after this time if a peer knows that it left. Otherwise it waits again. */
 const LEAVE_WAIT_MS = 1_000
 
-interface MembershipServiceDeps {
+interface MembershipServiceDeps extends Pick<ChangesDeps, 'moveBlockers' | 'shortageOf'> {
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
@@ -91,6 +91,7 @@ export class MembershipService implements Service {
     const offer = (state: ClusterState) => this.offer(state)
     const send = (to: string, message: Message) => this.#run((out) => out.push({ kind: 'tell', to, message }))
     const confirm = () => this.#run((out) => membership.confirm(out))
+    const wireInUse = () => this.versions.inUse.wire
     const { removals } = this.#sponsor
     this.changes = new MembershipChanges({
       membership,
@@ -102,12 +103,14 @@ export class MembershipService implements Service {
       offer,
       send,
       confirm,
+      wireInUse,
+      moveBlockers: deps.moveBlockers,
+      shortageOf: deps.shortageOf,
     })
     const { speaks = SPEAKS, seeds: addresses, seedsAfterMs: afterMs } = deps
     this.#seeds = new SeedDialer({ network, membership, peers, addresses, afterMs })
     const describe = (now: SupportedVersions) => this.describeSelf({ speaks: now })
     this.versions = new VersionNegotiation({ clock, log, guard, membership, peers, speaks, describe, fatal })
-    const wireInUse = () => this.versions.inUse.wire
     this.#cores = new OwnCores({
       wanted: deps.cores,
       onChanged: deps.coresChanged,
@@ -240,6 +243,7 @@ export class MembershipService implements Service {
     const { replica, clock, peers } = this.#deps
     return {
       empty: replica.isEmpty,
+      isMoveStalled: this.#deps.moveBlockers().length > 0,
       wallMs: clock.wallMs(),
       isUp: (peer) => peers.isConnected(peer),
       speaks: (peer) => versionsFromHello(peers.helloOf(peer)),
@@ -325,7 +329,9 @@ export class MembershipService implements Service {
     // The loss is now saved in this node's facts, so the guard can stop reporting it.
     if (own?.incomplete === true) guard.lossRecorded()
     if (removed(membership.state).includes(membership.self)) {
-      this.#deps.fatal({ kind: 'removed', message: removalMessage(membership.state, membership.self) })
+      // A cancel that comes too late ends in a removal.
+      if (membership.hasLeft) this.#deps.fatal({ kind: 'left', message: LEFT })
+      else this.#deps.fatal({ kind: 'removed', message: removalMessage(membership.state, membership.self) })
       return
     }
     if (membership.hasLeft) this.#beginLeaving()

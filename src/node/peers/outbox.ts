@@ -17,6 +17,7 @@ import { ByteWriter } from '../../wire/bytes.js'
 import { encodeMessage, type Message, ReplicaStatus } from '../../wire/messages.js'
 import { OVERLOADED } from '../refusals.js'
 import type { Failure } from '../requests.js'
+import { partsOf } from './large-messages.js'
 import { PING } from './peers.js'
 
 /** The frame being built for one peer and channel. It is reused as long as the peer is a member. */
@@ -26,7 +27,7 @@ interface Bundle {
   readonly writer: ByteWriter
   /** The conversations to notify if the frame cannot be sent. */
   conversations: number[]
-  /** The frame holds a flush, so it must not overtake others. */
+  /** The frame holds a flush or a part of a message, so it must not overtake others. */
   inOrder: boolean
   /** The frame will be sent at the end of the turn. */
   waiting: boolean
@@ -43,6 +44,8 @@ export interface OutboxDeps {
   unsent(conversation: number, peer: string): void
   /** True if the conversation still runs, so its messages are still worth sending. */
   isOpen(conversation: number): boolean
+  /** True if the peer can join the parts of a large message. Default: false. */
+  takesParts?(peer: string): boolean
   /** Schedules a flush at the end of this turn. */
   wake(): void
 }
@@ -101,13 +104,26 @@ export class Outbox {
 
   post(peer: string, channel: Channel, message: Message, conversation = 0): void {
     const bytes = valueBytesOf(message)
-    if (bytes > LARGEST_BYTES) this.#refuse(peer, message, conversation, 'unavailable')
+    if (bytes > LARGEST_BYTES) this.#postInParts(peer, message, conversation, bytes)
     else if (
       this.#queues.size === 0 ||
       channel === 'control' ||
       !this.#enqueue(peer, message, conversation, bytes)
     )
       this.#bundle(peer, channel, message, conversation)
+  }
+
+  /** The parts are a copy, so they count as answers, and are all sent even if the conversation ends. */
+  #postInParts(peer: string, message: Message, conversation: number, bytes: number): void {
+    if (bytes > limits.peerMessageBytes || this.#deps.takesParts?.(peer) !== true)
+      return this.#refuse(peer, message, conversation, 'unavailable')
+    const queue = this.#queues.get(peer) ?? new SendQueue()
+    if (queue.answerBytes > limits.answerBytesWaiting / 2)
+      return this.#refuse(peer, message, conversation, 'overloaded')
+    this.#queues.set(peer, queue)
+    for (const part of partsOf(message, bytes))
+      queue.push({ message: part, bytes: part.bytes.length, conversation: 0 })
+    if (this.#advancing !== queue) this.#advance(peer, queue)
   }
 
   /** Adds a message to the next frame for the peer, but causes no frame before `release`. */
@@ -260,7 +276,7 @@ export class Outbox {
 
   #append(bundle: Bundle, message: Message, conversation: number): void {
     encodeMessage(bundle.writer, message)
-    if (isFlush(message)) bundle.inOrder = true
+    if (isFlush(message) || message.type === 'messagePart') bundle.inOrder = true
     if (conversation !== 0) bundle.conversations.push(conversation)
     if (bundle.writer.length >= limits.bundleBytes) this.#send(bundle)
   }
@@ -367,7 +383,10 @@ export class SendQueue {
   }
 
   push(queued: QueuedMessage): void {
-    const places = queued.bytes > limits.largeValueBytes ? this.#large : this.#small
+    const places =
+      queued.bytes > limits.largeValueBytes || queued.message.type === 'messagePart'
+        ? this.#large
+        : this.#small
     places.push({ queued, number: this.#number++ })
     if (queued.conversation === 0) this.#answerBytes += queued.bytes
   }

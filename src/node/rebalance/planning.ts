@@ -5,18 +5,29 @@
  * Bytes are an estimate. This node knows the sizes of its own partitions and assumes their mean for the others. That
  * is close, because hashing spreads keys evenly, unless a few keys hold most of the bytes.
  */
+
 import { zoneCopies } from '../../common/zone-copies.js'
-import { type Act, digestOf, KernelError, type Move } from '../../kernel/index.js'
+import { type Act, KernelError, type Move } from '../../kernel/index.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'
 import { partitionsLosingMajority } from '../../protocol/atomic/removals.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import { departed, factsOf, presentMembers, weightAndZone } from '../../protocol/membership/state.js'
+import { hashedId, withActs } from '../../protocol/membership/redirect.js'
+import {
+  type ClusterState,
+  clusterAct,
+  departed,
+  factsOf,
+  presentMembers,
+  type Act as RecordedAct,
+  weightAndZone,
+} from '../../protocol/membership/state.js'
 import { type ChangePreview, previewChange } from '../../protocol/membership/table.js'
 import type { Planned, PlannedShare, PlanRequest, Share } from '../administration.js'
 import { crowdedZones } from '../health/placement-warnings.js'
 import { amountOf, amountRefusal, lossOfRemoval, namesIn, resolveMember } from '../membership/changes.js'
 import type { Peers } from '../peers/peers.js'
 import type { Failure } from '../requests.js'
+import { type Demand, shortageText } from './room.js'
 
 type Connected = Pick<Peers, 'isConnected'>
 
@@ -25,6 +36,7 @@ export function plan(
   membership: Membership,
   trees: Trees,
   peers: Connected,
+  demandsOf: (after: ClusterState) => readonly Demand[],
 ): Planned | Failure {
   const { state, ring, self } = membership
   const requests =
@@ -56,6 +68,9 @@ export function plan(
   const { after } = preview
   if (after.members.length === 0) return refused('The last member cannot leave or be removed')
   const losing = gone.length === 0 ? 0 : partitionsLosingMajority(membership, gone)
+  const demands = demandsOf(withActs(state, acts.map(recorded), author, 0))
+  const shortage = shortageText(demands)
+  const zones = zonesOf(membership, preview, nameOf)
   return {
     status: 'ok',
     partitions: { before: ring.partitions, after: after.partitions },
@@ -64,12 +79,26 @@ export function plan(
     moves: preview.plan.moves.map((move) =>
       planned(move, nameOf, sizes.of(ring.partitions / after.partitions)),
     ),
-    members: sharesOf(membership, preview, nameOf),
+    members: sharesOf(membership, preview, nameOf, demands),
     known: sizes.known,
-    ...zonesOf(membership, preview, nameOf),
+    ...zones,
+    ...(shortage && {
+      warnings: [
+        { problem: `the data does not fit: ${shortage}`, remedy: MAKE_ROOM },
+        ...(zones.warnings ?? []),
+      ],
+    }),
     ...(gone.length > 0 && { loss: lossOfRemoval(gone, membership, peers) }),
     ...(losing > 0 && { majorityLoss: { partitions: losing, of: ring.partitions } }),
   }
+}
+
+const MAKE_ROOM = 'Add a node or free disk space first, or the move will stand still'
+
+function recorded(act: Act): RecordedAct {
+  if (act.kind === 'split') return clusterAct('split', act.partitions)
+  if (act.kind === 'copies') return clusterAct('copies', act.copies)
+  return { ...act, weight: ('weight' in act && act.weight) || 1, zone: ('zone' in act && act.zone) || '' }
 }
 
 /** Empty if there is one zone before and after. */
@@ -137,7 +166,9 @@ function sharesOf(
   { ring }: Membership,
   { after }: ChangePreview,
   nameOf: (id: string) => string,
+  demands: readonly Demand[],
 ): readonly PlannedShare[] {
+  const space = new Map(demands.map(({ id, receivesBytes, roomBytes }) => [id, { receivesBytes, roomBytes }]))
   const { table } = ring
   const [owned, willOwn] = [new Map<string, number>(), new Map<string, number>()]
   for (const list of table.lists) {
@@ -164,6 +195,7 @@ function sharesOf(
       name: nameOf(id),
       before: share(table.hosts, table.dues, owned, id),
       after: share(after.members, after.dues, willOwn, id),
+      ...space.get(id),
     }))
     .sort((a, b) => (a.name < b.name ? -1 : 1))
 }
@@ -225,7 +257,7 @@ function newcomerOf(request: PlanRequest): string | undefined {
 
 /** A placeholder for the random id that the node will pick. It affects which partitions it gets, not how many. */
 function idOfNewcomer(name: string): string {
-  return Buffer.from(digestOf(Buffer.from(`newcomer ${name}`))).toString('hex')
+  return hashedId(`newcomer ${name}`)
 }
 
 function refused(message: string): Failure {

@@ -2,6 +2,7 @@
  * This node's part in rebalancing: it records finished transfers and acknowledged cutovers, and runs cleanup.
  * `PartitionTransfer` picks the exchanges, and anti-entropy carries them out.
  */
+
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'
@@ -9,7 +10,15 @@ import { CLEANUP_UNITS, type Governor } from '../../protocol/background/governor
 import type { Membership } from '../../protocol/membership/membership.js'
 import { withTransferRecord } from '../../protocol/membership/moves.js'
 import type { ClusterState } from '../../protocol/membership/state.js'
-import { departed, factsOf, movesOf, removed, withMoves } from '../../protocol/membership/state.js'
+import {
+  departed,
+  factsOf,
+  movesOf,
+  presentMembers,
+  removed,
+  withMoves,
+} from '../../protocol/membership/state.js'
+import { hostOf } from '../../protocol/membership/table.js'
 import { PartitionTransfer } from '../../protocol/transfer/partition-transfer.js'
 import { bytesMoving, ProgressMeter, partitionsMoved, waitsFor } from '../../protocol/transfer/progress.js'
 import type { MoveView } from '../cluster-view.js'
@@ -73,8 +82,8 @@ export class Rebalancer implements Service {
     return this.#deps.membership.ring.moving.size
   }
 
-  /** The progress of the latest change. Undefined if no partition is moving. */
-  progress(isThere: (member: string) => boolean): MoveView | undefined {
+  /** The progress of the latest change. Undefined if no partition is moving. `stalled`: why it stands still. */
+  progress(isThere: (member: string) => boolean, stalled: string | undefined): MoveView | undefined {
     const { membership, clock, throttle } = this.#deps
     const { state, ring, self } = membership
     const left = this.moving
@@ -85,7 +94,8 @@ export class Rebalancer implements Service {
       partitions: partitionsMoved(state, ring),
       left,
       perSecond,
-      leftSeconds: leftMs === undefined ? undefined : leftMs / 1_000,
+      stalled,
+      leftSeconds: leftMs === undefined || stalled !== undefined ? undefined : leftMs / 1_000,
       rowsSent: throttle.rowsSent,
       bytesSent: throttle.bytesSent,
       ...this.#bytesMoving,
@@ -105,6 +115,15 @@ export class Rebalancer implements Service {
     const here = (partition: number) => (trees.isReady(partition) ? trees.bytesOf(partition) : 0)
     const { all, arrived } = bytesMoving(self, ring.moving, of(1), here)
     return { bytesMoving: all === undefined ? undefined : Math.round(all), bytesArrived: arrived }
+  }
+
+  /** True if a partition that this node is to transfer has rows that cannot be read. */
+  get hasUnreadableRows(): boolean {
+    const { membership, trees } = this.#deps
+    return (
+      this.partitionTransfer.left > 0 &&
+      [...membership.ring.moving.keys()].some((one) => trees.hasUnreadableRows(one))
+    )
   }
 
   get isBusy(): boolean {
@@ -165,11 +184,22 @@ export class Rebalancer implements Service {
     log.debug('handed-over', { handed: transferred.size, released: cutoverAcked.size })
   }
 
+  /**
+   * A member leaves as a whole, and its first process last. So a cancel finds either all processes, or a member that
+   * holds nothing any more.
+   */
+  get #waitsForOwnCores(): boolean {
+    const { state, ring, self } = this.#deps.membership
+    const host = hostOf(state, self)
+    const others = host === self ? presentMembers(state).map(({ id }) => id) : ring.members
+    return departed(state).has(host) && others.some((id) => id !== self && hostOf(state, id) === host)
+  }
+
   /** Records that this leaving node has left, once it holds no rows or hints. */
   #leave(): void {
     const { membership, replica } = this.#deps
     const { state, ring, self } = membership
-    if (!departed(state).has(self) || ring.members.includes(self)) return
+    if (!departed(state).has(self) || ring.members.includes(self) || this.#waitsForOwnCores) return
     if (!this.cleanup.isClean || !replica.hints.isEmpty || !replica.isIdle) return
     const moves = movesOf(state)
     if (moves.left.includes(self)) return

@@ -25,6 +25,7 @@ interface RefillProgressDeps {
   readonly rebuilder: Pick<Rebuilder, 'isBusy' | 'isCopying' | 'copies' | 'refill' | 'meter'>
   /** A count of the bytes that comparisons have fetched. */
   bytesPulled(): number
+  isStalled(): boolean
   send(to: string, message: Message): void
   wireWith(peer: string): number
 }
@@ -81,7 +82,8 @@ export class RefillProgress implements Service {
     if (!rebuilder.isBusy || nowMs < this.#tellAtMs) return
     this.#tellAtMs = nowMs + this.#everyMs
     const compared = refill?.shareCovered
-    const estimate = meter.sample(nowMs, { self, ring, copies, compared, bytesPulled: bytesPulled() })
+    const sampled = meter.sample(nowMs, { self, ring, copies, compared, bytesPulled: bytesPulled() })
+    const estimate = this.#deps.isStalled() ? { ...sampled, secondsLeft: undefined } : sampled
     this.#note(self, estimate, isCopying)
     for (const peer of peers.ids)
       if (wireWith(peer) >= WIRE_OF_REFILL_PROGRESS)

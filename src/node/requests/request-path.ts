@@ -23,6 +23,7 @@ import { ActorSource } from '../../protocol/replica/actor-source.js'
 import type { KeyEffect } from '../../protocol/replica/key-queues.js'
 import { WireError } from '../../wire/bytes.js'
 import { decodeBatch, type Message } from '../../wire/messages.js'
+import { WIRE_OF_MESSAGE_PARTS } from '../../wire/versions.js'
 import type { ReplicaAnswers } from '../health/replica-answers.js'
 import { InFlightTracker } from '../in-flight-tracker.js'
 import type { StartupMembers } from '../joining/startup-members.js'
@@ -30,6 +31,7 @@ import type { MembershipService } from '../membership/membership-service.js'
 import type { Counts } from '../metrics.js'
 import type { NodeOptions, NodePorts } from '../options.js'
 import { Conversations } from '../peers/conversations.js'
+import { PartJoiner } from '../peers/large-messages.js'
 import { Outbox } from '../peers/outbox.js'
 import type { Peers } from '../peers/peers.js'
 import type { Rebuilder } from '../repair/rebuilder.js'
@@ -112,6 +114,7 @@ export class RequestPath {
   readonly #retryTimers = new Map<number, () => void>()
   readonly #awaitingMembership = new Set<number>()
   /** The frame being read holds an answer. */
+  readonly #partJoiner = new PartJoiner()
   #answered = false
   #woken = false
   #isFlushing = false
@@ -135,6 +138,7 @@ export class RequestPath {
       scheduler,
       unsent: (id, to) => this.#route(id, { kind: 'unsent', to }),
       isOpen: (id) => this.conversations.has(id) || node.services.owns(id),
+      takesParts: (peer) => node.membershipService.versions.wireWith(peer) >= WIRE_OF_MESSAGE_PARTS,
       wake,
     })
     this.replica = this.#newReplica(guard, started, options)
@@ -274,6 +278,7 @@ export class RequestPath {
       away: (input) => {
         // The outbox goes first: an unsent message has certainly not been acted on.
         outbox.away(input.to, input.kind === 'lost')
+        if (input.kind === 'lost') this.#partJoiner.forget(input.to)
         conversations.stepAll(input, clock.monotonicMs())
       },
       adopted: () => {
@@ -354,6 +359,11 @@ export class RequestPath {
         this.coordinator.forwarder.writeDone(from, message)
         this.#routeAnswer(from, message)
         return
+      case 'messagePart': {
+        const whole = this.#partJoiner.take(from, message)
+        if (whole !== undefined) decodeBatch(whole, (joined) => this.#dispatch(from, joined, channel))
+        return
+      }
       case 'hintedWrite':
         replicaHandler.hint(from, message)
         return

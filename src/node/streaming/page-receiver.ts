@@ -1,6 +1,7 @@
 /**
  * Runs this node's `PartitionCopier`: it chooses the sources, paces the requests and merges the pages. It follows the
- * plan of a refill while there is one, and otherwise fetches the partitions that move to this node.
+ * plan of a refill while there is one, and otherwise fetches the partitions that move to this node. Those wait
+ * while the disk has no room for moves. A refill does not: the node held these rows before.
  */
 import { liveCount } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
@@ -36,6 +37,7 @@ interface PageReceiverDeps {
   readonly replica: Replica
   /** The most peers to copy from at a time: `--transfers`. */
   readonly peersAtOnce: number
+  readonly room: { readonly bytes: number }
   nextId(): number
   perform(effect: IoEffect): void
   wireWith(peer: string): number
@@ -51,6 +53,7 @@ export interface RefillPlan extends CopyPlan {
 
 export class PageReceiver implements Service {
   readonly task = 'rebuild'
+  pagesStored = 0
   readonly #deps: PageReceiverDeps
   readonly #copier: PartitionCopier
   readonly #arrivals: Arrivals
@@ -75,6 +78,17 @@ export class PageReceiver implements Service {
 
   get isBusy(): boolean {
     return this.#refill !== undefined || this.#arrivals.isWaiting
+  }
+
+  get isPaused(): boolean {
+    return this.#refill === undefined && this.#deps.room.bytes === 0 && this.#arrivals.isWaiting
+  }
+
+  /** The peers from which a partition is still wanted. */
+  get awaited(): readonly string[] {
+    if (!this.isBusy) return []
+    const { holders } = this.#deps.membership.ring
+    return [...new Set(holders.flatMap((_, partition) => this.#plan.wantedFrom(partition)))]
   }
 
   /** True while a partition is still to be copied. Exchanges leave it out, since they would send its rows again. */
@@ -138,7 +152,7 @@ export class PageReceiver implements Service {
   #advance(nowMs: number): void {
     const { governor, guard, peersAtOnce } = this.#deps
     if (this.#copier.isIdle) this.#refill?.idle()
-    if (!this.isBusy || guard.state !== 'open' || !governor.mayPage(nowMs)) return
+    if (!this.isBusy || this.isPaused || guard.state !== 'open' || !governor.mayPage(nowMs)) return
     const page = governor.pageSize
     const out: CopierEffect[] = []
     this.#copier.advance({ nowMs, sources: this.#sources(), peersAtOnce, page }, out)
@@ -171,12 +185,15 @@ export class PageReceiver implements Service {
   #merge(id: number, rows: RangeRows['rows']): void {
     const { clock, governor, replica } = this.#deps
     let isStored = replica.refusal(() => rows.every(({ object }) => liveCount(object) === 0)) === undefined
+    // Several pages may have been on their way when the room ran out.
+    isStored &&= !this.isPaused
     let open = 1
     const done = (fault: unknown) => {
       isStored &&= fault === undefined
       if (--open > 0) return
       const nowMs = clock.monotonicMs()
       governor.pageEnded(nowMs, rows.length)
+      if (isStored) this.pagesStored++
       this.#copier.merged(id, isStored, nowMs)
       this.#advance(nowMs)
     }

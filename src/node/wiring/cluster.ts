@@ -4,14 +4,17 @@ import { WIRE_OF_PROGRESS } from '../../wire/versions.js'
 import { IdentityService } from '../identity/identity-service.js'
 import { ProgressBook } from '../identity/progress-book.js'
 import { RollbackCheck } from '../identity/rollback-check.js'
+import type { JobMonitor } from '../job-monitor.js'
 import { MembershipService } from '../membership/membership-service.js'
 import { PeerMonitor } from '../peers/peers.js'
+import { shortageText } from '../rebalance/room.js'
 import type { Services } from '../service.js'
 import type { Base } from './base.js'
 
 interface Later {
   readonly services: Services
   readonly identity: IdentityService
+  readonly jobs: JobMonitor
   readonly progress: ProgressBook
 }
 
@@ -50,6 +53,8 @@ export function wireMembership(base: Base, later: Later) {
     seedsAfterMs,
     cores,
     startupMembers: base.startupMembers,
+    moveBlockers: () => later.jobs.moveBlockers,
+    shortageOf: (state) => shortageText(later.jobs.demandsOf(state)),
     fatal: hooks.fatal,
     coresChanged: hooks.coresChanged,
     confirmed: hooks.confirmed,

@@ -45,6 +45,7 @@ export function wireNode(inputs: Inputs): Readonly<NodeParts> {
     get progress(): Identity['progress'] { return identity.progress },
     get atomicAvailability(): Health['atomicAvailability'] { return health.atomicAvailability },
     get rebuilder(): Repair['rebuilder'] { return repair.rebuilder },
+    get jobs(): Repair['jobs'] { return repair.jobs },
     get prunable(): Gc['prunable'] { return gc.prunable },
     get tombstoneGc(): Gc['tombstoneGc'] { return gc.tombstoneGc },
     get watches(): NodeParts['watches'] { return parts.watches },
@@ -125,6 +126,7 @@ function inEventOrder(parts: Omit<NodeParts, 'services' | 'trends'>): Service[] 
     parts.transfers,
     // After transfers, because it runs the comparisons that they plan.
     parts.antiEntropy,
+    parts.jobs,
     parts.tombstoneGc,
     parts.expiryBacklog,
     parts.settling,

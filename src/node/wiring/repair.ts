@@ -3,7 +3,9 @@
 import { limits } from '../../common/limits.js'
 import { AntiEntropy, exchangeSettings } from '../anti-entropy/anti-entropy.js'
 import { HintReplay } from '../hints/hint-replay.js'
+import { JobMonitor, type JobMonitorDeps } from '../job-monitor.js'
 import { Rebalancer } from '../rebalance/rebalancer.js'
+import { Room } from '../rebalance/room.js'
 import { Rebuilder } from '../repair/rebuilder.js'
 import { RefillProgress } from '../repair/refill-progress.js'
 import { Scrub } from '../repair/scrub.js'
@@ -57,10 +59,14 @@ function wirePages(base: Base, repair: Pick<PageSenderDeps, 'wireWith' | 'copies
   const shared = { clock: base.ports.clock, guard, membership, governor, ...repair }
   const nextId = () => conversations.nextId()
   const peersAtOnce = exchangeSettings(base.options).atOnce
+  const { space, engine } = base.ports
+  const { minFreeBytes } = base.options
+  const room = new Room({ ...shared, trees: started.trees, space, engineName: engine.name, minFreeBytes })
   return {
+    room,
     pageSender: new PageSender({ ...shared, reads, throttle, outbox, reply }),
     pageReceiver: new PageReceiver(
-      { ...shared, peers, peersAtOnce, replica, nextId, perform },
+      { ...shared, peers, peersAtOnce, replica, room, nextId, perform },
       started.arrived,
     ),
   }
@@ -73,7 +79,7 @@ export function wireRepair(
   { losses }: Health,
   { hintReplay, transfers }: Handoff,
 ) {
-  const { guard, started, options, membership, peers, governor, send } = base
+  const { guard, started, options, membership, peers, governor } = base
   const { clock, random, log, engine } = base.ports
   const { conversations, coordinator, replica, reads, throttle, perform, reply } = base.requests
   const { trees, indexHasGaps } = started
@@ -89,7 +95,7 @@ export function wireRepair(
   })
   const scanFailed = (peer: string) => tableRepair.holdsUp(peer)
   const copiesFrom = (partition: number) => rebuilder.copies.from(partition)
-  const { pageSender, pageReceiver } = wirePages(base, { wireWith, copiesFrom, scanFailed })
+  const { room, pageSender, pageReceiver } = wirePages(base, { wireWith, copiesFrom, scanFailed })
   const antiEntropy: AntiEntropy = new AntiEntropy({
     clock,
     random,
@@ -137,15 +143,17 @@ export function wireRepair(
     },
     started,
   )
-  const bytesPulled = () => antiEntropy.counts.bytesPulled
-  const refillProgress = new RefillProgress({
-    clock,
-    membership,
-    peers,
-    send,
-    wireWith,
-    rebuilder,
-    bytesPulled,
-  })
-  return { tableRepair, scrub, antiEntropy, rebuilder, refillProgress, pageSender, pageReceiver }
+  const working = { pageReceiver, antiEntropy, rebuilder }
+  const { jobs, refillProgress } = wireProgress(base, { ...working, wireWith, room, transfers })
+  return { ...working, jobs, tableRepair, scrub, refillProgress, pageSender }
+}
+
+function wireProgress(base: Base, parts: Omit<JobMonitorDeps, keyof Base | 'log'>) {
+  const { guard, membership, peers, send } = base
+  const { clock, log } = base.ports
+  const shared = { membership, peers, send, ...parts }
+  const jobs = new JobMonitor({ ...shared, log, guard })
+  const bytesPulled = () => parts.antiEntropy.counts.bytesPulled
+  const isStalled = () => jobs.own.some(({ job }) => job === 'refill')
+  return { jobs, refillProgress: new RefillProgress({ ...shared, clock, bytesPulled, isStalled }) }
 }

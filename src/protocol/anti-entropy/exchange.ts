@@ -13,7 +13,8 @@
  *
  * A partition that either side is still copying is left out. The peer says so by a root of all ones.
  *
- * A former owner uses the same steps to hand a partition over (`HAND_OVER`). It begins below the roots, and takes nothing.
+ * A move uses the same steps, but takes nothing. A former owner hands a partition over (`HAND_OVER`) from below the roots.
+ * Moves and refills go on if the peer's disk is full, and report the partitions of which it still lacks rows.
  *
  * Rows are never overwritten: on both sides the key queue merges them with the present row. The comparison is often
  * out of date, which at worst sends a row needlessly. The peer keeps no state between requests, so an exchange can
@@ -61,8 +62,12 @@ export interface ExchangeTask {
   readonly partitions: readonly number[]
   /** Orders differing partitions: the lowest rank first, and among equals the last partition. */
   rankOf(partition: number): number
-  /** True while this node is copying the partition. */
-  isCopying(partition: number): boolean
+  /** True if the partition is not to be compared, as while this node copies it. */
+  leavesOut(partition: number): boolean
+  /** `give`: for a move, which takes no rows. `take`: for a refill, which need not give any. */
+  readonly purpose: 'repair' | 'give' | 'take'
+  /** The timeout for each answer. */
+  readonly answerMs: number
   readonly deadlineMs: number
 }
 
@@ -98,8 +103,10 @@ export interface ExchangeOutcome {
   readonly result: 'same' | 'repaired' | 'late' | 'silent' | 'lost' | 'storage' | keyof typeof ReplicaStatus
   /** Partitions whose roots differed. */
   readonly differing: number
-  /** Those of them that were left out, because one side is copying them. */
+  /** Those of them that were left out, as when one side is copying them. */
   readonly skipped: readonly number[]
+  /** Present if the peer's disk was full: the partitions of which it may still lack rows. */
+  readonly unsent?: ReadonlySet<number>
   /** Rows taken from the peer, and sent to it. */
   readonly pulled: number
   readonly pushed: number
@@ -139,6 +146,8 @@ export class Exchange {
   #ended = false
   #differing = 0
   readonly #skipped: number[] = []
+  /** Set once the peer has refused a row for lack of space. */
+  #unsent: Set<number> | undefined
   #pulled = 0
   #pushed = 0
   #falseAlarms = 0
@@ -190,7 +199,7 @@ export class Exchange {
 
   /** Call while rows wait in the stream throttle, so that the peer is not timed out for rows that it never got. */
   extendTimeout(nowMs: number): void {
-    this.#untilMs = nowMs + limits.exchangeAnswerMs
+    this.#untilMs = nowMs + this.task.answerMs
   }
 
   /** The ring has changed, or the node has no time for it. */
@@ -198,8 +207,8 @@ export class Exchange {
     if (!this.#ended) this.#end('stale', out)
   }
 
-  get #isHandOver(): boolean {
-    return this.task.chunk === HAND_OVER
+  get #onlyGives(): boolean {
+    return this.task.purpose === 'give'
   }
 
   #isAsked(message: Message): boolean {
@@ -223,12 +232,31 @@ export class Exchange {
         if (this.#accepts(message.status, out)) this.#rowsFound(message.rows, nowMs, out)
         return
       case 'replicaWritten':
-        if (!this.#accepts(message.status, out)) return
-        this.#pushed++
-        if (--this.#storing === 0) this.#next(nowMs, out)
+        this.#written(message.status, nowMs, out)
         return
       default:
     }
+  }
+
+  /** An answer does not say which row of the batch it is for. */
+  #written(status: ReplicaStatus, nowMs: number, out: ExchangeEffect[]): void {
+    if (status === ReplicaStatus.full && this.task.purpose !== 'repair') this.#withhold(this.#askedRows)
+    else if (this.#accepts(status, out)) this.#pushed++
+    else return
+    if (--this.#storing === 0) this.#next(nowMs, out)
+  }
+
+  /** The peer has no room for these rows. A move need not look further into their partitions. */
+  #withhold(rows: readonly Difference[]): void {
+    const { shape } = this.#trees
+    const unsent = this.#unsent ?? new Set()
+    this.#unsent = unsent
+    for (const { rowKey } of rows) unsent.add(shape.partitionOf(rowKey))
+    if (!this.#onlyGives) return
+    const isOpen = (segment: number) => !unsent.has(shape.partitionOfSegment(segment))
+    this.#nodes = this.#nodes.filter(({ partition }) => !unsent.has(partition))
+    this.#segments = this.#segments.filter(isOpen)
+    if (this.#round?.segments.some(isOpen) === false) this.#round = undefined
   }
 
   #accepts(status: ReplicaStatus, out: ExchangeEffect[]): boolean {
@@ -246,7 +274,7 @@ export class Exchange {
       const [from, to] = [index * NODE_BYTES, (index + 1) * NODE_BYTES]
       if (mine.compare(roots, from, to, from, to) === 0) return
       this.#differing++
-      if (this.task.isCopying(partition) || COPYING_ROOT.compare(roots, from, to) === 0)
+      if (this.task.leavesOut(partition) || COPYING_ROOT.compare(roots, from, to) === 0)
         this.#skipped.push(partition)
       else this.#nodes.push({ partition, level: 0, node: 0 })
     })
@@ -258,6 +286,7 @@ export class Exchange {
 
   /** Picks the next step. Later stages go first. */
   #next(nowMs: number, out: ExchangeEffect[]): void {
+    if (this.#unsent !== undefined) this.#withhold(this.#toPush.splice(0))
     if (nowMs >= this.task.deadlineMs) this.#end('late', out)
     else if (this.#toPush.length > 0) this.#push(nowMs, out)
     else if (this.#toPull.length > 0) this.#askRows(nowMs, out)
@@ -324,7 +353,7 @@ export class Exchange {
     if (!goesOn || !isSorted(keys, from)) return this.#end('refused', out)
     this.#theirs = { keys, next }
     this.#expects = undefined
-    this.#untilMs = nowMs + limits.exchangeAnswerMs
+    this.#untilMs = nowMs + this.task.answerMs
     out.push({ kind: 'list-segments', segments, from, to: next })
   }
 
@@ -337,8 +366,9 @@ export class Exchange {
     const end = earlierEnd(next, theirs.next)
     const { wants, gives } = differences(rows, theirs.keys, end)
     if (theirs.keys.some(isUnreadable)) this.#doubtful = true
-    if (this.#isHandOver && rows.some(({ object }) => object === undefined)) this.#doubtful = true
-    this.#toPull.push(...(this.#isHandOver ? wants.filter(({ object }) => object !== undefined) : wants))
+    if (this.task.chunk === HAND_OVER && rows.some(({ object }) => object === undefined))
+      this.#doubtful = true
+    this.#toPull.push(...(this.#onlyGives ? wants.filter(({ object }) => object !== undefined) : wants))
     this.#toPush.push(...gives)
     const found = round.found + wants.length + gives.length
     this.#round = end.length > 0 ? { ...round, from: end, found } : undefined
@@ -359,11 +389,11 @@ export class Exchange {
     if (rows.length === 0 || rows.length > asked.length) return this.#end('refused', out)
     this.#toPull.unshift(...asked.slice(rows.length))
     this.#expects = undefined
-    this.#untilMs = nowMs + limits.exchangeAnswerMs
+    this.#untilMs = nowMs + this.task.answerMs
     rows.forEach(({ wants, object }, index) => {
       const difference = asked[index]!
       if (wants && difference.object !== undefined) this.#toPush.push(difference)
-      if (object.length === 0 || this.#isHandOver) return
+      if (object.length === 0 || this.#onlyGives) return
       this.#merging++
       const { rowKey } = difference
       out.push({ kind: 'merge', conversation: this.task.id, rowKey, object })
@@ -382,14 +412,17 @@ export class Exchange {
     const { peer: to, ringOf } = this.task
     const id = this.#nextQuestion()
     this.#expects = 'replicaWritten'
-    this.#untilMs = nowMs + limits.exchangeAnswerMs
-    const leftMs = limits.exchangeAnswerMs
+    this.#untilMs = nowMs + this.task.answerMs
+    const leftMs = this.task.answerMs
+    const batch: Difference[] = []
+    this.#askedRows = batch
     for (let bytes = 0; bytes < limits.exchangeBytes && this.#storing < limits.exchangeRows; ) {
       const difference = this.#toPush.shift()
       if (difference === undefined) break
       const { rowKey, object = NOTHING } = difference
       bytes += object.length
       this.#storing++
+      batch.push(difference)
       const message = {
         type: 'replicaWrite',
         id,
@@ -410,7 +443,7 @@ export class Exchange {
 
   #ask(message: Message, expects: MessageType, nowMs: number, out: ExchangeEffect[]): void {
     this.#expects = expects
-    this.#untilMs = nowMs + limits.exchangeAnswerMs
+    this.#untilMs = nowMs + this.task.answerMs
     out.push({ kind: 'send', conversation: this.question, to: this.task.peer, message })
   }
 
@@ -418,9 +451,10 @@ export class Exchange {
     this.#ended = true
     const [differing, pulled, pushed] = [this.#differing, this.#pulled, this.#pushed]
     const [skipped, falseAlarms, doubtful] = [this.#skipped, this.#falseAlarms, this.#doubtful]
+    const unsent = this.#unsent && { unsent: this.#unsent }
     out.push({
       kind: 'ended',
-      outcome: { result, differing, skipped, pulled, pushed, falseAlarms, doubtful },
+      outcome: { result, differing, skipped, pulled, pushed, falseAlarms, doubtful, ...unsent },
     })
   }
 }

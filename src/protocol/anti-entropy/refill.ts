@@ -93,6 +93,11 @@ export class TreeRefill {
     return this.#owners[partition]!.filter((owner) => this.#sound[partition]!.has(owner)).length
   }
 
+  /** The peers that may still have something that this node needs. */
+  get awaited(): readonly string[] {
+    return [...new Set(this.#chunks.map(({ peer }) => peer))]
+  }
+
   /** The next chunk to exchange with a free peer. It counts as running until `ended`. */
   next(nowMs: number, isFree: (peer: string) => boolean): Chunk | undefined {
     const chunk = this.#chunks.find(

@@ -8,7 +8,8 @@
  *
  * In a cluster with data, no member is asked and no write is held back. The sponsor records the join, and the new node
  * receives its partitions before it serves reads (docs/internals/correctness.md). Others wait for that, except
- * the nodes of a new zone: alone, its first one would receive a copy of everything.
+ * the nodes of a new zone: alone, its first one would receive a copy of everything. Nor do they wait for a move that
+ * stands still, since a new node may be what it needs.
  *
  * A known name with an empty directory is a member that lost its disk, provided that no member still reaches the old
  * process. It gets its old identity, continues the boot count, and is marked incomplete until it is rebuilt from the
@@ -23,6 +24,7 @@ import { type SupportedVersions, WIRE_OF_CORES, WIRE_OF_JOIN_WARNINGS } from '..
 import { AgreedRemovals, majorityLossText, otherRemovalText } from '../atomic/removals.js'
 import { forecastLoss } from '../losses/losses.js'
 import type { Membership, MembershipEffect } from '../membership/membership.js'
+import { withActs } from '../membership/redirect.js'
 import { NO_RING, noMajorityText, turnoutOf } from '../membership/removal-vote.js'
 import {
   alive,
@@ -58,6 +60,7 @@ const UNHEARD = 'The member that was asked has lost data, and has not heard anot
 export interface SponsorView {
   /** True if this node has no rows and no write in flight. */
   readonly empty: boolean
+  readonly isMoveStalled?: boolean
   readonly wallMs: number
   isUp(peer: string): boolean
   /** The versions from a connected node's handshake. */
@@ -258,7 +261,7 @@ export class Sponsor {
     // It may have lost part of the membership too. With new members it would become a second cluster.
     if (own.incomplete && !confirmed) return decline(out, from, request, 'later', UNHEARD)
     const isMoving = ring.moving.size > 0
-    if (isMoving && !isBeingAdded(this.#membership.state, request.zone))
+    if (isMoving && !view.isMoveStalled && !isBeingAdded(this.#membership.state, request.zone))
       return decline(out, from, request, 'later', MOVING)
     if (isMoving || !view.empty) return this.#begin('moving', attempt, undefined, [], out)
     const others = present.filter(({ id }) => id !== this.#membership.self)
@@ -374,9 +377,13 @@ export class Sponsor {
       const own = { ...(place?.weight ? {} : { weight }), ...(place?.zone ? {} : { zone }) }
       return withReplacement(state, self, { old: old.id, newcomer: facts, ...own }, wallMs)
     }
-    const join = nextChange(state, self, { kind: 'join', member: facts.id, weight, zone }, wallMs)
-    const joined = kind === 'new' ? withChangeWithoutTransfer(state, join) : withChange(state, join)
-    return withFacts(joined, facts)
+    const act = { kind: 'join', member: facts.id, weight, zone } as const
+    const join = nextChange(state, self, act, wallMs)
+    if (kind === 'new') return withFacts(withChangeWithoutTransfer(state, join), facts)
+    return withFacts(
+      isBeingAdded(state, zone) ? withChange(state, join) : withActs(state, [act], self, wallMs),
+      facts,
+    )
   }
 
   #giveUp(

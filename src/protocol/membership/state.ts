@@ -283,7 +283,10 @@ export function withBucket(state: ClusterState, register: BucketRegister): Clust
   return { ...state, buckets: mergeBuckets(state.buckets, [register]) }
 }
 
-/** Ids that were removed or told to leave; they never return. A leaving node works on until its transfers end. */
+/**
+ * Ids that were removed or told to leave. Only a cancel brings one back.
+ * A leaving node works on until its transfers end.
+ */
 export function departed(state: ClusterState): ReadonlySet<string> {
   return new Set(tableOf(state.birth, state.changes).gone)
 }

@@ -5,6 +5,9 @@
  * owner. So the partition is compared with each holder once more, and only what that lacks is sent. The proof holds
  * until a row is written here, the holders change, or the connection to one breaks: it may come back with fewer rows.
  *
+ * A holder whose disk is full is passed over, if another has the rows. The cutover has left a quorum of the holders with
+ * every acknowledged write, and full nodes would otherwise wait for each other to make room.
+ *
  * Where hash trees prove nothing, each row is sent to all holders before it is dropped (row-transfer.ts).
  */
 import { limits } from '../../common/limits.js'
@@ -13,6 +16,7 @@ import { type Chunk, isWhole } from '../anti-entropy/schedule.js'
 import { sameNodes } from '../membership/moves.js'
 
 const RETRY_MS = 500
+const FULL_MS = 2_000
 /** After so many failed comparisons in a row a holder gets the rows themselves. It may be restarting in a loop. */
 const MAX_FAILURES = 60
 
@@ -22,6 +26,8 @@ export interface Unowned {
   readonly holders: readonly string[]
   /** The holders that have every row. */
   readonly covered: Set<string>
+  /** The holders that had no room for what they lack. */
+  readonly full: Set<string>
   /** Each row is sent before it is dropped. */
   isByRows: boolean
   /** Where cleanup goes on. It does not search from the start, which would pass over every dropped row again. */
@@ -51,6 +57,7 @@ export class HandOver {
       partition,
       holders,
       covered: new Set(),
+      full: new Set(),
       isByRows: false,
       cursor: undefined,
     }
@@ -75,9 +82,17 @@ export class HandOver {
 
   /** True if its rows may be dropped without being sent. */
   isProved(entry: Unowned): boolean {
-    return (
-      this.isCurrent(entry) && !entry.isByRows && entry.holders.every((holder) => entry.covered.has(holder))
-    )
+    return this.isCurrent(entry) && !entry.isByRows && openHolders(entry).length === 0
+  }
+
+  get awaited(): readonly string[] {
+    return [...new Set([...this.#entries.values()].flatMap(openHolders))]
+  }
+
+  /** True if the partition stays until this peer has its rows. */
+  waitsFor(peer: string, partition: number): boolean {
+    const entry = this.#entries.get(partition)
+    return entry !== undefined && openHolders(entry).includes(peer)
   }
 
   isCurrent(entry: Unowned): boolean {
@@ -100,7 +115,7 @@ export class HandOver {
     const entries: Unowned[] = []
     let peer: string | undefined
     for (const entry of this.#entries.values()) {
-      const open = entry.isByRows ? [] : entry.holders.filter((holder) => !entry.covered.has(holder))
+      const open = entry.isByRows ? [] : openHolders(entry)
       peer ??= open.find(isDue)
       if (peer !== undefined && open.includes(peer) && entries.push(entry) >= this.#atOnce) break
     }
@@ -112,15 +127,21 @@ export class HandOver {
 
   ended(chunk: Chunk, outcome: ExchangeOutcome, nowMs: number): void {
     const { peer, entries } = chunk as Comparison
-    const { result, doubtful } = outcome
+    const { result, doubtful, unsent } = outcome
     const failures = isWhole(outcome) ? 0 : (this.#failures.get(peer) ?? 0) + 1
     this.#failures.set(peer, failures)
     if (result === 'late') this.#atOnce = Math.ceil(entries.length / 2)
     const isHopeless = result === 'late' ? entries.length === 1 : failures >= MAX_FAILURES
     if (!isWhole(outcome)) this.#retryAtMs.set(peer, nowMs + RETRY_MS)
+    else if (unsent !== undefined) this.#retryAtMs.set(peer, nowMs + FULL_MS)
     for (const entry of entries) {
       if (isWhole(outcome) ? doubtful : isHopeless) entry.isByRows = true
+      else if (unsent?.has(entry.partition)) entry.full.add(peer)
       else if (isWhole(outcome)) entry.covered.add(peer)
     }
   }
+}
+
+function openHolders({ holders, covered, full }: Unowned): string[] {
+  return holders.filter((holder) => !covered.has(holder) && !(covered.size > 0 && full.has(holder)))
 }

@@ -9,6 +9,8 @@
  *     adopt the table ─► drain writes in flight ─► exchange with each new owner ─► record "transferred"
  *                     ─► wait for the other old owners ─► acknowledge the cutover
  *
+ * An owner that stays is sent what it lacks too, unless its disk is full (full-owners.ts).
+ *
  * No progress needs to survive a restart: a new exchange finds only the rows that are still missing.
  */
 
@@ -23,6 +25,7 @@ import {
 } from '../anti-entropy/schedule.js'
 import { nextTransferStep, type TransferRecord } from '../membership/moves.js'
 import type { Ring } from '../membership/ring.js'
+import { mayMoveWithout } from './full-owners.js'
 
 /** The retry delays after an aborted exchange, and after an inconclusive one. */
 const RETRY_MS = 500
@@ -40,6 +43,8 @@ interface Entry {
   readonly rank: number
   /** The peers that have the whole partition, each with its boot count at that time. */
   readonly covered: Map<string, number>
+  /** The peers that had no room for what they lack. */
+  readonly full: Set<string>
 }
 
 interface Comparison extends Chunk {
@@ -64,7 +69,7 @@ export class PartitionTransfer {
   /** True once the writes that were in flight when the lists changed have finished. */
   #drained = false
   /** The inputs of the latest plan. */
-  #planned: { readonly moving: Ring['moving']; readonly own: readonly TransferRecord[] } | undefined
+  #planned: { readonly ring: Ring; readonly own: readonly TransferRecord[] } | undefined
   /** When the first exchange of this epoch began. */
   #begunMs: number | undefined
   readonly #running = new Set<Chunk>()
@@ -84,8 +89,8 @@ export class PartitionTransfer {
   /** Plans for a new ring. If it returns true, no exchange starts until `drained` is called. */
   plan(ring: Ring, transfers: readonly TransferRecord[]): boolean {
     const own = transfers.filter(({ by }) => by === this.#self)
-    if (this.#planned?.moving === ring.moving && sameItems(this.#planned.own, own)) return false
-    this.#planned = { moving: ring.moving, own }
+    if (this.#planned?.ring.moving === ring.moving && sameItems(this.#planned.own, own)) return false
+    this.#planned = { ring, own }
     const cutoverAcked = new Set<number>()
     const due = new Map<number, Entry>()
     for (const [partition, lists] of ring.moving) {
@@ -160,11 +165,31 @@ export class PartitionTransfer {
     const delayMs = isSound ? this.#copyingMs(outcome, nowMs) : whole ? DOUBTFUL_MS : RETRY_MS
     this.#retryAtMs.set(`${peer} ${chunk.chunk}`, nowMs + delayMs)
     if (!isSound) return
-    for (const partition of comparedOf(chunk, outcome))
-      this.#entries.get(partition)?.covered.set(peer, this.#bootOf(peer))
+    for (const partition of comparedOf(chunk, outcome)) {
+      const entry = this.#entries.get(partition)
+      if (entry?.list.includes(peer) !== true) continue
+      if (outcome.unsent?.has(partition)) entry.full.add(peer)
+      else {
+        entry.full.delete(peer)
+        entry.covered.set(peer, this.#bootOf(peer))
+      }
+    }
   }
 
-  #copyingMs({ skipped }: ExchangeOutcome, nowMs: number): number {
+  /** The peers that have yet to get a partition. */
+  get awaited(): readonly string[] {
+    return [...this.#shared].flatMap(([peer, shared]) =>
+      shared.some((one) => this.#isOpen(one, peer)) ? peer : [],
+    )
+  }
+
+  /** True if this peer has yet to get the partition. */
+  waitsFor(peer: string, partition: number): boolean {
+    return this.#isOpen(partition, peer)
+  }
+
+  #copyingMs({ skipped, unsent }: ExchangeOutcome, nowMs: number): number {
+    if (unsent !== undefined) return DOUBTFUL_MS
     if (skipped.length === 0) return 0
     return Math.max(COPYING_MS.least, Math.min(COPYING_MS.most, (nowMs - (this.#begunMs ?? nowMs)) / 8))
   }
@@ -184,7 +209,11 @@ export class PartitionTransfer {
   #isOpen(partition: number, peer: string): boolean {
     const entry = this.#entries.get(partition)
     if (entry?.list.includes(peer) !== true) return false
-    return entry.covered.get(peer) !== this.#bootOf(peer)
+    if (entry.covered.get(peer) === this.#bootOf(peer)) return false
+    const { moving, zones } = this.#planned!.ring
+    return (
+      !entry.full.has(peer) || !mayMoveWithout([...entry.full], this.#self, moving.get(partition)!, zones)
+    )
   }
 }
 
@@ -193,5 +222,5 @@ function sameItems<T>(a: readonly T[], b: readonly T[]): boolean {
 }
 
 function entryOf(list: readonly string[], place: number): Entry {
-  return { list, rank: place < 0 ? LAST : place, covered: new Map() }
+  return { list, rank: place < 0 ? LAST : place, covered: new Map(), full: new Set() }
 }

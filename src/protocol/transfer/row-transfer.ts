@@ -1,6 +1,7 @@
 /**
  * Sends one row that this node no longer owns to all its owners. The row may be dropped here once each has it on its
- * disk. After any failure the row stays, and sending it twice is harmless.
+ * disk, or one has and the others are full (hand-over.ts).
+ * After any other failure the row stays, and sending it twice is harmless.
  */
 import { ReplicaStatus } from '../../wire/messages.js'
 import { type Effect, holdersOf, type Input, type Placement, type StateMachine } from '../effects.js'
@@ -19,6 +20,7 @@ export class RowTransferMachine implements StateMachine<RowTransferOutcome> {
   #placement: Placement
   /** The owners that have not acknowledged yet. */
   readonly #missing = new Set<string>()
+  #isStored = false
 
   constructor(
     id: number,
@@ -49,6 +51,7 @@ export class RowTransferMachine implements StateMachine<RowTransferOutcome> {
       durable: true,
     } as const
     this.#missing.clear()
+    this.#isStored = false
     for (const to of holders) this.#missing.add(to)
     for (const to of holders) out.push({ kind: 'send', conversation: this.id, to, message })
   }
@@ -77,9 +80,10 @@ export class RowTransferMachine implements StateMachine<RowTransferOutcome> {
   }
 
   #answer(from: string, status: ReplicaStatus, state: Uint8Array, out: Effects): void {
-    if (status === ReplicaStatus.ok) {
+    if (status === ReplicaStatus.ok || status === ReplicaStatus.full) {
+      this.#isStored ||= status === ReplicaStatus.ok
       this.#missing.delete(from)
-      if (this.#missing.size === 0) this.#finish('held', out)
+      if (this.#missing.size === 0) this.#finish(this.#isStored ? 'held' : 'failed', out)
     } else if (status === ReplicaStatus.stale) out.push({ kind: 'learn', conversation: this.id, from, state })
     else this.#finish('failed', out)
   }

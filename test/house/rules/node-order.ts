@@ -6,7 +6,7 @@ import { type Finding, lineAt, type Source } from '../repository.js'
  * Biome matches the text of an import, so it would need a list of its own for each of them.
  */
 export const NODE_ORDER: readonly string[] = [
-  ['node.ts', 'running.ts', 'views.ts', 'collect-metrics.ts', 'wiring/'],
+  ['node.ts', 'running.ts', 'views.ts', 'collect-metrics.ts', 'wiring/', 'job-monitor.ts'],
   ['backups/', 'space/', 'anti-entropy/', 'hints/', 'listing/', 'watch/', 'atomic/', 'trends.ts'],
   ['requests/', 'documents/'],
   ['rebalance/', 'health/', 'tombstone-gc/', 'expiry/', 'repair/', 'losses/', 'streaming/'],

@@ -79,7 +79,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
       },
       {
         file: 'src/protocol/transfer/hand-over.js',
-        find: 'entry.holders.every((holder) => entry.covered.has(holder))',
+        find: 'openHolders(entry).length === 0',
         replace: 'entry.covered.size > 0',
       },
       {
@@ -260,6 +260,123 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
         find: 'forwardedChoice(write.w)',
         replace:
           'forwardedChoice(write.w) || Math.floor(Math.min(...[placement.owners, ...(placement.others ?? [])].map(({ length }) => length)) / 2) + 1',
+      },
+    ],
+  },
+  {
+    name: 'full-owner-holds-up-a-join',
+    description: 'A transfer waits for a full owner that stays.',
+    test: {
+      file: 'unit/node/rebalance/full-disks',
+      title: 'a join relieves three full members that have each missed writes',
+    },
+    patches: [
+      {
+        file: 'src/protocol/transfer/partition-transfer.js',
+        find: '!entry.full.has(peer)',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'any-full-owner-is-passed-over',
+    description: 'A partition moves without a full owner even where the quorum then misses a write.',
+    test: {
+      file: 'unit/node/rebalance/full-disks',
+      title: 'N does not fall to a full owner that lacks a write',
+    },
+    patches: [
+      {
+        file: 'src/protocol/transfer/full-owners.js',
+        find: 'const target =',
+        replace: 'return true; const target =',
+      },
+    ],
+  },
+  {
+    name: 'copying-fills-the-disk',
+    description: 'A move copies until the receiver refuses all writes.',
+    test: {
+      file: 'unit/node/rebalance/full-disks',
+      title: 'a forced leave pauses while clients can still write, says why, and goes on when there is room',
+    },
+    patches: [
+      {
+        file: 'src/node/rebalance/room.js',
+        find: 'spareBytes - keptBytes',
+        replace: 'spareBytes',
+      },
+    ],
+  },
+  {
+    name: 'late-cancel-is-not-noticed',
+    description: 'Partitions wait for a member that had left before it heard of the cancel.',
+    test: {
+      file: 'unit/node/rebalance/full-disks',
+      title: 'a cancel that the leaver hears of too late leaves nothing waiting for it',
+    },
+    patches: [
+      {
+        file: 'src/node/membership/changes.js',
+        find: 'this.#removeLeaver();',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'join-ignores-where-rows-are',
+    description: 'A node that joins during a stalled leave takes its share from everyone.',
+    test: {
+      file: 'unit/node/rebalance/full-disks',
+      title: 'a node that joins during a stalled leave takes the partitions of the leaver',
+    },
+    patches: [
+      {
+        file: 'src/protocol/membership/redirect.js',
+        find: 'if (origin === undefined)',
+        replace: 'if (true)',
+      },
+    ],
+  },
+  {
+    name: 'slow-rows-never-arrive',
+    description: 'A row that takes longer than the timeout is asked for again and again.',
+    test: {
+      file: 'unit/node/rebalance/held-up',
+      title: 'anti-entropy waits longer for rows that have timed out',
+    },
+    patches: [
+      {
+        file: 'src/node/anti-entropy/anti-entropy.js',
+        find: '2 * answerMs',
+        replace: 'answerMs',
+      },
+    ],
+  },
+  {
+    name: 'cancel-moves-nothing-back',
+    description: 'A cancelled leave gives the member its partitions back without their rows.',
+    breaks: ['A1', 'A2', 'A3', 'A4'],
+    focus: plus(LATE, ['cancelled-leaves']),
+    patches: [
+      {
+        file: 'src/protocol/membership/redirect.js',
+        find: 'const origin = originOfMove(state);',
+        replace:
+          "if (acts[0].kind === 'remove') return { ...plain, moves: undefined }; const origin = originOfMove(state);",
+      },
+    ],
+  },
+  {
+    name: 'paused-copy-counts-as-done',
+    description: 'A partition cuts over to a new owner that has no room for it.',
+    breaks: ['A1', 'A2', 'A3', 'A4'],
+    focus: plus(MOVES, ['small-disks']),
+    patches: [
+      {
+        file: 'src/protocol/transfer/partition-transfer.js',
+        find: 'of comparedOf(chunk, outcome)',
+        replace: 'of chunk.partitions',
       },
     ],
   },

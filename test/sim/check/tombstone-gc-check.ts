@@ -16,6 +16,8 @@ export interface GcDisk {
   copies(engineKey: string): number
   /** The disk has lost durable data and is not refilled yet, so it may hold anything. */
   mayBeBehind(): boolean
+  /** It may have had no room for a row that a former owner handed over. */
+  hasBeenFull(): boolean
   /** When its host died permanently. The contents no longer count. */
   readonly goneSinceMs: number | undefined
   /** It may have had a row of this key, and said so, before its disk lost it. */
@@ -127,7 +129,7 @@ export class TombstoneGcCheck {
       if (siblings.some(isCovered)) broken(`and ${where} still holds a value that it covered`)
   }
 
-  /** True if as many other disks as there are owners cover the row: it was dropped after a transfer. */
+  /** True if as many other disks as there are owners cover the row, or one does and the rest were full: it was dropped after a transfer. */
   #isElsewhere(holder: string, engineKey: string, { siblings }: ReadObject): boolean {
     let copies = Number.POSITIVE_INFINITY
     const holders = this.#disks().filter((disk) => {
@@ -141,7 +143,11 @@ export class TombstoneGcCheck {
       const hasAll = clock !== undefined && siblings.every((sibling) => clock.has(sibling.dot))
       return hasAll || disk.mayHaveLost(engineKey)
     })
-    return holders.length >= copies
+    const full = this.#disks().filter(({ name, hasBeenFull }) => name !== holder && hasBeenFull())
+    return (
+      holders.length >= Math.min(1, copies) &&
+      new Set([...holders, ...full].map(({ name }) => name)).size >= copies
+    )
   }
 
   /** These dots were pruned from the version vector of `holder`'s row. */

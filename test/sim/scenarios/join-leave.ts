@@ -1,9 +1,11 @@
-/** Has hosts join and leave while clients work. */
+/** Has hosts join and leave while clients work, also with disks that are too small for it, and takes leaves back. */
+
 import type { ErrorCode } from '../../../src/common/errors.js'
 import type { ChangeRequest, ClusterChangeRequest } from '../../../src/node/administration.js'
 import type { MemberView } from '../../../src/node/cluster-view.js'
 import type { Counters } from '../counters.js'
 import type { SimHost } from '../host.js'
+import { FLOOR_BYTES } from '../node-maker.js'
 import type { Prng } from '../prng.js'
 import type { World } from '../world.js'
 import { ScenarioScheduler } from './scheduler.js'
@@ -11,6 +13,8 @@ import { ScenarioScheduler } from './scheduler.js'
 /** The delay before a refused or unanswered request is retried. */
 const AGAIN_MS = 400
 const PATIENCE_MS = 4_000
+/** How long the disks stay small: time for a move to stall, and for a new node to help. */
+const SMALL_MS = 8_000
 
 /** A change to ask for; `ask` says until when. */
 type Wanted<Request = ChangeRequest | ClusterChangeRequest> = Request extends unknown
@@ -79,13 +83,43 @@ export class JoinLeaveScenario {
   }
 
   start(): void {
-    const { changes } = this.#world.config
+    const { changes, smallDisks } = this.#world.config
     for (let number = 0; number < changes; number += 1)
-      this.#scheduler.later(this.#world.sometime(this.#prng), () => this.#act())
+      this.#scheduler.later(this.#world.sometime(this.#prng), () =>
+        smallDisks && number === 0 ? this.#limitDisks() : this.#act(),
+      )
   }
 
   stop(): void {
     this.#scheduler.stop()
+  }
+
+  /** Some disks are full at once, some have room for clients alone, and some fill up later. */
+  #limitDisks(): void {
+    const world = this.#world
+    const hosts = world.hosts.filter((_, at) => at === 0 || this.#prng.chance(0.7))
+    for (const { disk, name } of hosts) {
+      disk.sizeBytes = FLOOR_BYTES + Math.round(disk.usedBytes * this.#prng.pick([0.95, 1.02, 1.1, 1.5]))
+      world.wereFull.add(name)
+      this.#scheduler.tell(`the disk of ${name} holds ${disk.sizeBytes} bytes`)
+    }
+    this.#counters.count('disks limited')
+    this.#scheduler.later(this.#prng.whole(0, 1_500), () => this.#act())
+    this.#helpStalledMove()
+    this.#scheduler.later(SMALL_MS, () => {
+      this.#scheduler.tell('the disks are enlarged')
+      for (const { disk } of hosts) disk.sizeBytes = Number.POSITIVE_INFINITY
+    })
+  }
+
+  #helpStalledMove(): void {
+    const world = this.#world
+    const isStalled = world.up().some(({ node }) => node?.cluster().stalls.some(({ job }) => job === 'move'))
+    if (!isStalled) return this.#scheduler.later(AGAIN_MS, () => this.#helpStalledMove())
+    const newcomer = world.reserve.at(0)
+    if (newcomer === undefined) return
+    this.#counters.count('joins during a stall')
+    this.#join(newcomer)
   }
 
   #act(): void {
@@ -99,7 +133,8 @@ export class JoinLeaveScenario {
     const staying = world.hosts.filter(isStaying)
     const newcomer = world.reserve.at(0)
     const mayLeave = staying.length > world.n
-    if (newcomer !== undefined && (!mayLeave || this.#prng.chance(0.5))) this.#join(newcomer)
+    if (newcomer !== undefined && (!mayLeave || this.#prng.chance(world.config.cancels ? 0.1 : 0.5)))
+      this.#join(newcomer)
     else if (mayLeave) this.#leave(this.#prng.pick(staying))
   }
 
@@ -123,11 +158,33 @@ export class JoinLeaveScenario {
     const members = asked.node.cluster().members.filter(isHostPresent)
     if (members.length <= world.n) return again()
     this.#scheduler.tell(`${host.name} is to leave, says ${asked.name}`)
-    ask(world, asked, { kind: 'leave', member: host.name }, (isRecorded, code) => {
-      // NOT_FOUND means that it has left already.
-      if (!isRecorded && code !== 'NOT_FOUND') return again()
-      this.#counters.count('change leave')
-      world.leaving.add(host)
+    ask(
+      world,
+      asked,
+      { kind: 'leave', member: host.name, force: world.config.smallDisks },
+      (isRecorded, code) => {
+        // NOT_FOUND means that it has left already.
+        if (!isRecorded && code !== 'NOT_FOUND') return again()
+        this.#counters.count('change leave')
+        world.leaving.add(host)
+        if (world.config.cancels)
+          this.#scheduler.later(this.#prng.whole(0, this.#prng.pick([300, 1_500, 4_000])), () =>
+            this.#cancel(host),
+          )
+      },
+    )
+  }
+
+  /** The host still counts as leaving, because it may have left before it hears of the cancel. */
+  #cancel(host: SimHost): void {
+    const asked = this.#prng.pick(this.#world.hosts)
+    const again = (): void => this.#scheduler.later(AGAIN_MS, () => this.#cancel(host))
+    if (asked.node === undefined || asked.state !== 'up' || asked.isStopped) return again()
+    this.#scheduler.tell(`${host.name} is to stay, says ${asked.name}`)
+    ask(this.#world, asked, { kind: 'leave', member: host.name, cancel: true }, (isRecorded, code) => {
+      if (isRecorded) this.#counters.count('leaves cancelled')
+      else if (code === 'BAD_PARAM' || code === 'NOT_FOUND') this.#counters.count('cancels refused')
+      else again()
     })
   }
 }

@@ -189,7 +189,13 @@ test('a plan in words, and the request that it is; changes of the cluster', asyn
     movedBytes: 4_301_000,
     bytesKnownOf: 64,
     members: [
-      { name: 'longer-name', before: share(64, 64), after: share(42, 42.667) },
+      {
+        name: 'longer-name',
+        receivesBytes: 0,
+        roomBytes: 9e9,
+        before: share(64, 64),
+        after: share(42, 42.667),
+      },
       { name: 'n3', before: null, after: share(43, 42.667) },
     ],
   }
@@ -210,9 +216,9 @@ test('a plan in words, and the request that it is; changes of the cluster', asyn
       'n1           n3          21  2.10 MB',
       'longer-name  n3          22  unknown',
       '',
-      'NAME         PARTITIONS NOW  TARGET NOW  THEN  TARGET THEN',
-      'longer-name              64          64    42         42.7',
-      'n3                        0           0    43         42.7',
+      'NAME         PARTITIONS NOW  TARGET NOW  THEN  TARGET THEN  RECEIVES  ROOM',
+      'longer-name              64          64    42         42.7  0 B       9.00 GB',
+      'n3                        0           0    43         42.7  unknown   unknown',
       '',
       'The fullest member holds 1.000 of its target now, 1.008 then.',
       '',

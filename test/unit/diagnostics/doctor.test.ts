@@ -95,6 +95,27 @@ test('where all is well nothing is found', (t) => {
   t.deepEqual(findingsOf(survey(well('n1'), well('n2'), well('n3'))), [])
 })
 
+test('a job that stands still is reported once, with its causes and the way back', (t) => {
+  const stalls = [
+    { job: 'move', of: null, waitsFor: 'n1', reason: 'no-room' },
+    { job: 'move', of: null, waitsFor: 'n2', reason: 'no-room' },
+    { job: 'refill', of: 'n2', waitsFor: 'n1', reason: 'silent' },
+  ] as const
+  const found = findingsOf({
+    ...survey(well('n1'), well('n2'), { ...well('n3'), status: 'leaving' }),
+    stalls,
+  })
+  t.deepEqual(problems(found), [
+    'The move of partitions stands still: there is no room for it on the disk of n1, n2',
+    'The refill of n2 stands still: requests for rows fail or time out at n1',
+  ])
+  t.regex(found[0]!.remedy, /add a node.*rotunda leave n3 --cancel$/)
+})
+
+test('a member that still refuses writes just above the floor is out of disk space', (t) => {
+  t.like(findingsOf(stored({ freeBytes: 105 * MB, isFull: true })), [{ urgency: 'now' }])
+})
+
 test('atomic keys without a majority are urgent, and a member that never votes is reported before that', (t) => {
   const at = (name: string, unserved: number, blockers: Record<string, AtomicBlocker['reason']>) => {
     const named = Object.entries(blockers).map(([name, reason]) => ({ name, reason }))

@@ -165,8 +165,12 @@ test('a transfer does not wait for hints that are replayed slowly', (t) => {
   c.crash(false)
   for (let number = 0; number < 300; number++) put(cluster, a, `k${number}`, 'hinted', { sloppy: true })
   let lastReplayMs = 0
-  cluster.filter(({ type }, _from, to, send) => {
-    if (type !== 'replicaWrite' || to !== c) return false
+  const listedMs = new Map<SimHost, number>()
+  cluster.filter(({ type }, from, to, send) => {
+    if (type === 'segmentKeysFound' && from === c) listedMs.set(to, cluster.timeline.nowMs)
+    // The transfer's own rows follow a list of keys, and are not delayed.
+    const isTransfer = cluster.timeline.nowMs - (listedMs.get(from) ?? 0) < 100
+    if (type !== 'replicaWrite' || to !== c || isTransfer) return false
     lastReplayMs = cluster.timeline.nowMs
     cluster.timeline.after(1_500, 'slow replay', send)
     return true

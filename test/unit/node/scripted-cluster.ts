@@ -2,7 +2,7 @@
 import { encodeAttributes, liveCount } from '../../../src/kernel/index.js'
 import { RotundaNode } from '../../../src/node/node.js'
 import type { NodeOptions, StartFailure } from '../../../src/node/options.js'
-import type { Failure, Found, QuorumChoice, Written } from '../../../src/node/requests.js'
+import type { Failure, Found, QuorumChoice, WriteRequest, Written } from '../../../src/node/requests.js'
 import type { Message } from '../../../src/wire/messages.js'
 import { Fabric } from '../../sim/fabric.js'
 import { SimHost } from '../../sim/host.js'
@@ -52,7 +52,11 @@ export class ScriptedCluster {
     this.#fabric = new Fabric(this.#timeline, prng.split('network'), {
       linkProfile: { minMs: 0.2, meanMs: 1, dropChance: 0, repeatChance: 0, overtakeChance: 0 },
       patienceMs: 3_000,
-      ...{ dataWindowBytes: WINDOW_BYTES, congestedBytes: WINDOW_BYTES, controlWindowBytes: WINDOW_BYTES },
+      ...{
+        dataWindowBytes: 8 * WINDOW_BYTES,
+        congestedBytes: WINDOW_BYTES,
+        controlWindowBytes: WINDOW_BYTES,
+      },
     })
     const watcher = {
       log: (line: LogLine) => void this.#lines.push(line),
@@ -186,7 +190,13 @@ export class ScriptedCluster {
   }
 
   /** Throws unless it is acknowledged. */
-  write(host: SimHost, kind: 'put' | 'delete', key: string, w: QuorumChoice = 'all'): void {
+  write(
+    host: SimHost,
+    kind: 'put' | 'delete',
+    key: string,
+    w: QuorumChoice = 'all',
+    more: Partial<WriteRequest> = {},
+  ): void {
     const value = Buffer.from(kind === 'put' ? key : '')
     const fixed = { context: undefined, operation: undefined, preferred: '', returnObject: false, wallMs: 1 }
     const request = {
@@ -199,7 +209,7 @@ export class ScriptedCluster {
       w,
     }
     const outcome = this.ask<Written>(host, (node, deadlineMs, done) =>
-      node.write({ ...request, deadlineMs }, done),
+      node.write({ ...request, ...more, deadlineMs }, done),
     )
     if (outcome.status !== 'ok') throw new Error(`the ${kind} of ${key} failed with ${outcome.code}`)
   }

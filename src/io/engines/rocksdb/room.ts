@@ -115,6 +115,7 @@ function parseTables(text: string): Table[] {
 /** The disk's free space, with the part of it that RocksDB needs to compact. */
 export class RocksdbSpace implements Space {
   compactionBytes = 0
+  storedBytes = 0
   readonly #room: RocksdbRoom
   readonly #disk: DiskSpace
 
@@ -128,7 +129,8 @@ export class RocksdbSpace implements Space {
   }
 
   measure(done: Completion<number>): void {
-    const measured = this.#room.measure().then(({ freeBytes, compactionBytes }) => {
+    const measured = this.#room.measure().then(({ freeBytes, storedBytes, compactionBytes }) => {
+      this.storedBytes = storedBytes
       this.compactionBytes = compactionBytes
       return freeBytes
     })

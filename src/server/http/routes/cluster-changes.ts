@@ -55,16 +55,16 @@ const BY = field<string>(
   'is the name of the new machine: 1 to 64 letters, digits, dots, hyphens and underscores',
 )
 
-const FORCE = optional(
-  field<boolean>(
-    {
-      type: 'boolean',
-      description:
-        'Do not ask the other members. If the member is only cut off, writes that its side acknowledged are lost. Atomic keys that lose the majority of their owners lose their guarantees.',
-    },
-    'is true or false',
-  ),
+const toggle = (description: string) =>
+  optional(field<boolean>({ type: 'boolean', description }, 'is true or false'))
+
+const FORCE = toggle(
+  'Do not ask the other members. If the member is only cut off, writes that its side acknowledged are lost. Atomic keys that lose the majority of their owners lose their guarantees.',
 )
+const FORCE_FIT = toggle(
+  'Begin even if a member lacks the room for what it would receive. The move then stands still until there is room.',
+)
+const CANCEL = toggle('Take back a leave that has not ended.')
 
 export const WEIGHT = field<number>(
   { type: 'number', minimum: MIN_WEIGHT, maximum: MAX_WEIGHT },
@@ -166,7 +166,10 @@ function change({ kind, summary, description, schema, example, fields }: Change)
         content: inJson(CHANGED),
       },
     },
-    errors: 'force' in fields ? ['NOT_FOUND', 'QUORUM_UNMET'] : ['NOT_FOUND'],
+    errors:
+      'force' in fields
+        ? ['NOT_FOUND', fields.force === FORCE ? 'QUORUM_UNMET' : 'STORAGE_FULL']
+        : ['NOT_FOUND'],
     work({ exchange, query, body, sinceMs }) {
       // The fields of each kind are those of its request.
       const request = { kind, ...body, deadlineMs: sinceMs + query.timeout } as ChangeRequest
@@ -189,7 +192,7 @@ export const leave = change({
     'Its partitions are transferred to other members, and it stops by itself. Several members, with commas, leave together.',
   schema: 'MemberNamed',
   example: { member: 'n2' },
-  fields: MEMBER,
+  fields: { ...MEMBER, force: FORCE_FIT, cancel: CANCEL },
 })
 
 export const remove = change({
@@ -218,7 +221,7 @@ export const weight = change({
   description: 'Its share of the data.',
   schema: 'MemberWeight',
   example: { member: 'n2', weight: 2 },
-  fields: { ...MEMBER, weight: WEIGHT },
+  fields: { ...MEMBER, weight: WEIGHT, force: FORCE_FIT },
 })
 
 export const zone = change({
@@ -227,7 +230,7 @@ export const zone = change({
   description: 'Replicas are spread over zones. Several members, with commas, change together.',
   schema: 'MemberZone',
   example: { member: 'n2', zone: 'a' },
-  fields: { ...MEMBER, zone: ZONE },
+  fields: { ...MEMBER, zone: ZONE, force: FORCE_FIT },
 })
 
 export const split = change({
@@ -246,7 +249,7 @@ export const copies = change({
   description: 'Owners are added and filled, or removed and cleaned up; quorums follow.',
   schema: 'ClusterCopies',
   example: { copies: 5 },
-  fields: { copies: COPIES },
+  fields: { copies: COPIES, force: FORCE_FIT },
 })
 
 export const acknowledgeLoss = defineRoute({
@@ -411,7 +414,23 @@ const PLAN = new NamedSchema(
         description:
           'Partitions that the asked node holds, so that it knows their bytes; for others it takes the mean.',
       },
-      members: listOf(object({ name: TEXT, before: SHARE, after: SHARE })),
+      members: listOf(
+        object({
+          name: TEXT,
+          before: SHARE,
+          after: SHARE,
+          receivesBytes: {
+            ...BYTES,
+            description:
+              'An estimate of what it would receive, on its disk; null: unknown, or it is no member then.',
+          },
+          roomBytes: {
+            ...BYTES,
+            description:
+              'What moves may still copy to its disk; null: unknown, as for a member that is down or runs an older release.',
+          },
+        }),
+      ),
     },
     {
       loss: LOSS,
@@ -419,7 +438,7 @@ const PLAN = new NamedSchema(
       zones: object({ before: ZONES, after: ZONES }),
       warnings: listOf(
         object({ problem: TEXT, remedy: TEXT }),
-        'Zones that would have too few members for their share.',
+        'Members that would lack room, and zones that would have too few members for their share.',
       ),
     },
   ),

@@ -22,6 +22,7 @@ import type {
   UnansweredJson,
   UnsyncedLossJson,
 } from '../../../common/cluster-json.js'
+import { JOBS, STALL_REASONS, type StallJson } from '../../../common/cluster-json.js'
 import type { Viewed } from '../../../node/administration.js'
 import type { ClusterView, RingView } from '../../../node/cluster-view.js'
 import {
@@ -71,6 +72,7 @@ const STORAGE = object({
   ),
   freeBytes: AMOUNT,
   floorBytes: described(COUNT, 'The node stores no rows when less space is free.'),
+  isFull: { type: 'boolean', description: 'It refuses rows. That ends only at an eighth above the floor.' },
   shrinking: {
     ...object({ bytes: COUNT, seconds: COUNT }),
     type: ['object', 'null'],
@@ -414,6 +416,10 @@ const MOVE = new NamedSchema(
     left: { ...COUNT, description: 'Partitions that have not reached their new owners yet.' },
     perSecond: { ...AMOUNT, description: 'The recent pace, as seen by this node; null: unknown.' },
     leftSeconds: { ...AMOUNT, description: 'How long it will take at that pace.' },
+    stalled: {
+      type: ['string', 'null'],
+      description: 'Why it stands still, in words; `leftSeconds` is null then.',
+    },
     rowsSent: {
       ...COUNT,
       description:
@@ -486,6 +492,15 @@ const CLUSTER = new NamedSchema(
     tombstones: { ...COUNT, description: 'Keys of which this node holds nothing but tombstones.' },
     reapingStoppedBy: listOf(GC_BLOCKER, 'Members that tombstone GC on this node waits for.'),
     transfers: { ...COUNT, description: 'Partitions that are moving to other owners.' },
+    stalls: listOf(
+      object<keyof StallJson>({
+        job: { enum: JOBS },
+        of: { type: ['string', 'null'], description: 'The member whose refill or cleanup it is.' },
+        waitsFor: { ...TEXT, description: 'The member that holds it up.' },
+        reason: { enum: STALL_REASONS },
+      }),
+      'Jobs that stand still, on this node or on those that it reaches.',
+    ),
     toHandOver: { ...COUNT, description: 'The moving partitions that this node still has to transfer.' },
     move: {
       description: 'The progress of rebalancing; null if no partition is moving.',

@@ -95,6 +95,9 @@ function majoritySide(...states: [ClusterState, ClusterState, ClusterState]) {
     const { membership, sponsor } = nodes[at]!
     const questions: [string, JoinPrepare][] = []
     const changes = new MembershipChanges({
+      wireInUse: () => 15,
+      moveBlockers: () => [],
+      shortageOf: () => undefined,
       ...{ membership, clock, removals: sponsor.removals, log: { info() {} }, confirm() {} },
       peers: { isConnected: VIEW.isUp },
       newId: () => idOf(9),

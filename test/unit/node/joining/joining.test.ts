@@ -181,6 +181,9 @@ test('what one start was given twice it gives up once, and another host of that 
 /** The change service of a node that is connected to `there`. */
 function changesAt(membership: Membership, there: readonly string[], told: unknown[] = []) {
   return new MembershipChanges({
+    wireInUse: () => 15,
+    moveBlockers: () => [],
+    shortageOf: () => undefined,
     membership,
     clock: { wallMs: () => 1, monotonicMs: () => 0 },
     log: { info: (event, fields) => told.push([event, fields]) },

@@ -61,7 +61,7 @@ function treesOf(ring: Ring): Trees {
 }
 
 function planned(request: PlanRequest, membership = cluster(4)): Planned {
-  const outcome = plan(request, membership, treesOf(membership.ring), ALL_THERE)
+  const outcome = plan(request, membership, treesOf(membership.ring), ALL_THERE, () => [])
   if (outcome.status === 'error') throw new Error(outcome.message)
   return outcome
 }
@@ -148,7 +148,7 @@ test('a plan takes the bytes of local partitions, and their mean for the others'
   const expected = (partitions * ROWS * 1_050) / Q
   t.true(Math.abs(bytes / expected - 1) < 0.15, `${bytes} bytes of ${partitions} partitions`)
   const stranger = cluster(4)
-  const empty = plan({ kind: 'leave', member: 'n2' }, stranger, new Trees(Q, false), ALL_THERE)
+  const empty = plan({ kind: 'leave', member: 'n2' }, stranger, new Trees(Q, false), ALL_THERE, () => [])
   t.true(empty.status === 'ok' && empty.known === 0 && empty.moves.every((move) => move.bytes === undefined))
 })
 
@@ -158,7 +158,7 @@ test('a planned split moves nothing, and an impossible plan is refused with the 
   t.deepEqual(split.partitions, { before: Q, after: 2 * Q })
   const membership = cluster(4)
   const refusal = (request: PlanRequest) => {
-    const outcome = plan(request, membership, new Trees(Q, true), ALL_THERE)
+    const outcome = plan(request, membership, new Trees(Q, true), ALL_THERE, () => [])
     return outcome.status === 'error' ? outcome.message : undefined
   }
   t.regex(refusal({ kind: 'split', partitions: 64 })!, /64 partitions already/)
@@ -166,7 +166,7 @@ test('a planned split moves nothing, and an impossible plan is refused with the 
   t.regex(refusal({ kind: 'copies', copies: 3 })!, /N is 3 already/)
   t.regex(refusal({ kind: 'join', member: 'n2' })!, /n2 is there already/)
   t.regex(refusal({ kind: 'zone', member: 'n7', zone: 'a' })!, /No present member is named n7/)
-  const alone = plan({ kind: 'leave', member: 'n1' }, cluster(1), new Trees(Q, true), ALL_THERE)
+  const alone = plan({ kind: 'leave', member: 'n1' }, cluster(1), new Trees(Q, true), ALL_THERE, () => [])
   t.true(alone.status === 'error' && alone.message === 'The last member cannot leave or be removed.')
 })
 

@@ -222,7 +222,7 @@ test('what came between the comparing and the sending is joined, not overwritten
 test('a partition that either side is copying is left out', async (t) => {
   const { a, b } = pair(rows(0, 200), rows(200, 400))
   b.copying.add(1)
-  const { outcome } = await new Conversation(a, b, ALL, { isCopying: (partition) => partition === 2 }).run()
+  const { outcome } = await new Conversation(a, b, ALL, { leavesOut: (partition) => partition === 2 }).run()
   t.like(outcome, { result: 'repaired', skipped: [1, 2] })
   const differing = ALL.filter((partition) => !a.trees.roots([partition]).equals(b.trees.roots([partition])))
   t.deepEqual(differing, [1, 2])
@@ -234,16 +234,18 @@ test('a hand-over gives what the peer lacks, and takes nothing', async (t) => {
     [...rows(0, 60), ...rows(100, 130)],
   )
   const before = objects(a)
-  const { outcome } = await new Conversation(a, b, ALL, { chunk: HAND_OVER }).run()
+  const { outcome } = await new Conversation(a, b, ALL, { chunk: HAND_OVER, purpose: 'give' }).run()
   t.like(outcome, { result: 'repaired', pulled: 0, pushed: 15, doubtful: false })
   t.deepEqual(objects(a), before)
-  t.like((await new Conversation(a, b, ALL, { chunk: HAND_OVER }).run()).outcome, { pushed: 0 })
+  t.like((await new Conversation(a, b, ALL, { chunk: HAND_OVER, purpose: 'give' }).run()).outcome, {
+    pushed: 0,
+  })
 })
 
 test('a hand-over proves nothing if a row cannot be read here', async (t) => {
   const [bad, ...good] = rows(0, 10)
   const { a, b } = pair([{ rowKey: bad!.rowKey, row: 'unreadable' }, ...good], rows(0, 10))
-  t.true((await new Conversation(a, b, ALL, { chunk: HAND_OVER }).run()).outcome.doubtful)
+  t.true((await new Conversation(a, b, ALL, { chunk: HAND_OVER, purpose: 'give' }).run()).outcome.doubtful)
 })
 
 /** Ends an exchange by changing one answer. */
@@ -277,7 +279,16 @@ function started(deadlineMs = 60_000): { exchange: Exchange; a: MemoryReplica; o
   let lastId = 7
   const nextId = () => ++lastId
   const where = { peer: 'b', ring: RING, ringOf: () => RING, chunk: 0, partitions: ALL }
-  const task = { id: 7, nextId, ...where, rankOf: () => 0, isCopying: () => false, deadlineMs }
+  const task = {
+    id: 7,
+    nextId,
+    ...where,
+    rankOf: () => 0,
+    leavesOut: () => false,
+    purpose: 'repair' as const,
+    answerMs: limits.exchangeAnswerMs,
+    deadlineMs,
+  }
   const exchange = new Exchange(task, a.trees)
   const out: ExchangeEffect[] = []
   exchange.start(0, out)
@@ -397,7 +408,15 @@ test('while rows that it gives are held back here it goes on waiting for the pee
   const { a } = pair(rows(0, 10), [])
   const where = { peer: 'b', ring: RING, ringOf: () => RING, chunk: 0, partitions: ALL, rankOf: () => 0 }
   const exchange = new Exchange(
-    { id: 1, nextId: () => 2, deadlineMs: 60_000, isCopying: () => false, ...where },
+    {
+      id: 1,
+      nextId: () => 2,
+      deadlineMs: 60_000,
+      leavesOut: () => false,
+      purpose: 'repair' as const,
+      answerMs: limits.exchangeAnswerMs,
+      ...where,
+    },
     a.trees,
   )
   const out: ExchangeEffect[] = []
