@@ -92,15 +92,17 @@ export function origins(before: readonly unknown[], after: readonly unknown[]): 
   const taken = new Set(found)
   const left = [...before.keys()].filter((at) => !taken.has(at))
   const edited = [...after.keys()].filter((at) => found[at] === undefined)
-  const byIdentifier = new Map(left.map((from) => [identifierOf(before[from]), from]))
+  const identifiers = before.map(identifierOf)
+  const byIdentifier = new Map(left.map((from) => [identifiers[from], from]))
   const pairs = edited.flatMap((to, rank) => {
     const identifier = identifierOf(after[to])
     const near = left.slice(Math.max(0, rank - MAX_SHIFT), rank + MAX_SHIFT)
     const named = byIdentifier.get(identifier)
     if (named === undefined) return []
     return (identifier ? [named, ...near] : near)
+      .filter((from) => identifiers[from] === identifier)
       .map((from) => ({ from, to, score: likeness(before[from], after[to], from === to) }))
-      .filter(({ from, score }) => score > 0 && identifierOf(before[from]) === identifier)
+      .filter(({ score }) => score > 0)
   })
   pairs.sort((a, b) => b.score - a.score || Math.abs(a.from - a.to) - Math.abs(b.from - b.to))
   for (const { from, to } of pairs) {
