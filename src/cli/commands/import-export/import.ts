@@ -123,8 +123,9 @@ async function sourceOf(from: string, settings: Settings): Promise<Source> {
     return { items: itemsOfFiles(from), share: () => undefined }
   }
   const stream = createReadStream(from, { highWaterMark: 256 * 1024 })
+  // A small file is read at once, long before it is stored.
   const share = () =>
-    there.isFile() && there.size > 0 ? Math.min(1, stream.bytesRead / there.size) : undefined
+    there.isFile() && stream.bytesRead < there.size ? stream.bytesRead / there.size : undefined
   return { items: itemsOf(stream, from, settings), share }
 }
 
