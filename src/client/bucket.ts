@@ -103,7 +103,7 @@ export interface Present<Value> extends Marked {
   readonly value: Value
   /** Pass this to a write to replace the versions that were read. */
   readonly context: string
-  /** Unlike the context, this is equal in all reads of the same versions. Older nodes send it over HTTP only. */
+  /** Unlike the context, this is equal in all reads of the same versions. */
   readonly etag?: string
   /** When the value expires; absent if it never does. A merged value expires with the last of its versions. */
   readonly expiresAt?: Date
@@ -126,7 +126,7 @@ export interface Versions<Value> extends Marked {
   readonly etag?: string
   /** Covers all versions. Null if the key is unknown. */
   readonly context: string | null
-  /** The deletes that were concurrent with these versions, and so left them. Absent without versions, and from older nodes. */
+  /** The deletes that were concurrent with these versions, and so left them. Absent without versions. */
   readonly tombstones?: number
 }
 

@@ -43,7 +43,7 @@ const BRAND = Symbol.for('rotunda.client-error')
 export class RotundaError extends Error {
   override readonly name: string = 'RotundaError'
   declare readonly code: ClientErrorCode
-  /** Tells some cases of one code apart (docs/errors.md). Nodes before 0.4.0 give none. */
+  /** Tells some cases of one code apart (docs/errors.md). */
   declare readonly reason?: ErrorReason
   declare readonly isRetryable: boolean
   declare readonly isIndeterminate: boolean
