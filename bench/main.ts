@@ -36,6 +36,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
   import: ['import', 'an import of a million records as CSV and as JSON, beside setMany'],
   backups: ['backup/memory', 'the memory of backup, restore and export with ten million keys'],
   footprint: ['footprint', 'bytes on the disk for each value'],
+  space: ['space', 'the cost of rotunda usage, the space that comes back, and the room for rotunda compact'],
   engines: ['engines/main', 'the storage engines, without a node'],
   sizes: ['sizes/main', 'a put in one large cluster and in several small ones'],
   'two-sites': ['two-sites', 'local quorums in two sites: latencies, and bytes over the link'],

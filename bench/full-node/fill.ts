@@ -33,7 +33,10 @@ interface Filling {
 export async function fillBelow(database: string, { name, keys, valueBytes, holds }: Filling): Promise<void> {
   const engine = new ENGINES[name](database)
   await toPromise((done) => engine.open(done))
-  await write(engine, [{ type: 'del', key: systemKey('trees') }])
+  await write(engine, [
+    { type: 'del', key: systemKey('trees') },
+    { type: 'del', key: systemKey('usage') },
+  ])
   const template = makeRow(INCARNATION, 'v'.repeat(valueBytes))
   const inOrder = inOrderOfRows(keys, holds)
   const values = Buffer.alloc(ROWS_AT_ONCE * valueBytes)

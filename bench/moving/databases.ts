@@ -123,6 +123,15 @@ export async function shareRows(filled: string, database: string): Promise<void>
     const foreign = (await allOf(engine, OWN_RECORDS)).map(
       ({ key }): BatchOperation => ({ type: 'del', key }),
     )
-    await write(engine, [...foreign, ...own.map(putOf), { type: 'del', key: systemKey('trees') }], true)
+    await write(
+      engine,
+      [
+        ...foreign,
+        ...own.map(putOf),
+        { type: 'del', key: systemKey('trees') },
+        { type: 'del', key: systemKey('usage') },
+      ],
+      true,
+    )
   })
 }

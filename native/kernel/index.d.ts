@@ -85,6 +85,9 @@ export declare function logGetNow(handle: number, keys: Array<Uint8Array>): (Buf
 /** Opens the log in an existing, locked directory. Returns its handle. */
 export declare function logOpen(directory: string, readOnly: boolean, floorBytes: number): Promise<number>
 
+/** Begins a rewrite of all segments, or takes its next step. Returns the number of steps left. */
+export declare function logRewrite(handle: number, begins: boolean): Promise<number>
+
 /** Rows as `[length of the key u32][length of the value u32][key][value]`, little endian, and whether nothing follows them. */
 export declare function logScan(handle: number, from: Uint8Array, to: Uint8Array | undefined | null, reverse: boolean, maxRows: number, maxBytes: number): Promise<[Buffer, boolean]>
 

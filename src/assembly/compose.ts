@@ -24,7 +24,7 @@ import type { SocketHandoff } from '../ports/network.js'
 import { type Api, createApi } from '../server/api.js'
 import { clientAddressText } from '../wire/client-address.js'
 import type { CoreProcesses } from './core-processes.js'
-import { storagePorts, unmergedDirectories } from './storage.js'
+import { directoriesSetAside, storagePorts, unmergedDirectories } from './storage.js'
 
 export interface ComposedNode {
   readonly node: RotundaNode
@@ -90,6 +90,7 @@ export async function composeNode(
     transfers: config.transfers,
     ...(config.transferRate !== undefined && { transferRate: share(config.transferRate) }),
     exposure: exposure(config),
+    setAside: () => (config.core === undefined ? directoriesSetAside(config.dataDirectory) : []),
     unmerged: unmergedDirectories(config.dataDirectory),
     build: VERSION,
   }

@@ -54,7 +54,7 @@ export async function storagePorts(
     case 'lmdb': {
       const { LmdbEngine, LmdbSpace, loadLmdb } = await import('../io/engines/lmdb.js')
       await loadLmdb().catch(missing)
-      const lmdb = new LmdbEngine(join(dataDirectory, 'rows'))
+      const lmdb = new LmdbEngine(join(dataDirectory, 'rows'), minFreeBytes)
       const { sideFile, space } = await onDisk(dataDirectory)
       return { engine: lmdb, sideFile, space: new LmdbSpace(lmdb, space), minFreeBytes }
     }
@@ -167,6 +167,20 @@ export function unmergedDirectories(dataDirectory: string): () => string[] {
   const names = existsSync(dataDirectory) ? readdirSync(dataDirectory) : []
   const found = names.map((name) => resolve(dataDirectory, name)).filter(isUnmerged)
   return () => found.filter(isUnmerged)
+}
+
+/** The directories with rows that a member no longer uses, also those of its other processes. */
+export function directoriesSetAside(dataDirectory: string): string[] {
+  try {
+    return readdirSync(dataDirectory).flatMap((name) => {
+      const path = resolve(dataDirectory, name)
+      if (/^core-\d+$/.test(name)) return directoriesSetAside(path)
+      return name === 'rows-damaged' || name.startsWith('set-aside-') ? [path] : []
+    })
+  } catch {
+    // The memory engine needs no directory.
+    return []
+  }
 }
 
 /** When a directory of this name was set aside; undefined for other names. */

@@ -630,6 +630,21 @@ const TABLE: readonly Command[] = [
     load: async () => (await import('./commands/usage.js')).usage,
   },
   {
+    name: 'compact',
+    synonyms: ['vacuum', 'defrag', 'shrink'],
+    summary: 'Remove deleted, replaced and expired values from the files of members.',
+    operands: [{ ...MEMBER, name: 'NAME', optional: true, repeats: true }],
+    settings: ['waitForCompaction', 'cancelCompaction', 'json', 'url', 'timeout', 'config'],
+    flagsOnly: ['cancelCompaction'],
+    notes: [
+      'The named members, or all, rewrite their databases beside their clients, at the pace of "rotunda pace". Space comes back without this command too, but later.',
+      'With --wait, exit code 0 says that their databases hold no value that was deleted, replaced or expired before. Else it is 1, and the command names what it could not reach.',
+      'The members go on if you interrupt the command, and "rotunda usage" shows their progress. If you run it again, they start over.',
+    ],
+    examples: ['rotunda compact --wait', 'rotunda compact n1,n2', 'rotunda compact --cancel'],
+    load: async () => (await import('./commands/compact.js')).compact,
+  },
+  {
     name: 'repair',
     synonyms: ['fsck', 'mend'],
     summary: 'Give up the unreadable rows of a member that has their only copy.',

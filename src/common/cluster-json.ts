@@ -490,6 +490,17 @@ export interface MemberUsageJson {
   readonly freeBytes: number | null
   /** Present only if it has not answered: "n3 is down". */
   readonly problem?: string
+  /** Present if it was told to compact since its start. */
+  readonly compaction?: CompactionJson
+}
+
+export interface CompactionJson {
+  readonly state: 'running' | 'ended'
+  /** The share of the database that is rewritten, from 0 to 1. */
+  readonly done: number
+  readonly waitsFor: string | null
+  /** Sentences on the old values that it could not remove. */
+  readonly problems: readonly string[]
 }
 
 /** Compaction and scrub of a node's tables. */

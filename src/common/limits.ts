@@ -555,6 +555,8 @@ export const limits = {
   /** The buckets in a report of usage, and in the metrics of a process. */
   usageBuckets: 1_000,
   usageMetricBuckets: 20,
+  /** `rotunda compact` gives up a wait without progress after this. An expired value may need four minutes to go. */
+  compactionPatienceMs: 360_000,
   /** Size of a backup page, similar to a tree scan's, and concurrent page requests. */
   backupPageRows: 1_024,
   backupPageBytes: MiB,

@@ -883,6 +883,20 @@ export const SETTINGS = {
     parse: toggle,
     fallback: 'false',
   },
+  waitForCompaction: {
+    flag: 'wait',
+    longName: 'wait-for-compaction',
+    help: 'Wait until the compaction has ended, and show the progress.',
+    parse: toggle,
+    fallback: 'false',
+  },
+  cancelCompaction: {
+    flag: 'cancel',
+    longName: 'cancel-compaction',
+    help: 'Stop a compaction that is under way.',
+    parse: toggle,
+    fallback: 'false',
+  },
   majorityOnly: {
     flag: 'majority-only',
     help: 'Ask only for majorities, even if buckets with stricter quorums then fail.',

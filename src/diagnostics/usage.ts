@@ -1,6 +1,7 @@
 /** The words that `rotunda usage` and the dashboard share. */
-import type { BucketUsageJson, UsageJson } from '../common/cluster-json.js'
+import type { BucketUsageJson, CompactionJson, MemberUsageJson, UsageJson } from '../common/cluster-json.js'
 import { bytesText } from './amounts.js'
+import { joinNames } from './members.js'
 
 export function bucketLabel({ bucket, bucket64, atomic }: BucketUsageJson): string {
   return `${bucket64 === undefined ? bucket : `base64url:${bucket64}`}${atomic ? ' (atomic)' : ''}`
@@ -10,7 +11,24 @@ export function sizeText(bytes: number | null): string {
   return bytes === null ? 'unknown' : bytesText(bytes)
 }
 
-/** Sentences on what the figures lack. */
+/** Sentences on the members that were told to compact. Those in the same state share one. */
+export function compactionNotes(members: readonly MemberUsageJson[]): string[] {
+  const namesByState = new Map<string, string[]>()
+  for (const { name, compaction } of members) {
+    if (compaction === undefined) continue
+    const state = stateText(compaction)
+    namesByState.set(state, [...(namesByState.get(state) ?? []), name])
+  }
+  return Array.from(namesByState, ([state, names]) => `Compaction of ${joinNames(names)} ${state}.`)
+}
+
+function stateText({ state, done, waitsFor, problems }: CompactionJson): string {
+  if (state === 'ended')
+    return problems.length === 0 ? 'is complete' : `is incomplete: ${problems.join('; ')}`
+  return waitsFor === null ? `is at ${Math.floor(100 * done)} %` : `waits for ${waitsFor}`
+}
+
+/** Sentences on what the figures lack, and on compaction. */
 export function usageNotes({ buckets, members, coverage, hasMore }: UsageJson): string[] {
   const notes = members.flatMap(({ problem }) => (problem === undefined ? [] : [`${problem}.`]))
   const why = 'are down, not upgraded, being refilled, or still counting their rows after a start'
@@ -21,5 +39,5 @@ export function usageNotes({ buckets, members, coverage, hasMore }: UsageJson): 
     )
   else if (buckets.length === 0) notes.push('No bucket that you may read holds a value.')
   if (hasMore) notes.push('Smaller buckets are left out.')
-  return notes
+  return [...notes, ...compactionNotes(members)]
 }

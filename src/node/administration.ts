@@ -19,7 +19,7 @@ import type { QuorumChoice } from '../protocol/coordinator/quorum.js'
 import type { TokenRecord, TokenSet } from '../protocol/tokens/tokens.js'
 import type { HistoryMark } from '../protocol/tombstone-gc/history.js'
 import type { CopiedRow } from '../wire/backup-rows.js'
-import type { BucketAmount } from '../wire/space.js'
+import type { BucketAmount, SpaceRequest } from '../wire/space.js'
 import type { ClusterView, Health, RingView } from './cluster-view.js'
 import type { Series } from './metrics.js'
 
@@ -210,6 +210,16 @@ export interface Usage extends Omit<UsageJson, 'buckets'> {
   readonly buckets: readonly BucketAmount[]
 }
 
+export interface CompactRequest extends Pick<SpaceRequest, 'wants'> {
+  /** Names or ids. Empty: all members. */
+  readonly members: readonly string[]
+  readonly deadlineMs: number
+}
+
+export interface Compacting extends Pick<UsageJson, 'members'> {
+  readonly status: 'ok'
+}
+
 export interface CopyRequest {
   /** The id of the member to ask. Default: this node. */
   readonly member?: string | undefined
@@ -303,6 +313,8 @@ export interface Administration {
   repair(request: RepairRequest, done: (outcome: Repaired | Failure) => void): void
   /** Asks all members what takes their space. */
   usage(request: UsageRequest, done: (outcome: Usage | Failure) => void): void
+  /** Begins, cancels or shows the rewrite of members' databases. */
+  compact(request: CompactRequest, done: (outcome: Compacting | Failure) => void): void
   /** The largest buckets among this node's own rows. Empty while it counts them. */
   ownBuckets(): readonly BucketAmount[]
   /** Reads a page of a member's rows for a backup. */

@@ -22,6 +22,8 @@ import type {
   Changed,
   ChangeRequest,
   ClusterChangeRequest,
+  Compacting,
+  CompactRequest,
   CopiedRange,
   CopyRequest,
   Explained,
@@ -379,6 +381,13 @@ export class RotundaNode implements Database {
     if (running === undefined) return done(this.#notReady)
     running.enter()
     running.parts.usage.survey(request, done)
+  }
+
+  compact(request: CompactRequest, done: (outcome: Compacting | Failure) => void): void {
+    const running = this.#serving()
+    if (running === undefined) return done(this.#notReady)
+    running.enter()
+    running.parts.usage.compact(request, done)
   }
 
   ownBuckets(): readonly BucketAmount[] {

@@ -113,6 +113,8 @@ export interface NodeOptions {
   readonly exposure?: readonly string[]
   /** Directories that were set aside with writes that no member has. Reported likewise. */
   readonly unmerged?: () => readonly string[]
+  /** All directories that were set aside. A compaction names them, because it cannot reach their rows. */
+  readonly setAside?: () => readonly string[]
   /** The replication factor and number of partitions (a power of two). Used only to found a cluster. */
   readonly n?: number
   readonly partitions?: number

@@ -13,6 +13,8 @@ export const RECORDS = {
   tombstones: 'tombstones',
   /** The keys and bytes of each bucket. Written with the trees' record. Earlier builds ignore it. */
   bucketCounts: 'usage',
+  /** Set while `rotunda compact` runs. Earlier builds ignore it. */
+  compaction: 'compaction',
   gcHistory: 'reaped',
   /** The history of tombstone GC by bucket. Earlier builds ignore it. */
   gcHistoryBuckets: 'reaped-buckets',

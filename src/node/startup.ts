@@ -60,6 +60,7 @@ export interface Started {
   /** Where tombstones of earlier starts may be. */
   readonly unseen: UnseenRanges
   readonly bucketCounts: BucketCounts
+  readonly wasCompacting: boolean
   /** Undefined where none is kept. */
   readonly history: GcHistory
   /** The change log that an earlier run has saved. */
@@ -161,6 +162,7 @@ export class Startup {
       RECORDS.trees,
       RECORDS.tombstones,
       RECORDS.bucketCounts,
+      RECORDS.compaction,
       RECORDS.gcHistory,
       RECORDS.gcHistoryBuckets,
       RECORDS.changeLog,
@@ -353,6 +355,7 @@ export class Startup {
         indexHasGaps: saysIndexHasGaps(treesRecord),
         trees,
         unseen: UnseenRanges.resume(this.#records.get(RECORDS.tombstones), report),
+        wasCompacting: this.#readable(RECORDS.compaction) !== undefined,
         bucketCounts: BucketCounts.resume(this.#records.get(RECORDS.bucketCounts), report),
         history,
         copies: this.#readable(RECORDS.copies),

@@ -101,6 +101,13 @@ export interface ScrubStep {
 
 export type Completion<T> = (error: EngineError | undefined, result: T) => void
 
+/** A rewrite of an open engine's files, beside reads and writes. It ends with its first error, or with a close. */
+export interface Rewrite {
+  /** Works for some seconds at most, and gives the share that is done: 1 at the end. Commit a batch before each step. */
+  step(done: Completion<number>): void
+  abandon(): void
+}
+
 /**
  * Completions are called exactly once, never within the call that asked for them, in no promised order, except that a batch
  * is visible to every getMany and scan issued after its completion. Bytes handed in must not be changed until the completion;
@@ -141,6 +148,8 @@ export interface Engine {
   scrub?(target: ScrubTarget, done: Completion<ScrubStep>): void
   /** A scan has given wrong bytes at these keys. The engine looks for damage there, and tells `onDamage`. */
   doubt?(keys: readonly Uint8Array[]): void
+  /** When it is done, no file holds a value that was dead before its first step. Absent if the engine has no files. */
+  rewrite?(): Rewrite
   /** Finishes what is under way, then closes. An engine that was closed can be opened again. */
   close(done: Completion<void>): void
   /** One slot for each key, `undefined` where there is no row. `once`: they will not be asked for again, and need no place in a cache. */

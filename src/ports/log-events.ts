@@ -16,6 +16,10 @@ export const LOG_EVENTS = {
   'cluster-split':
     'a second cluster has the same id or addresses: the two exchange nothing until an operator merges them',
   'cluster-given-up': 'this node started a cluster by mistake, and switches to the one that it belongs to',
+  'compaction-began': 'an operator has asked for a rewrite of the database',
+  'compaction-ended':
+    'the database holds no value that was deleted, replaced or expired before the compaction began',
+  'compaction-incomplete': 'the compaction has ended, but old values may be left',
   configuration: 'a setting may be a mistake',
   'dial-failed': 'cannot connect to another node',
   draining: 'told to stop: still serving, so that balancers can turn away first',

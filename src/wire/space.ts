@@ -13,7 +13,9 @@ export interface Counter {
 }
 
 export interface SpaceRequest {
-  readonly wants: 'report'
+  readonly wants: 'report' | 'compaction' | 'cancellation'
+  /** The id of a process that wants to know if it has all writes of this one, or ''. */
+  readonly asker: string
   /** If there are any, the report has this process's part of their count. */
   readonly counters: readonly Counter[]
 }
@@ -24,6 +26,17 @@ export interface BucketAmount {
   readonly keys: number
   readonly bytes: number
 }
+
+export interface CompactionReport {
+  readonly state: 'none' | 'running' | 'ended'
+  readonly done: number
+  /** The end of the sentence "n1 waits for …", or ''. */
+  readonly waitsFor: string
+  /** Ends of sentences about the process. */
+  readonly problems: readonly string[]
+}
+
+export const NO_COMPACTION: CompactionReport = { state: 'none', done: 0, waitsFor: '', problems: [] }
 
 export interface SpaceReport {
   /** The size of the database, and the free space for rows. -1: unknown. */
@@ -36,12 +49,19 @@ export interface SpaceReport {
   readonly buckets: readonly BucketAmount[]
   /** True if small buckets are left out. */
   readonly hasMore: boolean
+  readonly compaction: CompactionReport
+  /** The age of the last complete exchanges with the asker that this process has led. 0 if it leads none. */
+  readonly comparedAgoMs: number
+  /** True if it holds hints for the asker. */
+  readonly hasHints: boolean
 }
 
 const ID = text(64)
+const SENTENCE = text(8_192)
 
 export const SPACE_REQUEST = record<SpaceRequest>({
-  wants: choice('report'),
+  wants: choice('report', 'compaction', 'cancellation'),
+  asker: ID,
   counters: counted(record({ id: ID, places: u32 }), 6),
 })
 
@@ -52,6 +72,14 @@ const REPORT: Field<SpaceReport> = record<SpaceReport>({
   places: u32,
   buckets: counted(record({ name: text(2 * limits.bucketBytes), keys: f64, bytes: f64 }), 18),
   hasMore: flag,
+  compaction: record<CompactionReport>({
+    state: choice('none', 'running', 'ended'),
+    done: f64,
+    waitsFor: SENTENCE,
+    problems: counted(SENTENCE, 2),
+  }),
+  comparedAgoMs: f64,
+  hasHints: flag,
 })
 
 export function encodeSpaceReport(report: SpaceReport): Uint8Array {

@@ -1,5 +1,5 @@
 /** Helpers for storage tests: write keys, read them back, and find files on a node's disk. */
-import { readdirSync, statSync } from 'node:fs'
+import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { http, kv } from './http.js'
 import type { TestNode } from './test-node.js'
@@ -48,4 +48,17 @@ export async function recorded(node: TestNode): Promise<void> {
     const writtenMs = statSync(join(node.setup.directory, 'boots')).mtimeMs
     return Date.now() - Math.max(since, writtenMs) > RECORDED_MS
   })
+}
+
+/** How many of these random values are in a file below the directory. A compressor may change the ends of one. */
+export function foundInFiles(directory: string, values: readonly Buffer[]): number {
+  const files = readdirSync(directory, { recursive: true, encoding: 'utf8' }).flatMap((name) => {
+    try {
+      return /(reserve|LOCK|lock\.mdb)$/.test(name) ? [] : [readFileSync(join(directory, name))]
+    } catch {
+      // It is a directory, or was deleted meanwhile.
+      return []
+    }
+  })
+  return values.filter((value) => files.some((file) => file.includes(value.subarray(16, 40)))).length
 }

@@ -35,6 +35,8 @@ import type {
   Changed,
   ChangeRequest,
   ClusterChangeRequest,
+  Compacting,
+  CompactRequest,
   CopiedRange,
   CopyRequest,
   Explained,
@@ -323,6 +325,10 @@ export class MemoryDatabase implements Database {
 
   usage(_request: UsageRequest, done: Done<Usage>): void {
     setImmediate(() => done({ status: 'ok', buckets: [], members: [], hasMore: false, coverage: 1 }))
+  }
+
+  compact(_request: CompactRequest, done: Done<Compacting>): void {
+    setImmediate(() => done({ status: 'ok', members: [] }))
   }
 
   ownBuckets(): readonly BucketAmount[] {

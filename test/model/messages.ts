@@ -333,6 +333,12 @@ export const message = fc.oneof(
     request: fc.oneof(
       record({ kind: fc.constant('view' as const) }),
       record({
+        kind: fc.constant('space' as const),
+        wants: fc.constantFrom('report' as const, 'compaction' as const, 'cancellation' as const),
+        asker: fc.string(),
+        counters: fc.array(record({ id: fc.string(), places: u32 })),
+      }),
+      record({
         kind: fc.constantFrom('rows' as const, 'digests' as const, 'kept' as const),
         from: bytes(50),
         to: bytes(50),

@@ -131,6 +131,13 @@ pub fn log_close(handle: u32) -> napi::Result<AsyncTask<Work<u32>>> {
     Ok(work(move || log.close().map(|()| 0)))
 }
 
+/// Begins a rewrite of all segments, or takes its next step. Returns the number of steps left.
+#[napi(catch_unwind, ts_return_type = "Promise<number>")]
+pub fn log_rewrite(handle: u32, begins: bool) -> napi::Result<AsyncTask<Work<u32>>> {
+    let log = log_of(handle)?;
+    Ok(work(move || if begins { log.begin_rewrite() } else { log.rewrite_step() }))
+}
+
 /// Commits operations, each a key and a value. `deleted` lists the indexes of deletes, in ascending order.
 #[napi(catch_unwind, ts_return_type = "Promise<number>")]
 pub fn log_commit(

@@ -3,7 +3,6 @@
 //! It works in small steps, and pauses after each for as long as it took. Nothing changes until the new segment is
 //! durable under its final name. From then on the old ones are obsolete, even if a restart still finds them.
 
-use crate::Log;
 use crate::batch::{Batch, DELETED, RECORD_HEAD, Record, size_of};
 use crate::compaction_picker::Run;
 use crate::fault::{Fault, Kind};
@@ -13,6 +12,7 @@ use crate::reading::read_record;
 use crate::recovery::finish;
 use crate::segment::{HEADER, Reach, Segment, Span, used_up};
 use crate::state::{Part, State};
+use crate::{Log, lock};
 use std::{collections::BTreeMap, fs, sync::Arc, thread, time::Instant};
 
 /// Bytes copied between two pauses.
@@ -48,9 +48,15 @@ impl Plan {
 impl Log {
     /// Finishes full segments, then compacts one run. False: there was none.
     pub fn compact(&self) -> Result<bool, Fault> {
+        let _alone = lock(&self.compacting);
         self.finish_full()?;
         let Some(run) = self.choose() else { return Ok(false) };
-        let result = self.replace(&run);
+        self.compact_run(&run).map(|()| true)
+    }
+
+    /// The caller holds `compacting`.
+    pub(crate) fn compact_run(&self, run: &Run) -> Result<(), Fault> {
+        let result = self.replace(run);
         if let Err(Fault { kind: Kind::Corrupt | Kind::Io, .. }) = result {
             // These segments are skipped until the next start. Other replicas restore the unreadable rows.
             let mut state = self.change();
@@ -60,11 +66,11 @@ impl Log {
                 }
             }
         }
-        result.map(|()| true)
+        result
     }
 
     /// Gives full segments their key files.
-    fn finish_full(&self) -> Result<(), Fault> {
+    pub(crate) fn finish_full(&self) -> Result<(), Fault> {
         let full: Vec<_> = {
             let state = self.state();
             let newest = state.parts.values().map(|part| part.segment.span.last).max();

@@ -1,8 +1,8 @@
 //! Which segments to compact next.
 
-use crate::Log;
 use crate::state::Part;
-use std::sync::atomic::Ordering;
+use crate::{Log, lock};
+use std::{sync::atomic::Ordering, time::Duration};
 
 /// This many adjacent segments are merged if they fit into half a segment.
 const SMALL_NEIGHBOURS: usize = 8;
@@ -10,6 +10,8 @@ const SMALL_NEIGHBOURS: usize = 8;
 const MOST_SEGMENTS: u64 = 2;
 /// Below this much free space, even small savings are worth a compaction.
 const LOW_SPACE_BYTES: u64 = 512 * 1024 * 1024;
+/// If a segment takes longer to fill, the disk has time for smaller savings.
+const QUIET: Duration = Duration::from_secs(60);
 
 /// Neighbours to replace, oldest first.
 pub struct Run {
@@ -33,6 +35,7 @@ impl Log {
         let least = match (is_full, is_pressed) {
             (true, _) => 32,
             (false, true) => 8,
+            (false, false) if lock(&self.rolled).elapsed() > QUIET => 4,
             (false, false) => 2,
         };
         // The new segment needs its space before the old ones are deleted.

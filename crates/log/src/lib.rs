@@ -24,6 +24,7 @@ pub mod keys;
 mod merging;
 mod reading;
 mod recovery;
+mod rewriting;
 pub mod segment;
 pub mod state;
 mod worker;
@@ -43,6 +44,7 @@ use std::{
     sync::atomic::{AtomicU64, Ordering},
     sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard},
     thread::JoinHandle,
+    time::Instant,
 };
 use worker::Signal;
 use writing::Writer;
@@ -84,6 +86,10 @@ pub struct Log {
     worker: Mutex<Option<JoinHandle<()>>>,
     /// Why compaction failed the last time.
     trouble: Mutex<Option<Fault>>,
+    /// Held while a run is chosen and compacted. It has the segments that a rewrite has yet to replace, oldest last.
+    compacting: Mutex<Vec<u32>>,
+    /// When the newest segment was begun.
+    rolled: Mutex<Instant>,
 }
 
 /// Largest size of a segment, unless one batch is larger.
@@ -128,6 +134,8 @@ impl Log {
             signal: Signal::default(),
             worker: Mutex::new(None),
             trouble: Mutex::new(None),
+            compacting: Mutex::default(),
+            rolled: Mutex::new(Instant::now()),
         }
     }
 

@@ -7,7 +7,7 @@ use crate::keys::remove;
 use crate::recovery::finish;
 use crate::segment::{HEADER, Reach, Segment, Span};
 use crate::{Log, lock};
-use std::{fs, io, sync::Arc};
+use std::{fs, io, sync::Arc, time::Instant};
 
 /// Space is preallocated with zeros in steps of this size, so that a sync need not write file metadata.
 const STEP: u64 = 1024 * 1024;
@@ -41,10 +41,7 @@ impl Writer {
     fn append(&mut self, log: &Log, batch: &mut Batch, sync: bool) -> Result<u64, Fault> {
         let length = batch.len() as u64;
         if !batch.is_empty() && self.at + length > log.segment_bytes && self.at > HEADER as u64 {
-            self.sync(log)?;
-            let last = self.segment.span.last;
-            *self = Writer::begin(log, Span::behind(last, last)?, self.reach())?;
-            log.signal.wake();
+            self.roll(log)?;
         }
         let at = self.at;
         if !batch.is_empty() {
@@ -57,6 +54,16 @@ impl Writer {
             self.sync(log)?;
         }
         Ok(at)
+    }
+
+    /// Goes on in a new segment.
+    fn roll(&mut self, log: &Log) -> Result<(), Fault> {
+        self.sync(log)?;
+        let last = self.segment.span.last;
+        *self = Writer::begin(log, Span::behind(last, last)?, self.reach())?;
+        *lock(&log.rolled) = Instant::now();
+        log.signal.wake();
+        Ok(())
     }
 
     /// Preallocates space. On a nearly full disk, space for the batch alone is enough.
@@ -117,14 +124,27 @@ impl Log {
 
     /// Makes all commits durable, and returns how far the log reaches.
     pub(crate) fn sync(&self) -> Result<Reach, Fault> {
+        self.with_writer(|writer| writer.sync(self).map(|()| writer.reach()))
+    }
+
+    /// Ends the newest segment, unless it is empty. Returns the number of the one that takes writes now.
+    pub(crate) fn roll(&self) -> Result<u32, Fault> {
+        self.with_writer(|writer| {
+            if writer.at > HEADER as u64 {
+                writer.roll(self)?;
+            }
+            Ok(writer.number)
+        })
+    }
+
+    /// A failure of `work` ends all writing.
+    fn with_writer<T>(&self, work: impl FnOnce(&mut Writer) -> Result<T, Fault>) -> Result<T, Fault> {
         let mut guard = lock(&self.writer);
         let Some(writer) = &mut *guard else { return Err(read_only()) };
         if let Some(fault) = &writer.broken {
             return Err(fault.clone());
         }
-        let synced = writer.sync(self);
-        writer.broken = synced.clone().err();
-        synced.map(|()| writer.reach())
+        work(writer).inspect_err(|fault| writer.broken = Some(fault.clone()))
     }
 
     /// Commits a batch atomically. With `sync`, it and all earlier batches are durable afterwards; without, the

@@ -5,10 +5,13 @@
  *
  * After some failures the package never finishes the next commit, and a close then blocks this thread. `Gate.commit`
  * prevents such a commit.
+ *
+ * Free pages keep their old values, and the file never shrinks. So a rewrite copies the rows into a new file, page by
+ * page between commits. Commits change the rows that were copied in both files, and at the end the new one takes over.
  */
 
 import { closeSync, constants, openSync, writeSync } from 'node:fs'
-import { stat, truncate } from 'node:fs/promises'
+import { open as openFile, rename, rm, stat, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
 import { getSystemErrorName } from 'node:util'
 import { nextTurn, performance, setImmediate } from '../../common/real-timers.js'
@@ -19,14 +22,16 @@ import {
   type Engine,
   EngineError,
   type EngineErrorKind,
+  type Rewrite,
   type ScanRange,
   type ScanResult,
   type ScanRow,
 } from '../../ports/engine.js'
-import { fileError, toCompletion } from '../files.js'
+import { fileError, makeDirectory, syncDirectory, syncFile, toCompletion, withFile } from '../files.js'
 import { DiskSpace, directoryBytes } from '../space.js'
 import { lockDirectory } from './directory-lock.js'
-import { Gate, refuse } from './gate.js'
+import { Gate, refuse, toPromise } from './gate.js'
+import { lacksRoom, type RewriteSteps, rewriteOf } from './rewrite.js'
 
 /** A slower lookup has waited for the disk, and blocked the whole process. */
 const SLOW_READ_MS = 1
@@ -41,6 +46,29 @@ const FULL_BYTES = 1024 * 1024
 
 const MAX_KEY_BYTES = 1978
 
+/** Commits wait while a page is copied. Each step of a rewrite ends with a sync. */
+const COPIED_PAGE = { maxRows: 1_024, maxBytes: 1024 * 1024 }
+const PAGES_IN_STEP = 16
+
+interface Copy {
+  readonly database: LmdbDatabase
+  /** The rows before this key are copied; undefined: all are. */
+  cursor: Uint8Array | undefined
+  rows: number
+  failure?: EngineError | undefined
+}
+
+const OPTIONS = {
+  noSubdir: false,
+  keyEncoding: 'binary',
+  encoding: 'binary',
+  // It would acknowledge writes before they are on disk.
+  overlappingSync: false,
+  eventTurnBatching: false,
+  noReadAhead: true,
+  permissionsMode: 0o600,
+} as const
+
 export class LmdbEngine implements Engine {
   readonly name = 'lmdb'
   readonly #directory: string
@@ -50,8 +78,20 @@ export class LmdbEngine implements Engine {
   #database: LmdbDatabase | undefined
   #unlock = () => {}
   #coldUntilMs = 0
+  readonly #minFreeBytes: number
+  /** Beside the engine's directory, in which earlier releases accept no other files. */
+  readonly #copyDirectory: string
+  #copy: Copy | undefined
+  /** Shut while the copy takes over. */
+  readonly #reads = new Gate()
+  readonly #heldReads: (() => void)[] = []
+  #tellBroken: (error: EngineError) => void = () => {}
 
-  constructor(directory: string) {
+  /** `minFreeBytes`: the free space that a rewrite leaves. */
+  constructor(directory: string, minFreeBytes = 0) {
+    this.#minFreeBytes = minFreeBytes
+    this.#copyDirectory = `${directory}-copy`
+    this.#reads.open()
     this.#directory = directory
     this.#file = join(directory, DATA_FILE)
     this.#space = new DiskSpace(this.#file, 0)
@@ -76,16 +116,15 @@ export class LmdbEngine implements Engine {
   }
 
   getMany(keys: readonly Uint8Array[], done: Completion<readonly (Uint8Array | undefined)[]>): void {
-    if (!this.#gate.enter()) return refuse(done)
-    const database = this.#database!
-    const look = () => {
-      const found = this.#lookUp(database, keys)
-      this.#gate.leave()
-      if (found instanceof EngineError) done(found, [])
-      else done(undefined, found)
-    }
-    if (keys.length > 0 && performance.now() < this.#coldUntilMs) database.prefetch(keys, look)
-    else setImmediate(look)
+    this.#read(done, (database, end) => {
+      const look = () => {
+        const found = this.#lookUp(database, keys)
+        if (found instanceof EngineError) end(found, [])
+        else end(undefined, found)
+      }
+      if (keys.length > 0 && performance.now() < this.#coldUntilMs) database.prefetch(keys, look)
+      else setImmediate(look)
+    })
   }
 
   batch(operations: readonly BatchOperation[], _sync: boolean, done: Completion<void>): void {
@@ -93,7 +132,15 @@ export class LmdbEngine implements Engine {
   }
 
   scan(range: ScanRange, done: Completion<ScanResult>): void {
-    this.#gate.run(() => collect(this.#database!, range), done)
+    this.#read(done, (database, end) => toCompletion(collect(database, range), end))
+  }
+
+  onBroken(tell: (error: EngineError) => void): void {
+    this.#tellBroken = tell
+  }
+
+  rewrite(): Rewrite {
+    return rewriteOf(this.#copyRows())
   }
 
   /** The size of the free pages in the file, or 0 while closed. */
@@ -107,17 +154,8 @@ export class LmdbEngine implements Engine {
     const open = await loadLmdb()
     this.#unlock = lockLmdbDirectory(this.#directory)
     try {
-      this.#database = open({
-        path: this.#directory,
-        noSubdir: false,
-        keyEncoding: 'binary',
-        encoding: 'binary',
-        // It would acknowledge writes before they are on disk.
-        overlappingSync: false,
-        eventTurnBatching: false,
-        noReadAhead: true,
-        permissionsMode: 0o600,
-      })
+      await this.#discardCopy()
+      this.#database = open({ ...OPTIONS, path: this.#directory })
       await repairFileLength(this.#database, this.#file)
     } catch (cause) {
       await this.#close()
@@ -133,9 +171,21 @@ export class LmdbEngine implements Engine {
     this.#database = undefined
     try {
       await database?.close()
+      await this.#discardCopy()
     } finally {
       this.#unlock()
     }
+  }
+
+  #read<T>(done: Completion<T>, read: (database: LmdbDatabase, end: Completion<T>) => void): void {
+    if (!this.#reads.isOpen) return void this.#heldReads.push(() => this.#read(done, read))
+    if (this.#database === undefined || !this.#gate.enter()) return refuse(done)
+    this.#reads.enter()
+    read(this.#database, (error, result) => {
+      this.#reads.leave()
+      this.#gate.leave()
+      done(error, result)
+    })
   }
 
   #lookUp(database: LmdbDatabase, keys: readonly Uint8Array[]): (Uint8Array | undefined)[] | EngineError {
@@ -155,7 +205,21 @@ export class LmdbEngine implements Engine {
     // The package would commit the operations before the one that it refuses.
     if (operations.some(({ key }) => key.length === 0 || key.length > MAX_KEY_BYTES))
       return new EngineError('unknown', `LMDB takes keys of 1 to ${MAX_KEY_BYTES} bytes`)
-    const database = this.#database!
+    if (this.#database === undefined) return new EngineError('closed', 'the database is not open')
+    const failure = await this.#write(this.#database, operations)
+    const copy = this.#copy
+    if (failure !== undefined || copy === undefined) return failure
+    const copied = operations.filter(
+      ({ key }) => copy.cursor === undefined || Buffer.compare(key, copy.cursor) < 0,
+    )
+    if (copied.length > 0) copy.failure ??= await this.#write(copy.database, copied)
+    return undefined
+  }
+
+  async #write(
+    database: LmdbDatabase,
+    operations: readonly BatchOperation[],
+  ): Promise<EngineError | undefined> {
     try {
       await database.batch(() => {
         for (const operation of operations) {
@@ -168,6 +232,101 @@ export class LmdbEngine implements Engine {
       const error = await commitError(cause)
       return error.kind === 'io' && (await this.#isFull()) ? fullError(error) : error
     }
+  }
+
+  async *#copyRows(): RewriteSteps {
+    const copy = await this.#betweenCommits((database) => this.#beginCopy(database))
+    const onCopy = <T>(work: (database: LmdbDatabase) => Promise<T>) =>
+      this.#betweenCommits(async (database) => {
+        if (copy.failure !== undefined) throw copy.failure
+        return await work(database)
+      })
+    try {
+      for (let share = 0; copy.cursor !== undefined; yield share) {
+        for (let page = 0; page < PAGES_IN_STEP && copy.cursor !== undefined; page++)
+          share = await onCopy((database) => this.#copyPage(database, copy))
+        await this.#syncCopy()
+      }
+      await onCopy((database) => this.#switchTo(copy, database))
+    } finally {
+      await this.#betweenCommits(async () => this.#copy === copy && this.#discardCopy())
+    }
+  }
+
+  /** A failure of `work` fails no commit. */
+  async #betweenCommits<T>(work: (database: LmdbDatabase) => Promise<T>): Promise<T> {
+    let result: Promise<T> | undefined
+    const run = async () => {
+      result = work(this.#database!)
+      await result.catch(() => {})
+      return undefined
+    }
+    await toPromise<void>((done) => this.#gate.commit(run, done))
+    return await result!
+  }
+
+  async #beginCopy(source: LmdbDatabase): Promise<Copy> {
+    await this.#discardCopy()
+    const { pageSize, used } = pagesOf(source)
+    await this.#needRoom(used * pageSize)
+    makeDirectory(this.#copyDirectory)
+    fillReaders(join(this.#copyDirectory, READERS_FILE))
+    const database = (await loadLmdb())({ ...OPTIONS, path: this.#copyDirectory, noSync: true })
+    this.#copy = { database, cursor: new Uint8Array(0), rows: 0 }
+    return this.#copy
+  }
+
+  /** Returns the share of the rows that are copied. */
+  async #copyPage(source: LmdbDatabase, copy: Copy): Promise<number> {
+    await this.#needRoom(COPIED_PAGE.maxBytes)
+    const { rows, done } = await collect(source, { from: copy.cursor!, ...COPIED_PAGE })
+    copy.failure = await this.#write(
+      copy.database,
+      rows.map((row) => ({ type: 'put', ...row })),
+    )
+    copy.cursor = done ? undefined : Buffer.concat([rows.at(-1)!.key, Buffer.of(0)])
+    copy.rows += rows.length
+    return copy.rows / Math.max(1, source.getStats().entryCount)
+  }
+
+  /** A crash leaves the old file or the new one, and both have every commit. Reads wait, for the sake of Windows. */
+  async #switchTo(copy: Copy, old: LmdbDatabase): Promise<void> {
+    await this.#syncCopy()
+    await new Promise<void>((resolve) => this.#reads.shut(resolve))
+    this.#database = undefined
+    this.#copy = undefined
+    try {
+      await Promise.all([old.close(), copy.database.close()])
+      await rename(join(this.#copyDirectory, DATA_FILE), this.#file)
+      await syncDirectory(this.#directory)
+      fillReaders(join(this.#directory, READERS_FILE))
+      this.#database = (await loadLmdb())({ ...OPTIONS, path: this.#directory })
+    } catch (cause) {
+      this.#tellBroken(lmdbError(cause))
+      throw cause
+    } finally {
+      this.#reads.open()
+      for (const read of this.#heldReads.splice(0)) read()
+    }
+    await this.#discardCopy()
+  }
+
+  #syncCopy(): Promise<void> {
+    return withFile(openFile(join(this.#copyDirectory, DATA_FILE), 'r+'), syncFile)
+  }
+
+  /** Also deletes a copy that a crash has left. */
+  async #discardCopy(): Promise<void> {
+    const copy = this.#copy
+    this.#copy = undefined
+    if (copy !== undefined) copy.failure ??= new EngineError('closed', 'the rewrite was abandoned')
+    await copy?.database.close()
+    await rm(this.#copyDirectory, { recursive: true, force: true })
+  }
+
+  async #needRoom(bytes: number): Promise<void> {
+    const freeBytes = await toPromise<number>((done) => this.#space.measure(done))
+    if (freeBytes < bytes + this.#minFreeBytes) throw lacksRoom(bytes + this.#minFreeBytes, freeBytes)
   }
 
   #isFull(): Promise<boolean> {
@@ -340,6 +499,7 @@ interface LmdbOptions {
   readonly eventTurnBatching: boolean
   readonly noReadAhead: boolean
   readonly permissionsMode: number
+  readonly noSync?: boolean
 }
 
 interface LmdbRow {
@@ -365,6 +525,7 @@ interface PageCounts {
 interface LmdbStats extends PageCounts {
   readonly pageSize: number
   readonly lastPageNumber: number
+  readonly entryCount: number
   readonly free: PageCounts
 }
 

@@ -4,6 +4,7 @@
  */
 
 import { existsSync } from 'node:fs'
+import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setImmediate } from '../../common/real-timers.js'
 import { binding } from '../../kernel/binding.js'
@@ -13,6 +14,7 @@ import {
   type Engine,
   EngineError,
   type EngineErrorKind,
+  type Rewrite,
   type ScanRange,
   type ScanResult,
   type ScanRow,
@@ -20,7 +22,8 @@ import {
 import { toCompletion } from '../files.js'
 import { directoryBytes } from '../space.js'
 import { lockDirectory } from './directory-lock.js'
-import { Gate, refuse } from './gate.js'
+import { Gate, refuse, toPromise } from './gate.js'
+import { type RewriteSteps, rewriteOf, untilDeleted } from './rewrite.js'
 
 const LOG_FILES = { name: 'the log engine', files: /^\d{10}-\d{10}-\d{10}\.(log|keys)(-new)?$/ }
 
@@ -89,6 +92,19 @@ export class LogEngine implements Engine {
       native(page).then(([rows, ended]) => ({ rows: rowsOf(rows), done: ended })),
       done,
     )
+  }
+
+  rewrite(): Rewrite {
+    return rewriteOf(this.#rewriteSegments(this.#log))
+  }
+
+  async *#rewriteSegments(log: number): RewriteSteps {
+    const step = (begins: boolean) =>
+      toPromise<number>((done) => this.#gate.run(async () => await native(logRewrite(log, begins)), done))
+    const segments = (await readdir(this.#directory)).filter((name) => name.endsWith('.log'))
+    const steps = await step(true)
+    for (let left = steps; left > 0; left = await step(false)) yield 1 - left / steps
+    yield* untilDeleted(this.#directory, segments)
   }
 
   /** Takes the lock, because a log that another process is writing would look damaged. */
@@ -173,7 +189,8 @@ function rowsOf(page: Buffer): ScanRow[] {
 }
 
 /** These native calls work on other threads. Their arguments may be changed as soon as they return. */
-const { logClose, logCommit, logExamine, logGet, logGetNow, logOpen, logScan, logTrouble } = binding
+const { logClose, logCommit, logExamine, logGet, logGetNow, logOpen, logRewrite, logScan, logTrouble } =
+  binding
 
 const KINDS: readonly string[] = [
   'full',

@@ -64,7 +64,7 @@ export class MemoryEngine implements Engine, Space {
   }
 
   size(done: Completion<number>): void {
-    this.#later(() => done(undefined, this.#maxBytes - this.#freeBytes))
+    this.#later(() => done(undefined, Math.floor(this.#maxBytes * ROWS_SHARE) - this.#freeBytes))
   }
 
   measure(done: Completion<number>): void {

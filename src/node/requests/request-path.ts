@@ -550,6 +550,7 @@ export class RequestPath {
       const { code, object, actor } = effect
       this.#route(effect.operation.conversation, { kind: 'applied', code, object, actor })
     } else if (operation.kind === 'expire') this.#node.tombstoneGc.dropFinished(operation.ticket, false)
+    else if (operation.kind === 'keep' && operation.done !== undefined) operation.done(effect.fault)
     else if (operation.kind === 'keep' && operation.peer !== '')
       this.#replicaHandler.stored(operation.peer, operation.messageId, effect.fault, false)
     else this.#route(operation.conversation, committed(effect.fault, false))

@@ -8,6 +8,7 @@ import type { Ring } from '../../protocol/membership/ring.js'
 import { largestBuckets, type Weights } from '../../protocol/replica/bucket-tally.js'
 import { unlessMalformed } from '../../wire/records.js'
 import {
+  type CompactionReport,
   type Counter,
   decodeSpaceReport,
   RING_PLACES,
@@ -31,12 +32,15 @@ export interface SpaceReportsDeps {
   readonly counts: BucketCounts
   readonly memberProxy: Pick<MemberProxy, 'pass'>
   wireWith(peer: string): number
+  comparedAgoMs(peer: string): number
+  hasHintsFor(peer: string): boolean
+  compaction(): { readonly report: CompactionReport; begin(): void; cancel(): void }
 }
 
 /** A report, or why there is none, as the end of a sentence about the process. */
 export type Reported = SpaceReport | string
 
-export const REPORT: SpaceRequest = { wants: 'report', counters: [] }
+export const REPORT: SpaceRequest = { wants: 'report', asker: '', counters: [] }
 
 /** How often the size is measured for the metrics. */
 const MEASURE_MS = 30_000
@@ -70,8 +74,11 @@ export class SpaceReports implements Service {
       })
   }
 
-  answer({ counters }: SpaceRequest, done: (report: SpaceReport) => void): void {
-    const { clock, guard, counts, engineName } = this.#deps
+  answer({ wants, asker, counters }: SpaceRequest, done: (report: SpaceReport) => void): void {
+    const { clock, guard, counts, engineName, comparedAgoMs, hasHintsFor } = this.#deps
+    const compaction = this.#deps.compaction()
+    if (wants === 'compaction') compaction.begin()
+    else if (wants === 'cancellation') compaction.cancel()
     guard.size.measure((bytes) => {
       const { tally } = counts
       const all = counters.length === 0 ? [] : tally.buckets(clock.wallMs(), this.#weights(counters))
@@ -82,6 +89,9 @@ export class SpaceReports implements Service {
         places: counts.countedPlaces,
         buckets: largestBuckets(all, limits.usageBuckets),
         hasMore: tally.hasOverflowed || all.length > limits.usageBuckets,
+        compaction: compaction.report,
+        comparedAgoMs: comparedAgoMs(asker),
+        hasHints: hasHintsFor(asker),
       })
     })
   }

@@ -2,7 +2,8 @@
  * Sums up what takes the cluster's space. No row is read for it, and nothing is gossiped. A first round asks every
  * process for its size, and finds those that can count. In a second, each gives its part of one copy of each bucket.
  */
-import type { MemberUsageJson } from '../../common/cluster-json.js'
+
+import type { CompactionJson, MemberUsageJson } from '../../common/cluster-json.js'
 import { hostName } from '../../common/core-names.js'
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
@@ -11,7 +12,9 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf, presentMembers } from '../../protocol/membership/state.js'
 import { largestBuckets } from '../../protocol/replica/bucket-tally.js'
 import { type BucketAmount, type Counter, RING_PLACES, type SpaceReport } from '../../wire/space.js'
-import type { Usage, UsageRequest } from '../administration.js'
+import { WIRE_OF_SPACE } from '../../wire/versions.js'
+import type { Compacting, CompactRequest, Usage, UsageRequest } from '../administration.js'
+import type { Failure } from '../requests.js'
 import { countersByPartition, REPORT, type Reported, type SpaceReports } from './space-reports.js'
 
 export interface ClusterUsageDeps {
@@ -19,12 +22,20 @@ export interface ClusterUsageDeps {
   readonly scheduler: Scheduler
   readonly membership: Membership
   readonly reports: Pick<SpaceReports, 'ask'>
+  wireInUse(): number
 }
 
 type Reports = ReadonlyMap<string, Reported>
 type Done = (usage: Usage) => void
 
 const RETRY_MS = 250
+
+const OLD_MEMBERS: Failure = {
+  status: 'error',
+  code: 'NOT_READY',
+  message:
+    'Compaction works once every member is upgraded to 0.5.0, and one still runs an older build; nothing was done.',
+}
 
 export class ClusterUsage {
   readonly #deps: ClusterUsageDeps
@@ -38,6 +49,29 @@ export class ClusterUsage {
   /** The first round alone. Members that have not answered by the deadline have no figures. */
   members(deadlineMs: number, done: (members: MemberUsageJson[]) => void): void {
     this.#askAll(deadlineMs, (reports) => done(this.#byMember(reports)))
+  }
+
+  /** Begins, cancels or shows the compaction of members, with all their processes. */
+  compact(
+    { wants, members, deadlineMs }: CompactRequest,
+    done: (outcome: Compacting | Failure) => void,
+  ): void {
+    const { membership, reports, wireInUse } = this.#deps
+    const all = presentMembers(membership.state)
+    const hosts = members.map((given) =>
+      hostName(all.find(({ id, name }) => given === id || given === name)?.name ?? ''),
+    )
+    if (hosts.includes('')) {
+      const message = `No member is named ${members[hosts.indexOf('')]}; nothing was done.`
+      return done({ status: 'error', code: 'NOT_FOUND', message })
+    }
+    if (wants === 'compaction' && wireInUse() < WIRE_OF_SPACE) return done(OLD_MEMBERS)
+    const ids = all
+      .filter(({ name }) => hosts.length === 0 || hosts.includes(hostName(name)))
+      .map(({ id }) => id)
+    reports.ask(ids, { ...REPORT, wants }, this.#halfwayTo(deadlineMs), (answers) =>
+      done({ status: 'ok', members: this.#byMember(answers) }),
+    )
   }
 
   survey({ deadlineMs }: UsageRequest, done: Done): void {
@@ -116,6 +150,22 @@ function memberUsage(name: string, processes: readonly Reported[]): MemberUsageJ
     name,
     bytes: total(reports.map(({ bytes }) => bytes)),
     freeBytes: total(reports[0]!.sharesDisk ? [Math.min(...free)] : free),
+    ...(reports.some(({ compaction }) => compaction.state !== 'none') && {
+      compaction: compactionOf(name, reports),
+    }),
+  }
+}
+
+function compactionOf(name: string, reports: readonly SpaceReport[]): CompactionJson {
+  const all = reports.map(({ compaction }) => compaction)
+  const problems = all.flatMap(({ state, problems }) =>
+    state === 'none' ? ['has a process that has started since, whose outcome is unknown'] : problems,
+  )
+  return {
+    state: all.some(({ state }) => state === 'running') ? 'running' : 'ended',
+    done: all.reduce((sum, { done }) => sum + done, 0) / all.length,
+    waitsFor: all.find(({ waitsFor }) => waitsFor !== '')?.waitsFor ?? null,
+    problems: [...new Set(problems)].map((problem) => `${name} ${problem}`),
   }
 }
 

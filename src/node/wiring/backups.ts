@@ -7,14 +7,14 @@ import type { Base } from './base.js'
 import type { Atomic } from './clients.js'
 import type { Cluster } from './cluster.js'
 import type { Gc } from './gc.js'
-import type { Repair } from './repair.js'
+import type { Handoff, Repair } from './repair.js'
 import { wireSpace } from './space.js'
 
 export function wireBackups(
   base: Base,
   cluster: Cluster,
   { atomicKeys }: Atomic,
-  { tableRepair }: Repair,
+  repair: Repair & Handoff,
   { tombstoneGc }: Gc,
 ) {
   const { guard, membership, peers, governor, requests } = base
@@ -48,13 +48,13 @@ export function wireBackups(
     requests,
     membershipService,
     atomicKeys,
-    tableRepair,
+    tableRepair: repair.tableRepair,
     tombstoneGc,
     memberProxy,
     view,
     enter,
     lacksMembership,
   })
-  const space = wireSpace(base, cluster, memberProxy)
+  const space = wireSpace(base, cluster, repair, memberProxy)
   return { memberProxy, backups, ...space }
 }

@@ -74,7 +74,7 @@ export function wireNode(inputs: Inputs): Readonly<NodeParts> {
     ...repair,
     ...settling,
     ...gc,
-    ...wireBackups(base, cluster, atomic, repair, gc),
+    ...wireBackups(base, cluster, atomic, { ...repair, ...handoff }, gc),
     ...wireWatches(base, cluster, atomic, repair),
   }
   const services = new Services(inputs.guard.slices, inEventOrder(parts))
@@ -132,6 +132,7 @@ function inEventOrder(parts: Omit<NodeParts, 'services' | 'trends'>): Service[] 
     parts.settling,
     parts.backups,
     parts.spaceReports,
+    parts.compaction,
     parts.publisher,
     parts.watchReads,
     parts.watches,

@@ -50,6 +50,8 @@ export interface HintKeep {
   /** Empty if this node is an owner: the targets then get its own row. */
   readonly object: Uint8Array
   readonly targets: readonly string[]
+  /** Called in place of an answer to a conversation or a peer. */
+  readonly done?: (fault: string | undefined) => void
 }
 
 export interface HintRelease {

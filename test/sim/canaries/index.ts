@@ -22,6 +22,7 @@ import { REBALANCE_CANARIES } from './rebalance.js'
 import { REPAIR_CANARIES } from './repairs.js'
 import { ROLLBACK_CANARIES } from './rollback.js'
 import { SITE_CANARIES } from './sites.js'
+import { SPACE_CANARIES } from './space.js'
 import { STORAGE_CANARIES } from './storage.js'
 import { TENANT_CANARIES } from './tenants.js'
 import { TIME_CANARIES } from './time.js'
@@ -52,6 +53,7 @@ export const CANARIES: readonly Canary[] = [
   ...LISTING_CANARIES,
   ...TENANT_CANARIES,
   ...SITE_CANARIES,
+  ...SPACE_CANARIES,
   ...RARE_CANARIES,
 ]
 

@@ -16,8 +16,8 @@ export interface CompactionDeps {
   /** Bytes that a range takes on the disk. */
   size(from: Buffer, to: Buffer): Promise<number>
   compact(from: Buffer, to: Buffer): Promise<void>
-  /** True if the disk can take the new tables before the old ones are deleted. */
-  hasFreeSpace(): Promise<boolean>
+  /** What its compaction would write, in all levels (slices.ts). Infinite if the disk cannot take that. */
+  cost(from: Buffer, to: Buffer): Promise<number>
 }
 
 export interface CompactionBounds {
@@ -28,7 +28,7 @@ export interface CompactionBounds {
   readonly slices: number
   /** A range is compacted if that rewrites at most this many bytes per deletion. */
   readonly bytesPerDeletion: number
-  /** The limit for one call, because a close has to wait for it. */
+  /** The largest range of one call. A call that would write more must be worth it by `bytesPerDeletion`. */
   readonly bytesAtOnce: number
   /** The pause after a run, as a multiple of its duration. */
   readonly rest: number
@@ -54,16 +54,17 @@ interface Range {
   readonly from: Buffer
   readonly to: Buffer
   readonly bytes: number
+  /** The sampled keys in it. */
+  readonly keys: readonly Buffer[]
 }
 
 export class RocksdbCompaction {
   readonly #deps: CompactionDeps
   readonly #bounds: CompactionBounds
-  /** Every nth deleted key is sampled. */
+  /** One in this many deleted keys is sampled, at random: a row and its index entries come in a fixed order. */
   #oneOf = 1
   #sample: Buffer[] = []
   #sinceRun = 0
-  #sinceKept = 0
   #working = false
   #timer: NodeJS.Timeout | undefined
   #stopped = false
@@ -78,8 +79,7 @@ export class RocksdbCompaction {
 
   deleted(key: Buffer): void {
     this.#sinceRun++
-    if (++this.#sinceKept >= this.#oneOf) {
-      this.#sinceKept = 0
+    if (Math.random() * this.#oneOf < 1) {
       this.#sample.push(Buffer.from(key))
       if (this.#sample.length > this.#bounds.sample) this.#thin()
     }
@@ -97,7 +97,7 @@ export class RocksdbCompaction {
   }
 
   #thin(): void {
-    this.#sample = this.#sample.filter((_, index) => index % 2 === 0)
+    this.#sample = this.#sample.sort(Buffer.compare).filter((_, index) => index % 2 === 0)
     this.#oneOf *= 2
   }
 
@@ -111,10 +111,16 @@ export class RocksdbCompaction {
     this.#working = true
     this.#sinceRun = 0
     try {
-      for (const { from, to } of await this.#crowded()) {
-        if (this.#stopped || !(await this.#deps.hasFreeSpace())) break
-        await this.#deps.compact(from, to)
+      const { bytesAtOnce, bytesPerDeletion } = this.#bounds
+      const oneOf = this.#oneOf
+      const { ranges, left } = await this.#crowded()
+      for (const { from, to, keys } of ranges) {
+        if (this.#stopped) break
+        const worthBytes = Math.max(bytesAtOnce, keys.length * oneOf * bytesPerDeletion)
+        if ((await this.#deps.cost(from, to)) > worthBytes) left.push(...keys)
+        else await this.#deps.compact(from, to)
       }
+      this.#keep(left, oneOf)
     } catch {
       // The database has closed or failed. The next write reports why.
       this.#stopped = true
@@ -132,11 +138,8 @@ export class RocksdbCompaction {
     this.#timer.unref()
   }
 
-  /**
-   * Returns the ranges with many deletions for their size, with neighbours joined. Keys of other ranges stay in the
-   * sample for a later run.
-   */
-  async #crowded(): Promise<Range[]> {
+  /** Empties the sample. Returns the ranges with many deletions for their size, with neighbours joined, and the other keys. */
+  async #crowded(): Promise<{ ranges: Range[]; left: Buffer[] }> {
     const { slices, bytesPerDeletion, bytesAtOnce } = this.#bounds
     const keys = this.#sample.sort(Buffer.compare)
     const oneOf = this.#oneOf
@@ -153,10 +156,9 @@ export class RocksdbCompaction {
       }
       const bytes = await this.#deps.size(range.from, range.to)
       if (bytes > slice.length * oneOf * bytesPerDeletion) left.push(...slice)
-      else add(ranges, { ...range, bytes }, bytesAtOnce)
+      else add(ranges, { ...range, bytes, keys: slice }, bytesAtOnce)
     }
-    this.#keep(left, oneOf)
-    return ranges
+    return { ranges, left }
   }
 
   /** Returns keys to the sample, at its current rate: it may have been thinned meanwhile. */
@@ -172,6 +174,11 @@ export class RocksdbCompaction {
 function add(ranges: Range[], range: Range, most: number): void {
   const before = ranges.at(-1)
   if (before?.to.equals(range.from) && before.bytes + range.bytes <= most)
-    ranges[ranges.length - 1] = { from: before.from, to: range.to, bytes: before.bytes + range.bytes }
+    ranges[ranges.length - 1] = {
+      from: before.from,
+      to: range.to,
+      bytes: before.bytes + range.bytes,
+      keys: [...before.keys, ...range.keys],
+    }
   else ranges.push(range)
 }

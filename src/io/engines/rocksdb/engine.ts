@@ -19,6 +19,7 @@ import {
   EngineError,
   type EngineErrorKind,
   type RepairReport,
+  type Rewrite,
   type ScanRange,
   type ScanResult,
   type ScanRow,
@@ -29,12 +30,15 @@ import {
 import { flushDrive, makeDirectory, NEEDS_FLUSH, toCompletion } from '../../files.js'
 import { directoryBytes } from '../../space.js'
 import { Gate, refuse, toPromise } from '../gate.js'
+import { rewriteOf } from '../rewrite.js'
 import { type CompactionDeps, RocksdbCompaction } from './compaction.js'
-import { hasRoomToCompact, type ReclaimDeps, RocksdbReclaim } from './reclaim.js'
+import { loadDeadBytes, saveDeadBytes } from './dead-bytes.js'
+import { type ReclaimDeps, RocksdbReclaim } from './reclaim.js'
 import { walHasGap } from './repair/log.js'
 import { repairTables } from './repair/repair.js'
 import { RocksdbTables, type VerificationBounds } from './repair/tables.js'
-import { RocksdbRoom } from './room.js'
+import { rewriteTables } from './rewrite.js'
+import { neededBytes, RocksdbRoom } from './room.js'
 import { type Cursor, type ScanDeps, scanVerified } from './scan.js'
 import { pathForRocksdb, windowsPaths } from './windows-path.js'
 
@@ -88,6 +92,8 @@ export class RocksdbEngine implements Engine {
   readonly #directory: string
   readonly #options: typeof DEFAULTS
   readonly #gate = new Gate()
+  /** See `RewriteDeps.mark`. */
+  readonly #markers: Buffer[] = []
   readonly #tables: RocksdbTables
   #database: RocksDatabase | undefined
   #compaction: RocksdbCompaction | undefined
@@ -239,7 +245,12 @@ export class RocksdbEngine implements Engine {
   close(done: Completion<void>): void {
     const database = this.#gate.isOpen ? this.#database : undefined
     this.#compaction?.stop()
-    this.#reclaim?.stop()
+    const saved = this.#reclaim?.stop()
+    if (saved !== undefined)
+      this.#gate.run(
+        () => saved,
+        () => {},
+      )
     if (database === undefined) refuse(done)
     else
       this.#gate.shut(() => {
@@ -286,6 +297,7 @@ export class RocksdbEngine implements Engine {
         this.#compaction?.deleted(key)
       }
     }
+    while (this.#markers.length > 0) batch.del(this.#markers.pop()!)
     const { flush } = this.#options
     const end: Completion<void> = (error) => {
       this.#gate.leave()
@@ -321,11 +333,28 @@ export class RocksdbEngine implements Engine {
     }
   }
 
+  rewrite(): Rewrite {
+    const steps = rewriteTables({
+      directory: this.#directory,
+      room: () => this.room.measure(),
+      tables: () => this.room.tables,
+      property: (name) => this.#number(name),
+      mark: (keys) => this.#markers.push(...keys),
+      compact: (from, to) => this.#compact(from, to),
+    })
+    return rewriteOf(this.#reclaim?.during(steps) ?? steps)
+  }
+
   #compactionDeps(): CompactionDeps {
     return {
       size: (from, to) => this.#call<number>((database, done) => database.approximateSize(from, to, done)),
       compact: (from, to) => this.#compact(from, to),
-      hasFreeSpace: async () => hasRoomToCompact(await this.room.measure()),
+      cost: async (firstKey, lastKey) => {
+        const room = await this.room.measure()
+        const bytes = neededBytes(room, this.room.tables, { firstKey, lastKey })
+        // This compaction only speeds up scans, so it leaves the minimum of free space alone.
+        return bytes + this.#options.minFreeBytes <= room.freeBytes ? bytes : Number.POSITIVE_INFINITY
+      },
     }
   }
 
@@ -336,6 +365,8 @@ export class RocksdbEngine implements Engine {
       tables: () => this.room.tables,
       liveBytes: (mostBytes) => this.#liveBytes(mostBytes),
       compact: (from, to) => this.#compact(from, to),
+      loadDeadBytes: () => loadDeadBytes(this.#directory),
+      saveDeadBytes: (bytes) => saveDeadBytes(this.#directory, bytes),
       trouble: (reason) => this.#tellTrouble(reason),
     }
   }
@@ -440,7 +471,7 @@ function failure(error: Error | null | undefined): EngineError | undefined {
 
 /** Files that an interrupted first start leaves before anything is stored. */
 const SETUP_FILES =
-  /^(LOCK|LOG(\.old\..*)?|IDENTITY|MANIFEST-\d+|OPTIONS-\d+(\.dbtmp)?|\d+\.dbtmp|lost\+found)$/
+  /^(LOCK|LOG(\.old\..*)?|IDENTITY|DEAD-BYTES|MANIFEST-\d+|OPTIONS-\d+(\.dbtmp)?|\d+\.dbtmp|lost\+found)$/
 
 const DATA_FILES = /^(\d+\.(sst|log|blob)|archive)$/
 

@@ -6,16 +6,19 @@
  * flushes the memtables, which deletes the write-ahead log. The less room there is, the sooner a run is due:
  *
  *     room for rows               a run is due when
- *     plenty                      half is dead, unless new writes make RocksDB compact anyway
+ *     plenty                      a quarter is dead, unless new writes make RocksDB compact anyway
  *     less than twice the dead    a sixteenth is dead
  *     none                        a thirty-second is dead, or a quarter of the minimum; and once after a start
  *
- * The count is an upper bound: it ignores compression, and what RocksDB's own compactions have removed.
+ * The count is an upper bound: it ignores compression, and what RocksDB's own compactions have removed. It is saved,
+ * and a run that a restart has cut short is due again.
  */
 
 import { clearTimeout, performance, setTimeout } from '../../../common/real-timers.js'
 import { bytesForRows } from '../../../ports/disk.js'
-import type { Room, Table } from './room.js'
+import { lacksRoom, type RewriteSteps } from '../rewrite.js'
+import { MARGIN_BYTES, neededForSlice, type Room, type Table } from './room.js'
+import { ALL_KEYS, nextSlice, type Span } from './slices.js'
 
 export interface ReclaimDeps {
   readonly minFreeBytes: number
@@ -24,6 +27,9 @@ export interface ReclaimDeps {
   /** The uncompressed size of all live rows. It stops counting above `mostBytes`. */
   liveBytes(mostBytes: number): Promise<number>
   compact(from: Buffer, to: Buffer): Promise<void>
+  /** The count of dead bytes from before the open. Neither call rejects. */
+  loadDeadBytes(): Promise<number>
+  saveDeadBytes(bytes: number): Promise<void>
   /** Called with the reason when a run is due and cannot start, and with null after the next run. */
   trouble(reason: string | null): void
 }
@@ -54,30 +60,23 @@ const BOUNDS: ReclaimBounds = {
   retryMs: 30_000,
 }
 
-/** Space that a compaction leaves for the writes that go on meanwhile. */
-const MARGIN_BYTES = 4 * MiB
-
-const FIRST_KEY = Buffer.of(0)
-const LAST_KEY = Buffer.of(255)
-
-/** True if the disk can take any compaction. */
-export function hasRoomToCompact({ freeBytes, compactionBytes }: Room): boolean {
-  return freeBytes >= compactionBytes + MARGIN_BYTES
-}
-
 export class RocksdbReclaim {
   readonly #deps: ReclaimDeps
   readonly #bounds: ReclaimBounds
   #deadBytes = 0
   /** How far the live rows are below their peak since the last run. */
   #shrunkBytes = 0
-  /** False until the first run: bytes that died before the open were not counted. */
+  /** False until the first run: an earlier release has not saved its count. */
   #isCounted = false
   /** Bytes written since `#busyMs`, when `leastBytes` were last reached. */
   #recentBytes = 0
   #busyMs = performance.now()
-  /** The slices that the current run has yet to compact. */
-  #slices: (readonly [Buffer, Buffer])[] = []
+  /** The run under way: the dead bytes at its beginning, and the last slice that it has compacted. */
+  #run: { readonly deadBytes: number; last?: Span } | undefined
+  #rewrites = 0
+  #savedBytes = 0
+  /** The load, and then the last save. */
+  #file: Promise<void>
   #restUntilMs = 0
   /** The last attempt, if it failed. */
   #blocked: { readonly atMs: number; readonly deadBytes: number } | undefined
@@ -87,6 +86,10 @@ export class RocksdbReclaim {
   constructor(deps: ReclaimDeps, bounds: Partial<ReclaimBounds> = {}) {
     this.#deps = deps
     this.#bounds = { ...BOUNDS, ...bounds }
+    this.#file = deps.loadDeadBytes().then((bytes) => {
+      this.#savedBytes = bytes
+      this.#deadBytes += bytes
+    })
     this.#schedule()
   }
 
@@ -100,9 +103,36 @@ export class RocksdbReclaim {
     this.#busyMs = performance.now()
   }
 
-  stop(): void {
+  /** Resolves when the count is saved. */
+  stop(): Promise<void> {
     this.#stopped = true
     clearTimeout(this.#timer)
+    return this.#save(1)
+  }
+
+  /** Runs a rewrite of all tables, which does the work of a run. */
+  async *during(rewrite: RewriteSteps): RewriteSteps {
+    const deadBytes = this.#deadBytes
+    this.#rewrites++
+    try {
+      yield* rewrite
+      this.#run = undefined
+      this.#deadBytes = Math.max(0, this.#deadBytes - deadBytes)
+      this.#shrunkBytes = Math.min(this.#shrunkBytes, this.#deadBytes)
+    } finally {
+      this.#rewrites--
+    }
+  }
+
+  /** Saves the count if it has changed by this much. */
+  #save(leastBytes: number): Promise<void> {
+    this.#file = this.#file.then(async () => {
+      const bytes = this.#deadBytes + (this.#run?.deadBytes ?? 0)
+      if (Math.abs(bytes - this.#savedBytes) < leastBytes) return
+      this.#savedBytes = bytes
+      await this.#deps.saveDeadBytes(bytes)
+    })
+    return this.#file
   }
 
   #schedule(): void {
@@ -115,17 +145,18 @@ export class RocksdbReclaim {
   }
 
   async #check(): Promise<void> {
+    await this.#save(this.#bounds.leastBytes)
     const room = await this.#deps.room()
-    if (this.#waitsToRetry(room)) return
-    if (this.#slices.length === 0 && !this.#isDue(room)) return
+    if (this.#rewrites > 0 || this.#waitsToRetry(room)) return
+    if (this.#run === undefined && !this.#isDue(room)) return
     if (!this.#isTight(room) && performance.now() < this.#restUntilMs) return
-    if (hasRoomToCompact(room)) {
-      if (this.#slices.length === 0) this.#begin(slicesOf(this.#deps.tables(), this.#bounds.sliceBytes))
-    } else if (await this.#liveRowsFit(room)) {
-      // A slice would also copy dead rows of its neighbours.
-      this.#begin([[FIRST_KEY, LAST_KEY]])
-    } else return this.#block(lacksRoom(room))
-    await this.#compactSlice()
+    const tables = this.#deps.tables()
+    const slice = nextSlice(tables, this.#run?.last, this.#bounds.sliceBytes)!
+    const needed = neededForSlice(room, tables, slice)
+    if (room.freeBytes >= needed) await this.#compact(slice)
+    // A slice would also copy dead rows of its neighbours.
+    else if (await this.#liveRowsFit(room)) await this.#compact(ALL_KEYS)
+    else this.#block(lacksRoom(needed, room.freeBytes).message)
   }
 
   #isDue(room: Room): boolean {
@@ -139,7 +170,7 @@ export class RocksdbReclaim {
     if (isFull) return deadBytes >= Math.min(storedBytes / 32, minFreeBytes / 4)
     if (this.#isTight(room)) return deadBytes >= storedBytes / 16
     const hasPaused = performance.now() - this.#busyMs > pauseMs
-    return (hasPaused ? deadBytes : this.#shrunkBytes) >= storedBytes / 2
+    return (hasPaused ? deadBytes : this.#shrunkBytes) >= storedBytes / 4
   }
 
   /** A new row takes its size twice, because the room for compaction grows with it. */
@@ -160,17 +191,17 @@ export class RocksdbReclaim {
     return mostBytes > 0 && (await this.#deps.liveBytes(mostBytes)) <= mostBytes
   }
 
-  #begin(slices: (readonly [Buffer, Buffer])[]): void {
-    this.#slices = slices
-    this.#deadBytes = 0
-    this.#shrunkBytes = 0
-    this.#isCounted = true
-  }
-
-  async #compactSlice(): Promise<void> {
-    const begunMs = performance.now()
-    await this.#deps.compact(...this.#slices[0]!)
-    this.#slices.shift()
+  async #compact(slice: Span): Promise<void> {
+    if (this.#run === undefined) {
+      this.#run = { deadBytes: this.#deadBytes }
+      this.#deadBytes = 0
+      this.#shrunkBytes = 0
+      this.#isCounted = true
+    }
+    const [run, begunMs] = [this.#run, performance.now()]
+    await this.#deps.compact(slice.firstKey, slice.lastKey)
+    run.last = slice
+    if (slice.lastKey.equals(ALL_KEYS.lastKey)) this.#run = undefined
     const endedMs = performance.now()
     this.#restUntilMs = endedMs + (endedMs - begunMs) * this.#bounds.rest
     if (this.#blocked !== undefined) this.#deps.trouble(null)
@@ -188,25 +219,4 @@ export class RocksdbReclaim {
     const { atMs, deadBytes } = this.#blocked
     return performance.now() - atMs < this.#bounds.retryMs && this.#deadBytes - deadBytes < storedBytes / 16
   }
-}
-
-function lacksRoom({ freeBytes, compactionBytes }: Room): string {
-  const [free, needed] = [freeBytes, compactionBytes + MARGIN_BYTES].map((bytes) => Math.ceil(bytes / MiB))
-  return `compaction needs up to ${needed} MiB of free space, and ${free} MiB are free: free some space, or delete more keys`
-}
-
-/** Cuts the key space where tables begin, into ranges of about `sliceBytes`. */
-function slicesOf(tables: readonly Table[], sliceBytes: number): [Buffer, Buffer][] {
-  const slices: [Buffer, Buffer][] = []
-  let from: Buffer = FIRST_KEY
-  let bytes = 0
-  for (const table of [...tables].sort((one, other) => Buffer.compare(one.firstKey, other.firstKey))) {
-    if (bytes >= sliceBytes && !table.firstKey.equals(from)) {
-      slices.push([from, table.firstKey])
-      from = table.firstKey
-      bytes = 0
-    }
-    bytes += table.bytes
-  }
-  return [...slices, [from, LAST_KEY]]
 }

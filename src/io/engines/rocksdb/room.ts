@@ -15,15 +15,9 @@ import type { Completion } from '../../../ports/engine.js'
 import { toCompletion } from '../../files.js'
 import { DiskSpace } from '../../space.js'
 import { toPromise } from '../gate.js'
+import { bytesOf, rewrittenBytes, type Span, type Table } from './slices.js'
 
-export interface Table {
-  readonly number: number
-  readonly bytes: number
-  /** Tables of one level do not overlap, except in level 0. */
-  readonly level: number
-  readonly firstKey: Buffer
-  readonly lastKey: Buffer
-}
+export type { Table }
 
 export interface Room {
   /** Free space, including the tables that a compaction is writing or about to delete. */
@@ -32,6 +26,19 @@ export interface Room {
   readonly storedBytes: number
   /** The most that one compaction writes. */
   readonly compactionBytes: number
+}
+
+/** Space that a compaction leaves for the writes that go on meanwhile. */
+export const MARGIN_BYTES = 4 * 1024 * 1024
+
+/** The free space that the compaction of a range needs. */
+export function neededBytes({ storedBytes }: Room, tables: readonly Table[], range: Span): number {
+  return rewrittenBytes(tables, Math.max(0, storedBytes - bytesOf(tables)), range) + MARGIN_BYTES
+}
+
+/** The same for a range of `nextSlice`. RocksDB cuts its tables so that this stays within the space that is set aside. */
+export function neededForSlice(room: Room, tables: readonly Table[], slice: Span): number {
+  return Math.min(room.compactionBytes + MARGIN_BYTES, neededBytes(room, tables, slice))
 }
 
 /** Reads a property of the database. Undefined while it is closed. */
@@ -95,20 +102,25 @@ export class RocksdbRoom {
 }
 
 /** A line of `rocksdb.sstables`: ` 17:4096[1 .. 124]['64AB' seq:1, type:1 .. '73CD' seq:124, type:1](0)`. */
-const TABLE_LINE = /^ (\d+):(\d+)\[\d+ \.\. \d+\]\['([0-9A-F]*)'[^']*'([0-9A-F]*)'/gm
+const TABLE_LINE = /^ (\d+):(\d+)\[(\d+) \.\. (\d+)\]\['([0-9A-F]*)'[^']*'([0-9A-F]*)'/gm
 /** Each level has a heading, also an empty one. */
 const LEVEL_HEADING = /^--- level /m
 
 function parseTables(text: string): Table[] {
   const [, ...levels] = text.split(LEVEL_HEADING)
   return levels.flatMap((lines, level) =>
-    Array.from(lines.matchAll(TABLE_LINE), ([, number, bytes, firstKey, lastKey]) => ({
-      number: Number(number),
-      bytes: Number(bytes),
-      level,
-      firstKey: Buffer.from(firstKey!, 'hex'),
-      lastKey: Buffer.from(lastKey!, 'hex'),
-    })),
+    Array.from(
+      lines.matchAll(TABLE_LINE),
+      ([, number, bytes, firstSequence, lastSequence, firstKey, lastKey]) => ({
+        number: Number(number),
+        bytes: Number(bytes),
+        level,
+        firstSequence: Number(firstSequence),
+        lastSequence: Number(lastSequence),
+        firstKey: Buffer.from(firstKey!, 'hex'),
+        lastKey: Buffer.from(lastKey!, 'hex'),
+      }),
+    ),
   )
 }
 

@@ -47,7 +47,7 @@ import { acquireLock, releaseLock, renewLock, showLockHolder } from './locks.js'
 import { showMetrics } from './metrics.js'
 import { showOkToStop } from './ok-to-stop.js'
 import { setPace } from './pace.js'
-import { showUsage } from './space.js'
+import { COMPACTION_ROUTES, showUsage } from './space.js'
 import { listTokens, makeToken, narrowToken, revokeToken } from './tokens.js'
 import { deleteValue, getValue, putValue, touchValue } from './values.js'
 import { withWatch } from './watch.js'
@@ -140,6 +140,7 @@ const BY_PATH: Readonly<Record<string, readonly Route[]>> = {
   '/v1/cluster/acknowledge-loss': [acknowledgeLoss],
   '/v1/cluster/pace': [setPace],
   '/v1/cluster/usage': [showUsage],
+  '/v1/cluster/compact': COMPACTION_ROUTES,
   '/v1/cluster/backup': [readBackupPage],
   '/v1/cluster/backup/buckets': [listBucketProperties],
   '/v1/cluster/backup/done': [recordBackup],

@@ -1,17 +1,37 @@
 /** The routes for disk space. */
 import { isUtf8 } from 'node:buffer'
-import type { BucketUsageJson, UsageJson } from '../../../common/cluster-json.js'
+import type { BucketUsageJson, CompactionJson, UsageJson } from '../../../common/cluster-json.js'
 import { limits } from '../../../common/limits.js'
-import type { Usage } from '../../../node/administration.js'
+import type { Compacting, CompactRequest, Usage } from '../../../node/administration.js'
 import { atomicBucketName, isAtomicBucket } from '../../../protocol/atomic/key-space.js'
 import { covers } from '../../../protocol/tokens/tokens.js'
 import type { BucketAmount } from '../../../wire/space.js'
 import type { Exchange } from '../exchange.js'
-import { defineRoute, inJson, sendJson } from '../route.js'
+import { defineRoute, inJson, type Route, sendJson } from '../route.js'
 import { AMOUNT, BASE64URL, COUNT, FLAG, listOf, NamedSchema, object, TEXT } from '../schema.js'
-import { TIMEOUT } from '../url.js'
+import { names, TIMEOUT } from '../url.js'
 
 const SHARE = { type: 'number', minimum: 0, maximum: 1 }
+
+const COMPACTION = object<keyof CompactionJson>({
+  state: { enum: ['running', 'ended'] },
+  done: { ...SHARE, description: 'The share of its database that is rewritten.' },
+  waitsFor: { type: ['string', 'null'] },
+  problems: listOf(TEXT, 'Why old values may be left. If it has ended without any, none are.'),
+})
+
+const MEMBERS = listOf(
+  object(
+    {
+      name: TEXT,
+      bytes: { ...AMOUNT, description: 'The size of its database on the disk.' },
+      freeBytes: { ...AMOUNT, description: 'Its free space, less what is set aside for compaction.' },
+    },
+    { problem: { ...TEXT, description: 'Why it has no figures.' }, compaction: COMPACTION },
+  ),
+)
+
+const COMPACTING = new NamedSchema('Compacting', object({ members: MEMBERS }))
 
 const USAGE = new NamedSchema(
   'Usage',
@@ -23,16 +43,7 @@ const USAGE = new NamedSchema(
       ),
       `One copy of the live values of up to ${limits.usageBuckets} buckets, the largest first.`,
     ),
-    members: listOf(
-      object(
-        {
-          name: TEXT,
-          bytes: { ...AMOUNT, description: 'The size of its database on the disk.' },
-          freeBytes: { ...AMOUNT, description: 'Its free space, less what is set aside for compaction.' },
-        },
-        { problem: { ...TEXT, description: 'Why it has no figures.' } },
-      ),
-    ),
+    members: MEMBERS,
     hasMore: { ...FLAG, description: 'True if small buckets are left out.' },
     coverage: {
       ...SHARE,
@@ -61,6 +72,41 @@ export const showUsage = defineRoute({
     )
   },
 })
+
+function compactionRoute(
+  wants: CompactRequest['wants'],
+  described: Pick<Route, 'method' | 'needs' | 'summary' | 'description'>,
+): Route {
+  return defineRoute({
+    ...described,
+    operation: 'cluster',
+    query: { member: names('The names or ids of the members. Default: all.'), timeout: TIMEOUT },
+    admits: true,
+    answers: {
+      200: { description: 'A member with a `problem` was not reached.', content: inJson(COMPACTING) },
+    },
+    errors: ['NOT_FOUND'],
+    work({ exchange, query, sinceMs }) {
+      const request = { wants, members: query.member, deadlineMs: sinceMs + query.timeout }
+      exchange.ask<Compacting>(
+        (done) => exchange.server.database.compact(request, done),
+        ({ members }) => sendJson(exchange, { members }),
+      )
+    },
+  })
+}
+
+export const COMPACTION_ROUTES = [
+  compactionRoute('report', { method: 'GET', needs: 'status', summary: 'The progress of compaction' }),
+  compactionRoute('compaction', {
+    method: 'POST',
+    needs: 'admin',
+    summary: 'Rewrite the databases of members',
+    description:
+      'It removes deleted, replaced and expired values from their files, in the background. A compaction that is under way starts over.',
+  }),
+  compactionRoute('cancellation', { method: 'DELETE', needs: 'admin', summary: 'Cancel compaction' }),
+]
 
 export function bucketJson({ name, keys, bytes }: BucketAmount): BucketUsageJson {
   const stored = Buffer.from(name, 'latin1')

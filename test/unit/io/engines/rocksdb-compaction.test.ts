@@ -14,14 +14,14 @@ const BOUNDS: CompactionBounds = {
 }
 
 /** A key space of 10,000 numbers. */
-function compaction({ size = (_from: number): number => 1, hasFreeSpace = true } = {}) {
+function compaction({ size = (_from: number): number => 1, cost = 1 } = {}) {
   const compacted: [number, number][] = []
   const number = (key: Buffer) => Number(key.subarray(0, 4).toString())
   const made = new RocksdbCompaction(
     {
       size: async (from) => size(number(from)),
       compact: async (from, to) => void compacted.push([number(from), number(to)]),
-      hasFreeSpace: async () => hasFreeSpace,
+      cost: async () => cost,
     },
     BOUNDS,
   )
@@ -65,7 +65,7 @@ test('a call compacts only so much, and none is made without free space for it',
     [0, 50],
     [50, 99],
   ])
-  const full = compaction({ hasFreeSpace: false })
+  const full = compaction({ cost: Number.POSITIVE_INFINITY })
   full.remove(0, 100)
   await later()
   t.deepEqual(full.compacted, [])
@@ -77,7 +77,7 @@ test('however many keys go, all their ranges are found, and a close ends it', as
   // The first run finds only a few.
   while (compacted.length < 2) await later()
   t.is(compacted[0]![0], 0)
-  t.true(compacted.at(-1)![1] > 4900, `${compacted}`)
+  t.true(compacted.at(-1)![1] > 3500, `${compacted}`)
   compacted.length = 0
   made.stop()
   remove(0, 5000)
@@ -91,5 +91,22 @@ test('a postponed run takes later deletions along, and comes at the latest after
   remove(0, 199)
   await until('it has compacted', () => compacted.length > 0)
   t.is(compacted.length, 1)
-  t.true(compacted[0]![1] > 190)
+  t.true(compacted[0]![1] > 160)
+})
+
+test('rows are sampled although their index entries alternate with them', async (t) => {
+  const { made, remove, compacted } = compaction()
+  made.postpone()
+  for (let key = 0; key < 2000; key++) for (const space of [0, 5000]) remove(space + key, space + key + 1)
+  await until('it has compacted', () => compacted.length > 0)
+  t.true(compacted[0]![0] < 1500 && compacted.at(-1)![1] > 5500, `${compacted}`)
+})
+
+test('a small range that would rewrite much of the next level waits for more deletions', async (t) => {
+  const { remove, compacted } = compaction({ cost: 1_500 })
+  remove(0, 100)
+  await later()
+  t.deepEqual(compacted, [])
+  remove(100, 600)
+  await until('it has compacted', () => compacted.length > 0)
 })

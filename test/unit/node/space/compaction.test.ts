@@ -1,0 +1,108 @@
+/** What `rotunda compact` waits for, on simulated clusters. Their disks hold only rows and hints, and no dead bytes. */
+import test from 'ava'
+import type { Compacting, CompactRequest } from '../../../../src/node/administration.js'
+import { SPEAKS } from '../../../../src/wire/versions.js'
+import type { SimHost } from '../../../sim/host.js'
+import { ScriptedCluster } from '../scripted-cluster.js'
+import { write } from './writes.js'
+
+const SECRET = 'the old address'
+
+function ask(cluster: ScriptedCluster, wants: CompactRequest['wants'], members: readonly string[] = []) {
+  return cluster.ask<Compacting>(cluster.hosts[0]!, (node, deadlineMs, done) =>
+    node.compact({ wants, members, deadlineMs }, done),
+  )
+}
+
+/** Waits for the end, and returns the problems. */
+function outcome(cluster: ScriptedCluster, names: readonly string[] = []): string[] {
+  const members = () => (ask(cluster, 'report', names) as Compacting).members
+  for (let seconds = 0; members().some(({ compaction }) => compaction?.state === 'running'); seconds++) {
+    if (seconds > 1_000) throw new Error(JSON.stringify(members()))
+    cluster.wait(1_000)
+  }
+  return members().flatMap(({ problem, compaction }) => problem ?? compaction!.problems)
+}
+
+function compact(cluster: ScriptedCluster, names: readonly string[] = []): string[] {
+  ask(cluster, 'compaction', names)
+  return outcome(cluster, names)
+}
+
+function holders(hosts: readonly SimHost[]): string[] {
+  return hosts
+    .filter(({ disk }) => disk.keys().some((key) => Buffer.from(disk.get(key)!).includes(SECRET)))
+    .map(({ name }) => name)
+}
+
+function expireSecret(cluster: ScriptedCluster): void {
+  write(cluster, 'a/k', SECRET, { expiryMs: Math.ceil(cluster.hosts[0]!.clock.wallMs()) + 1_000 })
+  cluster.wait(2_000)
+}
+
+test('compaction waits until a replica has the delete that it missed', (t) => {
+  for (const stale of [0, 1, 2]) {
+    const cluster = ScriptedCluster.formed(3, { exchangeEveryMs: 60_000, hintBytes: 0, gcEveryMs: 0 })
+    const { name } = cluster.hosts[stale]!
+    write(cluster, 'a/k', SECRET, { w: 'all' })
+    cluster.wait(10_000)
+    cluster.filter(({ type }, _, to) => to.name === name && /write/i.test(type))
+    write(cluster, 'a/k', undefined, { via: cluster.hosts[(stale + 1) % 3]! })
+    cluster.wait(6_000)
+    cluster.filter()
+    t.deepEqual(holders(cluster.hosts), [name])
+    t.deepEqual([compact(cluster, [name]), holders(cluster.hosts)], [[], []])
+  }
+})
+
+test('compaction takes deleted values out of hints, and names the member that is down', (t) => {
+  const cluster = ScriptedCluster.formed(4)
+  const down = cluster.hosts.slice(3)
+  const keys = Array.from({ length: 150 }, (_, at) => `a/${at}`)
+  cluster.kill(down)
+  cluster.wait(10_000)
+  for (const key of keys) write(cluster, key, SECRET)
+  cluster.filter(({ type }) => /hint/i.test(type))
+  for (const key of keys) write(cluster, key, undefined)
+  cluster.wait(20_000)
+  cluster.filter()
+  t.notDeepEqual(holders(cluster.hosts), [])
+  t.deepEqual([compact(cluster), holders(cluster.hosts)], [['n4 is down'], []])
+})
+
+test('compaction waits for the removal of expired values, also over a crash', (t) => {
+  const cluster = ScriptedCluster.formed(3, { expiryGraceMs: 30_000 })
+  expireSecret(cluster)
+  ask(cluster, 'compaction')
+  cluster.wait(5_000)
+  t.regex((ask(cluster, 'report') as Compacting).members[1]!.compaction!.waitsFor!, /expired values/)
+  cluster.kill([cluster.hosts[1]!])
+  cluster.start([cluster.hosts[1]!])
+  cluster.settle()
+  cluster.wait(3_000)
+  t.is(holders(cluster.hosts).length, 3)
+  t.deepEqual([outcome(cluster), holders(cluster.hosts)], [[], []])
+})
+
+test('compaction without a majority ends, and says what it could not wait for', (t) => {
+  const cluster = ScriptedCluster.formed(3)
+  expireSecret(cluster)
+  cluster.kill(cluster.hosts.slice(1))
+  t.regex(
+    compact(cluster, ['n1']).join('\n'),
+    /^n1 may still hold .* with n2, n3.*\nn1 may still hold .* expired values/,
+  )
+})
+
+test('compaction can be cancelled, and is refused for a wrong name or beside an earlier release', (t) => {
+  const cluster = ScriptedCluster.formed(2, {}, 1)
+  expireSecret(cluster)
+  ask(cluster, 'compaction')
+  ask(cluster, 'cancellation')
+  t.deepEqual(outcome(cluster), ['n1 was told to stop compacting'])
+  t.like(ask(cluster, 'compaction', ['n1', 'n9']), { message: 'No member is named n9; nothing was done.' })
+  cluster.options = { speaks: { ...SPEAKS, wire: { min: 2, max: 14 } } }
+  cluster.start(cluster.hosts.slice(1))
+  cluster.settle()
+  t.like(ask(cluster, 'compaction', ['n1']), { code: 'NOT_READY' })
+})
