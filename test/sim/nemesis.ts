@@ -3,6 +3,7 @@
  * only one host's disk ever loses durable data.
  */
 
+import { decodeBatch } from '../../src/wire/messages.js'
 import type { Counters } from './counters.js'
 import type { DiskImage } from './disk.js'
 import { DISASTERS, FAULTS, type Fault } from './faults.js'
@@ -24,6 +25,16 @@ const LONG_PAUSE_MS = 60_000
 const OLD_COPY_MS = 20_000
 /** The cluster must look healthy this many times in a row before an old copy is restored, so that gossip has spread. */
 const QUIET_LOOKS = 12
+const MAX_INTERRUPTED_COPIES = 4
+
+/** A partition begins at two bytes of hash, and a later page at a whole key. */
+function asksForLaterPage(frame: Uint8Array): boolean {
+  let asks = false
+  decodeBatch(frame, (message) => {
+    asks ||= message.type === 'partitionRead' && message.from.length > 2
+  })
+  return asks
+}
 
 export class Nemesis {
   readonly #world: World
@@ -84,6 +95,7 @@ export class Nemesis {
   start(): void {
     this.#untilMs = this.#world.timeline.nowMs + this.#world.config.spanMs
     this.#strikeLater()
+    if (this.#faults.includes('reset') && this.#world.coldKeys.length > 0) this.#interruptCopies()
   }
 
   stop(): void {
@@ -343,6 +355,23 @@ export class Nemesis {
   #reset([left, right]: readonly [SimHost, SimHost]): void {
     this.#act(`the connection between ${left.name} and ${right.name} is reset`)
     this.#world.fabric.reset(left.identity.peerAddress, right.identity.peerAddress, 'connection reset')
+  }
+
+  /** A copy takes milliseconds here and hours on a real node, so a fault at a random time would never meet one. */
+  #interruptCopies(): void {
+    const { fabric, allHosts } = this.#world
+    const { onSent } = fabric
+    let left = MAX_INTERRUPTED_COPIES
+    fabric.onSent = (frame, sender, from, to) => {
+      onSent(frame, sender, from, to)
+      if (this.#stopped || left === 0 || !asksForLaterPage(frame) || this.#prng.chance(0.5)) return
+      const asker = allHosts.find(({ process }) => process === sender)
+      const source = this.#world.up().find(({ node }) => node!.cluster().self === to)
+      if (asker === undefined || source === undefined) return
+      left--
+      this.#counters.count('copies interrupted')
+      this.#later(0, () => this.#reset([asker, source]))
+    }
   }
 
   #jump(host: SimHost): void {

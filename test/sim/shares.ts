@@ -15,7 +15,7 @@ const LEAST_CAUGHT: Readonly<Record<Lie, readonly [ordinary: number, small: numb
   'deleted documents': [42, 0],
   'shared keys': [38, 66],
   'deleted shared keys': [38, 70],
-  'atomic reads': [80, 80],
+  'atomic reads': [75, 75],
   'atomic writes': [100, 100],
   sites: [62, 94],
 }

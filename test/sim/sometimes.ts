@@ -7,6 +7,8 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'claims checked: acknowledgements': "a replica's answer was held against its disk",
   'claims checked: transferred rows': 'a transferred row was looked for on its new owner',
   'claims checked: refilled rows': 'a row was looked for on a refilled node',
+  'copies interrupted': 'a connection was reset in the middle of the copy of a partition',
+  'change leave': 'a member was asked to leave',
   'siblings seen': 'a read showed several versions',
   retries: 'a client sent an operation again',
   'deletes without context': 'a delete looked for itself what to remove',
