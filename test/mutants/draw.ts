@@ -1,0 +1,135 @@
+/**
+ * Draws mutants with Stryker's instrumenter, into a copy of the build. All of them are in that copy at once, each behind
+ * a switch, so one warm process can play them in turn. The checkout may change meanwhile.
+ */
+import { execFileSync } from 'node:child_process'
+import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { transformSync } from 'esbuild'
+import { Prng } from '../sim/prng.js'
+
+/** The folders that are mutated, below src/. Those of one area share their unit tests. */
+export const AREAS = [
+  ['protocol/coordinator', 'node/requests'],
+  [
+    'protocol/transfer',
+    'node/rebalance',
+    'node/streaming',
+    'protocol/anti-entropy',
+    'node/anti-entropy',
+    'node/repair',
+  ],
+  [
+    'protocol/hints',
+    'node/hints',
+    'protocol/tombstone-gc',
+    'node/tombstone-gc',
+    'protocol/replica',
+    'node/replica',
+  ],
+  ['protocol/atomic', 'node/atomic'],
+]
+
+/** It brings all of Babel along, so it is installed only for this command. Version 10 needs Node 22. */
+const INSTRUMENTER = {
+  name: '@stryker-mutator/instrumenter',
+  version: '9.6.1',
+  prefix: 'target/mutants/stryker',
+}
+/** Stryker's other mutators mostly make code that the compiler refuses. */
+const MUTATORS = [
+  'ArithmeticOperator',
+  'AssignmentOperator',
+  'BlockStatement',
+  'BooleanLiteral',
+  'ConditionalExpression',
+  'EqualityOperator',
+  'LogicalOperator',
+  'MethodExpression',
+  'UnaryOperator',
+  'UpdateOperator',
+]
+
+export interface Mutant {
+  readonly id: string
+  readonly file: string
+  readonly line: number
+  readonly original: string
+  readonly replacement: string
+}
+
+/** Lines count from 0. */
+type Location = Record<'start' | 'end', { readonly line: number; readonly column: number }>
+
+interface StrykerMutant {
+  readonly id: string
+  readonly fileName: string
+  readonly location: Location
+  readonly mutatorName: string
+  readonly replacement: string
+}
+
+interface Source {
+  readonly name: string
+  readonly content: string
+  readonly mutate: true | readonly Location[]
+}
+
+/** In random order, so that the first ones are a fair sample too. */
+export async function drawMutants(draw: number, count: number, copy: string): Promise<Mutant[]> {
+  const sources = AREAS.flat()
+    .flatMap((folder) => readdirSync(`src/${folder}`).map((file) => `src/${folder}/${file}`))
+    .filter((name) => name.endsWith('.ts'))
+    .map((name): Source => ({ name, content: readFileSync(name, 'utf8'), mutate: true }))
+  // Excluded mutants are listed but not built, which is much quicker.
+  const all = (await instrument(sources, MUTATORS)).mutants.filter(({ mutatorName }) =>
+    MUTATORS.includes(mutatorName),
+  )
+  const drawn = new Prng(`draw ${draw}`).shuffled(all).slice(0, count)
+  console.log(`${drawn.length} of ${all.length} mutants are drawn`)
+  const placesIn = (name: string) =>
+    drawn.filter(({ fileName }) => fileName === name).map(({ location }) => location)
+  const narrowed = sources.map((source) => ({ ...source, mutate: placesIn(source.name) }))
+  const { files, mutants } = await instrument(
+    narrowed.filter(({ mutate }) => mutate.length > 0),
+    [],
+  )
+  for (const path of ['dist', 'docs', 'native', 'test', 'package.json'])
+    cpSync(path, `${copy}/${path}`, { recursive: true })
+  for (const { name, content } of files)
+    writeFileSync(`${copy}/dist/${name.replace(/ts$/, 'js')}`, transformSync(content, { loader: 'ts' }).code)
+  const nameOf = ({ fileName, location, replacement }: StrykerMutant) =>
+    JSON.stringify([fileName, location, replacement])
+  const ids = new Map(mutants.map((mutant) => [nameOf(mutant), mutant.id]))
+  return drawn.map((mutant) => {
+    const { fileName: file, location, replacement } = mutant
+    const original = textAt(sources.find(({ name }) => name === file)!.content, location)
+    return { id: ids.get(nameOf(mutant))!, file, line: location.start.line + 1, original, replacement }
+  })
+}
+
+async function instrument(
+  sources: readonly Source[],
+  excludedMutations: readonly string[],
+): Promise<{ files: Source[]; mutants: StrykerMutant[] }> {
+  const { name, version, prefix } = INSTRUMENTER
+  const entry = resolve(prefix, 'node_modules', name, 'dist/src/index.js')
+  if (!existsSync(entry))
+    execFileSync('npm', [
+      'install',
+      '--prefix',
+      prefix,
+      '--ignore-scripts',
+      '--no-audit',
+      `${name}@${version}`,
+    ])
+  const { Instrumenter } = await import(pathToFileURL(entry).href)
+  const log = { debug() {}, info() {}, warn: console.warn, isDebugEnabled: () => false }
+  return new Instrumenter(log).instrument(sources, { plugins: null, ignorers: [], excludedMutations })
+}
+
+function textAt(source: string, { start, end }: Location): string {
+  const lines = source.split('\n').slice(start.line, end.line + 1)
+  return [...lines.slice(0, -1), lines.at(-1)!.slice(0, end.column)].join('\n').slice(start.column)
+}
