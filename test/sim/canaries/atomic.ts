@@ -206,7 +206,7 @@ export const ATOMIC_CANARIES: readonly Canary[] = [
   scripted(
     'choked-owner-leads',
     'A forwarded request waits until its deadline for an owner that answers only pings.',
-    'a get at a node that is no owner goes around a choked owner',
+    'an increment at a node that is no owner goes around a choked owner',
     patch(KEYS, 'this.#slowOwners.tick(nowMs);', ';'),
   ),
   scripted(

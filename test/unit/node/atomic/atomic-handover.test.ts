@@ -429,11 +429,11 @@ test('an overdue write takes the answer of its owner while the inquiry has none,
   t.is(stage.value(b), '2')
 })
 
-test('a get at a node that is no owner goes around a choked owner', (t) => {
+test('an increment at a node that is no owner goes around a choked owner', (t) => {
   const stage = new Stage({}, 4)
   stage.ask(stage.d)
   choke(stage, 'forwardAtomic')
-  t.is(stage.value(stage.d), '1')
+  t.is(stage.ask(stage.d).count, 2)
 })
 
 test('the row of a key keeps only the receipts of writes in flight', (t) => {
