@@ -69,7 +69,15 @@ export function jsonOf(value: unknown): unknown {
 
 export function isSame(one: unknown, other: unknown): boolean {
   if (one instanceof Snapshot && one.text === OPAQUE) return one.instance === other
-  return one === other || (typeof one === typeof other && fingerprint(one) === fingerprint(other))
+  if (one === other || Object.is(one, other)) return true
+  if (Array.isArray(one) && Array.isArray(other))
+    return one.length === other.length && one.every((element, at) => isSame(element, other[at]))
+  if (isFields(one) && isFields(other))
+    return (
+      Object.keys(one).every((name) => isSame(one[name], fieldOf(other, name))) &&
+      Object.keys(other).every((name) => other[name] === undefined || Object.hasOwn(one, name))
+    )
+  return typeof one === 'object' && typeof other === 'object' && fingerprint(one) === fingerprint(other)
 }
 
 /** An edited element is looked for this far from its place, so that long arrays take linear time. */
