@@ -73,10 +73,10 @@ export const KEY_COMMANDS: readonly Command[] = [
     synonyms: ['patch', 'update', 'increment', 'incr'],
     summary: 'Change a JSON document in place: count, add, remove, set, replace.',
     operands: [BUCKET, KEY, { name: 'CHANGE', optional: true }],
-    settings: ['file', 'key64', 'ttl', 'operation', 'w', 'timeout', 'json', 'url', 'config'],
+    settings: ['file', 'key64', 'ttl', 'noCreate', 'operation', 'w', 'timeout', 'json', 'url', 'config'],
     notes: [
       'CHANGE is JSON with the operators set (null removes a field), increment, add and remove. Each mirrors the document. replace gives fields exactly their values, and replaceAll the whole document. Without CHANGE and --file it is read from standard input.',
-      'A first change creates the document. Concurrent changes all take effect. The document keeps its expiry unless --ttl is given.',
+      'A first change creates the document, unless --no-create is given. Concurrent changes all take effect. The document keeps its expiry unless --ttl is given.',
       'To repeat a change whose outcome is unknown, give both attempts the same --operation: it then counts once.',
     ],
     examples: [

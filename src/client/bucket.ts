@@ -360,6 +360,7 @@ export class PlainBucket<Value, Input = never> {
           namesExpiry: ttl !== undefined || before?.namesExpiry === true,
         }
       },
+      mustWriteApart: this.mustWriteApart,
       write: (draft, builtOn, shared) => this.writeUpdate(key, draft, builtOn, w, shared),
     }
     const written = await this.#inTurn(key, update, deadline)
@@ -645,6 +646,8 @@ export class PlainBucket<Value, Input = never> {
     const fields = { op: 'put', bucket: this.#name, key, value, contentType, operation, ...how }
     return writtenIn(await this.#caller.call(fields, true, deadline))
   }
+
+  protected readonly mustWriteApart: Update['mustWriteApart'] = undefined
 
   /** The request of a `set`. */
   protected writeSet(key: Key, value: Uint8Array, how: Fields, deadline: Deadline): Promise<Written> {

@@ -77,12 +77,16 @@ function hasLikeTime({ deadline }: Job, leftMs: number): boolean {
 }
 
 /** `draft` calls the program's functions, and so does a `write` that has to merge siblings. */
-function inCallersContext({ kind, options, read, draft, write }: Update, deadline: Deadline): Update {
+function inCallersContext(
+  { kind, options, read, draft, mustWriteApart, write }: Update,
+  deadline: Deadline,
+): Update {
   return {
     kind,
     options,
     read,
     draft: boundOnce(draft),
+    mustWriteApart,
     write: (...given) => deadline.inContext(() => write(...given)),
   }
 }
@@ -368,6 +372,13 @@ export class KeyQueue {
     const draft = await job.work.draft(read, before, run).catch((error) => this.#reject(job, error))
     this.#endCallback?.()
     timer?.cancel()
+    if (
+      draft &&
+      before &&
+      before.versions.length < 2 &&
+      job.work.mustWriteApart?.(before.versions[0]?.value, before.value, draft.value)
+    )
+      void writeEarlier()
     if ((await writing) === false) {
       const message = 'this update built on an earlier one that failed; nothing was sent'
       this.#reject(job, new RotundaError({ code: 'TIMEOUT', message, isRetryable: true }))

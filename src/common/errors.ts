@@ -236,6 +236,7 @@ export const REASONS = {
   'cancel-needs-upgrade': 'A member is too old for a leave to be cancelled.',
   'see-doctor': '`rotunda doctor` shows what to do next.',
   'documents-need-upgrade': 'A member is too old for documents.',
+  'create-needs-upgrade': 'A member is too old for a change with `create=false`.',
   'replace-needs-upgrade': 'A member is too old for the operators `replace`, `replaceAll` and `update`.',
   'ranges-need-upgrade':
     'A member is too old for listings with `start`, `end`, `reverse`, `values` or `r=local`.',

@@ -59,8 +59,8 @@ export const limits = {
   remainsBytes: 16 * KiB,
   /** Nodes whose deletes and touches since a document's last change its tombstone records, at 12 bytes each. */
   tombstoneSkips: 16,
-  /** Terms of a document that a read names for the operator `update`, at about 14 characters each. */
-  seenTerms: 64,
+  /** The header by which a read tells the operator `update` what it has seen. A term or a creator takes about 15 characters. */
+  seenChars: 2_048,
   /** Entries of each list in a document's bookkeeping. Real ones have dozens; the lists are searched linearly. */
   documentEntries: 4_096,
   /** Changes that share one write. Each is applied in the same turn. */

@@ -14,6 +14,13 @@ export const NO_REPLACE = {
     'The operators replace, replaceAll and update work once every member is upgraded, and one still runs an older build; nothing was written.',
 } as const
 
+export const NO_CREATE_OPTION = {
+  code: 'BAD_PARAM',
+  reason: 'create-needs-upgrade',
+  message:
+    'A change takes create=false once every member is upgraded, and one still runs an older build; nothing was written.',
+} as const
+
 export const NO_RANGES = {
   code: 'BAD_PARAM',
   reason: 'ranges-need-upgrade',

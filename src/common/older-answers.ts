@@ -3,7 +3,7 @@
  * longer change. Everything else decides by `code`, `reason` and `written`: give a new case a reason, not a pattern.
  */
 import type { ErrorReason } from './errors.js'
-import { NO_DOCUMENTS, NO_REPLACE } from './needs-upgrade.js'
+import { NO_CREATE_OPTION, NO_DOCUMENTS, NO_REPLACE } from './needs-upgrade.js'
 
 /** An error of any release, as JSON or as the client's `RotundaError`. */
 export interface AnsweredError {
@@ -70,10 +70,11 @@ const LACKS_REPLACE =
 /** If a change of a document was refused because a member is too old: the error that today's nodes give for it. */
 export function changeUpgradeError(
   error: AnsweredError | undefined,
-): typeof NO_DOCUMENTS | typeof NO_REPLACE | undefined {
+): typeof NO_DOCUMENTS | typeof NO_REPLACE | typeof NO_CREATE_OPTION | undefined {
   if (error?.code === 'METHOD_NOT_ALLOWED') return NO_DOCUMENTS
   if (error?.code !== 'BAD_PARAM') return undefined
   if (error.reason === NO_DOCUMENTS.reason || says(error, LACKS_DOCUMENTS)) return NO_DOCUMENTS
+  if (error.reason === NO_CREATE_OPTION.reason || lacksParameter(error, 'create')) return NO_CREATE_OPTION
   return error.reason === NO_REPLACE.reason || says(error, LACKS_REPLACE) ? NO_REPLACE : undefined
 }
 

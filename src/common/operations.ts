@@ -99,7 +99,7 @@ export const OPERATIONS = {
     writes: true,
     label: 'change',
     feature: { name: 'documents', wire: 12 },
-    parameters: ['w', 'timeout', 'ttl', 'return', 'age'],
+    parameters: ['w', 'timeout', 'ttl', 'return', 'age', 'create'],
     fields: [
       'bucket',
       'key',

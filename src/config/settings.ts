@@ -808,6 +808,12 @@ export const SETTINGS = {
     help: 'With --overwrite: only keys that were written or deleted after this time, or whose time of deletion is unknown.',
     parse: time,
   },
+  noCreate: {
+    flag: 'no-create',
+    help: 'Fail if the document does not exist. A concurrent delete wins over such a change.',
+    parse: toggle,
+    fallback: 'false',
+  },
   noRevive: {
     flag: 'no-revive',
     help: 'With --written-after: keys whose time of deletion is unknown stay deleted. The cluster forgets that time after about half a minute.',

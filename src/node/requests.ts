@@ -91,6 +91,8 @@ export interface DocumentRequest
    * and has forgotten one that may be younger than that, the change fails with REPEAT_TOO_LATE: it might count twice.
    */
   readonly ageMs?: number | undefined
+  /** The change fails with NOT_FOUND if the document is missing, and a concurrent delete wins over it. */
+  readonly mustExist?: boolean | undefined
   /** The limit of a value. It holds for the document with its bookkeeping. */
   readonly maxValueBytes: number
 }

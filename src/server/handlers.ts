@@ -73,6 +73,7 @@ export interface Arguments {
   change: Omit<WriteArguments, 'value' | 'attributes' | 'context' | 'expiresAtMs'> & {
     readonly change: Change
     readonly ageMs: number | undefined
+    readonly mustExist: boolean
   }
   list: Paged &
     Required<Pick<ListRequest, 'start' | 'end' | 'reverse' | 'values' | 'limit' | 'conflicts' | 'r'>>
@@ -207,6 +208,7 @@ const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
       change,
       operation,
       ageMs,
+      mustExist: given.mustExist,
       wallMs,
       expiryMs: expiryOf(wallMs, ttlMs, undefined),
       maxValueBytes: server.valueBytes,

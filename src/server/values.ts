@@ -22,7 +22,12 @@ import { isAtomicBucket } from '../protocol/atomic/key-space.js'
 import { hasRemains } from '../protocol/documents/origins.js'
 import { isTouch } from '../protocol/documents/tombstone.js'
 import { type Shown, showDocuments } from '../protocol/documents/versions.js'
-import { WIRE_OF_DOCUMENT_REMOVALS, WIRE_OF_NARROW_TOKENS, WIRE_OF_SITES } from '../wire/versions.js'
+import {
+  WIRE_OF_DOCUMENT_CONDITIONS,
+  WIRE_OF_DOCUMENT_REMOVALS,
+  WIRE_OF_NARROW_TOKENS,
+  WIRE_OF_SITES,
+} from '../wire/versions.js'
 import type { Purpose, TokenContent } from './sealed-token.js'
 import type { ServerState } from './state.js'
 
@@ -217,6 +222,7 @@ const FEATURES = [
   { name: 'document-replace', wire: WIRE_OF_DOCUMENT_REMOVALS },
   { name: 'sites', wire: WIRE_OF_SITES },
   { name: 'narrow', wire: WIRE_OF_NARROW_TOKENS },
+  { name: 'document-conditions', wire: WIRE_OF_DOCUMENT_CONDITIONS },
 ]
 
 /** The features that every member supports. */

@@ -64,6 +64,7 @@ export interface SupportedVersions {
  *   A node tells its room for moves and its stalled jobs (message 210). Pairwise.
  *   A message that is larger than a frame travels in parts (message 211). Pairwise.
  *   A leave can be cancelled. Cluster-wide.
+ *   Changes of documents can be conditional, and concurrent replaces stay whole. Cluster-wide.
  */
 export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 15 }, storage: { min: 1, max: 1 } }
 
@@ -136,6 +137,9 @@ export const WIRE_OF_DOCUMENTS = 12
 
 /** From this wire version on tombstones carry the remains of documents, and a change can replace fields or the whole. */
 export const WIRE_OF_DOCUMENT_REMOVALS = 13
+
+/** From this wire version on a change can have `create: false`, a delete wins over it and over updates, and a replace stays whole. */
+export const WIRE_OF_DOCUMENT_CONDITIONS = 15
 
 /** From this wire version on a node knows the error DOCUMENT_CHANGED. */
 export const WIRE_OF_STALE_READS = 14

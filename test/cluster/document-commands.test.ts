@@ -19,12 +19,15 @@ test.serial('change counts once under its name, and says why it is refused', asy
   for (const given of [
     [ONE, '--operation', 'a'],
     [ONE, '--operation', 'a'],
-    ['--file', file, '--ttl', '1h'],
+    ['--file', file, '--ttl', '1h', '--no-create'],
   ])
     t.deepEqual(await run(cluster, 'change', 'b', 'k', ...given), { code: 0, stderr: '', text: '' })
   const wrongType = await run(cluster, 'change', 'b', 'k', '{"increment":{"note":1}}')
   t.is(wrongType.code, 1)
   t.regex(wrongType.stderr, /WRONG_TYPE.*\bnote\b/)
+  const missing = await run(cluster, 'change', 'b', 'other', ONE, '--no-create')
+  t.is(missing.code, 1)
+  t.regex(missing.stderr, /nothing is stored at b\/other/)
   // With an empty body it would be a touch.
   t.is((await run(cluster, 'change', 'b', 'k', '', '--ttl', '9h')).code, 2)
   const { value, expiresAt } = await cluster.documents('b').get('k')

@@ -302,6 +302,7 @@ test.serial('while one member runs an older build, nothing with an end is taken'
     'document-replace',
     'sites',
     'narrow',
+    'document-conditions',
   ])
   for (const [method, path, body] of [
     ['PUT', 'kv/g/k?ttl=1', 'v'],

@@ -13,6 +13,7 @@ import { VERSION } from '../../src/common/version.js'
 import {
   SPEAKS,
   WIRE_OF_ATOMIC_KEYS,
+  WIRE_OF_DOCUMENT_CONDITIONS,
   WIRE_OF_DOCUMENT_REMOVALS,
   WIRE_OF_DOCUMENTS,
   WIRE_OF_LOCKS,
@@ -38,6 +39,7 @@ const WIRE = SPEAKS.wire.max
 const BEFORE_ATOMIC_KEYS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_ATOMIC_KEYS)!
 const BEFORE_DOCUMENTS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_DOCUMENTS)!
 const BEFORE_REPLACE = RELEASES.findLast(({ wire }) => wire < WIRE_OF_DOCUMENT_REMOVALS)!
+const BEFORE_CONDITIONS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_DOCUMENT_CONDITIONS)!
 const BEFORE_LOCKS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_LOCKS)!
 const BEFORE_PACES = RELEASES.findLast(({ wire }) => wire < WIRE_OF_REGISTER)!
 const PLANTER = new URL('./plant-build.js', import.meta.url).href
@@ -290,6 +292,43 @@ testWith(
       t.is((await http('DELETE', kv(through(number), 'b', key))).status, 204)
     await untilSeen([])
     t.deepEqual(mixed.faults, [])
+  },
+)
+
+testWith(
+  BEFORE_CONDITIONS,
+  'create: false waits for the last node, and its documents outlast a downgrade',
+  async (t) => {
+    const mixed = new MixedCluster(t, await TestCluster.prepare(t, { nodes: 2 }))
+    mixed.nodes[1] = as(mixed.nodes[1]!, BEFORE_CONDITIONS)
+    await mixed.start()
+    const device = { beats: 0, list: [] as number[], desired: {} }
+    /** Through each node and transport. The list falls, so its order is not the sorted one. */
+    const use = async (refusal: string | undefined) => {
+      for (const { url } of mixed.nodes.toReversed())
+        for (const transport of ['websocket', 'http'] as const) {
+          await using db = await connect(url, { transport, direct: false, timeoutMs: 60_000 })
+          const devices = db.documents<typeof device>('devices')
+          if (device.list.length === 0) await devices.set('k', device)
+          const error = await devices
+            .change('k', { increment: { beats: 1 } }, { create: false })
+            .catch((error) => error)
+          t.is(error?.reason, refusal)
+          if (error === undefined) device.beats++
+          device.list.push(100 - device.list.length)
+          device.desired = { [transport]: url }
+          await devices.update('k', (old) => ({ ...old!, list: [...old!.list, device.list.at(-1)!] }))
+          await devices.change('k', { replace: { desired: device.desired } })
+          t.deepEqual((await devices.get('k')).value, device)
+        }
+    }
+    await use('create-needs-upgrade')
+    await mixed.exchange(1)
+    await mixed.untilInUse(WIRE, 1)
+    await use(undefined)
+    await mixed.exchange(1, BEFORE_CONDITIONS)
+    await mixed.untilInUse(BEFORE_CONDITIONS.wire, 1)
+    await use('create-needs-upgrade')
   },
 )
 

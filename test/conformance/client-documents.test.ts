@@ -105,6 +105,18 @@ for (const [way, client] of Object.entries({ websocket: db, http: byHttp, embedd
     t.false((await carts.get('k')).found)
   })
 
+  test.serial(`${way}: create: false changes only a document that exists`, async (t) => {
+    const carts = await opened()
+    const changes = [false, false, true, false].map((create) => carts.change('k', MILK, { create }))
+    t.deepEqual(await outcomes(changes), ['NOT_FOUND', 'NOT_FOUND', 'ok', 'ok'])
+    t.like(await carts.change('k', MILK, { create: false, return: true }), { value: { items: { milk: 3 } } })
+    await carts.delete('k')
+    const error = await rejection(carts.change('k', MILK, { create: false, return: true }))
+    t.like(error, { code: 'NOT_FOUND', isIndeterminate: false })
+    await t.throwsAsync(carts.change('k', MILK, { create: 'false' as never }), { instanceOf: TypeError })
+    t.false((await carts.get('k')).found)
+  })
+
   test.serial(`${way}: a removal creates no document`, async (t) => {
     const carts = await opened()
     await carts.set('deleted', CART)
@@ -239,6 +251,23 @@ test.serial('updates that share a write all count once, also behind a slow funct
     })
   await Promise.all(times(20, addOne))
   t.deepEqual((await documents.get('k')).value, { n: 21 })
+})
+
+test.serial('an append and a removal share no write, which would be a rewrite of the array', async (t) => {
+  const { sent, documents } = await relayed()
+  const edit = (change: (list: string[]) => string[]) =>
+    documents.update('k', (old) => ({ list: change(old!.list as string[]) }))
+  await Promise.all([
+    documents.set('k', { list: ['a'] }),
+    edit((list) => [...list, 'b']),
+    edit((list) => list.slice(1)),
+  ])
+  const updates = sent.slice(1).map(({ value }) => JSON.parse(`${Buffer.from(value as Uint8Array)}`).update)
+  t.deepEqual(
+    updates.map(({ to }) => to.list),
+    [['a', 'b'], ['b']],
+  )
+  t.deepEqual((await documents.get('k')).value, { list: ['b'] })
 })
 
 test.serial('set and update are puts while the cluster has older members', async (t) => {

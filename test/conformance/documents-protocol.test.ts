@@ -38,6 +38,18 @@ test.serial('PATCH takes operators or a merge patch, and GET answers JSON', asyn
   })
 })
 
+test.serial('PATCH ?create=false answers 404 until the document exists', async (t) => {
+  const { patch, read } = await newKey()
+  t.like(await patch(ONE, '?create=false'), {
+    status: 404,
+    json: { error: { code: 'NOT_FOUND', written: 'no' } },
+  })
+  t.is((await patch('{"a":1}', '?create=false', MERGE_PATCH)).status, 404)
+  t.is((await patch(ONE, '?create=maybe')).status, 400)
+  for (const create of [true, false]) t.is((await patch(ONE, `?create=${create}`)).status, 204)
+  t.deepEqual(await read(), { n: 2 })
+})
+
 test.serial('a chunked PATCH is a change, and one without a body is a touch', async (t) => {
   const { url, patch, read } = await newKey()
   t.is((await patch('', '?ttl=60')).status, 404)

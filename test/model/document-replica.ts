@@ -37,6 +37,7 @@ export interface Asked {
   readonly expiryMs?: number | undefined
   readonly maxValueBytes?: number
   readonly ageMs?: number | undefined
+  readonly mustExist?: boolean | undefined
 }
 
 interface Deciding {
@@ -129,11 +130,13 @@ export class DocumentReplica {
       keptNames: limits.documentOperations,
       prunable: undefined,
       hasExtensions: true,
+      hasConditions: more.hasExtensions ?? this.#rules.hasExtensions ?? true,
       ...this.#rules,
       ...more,
     }
     const orders = asked.map(
-      ({ change, operation = NOTHING, expiryMs, maxValueBytes = limits.valueBytes, ageMs }) => ({
+      ({ change, operation = NOTHING, expiryMs, maxValueBytes = limits.valueBytes, ageMs, mustExist }) => ({
+        mustExist,
         ageMs,
         change,
         operation,
@@ -187,9 +190,14 @@ export class DocumentReplica {
     fields: object,
     read: Uint8Array,
   ): boolean | Failure {
-    const { newest = false, hasExtensions = true } = this.#rules
+    const { newest = false, hasExtensions = true, hasConditions: deleteWins = hasExtensions } = this.#rules
     const write = { ...this.#fields(), wallMs: this.nowMs++, ...fields } as CoordinatedWrite
-    const machine = new Machine(write, {} as WritePlan, { r: 1, newest, keepsRemains: hasExtensions })
+    const machine = new Machine(write, {} as WritePlan, {
+      r: 1,
+      newest,
+      keepsRemains: hasExtensions,
+      deleteWins,
+    })
     const task = (machine as unknown as Deciding).task(read.length === 0 ? undefined : read)
     if (task === undefined) return false
     if ('status' in task) return task

@@ -59,14 +59,17 @@ class Side {
     return this.#clock.nowMs
   }
 
-  change(edit: Edit, expiryMs?: number, name = ''): void {
-    this.model.change(edit, this.tick(), expiryMs)
+  change(edit: Edit, expiryMs?: number, name = '', mustExist = false): void {
+    const isRefused = mustExist && this.replica.shown.length === 0
+    const atMs = this.tick()
+    if (!isRefused) this.model.change(edit, atMs, expiryMs, mustExist)
     const asked = {
+      mustExist,
       change: changeOf(edit),
       expiryMs: expiryMs === NEVER ? 0 : expiryMs,
       operation: Buffer.from(name),
     }
-    assert.deepEqual(this.replica.write([asked]), [undefined])
+    assert.equal(this.replica.write([asked])[0]?.code, isRefused ? 'NOT_FOUND' : undefined)
   }
 
   write(json: object, expiryMs: number): void {
@@ -104,6 +107,7 @@ const act = <Given>(given: fc.Arbitrary<Given>, run: (side: Side, given: Given) 
 /** At a replica, `clear` is a delete and an import is a put. test/cluster/document-pairs.test.ts runs the commands. */
 const OPERATIONS = {
   change: act(edit, (side, given) => side.change(given)),
+  'change with create: false': act(edit, (side, given) => side.change(given, undefined, '', true)),
   'change of the expiry': act(fc.tuple(edit, fc.oneof(someExpiry, fc.constant(NEVER))), (side, given) =>
     side.change(...given),
   ),
@@ -208,8 +212,8 @@ for (const [at, one] of NAMES.entries())
 const step = fc.oneof(
   {
     weight: 10,
-    arbitrary: act(fc.tuple(edit, fc.boolean()), (side, [given, isNamed]) =>
-      side.change(given, undefined, isNamed ? `${side.tick()}` : ''),
+    arbitrary: act(fc.tuple(edit, fc.boolean(), fc.boolean()), (side, [given, isNamed, mustExist]) =>
+      side.change(given, undefined, isNamed ? `${side.tick()}` : '', mustExist),
     ),
   },
   { weight: 6, arbitrary: fc.nat(2) },

@@ -159,7 +159,7 @@ export const NOT_DRAWN: Readonly<Record<string, readonly (keyof Limits)[]>> = {
     'prunableBytes',
     'remainsBytes',
     'savedChangeLogBytes',
-    'seenTerms',
+    'seenChars',
     'startsRemembered',
     'tombstoneSkips',
     'watchExpiries',

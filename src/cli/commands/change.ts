@@ -1,9 +1,9 @@
-import { changeUpgradeError } from '../../common/older-answers.js'
+import { changeUpgradeError, reasonOf } from '../../common/older-answers.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { shownKey } from '../../io/plain-json.js'
 import { decodeText, TextFileError } from '../../io/text-file.js'
-import { ask, errorBody } from '../remote/http.js'
+import { ask, codeOf, errorBody } from '../remote/http.js'
 import { kvPath, reportWrite } from '../remote/keys.js'
 import { valueBytes } from './put.js'
 
@@ -13,13 +13,20 @@ export async function change({ settings, operands }: Invocation): Promise<number
   const answer = await ask(settings.url, {
     method: 'PATCH',
     path: kvPath(bucket, key, settings.key64),
-    query: { w: settings.w, ttl: settings.ttl?.toString(), timeout: settings.timeout?.toString() },
+    query: {
+      w: settings.w,
+      ttl: settings.ttl?.toString(),
+      timeout: settings.timeout?.toString(),
+      create: settings.noCreate ? 'false' : undefined,
+    },
     headers: { 'Content-Type': 'application/json', 'Rotunda-Operation': settings.operation },
     body: await changeBytes(argument, settings.file),
     timeoutMs: settings.timeout,
   })
   const tooOld = changeUpgradeError(errorBody(answer))
   if (tooOld !== undefined) throw new Fault(tooOld.message)
+  if (settings.noCreate && codeOf(answer) === 'NOT_FOUND' && reasonOf(errorBody(answer)) !== 'no-route')
+    throw new Fault(`nothing is stored at ${shownKey(bucket, key)}, so nothing was changed`)
   await reportWrite(answer, settings, `Changed ${shownKey(bucket, key)}.`)
   return 0
 }

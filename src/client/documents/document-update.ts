@@ -1,4 +1,5 @@
 /** The operator `update`, by which a document's `update` writes only the fields that its function has changed. */
+import { arrayEdit } from '../../common/array-edit.js'
 import { decoder } from '../../common/msgpack.js'
 import { jsonText } from '../codecs.js'
 import { CodecError } from '../errors.js'
@@ -22,10 +23,10 @@ export function updateText(
   const stored = fromBytes ? decoder.decode(fromBytes) : '{}'
   const [from, to] = [JSON.parse(stored), JSON.parse(decoder.decode(toBytes))]
   if (!isObject(from) || !isObject(to)) return undefined
-  const [first] = Object.keys(from)
+  const [first = ''] = Object.keys(from)
   dropEqualFields(from, to)
   // Without `seen`, a field that is equal on both sides tells the node that the read had found a value.
-  if (read.seen === undefined && first !== undefined && Object.keys(from).length === 0)
+  if (read.seen === undefined && fromBytes && !Object.hasOwn(to, first) && Object.keys(from).length === 0)
     for (const side of [from, to]) Object.defineProperty(side, first, { value: null, enumerable: true })
   const text = jsonText({ update: { from, to, ...read } })
   const long = longIntegersIn(stored).filter((digits) => `${+digits}` !== digits)
@@ -36,6 +37,27 @@ export function updateText(
     `the update would round ${rounded}; store such numbers as strings. Nothing was sent`,
     fromBytes,
   )
+}
+
+/** True if two updates append to or remove from an array, and the node would take both together for a rewrite, which does not merge. */
+export function addUpToRewrite(...steps: (Uint8Array | undefined)[]): boolean {
+  const hasRewrite = (values: unknown[]): boolean => {
+    const last = values[2]
+    if (isObject(last))
+      return Object.keys(last).some((name) =>
+        hasRewrite(values.map((value) => (value as Fields | undefined)?.[name])),
+      )
+    if (!Array.isArray(last)) return false
+    const [read, between, made] = values.map((value) =>
+      Array.isArray(value) ? value.map(canonicalText) : undefined,
+    )
+    return (
+      arrayEdit(read, made!) === 'rewrite' &&
+      arrayEdit(read, between ?? []) !== 'rewrite' &&
+      arrayEdit(between, made!) !== 'rewrite'
+    )
+  }
+  return hasRewrite(steps.map((bytes) => bytes && JSON.parse(decoder.decode(bytes))))
 }
 
 function longIntegersIn(json: string): string[] {

@@ -28,7 +28,7 @@ import {
   writtenIn,
 } from '../transport/target.js'
 import { type Change, checkOperators } from './document-change.js'
-import { updateText } from './document-update.js'
+import { addUpToRewrite, updateText } from './document-update.js'
 import { COMBINED } from './unsettled-changes.js'
 
 /** Documents are JSON, so there is no codec. `merge` is needed only where a `put` may meet other writes. */
@@ -39,6 +39,8 @@ export interface ChangeOptions extends SetOptions, RepeatOptions {
   readonly ttlMs?: number | undefined
   /** Resolve with the document after the change, as `get` does. It is empty if it was deleted or has expired by then. */
   readonly return?: boolean | undefined
+  /** With `false` the change rejects with NOT_FOUND if the document is missing, and a concurrent delete wins over it. */
+  readonly create?: boolean | undefined
 }
 
 /** As `limits.changeBytes`, which would add all limits to the browser bundle. A test compares the two. */
@@ -57,6 +59,7 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
   protected override readonly holdsDocuments = true
   protected override readonly siblingsAdvice =
     'a put, import or restore has left a value beside the document: choose one and write it with set, or give the bucket a merge'
+  protected override readonly mustWriteApart = addUpToRewrite
   readonly #caller: Caller
   readonly #name: Key
 
@@ -78,7 +81,7 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
 
   /**
    * Applies the change whole or not at all, without a read before it. A first change creates the document, unless it
-   * only removes. Concurrent changes all take effect, and make no siblings. After an error with `isIndeterminate`, it may
+   * only removes or has `create: false`. Concurrent changes all take effect, and make no siblings. After an error with `isIndeterminate`, it may
    * have been applied: repeat it with the error's `operation`.
    */
   change(
@@ -89,12 +92,18 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
   change(key: Key, change: Change<Document | Input>, options?: ChangeOptions): Promise<void>
   async change(key: Key, change: Change<Document | Input>, options: ChangeOptions = {}): Promise<unknown> {
     checkWrite('change', options, ['operation'])
+    const { w, ttlMs, operation, create } = this.withQuorums(options)
+    checkOption('create', create, typeof create === 'boolean', 'true or false')
     const deadline = this.#caller.deadline(options)
-    const { w, ttlMs, operation } = this.withQuorums(options)
-    const how = { w, ...ttlField(ttlMs), return: options.return ? 'body' : undefined }
+    const how = {
+      w,
+      ...ttlField(ttlMs),
+      return: options.return ? 'body' : undefined,
+      ...(create === false && { create }),
+    }
     const work: DocumentChange = {
       kind: 'change',
-      options: operation ? undefined : `${w} ${ttlMs} ${how.return}`,
+      options: operation ? undefined : `${w} ${ttlMs} ${how.return} ${how.create}`,
       text: textOf(change),
       send: (text, shared, isCombined) => {
         const name = operation ?? this.#caller.operation() + (isCombined ? COMBINED : '')

@@ -106,6 +106,7 @@ export class ChangeWriter extends ChangeQueue {
       keptNames: documentOperations,
       prunable: node.prunable.at(nowMs),
       hasExtensions: node.membershipService.versions.hasDocumentRemovals,
+      hasConditions: node.membershipService.versions.hasDocumentConditions,
     })
   }
 }

@@ -18,6 +18,7 @@ import {
 import {
   highestCommon,
   type SupportedVersions,
+  WIRE_OF_DOCUMENT_CONDITIONS,
   WIRE_OF_DOCUMENT_REMOVALS,
   WIRE_OF_DOCUMENTS,
   WIRE_OF_EXPIRY,
@@ -65,6 +66,10 @@ export class VersionNegotiation {
 
   get hasDocumentRemovals(): boolean {
     return this.#inUse.wire >= WIRE_OF_DOCUMENT_REMOVALS
+  }
+
+  get hasDocumentConditions(): boolean {
+    return this.#inUse.wire >= WIRE_OF_DOCUMENT_CONDITIONS
   }
 
   get hasSites(): boolean {

@@ -25,6 +25,7 @@ import { visibleVersions } from '../../protocol/documents/versions.js'
 import type { Placement } from '../../protocol/effects.js'
 import { clampQuorum, propertiesOf } from '../../protocol/membership/membership.js'
 import {
+  WIRE_OF_DOCUMENT_CONDITIONS,
   WIRE_OF_DOCUMENT_REMOVALS,
   WIRE_OF_DOCUMENTS,
   WIRE_OF_EXPIRY,
@@ -35,6 +36,7 @@ import type { StartupMembers } from '../joining/startup-members.js'
 import type { Counts } from '../metrics.js'
 import {
   isOutOfRange,
+  NO_CREATE_OPTION,
   NO_DOCUMENTS,
   NO_EXPIRY,
   NO_REPLACE,
@@ -147,14 +149,15 @@ export class Coordinator {
   }
 
   changeDocument(request: DocumentRequest, done: WriteDone): void {
-    const { change, wallMs, expiryMs, maxValueBytes, ageMs, operation = NOTHING } = request
+    const { change, wallMs, expiryMs, maxValueBytes, ageMs, mustExist, operation = NOTHING } = request
     const { membership } = this.#deps
     const { versions } = this.#deps.node.membershipService
     if (!versions.hasDocuments) return done(NO_DOCUMENTS)
     if (replacesFields(change) && !versions.hasDocumentRemovals) return done(NO_REPLACE)
+    if (mustExist && !versions.hasDocumentConditions) return done(NO_CREATE_OPTION)
     const set = propertiesOf(membership, request.bucket)
     const rowKey = makeRowKey(request.bucket, request.key)
-    const order = { change, operation, wallMs, expiryMs, maxValueBytes, ageMs }
+    const order = { change, operation, wallMs, expiryMs, maxValueBytes, ageMs, mustExist }
     const w = request.w ?? this.#defaultOf(set?.w) ?? 'quorum'
     const zone = this.zoneFor(w)
     const nearZone = w === 'one' || w === 1 ? this.zoneFor('local') : zone
@@ -367,6 +370,8 @@ export class Coordinator {
     const replaces = write.order !== undefined && replacesFields(write.order.change)
     if (replaces && !this.forwarder.allSpeak(placement.owners, WIRE_OF_DOCUMENT_REMOVALS))
       return done(NO_REPLACE)
+    if (write.order?.mustExist && !this.forwarder.allSpeak(placement.owners, WIRE_OF_DOCUMENT_CONDITIONS))
+      return done(NO_CREATE_OPTION)
     if (write.kind === 'replace' && !this.forwarder.allSpeak(placement.owners, WIRE_OF_REPLACING))
       return this.#replaceRead(write, done)
     const isMine = placement.owners.includes(this.#deps.membership.self)

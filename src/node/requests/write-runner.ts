@@ -182,8 +182,9 @@ export class WriteRunner {
     const majority = quorum(withinZone(placement, zone).owners.length)
     const r = findsContext ? majority : Math.min(needed, majority)
     const newest = resolvesNewest(this.#deps.membership, rowKey)
-    const keepsRemains = this.#deps.node.membershipService.versions.hasDocumentRemovals
-    return { r, readChoice: r === majority ? 'quorum' : r, zone, newest, keepsRemains }
+    const { versions } = this.#deps.node.membershipService
+    const { hasDocumentRemovals: keepsRemains, hasDocumentConditions: deleteWins } = versions
+    return { r, readChoice: r === majority ? 'quorum' : r, zone, newest, keepsRemains, deleteWins }
   }
 
   get #durableBy(): DurableBy {

@@ -39,6 +39,8 @@ export interface FirstRead {
   readonly newest?: boolean
   /** All members read what a tombstone carries for a document (documents/tombstone.ts). */
   readonly keepsRemains?: boolean
+  /** All members keep the record of a delete in a document (documents/deletes.ts). */
+  readonly deleteWins?: boolean
   /** As in `ReadRequest`. */
   readonly skipped?: readonly string[]
   readonly lateAfterMs?: number
@@ -151,7 +153,7 @@ export abstract class ReadThenWriteMachine implements StateMachine<Written | Fai
   }
 }
 
-function noOwnerRead(n: number): Failure {
+export function noOwnerRead(n: number): Failure {
   const message =
     'No owner of the key can tell what it holds, and other nodes know nothing of it; nothing was written.'
   return { status: 'error', code: 'QUORUM_UNMET', message, numbers: { needed: 1, got: 0, n }, begun: false }
@@ -186,7 +188,8 @@ export class DeleteMachine extends ReadThenWriteMachine {
 
   #tombstone(context: Uint8Array, removed: readonly Sibling[]): WriteTask {
     const asked = { write: this.write, context }
-    const deriver = this.firstRead.keepsRemains ? new TombstoneWrite(asked, removed) : undefined
+    const { keepsRemains, deleteWins } = this.firstRead
+    const deriver = keepsRemains ? new TombstoneWrite(asked, removed, deleteWins) : undefined
     return { kind: 'write', write: deriver === undefined ? this.write : { ...this.write, deriver }, context }
   }
 

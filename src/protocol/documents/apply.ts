@@ -1,4 +1,5 @@
 /** Applies a change to a document: it drops the cells that it replaces, and adds cells with its own dot. */
+import { arrayEdit } from '../../common/array-edit.js'
 import { RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import {
@@ -16,6 +17,7 @@ import {
   type Document,
   latestOf,
   NEVER_MS,
+  ordinaryOf,
   pathTo,
   ROOT_PATH,
   termOf,
@@ -33,11 +35,21 @@ import {
   NO_FIELDS,
   newCell,
 } from './fields.js'
-import { arrayOf, asMember, elementsOf, memberText, nameText, parsed, textOf } from './json-text.js'
+import {
+  arrayOf,
+  asMember,
+  elementsOf,
+  memberText,
+  nameText,
+  parsed,
+  surplusOf,
+  textOf,
+} from './json-text.js'
 import { withName } from './names.js'
+import { isMadeBy, lostReplaces, withoutLost } from './replaces.js'
 import { type FieldType, latestValue, numberIn, showArray, typeOf } from './show.js'
 import { cutsOf, isCount } from './totals.js'
-import { addedSince, mergedArray, Seen } from './update.js'
+import { type ArrayChanges, addedSince, arrayChanges, Seen } from './update.js'
 
 export interface Attempt {
   readonly change: Change
@@ -46,6 +58,8 @@ export interface Attempt {
   readonly wallMs: number
   /** Objects and sets get stamps. False while a member runs 0.2.0, which would show another type than the rest. */
   readonly stampsMarkers?: boolean
+  /** Cells get roles. False while a member runs a release before 0.5.0, for the same reason. */
+  readonly hasRoles?: boolean
 }
 
 /**
@@ -87,15 +101,23 @@ class Edit {
   readonly #dot: ChangeDot
   readonly #wallMs: number
   readonly #stampsMarkers: boolean
+  readonly #hasRoles: boolean
   readonly #seen: Seen | undefined
   /** The names that lead to the field at hand, for errors. */
   readonly #names: string[] = []
+  /** The replaces that have lost above the field at hand. */
+  #lost: readonly ChangeDot[] = []
 
-  constructor(document: Document, dot: ChangeDot, { change, wallMs, stampsMarkers = true }: Attempt) {
+  constructor(
+    document: Document,
+    dot: ChangeDot,
+    { change, wallMs, stampsMarkers = true, hasRoles = stampsMarkers }: Attempt,
+  ) {
     this.#document = document
     this.#dot = dot
     this.#wallMs = Math.floor(wallMs)
     this.#stampsMarkers = stampsMarkers
+    this.#hasRoles = hasRoles
     this.#seen = change.update?.seen === undefined ? undefined : new Seen(document, change.update.seen)
   }
 
@@ -122,7 +144,11 @@ class Edit {
       if (!names.has(text)) this.#noteCuts(field, pathTo(path, text))
       return names.has(text)
     })
-    return this.replace({ ...object, fields: NO_FIELDS.with(kept) }, values, path)
+    const earlier = fieldOf(...object.cells.filter(({ role }) => role === 'whole'))
+    const stamp = Math.max(this.#stampAbove(object, CELL.OBJECT), this.#stampAbove(earlier))
+    const whole = { ...newCell(CELL.OBJECT, this.#dot, stamp), role: 'whole' } as const
+    const cells = this.#hasRoles ? [whole] : object.cells.filter(({ role }) => role === undefined)
+    return this.replace({ ...object, cells, fields: NO_FIELDS.with(kept) }, values, path)
   }
 
   /** Writes only what differs between `from` and `to`; see update.ts. */
@@ -142,13 +168,16 @@ class Edit {
     if (isObject(after) && (type === 'object' || type === 'missing')) {
       const [from, to] = [isObject(read) ? read : {}, isObject(made) ? made : {}]
       const object = this.update(this.#asObject(field, path, made === undefined), from, to, path)
-      return made === undefined && object.fields.isEmpty ? EMPTY_FIELD : object
+      return made === undefined && withoutLost(object, this.#lost).fields.isEmpty ? EMPTY_FIELD : object
     }
     if (Array.isArray(before) && Array.isArray(after) && (type === 'array' || type === 'missing')) {
-      const [from, to] = [Array.isArray(read) ? read : [], Array.isArray(made) ? made : []]
-      const merged = mergedArray(textOf(from), textOf(to), showArray(field))
-      if (made === undefined && merged === '[]') return this.#replaced(field, undefined, path)
-      return this.#asSet(field, from, to, merged) ?? this.#replaced(field, parsed(merged), path)
+      const array = this.#updatedArray(
+        field,
+        Array.isArray(read) ? read : undefined,
+        made === undefined ? [] : after,
+        path,
+      )
+      return made === undefined && showArray(array) === '[]' ? this.#replaced(array, undefined, path) : array
     }
     if (typeof before === 'number' && typeof after === 'number' && type === 'number') {
       if (this.#seen?.decides(field)) return this.#recounted(field, made, this.#seen, path)
@@ -167,17 +196,51 @@ class Edit {
       : withCell(kept, newCell(CELL.VALUE, this.#dot, seen.stamp, textOf(value)))
   }
 
-  /** Members that are added and removed merge with concurrent ones. Undefined if that cannot give the array `wanted`. */
-  #asSet(field: Field, from: readonly Json[], to: readonly Json[], wanted: string): Field | undefined {
-    const lacking = (members: readonly Json[], others: readonly Json[]) => {
-      const known = new Set(others.map(memberText))
-      return members.filter((member) => !known.has(memberText(member)))
-    }
-    const [gone, added] = [lacking(from, to), lacking(to, from)]
-    const left = this.remove(field, gone)
-    const set = added.length === 0 ? left : this.add(left, added)
-    const canonical = (array: string) => arrayOf(elementsOf(array).map(asMember))
-    return canonical(showArray(set)) === canonical(wanted) ? set : undefined
+  /** Appends and removals change members, which merge. A rewrite is a value, of which the later one stays. */
+  #updatedArray(field: Field, read: readonly Json[] | undefined, made: readonly Json[], path: number): Field {
+    const [from = [], to] = [read?.map(memberText), made.map(memberText)]
+    const edit = arrayEdit(read && from, to)
+    if (edit === 'append') return this.#appended(field, made.map(textOf), from.length)
+    const since = arrayChanges(from, field, this.#seen)
+    // Emptying a position must not leave the half that another update has changed.
+    if (edit === 'rewrite' || (to.length === 0 && since.removed === undefined))
+      return this.#rewritten(field, made.map(textOf), since, path)
+    const kept = new Set(to)
+    return this.remove(
+      field,
+      read!.filter((_, at) => !kept.has(from[at]!)),
+    )
+  }
+
+  /** Appends the elements from the index `start` on, unless another change has appended equal ones since the read. */
+  #appended(field: Field, elements: readonly string[], start: number): Field {
+    const [shown, tail] = [elementsOf(showArray(field)), elements.slice(start)]
+    const wanted = [...shown, ...surplusOf(tail, surplusOf(shown, elements.slice(0, start)))]
+    const set = this.#withMembers(field, tail.map(asMember), fieldOf(newCell(CELL.PRESENT, this.#dot)))
+    const cells = set.cells.filter(({ role }) => role !== 'order')
+    const canonical = (array: readonly string[]) => arrayOf(array.map(asMember))
+    if (cells.length === set.cells.length && canonical(elementsOf(showArray(set))) === canonical(wanted))
+      return set
+    const array = newCell(CELL.VALUE, this.#dot, this.#stampAbove(field), arrayOf(wanted))
+    // A dot names only one value in a field, and `replaceAll` may have used it.
+    const isDotUsed = cells.some((cell) => cell.kind === CELL.VALUE && isMadeBy(cell, [this.#dot]))
+    if (this.#hasRoles && !isDotUsed) return withCell({ ...set, cells }, { ...array, role: 'order' })
+    return withCell({ ...set, cells: cells.filter(({ kind }) => kind !== CELL.VALUE) }, array)
+  }
+
+  /** What others have appended also stays a member, so it outlasts a concurrent rewrite. */
+  #rewritten(
+    field: Field,
+    elements: readonly string[],
+    { appended, removed }: ArrayChanges,
+    path: number,
+  ): Field {
+    const kept = elements.filter((element) => !removed?.has(asMember(element)))
+    const array = this.#replaced(field, parsed(arrayOf([...kept, ...surplusOf(appended, kept)])), path)
+    const members = NO_FIELDS.with(
+      appended.map(asMember).map((member) => [member, field.members.get(member)]),
+    )
+    return members.isEmpty ? array : this.#marked({ ...array, members }, CELL.PRESENT, false)
   }
 
   #withFields(
@@ -186,11 +249,22 @@ class Edit {
     path: number,
     edit: (name: string, field: Field, path: number) => Field,
   ): Field {
+    const outer = this.#lost
+    this.#lost = lostReplaces(object, outer)
     const edits = names.map((name) => {
       const text = nameText(name)
-      return [text, edit(name, object.fields.get(text), pathTo(path, text))] as const
+      return [text, edit(name, this.#asShown(object.fields.get(text)), pathTo(path, text))] as const
     })
+    this.#lost = outer
     return { ...object, fields: object.fields.with(edits) }
+  }
+
+  /** Drops the hidden values of a field that is written. Those in the fields of an object stay until these are written. */
+  #asShown(field: Field): Field {
+    if (this.#lost.length === 0) return field
+    const shown = withoutLost(field, this.#lost)
+    if (typeOf(shown) !== 'object') return shown
+    return { ...field, cells: field.cells.filter((cell) => isMarker(cell) || shown.cells.includes(cell)) }
   }
 
   /** The field with exactly this value. Undefined removes it. */
@@ -213,10 +287,10 @@ class Edit {
   /** Notes cuts for the totals of other writers. This writer's later totals already lack what it removes. */
   #noteCuts(removed: Field, path: number): void {
     if (removed === EMPTY_FIELD) return
-    const { writer } = termOf(this.#document, this.#dot.term)!
+    const writer = ordinaryOf(this.#document, termOf(this.#document, this.#dot.term)!.writer)
     for (const cut of cutsOf(this.#document, removed, path)) {
       if (this.cuts.length >= limits.documentCuts) return
-      if (cut.writer !== writer) this.cuts.push(cut)
+      if (ordinaryOf(this.#document, cut.writer) !== writer) this.cuts.push(cut)
     }
   }
 
@@ -234,9 +308,10 @@ class Edit {
     mirror: Mirror<Leaf>,
     atLeaf: (field: Field, leaf: Leaf) => Field,
   ): Field {
-    const edits = Object.keys(mirror).map((name) => {
-      const [text, argument] = [nameText(name), mirror[name]!]
-      let field = object.fields.get(text)
+    // These operators remove no counts, so they need no path.
+    return this.#withFields(object, Object.keys(mirror), ROOT_PATH, (name, shown) => {
+      const argument = mirror[name]!
+      let field = shown
       const type = typeOf(field)
       const isAbsent = type === 'missing' || type === 'null'
       const needed = isObject(argument) ? 'object' : operator === 'increment' ? 'number' : 'array'
@@ -252,9 +327,8 @@ class Edit {
         } else field = atLeaf(field, argument as Leaf)
       }
       this.#names.pop()
-      return [text, field] as const
+      return field
     })
-    return { ...object, fields: object.fields.with(edits) }
   }
 
   increment(field: Field, amount: number): Field {
@@ -291,8 +365,10 @@ class Edit {
    * concurrent values. A removal leaves it as it is, so that it adds nothing to a document that is deleted meanwhile.
    */
   #marked(field: Field, kind: Cell['kind'], isRemoval: boolean): Field {
-    const others = field.cells.filter((cell) => cell.kind !== kind)
-    if (others.length < field.cells.length && (isRemoval || !this.#stampsMarkers)) return field
+    if ((isRemoval || !this.#stampsMarkers) && field.cells.some((cell) => cell.kind === kind)) return field
+    // The marker of a replace stays until the next replace.
+    const others = field.cells.filter((cell) => cell.kind !== kind || cell.role === 'whole')
+    if (others.some((cell) => cell.kind === kind && isMadeBy(cell, [this.#dot]))) return field
     const stamp = this.#stampsMarkers ? this.#stampAbove(field, kind) : 0
     return withCell({ ...field, cells: others }, newCell(kind, this.#dot, stamp))
   }

@@ -5,7 +5,7 @@
  */
 import type { Failure } from '../../common/errors.js'
 import { quorum } from '../coordinator/quorum.js'
-import { type FirstRead, ReadThenWriteMachine } from '../coordinator/read-then-write.js'
+import { type FirstRead, noOwnerRead, ReadThenWriteMachine } from '../coordinator/read-then-write.js'
 import type { CoordinatedWrite, WritePlan, WriteTask, Written } from '../coordinator/write-plan.js'
 import type { Effect, Input } from '../effects.js'
 import type { DocumentWrite } from './document-write.js'
@@ -18,12 +18,12 @@ export class ChangeMachine extends ReadThenWriteMachine {
   /** A fallback has counted towards the read. */
   hasReadSloppily = false
   readonly #document: DocumentWrite
-  readonly #majority: number
+  readonly #owners: number
 
   constructor(write: CoordinatedWrite, plan: WritePlan, firstRead: FirstRead, document: DocumentWrite) {
     super(write, plan, firstRead)
     this.#document = document
-    this.#majority = quorum(plan.placement.owners.length)
+    this.#owners = plan.placement.owners.length
   }
 
   override step(input: Input, nowMs: number, out: Effect<Written | Failure>[]): void {
@@ -35,7 +35,8 @@ export class ChangeMachine extends ReadThenWriteMachine {
   protected override task(object: Uint8Array | undefined): WriteTask {
     this.hasRead = true
     this.hasReadSloppily = this.ownersRead < this.firstRead.r
-    this.#document.isInformed = this.ownersRead >= this.#majority
+    this.#document.isInformed = this.ownersRead >= quorum(this.#owners)
+    if (this.ownersRead === 0 && object === undefined) this.#document.whenMissing = noOwnerRead(this.#owners)
     this.#document.hasOwnWrites = this.write.zone !== undefined && this.ownersRead >= this.firstRead.r
     // Storage reserves room by the value, and the new one is about as large as the old object.
     const write = {

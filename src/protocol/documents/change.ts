@@ -46,6 +46,12 @@ export function replacesFields({ replaceAll, update, replace }: Change): boolean
   return (replaceAll ?? update ?? replace) !== undefined
 }
 
+/** True for an update whose read had found a value. Without `seen`, only fields or an expiry show that. */
+export function hasReadDocument({ update }: Change): boolean {
+  if (update === undefined) return false
+  return Boolean(update.seen) || Object.keys(update.from).length > 0 || update.expiresAt !== undefined
+}
+
 /** True if the merge patch has fields, and sets none of them. */
 export function onlyRemoves(patch: JsonObject): boolean {
   const values = Object.values(patch)
@@ -108,7 +114,7 @@ class ChangeCheck {
   }
 
   update({ from, to, seen = '', expiresAt, ...others }: JsonObject): void {
-    const isSeen = typeof seen === 'string' && seen.length <= 32 * limits.seenTerms
+    const isSeen = typeof seen === 'string' && seen.length <= limits.seenChars
     if (!isObject(from) || !isObject(to) || !isSeen || Object.keys(others).length > 0)
       throw malformed('update takes the objects from and to, and may take the texts seen and expiresAt')
     if (expiresAt !== undefined && parseExpiry(expiresAt) === undefined)

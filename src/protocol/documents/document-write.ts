@@ -15,7 +15,8 @@ import {
 } from '../../kernel/index.js'
 import type { DerivedWrite, Deriver } from '../effects.js'
 import { applyChange } from './apply.js'
-import { isRemoval, parseExpiry, tooLarge } from './change.js'
+import { hasReadDocument, isRemoval, parseExpiry, tooLarge } from './change.js'
+import { withCreatorsOfRead } from './deletes.js'
 import { type Document, EMPTY_DOCUMENT, hashOf, markOf, NEVER_MS } from './document.js'
 import { type Encoded, encodeDocument } from './format.js'
 import { fieldsOfPut, isJsonObject } from './json-text.js'
@@ -31,7 +32,7 @@ import {
 } from './origins.js'
 import { withSharedExpiry } from './shared-expiry.js'
 import { addsNothing, GONE_SINCE_READ, hasExpired, isGoneSinceRead, type Stored } from './stale-reads.js'
-import { beginWrite } from './terms.js'
+import { beginConditional, beginWrite } from './terms.js'
 import { isTouch, withSkips } from './tombstone.js'
 import { withTotals } from './totals.js'
 import { Seen } from './update.js'
@@ -50,6 +51,8 @@ export interface DocumentRules {
   readonly prunable: Prunable | undefined
   /** All members read the extensions of the format: stamps of objects and sets, and how a document began. */
   readonly hasExtensions: boolean
+  /** All members know conditional writers and the roles of cells, so they show the same JSON for them. */
+  readonly hasConditions: boolean
 }
 
 /** Changes between two sweeps of old increments into totals. A sweep reads every counter with recent increments. */
@@ -80,6 +83,8 @@ export class DocumentWrite implements Deriver {
   isInformed = false
   /** Set it when a `local` write has read a majority of its zone, where this node's earlier ones are. */
   hasOwnWrites = false
+  /** The refusal of `create: false` if no document is found. Set another if no owner was read. */
+  whenMissing = NO_DOCUMENT
   /** What `derive` has caught and did not expect. */
   bug: unknown
   readonly #orders: () => readonly ChangeOrder[]
@@ -127,7 +132,8 @@ export class DocumentWrite implements Deriver {
     const late = orders.filter((order) => isTooLate(order, base, siblings, this.#rules.keptNames))
     const timely = late.length === 0 ? orders : orders.filter((order) => !late.includes(order))
     const isInformed = this.isInformed || (this.hasOwnWrites && siblings.length > 0)
-    const stored = { ...base, tombstones, isInformed, nowMs }
+    const exists = isWhole ? showsDocument(live, tombstones) : !base.isNew
+    const stored = { ...base, exists, tombstones, isInformed, nowMs }
     let { applied, encoded } = this.#apply(timely, stored, begun, false)
     if (applied.some(({ maxValueBytes }) => encoded.value.length > maxValueBytes))
       ({ applied, encoded } = this.#apply(timely, stored, begun, true))
@@ -170,12 +176,17 @@ export class DocumentWrite implements Deriver {
     const applied: ChangeOrder[] = []
     let { document } = begun
     let encoded: Encoded | undefined
-    const stampsMarkers = this.#rules.hasExtensions
+    let conditionalTerm: number | undefined
+    const { hasExtensions: stampsMarkers, hasConditions } = this.#rules
     this.refusals.clear()
     for (const order of orders) {
       const { change, operation, wallMs } = order
       const name = operation.length === 0 ? undefined : nameOf(operation)
       if (name !== undefined && knowsName(document, name)) continue
+      if (order.mustExist && !stored.exists && applied.length === 0) {
+        this.refusals.set(order, this.whenMissing)
+        continue
+      }
       if (isGoneSinceRead(change, stored)) {
         if (!losesNothing(order, stored.nowMs)) this.refusals.set(order, GONE_SINCE_READ)
         continue
@@ -185,9 +196,13 @@ export class DocumentWrite implements Deriver {
       const mayExtend = order.expiryMs !== undefined && !this.isInformed && !this.hasOwnWrites
       if (isMissing && isRemoval(change) && !mayExtend) continue
       try {
-        const changed = applyChange(document, begun.term, { change, name, wallMs, stampsMarkers })
+        const isConditional = hasConditions && (order.mustExist || hasReadDocument(change))
+        const next = isConditional ? asConditional(order, document, begun.term, conditionalTerm) : undefined
+        const attempt = { change, name, wallMs, stampsMarkers, hasRoles: hasConditions }
+        const changed = applyChange(next?.document ?? document, next?.term ?? begun.term, attempt)
         if (isNearLimit) encoded = this.#encodeWithin(order.maxValueBytes, changed, document)
         document = changed
+        conditionalTerm ??= next?.term
         applied.push(order)
       } catch (error) {
         this.refusals.set(order, failureOf(error))
@@ -202,9 +217,9 @@ export class DocumentWrite implements Deriver {
       hasExtensions ? changed : { ...changed, begunMs: 0, puts: [] },
       keptNames,
     )
-    const { writers, terms, names } = document
+    const { writers, terms, names, creators } = document
     const limit = limits.documentEntries
-    if (Math.max(writers.length, terms.length, names.length) > limit)
+    if (Math.max(writers.length, terms.length, names.length, creators.length) > limit)
       throw tooLarge('The CRDT metadata of the document is full: put its JSON again', { limit })
     const isDue = document.unswept >= Math.min(SWEEP_CHANGES, keptNames)
     return encodeDocument(isDue ? withTotals(document, keptNames) : document, buffer)
@@ -236,6 +251,24 @@ export class DocumentWrite implements Deriver {
     const lastMs = Math.max(0, ...wanted)
     return lastMs === NEVER_MS ? 0 : lastMs
   }
+}
+
+/** The document and the term for a conditional change. `term` is that of an earlier one in this write. */
+function asConditional(
+  { change }: ChangeOrder,
+  stored: Document,
+  ordinary: number,
+  term: number | undefined,
+) {
+  const seen = change.update?.seen
+  const document = seen ? withCreatorsOfRead(stored, new Seen(stored, seen).creators) : stored
+  return term === undefined ? beginConditional(document, ordinary) : { document, term }
+}
+
+function showsDocument(live: readonly Sibling[], tombstones: readonly Sibling[]): boolean {
+  if (live.some((sibling) => !isDocument(sibling) && mayBeJsonObject(sibling))) return true
+  if (!tombstones.some(hasRemains)) return live.some(isDocument)
+  return documentsAmong([...live, ...tombstones]).some(({ isDeleted }) => !isDeleted)
 }
 
 /** True if the update of a document that is gone would have left no more, had it come just before that. */
@@ -313,6 +346,12 @@ function isTooLate(
 }
 
 const REPEAT_TOO_LATE: Failure = { status: 'error', code: 'REPEAT_TOO_LATE' }
+
+const NO_DOCUMENT: Failure = {
+  status: 'error',
+  code: 'NOT_FOUND',
+  message: 'The document does not exist, and this change may not create it; nothing was written.',
+}
 
 const NO_JSON_OBJECT: Failure = {
   status: 'error',

@@ -22,7 +22,10 @@ import { type Cell, EMPTY_FIELD, type Field, ORIGIN } from './fields.js'
  */
 export interface Writer {
   readonly id: number
+  /** For a conditional writer: the id of its node's ordinary writer. */
   readonly node: number
+  /** It makes the changes that a concurrent delete wins over (deletes.ts). */
+  readonly isConditional: boolean
   /** Stands for the kernel's dot of its latest write. */
   readonly mark: number
   /** Its changes up to this number count as seen, though their terms are no longer listed. */
@@ -76,6 +79,16 @@ export interface Put {
   /** Its expiry when a change replaced it. A later one shows that it was touched meanwhile. */
   readonly expiryMs: number
   readonly isRemoved: boolean
+  /** A delete has seen it, or has seen the `replaceAll` that removed it. */
+  readonly isDeleted: boolean
+}
+
+/** An ordinary writer or a put (deletes.ts). A put counts as one change. */
+export interface Creator {
+  readonly id: number
+  /** The number of its latest change, and that of the latest which a delete has seen. */
+  readonly written: number
+  readonly deleted: number
 }
 
 /** Later than every time, and the greatest that 48 bits hold. */
@@ -86,6 +99,8 @@ export interface Document {
   readonly origin: number
   /** Oldest first. */
   readonly puts: readonly Put[]
+  /** What `writers` and `puts` do not tell of its creators. `creatorsOf` gives all. */
+  readonly creators: readonly Creator[]
   /** The wall time of its first change; 0 if that is unknown. */
   readonly begunMs: number
   /** Orders named changes. It follows the wall clock in steps of 1/256 ms, and rises with each of them. */
@@ -103,6 +118,7 @@ export interface Document {
 export const EMPTY_DOCUMENT: Document = {
   origin: 0,
   puts: [],
+  creators: [],
   begunMs: NEVER_MS,
   time: 0,
   unswept: 0,
@@ -149,6 +165,12 @@ export function termOf({ terms }: Document, id: number): Term | undefined {
 
 export function writerOf({ writers }: Document, id: number): Writer | undefined {
   return writers.find((writer) => writer.id === id)
+}
+
+/** The ordinary writer of the same node. Its changes and those of its conditional writer build on each other. */
+export function ordinaryOf(document: Document, writer: number): number {
+  const { isConditional, node } = writerOf(document, writer)!
+  return isConditional ? node : writer
 }
 
 /** The highest number among the writer's changes. */

@@ -45,6 +45,11 @@ export interface Cell {
   readonly amount: number
   /** Of a total. */
   readonly first: number
+  /**
+   * `whole`: a replace has written this object (replaces.ts). `order`: this array is no value of the field, and only gives
+   * the order of its members (show.ts). Releases before 0.5.0 know no roles, and drop those of the fields that they write.
+   */
+  readonly role: 'whole' | 'order' | undefined
 }
 
 export function newCell(
@@ -53,7 +58,7 @@ export function newCell(
   amount = 0,
   text = '',
 ): Cell {
-  return { kind, term, number, text, amount, first: 0 }
+  return { kind, term, number, text, amount, first: 0, role: undefined }
 }
 
 /** True if the cell says that its field is an object or a set. */
@@ -366,10 +371,8 @@ export function readField(source: Source, reader: Reader, depth: number): Field 
   let members = NO_FIELDS
   let fields = NO_FIELDS
   while (reader.left > 0) {
-    const stamps = source.bytes[reader.at]! % TAGS === MEMBERS ? readExtension(reader) : undefined
-    if (stamps !== undefined)
-      for (const [at, cell] of cells.entries())
-        if (isMarker(cell)) cells[at] = { ...cell, amount: stamps.u48() }
+    const extension = source.bytes[reader.at]! % TAGS === MEMBERS ? readExtension(reader) : undefined
+    if (extension !== undefined) readStampsAndRoles(extension, cells)
     const head = reader.varint()
     const tag = head % TAGS
     if (tag < MEMBERS) {
@@ -384,6 +387,29 @@ export function readField(source: Source, reader: Reader, depth: number): Field 
     else fields = entries
   }
   return { cells, members, fields }
+}
+
+function readStampsAndRoles(extension: Reader, cells: Cell[]): void {
+  for (const [at, cell] of cells.entries())
+    if (isMarker(cell)) cells[at] = { ...cell, amount: extension.u48() }
+  for (let left = extension.left > 0 ? extension.varint() : 0; left > 0; left--) {
+    const at = extension.varint()
+    const cell = cells[at]
+    if (cell?.kind === CELL.OBJECT) cells[at] = { ...cell, role: 'whole' }
+    else if (cell?.text.startsWith('[')) cells[at] = { ...cell, role: 'order' }
+    else extension.fail('A role has no cell')
+  }
+}
+
+function writeStampsAndRoles(out: Output, cells: readonly Cell[]): void {
+  const withRole: number[] = []
+  for (let at = 0; at < cells.length; at++) {
+    const cell = cells[at]!
+    if (isMarker(cell)) out.u48(cell.amount)
+    if (cell.role !== undefined) withRole.push(at)
+  }
+  if (withRole.length > 0) out.varint(withRole.length)
+  for (const at of withRole) out.varint(at)
 }
 
 /**
@@ -429,7 +455,7 @@ function readCell({ bytes }: Source, reader: Reader, tag: number, term: number, 
     text = bytes.toString('latin1', reader.at - length, reader.at)
   }
   if (kind === CELL.TOTAL) first = reader.varint()
-  const cell = { kind, term, number, text, amount, first }
+  const cell = { kind, term, number, text, amount, first, role: undefined }
   if (first > number || (before !== undefined && byDot(before, cell) >= 0))
     reader.fail('Cells are out of order')
   return cell
@@ -460,10 +486,8 @@ export function writeField({ cells, members, fields }: Field, target: Target): b
     if (term !== ORIGIN) out.u48(amount)
     out.text(cell.text)
   }
-  if (cells.some((cell) => isMarker(cell) && cell.amount > 0))
-    writeExtension(out, members, () => {
-      for (const cell of cells) if (isMarker(cell)) out.u48(cell.amount)
-    })
+  if (cells.some((cell) => cell.role !== undefined || (isMarker(cell) && cell.amount > 0)))
+    writeExtension(out, members, () => writeStampsAndRoles(out, cells))
   writeSection(MEMBERS, members, target)
   return writeSection(FIELDS, fields, target) || counts
 }

@@ -2,6 +2,7 @@
 import { limits } from '../../common/limits.js'
 import { Reader } from '../../kernel/index.js'
 import {
+  type Creator,
   type Cut,
   type Document,
   HASH_BYTES,
@@ -18,6 +19,8 @@ import { Output, readAmount } from './output.js'
 const VERSION = 1
 /** Numbers of changes and times stay far below this, so adding to them is exact. */
 const MAX_NUMBER = 2 ** 52
+/** The state of a put. Releases before 0.5.0 take all above 0 for removed. */
+const PUT_DELETED = 2
 
 export interface Encoded {
   readonly value: Uint8Array
@@ -27,7 +30,7 @@ export interface Encoded {
 
 /** The value lies in `buffer` if it fits. Throws KernelError if the document was decoded from malformed bytes. */
 export function encodeDocument(document: Document, buffer: Buffer = Buffer.allocUnsafe(1024)): Encoded {
-  const { writers, terms, names, cuts, time, begunMs, puts } = document
+  const { writers, terms, names, cuts, time } = document
   const out = new Output(buffer)
   const target = new Target(out, [ORIGIN, ...terms.map(({ id }) => id)])
   const writerAt = (writer: number) => out.varint(writers.findIndex(({ id }) => id === writer))
@@ -65,20 +68,35 @@ export function encodeDocument(document: Document, buffer: Buffer = Buffer.alloc
     out.varint(last - first)
     out.amount(amount)
   }
-  if (begunMs > 0 || puts.length > 0)
-    writeExtension(out, NO_FIELDS, () => {
-      out.u48(begunMs)
-      out.varint(puts.length)
-      for (const { id, wallMs, expiryMs, isRemoved } of puts) {
-        out.u48(id)
-        out.varint(Number(isRemoved))
-        out.varint(wallMs)
-        out.varint(expiryMs === NEVER_MS ? 0 : expiryMs)
-      }
-    })
+  writeBeginning(out, document)
   const fieldsAt = out.length
   writeField(document.root, target)
   return { value: out.written, fieldBytes: out.length - fieldsAt }
+}
+
+function writeBeginning(out: Output, { begunMs, puts, writers, creators }: Document): void {
+  const conditional = writers.filter(({ isConditional }) => isConditional)
+  const hasDeleteRecord = conditional.length > 0 || creators.length > 0
+  if (begunMs === 0 && puts.length === 0 && !hasDeleteRecord) return
+  writeExtension(out, NO_FIELDS, () => {
+    out.u48(begunMs)
+    out.varint(puts.length)
+    for (const { id, wallMs, expiryMs, isRemoved, isDeleted } of puts) {
+      out.u48(id)
+      out.varint(isDeleted ? PUT_DELETED : Number(isRemoved))
+      out.varint(wallMs)
+      out.varint(expiryMs === NEVER_MS ? 0 : expiryMs)
+    }
+    if (!hasDeleteRecord) return
+    out.varint(conditional.length)
+    for (const writer of conditional) out.varint(writers.indexOf(writer))
+    out.varint(creators.length)
+    for (const { id, written, deleted } of creators) {
+      out.u48(id)
+      out.varint(written)
+      out.varint(deleted)
+    }
+  })
 }
 
 /** The origin of the document in these bytes; undefined if they do not begin like one. */
@@ -106,7 +124,7 @@ export function decodeDocument(value: Uint8Array): Document {
   const unswept = upTo(MAX_NUMBER)
   const writers = list(limits.documentEntries, (): Writer => {
     const [id, node, mark] = [reader.u48(), reader.u48(), reader.u48()]
-    return { id, node, mark, seenUpTo: upTo(MAX_NUMBER), forgotten: upTo(MAX_NUMBER) }
+    return { id, node, isConditional: false, mark, seenUpTo: upTo(MAX_NUMBER), forgotten: upTo(MAX_NUMBER) }
   })
   const terms = list(limits.documentEntries, (): Term => {
     const [id, writer, seen] = [reader.u48(), idIn(writers), upTo(MAX_NUMBER)]
@@ -123,9 +141,11 @@ export function decodeDocument(value: Uint8Array): Document {
   })
   const ids = [ORIGIN, ...terms.map(({ id }) => id)]
   if (new Set(ids).size < ids.length) reader.fail('A term is listed twice')
+  const extension = readExtension(reader)
   return {
     origin,
-    ...readBeginning(readExtension(reader)),
+    ...readBeginning(extension),
+    creators: readDeleteRecord(extension, writers),
     time,
     unswept,
     writers,
@@ -143,11 +163,29 @@ function readBeginning(reader: Reader | undefined): Pick<Document, 'begunMs' | '
   const puts: Put[] = []
   for (let left = reader.varint(); left > 0; left--) {
     if (puts.length === limits.documentEntries) reader.fail('Too many puts')
-    const [id, isRemoved] = [reader.u48(), reader.varint() > 0]
+    const [id, state] = [reader.u48(), reader.varint()]
     const [wallMs, expiryMs] = [reader.varint(), reader.varint() || NEVER_MS]
-    puts.push({ id, wallMs, expiryMs, isRemoved })
+    puts.push({ id, wallMs, expiryMs, isRemoved: state > 0, isDeleted: state === PUT_DELETED })
   }
   return { begunMs, puts }
+}
+
+/** Marks the conditional ones among `writers`. Releases before 0.5.0 skip this part, and drop it when they write. */
+function readDeleteRecord(reader: Reader | undefined, writers: Writer[]): Creator[] {
+  const creators: Creator[] = []
+  if (reader === undefined || reader.left === 0) return creators
+  for (let left = reader.varint(); left > 0; left--) {
+    const at = reader.varint()
+    writers[at] = {
+      ...(writers[at] ?? reader.fail('A conditional writer is not listed')),
+      isConditional: true,
+    }
+  }
+  for (let left = reader.varint(); left > 0; left--) {
+    if (creators.length === limits.documentEntries) reader.fail('Too many creators')
+    creators.push({ id: reader.u48(), written: reader.varint(), deleted: reader.varint() })
+  }
+  return creators
 }
 
 /** The attributes of a document's tombstone (tombstone.ts). */

@@ -6,6 +6,7 @@
  *
  * So it is commutative, associative and idempotent. An increment that went into a total is still held (totals.ts).
  */
+import { joinCreators } from './deletes.js'
 import {
   type Cut,
   type Document,
@@ -28,6 +29,7 @@ export function joinDocuments(a: Document, b: Document): Document {
   return {
     origin: a.origin || b.origin,
     puts: union(a.puts, b.puts, joinPuts),
+    creators: joinCreators([...a.creators, ...b.creators]),
     begunMs: Math.min(a.begunMs, b.begunMs),
     time: Math.max(a.time, b.time),
     unswept: Math.max(a.unswept, b.unswept),
@@ -54,17 +56,30 @@ function union<Entry extends { readonly id: number }>(
 }
 
 function joinWriters(a: Document, x: Writer, b: Document, y: Writer): Writer {
-  const order = latestOf(a, x.id) - latestOf(b, y.id) || x.mark - y.mark
+  const order =
+    latestOf(a, x.id) - latestOf(b, y.id) ||
+    conditionalChanges(a, x) - conditionalChanges(b, y) ||
+    x.mark - y.mark
   return {
     ...(order < 0 ? y : x),
+    isConditional: x.isConditional || y.isConditional,
     seenUpTo: Math.max(x.seenUpTo, y.seenUpTo),
     forgotten: Math.max(x.forgotten, y.forgotten),
   }
 }
 
+/** A write of conditional changes moves the mark of the ordinary writer too. */
+function conditionalChanges(document: Document, ordinary: Writer): number {
+  return document.writers.reduce(
+    (sum, { id, node }) => (node === ordinary.id ? sum + latestOf(document, id) : sum),
+    0,
+  )
+}
+
 function joinPuts(x: Put, y: Put): Put {
   const [wallMs, expiryMs] = [Math.min(x.wallMs, y.wallMs), Math.max(x.expiryMs, y.expiryMs)]
-  return { id: x.id, wallMs, expiryMs, isRemoved: x.isRemoved || y.isRemoved }
+  const [isRemoved, isDeleted] = [x.isRemoved || y.isRemoved, x.isDeleted || y.isDeleted]
+  return { id: x.id, wallMs, expiryMs, isRemoved, isDeleted }
 }
 
 function joinTerms(x: Term, y: Term): Term {

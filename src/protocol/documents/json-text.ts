@@ -49,6 +49,18 @@ export function arrayOf(elements: readonly string[]): string {
   return `[${elements.join(',')}]`
 }
 
+/** The elements that are left when each of `others` has taken out the first one that equals it. */
+export function surplusOf(elements: readonly string[], others: readonly string[]): string[] {
+  const counts = new Map<string, number>()
+  for (const member of others.map(asMember)) counts.set(member, (counts.get(member) ?? 0) + 1)
+  return elements.filter((element) => {
+    const member = asMember(element)
+    const count = counts.get(member) ?? 0
+    counts.set(member, count - 1)
+    return count <= 0
+  })
+}
+
 const utf8 = new TextDecoder('utf-8', { fatal: true })
 
 export function isJsonObject(bytes: Uint8Array): boolean {

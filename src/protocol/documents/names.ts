@@ -164,8 +164,9 @@ function repeatedChanges(document: Document): Map<string, ChangeDot[]> {
   return attemptsOf
 }
 
-/** Two copies of a cell differ only if it is an array from which members were removed. What one lacks is gone. */
-export function joinCopies(a: Cell, b: Cell): Cell {
+/** Two copies of a cell differ if members were removed from an array, or an old release has dropped the role. What one lacks is gone. */
+export function joinCopies(one: Cell, b: Cell): Cell {
+  const a = one.role === b.role ? one : { ...one, role: undefined }
   if (a.text === b.text || !a.text.startsWith('[')) return a
   const left = new Set(elementsOf(b.text))
   return { ...a, text: arrayOf(elementsOf(a.text).filter((element) => left.has(element))) }

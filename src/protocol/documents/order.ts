@@ -18,17 +18,24 @@ export interface ChangeOrder {
   readonly maxValueBytes: number
   /** Set on a repeat: how long before `wallMs` the client first sent it. */
   readonly ageMs?: number | undefined
+  /** `create: false`. */
+  readonly mustExist?: boolean | undefined
 }
 
 const KEEPS_EXPIRY = 1
 const HAS_AGE = 2
+const MUST_EXIST = 4
 /** 49 days. An older repeat is judged as one of this age. */
 const MAX_AGE_MS = 2 ** 32 - 1
 
-export function encodeOrder({ change, expiryMs, maxValueBytes, ageMs }: ChangeOrder): Uint8Array {
+export function encodeOrder({ change, expiryMs, maxValueBytes, ageMs, mustExist }: ChangeOrder): Uint8Array {
   const json = Buffer.from(stringifyExact(change))
   const writer = new ByteWriter(9 + json.length)
-  writer.u8((expiryMs === undefined ? KEEPS_EXPIRY : 0) | (ageMs === undefined ? 0 : HAS_AGE))
+  writer.u8(
+    (expiryMs === undefined ? KEEPS_EXPIRY : 0) |
+      (ageMs === undefined ? 0 : HAS_AGE) |
+      (mustExist ? MUST_EXIST : 0),
+  )
   writer.u32(maxValueBytes)
   if (ageMs !== undefined) writer.u32(Math.min(ageMs, MAX_AGE_MS))
   writer.raw(json)
@@ -53,6 +60,7 @@ export function decodeOrder(
       expiryMs,
       maxValueBytes,
       ...age,
+      ...(flags & MUST_EXIST ? { mustExist: true } : undefined),
     }
   } catch (error) {
     if (error instanceof SyntaxError || error instanceof RotundaError)

@@ -10,6 +10,7 @@
  */
 import { limits } from '../../common/limits.js'
 import { decodeAttributes, encodeAttributes, KernelError, type Sibling } from '../../kernel/index.js'
+import { afterDeletes } from './deletes.js'
 import { type Document, EMPTY_DOCUMENT, markOf, NEVER_MS, type Put } from './document.js'
 import { decodeCarried, decodeDocument, originOf } from './format.js'
 import { joinDocuments } from './join.js'
@@ -42,7 +43,7 @@ export function mayBeJsonObject({ value, attributes }: Sibling): boolean {
 }
 
 export function putOf({ dot, wallMs, expiryMs = NEVER_MS }: Sibling): Put {
-  return { id: markOf(dot), wallMs, expiryMs, isRemoved: false }
+  return { id: markOf(dot), wallMs, expiryMs, isRemoved: false, isDeleted: false }
 }
 
 /** What a version holds, or the remains in a tombstone. Undefined for other siblings, and for malformed bytes. */
@@ -58,7 +59,7 @@ export function documentIn(sibling: Sibling): Document | undefined {
     // 0.2.0 recorded no puts. The origin stands for the dot, and the put was not later than this version.
     return {
       ...document,
-      puts: [{ id: origin, wallMs: sibling.wallMs, expiryMs: NEVER_MS, isRemoved: false }],
+      puts: [{ id: origin, wallMs: sibling.wallMs, expiryMs: NEVER_MS, isRemoved: false, isDeleted: false }],
     }
   } catch (error) {
     if (error instanceof KernelError) return undefined
@@ -131,7 +132,7 @@ function idIfRemoved({ id, isRemoved }: Put): number[] {
 /** Throws KernelError for malformed bytes. */
 export function joinAll(documents: readonly Document[]): Document {
   if (documents.length <= 1) return documents[0] ?? EMPTY_DOCUMENT
-  return withoutRepeats(documents.reduce(joinDocuments))
+  return withoutRepeats(afterDeletes(documents).reduce(joinDocuments))
 }
 
 /** Without the fields that were put. Malformed bytes stay as they are, and fail where they are used. */

@@ -4,7 +4,8 @@
  */
 import type { Document } from './document.js'
 import { CELL, type Cell, type Field, type Fields } from './fields.js'
-import { arrayOf, asMember, elementsOf } from './json-text.js'
+import { arrayOf, asMember, elementsOf, surplusOf } from './json-text.js'
+import { withoutLost } from './replaces.js'
 import { isCount, sumOf } from './totals.js'
 
 export type FieldType = 'missing' | 'null' | 'object' | 'array' | 'number' | 'text' | 'boolean'
@@ -42,7 +43,8 @@ function stampOf(cells: readonly Cell[], kind: Cell['kind'], content: Fields): n
 export function latestValue({ cells }: Field): Cell | undefined {
   let latest: Cell | undefined
   for (const cell of cells)
-    if (cell.kind === CELL.VALUE && cell.amount >= (latest?.amount ?? 0)) latest = cell
+    if (cell.kind === CELL.VALUE && cell.role !== 'order' && cell.amount >= (latest?.amount ?? 0))
+      latest = cell
   return latest
 }
 
@@ -70,19 +72,29 @@ function showCount(field: Field): string {
   return String(amounts.reduce((all, amount) => all + BigInt(amount), BigInt(value)))
 }
 
-function showObject({ fields }: Field): string {
+function showObject(object: Field): string {
+  const { fields } = withoutLost(object)
   const entries = fields.entries().map(([name, field]) => `"${name}":${showField(field)}`)
   return `{${entries.join(',')}}`
 }
 
-/** An array that was set keeps its order. Members that were added follow. */
+/**
+ * An array that was set keeps its order. Members follow: first in the order that updates have appended them in, and the
+ * rest sorted. That order is stored as a copy of the whole array, which releases before 0.5.0 show as the latest value.
+ */
 export function showArray(field: Field): string {
   const value = latestValue(field)?.text
   const array = value?.startsWith('[') ? value : '[]'
   if (field.members.isEmpty) return array
-  const elements = elementsOf(array)
+  let elements = elementsOf(array)
+  const members = new Set(field.members.entries().map(([member]) => member))
+  const orders = field.cells.filter(({ role }) => role === 'order').sort((a, b) => a.amount - b.amount)
+  for (const { text } of orders)
+    elements = elements.concat(
+      surplusOf(elementsOf(text), elements).filter((element) => members.has(asMember(element))),
+    )
   const known = new Set(elements.map(asMember))
-  const added = field.members.entries().flatMap(([member]) => (known.has(member) ? [] : [member]))
+  const added = [...members].filter((member) => !known.has(member))
   return arrayOf([...elements, ...added.sort(byShownOrder)])
 }
 

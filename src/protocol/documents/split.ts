@@ -21,7 +21,7 @@ export function splitDocument(json: Uint8Array, limitBytes: number): Uint8Array[
     const origin = hashOf(json)
     const splitter = new Splitter(origin, limitBytes)
     const parts = [...splitter.split(fieldsOfPut(json))].map(([id, root]): Document => {
-      const writers = [{ id, node: id, mark: id, seenUpTo: 0, forgotten: 0 }]
+      const writers = [{ id, node: id, isConditional: false, mark: id, seenUpTo: 0, forgotten: 0 }]
       const terms = [{ id, writer: id, seen: 1, settled: 0 }]
       return { ...EMPTY_DOCUMENT, origin, begunMs: 0, writers, terms, root }
     })

@@ -5,9 +5,11 @@
 import type { Failure } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import { coveredBy, decodeObject, liveCount, liveCovered, type Sibling } from '../../kernel/index.js'
-import { type Change, isObject, type JsonObject, parseExpiry } from './change.js'
+import { type Change, hasReadDocument, isObject, type JsonObject, parseExpiry } from './change.js'
+import { creatorsOf, hasMissedDelete } from './deletes.js'
 import type { Document } from './document.js'
-import { memberText } from './json-text.js'
+import { isEmpty } from './fields.js'
+import { memberText, nameText } from './json-text.js'
 import { documentIn, hasRemains, isDocument } from './origins.js'
 import { Seen } from './update.js'
 import { visibleVersions } from './versions.js'
@@ -30,6 +32,8 @@ export interface Stored {
   readonly document: Document
   /** The key is missing, or all is replaced. */
   readonly isNew: boolean
+  /** Readers are shown a document, or a JSON object that was put. */
+  readonly exists: boolean
   readonly tombstones: readonly Sibling[]
   /** A majority of the owners was read, or one of this zone that knows the key. */
   readonly isInformed: boolean
@@ -37,13 +41,13 @@ export interface Stored {
 }
 
 /** True if the document that an update read is known to be deleted or expired. Another may have begun since. */
-export function isGoneSinceRead({ update }: Change, stored: Stored): boolean {
-  if (update === undefined) return false
+export function isGoneSinceRead(change: Change, stored: Stored): boolean {
+  const { update } = change
+  if (update === undefined || !hasReadDocument(change)) return false
   const { document, isNew, tombstones, isInformed, nowMs } = stored
-  // Without `seen`, only fields or an expiry show that the read had found something.
-  if (!update.seen)
-    return isNew && isInformed && (Object.keys(update.from).length > 0 || update.expiresAt !== undefined)
+  if (!update.seen) return (isNew && isInformed) || isPutGone(update.from, stored)
   const seen = new Seen(document, update.seen)
+  if (hasMissedDelete(seen.creators, creatorsOf(document))) return true
   const remains = tombstones.filter(hasRemains).flatMap((tombstone) => documentIn(tombstone) ?? [])
   if (remains.some((removed) => seen.isPartOf(removed))) return true
   const { begunMs = Number.POSITIVE_INFINITY } = seen
@@ -51,6 +55,13 @@ export function isGoneSinceRead({ update }: Change, stored: Stored): boolean {
   if (seen.isPartOf(document)) return true
   // No trace is left. If the document is too young for GC, its first change has not yet reached a majority.
   return isInformed && (hasExpired(update.expiresAt, nowMs) || nowMs - begunMs > limits.gcAfterMs)
+}
+
+/** The read of a put has no `seen`. It counts as gone if a put was deleted, and none of the fields that were read is there. */
+function isPutGone(read: JsonObject, { document: { origin, puts, root }, exists }: Stored): boolean {
+  if (origin !== 0 || !puts.some(({ isDeleted }) => isDeleted)) return false
+  const names = Object.keys(read)
+  return !exists || (names.length > 0 && names.every((name) => isEmpty(root.fields.get(nameText(name)))))
 }
 
 export function hasExpired(expiresAt: string | undefined, nowMs: number): boolean {

@@ -9,8 +9,10 @@
  *
  * The new term belongs to the same writer and takes over its totals. So a counter does not grow with restarts, and no
  * node ever moves a count that another one may still add to.
+ *
+ * A node makes its conditional changes (deletes.ts) as a second writer, so that no total mixes them with ordinary ones.
  */
-import { type Document, latestOf, type Term, updated } from './document.js'
+import { type Document, hashOf, latestOf, type Term, termOf, updated, writerOf } from './document.js'
 import { mapCells } from './fields.js'
 
 /** The latest terms of a writer are listed even without cells. A write that an older one left behind is dropped. */
@@ -35,7 +37,10 @@ export function beginWrite(document: Document, author: Author): { document: Docu
   const writer = unbroken ?? (isInformed ? earlier : undefined)
   const [latest, ...older] = writer === undefined ? [] : termsOf(document, writer.id)
   if (writer === undefined || latest === undefined) {
-    const writers = [...document.writers, { id: mark, node, mark, seenUpTo: 0, forgotten: 0 }]
+    const writers = [
+      ...document.writers,
+      { id: mark, node, isConditional: false, mark, seenUpTo: 0, forgotten: 0 },
+    ]
     const terms = [...document.terms, { id: mark, writer: mark, seen: 0, settled: 0 }]
     return { document: { ...document, writers, terms }, term: mark }
   }
@@ -46,6 +51,34 @@ export function beginWrite(document: Document, author: Author): { document: Docu
     return { document: { ...document, writers, terms }, term: latest.id }
   terms.push({ id: mark, writer: writer.id, seen: 0, settled: 0 })
   return { document: withoutUnused({ ...document, writers, terms }, older.slice(KEPT_TERMS - 2)), term: mark }
+}
+
+/**
+ * The term for the conditional changes of a write that `beginWrite` has given the term `ordinary`. Its id follows from that
+ * one's, so both end together. Call it once for a write.
+ */
+export function beginConditional(begun: Document, ordinary: number): { document: Document; term: number } {
+  const { writer: node, seen } = termOf(begun, ordinary)!
+  let { writers, terms } = begun
+  // A new term takes a number, or the next write would go on in the one before it.
+  if (seen === 0 && termsOf(begun, node).length > 1)
+    terms = updated(terms, ordinary, { seen: latestOf(begun, node) + 1 })
+  let writer = writers.find((other) => other.isConditional && other.node === node)?.id
+  if (writer === undefined) {
+    writer = idOf(node, writerOf(begun, node)!.mark)
+    writers = [...writers, { id: writer, node, isConditional: true, mark: 0, seenUpTo: 0, forgotten: 0 }]
+  }
+  const term = idOf(writer, ordinary)
+  const [latest, ...older] = termsOf(begun, writer)
+  const last = termOf(begun, term) ?? latest
+  if (last !== undefined) terms = updated(terms, last.id, { settled: last.seen })
+  if (last?.id === term) return { document: { ...begun, terms }, term }
+  terms = [...terms, { id: term, writer, seen: 0, settled: 0 }]
+  return { document: withoutUnused({ ...begun, writers, terms }, older.slice(KEPT_TERMS - 2)), term }
+}
+
+function idOf(...hashes: number[]): number {
+  return hashOf(Buffer.from(hashes.join()))
 }
 
 /** Latest first. */

@@ -23,6 +23,7 @@ import {
   siblingCount,
 } from '../../kernel/index.js'
 import type { DerivedWrite, Deriver } from '../effects.js'
+import { withDelete } from './deletes.js'
 import { type Document, markOf, NEVER_MS, ROOT_PATH } from './document.js'
 import { EMPTY_FIELD } from './fields.js'
 import { decodeCarried, encodeCarried, encodeDocument, type Skip } from './format.js'
@@ -38,9 +39,14 @@ export function isTouch({ tombstone, expiryMs }: Sibling): boolean {
 export class TombstoneWrite implements Deriver {
   readonly #asked: DerivedWrite
   readonly #removed: readonly Sibling[]
+  readonly #wins: boolean
 
-  /** `removed` are the siblings that the coordinator has read and the context covers. A change may have replaced them since. */
-  constructor(asked: DerivedWrite, removed: readonly Sibling[]) {
+  /**
+   * `removed` are the siblings that the coordinator has read and the context covers. A change may have replaced them since.
+   * With `wins` the remains record the delete, so that it wins over conditional changes (deletes.ts).
+   */
+  constructor(asked: DerivedWrite, removed: readonly Sibling[], wins = false) {
+    this.#wins = wins
     this.#asked = asked
     this.#removed = removed
   }
@@ -56,7 +62,7 @@ export class TombstoneWrite implements Deriver {
       if (sources.length === 0 && !write.expiryMs) return this.#asked
       const touchedMs = write.expiryMs ? tombstones.map(({ expiryMs = 0 }) => expiryMs) : []
       const expiryMs = Math.max(write.expiryMs ?? 0, ...touchedMs)
-      const remains = sources.length === 0 ? undefined : remainsOf(sources)
+      const remains = sources.length === 0 ? undefined : remainsOf(sources, this.#wins)
       const skips =
         remains?.writers.length === 0 && expiryMs === 0 ? [] : skipsUpTo(tombstones, object, actor)
       const attributes = encodeCarried({ skips, remains: encodeRemains(remains) })
@@ -69,8 +75,9 @@ export class TombstoneWrite implements Deriver {
   }
 }
 
-function remainsOf(siblings: readonly Sibling[]): Document {
-  const document = withoutOldNames(documentToRemove(siblings), limits.documentOperations)
+function remainsOf(siblings: readonly Sibling[], wins: boolean): Document {
+  const removed = documentToRemove(siblings)
+  const document = withoutOldNames(wins ? withDelete(removed) : removed, limits.documentOperations)
   const cuts = []
   for (const cut of cutsOf(document, document.root, ROOT_PATH))
     if (cuts.push(cut) === limits.documentCuts) break

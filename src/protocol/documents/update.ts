@@ -5,23 +5,39 @@
  * For a counter the values alone cannot tell which increments the client had seen. So a read also gives it the document's
  * dots, as the text `seen`, and the update removes only those increments.
  */
+import { arrayEdit } from '../../common/array-edit.js'
 import { limits } from '../../common/limits.js'
-import { type ChangeDot, type Document, termOf } from './document.js'
+import { creatorsOf } from './deletes.js'
+import { type ChangeDot, type Creator, type Document, HASH_BYTES, termOf } from './document.js'
 import { CELL, type Cell, type Field, ORIGIN } from './fields.js'
-import { arrayOf, asMember, elementsOf } from './json-text.js'
-import { numberIn } from './show.js'
+import { asMember, elementsOf } from './json-text.js'
+import { numberIn, showArray } from './show.js'
 import { isCount, sumOf } from './totals.js'
 
-/** `to`, without the members that were removed since the read, and with those that were added. All are texts of arrays. */
-export function mergedArray(from: string, to: string, current: string): string {
-  const membersOf = (array: string) => new Set(elementsOf(array).map(asMember))
-  const [read, wanted, now] = [membersOf(from), membersOf(to), membersOf(current)]
-  const kept = elementsOf(to).filter((element) => !read.has(asMember(element)) || now.has(asMember(element)))
-  const added = elementsOf(current).filter((element) => {
-    const member = asMember(element)
-    return !read.has(member) && !wanted.has(member)
-  })
-  return arrayOf([...kept, ...added])
+/** What other changes have done to an array since an update read it. */
+export interface ArrayChanges {
+  /** Elements, in the order in which they are shown. */
+  readonly appended: readonly string[]
+  /** Members. Undefined if the array was rewritten or emptied, or this node lacks a part of what was read. */
+  readonly removed: ReadonlySet<string> | undefined
+}
+
+/** `from` has the members that were read. */
+export function arrayChanges(from: readonly string[], field: Field, seen: Seen | undefined): ArrayChanges {
+  const elements = elementsOf(showArray(field))
+  const members = elements.map(asMember)
+  if (from.length > 0 && !seen?.isAhead && arrayEdit(from, members) === 'append')
+    return { appended: elements.slice(from.length), removed: new Set() }
+  const read = new Set(from)
+  const isAppended = members.map(
+    (member) => !read.has(member) && field.members.get(member).cells.some((cell) => !seen?.has(cell)),
+  )
+  const appended = elements.filter((_, at) => isAppended[at])
+  const left = members.filter((_, at) => !isAppended[at])
+  if (left.length === 0 || seen?.isAhead || arrayEdit(from, left) === 'rewrite')
+    return { appended, removed: undefined }
+  for (const member of left) read.delete(member)
+  return { appended, removed: read }
 }
 
 /**
@@ -39,12 +55,15 @@ export function addedSince(from: number, field: Field): number {
 
 /**
  * Each term and its latest change, in base 36. Undefined if there are too many for a header. The last term also has the time
- * at which the document began, as a third number, which 0.3.0 ignores.
+ * at which the document began, and three numbers for each creator. Releases ignore the numbers that they do not know.
  */
-export function seenText({ terms, begunMs }: Document): string | undefined {
-  if (terms.length > limits.seenTerms) return undefined
-  const text = terms.map(({ id, seen }) => `${id.toString(36)}.${seen.toString(36)}`).join('-')
-  return text && `${text}.${begunMs.toString(36)}`
+export function seenText(document: Document): string | undefined {
+  const { terms, begunMs } = document
+  if (terms.length === 0) return ''
+  const digits = (...numbers: number[]) => numbers.map((number) => number.toString(36)).join('.')
+  const dots = `${terms.map(({ id, seen }) => digits(id, seen)).join('-')}.${digits(begunMs)}`
+  const creators = creatorsOf(document).map(({ id, written, deleted }) => digits(id, written, deleted))
+  return [[dots, ...creators].join('.'), dots].find(({ length }) => length <= limits.seenChars)
 }
 
 /** The stamps of wall clocks are above this, and those of updates of counters below. */
@@ -59,6 +78,8 @@ export class Seen {
   readonly stamp: number
   /** When the document that was read began. Undefined if a node of 0.3.0 has answered the read. */
   readonly begunMs: number | undefined
+  /** Those of the document that was read. Empty if a node before 0.5.0 has answered the read. */
+  readonly creators: Creator[] = []
   readonly #document: Document
   readonly #numbers: ReadonlyMap<number, number>
 
@@ -67,7 +88,12 @@ export class Seen {
       .split('-')
       .map((term) => term.split('.').map((digits) => Number.parseInt(digits, 36) || 0))
     this.#document = document
-    this.begunMs = terms.at(-1)![2]
+    const [, , begunMs, ...rest] = terms.at(-1)!
+    this.begunMs = begunMs
+    while (rest.length >= 3) {
+      const [id, written, deleted] = rest.splice(0, 3) as [number, number, number]
+      if (Math.max(id, written, deleted) < 256 ** HASH_BYTES) this.creators.push({ id, written, deleted })
+    }
     this.#numbers = new Map(terms.map(([id = 0, number = 0]) => [id, Math.abs(number)]))
     this.stamp = Math.min(
       [...this.#numbers.values()].reduce((sum, number) => sum + number, 1),
@@ -83,6 +109,11 @@ export class Seen {
   isPartOf(document: Document): boolean {
     const read = [...this.#numbers].filter(([, number]) => number > 0)
     return read.length > 0 && read.every(([term, number]) => number <= (termOf(document, term)?.seen ?? 0))
+  }
+
+  /** True if the read had seen changes that have not reached this node. */
+  get isAhead(): boolean {
+    return !this.isPartOf(this.#document)
   }
 
   /** True if the document has no change that the read had not seen. */

@@ -267,6 +267,7 @@ function change(call: OpContext): void {
     operation: operationField(fields),
     deadlineMs: startMs + timeoutField(fields),
     ageMs: ageField(fields),
+    mustExist: !flagField(fields, 'create', true),
     returnObject: returnField(fields),
     change: changeField(fields),
   }

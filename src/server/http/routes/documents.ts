@@ -30,6 +30,10 @@ const CHANGE = ofOperation('change', {
   },
   return: word('For a change. body: answer with the document as GET shows it.', ['body']),
   age: AGE,
+  create: word(
+    'For a change. false: change only a document that exists, and else answer 404. A concurrent delete wins over such a change.',
+    ['true', 'false'],
+  ),
 })
 const CHANGE_QUERY = new Query(CHANGE.query)
 
@@ -48,9 +52,11 @@ const CHANGE_SCHEMA = new NamedSchema(
         'The whole document. It replaces any value and its siblings, and has the expiry that a put would have.',
       ),
       update: operator(
-        'Has the objects `from`, the document as it was read, and `to`; `seen` and `expiresAt` are the Rotunda-Seen and Rotunda-Expires of that read. It writes only what differs, and keeps the changes since the read. If the document was deleted since, it stays missing, and an update that would add or change a field fails with DOCUMENT_CHANGED.',
+        'Has the objects `from`, the document as it was read, and `to`; `seen` and `expiresAt` are the Rotunda-Seen and Rotunda-Expires of that read. It writes only what differs, and keeps the changes since the read. Appends to an array and removals from it merge; of two other edits of an array, one stays. A concurrent delete wins over it. If the document was deleted since, it stays missing, and an update that would add or change a field fails with DOCUMENT_CHANGED.',
       ),
-      replace: operator('Each of these fields of the document becomes exactly its value, null included.'),
+      replace: operator(
+        'Each of these fields of the document becomes exactly its value, null included. Of two concurrent replaces of a field, the later one stays whole.',
+      ),
       set: MERGE_PATCH,
       increment: operator('Mirrors the document down to numbers, each with the amount to add.'),
       remove: operator('Mirrors the document down to sets, each with an array of members to remove.'),
@@ -63,7 +69,7 @@ const changeDocument: Route = {
   ...CHANGE,
   summary: 'Change a document, or touch a key',
   description:
-    'With a body it changes a JSON object in place, whole or not at all. That needs no context, and concurrent changes make no siblings. A first change creates the document, unless it only removes.',
+    'With a body it changes a JSON object in place, whole or not at all. That needs no context, and concurrent changes make no siblings. A first change creates the document, unless it only removes or has `create=false`.',
   query: CHANGE_QUERY,
   headers: { 'Rotunda-Operation': WRITE_HEADERS['Rotunda-Operation'] },
   body: {
@@ -127,7 +133,7 @@ function change(exchange: Exchange): void {
   const { server, request, target } = exchange
   const bucket = bucketOf(target)
   const key = keyOf(target)
-  const { w, timeout, ttl, return: returned, age } = CHANGE_QUERY.read(target)
+  const { w, timeout, ttl, return: returned, age, create } = CHANGE_QUERY.read(target)
   const returnObject = returned === 'body'
   refuseAllConditions(exchange, 'a change')
   refuseAttributes(exchange)
@@ -143,6 +149,7 @@ function change(exchange: Exchange): void {
       change: parse(body),
       operation,
       ageMs: age,
+      mustExist: create === 'false',
       ttlMs: ttl,
       w,
       deadlineMs,

@@ -23,6 +23,8 @@ const members = fc.array(fc.constantFrom('x', 'y', 1), { maxLength: 2 })
 const patch = mirror(fc.oneof(fc.constantFrom(null, null, 'text', true, 10), members))
 const anyChange = fc.oneof(
   fc.record({ set: patch }),
+  fc.record({ replace: patch }),
+  fc.record({ replaceAll: patch }),
   fc.record({ increment: mirror(fc.integer({ min: -2, max: 3 })) }),
   fc.record({ add: mirror(members) }),
   fc.record({ remove: mirror(members) }),

@@ -1,9 +1,18 @@
 /** The operators replace, replaceAll and update, and numbers that a float cannot hold. */
+import assert from 'node:assert/strict'
 import test from 'ava'
-import { type Change, checkChange, type JsonObject } from '../../../../src/protocol/documents/change.js'
+import fc from 'fast-check'
+import {
+  type Change,
+  checkChange,
+  type Json,
+  type JsonObject,
+} from '../../../../src/protocol/documents/change.js'
 import { parseExact, stringifyExact } from '../../../../src/protocol/documents/exact-numbers.js'
 import { decodeOrder, encodeOrder } from '../../../../src/protocol/documents/order.js'
 import { DocumentReplica, exchange, START_MS } from '../../../model/document-replica.js'
+
+const RUNS = { numRuns: Number(process.env.DOCUMENT_RUNS ?? 60) }
 
 function pair(first: Change, rules = {}) {
   const [a, b] = [new DocumentReplica('a', rules), new DocumentReplica('b', rules)]
@@ -151,6 +160,153 @@ test('an update keeps the increments since its read, also when they have gone in
   for (let count = 0; count < 20; count++) a.change({ increment: { n: 1 } })
   update()
   t.deepEqual(a.json, { n: 20 })
+})
+
+const INTERVAL = { mode: 'interval', seconds: 5, limits: { low: 1 } }
+const THRESHOLD = { mode: 'threshold', above: 9, limits: { high: 2 } }
+
+test('of two concurrent replaces the later stays whole, and further changes see nothing of the other', (t) => {
+  for (const first of ['replace', 'replaceAll'])
+    for (const second of ['replace', 'replaceAll']) {
+      const { a, b, joined } = pair({ set: { desired: { mode: 'off' } } })
+      a.change({ [first]: { desired: INTERVAL }, increment: { edits: 1 } })
+      b.change({ [second]: { desired: THRESHOLD }, increment: { edits: 1 } })
+      t.deepEqual(joined(), { desired: THRESHOLD, edits: 2 })
+      a.change({
+        set: { desired: { mode: null, limits: { high: null } } },
+        increment: { desired: { seconds: 1 } },
+      })
+      const from = { desired: { above: 9, limits: {}, seconds: 1 }, edits: 2 }
+      t.deepEqual(joined(), from)
+      a.change({ update: { from, to: {} } })
+      t.deepEqual(joined(), {})
+    }
+})
+
+test('one replace stays if the two attempts of another come before and after it', (t) => {
+  const { a, b } = pair({})
+  const c = new DocumentReplica('c')
+  c.nowMs += 2_000
+  for (const side of [a, c]) side.change({ replaceAll: INTERVAL }, 'repeated')
+  b.change({ replaceAll: THRESHOLD })
+  for (const side of [a, c]) {
+    side.merge(b.object)
+    side.change({ increment: { n: 1 } })
+  }
+  exchange(a, b, c)
+  t.deepEqual(a.json, { ...(a.texts[0]!.includes('above') ? THRESHOLD : INTERVAL), n: 2 })
+})
+
+type List = readonly Json[] | undefined
+
+/** Reads the array `list`, and returns the change that writes the update. */
+function listUpdate(replica: DocumentReplica, change: (list: List) => List): Change {
+  const from = replica.json as { list?: Json[] }
+  const list = change(from.list)
+  return { update: { from, to: list ? { list } : {}, seen: replica.shown[0]!.seen! } }
+}
+
+const line = (quantity: number) => ({ product: 'milk', quantity })
+
+/** The array that both read, the earlier update, the later one, and the result: at one node and, if it differs, at two. */
+const ARRAY_RACES: readonly (readonly [List, List, List, List, List?])[] = [
+  [
+    [50, 7],
+    [48, 11],
+    [52, 13],
+    [52, 13],
+  ],
+  [
+    [50, 7],
+    [48, 7],
+    [50, 13],
+    [50, 13],
+  ],
+  [
+    [5, 7],
+    [7, 5],
+    [5, 9],
+    [5, 9],
+  ],
+  [
+    [5, 7],
+    [5, 5],
+    [9, 7],
+    [9, 7],
+  ],
+  [undefined, [48, 11], [52, 13], [52, 13]],
+  [[50, 7], [], [50, 13], [50, 13]],
+  [[50, 7], [50, 13], [], [], [50, 13]],
+  [[line(1)], [line(2)], [line(3)], [line(3)]],
+  [[line(1)], [line(1), 'x'], [line(3)], [line(3), 'x']],
+  [[line(1)], [line(3)], [line(1), 'x'], [line(3), 'x']],
+  [['x', line(1)], [line(1)], ['x', line(3)], [line(3)], ['x', line(3)]],
+  [undefined, ['a'], ['b'], ['a', 'b']],
+  [['m'], ['m', 'z', 'c'], ['m', 'y', 'b'], ['m', 'z', 'c', 'y', 'b']],
+  [['m', 'n'], ['n'], ['m', 'n', 'y', 'b'], ['n', 'y', 'b']],
+  [
+    [1, 2],
+    [1, 2, 1],
+    [1, 2, 2],
+    [1, 2, 1, 2],
+  ],
+  [[1], [1, 2], [1, 2], [1, 2]],
+  [[1, 2, 3], [2, 3], [1, 2], [2]],
+]
+
+test('appends and removals of two updates merge, and of other edits of an array one stays', (t) => {
+  for (const [list, first, second, atOne, atTwo = atOne] of ARRAY_RACES)
+    for (const isApart of [false, true]) {
+      const { a, b, joined } = pair({ set: list ? { list } : {} })
+      const later = listUpdate(b, () => second)
+      a.change(listUpdate(a, () => first))
+      if (!isApart) joined()
+      b.change(later)
+      t.deepEqual(joined(), { list: isApart ? atTwo : atOne }, JSON.stringify([list, first, second, isApart]))
+    }
+})
+
+test('an update without a rival gives exactly its array', (t) => {
+  const step = fc.tuple(
+    fc.constantFrom('append', 'append', 'remove', 'rewrite'),
+    fc.array(fc.nat(4), { maxLength: 3 }),
+    fc.boolean(),
+  )
+  const property = fc.property(fc.array(step), (steps) => {
+    const { a } = pair({})
+    let list: number[] = []
+    for (const [does, given, hasConditions] of steps) {
+      if (does === 'remove') list = list.filter((element) => !given.includes(element))
+      else list = does === 'append' ? [...list, ...given] : given
+      a.write([{ change: listUpdate(a, () => list) }], { hasConditions })
+      assert.deepEqual(a.json, { list })
+    }
+  })
+  t.notThrows(() => fc.assert(property, RUNS))
+})
+
+test('on three replicas an array holds what updates have appended and not removed', (t) => {
+  const step = fc.tuple(fc.nat(2), fc.constantFrom('append', 'append', 'remove', 'hear'), fc.nat(8))
+  const property = fc.property(fc.array(step, { maxLength: 25, size: 'max' }), (steps) => {
+    const replicas = ['a', 'b', 'c'].map((name) => new DocumentReplica(name))
+    const expected = new Set<Json>(['x', 'y'])
+    replicas[0]!.change({ set: { list: [...expected] } })
+    exchange(...replicas)
+    for (const [id, [at, does, pick]] of steps.entries()) {
+      const own = replicas[at]!
+      if (does === 'hear') own.merge(replicas[pick % 3]!.object)
+      const { list } = own.json as { list: Json[] }
+      if (does === 'append') {
+        list.push(`${pick} ${id}`)
+        expected.add(list.at(-1)!)
+      } else if (does === 'remove') expected.delete(list.splice(pick % list.length, 1)[0]!)
+      own.change(listUpdate(own, () => list))
+      assert.deepEqual(own.json, { list })
+    }
+    exchange(...replicas)
+    assert.deepEqual((replicas[0]!.json as { list: Json[] }).list.sort(), [...expected].sort())
+  })
+  t.notThrows(() => fc.assert(property, RUNS))
 })
 
 /** As the node that took the request forwards it. */

@@ -4,6 +4,7 @@ import { limits } from '../../../../src/common/limits.js'
 import { readContext } from '../../../../src/kernel/index.js'
 import type { Failure, Written } from '../../../../src/node/requests.js'
 import type { Change, JsonObject } from '../../../../src/protocol/documents/change.js'
+import { decodeDocument } from '../../../../src/protocol/documents/format.js'
 import { DocumentReplica, exchange, START_MS } from '../../../model/document-replica.js'
 import { BUCKET, ScriptedCluster } from '../../node/scripted-cluster.js'
 
@@ -173,4 +174,136 @@ test('through any node, only the last of the sets that share a write gets a cont
       [0, 0, 0, 1],
     )
   }
+})
+
+const HEARTBEAT = { change: { set: { online: true }, ...VISIT }, mustExist: true }
+
+test('create: false is refused if the document is deleted, expired or unknown', (t) => {
+  const [deleted, expired, unknown] = [user().a, user(EXPIRY_MS).a, new DocumentReplica('c')]
+  deleted.delete()
+  expired.nowMs = EXPIRY_MS + 1
+  for (const change of [VISIT, { set: { plan: null } }, { replaceAll: USER }]) {
+    for (const replica of [deleted, expired, unknown]) {
+      t.like(replica.write([{ change, mustExist: true }]), [{ code: 'NOT_FOUND' }])
+      t.is(replica.json, undefined)
+    }
+    t.deepEqual(user().a.write([{ change, mustExist: true }]), [undefined])
+  }
+  const refusals = unknown.write([HEARTBEAT, { change: VISIT }, HEARTBEAT])
+  t.deepEqual(
+    refusals.map((refusal) => refusal?.code),
+    ['NOT_FOUND', undefined, undefined],
+  )
+})
+
+const BEGINNINGS: Record<string, (replica: DocumentReplica) => unknown> = {
+  'a set': (replica) => replica.change({ replaceAll: USER }),
+  'a put': (replica) => replica.put(JSON.stringify(USER)),
+  '0.4.0': (replica) => replica.write([{ change: { set: USER } }], { hasConditions: false }),
+  'a change after a delete': (replica) => [
+    replica.change(VISIT),
+    replica.delete(),
+    replica.change({ set: USER }),
+  ],
+}
+
+test('a delete wins over a concurrent update, also after a later change', (t) => {
+  for (const [name, begin] of Object.entries(BEGINNINGS))
+    for (const hasDocument of [true, false])
+      for (const isHealedFirst of [true, false]) {
+        const [a, b] = [new DocumentReplica('a'), new DocumentReplica('b')]
+        const where = JSON.stringify({ name, hasDocument, isHealedFirst })
+        begin(a)
+        if (hasDocument) exchange(a, b)
+        const { seen } = a.shown[0]!
+        const change = {
+          update: { from: USER, to: { contact: { email: USER.email } }, ...(seen && { seen }) },
+        }
+        t.deepEqual(b.write([{ change }], CUT_OFF), [undefined])
+        a.delete()
+        if (isHealedFirst) exchange(a, b)
+        t.is(a.json, undefined, where)
+        a.change(VISIT)
+        exchange(a, b)
+        t.like(b.change(change), REFUSED, where)
+        t.deepEqual(b.json, { visits: 1 }, where)
+      }
+})
+
+test('a delete takes the conditional increments of a long partition, and leaves the ordinary ones', (t) => {
+  const { a, b } = user()
+  for (let count = 0; count < 50; count++)
+    b.write([HEARTBEAT, { change: VISIT }], { ...CUT_OFF, keptNames: 2 })
+  a.delete()
+  exchange(a, b)
+  t.deepEqual(a.json, { visits: 50 })
+  for (const side of [a, b]) side.write([HEARTBEAT])
+  exchange(a, b)
+  t.deepEqual(a.json, { online: true, visits: 52 })
+})
+
+test('an update does not lose to a delete before its read, even through a node that has missed it', (t) => {
+  const { a, b } = user()
+  b.write([HEARTBEAT])
+  a.delete()
+  a.change({ set: { name: 'new' } })
+  b.write([{ change: { update: { from: {}, to: { plan: 'pro' }, seen: a.shown[0]!.seen! } } }], CUT_OFF)
+  exchange(a, b)
+  t.deepEqual(a.json, { name: 'new', plan: 'pro' })
+})
+
+test('a second delete of the old document takes nothing from the new one, and a set wins over no change', (t) => {
+  const { a, b } = user()
+  for (const side of [a, b]) side.delete()
+  a.write([{ change: { set: { name: 'new' } } }, HEARTBEAT])
+  exchange(a, b)
+  t.deepEqual(a.json, { name: 'new', online: true, visits: 1 })
+  a.write([HEARTBEAT])
+  b.change({ replaceAll: {} })
+  exchange(a, b)
+  t.deepEqual(a.json, { online: true, visits: 1 })
+})
+
+test('conditional changes add one writer for each node, whatever deletes and restarts come between', (t) => {
+  const { a, b } = user()
+  const rounds = (between: () => void) => {
+    for (let round = 0; round < 30; round++) {
+      between()
+      a.delete()
+      a.change(VISIT)
+      for (let beat = 0; beat < 3; beat++) {
+        exchange(a, b)
+        for (const side of [a, b]) side.write([HEARTBEAT])
+      }
+      exchange(a, b)
+    }
+    t.like(a.json, { visits: 7 })
+    const { writers, terms } = decodeDocument(a.versions[0]!.value)
+    return [writers.length, terms.length]
+  }
+  t.deepEqual(
+    rounds(() => {}),
+    [4, 4],
+  )
+  t.deepEqual(
+    rounds(() => {
+      b.restart()
+      b.write([HEARTBEAT])
+      exchange(a, b)
+    }),
+    [4, 14],
+  )
+})
+
+test('a conditional write that its node lost in a crash counts once when it turns up', (t) => {
+  const { a, b } = user()
+  a.write([HEARTBEAT])
+  const { row } = a
+  for (let count = 0; count < 3; count++) a.write([HEARTBEAT])
+  b.merge(a.object)
+  a.row = row
+  a.restart()
+  for (let count = 0; count < 2; count++) a.write([HEARTBEAT])
+  exchange(a, b)
+  t.like(a.json, { visits: 6 })
 })

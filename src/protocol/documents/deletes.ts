@@ -1,0 +1,90 @@
+/**
+ * Lets a delete win over *conditional* changes: those with `create: false`, and updates that have read a document.
+ *
+ * A document exists because of its *creators*: puts, and writers of ordinary changes. A delete records how far it has seen
+ * each of them, and all later versions keep that record. A version that still counts on such a write has missed the
+ * delete, and loses the cells of its conditional writers (terms.ts) before it is joined:
+ *
+ *     stored            name (A1)                       A: written 1, deleted 0
+ *     heartbeat         name (A1)  seenAt (b1)          A: written 1, deleted 0       has missed the delete
+ *     delete, change    owner (A2)                      A: written 2, deleted 1       joined: owner
+ *
+ * A count of deletes would be smaller. But it starts again after a put or tombstone GC, and an old version with a higher
+ * count would then undo the updates of a document that nobody has deleted.
+ */
+import { type Creator, type Document, latestOf, writerOf } from './document.js'
+import { mapCells } from './fields.js'
+
+export function creatorsOf(document: Document): Creator[] {
+  const puts = document.puts.map(({ id, isDeleted }) => ({ id, written: 1, deleted: Number(isDeleted) }))
+  return joinCreators([...document.creators, ...ordinaryWriters(document), ...puts])
+}
+
+function ordinaryWriters(document: Document): Creator[] {
+  return document.writers.flatMap(({ id, isConditional }) => {
+    const written = isConditional ? 0 : latestOf(document, id)
+    return written === 0 ? [] : { id, written, deleted: 0 }
+  })
+}
+
+/** One entry for each id, by rising id. */
+export function joinCreators(creators: readonly Creator[]): Creator[] {
+  const joined: Creator[] = []
+  for (const next of creators.toSorted((a, b) => a.id - b.id)) {
+    const { id, written, deleted } = joined.at(-1)?.id === next.id ? joined.pop()! : next
+    joined.push({ id, written: Math.max(written, next.written), deleted: Math.max(deleted, next.deleted) })
+  }
+  return joined
+}
+
+/** Records that all writes which the document has seen are deleted. */
+export function withDelete(document: Document): Document {
+  const writers = ordinaryWriters(document).map((writer) => ({ ...writer, deleted: writer.written }))
+  const puts = document.puts.map((put) => ({ ...put, isDeleted: true }))
+  return { ...document, puts, creators: joinCreators([...document.creators, ...writers]) }
+}
+
+function isLive({ written, deleted }: Creator): boolean {
+  return written > deleted
+}
+
+/** True if `known` tells of the delete of a write that is still live in `own`. */
+export function hasMissedDelete(own: readonly Creator[], known: readonly Creator[]): boolean {
+  const deleted = new Map(known.map((creator) => [creator.id, creator.deleted]))
+  return own.some((creator) => isLive(creator) && (deleted.get(creator.id) ?? 0) > creator.deleted)
+}
+
+/** Concurrent versions and remains, each without the conditional changes that a delete in another one wins over. */
+export function afterDeletes(parts: readonly Document[]): readonly Document[] {
+  const hasDeletedPut = parts.some(({ puts }) => puts.some(({ isDeleted }) => isDeleted))
+  if (!hasDeletedPut && parts.every(({ creators }) => creators.length === 0)) return parts
+  const creators = parts.map(creatorsOf)
+  const known = joinCreators(creators.flat())
+  return parts.map((part, at) => {
+    // The read of a put names no creators, so its update has none at a node that lacks the put.
+    const hasMissed = creators[at]!.length === 0 ? hasDeletedPut : hasMissedDelete(creators[at]!, known)
+    return hasMissed ? withoutConditional(part) : part
+  })
+}
+
+/**
+ * Adds what the read of an update knew and this node does not. The update then loses to a delete of the document that was
+ * read, even if this node lacks that document, and does not lose to a delete that came before the read.
+ */
+export function withCreatorsOfRead(document: Document, read: readonly Creator[]): Document {
+  const own = creatorsOf(document)
+  const news = read.filter(({ id, written, deleted }) => {
+    const known = own.find((creator) => creator.id === id)
+    return known === undefined || deleted > known.deleted || (!isLive(known) && written > known.written)
+  })
+  if (news.length === 0) return document
+  const left = hasMissedDelete(own, news) ? withoutConditional(document) : document
+  return { ...left, creators: joinCreators([...document.creators, ...news]) }
+}
+
+function withoutConditional(document: Document): Document {
+  const conditional = document.terms.filter(({ writer }) => writerOf(document, writer)!.isConditional)
+  if (conditional.length === 0) return document
+  const ids = new Set(conditional.map(({ id }) => id))
+  return { ...document, root: mapCells(document.root, (cells) => cells.filter(({ term }) => !ids.has(term))) }
+}
