@@ -9,7 +9,6 @@ const require = createRequire(import.meta.url)
 type Holder = Record<string, unknown>
 
 const GLOBALS = [
-  'Date',
   'setTimeout',
   'setInterval',
   'setImmediate',
@@ -42,10 +41,16 @@ const MODULES: Readonly<Record<string, readonly string[]>> = {
   'node:os': ['hostname', 'freemem', 'loadavg', 'cpus', 'uptime'],
 }
 
-function forbid(holder: Holder, name: string, shown: string, undo: (() => void)[]): void {
+function forbid(
+  holder: Holder,
+  name: string,
+  shown: string,
+  undo: (() => void)[],
+  value = thrower(shown),
+): void {
   const held = Object.getOwnPropertyDescriptor(holder, name)
   if (held?.configurable !== true) return
-  Object.defineProperty(holder, name, { configurable: true, value: thrower(shown) })
+  Object.defineProperty(holder, name, { configurable: true, value })
   undo.push(() => Object.defineProperty(holder, name, held))
 }
 
@@ -58,10 +63,21 @@ function thrower(shown: string): unknown {
   return new Proxy(refuse, { get: refuse, apply: refuse, construct: refuse, has: refuse })
 }
 
+/** Parsing and formatting a given time read no clock. The expiry in an update of a document needs both. */
+function dateWithoutClock(): unknown {
+  const refuse = thrower('Date') as () => never
+  return new Proxy(Date, {
+    apply: () => refuse(),
+    construct: (real, given) => (given.length === 1 ? new real(given[0]) : refuse()),
+    get: (real, name) => (name === 'parse' ? real.parse : refuse()),
+  })
+}
+
 /** Puts the bans in place; the returned function takes them away again. */
 export function ban(): () => void {
   const undo: (() => void)[] = []
   for (const name of GLOBALS) forbid(globalThis as unknown as Holder, name, name, undo)
+  forbid(globalThis as unknown as Holder, 'Date', 'Date', undo, dateWithoutClock())
   forbid(Math as unknown as Holder, 'random', 'Math.random', undo)
   forbid(process as unknown as Holder, 'nextTick', 'process.nextTick', undo)
   forbid(process as unknown as Holder, 'hrtime', 'process.hrtime', undo)

@@ -61,8 +61,8 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     REPEATS,
     {
       file: at('origins'),
-      find: 'withoutRepeats(documents.reduce(joinDocuments))',
-      replace: 'documents.reduce(joinDocuments)',
+      find: 'withoutRepeats(afterDeletes(documents).reduce(joinDocuments))',
+      replace: 'afterDeletes(documents).reduce(joinDocuments)',
     },
   ),
   canary(
@@ -97,6 +97,61 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
       replace: 'remains: encodeRemains(undefined)',
     },
   ),
+  canary(
+    'update-outlasts-delete',
+    'A delete removes only what it has seen, so a concurrent update leaves a fragment.',
+    DELETES,
+    { file: at('deletes'), find: 'hasMissed ? withoutConditional(part) : part', replace: 'part' },
+  ),
+  canary(
+    'old-delete-undoes-updates',
+    'A delete also wins over the updates of the document that was created after it.',
+    DELETES,
+    { file: at('deletes'), find: '?? 0) > creator.deleted', replace: '?? 0) > 0' },
+  ),
+  canary('replaces-mix', 'Two concurrent replaces of an object are merged field by field.', APART, {
+    file: at('show'),
+    find: 'withoutLost(object)',
+    replace: 'object',
+  }),
+  canary(
+    'rewrite-keeps-other-elements',
+    'An update takes the elements of a concurrent rewrite for appended ones.',
+    APART,
+    {
+      file: at('update'),
+      find: 'field.members.get(member).cells.some((cell) => !seen?.has(cell))',
+      replace: 'true',
+    },
+  ),
+  canary(
+    'append-replaces-array',
+    'An append out of sorted order writes the whole array, so a concurrent one is lost.',
+    APART,
+    {
+      file: at('apply'),
+      find: "withCell({ ...set, cells }, { ...array, role: 'order' })",
+      replace: 'fieldOf(array)',
+    },
+  ),
+  {
+    name: 'heartbeat-creates-document',
+    description: 'A change with create: false creates a missing document.',
+    patches: [{ file: at('document-write'), find: 'order.mustExist && !stored.exists', replace: 'false' }],
+    test: {
+      file: 'unit/protocol/documents/document-stale-reads',
+      title: 'create: false is refused if the document is deleted, expired or unknown',
+    },
+  },
+  {
+    name: 'fallback-forgets-what-update-read',
+    description: 'An update through a node that lacks the document outlasts a delete of that document.',
+    patches: [{ file: at('deletes'), find: 'news.length === 0', replace: 'true' }],
+    test: {
+      file: 'unit/protocol/documents/document-stale-reads',
+      title: 'a delete wins over a concurrent update, also after a later change',
+    },
+  },
   {
     name: 'change-forgets-remains',
     description:

@@ -17,13 +17,34 @@ export interface Shown {
   readonly items?: Readonly<Record<string, { readonly count?: number; readonly by?: readonly number[] }>>
   readonly tags?: readonly string[]
   readonly note?: number
+  /** From `positionOf`. */
+  readonly position?: readonly number[]
+  /** The negated numbers of appends, so that their order is not the sorted one. */
+  readonly list?: readonly number[]
+  /** From `wholeOf`. A `set` also writes such fields into the document itself. */
+  readonly desired?: object
   /** No field of the document. Infinity: never; undefined if it is missing. */
   readonly expiryMs?: number
+  /** No field either: for the operator `update`. */
+  readonly seen?: string
+}
+
+/** Two positions often share their first half. */
+export function positionOf(id: number): number[] {
+  return [id % 2, id + 2]
+}
+
+export function wholeOf(id: number): Record<string, number> {
+  return { [`part ${id}`]: id, 'part of all': id }
 }
 
 export interface SentChange {
   readonly id: number
-  readonly kind: 'count' | 'drop' | 'add' | 'remove' | 'note' | 'set'
+  readonly kind: 'count' | 'drop' | 'add' | 'remove' | 'note' | 'set' | 'replace' | 'move' | 'append'
+  /** It has `create: false`, or is an update that has read a document. */
+  readonly isConditional: boolean
+  /** What an update (`move`, `append`) has read. */
+  readonly read: Shown | undefined
   /** An item for `count` and `drop`, a tag for `add` and `remove`. */
   readonly target: string
   readonly amount: number
@@ -75,6 +96,8 @@ export interface DocumentRead {
 export interface DocumentKind {
   /** No node runs a release whose deletes and touches lose against concurrent changes. */
   readonly isUpgraded: boolean
+  /** No node runs a release whose deletes lose against updates, and whose replaces mix. */
+  readonly hasConditions: boolean
   /** Its expiries come within the run, so any change may be gone. */
   readonly isShortLived: boolean
 }
@@ -158,8 +181,12 @@ export class DocumentCheck {
     this.#isSum(shown.total, shown.log, where, 'the total')
     for (const [item, { count, by = [] }] of Object.entries(shown.items ?? {}))
       this.#isSum(count, by, where, item)
+    this.#checkWholes(shown, where)
     if (this.#removals.length > 0 || this.kind.isShortLived) return
     const held = this.changes.filter(({ id }) => log.has(id))
+    if (held.length === 0 && shown.expiryMs !== undefined)
+      this.#wrong(where, 'exists, though no change has created it')
+    this.#checkHeld(held, shown, where)
     for (const change of held) this.#checkItem(change, shown, log, where)
     for (const tag of new Set(held.flatMap(({ kind, target }) => (kind === 'add' ? [target] : []))))
       this.#checkTag(tag, shown, log, where)
@@ -177,6 +204,17 @@ export class DocumentCheck {
         this.#deletesOf(change, read).some((one) => !this.#whyMayShow(change, one, read)),
     )
     if (back.length > 0) this.#wrong(where, `has the changes ${back.map(({ id }) => id)}, which were deleted`)
+    const left = this.changes.filter((change) => log.has(change.id) && this.#mustLose(change, read))
+    if (left.length > 0)
+      this.#wrong(where, `has the changes ${left.map(({ id }) => id)}, though a delete wins over them`)
+  }
+
+  /** A majority of the owners has refused an update as too late, although it has all that the update had read. */
+  refusedUpdate({ read, begunMs }: SentChange, where: string): void {
+    if (this.kind.isShortLived || this.#removals.length > 0) return
+    const isStored = (id: number) =>
+      this.changes[id]!.mayBeMissed === undefined && this.changes[id]!.ackedMs < begunMs
+    if (read!.log.every(isStored)) this.#wrong(where, 'counts as deleted, and nobody has deleted it')
   }
 
   /** Judges the read again without one of its changes, and with one that was deleted. */
@@ -209,7 +247,60 @@ export class DocumentCheck {
       removal.endedMs >= change.begunMs &&
       (removal.change === undefined || log.includes(removal.change.id))
     const excuse = isFinal || change === own ? undefined : (mayBeOld ?? change.mayBeMissed)
-    return excuse ?? (this.#removals.some(mayRemove) ? 'replaced without a context' : undefined)
+    if (excuse !== undefined || this.#removals.some(mayRemove)) return excuse ?? 'replaced without a context'
+    const mayBeUnknown = (removal: Removal) =>
+      removal.change === undefined &&
+      (removal.ackedMs >= change.begunMs || (removal.mayBeMissed ?? change.mayBeMissed) !== undefined)
+    return change.isConditional && this.#removals.some(mayBeUnknown) ? 'delete wins' : undefined
+  }
+
+  /** True if a conditional change has built on an ordinary one that a delete has certainly seen. */
+  #mustLose(change: SentChange, read: DocumentRead): boolean {
+    if (!change.isConditional || this.#sentRemovals.length === 0 || this.#whyMayOutlast(change) !== undefined)
+      return false
+    return [change.read?.log ?? [], [...(change.answerLog ?? [])]].some((log) => {
+      const held = log.map((id) => this.changes[id]!)
+      // An update that has read after the delete tells its node of it, though that node still shows the old fields.
+      const isKnown = (removal: Removal, base: SentChange) =>
+        held.some(
+          (other) =>
+            other.isConditional &&
+            other.begunMs > removal.begunMs &&
+            other.read?.log.includes(base.id) === false,
+        )
+      const isDeleted = (base: SentChange) =>
+        this.#deletesOf(base, read).some(
+          (one) => one.change === undefined && !this.#whyMayShow(base, one, read) && !isKnown(one, base),
+        )
+      return held.some((base) => !base.isConditional && isDeleted(base))
+    })
+  }
+
+  #whyMayOutlast({ attempts }: SentChange): Excuse | undefined {
+    if (!this.kind.hasConditions) return 'condition at an old release'
+    return attempts > 1 ? 'repeated change' : undefined
+  }
+
+  /** No position and no replaced object is a mixture. */
+  #checkWholes(shown: Shown, where: string): void {
+    const { position, desired = {} } = shown
+    if (position !== undefined && `${position}` !== `${positionOf(position[1]! - 2)}`)
+      this.#wrong(where, `has the position [${position}], which nobody wrote`)
+    for (const object of this.kind.hasConditions ? [shown, desired] : []) {
+      const parts = Object.entries(object).filter(([name]) => name.startsWith('part '))
+      if (parts.length > 0 && `${parts}` !== `${Object.entries(wholeOf(parts[0]![1]))}`)
+        this.#wrong(where, `has a mixture of replaces: ${parts.join('; ')}`)
+    }
+  }
+
+  /** Every append shows once, and of moves and replaces one stays. */
+  #checkHeld(held: readonly SentChange[], { list = [], position, desired }: Shown, where: string): void {
+    const idsOf = (wanted: SentChange['kind']) => held.flatMap(({ id, kind }) => (kind === wanted ? id : []))
+    if (`${list.map((element) => -element).sort((a, b) => a - b)}` !== `${idsOf('append')}`)
+      this.#wrong(where, `has the list [${list}] after the appends ${idsOf('append')}`)
+    if (position === undefined && idsOf('move').length > 0) this.#wrong(where, 'has lost its position')
+    if (Object.keys(desired ?? {}).length === 0 && idsOf('replace').length > 0)
+      this.#wrong(where, 'has lost all replaces')
   }
 
   /** The deletes and sets that began after the change was acknowledged, and were acknowledged before the read. */

@@ -24,6 +24,8 @@ export const EXCUSES = {
   'repeated change': 'if the document is deleted between them',
   'change beside a delete': '**A deleted document may come back**',
   'delete at an old release': 'While a member runs 0.2.0, a concurrent change undoes a delete',
+  'delete wins': 'A delete wins over a concurrent `update`',
+  'condition at an old release': 'The last three rules need every member to run 0.5.0',
   "site's only copy": "a site's only copy",
 } as const
 

@@ -1,18 +1,20 @@
-/** Clients that change documents through any node: they count, add, remove, set, repeat and touch, and now and then delete or replace all. */
+/** Clients that change documents through any node: they count, add, remove, set, replace, update, repeat and touch, and now and then delete or replace all. */
 import { ERRORS, writtenOf } from '../../../src/common/errors.js'
 import { limits } from '../../../src/common/limits.js'
 import type { Failure, Found, Written } from '../../../src/node/requests.js'
 import type { Change } from '../../../src/protocol/documents/change.js'
 import { versionsOf } from '../../../src/server/values.js'
-import { WIRE_OF_DOCUMENT_REMOVALS } from '../../../src/wire/versions.js'
+import { WIRE_OF_DOCUMENT_CONDITIONS, WIRE_OF_DOCUMENT_REMOVALS } from '../../../src/wire/versions.js'
 import { Caller, type ClientWorld } from '../caller.js'
 import {
   DOCUMENTS,
   DocumentCheck,
   isDocumentRow,
+  positionOf,
   type Removal,
   type SentChange,
   type Shown,
+  wholeOf,
 } from '../check/document-check.js'
 import type { Excuse } from '../check/excuses.js'
 import { rowNameOf } from '../check/row-book.js'
@@ -53,6 +55,9 @@ const KINDS = [
   'note',
 ] as const
 
+/** Their operators came with wire version 13. */
+const REPLACING_KINDS = ['replace', 'move', 'append'] as const
+
 interface Quorum {
   readonly w: 'all' | 'quorum' | 1
   readonly sloppy: boolean
@@ -90,7 +95,8 @@ export class DocumentScenario {
     this.#keepsAll = config.documentOperations === limits.documentOperations
     this.#left = config.documentRequests
     const isUpgraded = !config.mixed || config.oldWire >= WIRE_OF_DOCUMENT_REMOVALS
-    const kind = { isUpgraded, isShortLived: false }
+    const hasConditions = !config.mixed || config.oldWire >= WIRE_OF_DOCUMENT_CONDITIONS
+    const kind = { isUpgraded, hasConditions, isShortLived: false }
     this.#documents = Array.from(
       { length: config.keys },
       (_, at) => new DocumentCheck(`d${at}`, deps.violations, kind),
@@ -170,26 +176,80 @@ export class DocumentScenario {
       if (this.#left-- <= 0) return
       const document = prng.pick(this.#documents)
       if (prng.chance(0.15)) this.#read(document, 'quorum', () => this.#goOn())
-      else if (prng.chance(this.#keepsAll ? config.deletes / 8 : 0))
-        this.#delete(document, this.#someQuorum(), () => this.#goOn())
+      else if (prng.chance(this.#keepsAll ? config.deletes / 8 : 0)) this.#someDelete(document)
       else if (config.sessions && prng.chance(0.2)) this.#touch(document)
-      else this.#change(document)
+      else if (prng.chance(0.04)) this.#removeNothing(document)
+      else this.#someChange(document)
     })
+  }
+
+  #someDelete(document: DocumentCheck): void {
+    const send = (context?: Uint8Array) =>
+      this.#delete(document, this.#someQuorum(), () => this.#goOn(), context)
+    if (this.#prng.chance(0.7)) send()
+    else this.#afterRead(document, (_, { object }) => send(object && versionsOf(object).context))
+  }
+
+  #someChange(document: DocumentCheck): void {
+    const prng = this.#prng
+    const { isUpgraded } = document.kind
+    const mayDrop = document.changes.filter(({ kind }) => kind === 'drop').length < DROPS
+    const sets = this.#keepsAll && isUpgraded && prng.chance(this.#deps.world.config.replaces / 15)
+    const kinds: readonly SentChange['kind'][] = isUpgraded && prng.chance(0.3) ? REPLACING_KINDS : KINDS
+    const kind = sets ? 'set' : mayDrop && prng.chance(0.05) ? 'drop' : prng.pick(kinds)
+    if (kind === 'move' || kind === 'append')
+      this.#afterRead(document, (read) =>
+        this.#change(document, this.#begin(document, kind, read.expiryMs !== undefined, read)),
+      )
+    else this.#change(document, this.#begin(document, kind, !sets && prng.chance(0.25)))
+  }
+
+  /** Reads, and leaves the other clients time to write. */
+  #afterRead(document: DocumentCheck, then: (shown: Shown, found: Found) => void): void {
+    const { timeline, config } = this.#deps.world
+    this.#read(document, 'quorum', (_, read) => {
+      if (read === undefined) return this.#goOn()
+      timeline.after(this.#prng.exponential(config.thinkMs), 'document client', () => {
+        if (!this.isDone) then(...read)
+      })
+    })
+  }
+
+  /** A removal, or an update that only removes, of a field that no document has. It must not create one. */
+  #removeNothing(document: DocumentCheck): void {
+    const isUpdate = document.kind.isUpgraded && this.#prng.chance(0.5)
+    const change = isUpdate ? { update: { from: { none: 1 }, to: {} } } : { set: { none: null } }
+    const fields = {
+      ...nameOf(document),
+      ...STRICT,
+      change,
+      operation: undefined,
+      returnObject: true,
+      maxValueBytes: limits.valueBytes,
+    }
+    const what = `an idle removal in ${document.key}`
+    this.#ask<Written>(
+      what,
+      (host, deadlineMs, answer) =>
+        host.node?.changeDocument({ ...fields, wallMs: host.timeMs(), deadlineMs }, answer),
+      (outcome) => {
+        const shown = outcome?.status === 'ok' ? this.#shown(document, outcome, what) : undefined
+        if (shown !== undefined && shown.expiryMs === undefined) this.#deps.counters.count('idle removals')
+        this.#goOn()
+      },
+    )
   }
 
   /**
    * A named change is repeated after a failure, and sometimes after a success, as if the answer had been lost. Where
    * documents keep few names, only what a strict quorum has acknowledged is repeated: every repeat then reads it.
    */
-  #change(document: DocumentCheck): void {
+  #change(document: DocumentCheck, change: SentChange): void {
     const { world, counters } = this.#deps
     const { config } = world
     const prng = this.#prng
-    const mayDrop = document.changes.filter(({ kind }) => kind === 'drop').length < DROPS
-    const sets = this.#keepsAll && document.kind.isUpgraded && prng.chance(config.replaces / 15)
-    const kind = sets ? 'set' : mayDrop && prng.chance(0.05) ? 'drop' : prng.pick(KINDS)
+    const { kind } = change
     const quorum = this.#someQuorum()
-    const change = this.#begin(document, kind)
     const isNamed = prng.chance(0.7)
     const attempt = () =>
       this.#attempt(document, change, quorum, isNamed, (isOk) => {
@@ -213,10 +273,17 @@ export class DocumentScenario {
     }
   }
 
-  #begin({ changes }: DocumentCheck, kind: SentChange['kind']): SentChange {
+  #begin(
+    { changes }: DocumentCheck,
+    kind: SentChange['kind'],
+    isConditional = false,
+    read?: Shown,
+  ): SentChange {
     const change: SentChange = {
       id: changes.length,
       kind,
+      isConditional,
+      read,
       target: kind === 'note' ? '' : this.#prng.pick(['x', 'y']),
       amount: kind === 'count' ? this.#prng.pick([1, 1, 7, 1_000, -3]) : 0,
       begunMs: this.#deps.world.timeline.nowMs,
@@ -244,6 +311,7 @@ export class DocumentScenario {
     const fields = {
       ...quorum,
       change: operatorsOf(change),
+      mustExist: change.isConditional && change.read === undefined,
       operation,
       returnObject: true,
       maxValueBytes: limits.valueBytes,
@@ -269,9 +337,11 @@ export class DocumentScenario {
           change.refusals++
         if (outcome?.status === 'error' && outcome.code === 'REPEAT_TOO_LATE')
           counters.count('repeats too late')
+        if (outcome?.status === 'error') this.#checkRefusal(document, change, quorum, outcome)
         if (removal !== undefined) this.#settle(removal, quorum, outcome)
         if (outcome?.status !== 'ok') return done(false)
         counters.count('changes acknowledged')
+        if (change.read !== undefined) counters.count('documents updated')
         shortened?.(world.timeline.nowMs)
         const mayBeOld = this.#whyMayMiss(quorum, outcome)
         // A sloppy attempt that got no answer may be the one that was applied.
@@ -289,6 +359,17 @@ export class DocumentScenario {
     )
   }
 
+  /** A refusal because the document is gone says as much as a read that finds nothing. */
+  #checkRefusal(document: DocumentCheck, change: SentChange, { w, sloppy }: Quorum, { code }: Failure): void {
+    if (code !== 'NOT_FOUND' && code !== 'DOCUMENT_CHANGED') return
+    const { world, counters } = this.#deps
+    counters.count(code === 'NOT_FOUND' ? 'missing documents not created' : 'updates refused')
+    const mayBeOld = w === 1 ? 'small quorums' : sloppy ? 'sloppy' : world.whyQuorumsMiss(false, {})
+    const where = `the refusal of change ${change.id}`
+    if (code === 'NOT_FOUND') document.isFresh({ log: [], begunMs: change.begunMs, mayBeOld }, where)
+    else if (mayBeOld === undefined) document.refusedUpdate(change, where)
+  }
+
   #whyMayMiss({ w, sloppy }: Quorum, written: Written): Excuse | undefined {
     return this.#deps.world.whyQuorumsMiss(sloppy, written) ?? (w === 1 ? 'small quorums' : undefined)
   }
@@ -301,7 +382,11 @@ export class DocumentScenario {
     removal.mayBeMissed = this.#whyMayMiss(quorum, outcome)
   }
 
-  #read(document: DocumentCheck, r: 'quorum' | 'all', done: (isOk: boolean) => void): void {
+  #read(
+    document: DocumentCheck,
+    r: 'quorum' | 'all',
+    done: (isOk: boolean, read?: [Shown, Found]) => void,
+  ): void {
     const { world } = this.#deps
     const begunMs = world.timeline.nowMs
     const sloppy = r === 'quorum' && this.#prng.chance(world.config.sloppiness)
@@ -317,7 +402,7 @@ export class DocumentScenario {
         document.isFresh(read, what)
         if (r === 'quorum') document.falsify(read)
         if (mayBeOld === undefined) document.keepsTouches(shown, begunMs, this.#latestClockMs(), what)
-        done(true)
+        done(true, [shown, outcome])
       },
     )
   }
@@ -327,11 +412,17 @@ export class DocumentScenario {
     return Math.max(...hosts.map(({ clock }) => clock.latestWallMs))
   }
 
-  #delete(document: DocumentCheck, quorum: Quorum, done: (isOk: boolean) => void): void {
+  #delete(
+    document: DocumentCheck,
+    quorum: Quorum,
+    done: (isOk: boolean) => void,
+    context?: Uint8Array,
+  ): void {
     const { timeline, removals } = this.#deps.world
     const operation = Buffer.from(`delete-${++this.#deletes}`)
     const fields = {
       ...NO_VALUE,
+      context,
       operation,
       ...nameOf(document),
       ...quorum,
@@ -348,6 +439,8 @@ export class DocumentScenario {
         host.node?.write({ ...fields, wallMs: host.timeMs(), deadlineMs }, answer),
       (outcome, timeoutMs) => {
         answered(outcome, timeoutMs)
+        if (outcome?.status === 'error' && outcome.code === 'DOCUMENT_CHANGED')
+          this.#deps.counters.count('document deletes refused')
         this.#settle(removal, quorum, outcome)
         done(outcome?.status === 'ok')
       },
@@ -410,8 +503,11 @@ export class DocumentScenario {
     const { live } = versionsOf(object)
     if (live.length > 1)
       this.#deps.violations.add('documents', `${where} shows ${live.length} values of ${document.key}`)
-    const [{ value, expiryMs = Number.POSITIVE_INFINITY } = {}] = live
-    const shown: Shown = { log: [], ...(value && { ...JSON.parse(Buffer.from(value).toString()), expiryMs }) }
+    const [{ value, seen, expiryMs = Number.POSITIVE_INFINITY } = {}] = live
+    const shown: Shown = {
+      log: [],
+      ...(value && { ...JSON.parse(Buffer.from(value).toString()), expiryMs, seen }),
+    }
     document.needsExpiry = expiryMs === Number.POSITIVE_INFINITY
     if (object !== undefined && readObject(object).siblings.length > 1)
       this.#deps.counters.count('documents joined')
@@ -428,7 +524,21 @@ function lifeOf({ kind }: DocumentCheck): number {
   return kind.isShortLived ? SHORT_LIFE_MS : LONG_LIFE_MS
 }
 
-function operatorsOf({ id, kind, target, amount }: SentChange): Change {
+/** As the client sends it: with only the field that differs. */
+function updateOf(read: Shown, field: 'position' | 'list', value: readonly number[]): Change {
+  const { [field]: before, seen, expiryMs } = read
+  const expiry = Number.isFinite(expiryMs) && { expiresAt: new Date(expiryMs!).toISOString() }
+  return {
+    update: {
+      from: before ? { [field]: before } : {},
+      to: { [field]: value },
+      ...(seen && { seen }),
+      ...expiry,
+    },
+  }
+}
+
+function operatorsOf({ id, kind, target, amount, read }: SentChange): Change {
   const log = [id]
   switch (kind) {
     case 'count':
@@ -443,7 +553,13 @@ function operatorsOf({ id, kind, target, amount }: SentChange): Change {
     case 'remove':
       return { remove: { tags: [target] }, add: { log } }
     case 'set':
-      return { replaceAll: {}, add: { log } }
+      return { replaceAll: { ...wholeOf(id), desired: wholeOf(id) }, add: { log } }
+    case 'replace':
+      return { replace: { desired: wholeOf(id) }, add: { log } }
+    case 'move':
+      return { ...updateOf(read!, 'position', positionOf(id)), add: { log } }
+    case 'append':
+      return { ...updateOf(read!, 'list', [...(read!.list ?? []), -id]), add: { log } }
     case 'note':
       return { set: { note: id }, add: { log } }
   }
