@@ -2,7 +2,8 @@
 import test from 'ava'
 import type { Documents, SiblingsError } from '../../src/client/node.js'
 import { rejection } from '../conformance/client-world.js'
-import { cut, db, HOUR_MS, heal, hoursLeft, sides, times } from './cluster.js'
+import { cut, db, HOUR_MS, heal, hoursLeft, n1, n3, sides, times } from './cluster.js'
+import { all, CODE, load, naive, scoped } from './recipes.js'
 
 interface Cart {
   items?: Record<string, number>
@@ -102,6 +103,54 @@ test.serial(
     )
     await heal()
     for (const key of keys) t.deepEqual((await carts.get(key)).value, { items: { gum: 1 } }, key)
+  },
+)
+
+test.serial('across a partition a delete wins over an update, and one of two sets stays whole', async (t) => {
+  for (const key of ['erased', 'created again', 'set twice']) await most.set(key, FULL, { w: 'all' })
+  cut('n3')
+  for (const key of ['erased', 'created again']) {
+    await most.delete(key)
+    await lone.update(key, (cart) => ({ ...cart, address: { city: 'Ulm' } }), { ...ALONE, r: 1 })
+  }
+  await most.change('created again', GUM)
+  await most.set('set twice', { note: 'first' })
+  await lone.set('set twice', { labels: ['second'] }, ALONE)
+  await heal()
+  t.false((await carts.get('erased', { r: 'all' })).found)
+  t.deepEqual((await carts.get('created again', { r: 'all' })).value, { items: { gum: 1 } })
+  t.is(Object.keys((await carts.get('set twice', { r: 'all' })).value!).length, 1)
+})
+
+test.serial(
+  'the recipe for devices mixes no configurations and revives no device, unlike a naive one',
+  async (t) => {
+    const play = async (prefix: string, code: string) => {
+      const bucket = `${prefix}fleet`
+      const near = load(scoped(n1, prefix), code)
+      const far = load(scoped(n3, prefix), code.replaceAll('{ create:', '{ w: 1, create:'))
+      const keys = ['kept/1', 'kept/removed', 'erased/1']
+      for (const key of keys) await near.addDevice(key, 'hall')
+      for (const key of keys) await db.documents(bucket).change(key, {}, { w: 'all' })
+      cut('n3')
+      await near.configureDevice('kept/1', { seconds: 5 })
+      await far.configureDevice('kept/1', { above: 9 })
+      await near.removeDevice('kept/removed')
+      await near.removeDevicesOf('erased')
+      for (const key of keys) await far.reportState(key, { celsius: 21 })
+      await heal()
+      const answers = await Promise.all(keys.map((key) => near.reportState(key, { celsius: 22 })))
+      return {
+        settings: answers.map((desired) => desired && Object.keys(desired).length),
+        devices: (await all(db.documents(bucket).keys())).length,
+      }
+    }
+    t.deepEqual(await play('careful-', CODE), { settings: [1, undefined, undefined], devices: 1 })
+    const careless = naive('create: false', 'create: true').replace(
+      'replace: { desired }',
+      'set: { desired }',
+    )
+    t.deepEqual(await play('naive-', careless), { settings: [2, 0, 0], devices: 3 })
   },
 )
 

@@ -38,6 +38,11 @@ export interface Recipes {
     event: { id: string },
     handle: (event: unknown, signal: AbortSignal) => unknown,
   ): Promise<number>
+  addDevice(key: string, name: string): Promise<void>
+  configureDevice(key: string, desired: object): Promise<void>
+  reportState(key: string, reported: object): Promise<object | undefined>
+  removeDevice(key: string): Promise<void>
+  removeDevicesOf(customer: string): Promise<void>
   openList(key: string): List
   keepInSync(list: List, show: (items: Item[], error: unknown) => void): Promise<never>
   addressOf(customer: unknown): unknown
