@@ -35,6 +35,8 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
   restore: ['backup/restore', 'a restore beside setMany, and the size of the second point of a series'],
   import: ['import', 'an import of a million records as CSV and as JSON, beside setMany'],
   backups: ['backup/memory', 'the memory of backup, restore and export with ten million keys'],
+  memory: ['memory', 'the peak memory of nodes with 256 MiB, 512 MiB and 1 GiB, under large values'],
+  flushes: ['flushes', 'a page of RocksDB while tables are flushed and compacted, beside a quiet one'],
   footprint: ['footprint', 'bytes on the disk for each value'],
   space: ['space', 'the cost of rotunda usage, the space that comes back, and the room for rotunda compact'],
   engines: ['engines/main', 'the storage engines, without a node'],

@@ -37,6 +37,8 @@ export interface ClusterOptions {
   readonly build?: string | undefined
   /** A delay added to each fsync (Linux, with `strace`). */
   readonly syncDelayMs?: number
+  /** The memory limit that each node is shown (Linux, with `unshare`). Nothing enforces it. */
+  readonly memoryBytes?: readonly number[]
   /** Opens the nodes' inspectors on consecutive ports, starting at this one. */
   readonly firstInspectorPort?: number | undefined
 }
@@ -199,8 +201,22 @@ function spawnNode(
   const { firstInspectorPort: inspector } = options
   const inspected = inspector === undefined ? [] : [`--inspect=127.0.0.1:${inspector + number}`]
   const command = commandOf(options, number, clientPorts, peerPorts)
-  const [program, ...rest] = [...slowly(options.syncDelayMs), process.execPath, ...inspected, ...command]
+  const [program, ...rest] = [
+    ...limited(options.memoryBytes?.[number]),
+    ...slowly(options.syncDelayMs),
+    process.execPath,
+    ...inspected,
+    ...command,
+  ]
   return { process: launch(program!, rest, logFile), clientPort: clientPorts[number]!, logFile }
+}
+
+/** The command prefix that replaces the files of control groups for one process, so that V8 sees the limit too. */
+function limited(bytes: number | undefined): string[] {
+  if (bytes === undefined) return []
+  const script = `mount -t tmpfs none /sys/fs/cgroup && (cd /sys/fs/cgroup && own=.$(sed -n 's/^0:://p' /proc/self/cgroup) &&
+    mkdir -p memory "$own" && echo ${bytes} | tee memory/memory.limit_in_bytes memory/memory.soft_limit_in_bytes "$own/memory.max" > "$own/memory.high") && exec "$@"`
+  return ['unshare', '--map-root-user', '--mount', 'sh', '-c', script, 'sh']
 }
 
 /** The command prefix that delays syncs. Other system calls are unaffected, and the node stays our child process. */

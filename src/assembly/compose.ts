@@ -13,7 +13,7 @@ import { eventLoopScheduler, systemClock } from '../io/clock.js'
 import { systemHost } from '../io/host.js'
 import { WsNetwork } from '../io/network/ws-network.js'
 import { systemRandom } from '../io/random.js'
-import { memoryShares, processMemory } from '../io/resources.js'
+import { fitLimits, memoryShares, memoryShortage, processMemory } from '../io/resources.js'
 import type { Secret } from '../io/secret.js'
 import type { HandoffMessage } from '../io/socket-handoff.js'
 import { crc32c, openFilesLimit } from '../kernel/index.js'
@@ -60,10 +60,14 @@ export async function composeNode(
   const files = filesFor(log)
   const secrets = secret.keys.map((key) => Buffer.from(key))
   const memory = processMemory(processes)
+  fitLimits(memory)
   const shares = memoryShares(memory)
   const share = (whole: number) => Math.ceil(whole / processes)
   const cacheBytes =
     config.cacheBytes === undefined ? shares.cacheBytes(config.engine) : share(config.cacheBytes)
+  const shortage = memoryShortage(memory, cacheBytes)
+  if (shortage !== undefined)
+    log.warn('little-memory', { reason: shortage, advice: 'give it more, or lower --cores or --cache-bytes' })
   const { minFreeBytes, ...storage } = await storagePorts(config, files.tables, cacheBytes, memory)
   const certificate = config.tls && (await RenewedCertificate.load(config.tls, log))
   const audit = auditOf(config, secret, log)
@@ -85,6 +89,7 @@ export async function composeNode(
     minFreeBytes,
     cacheBytes,
     hintBytes: share(config.hintBytes),
+    memory: { limitBytes: memory.totalBytes, shortage },
     tombstoneBytes: shares.tombstoneBytes,
     scrubPeriodMs: config.scrubPeriodMs,
     transfers: config.transfers,

@@ -13,7 +13,7 @@ import { writeDurablyNow } from '../io/durable-file.js'
 import type { MysqlServer } from '../io/engines/mysql-session.js'
 import type { MysqlTable } from '../io/engines/mysql-table.js'
 import { makeDirectory, syncDirectoryNow } from '../io/files.js'
-import { memoryEngineBytes, type ProcessMemory } from '../io/resources.js'
+import { memoryEngineBytes, memoryShares, type ProcessMemory } from '../io/resources.js'
 import type { DiskSpace } from '../io/space.js'
 import type { SideFile, Space } from '../ports/disk.js'
 import type { Engine } from '../ports/engine.js'
@@ -46,8 +46,16 @@ export async function storagePorts(
     case 'rocksdb': {
       const { RocksdbEngine } = await import('../io/engines/rocksdb/engine.js')
       const { RocksdbSpace } = await import('../io/engines/rocksdb/room.js')
-      const { sideFile, space, writeBufferBytes } = await onDisk(dataDirectory)
-      const options = { maxOpenFiles: tables, writeBufferBytes, minFreeBytes, keepsWorkingDirectory }
+      const { engineBufferBytes } = memoryShares(memory)
+      const { sideFile, space, writeBufferBytes } = await onDisk(dataDirectory, engineBufferBytes)
+      const options = {
+        maxOpenFiles: tables,
+        blockCacheBytes: engineBufferBytes,
+        verification: { indexBytes: engineBufferBytes / 2 },
+        writeBufferBytes,
+        minFreeBytes,
+        keepsWorkingDirectory,
+      }
       const rocksdb = new RocksdbEngine(join(dataDirectory, 'rows'), options)
       return { engine: rocksdb, sideFile, space: new RocksdbSpace(rocksdb.room, space), minFreeBytes }
     }
@@ -102,10 +110,11 @@ async function inMemory(ofProcess: ProcessMemory, cacheBytes: number): Promise<S
 /** A small disk gets small write buffers, and so a small reserve. */
 async function onDisk(
   dataDirectory: string,
+  most: number = limits.writeBufferBytes.most,
 ): Promise<{ sideFile: SideFile; space: DiskSpace; writeBufferBytes: number }> {
   const { DiskSideFile } = await import('../io/side-file.js')
   const { DiskSpace } = await import('../io/space.js')
-  const { least, most } = limits.writeBufferBytes
+  const { least } = limits.writeBufferBytes
   // Some file systems cannot tell their size.
   const disk = await statfs(dataDirectory).catch(() => undefined)
   const share = disk?.blocks ? Math.floor((disk.blocks * disk.bsize) / 32) : most

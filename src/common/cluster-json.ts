@@ -221,6 +221,8 @@ export interface ConditionJson {
     readonly swappedBytes: number | null
     readonly cores?: number
   } | null
+  /** Why the process may run out of memory under load. */
+  readonly memoryShortage?: string | null
   /** The load of the main thread in the last ten minutes. */
   readonly busyPercent?: number | null
   /** The kinds of clients' requests of which some have failed here in the last minute. */

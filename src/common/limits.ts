@@ -1,4 +1,7 @@
-/** Every bound of the system, with its reason. A limit that can be configured has its default here. */
+/**
+ * Every bound of the system, with its reason. A limit that can be configured has its default here. In a process with
+ * less than 1 GiB, those that bound memory are smaller (`fitLimits` in io/resources.ts).
+ */
 
 const KiB = 1024
 const MiB = 1024 * KiB
@@ -446,7 +449,7 @@ export const limits = {
   minFreeBytes: 128 * MiB,
   /** The reserve for reopening after a full disk holds two write buffers and this margin. */
   storageReserveMarginBytes: 8 * MiB,
-  /** A write buffer of RocksDB takes a thirty-second of the disk, within these bounds. */
+  /** A write buffer of RocksDB takes a thirty-second of the disk, within these bounds, and less in a small process. */
   writeBufferBytes: { least: 4 * MiB, most: 64 * MiB },
   /** The most that one compaction of RocksDB writes: its own limit of 25 tables, and the tables at both ends. */
   compactionBytes: 2_048 * MiB,
@@ -662,6 +665,8 @@ export const limits = {
    * seconds.
    */
   steadyMs: 10_000,
+  /** A process with less memory may be killed under load, and says so. 256 MB pass as well as 256 MiB. */
+  leastMemoryBytes: 240 * MiB,
   /** Row cache size if the engine holds all rows in memory anyway. */
   storageCacheOfMemoryBytes: 128 * MiB,
 } as const

@@ -300,7 +300,7 @@ export const SETTINGS = {
     shape: 'SIZE',
     help: 'Memory for caching rows.',
     parse: bytes(0, 1024 ** 4),
-    without: 'an eighth of the memory of the machine or container',
+    without: 'an eighth of the memory of the machine or container, less below 1 GiB',
   },
   hintBytes: {
     flag: 'hint-bytes',

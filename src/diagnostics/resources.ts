@@ -60,6 +60,15 @@ export const memory: Check = ({ members }) =>
           remedy: 'Give it more (docs/planning.md#memory-and-disk), or start it with a smaller --cache-bytes',
         },
       ]
+    const shortage = host[0].report?.condition?.memoryShortage
+    if (shortage != null)
+      return [
+        {
+          ...found,
+          problem: `${name} may be killed under load: ${shortage}`,
+          remedy: 'Give it more memory (docs/planning.md#memory-and-disk), or lower --cores or --cache-bytes',
+        },
+      ]
     const swappedBytes = sum((one) => one.swappedBytes)
     if (swappedBytes <= SWAPPED_BYTES) return []
     return [

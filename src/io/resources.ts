@@ -1,9 +1,9 @@
 /** The memory and cores that this process may use, and how its memory is divided. */
-import { readFileSync } from 'node:fs'
 import { availableParallelism, totalmem } from 'node:os'
 import { getHeapStatistics } from 'node:v8'
 import { limits } from '../common/limits.js'
 import type { EngineName } from '../ports/engine.js'
+import { cpuQuota, memoryLimit, systemFile } from './cgroups.js'
 
 /**
  * The memory that a node's caches and buffers must fit into together: that of the host or container, whichever is
@@ -23,9 +23,40 @@ export interface MemoryShares {
   readonly responseBytes: number
   /** Keys of tombstones, in V8's heap. */
   readonly tombstoneBytes: number
+  /** Each of RocksDB's two write buffers, and its block cache. */
+  readonly engineBufferBytes: number
 }
 
 const MiB = 1024 * 1024
+
+/** With this much, a process has buffers and queues of their full size (docs/planning.md#memory-and-disk). */
+const FULL_BYTES = 1024 * MiB
+/** What a busy process takes beside them: Node, compiled code, and garbage. */
+const FIXED_BYTES = 128 * MiB
+
+/** The limits that shrink with less memory, each with the size in MiB below which it would refuse ordinary work. */
+const SHRINKING = {
+  answerBytesWaiting: 16,
+  answeredBytes: 8,
+  bufferBytes: 4,
+  changeLogBytes: 2,
+  clearBytesAtOnce: 4,
+  deferredBytes: 4,
+  largeWriteBytes: 4,
+  largeWriteBytesWaiting: 32,
+  listBytesHeld: 16,
+  storageBatchBytes: 2,
+  storageLookupBytes: 2,
+  storageLookupMostBytes: 4,
+  storageQueueBytes: 24,
+  streakBytes: 4,
+  watchBytes: 16,
+  watchBytesWaiting: 16,
+  watchKeptPageBytes: 4,
+  watchSubscriptionBytes: 16,
+} satisfies Partial<Record<keyof typeof limits, number>>
+
+const FULL_LIMITS = { ...limits }
 
 /** The footprint of an empty node: Node itself, the native core, hash trees and some garbage. */
 const NODE_BYTES = 192 * MiB
@@ -35,7 +66,7 @@ const ENGINE_OF_HEAP = 4
 
 /** The share of one of `processes` processes on this host. */
 export function processMemory(processes = 1): ProcessMemory {
-  const hostBytes = totalmem()
+  const hostBytes = Math.min(totalmem(), memoryLimit())
   // 0 if unknown, and huge if there is no limit.
   const constrainedBytes = process.constrainedMemory()
   const isConstrained = constrainedBytes > 0 && constrainedBytes < hostBytes
@@ -47,15 +78,62 @@ export function processMemory(processes = 1): ProcessMemory {
 
 export function memoryShares({ totalBytes, heapBytes }: ProcessMemory): MemoryShares {
   const eighth = Math.floor(totalBytes / 8)
+  const cacheBytes = totalBytes < FULL_BYTES ? shrunk(FULL_BYTES / 8, 4 * MiB, totalBytes) : eighth
   // A value of the largest size must still pass.
   const inFlight = Math.max(2 * limits.valueBytesCeiling, eighth)
   return {
     cacheBytes: (engine) =>
-      engine === 'memory' ? Math.min(limits.storageCacheOfMemoryBytes, eighth) : eighth,
+      engine === 'memory' ? Math.min(limits.storageCacheOfMemoryBytes, cacheBytes) : cacheBytes,
+    engineBufferBytes: shrunk(limits.writeBufferBytes.most, limits.writeBufferBytes.least, totalBytes),
     requestBytes: Math.min(limits.requestBytesInFlight, inFlight),
     responseBytes: Math.min(limits.responseBytesInFlight, inFlight),
     tombstoneBytes: Math.min(limits.tombstoneBytes, Math.floor(heapBytes / 8)),
   }
+}
+
+/** A seventh of the full size with 256 MiB, three sevenths with 512 MiB. */
+function shrunk(fullBytes: number, leastBytes: number, totalBytes: number): number {
+  const share = (totalBytes - FIXED_BYTES) / (FULL_BYTES - FIXED_BYTES)
+  return Math.min(fullBytes, Math.max(leastBytes, Math.floor((fullBytes * share) / MiB) * MiB))
+}
+
+/** Fits `limits` to the memory. They belong to the process, as its memory does. Call it before a node is made. */
+export function fitLimits({ totalBytes }: ProcessMemory): void {
+  const fitted = Object.entries(SHRINKING).map(([name, leastMiB]) => [
+    name,
+    shrunk(FULL_LIMITS[name as keyof typeof SHRINKING], leastMiB * MiB, totalBytes),
+  ])
+  const held = Object.entries(FULL_LIMITS.heldRowBytes).map(([name, bytes]) => [
+    name,
+    shrunk(bytes, 4 * MiB, totalBytes),
+  ])
+  Object.assign(limits, Object.fromEntries(fitted), { heldRowBytes: Object.fromEntries(held) })
+}
+
+/** Says why a process with this row cache may run out of memory, if it may. */
+export function memoryShortage(memory: ProcessMemory, cacheBytes: number): string | undefined {
+  const { totalBytes } = memory
+  const [total, cache] = [totalBytes, cacheBytes].map((bytes) => `${Math.floor(bytes / MiB)} MiB`)
+  if (totalBytes < limits.leastMemoryBytes) return `each process has ${total} of memory and needs 256 MiB`
+  const mostBytes = Math.max(2 * memoryShares(memory).cacheBytes('rocksdb'), totalBytes - 0.75 * FULL_BYTES)
+  return cacheBytes > mostBytes
+    ? `--cache-bytes takes ${cache} of the ${total} of memory that each process has`
+    : undefined
+}
+
+/** The memory that this process takes. On Linux that is without mapped files, which the kernel drops before it kills. */
+export function usedMemoryBytes(): number {
+  return statusBytes(/^RssAnon:\s+(\d+) kB$/m) ?? process.memoryUsage.rss()
+}
+
+/** Only Linux reports it. */
+export function swappedBytes(): number | undefined {
+  return statusBytes(/^VmSwap:\s+(\d+) kB$/m)
+}
+
+function statusBytes(line: RegExp): number | undefined {
+  const kibibytes = line.exec(systemFile('/proc/self/status'))?.[1]
+  return kibibytes === undefined ? undefined : Number(kibibytes) * 1024
 }
 
 /** The budget of the memory engine: a quarter, or in a small process half of the remainder. */
@@ -65,24 +143,11 @@ export function memoryEngineBytes({ totalBytes, heapBytes }: ProcessMemory, cach
   return Math.max(LEAST_ENGINE_BYTES, Math.floor(most))
 }
 
-/** What each process of a member should have (docs/planning.md#memory-and-disk). */
-const MEMORY_BYTES = 1024 ** 3
-
-/** The cores that a member can use, limited by CPU affinity, the container's quota, and memory for one process each. */
+/** The cores that a member can use, limited by CPU affinity, a CPU quota, and memory for one process each. */
 export function usableCores(): number {
   const { totalBytes } = processMemory()
   return Math.max(
     1,
-    Math.min(availableParallelism(), Math.floor(quota()), Math.floor(totalBytes / MEMORY_BYTES)),
+    Math.min(availableParallelism(), Math.floor(cpuQuota()), Math.floor(totalBytes / FULL_BYTES)),
   )
-}
-
-/** The cgroup CPU quota in cores, on Linux. */
-function quota(): number {
-  try {
-    const [most, period] = readFileSync('/sys/fs/cgroup/cpu.max', 'latin1').trim().split(' ').map(Number)
-    return most! / period! || Number.POSITIVE_INFINITY
-  } catch {
-    return Number.POSITIVE_INFINITY
-  }
 }

@@ -23,6 +23,8 @@ export function measurements(
   const { counts, requests } = running
   const { admission, conversations, coordinator, outbox, replica } = requests
   const { wire, storage } = running.membershipService.versions.inUse
+  out.set('memory_bytes', running.ports.host?.resources().memoryBytes ?? 0)
+  out.set('memory_limit_bytes', running.options.memory?.limitBytes ?? 0)
   out.set('wire_version', wire)
   out.set('storage_version', storage)
   out.set('requests_admitted_total', admission.counts.admitted)

@@ -33,6 +33,8 @@ export const METRICS = {
   storage_free_bytes: 'Free disk space, less what is set aside for compaction; -1 before it was measured',
   storage_stalled_seconds: 'How long an overdue write to the disk has taken so far; 0 if there is none',
   storage_open: '1 while the database is open for writes',
+  memory_bytes: 'Memory that this process takes; on Linux without mapped files, which the kernel can drop',
+  memory_limit_bytes: "This process's share of the memory of the machine or container",
   wire_version: 'The wire version that all members use together',
   storage_version: 'The storage version that all members use together',
   requests_admitted_total: 'Admission control: client requests accepted',

@@ -127,6 +127,8 @@ export interface NodeOptions {
   readonly steadyMs?: number
   /** How often the scrub reads all tables. Default `limits.scrubPeriodMs`. */
   readonly scrubPeriodMs?: number
+  /** This process's share of the host's memory, and a sentence if that is too little. */
+  readonly memory?: { readonly limitBytes: number; readonly shortage: string | undefined }
   /** Capacity for hints. Default `limits.hintBytes`. */
   readonly hintBytes?: number
   /** Memory for the keys of tombstones that are known; default `limits.tombstoneBytes`. */

@@ -247,6 +247,7 @@ export function conditionOf(deps: ConditionDeps): Condition {
     clientAuthoritiesEndMs: ports.certificate?.clientAuthoritiesEndMs,
     certificateWarningMs: ports.certificate?.warningMs,
     clientAuthoritiesWarningMs: ports.certificate?.clientAuthoritiesWarningMs,
+    memoryShortage: running.options.memory?.shortage,
     means: ports.host?.resources(),
     busyPercent: trends.busy.percent,
     clients: running.clientOutcomes.failing,

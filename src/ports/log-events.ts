@@ -41,6 +41,7 @@ export const LOG_EVENTS = {
   'join-later': 'a member cannot let this node join yet',
   'known-elsewhere': 'another cluster has this node as a member',
   'leaving-unheard': 'this node has left the cluster, but no other member has heard of it yet',
+  'little-memory': 'this process has too little memory, and may be killed under load',
   'log-lines-lost': 'lines of this log could not be written',
   'membership-not-written': 'the membership could not be written to disk; the node tries again',
   'mending-put-off': 'table repair is postponed: the disk refused a write',

@@ -1,4 +1,5 @@
-/** The memory engine under a low memory limit: it refuses writes before the process runs out. */
+/** A node under a low memory limit: RocksDB stays within it, and the memory engine refuses writes before the process runs out. */
+import { randomBytes } from 'node:crypto'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { Agent } from 'node:http'
 import { tmpdir } from 'node:os'
@@ -20,19 +21,40 @@ test('with a small heap it is full before V8 gives up: it stays up, is read, and
 
 test('in a small container it is full before the container is: it stays up, is read, and takes writes again after deletes', async (t) => {
   const containerBytes = 320 * MiB
-  const directory = mkdtempSync(join(tmpdir(), 'rotunda-container-'))
-  t.teardown(() => rmSync(directory, { recursive: true, force: true }))
-  const preload = join(directory, 'container.cjs')
-  writeFileSync(preload, `process.constrainedMemory = () => ${containerBytes}\n`)
-  const node = await startedWith(t, `--require ${preload}`)
+  const node = await startedWith(t, container(t, containerBytes))
   await isFilledAndEmptied(t, node)
   if (process.platform !== 'linux') return
   const [, mostKiB] = /VmHWM:\s+(\d+) kB/.exec(readFileSync(`/proc/${node.pid}/status`, 'latin1'))!
   t.true(Number(mostKiB) * 1024 < containerBytes, `${mostKiB} KiB at the most`)
 })
 
-async function startedWith(t: ExecutionContext, nodeOptions: string): Promise<TestNode> {
-  const wish = { nodes: 1, flags: ['--engine', 'memory'], env: { NODE_OPTIONS: nodeOptions } }
+test('with RocksDB, a node of 256 MiB stores 200 MB within 85 % of its memory', async (t) => {
+  const node = await startedWith(t, container(t, 256 * MiB), 'rocksdb')
+  t.is(await node.metric('memory_limit_bytes'), 256 * MiB)
+  if (process.platform !== 'linux') return
+  const body = randomBytes(VALUE_BYTES)
+  let peakBytes = 0
+  for (let key = 0; key < 400; key++) {
+    await until(
+      'the put is taken',
+      async () => (await node.request('PUT', path(`${key}`), { body })).status === 204,
+    )
+    if (key % 20 === 19) peakBytes = Math.max(peakBytes, await node.metric('memory_bytes'))
+  }
+  t.true(peakBytes > 0 && peakBytes < 0.85 * 256 * MiB, `${peakBytes / MiB} MiB`)
+})
+
+/** The options of Node that show a process this limit. */
+function container(t: ExecutionContext, bytes: number): string {
+  const directory = mkdtempSync(join(tmpdir(), 'rotunda-container-'))
+  t.teardown(() => rmSync(directory, { recursive: true, force: true }))
+  const preload = join(directory, 'container.cjs')
+  writeFileSync(preload, `process.constrainedMemory = () => ${bytes}\n`)
+  return `--require ${preload}`
+}
+
+async function startedWith(t: ExecutionContext, nodeOptions: string, engine = 'memory'): Promise<TestNode> {
+  const wish = { nodes: 1, flags: ['--engine', engine], env: { NODE_OPTIONS: nodeOptions } }
   const { nodes } = await TestCluster.start(t, wish)
   return nodes[0]!
 }
@@ -81,6 +103,9 @@ async function fill(t: ExecutionContext, node: TestNode, name: string): Promise<
     }
   }
   await Promise.all(Array.from({ length: AT_ONCE }, client))
+  // Writes in flight count as stored, so there may be room for one more.
+  isFull = false
+  await client()
   agent.destroy()
   return taken
 }

@@ -84,8 +84,11 @@ export async function serve({ config: given, ...serving }: ServeOptions): Promis
       log.warn('unsafe', { warning })
   for (const warning of serving.warnings) log.warn('configuration', { warning })
   const { runNode } = await import('../startup/run-node.js')
-  const { releaseMemoryWhenIdle } = await import('../startup/idle-memory.js')
-  releaseMemoryWhenIdle()
+  const { collector, releaseMemoryWhenIdle } = await import('../startup/idle-memory.js')
+  const { releaseMemoryWhenTight } = await import('../startup/memory-pressure.js')
+  const collect = collector()
+  releaseMemoryWhenIdle(collect)
+  releaseMemoryWhenTight(processes, collect)
   try {
     const end = await runNode({
       config,

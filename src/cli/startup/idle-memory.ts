@@ -65,8 +65,8 @@ export class IdleMemory {
 }
 
 /** Only for a process that runs nothing but the node. */
-export function releaseMemoryWhenIdle(): void {
-  const memory = new IdleMemory({ usedMs, collect: collector(), release: releaseMemory })
+export function releaseMemoryWhenIdle(collect: () => void): void {
+  const memory = new IdleMemory({ usedMs, collect, release: releaseMemory })
   setInterval(() => memory.look(), POLL_MS).unref()
 }
 

@@ -41,11 +41,11 @@ const TOO_MANY: Failure = {
   message: `This node serves ${limits.watches} watches already.`,
 }
 
-const TOO_LARGE: Failure = {
+const tooLarge = (): Failure => ({
   status: 'error',
   code: 'OVERLOADED',
   message: `The watches of this node take ${limits.watchBytes / 2 ** 20} MiB of memory already.`,
-}
+})
 
 const STOPPING: Failure = { status: 'error', code: 'NOT_READY', message: 'The node is stopping.' }
 
@@ -125,7 +125,7 @@ export class Watches implements Service, WatcherHost {
 
   begin(request: WatchRequest, wake: () => void): Watch | Failure {
     if (this.#watchers.size >= limits.watches) return TOO_MANY
-    if (this.#bytes >= limits.watchBytes) return TOO_LARGE
+    if (this.#bytes >= limits.watchBytes) return tooLarge()
     const topic = this.#topics.get(topicName(request)) ?? this.#addTopic(keptRange(request))
     const watcher = new (request.exact ? KeyWatcher : PrefixWatcher)(this, topic, request, wake)
     topic.listeners.add(watcher)

@@ -2,6 +2,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import test from 'ava'
 import { collector, IdleMemory } from '../../../src/cli/startup/idle-memory.js'
+import { MemoryPressure } from '../../../src/cli/startup/memory-pressure.js'
 
 /** Polls ten seconds apart. `workedMs` is the CPU time used before each poll. */
 function looks(...workedMs: number[]): string[] {
@@ -54,4 +55,34 @@ test('the collector of this V8 can be had, and takes what nobody holds', async (
   await nextTurn()
   collector()()
   t.is(forgotten.deref(), undefined)
+})
+
+test('MemoryPressure releases first, then collects, and leaves memory in use alone', (t) => {
+  const share = { live: 0.4, garbage: 0.1, freed: 0 }
+  const calls: string[] = []
+  const pressure = new MemoryPressure(
+    {
+      usedBytes: () => 1e9 * (share.live + share.garbage + share.freed),
+      collect: () => {
+        calls.push('collect')
+        Object.assign(share, { garbage: 0, freed: share.garbage })
+      },
+      release: () => {
+        calls.push('release')
+        share.freed = 0
+      },
+    },
+    1e9,
+  )
+  const after = (change: Partial<typeof share>) => {
+    Object.assign(share, change)
+    for (let looks = 0; looks < 20; looks++) pressure.look()
+    return calls.splice(0).join()
+  }
+  t.is(after({}), '')
+  t.is(after({ freed: 0.3 }), 'release')
+  t.is(after({ garbage: 0.3 }), 'release,collect,release')
+  t.is(after({ live: 0.7 }), 'release,collect,release')
+  t.is(after({ garbage: 0.02 }), '')
+  t.is(after({ garbage: 0.06 }), 'release,collect,release')
 })

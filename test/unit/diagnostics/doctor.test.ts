@@ -415,6 +415,12 @@ test('tables: failing compaction, stalls and a late scrub are reported', (t) => 
   t.is(scrubAgeSeconds(stored({ tables: { ...sound, scrubbedMs: 0 } })), null)
 })
 
+test('memory: a process that has too little is reported before any load', (t) => {
+  t.deepEqual(problems(findingsOf(survey(well('n1', { memoryShortage: 'it has 1 MiB' })))), [
+    'n1 may be killed under load: it has 1 MiB',
+  ])
+})
+
 test('clocks: urgent if one is far off, or if its node follows it', (t) => {
   const rated = (aheadMs: number, basis?: 'agreed' | 'carried' | 'unknown', isInDoubt = false) => {
     const time = basis ? { basis, isInDoubt, hostAheadMs: aheadMs } : null

@@ -79,6 +79,9 @@ const ANY_FILE = 'IDENTITY'
 /** What a row takes in a table beside its key and value: lengths, sequence number, index and filter. */
 const ROW_OVERHEAD_BYTES = 32
 
+/** Up to this mean size of its operations, a batch is chained (`batchFor`). */
+const CHAINED_ROW_BYTES = 2 * KiB
+
 /** How much an iterator reads ahead in one visit to the thread pool. */
 const SCAN_AHEAD_BYTES = MiB
 
@@ -282,8 +285,9 @@ export class RocksdbEngine implements Engine {
   }
 
   batch(operations: readonly BatchOperation[], sync: boolean, done: Completion<void>): void {
-    const batch = this.#enter(done)?.batch()
-    if (batch === undefined) return
+    const database = this.#enter(done)
+    if (database === undefined) return
+    const batch = batchFor(database, operations)
     let [bytes, replacedBytes] = [0, 0]
     for (const operation of operations) {
       const key = asBuffer(operation.key)
@@ -430,6 +434,22 @@ function loaded(
     const sentence = cause instanceof Error ? cause.message : String(cause)
     setImmediate(() => done(new EngineError('unavailable', sentence, { cause })))
     return undefined
+  }
+}
+
+/**
+ * The binding's chained batch is quicker for small rows. But its copy of them is freed only by a full garbage
+ * collection, and V8 does not know its size. The array form frees its copy at once.
+ */
+function batchFor(database: RocksDatabase, operations: readonly BatchOperation[]): RocksBatch {
+  let bytes = 0
+  for (const operation of operations) if (operation.type === 'put') bytes += operation.value.length
+  if (bytes <= operations.length * CHAINED_ROW_BYTES) return database.batch()
+  const all: BatchOperation[] = []
+  return {
+    put: (key, value) => all.push({ type: 'put', key, value }),
+    del: (key) => all.push({ type: 'del', key }),
+    write: (options, done) => database.batch(all, options, done),
   }
 }
 
@@ -580,6 +600,7 @@ interface RocksDatabase {
     callback: Callback<(Buffer | undefined)[]>,
   ): void
   batch(): RocksBatch
+  batch(operations: readonly BatchOperation[], options: { sync: boolean }, callback: Callback<void>): void
   iterator(options: RocksIteratorOptions): RocksIterator
   getProperty(name: string): string
   /** Counts only tables, not memtables. */

@@ -116,7 +116,7 @@ const EXPIRY = {
 const RESOURCES = {
   ...object({
     openFilesLimit: AMOUNT,
-    memoryBytes: COUNT,
+    memoryBytes: described(COUNT, 'The memory that it takes; on Linux without mapped files.'),
     memoryLimitBytes: described(COUNT, 'The memory of the machine or container.'),
     swappedBytes: described(AMOUNT, 'The process’s memory that is in swap.'),
     cores: described(COUNT, 'Processor cores that it may use.'),
@@ -240,6 +240,10 @@ const CONDITION = new NamedSchema(
     certificateWarningMs: described(AMOUNT, 'With less time left, the certificate should have been renewed.'),
     clientAuthoritiesWarningMs: described(AMOUNT, 'The same for that CA.'),
     means: RESOURCES,
+    memoryShortage: {
+      type: ['string', 'null'],
+      description: 'Why the process may run out of memory under load.',
+    },
     busyPercent: described(
       AMOUNT,
       'How busy its main thread was in the last ten minutes, which uses one processor core at most; null: it is too early to tell.',
