@@ -159,6 +159,12 @@ groups:
         labels: { severity: page }
         annotations:
           summary: 'more than 1 % of the {{ $labels.kind }}s at {{ $labels.instance }} fail: {{ $labels.outcome }}'
+      - alert: RotundaMemoryFull
+        expr: rotunda_memory_bytes / (rotunda_memory_limit_bytes > 0) > 0.9
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: '{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory, and may be killed'
       - alert: RotundaOverloaded
         expr: rate(rotunda_requests_shed_total[5m]) > 0 or rotunda_queue_delay_seconds > 0.012
         for: 10m

@@ -179,3 +179,15 @@ tests:
             exp_annotations: { summary: 'the certificate of a expires in 0.2 days' }
           - exp_labels: { severity: ticket, instance: old }
             exp_annotations: { summary: 'the certificate of old expires in 13 days' }
+  - name: memory above the budget
+    interval: 1m
+    input_series:
+      - { series: 'rotunda_memory_bytes{instance="a"}', values: 85x10 95x10 }
+      - { series: 'rotunda_memory_limit_bytes{instance="a"}', values: 100x21 }
+    alert_rule_test:
+      - { eval_time: 10m, alertname: RotundaMemoryFull }
+      - eval_time: 20m
+        alertname: RotundaMemoryFull
+        exp_alerts:
+          - exp_labels: { severity: page, instance: a }
+            exp_annotations: { summary: 'a uses 95% of its memory, and may be killed' }
