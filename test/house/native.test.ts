@@ -221,8 +221,8 @@ const onProc = process.platform === 'linux' ? test : test.skip
 
 onProc('the command sizes the thread pool before Node uses it, and leaves an operator’s size alone', (t) => {
   const folder = emptyCheckout()
-  mkdirSync(path.join(folder, 'dist', 'src'), { recursive: true })
-  writeFileSync(path.join(folder, 'dist', 'src', 'main.js'), COUNT_THREADS)
+  mkdirSync(path.join(folder, 'dist', 'src', 'bundle'), { recursive: true })
+  writeFileSync(path.join(folder, 'dist', 'src', 'bundle', 'main.js'), COUNT_THREADS)
   const counted = (env: Record<string, string>): [size: number, threads: number] => {
     const [size, threads] = node(folder, ['native/rotunda.cjs'], env).out.trim().split(' ').map(Number)
     return [size!, threads!]
@@ -244,8 +244,8 @@ console.log(cachedDataVersionTag() === atLoad ? 'no flag was set' : atLoad)
 
 test('the command loads its code with the default V8 flags, and sets its own later without a word', (t) => {
   const folder = emptyCheckout()
-  mkdirSync(path.join(folder, 'dist', 'src'), { recursive: true })
-  writeFileSync(path.join(folder, 'dist', 'src', 'main.js'), WATCH_FLAGS)
+  mkdirSync(path.join(folder, 'dist', 'src', 'bundle'), { recursive: true })
+  writeFileSync(path.join(folder, 'dist', 'src', 'bundle', 'main.js'), WATCH_FLAGS)
   t.deepEqual(node(folder, ['native/rotunda.cjs']), node(folder, ['-p', 'v8.cachedDataVersionTag()']))
 })
 
