@@ -564,9 +564,9 @@ export const limits = {
   backupPageRows: 1_024,
   backupPageBytes: MiB,
   backupPagesAtOnce: 32,
-  /** Size of a restore request (a few pages, or one largest object), and concurrent requests. */
+  /** Size of a restore request (a page, and the largest row that replicas can merge), and concurrent requests. */
   restoredRows: 4_096,
-  restoredBytes: 16 * MiB,
+  restoredBytes: 264 * MiB,
   restoresAtOnce: 8,
   /** The default age at which the last backup counts as overdue: a day, and time for the next one to run. */
   backupOverdueSeconds: 26 * 3_600,

@@ -9,9 +9,21 @@
  * The last two take no context, and also replace a write that came after the read. That is what an overwrite means,
  * but not where values are to be kept or spared: there a document is put, and an atomic write has a condition.
  */
+
 import { type Failure, RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
-import { decodeObject, type Sibling, splitRowKey } from '../kernel/index.js'
+import { nextTurn } from '../common/real-timers.js'
+import {
+  ACTOR_BYTES,
+  applyWrite,
+  applyWriteBound,
+  decodeObject,
+  makeRowKey,
+  rowObject,
+  type Sibling,
+  splitRowKey,
+} from '../kernel/index.js'
+import type { Restored } from '../node/administration.js'
 import type { AtomicDone, Found, WriteRequest, Written } from '../node/requests.js'
 import { clockBallot } from '../protocol/atomic/floor.js'
 import { atomicBucket, isAtomicRowKey } from '../protocol/atomic/key-space.js'
@@ -70,6 +82,9 @@ type Outcome = Decision | Failure
 const STREAK_GAP_MS = 2 * limits.streakMs
 const SPARED: Decision = { status: 'ok', effect: 'newer', countsAs: 'spared' }
 const STRICT = { w: 'quorum', sloppy: false } as const
+const NOTHING = new Uint8Array(0)
+const UNNAMED_PUT = { tombstone: false, incomplete: false, operation: NOTHING, operationIsClients: false }
+const NO_SIBLING_LIMITS = { maxSiblings: 2 ** 32 - 1, maxBytes: 2 ** 32 - 1 }
 
 export async function overwrite(server: ServerState, request: Overwrite): Promise<Overwritten> {
   const { rows, deadlineMs } = request
@@ -173,11 +188,42 @@ class KeyOverwrite {
       const failure = await this.#replace(change)
       if (failure?.code !== 'TOO_LARGE') return failure
     }
-    for (const version of hasDocument ? this.#wanted.flatMap((one) => this.#partsOf(one)) : this.#wanted) {
+    const versions = hasDocument ? this.#wanted.flatMap((one) => this.#partsOf(one)) : this.#wanted
+    const bytes = versions.reduce((sum, { value }) => sum + value.length, 0)
+    if (versions.length > limits.siblings || bytes > limits.siblingBytes)
+      return this.#merge(context, versions)
+    for (const version of versions) {
       const failure = await this.#send('put', context, version)
       if (failure !== undefined) return failure
     }
     return undefined
+  }
+
+  /**
+   * Replicas may have merged more siblings than puts can make. They are written here, under an actor that is used only
+   * once, and the owners merge the result.
+   */
+  async #merge(context: Uint8Array, versions: readonly ShownValue[]): Promise<Failure | undefined> {
+    const { clock, random, database } = this.#server
+    const { bucket, deadlineMs } = this.#request
+    const [actor, wallMs] = [random.bytes(ACTOR_BYTES), Math.floor(clock.wallMs())]
+    let row: Uint8Array = NOTHING
+    for (const { value, attributes, expiryMs = 0 } of versions) {
+      const write = { ...UNNAMED_PUT, value, attributes, expiryMs, wallMs }
+      const out = Buffer.allocUnsafe(applyWriteBound(row, context, write))
+      const length = applyWrite(row, actor, context, write, NO_SIBLING_LIMITS, out)
+      if (length <= 0)
+        return { status: 'error', code: 'INTERNAL', message: `The core refused a sibling (${length}).` }
+      row = out.subarray(0, length)
+      // Each write copies the row.
+      await nextTurn()
+    }
+    const rows = [{ rowKey: makeRowKey(bucket, this.#key), object: rowObject(row) }]
+    const merged = await call<Restored>((done) =>
+      database.restore({ rows, mark: undefined, allowReaped: true, deadlineMs }, done),
+    )
+    if (merged.status === 'error') return merged
+    return merged.failed > 0 ? { status: 'error', code: 'QUORUM_UNMET' } : undefined
   }
 
   /** Two sides of a partition may have filled a document beyond the limit of a value. */

@@ -286,3 +286,14 @@ export interface ServerCertificate {
   readonly clientAuthoritiesEndMs?: number | undefined
   stop(): void
 }
+
+/**
+ * How much of a budget a body takes. Siblings that replicas have merged can make a row larger than the whole budget of
+ * a small node, and it must still be read, backed up and restored. So a body counts as just over half at most: one
+ * passes at a time, beside ordinary requests.
+ */
+export function chargedBytes(bytes: number, budgetBytes: number): number {
+  return bytes <= limits.valueBytesCeiling
+    ? bytes
+    : Math.min(bytes, Math.max(limits.valueBytesCeiling, Math.floor(budgetBytes / 2)) + 1)
+}

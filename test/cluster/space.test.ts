@@ -29,6 +29,11 @@ test('usage sums up the processes of a member, and compact erases cleared values
     /^rotunda_bucket_keys\{bucket="a\\",b",atomic="false"/m,
   )
 
+  const created = await node.request('PUT', '/v1/atomic/names/a', {
+    body: values[0]!,
+    headers: { 'If-None-Match': '*' },
+  })
+  await node.request('DELETE', '/v1/atomic/names/a', { headers: { 'If-Match': created.headers.etag! } })
   await node.request('POST', '/v1/buckets/people/clear')
   t.true(foundInFiles(directory, values) > 30)
   t.like(await run('compact', '--wait'), { code: 0 })

@@ -353,3 +353,11 @@ test.serial('a connection on which nothing moves is closed, a waiting reader’s
     t.is((await server.get('/v1/kv/b/k')).status, 404)
   })
 })
+
+test.serial('an answer that is larger than the whole budget is sent', async (t) => {
+  await withServer(t, { responseBytesInFlight: 9 * MiB }, async (server) => {
+    for (let number = 0; number < 8; number++) await server.put('/v1/kv/b/k', Buffer.alloc(MiB, number))
+    const { status, body } = await server.get('/v1/kv/b/k')
+    t.deepEqual([status, body.length > 9 * MiB], [300, true])
+  })
+})

@@ -16,6 +16,7 @@
 import { createHash } from 'node:crypto'
 import { type FileHandle, open } from 'node:fs/promises'
 import { join } from 'node:path'
+import { limits } from '../../common/limits.js'
 import { Draft } from '../../io/durable-file.js'
 import { crc32c } from '../../kernel/index.js'
 import { type CopiedRow, encodeRows, rowBytes } from '../../wire/backup-rows.js'
@@ -34,7 +35,7 @@ const END_BYTES = 1 + 8 + 8 + 32 + 32
 const TEXT_BYTES = 64
 /** Bounds for decoding. A block must be able to hold the largest object. */
 const MAX_HEAD_BYTES = 1024
-const MAX_BLOCK_BYTES = 64 * 1024 * 1024
+const MAX_BLOCK_BYTES = limits.restoredBytes
 
 export interface RangeHead {
   /** Names of the backup and of the cluster, 32 hex digits each. */

@@ -39,8 +39,8 @@ export interface HttpResponse {
 
 /** Covers the round trip, and a node that notices its deadline late. */
 const NETWORK_MARGIN_MS = 5_000
-/** All siblings of a key in base64, twice over. */
-const LONGEST_ANSWER_BYTES = 4 * limits.siblingBytes
+/** The largest row, in a page of a backup or in base64. */
+const LONGEST_ANSWER_BYTES = 1.5 * limits.restoredBytes
 
 export async function ask(url: URL, httpRequest: HttpRequest): Promise<HttpResponse> {
   const { request } = url.protocol === 'https:' ? await import('node:https') : await import('node:http')

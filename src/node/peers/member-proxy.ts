@@ -22,7 +22,7 @@ import type { Effect, Input } from '../../protocol/effects.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf, presentMembers } from '../../protocol/membership/state.js'
 import type { MemberRequest, ProxyAck, ProxyAnswer, ProxyMessage, ProxyRequest } from '../../wire/messages.js'
-import { WIRE_OF_MEMBER_PROXY } from '../../wire/versions.js'
+import { WIRE_OF_MEMBER_PROXY, WIRE_OF_MESSAGE_PARTS } from '../../wire/versions.js'
 import { isBegun, OVERLOADED } from '../refusals.js'
 import type { Failure } from '../requests.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
@@ -91,7 +91,7 @@ export class MemberProxy implements Service {
 
   /** Calls `done` once. NOT_PASSED_ON and OVERLOADED mean that nothing was done. */
   pass(to: string, request: MemberRequest, deadlineMs: number, done: Done): void {
-    const isTooLarge = request.kind === 'restore' && request.rows.length > LARGEST_BYTES
+    const isTooLarge = request.kind === 'restore' && request.rows.length > this.#largestFor(to)
     const refusal = isTooLarge ? TOO_LARGE : this.#refusal(to)
     if (refusal !== undefined) return done(refusal)
     const id = this.#deps.conversations.nextId()
@@ -129,6 +129,10 @@ export class MemberProxy implements Service {
       if (answer.isSent) answer.message = undefined
       else this.#forgetAnswer(id)
     }
+  }
+
+  #largestFor(peer: string): number {
+    return this.#deps.wireWith(peer) >= WIRE_OF_MESSAGE_PARTS ? limits.peerMessageBytes : LARGEST_BYTES
   }
 
   #refusal(to: string): Failure | undefined {
@@ -198,7 +202,7 @@ export class MemberProxy implements Service {
     const deadlineMs = clock.monotonicMs() + Math.min(leftMs, limits.maxTimeoutMs)
     answer(request, deadlineMs, (outcome) => {
       const number = conversations.nextId()
-      const isTooLarge = outcome.status === 'ok' && outcome.body.length > LARGEST_BYTES
+      const isTooLarge = outcome.status === 'ok' && outcome.body.length > this.#largestFor(from)
       const told = isTooLarge ? TOO_LARGE : outcome
       const remote = told.status === 'error' ? remoteFailure(told, isBegun(told)) : told
       const bytes = told.status === 'error' ? 0 : told.body.length

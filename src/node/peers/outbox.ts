@@ -459,6 +459,11 @@ const BEYOND_ANY_FRAME: Failure = {
     'The siblings of this key are together too large to be passed on; ask one of its owners, and merge them.',
 }
 
+/** Proxied rows have a send window of their own, so they count only if they need several frames. */
+function bytesIfInParts({ length }: Uint8Array): number {
+  return length > LARGEST_BYTES ? length : 0
+}
+
 /** Size of the values and key lists in a message. Runs for every message. */
 export function valueBytesOf(message: Message): number {
   switch (message.type) {
@@ -469,6 +474,10 @@ export function valueBytesOf(message: Message): number {
     case 'forwardReadDone':
     case 'forwardWriteDone':
       return message.outcome.status === 'ok' ? message.outcome.object.length : 0
+    case 'proxyRequest':
+      return message.request.kind === 'restore' ? bytesIfInParts(message.request.rows) : 0
+    case 'proxyAnswer':
+      return message.outcome.status === 'ok' ? bytesIfInParts(message.outcome.body) : 0
     case 'forwardWrite':
       return message.value.length
     case 'atomicAsk':

@@ -1,6 +1,7 @@
 /** Request bodies are read in full. Limits are checked before memory is allocated. */
 
 import { RotundaError } from '../../common/errors.js'
+import { chargedBytes } from '../state.js'
 import type { Exchange } from './exchange.js'
 import type { BodySink } from './request.js'
 
@@ -114,7 +115,8 @@ export function readBody(
     then(EMPTY)
     return
   }
-  if (server.requestBytes + (announced ?? 0) > server.bounds.requestBytesInFlight)
+  const budget = server.bounds.requestBytesInFlight
+  if (server.requestBytes + chargedBytes(announced ?? 0, budget) > budget)
     throw new RotundaError('OVERLOADED')
   const body = new BodyReader(exchange, limitBytes, then, what)
   exchange.body = body

@@ -2,6 +2,7 @@
  * One HTTP request and its response. Exactly one response is sent, with one `writeHead`. Exceptions in database
  * callbacks are caught here, so a bug in a route becomes a 500 and never reaches the node's code.
  */
+
 import type { ServerResponse } from 'node:http'
 import { latin1 } from '../../common/bytes.js'
 import {
@@ -20,6 +21,7 @@ import type { Share } from '../fair-shares.js'
 import { type Arguments, handle, isSloppy, type Results } from '../handlers.js'
 import type { Operation } from '../request-metrics.js'
 import type { ServerState } from '../state.js'
+import { chargedBytes } from '../state.js'
 import type { AuditEntry } from './audit.js'
 import type { BodyReader } from './body-reader.js'
 import { addCorsHeaders, varyBy } from './cors.js'
@@ -134,8 +136,9 @@ export class Exchange implements PipelinedRequest, SocketExchange {
   }
 
   /** Reserves buffer space for body bytes. False if the server's limit is reached. */
-  holdBytes(bytes: number): boolean {
+  holdBytes(more: number): boolean {
     const { server } = this
+    const bytes = chargedBytes(this.#heldBytes + more, server.bounds.requestBytesInFlight) - this.#heldBytes
     if (server.requestBytes + bytes > server.bounds.requestBytesInFlight) return false
     server.requestBytes += bytes
     this.#heldBytes += bytes

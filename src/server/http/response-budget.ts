@@ -2,6 +2,7 @@
 
 import { RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
+import { chargedBytes } from '../state.js'
 import type { Exchange } from './exchange.js'
 import { StreamedBody } from './streamed-body.js'
 import type { HeaderList } from './types.js'
@@ -9,10 +10,8 @@ import type { HeaderList } from './types.js'
 /** True if a response of this size fits the server's buffer limit. Small ones are not counted. */
 export function canBuffer(exchange: Exchange, bytes: number): boolean {
   const { server } = exchange
-  return (
-    bytes <= limits.responseBytesCounted ||
-    server.responseBytes + bytes <= server.bounds.responseBytesInFlight
-  )
+  const budget = server.bounds.responseBytesInFlight
+  return bytes <= limits.responseBytesCounted || server.responseBytes + chargedBytes(bytes, budget) <= budget
 }
 
 /**
@@ -30,8 +29,9 @@ export function sendBuffered(
   exchange.send(status, headers, isShort ? body.whole() : body)
   if (body.length <= limits.responseBytesCounted || exchange.response.destroyed) return
   const { server } = exchange
-  server.responseBytes += body.length
+  const bytes = chargedBytes(body.length, server.bounds.responseBytesInFlight)
+  server.responseBytes += bytes
   exchange.response.once('close', () => {
-    server.responseBytes -= body.length
+    server.responseBytes -= bytes
   })
 }
