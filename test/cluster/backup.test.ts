@@ -2,13 +2,16 @@
  * Backups of real nodes under load, restored into clusters of another size. No acknowledged write is missing, no newer
  * one is lost, and no deleted key returns unasked.
  */
+
 import { spawn } from 'node:child_process'
-import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { rangeName, readRangeFile } from '../../src/backup/files/range-file.js'
-import { decodeObject, liveCount } from '../../src/kernel/index.js'
-import { decodeRows } from '../../src/wire/backup-rows.js'
+import { decodeObject, joinObjects, liveCount, makeRowKey } from '../../src/kernel/index.js'
+import { decodeRows, encodeRows } from '../../src/wire/backup-rows.js'
+import { makeBackup } from '../model/made-backup.js'
+import { objectOf } from '../model/objects.js'
 import { TestCluster } from './cluster.js'
 import { http, kv } from './http.js'
 import { cleanEnvironment, type Ended, LAUNCHER, rotunda } from './run.js'
@@ -238,5 +241,56 @@ test.serial(
     t.like(JSON.parse(damaged.stdout.toString()), { damaged: [{ name, restored: false }] })
     const salvaged = await command('restore', copy, other.nodes[0]!, '--salvage')
     t.regex(salvaged.stderr, new RegExp(`${name} is damaged .*keys of it were restored`))
+  },
+)
+
+test.serial(
+  'rows with more and larger siblings than puts can make are restored, copied and backed up',
+  async (t) => {
+    t.timeout(300_000, 'machines under test may be slow')
+    const [node, other] = (await TestCluster.start(t, { nodes: 2 })).nodes as [TestNode, TestNode]
+    const merged = (key: string, siblings: number, bytes: number) => ({
+      rowKey: makeRowKey(Buffer.from(BUCKET), Buffer.from(key)),
+      object: Array.from({ length: siblings }, (_, at) =>
+        objectOf(`a${at}`, { value: `${at}`.padEnd(bytes) }),
+      ).reduce((one, other) => joinObjects(one, other)!),
+    })
+    // RocksDB reads the next row for each empty range before it, so the huge rows come first.
+    const isFirst = (bucket: string, key: number) =>
+      makeRowKey(Buffer.from(bucket), Buffer.from(`${key}`))[0] === 0
+    let huge = 0
+    while (!isFirst(BUCKET, huge) || !isFirst('copy', huge)) huge++
+    const rows = [merged(`${huge}`, 9, 4_000_000), merged('many', 300, 10)]
+    const [made, taken] = ['made', 'taken'].map((name) => `${node.setup.directory}-${name}`) as [
+      string,
+      string,
+    ]
+    mkdirSync(made)
+    await makeBackup(
+      made,
+      Array.from({ length: 256 }, (_, range) => rows.filter(({ rowKey }) => rowKey[0] === range)),
+    )
+    succeeds(t, await command('restore', made, node))
+    await http('PUT', kv(node.url, 'copy', 'many'), { body: 'to be replaced' })
+    succeeds(t, await command('restore', made, node, '--bucket', BUCKET, '--into', 'copy', '--overwrite'))
+    succeeds(t, await command('backup', taken, node))
+    const content = await contentOf(taken)
+    for (const { rowKey, object } of rows) t.true(content.get(rowKey.toString('latin1'))?.equals(object))
+    t.deepEqual([...content.values()].map(liveCount).sort(), [300, 300, 9, 9])
+
+    const { rowKey, object } = rows[0]!
+    const proxied = `member=${(await other.json('/v1/cluster')).self}&timeout=60000`
+    const page = await node.request(
+      'GET',
+      `/v1/cluster/backup?${proxied}&from=${rowKey.toString('hex')}`,
+      PATIENCE,
+    )
+    t.true(page.body.length > object.length, `${page.body.subarray(0, 200)}`)
+    const body = encodeRows([merged('proxied', 3, 6_000_000)])
+    const sent = await node.request('POST', `/v1/cluster/restore?${proxied}&reaped=allow`, {
+      body,
+      ...PATIENCE,
+    })
+    t.like(JSON.parse(`${sent.body}`), { written: 1 })
   },
 )
