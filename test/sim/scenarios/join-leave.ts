@@ -104,7 +104,8 @@ export class JoinLeaveScenario {
       this.#scheduler.tell(`the disk of ${name} holds ${disk.sizeBytes} bytes`)
     }
     this.#counters.count('disks limited')
-    this.#scheduler.later(this.#prng.whole(0, 1_500), () => this.#act())
+    // Nodes measure their disks once a second.
+    this.#scheduler.later(this.#prng.whole(1_000, 1_500), () => this.#act())
     this.#helpStalledMove()
     this.#scheduler.later(SMALL_MS, () => {
       this.#scheduler.tell('the disks are enlarged')
@@ -133,7 +134,10 @@ export class JoinLeaveScenario {
     const staying = world.hosts.filter(isStaying)
     const newcomer = world.reserve.at(0)
     const mayLeave = staying.length > world.n
-    if (newcomer !== undefined && (!mayLeave || this.#prng.chance(world.config.cancels ? 0.1 : 0.5)))
+    if (
+      newcomer !== undefined &&
+      (!mayLeave || this.#prng.chance(world.config.cancels || world.config.smallDisks ? 0.2 : 0.5))
+    )
       this.#join(newcomer)
     else if (mayLeave) this.#leave(this.#prng.pick(staying))
   }
@@ -168,8 +172,12 @@ export class JoinLeaveScenario {
         this.#counters.count('change leave')
         world.leaving.add(host)
         if (world.config.cancels)
-          this.#scheduler.later(this.#prng.whole(0, this.#prng.pick([300, 1_500, 4_000])), () =>
-            this.#cancel(host),
+          this.#scheduler.later(
+            this.#prng.whole(
+              0,
+              this.#prng.pick(world.config.smallDisks ? [1_500, SMALL_MS] : [300, 1_500, 4_000]),
+            ),
+            () => this.#cancel(host),
           )
       },
     )

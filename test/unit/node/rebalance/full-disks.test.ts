@@ -158,6 +158,31 @@ test('a cancel that the leaver hears of too late leaves nothing waiting for it',
   t.true(hasAll())
 })
 
+test('a member of two processes stays with both after a cancel, and leaves with both', (t) => {
+  const { cluster, hosts, n1, n4, change, limit, untilStalled, hasAll } = filled(4)
+  const { options } = cluster
+  const core = cluster.makeCore(n4, 2)
+  cluster.kill([n4])
+  cluster.options = { ...options, cores: 2 }
+  cluster.start([n4])
+  cluster.wait(3_000)
+  cluster.options = options
+  cluster.start([core], hosts)
+  cluster.settle([...hosts, core])
+
+  limit([n1], 10_000)
+  change({ ...LEAVE, force: true })
+  untilStalled()
+  t.is(change(CANCEL).status, 'ok')
+  cluster.settle([...hosts, core])
+  t.deepEqual(cluster.ended, [])
+
+  limit([n1], 1e9)
+  change(LEAVE)
+  cluster.until('both have left', () => cluster.ended.filter(({ kind }) => kind === 'left').length === 2)
+  t.true(hasAll())
+})
+
 test('a cancel is refused while a member runs an older release', (t) => {
   const { cluster, n2, change } = stalledLeave()
   cluster.kill([n2])
