@@ -56,7 +56,11 @@ export async function searchSeeds(
       totals.add(report.counts)
       pairs.add(tookEffect(report.counts))
       first = Math.min(first, report.seed)
-      if (report.violations.length > 0) failures.push(report)
+      if (report.violations.length > 0) {
+        failures.push(report)
+        // Without a terminal there is no bar, and a run that is ended early would tell nothing.
+        if (!process.stderr.isTTY) console.log(`seed ${report.seed} fails: ${inWords(report.violations[0]!)}`)
+      }
       bar.update(done, { failures: failures.length })
       return failures.length < MAX_FAILURES
     },
