@@ -113,6 +113,7 @@ for (const [way, client] of Object.entries({ websocket: db, http: byHttp, embedd
     await carts.delete('k')
     const error = await rejection(carts.change('k', MILK, { create: false, return: true }))
     t.like(error, { code: 'NOT_FOUND', isIndeterminate: false })
+    await t.throwsAsync(carts.set('k', {} as Cart, { create: false } as never), { instanceOf: TypeError })
     await t.throwsAsync(carts.change('k', MILK, { create: 'false' as never }), { instanceOf: TypeError })
     t.false((await carts.get('k')).found)
   })
