@@ -59,7 +59,7 @@ export async function searchSeeds(
       if (report.violations.length > 0) {
         failures.push(report)
         // Without a terminal there is no bar, and a run that is ended early would tell nothing.
-        if (!process.stderr.isTTY) console.log(`seed ${report.seed} fails: ${inWords(report.violations[0]!)}`)
+        if (!process.stderr.isTTY) console.log(`seed ${report.seed} fails: ${report.violations[0]!.sentence}`)
       }
       bar.update(done, { failures: failures.length })
       return failures.length < MAX_FAILURES
