@@ -360,7 +360,7 @@ export class PlainBucket<Value, Input = never> {
           namesExpiry: ttl !== undefined || before?.namesExpiry === true,
         }
       },
-      mustWriteApart: this.mustWriteApart,
+      holdsDocuments: this.holdsDocuments,
       write: (draft, builtOn, shared) => this.writeUpdate(key, draft, builtOn, w, shared),
     }
     const written = await this.#inTurn(key, update, deadline)
@@ -646,8 +646,6 @@ export class PlainBucket<Value, Input = never> {
     const fields = { op: 'put', bucket: this.#name, key, value, contentType, operation, ...how }
     return writtenIn(await this.#caller.call(fields, true, deadline))
   }
-
-  protected readonly mustWriteApart: Update['mustWriteApart'] = undefined
 
   /** The request of a `set`. */
   protected writeSet(key: Key, value: Uint8Array, how: Fields, deadline: Deadline): Promise<Written> {

@@ -12,7 +12,7 @@ export type ForeignOption = readonly [
 
 const isOn = (value: unknown): boolean => value !== false && value !== null
 const CREATE = 'to write only a missing key, use create of an atomic key'
-const EXISTING = 'to write only an existing key, return SKIP from an update, or give change create: false'
+const EXISTING = 'to write only an existing key, return SKIP from an update'
 
 export const FOREIGN_TO_WRITES: readonly ForeignOption[] = [
   [
@@ -26,7 +26,7 @@ export const FOREIGN_TO_WRITES: readonly ForeignOption[] = [
     (value, call) => isOn(value) && !/delete|take|touch|replace/.test(call),
     EXISTING,
   ],
-  [/^create$/, (value, call) => value === false && !/change|delete|take|touch|replace/.test(call), EXISTING],
+  [/^create$/, (value, call) => value === false && call !== 'change', EXISTING],
   [/^(upsert|createifmissing)$/, (value, call) => value === false && call !== 'replace', EXISTING],
   [
     /^(cas|rev|if(eq|unmodifiedsince|generationmatch)?|onlyif(match)?|where|(pre)?condition(expression)?|expected(value)?|prev(ious)?(value|index|seq|exist)|versionstamp)$/,

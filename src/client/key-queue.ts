@@ -20,6 +20,7 @@ import { isPromise } from '../common/realms.js'
 import { boundOnce } from './async-context.js'
 import { type Deadline, onAbort } from './deadline.js'
 import { combine } from './documents/combined-change.js'
+import { addUpToRewrite } from './documents/document-update.js'
 import { RotundaError } from './errors.js'
 import {
   type Base,
@@ -77,17 +78,11 @@ function hasLikeTime({ deadline }: Job, leftMs: number): boolean {
 }
 
 /** `draft` calls the program's functions, and so does a `write` that has to merge siblings. */
-function inCallersContext(
-  { kind, options, read, draft, mustWriteApart, write }: Update,
-  deadline: Deadline,
-): Update {
+function inCallersContext(update: Update, deadline: Deadline): Update {
   return {
-    kind,
-    options,
-    read,
-    draft: boundOnce(draft),
-    mustWriteApart,
-    write: (...given) => deadline.inContext(() => write(...given)),
+    ...update,
+    draft: boundOnce(update.draft),
+    write: (...given) => deadline.inContext(() => update.write(...given)),
   }
 }
 
@@ -375,8 +370,9 @@ export class KeyQueue {
     if (
       draft &&
       before &&
-      before.versions.length < 2 &&
-      job.work.mustWriteApart?.(before.versions[0]?.value, before.value, draft.value)
+      !before.versions[1] &&
+      job.work.holdsDocuments &&
+      addUpToRewrite(before.versions[0]?.value, before.value, draft.value)
     )
       void writeEarlier()
     if ((await writing) === false) {

@@ -62,10 +62,8 @@ export interface Update extends Shared {
   read(): Promise<Reply>
   /** Builds on `before` if there is one, else on what was read. Undefined if the function declines to write. */
   draft(read: Reply, before: Draft | undefined, run: RunCallback): Promise<Draft | undefined>
-  /** True if one write of the `next` draft would merge worse than two, with that of the draft `before` it first. */
-  readonly mustWriteApart:
-    | ((read: Uint8Array | undefined, before: Uint8Array, next: Uint8Array) => boolean)
-    | undefined
+  /** Its bucket holds documents, whose updates share no write that would merge worse than two. */
+  readonly holdsDocuments: boolean
   write(draft: Draft, base: Base, deadline: Deadline): Promise<Written>
 }
 

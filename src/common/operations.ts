@@ -14,8 +14,6 @@ export interface OperationEntry {
   readonly writes: boolean
   /** Its label in metrics. */
   readonly label: string
-  /** The wire version that all members must speak, and the name under which clients are told that they do. */
-  readonly feature?: { readonly name: string; readonly wire: number }
   /** Query parameters over HTTP, and fields of the same names over WebSocket. */
   readonly parameters: readonly string[]
   /** Further WebSocket fields. HTTP has them in the path, the headers or the body. */
@@ -86,7 +84,6 @@ export const OPERATIONS = {
     keys: 'key',
     writes: true,
     label: 'touch',
-    feature: { name: 'expiry', wire: 9 },
     parameters: ['ttl', 'w', 'timeout'],
     fields: ['bucket', 'key'],
   },
@@ -98,7 +95,6 @@ export const OPERATIONS = {
     keys: 'key',
     writes: true,
     label: 'change',
-    feature: { name: 'documents', wire: 12 },
     parameters: ['w', 'timeout', 'ttl', 'return', 'age', 'create'],
     fields: [
       'bucket',
@@ -173,7 +169,6 @@ export const OPERATIONS = {
     keys: 'range',
     writes: false,
     label: 'watch',
-    feature: { name: 'watch', wire: 10 },
     parameters: ['prefix', 'cursor', 'initial'],
     fields: ['bucket', 'key', 'window', 'atomic'],
   },
@@ -184,7 +179,6 @@ export const OPERATIONS = {
     keys: 'key',
     writes: false,
     label: 'atomic_get',
-    feature: { name: 'atomic', wire: 12 },
     parameters: ['timeout'],
     fields: ['bucket', 'key'],
   },

@@ -3,7 +3,6 @@
 import { RotundaError } from '../common/errors.js'
 import { LAST_TIME_MS, parseTime } from '../common/iso-time.js'
 import { limits } from '../common/limits.js'
-import { OPERATIONS, type OperationEntry } from '../common/operations.js'
 import {
   type Attributes,
   CODES,
@@ -23,10 +22,14 @@ import { hasRemains } from '../protocol/documents/origins.js'
 import { isTouch } from '../protocol/documents/tombstone.js'
 import { type Shown, showDocuments } from '../protocol/documents/versions.js'
 import {
+  WIRE_OF_ATOMIC_KEYS,
   WIRE_OF_DOCUMENT_CONDITIONS,
   WIRE_OF_DOCUMENT_REMOVALS,
+  WIRE_OF_DOCUMENTS,
+  WIRE_OF_EXPIRY,
   WIRE_OF_NARROW_TOKENS,
   WIRE_OF_SITES,
+  WIRE_OF_WATCHES,
 } from '../wire/versions.js'
 import type { Purpose, TokenContent } from './sealed-token.js'
 import type { ServerState } from './state.js'
@@ -218,7 +221,10 @@ export function latestExpiryMs(object: Uint8Array): number | undefined {
 }
 
 const FEATURES = [
-  ...Object.values<OperationEntry>(OPERATIONS).flatMap(({ feature }) => feature ?? []),
+  { name: 'expiry', wire: WIRE_OF_EXPIRY },
+  { name: 'documents', wire: WIRE_OF_DOCUMENTS },
+  { name: 'watch', wire: WIRE_OF_WATCHES },
+  { name: 'atomic', wire: WIRE_OF_ATOMIC_KEYS },
   { name: 'document-replace', wire: WIRE_OF_DOCUMENT_REMOVALS },
   { name: 'sites', wire: WIRE_OF_SITES },
   { name: 'narrow', wire: WIRE_OF_NARROW_TOKENS },

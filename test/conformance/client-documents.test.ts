@@ -114,7 +114,7 @@ for (const [way, client] of Object.entries({ websocket: db, http: byHttp, embedd
     const error = await rejection(carts.change('k', MILK, { create: false, return: true }))
     t.like(error, { code: 'NOT_FOUND', isIndeterminate: false })
     await t.throwsAsync(carts.set('k', {} as Cart, { create: false } as never), { instanceOf: TypeError })
-    await t.throwsAsync(carts.change('k', MILK, { create: 'false' as never }), { instanceOf: TypeError })
+    await t.throwsAsync(carts.change('k', MILK, { create: 'no' as never }), { code: 'BAD_PARAM' })
     t.false((await carts.get('k')).found)
   })
 

@@ -28,7 +28,7 @@ import {
   writtenIn,
 } from '../transport/target.js'
 import { type Change, checkOperators } from './document-change.js'
-import { addUpToRewrite, updateText } from './document-update.js'
+import { updateText } from './document-update.js'
 import { COMBINED } from './unsettled-changes.js'
 
 /** Documents are JSON, so there is no codec. `merge` is needed only where a `put` may meet other writes. */
@@ -59,7 +59,6 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
   protected override readonly holdsDocuments = true
   protected override readonly siblingsAdvice =
     'a put, import or restore has left a value beside the document: choose one and write it with set, or give the bucket a merge'
-  protected override readonly mustWriteApart = addUpToRewrite
   readonly #caller: Caller
   readonly #name: Key
 
@@ -93,17 +92,17 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
   async change(key: Key, change: Change<Document | Input>, options: ChangeOptions = {}): Promise<unknown> {
     checkWrite('change', options, ['operation'])
     const { w, ttlMs, operation, create } = this.withQuorums(options)
-    checkOption('create', create, typeof create === 'boolean', 'true or false')
     const deadline = this.#caller.deadline(options)
     const how = {
       w,
       ...ttlField(ttlMs),
       return: options.return ? 'body' : undefined,
-      ...(create === false && { create }),
+      // Older nodes do not know the option, so its default is not sent. The node checks other values.
+      create: create === true ? undefined : create,
     }
     const work: DocumentChange = {
       kind: 'change',
-      options: operation ? undefined : `${w} ${ttlMs} ${how.return} ${how.create}`,
+      options: operation ? undefined : `${w} ${ttlMs} ${how.return} ${create}`,
       text: textOf(change),
       send: (text, shared, isCombined) => {
         const name = operation ?? this.#caller.operation() + (isCombined ? COMBINED : '')
