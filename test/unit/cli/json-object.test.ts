@@ -73,7 +73,7 @@ test(
 )
 test('a comment', mistaken, '{ // the name\n "a": 1}', 2, /JSON has no comments/)
 test('quotes of a word processor', mistaken, '{“a”: 1}', 1, /straight double quotes/)
-test('single quotes', mistaken, `{"a": 'b'}`, 6, /straight double quotes/)
+test('a value in single quotes', mistaken, `{"a": 'b'}`, 6, /straight double quotes/)
 test('a name without quotes', mistaken, '{a: 1}', 1, /^a name in double quotes is expected here, not "a"$/)
 test('a path of Windows', mistaken, '{"a": "C:\\data"}', 9, /backslash is written twice/)
 test('a text without its end', mistaken, '{"a": "b\n}', 6, /closing double quote is missing/)
