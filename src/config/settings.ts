@@ -313,7 +313,7 @@ export const SETTINGS = {
     flag: 'scrub-period',
     shape: 'DURATION',
     help: 'How often the node reads all its data files to find damage, such as 12h or 7d. Only with RocksDB.',
-    parse: duration('seconds', 60, 365 * 86_400),
+    parse: duration('seconds', 30, 365 * 86_400),
     fallback: `${limits.scrubPeriodMs / 3_600_000}h`,
   },
   transferRate: {
