@@ -72,22 +72,31 @@ function printTimes(timesFile) {
     console.log(`${seconds.toFixed(1).padStart(9)}${cpu.toFixed(1).padStart(9)}  ${file}`)
 }
 
+/** More would run for too long without a result, which ava takes for a hang. */
+const FILES_IN_A_PROCESS = 12
+
+/** Synchronous unit tests run one after the other, so none meets what another has changed for its duration. */
+function mayShareProcess(file) {
+  const source = readFileSync(path.join(root, file), 'utf8')
+  return file.startsWith('dist/test/unit/') && !/\b(async|await|teardown)\b/.test(source)
+}
+
 /**
- * Writes one file for each folder of unit/, which imports all its test files: a process for each costs more than most
- * of their tests. Titles must therefore be unique within such a folder.
+ * Writes files that each import several test files of one folder of unit/: a process for each costs more than most of
+ * their tests. Titles must therefore be unique within such a folder.
  */
-function byFolder(units) {
+function joined(files) {
   const folderOf = (file) => file.split('/')[3]
   mkdirSync(path.join(root, 'dist/test/units'), { recursive: true })
-  return [...new Set(units.map(folderOf))].map((folder) => {
-    const imports = units
+  return [...new Set(files.map(folderOf))].flatMap((folder) => {
+    const imports = files
       .filter((file) => folderOf(file) === folder)
-      .map((file) => `import '../../../${file}'`)
-    // Without a turn of the event loop, results would not reach ava until the last synchronous test has ended.
-    const turn = `import test from 'ava'\ntest.afterEach(() => new Promise(setImmediate))\n`
-    const joined = `dist/test/units/${folder}.test.js`
-    writeFileSync(path.join(root, joined), [...imports, turn].join('\n'))
-    return joined
+      .map((file) => `import '../../../${file}'\n`)
+    return Array.from({ length: Math.ceil(imports.length / FILES_IN_A_PROCESS) }, (_, at) => {
+      const file = `dist/test/units/${folder}-${at + 1}.test.js`
+      writeFileSync(path.join(root, file), imports.splice(0, FILES_IN_A_PROCESS).join(''))
+      return file
+    })
   })
 }
 
@@ -95,9 +104,8 @@ function byFolder(units) {
 function runs() {
   if (given.length > 0) return [given]
   const files = testFiles()
-  const isUnit = (file) => file.startsWith('dist/test/unit/')
-  // Serially, so that no test meets what one of another file has changed for its duration.
-  if (!isSlow) return [['--serial', ...byFolder(files.filter(isUnit))], files.filter((file) => !isUnit(file))]
+  if (!isSlow)
+    return [[...joined(files.filter(mayShareProcess)), ...files.filter((file) => !mayShareProcess(file))]]
   return [
     [`--concurrency=${WAITING_AT_ONCE}`, ...files.filter(mostlyWaits)],
     files.filter((file) => !mostlyWaits(file)),
