@@ -226,7 +226,12 @@ export function drawLimits(prng: Prng): Partial<Limits> {
     ...some(CAPACITIES, prng.pick([0, 0.1, 0.3])),
   ])
   const all = { ...limits, ...drawn }
-  return { ...drawn, ...(all.replayBatch > all.replays && { replayBatch: all.replays }) }
+  return {
+    ...drawn,
+    ...(all.replayBatch > all.replays && { replayBatch: all.replays }),
+    // A copied page is stored only if all its rows can be looked up at once.
+    ...(all.storageScanRows > all.storageQueueReads && { storageScanRows: all.storageQueueReads / 3 }),
+  }
 }
 
 /** Puts the limits in force for all nodes of this process. The returned function brings the real ones back. */
