@@ -7,9 +7,16 @@
 const LEAST_PATIENCE_MS = 500
 const MOST_PATIENCE_MS = 2_000
 const AVOIDED_MS = 10_000
+/**
+ * Time beyond this between two ticks does not count. This node is then overloaded itself, and so are its peers as a
+ * rule. A second leader would only make their rounds collide.
+ */
+const PUNCTUAL_MS = 50
 
 interface Watched {
-  readonly dueMs: number
+  patienceMs: number
+  /** Up to this time, the wait has been taken from the patience. */
+  countedMs: number
   /** The forwarder clears it when the answer comes. */
   onOverdue: (() => void) | undefined
 }
@@ -21,7 +28,7 @@ export class SlowOwners {
 
   watch(nowMs: number, deadlineMs: number, onOverdue: () => void): Watched {
     const patienceMs = Math.min(MOST_PATIENCE_MS, Math.max(LEAST_PATIENCE_MS, (deadlineMs - nowMs) / 2))
-    const watched = { dueMs: nowMs + patienceMs, onOverdue }
+    const watched = { patienceMs, countedMs: nowMs, onOverdue }
     this.#watched.push(watched)
     return watched
   }
@@ -39,7 +46,11 @@ export class SlowOwners {
       if (nowMs >= untilMs) this.#avoidedUntilMs.delete(owner)
     if (this.#watched.length === 0) return
     const open = this.#watched.filter(({ onOverdue }) => onOverdue !== undefined)
-    this.#watched = open.filter(({ dueMs }) => nowMs < dueMs)
-    for (const watched of open) if (nowMs >= watched.dueMs) watched.onOverdue?.()
+    for (const watched of open) {
+      watched.patienceMs -= Math.min(PUNCTUAL_MS, nowMs - watched.countedMs)
+      watched.countedMs = nowMs
+    }
+    this.#watched = open.filter(({ patienceMs }) => patienceMs > 0)
+    for (const watched of open) if (watched.patienceMs <= 0) watched.onOverdue?.()
   }
 }

@@ -1,6 +1,7 @@
 /** An atomic key passes from one coordinator to another: the end of streaks, and forwarded writes that lose their owner. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
+import { SlowOwners } from '../../../../src/node/atomic/slow-owners.js'
 import type { RotundaNode } from '../../../../src/node/node.js'
 import type { NodeOptions } from '../../../../src/node/options.js'
 import type { AtomicDone, Failure } from '../../../../src/node/requests.js'
@@ -427,6 +428,19 @@ test('an overdue write takes the answer of its owner while the inquiry has none,
   cluster.filter()
   cluster.wait(10_000)
   t.is(stage.value(b), '2')
+})
+
+test('a node whose own ticks are late does not take an owner for choked', (t) => {
+  const isOverdueWithin5s = (tickMs: number) => {
+    const owners = new SlowOwners()
+    let isOverdue = false
+    owners.watch(0, 5_000, () => {
+      isOverdue = true
+    })
+    for (let nowMs = 0; nowMs < 5_000; nowMs += tickMs) owners.tick(nowMs)
+    return isOverdue
+  }
+  t.deepEqual([25, 250].map(isOverdueWithin5s), [true, false])
 })
 
 test('an increment at a node that is no owner goes around a choked owner', (t) => {
