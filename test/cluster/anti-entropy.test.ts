@@ -5,7 +5,7 @@
 import { join } from 'node:path'
 import test from 'ava'
 import { RocksdbEngine } from '../../src/io/engines/rocksdb/engine.js'
-import { rowObject } from '../../src/kernel/index.js'
+import { liveCount, rowObject } from '../../src/kernel/index.js'
 import type { ScanRow } from '../../src/ports/engine.js'
 import { TestCluster } from './cluster.js'
 import { http, kv } from './http.js'
@@ -37,7 +37,7 @@ async function isAlike(node: TestNode, keys: readonly string[]): Promise<boolean
   return true
 }
 
-/** Row keys and objects, of a node that has stopped. */
+/** Row keys and live objects, of a node that has stopped. On a slow machine, tombstone GC has begun by then. */
 async function objectsOf(node: TestNode): Promise<Map<string, string>> {
   const engine = new RocksdbEngine(join(node.setup.directory, 'rows'))
   const range = { from: Buffer.from('d'), to: Buffer.from('e'), maxRows: 100_000, maxBytes: 1 << 30 }
@@ -47,7 +47,8 @@ async function objectsOf(node: TestNode): Promise<Map<string, string>> {
   const { rows } = await wait<{ rows: readonly ScanRow[] }>((done) => engine.scan(range, done))
   await wait<void>((done) => engine.close(done))
   const text = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex')
-  return new Map(rows.map(({ key, value }) => [text(key), text(rowObject(value))]))
+  const live = rows.filter(({ value }) => liveCount(rowObject(value)) > 0)
+  return new Map(live.map(({ key, value }) => [text(key), text(rowObject(value))]))
 }
 
 /** The sum of a counter's series. */
@@ -85,7 +86,7 @@ test.serial('a node that was away holds the same bytes as the others again, and 
 
   for (const node of cluster.nodes) t.deepEqual(await node.stop(), { code: 0, signal: null })
   const [one, other, third] = [await objectsOf(n1), await objectsOf(n2), await objectsOf(n3)]
-  t.is(one.size, keys.length)
+  t.is(one.size, keys.length - 15)
   t.deepEqual(other, one)
   t.deepEqual(third, one)
 

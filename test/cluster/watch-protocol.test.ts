@@ -56,13 +56,18 @@ async function metric(node: StartedNode, name: string): Promise<number> {
   return Number(lines.find((line) => line.startsWith(`rotunda_${name} `))?.split(' ')[1])
 }
 
+/** A join copies all that earlier tests have written, about 40 MB, and all nodes share this process. */
 async function untilFormed(): Promise<void> {
   for (const node of nodes)
-    await until('the cluster has formed', async () => {
-      const { members, transfers } = await json('cluster', node)
-      const up = members.filter((one: Said) => one.status === 'member' && one.liveness !== 'down')
-      return up.length === nodes.length && transfers === 0
-    })
+    await until(
+      'the cluster has formed',
+      async () => {
+        const { members, transfers } = await json('cluster', node)
+        const up = members.filter((one: Said) => one.status === 'member' && one.liveness !== 'down')
+        return up.length === nodes.length && transfers === 0
+      },
+      90_000,
+    )
 }
 
 /** The answers of one watch, from either transport. */
