@@ -21,6 +21,7 @@ const EXPECTED = [
   /^THIRD-PARTY-NOTICES\.txt$/,
   /^docs\/[\w./-]+\.(md|svg|png)$/,
   /^dist\/src\/.*\.(js|d\.ts)$/,
+  /^dist\/src\/bundle\/[\w-]+\.js\.lines$/,
   /^dist\/src\/commonjs\/[\w-]+\.(cjs|d\.cts)$/,
   /^dist\/src\/dashboard\/[\w.]+\.(html|css|svg)$/,
   /^native\/(load\.cjs|load\.d\.cts|rotunda\.cjs|kernel\/index\.d\.ts)$/,

@@ -83,7 +83,10 @@ export async function makeCommonJs() {
     format: 'cjs',
     platform: 'node',
     packages: 'external',
-    banner: { js: PRELUDE },
+    // This second copy of the client is a third of its package. Names stay, for stack traces.
+    minifyWhitespace: true,
+    lineLimit: 120,
+    banner: { js: `${PRELUDE};` },
     plugins: [loadOutside],
     logLevel: 'warning',
   })
