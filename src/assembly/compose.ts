@@ -50,6 +50,21 @@ const ALONE: Sharing = { processes: 1 }
 /** Bounds the final flush, since the disk may be stalled. */
 const AUDIT_FLUSH_MS = 1_000
 
+/** Fits this process's limits to its memory, and warns if that is too little. */
+function budgetMemory(config: NodeConfig, processes: number, log: Log) {
+  const memory = processMemory(processes)
+  fitLimits(memory)
+  const shares = memoryShares(memory)
+  const cacheBytes =
+    config.cacheBytes === undefined
+      ? shares.cacheBytes(config.engine)
+      : Math.ceil(config.cacheBytes / processes)
+  const shortage = memoryShortage(memory, cacheBytes)
+  if (shortage !== undefined)
+    log.warn('little-memory', { reason: shortage, advice: 'give it more, or lower --cores or --cache-bytes' })
+  return { memory, shares, cacheBytes, shortage }
+}
+
 export async function composeNode(
   config: NodeConfig,
   secret: Secret,
@@ -59,15 +74,8 @@ export async function composeNode(
 ): Promise<ComposedNode> {
   const files = filesFor(log)
   const secrets = secret.keys.map((key) => Buffer.from(key))
-  const memory = processMemory(processes)
-  fitLimits(memory)
-  const shares = memoryShares(memory)
   const share = (whole: number) => Math.ceil(whole / processes)
-  const cacheBytes =
-    config.cacheBytes === undefined ? shares.cacheBytes(config.engine) : share(config.cacheBytes)
-  const shortage = memoryShortage(memory, cacheBytes)
-  if (shortage !== undefined)
-    log.warn('little-memory', { reason: shortage, advice: 'give it more, or lower --cores or --cache-bytes' })
+  const { memory, shares, cacheBytes, shortage } = budgetMemory(config, processes, log)
   const { minFreeBytes, ...storage } = await storagePorts(config, files.tables, cacheBytes, memory)
   const certificate = config.tls && (await RenewedCertificate.load(config.tls, log))
   const audit = auditOf(config, secret, log)

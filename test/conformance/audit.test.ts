@@ -84,7 +84,7 @@ test('a line says what was asked for, and neither a token nor its hash nor a val
   await send('/v1/tokens/revoke', { token: 'root' })
   t.is((await send('/v1/cluster/weight', { member: 'n1', weight: 3 })).status, 401)
   const [weight, create, revoke, refused] = server.acts
-  t.deepEqual(weight!.what, { member: 'n1', weight: 2 })
+  t.deepEqual(weight!.what, { member: 'n1', weight: 2, force: undefined })
   t.deepEqual([create!.by, revoke!.by, refused!.by], [ROOT, ROOT, null])
   t.like(create!.what, { name: 'shop', scopes: ['read'] })
   t.deepEqual(revoke!.what, { token: 'root' })

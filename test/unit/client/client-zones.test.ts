@@ -85,13 +85,10 @@ async function threeZones(options: ClientOptions, othersMs = 1) {
   }
   const urls = ZONES.map((zone) => `${zone}:1`)
   const client = openOn(platform as Platform, true, urls, options)
+  const call = (fields: Fields) =>
+    client.call({ bucket: 'b', key: 'k', ...fields }, fields.op === 'put', client.deadline({}))
   /** The zone that answers. */
-  const ask = async (fields: Fields) =>
-    (
-      await finish(
-        client.call({ bucket: 'b', key: 'k', ...fields }, fields.op === 'put', client.deadline({})),
-      )
-    ).zone
+  const ask = async (fields: Fields) => (await finish(call(fields))).zone
   async function askAll(fields: Fields): Promise<unknown[]> {
     const zones = []
     for (const key of KEYS) zones.push(await ask({ key, ...fields }))
@@ -100,13 +97,7 @@ async function threeZones(options: ClientOptions, othersMs = 1) {
   await ask({ op: 'ping' })
   await finish(new Promise<void>((resolve) => later(500, resolve)))
   const readAtOnce = (count: number) =>
-    finish(
-      Promise.all(
-        Array.from({ length: count }, (_, at) =>
-          client.call({ op: 'get', bucket: 'b', key: `k${at}` }, false, client.deadline({})),
-        ),
-      ),
-    )
+    finish(Promise.all(Array.from({ length: count }, (_, at) => call({ op: 'get', key: `k${at}` }))))
   return { state, ask, askAll, readAtOnce }
 }
 
