@@ -81,7 +81,7 @@ test('a client without a valid certificate is told why at once, and may still as
   }
 })
 
-test('the client library, by WebSocket and by HTTP', async (t) => {
+test.serial('the client library, by WebSocket and by HTTP', async (t) => {
   const server = await serverWith(t)
   const url = `https://127.0.0.1:${server.port}`
   for (const transport of ['websocket', 'http'] as const) {
