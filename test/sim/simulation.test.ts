@@ -76,7 +76,7 @@ test('a seed catches no canary by a promise that it is not meant to break, or th
   const canary = canaryNamed('acks-before-sync') as SeedCanary
   t.like(await search({ ...canary, breaks: ['watch'] }, [1, 2]), {
     seed: undefined,
-    stray: { invariant: 'A6' },
+    stray: { invariant: 'claims' },
   })
   // No cluster forms over links this slow.
   const broken = await search({ ...canary, breaks: ['A4'], focus: { only: [], nodes: 2, linkMs: 1e6 } }, [1])
