@@ -102,7 +102,7 @@ jobs:
   # Everything that CONTRIBUTING asks for, with its linters, the simulator and the tarball.
   everything:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:

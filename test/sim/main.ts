@@ -3,7 +3,7 @@
  *
  *   npm run sim -- --seed 7              one seed, with its transcript
  *   npm run sim -- --seeds 500 --from 1  many, over two processes
- *   npm run sim -- --seeds 240 --pairs   as in CI: all pairs of features and faults must meet
+ *   npm run sim -- --seeds 250 --pairs   as in CI: all pairs of features and faults must meet
  *   npm run sim -- --seeds 500 --small   small ones; with --like 7, those made of what seed 7 has
  *   npm run sim -- --minutes 60          fresh ones
  *   npm run sim -- --canaries            plays each known bug, and records a seed that catches it

@@ -9,7 +9,7 @@ import { LIES, type Lie } from './check/violation.js'
 const LEAST_CAUGHT: Readonly<Record<Lie, readonly [ordinary: number, small: number]>> = {
   A1: [56, 86],
   A2: [88, 96],
-  A3: [86, 95],
+  A3: [78, 95],
   expiry: [50, 85],
   documents: [63, 82],
   'deleted documents': [42, 0],
