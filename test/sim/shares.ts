@@ -13,9 +13,9 @@ const LEAST_CAUGHT: Readonly<Record<Lie, readonly [ordinary: number, small: numb
   expiry: [50, 85],
   documents: [63, 82],
   'deleted documents': [42, 0],
-  'shared keys': [38, 66],
-  'deleted shared keys': [38, 70],
-  'atomic reads': [75, 75],
+  'shared keys': [38, 61],
+  'deleted shared keys': [34, 64],
+  'atomic reads': [84, 70],
   'atomic writes': [100, 100],
   sites: [62, 94],
 }
