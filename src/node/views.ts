@@ -80,11 +80,11 @@ function isJoined({ state }: Membership, id: string): boolean {
 /** `joining`: nothing is read from it yet, as its rows are still on their way. */
 function statuses({ state, ring }: Membership): (id: string) => MemberView['status'] {
   const [away, leaving] = [gone(state), departed(state)]
-  const isRead = new Set(ring.moving.size === 0 ? ring.members : ring.owners.flat())
+  const isRead = (id: string) => ring.owners.some((owners) => owners.includes(id))
   return (id) => {
     if (away.has(id)) return 'removed'
     if (leaving.has(id)) return 'leaving'
-    return ring.moving.size > 0 && !isRead.has(id) ? 'joining' : 'member'
+    return ring.moving.size > 0 && !isRead(id) ? 'joining' : 'member'
   }
 }
 

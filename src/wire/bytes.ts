@@ -174,10 +174,12 @@ export class ByteReader {
   text(maxBytes = 0xffff): string {
     const length = this.u16()
     if (length > maxBytes) throw new WireError('a text is longer than allowed')
-    const bytes = this.raw(length)
-    const text = bytes.toString('utf8')
+    this.#need(length)
+    const from = this.#at
+    this.#at += length
+    const text = this.#buffer.toString('utf8', from, this.#at)
     // Invalid UTF-8 decodes to this character, but valid text can contain it too.
-    if (text.includes('\ufffd') && !bytes.equals(Buffer.from(text)))
+    if (text.includes('\ufffd') && !this.since(from).equals(Buffer.from(text)))
       throw new WireError('a text is not UTF-8')
     return text
   }

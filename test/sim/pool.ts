@@ -4,8 +4,19 @@ import { fileURLToPath } from 'node:url'
 import type { ConfigOverrides } from './swarm.js'
 import type { Job, Report } from './worker.js'
 
-/** Most objects of a simulation die young. With a large young generation few of them are copied. */
-export const YOUNG = ['--max-semi-space-size=32']
+/**
+ * V8's flags for a process that plays seeds. Most objects die young, and with a large young generation few are copied.
+ * Other workers use the other cores, so parallel GC only costs. Each seed takes new paths, so code is optimised again and
+ * again: with the default inlining, that takes a third of the processor time.
+ */
+export const YOUNG = [
+  '--min-semi-space-size=32',
+  '--max-semi-space-size=32',
+  '--heap-growing-percent=400',
+  '--single-threaded-gc',
+  '--no-flush-bytecode',
+  '--max-inlined-bytecode-size-cumulative=100',
+]
 
 export interface PoolOptions {
   readonly processes: number

@@ -4,6 +4,9 @@ import { imposeLimits } from './drawn-limits.js'
 import { Simulation, type Verdict } from './simulation.js'
 import { type ConfigOverrides, configure } from './swarm.js'
 
+// As in a real node (native/rotunda.cjs). With the default, each new ByteWriter allocates outside the pool.
+Buffer.poolSize = 64 * 1024
+
 export function runSeed(seed: number, overrides: ConfigOverrides = {}, keepTranscript = false): Verdict {
   const config = configure(seed, overrides)
   const lift = ban()
