@@ -3,32 +3,30 @@
  * a switch, so one warm process can play them in turn. The checkout may change meanwhile.
  */
 import { execFileSync } from 'node:child_process'
-import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { transformSync } from 'esbuild'
 import { Prng } from '../sim/prng.js'
 
-/** The folders that are mutated, below src/. Those of one area share their unit tests. */
-export const AREAS = [
-  ['protocol/coordinator', 'node/requests'],
-  [
-    'protocol/transfer',
-    'node/rebalance',
-    'node/streaming',
-    'protocol/anti-entropy',
-    'node/anti-entropy',
-    'node/repair',
-  ],
-  [
-    'protocol/hints',
-    'node/hints',
-    'protocol/tombstone-gc',
-    'node/tombstone-gc',
-    'protocol/replica',
-    'node/replica',
-  ],
-  ['protocol/atomic', 'node/atomic'],
+/** The folders that are mutated, below src/. */
+export const FOLDERS = [
+  'protocol/coordinator',
+  'node/requests',
+  'protocol/transfer',
+  'node/rebalance',
+  'node/streaming',
+  'protocol/anti-entropy',
+  'node/anti-entropy',
+  'node/repair',
+  'protocol/hints',
+  'node/hints',
+  'protocol/tombstone-gc',
+  'node/tombstone-gc',
+  'protocol/replica',
+  'node/replica',
+  'protocol/atomic',
+  'node/atomic',
 ]
 
 /** It brings all of Babel along, so it is installed only for this command. Version 10 needs Node 22. */
@@ -78,8 +76,9 @@ interface Source {
 
 /** In random order, so that the first ones are a fair sample too. */
 export async function drawMutants(draw: number, count: number, copy: string): Promise<Mutant[]> {
-  const sources = AREAS.flat()
-    .flatMap((folder) => readdirSync(`src/${folder}`).map((file) => `src/${folder}/${file}`))
+  const sources = FOLDERS.flatMap((folder) =>
+    readdirSync(`src/${folder}`).map((file) => `src/${folder}/${file}`),
+  )
     .filter((name) => name.endsWith('.ts'))
     .map((name): Source => ({ name, content: readFileSync(name, 'utf8'), mutate: true }))
   // Excluded mutants are listed but not built, which is much quicker.
@@ -95,10 +94,7 @@ export async function drawMutants(draw: number, count: number, copy: string): Pr
     narrowed.filter(({ mutate }) => mutate.length > 0),
     [],
   )
-  for (const path of ['dist', 'docs', 'native', 'test', 'package.json'])
-    cpSync(path, `${copy}/${path}`, { recursive: true })
-  for (const { name, content } of files)
-    writeFileSync(`${copy}/dist/${name.replace(/ts$/, 'js')}`, transformSync(content, { loader: 'ts' }).code)
+  copyBuild(copy, files)
   const nameOf = ({ fileName, location, replacement }: StrykerMutant) =>
     JSON.stringify([fileName, location, replacement])
   const ids = new Map(mutants.map((mutant) => [nameOf(mutant), mutant.id]))
@@ -107,6 +103,22 @@ export async function drawMutants(draw: number, count: number, copy: string): Pr
     const original = textAt(sources.find(({ name }) => name === file)!.content, location)
     return { id: ids.get(nameOf(mutant))!, file, line: location.start.line + 1, original, replacement }
   })
+}
+
+function copyBuild(copy: string, instrumented: readonly Source[]): void {
+  for (const path of ['dist', 'docs', 'native', 'test', 'package.json'])
+    cpSync(path, `${copy}/${path}`, { recursive: true })
+  for (const { name, content } of instrumented) {
+    // Stryker's own switch has one mutant on at a time, and its counters are not needed.
+    const switched = content
+      .replace(/stryMutAct_\w+\("/g, 'isMutantOn("')
+      .replace(/stryCov_\w+\("[^)]*\)/g, '0')
+    writeFileSync(`${copy}/dist/${name.replace(/ts$/, 'js')}`, transformSync(switched, { loader: 'ts' }).code)
+  }
+  const ava = `${copy}/node_modules/ava`
+  mkdirSync(ava, { recursive: true })
+  writeFileSync(`${ava}/package.json`, JSON.stringify({ type: 'module', exports: './index.js' }))
+  writeFileSync(`${ava}/index.js`, "export { ava as default } from '../../dist/test/mutants/ava.js'")
 }
 
 async function instrument(

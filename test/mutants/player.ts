@@ -1,81 +1,62 @@
-/** Runs seeds and test files in the instrumented copy of the build. */
-import { type ChildProcess, fork, spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { resolve } from 'node:path'
+/** Runs tests and seeds in the instrumented copy of the build, one at a time. */
+import { type ChildProcess, fork } from 'node:child_process'
 import { YOUNG } from '../sim/pool.js'
-import type { Hits } from './switch.js'
 
-export interface SeedJob {
-  readonly seed: number
-  readonly isSmall: boolean
-  readonly mutant?: string | undefined
-}
+export type Trial =
+  | { readonly seed: number; readonly isSmall: boolean }
+  | { readonly file: string; readonly title: string }
 
-/** A seed, or the path of a compiled test file. */
-export type Trial = SeedJob | string
+export type Job = { readonly trial: Trial; readonly mutants: readonly string[] } | { readonly file: string }
 
 export interface Outcome {
   readonly failure: string | undefined
-  readonly hits: Hits
-  /** In events of the simulator. */
-  readonly cost: number
+  /** The mutants that have run. */
+  readonly reached: readonly string[]
 }
 
-/** About what a test file costs, with the start of its processes. */
-const TEST_COST = 40_000
-const HUNG_MS = 300_000
+const HUNG_TEST_MS = 120_000
+const HUNG_SEED_MS = 300_000
 
 export class Player {
   readonly #copy: string
   #worker: ChildProcess | undefined
-  #lastSeed: Promise<Outcome> | undefined
-  #tests = 0
 
   constructor(copy: string) {
-    this.#copy = resolve(copy)
+    this.#copy = copy
   }
 
-  /** Seeds wait for each other, since a second process would have to warm up too. Tests run at once. */
-  play(trial: Trial, mutant?: string): Promise<Outcome> {
-    if (typeof trial === 'string') return this.#test(trial, mutant)
-    this.#lastSeed = Promise.resolve(this.#lastSeed).then(() => this.#seed({ ...trial, mutant }))
-    return this.#lastSeed
+  async testsIn(file: string): Promise<Trial[]> {
+    const titles = await this.#ask<string[]>({ file }, HUNG_TEST_MS)
+    if (titles === undefined) throw new Error(`${file} cannot be loaded in ${this.#copy}`)
+    return titles.map((title) => ({ file, title }))
+  }
+
+  async play(trial: Trial, mutants: readonly string[]): Promise<Outcome> {
+    const outcome = await this.#ask<Outcome>(
+      { trial, mutants },
+      'file' in trial ? HUNG_TEST_MS : HUNG_SEED_MS,
+    )
+    return outcome ?? { failure: 'it hung or ran out of memory', reached: mutants }
   }
 
   close(): void {
     this.#worker?.kill()
   }
 
-  #seed(job: SeedJob): Promise<Outcome> {
-    this.#worker ??= fork(`${this.#copy}/dist/test/mutants/seed-worker.js`, { execArgv: YOUNG })
+  /** Undefined if the worker ends first. */
+  #ask<Answer>(job: Job, hungMs: number): Promise<Answer | undefined> {
+    this.#worker ??= fork('dist/test/mutants/worker.js', { cwd: this.#copy, execArgv: YOUNG })
     const worker = this.#worker
-    const timer = setTimeout(() => worker.kill(), HUNG_MS)
-    return new Promise<Outcome>((done) => {
-      worker.on('message', done).send(job)
+    const timer = setTimeout(() => worker.kill(), hungMs)
+    return new Promise<Answer | undefined>((done) => {
+      worker.on('message', (answer) => done(answer as Answer)).send(job)
       worker.on('exit', () => {
         this.#worker = undefined
-        done({ failure: 'it hung or ran out of memory', hits: {}, cost: 0 })
+        done(undefined)
       })
     }).finally(() => {
       clearTimeout(timer)
       worker.removeAllListeners('message').removeAllListeners('exit')
     })
-  }
-
-  async #test(file: string, mutant: string | undefined): Promise<Outcome> {
-    const hitsFile = `${this.#copy}/hits-${this.#tests++}.json`
-    writeFileSync(hitsFile, '{}')
-    const ava = [
-      resolve('node_modules/ava/entrypoints/cli.mjs'),
-      '--fail-fast',
-      '--node-arguments=--import=./dist/test/mutants/switch.js',
-    ]
-    const env = { ...process.env, MUTANT: mutant, MUTANT_HITS_FILE: hitsFile }
-    const child = spawn(process.execPath, [...ava, file], { cwd: this.#copy, env, stdio: 'ignore' })
-    const [status] = await once(child, 'exit')
-    const hits = JSON.parse(readFileSync(hitsFile, 'utf8'))
-    rmSync(hitsFile)
-    return { failure: status === 0 ? undefined : 'it fails', hits, cost: TEST_COST }
   }
 }

@@ -1,26 +1,27 @@
-/** The global through which instrumented code turns a mutant on, and counts how often it passes the place of each. */
-import { writeFileSync } from 'node:fs'
+/** The global that instrumented code asks whether a mutant is on. */
 
-/** By the id of a mutant. */
-export type Hits = Record<string, number>
+/** A mutant that runs more often in one trial throws: it is in an endless loop. */
+const MOST_VISITS = 3_000_000
 
-const { MUTANT, MUTANT_HITS_FILE } = process.env
-const state = {
-  activeMutant: MUTANT,
-  mutantCoverage: { static: {} as Hits },
-  hitCount: 0,
-  /** A mutant that runs more often throws: it is in an endless loop. */
-  hitLimit: 20_000_000,
-}
-Object.assign(globalThis, { __stryker__: state })
+let visits = new Map<string, number>()
 
-/** The result is filled in until the next call. */
-export function switchTo(mutant: string | undefined): Hits {
-  state.activeMutant = mutant
-  state.hitCount = 0
-  state.mutantCoverage.static = {}
-  return state.mutantCoverage.static
+function isMutantOn(id: string): boolean {
+  const count = visits.get(id)
+  if (count === undefined) return false
+  if (count > MOST_VISITS) throw new Error('an endless loop')
+  visits.set(id, count + 1)
+  return true
 }
 
-if (MUTANT_HITS_FILE !== undefined)
-  process.on('exit', () => writeFileSync(MUTANT_HITS_FILE, JSON.stringify(state.mutantCoverage.static)))
+Object.assign(globalThis, { isMutantOn })
+
+export function switchOn(ids: readonly string[]): void {
+  visits = new Map(ids.map((id) => [id, 0]))
+}
+
+/** Returns the mutants that have run. */
+export function switchOff(): string[] {
+  const reached = [...visits].filter(([, count]) => count > 0).map(([id]) => id)
+  visits.clear()
+  return reached
+}
