@@ -173,13 +173,25 @@ export class Startup {
     const next = (): void => {
       const name = names[this.#records.size]
       if (name === undefined) return done()
-      this.#guard.readSystem(name, (value, why) => {
+      this.#read(name, (value) => {
         this.#records.set(name, value)
-        if (why !== undefined) this.#damage.set(name, why)
         next()
       })
     }
     next()
+  }
+
+  /** A failure that may pass ends the start. The node would write over an intact record, as over a damaged one. */
+  #read(name: string, done: (value: RowRead) => void): void {
+    this.#guard.readSystemOnce(name, (value, why = 'a write has failed') => {
+      const reason = why.replaceAll(/\s+/g, ' ').trim()
+      if (value === 'unreadable')
+        return this.#fail(
+          `The disk failed while the database was being read (${reason}). Start the node again.`,
+        )
+      if (value === 'damaged') this.#damage.set(name, reason)
+      done(value === 'damaged' ? 'unreadable' : value)
+    })
   }
 
   get #remembersStarts(): boolean {
@@ -246,7 +258,7 @@ export class Startup {
 
   /** An earlier run may have found that this cluster of one was founded by mistake. */
   #unlessMistaken(start: () => void): void {
-    this.#guard.readSystem(RECORDS.standalone, (value) => {
+    this.#read(RECORDS.standalone, (value) => {
       const reason = decodeStandalone(value)
       this.#isStandalone = reason === ''
       if (reason === undefined || reason === '') start()

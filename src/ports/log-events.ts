@@ -94,6 +94,7 @@ export const LOG_EVENTS = {
   'storage-not-closed': 'the storage engine does not finish closing',
   'storage-not-compacted': 'compaction fails and is tried again: replaced rows still take disk space',
   'storage-not-mended': 'table repair failed: the damaged tables are still there',
+  'storage-record-not-read': "one of the node's own records could not be read; the node tries again",
   'storage-reopen-failed': 'the database could not be reopened; the node tries again',
   'storage-reopened': 'the database was reopened and checked',
   'storage-reserve-stuck': 'the file that reserves space for a full disk could not be removed',

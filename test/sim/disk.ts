@@ -66,6 +66,8 @@ export class SimDisk {
   sizeBytes = Number.POSITIVE_INFINITY
   /** The number of coming writes and syncs that fail with `io`. */
   ioErrors = 0
+  /** Reads of these keys fail with an I/O error, although their rows are intact. */
+  readonly failingReads = new Set<string>()
   /** Added to every operation. */
   slowMs = 0
   /** Added to the next write. Later ones wait behind it, and reads do not. */

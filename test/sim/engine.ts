@@ -93,6 +93,8 @@ export class SimEngine implements Engine {
       this.#toldLate('get', () => {
         this.#end()
         if (failure) done(new EngineError('corrupt', 'block checksum mismatch'), [])
+        else if (names.some((name) => this.#disk.failingReads.has(name)))
+          done(new EngineError('io', 'too many open files'), [])
         else done(undefined, rows)
       })
     })

@@ -289,10 +289,10 @@ export class Hints {
   /** Scans only if there may be hints, which saves most starts a scan. */
   #begin(lost: Lost): void {
     const generation = this.#generation
-    this.#deps.guard.readSystem(RECORDS.hints, (mark) => {
+    this.#deps.guard.readSystemOnce(RECORDS.hints, (mark) => {
       if (generation !== this.#generation) return
       this.#marked = mark !== undefined
-      this.#hasGaps = mark === 'unreadable' || mark?.[0] === HINTS_HAVE_GAPS[0]
+      this.#hasGaps = typeof mark === 'string' || mark?.[0] === HINTS_HAVE_GAPS[0]
       if (this.#marked || lost !== 'nothing') this.#loadAll(generation)
       else this.#loaded()
     })

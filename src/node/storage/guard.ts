@@ -64,6 +64,8 @@ import {
 } from './types.js'
 import { WriteBuffer } from './write-buffer.js'
 
+const READ_AGAIN_MS = 100
+
 const ALREADY_ACKNOWLEDGED = () => {}
 
 export class StorageGuard {
@@ -272,9 +274,24 @@ export class StorageGuard {
     return Math.max(1, Math.floor(bytes / this.largest.bulkBytes))
   }
 
-  /** Reads one of the node's own records. `why` explains `unreadable`. */
-  readSystem(name: string, done: (value: RowRead, why?: string) => void): void {
-    this.#records.read(systemKey(name), (value, why) => done(value === 'damaged' ? 'unreadable' : value, why))
+  /**
+   * Reads one of the node's own records. Only a damaged one is `unreadable`, and may be written over. After any other
+   * failure the read is repeated, until the storage closes and takes no more writes.
+   */
+  readSystem(name: string, done: (value: RowRead) => void, failures = 0): void {
+    this.readSystemOnce(name, (value, reason) => {
+      if (value !== 'unreadable') return done(value === 'damaged' ? 'unreadable' : value)
+      if (this.#writeGate() === 'closed') return done(value)
+      const { log, scheduler } = this.#ports
+      if (failures === 0 && reason !== undefined)
+        log.warn('storage-record-not-read', { record: name, reason })
+      scheduler.after(READ_AGAIN_MS, () => this.readSystem(name, done, failures + 1))
+    })
+  }
+
+  /** For callers that cannot wait. `why` explains `damaged` and `unreadable`. */
+  readSystemOnce(name: string, done: (value: RecordRead, why?: string) => void): void {
+    this.#records.read(systemKey(name), done)
   }
 
   /** Reads a fallback record, a hint or a page of the hash trees. */

@@ -52,6 +52,30 @@ export const CLAIM_CANARIES: readonly Canary[] = [
     },
   },
   {
+    name: 'forgets-unread-tombstone',
+    description: 'The tombstone index drops the entry of a row after an I/O error.',
+    patches: [
+      {
+        file: 'src/node/replica/tombstones.js',
+        find: "rows[at] !== 'unreadable' || isDamaged",
+        replace: 'true',
+      },
+    ],
+    test: {
+      file: 'unit/node/replica/tombstones',
+      title: 'the index keeps a tombstone whose row cannot be read for a passing reason',
+    },
+  },
+  {
+    name: 'overwrites-unread-record',
+    description: "One of a node's own records counts as damaged, and is written over, after an I/O error.",
+    patches: [{ file: 'src/node/storage/guard.js', find: "value !== 'unreadable'", replace: 'true' }],
+    test: {
+      file: 'unit/node/read-errors',
+      title: 'a running node reads a record again after a read error, and keeps what it holds',
+    },
+  },
+  {
     name: 'transfers-first-pages',
     description: 'A partition counts as transferred after the first page of its copy and of its key list.',
     patches: FIRST_PAGES_ONLY,

@@ -6,6 +6,7 @@ import { BucketCounts } from '../../../../src/node/replica/bucket-counts.js'
 import { rangeOf, Tombstones, UnseenRanges } from '../../../../src/node/replica/tombstones.js'
 import { loadTrees, TreeStore } from '../../../../src/node/replica/tree-store.js'
 import { type OpenReport, StorageFault } from '../../../../src/node/storage/index.js'
+import { EngineError } from '../../../../src/ports/engine.js'
 import type { Trees } from '../../../../src/protocol/anti-entropy/trees.js'
 import { Governor } from '../../../../src/protocol/background/governor.js'
 import { putRow } from '../../../model/objects.js'
@@ -236,6 +237,19 @@ test('an overflow costs no scan of rows, and leaves nothing in the index', (t) =
   t.deepEqual(gone.sort(), deleted)
   t.true(node.tombstones.isComplete)
   t.false([...node.world.disk.rows.keys()].some((key) => key.startsWith('g')))
+})
+
+test('the index keeps a tombstone whose row cannot be read for a passing reason', (t) => {
+  const node = new Node(diskWith('key 12', 'key 30'))
+  const { engine, timeline, guard } = node.world
+  const { getMany } = engine
+  guard.scan = () => t.fail('rows were scanned')
+  engine.getMany = (_, fail) => timeline.soon(() => fail(new EngineError('io', 'too many open files'), []))
+  node.search()
+  t.deepEqual(node.known, [])
+  engine.getMany = getMany
+  node.search()
+  t.deepEqual(node.known, ['key 12', 'key 30'])
 })
 
 test('tombstones whose entries the index could not write are found by a scan', (t) => {
