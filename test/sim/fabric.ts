@@ -34,6 +34,8 @@ export class Fabric {
   damagedFrames = 0
   /** Sees every frame that a node sends. `from`, `to`: node ids. */
   onSent: (frame: Buffer, sender: SimProcess, from: string, to: string) => void = () => {}
+  /** Sees it again if the network delivers it twice. */
+  onRepeated: (frame: Uint8Array, sender: SimProcess, from: string, to: string) => void = () => {}
   /** If set, it gets every frame, and sends it or parts of it (message-filter.ts). */
   intercept:
     | ((frame: Uint8Array, from: string, to: string, send: (frame: Uint8Array) => void) => void)

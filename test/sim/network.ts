@@ -126,13 +126,14 @@ export class SimNetwork implements Network {
     const windowBytes = channel === 'data' ? dataWindowBytes : controlWindowBytes
     // The real window is never smaller than the largest frame; here it may be, and then takes it when it is empty.
     if (pipe.unreadBytes > 0 && pipe.unreadBytes + frame.length > windowBytes) return 'full'
-    this.fabric.onSent(frame, this.process, connection.otherEnd(end).peerId, peerId)
+    const { peerId: self, network } = connection.otherEnd(end)
+    this.fabric.onSent(frame, this.process, self, peerId)
+    const send = (part: Uint8Array) => {
+      if (pipe.send(part, inOrder)) this.fabric.onRepeated(part, this.process, self, peerId)
+    }
     const { intercept } = this.fabric
-    if (intercept === undefined) pipe.send(frame, inOrder)
-    else
-      intercept(frame, this.address, connection.otherEnd(end).network.address, (part) =>
-        pipe.send(part, inOrder),
-      )
+    if (intercept === undefined) send(frame)
+    else intercept(frame, this.address, network.address, send)
     return 'sent'
   }
 

@@ -61,15 +61,17 @@ export class Pipe {
     this.#awaited = { bytes, run }
   }
 
-  /** With `inOrder` everything sent before has arrived when the frame arrives. */
-  send(frame: Uint8Array, inOrder: boolean): void {
+  /** With `inOrder` everything sent before has arrived when the frame arrives. True if it will arrive twice. */
+  send(frame: Uint8Array, inOrder: boolean): boolean {
     if (this.#closed) this.#unreadBytes += frame.length
-    if (this.#closed || this.#link.drops()) return
+    if (this.#closed || this.#link.drops()) return false
     const overtakes = this.#link.overtakes()
     const ordered = !overtakes && (inOrder || frame.length <= PIECE_BYTES)
     this.#begin(frame, ordered, inOrder && !overtakes, overtakes ? 0 : this.#sent)
     if (ordered) this.#sent += 1
-    if (this.#link.repeats()) this.#begin(Uint8Array.from(frame), false, false, 0)
+    const repeats = this.#link.repeats()
+    if (repeats) this.#begin(Uint8Array.from(frame), false, false, 0)
+    return repeats
   }
 
   /** The link works again: waiting frames are sent. */

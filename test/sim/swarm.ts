@@ -417,13 +417,13 @@ function fitted(config: Config, prng: Prng): Partial<Config> {
   const least = (of: 'n' | 'wire') => Math.max(1, ...[...names].map((name) => FEATURES[name][of] ?? 1))
   // The promises of atomic keys end when half of a key's owners lose their data.
   const leastN = Math.max(least('n'), losesData(config) ? (config.atomicClients > 0 ? 3 : 2) : 1)
-  // A member can only leave if more than N are there.
-  const leavers = Number(config.cancels || config.smallDisks)
-  const nodes = Math.max(config.nodes, leastN + Math.min(1, copies.length + leavers))
+  // A member can only leave if more than the largest N are there. Those with several processes may leave by themselves.
+  const leavers = config.cancels ? 1 + cores : Number(config.smallDisks)
+  const nodes = Math.max(config.nodes, leastN + Math.min(1, copies.length) + leavers)
   // The checkers know one N at a time, but the effective N of a smaller cluster changes as it grows.
   const grows = changes + cores + copies.length > 0 || death
   const n = Math.max(leastN, grows ? Math.min(config.n, nodes - leavers) : config.n)
-  const otherNs = copies.filter((other) => other !== n && other >= leastN && other <= nodes)
+  const otherNs = copies.filter((other) => other !== n && other >= leastN && other <= nodes - leavers)
   // Features are refused while a member runs a release that lacks them.
   const oldWire = RELEASED_WIRES.find((wire) => wire >= Math.max(config.oldWire, least('wire')))
   const isBeforeFingerprints = config.mixed && oldWire !== undefined && oldWire < WIRE_OF_FINGERPRINTS

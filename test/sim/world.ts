@@ -10,7 +10,7 @@ import { isDocumentRow } from './check/document-check.js'
 import type { Excuse } from './check/excuses.js'
 import { isExpiring } from './check/expiry-check.js'
 import { HintCheck, type HintDisk } from './check/hint-check.js'
-import { type RowBook, rowNameOf } from './check/row-book.js'
+import { partitionOfRow, type RowBook, rowNameOf } from './check/row-book.js'
 import { RowHistory } from './check/row-history.js'
 import { isShared } from './check/shared-key-check.js'
 import { isOfSites } from './check/site-check.js'
@@ -53,8 +53,6 @@ export class World {
   readonly allHosts: readonly SimHost[]
   /** Hosts that are known to be leaving. */
   readonly leaving = new Set<SimHost>()
-  /** The names of the hosts that may have refused rows for lack of disk space. */
-  readonly wereFull = new Set<string>()
   readonly deadHosts: DeadHosts
   /** The member that each replacement asks to replace. */
   readonly places = new Map<SimHost, string>()
@@ -96,6 +94,7 @@ export class World {
   onEnded: ((host: SimHost, failure: StartFailure) => void) | undefined
   readonly #violations: Violations
   readonly #counters: Counters
+  readonly #acks: AckCheck
   readonly #prng: Prng
   /** Hosts that have lost rows which they had acknowledged from memory, and when they last did. */
   readonly #forgetful = new Map<SimHost, number>()
@@ -136,8 +135,9 @@ export class World {
     this.coldKeys = drawColdKeys(prng.split('cold keys'), BUCKET, config.coldKeys)
     this.rows = new RowHistory(book)
     this.copyCheck = new CopyCheck(this, violations, counters)
-    const acks = new AckCheck(this, violations, counters)
-    this.fabric.onSent = (frame, sender, from, to) => acks.sent(frame, sender, from, to)
+    this.#acks = new AckCheck(this, violations, counters)
+    this.fabric.onSent = (frame, sender, from, to) => this.#acks.sent(frame, sender, from, to)
+    this.fabric.onRepeated = (frame, sender, from, to) => this.#acks.repeated(frame, sender, from, to)
     const watcher = this.#watcher(book)
     const hosts: SimHost[] = []
     for (
@@ -452,10 +452,14 @@ export class World {
     return {
       name,
       copies: (engineKey) => Math.min(this.n, ownersAt(host, engineKey) ?? this.replicationFactors.least),
-      hasBeenFull: () => this.wereFull.has(name),
+      fullOwners: (engineKey) =>
+        this.allHosts
+          .filter((other) => this.#acks.wasFullFor(host, other) && isOwnerAt(host, other, engineKey))
+          .map((other) => other.name),
       mayBeBehind: () => hasLost && !isRefilled(host),
       goneSinceMs: this.deadHosts.goneSinceMs(host),
-      mayHaveLost: (engineKey) => disk.damaged.has(engineKey) || (hasLost && this.#hasChanged),
+      lostRows: (engineKey) =>
+        disk.damaged.has(engineKey) || (hasLost && this.#hasChanged) ? this.rows.everOn(name, engineKey) : [],
       get: (engineKey) => (disk.damaged.has(engineKey) ? undefined : disk.get(engineKey)),
     }
   }
@@ -466,6 +470,7 @@ export class World {
       nodeId: host.node?.cluster().self,
       lostSomethingAtMs: host.lostSomethingAtMs,
       durable: (engineKey) => this.durable(host, engineKey),
+      everStored: (engineKey) => this.rows.everOn(host.name, engineKey),
     }
   }
 
@@ -484,7 +489,6 @@ export class World {
     if (line.event === 'rebuild-begun' && host !== undefined) this.copyCheck.refillBegun(host)
     if (line.event === 'rebuild-complete' && host !== undefined) this.copyCheck.refillComplete(host)
     if (line.event === 'ring-changed' && this.#founded) this.#hasChanged = true
-    if (line.event === 'storage-full') this.wereFull.add(line.node)
     this.logLines.push(line)
     if (this.logLines.length > 2 * LOG_LINES) this.logLines.splice(0, LOG_LINES)
   }
@@ -554,6 +558,12 @@ function isRefilled({ state, node, mayShowOldCopy }: SimHost): boolean {
 
 function ownersAt({ node }: SimHost, engineKey: string): number | undefined {
   return node === undefined ? undefined : ownersRead(node.ring(), engineKey)
+}
+
+function isOwnerAt({ node }: SimHost, { name }: SimHost, engineKey: string): boolean {
+  if (node === undefined) return false
+  const { owners, members, partitions } = node.ring()
+  return owners[partitionOfRow(engineKey, partitions)]?.some((at) => members[at]!.name === name) === true
 }
 
 function watchDisk(host: SimHost, book: RowBook, hints: HintCheck, world: World): DiskWatcher {

@@ -27,6 +27,7 @@ const HEAD_BYTES = 9
 interface Request {
   readonly message: ReplicaWrite | HintedWrite | AtomicAsk
   readonly sentMs: number
+  readonly asker: SimProcess
 }
 
 export class AckCheck {
@@ -35,6 +36,8 @@ export class AckCheck {
   readonly #counters: Counters
   /** By asker, replica and id. An exchange sends several rows under one id. */
   readonly #open = new Map<string, Request[]>()
+  /** By process: the hosts that had no room for a row that it transferred. */
+  readonly #full = new WeakMap<SimProcess, Set<SimHost | undefined>>()
 
   constructor(world: World, violations: Violations, counters: Counters) {
     this.#world = world
@@ -51,30 +54,55 @@ export class AckCheck {
     }
   }
 
+  /** Each copy of a request is answered. A copy of an answer is no new claim. */
+  repeated(frame: Uint8Array, sender: SimProcess, from: string, to: string): void {
+    decodeBatch(frame, (message) => {
+      if ('rowKey' in message) this.#take(message, sender, from, to)
+    })
+  }
+
+  /** True if the replica has told the asker's present process that its disk is too full for a transferred row. */
+  wasFullFor({ process }: SimHost, replica: SimHost): boolean {
+    return process !== undefined && this.#full.get(process)?.has(replica) === true
+  }
+
   #take(message: Message, sender: SimProcess, from: string, to: string): void {
     const id = 'step' in message ? `${message.id}.${message.step}` : message.id
     switch (message.type) {
       case 'replicaWrite':
-        return this.#asked(`${message.origin ?? from} ${to} ${id}`, message)
+        return this.#asked(`${message.origin ?? from} ${to} ${id}`, message, sender)
       case 'hintedWrite':
       case 'atomicAsk':
-        return this.#asked(`${from} ${to} ${id}`, message)
+        return this.#asked(`${from} ${to} ${id}`, message, sender)
       case 'replicaWritten':
       case 'atomicVote':
         if (message.status === ReplicaStatus.ok) this.#acknowledged(`${to} ${from} ${id}`, sender)
+        else if (message.status === ReplicaStatus.full) this.#refused(`${to} ${from} ${id}`, sender)
         return
       default:
     }
   }
 
-  #asked(name: string, message: Request['message']): void {
+  #asked(name: string, message: Request['message'], asker: SimProcess): void {
     if (message.id === 0) return
-    this.#open.set(name, [...(this.#open.get(name) ?? []), { message, sentMs: this.#world.timeline.nowMs }])
+    this.#open.set(name, [
+      ...(this.#open.get(name) ?? []),
+      { message, asker, sentMs: this.#world.timeline.nowMs },
+    ])
+  }
+
+  #refused(name: string, sender: SimProcess): void {
+    for (const { message, asker } of this.#open.get(name) ?? [])
+      if (message.type === 'replicaWrite' && message.durable)
+        this.#full.set(asker, new Set(this.#full.get(asker)).add(this.#hostOf(sender)))
+  }
+
+  #hostOf(sender: SimProcess): SimHost | undefined {
+    return this.#world.allHosts.find(({ process }) => process === sender)
   }
 
   #acknowledged(name: string, sender: SimProcess): void {
-    const { allHosts, config } = this.#world
-    const host = allHosts.find(({ process }) => process === sender)
+    const host = this.#hostOf(sender)
     const open = this.#open.get(name)
     if (host === undefined || open === undefined) return
     this.#counters.count('claims checked: acknowledgements')
@@ -87,8 +115,6 @@ export class AckCheck {
         `${host.name} acknowledged a ${type} of ${key}, which its disk lacks`,
       )
     }
-    // That network repeats requests, and each copy is answered.
-    if (config.faults.has('harsh-network')) return
     open.splice(at, 1)
     if (open.length === 0) this.#open.delete(name)
   }
@@ -101,8 +127,10 @@ export class AckCheck {
     const isThere = (dot: string) =>
       rows.has(engineKey, stored, dot) ||
       rows.wasDroppedBy(host.name, engineKey, dot) ||
-      rows.wasCollected(`d${rowKey}`, dot)
-    return host.lostSomethingAtMs >= sentMs || dotsIn(message).every(isThere)
+      rows.wasCollected(`d${rowKey}`, dot) ||
+      (host.lostSomethingAtMs >= sentMs &&
+        rows.everOn(host.name, engineKey).some((row) => rows.has(engineKey, row, dot)))
+    return dotsIn(message).every(isThere)
   }
 }
 

@@ -12,7 +12,7 @@ import { isShared } from './shared-key-check.js'
 import { isOfSites } from './site-check.js'
 import type { Violations } from './violation.js'
 
-/** A disk that lost data within this time may have held the write. */
+/** A disk that lost data within this time may have acknowledged the write before. */
 const FORGIVEN_MS = 30_000
 
 export interface HintDisk {
@@ -22,6 +22,7 @@ export interface HintDisk {
   readonly lostSomethingAtMs: number
   /** What survives in the durability mode in force. */
   durable(engineKey: string): Uint8Array | undefined
+  everStored(engineKey: string): readonly Uint8Array[]
 }
 
 export interface HintChange {
@@ -85,7 +86,11 @@ export class HintCheck {
   }
 
   #holds(disk: HintDisk, rowKey: string, kept: ReadObject): boolean {
-    const row = disk.durable(`d${rowKey}`)
+    const lost = this.#nowMs() - disk.lostSomethingAtMs < FORGIVEN_MS ? disk.everStored(`d${rowKey}`) : []
+    return [disk.durable(`d${rowKey}`), ...lost].some((row) => this.#covers(row, rowKey, kept))
+  }
+
+  #covers(row: Uint8Array | undefined, rowKey: string, kept: ReadObject): boolean {
     const clock = row && this.#book.parse(row).object.clock
     if (!isUnlisted(rowKey)) return clock?.covers(kept.clock) === true
     return kept.siblings.every((version) => clock?.has(version.dot) || this.isOver(`d${rowKey}`, version))
@@ -100,7 +105,7 @@ export class HintCheck {
     for (const { nodeId, name } of disks)
       if (nodeId !== undefined && nodeId !== '') this.#names.set(nodeId, name)
     const disk = disks.find(({ name }) => name === this.#names.get(target))
-    if (disk === undefined || this.#nowMs() - disk.lostSomethingAtMs < FORGIVEN_MS) return
+    if (disk === undefined) return
     const holders = disks.filter((one) => this.#holds(one, rowKey, kept))
     // If the target no longer owns the key, all present owners must have it instead.
     if (holders.includes(disk) || holders.length >= this.#n) return

@@ -14,15 +14,26 @@ export class RowHistory {
   readonly #book: RowBook
   /** By database key. They are parsed only when a version is missed. */
   readonly #replacements = new Map<string, Replacement[]>()
+  /** By host and database key. */
+  readonly #written = new Map<string, Uint8Array[]>()
 
   constructor(book: RowBook) {
     this.#book = book
   }
 
   written(host: string, engineKey: string, before?: Uint8Array, after?: Uint8Array): void {
-    if (before === undefined || !'df'.includes(engineKey[0]!)) return
+    if (!'df'.includes(engineKey[0]!)) return
+    const name = `${host} ${engineKey}`
+    if (!this.#written.has(name)) this.#written.set(name, [])
+    if (after !== undefined) this.#written.get(name)!.push(after)
+    if (before === undefined) return
     if (!this.#replacements.has(engineKey)) this.#replacements.set(engineKey, [])
     this.#replacements.get(engineKey)!.push({ host, before, after })
+  }
+
+  /** All that the host has ever stored under this key. */
+  everOn(host: string, engineKey: string): readonly Uint8Array[] {
+    return this.#written.get(`${host} ${engineKey}`) ?? []
   }
 
   /** The object in a row, or in the record of a fallback. */

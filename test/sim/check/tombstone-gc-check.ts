@@ -16,12 +16,12 @@ export interface GcDisk {
   copies(engineKey: string): number
   /** The disk has lost durable data and is not refilled yet, so it may hold anything. */
   mayBeBehind(): boolean
-  /** It may have had no room for a row that a former owner handed over. */
-  hasBeenFull(): boolean
+  /** The owners of this key that have refused a row of this node for lack of space. A move does not wait for them. */
+  fullOwners(engineKey: string): readonly string[]
   /** When its host died permanently. The contents no longer count. */
   readonly goneSinceMs: number | undefined
-  /** It may have had a row of this key, and said so, before its disk lost it. */
-  mayHaveLost(engineKey: string): boolean
+  /** The rows of this key that it may have acknowledged before its disk lost them. */
+  lostRows(engineKey: string): readonly Uint8Array[]
   /** The present value, durable or not. Undefined if it is damaged. */
   get(engineKey: string): Uint8Array | undefined
 }
@@ -131,22 +131,18 @@ export class TombstoneGcCheck {
 
   /** True if as many other disks as there are owners cover the row, or one does and the rest were full: it was dropped after a transfer. */
   #isElsewhere(holder: string, engineKey: string, { siblings }: ReadObject): boolean {
-    let copies = Number.POSITIVE_INFINITY
+    const own = this.#disks().find(({ name }) => name === holder)!
+    const copies = own.copies(engineKey)
+    const hasAll = (row: Uint8Array | undefined) =>
+      row !== undefined && siblings.every(({ dot }) => this.#book.parse(row).object.clock.has(dot))
     const holders = this.#disks().filter((disk) => {
-      if (disk.name === holder) {
-        copies = disk.copies(engineKey)
-        return false
-      }
+      if (disk.name === holder) return false
       if (this.#nowMs() - (disk.goneSinceMs ?? this.#nowMs()) > SAID_MS) return false
-      const row = disk.get(engineKey)
-      const clock = row === undefined ? undefined : this.#book.parse(row).object.clock
-      const hasAll = clock !== undefined && siblings.every((sibling) => clock.has(sibling.dot))
-      return hasAll || disk.mayHaveLost(engineKey)
+      return hasAll(disk.get(engineKey)) || disk.lostRows(engineKey).some(hasAll)
     })
-    const full = this.#disks().filter(({ name, hasBeenFull }) => name !== holder && hasBeenFull())
     return (
       holders.length >= Math.min(1, copies) &&
-      new Set([...holders, ...full].map(({ name }) => name)).size >= copies
+      new Set([...holders.map(({ name }) => name), ...own.fullOwners(engineKey)]).size >= copies
     )
   }
 

@@ -83,9 +83,11 @@ export class JoinLeaveScenario {
   }
 
   start(): void {
-    const { changes, smallDisks } = this.#world.config
+    const { changes, smallDisks, cancels } = this.#world.config
+    // A leave is refused while partitions move, so one that is to be cancelled comes before most other changes.
+    const shareOf = (number: number) => (cancels && number === 0 ? 0.2 : 1)
     for (let number = 0; number < changes; number += 1)
-      this.#scheduler.later(this.#world.sometime(this.#prng), () =>
+      this.#scheduler.later(shareOf(number) * this.#world.sometime(this.#prng), () =>
         smallDisks && number === 0 ? this.#limitDisks() : this.#act(),
       )
   }
@@ -100,7 +102,6 @@ export class JoinLeaveScenario {
     const hosts = world.hosts.filter((_, at) => at === 0 || this.#prng.chance(0.7))
     for (const { disk, name } of hosts) {
       disk.sizeBytes = FLOOR_BYTES + Math.round(disk.usedBytes * this.#prng.pick([0.95, 1.02, 1.1, 1.5]))
-      world.wereFull.add(name)
       this.#scheduler.tell(`the disk of ${name} holds ${disk.sizeBytes} bytes`)
     }
     this.#counters.count('disks limited')
@@ -134,11 +135,8 @@ export class JoinLeaveScenario {
     const staying = world.hosts.filter(isStaying)
     const newcomer = world.reserve.at(0)
     const mayLeave = staying.length > world.n
-    if (
-      newcomer !== undefined &&
-      (!mayLeave || this.#prng.chance(world.config.cancels || world.config.smallDisks ? 0.2 : 0.5))
-    )
-      this.#join(newcomer)
+    const joins = world.config.cancels && this.#asked.size === 0 ? 0 : world.config.smallDisks ? 0.2 : 0.5
+    if (newcomer !== undefined && (!mayLeave || this.#prng.chance(joins))) this.#join(newcomer)
     else if (mayLeave) this.#leave(this.#prng.pick(staying))
   }
 
@@ -175,17 +173,16 @@ export class JoinLeaveScenario {
           this.#scheduler.later(
             this.#prng.whole(
               0,
-              this.#prng.pick(world.config.smallDisks ? [1_500, SMALL_MS] : [300, 1_500, 4_000]),
+              this.#prng.pick(world.config.smallDisks ? [300, 1_500, SMALL_MS] : [300, 1_000, 2_500]),
             ),
-            () => this.#cancel(host),
+            () => this.#cancel(host, this.#prng.chance(0.5) ? asked : undefined),
           )
       },
     )
   }
 
   /** The host still counts as leaving, because it may have left before it hears of the cancel. */
-  #cancel(host: SimHost): void {
-    const asked = this.#prng.pick(this.#world.hosts)
+  #cancel(host: SimHost, asked = this.#prng.pick(this.#world.hosts)): void {
     const again = (): void => this.#scheduler.later(AGAIN_MS, () => this.#cancel(host))
     if (asked.node === undefined || asked.state !== 'up' || asked.isStopped) return again()
     this.#scheduler.tell(`${host.name} is to stay, says ${asked.name}`)
