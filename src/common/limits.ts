@@ -199,6 +199,12 @@ export const limits = {
   queueIntervalMs: 250,
   /** This many client requests are always admitted: too few to be the cause of a delay. */
   minAdmittedRequests: 256,
+  /**
+   * A node that has been quiet admits this many, the `socketRequests` that its hello announces, until their queue has stood
+   * this long. That is well within `defaultTimeoutMs`.
+   */
+  burstRequests: 1_024,
+  burstMs: 2_000,
   /** A refused caller with this many requests under way is named as flooding. A node keeps the latest few. */
   floodRequests: 32,
   floodsNamed: 8,

@@ -92,10 +92,10 @@ test('a token is named if its flood is spread over many subjects', (t) => {
 
 test('requests from before a drop of the limit leave light callers their headroom', (t) => {
   const admission = new Admission(0, { backlogWrites: 0, queuedReads: 0 } as GuardStats, () => 0)
-  t.true(admission.admits(999))
-  for (let nowMs = 100; admission.limit > 600; nowMs += 100) admission.sample(1_000, nowMs)
+  t.true(admission.admits(2_999))
+  for (let nowMs = 100; admission.limit > 1_800; nowMs += 100) admission.sample(1_000, nowMs)
   t.deepEqual(
-    [admission.admits(1_000), admission.admits(1_000, 1.5), admission.admits(1_500, 1.5)],
+    [admission.admits(3_000), admission.admits(3_000, 1.5), admission.admits(4_500, 1.5)],
     [false, true, false],
   )
 })

@@ -169,6 +169,7 @@ export const NOT_DRAWN: Readonly<Record<string, readonly (keyof Limits)[]>> = {
   'seeds reach it as it is': ['background', 'fewRequests', 'minAdmittedRequests', 'storageReserveAfter'],
   'it turns a request away at the door, as the fault `crowd` does': [
     'bucketChanges',
+    'burstRequests',
     'listBytesHeld',
     'lockWaiters',
     'lossAcknowledgements',
@@ -237,6 +238,7 @@ export function drawLimits(prng: Prng): Partial<Limits> {
 /** Puts the limits in force for all nodes of this process. The returned function brings the real ones back. */
 export function imposeLimits(drawn: Partial<Limits>): () => void {
   const real = { ...limits }
-  Object.assign(limits, drawn)
+  // A crowd beyond the real size of a burst would take most of its seed's time.
+  Object.assign(limits, { burstRequests: limits.minAdmittedRequests }, drawn)
   return () => void Object.assign(limits, real)
 }

@@ -30,6 +30,8 @@ export class Admission {
       intervalMs: limits.queueIntervalMs,
       least: limits.minAdmittedRequests,
       most: limits.requestsInFlight,
+      burst: limits.burstRequests,
+      burstMs: limits.burstMs,
     })
   }
 
@@ -101,6 +103,9 @@ export interface LimiterOptions {
   readonly least: number
   /** The highest limit, and the initial one. */
   readonly most: number
+  /** The limit drops below `burst` only after more than `least` requests have been delayed for `burstMs`. */
+  readonly burst: number
+  readonly burstMs: number
 }
 
 /** An interval lasts until it has this many samples. */
@@ -109,6 +114,8 @@ const MIN_SAMPLES = 4
 const CAP = 4
 const LARGEST_STEP = 0.95
 const GROWTH = 1.5
+/** The share of quiet time that is credited to later bursts. */
+const BURST_REFILL = 0.25
 
 /**
  * An adaptive concurrency limit, driven by how long input waits before work on it starts.
@@ -126,6 +133,9 @@ const GROWTH = 1.5
  * With a standing queue, the limit drops below the number in progress according to how far the target was missed, by
  * half at most. Otherwise it grows: by its square root if requests were refused, else by half. A lowered limit is
  * judged only once the number in progress has come down to it, because the leftover queue says nothing about it.
+ *
+ * A burst also delays input, and so does a start, which no refusal would shorten. So the limit stays at the size of a
+ * burst while there is credit. Only a standing queue of many requests uses it up, and quiet time brings it back.
  */
 export class Limiter {
   readonly #options: LimiterOptions
@@ -138,6 +148,9 @@ export class Limiter {
   #peak = 0
   #lowest = 0
   #held = false
+  /** A request came in this interval while `least` were in progress. */
+  #isCrowded = false
+  #creditMs: number
   /** From the last call of `admits`. */
   #inProgress = 0
 
@@ -146,6 +159,7 @@ export class Limiter {
     this.#least = Math.max(1, Math.min(Math.floor(options.least), options.most))
     this.#limit = Math.max(this.#least, options.most)
     this.#beganMs = nowMs
+    this.#creditMs = options.burstMs
   }
 
   /** An integer from `least` (never below 1) to `most`. */
@@ -158,6 +172,7 @@ export class Limiter {
     const admitted = inProgress < this.#limit
     this.#inProgress = inProgress
     if (!admitted) this.#held = true
+    if (inProgress >= this.#least) this.#isCrowded = true
     if (inProgress > this.#peak) this.#peak = inProgress
     if (inProgress < this.#lowest) this.#lowest = inProgress
     return admitted
@@ -169,19 +184,22 @@ export class Limiter {
     this.#waitedMs += Math.min(waitedMs, CAP * this.#options.targetMs)
     if (this.#samples < MIN_SAMPLES || nowMs - this.#beganMs < this.#options.intervalMs) return false
     const before = this.#limit
-    this.#adjust()
+    this.#adjust(nowMs - this.#beganMs)
     this.#beganMs = nowMs
     this.#samples = 0
     this.#waitedMs = 0
     this.#peak = this.#inProgress
     this.#lowest = this.#inProgress
     this.#held = false
+    this.#isCrowded = false
     return this.#limit !== before
   }
 
-  #adjust(): void {
+  #adjust(elapsedMs: number): void {
     const meanMs = this.#waitedMs / this.#samples
     const stands = meanMs > this.#options.targetMs
+    if (this.#isCrowded && (stands || this.#held)) this.#creditMs = Math.max(0, this.#creditMs - elapsedMs)
+    else this.#creditMs = Math.min(this.#options.burstMs, this.#creditMs + elapsedMs * BURST_REFILL)
     if (stands && this.#lowest > this.#limit) return
     if (stands) this.#set(Math.floor(Math.min(this.#limit, this.#peak + 1) * this.#step(meanMs)))
     else if (this.#held) this.#set(this.#limit + Math.ceil(Math.sqrt(this.#limit)))
@@ -197,7 +215,8 @@ export class Limiter {
   }
 
   #set(limit: number): void {
-    this.#limit = Math.max(this.#least, Math.min(limit, this.#options.most))
+    const kept = this.#creditMs > 0 ? Math.min(this.#limit, this.#options.burst) : 0
+    this.#limit = Math.max(this.#least, kept, Math.min(limit, this.#options.most))
   }
 }
 

@@ -28,13 +28,19 @@ test('a late event loop makes the node refuse requests, and count them', (t) => 
   t.false(admission.isFlooded())
 })
 
-test('a disk with a backlog refuses clients at once and peers later, until it has caught up', (t) => {
+test('a node whose loop was late without clients admits all that its hello announces', (t) => {
+  const admission = admissionOver(newStats())
+  for (let sample = 1; sample <= 400; sample++) admission.sample(60, sample * LOOK_MS)
+  t.true(admission.admits(limits.socketRequests - 1))
+})
+
+test('a disk with a backlog refuses clients first and peers later, until it has caught up', (t) => {
   const stats = newStats()
   const admission = admissionOver(stats)
   let nowMs = 0
   const run = (ms: number) => {
     for (const endMs = nowMs + ms; nowMs < endMs; nowMs += LOOK_MS) {
-      admission.admits(500)
+      admission.admits(3_000)
       admission.sample(0, nowMs)
     }
   }
@@ -42,7 +48,7 @@ test('a disk with a backlog refuses clients at once and peers later, until it ha
   t.is(admission.limit, limits.requestsInFlight)
   stats.backlogWrites = 3
   run(1_000)
-  t.true(admission.limit < 500)
+  t.true(admission.limit < 3_000)
   t.false(admission.isFlooded())
   run(limits.diskBehindMs)
   t.true(admission.isFlooded())

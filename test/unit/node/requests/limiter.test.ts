@@ -3,7 +3,7 @@ import * as fc from 'fast-check'
 import { Limiter, RetryJitter } from '../../../../src/node/requests/admission.js'
 
 const LOOK_MS = 25
-const OPTIONS = { targetMs: 10, intervalMs: 250, least: 1, most: 10_000 }
+const OPTIONS = { targetMs: 10, intervalMs: 250, least: 1, most: 10_000, burst: 0, burstMs: 0 }
 
 /** A node in virtual time, with a fixed capacity, one queue and closed-loop clients. */
 class Loop {
@@ -84,6 +84,30 @@ test('a burst that is worked off within the target causes no refusal, however la
     }),
   )
   t.pass()
+})
+
+const WITH_BURSTS = { ...OPTIONS, least: 16, burst: 1_000, burstMs: 2_000 }
+
+test('bursts that take a second to drain are not refused, also after a flood', (t) => {
+  const loop = new Loop(1, WITH_BURSTS)
+  const refusedInBursts = () => {
+    const { shed } = loop
+    loop.run(30_000, (nowMs) => (nowMs % 5_000 < 500 ? 2 : 0))
+    return loop.shed - shed
+  }
+  t.is(refusedInBursts(), 0)
+  loop.run(10_000, () => 10)
+  loop.run(10_000, () => 0)
+  t.is(refusedInBursts(), 0)
+})
+
+test('the credit for bursts does not lengthen the queue of a lasting overload', (t) => {
+  const loop = new Loop(2, WITH_BURSTS)
+  loop.run(8_000, () => 10)
+  for (let look = 0; look < 100; look++) {
+    loop.run(250, () => 10)
+    t.true(loop.waitMs <= 2 * OPTIONS.targetMs, `waits ${loop.waitMs} ms`)
+  }
 })
 
 test('one long pause among many samples does not change the limit', (t) => {
