@@ -4,17 +4,18 @@ import * as option from '../harness/options.js'
 import { options } from '../harness/run.js'
 import { SYSTEMS } from '../peers/systems.js'
 import { measureCost } from './cost.js'
+import { measureExpiry } from './expiry.js'
 import { measureLatency } from './latency.js'
 import { measureMany } from './many.js'
 
-const PART_NAMES = ['cost', 'latency', 'keys', 'bucket'] as const
+const PART_NAMES = ['cost', 'latency', 'keys', 'bucket', 'expiry'] as const
 const WATCHABLE = Object.keys(SYSTEMS).filter((name) => /^(rotunda|nats)/.test(name))
 
 const given = options({
   only: option.someOf(
     PART_NAMES,
     PART_NAMES,
-    "parts (a put's cost, one watcher's latency, many watchers of keys, of a bucket)",
+    "parts (a put's cost, one watcher's latency, many watchers of keys, of a bucket, keys that expire together)",
   ),
   seconds: option.seconds(3),
   rounds: option.rounds(4),
@@ -32,6 +33,8 @@ const given = options({
   connections: option.whole(30, "keys, bucket: the watchers' connections, spread over the three nodes"),
   keyRate: option.whole(500, 'keys: puts a second'),
   bucketRate: option.whole(10, 'bucket: puts a second'),
+  expiring: option.whole(20_000, 'expiry: keys that expire at the same moment'),
+  leadSeconds: option.real(20, 'expiry: their time to live, in which they must all be written', 7),
   valueBytes: option.valueBytes(),
 })
 export type Options = typeof given
@@ -39,6 +42,7 @@ export type Options = typeof given
 const PARTS = {
   cost: measureCost,
   latency: measureLatency,
+  expiry: measureExpiry,
   keys: (options: Options) => measureMany('keys', options),
   bucket: (options: Options) => measureMany('bucket', options),
 }

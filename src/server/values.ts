@@ -133,6 +133,7 @@ export function versionsOf(object: Uint8Array | undefined): Versions {
   if (object === undefined || object.length === 0) return NOTHING
   const { clock, siblings } = decodeObject(object)
   const context = readContext(object)
+  if (siblings.length === 0) return { live: [], all: [], tombstones: [], clock, context }
   const only = siblings.length === 1 ? siblings[0]! : undefined
   if (only !== undefined) {
     if (only.tombstone) return { live: [], all: [], tombstones: siblings, clock, context }

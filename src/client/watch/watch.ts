@@ -91,6 +91,16 @@ const MAX_TRIED = 64
 const FIRST_BACKOFF_MS = 50
 const MAX_BACKOFF_MS = 2_000
 
+/** A value is part of a frame, which would stay in memory with it. */
+function withOwnValues(reply: Reply): Reply {
+  if (reply.value) return { ...reply, value: new Uint8Array(reply.value as Uint8Array) }
+  if (!reply.versions) return reply
+  return {
+    ...reply,
+    versions: versionsOf(reply).map((one) => ({ ...one, value: new Uint8Array(one.value) })),
+  }
+}
+
 /** Makes the event for a `change`. It must not reject. */
 export type ChangeOf<Change> = (reply: Reply, cursor: string | undefined) => Change | Promise<Change>
 
@@ -248,17 +258,7 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
       (reply) => {
         // Cursors use up no credit, so they must not pile up.
         if (reply.status === 'cursor' && queue.at(-1)?.status === 'cursor') queue.pop()
-        // A value is part of a frame, which would stay in memory with it.
-        const versions = versionsOf(reply as Reply).map((one) => ({
-          ...one,
-          value: new Uint8Array(one.value),
-        }))
-        const { value } = reply as { value?: Uint8Array }
-        queue.push({
-          ...asUpgradeError(this.#fields, reply),
-          versions,
-          value: value && new Uint8Array(value),
-        })
+        queue.push(withOwnValues(asUpgradeError(this.#fields, reply) as Reply))
         this.#wake()
       },
     )

@@ -11,7 +11,7 @@
  * One replica's object is not enough: it may be older than a state that was shown and forgotten. With a majority the
  * last state shown is the newest. Each of those owners holds the newest state already, or will commit it and tell.
  *
- * A key is remembered until all its holders have told the state that was shown, or for a second. That keeps the
+ * A key is remembered until all its holders have told the state that was shown, or for a short time. That keeps the
  * notice of the last replica from showing it again.
  */
 import { checkObject, digestOf, joinObjects, liveCount } from '../../kernel/index.js'
@@ -27,6 +27,8 @@ const GATHER_MS = 50
 const GATHER_EXPIRY_MS = 300
 const RETRY_MS = 500
 const REMEMBER_MS = 1_000
+/** When many keys expire together, the last replica may be seconds behind. Its notice of a forgotten key costs a read. */
+const REMEMBER_EXPIRY_MS = 5_000
 const CLOSED = Number.POSITIVE_INFINITY
 
 /** Where a notice is in its member's log: after `after`, and not after `upTo`. */
@@ -63,6 +65,8 @@ export interface ChangedKey {
   isWritten: boolean
   /** The expiry that replicas have told, while nothing else is known of the key. */
   expiry: ToldExpiry | undefined
+  /** How many notices of an expiry have come. */
+  expiryNotices: number
   /** When to read it if it is open, else when to forget it. */
   dueMs: number
   /** For the caller: the state that it showed last, empty for a key without a row. */
@@ -100,6 +104,11 @@ export interface Told {
 export class ChangedKeys {
   readonly #keys = new Map<string, ChangedKey>()
   #round = 0
+  /**
+   * Replicas tell expiries in about the same order. So while majorities still form for keys that were due at `dueMs`,
+   * later keys wait for theirs. Reading them all would only slow the replica that is behind.
+   */
+  readonly #expiryProgress = { dueMs: 0, atMs: Number.NEGATIVE_INFINITY }
 
   get size(): number {
     return this.#keys.size
@@ -172,8 +181,13 @@ export class ChangedKeys {
   tellExpiry(told: Told, nowMs: number, wallMs: number, out: ChangedKeyEffect[]): void {
     const { by, notice, placement } = told
     const key = this.#keyOf(notice.rowKey)
+    key.expiryNotices++
     // Each replica tells of the same expiry.
-    if (key.round === CLOSED && isMissing(key.shown)) return
+    if (key.round === CLOSED && isMissing(key.shown)) {
+      if (key.object === undefined && key.expiryNotices >= holdersOf(placement).length)
+        this.#keys.delete(key.name)
+      return
+    }
     const { expiryMs = 0, remainder } = decodeExpiry(notice.bytes) ?? {}
     const isAlike = key.expiry && remainder && Buffer.compare(key.expiry.remainder, remainder) === 0
     const isFirst =
@@ -197,7 +211,10 @@ export class ChangedKeys {
       expiry.tellers.push(by)
       expiry.missing--
     }
-    if (hasExpired(key, nowMs)) this.#show(key, CLOSED, nowMs + REMEMBER_MS, out)
+    if (!hasExpired(key, nowMs)) return
+    this.#expiryProgress.dueMs = key.dueMs
+    this.#expiryProgress.atMs = nowMs
+    this.#show(key, CLOSED, nowMs + REMEMBER_EXPIRY_MS, out)
   }
 
   /** Takes the result of a `read` effect. `isQuorum`: a majority of the owners has answered. */
@@ -231,8 +248,13 @@ export class ChangedKeys {
       if (nowMs < key.dueMs || key.reading !== undefined) continue
       if (key.round === CLOSED) this.#keys.delete(key.name)
       else if (hasExpired(key, nowMs)) this.#show(key, CLOSED, nowMs + REMEMBER_MS, out)
-      else this.#read(key, out)
+      else if (!this.#awaitsExpiryNotice(key, nowMs)) this.#read(key, out)
     }
+  }
+
+  #awaitsExpiryNotice({ expiry, dueMs }: ChangedKey, nowMs: number): boolean {
+    const progress = this.#expiryProgress
+    return expiry !== undefined && progress.dueMs <= dueMs && nowMs < progress.atMs + GATHER_EXPIRY_MS
   }
 
   /** Forgets all objects, because a replica may have lost them. Open keys are read afresh. */
@@ -276,6 +298,7 @@ export class ChangedKeys {
       reading: undefined,
       isWritten: false,
       expiry: undefined,
+      expiryNotices: 0,
       dueMs: 0,
       shown: undefined,
     }
