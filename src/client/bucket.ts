@@ -24,7 +24,7 @@ import type { Deadline } from './deadline.js'
 import { RotundaError, repeatableAs, SiblingsError, type Version } from './errors.js'
 import { FOREIGN_SCOPES, FOREIGN_TO_PLAIN } from './foreign-options.js'
 import type { KeyQueue } from './key-queue.js'
-import type { Base, DocumentChange, Draft, Update, Work } from './key-work.js'
+import type { Base, DocumentChange, Draft, Get, SetValue, Update, Work } from './key-work.js'
 import {
   keyText,
   Listing,
@@ -277,7 +277,7 @@ export class PlainBucket<Value, Input = never> {
   /** Reads all siblings without merging them. A missing key has no versions. */
   async versions(key: Key, options: ReadOptions = {}): Promise<Versions<Value>> {
     const deadline = this.#caller.deadline(options)
-    const reply = await this.#readInTurn(key, this.withQuorums(options).r, deadline)
+    const reply = await this.#readInTurn(key, this.withQuorums(options).r, deadline, false)
     const all = await this.#versions(key, reply, deadline)
     return reply.tombstones === undefined ? all : { ...all, tombstones: reply.tombstones as number }
   }
@@ -453,7 +453,7 @@ export class PlainBucket<Value, Input = never> {
       try {
         const all = await this.#versions(changed, reply, this.#caller.deadline(rest))
         const shown = key ?? (keyText(changed) as Watched)
-        return { type: 'change', key: shown, ...this.#toRead(changed, all), versions: all.versions, cursor }
+        return { type: 'change', key: shown, versions: all.versions, cursor, ...this.#toRead(changed, all) }
       } catch (error) {
         return { type: 'error', key: changed, error: error as Error, cursor }
       }
@@ -535,12 +535,14 @@ export class PlainBucket<Value, Input = never> {
   }
 
   /** Reads after the client's earlier writes of the key. */
-  async #readInTurn(key: Key, r: Quorum | undefined, deadline: Deadline): Promise<Reply> {
+  async #readInTurn(key: Key, r: Quorum | undefined, deadline: Deadline, mayReadBack = true): Promise<Reply> {
     // `idOf` needs text or bytes. The request checks the rest.
     if (typeof key !== 'string' || typeof this.#name !== 'string') checkFields({ bucket: this.#name, key })
     const queue = this.#queueOf(key)
-    if (!queue.isIdle)
-      return await this.#callInTurn('get', key, { op: 'get', bucket: this.#name, key, r }, deadline)
+    if (!queue.isIdle) {
+      const fields = { op: 'get', bucket: this.#name, key, r }
+      return await this.#callInTurn('get', key, fields, deadline, mayReadBack ? `${r}` : undefined)
+    }
     const read = queue.track(this.#read(key, r, deadline))
     try {
       return await read
@@ -549,16 +551,22 @@ export class PlainBucket<Value, Input = never> {
     }
   }
 
-  async #callInTurn(kind: 'get' | 'touch', key: Key, fields: Fields, deadline: Deadline): Promise<Reply> {
+  async #callInTurn(
+    kind: 'get' | 'touch',
+    key: Key,
+    fields: Fields,
+    deadline: Deadline,
+    options?: string,
+  ): Promise<Reply> {
     if (deadline.signal?.aborted) throw deadline.signal.reason
-    let reply!: Reply
     const send = async (): Promise<undefined> => {
-      reply = await this.#caller.call(fields, kind !== 'get', deadline)
+      work.reply = await this.#caller.call(fields, kind !== 'get', deadline)
     }
-    const add = (): Promise<unknown> => this.#queueOf(key).add({ kind, send }, deadline)
+    const work: Omit<Get, 'kind'> & { kind: typeof kind } = { kind, options, send }
+    const add = (): Promise<unknown> => this.#queueOf(key).add(work, deadline)
     // The reads of `getMany` are admitted as one call.
     await (deadline.heldBytes > 0 ? add() : this.#admitted(key, deadline, add))
-    return reply
+    return work.reply!
   }
 
   /** Queues a `set` or a `put`, with the value as it is now. */
@@ -574,12 +582,19 @@ export class PlainBucket<Value, Input = never> {
     const options = given.operation ? undefined : `${given.w}`
     return this.#admitted(key, deadline, () => {
       const bytes = this.#coder.encoded(key, value, deadline)
+      const { contentType } = this.#coder.codec
+      const isKnown = options !== undefined && !this.holdsDocuments && !isPromise(bytes)
+      const sets = isKnown
+        ? { value: bytes, contentType, etag: operation, ttl: given.ttl, expiresAt: undefined }
+        : undefined
       const add = (send: () => Promise<Written>): Promise<Written> =>
-        this.#queueOf(key).add({ kind, options, send }, deadline)
+        this.#queueOf(key).add({ kind, options, send, sets }, deadline)
       const write = (bytes: Uint8Array): Promise<Written> =>
         named(
           operation,
-          kind === 'put' ? this.#put(key, bytes, how, deadline) : this.writeSet(key, bytes, how, deadline),
+          kind === 'put'
+            ? this.#put(key, bytes, how, deadline)
+            : this.writeSet(key, bytes, how, deadline, sets),
         )
       if (!isPromise(bytes)) return add(() => write(bytes))
       // The call is queued now. It fails if the schema refuses, even if a later value has replaced it.
@@ -640,16 +655,30 @@ export class PlainBucket<Value, Input = never> {
     return { found: true, value, context: context!, etag, ...expiry }
   }
 
-  async #put(key: Key, value: Uint8Array, how: Fields, deadline: Deadline): Promise<Written> {
+  async #put(
+    key: Key,
+    value: Uint8Array,
+    how: Fields,
+    deadline: Deadline,
+    sets?: SetValue,
+  ): Promise<Written> {
     const { contentType } = this.#coder.codec
     const operation = how.operation ?? this.#caller.operation()
     const fields = { op: 'put', bucket: this.#name, key, value, contentType, operation, ...how }
-    return writtenIn(await this.#caller.call(fields, true, deadline))
+    const reply = await this.#caller.call(fields, true, deadline)
+    if (sets) sets.expiresAt = reply.expiresAt
+    return writtenIn(reply)
   }
 
   /** The request of a `set`. */
-  protected writeSet(key: Key, value: Uint8Array, how: Fields, deadline: Deadline): Promise<Written> {
-    return this.#put(key, value, { replace: true, ...how }, deadline)
+  protected writeSet(
+    key: Key,
+    value: Uint8Array,
+    how: Fields,
+    deadline: Deadline,
+    sets?: SetValue,
+  ): Promise<Written> {
+    return this.#put(key, value, { replace: true, ...how }, deadline, sets)
   }
 
   /** The write of an `update`. If other clients have taken the key to the sibling cap since the read, merges the siblings and retries. */
@@ -691,6 +720,6 @@ export class PlainBucket<Value, Input = never> {
       meta,
       writtenAt: new Date(writtenAt),
     }
-    return expiresAt ? { ...version, expiresAt: new Date(expiresAt) } : version
+    return expiresAt ? { expiresAt: new Date(expiresAt), ...version } : version
   }
 }

@@ -12,9 +12,12 @@
  * would let its caller overwrite changes that it has never seen.
  *
  * A read waits for the writes before it, and a write for the reads before it. Reads do not wait for each other.
- * Alternating reads and writes cost a round trip each, so in a backlog the writes share one, and the reads among them follow it:
+ * The sets of a shared write take effect at one moment, so a get between two of them needs no request. It gets the value
+ * before it, once the write has succeeded:
  *
- *   set 1, get, set 2, get, … set 99, get   →   put 1, get, put 99, all other gets
+ *   set 1, set 2, get, set 3, get, set 4, get   →   put 1, put 4, get       the gets return 2, 3 and 4
+ *
+ * Other reads and writes that alternate cost a round trip each. So in a backlog the writes share one, and the reads follow it.
  */
 import { isPromise } from '../common/realms.js'
 import { boundOnce } from './async-context.js'
@@ -26,11 +29,15 @@ import {
   type Base,
   type DocumentChange,
   type Draft,
+  expireAlike,
   mayBeNested,
   mayShareTurn,
   type RunCallback,
+  readsBack,
+  type SetValue,
   type SingleRequest,
   type Update,
+  valueSetBy,
   type Work,
 } from './key-work.js'
 import type { Platform, Timer } from './platform.js'
@@ -50,9 +57,11 @@ interface Job<Own = Work> {
   stopListening?: (() => void) | undefined
   /** Set when a shared change was refused: the next write that begins with this job holds at most this many. */
   maxShared?: number
+  /** A get may return its value, so it has perhaps taken effect even if it is never sent. */
+  isReadBack?: boolean
 }
 
-/** The jobs that go together. All have one kind. */
+/** The jobs that go together. All have one kind, except for gets between sets. */
 type Turn<Own = Work> = Own extends Work ? { readonly kind: Own['kind']; readonly jobs: Job<Own>[] } : never
 
 interface Drafted extends Draft {
@@ -225,8 +234,9 @@ export class KeyQueue {
   }
 
   #expire(job: Job): void {
-    const message = `earlier calls of this key by this client took all of ${job.deadline.timeoutMs} ms; nothing was sent`
-    this.#reject(job, new RotundaError({ code: 'TIMEOUT', message, isRetryable: true }))
+    const isIndeterminate = job.isReadBack === true
+    const message = `earlier calls of this key by this client took all of ${job.deadline.timeoutMs} ms${isIndeterminate ? '' : '; nothing was sent'}`
+    this.#reject(job, new RotundaError({ code: 'TIMEOUT', message, isRetryable: true, isIndeterminate }))
   }
 
   #remove(job: Job): void {
@@ -275,9 +285,15 @@ export class KeyQueue {
   #nextTurn(): Turn {
     const isBacklog = this.#jobs.size > BACKLOG_JOBS
     const jobs: Job[] = []
+    let last: Work | undefined
+    let hasGets = false
     for (const job of this.#jobs) {
-      if (jobs.length === 0 || mayShareTurn(jobs[0]!.work, job.work, isBacklog)) jobs.push(job)
-      else if (!isBacklog || job.work.kind !== 'get') break
+      const { work } = job
+      if (!last || (mayShareTurn(last, work, isBacklog) && (!hasGets || expireAlike(last, work)))) last = work
+      else if (isBacklog && work.kind === 'get') continue
+      else if (readsBack(last, work)) hasGets = true
+      else break
+      jobs.push(job)
       if (jobs.length === MAX_JOBS) break
     }
     return { kind: jobs[0]!.work.kind, jobs } as Turn
@@ -319,15 +335,34 @@ export class KeyQueue {
     this.#reads.clear()
   }
 
-  /** Sends the last one. If that fails, it fails alone, and the one before it is sent. */
+  /** Sends the last write. If that fails, it fails alone, and the one before it is sent. The gets after it stay queued. */
   async #sendLast(batch: Job<SingleRequest>[]): Promise<void> {
     if (this.#context === undefined) batch.length = 1
     for (let last = batch.at(-1); last !== undefined; batch.pop(), last = batch.at(-1)) {
+      if (last.work.kind === 'get' || !this.#begin(last)) continue
+      for (let at = 1; at < batch.length; at++)
+        if (readsBack(batch[at - 1]!.work, batch[at]!.work)) batch[at - 1]!.isReadBack = true
       try {
-        if (this.#begin(last)) return this.#resolve(batch, await last.work.send())
+        const written = await last.work.send()
+        this.#readBack(batch, written)
+        return this.#resolve(batch, written)
       } catch (error) {
         this.#reject(last, error)
       }
+    }
+  }
+
+  /** Gives each get in a written batch the value before it, with the context that its set returns. */
+  #readBack(batch: readonly Job[], written: Written | undefined): void {
+    const expiresAt = valueSetBy(batch.at(-1)!.work)?.expiresAt
+    let before: SetValue | undefined
+    for (const { work } of batch) {
+      if (work.kind === 'get') {
+        const { value, contentType, etag } = before!
+        // A copy, because the caller of the set may use its bytes again before the get has decoded them.
+        const versions = [{ value: new Uint8Array(value), contentType, expiresAt }]
+        work.reply = { status: 'value', context: this.#context, etag, versions, sloppy: written?.sloppy }
+      } else before = valueSetBy(work)
     }
   }
 

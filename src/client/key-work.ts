@@ -10,6 +10,8 @@
  *   change      a document's change     share a request, as far as they combine exactly         their options are equal
  *   alone       a step of an atomic key never share
  *
+ * A `get` between two `set`s joins their turn, and is answered with the value before it (`readsBack`).
+ *
  * A call that the program has named with `operation` shares nothing: its name must reach the node, and stand for it alone.
  *
  * A new kind needs a type here, a case in `mayShareTurn`, and one in `KeyQueue.#perform`. The compiler asks for both cases.
@@ -29,12 +31,29 @@ interface Shared {
   readonly options: string | undefined
 }
 
+/** What a read would show after a `set` of a plain key. */
+export interface SetValue {
+  readonly value: Uint8Array
+  readonly contentType: string
+  /** Unique, like that of a stored version. */
+  readonly etag: string
+  /** The field of the request. */
+  readonly ttl: unknown
+  /** Set from the node's answer. */
+  expiresAt: unknown
+}
+
+export interface Get extends Request<'get'>, Shared {
+  /** Set before the call resolves, by `send` or by the queue. */
+  reply?: Reply
+}
+
 export type SingleRequest =
-  | Request<'get'>
+  | Get
   | Request<'touch'>
   | Request<'put'>
   | Request<'alone'>
-  | (Request<'overwrite'> & Shared)
+  | (Request<'overwrite'> & Shared & { readonly sets?: SetValue | undefined })
 
 /** The result of an update, not written yet. */
 export interface Draft {
@@ -95,6 +114,21 @@ export function mayShareTurn(first: Work, next: Work, isBacklog: boolean): boole
     case 'alone':
       return false
   }
+}
+
+export function valueSetBy(work: Work): SetValue | undefined {
+  return work.kind === 'overwrite' ? work.sets : undefined
+}
+
+/** True if `next` is a read that can be answered with the value of `write`. A read with another quorum must ask the nodes. */
+export function readsBack(write: Work, next: Work): boolean {
+  return next.kind === 'get' && write.kind === 'overwrite' && !!write.sets && next.options === write.options
+}
+
+/** True if both set a value with the same time to live. The answer to one then tells the expiry of the other. */
+export function expireAlike(one: Work, other: Work): boolean {
+  const value = valueSetBy(other)
+  return value !== undefined && value.ttl === valueSetBy(one)?.ttl
 }
 
 /** True if the function of an update may make such a call without waiting for any such function. */

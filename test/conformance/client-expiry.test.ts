@@ -25,6 +25,14 @@ for (const [way, client] of Object.entries({ websocket: db, http: byHttp, embedd
     t.true((await bucket.keys().next()).done)
   })
 
+  test.serial(`${way}: gets between sets show the bucket's default expiry`, async (t) => {
+    const { bucket, left } = await opened({ ttlSeconds: 7_200 })
+    const pairs = await Promise.all(
+      [0, 1, 2, 3].map((value) => Promise.all([bucket.set('k', value), left('k')])),
+    )
+    for (const [, hours] of pairs) t.is(hours, 2)
+  })
+
   test.serial(`${way}: a touch extends, and never shortens, adds an expiry or undoes a delete`, async (t) => {
     const { bucket, left } = await opened()
     const { context } = await bucket.set('k', 1, { ttlMs: HOUR_MS })
@@ -80,4 +88,23 @@ test('by HTTP, update works at a node that does not know the parameter ttl', asy
   await bucket.update('k', () => 2)
   await t.throwsAsync(bucket.set('k', 3, { ttlMs: HOUR_MS }), { code: 'BAD_PARAM' })
   t.is((await bucket.get('k')).value, 2)
+})
+
+test.serial('a get keeps its place among sets, sets that expire, and deletes', async (t) => {
+  const bucket = node.bucket<number>(await newBucket())
+  for (const order of Array.from(
+    { length: 4 ** 4 },
+    (_, number) => `00${number.toString(4).padStart(4, '0')}`,
+  )) {
+    let state: [value: number | undefined, expires: boolean]
+    const calls = [...order].map(async (kind, index) => {
+      if (kind !== '3') state = [kind === '2' ? undefined : index, kind === '1']
+      if (kind === '2') return bucket.delete(order)
+      if (kind !== '3') return bucket.set(order, index, { ttlMs: kind === '1' ? HOUR_MS : undefined })
+      const expected = state
+      const { value, expiresAt } = await bucket.get(order)
+      return t.deepEqual([value, expiresAt !== undefined], expected, order)
+    })
+    await Promise.all(calls)
+  }
 })

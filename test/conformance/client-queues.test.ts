@@ -110,6 +110,59 @@ for (const transport of ['websocket', 'http'] as const)
     }
   })
 
+for (const transport of ['websocket', 'http'] as const)
+  test.serial(
+    `${transport}: gets between sets return exactly the value before them, without requests`,
+    async (t) => {
+      const { server, db } = await opened(t, { transport })
+      const bucket = db.bucket<number>('b')
+      const pairs = await Promise.all(
+        times(12, (index) => Promise.all([bucket.set('k', index), bucket.get('k')])),
+      )
+      const reads = pairs.map(([, read]) => read)
+      t.deepEqual(
+        reads.map(({ value }) => value),
+        times(12, Number),
+      )
+      t.is(server.database.seen.length, 4)
+      t.is(new Set(reads.map(({ etag }) => etag)).size, 12)
+      await bucket.put('k', 99, { context: reads[5]!.context })
+      t.is((await bucket.versions('k')).versions.length, 2)
+    },
+  )
+
+test.serial('a get does not return the value of a set that was refused', async (t) => {
+  const db = await refusing(
+    t,
+    ({ value }) => Number(Buffer.from((value as Uint8Array) ?? [])) > 2 && 'FORBIDDEN',
+  )
+  const bucket = db.bucket<number>('b')
+  const calls = times(6, (index) => [bucket.set('k', index), bucket.get('k')] as const)
+  t.deepEqual(
+    await outcomes(calls.map(([set]) => set)),
+    times(6, (index) => (index > 2 ? 'FORBIDDEN' : 'ok')),
+  )
+  t.deepEqual(await Promise.all(calls.map(async ([, get]) => (await get).value)), [0, 1, 2, 2, 2, 2])
+})
+
+test.serial('a set that times out after a get has joined it may have taken effect', async (t) => {
+  const server = await TestServer.during(t)
+  let release: (() => void) | undefined
+  const targets = new LocalTargets((fields, answer) => {
+    const perform = () => server.api.perform(fields, answer)
+    if (String(Buffer.from((fields.value as Uint8Array) ?? [])) === '2') release = perform
+    else perform()
+  })
+  const bucket = new Client(nodePlatform, targets, { timeoutMs: 60_000 }).bucket('b')
+  const first = bucket.set('k', 0)
+  const late = rejection(bucket.set('k', 1, { timeoutMs: 200 }))
+  const rest = Promise.all([bucket.get('k'), bucket.set('k', 2), first])
+  const { isIndeterminate } = await late
+  await until(() => release !== undefined)
+  release!()
+  t.is((await rest)[0].value, isIndeterminate ? 1 : 0)
+})
+
 test.serial('reads among a backlog of writes see their writes, which still share requests', async (t) => {
   const { server, db } = await opened(t, { transport: 'in-process' })
   const bucket = db.bucket<number>('b')

@@ -224,7 +224,7 @@ async function replyOf(response: Response, fields: Fields, arriving: () => void)
     await response.body?.cancel()
     return foreignReply(response)
   }
-  if (status === NO_CONTENT) return { status: 'written', context }
+  if (status === NO_CONTENT) return { status: 'written', context, expiresAt: headers.get('Rotunda-Expires') }
   const counted = headers.get('Rotunda-Tombstones')
   const tombstones = counted === null ? undefined : Number(counted)
   if (status === MULTIPLE_CHOICES) {
