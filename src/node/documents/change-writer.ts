@@ -31,7 +31,7 @@ interface ChangeWriterDeps {
 interface Coordination {
   readonly replicaSelector: {
     readonly lateAfterMs: number
-    of(id: number, placement: Placement, needed: number, nowMs: number): readonly string[]
+    of(placement: Placement, needed: number, nowMs: number): readonly string[]
   }
   canRelay(owner: string): boolean
   durableBy(): DurableBy
@@ -68,7 +68,7 @@ export class ChangeWriter extends ChangeQueue {
           r: majority,
           readChoice: 'quorum',
           zone,
-          skipped: replicaSelector.of(id, read, majority, nowMs),
+          skipped: replicaSelector.of(read, majority, nowMs),
           lateAfterMs: replicaSelector.lateAfterMs,
         } as const)
       : { r: needed }
@@ -133,7 +133,7 @@ function writtenFor(
   // A repeat has no dot, so the state machine's context would leave the document out. A put may have replaced it since.
   const isDocumentAlone = !showsConflict(object) && decodeObject(object).siblings.some(isDocument)
   const context = isDocumentAlone ? readContext(object) : shared.context
-  const written = expiryMs === 0 ? { ...shared, context } : { ...shared, context, expiryMs }
+  const written = expiryMs === 0 ? { ...shared, context } : { expiryMs, ...shared, context }
   return ({ order, write }) => {
     const refusal = refusals.get(order)
     if (refusal !== undefined || write.returnObject) return refusal ?? written

@@ -62,9 +62,11 @@ export class WriteRunner {
   readonly changes: ChangeWriter
   readonly spareOwners: SpareOwners
   readonly #deps: WriteRunnerDeps
+  readonly #replicaSelector: ReadReplicaSelector
 
   constructor(deps: WriteRunnerDeps, replicaSelector: ReadReplicaSelector) {
     this.#deps = deps
+    this.#replicaSelector = replicaSelector
     const wireWith = (peer: string) => deps.node.membershipService.versions.wireWith(peer)
     this.spareOwners = new SpareOwners({ ...deps, self: deps.membership.self, wireWith })
     this.largeWrites = new LargeWriteQueue(() => deps.clock.monotonicMs())
@@ -175,16 +177,30 @@ export class WriteRunner {
 
   /** `findsContext`: the read decides what is replaced, so it needs a majority even if W is less. */
   #firstRead(
-    { rowKey, zone }: CoordinatedWrite,
+    { rowKey, zone, kind }: CoordinatedWrite,
     { needed, placement }: WritePlan,
     findsContext: boolean,
   ): FirstRead {
-    const majority = quorum(withinZone(placement, zone).owners.length)
+    const read = withinZone(placement, zone)
+    const majority = quorum(read.owners.length)
     const r = findsContext ? majority : Math.min(needed, majority)
     const newest = resolvesNewest(this.#deps.membership, rowKey)
     const { versions } = this.#deps.node.membershipService
     const { hasDocumentRemovals: keepsRemains, hasDocumentConditions: deleteWins } = versions
-    return { r, readChoice: r === majority ? 'quorum' : r, zone, newest, keepsRemains, deleteWins }
+    // A replacing put goes to all owners next, so none of them needs the read's repair.
+    const skipped =
+      kind === 'replace' ? this.#replicaSelector.of(read, r, this.#deps.clock.monotonicMs()) : []
+    const { lateAfterMs } = this.#replicaSelector
+    return {
+      r,
+      readChoice: r === majority ? 'quorum' : r,
+      zone,
+      newest,
+      keepsRemains,
+      deleteWins,
+      skipped,
+      lateAfterMs,
+    }
   }
 
   get #durableBy(): DurableBy {
