@@ -15,7 +15,8 @@ function refuse(sentence: string): never {
 
 /** The parser for a content type. Both it and this function throw BAD_PARAM; the parser also throws TOO_LARGE. */
 export function changeParser(contentType: string): (bytes: Uint8Array) => Change {
-  const mediaType = contentType.split(';')[0]!.trim().toLowerCase()
+  const mediaType =
+    contentType === CHANGE_TYPE ? contentType : contentType.split(';')[0]!.trim().toLowerCase()
   if (mediaType === CHANGE_TYPE) return (bytes) => checkChange(jsonIn(bytes))
   if (mediaType === MERGE_PATCH_TYPE) return mergePatchIn
   return refuse(`A change needs the Content-Type ${CHANGE_TYPE} (for operators) or ${MERGE_PATCH_TYPE}`)

@@ -38,14 +38,20 @@ export class ChangeMachine extends ReadThenWriteMachine {
     this.#document.isInformed = this.ownersRead >= quorum(this.#owners)
     if (this.ownersRead === 0 && object === undefined) this.#document.whenMissing = noOwnerRead(this.#owners)
     this.#document.hasOwnWrites = this.write.zone !== undefined && this.ownersRead >= this.firstRead.r
-    // Storage reserves room by the value, and the new one is about as large as the old object.
+    // The deriver makes the write that is applied.
     const write = {
-      ...this.write,
-      value: object ?? this.write.value,
+      tombstone: false,
+      incomplete: false,
+      wallMs: this.write.wallMs,
       operation: NOTHING,
+      operationIsClients: false,
+      attributes: NOTHING,
+      // Storage reserves room by the value, and the new one is about as large as the old object.
+      value: object ?? this.write.value,
       deriver: this.#document,
     }
-    const task = { kind: 'write', write, context: NOTHING } as const
-    return object === undefined ? task : { ...task, base: object }
+    return object === undefined
+      ? { kind: 'write', write, context: NOTHING }
+      : { kind: 'write', write, context: NOTHING, base: object }
   }
 }

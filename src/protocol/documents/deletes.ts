@@ -21,14 +21,14 @@ export function creatorsOf(document: Document): Creator[] {
 }
 
 function ordinaryWriters(document: Document): Creator[] {
-  return document.writers.flatMap(({ id, isConditional }) => {
-    const written = isConditional ? 0 : latestOf(document, id)
-    return written === 0 ? [] : { id, written, deleted: 0 }
-  })
+  return document.writers
+    .map(({ id, isConditional }) => ({ id, written: isConditional ? 0 : latestOf(document, id), deleted: 0 }))
+    .filter(({ written }) => written > 0)
 }
 
 /** One entry for each id, by rising id. */
 export function joinCreators(creators: readonly Creator[]): Creator[] {
+  if (creators.length < 2) return [...creators]
   const joined: Creator[] = []
   for (const next of creators.toSorted((a, b) => a.id - b.id)) {
     const { id, written, deleted } = joined.at(-1)?.id === next.id ? joined.pop()! : next
@@ -50,6 +50,7 @@ function isLive({ written, deleted }: Creator): boolean {
 
 /** True if `known` tells of the delete of a write that is still live in `own`. */
 export function hasMissedDelete(own: readonly Creator[], known: readonly Creator[]): boolean {
+  if (known.every(({ deleted }) => deleted === 0)) return false
   const deleted = new Map(known.map((creator) => [creator.id, creator.deleted]))
   return own.some((creator) => isLive(creator) && (deleted.get(creator.id) ?? 0) > creator.deleted)
 }

@@ -133,7 +133,7 @@ export class DocumentWrite implements Deriver {
     const timely = late.length === 0 ? orders : orders.filter((order) => !late.includes(order))
     const isInformed = this.isInformed || (this.hasOwnWrites && siblings.length > 0)
     const exists = isWhole ? showsDocument(live, tombstones) : !base.isNew
-    const stored = { ...base, exists, tombstones, isInformed, nowMs }
+    const stored = { document: base.document, isNew: base.isNew, exists, tombstones, isInformed, nowMs }
     let { applied, encoded } = this.#apply(timely, stored, begun, false)
     if (applied.some(({ maxValueBytes }) => encoded.value.length > maxValueBytes))
       ({ applied, encoded } = this.#apply(timely, stored, begun, true))
@@ -309,6 +309,8 @@ function firstExpired(siblings: readonly Sibling[], nowMs: number): Sibling[] {
  */
 function baseOf(live: readonly Sibling[], tombstones: readonly Sibling[], newest: boolean): Base {
   const documents = documentsAmong([...live, ...tombstones])
+  if (live.length === 1 && documents[0]?.isDeleted === false)
+    return { document: documents[0].joined, versions: live, isNew: false }
   const deleted = documents.flatMap((versions) => (versions.isDeleted ? versions.siblings : []))
   const shown = newest && live.length > 0 ? [newestOf(live)!] : live
   const choices = shown.filter((sibling) => !deleted.includes(sibling))

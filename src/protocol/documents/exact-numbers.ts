@@ -24,12 +24,14 @@ export class ExactNumber {
 
 /** A float keeps 15 digits, unless its exponent has three. */
 const MAY_BE_ROUNDED = /\d[\d.]{15}|\d[eE][+-]?\d{3}/
+/** The same in JSON. It looks only where a number can begin, so hashes and ids in texts seldom cause a second pass. */
+const MAY_HOLD_ROUNDED = /(?:^|[:,[])\s*-?\d(?:[\d.]{15}|[\d.]{0,14}[eE][+-]?\d{3})/
 const TEXT_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
 
 /** `JSON.parse`, with an ExactNumber for each number that it would round. Throws SyntaxError. */
 export function parseExact(json: string): unknown {
   const rounded = JSON.parse(json)
-  if (!MAY_BE_ROUNDED.test(json)) return rounded
+  if (!MAY_HOLD_ROUNDED.test(json)) return rounded
   const exact: ExactNumber[] = []
   // The second parse has each such number's position in `exact`, as a text, where the first has a number.
   const marked = json.replace(TEXT_OR_NUMBER, (token) =>

@@ -268,7 +268,7 @@ export class Fields {
   }
 
   with(edits: Iterable<readonly [string, Field]>): Fields {
-    const all = new Map(this.#edits)
+    const all = this.#edits.size === 0 ? new Map<string, Field>() : new Map(this.#edits)
     for (const [name, field] of edits) all.set(name, field)
     return new Fields(this.#stored, all)
   }

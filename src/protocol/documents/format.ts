@@ -142,10 +142,12 @@ export function decodeDocument(value: Uint8Array): Document {
   const ids = [ORIGIN, ...terms.map(({ id }) => id)]
   if (new Set(ids).size < ids.length) reader.fail('A term is listed twice')
   const extension = readExtension(reader)
+  const { begunMs, puts } = readBeginning(extension)
   return {
     origin,
-    ...readBeginning(extension),
+    puts,
     creators: readDeleteRecord(extension, writers),
+    begunMs,
     time,
     unswept,
     writers,

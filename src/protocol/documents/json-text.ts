@@ -9,6 +9,7 @@ import { parseExact, stringifyExact } from './exact-numbers.js'
 import { CELL, type Field, fieldOf, NO_FIELDS, newCell, ORIGIN } from './fields.js'
 
 const NOT_ASCII = /[\u0080-\uffff]/
+const PLAIN_NAME = /^[\w-]*$/
 const EXACT_INTEGER = /^-?[1-9]\d{0,14}$/
 
 export function textOf(json: Json): string {
@@ -17,7 +18,7 @@ export function textOf(json: Json): string {
 }
 
 export function nameText(name: string): string {
-  return textOf(name).slice(1, -1)
+  return PLAIN_NAME.test(name) ? name : textOf(name).slice(1, -1)
 }
 
 /** Equal members have equal text: the fields of objects are sorted. */

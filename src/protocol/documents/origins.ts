@@ -98,6 +98,9 @@ export class Versions<Version extends Sibling = Sibling> {
 
 /** The documents among the siblings, which should include the tombstones. Without a conflict there is at most one. */
 export function documentsAmong<Version extends Sibling>(siblings: readonly Version[]): Versions<Version>[] {
+  const only = siblings.length === 1 && !siblings[0]!.tombstone ? documentIn(siblings[0]!) : undefined
+  if (only !== undefined && (only.origin === 0 || !only.puts.some(({ isRemoved }) => isRemoved)))
+    return [new Versions(siblings, [only])]
   const all = siblings.flatMap((sibling) => {
     const document = documentIn(sibling)
     return document === undefined ? [] : [{ sibling, document }]

@@ -60,14 +60,45 @@ export function addedSince(from: number, field: Field): number {
 export function seenText(document: Document): string | undefined {
   const { terms, begunMs } = document
   if (terms.length === 0) return ''
-  const digits = (...numbers: number[]) => numbers.map((number) => number.toString(36)).join('.')
-  const dots = `${terms.map(({ id, seen }) => digits(id, seen)).join('-')}.${digits(begunMs)}`
-  const creators = creatorsOf(document).map(({ id, written, deleted }) => digits(id, written, deleted))
-  return [[dots, ...creators].join('.'), dots].find(({ length }) => length <= limits.seenChars)
+  const dots = `${terms.map(({ id, seen }) => `${base36(id)}.${base36(seen)}`).join('-')}.${base36(begunMs)}`
+  let text = dots
+  for (const { id, written, deleted } of creatorsOf(document))
+    text += `.${base36(id)}.${base36(written)}.${base36(deleted)}`
+  return [text, dots].find(({ length }) => length <= limits.seenChars)
+}
+
+const LOW_DIGITS = 5
+const LOW_RANGE = 36 ** LOW_DIGITS
+
+/** In two parts, because V8 is quick only with numbers of 31 bits. */
+function base36(number: number): string {
+  const high = Math.floor(number / LOW_RANGE)
+  const low = ((number - high * LOW_RANGE) | 0).toString(36)
+  return high === 0 ? low : (high | 0).toString(36) + low.padStart(LOW_DIGITS, '0')
 }
 
 /** The stamps of wall clocks are above this, and those of updates of counters below. */
 const FIRST_WALL_MS = 2 ** 39
+
+function parseSeen(text: string) {
+  const terms = text
+    .split('-')
+    .map((term) => term.split('.').map((digits) => Number.parseInt(digits, 36) || 0))
+  const [, , begunMs, ...rest] = terms.at(-1)!
+  const creators: Creator[] = []
+  while (rest.length >= 3) {
+    const [id, written, deleted] = rest.splice(0, 3) as [number, number, number]
+    if (Math.max(id, written, deleted) < 256 ** HASH_BYTES) creators.push({ id, written, deleted })
+  }
+  const numbers = new Map<number, number>()
+  for (const [id = 0, number = 0] of terms) numbers.set(id, Math.abs(number))
+  let changes = 1
+  for (const number of numbers.values()) changes += number
+  return { text, begunMs, creators, numbers, stamp: Math.min(changes, FIRST_WALL_MS - 1) }
+}
+
+/** Several steps of one update compare the same text with the document. */
+let lastParsed = parseSeen('')
 
 /** What the client's read had seen. Any text is accepted: a wrong one can do no more harm than another change. */
 export class Seen {
@@ -79,26 +110,17 @@ export class Seen {
   /** When the document that was read began. Undefined if a node of 0.3.0 has answered the read. */
   readonly begunMs: number | undefined
   /** Those of the document that was read. Empty if a node before 0.5.0 has answered the read. */
-  readonly creators: Creator[] = []
+  readonly creators: readonly Creator[]
   readonly #document: Document
   readonly #numbers: ReadonlyMap<number, number>
 
   constructor(document: Document, text: string) {
-    const terms = text
-      .split('-')
-      .map((term) => term.split('.').map((digits) => Number.parseInt(digits, 36) || 0))
+    if (text !== lastParsed.text) lastParsed = parseSeen(text)
     this.#document = document
-    const [, , begunMs, ...rest] = terms.at(-1)!
-    this.begunMs = begunMs
-    while (rest.length >= 3) {
-      const [id, written, deleted] = rest.splice(0, 3) as [number, number, number]
-      if (Math.max(id, written, deleted) < 256 ** HASH_BYTES) this.creators.push({ id, written, deleted })
-    }
-    this.#numbers = new Map(terms.map(([id = 0, number = 0]) => [id, Math.abs(number)]))
-    this.stamp = Math.min(
-      [...this.#numbers.values()].reduce((sum, number) => sum + number, 1),
-      FIRST_WALL_MS - 1,
-    )
+    this.#numbers = lastParsed.numbers
+    this.begunMs = lastParsed.begunMs
+    this.creators = lastParsed.creators
+    this.stamp = lastParsed.stamp
   }
 
   has({ term, number }: ChangeDot): boolean {

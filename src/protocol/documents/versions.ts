@@ -73,6 +73,7 @@ export function showDocuments<Version extends Sibling>(
 ): readonly (Version | Shown)[] {
   if (!live.some(isDocument)) return live
   const documents = documentsAmong([...live, ...tombstones])
+  if (live.length === 1 && documents[0]?.isDeleted === false) return shown(documents[0])
   return live.flatMap((sibling) => {
     const versions = documents.find(({ siblings }) => siblings.includes(sibling))
     if (versions === undefined) return [sibling]
@@ -90,7 +91,7 @@ function shown(versions: Versions): readonly Shown[] {
       ? typed('application/json', decodeAttributes(newest.attributes).meta)
       : SHOWN_ATTRIBUTES
     const seen = seenText(versions.joined)
-    return [{ ...newest, expiryMs: lastExpiryMs(versions.siblings), attributes, value, seen }]
+    return [{ seen, ...newest, expiryMs: lastExpiryMs(versions.siblings), attributes, value }]
   } catch (error) {
     if (error instanceof KernelError || error instanceof RotundaError) return versions.siblings
     throw error

@@ -56,9 +56,9 @@ export function versionsAnswer(
   const status = live.length === 1 ? 'value' : 'siblings'
   const etag = digestText(object)
   if (!showsValues) return { status, context, etag }
-  const answer = { status, context, etag, versions: live.map(versionOf), tombstones: tombstones.length }
+  const versions = live.map(versionOf)
   const dots = live.length === 1 ? live[0]!.seen : undefined
-  return dots === undefined ? answer : { ...answer, seen: dots }
+  return { status, context, etag, versions, tombstones: tombstones.length, seen: dots }
 }
 
 function versionOf(sibling: Sibling): Record<string, unknown> {

@@ -98,12 +98,11 @@ export function valueField({ value }: Fields, maxBytes: number): Uint8Array {
 /** The change of a document: its operators as fields, or a `value` that is like the body of a PATCH. */
 export function changeField(fields: Fields): Change {
   const { value } = fields
-  const operators = OPERATORS.flatMap((name) =>
-    (fields[name] ?? null) === null ? [] : [[name, fields[name]]],
-  )
+  const operators = OPERATORS.filter((name) => (fields[name] ?? null) !== null)
   if ((value === undefined) === (operators.length === 0))
     throw new RotundaError('BAD_PARAM', `A change takes the fields ${OPERATOR_NAMES}, or else value.`)
-  if (value === undefined) return checkChange(Object.fromEntries(operators))
+  if (value === undefined)
+    return checkChange(Object.fromEntries(operators.map((name) => [name, fields[name]])))
   return changeParser(textField(fields, 'contentType') ?? CHANGE_TYPE)(valueField(fields, limits.changeBytes))
 }
 
