@@ -180,7 +180,7 @@ export class AtomicKeys implements Service {
   /** With an infinite time, it answers all requests. */
   tick(nowMs: number): void {
     this.#streaks.tick(nowMs)
-    if (Number.isFinite(nowMs)) this.#slowOwners.tick(nowMs)
+    if (Number.isFinite(nowMs)) this.#slowOwners.tick(nowMs, this.#deps.guard.batchMs)
     if (this.#unanswered === 0) return
     const expire = (requests: readonly Waiting[]) => {
       for (const request of requests) if (nowMs >= request.deadlineMs) this.#fail(request, TIMEOUT)

@@ -12,8 +12,11 @@ const AVOIDED_MS = 10_000
  * rule. A second leader would only make their rounds collide.
  */
 const PUNCTUAL_MS = 50
+/** Likewise for slow disks: a forward may take as long as this many writes to this node's own. */
+const DISK_WRITES = 32
 
 interface Watched {
+  readonly sinceMs: number
   patienceMs: number
   /** Up to this time, the wait has been taken from the patience. */
   countedMs: number
@@ -28,7 +31,7 @@ export class SlowOwners {
 
   watch(nowMs: number, deadlineMs: number, onOverdue: () => void): Watched {
     const patienceMs = Math.min(MOST_PATIENCE_MS, Math.max(LEAST_PATIENCE_MS, (deadlineMs - nowMs) / 2))
-    const watched = { patienceMs, countedMs: nowMs, onOverdue }
+    const watched = { sinceMs: nowMs, patienceMs, countedMs: nowMs, onOverdue }
     this.#watched.push(watched)
     return watched
   }
@@ -41,7 +44,7 @@ export class SlowOwners {
     return this.#avoidedUntilMs.has(owner)
   }
 
-  tick(nowMs: number): void {
+  tick(nowMs: number, diskWriteMs: number): void {
     for (const [owner, untilMs] of this.#avoidedUntilMs)
       if (nowMs >= untilMs) this.#avoidedUntilMs.delete(owner)
     if (this.#watched.length === 0) return
@@ -50,7 +53,9 @@ export class SlowOwners {
       watched.patienceMs -= Math.min(PUNCTUAL_MS, nowMs - watched.countedMs)
       watched.countedMs = nowMs
     }
-    this.#watched = open.filter(({ patienceMs }) => patienceMs > 0)
-    for (const watched of open) if (watched.patienceMs <= 0) watched.onOverdue?.()
+    const isOverdue = ({ patienceMs, sinceMs }: Watched) =>
+      patienceMs <= 0 && nowMs - sinceMs >= DISK_WRITES * diskWriteMs
+    this.#watched = open.filter((watched) => !isOverdue(watched))
+    for (const watched of open) if (isOverdue(watched)) watched.onOverdue?.()
   }
 }

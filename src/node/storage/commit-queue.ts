@@ -73,6 +73,7 @@ export class CommitQueue {
   #queue: QueuedWrite[] = []
   #flight: InFlightBatch | undefined
   #flightMs = 0
+  #lastBatchMs = 0
   #flightBytes = 0
   #epoch: StorageEpoch | undefined
   #lastCommit = 0
@@ -107,6 +108,13 @@ export class CommitQueue {
 
   get inFlight(): boolean {
     return this.#flight !== undefined
+  }
+
+  /** The time that the last batch took, or that the one in flight has taken if that is more. 0 after a long pause. */
+  get batchMs(): number {
+    const ageMs = this.#deps.clock.monotonicMs() - this.#flightMs
+    if (this.#flight !== undefined) return Math.max(ageMs, this.#lastBatchMs)
+    return ageMs - this.#lastBatchMs < limits.defaultTimeoutMs ? this.#lastBatchMs : 0
   }
 
   /** The age of the batch in flight once it exceeds `limits.storageStallMs`, else 0. */
@@ -262,6 +270,7 @@ export class CommitQueue {
 
   /** Starts the next batch before it acknowledges this one, because the callbacks take time. */
   #batchEnded(flight: InFlightBatch, error: EngineError | undefined): void {
+    this.#lastBatchMs = this.#deps.clock.monotonicMs() - this.#flightMs
     this.#flight = undefined
     this.#flightBytes = 0
     this.#finished += flight.writes.length

@@ -299,6 +299,11 @@ export class StorageGuard {
     this.#records.read(recordKey(space, key), done)
   }
 
+  /** About how long a write to the disk takes now; 0 if unknown. */
+  get batchMs(): number {
+    return this.#commits.batchMs
+  }
+
   /** How long the disk has been stalled, or 0. */
   get stalledMs(): number {
     return this.#commits.stalledMs

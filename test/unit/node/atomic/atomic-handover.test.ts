@@ -437,10 +437,22 @@ test('a node whose own ticks are late does not take an owner for choked', (t) =>
     owners.watch(0, 5_000, () => {
       isOverdue = true
     })
-    for (let nowMs = 0; nowMs < 5_000; nowMs += tickMs) owners.tick(nowMs)
+    for (let nowMs = 0; nowMs < 5_000; nowMs += tickMs) owners.tick(nowMs, 0)
     return isOverdue
   }
   t.deepEqual([25, 250].map(isOverdueWithin5s), [true, false])
+})
+
+test('a key keeps its one leader when all disks are slow', (t) => {
+  const stage = new Stage()
+  const { cluster } = stage
+  for (const { disk } of cluster.hosts) disk.slowSyncMs = 500
+  const outcomes = Array.from({ length: 60 }, (_, at) => {
+    cluster.wait(250)
+    return stage.begin(cluster.hosts[at % 3]!)
+  })
+  cluster.wait(10_000)
+  t.is(outcomes.flat().filter(({ status }) => status === 'ok').length, 60)
 })
 
 test('an increment at a node that is no owner goes around a choked owner', (t) => {
