@@ -93,6 +93,8 @@ export interface DocumentRequest
   readonly ageMs?: number | undefined
   /** The change fails with NOT_FOUND if the document is missing, and a concurrent delete wins over it. */
   readonly mustExist?: boolean | undefined
+  /** For `rotunda compact`: also drop the values that no read shows. */
+  readonly purges?: boolean | undefined
   /** The limit of a value. It holds for the document with its bookkeeping. */
   readonly maxValueBytes: number
 }

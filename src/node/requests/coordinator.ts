@@ -157,7 +157,16 @@ export class Coordinator {
     if (mustExist && !versions.hasDocumentConditions) return done(NO_CREATE_OPTION)
     const set = propertiesOf(membership, request.bucket)
     const rowKey = makeRowKey(request.bucket, request.key)
-    const order = { change, operation, wallMs, expiryMs, maxValueBytes, ageMs, mustExist }
+    const order = {
+      change,
+      operation,
+      wallMs,
+      expiryMs,
+      maxValueBytes,
+      ageMs,
+      mustExist,
+      purges: request.purges,
+    }
     const w = request.w ?? this.#defaultOf(set?.w) ?? 'quorum'
     const zone = this.zoneFor(w)
     const nearZone = w === 'one' || w === 1 ? this.zoneFor('local') : zone

@@ -103,6 +103,7 @@ export class Compaction implements Service {
       (done) => oldValues.inMovedRows(done),
       (done) => oldValues.inStaleRows(done),
       (done) => oldValues.inExpiredRows(done),
+      (done) => oldValues.inChangedDocuments(done),
       (done) => oldValues.inDeletedDocuments(done),
       (done) => oldValues.inHints(done),
       (done) => this.#awaitTurn(done),

@@ -7,6 +7,7 @@ import { decodeObject, earliestExpiryMs, joinObjects } from '../../kernel/index.
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import type { Governor } from '../../protocol/background/governor.js'
+import { versionsToPurge } from '../../protocol/documents/hidden-values.js'
 import { shortfallOf } from '../../protocol/membership/majorities.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf, presentMembers } from '../../protocol/membership/state.js'
@@ -16,6 +17,7 @@ import type { Replica } from '../replica/replica.js'
 import type { Coordinator } from '../requests/coordinator.js'
 import { expiryKey, indexedExpiryMs } from '../storage/format.js'
 import type { StorageGuard } from '../storage/index.js'
+import { DocumentPurge } from './document-purge.js'
 import { REPORT, type SpaceReports } from './space-reports.js'
 
 export interface OldValuesDeps {
@@ -26,7 +28,7 @@ export interface OldValuesDeps {
   readonly peers: Pick<Peers, 'isUp'>
   readonly governor: Pick<Governor, 'take'>
   readonly replica: Replica
-  readonly coordinator: Pick<Coordinator, 'read'>
+  readonly coordinator: Pick<Coordinator, 'read' | 'changeDocument'>
   readonly cleanup: Pick<Cleanup, 'isClean' | 'dropped'>
   readonly reports: Pick<SpaceReports, 'ask'>
   /** See `SpaceReport.comparedAgoMs`. */
@@ -47,12 +49,14 @@ export type Checked = (obstacle?: Obstacle) => void
 const NOTHING = new Uint8Array(0)
 const RETRY_MS = 25
 const EXPIRY = 'the removal of expired values, which begins two minutes after their expiry'
+const PURGE = 'a quorum to rewrite documents that were changed concurrently'
 const UNREADABLE: Obstacle = { waitsFor: 'its database to be readable' }
 
 export class OldValues {
-  /** Set to end a pass over the hints. */
+  /** Set to end a pass over the rows or hints. */
   isCancelled = false
   readonly #deps: OldValuesDeps
+  readonly #purge: DocumentPurge
   readonly #beganMs: number
   readonly #beganWallMs: number
   /** The processes from which this one has all writes that they had at the beginning. */
@@ -62,6 +66,7 @@ export class OldValues {
 
   constructor(deps: OldValuesDeps) {
     this.#deps = deps
+    this.#purge = new DocumentPurge(deps, () => this.isCancelled)
     this.#beganMs = deps.clock.monotonicMs()
     this.#beganWallMs = deps.clock.wallMs()
     this.#compared.add(deps.membership.self)
@@ -115,6 +120,17 @@ export class OldValues {
     )
   }
 
+  inChangedDocuments(done: Checked): void {
+    const purge = this.#purge
+    purge.run((outcome) => {
+      const progress = purge.from.join()
+      if (outcome === 'purged') return done()
+      if (outcome === 'unreadable') return done({ ...UNREADABLE, progress })
+      if (outcome === 'refused') return done({ waitsFor: PURGE, progress })
+      done({ waitsFor: 'clients to resolve the siblings of documents', lasts: true })
+    })
+  }
+
   inDeletedDocuments(done: Checked): void {
     const { cursor, countedPlaces, tally } = this.#deps.replica.bucketCounts
     if (cursor !== undefined) done({ waitsFor: 'the count of its rows', progress: countedPlaces })
@@ -165,6 +181,8 @@ export class OldValues {
         const object = (outcome.object && joinObjects(hinted, outcome.object)) ?? hinted
         const expiryMs = earliestExpiryMs(object)
         if (expiryMs > 0 && expiryMs <= this.#beganWallMs) return done({ waitsFor: EXPIRY })
+        if (versionsToPurge(decodeObject(object).siblings).length > 0)
+          return this.#purge.send(rowKey, () => done({ waitsFor: PURGE }))
         const kept = new Set(valuesIn(object))
         if (valuesIn(hinted).every((dot) => kept.has(dot))) return done()
         const written = (fault: unknown) => done(fault ? { waitsFor: 'its disk to take writes' } : undefined)

@@ -2,6 +2,7 @@
  * One write of a document: the changes that have gathered, applied to the coordinator's newest row. Each change is applied
  * whole, recognised as a repeat, found to have nothing to do, or refused, independently of the others.
  */
+
 import { type Failure, RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import {
@@ -19,6 +20,7 @@ import { hasReadDocument, isRemoval, parseExpiry, tooLarge } from './change.js'
 import { withCreatorsOfRead } from './deletes.js'
 import { type Document, EMPTY_DOCUMENT, hashOf, markOf, NEVER_MS } from './document.js'
 import { type Encoded, encodeDocument } from './format.js'
+import { purged, versionsToPurge } from './hidden-values.js'
 import { fieldsOfPut, isJsonObject } from './json-text.js'
 import { hasNameBefore, knowsName, mayHaveForgotten, nameOf, withoutOldNames } from './names.js'
 import type { ChangeOrder } from './order.js'
@@ -169,7 +171,7 @@ export class DocumentWrite implements Deriver {
   /** With `isNearLimit` the document is encoded after each change, to find those that make it too large. */
   #apply(
     orders: readonly ChangeOrder[],
-    stored: Stored,
+    stored: Stored & Base,
     begun: ReturnType<typeof beginWrite>,
     isNearLimit: boolean,
   ): { applied: ChangeOrder[]; encoded: Encoded } {
@@ -187,6 +189,7 @@ export class DocumentWrite implements Deriver {
         this.refusals.set(order, this.whenMissing)
         continue
       }
+      if (order.purges && versionsToPurge([...stored.versions, ...stored.tombstones]).length === 0) continue
       if (isGoneSinceRead(change, stored)) {
         if (!losesNothing(order, stored.nowMs)) this.refusals.set(order, GONE_SINCE_READ)
         continue
@@ -199,7 +202,8 @@ export class DocumentWrite implements Deriver {
         const isConditional = hasConditions && (order.mustExist || hasReadDocument(change))
         const next = isConditional ? asConditional(order, document, begun.term, conditionalTerm) : undefined
         const attempt = { change, name, wallMs, stampsMarkers, hasRoles: hasConditions }
-        const changed = applyChange(next?.document ?? document, next?.term ?? begun.term, attempt)
+        const before = next?.document ?? document
+        const changed = applyChange(order.purges ? purged(before) : before, next?.term ?? begun.term, attempt)
         if (isNearLimit) encoded = this.#encodeWithin(order.maxValueBytes, changed, document)
         document = changed
         conditionalTerm ??= next?.term

@@ -20,21 +20,26 @@ export interface ChangeOrder {
   readonly ageMs?: number | undefined
   /** `create: false`. */
   readonly mustExist?: boolean | undefined
+  /** See hidden-values.ts. It does nothing if no value is hidden. */
+  readonly purges?: boolean | undefined
 }
 
 const KEEPS_EXPIRY = 1
 const HAS_AGE = 2
 const MUST_EXIST = 4
+const PURGES = 8
 /** 49 days. An older repeat is judged as one of this age. */
 const MAX_AGE_MS = 2 ** 32 - 1
 
-export function encodeOrder({ change, expiryMs, maxValueBytes, ageMs, mustExist }: ChangeOrder): Uint8Array {
+export function encodeOrder(order: ChangeOrder): Uint8Array {
+  const { change, expiryMs, maxValueBytes, ageMs, mustExist, purges } = order
   const json = Buffer.from(stringifyExact(change))
   const writer = new ByteWriter(9 + json.length)
   writer.u8(
     (expiryMs === undefined ? KEEPS_EXPIRY : 0) |
       (ageMs === undefined ? 0 : HAS_AGE) |
-      (mustExist ? MUST_EXIST : 0),
+      (mustExist ? MUST_EXIST : 0) |
+      (purges ? PURGES : 0),
   )
   writer.u32(maxValueBytes)
   if (ageMs !== undefined) writer.u32(Math.min(ageMs, MAX_AGE_MS))
@@ -61,6 +66,7 @@ export function decodeOrder(
       maxValueBytes,
       ...age,
       ...(flags & MUST_EXIST ? { mustExist: true } : undefined),
+      ...(flags & PURGES ? { purges: true } : undefined),
     }
   } catch (error) {
     if (error instanceof SyntaxError || error instanceof RotundaError)

@@ -1,9 +1,12 @@
 /** What `rotunda compact` waits for, on simulated clusters. Their disks hold only rows and hints, and no dead bytes. */
 import test from 'ava'
 import type { Compacting, CompactRequest } from '../../../../src/node/administration.js'
+import type { Found, Written } from '../../../../src/node/requests.js'
+import type { Change } from '../../../../src/protocol/documents/change.js'
+import { versionsOf } from '../../../../src/server/values.js'
 import { SPEAKS } from '../../../../src/wire/versions.js'
 import type { SimHost } from '../../../sim/host.js'
-import { ScriptedCluster } from '../scripted-cluster.js'
+import { BUCKET, ScriptedCluster } from '../scripted-cluster.js'
 import { write } from './writes.js'
 
 const SECRET = 'the old address'
@@ -68,6 +71,53 @@ test('compaction takes deleted values out of hints, and names the member that is
   cluster.filter()
   t.notDeepEqual(holders(cluster.hosts), [])
   t.deepEqual([compact(cluster), holders(cluster.hosts)], [['n4 is down'], []])
+})
+
+/** The first change, two concurrent ones, and what they leave. Undefined is a delete. */
+const RACES: readonly (readonly [Change, Change, Change | undefined, string])[] = [
+  [{ set: { a: SECRET } }, { increment: { n: 1 } }, { set: { a: null } }, '{"n":1}'],
+  [{ set: { a: SECRET } }, { increment: { n: 1 } }, undefined, '{"n":1}'],
+  [{ set: { a: 1 } }, { set: { a: SECRET } }, { set: { a: 2 } }, '{"a":2}'],
+  [{ set: { a: 1 } }, { set: { a: { b: SECRET } } }, { set: { a: 2 } }, '{"a":2}'],
+  [{ set: { a: 1 } }, { replaceAll: { b: SECRET } }, { replaceAll: { c: 2 } }, '{"c":2}'],
+  [
+    { set: { a: [SECRET] } },
+    { update: { from: { a: [] }, to: { a: [2, 1] } } },
+    { remove: { a: [SECRET] } },
+    '{"a":[2,1]}',
+  ],
+]
+
+test('compaction removes what concurrent changes of a document have hidden', (t) => {
+  const cluster = ScriptedCluster.formed(3)
+  const [a, ...others] = cluster.hosts as [SimHost, SimHost, SimHost]
+  const keyAt = (at: number) => ({ bucket: BUCKET, key: Buffer.from(`${at}`) })
+  const play = (step: 0 | 1 | 2, via: SimHost, w: number) => {
+    for (const [at, { [step]: change }] of RACES.entries()) {
+      const request = { ...keyAt(at), w, operation: undefined, returnObject: false, maxValueBytes: 10_000 }
+      if (change === undefined) write(cluster, `b/${at}`, undefined, { via })
+      else
+        cluster.ask<Written>(via, (node, deadlineMs, done) =>
+          node.changeDocument({ ...request, change, wallMs: via.clock.wallMs(), deadlineMs }, done),
+        )
+    }
+    cluster.wait(10_000)
+  }
+  play(0, a, 3)
+  cluster.cut([a], others)
+  cluster.wait(10_000)
+  play(1, a, 1)
+  play(2, others[0], 2)
+  cluster.cut([a], others, false)
+  cluster.wait(20_000)
+  t.is(holders(cluster.hosts).length, 3)
+  t.deepEqual([compact(cluster), holders(cluster.hosts)], [[], []])
+  for (const [at, [, , , json]] of RACES.entries()) {
+    const read = cluster.ask<Found>(a, (node, deadlineMs, done) =>
+      node.get({ ...keyAt(at), r: 3, deadlineMs }, done),
+    )
+    t.is(`${versionsOf((read as Found).object!).live.map(({ value }) => Buffer.from(value))}`, json)
+  }
 })
 
 test('compaction waits for the removal of expired values, also over a crash', (t) => {
