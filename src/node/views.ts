@@ -22,6 +22,7 @@ import type { Explained } from './administration.js'
 import type { ClusterView, Condition, MemberView, RingView } from './cluster-view.js'
 import { reasonsForNoQuorum } from './health/quorum-reach.js'
 import type { NodeOptions } from './options.js'
+import { isMeasured } from './rebalance/room.js'
 import type { StorageGuard } from './storage/index.js'
 import type { InnerPorts } from './wiring/base.js'
 import type { NodeParts } from './wiring/parts.js'
@@ -228,7 +229,7 @@ export function conditionOf(deps: ConditionDeps): Condition {
       tablesDamaged: stats.tablesDamaged,
       rowsDamaged: stats.rowsDamaged,
       fences: stats.fences,
-      freeBytes: stats.freeBytes < 0 ? undefined : stats.freeBytes,
+      freeBytes: isMeasured(stats.freeBytes) ? stats.freeBytes : undefined,
       floorBytes: minFreeBytes,
       isFull: guard.refusal(false) === 'full',
       shrinking: trends.freeSpace.shrinking,

@@ -4,7 +4,10 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { promisify } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
+import { MysqlEngine } from '../../src/io/engines/mysql.js'
+import { MysqlSession } from '../../src/io/engines/mysql-session.js'
 import { setTableAside } from '../../src/io/engines/mysql-table.js'
 import { MYSQLD, MysqlServer } from '../mysql-server.js'
 import { killChildren, StorageChild, writtenValue } from './storage-child.js'
@@ -52,6 +55,34 @@ onServer('killed while writing: every acknowledged write is there, under a new i
     acked.push(...child.acked)
   }
   t.is(incarnations.size, 3)
+})
+
+onServer('a value above max_allowed_packet is stored in parts, which go with it', async (t) => {
+  const login = { address: { socketPath: server.socket }, user: 'root', password: '', database: 'rotunda' }
+  const options = { server: login, table: 'large', durable: true }
+  const engine = new MysqlEngine(options)
+  const [open, close] = [promisify(engine.open.bind(engine)), promisify(engine.close.bind(engine))]
+  const key = Buffer.from('k')
+  const session = await MysqlSession.open(options.server, () => {})
+  t.teardown(() => session.end())
+  await server.run('SET GLOBAL max_allowed_packet = 16777216')
+  for (const [bytes, stored] of [
+    [21e6, 7],
+    [17e6, 6],
+    [1, 1],
+  ] as const) {
+    const value = Buffer.alloc(bytes, `of ${bytes}`)
+    await open()
+    await promisify(engine.batch.bind(engine))([{ type: 'put', key, value }], true)
+    const [found] = await promisify(engine.getMany.bind(engine))([key])
+    const { rows } = await promisify(engine.scan.bind(engine))({ from: key, maxRows: 9, maxBytes: 1e9 })
+    await close()
+    t.deepEqual(
+      [found!, ...rows.map((row) => row.value)].map((one) => value.equals(one)),
+      [true, true],
+    )
+    t.deepEqual(await session.query('SELECT COUNT(*) FROM large'), [[stored]])
+  }
 })
 
 onServer('a second node on the table is refused, and the first goes on', async (t) => {

@@ -85,10 +85,8 @@ export class SimSpace implements Space {
   measure(done: Completion<number>): void {
     this.#later('space', () => {
       const { full, sizeBytes, usedBytes } = this.#disk
-      done(
-        undefined,
-        full ? this.#prng.whole(0, 4096) : Math.min(CAPACITY_BYTES, Math.max(0, sizeBytes - usedBytes)),
-      )
+      const freeBytes = Number.isFinite(sizeBytes) ? Math.max(0, sizeBytes - usedBytes) : CAPACITY_BYTES
+      done(undefined, full ? this.#prng.whole(0, 4096) : freeBytes)
     })
   }
 

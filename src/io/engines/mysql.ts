@@ -21,6 +21,7 @@ import {
 } from '../../ports/engine.js'
 import { toCompletion } from '../files.js'
 import { Gate, refuse } from './gate.js'
+import { IS_PART, isPointer, MysqlParts, readParts } from './mysql-parts.js'
 import { type MysqlRows, MysqlSession, mysqlError } from './mysql-session.js'
 import { type MysqlTable, quoted, takeTable } from './mysql-table.js'
 
@@ -47,6 +48,7 @@ export class MysqlEngine implements Engine, Space {
   readonly #table: string
   readonly #gate = new Gate()
   #sessions: Sessions | undefined
+  #parts: MysqlParts | undefined
   #tellBroken: (error: EngineError) => void = () => {}
   /** One scan at a time: each is a transaction. */
   #scanned: Promise<unknown> = Promise.resolve()
@@ -129,6 +131,7 @@ export class MysqlEngine implements Engine, Space {
     try {
       const writer = writes ? await session() : undefined
       if (writer !== undefined) await takeTable(writer, table, durable)
+      this.#parts = writer && (await MysqlParts.open(writer, this.#table))
       const [reader, scanner] = [await session(), await session()]
       this.#sessions = { reader, scanner, ...(writer && { writer }) }
     } catch (cause) {
@@ -154,10 +157,10 @@ export class MysqlEngine implements Engine, Space {
   }
 
   async #lookUp(reader: MysqlSession, keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
-    const found = new Map<string, Uint8Array>()
+    const found = new Map<string, Uint8Array | undefined>()
     for (const { sql, parameters } of selectOf(this.#table, keys))
       for (const { key, value } of rowsOf(await reader.execute(sql, parameters)))
-        found.set(latin1(key), value)
+        found.set(latin1(key), isPointer(key, value) ? await readParts(reader, this.#table, key) : value)
     return keys.map((key) => {
       const value = found.get(latin1(key))
       return value && owned(value)
@@ -168,7 +171,10 @@ export class MysqlEngine implements Engine, Space {
   async #commit(operations: readonly BatchOperation[]): Promise<EngineError | undefined> {
     const writer = this.#sessions?.writer
     if (writer === undefined) return new EngineError('io', 'MySQL: the connection is broken')
-    const statements = statementsOf(this.#table, operations)
+    const statements = statementsOf(
+      this.#table,
+      operations.flatMap((one) => this.#parts!.split(one)),
+    )
     try {
       if (statements.length > 1) await writer.query('START TRANSACTION')
       for (const { sql, parameters } of statements) await writer.execute(sql, parameters)
@@ -188,7 +194,7 @@ export class MysqlEngine implements Engine, Space {
     let { from, to } = range
     const sql = () =>
       `SELECT k, IF(LENGTH(v) <= ?, v, NULL) FROM ${this.#table} WHERE k ${reverse || rows.length === 0 ? '>=' : '>'} ? ` +
-      `${to === undefined ? '' : 'AND k < ?'} ORDER BY k ${reverse ? 'DESC' : ''} LIMIT ?`
+      `${to === undefined ? '' : 'AND k < ?'} AND NOT ${IS_PART} ORDER BY k ${reverse ? 'DESC' : ''} LIMIT ?`
     let [bytesSoFar, wanted] = [0, Math.min(FIRST_ROWS, maxRows + 1)]
     await scanner.query('START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY')
     try {
@@ -198,7 +204,8 @@ export class MysqlEngine implements Engine, Space {
         const piece = rowsOf(await scanner.execute(sql(), parameters))
         for (const { key, value: inPiece } of piece) {
           if (rows.length === maxRows || bytesSoFar >= maxBytes) return { rows, done: false }
-          const value = inPiece ?? (await this.#lookUp(scanner, [key]))[0]!
+          const value =
+            inPiece && !isPointer(key, inPiece) ? inPiece : (await this.#lookUp(scanner, [key]))[0]!
           rows.push({ key: owned(key), value: owned(value) })
           bytesSoFar += key.length + value.length
         }

@@ -23,6 +23,10 @@ const ROW_BYTES = 64
 /** Stands for a disk whose free space is not known, such as that of a MySQL server. */
 const UNMEASURED = Number.MAX_SAFE_INTEGER
 
+export function isMeasured(freeBytes: number): boolean {
+  return freeBytes >= 0 && freeBytes <= UNMEASURED / 2
+}
+
 interface RoomDeps {
   readonly guard: Pick<StorageGuard, 'stats' | 'refusal'>
   readonly membership: Pick<Membership, 'ring' | 'self' | 'state'>
@@ -61,7 +65,7 @@ export class Room {
     const { freeBytes } = guard.stats
     // A node that was full takes rows again only well above the floor.
     if (guard.refusal(false) === 'full') return 0
-    if (freeBytes < 0 || freeBytes > UNMEASURED / 2 || engineName === 'mysql') return UNMEASURED
+    if (!isMeasured(freeBytes) || engineName === 'mysql') return UNMEASURED
     const { cores } = membership.ring.table
     const processes = cores.of(cores.hostOf(membership.self)).length
     const usedBytes = processes * this.#heldBytes * this.#compression

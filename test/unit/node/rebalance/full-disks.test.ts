@@ -239,3 +239,14 @@ test('a refill ends although another owner is full and lacks rows', (t) => {
   cluster.kill([n1])
   t.true(keysOf('missed', 60).every((key) => cluster.has(n2, key, 2) === true))
 })
+
+test('a node that cannot measure its disk, as with MySQL, reports no free space', (t) => {
+  const cluster = ScriptedCluster.formed(1)
+  const [{ disk, node }] = cluster.hosts as [SimHost]
+  const isReported = (sizeBytes: number) => {
+    disk.sizeBytes = sizeBytes
+    cluster.wait(2_000)
+    return node!.cluster().condition!.storage.freeBytes !== undefined
+  }
+  t.deepEqual([1e9, Number.MAX_SAFE_INTEGER].map(isReported), [true, false])
+})
