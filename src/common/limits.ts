@@ -356,6 +356,8 @@ export const limits = {
    * to the size that 32 nodes can accept for one key while all are cut off from each other.
    */
   peerMessageBytes: 256 * MiB,
+  /** Such rows that are arriving, from all peers together: the largest, with its head. */
+  peerPartsBytes: 257 * MiB,
   /** Largest frame on the control channel: the gossiped state of a full cluster. */
   peerControlFrameBytes: MiB,
   /** A frame travels in pieces of at most this (header included), so that nothing waits longer than for one of them. */

@@ -45,6 +45,7 @@ const SHRINKING = {
   largeWriteBytes: 4,
   largeWriteBytesWaiting: 32,
   listBytesHeld: 16,
+  peerPartsBytes: 48,
   storageBatchBytes: 2,
   storageLookupBytes: 2,
   storageLookupMostBytes: 4,

@@ -140,6 +140,7 @@ export const NOT_DRAWN: Readonly<Record<string, readonly (keyof Limits)[]>> = {
     'partitions',
     'peerDataFrameBytes',
     'peerMessageBytes',
+    'peerPartsBytes',
     'peerHandshakeMessageBytes',
     'registerEntries',
     'registerNameBytes',

@@ -18,11 +18,16 @@ const HEAVY_SHARE = 0.25
 /** The CPU time since the last release after which another is worthwhile. */
 const WORKED_MS = 2_000
 
-interface IdleMemoryPorts {
+export interface MemoryPorts {
+  /** Collects V8's garbage. */
+  collect(): void
+  /** Returns libc's free memory to the system. */
+  release(): void
+}
+
+interface IdleMemoryPorts extends MemoryPorts {
   /** Processor time of this process so far. */
   usedMs(): number
-  collect(): void
-  release(): void
 }
 
 export class IdleMemory {

@@ -7,6 +7,7 @@
  */
 import { processMemory, usedMemoryBytes } from '../../io/resources.js'
 import { releaseMemory } from '../../kernel/index.js'
+import type { MemoryPorts } from './idle-memory.js'
 
 /** Shares of the limit: where it begins, and the growth that is worth another attempt. */
 const TIGHT = 0.65
@@ -16,10 +17,8 @@ const BYTES_PER_MS = 500_000
 const LEAST_POLL_MS = 10
 const MOST_POLL_MS = 10_000
 
-interface MemoryPressurePorts {
+interface MemoryPressurePorts extends MemoryPorts {
   usedBytes(): number
-  collect(): void
-  release(): void
 }
 
 export class MemoryPressure {

@@ -22,26 +22,34 @@ export function partsOf(message: Message, valueBytes: number): MessagePart[] {
 }
 
 export class PartJoiner {
-  /** By peer. Memory is taken for what has arrived, not for what is announced. */
-  readonly #parts = new Map<string, MessagePart[]>()
+  /** By peer: the message, and how much of it has arrived. */
+  readonly #open = new Map<string, { readonly id: number; readonly whole: Buffer; length: number }>()
 
-  /** Returns the encoded message if this part completes it. One that lacks a part is dropped. Throws WireError. */
-  take(peer: string, part: MessagePart): Uint8Array | undefined {
-    const { id, total, offset, bytes } = part
+  /**
+   * Returns the encoded message if this part completes it. One that lacks a part is dropped, and so is one for which
+   * there is no memory now. Throws WireError.
+   */
+  take(peer: string, { id, total, offset, bytes }: MessagePart): Uint8Array | undefined {
     if (total > limits.peerMessageBytes + PART_BYTES || bytes.length !== Math.min(PART_BYTES, total - offset))
       throw new WireError('a part does not fit its message')
-    const parts = offset === 0 ? [] : (this.#parts.get(peer) ?? [])
-    this.#parts.delete(peer)
-    if (offset !== parts.length * PART_BYTES || parts.some((one) => one.id !== id || one.total !== total))
-      return undefined
-    parts.push(part)
-    if (offset + bytes.length === total) return Buffer.concat(parts.map((one) => one.bytes))
-    this.#parts.set(peer, parts)
+    const begun = this.#open.get(peer)
+    this.#open.delete(peer)
+    const message = offset === 0 ? this.#begin(id, total) : begun
+    if (message?.id !== id || message.whole.length !== total || message.length !== offset) return undefined
+    message.whole.set(bytes, offset)
+    message.length += bytes.length
+    if (message.length === total) return message.whole
+    this.#open.set(peer, message)
     return undefined
   }
 
   /** Call when the connection has closed. */
   forget(peer: string): void {
-    this.#parts.delete(peer)
+    this.#open.delete(peer)
+  }
+
+  #begin(id: number, total: number) {
+    const heldBytes = [...this.#open.values()].reduce((sum, { whole }) => sum + whole.length, total)
+    return heldBytes > limits.peerPartsBytes ? undefined : { id, whole: Buffer.allocUnsafe(total), length: 0 }
   }
 }

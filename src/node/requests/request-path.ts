@@ -113,8 +113,8 @@ export class RequestPath {
    */
   readonly #retryTimers = new Map<number, () => void>()
   readonly #awaitingMembership = new Set<number>()
-  /** The frame being read holds an answer. */
   readonly #partJoiner = new PartJoiner()
+  /** The frame being read holds an answer. */
   #answered = false
   #woken = false
   #isFlushing = false
