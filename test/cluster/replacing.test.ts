@@ -105,7 +105,7 @@ test.serial('a place is kept for a machine that is to come, and it is told who i
   const { code, stdout } = await waiting
   t.is(code, 0)
   const said = stdout.toString()
-  t.regex(said, /n2 is replaced permanently/)
+  t.regex(said, /n2 is replaced permanently.* It will receive about \d/)
   t.regex(said, /wait for n4, which cannot be reached: start it/)
   t.regex(said, /All partitions are where they belong/)
   await untilRebalanced([n1, n3, n4], ['n1', 'n3', 'n4'])

@@ -1,6 +1,7 @@
 /** `rotunda leave`, `remove`, `replace`, `weight` and `zone`: ask a node to record a change to a member. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
+import { bytesText } from '../../common/bytes-text.js'
 import type { ClusterJson, LossForecastJson, MemberJson, PlanJson } from '../../common/cluster-json.js'
 import { hostName } from '../../common/core-names.js'
 import { NO_CANCEL } from '../../common/needs-upgrade.js'
@@ -154,8 +155,21 @@ export async function replaceMember(invocation: Invocation): Promise<number> {
   await warnOfLoss(invocation)
   const [member, by] = invocation.operands as [string, string]
   const start = `start it with "rotunda start --name ${by} --join HOST:PORT" on an empty directory`
-  const told = () => `${member} is replaced permanently. Its place is reserved for ${by}: ${start}.`
+  const room = await roomText(invocation, member, by)
+  const told = () => `${member} is replaced permanently. Its place is reserved for ${by}: ${start}.${room}`
   return record('replace', invocation, { member, by, ...forced(invocation) }, told)
+}
+
+/** The new node does not run yet, so its room cannot be checked. Empty if the size is unknown. */
+async function roomText({ settings }: Invocation, member: string, by: string): Promise<string> {
+  const { url, timeout: timeoutMs } = settings
+  const query = { change: 'replace', member, by }
+  const answer = await ask(url, { method: 'GET', path: '/v1/cluster/plan', query, timeoutMs })
+  if (answer.status !== 200) return ''
+  const bytes = json<PlanJson>(answer, url, []).members?.find(({ name }) => name === by)?.receivesBytes
+  return bytes
+    ? ` It will receive about ${bytesText(bytes)}, and the move stands still if its disk lacks the room.`
+    : ''
 }
 
 export async function weight(invocation: Invocation): Promise<number> {
