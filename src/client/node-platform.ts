@@ -1,7 +1,7 @@
 /** The Platform for Node.js. A pending call keeps the process alive; sockets and background timers do not. */
 
 import { coreIn, coreProtocol } from '../common/core-address.js'
-import { sharedLookup } from '../common/name-lookup.js'
+import { isSlowName, probeName, sharedLookup } from '../common/name-lookup.js'
 import { clearTimeout, performance, setImmediate, setTimeout } from '../common/real-timers.js'
 import { badArgument, checkOption } from './arguments.js'
 import { bound } from './async-context.js'
@@ -184,7 +184,7 @@ export const nodePlatform: Platform = {
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),
   random: () => crypto.getRandomValues(new Uint32Array(1))[0]! / 2 ** 32,
-  fetch: (url, request) => fetch(url, request),
+  fetch: fetchByName,
   asyncContext: new AsyncLocalStorage(),
   captureContext: () => new AsyncResource('rotunda'),
   tracer: {
@@ -241,20 +241,42 @@ export function nodePlatformWith(tls: ClientTls | (() => ClientTls)): Platform {
       }
     },
     fetch: async (url, request) =>
-      url.startsWith('https:') ? fetchSecurely(url, request, now()) : fetch(url, request),
+      url.startsWith('https:') ? fetchDirectly(url, request, now()) : fetchByName(url, request),
   }
 }
 
-/** A minimal `fetch` on node:https, because the global one takes no certificates. */
-async function fetchSecurely(
+/** A request without an answer after this time may be waiting for a name server. */
+const PROBE_MS = 250
+
+/** The global `fetch`, which programs trace and configure, unless it would wait for a name server at each connection. */
+async function fetchByName(url: string, request: RequestInit): Promise<Response> {
+  const { hostname } = new URL(url)
+  if (isIP(hostname) || hostname.startsWith('[')) return fetch(url, request)
+  if (isSlowName(hostname)) {
+    probeName(hostname)
+    return fetchDirectly(url, request)
+  }
+  const probe = setTimeout(() => probeName(hostname), PROBE_MS)
+  probe.unref?.()
+  try {
+    return await fetch(url, request)
+  } finally {
+    if (!request.signal?.aborted) clearTimeout(probe)
+  }
+}
+
+/** A minimal `fetch`, because the global one takes neither certificates nor a look-up. */
+async function fetchDirectly(
   url: string,
   { method = 'GET', headers, body, signal }: RequestInit,
-  tls: ConnectionOptions,
+  tls?: ConnectionOptions,
 ): Promise<Response> {
-  const { request } = process.getBuiltinModule('node:https')
+  const { request } = url.startsWith('https:')
+    ? process.getBuiltinModule('node:https')
+    : process.getBuiltinModule('node:http')
   const answer = await new Promise<HttpAnswer>((resolve, reject) => {
     const sent = request(url, {
-      ...{ ...tls, method, agent: false, lookup: sharedLookup() },
+      ...{ ...tls, method, agent: tls ? false : undefined, lookup: sharedLookup() },
       headers: Object.fromEntries(new Headers(headers)),
       ...(signal && { signal }),
     })

@@ -24,7 +24,7 @@ export function open(urls: string | readonly string[], options: NodeClientOption
 
 /**
  * Resolves with a client once a node answers. Rejects within `timeoutMs`, with the error of each address. The wait for
- * a slow name server does not count, except with `transport: 'http'`.
+ * a slow name server does not count.
  */
 export async function connect(
   urls: string | readonly string[],

@@ -5,21 +5,23 @@
  * holds a thread of libuv's pool. So connections to one name share a look-up, and a slow answer is kept for the
  * attempts that follow. A quick answer is never kept: a name that moves is followed at once.
  */
-import { performance, setTimeout } from './real-timers.js'
+import { performance } from './real-timers.js'
 
 const SLOW_MS = 1_000
-/** Longer than any backoff between two attempts to connect. */
-const KEPT_MS = 30_000
+/** A kept answer that is used after this time is renewed in the background, so that no connection waits again. */
+const RENEWED_MS = 10_000
+const KEPT_MS = 300_000
 
 interface Address {
   readonly address: string
   readonly family: number
 }
 
-/** By name: the look-ups that run, and the slow ones that have succeeded lately. */
+/** By name: the look-ups that run, and the last answer if it was slow. */
 const lookups = new Map<string, Promise<Address[]>>()
+const slowAnswers = new Map<string, { readonly found: Address[]; readonly atMs: number }>()
 
-function addressesOf(name: string, hints = 0): Promise<Address[]> {
+function lookUp(name: string, hints: number): Promise<Address[]> {
   const known = lookups.get(name)
   if (known !== undefined) return known
   const begunMs = performance.now()
@@ -27,13 +29,34 @@ function addressesOf(name: string, hints = 0): Promise<Address[]> {
     const dns = process.getBuiltinModule('node:dns')
     dns.lookup(name, { all: true, hints }, (error, found) => (error ? reject(error) : resolve(found)))
   })
-  const forget = () => void lookups.delete(name)
+  const ended = (found?: Address[]) => {
+    const atMs = performance.now()
+    lookups.delete(name)
+    for (const other of slowAnswers.keys())
+      if (other === name || !isSlowName(other)) slowAnswers.delete(other)
+    if (found && atMs - begunMs >= SLOW_MS) slowAnswers.set(name, { found, atMs })
+  }
   lookups.set(name, lookup)
-  lookup.then(
-    () => (performance.now() - begunMs < SLOW_MS ? forget() : setTimeout(forget, KEPT_MS).unref?.()),
-    forget,
-  )
+  lookup.then(ended, () => ended())
   return lookup
+}
+
+function addressesOf(name: string, hints = 0): Promise<Address[]> {
+  if (!isSlowName(name)) return lookUp(name, hints)
+  const { found, atMs } = slowAnswers.get(name)!
+  if (performance.now() - atMs >= RENEWED_MS) void lookUp(name, hints)
+  return Promise.resolve(found)
+}
+
+/** True while a slow answer is kept for this name. */
+export function isSlowName(name: string): boolean {
+  const answer = slowAnswers.get(name)
+  return answer !== undefined && performance.now() - answer.atMs < KEPT_MS
+}
+
+/** Finds out in the background whether a name is slow, or still is. */
+export function probeName(name: string): void {
+  void addressesOf(name)
 }
 
 /** The option `lookup` of `net.connect`. `onChange` is called when a look-up begins and ends, which for an IP address is never. */
@@ -57,7 +80,7 @@ export function sharedLookup(onChange?: (isLookingUp: boolean) => void) {
 export function wasSlowLookup(names: readonly string[]): Promise<boolean> {
   const slow = names.map(async (name) => {
     await lookups.get(name)
-    if (!lookups.has(name)) throw new Error('it was quick')
+    if (!isSlowName(name)) throw new Error('it was quick')
     return true
   })
   return Promise.any(slow).catch(() => false)
