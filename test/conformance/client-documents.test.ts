@@ -1,5 +1,6 @@
 /** Documents through the client library, over each transport, on one real node. */
 import { setTimeout as sleep } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
 import test from 'ava'
 import { Client } from '../../src/client/client.js'
 import { MAX_CHANGE_BYTES } from '../../src/client/documents/documents.js'
@@ -291,6 +292,37 @@ test.serial('set and update take values that no change can hold', async (t) => {
     await documents.set('k', { small: 1 })
     await documents.update('k', () => value)
     t.deepEqual((await documents.get('k')).value, value)
+  }
+})
+
+test.serial('an update of a long list or text is a change, and merges', async (t) => {
+  const name = await newBucket()
+  type Long = { list: number[]; text: string; n?: number }
+  const [documents, other] = [db.documents<Long>(name), node.documents<Long>(name)]
+  const list = times(11_000, (n) => n)
+  await documents.set('k', { list, text: 'a'.repeat(600_000) })
+  const edits = [{ list: [...list, 7, -1] }, { list: [...list.slice(1), 7] }, { text: 'b'.repeat(600_000) }]
+  for (const [at, edit] of edits.entries()) {
+    const { value } = await documents.update('k', async (old) => {
+      await other.change('k', { increment: { n: 1 } })
+      return { ...old!, ...edit }
+    })
+    t.true(isDeepStrictEqual((await documents.get('k')).value, { ...value, n: at + 1 }))
+  }
+})
+
+test.serial('an update that must be a put does not bring back a deleted document', async (t) => {
+  const name = await newBucket()
+  const documents = db.documents(name, { merge: perField() })
+  for (const key of ['siblings', 'large']) {
+    await documents.set(key, { n: 1 })
+    if (key === 'siblings') await documents.put(key, { n: 5 }, { context: null })
+    const update = documents.update(key, async (old) => {
+      await node.documents(name).delete(key)
+      return { ...old, list: times(key === 'large' ? 30_000 : 1, () => 0) }
+    })
+    t.like(await rejection(update), { code: 'DOCUMENT_CHANGED', isIndeterminate: false })
+    t.false((await documents.get(key)).found)
   }
 })
 

@@ -54,9 +54,9 @@ for (const path of CART_PAGES) {
 }
 
 test.serial(
-  'docs/documents.md: the cart survives double clicks, two tabs, a retry and an add beside the checkout',
+  'docs/recipes.md: the cart survives double clicks, two tabs, a retry and an add beside the checkout',
   async (t) => {
-    const printed = blocks(page('docs/documents.md'), 'js').find((code) => code.includes('checkOut'))!
+    const printed = blocks(page('docs/recipes.md'), 'js').find((code) => code.includes('checkOut'))!
     const program = `export function shopOf(db) { ${printed}; return { carts, orders, putIn, takeOut, checkOut } }`
     const { shopOf } = await import(
       pathToFileURL(join(application(t, { 'shop.mjs': program }), 'shop.mjs')).href

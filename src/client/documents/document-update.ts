@@ -13,18 +13,20 @@ const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
 
 /**
  * The change that leads from one JSON to the other. Undefined unless both are objects. Throws a CodecError if it would
- * write or remove an integer that JavaScript has read as its neighbour.
+ * write or remove an integer that JavaScript has read as its neighbour. `isBrief` leaves out what the node can do without.
  */
 export function updateText(
   fromBytes: Uint8Array | undefined,
   toBytes: Uint8Array,
   read: { readonly seen: unknown; readonly expiresAt: unknown },
+  isBrief = false,
 ): string | undefined {
   const stored = fromBytes ? decoder.decode(fromBytes) : '{}'
   const [from, to] = [JSON.parse(stored), JSON.parse(decoder.decode(toBytes))]
   if (!isObject(from) || !isObject(to)) return undefined
   const [first = ''] = Object.keys(from)
   dropEqualFields(from, to)
+  if (isBrief) shorten(from, to)
   // Without `seen`, a field that is equal on both sides tells the node that the read had found a value.
   if (read.seen === undefined && fromBytes && !Object.hasOwn(to, first) && Object.keys(from).length === 0)
     for (const side of [from, to]) Object.defineProperty(side, first, { value: null, enumerable: true })
@@ -77,4 +79,22 @@ function dropEqualFields(from: Fields, to: Fields): boolean {
     }
   }
   return Object.keys(from).length + Object.keys(to).length === 0
+}
+
+/** Drops old texts, and the elements that an append or a removal does not touch. The update does the same without them. */
+function shorten(from: Fields, to: Fields): void {
+  for (const [name, old] of Object.entries(from)) {
+    const now = to[name]
+    if (typeof old === 'string' && now !== '') from[name] = ''
+    else if (isObject(old) && isObject(now)) shorten(old, now)
+    else if (Array.isArray(old) && Array.isArray(now)) {
+      const [read, made] = [old.map(canonicalText), now.map(canonicalText)]
+      if (arrayEdit(read, made) === 'rewrite') continue
+      const untouched = new Set(made)
+      // One element stays, or a removal would look as if it emptied the array.
+      for (const text of [made[0]!, ...made.slice(read.length)]) untouched.delete(text)
+      from[name] = old.filter((_, at) => !untouched.has(read[at]!))
+      to[name] = now.filter((_, at) => !untouched.has(made[at]!))
+    }
+  }
 }

@@ -9,6 +9,7 @@ import {
   type Present,
   type Quorum,
   queueIdOf,
+  type ReadOptions,
   type RepeatOptions,
   type SetOptions,
   ttlField,
@@ -136,11 +137,31 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     const [read, sibling] = base.versions
     // As `ttl`, the expiry that was read would undo a later touch. In the operator it applies only if the node lacks the document.
     const { expiresAt } = draft.expiry
-    const text = sibling ? undefined : updateText(read?.value, draft.value, { seen: base.seen, expiresAt })
     const how = { w, ...(draft.namesExpiry && draft.expiry) }
-    return (
-      (await this.#tryAsChange(key, text, how, deadline)) ?? super.writeUpdate(key, draft, base, w, deadline)
-    )
+    let refused: string | undefined
+    for (const isBrief of sibling ? [] : [false, true]) {
+      const text = updateText(read?.value, draft.value, { seen: base.seen, expiresAt }, isBrief)
+      const written = text !== refused && (await this.#tryAsChange(key, text, how, deadline))
+      if (written) return written
+      refused = text
+    }
+    if (read) await this.#refuseIfDeleted(key, w, expiresAt, deadline)
+    return super.writeUpdate(key, draft, base, w, deadline)
+  }
+
+  /** A put would bring a deleted document back. One with an expiry that has passed does no harm. */
+  async #refuseIfDeleted(
+    key: Key,
+    w: Quorum | undefined,
+    expiresAt: unknown,
+    deadline: Deadline,
+  ): Promise<void> {
+    // The read must not need more nodes than the write.
+    const r = w === 'one' || w === 1 || w === 'local' ? w : this.withQuorums<ReadOptions>({}).r
+    const now = await this.#caller.call({ op: 'get', bucket: this.#name, key, r }, false, deadline)
+    if (versionsOf(now).length > 0 || +new Date(expiresAt as string) <= this.#caller.platform.wallMs()) return
+    const message = 'the document was deleted or has expired since this update read it; nothing was written'
+    throw new RotundaError({ code: 'DOCUMENT_CHANGED', message })
   }
 
   /**
