@@ -34,6 +34,7 @@ import {
   type RangeOptions,
 } from './listing.js'
 import type { Merge } from './merges.js'
+import { unmarkElements } from './schemas/elements.js'
 import type { Writable } from './schemas/types.js'
 import { SKIP, type Skip, type Skipped, type Updater } from './skip.js'
 import { traceMethods } from './tracing.js'
@@ -348,6 +349,7 @@ export class PlainBucket<Value, Input = never> {
         const { read, encode } = await this.#toEdit(key, current, deadline)
         const returned = await deadline.holds(run(() => change(read.value), deadline.timeoutMs))
         if (returned === SKIP) {
+          unmarkElements(read.value)
           skipped = { skipped: true, value: read.value }
           return undefined
         }

@@ -4,7 +4,9 @@ import type { Caller } from './client.js'
 import { CODECS, type Codec, type CodecName, issueText, type Schema } from './codecs.js'
 import type { Deadline } from './deadline.js'
 import { CodecError } from './errors.js'
-import { type View, withStoredDigits } from './schemas/edits.js'
+import { ConvertedReads, conversions } from './schemas/converted-reads.js'
+import { withStoredDigits } from './schemas/edits.js'
+import { markElements, unmarkElements, type View } from './schemas/elements.js'
 import { type Encoded, type Refusal, SchemaWrite } from './schemas/schema-write.js'
 import { snapshotOf } from './schemas/trees.js'
 import type { RawVersion } from './transport/target.js'
@@ -53,7 +55,8 @@ export class ValueCoder<Value> {
   /** Checks and encodes a value, and counts its bytes for the call. Without a schema it does so at once. */
   encoded(key: Key, value: unknown, deadline: Deadline): Uint8Array | Promise<Uint8Array> {
     if (this.schema === undefined) return this.#charged(this.#bytesOf(key, value), deadline)
-    const search = new SchemaWrite(this.schema, this.codec).whole(value)
+    const earlier = ConvertedReads.of(this.schema).find(this.nameOf(key), value)
+    const search = new SchemaWrite(this.schema, this.codec).whole(value, earlier)
     return this.#found(key, search, deadline).then(({ bytes }) => this.#charged(bytes, deadline))
   }
 
@@ -66,7 +69,9 @@ export class ValueCoder<Value> {
     const views: View[] = schema
       ? read.map(([raw, shown]) => ({ stored: this.decoded(key, raw), shown: snapshotOf(shown) }))
       : []
+    const marked = read.filter(([, shown], at) => schema && markElements({ ...views[at]!, shown }))
     return async (returned: unknown): Promise<Encoded<Value>> => {
+      for (const [, shown] of marked) unmarkElements([returned, shown])
       if (returned === undefined && codec === CODECS.json)
         throw this.#refused(key, {
           reason: 'the function returned undefined; return a value, or SKIP to write nothing',
@@ -75,6 +80,7 @@ export class ValueCoder<Value> {
       const { bytes, value } = schema
         ? await this.#found(key, new SchemaWrite(schema, codec).edited(views, returned, nowMs), deadline)
         : { bytes: this.#bytesOf(key, returned), value: returned }
+      if (schema) this.#noteRead(key, bytes, codec.decode(new Uint8Array(bytes)), value)
       const stored = codec === CODECS.json ? read.map(([raw]) => raw.value) : []
       return { bytes: this.#charged(withStoredDigits(stored, bytes), deadline), value: value as Value }
     }
@@ -126,12 +132,20 @@ export class ValueCoder<Value> {
   async checked(key: Key, value: unknown, deadline: Deadline, bytes: Uint8Array): Promise<Value> {
     if (this.schema === undefined) return value as Value
     const checked = await deadline.awaits(this.schema['~standard'].validate(value))
-    if (checked.issues === undefined) return checked.value
+    if (checked.issues === undefined) {
+      this.#noteRead(key, bytes, value, checked.value)
+      return checked.value
+    }
     throw new CodecError(
       `${this.nameOf(key)} holds a value that the schema refuses: ${issueText(checked)}`,
       bytes.slice(),
       checked.issues,
     )
+  }
+
+  #noteRead(key: Key, bytes: Uint8Array, input: unknown, output: unknown): void {
+    if (conversions(input, output).length > 0)
+      ConvertedReads.of(this.schema!).add(this.nameOf(key), bytes, output)
   }
 
   nameOf(key: Key): string {

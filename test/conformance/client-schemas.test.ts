@@ -196,6 +196,50 @@ test('unknown fields stay with their element of an array, also if the schema sor
   t.deepEqual(await stored(), [{ id: 0, count: 1 }, two, { ...three, count: 2 }])
 })
 
+test('unknown fields follow elements without an id, or the update is refused', async (t) => {
+  type Line = { n: number; unit: string }
+  const schema = z.array(z.object({ n: z.number(), unit: z.string().trim() }))
+  const line = (n: number, note?: string, unit = 'kg') => ({ n, unit, ...(note && { note }) })
+  const first = [line(1, 'a'), line(1, 'b'), line(2, 'c')]
+  const cases: [(all: Line[]) => Line[], Line[] | undefined][] = [
+    [(all) => all.slice(1), first.slice(1)],
+    [(all) => all.slice(0, 1), first.slice(0, 1)],
+    [(all) => [line(1), ...all], [line(1), ...first]],
+    [(all) => all.map((one) => ({ ...one, n: one.n + 1 })), [line(2, 'a'), line(2, 'b'), line(3, 'c')]],
+    [(all) => [{ ...all[1], n: 9, unit: ' g ' }], [line(9, 'b', 'g')]],
+    [(all) => [...structuredClone(all), line(5)], [...first, line(5)]],
+    [(all) => structuredClone(all).slice(1), undefined],
+    [(all) => [...all.slice(0, 2), line(7)], undefined],
+  ]
+  const { typed, raw, stored } = await opened('bucket', schema)
+  for (const [edit, wanted] of cases) {
+    await raw.set('k', first)
+    const update = typed.update('k', (all) => edit(all!))
+    if (wanted) t.deepEqual((await update).value, schema.parse(wanted))
+    else t.regex((await rejection(update)).message, /unclear which/)
+    t.deepEqual(await stored(), wanted ?? first, `${edit}`)
+  }
+  t.deepEqual((await typed.update('k', () => SKIP)).value, schema.parse(first))
+})
+
+test('a set of what get gave does not convert a number twice', async (t) => {
+  const schemas: Schema<{ name: string; interval: number }>[] = [
+    SCHEMAS.zod.pick({ name: true, interval: true }),
+    v.pick(SCHEMAS.valibot, ['name', 'interval']),
+    type({ name: 'string', interval: type('number').pipe(toMs) }),
+  ]
+  for (const [at, schema] of schemas.entries()) {
+    const { typed, stored } = await opened(KINDS[at]!, schema, { name: 'hall', interval: 5 })
+    const value = (await typed.get('k')).value!
+    await typed.set('k', Object.assign(value, { name: 'porch' }))
+    t.regex((await rejection(typed.set('k', { ...value, name: 'attic' }))).message, /interval .* second time/)
+    t.like(await rejection(typed.set('k', Object.assign(value, { interval: 6_000 }))), { code: 'CODEC' })
+    t.deepEqual(await stored(), { name: 'porch', interval: 5 })
+    await typed.set('k', { name: 'hall', interval: 7 })
+    t.deepEqual(await stored(), { name: 'hall', interval: 7 })
+  }
+})
+
 test('an update of a field that the schema computes is refused', async (t) => {
   const schema = z.object({ full_name: z.string() }).transform((row) => ({ name: row.full_name }))
   const { typed, stored } = await opened('bucket', schema)

@@ -30,6 +30,7 @@ import {
   type PageOptions,
   type RangeOptions,
 } from '../listing.js'
+import { unmarkElements } from '../schemas/elements.js'
 import type { Writable } from '../schemas/types.js'
 import { SKIP, type Skip, type Skipped, type Updater } from '../skip.js'
 import { traceMethods } from '../tracing.js'
@@ -291,6 +292,7 @@ export class AtomicKeys<Value, Input = never> {
         const encode = this.#coder.editor(key, read.found ? [[stored, read.value]] : [], deadline)
         const returned = await deadline.holds(change(read.value))
         if (returned === SKIP) {
+          unmarkElements(read.value)
           skipped = { skipped: true, value: read.value }
           return undefined
         }

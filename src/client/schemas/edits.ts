@@ -8,13 +8,8 @@
  */
 import { decoder, encoder } from '../../common/msgpack.js'
 import { jsonText } from '../codecs.js'
-import { counterparts, fieldOf, isFields, isSame, mapFields, origins } from './trees.js'
-
-/** One version, or a part of it. A key with siblings has several, the newest first. */
-export interface View {
-  readonly stored: unknown
-  readonly shown: unknown
-}
+import { sourcesOf, type View } from './elements.js'
+import { counterparts, fieldOf, isFields, isSame, mapFields } from './trees.js'
 
 function viewsOfField(views: readonly View[], name: string): View[] {
   return views.map(({ stored, shown }) => ({ stored: fieldOf(stored, name), shown: fieldOf(shown, name) }))
@@ -27,8 +22,7 @@ function viewsOfElements(views: readonly View[], returned: readonly unknown[]): 
       : [],
   )
   const known = all.filter(({ stored }) => stored !== undefined)
-  const shown = known.map((view) => view.shown)
-  return origins(shown, returned).map((at) => (at === undefined ? [] : [known[at]!]))
+  return sourcesOf(known, returned).map((view) => (view ? [view] : []))
 }
 
 /** The view that showed this very value. One that stores it comes before one that got it as a default. */

@@ -5,7 +5,9 @@
  */
 import { isDate, isSet } from '../../common/realms.js'
 import { type Codec, issueText, type Schema } from '../codecs.js'
-import { type Deviation, mapDeviations, type View, withEdits } from './edits.js'
+import { conversions, type EarlierRead } from './converted-reads.js'
+import { type Deviation, mapDeviations, withEdits } from './edits.js'
+import { asCopyOf, type View } from './elements.js'
 import {
   counterparts,
   type Fields,
@@ -92,7 +94,7 @@ export class SchemaWrite {
   }
 
   /** For a write of a whole value. It stores the schema's output if that reads as itself, and else the input. */
-  async whole(value: unknown): Promise<Encoded | Refusal> {
+  async whole(value: unknown, earlier?: EarlierRead): Promise<Encoded | Refusal> {
     const given = copyOf(value)
     const checked = await this.#asInput(given, [])
     // It is no input, so it may be an output, as `get` gave it.
@@ -101,6 +103,8 @@ export class SchemaWrite {
     const isWanted = (read: unknown) => isSame(read, wanted)
     const plain = await this.#firstForm(wanted, isWanted)
     if (plain) return plain
+    const readBefore = earlier && (await this.#writtenBack(earlier, given, wanted))
+    if (readBefore) return readBefore
     for (const stored of [withDefaults(input, wanted), input, withDefaults(input, wanted, true)]) {
       const found = await this.#firstForm(stored, isWanted)
       if (found) return found
@@ -108,6 +112,24 @@ export class SchemaWrite {
     // A schema that gives another output each time can only be asked whether it accepts the value.
     const accepted = (await this.#readBack(withDefaults(input, wanted))) ?? (await this.#readBack(input))
     return accepted ?? this.#unreadable()
+  }
+
+  /** The object that a read gave is an output. Another one with the same converted value may be meant either way. */
+  async #writtenBack(
+    { bytes, isItself }: EarlierRead,
+    given: unknown,
+    wanted: unknown,
+  ): Promise<Encoded | Refusal | undefined> {
+    const stored = this.#codec.decode(new Uint8Array(bytes))
+    const shown = (await this.#validated(copyOf(stored)))?.value
+    if (isItself) return this.edited([{ stored, shown }], given)
+    const outputs = new Set(conversions(stored, shown).map(({ path, output }) => `${path} ${output}`))
+    const twice = conversions(given, wanted).find(({ path, input }) => outputs.has(`${path} ${input}`))
+    return (
+      twice && {
+        reason: `${twice.path.slice(1) || 'the value'} is what a read of this key gave, and the schema would convert it a second time. Use update, or write the stored form through a bucket without the schema`,
+      }
+    )
   }
 
   #unreadable(): Refusal {
@@ -168,8 +190,11 @@ export class SchemaWrite {
     const all = deviationsIn(top)
     let wrong = all.find(isDerived)
     const tidied = (keeps: (deviation: Deviation) => boolean) =>
-      mapDeviations(top, (one) =>
-        keeps(one) || (one.returned === undefined && !fills(one)) ? one.returned : one.read,
+      asCopyOf(
+        top.returned,
+        mapDeviations(top, (one) =>
+          keeps(one) || (one.returned === undefined && !fills(one)) ? one.returned : one.read,
+        ),
       )
     const wanted = tidied(() => false)
     const isWanted = (read: unknown) => {
@@ -202,7 +227,10 @@ export class SchemaWrite {
         stored,
         shown: await schema.encodeAsync!(restored(shown)),
       }))
-      const stored = withEdits(await Promise.all(inputs), await schema.encodeAsync(returned))
+      const stored = withEdits(
+        await Promise.all(inputs),
+        asCopyOf(returned, await schema.encodeAsync(returned)),
+      )
       return await this.#firstForm(stored, (read) => !deviationsIn({ path: [], views, returned, read })[0])
     } catch {
       return undefined

@@ -121,7 +121,7 @@ export function origins(before: readonly unknown[], after: readonly unknown[]): 
   return found
 }
 
-function identifierOf(element: unknown): string {
+export function identifierOf(element: unknown): string {
   if (!isFields(element)) return ''
   const [name] = Object.keys(element)
     .filter((one) => IDENTIFIER.test(one))
