@@ -38,6 +38,7 @@ export interface Asked {
   readonly maxValueBytes?: number
   readonly ageMs?: number | undefined
   readonly mustExist?: boolean | undefined
+  readonly purges?: boolean | undefined
 }
 
 interface Deciding {
@@ -135,9 +136,8 @@ export class DocumentReplica {
       ...more,
     }
     const orders = asked.map(
-      ({ change, operation = NOTHING, expiryMs, maxValueBytes = limits.valueBytes, ageMs, mustExist }) => ({
-        mustExist,
-        ageMs,
+      ({ change, operation = NOTHING, expiryMs, maxValueBytes = limits.valueBytes, ...rest }) => ({
+        ...rest,
         change,
         operation,
         wallMs: rules.nowMs,
