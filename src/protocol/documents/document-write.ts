@@ -135,7 +135,15 @@ export class DocumentWrite implements Deriver {
     const timely = late.length === 0 ? orders : orders.filter((order) => !late.includes(order))
     const isInformed = this.isInformed || (this.hasOwnWrites && siblings.length > 0)
     const exists = isWhole ? showsDocument(live, tombstones) : !base.isNew
-    const stored = { document: base.document, isNew: base.isNew, exists, tombstones, isInformed, nowMs }
+    const stored = {
+      versions: base.versions,
+      document: base.document,
+      isNew: base.isNew,
+      exists,
+      tombstones,
+      isInformed,
+      nowMs,
+    }
     let { applied, encoded } = this.#apply(timely, stored, begun, false)
     if (applied.some(({ maxValueBytes }) => encoded.value.length > maxValueBytes))
       ({ applied, encoded } = this.#apply(timely, stored, begun, true))
