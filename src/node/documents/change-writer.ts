@@ -31,7 +31,7 @@ interface ChangeWriterDeps {
 interface Coordination {
   readonly replicaSelector: {
     readonly lateAfterMs: number
-    of(placement: Placement, needed: number, nowMs: number): readonly string[]
+    of(id: number, placement: Placement, needed: number, nowMs: number): readonly string[]
   }
   canRelay(owner: string): boolean
   durableBy(): DurableBy
@@ -68,7 +68,7 @@ export class ChangeWriter extends ChangeQueue {
           r: majority,
           readChoice: 'quorum',
           zone,
-          skipped: replicaSelector.of(read, majority, nowMs),
+          skipped: replicaSelector.of(id, read, majority, nowMs),
           lateAfterMs: replicaSelector.lateAfterMs,
         } as const)
       : { r: needed }

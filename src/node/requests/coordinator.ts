@@ -242,7 +242,7 @@ export class Coordinator {
     const nowMs = clock.monotonicMs()
     const { rowKey, zone, sloppy, deadlineMs } = order
     const selector = this.#replicaSelector
-    const skipped = selector.of(withinZone(placement, zone), needed, nowMs)
+    const skipped = selector.of(id, withinZone(placement, zone), needed, nowMs)
     const machine = new ReadMachine({
       id,
       self: membership.self,

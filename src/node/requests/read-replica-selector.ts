@@ -5,8 +5,6 @@
  *
  * No owner is skipped if one is down, if the partition is moving, or if all others seem to have just come back (then
  * this node has). One read in sixteen asks all owners, which repairs hot keys. Anti-entropy repairs the rest.
- *
- * Reads that begin together make the same choice, so that they share one frame. A frame costs more than a read in it.
  */
 
 import type { Placement } from '../../protocol/effects.js'
@@ -14,8 +12,6 @@ import { LatencyEstimate } from '../../protocol/liveness/failure-detector.js'
 import type { Peers } from '../peers/peers.js'
 
 const ASKS_ALL_MASK = 15
-/** Reads within this time count as begun together. */
-const GROUP_MS = 1
 const NO_NODES: readonly string[] = []
 /** Conversations are checked for lateness no more often than this. */
 const LEAST_LATE_MS = 25
@@ -33,8 +29,6 @@ export interface ReadReplicaSelectorDeps {
 export class ReadReplicaSelector {
   readonly #deps: ReadReplicaSelectorDeps
   readonly #usual = new LatencyEstimate(LEAST_LATE_MS)
-  #group = 0
-  #groupEndMs = 0
 
   constructor(deps: ReadReplicaSelectorDeps) {
     this.#deps = deps
@@ -50,15 +44,10 @@ export class ReadReplicaSelector {
     this.#usual.took(ms)
   }
 
-  /** The owners to skip for a read that needs `needed` replies. */
-  of({ owners, others }: Placement, needed: number, nowMs: number): readonly string[] {
+  /** The owners to skip for read `id`, which needs `needed` replies. */
+  of(id: number, { owners, others }: Placement, needed: number, nowMs: number): readonly string[] {
     const skippable = owners.length - needed
-    if (skippable <= 0 || (others?.length ?? 0) > 0) return NO_NODES
-    if (nowMs >= this.#groupEndMs) {
-      this.#group++
-      this.#groupEndMs = nowMs + GROUP_MS
-    }
-    if ((this.#group & ASKS_ALL_MASK) === 0) return NO_NODES
+    if (skippable <= 0 || (id & ASKS_ALL_MASK) === 0 || (others?.length ?? 0) > 0) return NO_NODES
     const { self, peers, steadyMs, counts } = this.#deps
     const steady: string[] = []
     const behind: string[] = []
@@ -75,7 +64,7 @@ export class ReadReplicaSelector {
     counts.readsSkipping++
     const near = peers.near(steady)
     const far = near.length === steady.length ? NO_NODES : steady.filter((owner) => !near.includes(owner))
-    return [...behind, ...far, ...rotated(near, this.#group)].slice(0, skippable)
+    return [...behind, ...far, ...rotated(near, id)].slice(0, skippable)
   }
 }
 

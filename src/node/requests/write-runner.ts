@@ -178,7 +178,7 @@ export class WriteRunner {
   /** `findsContext`: the read decides what is replaced, so it needs a majority even if W is less. */
   #firstRead(
     { rowKey, zone, kind }: CoordinatedWrite,
-    { needed, placement }: WritePlan,
+    { id, needed, placement }: WritePlan,
     findsContext: boolean,
   ): FirstRead {
     const read = withinZone(placement, zone)
@@ -189,7 +189,7 @@ export class WriteRunner {
     const { hasDocumentRemovals: keepsRemains, hasDocumentConditions: deleteWins } = versions
     // A replacing put goes to all owners next, so none of them needs the read's repair.
     const skipped =
-      kind === 'replace' ? this.#replicaSelector.of(read, r, this.#deps.clock.monotonicMs()) : []
+      kind === 'replace' ? this.#replicaSelector.of(id, read, r, this.#deps.clock.monotonicMs()) : []
     const { lateAfterMs } = this.#replicaSelector
     return {
       r,

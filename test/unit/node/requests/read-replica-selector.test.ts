@@ -23,58 +23,44 @@ function setUp({ up = {}, far = '', hintsFor, self = 'a' }: World = {}) {
   }
 }
 
-/** How many of 32 single reads skip nobody. */
-function askingAll(selector: ReadReplicaSelector): number {
-  const skipped = Array.from({ length: 32 }, (_, at) => selector.of(PLACEMENT, 2, 100 + 16 * at))
-  return skipped.filter(({ length }) => length === 0).length
-}
-
-test('reads that begin together skip the same owner', (t) => {
-  const { selector } = setUp()
-  t.deepEqual(
-    [0, 0.1, 0.2, 5, 5.1].flatMap((nowMs) => selector.of(PLACEMENT, 2, nowMs)),
-    [...'cccbb'],
-  )
-})
-
 test('a read skips the owners beyond R, and they take turns', (t) => {
   const { selector: made, counts } = setUp()
-  t.deepEqual([made.of(PLACEMENT, 2, 1), made.of(PLACEMENT, 2, 2)], [['c'], ['b']])
-  t.deepEqual([...made.of(PLACEMENT, 1, 1)].sort(), ['b', 'c'])
-  t.deepEqual(made.of(PLACEMENT, 3, 1), [])
+  t.deepEqual([made.of(1, PLACEMENT, 2, 0), made.of(2, PLACEMENT, 2, 0)], [['c'], ['b']])
+  t.deepEqual([...made.of(1, PLACEMENT, 1, 0)].sort(), ['b', 'c'])
+  t.deepEqual(made.of(1, PLACEMENT, 3, 0), [])
   t.is(counts.readsSkipping, 3)
 })
 
 test('a distant owner is skipped before others', (t) => {
   const { selector: made } = setUp({ far: 'b' })
-  t.deepEqual([made.of(PLACEMENT, 2, 1), made.of(PLACEMENT, 2, 2)], [['b'], ['b']])
+  t.deepEqual([made.of(1, PLACEMENT, 2, 0), made.of(2, PLACEMENT, 2, 0)], [['b'], ['b']])
 })
 
 test('an owner that may be behind is skipped first', (t) => {
   const back = setUp({ up: { c: 9_999 } }).selector
   t.deepEqual(
-    [1, 2, 3].map((nowMs) => back.of(PLACEMENT, 2, nowMs)),
+    [1, 2, 3].map((id) => back.of(id, PLACEMENT, 2, 0)),
     [['c'], ['c'], ['c']],
     'c has just come back',
   )
   const hints = setUp({ hintsFor: 'b' }).selector
   t.deepEqual(
-    [1, 2, 3].map((nowMs) => hints.of(PLACEMENT, 2, nowMs)),
+    [1, 2, 3].map((id) => hints.of(id, PLACEMENT, 2, 0)),
     [['b'], ['b'], ['b']],
     'hints for b wait here',
   )
-  t.is(askingAll(back), 2, 'now and then it is asked')
+  t.deepEqual(back.of(16, PLACEMENT, 2, 0), [], 'now and then it is asked')
   const both = setUp({ up: { c: 9_999 }, far: 'b' }).selector
-  t.deepEqual(both.of(PLACEMENT, 2, 1), ['c'], 'before one that is far')
+  t.deepEqual(both.of(1, PLACEMENT, 2, 0), ['c'], 'before one that is far')
 })
 
 test('a read asks all owners now and then, and whenever one is away or its key is moving', (t) => {
-  t.is(askingAll(setUp().selector), 2)
-  t.deepEqual(setUp({ up: { b: 0 } }).selector.of(PLACEMENT, 1, 1), [], 'b is away')
+  t.deepEqual(setUp().selector.of(16, PLACEMENT, 2, 0), [])
+  t.deepEqual(setUp({ up: { b: 0 } }).selector.of(1, PLACEMENT, 1, 0), [], 'b is away')
   const alone = setUp({ up: { b: 9_999, c: 9_999 } }).selector
-  t.deepEqual(alone.of(PLACEMENT, 2, 1), [], 'this node itself has just come back')
-  t.deepEqual(alone.of(PLACEMENT, 1, 1), [], 'this node itself has just come back')
-  t.deepEqual(setUp({ self: 'd' }).selector.of(PLACEMENT, 2, 1), [], 'this node is no owner')
+  t.deepEqual(alone.of(1, PLACEMENT, 2, 0), [], 'this node itself has just come back')
+  t.deepEqual(alone.of(1, PLACEMENT, 1, 0), [], 'this node itself has just come back')
+  t.deepEqual(setUp({ self: 'd' }).selector.of(1, PLACEMENT, 2, 0), [], 'this node is no owner')
   const moving = { ...PLACEMENT, others: [['b', 'c', 'd']] }
-  t.deepEqual(setUp().selector.of(moving, 2, 1), [], 'the key is on its way to other owners')
+  t.deepEqual(setUp().selector.of(1, moving, 2, 0), [], 'the key is on its way to other owners')
 })
