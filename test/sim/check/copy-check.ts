@@ -72,10 +72,13 @@ export class CopyCheck {
     this.#beforeRefill.delete(host)
     if (before === undefined || host.lostSomethingAtMs > before.get(host)!.atMs) return
     const { owners, members, partitions } = host.node!.ring()
+    const { self } = host.node!.cluster()
     const owed: Version[] = []
     for (const row of new Set([...before.values()].flatMap(({ rows }) => [...rows.keys()]))) {
-      const names = owners[partitionOfRow(row, partitions)]?.map((index) => members[index]!.name) ?? []
-      if (!names.includes(host.name)) continue
+      const list = owners[partitionOfRow(row, partitions)]?.map((index) => members[index]!) ?? []
+      // A removed member of the same name may still be in the list.
+      if (!list.some(({ id }) => id === self)) continue
+      const names = list.map(({ name }) => name)
       const others = this.#hostsNamed(names).filter((other) => other !== host)
       const dots = others.flatMap((other) => this.#keptSince(before.get(other)!, other, row))
       const isOwed = (dot: string) => 2 * dots.filter((one) => one === dot).length >= names.length - 1
