@@ -199,9 +199,21 @@ export class DocumentScenario {
     const kind = sets ? 'set' : mayDrop && prng.chance(0.05) ? 'drop' : prng.pick(kinds)
     if (kind === 'move' || kind === 'append')
       this.#afterRead(document, (read) =>
-        this.#change(document, this.#begin(document, kind, read.expiryMs !== undefined, read)),
+        this.#perhapsAfterDelete(document, () =>
+          this.#change(document, this.#begin(document, kind, read.expiryMs !== undefined, read)),
+        ),
       )
     else this.#change(document, this.#begin(document, kind, !sets && prng.chance(0.25)))
+  }
+
+  /** Other clients seldom delete between the read of an update and its write. The two may also run side by side. */
+  #perhapsAfterDelete(document: DocumentCheck, update: () => void): void {
+    const { timeline, config } = this.#deps.world
+    if (!this.#keepsAll || !this.#prng.chance(config.deletes)) return update()
+    this.#delete(document, this.#someQuorum(), () => {})
+    timeline.after(this.#prng.exponential(5 * config.linkMs), 'document client', () => {
+      if (!this.isDone) update()
+    })
   }
 
   /** Reads, and leaves the other clients time to write. */
