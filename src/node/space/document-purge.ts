@@ -21,7 +21,8 @@ export interface DocumentPurgeDeps {
 }
 
 /** `left`: a purge has not helped, as with two documents under one key. */
-type Outcome = 'purged' | 'left' | 'unreadable' | 'refused'
+type Outcome = 'purged' | 'left' | 'unreadable' | Refusal
+type Refusal = 'refused' | 'full'
 
 const PAGE = { maxRows: 256, maxBytes: 256 * 1024 }
 /** A page costs about as much as this many requests. */
@@ -47,8 +48,8 @@ export class DocumentPurge {
     this.#page(undefined, 0, done)
   }
 
-  /** `done` is told false if too few owners have taken it. */
-  send(rowKey: Uint8Array, done: (isAnswered: boolean) => void): void {
+  /** `done` gets a refusal if too few owners have taken it. */
+  send(rowKey: Uint8Array, done: (refusal?: Refusal) => void): void {
     const { clock, coordinator } = this.#deps
     const request = {
       ...splitRowKey(rowKey),
@@ -63,9 +64,10 @@ export class DocumentPurge {
       wallMs: Math.floor(clock.wallMs()),
       deadlineMs: clock.monotonicMs() + limits.defaultTimeoutMs,
     } as const
-    coordinator.changeDocument(request, (outcome) =>
-      done(outcome.status === 'ok' || ['NOT_FOUND', 'WRONG_TYPE', 'TOO_LARGE'].includes(outcome.code)),
-    )
+    coordinator.changeDocument(request, (outcome) => {
+      if (outcome.status === 'ok' || ['NOT_FOUND', 'WRONG_TYPE', 'TOO_LARGE'].includes(outcome.code)) done()
+      else done(outcome.code === 'STORAGE_FULL' ? 'full' : 'refused')
+    })
   }
 
   /** `awaited`: the versions that the first look has found. A busy document has new ones at every look. */
@@ -84,11 +86,12 @@ export class DocumentPurge {
         return this.#page(undefined, 0, done)
       }
       const marks = awaited ?? new Set(found.flatMap(marksToPurge))
-      const answers: boolean[] = []
+      const refusals: (Refusal | undefined)[] = []
       for (const { rowKey } of found)
-        this.send(rowKey, (isAnswered) => {
-          if (answers.push(isAnswered) < found.length) return
-          if (answers.includes(false)) done('refused')
+        this.send(rowKey, (refusal) => {
+          if (refusals.push(refusal) < found.length) return
+          const first = guard.refusal(false) === 'full' ? 'full' : refusals.find(Boolean)
+          if (first !== undefined) done(first)
           else scheduler.after(RETRY_MS * 2 ** tries, () => this.#page(marks, tries + 1, done))
         })
     })

@@ -50,6 +50,11 @@ const NOTHING = new Uint8Array(0)
 const RETRY_MS = 25
 const EXPIRY = 'the removal of expired values, which begins two minutes after their expiry'
 const PURGE = 'a quorum to rewrite documents that were changed concurrently'
+/** The rewrite may make that room, so it must not wait. */
+const NO_ROOM: Obstacle = {
+  waitsFor: 'disk space to rewrite documents that were changed concurrently',
+  lasts: true,
+}
 const UNREADABLE: Obstacle = { waitsFor: 'its database to be readable' }
 
 export class OldValues {
@@ -126,6 +131,7 @@ export class OldValues {
       const progress = purge.from.join()
       if (outcome === 'purged') return done()
       if (outcome === 'unreadable') return done({ ...UNREADABLE, progress })
+      if (outcome === 'full') return done(NO_ROOM)
       if (outcome === 'refused') return done({ waitsFor: PURGE, progress })
       done({ waitsFor: 'clients to resolve the siblings of documents', lasts: true })
     })
@@ -182,7 +188,9 @@ export class OldValues {
         const expiryMs = earliestExpiryMs(object)
         if (expiryMs > 0 && expiryMs <= this.#beganWallMs) return done({ waitsFor: EXPIRY })
         if (versionsToPurge(decodeObject(object).siblings).length > 0)
-          return this.#purge.send(rowKey, () => done({ waitsFor: PURGE }))
+          return this.#purge.send(rowKey, (refusal) =>
+            done(refusal === 'full' ? NO_ROOM : { waitsFor: PURGE }),
+          )
         const kept = new Set(valuesIn(object))
         if (valuesIn(hinted).every((dot) => kept.has(dot))) return done()
         const written = (fault: unknown) => done(fault ? { waitsFor: 'its disk to take writes' } : undefined)

@@ -89,7 +89,7 @@ const RACES: readonly (readonly [Change, Change, Change | undefined, string])[] 
 ]
 
 test('compaction removes what concurrent changes of a document have hidden', (t) => {
-  const cluster = ScriptedCluster.formed(3)
+  const cluster = ScriptedCluster.formed(3, { minFreeBytes: 64_000 })
   const [a, ...others] = cluster.hosts as [SimHost, SimHost, SimHost]
   const keyAt = (at: number) => ({ bucket: BUCKET, key: Buffer.from(`${at}`) })
   const play = (step: 0 | 1 | 2, via: SimHost, w: number) => {
@@ -110,6 +110,11 @@ test('compaction removes what concurrent changes of a document have hidden', (t)
   play(2, others[0], 2)
   cluster.cut([a], others, false)
   cluster.wait(20_000)
+  for (const { disk } of cluster.hosts) disk.sizeBytes = disk.usedBytes + 50_000
+  cluster.wait(2_000)
+  t.regex(compact(cluster).join(), /could not wait for disk space/)
+  for (const { disk } of cluster.hosts) disk.sizeBytes = 1e9
+  cluster.wait(2_000)
   t.is(holders(cluster.hosts).length, 3)
   t.deepEqual([compact(cluster), holders(cluster.hosts)], [[], []])
   for (const [at, [, , , json]] of RACES.entries()) {
