@@ -7,6 +7,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
   http: ['http/main', 'puts and gets over HTTP, beside the baseline (the default)'],
   peers: ['peers/main', 'puts and gets by WebSocket, beside NATS, etcd or another build'],
   requests: ['peers/requests', 'the cost of a request at full load and at 300 a second, beside NATS'],
+  databases: ['databases/main', 'records, fields, pages and queries, beside Cassandra and PostgreSQL'],
   atomic: ['atomic/main', 'atomic keys, beside the conditional writes of NATS and etcd'],
   locks: ['atomic/locks', "turns of a lock among few and many workers, beside etcd's lock"],
   'page-view': [

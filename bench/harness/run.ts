@@ -1,5 +1,5 @@
 /** The life of one benchmark: its arguments, its directories and processes, and its end, however that comes. */
-import { type ChildProcess, spawn } from 'node:child_process'
+import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { chmodSync, closeSync, mkdirSync, mkdtempSync, openSync, rmSync, statfsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -74,10 +74,15 @@ export function freshDirectory(): string {
 }
 
 /** Starts a server, which is stopped at the end at the latest. */
-export function launch(program: string, args: readonly string[], logFile: string): ChildProcess {
+export function launch(
+  program: string,
+  args: readonly string[],
+  logFile: string,
+  how?: SpawnOptions,
+): ChildProcess {
   if (isEnding) throw new Error('the benchmark is ending')
   const log = openSync(logFile, 'a')
-  const child = spawn(program, args, { stdio: ['ignore', log, log] })
+  const child = spawn(program, args, { ...how, stdio: ['ignore', log, log] })
   closeSync(log)
   atEnd(() => stop(child))
   return child

@@ -10,6 +10,7 @@ import { launch, stop } from '../harness/run.js'
 import { Missing } from './system.js'
 
 const OPEN_MS = 20_000
+const SERVE_MS = 120_000
 
 /** Throws Missing where no such program is on the PATH. */
 export function programOf(name: string, advice: string): string {
@@ -62,6 +63,17 @@ export class Programs {
 
   async stop(): Promise<void> {
     await Promise.all(this.#running.map((child) => stop(child)))
+  }
+}
+
+/** Repeats a call to a server that is starting. Rejects with the last error if it never succeeds. */
+export async function eventually(call: () => Promise<unknown>): Promise<unknown> {
+  for (const untilMs = performance.now() + SERVE_MS; ; await sleep(200)) {
+    try {
+      return await call()
+    } catch (error) {
+      if (performance.now() > untilMs) throw error
+    }
   }
 }
 
