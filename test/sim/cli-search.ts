@@ -4,20 +4,18 @@ import type { Invariant } from './check/violation.js'
 import { inWords } from './cli-replay.js'
 import { Counters } from './counters.js'
 import { gitCommit } from './git-commit.js'
-import { PAIRS, PairCounts, tookEffect } from './pairs.js'
+import { directedSeeds, PAIRS, PairCounts, tookEffect } from './pairs.js'
 import { runPool } from './pool.js'
-import { tellShares } from './shares.js'
+import { Shares } from './shares.js'
 import { neverHappened } from './sometimes.js'
 import type { ConfigOverrides } from './swarm.js'
-import type { Report } from './worker.js'
+import type { Job, Report } from './worker.js'
 
 /** Beyond this many failing seeds, more of them tell nothing new. */
 const MAX_FAILURES = 10
-/** A pair that meets in fewer seeds is named: a change of timing may end that. */
-const FEW_SEEDS = 3
 
 export interface SearchOptions {
-  /** Fails if some pair of features and faults never met. */
+  /** Plays directed seeds for the pairs of features and faults that have not met, and fails if one never does. */
   readonly pairs: boolean
   /** Prints the share of falsified answers that is caught, and fails if it has fallen. */
   readonly shares: boolean
@@ -41,35 +39,53 @@ export async function searchSeeds(
         : '{bar} {value}/{total} seeds, {failures} failing, {eta_formatted} left',
     hideCursor: true,
   })
-  const failures: Report[] = []
+  const failures: [Report, Job][] = []
   const totals = new Counters()
   const pairs = new PairCounts()
+  const shares = new Shares()
   let first = Number.POSITIVE_INFINITY
   let done = 0
   bar.start(count ?? Number.MAX_SAFE_INTEGER, 0, { failures: 0 })
+  const note = (report: Report, job: Job): boolean => {
+    totals.add(report.counts)
+    pairs.add(tookEffect(report.counts))
+    if (report.violations.length > 0) {
+      failures.push([report, job])
+      // Without a terminal there is no bar, and a run that is ended early would tell nothing.
+      if (!process.stderr.isTTY) console.log(`seed ${report.seed} fails: ${report.violations[0]!.sentence}`)
+    }
+    return failures.length < MAX_FAILURES
+  }
+  const { processes, overrides, canary } = options
+  const pool = { overrides, ...(canary !== undefined && { canary }) }
   await runPool(seeds, {
-    processes: options.processes,
-    overrides: options.overrides,
-    ...(options.canary === undefined ? {} : { canary: options.canary }),
-    onReport: (report) => {
-      done += 1
-      totals.add(report.counts)
-      pairs.add(tookEffect(report.counts))
+    ...pool,
+    processes,
+    onReport: (report, job) => {
+      const goesOn = note(report, job)
+      shares.add(report.counts)
       first = Math.min(first, report.seed)
-      if (report.violations.length > 0) {
-        failures.push(report)
-        // Without a terminal there is no bar, and a run that is ended early would tell nothing.
-        if (!process.stderr.isTTY) console.log(`seed ${report.seed} fails: ${report.violations[0]!.sentence}`)
-      }
-      bar.update(done, { failures: failures.length })
-      return failures.length < MAX_FAILURES
+      bar.update(++done, { failures: failures.length })
+      return goesOn
     },
   })
   bar.stop()
-  for (const line of tallied(totals, options.overrides.isSmall === true)) console.log(line)
+  if (options.pairs && done > 0 && failures.length < MAX_FAILURES)
+    await runPool(directedSeeds(pairs, first + done, overrides), {
+      ...pool,
+      // Each seed follows from the results of those before it.
+      processes: 1,
+      onReport: (report, job) => {
+        console.log(`${pairs.below(1).length} pairs to go: seed ${job.seed}${flagsOf(job.overrides)}`)
+        return note(report, job)
+      },
+    })
+  for (const line of tallied(totals, overrides.isSmall === true)) console.log(line)
   const haveMet = !options.pairs || tellPairs(pairs)
-  const areCaught = !options.shares || tellShares(totals.counts, options.overrides.isSmall === true)
-  for (const failure of failures.sort((left, right) => left.seed - right.seed)) tell(failure, options)
+  const shareLines = options.shares ? shares.lines(overrides.isSmall === true) : []
+  for (const line of shareLines) console.log(line)
+  const areCaught = !shareLines.some((line) => line.startsWith('error: '))
+  for (const failure of failures.sort(([left], [right]) => left.seed - right.seed)) tell(...failure, options)
   console.log(
     `${done} ${options.overrides.isSmall ? 'small ' : ''}seeds from ${first}, ${failures.length} failing`,
   )
@@ -86,16 +102,25 @@ function tallied(totals: Counters, areSmall: boolean): string[] {
 
 /** Whether all pairs have met. */
 function tellPairs(pairs: PairCounts): boolean {
-  for (const [pair, seeds] of pairs.below(FEW_SEEDS))
-    console.log(`${seeds === 0 ? 'error: ' : ''}${pair.join(' and ')} took effect together in ${seeds} seeds`)
+  for (const [pair] of pairs.below(1)) console.log(`error: ${pair.join(' and ')} never took effect together`)
   const missing = pairs.below(1).length
   console.log(`${PAIRS.length - missing} of ${PAIRS.length} pairs of features and faults have met`)
   return missing === 0
 }
 
-function tell(report: Report, options: SearchOptions): void {
+/** The flags that replay a directed seed. */
+function flagsOf(overrides: ConfigOverrides): string {
+  return (['with', 'only'] as const)
+    .map((flag) => (overrides[flag] ? ` --${flag} '${overrides[flag]}'` : ''))
+    .join('')
+}
+
+function tell(report: Report, { overrides }: Job, options: SearchOptions): void {
+  const directed = overrides === options.overrides ? '' : flagsOf(overrides)
   console.log(`\nseed ${report.seed}`)
   for (const { invariant, sentence } of report.violations)
     console.log(`  ${inWords({ invariant: invariant as Invariant, sentence })}`)
-  console.log(`  replay: npm run sim -- --seed ${report.seed}${options.flags}   (commit ${gitCommit()})`)
+  console.log(
+    `  replay: npm run sim -- --seed ${report.seed}${options.flags}${directed}   (commit ${gitCommit()})`,
+  )
 }

@@ -3,7 +3,7 @@
  *
  *   npm run sim -- --seed 7              one seed, with its transcript
  *   npm run sim -- --seeds 500 --from 1  many, over two processes
- *   npm run sim -- --seeds 250 --pairs   as in CI: all pairs of features and faults must meet
+ *   npm run sim -- --seeds 50 --pairs    as in CI: all pairs of features and faults must meet
  *   npm run sim -- --seeds 500 --small   small ones; with --like 7, those made of what seed 7 has
  *   npm run sim -- --minutes 60          fresh ones
  *   npm run sim -- --canaries            plays each known bug, and records a seed that catches it
@@ -22,7 +22,7 @@ const USAGE = `Usage: npm run sim -- --seed N [--small] [--full] [--twice] [--ca
        npm run sim -- --seeds COUNT [--from N] [--small] [--pairs] [--shares] [--canary NAME] [--processes N]
        npm run sim -- --minutes N [--small] [--processes N]
        npm run sim -- --canaries [--changed] [--check] [--only NAME,NAME] [--processes N]
-  --pairs     fails if some pair of features and faults took effect together in no seed
+  --pairs     adds directed seeds until each pair of features and faults has taken effect together, or fails
   --shares    prints how many falsified answers the checkers catch, and fails if a share has fallen
   --small     small seeds: three features and faults, and no final phase
   --like N    small seeds with the cluster of seed N, and three of its features and faults: narrows a failing seed down

@@ -23,11 +23,11 @@ export interface PoolOptions {
   readonly canary?: string
   readonly overrides: ConfigOverrides
   /** Return false to stop: seeds under way are finished, no more are begun. */
-  onReport(report: Report): boolean
+  onReport(report: Report, job: Job): boolean
 }
 
-/** Runs the seeds in their order, as processes become free. Rejects when a process dies. */
-export function runPool(seeds: Iterable<number>, options: PoolOptions): Promise<void> {
+/** Runs the seeds in their order, as processes become free. A job has its own overrides. Rejects when a process dies. */
+export function runPool(seeds: Iterable<number | Job>, options: PoolOptions): Promise<void> {
   const queue = seeds[Symbol.iterator]()
   let isStopped = false
   const worker = fileURLToPath(new URL('./worker.js', import.meta.url))
@@ -36,17 +36,18 @@ export function runPool(seeds: Iterable<number>, options: PoolOptions): Promise<
       const { overrides } = options
       const planted = options.canary === undefined ? [] : [options.canary]
       const child = fork(worker, planted, { stdio: 'inherit', execArgv: [...process.execArgv, ...YOUNG] })
-      let current: number | undefined
+      let current: Job | undefined
       child.on('message', (message: Report | 'ready') => {
-        if (message !== 'ready' && !options.onReport(message)) isStopped = true
-        current = isStopped ? undefined : queue.next().value
+        if (message !== 'ready' && !options.onReport(message, current!)) isStopped = true
+        const next: number | Job | undefined = isStopped ? undefined : queue.next().value
+        current = typeof next === 'number' ? { seed: next, overrides } : next
         if (current === undefined) finish(child, resolve)
-        else child.send({ seed: current, overrides } satisfies Job)
+        else child.send(current)
       })
       child.on('error', reject)
       child.on('exit', (code) => {
         if (current !== undefined)
-          reject(new Error(`the process that ran seed ${current} ended with code ${code}`))
+          reject(new Error(`the process that ran seed ${current.seed} ended with code ${code}`))
         else if (code !== 0) reject(new Error(`a simulation process ended with code ${code}`))
       })
     })

@@ -5,12 +5,12 @@ import { limits } from '../../../src/common/limits.js'
 import { RELEASES } from '../../releases/table.js'
 import { DRAWN, NOT_DRAWN } from '../../sim/drawn-limits.js'
 import { areExcluded, NAMES, type Name, RELEASED_WIRES } from '../../sim/features.js'
-import { PAIRS, PairCounts, tookEffect } from '../../sim/pairs.js'
+import { directedSeeds, PAIRS, PairCounts, tookEffect } from '../../sim/pairs.js'
 import { seedsFrom } from '../../sim/seed-ranges.js'
 import { configure } from '../../sim/swarm.js'
 
-/** As in .ci/run. */
-const CI_SEEDS = [...seedsFrom(1, 240)]
+/** As in a full run of .ci/run. */
+const CI_SEEDS = [...seedsFrom(1, 250)]
 
 test('the seeds of CI draw each pair of features and faults several times', (t) => {
   const pairs = new PairCounts()
@@ -87,4 +87,18 @@ test('a pair counts only for a run in which both took effect and all checks were
   pairs.add(tookEffect(both))
   t.is(pairs.below(1).length, PAIRS.length - 1)
   t.true(PAIRS.length > 0.85 * ((NAMES.length * (NAMES.length - 1)) / 2))
+})
+
+test('directed seeds go on until all pairs have met, and give up on a feature without effect', (t) => {
+  const missingWithout = (dead?: Name) => {
+    const pairs = new PairCounts()
+    for (const { seed, overrides } of directedSeeds(pairs, 1, {})) {
+      const { names, unbudgeted } = configure(seed, overrides)
+      t.false(unbudgeted || areExcluded(names))
+      pairs.add(new Set([...names].filter((name) => name !== dead)))
+    }
+    return pairs.below(1).map(([pair]) => pair)
+  }
+  t.deepEqual(missingWithout(), [])
+  t.true(missingWithout('kill')[0]!.includes('kill'))
 })
