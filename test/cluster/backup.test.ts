@@ -10,6 +10,7 @@ import test, { type ExecutionContext } from 'ava'
 import { rangeName, readRangeFile } from '../../src/backup/files/range-file.js'
 import { decodeObject, joinObjects, liveCount, makeRowKey } from '../../src/kernel/index.js'
 import { decodeRows, encodeRows } from '../../src/wire/backup-rows.js'
+import { thinkTime } from '../full-run.js'
 import { makeBackup } from '../model/made-backup.js'
 import { objectOf } from '../model/objects.js'
 import { TestCluster } from './cluster.js'
@@ -104,8 +105,10 @@ test.serial(
     let goesOn = true
     let writes = 0
     const load = Array.from({ length: 4 }, async (_, client) => {
-      for (; goesOn; writes++)
+      for (; goesOn; writes++) {
         await put(first.nodes[writes % 3]!, `load-${client}-${writes % 500}`, `${writes}`)
+        await thinkTime()
+      }
     })
     await until('there is some load', () => writes > 50)
     const [before, copy] = [join(first.directory, 'before'), join(first.directory, 'copy')]

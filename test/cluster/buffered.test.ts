@@ -1,6 +1,7 @@
 /** Writes acknowledged from memory. With `buffered` one copy is on a disk by then; with `memory` none need be. */
 import { Agent } from 'node:http'
 import test, { type ExecutionContext } from 'ava'
+import { thinkTime } from '../full-run.js'
 import { TestCluster } from './cluster.js'
 import { http, kv } from './http.js'
 import type { TestNode } from './test-node.js'
@@ -25,7 +26,7 @@ interface Load {
 }
 
 /** Puts with some clients through all nodes, until `end` or the end of the test. */
-function load(t: ExecutionContext, { nodes }: TestCluster): Load {
+function load(t: ExecutionContext, { nodes }: TestCluster, mayThink = () => false): Load {
   const agent = new Agent({ keepAlive: true, maxSockets: 16 })
   t.teardown(() => agent.destroy())
   const keys: string[] = []
@@ -39,6 +40,7 @@ function load(t: ExecutionContext, { nodes }: TestCluster): Load {
         () => 0,
       )
       if (status === 204) keys.push(key)
+      if (status === 0 || mayThink()) await thinkTime()
     }
   })
   const end = async (): Promise<void> => {
@@ -56,12 +58,16 @@ async function notShown(
   agent: Agent,
 ): Promise<string[]> {
   const gone: string[] = []
-  for (const [index, key] of keys.entries()) {
-    const { status, body } = await http('GET', kv(nodes[index % nodes.length]!.url, 'buffered', key), {
-      agent,
-    })
-    if (status !== 200 || body.toString() !== `value of ${key}`) gone.push(`${key}: ${status}`)
+  const left = keys.entries()
+  const read = async () => {
+    for (const [index, key] of left) {
+      const { status, body } = await http('GET', kv(nodes[index % nodes.length]!.url, 'buffered', key), {
+        agent,
+      })
+      if (status !== 200 || body.toString() !== `value of ${key}`) gone.push(`${key}: ${status}`)
+    }
   }
+  await Promise.all(Array.from({ length: 12 }, read))
   return gone
 }
 
@@ -71,7 +77,8 @@ const isWhole = async (node: TestNode): Promise<boolean> =>
 /** Each node is killed under load, when the one before it is whole again. */
 async function killedInTurn(t: ExecutionContext, flags: readonly string[]): Promise<void> {
   const cluster = await TestCluster.start(t, { flags })
-  const { keys, end, missing } = load(t, cluster)
+  let isRefilling = false
+  const { keys, end, missing } = load(t, cluster, () => isRefilling)
   const begunMs = performance.now()
   await until('some hundred writes are acknowledged', () => keys.length > 500)
   t.log(`${Math.round((keys.length * 1000) / (performance.now() - begunMs))} puts a second`)
@@ -79,6 +86,7 @@ async function killedInTurn(t: ExecutionContext, flags: readonly string[]): Prom
     const before = keys.length
     await node.kill()
     await until('writes go on without it', () => keys.length > before + 50)
+    isRefilling = true
     node.launch()
     await cluster.untilWhole()
     t.true(
@@ -86,6 +94,9 @@ async function killedInTurn(t: ExecutionContext, flags: readonly string[]): Prom
       'it knows that it has lost rows',
     )
     await until('it is filled again', () => isWhole(node))
+    isRefilling = false
+    const refilled = keys.length
+    await until('the load is at full speed again', () => keys.length > refilled + 150)
   }
   await end()
   t.deepEqual(await missing(), [])

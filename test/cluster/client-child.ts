@@ -3,6 +3,7 @@
  * certificates it trusts. It reads and writes until standard input ends, then prints the results. Arguments: the URLs.
  */
 import { connect } from '../../src/client/node.js'
+import { thinkTime } from '../full-run.js'
 
 export interface Told {
   readonly calls: number
@@ -38,6 +39,7 @@ for (let turn = 0; !isOver; turn++) {
     failures.push(String(error))
   }
   await new Promise((resolve) => setTimeout(resolve, 5))
+  if (turn >= 50) await thinkTime()
 }
 await db.close()
 process.stdout.write(`${JSON.stringify({ calls, failures, connected: [...connected] } satisfies Told)}\n`)

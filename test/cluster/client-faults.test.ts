@@ -12,6 +12,7 @@ import {
   connect,
   maximum,
 } from '../../src/client/node.js'
+import { thinkTime } from '../full-run.js'
 import { TestCluster } from './cluster.js'
 
 const KEYS_OF_WORKER = 5
@@ -24,7 +25,7 @@ const update: Write = (bucket, key, value) => bucket.update(key, () => value)
 const setOrUpdate: Write = (bucket, key, value) =>
   value % 3 === 0 ? bucket.set(key, value) : update(bucket, key, value)
 
-/** Applications, each the only writer of its keys, that write and read without a pause. */
+/** Applications, each the only writer of its keys, that write and read. */
 class Applications {
   readonly failures: string[] = []
   /** Reads that did not show the last write. */
@@ -32,6 +33,7 @@ class Applications {
   readonly written = new Map<string, number>()
   calls = 0
   slowestMs = 0
+  #isHurried = false
   #isStopped = false
   readonly #running: Promise<unknown>
 
@@ -45,9 +47,17 @@ class Applications {
         this.written.set(key, turn)
         const read = await this.#call(`read ${key}`, () => bucket.get(key))
         if (read !== undefined && read.value !== turn) this.stale.push(`${key}: ${read.value}, not ${turn}`)
+        if (!this.#isHurried) await thinkTime()
       }
     }
     this.#running = Promise.all(Array.from({ length: count }, (_, worker) => work(worker)))
+  }
+
+  /** Goes without pauses for a moment, so that a fault which follows at once meets a call of each application. */
+  async hurry(): Promise<void> {
+    this.#isHurried = true
+    await sleep(300)
+    this.#isHurried = false
   }
 
   async stop(): Promise<void> {
@@ -83,13 +93,16 @@ test.serial('each node is paused and killed in turn under load: no call fails', 
     new Applications(t, db, 'socket', 12, setOrUpdate),
     new Applications(t, await openedTo(t, cluster, { transport: 'http' }), 'http', 3, setOrUpdate),
   ]
+  const hurry = () => Promise.all(all.map((applications) => applications.hurry()))
   await sleep(FAULT_MS)
   for (const node of cluster.nodes) {
+    await hurry()
     // The pause comes first, because it shows only on an open connection.
     node.signal('SIGSTOP')
     await sleep(FAULT_MS)
     node.signal('SIGCONT')
     await cluster.untilWhole()
+    await hurry()
     await node.kill()
     await sleep(FAULT_MS)
     node.launch()
@@ -120,6 +133,7 @@ test.serial('with one node left, calls of a bucket with r and w of one go on', a
   t.is((await first!.request('PUT', '/v1/buckets/load', { body })).status, 200)
   const applications = new Applications(t, db, 'one', 8, update)
   await sleep(FAULT_MS)
+  await applications.hurry()
   await Promise.all(others.map((node) => node.kill()))
   await sleep(FAULT_MS)
   const before = applications.calls

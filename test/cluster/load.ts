@@ -1,5 +1,6 @@
 /** Load on a cluster of real processes whose members or partitions change meanwhile. */
 import type { ExecutionContext } from 'ava'
+import { thinkTime } from '../full-run.js'
 import { http, kv } from './http.js'
 import type { TestNode } from './test-node.js'
 import { until } from './until.js'
@@ -11,6 +12,7 @@ interface Cluster {
 
 /** Keys that are written once, before anything changes. */
 export const KEYS = 150
+const KEYS_OF_CLIENT = 40
 const MOVED_MS = 60_000
 
 /** Writes and reads keys through these nodes until stopped. Records failures and each key's last acknowledged value. */
@@ -34,8 +36,9 @@ export class Load {
     for (let turn = 0; !this.#stopped; turn++) {
       const all = nodes()
       const node = all[(client + turn) % all.length]!
-      const key = `c${client}-${turn % 40}`
+      const key = `c${client}-${turn % KEYS_OF_CLIENT}`
       await this.#one(node, key, `${turn}`)
+      if (turn >= KEYS_OF_CLIENT) await thinkTime()
     }
   }
 

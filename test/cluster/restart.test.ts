@@ -2,6 +2,7 @@
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
+import { thinkTime } from '../full-run.js'
 import { TestCluster } from './cluster.js'
 import { http, kv } from './http.js'
 import { TestNode } from './test-node.js'
@@ -57,10 +58,12 @@ test.serial('a rolling restart under load: nothing acknowledged is lost, nodes s
   t.teardown(() => {
     writing = false
   })
+  let isStarting = false
   const writer = (async () => {
     for (let count = 0; writing; count++) {
       const key = `rolling-${count}`
       if (await put(cluster.nodes[count % 3]!, key, `value of ${key}`)) acknowledged.push(key)
+      if (isStarting) await thinkTime()
     }
   })()
   for (const node of cluster.nodes) {
@@ -69,8 +72,10 @@ test.serial('a rolling restart under load: nothing acknowledged is lost, nodes s
     t.deepEqual(await node.stop(), { code: 0, signal: null })
     const without = acknowledged.length
     await until('writes go on without it', () => acknowledged.length > without + 10)
+    isStarting = true
     node.launch()
     await cluster.untilWhole()
+    isStarting = false
   }
   writing = false
   await writer
@@ -167,7 +172,7 @@ test.serial('a single node: killed again and again under load, nothing acknowled
 })
 
 test.serial('the secret is rotated by three rolling restarts; nothing is refused on the way', async (t) => {
-  const cluster = await TestCluster.start(t, { flags: ['--engine', 'rocksdb'] })
+  const cluster = await TestCluster.prepare(t, { flags: ['--engine', 'rocksdb'] })
   const [old, fresh] = ['the old secret of this cluster', 'the fresh secret of this cluster']
   const restartWith = async (...keys: string[]): Promise<void> => {
     writeFileSync(join(cluster.directory, 'secret'), `${keys.join('\n')}\n`)
@@ -177,7 +182,6 @@ test.serial('the secret is rotated by three rolling restarts; nothing is refused
       await cluster.untilWhole()
     }
   }
-  for (const node of cluster.nodes) await node.stop()
   writeFileSync(join(cluster.directory, 'secret'), `${old}\n`)
   for (const node of cluster.nodes) node.launch()
   await cluster.untilWhole()

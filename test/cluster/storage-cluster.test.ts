@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { chmodSync, mkdirSync, rmSync, statfsSync, statSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
+import { inFullRun } from '../full-run.js'
 import { TestCluster } from './cluster.js'
 import { http, kv } from './http.js'
 import { BUCKET, fileOf, keysOf, putAll, recorded, wrong } from './stored.js'
@@ -19,7 +20,7 @@ test('what this machine can provoke', (t) => {
   t.pass()
 })
 
-for (const engine of ['rocksdb', 'lmdb', 'log'])
+for (const engine of ['rocksdb', ...inFullRun('lmdb', 'log')])
   onSmallDisk(
     `the disk of one node is full: it says so, answers what it can, the others take the writes, and with room again it has all of them (${engine})`,
     async (t) => {

@@ -12,6 +12,7 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
+import { inFullRun } from '../full-run.js'
 import { TestCluster } from './cluster.js'
 import { http, kv } from './http.js'
 import { rotunda } from './run.js'
@@ -149,7 +150,7 @@ test.serial(
   },
 )
 
-for (const cores of [1, 2])
+for (const cores of [...inFullRun(1), 2])
   test.serial(
     `a node alone keeps a damaged table and its clients, until repair and a backup make it whole (${cores} cores)`,
     async (t) => {

@@ -2,6 +2,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { appendFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { type Ask, http, type Reply } from './http.js'
 import { cleanEnvironment, LAUNCHER } from './run.js'
 import { until } from './until.js'
@@ -190,6 +191,8 @@ export class TestNode {
   async #until(state: 'ready' | 'settled', timeoutMs: number | undefined): Promise<void> {
     const passesOrIsGone = async () => {
       if (!this.isRunning) throw new Error(`${this.setup.name} ended:\n${this.lines.slice(-5).join('\n')}`)
+      // It is still loading, and each refused connection takes processor time from that.
+      if (!this.#spoken) await sleep(80)
       return this.passes(`/health/${state}`)
     }
     await until(`${this.setup.name} is ${state}`, passesOrIsGone, timeoutMs)

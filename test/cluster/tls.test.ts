@@ -14,6 +14,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test, { type ExecutionContext } from 'ava'
 import { WebSocket } from 'ws'
+import { thinkTime } from '../full-run.js'
 import { Certificates, type Pair } from '../model/certificates.js'
 import type { Told } from './client-child.js'
 import { TestCluster } from './cluster.js'
@@ -107,6 +108,7 @@ test('values by HTTP, WebSocket, library and command, and a certificate that is 
           .request('PUT', path, { body: `${turn}`, timeoutMs: 30_000 })
           .catch((error) => ({ status: String(error) }))
         if (status !== 204) failures.push(`${node.setup.name}: ${status}`)
+        await thinkTime()
       }
     }),
   )

@@ -19,6 +19,7 @@ import {
   WIRE_OF_LOCKS,
   WIRE_OF_REGISTER,
 } from '../../src/wire/versions.js'
+import { thinkTime } from '../full-run.js'
 import { buildRelease, checkoutOf, launcherOf } from '../releases/build.js'
 import { FIRST, isInHistory, MIXED, notRun, PREVIOUS, RELEASES, type Release } from '../releases/table.js'
 import { atomicKey } from './atomic.js'
@@ -175,6 +176,7 @@ function load(mixed: MixedCluster) {
       await ask('PUT', 204, key, count)
       if (count % 10 === 0) written.set(key, `value ${count} of ${key}`)
       await ask('GET', 200, key, count + 1)
+      await thinkTime()
     }
   }
   /** Goes on from the context of its last answer, whichever build gave it. */
@@ -183,6 +185,7 @@ function load(mixed: MixedCluster) {
     for (let turn = 0; going; turn++) {
       context = await ask('PUT', 204, 'chain', turn, context)
       await ask('GET', 200, 'chain', turn + 1)
+      await thinkTime()
     }
   }
   const clients = [...[1, 2, 3].map(client), writer()]

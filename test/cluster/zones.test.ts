@@ -1,6 +1,8 @@
 /** Real nodes of different weights in three zones: their shares, and the loss of a whole zone. */
 import { Agent } from 'node:http'
 import test from 'ava'
+import { connect } from '../../src/client/node.js'
+import { inFullRun } from '../full-run.js'
 import { TestCluster } from './cluster.js'
 import { http, kv } from './http.js'
 import { untilRebalanced } from './load.js'
@@ -85,14 +87,16 @@ test.serial('weights 1, 1, 2, 4, 8 in three zones: each machine gets its due of 
     t.is(new Set(zones).size, 3, 'every partition is in all three zones')
   }
   const before = await written(nodes)
-  t.deepEqual(await forEach(nodes, KEYS, put), [])
+  await using db = await connect(nodes[0]!.url, { timeoutMs: 60_000 })
+  const entries = Array.from({ length: KEYS }, (_, number) => [`k${number}`, number] as const)
+  await db.bucket<number>(BUCKET).setMany(entries, { w: 'all' })
   const rows = (await written(nodes)).map((count, node) => count - before[node]!)
   const shares = rows.map((count, node) => count / ((KEYS * HOSTS[node]!.due) / Q))
   t.log(`rows of each node, as a share of its due: ${shares.map((share) => share.toFixed(3)).join(', ')}`)
   for (const share of shares) t.true(Math.abs(share - 1) < 0.05, `${share} of its due`)
 })
 
-for (const lost of ['a', 'b', 'c'])
+for (const lost of [...inFullRun('a', 'b'), 'c'])
   test.serial(`without zone ${lost} every key can still be read and written`, async (t) => {
     t.timeout(300_000, 'machines under test may be slow')
     const cluster = await TestCluster.prepare(t, { nodes: 5, flags: ['--partitions', `${Q}`] })

@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { IS_FULL } from '../full-run.js'
 
 export const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
 
@@ -32,8 +33,8 @@ export const RELEASES: readonly Release[] = Array.from(
 export const FIRST = RELEASES[0]!
 export const PREVIOUS = RELEASES.at(-2)!
 
-/** Those that upgrade tests mix with this build: the latest two, or all with `RELEASES=all`, as in the nightly run. */
-export const MIXED = RELEASES.slice(process.env.RELEASES === 'all' ? 0 : -3, -1)
+/** Those that upgrade tests mix with this build: the latest two, or all in the full run. */
+export const MIXED = RELEASES.slice(IS_FULL ? 0 : -3, -1)
 
 /** A file as it was released. Undefined if the history lacks the release, as in a shallow clone, or git is missing. */
 export function releasedFile({ ref }: Release, file: string): string | undefined {

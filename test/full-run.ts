@@ -1,0 +1,19 @@
+/** What differs between the run for each change and the full one of each night (docs/internals/testing.md). */
+import { setTimeout as sleep } from 'node:timers/promises'
+
+export const IS_FULL = process.env.FULL === '1'
+
+/** Further variants of a test, which only the full run has. */
+export function inFullRun<const Variant>(...variants: Variant[]): Variant[] {
+  return IS_FULL ? variants : []
+}
+
+const MEAN_THINK_MS = 50
+
+/**
+ * The pause between the requests of a client that works while its test waits for something else. Without it, a few
+ * clients take all cores for as long as that lasts, as they do in the full run.
+ */
+export async function thinkTime(): Promise<void> {
+  if (!IS_FULL) await sleep(2 * MEAN_THINK_MS * Math.random())
+}
