@@ -35,7 +35,8 @@ const QUICK = [
  */
 const BUSY =
   /^(browser|buffered|cores|engines|hung-disk|kubernetes|many-clients|memory|mysql-servers|page|paused|real-files|slices|storage-.*|tls|transfer-rate|web-pages)\./
-const WAITING_AT_ONCE = 4
+/** Clients of the full run never pause (test/full-run.ts), so fewer files fill two cores. */
+const [WAITING_AT_ONCE, OTHERS_AT_ONCE] = process.env.FULL === '1' ? [4, 2] : [5, 3]
 
 function mostlyWaits(file) {
   return file.startsWith('dist/test/cluster/') && !BUSY.test(path.basename(file))
@@ -108,7 +109,7 @@ function runs() {
     return [[...joined(files.filter(mayShareProcess)), ...files.filter((file) => !mayShareProcess(file))]]
   return [
     [`--concurrency=${WAITING_AT_ONCE}`, ...files.filter(mostlyWaits)],
-    files.filter((file) => !mostlyWaits(file)),
+    [`--concurrency=${OTHERS_AT_ONCE}`, ...files.filter((file) => !mostlyWaits(file))],
   ]
 }
 

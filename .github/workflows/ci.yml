@@ -102,7 +102,7 @@ jobs:
   # Everything that CONTRIBUTING asks for, with its linters, the simulator and the tarball.
   everything:
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: ${{ github.ref_type == 'tag' && 120 || 60 }}
     steps:
       - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
         with:
@@ -118,6 +118,8 @@ jobs:
       - run: rustup toolchain install stable --profile minimal --component rustfmt,clippy && rustup default stable
       - run: cargo install cargo-deny@0.19.0 --locked
       - run: bash .ci/run
+        env:
+          FULL: ${{ github.ref_type == 'tag' && '1' || '' }} # a release gets the full run
 
   # One set of binaries for each platform, made in the oldest environment that Node 20 itself supports there.
   prebuild:

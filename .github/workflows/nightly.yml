@@ -1,4 +1,4 @@
-# What takes too long for every change: fresh seeds, all canaries, all releases, half an hour of faults on real processes, a million keys through a backup.
+# What takes too long for every change: the full run of .ci/run, fresh seeds, half an hour of faults on real processes, a million keys through a backup.
 # Also vulnerabilities that became known in what we ship, though nothing changed here. A failing seed says how to replay it.
 name: Nightly
 
@@ -25,8 +25,7 @@ jobs:
         include:
           - { name: fresh seeds, command: 'npm run sim -- --minutes 100 --processes "$(nproc)"' }
           - { name: properties with a fresh seed, command: 'PROPERTY_SEED=$DAY npm test' }
-          - { name: all canaries, command: 'npm run sim -- --canaries --check --processes "$(nproc)" | sed "s/^stale canary/::warning::&/"' }
-          - { name: all releases, command: 'RELEASES=all npm test -- dist/test/cluster/upgrade.test.js' }
+          - { name: full run, command: 'cargo install cargo-deny@0.19.0 --locked && FULL=1 bash .ci/run | sed "s/^stale canary/::warning::&/"' }
           - { name: chaos, command: 'npm run chaos -- --minutes 30 --seed $DAY' }
           - { name: chaos with fallbacks, command: 'npm run chaos -- --minutes 30 --nodes 5 --seed $DAY' }
           - { name: histories of atomic keys, command: 'npm run linearizability -- --minutes 20 --nodes 5 --seed $DAY' }
@@ -44,7 +43,7 @@ jobs:
       - uses: actions/setup-node@48b55a011bda9f5d6aeb4c2d9c7362e8dae4041e # v6.4.0
         with:
           node-version: 20
-      - run: rustup toolchain install stable --profile minimal && rustup default stable
+      - run: rustup toolchain install stable --profile minimal --component rustfmt,clippy && rustup default stable
       - run: npm ci
       - name: ${{ matrix.name }}
         run: |

@@ -12,6 +12,7 @@ const NAMES = [...TARGETS.map(({ name }) => name), ...CORE_TARGETS]
 
 const USAGE = `npm run fuzz -- [options]
   --target NAME,…   what is fuzzed; without it all, one after the other
+  --no-core         leaves out the native core, whose fuzzer must be compiled
   --runs 100000     inputs for each
   --seconds 600     the longest time for each
   --seed 1          other inputs for another one
@@ -22,6 +23,7 @@ const OPTIONS = {
   runs: { type: 'string', default: '100000' },
   seconds: { type: 'string', default: '600' },
   seed: { type: 'string', default: '1' },
+  'no-core': { type: 'boolean', default: false },
   help: { type: 'boolean', default: false },
 } as const
 
@@ -29,7 +31,7 @@ function optionsOf(args: string[]) {
   try {
     const { values } = parseArgs({ args, options: OPTIONS })
     const { help, runs, seconds, target = NAMES.join() } = values
-    const names = target.split(',')
+    const names = target.split(',').filter((name) => !(values['no-core'] && CORE_TARGETS.includes(name)))
     const unknown = names.find((name) => !NAMES.includes(name))
     if (unknown !== undefined) throw new Error(`there is no target ${JSON.stringify(unknown)}`)
     if (!(Number(runs) >= 1 && Number(seconds) > 0))
