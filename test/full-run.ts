@@ -8,12 +8,10 @@ export function inFullRun<const Variant>(...variants: Variant[]): Variant[] {
   return IS_FULL ? variants : []
 }
 
-const MEAN_THINK_MS = 50
-
 /**
  * The pause between the requests of a client that works while its test waits for something else. Without it, a few
  * clients take all cores for as long as that lasts, as they do in the full run.
  */
-export async function thinkTime(): Promise<void> {
-  if (!IS_FULL) await sleep(2 * MEAN_THINK_MS * Math.random())
+export async function thinkTime(meanMs = 100): Promise<void> {
+  if (!IS_FULL) await sleep(2 * meanMs * Math.random())
 }

@@ -40,7 +40,7 @@ function load(t: ExecutionContext, { nodes }: TestCluster, mayThink = () => fals
         () => 0,
       )
       if (status === 204) keys.push(key)
-      if (status === 0 || mayThink()) await thinkTime()
+      if (status === 0 || mayThink()) await thinkTime(300)
     }
   })
   const end = async (): Promise<void> => {
@@ -96,7 +96,7 @@ async function killedInTurn(t: ExecutionContext, flags: readonly string[]): Prom
     await until('it is filled again', () => isWhole(node))
     isRefilling = false
     const refilled = keys.length
-    await until('the load is at full speed again', () => keys.length > refilled + 150)
+    await until('the load is at full speed again', () => keys.length > refilled + 200)
   }
   await end()
   t.deepEqual(await missing(), [])
