@@ -23,6 +23,9 @@ const LEAST_CAUGHT: Readonly<Record<Lie, readonly [ordinary: number, small: numb
 
 /** A share fails when it is this many standard errors below its floor. The more seeds, the smaller a fall shows. */
 const STANDARD_ERRORS = 2.5
+/** Samples from fewer seeds say nothing, not even of their error. In a long run, that is no excuse. */
+const FEWEST_SEEDS = 10
+const LONG_RUN_SEEDS = 200
 
 /** The number of a seed's falsified answers by verdict. */
 type Verdicts = ReadonlyMap<string, number>
@@ -31,9 +34,11 @@ const sum = (numbers: Iterable<number>) => [...numbers].reduce((all, number) => 
 
 export class Shares {
   readonly #seeds = new Map((Object.keys(LIES) as Lie[]).map((lie) => [lie, [] as Verdicts[]]))
+  #played = 0
 
   /** Takes the counts of one seed. */
   add(counts: Readonly<Record<string, number>>): void {
+    this.#played++
     for (const [lie, seeds] of this.#seeds) {
       const prefix = `falsified ${lie}: `
       const own = Object.entries(counts).filter(([name]) => name.startsWith(prefix))
@@ -43,7 +48,14 @@ export class Shares {
 
   /** The report. A line begins with `error: ` if a share has fallen, or an answer got through without an excuse. */
   lines(areSmall: boolean): string[] {
-    return [...this.#seeds].flatMap(([lie, seeds]) => linesOf(lie, seeds, LEAST_CAUGHT[lie][+areSmall]!))
+    return [...this.#seeds].flatMap(([lie, seeds]) => {
+      if (seeds.length >= FEWEST_SEEDS || this.#played >= LONG_RUN_SEEDS)
+        return linesOf(lie, seeds, LEAST_CAUGHT[lie][+areSmall]!)
+      return [
+        ...linesOf(lie, seeds, 0),
+        `  not held against its floor: only ${seeds.length} seeds have samples`,
+      ]
+    })
   }
 }
 

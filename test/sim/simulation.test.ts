@@ -7,6 +7,7 @@ import { canaryNamed, type SeedCanary, type TestCanary } from './canaries/index.
 import { simulatorWith } from './canary-loader.js'
 import { search } from './canary-search.js'
 import { failsItsTest, withPassingTests } from './canary-test-run.js'
+import { Counters } from './counters.js'
 import { runPool } from './pool.js'
 import { runSeed } from './run-seed.js'
 
@@ -34,6 +35,25 @@ test('writes that follow each other share syncs on their spare owners', (t) => {
     commits += counts.get('storage_commits_total')!
   }
   t.true(commits < 0.95 * 3 * client.writes * seeds.length)
+})
+
+// The seeds of CI have few samples of these lies, and faults excuse many of them.
+test('without faults, the checkers of documents and shared keys catch most lies', (t) => {
+  const calm = { isSmall: true, nodes: 3, n: 3, clients: 1, writes: 10, deletes: 0.6 }
+  const totals = new Counters()
+  for (let seed = 1; seed <= 16; seed++) {
+    const { violations, counts } = runSeed(seed, { ...calm, only: ['documents', 'shared-keys', 'deletes'] })
+    t.deepEqual(violations, [])
+    totals.add(counts)
+  }
+  const floors = { documents: 0.8, 'deleted documents': 0.8, 'shared keys': 0.65, 'deleted shared keys': 0.6 }
+  for (const [lie, floor] of Object.entries(floors)) {
+    const verdicts = [...totals.counts].filter(([name]) => name.startsWith(`falsified ${lie}: `))
+    const all = verdicts.reduce((sum, [, count]) => sum + count, 0)
+    const caught = totals.counts.get(`falsified ${lie}: caught`) ?? 0
+    t.log(`${lie}: ${caught} of ${all} caught`)
+    t.true(caught > floor * all, lie)
+  }
 })
 
 test('the same seed gives the same trace, another one another', (t) => {

@@ -13,13 +13,16 @@ function fails(lie: Lie, seeds: number, caught: readonly number[], excuse = 'slo
 }
 
 test('--shares takes a small fall for noise in few seeds, and not in many', (t) => {
+  t.false(fails('A1', 3, [0]))
   t.false(fails('A1', 50, [20, 80]))
   t.true(fails('A1', 250, [20, 80]))
 })
 
 test('--shares fails for a blunt checker, one without samples, and a miss without an excuse', (t) => {
   t.true(fails('A1', 50, [10, 60]))
-  t.true(fails('A1', 0, []))
+  const empty = new Shares()
+  for (let seed = 0; seed < 250; seed++) empty.add({})
+  t.regex(empty.lines(false).join('\n'), /^error: the share of A1/m)
   t.true(fails('A1', 50, [99], 'unexplained'))
-  t.true(fails('atomic writes', 3, [100, 100, 99]))
+  t.true(fails('atomic writes', 12, [100, 100, 99]))
 })
