@@ -153,7 +153,10 @@ export class PartitionCopier {
   advance(chance: Chance, out: CopierEffect[]): void {
     for (const lane of this.#lanes) {
       this.#measure(lane, 0, chance.nowMs)
-      if (!lane.merging && (!chance.sources.has(lane.peer) || this.#isSlow(lane, chance))) this.#cut(lane)
+      if (lane.merging) continue
+      // A slow peer is left between two pages, or the one on its way would be sent twice.
+      const isDue = chance.nowMs >= lane.askAtMs
+      if (!chance.sources.has(lane.peer) || (isDue && this.#isSlow(lane, chance))) this.#cut(lane)
     }
     while (this.#openLane(chance));
     // Lanes beyond the limit wait, as when clients have come since they were opened.

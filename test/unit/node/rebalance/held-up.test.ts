@@ -106,3 +106,19 @@ test('every member shows why a refill stands still, until it goes on', (t) => {
   cluster.wait(1_000)
   t.deepEqual(stalls(), [])
 })
+
+test('a join from equally slow sources fetches no row twice', (t) => {
+  const { cluster, hosts, n1, n4 } = three({ partitions: 16 })
+  for (let at = 0; at < 100; at++) cluster.write(n1, 'put', `${at}`)
+  const sent: string[] = []
+  cluster.filter((message, _, __, send) => {
+    if (message.type !== 'rangeRows') return false
+    sent.push(...message.rows.map(({ rowKey }) => rowKey.join()))
+    cluster.timeline.after(3_000, 'a slow page', send)
+    return true
+  })
+  cluster.start([n4])
+  cluster.settle([...hosts, n4])
+  t.true(sent.length > 50)
+  t.is(sent.length, new Set(sent).size)
+})
