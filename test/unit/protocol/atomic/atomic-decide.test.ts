@@ -1,6 +1,7 @@
 /** What the requests that wait for one atomic key get. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
+import { lockIn } from '../../../../src/common/lock-value.js'
 import { encodeAttributes } from '../../../../src/kernel/index.js'
 import { type Decision, decide, idOf, type Proposal } from '../../../../src/protocol/atomic/decide.js'
 import { NO_REGISTER, type Register } from '../../../../src/protocol/atomic/register.js'
@@ -158,4 +159,56 @@ test('increments wait if the floor has passed the ballot', (t) => {
   const key = Object.assign(new Key(), { floor: 7 })
   key.at(5, [add(1)])
   t.deepEqual(results(key.at(6, [add(1), add(1), add(1)])), ['later', 'later', 'later'])
+})
+
+test('a put, increments and the steps of a lock never share a decision', (t) => {
+  const acquire = {
+    kind: 'lock',
+    step: 'acquire',
+    lease: 'x',
+    attempt: '1',
+    label: '',
+    ttlMs: 50,
+    queues: false,
+  } as const
+  const kinds = [put(ANY, '1'), add(1), acquire]
+  for (const first of kinds)
+    for (const second of kinds.filter((other) => other !== first)) {
+      const { writers, verdicts } = new Key().at(10, [first, second])
+      t.deepEqual([writers, verdicts[1]], [[0], 'later'])
+    }
+  const key = new Key()
+  key.at(10, [acquire])
+  t.false(key.at(11, [{ ...acquire, lease: 'y' }]).isChanged)
+  const { state } = key.at(12, [
+    { ...acquire, lease: 'y', ttlMs: 70 },
+    { kind: 'lock', step: 'release', lease: 'x' },
+  ])
+  t.deepEqual([lockIn(state.value)?.holder.lease, state.expiryMs], ['y', 1_070])
+})
+
+test('a time to live that a clock far ahead has set begins again', (t) => {
+  const key = new Key()
+  key.at(10, [add(1, 50)])
+  key.wallMs += 20
+  key.at(11, [add(1)])
+  const stateIf = (isFuture: boolean, hasEnded: boolean) =>
+    decide(key.register, [], {
+      ballot: 12,
+      wallMs: 5,
+      floor: 0,
+      leases: { isFuture: () => isFuture, hasEnded: () => hasEnded },
+    }).state
+  t.like(stateIf(true, false), { expiryMs: 55, wallMs: 5 })
+  t.like(stateIf(false, false), { expiryMs: 1_050, wallMs: 1_000 })
+  t.like(stateIf(false, true), { value: undefined })
+})
+
+test('a repeat is told the expiry of its write only while that is the last one', (t) => {
+  const key = new Key()
+  const named = put(ANY, 'v', { name: Buffer.from('n'), ttlMs: 50 })
+  key.at(10, [named])
+  t.like(key.at(11, [named]).verdicts, [{ version: 10, expiryMs: 1_050 }])
+  key.at(12, [put(ANY, 'w', { ttlMs: 70 })])
+  t.like(key.at(13, [named]).verdicts, [{ version: 10, expiryMs: 0 }])
 })

@@ -1,7 +1,7 @@
 /** The round of an atomic key, with scripted votes. The simulator plays it against real owners. */
 import test from 'ava'
 import type { Failure } from '../../../../src/node/requests.js'
-import { encodeAccepted } from '../../../../src/protocol/atomic/register.js'
+import { encodeAccepted, encodeRemoved } from '../../../../src/protocol/atomic/register.js'
 import { AtomicRound, type RoundOutcome, type RoundRequest } from '../../../../src/protocol/atomic/round.js'
 import type { Effect, Input } from '../../../../src/protocol/effects.js'
 import { ABSENT, type AtomicOperation } from '../../../../src/wire/atomic-operation.js'
@@ -32,9 +32,12 @@ class Script {
   readonly first: string
   nowMs = 0
   last!: AtomicAsk
-  readonly #round: AtomicRound
+  readonly round: AtomicRound
 
-  constructor(operation: AtomicOperation, { lists = [['a', 'b', 'c']], down = '', mayPropose = true } = {}) {
+  constructor(
+    operation: AtomicOperation,
+    { lists = [['a', 'b', 'c']], down = '', mayPropose = true, task = {} } = {},
+  ) {
     const holders = [...new Set(lists.flat())]
     const electorate = { digest: { high: 0, low: 0 }, lists, holders, incomplete: [] }
     const outlook = {
@@ -52,7 +55,7 @@ class Script {
       clockBallot: () => 1,
       chance: () => 0,
     }
-    this.#round = new AtomicRound(
+    this.round = new AtomicRound(
       {
         id: 1,
         rowKey: KEY,
@@ -60,10 +63,11 @@ class Script {
         mayPropose,
         signature: { node: 1, sentMs: 1 },
         streak: undefined,
+        ...task,
       },
       context,
     )
-    this.first = this.#run((out) => this.#round.start(0, out))
+    this.first = this.#run((out) => this.round.start(0, out))
   }
 
   get outcome(): RoundOutcome | undefined {
@@ -71,7 +75,7 @@ class Script {
   }
 
   step(input: Input): string {
-    return this.#run((out) => this.#round.step(input, this.nowMs, out))
+    return this.#run((out) => this.round.step(input, this.nowMs, out))
   }
 
   /** These nodes vote in turn. Returns what the last vote caused. */
@@ -194,4 +198,93 @@ test('the refusal names owners that do not sync their disks', (t) => {
   script.vote('a', { status: ReplicaStatus.refused })
   script.vote('bc', { status: ReplicaStatus.refused })
   t.regex((script.outcome as Failure).message!, /and 0 can vote\. A node with --durability os never votes\.$/)
+})
+
+const AWAY = { status: ReplicaStatus.unavailable }
+const LATE = { kind: 'late' } as const
+
+test('a read takes no two rows for alike that differ in a ballot, or in having a value', (t) => {
+  for (const other of [{ ...holding(7), hasState: false }, holding(6, 7), holding(7, 8)]) {
+    const script = new Script(GET)
+    script.vote('a', holding(7))
+    t.deepEqual([script.vote('b', other), script.vote('c', AWAY)], ['read c', 'prepare a b c'])
+  }
+})
+
+test('a late phase asks more voters, and then begins again with twice the time', (t) => {
+  const script = new Script(GET)
+  script.vote('a', holding(7))
+  const steps = Array.from({ length: 4 }, () => `${script.round.lateMs} ${script.step(LATE)}`)
+  t.deepEqual(steps, ['10 read c', '500 prepare a b c', '1000 read a', '100 read b c'])
+})
+
+test('a round pauses after its second collision, and until it has learnt of other voters', (t) => {
+  const script = new Script(CREATE)
+  const collide = () => {
+    script.vote('a')
+    return script.vote('bc', { promised: script.last.ballot })
+  }
+  t.deepEqual([collide(), collide(), script.step(LATE), script.round.collisions], ['read a', '', 'read a', 2])
+  const learnt = { kind: 'placement' } as Input
+  script.vote('a')
+  t.deepEqual(
+    [script.step(learnt), script.vote('ab', { status: ReplicaStatus.stale }), script.step(learnt)],
+    ['', '', 'read a'],
+  )
+  t.like(
+    script.all.find(({ kind }) => kind === 'learn'),
+    { from: 'b' },
+  )
+})
+
+test('an accept does not count at an owner that has promised a rival', (t) => {
+  const script = new Script(CREATE)
+  for (const voters of ['a', 'ab', 'a']) script.vote(voters)
+  script.vote('b', { promised: script.last.ballot + 1 })
+  t.deepEqual([script.outcome, script.round.lateMs, script.last.addsValue], [undefined, 10, true])
+  t.is(script.step({ kind: 'lost', to: 'c' }), 'read a')
+  t.is(script.vote('a', holding(5_000)), 'prepare a b c')
+})
+
+test('a proposed write waits a second for a majority, unless disks are full', (t) => {
+  const [away, full] = [new Script(CREATE), new Script(CREATE)]
+  for (const script of [away, full]) for (const voters of ['a', 'ab']) script.vote(voters)
+  full.vote('bc', { status: ReplicaStatus.full })
+  t.like(full.outcome, { code: 'STORAGE_FULL' })
+  away.vote('bc', AWAY)
+  away.nowMs = 1_000
+  t.deepEqual([away.outcome, away.step(LATE), away.vote('a')], [undefined, 'read a', 'prepare a b c'])
+  away.vote('bc', { status: ReplicaStatus.overloaded })
+  t.regex((away.outcome as Failure).message!, /1 can vote\. An owner is overloaded/)
+})
+
+test('a read without a majority is refused, unless the others only go by other voters', (t) => {
+  for (const [status, code] of [
+    [ReplicaStatus.unavailable, 'QUORUM_UNMET'],
+    [ReplicaStatus.stale, undefined],
+  ] as const) {
+    const script = new Script(GET)
+    script.vote('a')
+    t.deepEqual([script.vote('bc', { status }), (script.outcome as Failure | undefined)?.code], ['', code])
+  }
+})
+
+test('a streak goes on only for timely writes, under its voters and above the floor', (t) => {
+  const streak = { ballot: 1_024, object: encodeRemoved(1_024), electorate: { high: 0, low: 0 } }
+  const first = (task: object, more = {}) => new Script(CREATE, { task: { streak, ...task }, ...more }).first
+  const request = () => ({ operation: CREATE, proposals: [], deadlineMs: 1 })
+  t.deepEqual(
+    [first({}), first({ spare: ['c'] }), first({ spare: ['c'] }, { down: 'b' })],
+    ['accept a b c', 'accept a b', 'accept a b c'],
+  )
+  const others = [
+    { mayPropose: false },
+    { requests: [request(), { ...request(), deadlineMs: 0 }] },
+    { requests: [{ ...request(), operation: GET }] },
+  ]
+  const ended = [{ ballot: 1 }, { ballot: 2_047 }, { electorate: { high: 1, low: 0 } }].map((one) => ({
+    streak: { ...streak, ...one },
+  }))
+  for (const task of [...others, ...ended]) t.is(first(task), 'read a')
+  t.is(new Script(CREATE, { task: { streak, spare: ['c'] } }).vote('b', AWAY), 'accept c')
 })

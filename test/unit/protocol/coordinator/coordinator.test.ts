@@ -1,15 +1,35 @@
 import test from 'ava'
 import type { Failure } from '../../../../src/common/errors.js'
-import { liveCovered, objectClock, objectDigest, rowObject } from '../../../../src/kernel/index.js'
-import { isBegun } from '../../../../src/node/refusals.js'
+import {
+  CODES,
+  decodeObject,
+  liveCovered,
+  makeRowKey,
+  objectClock,
+  objectDigest,
+  rowObject,
+} from '../../../../src/kernel/index.js'
+import { isBegun, OVERLOADED } from '../../../../src/node/refusals.js'
+import { atomicBucket } from '../../../../src/protocol/atomic/key-space.js'
+import { ExplainMachine, type ReplicaAnswer } from '../../../../src/protocol/coordinator/explain.js'
+import { ForwardMachine, remoteFailure } from '../../../../src/protocol/coordinator/forward.js'
 import { ReadMachine } from '../../../../src/protocol/coordinator/read.js'
 import {
   contextToReplace,
   DeleteMachine,
+  MakeRoomMachine,
+  ReadThenWriteMachine,
   ReplaceMachine,
+  TouchMachine,
 } from '../../../../src/protocol/coordinator/read-then-write.js'
 import { WriteMachine } from '../../../../src/protocol/coordinator/write.js'
-import type { Effect, Placement, StateMachine } from '../../../../src/protocol/effects.js'
+import { FULL_OF_EXPIRED } from '../../../../src/protocol/coordinator/write-outcomes.js'
+import type { Effect, Input, Placement, StateMachine } from '../../../../src/protocol/effects.js'
+import { HintReplayMachine } from '../../../../src/protocol/hints/replay.js'
+import type { Change } from '../../../../src/protocol/membership/state.js'
+import { Zones } from '../../../../src/protocol/membership/zones.js'
+import { RecoverRowMachine } from '../../../../src/protocol/replica/recover-row.js'
+import { RowTransferMachine } from '../../../../src/protocol/transfer/row-transfer.js'
 import { type Message, type ReplicaRow, ReplicaStatus } from '../../../../src/wire/messages.js'
 import { actorOf, objectOf, putRow, valuesOf } from '../../../model/objects.js'
 import { begin, closes, FIELDS, KEY, NOTHING, outcome, sent, step } from '../state-machines.js'
@@ -428,4 +448,427 @@ test('read: a replica that was skipped and is behind is repaired once the others
   const differs = step(machine, answer('b', ReplicaStatus.ok, objectOf('y', { value: 'theirs' })))
   t.deepEqual(valuesOf((outcome(differs) as { object: Uint8Array }).object), ['mine', 'theirs'])
   t.deepEqual(sent(step(machine, answer('c', ReplicaStatus.missing))), ['b:replicaWrite', 'c:replicaWrite'])
+})
+
+const VALUE = objectOf('x', { value: 'v' })
+const APPLIED = { kind: 'applied', code: 1, object: VALUE, actor: actorOf('x') } as const
+const COMMITTED = { kind: 'committed', fault: undefined } as const
+const WITH_FALLBACKS = { ...PLACEMENT, beyond: ['d', 'e'] }
+const movedTo = (...owners: string[]) =>
+  ({ kind: 'placement', placement: { ring: { high: 9, low: 9 }, owners, beyond: [] } }) as const
+
+/** The effects of the last input. */
+function after(machine: StateMachine, ...inputs: Input[]): Effect[] {
+  return [begin(machine), ...inputs.map((input) => step(machine, input))].at(-1)!
+}
+
+test("write: the kernel's refusal reaches the client, and nothing is sent", (t) => {
+  const refusalOf = (code: number, object: Uint8Array = NOTHING) => {
+    const out = after(new WriteMachine(FIELDS, PLAN), { ...APPLIED, code, object })
+    t.deepEqual([sent(out), closes(out)], [[], true])
+    return outcome(out) as Failure
+  }
+  t.deepEqual(
+    [CODES.BAD_CONTEXT, CODES.TOO_MANY_SIBLINGS, -99].map((code) => refusalOf(code).code),
+    ['BAD_CONTEXT', 'TOO_MANY_SIBLINGS', 'INTERNAL'],
+  )
+  for (const expiryMs of [0, 1, 2])
+    t.is(refusalOf(CODES.TOO_MANY_SIBLINGS, objectOf('x', { expiryMs })) === FULL_OF_EXPIRED, expiryMs === 1)
+  t.is(sent(after(new WriteMachine(FIELDS, PLAN), { ...APPLIED, code: CODES.ALREADY })).length, 2)
+})
+
+test('write: a failure says whether a disk was full, and whether the write had begun', (t) => {
+  const failureOf = (...inputs: Input[]) => outcome(after(new WriteMachine(FIELDS, PLAN), ...inputs))
+  const refused = stored('b', ReplicaStatus.refused)
+  t.like(failureOf(APPLIED, { ...COMMITTED, fault: 'full' }, refused), { code: 'STORAGE_FULL' })
+  t.like(failureOf(APPLIED, stored('c', ReplicaStatus.full), refused), { code: 'STORAGE_FULL' })
+  t.like(failureOf(APPLIED, { ...COMMITTED, fault: 'unavailable' }, refused), {
+    code: 'QUORUM_UNMET',
+    message: undefined,
+  })
+  t.like(failureOf({ ...COMMITTED, fault: 'overloaded' }), { code: 'OVERLOADED' })
+  t.like(failureOf({ ...COMMITTED, fault: 'unavailable' }), { code: 'NOT_READY' })
+  t.like(outcome(begin(new WriteMachine({ ...FIELDS, deadlineMs: 0 }, PLAN))), {
+    code: 'TIMEOUT',
+    begun: false,
+  })
+})
+
+test('write: a fallback that becomes an owner counts only with its own row', (t) => {
+  const moved = movedTo('d', 'b', 'c')
+  for (const inputs of [
+    [APPLIED, moved, COMMITTED],
+    [moved, APPLIED, COMMITTED],
+    [APPLIED, COMMITTED, moved],
+  ]) {
+    const machine = new WriteMachine(FIELDS, { ...PLAN, self: 'd' })
+    const out = [...begin(machine), ...[...inputs, stored('b')].flatMap((input) => step(machine, input))]
+    t.deepEqual(
+      out.filter(({ kind }) => kind === 'merge' || kind === 'done'),
+      [{ kind: 'merge', conversation: 1, rowKey: KEY, object: VALUE }],
+    )
+    t.is(outcome(step(machine, movedTo('b', 'd', 'c'))), undefined)
+    t.like(outcome(step(machine, COMMITTED)), { status: 'ok' })
+  }
+})
+
+test('write: hints go out after the dot, to the next fallback after a refusal, and again to a stale one', (t) => {
+  const sentAfter = (...inputs: Input[]) =>
+    sent(after(new WriteMachine(FIELDS, { ...PLAN, placement: WITH_FALLBACKS }), ...inputs))
+  const lost = { kind: 'lost', to: 'b' } as const
+  t.deepEqual([sentAfter(lost), sentAfter(movedTo('a', 'b'))], [[], []])
+  t.deepEqual(sentAfter(lost, APPLIED), ['d:hintedWrite', 'c:replicaWrite'])
+  t.deepEqual(sentAfter(APPLIED, stored('b', ReplicaStatus.unavailable)), ['d:hintedWrite'])
+  t.deepEqual(sentAfter(APPLIED, lost, stored('d', ReplicaStatus.refused)), ['e:hintedWrite'])
+  t.deepEqual(
+    sentAfter(APPLIED, lost, stored('d', ReplicaStatus.stale), {
+      kind: 'placement',
+      placement: WITH_FALLBACKS,
+    }),
+    ['d:hintedWrite'],
+  )
+  for (const inputs of [
+    [stored('b', ReplicaStatus.refused)],
+    [lost, lost],
+    [stored('b'), lost],
+    [{ ...lost, to: 'z' }],
+  ])
+    t.deepEqual(sentAfter(APPLIED, ...inputs), [])
+})
+
+test('write: a moving partition needs a quorum of its next owners too', (t) => {
+  const placement = { ...PLACEMENT, others: [['b', 'c', 'd']], holders: ['a', 'b', 'c', 'd'], beyond: ['e'] }
+  for (const sloppy of [true, false]) {
+    const ends = (...inputs: Input[]) =>
+      after(
+        new WriteMachine({ ...FIELDS, sloppy }, { ...PLAN, placement }),
+        APPLIED,
+        COMMITTED,
+        stored('b'),
+        ...inputs,
+      )
+    const [c, d] = [
+      { kind: 'lost', to: 'c' },
+      { kind: 'lost', to: 'd' },
+    ] as const
+    t.is(outcome(ends(d, stored('e'))), undefined)
+    t.like(outcome(ends(d, stored('e'), c)), sloppy ? { status: 'ok', sloppy } : { code: 'QUORUM_UNMET' })
+    t.like(outcome(ends(d, stored('c'))), { status: 'ok', sloppy: undefined })
+    t.deepEqual([closes(ends(stored('c'))), closes(ends(stored('c'), stored('d')))], [false, true])
+  }
+})
+
+test('every request to a replica carries the time that is left', (t) => {
+  const target = { id: 'b', fresh: true, lateAfterMs: 1 }
+  const cases: [StateMachine, Input?][] = [
+    [reading(2, PLACEMENT), row(VALUE)],
+    [new WriteMachine(FIELDS, PLAN), APPLIED],
+    [new RecoverRowMachine(1, 'a', KEY, PLACEMENT, 100), row(VALUE)],
+    [
+      new HintReplayMachine(1, KEY, 'b', PLACEMENT, 100),
+      { kind: 'hint', found: 'held', object: VALUE, number: 1 },
+    ],
+    [new ExplainMachine(1, 'a', KEY, PLACEMENT, 100)],
+    [new RowTransferMachine(1, 'd', { rowKey: KEY, object: VALUE }, PLACEMENT, 100)],
+    [new ForwardMachine(1, { type: 'forwardRead', r: 0, strict: false, rowKey: KEY }, [target], 3, 100)],
+  ]
+  for (const [machine, input] of cases) {
+    const out: Effect[] = []
+    machine.start(30, out)
+    if (input !== undefined) machine.step(input, 30, out)
+    t.like(out.at(-1), { message: { leftMs: 70 } })
+    machine.expire(100, out)
+    t.deepEqual(
+      out.slice(-2).map(({ kind }) => kind),
+      ['done', 'close'],
+    )
+  }
+})
+
+test('a machine that has answered does not answer again at its deadline', (t) => {
+  const cases: [StateMachine, Input[]][] = [
+    [reading(1, PLACEMENT), [row(VALUE)]],
+    [new WriteMachine(FIELDS, PLAN), [APPLIED, COMMITTED, stored('b')]],
+    [new ReplaceMachine(FIELDS, PLAN, { r: 1 }), [row(undefined), APPLIED, COMMITTED, stored('b')]],
+  ]
+  for (const [machine, inputs] of cases) {
+    const out = after(machine, ...inputs)
+    machine.expire(100, out)
+    t.deepEqual(
+      [out.flatMap(({ kind }) => (kind === 'send' ? [] : kind)), machine.heldBytes],
+      [['done', 'close'], VALUE.length],
+    )
+  }
+})
+
+test('read: a fallback is asked for an owner whose row is unreadable or malformed', (t) => {
+  const sentAfter = (...inputs: Input[]) => sent(after(reading(2, WITH_FALLBACKS), ...inputs))
+  t.true(sentAfter({ ...row(undefined), known: false }).includes('d:replicaRead'))
+  for (const status of [ReplicaStatus.unknown, ReplicaStatus.overloaded, ReplicaStatus.ok])
+    for (const own of [VALUE, undefined])
+      t.deepEqual(sentAfter(row(own), answer('b', status, KEY)), ['d:replicaRead'])
+  t.deepEqual(sentAfter({ kind: 'lost', to: 'b' }, row(VALUE)), ['d:replicaRead', 'c:replicaRead'])
+  t.deepEqual(sentAfter(row(VALUE), { kind: 'lost', to: 'b' }, { kind: 'lost', to: 'd' }), ['e:replicaRead'])
+  t.deepEqual(sentAfter(row(VALUE), { kind: 'lost', to: 'z' }), [])
+})
+
+test('read: no answer of an incomplete replica counts, but that of a suspected one does', (t) => {
+  for (const status of [ReplicaStatus.same, ReplicaStatus.ok, ReplicaStatus.missing])
+    for (const incomplete of [true, false]) {
+      const out = after(
+        reading(2, PLACEMENT),
+        row(VALUE),
+        { kind: 'suspected', to: 'b' },
+        answer('b', status, VALUE, incomplete),
+      )
+      t.is(outcome(out) === undefined, incomplete)
+    }
+})
+
+test('read: repairs an owner that lacks the row or cannot read it', (t) => {
+  for (const status of [ReplicaStatus.missing, ReplicaStatus.unknown])
+    t.deepEqual(
+      sent(after(reading(2, PLACEMENT), row(VALUE), answer('b', ReplicaStatus.same), answer('c', status))),
+      ['c:replicaWrite'],
+    )
+})
+
+test('read: after a ring change it asks the new owners, and a former fallback reads again', (t) => {
+  const out = after(
+    reading(3, PLACEMENT, 1, 'd'),
+    row(undefined),
+    answer('b', ReplicaStatus.same),
+    movedTo('d', 'b', 'e'),
+  )
+  t.deepEqual([out[0]!.kind, sent(out)], ['read', ['e:replicaRead']])
+})
+
+test('read: one local owner of two borrows from other zones, and none does not', (t) => {
+  const zones = Zones.of(
+    [...'abc'].map((member) => ({ kind: 'join', member, zone: member === 'c' ? 'far' : 'near' }) as Change),
+  )
+  const local = () =>
+    new ReadMachine({
+      id: 1,
+      self: 'a',
+      rowKey: KEY,
+      needed: 2,
+      zone: 'near',
+      sloppy: true,
+      placement: { ...PLACEMENT, zones },
+      deadlineMs: 100,
+    })
+  const machine = local()
+  t.true(sent(after(machine, row(VALUE, false))).includes('c:replicaRead'))
+  t.is(outcome(step(machine, answer('c', ReplicaStatus.same))), undefined)
+  t.like(outcome(step(machine, answer('b', ReplicaStatus.same))), { status: 'ok', sloppy: undefined })
+  const out = after(local(), { kind: 'lost', to: 'b' }, row(VALUE, false))
+  t.deepEqual([sent(out), (outcome(out) as Failure).code], [[], 'QUORUM_UNMET'])
+})
+
+test('a write that reads first ends with a refusal that the read leads to', (t) => {
+  class Refusing extends ReadThenWriteMachine {
+    protected override task(): Failure {
+      return OVERLOADED
+    }
+  }
+  t.is(outcome(after(new Refusing(FIELDS, PLAN, { r: 1 }), row(VALUE))), OVERLOADED)
+})
+
+test('replace: goes to the owners after a ring change, and in a cache is stamped above what it read', (t) => {
+  const moved = after(new ReplaceMachine(FIELDS, PLAN, { r: 1 }), movedTo('a', 'e'), row(VALUE), APPLIED)
+  t.deepEqual(sent(moved), ['e:replicaWrite'])
+  for (const [newest, own, wallMs] of [
+    [true, 1, 6],
+    [true, 5, 6],
+    [true, 9, 9],
+    [false, 1, 1],
+  ] as const) {
+    const machine = new ReplaceMachine({ ...FIELDS, wallMs: own }, PLAN, { r: 1, newest })
+    t.like(after(machine, row(objectOf('x', { wallMs: 5 }))).at(-1), { write: { wallMs } })
+  }
+})
+
+test('a put makes room only among expired versions, and a touch extends only live ones', (t) => {
+  const object = objectOf('x', { value: 'live', expiryMs: 20 }, { value: 'expired', wallMs: 2, expiryMs: 5 })
+  const write = { ...FIELDS, wallMs: 10, expiryMs: 30, context: KEY }
+  for (const newest of [false, true]) {
+    const made = after(new MakeRoomMachine(write, PLAN, { r: 1, newest }), row(object)).at(-1) as Effect & {
+      kind: 'write'
+    }
+    t.deepEqual([valuesOf(made.base), made.context], [newest ? [] : ['live'], KEY])
+    const touched = after(
+      new TouchMachine(write, PLAN, { r: 1, newest, keepsRemains: true }),
+      row(object),
+    ).find((one) => one.kind === 'merge')
+    t.deepEqual(
+      touched && decodeObject(touched.object).siblings.map(({ expiryMs }) => expiryMs),
+      newest ? undefined : [30, 5],
+    )
+  }
+  t.like(after(new MakeRoomMachine(write, PLAN, { r: 1 }), row(undefined)).at(-1), {
+    kind: 'write',
+    base: undefined,
+  })
+})
+
+test('explain: says what each owner has answered, or why it has not', (t) => {
+  const cases: [Input, string, RegExp?][] = [
+    [row(VALUE), 'ok'],
+    [row(undefined), 'missing'],
+    [{ ...row(undefined), known: false }, 'unknown', /cannot be read/],
+    [answer('a', ReplicaStatus.ok, VALUE), 'ok'],
+    [answer('a', ReplicaStatus.missing), 'missing'],
+    [answer('a', ReplicaStatus.unknown), 'unknown', /cannot be read/],
+    [answer('a', ReplicaStatus.stale), 'refused', /another ring/],
+    [answer('a', ReplicaStatus.overloaded), 'refused', /overloaded/],
+    [{ kind: 'unsent', to: 'a' }, 'down', /no connection/],
+    [{ kind: 'suspected', to: 'a' }, 'timeout', /does not answer/],
+  ]
+  for (const [input, expected, reason = /^$/] of cases) {
+    const machine = new ExplainMachine(1, 'a', KEY, { ...PLACEMENT, owners: ['a'] }, 100)
+    const [found] = outcome(after(machine, { kind: 'lost', to: 'z' }, stored('a'), input)) as ReplicaAnswer[]
+    t.like(found, {
+      answer: expected,
+      object: expected === 'ok' ? VALUE : undefined,
+      incomplete: false,
+      hint: false,
+    })
+    t.regex(found!.reason ?? '', reason)
+  }
+})
+
+test('explain: shows the fallbacks that hold a hint, and the first answer of each node', (t) => {
+  const machine = new ExplainMachine(
+    1,
+    'a',
+    KEY,
+    { ...PLACEMENT, owners: ['a', 'b'], beyond: ['c', 'd', 'e'] },
+    100,
+  )
+  const out: Effect<readonly ReplicaAnswer[]>[] = []
+  machine.start(2, out)
+  for (const input of [
+    row(VALUE, false),
+    answer('c', ReplicaStatus.missing),
+    answer('d', ReplicaStatus.ok, VALUE),
+  ])
+    machine.step(input, 5, out)
+  machine.expire(100, out)
+  t.deepEqual(sent(out), ['b:replicaRead', 'c:replicaRead', 'd:replicaRead'])
+  t.like(outcome(out), [{ tookMs: 3, incomplete: true }, { answer: 'timeout' }, { nodeId: 'd', hint: true }])
+})
+
+test('recover: a row is complete with a majority of sound owners, or with all that may count', (t) => {
+  const placement = { ...PLACEMENT, owners: ['a', 'b', 'c', 'd'] }
+  const atomic = makeRowKey(atomicBucket(KEY), KEY)
+  const [b, c] = [
+    answer('b', ReplicaStatus.ok, objectOf('y', { value: 'w' })),
+    answer('c', ReplicaStatus.missing),
+  ]
+  const cases = [
+    [KEY, 'majority', c, true],
+    [atomic, 'majority', c, false],
+    [atomic, ['b', 'c'], c, true],
+    [atomic, ['b', 'd'], c, undefined],
+    [KEY, 'everybody', c, undefined],
+    [KEY, 'majority', answer('c', ReplicaStatus.missing, NOTHING, true), undefined],
+    [KEY, 'majority', answer('c', ReplicaStatus.ok, KEY), undefined],
+  ] as const
+  for (const [rowKey, asked, second, completes] of cases) {
+    const machine = new RecoverRowMachine(1, 'a', rowKey, placement, 100, asked)
+    const out = after(machine, row(VALUE, false), stored('d'), b, second, { kind: 'lost', to: 'd' })
+    const merge = out.find((effect) => effect.kind === 'merge')
+    t.deepEqual(
+      [outcome(out), merge?.completes],
+      [completes === undefined ? 'later' : 'recovered', completes],
+    )
+    if (merge) t.deepEqual([valuesOf(merge.object), machine.soundOwners], [['v', 'w'], 2])
+  }
+  const all = new RecoverRowMachine(1, 'a', KEY, PLACEMENT, 100, 'everybody')
+  t.like(after(all, row(VALUE), b, c)[0], { completes: false })
+  t.is(all.soundOwners, 3)
+})
+
+test('a machine ignores news of nodes that it has not asked', (t) => {
+  const body = {
+    ...FIELDS,
+    type: 'forwardWrite',
+    w: 0,
+    blind: true,
+    strict: false,
+    context: NOTHING,
+    expiryMs: 0,
+  } as const
+  const named = {
+    type: 'forwardAtomic',
+    rowKey: KEY,
+    operation: { kind: 'delete', expects: 1, name: KEY },
+  } as const
+  const targets = ['b', 'c'].map((id) => ({ id, fresh: true, lateAfterMs: 1 }))
+  const machines = [
+    new ForwardMachine(1, body, targets, 3, 100),
+    new ForwardMachine(1, named, targets, 3, 100),
+    new HintReplayMachine(1, KEY, 'b', PLACEMENT, 100),
+    new RowTransferMachine(1, 'd', { rowKey: KEY, object: VALUE }, PLACEMENT, 100),
+  ]
+  const done = { type: 'forwardWriteDone', id: 1, outcome: remoteFailure(OVERLOADED, true) } as const
+  for (const machine of machines) {
+    after(machine, { kind: 'hint', found: 'held', object: VALUE, number: 1 })
+    for (const kind of ['unsent', 'lost', 'suspected'] as const)
+      t.deepEqual(step(machine, { kind, to: 'z' }), [])
+    for (const input of [
+      stored('z', ReplicaStatus.refused),
+      { ...stored('z'), message: done },
+      answer('b', ReplicaStatus.refused),
+    ])
+      t.deepEqual(step(machine, input), [])
+    t.is(closes(step(machine, { kind: 'suspected', to: 'b' })), machine !== machines[0])
+  }
+})
+
+test('forward: a failure keeps its words, and only a write that has not begun may run elsewhere', (t) => {
+  const body = {
+    type: 'forwardAtomic',
+    rowKey: KEY,
+    operation: { kind: 'increment', by: 1, ttlMs: 0 },
+  } as const
+  const forward = (fresh: boolean, ...ids: string[]) =>
+    new ForwardMachine(
+      1,
+      body,
+      ids.map((id) => ({ id, fresh, lateAfterMs: 1 })),
+      3,
+      100,
+    )
+  const failedWith = (code: string, begun: boolean, ...others: string[]) => {
+    const failure = remoteFailure(
+      { status: 'error', code, message: 'why', numbers: { n: 3 } } as Failure,
+      begun,
+    )
+    return outcome(
+      after(forward(true, 'b', ...others), {
+        kind: 'answer',
+        from: 'b',
+        message: { type: 'forwardAtomicDone', id: 1, outcome: failure },
+      }),
+    )
+  }
+  t.like(failedWith('NOT_READY', false), { status: 'unreached' })
+  t.is(failedWith('NOT_READY', false, 'c'), undefined)
+  t.deepEqual(failedWith('NOT_READY', true, 'c'), {
+    status: 'error',
+    code: 'NOT_READY',
+    message: 'why',
+    numbers: { n: 3 },
+  })
+  t.like(failedWith('REPEAT_TOO_LATE', false, 'c'), { code: 'REPEAT_TOO_LATE' })
+  t.like(failedWith('OF_A_LATER_BUILD', false), { code: 'INTERNAL', begun: false })
+  t.like(outcome(begin(forward(true))), { failure: { begun: false } })
+  for (const fresh of [true, false]) {
+    const machine: StateMachine = forward(fresh, 'b')
+    const out = begin(machine)
+    machine.expire(100, out)
+    t.deepEqual([isBegun(outcome(out) as Failure), machine.onlyReads], [fresh, false])
+  }
 })

@@ -1,10 +1,12 @@
 import test from 'ava'
-import { makeRowKey, rowObject } from '../../../../src/kernel/index.js'
+import { CODES, makeRowKey, rowObject } from '../../../../src/kernel/index.js'
+import { removalOf } from '../../../../src/protocol/hints/expiry.js'
 import type { HintCommit, HintEffect, HintOperation } from '../../../../src/protocol/hints/hint-queues.js'
 import { HintQueues } from '../../../../src/protocol/hints/hint-queues.js'
 import type { FallbackRecord } from '../../../../src/protocol/hints/record.js'
 import { ActorSource } from '../../../../src/protocol/replica/actor-source.js'
 import { objectOf, valuesOf } from '../../../model/objects.js'
+import { FIELDS } from '../state-machines.js'
 
 const NOTHING = new Uint8Array(0)
 const KEY = makeRowKey(Buffer.from('b'), Buffer.from('k'))
@@ -202,4 +204,53 @@ test('removing the last hint of a key and adding a new one in the same turn make
   for (const commit of commits) scene.queues.committed(commit, undefined, scene.out)
   t.deepEqual(scene.outcomes(), ['ok', 'ok'])
   t.is(scene.queues.size, 0)
+})
+
+test('an expired value leaves its hint, which stays only if the value has replaced another', (t) => {
+  const expiry = { expiryMs: 10, newest: false }
+  const value = { value: 'v', expiryMs: 5 }
+  const [once, twice] = [objectOf('x', value), objectOf('x', value, value)]
+  const cases = [
+    [once, once, []],
+    [twice, twice, [A]],
+    [once, undefined, [A]],
+    [NOTHING, twice, [A]],
+  ] as const
+  for (const [hinted, owned, targets] of cases) {
+    const scene = new Scene()
+    scene.submit(keep(hinted, A))
+    const before = scene.commit()
+    scene.submit({ kind: 'expire', ticket: 1, expiry, left: owned ? removalOf(owned, expiry).left : NOTHING })
+    const { record, gone } = scene.commit() ?? before!
+    t.deepEqual(
+      [record.targets, gone.length, record.row.length > 0],
+      [targets, 1 - targets.length, targets.length > 0 && hinted !== NOTHING],
+    )
+    if (record.row.length > 0) t.deepEqual(valuesOf(rowObject(record.row)), [])
+    t.deepEqual([scene.outcomes(), scene.queues.operations], [['ok', 'ok'], 0])
+  }
+})
+
+test('a repeated hint or write adds its new targets, and a refused write adds none', (t) => {
+  const object = objectOf('x', { value: 'v' })
+  const writeWith = (code: number) =>
+    ({
+      kind: 'write',
+      conversation: 1,
+      write: { ...FIELDS, deriver: { derive: () => code } },
+      context: NOTHING,
+      targets: [A, B],
+    }) as const
+  for (const [operation, targets] of [
+    [keep(object, A, B), [A, B]],
+    [writeWith(CODES.ALREADY), [A, B]],
+    [writeWith(CODES.TOO_MANY_SIBLINGS), undefined],
+  ] as const) {
+    const scene = new Scene()
+    scene.submit(keep(object, A))
+    scene.commit()
+    scene.submit(operation)
+    if (operation.kind === 'write') t.like(scene.out.at(-1), { kind: 'applied', object })
+    t.deepEqual([scene.commit()?.record.targets, scene.queues.operations], [targets, 0])
+  }
 })

@@ -249,3 +249,61 @@ test('a partition starts over after rows were lost here', (t) => {
   t.false(refill.answer(before!))
   t.deepEqual([...refill.asks()[0]!.from], [0, 0])
 })
+
+test('OwnCopies follows a split, counts its changes, and refuses malformed records', (t) => {
+  const copies = OwnCopies.decode(Uint8Array.of(1, whole, part))!
+  copies.resize(4)
+  copies.gained(0, part)
+  t.deepEqual(
+    [[...copies.from(1)], copies.revision, copies.hasAll, copies.areWhole],
+    [[whole, part, part], 0, true, false],
+  )
+  copies.gained(2, whole)
+  copies.keepOnly((partition) => partition > 0)
+  copies.lost(part)
+  t.deepEqual([[...copies.from(0)], copies.revision, copies.hasAll], [[none, part, part, part], 3, false])
+  for (const bytes of [[1], [2, whole], [1, whole, whole + 1]])
+    t.is(OwnCopies.decode(Uint8Array.from(bytes)), undefined)
+  for (const bytes of [
+    [1, 0, 0, 1],
+    [3, 0, 0, 1, 0],
+  ])
+    t.is(decodeCovered(Uint8Array.from(bytes)), 0)
+})
+
+test('a partition is as good as its worst page, and the next one starts afresh', (t) => {
+  const refill = new Refill({ partitions: 32 })
+  refill.answer(refill.asks()[0]!, { ...midway(0), ...lacking(part) })
+  refill.answer(refill.asks()[0]!)
+  refill.answer(refill.asks()[0]!, { incomplete: true, copies: Uint8Array.of(none, part) })
+  refill.answer(refill.asks()[0]!, { incomplete: true })
+  t.deepEqual([...refill.copies.from(0).subarray(0, 5)], [part, whole, none, part, none])
+  t.deepEqual(
+    [0, 1, 2].map((partition) => refill.rebuild.soundOwners(partition)),
+    [0, 1, 0],
+  )
+})
+
+test('another source starts a partition over, unless it takes over from a slow one', (t) => {
+  for (const isSlow of [false, true]) {
+    const refill = new Refill()
+    refill.answer(refill.asks()[0]!, midway(0))
+    refill.asks()
+    if (!isSlow) refill.peers = ['c']
+    const [ask] = refill.asks(6_000)
+    t.like(ask, { to: 'c', from: Uint8Array.of(0, isSlow ? 7 : 0), end: 1 })
+    t.false(refill.answer({ ...ask!, to: 'b' }))
+    refill.answer(ask!)
+    t.is(refill.rebuild.soundOwners(0), isSlow ? 0 : 1)
+  }
+})
+
+test('a page from before a split, or of a partition that is no longer wanted, is not taken', (t) => {
+  for (const isSplit of [true, false]) {
+    const refill = new Refill()
+    const [ask] = refill.asks()
+    if (isSplit) refill.copier.follow(refill.rebuild, { ...refill.ring, partitions: 4 })
+    else refill.plan(1)
+    t.false(refill.answer(ask!))
+  }
+})

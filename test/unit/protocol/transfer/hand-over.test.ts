@@ -87,3 +87,26 @@ test('rows are sent after sixty failed comparisons in a row', (t) => {
   fail(1)
   t.is(decision(), 'send rows')
 })
+
+test('a full holder is passed over only if another holder has the rows', (t) => {
+  const { handOver, compare, decision } = handingOver()
+  handOver.add(1, ['c'], true)
+  for (const peer of ['a', 'b']) compare(peer, { unsent: new Set([0]) })
+  t.deepEqual([decision(), handOver.awaited], ['wait', ['a', 'b', 'c']])
+  t.deepEqual(handOver.next(3_000, () => true)?.partitions, [0])
+  compare('a')
+  t.deepEqual(
+    [decision(), handOver.waitsFor('b', 0), handOver.waitsFor('c', 1), handOver.waitsFor('c', 2)],
+    ['drop', false, true, false],
+  )
+})
+
+test('a comparison that runs out of time is halved', (t) => {
+  const { handOver, compare, decision } = handingOver()
+  handOver.add(1, ['a', 'b'], true)
+  compare('a', { result: 'late' })
+  handOver.add(1, ['a', 'b'], true)
+  t.deepEqual([decision(), handOver.next(2_000, () => true)?.partitions], ['wait', [0]])
+  compare('a', { result: 'late' })
+  t.is(decision(), 'send rows')
+})

@@ -1,0 +1,115 @@
+/** When a node gives up a damaged table, and what it tells the operator who asks for that. */
+import test from 'ava'
+import { decodeIdentity } from '../../../../src/node/records.js'
+import { TableRepair } from '../../../../src/node/repair/table-repair.js'
+import type { ReopenReport } from '../../../../src/node/storage/index.js'
+import { A, AS_IS, B, C, FakeNode, FENCED, INCOMPLETE, type Twist } from '../fake-node.js'
+
+function damaged(twist = AS_IS, more = {}) {
+  const node = new FakeNode()
+  Object.assign(node.guard, { repair: () => node.logged.push('repair') }).stats.tablesDamaged = 1
+  twist(node)
+  const repair = new TableRepair(node.deps({ canRepair: true, isCopying: () => false, ...more }))
+  const answers: unknown[] = []
+  const ask = () =>
+    repair.begin(100, (answer) => answers.push(answer.status === 'ok' ? answer.tables : answer.code))
+  const repairsAfter = (ms: number) => {
+    node.tick(repair, ms)
+    node.written()
+    return node.logged.splice(0).includes('repair')
+  }
+  return { node, repair, answers, ask, repairsAfter }
+}
+
+const ALONE: Twist = ({ ring }) => ring.setOwners([A])
+const REFILLING: Twist = ({ membership }) => membership.setFacts(B, { incomplete: true })
+const SOUND: Twist = ({ guard }) => Object.assign(guard.stats, { tablesDamaged: 0 })
+
+test('TableRepair begins only when reads can do without this node', (t) => {
+  const cases: [Twist, boolean, object?][] = [
+    [AS_IS, true],
+    [AS_IS, false, { canRepair: false }],
+    [FENCED, false],
+    [SOUND, false],
+    [REFILLING, false],
+    [ALONE, false],
+    [({ ring }) => [ring.setOwners([A]), ring.move([B])], true],
+    [({ ring }) => [ring.setOwners([B], [A]), ring.move([C])], false],
+    [({ ring, down }) => [ring.setOwners([A, B], [A, C]), down.add(C)], false],
+    [({ ring, down }) => [ring.setOwners([A, B], [B, C]), down.add(C)], true],
+    [(node) => [INCOMPLETE(node), node.down.add(B)], true],
+  ]
+  for (const [twist, expected, more] of cases)
+    t.is(damaged(twist, more).repairsAfter(0), expected, String(twist))
+})
+
+test('TableRepair goes ahead for a refill that it holds up, but not for a later one', (t) => {
+  for (const isLater of [false, true]) {
+    const { node, repair, repairsAfter } = damaged(REFILLING)
+    repair.holdsUp(C)
+    t.false(repairsAfter(0))
+    repair.holdsUp(B)
+    node.membership.setFacts(B, { incomplete: !isLater })
+    t.false(repairsAfter(1))
+    REFILLING(node)
+    t.deepEqual([repairsAfter(1_000), repairsAfter(60_000)], [!isLater, !isLater])
+  }
+})
+
+test('TableRepair pauses ever longer, and does not repeat a failed repair', (t) => {
+  const { node, repairsAfter } = damaged()
+  t.true(repairsAfter(0))
+  for (const pauseMs of [60_000, 120_000]) {
+    node.guard.stats.tablesRepaired++
+    t.deepEqual([repairsAfter(pauseMs - 1), repairsAfter(1)], [false, true])
+  }
+  t.false(repairsAfter(1e7))
+})
+
+test('TableRepair searches after the start, and after new damage once a minute', (t) => {
+  const { node, repair } = damaged(SOUND)
+  const scans = [
+    [0, 0],
+    [0, 1],
+    [1, 1],
+    [2, 59_999],
+    [2, 1],
+    [2, 60_000],
+  ].map(([rows, afterMs]) => {
+    node.guard.stats.rowsDamaged = rows!
+    node.tick(repair, afterMs)
+    return node.scans.length
+  })
+  t.deepEqual(scans, [1, 1, 2, 2, 3, 3])
+})
+
+test('TableRepair tells an operator why it does nothing', (t) => {
+  const cases: [Twist, unknown, object?][] = [
+    [FENCED, 'NOT_READY'],
+    [SOUND, 0],
+    [AS_IS, 'BAD_PARAM'],
+    [ALONE, 'STORAGE_DAMAGED', { canRepair: false }],
+  ]
+  for (const [twist, expected, more] of cases) {
+    const { node, ask, answers } = damaged(twist, more)
+    ask()
+    t.deepEqual([answers, node.writes], [[expected], []])
+  }
+})
+
+test('TableRepair saves the identity first, and tells an operator how the repair has ended', (t) => {
+  const { node, repair, ask, answers } = damaged(ALONE)
+  node.membership.setFacts(A, { boot: 5 })
+  ask()
+  ask()
+  t.like(decodeIdentity((node.written(false)[0] as { value: Uint8Array }).value), { nodeId: A, bootBase: 4 })
+  t.deepEqual(node.logged, ['mending-put-off'])
+  for (const mended of [2, 0]) {
+    ask()
+    node.tick(repair)
+    repair.reopened({ mended } as ReopenReport)
+  }
+  ask()
+  node.tick(repair, 100)
+  t.deepEqual(answers, ['NOT_READY', 'NOT_READY', 2, 'STORAGE_DAMAGED', 'TIMEOUT'])
+})
