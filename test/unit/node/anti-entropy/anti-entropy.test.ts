@@ -3,15 +3,25 @@ import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import { rowObject } from '../../../../src/kernel/index.js'
 import { AntiEntropy } from '../../../../src/node/anti-entropy/anti-entropy.js'
+import { SegmentLister } from '../../../../src/node/anti-entropy/segment-lister.js'
 import { BucketCounts } from '../../../../src/node/replica/bucket-counts.js'
-import { COPYING_ROOT } from '../../../../src/protocol/anti-entropy/exchange.js'
+import {
+  COPYING_ROOT,
+  Exchange,
+  type ExchangeEffect,
+  type ExchangeOutcome,
+  type ExchangeTask,
+  HAND_OVER,
+} from '../../../../src/protocol/anti-entropy/exchange.js'
 import { TreeRefill } from '../../../../src/protocol/anti-entropy/refill.js'
 import { sharedPartitions } from '../../../../src/protocol/anti-entropy/schedule.js'
-import { RING_BITS, RingShape } from '../../../../src/protocol/anti-entropy/trees.js'
+import { digestOfRoots, RING_BITS, RingShape } from '../../../../src/protocol/anti-entropy/trees.js'
 import type { PendingSend } from '../../../../src/protocol/background/byte-rate.js'
 import { HandOver } from '../../../../src/protocol/transfer/hand-over.js'
 import { PartitionTransfer } from '../../../../src/protocol/transfer/partition-transfer.js'
+import { type TreeNodes } from '../../../../src/wire/anti-entropy.js'
 import { ReplicaStatus } from '../../../../src/wire/bytes.js'
+import { type Message } from '../../../../src/wire/messages.js'
 import { WIRE_OF_PARTITION_READS } from '../../../../src/wire/versions.js'
 import { putRow } from '../../../model/objects.js'
 import { NOTHING } from '../../protocol/state-machines.js'
@@ -252,5 +262,126 @@ test('ExchangeResponder tells only a peer that understands it that a partition i
     })
     ask('roots')
     t.like(node.messages[0], { roots: Buffer.alloc(32).fill(byte, 16) })
+  }
+})
+
+test("AntiEntropy takes a peer's comparison for a sync only if the roots are the same", (t) => {
+  const { node, service, ask } = exchanging()
+  node.timeline.advance(5_000)
+  ask('roots')
+  t.is(service.syncTimes.ageSeconds(B, 0), 5)
+  ask('roots', { digest: digestOfRoots(new Uint8Array(32)) })
+  t.is(service.syncTimes.ageSeconds(B, 0), 0)
+})
+
+test('AntiEntropy forgets an obstacle while an exchange with that peer gets answers', (t) => {
+  const handOver = new HandOver()
+  handOver.add(0, [B], true)
+  const { node, service, asked } = exchanging(AS_IS, { handOver, everyMs: 0 })
+  asked()
+  service.away({ kind: 'lost', to: B })
+  t.is(asked(60_000), 'b')
+  t.deepEqual(
+    [0, limits.exchangeAnswerMs].map((ms) => service.obstacleOf(handOver, B, node.nowMs + ms)?.reason),
+    ['silent', undefined],
+  )
+})
+
+test('AntiEntropy does not descend into a partition that it is copying', (t) => {
+  const { node, asked, answer } = exchanging(AS_IS, { isCopying: (partition: number) => partition === 0 })
+  asked()
+  answer(ReplicaStatus.ok, { roots: Buffer.alloc(32, 1) })
+  t.deepEqual((node.messages.at(-1) as TreeNodes).places, [{ partition: 1, level: 0, node: 0 }])
+})
+
+/** Plays an exchange with an empty peer, which has no room for rows. Each list of keys takes two pages. */
+function giveToFull(purpose: ExchangeTask['purpose'], meanwhile = AS_IS): ExchangeOutcome {
+  const node = new FakeNode()
+  const { trees, nextId } = node
+  const rows = [0, 1].map((partition) => ({ rowKey: keyIn(partition), object: rowObject(ROW) }))
+  for (const { rowKey } of rows) trees.committed(rowKey, undefined, ROW)
+  const task = {
+    id: 0,
+    nextId,
+    peer: B,
+    ring: RING,
+    ringOf: () => RING,
+    chunk: HAND_OVER,
+    partitions: [0, 1],
+    purpose,
+  }
+  const exchange = new Exchange(
+    { ...task, rankOf: () => 0, leavesOut: () => false, answerMs: 1, deadlineMs: 1 },
+    trees,
+  )
+  const answerTo = (asked: Message) => {
+    if (asked.type === 'replicaWrite') return { type: 'replicaWritten', status: ReplicaStatus.full }
+    if (asked.type !== 'treeNodes') return { type: 'segmentKeysFound', keys: [], next: NOTHING }
+    return {
+      type: 'treeNodesFound',
+      nodes: Buffer.concat(asked.places.map(({ level }) => Buffer.alloc(16 * trees.shape.fan(level)))),
+    }
+  }
+  const out: ExchangeEffect[] = []
+  exchange.start(0, out)
+  meanwhile(node)
+  for (const effect of out) {
+    if (effect.kind === 'ended') return effect.outcome
+    if (effect.kind === 'send') {
+      const message = {
+        id: effect.message.id,
+        status: ReplicaStatus.ok,
+        ...answerTo(effect.message),
+      } as Message
+      exchange.step({ kind: 'answer', from: B, message }, 0, out)
+    } else
+      exchange.step(
+        { kind: 'listed', failed: false, rows: rows.splice(0, 1), next: rows[0]?.rowKey ?? NOTHING },
+        0,
+        out,
+      )
+  }
+  throw new Error('the exchange did not end')
+}
+
+test('Exchange names every partition that a full peer lacks, and proves nothing with a stale tree', (t) => {
+  for (const purpose of ['give', 'take'] as const)
+    t.like(giveToFull(purpose), {
+      result: 'repaired',
+      unsent: new Set([0, 1]),
+      pushed: 0,
+      falseAlarms: 0,
+      doubtful: false,
+    })
+  t.is(giveToFull('repair').result, 'full')
+  t.is(giveToFull('give', STALE_TREE).result, 'unavailable')
+})
+
+test('SegmentLister scans from the cursor up to the nearer end, and stops at its bounds', (t) => {
+  const node = new FakeNode()
+  const lister = new SegmentLister(node.guard as never, node.trees, node.governor)
+  const ends: Uint8Array[] = []
+  const list = (segments: number[], to: Uint8Array) =>
+    lister.list({ kind: 'list-segments', segments, from: Uint8Array.of(0, 0, 1), to }, ({ next }) =>
+      ends.push(next),
+    )
+  for (const [last, to, expected] of [
+    [16, [0, 1], [0, 1]],
+    [16, [9, 9], [0, 2]],
+    [16, [], [0, 2]],
+    [2 ** RING_BITS - 1, [9, 9], [9, 9]],
+  ] as const) {
+    list([0, last], Uint8Array.from(to))
+    t.like(node.scanned(), { from: Uint8Array.of(0, 0, 1), to: Uint8Array.from(expected) })
+  }
+  const [wanted, other] = [keyIn(1), keyIn(0)]
+  for (const [rowKey, count, row] of [
+    [wanted, limits.exchangeKeys, ROW],
+    [other, limits.exchangeScanRows, ROW],
+    [other, 1, Buffer.allocUnsafe(limits.exchangeScanBytes)],
+  ] as const) {
+    list([node.trees.segmentOf(wanted)], NOTHING)
+    node.scanned({ rows: Array(count).fill({ rowKey, row }), next: wanted })
+    t.deepEqual([ends.pop(), node.scans], [wanted, []])
   }
 })

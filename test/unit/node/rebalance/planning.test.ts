@@ -1,9 +1,11 @@
 /** Plans against what happens when the change is recorded. */
 import test from 'ava'
 import { makeRow } from '../../../../bench/anti-entropy/replica.js'
+import { zoneCopies } from '../../../../src/common/zone-copies.js'
 import type { Planned, PlanRequest } from '../../../../src/node/administration.js'
-import { plan } from '../../../../src/node/rebalance/planning.js'
+import { plan, sizesOf } from '../../../../src/node/rebalance/planning.js'
 import { Trees } from '../../../../src/protocol/anti-entropy/trees.js'
+import { IN_USE, withFloor } from '../../../../src/protocol/atomic/floor.js'
 import { Membership } from '../../../../src/protocol/membership/membership.js'
 import { Ring } from '../../../../src/protocol/membership/ring.js'
 import {
@@ -189,4 +191,43 @@ test('a member plans its own removal or replacement as another one would', (t) =
     t.like(members[0], { name: 'n1', after: undefined })
     t.deepEqual(members, planned(request, other).members)
   }
+})
+
+test('a plan shows a lost majority, a lack of room and zones only where there are any', (t) => {
+  const { state, own } = cluster(2)
+  const atomic = new Membership(withFloor(state, own.id, IN_USE), own)
+  const down = { isConnected: () => false }
+  const seen = (request: PlanRequest, demandsOf: Parameters<typeof plan>[4] = () => []) =>
+    plan(request, atomic, new Trees(Q, false), down, demandsOf) as Planned
+  t.like(seen({ kind: 'remove', member: 'n2' }), { majorityLoss: { partitions: Q, of: Q } })
+  t.like(seen({ kind: 'leave', member: 'n2' }), {
+    majorityLoss: undefined,
+    loss: undefined,
+    zones: undefined,
+    warnings: undefined,
+  })
+  const short = seen({ kind: 'join', member: 'n3', weight: 2, zone: 'b' }, (after) => {
+    t.like(after.changes.at(-1), { kind: 'join', weight: 2, zone: 'b' })
+    return [{ id: own.id, name: 'n1', receivesBytes: 2, roomBytes: 1, fits: false }]
+  })
+  t.regex(short.warnings![0]!.problem, /does not fit: n1/)
+  t.like(short.members, [
+    { name: 'n1', roomBytes: 1, before: { partitions: Q } },
+    { name: 'n2' },
+    { name: 'n3', before: undefined },
+  ])
+  t.deepEqual(short.zones, {
+    before: zoneCopies(Array(Q).fill(['', ''])),
+    after: zoneCopies(Array(Q).fill(['', '', 'b'])),
+  })
+  t.is(short.moves[0]!.bytes, undefined)
+})
+
+test('the parts of a split partition share its bytes', (t) => {
+  const trees = {
+    shape: { partitions: 4 },
+    isReady: (at: number) => at !== 2,
+    bytesOf: (at: number) => 10 + 20 * at,
+  }
+  t.deepEqual([1, 2, 4, 6].map(sizesOf(trees as Trees, (at) => at !== 3).of(0.5)), [5, 15, 10, 10])
 })

@@ -4,8 +4,10 @@ import { rowObject } from '../../../../src/kernel/index.js'
 import type { Requester } from '../../../../src/node/anti-entropy/anti-entropy.js'
 import { Rebalancer } from '../../../../src/node/rebalance/rebalancer.js'
 import { Room, shortageText } from '../../../../src/node/rebalance/room.js'
+import { UnreadableRows } from '../../../../src/node/repair/unreadable-rows.js'
 import { NOT_BEGUN } from '../../../../src/protocol/anti-entropy/exchange.js'
 import type { ClusterState } from '../../../../src/protocol/membership/state.js'
+import { tableOf } from '../../../../src/protocol/membership/table.js'
 import { putRow } from '../../../model/objects.js'
 import { NOTHING } from '../../protocol/state-machines.js'
 import {
@@ -236,4 +238,55 @@ test('shortageText names three members, and counts the others', (t) => {
   }))
   t.regex(shortageText(demands)!, /^b has[^;]*; c has[^;]*; d has[^;]*; 1 more lack/)
   t.notRegex(shortageText(demands.slice(1))!, /more/)
+})
+
+test('Room finds that a change fits the room of a member, or asks no more than the move under way', (t) => {
+  const node = new FakeNode()
+  const { membership } = node
+  const before = membership.state
+  const trees = { isReady: (at: number) => at === 0, bytesOf: () => 36, rowsOf: () => 1 }
+  const room = new Room(node.deps({ trees }))
+  node.ring.setOwners([A, B])
+  const table = tableOf(before.birth, before.changes)
+  const demandOfC = (roomBytes: number | undefined, lists = node.ring.owners) => {
+    Object.assign(node.ring.table, { lists, cores: table.cores })
+    return room.demandsOf(before, () => roomBytes).find(({ id }) => id === C)
+  }
+  t.deepEqual(demandOfC(199), { id: C, name: 'c', receivesBytes: 200, roomBytes: 199, fits: false })
+  t.like(
+    [demandOfC(200), demandOfC(undefined), demandOfC(0, [[C], [C]])],
+    [{ fits: true }, { fits: true, roomBytes: undefined }, { fits: true }],
+  )
+  node.ring.setOwners([B])
+  t.like(demandOfC(0), { receivesBytes: undefined, fits: true })
+})
+
+test('UnreadableRows checks one partition at a time, and again after a pause', (t) => {
+  const node = new FakeNode()
+  const rows = new UnreadableRows(node.deps())
+  const scansAfter = (ms: number) => {
+    node.timeline.advance(ms)
+    rows.tick(node.nowMs, () => true)
+    return node.scans.length
+  }
+  UNREADABLE(node)
+  t.is(scansAfter(0), 0)
+  MOVING(node)
+  t.deepEqual([scansAfter(0), scansAfter(9_000)], [1, 1])
+  t.like(node.scanned({ failed: true }), node.ring.rangeOf(0))
+  t.deepEqual([scansAfter(4_999), scansAfter(1)], [0, 1])
+  node.scanned(PAGE)
+  t.is(
+    node.scanned({ damaged: true, rows: [2, 3].map((at) => ({ rowKey: keyIn(0, at), row: 'unreadable' })) })
+      .from,
+    PAGE.next,
+  )
+  for (const { machine, done } of node.begun) {
+    t.deepEqual([node.trees.hasUnreadableRows(0), machine.deadlineMs > node.nowMs], [true, true])
+    done('nowhere')
+  }
+  t.deepEqual(
+    [rows.leftBehind, node.trees.hasUnreadableRows(0), node.trees.leavesOutRows(0)],
+    [2, false, true],
+  )
 })

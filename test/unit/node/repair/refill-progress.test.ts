@@ -2,10 +2,13 @@
 import test from 'ava'
 import { refillOf, refillText } from '../../../../src/diagnostics/refill.js'
 import { RefillMeter } from '../../../../src/node/repair/refill-meter.js'
+import { RefillProgress } from '../../../../src/node/repair/refill-progress.js'
+import { type ReopenReport } from '../../../../src/node/storage/index.js'
 import { OwnCopies } from '../../../../src/protocol/replica/own-copies.js'
 import { Copy } from '../../../../src/wire/scans.js'
-import { SPEAKS } from '../../../../src/wire/versions.js'
+import { SPEAKS, WIRE_OF_REFILL_PROGRESS } from '../../../../src/wire/versions.js'
 import type { SimHost } from '../../../sim/host.js'
+import { B, C, FakeNode } from '../fake-node.js'
 import { ScriptedCluster } from '../scripted-cluster.js'
 
 /** Node `a` holds two of four partitions, and has nothing of them. */
@@ -102,4 +105,36 @@ test('an older build is told no progress, and that of a node that is down is not
   cluster.kill([n3])
   cluster.wait(1_000)
   t.is(seenBy(n1), undefined)
+})
+
+test('a report ends with its refill, its connection or its time, and the meter begins anew', (t) => {
+  const node = new FakeNode()
+  const progress = new RefillProgress(
+    node.deps({ rebuilder: { meter: { reset: () => node.logged.push('reset') } } }),
+  )
+  const ends = [
+    () => node.timeline.advance(1),
+    () => progress.away({ kind: 'lost', to: B }),
+    () => node.membership.setFacts(B, { incomplete: false }),
+  ]
+  for (const end of ends) {
+    node.membership.setFacts(B, { incomplete: true })
+    progress.handlers.refillProgress!(B, {
+      type: 'refillProgress',
+      id: 0,
+      done: 0.5,
+      bytesPerSecond: 1,
+      secondsLeft: 1,
+      isCopying: false,
+    })
+    node.timeline.advance(5_000)
+    t.deepEqual([progress.of(B)?.done, progress.isCopying(B)], [0.5, false])
+    end()
+    t.is(progress.of(B), undefined)
+  }
+  node.tick(progress)
+  node.wires.set(B, WIRE_OF_REFILL_PROGRESS).set(C, WIRE_OF_REFILL_PROGRESS - 1)
+  t.deepEqual([progress.isCopying(B), progress.isCopying(C), node.logged.length], [true, false, 1])
+  for (const lost of ['nothing', 'tail', 'everything']) progress.reopened({ lost } as ReopenReport)
+  t.is(node.logged.length, 3)
 })

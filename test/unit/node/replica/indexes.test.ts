@@ -7,12 +7,14 @@ import { type ExpiryEntry, ExpiryIndex } from '../../../../src/node/replica/expi
 import { HINTS_HAVE_GAPS, Hints } from '../../../../src/node/replica/hints.js'
 import { TombstoneIndex } from '../../../../src/node/replica/tombstone-index.js'
 import { Tombstones, UnseenRanges } from '../../../../src/node/replica/tombstones.js'
-import { TreeStore } from '../../../../src/node/replica/tree-store.js'
+import { INDEX_HAS_GAPS, saysIndexHasGaps, TreeStore } from '../../../../src/node/replica/tree-store.js'
 import { expiryKey } from '../../../../src/node/storage/format.js'
 import type { OpenReport, RecordRead } from '../../../../src/node/storage/index.js'
+import { type RowRead } from '../../../../src/node/storage/index.js'
 import { atomicBucket } from '../../../../src/protocol/atomic/key-space.js'
 import { encodeFallback, hintKey, hintsOf } from '../../../../src/protocol/hints/record.js'
 import { ActorSource } from '../../../../src/protocol/replica/actor-source.js'
+import { record } from '../../../../src/wire/layout.js'
 import { putRow } from '../../../model/objects.js'
 import { KEY, NOTHING } from '../../protocol/state-machines.js'
 import { AS_IS, B, C, FakeNode, FENCED, keyIn, type Twist } from '../fake-node.js'
@@ -275,4 +277,63 @@ test('TreeStore keeps the mark of a damaged index until all its rows are written
     }),
     [1, 1, 0],
   )
+})
+
+test('Tombstones skips the partitions that a tree scan has shown, and counts a row over an unreadable one', (t) => {
+  const { node, tombstones, tick } = tracking(false)
+  tombstones.observeScan({ rows: [{ rowKey: KEY, row: TOMBSTONE }], ready: [1] }, 4)
+  tombstones.committed(keyIn(0), TOMBSTONE, 'unreadable')
+  t.is(tombstones.addedBytes, TOMBSTONE.length + 2 * keyIn(0).length + 32)
+  tick(0)
+  node.scanned({ next: Uint8Array.of(64, 0) })
+  tick(0)
+  t.deepEqual(
+    [node.scanned().from, tombstones.count, tombstones.isComplete],
+    [Uint8Array.of(128, 0), 2, true],
+  )
+})
+
+test('Tombstones keeps the entries of an index page that a failure, a reopen or a commit has overtaken', (t) => {
+  for (const why of ['none', 'failed', 'fenced', 'reopened', 'written']) {
+    const node = new FakeNode()
+    const unseen = Object.assign(new UnseenRanges(true), { mayBeIndexed: true })
+    const tombstones = new Tombstones(node.guard as never, unseen, 1, 1_000)
+    const read = (_: unknown, done: (rows: RowRead[]) => void) => {
+      if (why === 'fenced') FENCED(node)
+      if (why === 'reopened') tombstones.restart()
+      if (why === 'written') tombstones.committed(KEY, LIVE)
+      done([TOMBSTONE])
+    }
+    const tick = (nowMs: number) =>
+      tombstones.tick(
+        nowMs,
+        () => true,
+        () => true,
+      )
+    Object.assign(node.guard, { read })
+    tick(0)
+    node.scanned({ records: recordsOf(KEY), failed: why === 'failed' })
+    node.guard.state = 'open'
+    tick(1_000)
+    t.deepEqual(
+      [tombstones.count, node.written().length, node.scans.length],
+      why === 'none' ? [1, 1, 0] : [0, 0, 1],
+      why,
+    )
+  }
+})
+
+test('TreeStore writes no mark after a failed write, and knows the mark of a damaged index', (t) => {
+  for (const failing of [0, 1, 2]) {
+    const node = new FakeNode()
+    const tombstones = { save: (done: () => void) => done(), record() {} }
+    Object.assign(node.guard, { lastCommit: 1 })
+    node.trees.committed(KEY, undefined, LIVE)
+    new TreeStore(node.deps({ tombstones, bucketCounts: new BucketCounts() })).save(() =>
+      node.logged.push('done'),
+    )
+    const batches = [0, 1, 2].filter((at) => node.written(at !== failing).length > 0)
+    t.deepEqual([batches.length, node.logged], [failing + 1, ['done']])
+  }
+  t.deepEqual([INDEX_HAS_GAPS, KEY, undefined].map(saysIndexHasGaps), [true, false, false])
 })

@@ -119,3 +119,30 @@ test('a put replaces expired siblings at their limit, on an owner and on a fallb
     cluster.wait(1_000)
   }
 })
+
+test('a spare owner reads other keys while it holds a write, and that key after the write', (t) => {
+  const cluster = ScriptedCluster.formed(2, { n: 2 })
+  const [first, spare] = cluster.hosts as [SimHost, SimHost]
+  cluster.filter((message, _from, _to, send) => {
+    if (message.type !== 'replicaWrite') return false
+    Object.assign(message, { spare: true })
+    send()
+    return true
+  })
+  cluster.write(first, 'put', 'k', 1)
+  cluster.wait(5)
+  t.deepEqual([cluster.has(spare, 'other', 1), cluster.has(spare, 'k', 1)], [false, true])
+})
+
+test('a malformed request closes the connection of its sender', (t) => {
+  const { cluster, first } = twoOwners()
+  cluster.filter((message, _from, _to, send) => {
+    if (message.type !== 'replicaRead') return false
+    Object.assign(message, { type: 'forwardAtomic', operation: { kind: 'get' } })
+    cluster.filter()
+    send()
+    return true
+  })
+  cluster.has(first, 'k')
+  t.deepEqual([sumOf(cluster, 'frames_malformed_total'), sumOf(cluster, 'bugs_total')], [1, 0])
+})

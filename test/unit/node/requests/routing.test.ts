@@ -2,7 +2,7 @@
 import test from 'ava'
 import type { Failure } from '../../../../src/common/errors.js'
 import { limits } from '../../../../src/common/limits.js'
-import { readContext } from '../../../../src/kernel/index.js'
+import { fingerprintBytes, readContext } from '../../../../src/kernel/index.js'
 import { NO_CREATE_OPTION, NO_DOCUMENTS, NO_REPLACE, OVERLOADED } from '../../../../src/node/refusals.js'
 import { Coordinator } from '../../../../src/node/requests/coordinator.js'
 import { ForwardHandler } from '../../../../src/node/requests/forward-handler.js'
@@ -17,11 +17,12 @@ import {
   WIRE_OF_DOCUMENT_REMOVALS,
   WIRE_OF_DOCUMENTS,
   WIRE_OF_EXPIRY,
+  WIRE_OF_FINGERPRINTS,
   WIRE_OF_REPLACING,
   WIRE_OF_SITES,
   WIRE_OF_STALE_READS,
 } from '../../../../src/wire/versions.js'
-import { objectOf } from '../../../model/objects.js'
+import { objectOf, valuesOf } from '../../../model/objects.js'
 import { begin, FIELDS, KEY, NOTHING, outcome, step } from '../../protocol/state-machines.js'
 import { A, AS_IS, B, C, D, E, FakeNode, having, NO_OWNER, OTHER_RING, type Twist } from '../fake-node.js'
 
@@ -320,5 +321,45 @@ test('ForwardHandler delays a stop while writes still come, for half a second at
     for (; !handler.writesHaveStopped && node.nowMs < 2_000; node.timeline.advance(50))
       if (keepsComing) t.like(handler.takeForward(B, node.nowMs, 1), { code: 'NOT_READY' })
     t.is(node.nowMs - 1_000, expectedMs)
+  }
+})
+
+test('Coordinator shows no expired value, and in a cache only the newest', (t) => {
+  const object = objectOf(
+    'x',
+    { value: 'expired', expiryMs: 2 },
+    { value: 'old', wallMs: 2 },
+    { value: 'new', wallMs: 3 },
+  )
+  for (const newest of [false, true]) {
+    const { node, coordinator, put, done, answers } = routing(NO_OWNER)
+    node.membership.buckets.set('b', { newest })
+    node.timeline.advance(5)
+    coordinator.get(NAME, done)
+    put({ returnObject: true, wallMs: 5 })
+    coordinator.changeDocument(
+      { ...PUT, wallMs: 5, change: checkChange({ set: { a: 1 } }), maxValueBytes: 100 },
+      done,
+    )
+    for (const one of node.begun) one.done({ ...OK, object })
+    t.deepEqual(
+      answers.map((answer) => valuesOf((answer as Found).object)),
+      Array(3).fill(newest ? ['new'] : ['new', 'old']),
+    )
+  }
+})
+
+test('Forwarder names an unnamed write, and strips fingerprints only for older owners', (t) => {
+  const prunable = { beforeMs: 0, table: Buffer.alloc(limits.prunableBytes) }
+  const object = objectOf('x', { operation: 'first', prunable })
+  const context = readContext(object)
+  t.true(fingerprintBytes(context) > 0)
+  for (const [wire, at] of [
+    [WIRE_OF_FINGERPRINTS, 0],
+    [WIRE_OF_FINGERPRINTS - 1, fingerprintBytes(context)],
+  ] as const) {
+    const { put, forwarded } = routing(ownerOn(wire))
+    put({ context })
+    t.like(forwarded(), { context: context.subarray(at), operation: { length: 9 } })
   }
 })

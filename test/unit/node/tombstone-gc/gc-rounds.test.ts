@@ -1,11 +1,13 @@
 /** Which rounds a node begins, whom it blames when they stop, and a member's part in removing expired values. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import { digestOf, rowObject } from '../../../../src/kernel/index.js'
+import { digestOf, makeRowKey, rowObject } from '../../../../src/kernel/index.js'
 import { Tombstones, UnseenRanges } from '../../../../src/node/replica/tombstones.js'
 import type { ReopenReport } from '../../../../src/node/storage/index.js'
 import { GcResponder } from '../../../../src/node/tombstone-gc/gc-responder.js'
 import { TombstoneGc } from '../../../../src/node/tombstone-gc/tombstone-gc.js'
+import { atomicBucket } from '../../../../src/protocol/atomic/key-space.js'
+import { encodeRemoved } from '../../../../src/protocol/atomic/register.js'
 import { removalOf } from '../../../../src/protocol/hints/expiry.js'
 import { GcHistory } from '../../../../src/protocol/tombstone-gc/history.js'
 import { allKeys, keysIn } from '../../../../src/protocol/tombstone-gc/round.js'
@@ -252,4 +254,42 @@ test('GcResponder removes an expired value from an unchanged hint, and from a ro
       [kinds, kinds ? 'ok' : 'unavailable'],
     )
   }
+})
+
+test('TombstoneGc raises the floor to the promise of a deleted atomic key before it proposes it', (t) => {
+  const raised: number[] = []
+  const { node, tombstones, asked } = collecting(false, withRow({ object: encodeRemoved(9e9) }), {
+    atomicRestMs: 10_000,
+    raiseFloor: (to: number) => raised.push(to),
+  })
+  tombstones.forget(KEY)
+  tombstones.committed(makeRowKey(atomicBucket(KEY), KEY), TOMBSTONE)
+  t.deepEqual([[10_000, 1_000, 1_000, 1_000].map(asked).join(''), raised], ['', [9e9]])
+  node.membership.setFloor(9e9)
+  t.deepEqual([asked(5_000), raised.length], ['abc', 1])
+})
+
+test('TombstoneGc gives a round that comes during a flush a flush of its own', (t) => {
+  const { node, gc } = collecting(
+    false,
+    ({ conversations }) => Object.assign(conversations, { machines: () => [] }),
+    { everyMs: 0, progress: { tell() {} } },
+  )
+  Object.assign(gc.expiredRows, { agreedMs: () => 0 })
+  for (const from of [B, C, B])
+    gc.handlers.removalAsk!(from, {
+      type: 'removalAsk',
+      id: 1,
+      state: node.membership.digest,
+      without: [C],
+      keys: [],
+    })
+  const { id } = node.messages[0]!
+  t.deepEqual([node.told(), gc.owns(id), gc.owns(id + 1)], [['b:gcFlush'], true, false])
+  gc.step(id, { kind: 'answer', from: B, message: { type: 'gcFlushed', id } })
+  t.deepEqual(node.told(), ['b:gcAnswer', 'b:gcFlush'])
+  gc.away({ kind: 'lost', to: B })
+  t.deepEqual(node.told(), ['c:gcAnswer', 'b:gcFlush'])
+  node.tick(gc, limits.gcFlushMs)
+  t.deepEqual([node.status, gc.isBusy], ['unavailable', false])
 })

@@ -288,3 +288,20 @@ test('a streak goes on only for timely writes, under its voters and above the fl
   for (const task of [...others, ...ended]) t.is(first(task), 'read a')
   t.is(new Script(CREATE, { task: { streak, spare: ['c'] } }).vote('b', AWAY), 'accept c')
 })
+
+test('a dissent counts only in its own phase', (t) => {
+  const script = new Script(GET)
+  script.vote('a')
+  script.vote('bc', { status: ReplicaStatus.stale })
+  t.deepEqual([script.step(LATE), script.vote('a')], ['read a', 'read b'])
+})
+
+test('a read asks the rest as soon as two voters differ or one dissents', (t) => {
+  for (const other of [holding(8), AWAY]) {
+    const script = new Script(GET, { lists: [[...'abcde']] })
+    t.deepEqual([script.vote('a', holding(7)), script.vote('b', other)], ['read b c', 'read d e'])
+  }
+  const all = new Script(GET, { down: 'c' })
+  all.vote('a')
+  t.is(all.round.lateMs, 500)
+})

@@ -1,6 +1,12 @@
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import { type ListEffect, ListMachine, type ListTask } from '../../../../src/protocol/coordinator/list.js'
+import { OVERLOADED } from '../../../../src/node/refusals.js'
+import {
+  agreedState,
+  type ListEffect,
+  ListMachine,
+  type ListTask,
+} from '../../../../src/protocol/coordinator/list.js'
 import { type KeyState, ReplicaStatus } from '../../../../src/wire/messages.js'
 import { objectOf } from '../../../model/objects.js'
 
@@ -69,4 +75,54 @@ test('a value is taken from one owner only if the others vouch for it', (t) => {
   t.is(told(played({ x, y: held('a', { digest: new Uint8Array(16).fill(1) }) }, task).out), 'read-key')
   t.is(told(played({ x, y: [] }, task).out), 'read-key')
   t.is(told(played({ x: held('a'), y: held('a') }, task).out), 'read-key', 'no owner has sent it')
+})
+
+test('a listing of conflicts examines as many keys as its limit, and trusts only marks that all agree on', (t) => {
+  const keys = [...held('a', { conflict: false }), ...held('bc', { conflict: true })]
+  const listed = (areMarked: boolean, y = keys) =>
+    told(played({ x: keys, y }, { conflicts: { areMarked }, limit: 2 }).out)
+  t.deepEqual(
+    [listed(true), listed(false), listed(true, held('abc', { conflict: false }))],
+    ['b, next b', 'read-key', 'read-key'],
+  )
+})
+
+test('a key is read unless enough owners hold it alike, and a failed read ends the listing once', (t) => {
+  const undigested = held('a', { digest: NOTHING })
+  for (const [x, y] of [
+    [held('a'), held('A')],
+    [undigested, undigested],
+  ])
+    t.is(told(played({ x: x!, y: y! }).out), 'read-key')
+  t.is(agreedState(held('a'), 2), undefined)
+  const { machine } = played({ x: held('ab'), y: [] })
+  const out: ListEffect[] = []
+  machine.step({ kind: 'lost', to: 'z' }, out)
+  machine.keyRead(Buffer.from('a'), OVERLOADED, out)
+  machine.expire(out)
+  t.deepEqual(out, [{ kind: 'done', conversation: 1, outcome: OVERLOADED }])
+})
+
+test('a page does not count if it is stale, incomplete, or does not tell how far it reaches', (t) => {
+  const page = {
+    type: 'keyPage',
+    id: 1,
+    status: ReplicaStatus.ok,
+    incomplete: false,
+    state: NOTHING,
+    keys: [],
+    done: true,
+  } as const
+  const answers = [{ status: ReplicaStatus.stale }, { incomplete: true }, { done: false }].map(
+    (fields) => ({ kind: 'answer', from: 'y', message: { ...page, ...fields } }) as const,
+  )
+  for (const input of [
+    ...answers,
+    ...(['unsent', 'lost', 'suspected'] as const).map((kind) => ({ kind, to: 'y' })),
+  ]) {
+    const { machine, out } = played({ x: held('a') }, { members: ['x', 'y'], voters: [['x', 'y']] })
+    machine.step(input, out)
+    t.like(out.at(-1), { outcome: { code: 'QUORUM_UNMET' } })
+    t.is(machine.isStale, input === answers[0])
+  }
 })

@@ -1,5 +1,16 @@
 import test from 'ava'
-import { QuorumTally, quorum, resolveQuorum } from '../../../../src/protocol/coordinator/quorum.js'
+import {
+  QuorumTally,
+  quorum,
+  resolveQuorum,
+  withinZone,
+} from '../../../../src/protocol/coordinator/quorum.js'
+import { Relays } from '../../../../src/protocol/coordinator/relays.js'
+import { WriteSender } from '../../../../src/protocol/coordinator/write-sender.js'
+import { type Effect } from '../../../../src/protocol/effects.js'
+import { type Change } from '../../../../src/protocol/membership/state.js'
+import { Zones } from '../../../../src/protocol/membership/zones.js'
+import { FIELDS, sent } from '../state-machines.js'
 
 test('quorum is a majority', (t) => {
   t.deepEqual([1, 2, 3, 4, 5].map(quorum), [1, 2, 2, 3, 3])
@@ -62,4 +73,100 @@ test('while N changes, a write needs the quorum of each list', (t) => {
   t.false(tally.enough)
   tally.count('e')
   t.true(tally.enough)
+})
+
+/** Capitals are in a second zone. */
+const ZONES = Zones.of(
+  [...'abcABC'].map((member) => ({ kind: 'join', member, zone: member < 'a' ? 'far' : 'near' }) as Change),
+)
+const placed = (owners: string, beyond = '') => ({
+  ring: { high: 0, low: 0 },
+  owners: [...owners],
+  beyond: [...beyond],
+  zones: ZONES,
+})
+
+test('zones needs a second zone, where a fallback counts only beside its owner', (t) => {
+  for (const [beyond, sloppy, isMet] of [
+    ['cB', true, true],
+    ['cB', false, false],
+    ['c', true, false],
+  ] as const) {
+    const placement = placed('abA', beyond)
+    const tally = new QuorumTally(placement.owners, 2, sloppy)
+    tally.requireTwoZones(placement)
+    for (const owner of 'ab') tally.count(owner)
+    t.like(tally, { enough: false, hopeless: false })
+    tally.fail('A')
+    t.is(tally.nextFallback('A', placement, 'a'), beyond.at(-1))
+    t.like(tally, { enough: false, hopeless: !isMet })
+    tally.countFallback(beyond.at(-1)!)
+    t.like(tally, {
+      enough: isMet,
+      lacksSecondZone: !isMet,
+      restsOnFallbacks: true,
+      gotWithFallbacks: sloppy ? 3 : 2,
+    })
+  }
+})
+
+test('zones holds for each list of a moving partition that has two zones', (t) => {
+  const tally = new QuorumTally([...'abA'], 2)
+  tally.requireAlsoIn([[...'abB'], [...'abc']], 'zones')
+  tally.requireTwoZones(placed('abA'))
+  for (const owner of 'abA') tally.count(owner)
+  t.false(tally.enough)
+  tally.count('B')
+  t.like(tally, { enough: true, allAnswered: false })
+})
+
+test('local borrows only when its zone has failed, with half of it and a majority of all', (t) => {
+  const cases = [
+    ['ab', '', true, false],
+    ['aAB', '', false, false],
+    ['aAB', 'b', true, false],
+    ['aA', 'b', false, false],
+    ['aA', 'bBC', false, true],
+    ['ABC', 'ab', false, true],
+  ] as const
+  for (const [counted, failed, enough, hopeless] of cases) {
+    const placement = placed('abABC', 'c')
+    const tally = new QuorumTally(placement.owners, 3, true)
+    tally.requireLocal(placement, 'near')
+    for (const owner of counted) tally.count(owner)
+    for (const owner of failed) tally.fail(owner)
+    t.like(tally, { enough, hopeless })
+    t.deepEqual(
+      [...'Aa'].map((owner) => tally.nextFallback(owner, placement, 'a')),
+      [undefined, 'c'],
+    )
+  }
+  t.deepEqual(withinZone(placed('ab'), 'far').owners, ['a', 'b'])
+})
+
+test('owners behind a relay get a write directly once the relay has failed or is late', (t) => {
+  for (const [failed, nowMs, expected] of [
+    ['', 59, ''],
+    ['b', 20, ''],
+    ['', 60, 'C'],
+    ['A', 20, 'C'],
+  ] as const) {
+    const placement = placed('abABC')
+    const sender = new WriteSender(FIELDS, {
+      id: 1,
+      self: 'a',
+      placement,
+      needed: 2,
+      durableBy: 'self',
+      canRelay: () => true,
+    })
+    const tally = new QuorumTally(['a', 'b'], 2)
+    const out: Effect[] = []
+    t.deepEqual([sender.chooseRelays(tally, 20), sender.lateMs], [['B', 'C'], 60])
+    tally.count('B')
+    tally.fail(failed)
+    sender.checkRelays(tally, nowMs, out)
+    t.deepEqual([sent(out), sender.chooseRelays(tally, 20)], [expected ? ['C:replicaWrite'] : [], []])
+  }
+  t.deepEqual(new Relays({ ...placed('aAB'), others: [['c']] }, ['A', 'B'], 0, 1).behind, [])
 })

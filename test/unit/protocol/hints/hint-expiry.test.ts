@@ -1,8 +1,14 @@
 /** When a hint agrees to the removal of expired values. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import { digestOf, rowObject, touchObject } from '../../../../src/kernel/index.js'
-import { hintAgrees, removalOf } from '../../../../src/protocol/hints/expiry.js'
+import {
+  digestOf,
+  joinObjects,
+  rowObject,
+  touchObject,
+  withoutExpired,
+} from '../../../../src/kernel/index.js'
+import { hintAgrees, isOnlyVersionExpired, removalOf } from '../../../../src/protocol/hints/expiry.js'
 import { objectOf, putRow, valuesOf } from '../../../model/objects.js'
 
 const EXPIRY = { expiryMs: 100, newest: false }
@@ -35,4 +41,22 @@ test('large live values are not sent, and a hint then has to be equal', (t) => {
   t.is(key.removal.left.length, 0)
   t.true(hintAgrees(object, key))
   t.false(hintAgrees(objectOf('a', ENDED), key))
+})
+
+test('a removal names only the versions that go', (t) => {
+  const object = objectOf(
+    'x',
+    { value: 'goes', expiryMs: 5 },
+    { value: 'later', expiryMs: 50 },
+    { value: 'never' },
+  )
+  const { versions, left } = removalOf(object, { expiryMs: 10, newest: false })
+  t.deepEqual([versions.map(({ expiryMs }) => expiryMs), valuesOf(left)], [[5], ['later', 'never']])
+  t.false(hintAgrees(object, { rowKey: object, digest: digestOf(object) }))
+})
+
+test('a key counts as written once only with a single dot and no version', (t) => {
+  const [x, y] = ['x', 'y'].map((actor) => objectOf(actor, { expiryMs: 5 }))
+  const expired = [x!, joinObjects(x!, y!)!].map((object) => withoutExpired(object, 10, false))
+  t.deepEqual([x!, ...expired].map(isOnlyVersionExpired), [false, true, false])
 })

@@ -2,6 +2,7 @@ import test from 'ava'
 import { makeRowKey } from '../../../../src/kernel/index.js'
 import { KeyQueueTable } from '../../../../src/protocol/replica/key-queue-table.js'
 import { KeyQueue } from '../../../../src/protocol/replica/key-queues.js'
+import { QueueOfKey } from '../../../../src/protocol/replica/queues-by-key.js'
 
 /** Keys whose row keys fall into one bucket of 4096: they differ from their twelfth bit of hash on, or not in the hash at all. */
 function keysOfOneBucket(count: number): Uint8Array[] {
@@ -45,4 +46,17 @@ test('a removed queue keeps no other queue in memory', (t) => {
   table.delete(b!)
   t.is(b!.next, undefined)
   t.is(table.get(a!.rowKey), a)
+})
+
+test('a queue is not found by a longer key, or by one that differs in any byte', (t) => {
+  const table = new KeyQueueTable<QueueOfKey<never>>()
+  const queue = new QueueOfKey<never>(Uint8Array.of(0, 0, 0))
+  table.add(queue)
+  for (const bytes of [
+    [0, 0, 0, 0],
+    [16, 0, 0],
+    [0, 0, 1],
+  ])
+    t.is(table.get(Uint8Array.from(bytes)), undefined)
+  t.deepEqual(table.all(), [queue])
 })

@@ -307,3 +307,27 @@ test('a page from before a split, or of a partition that is no longer wanted, is
     t.false(refill.answer(ask!))
   }
 })
+
+test('a source is left after ten stale answers in a row, and asked again soon after a loss', (t) => {
+  const refill = new Refill()
+  const asked = Array.from({ length: 11 }, (_, at) => {
+    const [ask] = refill.asks(at < 10 ? 500 : 1)
+    refill.answer(ask!, { status: ReplicaStatus.stale })
+    return ask!.to
+  })
+  t.is(asked.join(''), 'bbbbbbbbbbc')
+  refill.asks(500)
+  for (const peer of ['b', 'c']) {
+    refill.copier.interrupted(peer, refill.nowMs)
+    t.is(refill.asks(500).length, Number(peer === 'c'))
+  }
+})
+
+test('a bookmark keeps its source, although a better one has come', (t) => {
+  const refill = new Refill()
+  refill.answer(refill.asks()[0]!, midway(0))
+  refill.peers = []
+  refill.asks()
+  refill.peers = ['c', 'b']
+  t.like(refill.asks(), [{ to: 'b', from: midway(0).next }])
+})

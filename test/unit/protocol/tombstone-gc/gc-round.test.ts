@@ -13,6 +13,7 @@ import {
   noKeys,
 } from '../../../../src/protocol/tombstone-gc/round.js'
 import { GcWatchList } from '../../../../src/protocol/tombstone-gc/watch-list.js'
+import { ReplicaStatus } from '../../../../src/wire/bytes.js'
 import { objectOf } from '../../../model/objects.js'
 
 const STATE = new Uint8Array(16)
@@ -239,4 +240,44 @@ test('sets of keys: any bytes of a peer will do', (t) => {
   t.deepEqual(keysIn(bothKeys(keys, new Uint8Array(100).fill(0xff)), 10).length, 10)
   t.false(hasKey(noKeys(3), 1))
   t.false(hasKey(new Uint8Array(0), 500))
+})
+
+test('a flush fails once at its deadline, and heeds only the members that it waits for', (t) => {
+  const flush = new FlushBarrier(1, ['b'], 10)
+  const out: FlushEffect[] = []
+  flush.step({ kind: 'lost', to: 'z' }, out)
+  flush.step({ kind: 'answer', from: 'b', message: { type: 'pong', id: 1 } }, out)
+  flush.tick(9, out)
+  t.is(out.length, 0)
+  for (const nowMs of [10, 11]) flush.tick(nowMs, out)
+  t.deepEqual(out, [{ kind: 'flushed', complete: false }])
+})
+
+test('the last step goes to members that are no owners only if they may remove hints', (t) => {
+  const expiry = { expiryMs: 1, newest: false }
+  const cases = [
+    [undefined, {}, 'gcAsk', 'a'],
+    [undefined, { expiry }, 'expiryAsk', 'a'],
+    [undefined, { skipsHistory: true }, 'expiryAsk', 'a'],
+    [[], { expiry }, 'removalAsk', 'b'],
+  ] as const
+  for (const [without, fields, type, to] of cases) {
+    const keys = [candidate('x', ['a']), { ...candidate('y', ['a']), ...fields }]
+    const round = new GcRound({
+      id: 1,
+      self: 'a',
+      members: ['a', 'b'],
+      without,
+      state: STATE,
+      keys,
+      deadlineMs: 1,
+    })
+    const out: GcEffect[] = []
+    const message = { type: 'gcAnswer', id: 1, status: ReplicaStatus.ok, clean: allKeys(2) } as const
+    round.start(out)
+    round.step({ kind: 'lost', to: 'z' }, out)
+    round.step({ kind: 'answer', from: 'z', message: { ...message, clean: noKeys(2) } }, out)
+    for (const from of `abab${to}`) round.step({ kind: 'answer', from, message }, out)
+    t.like([out[0], out.at(-1)], [{ message: { type } }, { to, message: { type: 'gcDrop' } }])
+  }
 })

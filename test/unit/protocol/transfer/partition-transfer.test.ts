@@ -2,6 +2,7 @@
 import test from 'ava'
 import { NOT_BEGUN } from '../../../../src/protocol/anti-entropy/exchange.js'
 import { Schedule, sharedPartitions } from '../../../../src/protocol/anti-entropy/schedule.js'
+import { type TransferRecord } from '../../../../src/protocol/membership/moves.js'
 import type { Ring } from '../../../../src/protocol/membership/ring.js'
 import { Zones } from '../../../../src/protocol/membership/zones.js'
 import { PartitionTransfer } from '../../../../src/protocol/transfer/partition-transfer.js'
@@ -118,4 +119,27 @@ test('Schedule backs off after failures, and is quick after a repair or a return
     }),
     [5_000, 1_000],
   )
+})
+
+test('PartitionTransfer acknowledges a cutover only when all have transferred', (t) => {
+  const transfer = new PartitionTransfer('a', () => 1)
+  const ring = ringTo(['b', 'c', 'd'])
+  const recordOf = (level: number, ...partitions: number[]) => ({
+    by: 'a',
+    level,
+    table: '',
+    gone: [],
+    transferred: new Map(partitions.map((one) => [one, ['b', 'c', 'd']])),
+    cutoverAcked: new Set<number>(),
+  })
+  const older = recordOf(0)
+  const after = (planned: Ring, own: TransferRecord) => {
+    transfer.plan(planned, [older, own])
+    return [transfer.left, transfer.due(() => true).cutoverAcked.size, transfer.rankOf(0)]
+  }
+  t.deepEqual(after(ring, recordOf(1)), [1, 0, 0])
+  t.deepEqual(after(ring, recordOf(1, 0)), [0, 0, 255])
+  const complete = ringTo(['b', 'c', 'd'])
+  Object.assign(complete.moving.get(0)!, { complete: 0 })
+  t.deepEqual(after(complete, recordOf(1, 0)), [0, 1, 255])
 })
