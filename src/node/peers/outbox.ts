@@ -459,6 +459,13 @@ const BEYOND_ANY_FRAME: Failure = {
     'The siblings of this key are together too large to be passed on; ask one of its owners, and merge them.',
 }
 
+/** For a take or the step of a lock, which has written. The forwarder asks the key, as after any lost answer. */
+const RESULT_NOT_SENT: Failure = {
+  status: 'error',
+  code: 'TIMEOUT',
+  message: 'The answer of the owner was lost on a congested link. The write may or may not have happened.',
+}
+
 /** Proxied rows have a send window of their own, so they count only if they need several frames. */
 function bytesIfInParts({ length }: Uint8Array): number {
   return length > LARGEST_BYTES ? length : 0
@@ -511,9 +518,10 @@ function withoutValues(message: Message, why: 'overloaded' | 'unavailable'): Mes
       return { ...message, status, object: NOTHING }
     case 'atomicVote':
       return { ...message, status, object: NOTHING }
-    // Only a read or a refusal has a value, so nothing was written.
     case 'forwardAtomicDone':
     case 'forwardReadDone':
+      if ('result' in message.outcome && !['read', 'refused'].includes(message.outcome.result))
+        return { ...message, outcome: remoteFailure(RESULT_NOT_SENT, true) }
       return {
         ...message,
         outcome: remoteFailure(why === 'overloaded' ? OVERLOADED : BEYOND_ANY_FRAME, false),

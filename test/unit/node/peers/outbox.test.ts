@@ -322,3 +322,62 @@ test('an answer that can wait is sent with the next frame, when it is hurried, o
   for (const run of world.timers) run()
   t.deepEqual(left(), ['replicaWritten:4', 'replicaWritten:5'])
 })
+
+/** What the peer gets of these answers when no more may wait. */
+function overflowing(answers: readonly Message[]): Message[] {
+  const { post, crowd, world, outbox } = scene()
+  const large = row(1, KiB * KiB)
+  crowd()
+  for (let bytes = 0; bytes < limits.answerBytesWaiting; bytes += KiB * KiB) post(large)
+  for (const answer of answers) post(answer)
+  outbox.flush()
+  return world.frames.flatMap(({ messages }) => messages)
+}
+
+test('an atomic write whose result does not fit is never said to be unwritten', (t) => {
+  const current = { version: 1, value: Buffer.alloc(16 * KiB), attributes: NOTHING, expiryMs: 0 }
+  const results = [
+    { result: 'read', current },
+    { result: 'refused', current, forgotten: false },
+    { result: 'taken', version: 2, removed: current },
+    { result: 'stepped', current, asOf: 1 },
+  ] as const
+  const [unwritten, unknown] = [
+    { outcome: { code: 'OVERLOADED', begun: false } },
+    { outcome: { code: 'TIMEOUT', begun: true } },
+  ]
+  t.like(
+    overflowing(
+      results.map((result) => ({ type: 'forwardAtomicDone', id: 1, outcome: { status: 'ok', ...result } })),
+    ),
+    [unwritten, unwritten, unknown, unknown],
+  )
+})
+
+test('a page that does not fit is refused, and never passes for an empty one', (t) => {
+  const item = {
+    rowKey: KEY,
+    key: KEY,
+    object: Buffer.alloc(KiB),
+    digest: new Uint8Array(16),
+    live: true,
+    wants: false,
+  }
+  const items = Array(KiB).fill(item)
+  const page = {
+    id: 1,
+    status: ReplicaStatus.ok,
+    incomplete: false,
+    next: KEY,
+    last: KEY,
+    state: NOTHING,
+    done: false,
+    rows: items,
+    keys: items,
+  }
+  const types = ['rangeRows', 'watchRows', 'keyPage', 'segmentKeysFound', 'segmentRowsFound'] as const
+  t.like(
+    overflowing(types.map((type) => ({ ...page, type }) as unknown as Message)),
+    types.map((type) => ({ type, status: ReplicaStatus.overloaded, incomplete: true })),
+  )
+})
