@@ -101,8 +101,8 @@ function preparing(state: ClusterState) {
       member.prepare(nodeId, message.ring, VIEW, 0)
     }
   }
-  const answer = (from: string, verdict: 'ready' | 'busy' | 'data') => {
-    sponsor.prepared(from, { type: 'joinPrepared', id: 0, verdict, state: new Uint8Array(0) }, VIEW, out)
+  const answer = (from: string, verdict: 'ready' | 'busy' | 'data', view = VIEW) => {
+    sponsor.prepared(from, { type: 'joinPrepared', id: 0, verdict, state: new Uint8Array(0) }, view, out)
     deliver()
   }
   sponsor.request('x', request, VIEW, 0, out)
@@ -132,6 +132,40 @@ test('a node that is to get rows never joins under a prepared id', (t) => {
     answer(N3, 'data')
     t.regex(admitted() ?? '', /^[0-9a-f]{32}$/)
     t.not(admitted(), nodeId)
+  }
+})
+
+test('a node does not join without a transfer if its sponsor has got rows during the round', (t) => {
+  const { membership, nodeId, answer, admitted } = preparing(THREE)
+  answer(N3, 'ready', { ...VIEW, empty: false })
+  membership.persisted([])
+  t.not(admitted(), nodeId)
+  t.true(membership.ring.moving.size > 0)
+})
+
+test('a member is not replaced if it comes back during the vote', (t) => {
+  for (const isBack of [false, true]) {
+    const membership = new Membership(THREE, THREE.facts[0]!)
+    const sponsor = new Sponsor(membership)
+    const place = { of: 'n3', weight: false, zone: false, force: false }
+    const request = {
+      ...factsOf(N4, 'n4'),
+      type: 'joinRequest',
+      id: 1,
+      nodeId: N4,
+      zone: '',
+      weight: 1,
+      place,
+    } as const
+    const without = { ...VIEW, isUp: (id: string) => id !== N3 }
+    sponsor.request('x', request, without, 0, [])
+    sponsor.prepared(
+      N2,
+      { type: 'joinPrepared', id: 0, verdict: 'ready', state: new Uint8Array(0) },
+      isBack ? VIEW : without,
+      [],
+    )
+    t.deepEqual(removed(membership.latest), isBack ? [] : [N3])
   }
 })
 

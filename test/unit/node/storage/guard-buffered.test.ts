@@ -329,3 +329,14 @@ test('if the side file fails during a batch, the batch is committed, and queued 
   next.open()
   t.true(['a', 'b', 'c'].every((key) => valueAt(next, key) === 'there'))
 })
+
+test('a read that waits for its lookup sees a drop that is still in memory', (t) => {
+  const world = new World(undefined, { durability: 'buffered', cacheBytes: 0 })
+  world.open()
+  world.put('k', 'v')
+  world.timeline.advance(1_000)
+  const waiting = world.read('k')
+  world.write({ type: 'drop', rowKey: rowKeyOf('k') })
+  world.timeline.run()
+  t.deepEqual(waiting.value, [undefined])
+})

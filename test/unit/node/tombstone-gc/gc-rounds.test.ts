@@ -2,7 +2,10 @@
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import { digestOf, makeRowKey, rowObject } from '../../../../src/kernel/index.js'
+import { ExpiredRows } from '../../../../src/node/expiry/expired-rows.js'
+import { ExpiryIndex } from '../../../../src/node/replica/expiry-index.js'
 import { Tombstones, UnseenRanges } from '../../../../src/node/replica/tombstones.js'
+import { expiryKey } from '../../../../src/node/storage/format.js'
 import type { ReopenReport } from '../../../../src/node/storage/index.js'
 import { GcResponder } from '../../../../src/node/tombstone-gc/gc-responder.js'
 import { TombstoneGc } from '../../../../src/node/tombstone-gc/tombstone-gc.js'
@@ -292,4 +295,29 @@ test('TombstoneGc gives a round that comes during a flush a flush of its own', (
   t.deepEqual(node.told(), ['c:gcAnswer', 'b:gcFlush'])
   node.tick(gc, limits.gcFlushMs)
   t.deepEqual([node.status, gc.isBusy], ['unavailable', false])
+})
+
+test('ExpiredRows neither proposes a row that it cannot trust nor drops its entry', (t) => {
+  const busy: Twist = ({ replica }) => Object.assign(replica, { isBusy: () => true })
+  for (const twist of [
+    AS_IS,
+    withRow({ known: false, object: undefined }),
+    withRow({ incomplete: true }),
+    busy,
+  ]) {
+    const node = new FakeNode()
+    Object.assign(node.replica, {
+      expiryIndex: new ExpiryIndex(node.guard as never, true),
+      isBusy: () => false,
+    })
+    withRow({ object: EXPIRING })(node)
+    twist(node)
+    const rows = new ExpiredRows(node.deps({ everyMs: 1, expiryGraceMs: 1 }))
+    const found: number[] = []
+    rows.pastMs()
+    node.timeline.advance(2_000)
+    rows.find(1, undefined, ({ length }) => found.push(length))
+    node.scanned({ records: [{ key: expiryKey(5, KEY), value: NOTHING }] })
+    t.deepEqual([found, node.writes], [[Number(twist === AS_IS)], []])
+  }
 })

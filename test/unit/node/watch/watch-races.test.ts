@@ -451,3 +451,17 @@ test('many watches subscribe in slices, and those of long keys are refused by th
   first.close()
   t.is(begin(-1).status, 'ok')
 })
+
+test.serial('a watch replays the changes that were dropped for too many open keys, or for memory', (t) => {
+  const real = { ...limits }
+  t.teardown(() => void Object.assign(limits, real))
+  for (const small of [{}, { watchOpenKeys: 1 }, { watchBytesWaiting: 1 }]) {
+    Object.assign(limits, real, small)
+    const { watch, tell, write, pass, replays } = world()
+    write('k')
+    for (const key of 'xyz') tell('a', { rowKey: rowOf(key), kind: 'object', bytes: FIRST })
+    pass(1)
+    Object.assign(limits, real)
+    t.deepEqual([taken(watch), replays.length], Object.keys(small).length === 0 ? [['1'], 0] : [[], 1])
+  }
+})

@@ -7,8 +7,8 @@ import {
 } from '../../../../src/protocol/coordinator/quorum.js'
 import { Relays } from '../../../../src/protocol/coordinator/relays.js'
 import { WriteSender } from '../../../../src/protocol/coordinator/write-sender.js'
-import { type Effect } from '../../../../src/protocol/effects.js'
-import { type Change } from '../../../../src/protocol/membership/state.js'
+import type { Effect } from '../../../../src/protocol/effects.js'
+import type { Change } from '../../../../src/protocol/membership/state.js'
 import { Zones } from '../../../../src/protocol/membership/zones.js'
 import { FIELDS, sent } from '../state-machines.js'
 

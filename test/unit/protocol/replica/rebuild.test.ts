@@ -290,7 +290,7 @@ test('another source starts a partition over, unless it takes over from a slow o
     refill.answer(refill.asks()[0]!, midway(0))
     refill.asks()
     if (!isSlow) refill.peers = ['c']
-    const [ask] = refill.asks(6_000)
+    const [ask] = refill.asks(10_000)
     t.like(ask, { to: 'c', from: Uint8Array.of(0, isSlow ? 7 : 0), end: 1 })
     t.false(refill.answer({ ...ask!, to: 'b' }))
     refill.answer(ask!)

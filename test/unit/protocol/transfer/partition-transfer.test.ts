@@ -2,7 +2,7 @@
 import test from 'ava'
 import { NOT_BEGUN } from '../../../../src/protocol/anti-entropy/exchange.js'
 import { Schedule, sharedPartitions } from '../../../../src/protocol/anti-entropy/schedule.js'
-import { type TransferRecord } from '../../../../src/protocol/membership/moves.js'
+import type { TransferRecord } from '../../../../src/protocol/membership/moves.js'
 import type { Ring } from '../../../../src/protocol/membership/ring.js'
 import { Zones } from '../../../../src/protocol/membership/zones.js'
 import { PartitionTransfer } from '../../../../src/protocol/transfer/partition-transfer.js'
