@@ -14,11 +14,12 @@ export interface Outcome {
   readonly reached: readonly string[]
 }
 
-const HUNG_TEST_MS = 120_000
-const HUNG_SEED_MS = 300_000
+const FIRST_PATIENCE_MS = 30_000
+const HUNG_MS = 300_000
 
 export class Player {
   readonly #copy: string
+  readonly #patienceMs = new Map<Trial, number>()
   #worker: ChildProcess | undefined
 
   constructor(copy: string) {
@@ -26,17 +27,21 @@ export class Player {
   }
 
   async testsIn(file: string): Promise<Trial[]> {
-    const titles = await this.#ask<string[]>({ file }, HUNG_TEST_MS)
+    const titles = await this.#ask<string[]>({ file }, HUNG_MS)
     if (titles === undefined) throw new Error(`${file} cannot be loaded in ${this.#copy}`)
     return titles.map((title) => ({ file, title }))
   }
 
+  /** A trial that hangs is timed without mutants. From then on it gets a few times as long, however busy the machine is. */
   async play(trial: Trial, mutants: readonly string[]): Promise<Outcome> {
-    const outcome = await this.#ask<Outcome>(
-      { trial, mutants },
-      'file' in trial ? HUNG_TEST_MS : HUNG_SEED_MS,
-    )
-    return outcome ?? { failure: 'it hung or ran out of memory', reached: mutants }
+    const patienceMs = this.#patienceMs.get(trial)
+    const outcome = await this.#ask<Outcome>({ trial, mutants }, patienceMs ?? FIRST_PATIENCE_MS)
+    if (outcome !== undefined) return outcome
+    if (patienceMs !== undefined) return { failure: 'it hung or ran out of memory', reached: mutants }
+    const begunMs = Date.now()
+    await this.#ask({ trial, mutants: [] }, HUNG_MS)
+    this.#patienceMs.set(trial, 4 * (Date.now() - begunMs))
+    return this.play(trial, mutants)
   }
 
   close(): void {
