@@ -12,6 +12,7 @@ import {
   type ExchangeOutcome,
   type ExchangeTask,
   HAND_OVER,
+  isSorted,
 } from '../../../../src/protocol/anti-entropy/exchange.js'
 import { TreeRefill } from '../../../../src/protocol/anti-entropy/refill.js'
 import { sharedPartitions } from '../../../../src/protocol/anti-entropy/schedule.js'
@@ -384,4 +385,16 @@ test('SegmentLister scans from the cursor up to the nearer end, and stops at its
     node.scanned({ rows: Array(count).fill({ rowKey, row }), next: wanted })
     t.deepEqual([ends.pop(), node.scans], [wanted, []])
   }
+})
+
+test('a list of keys must ascend from its cursor on, and its segments may come in any order', (t) => {
+  const sorted = (...bytes: number[]) =>
+    isSorted(
+      bytes.map((byte) => ({ rowKey: Uint8Array.of(byte), digest: NOTHING })),
+      Uint8Array.of(1),
+    )
+  t.deepEqual([sorted(1, 2), sorted(0, 2), sorted(2, 2)], [true, false, false])
+  const { node, ask } = exchanging()
+  ask('keys', { segments: [32, 16] })
+  t.like(node.scanned(), { from: Uint8Array.of(0, 1), to: Uint8Array.of(0, 3) })
 })

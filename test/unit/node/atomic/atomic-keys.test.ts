@@ -231,3 +231,12 @@ test('AtomicKeys lets a restore go on only when its floor is adopted', (t) => {
   node.wires.set(A, WIRE_OF_ATOMIC_KEYS - 1)
   t.like(keys.advanceFloor(50), { code: 'NOT_READY' })
 })
+
+test('AtomicKeys goes on waiting for an overdue write that has no ticket', (t) => {
+  const { node, keys, ask, answers } = serving()
+  node.wires.set(C, WIRE_OF_STREAKS - 1)
+  ask(INCREMENT)
+  begin(node.begun[0]!.machine)
+  for (let tick = 0; tick < 41; tick++) node.tick(keys, 50)
+  t.deepEqual([answers, node.begun.length], [[], 1])
+})

@@ -7,7 +7,7 @@ import { LockWaiters } from '../../../../src/node/atomic/lock-waiters.js'
 import { OVERLOADED } from '../../../../src/node/refusals.js'
 import type { AtomicRequest, WatchEvent } from '../../../../src/node/requests.js'
 import { decide } from '../../../../src/protocol/atomic/decide.js'
-import { encodeAccepted, NO_REGISTER } from '../../../../src/protocol/atomic/register.js'
+import { encodeAccepted, encodeRemoved, NO_REGISTER } from '../../../../src/protocol/atomic/register.js'
 import type { AtomicOperation } from '../../../../src/wire/atomic-operation.js'
 import { FakeNode } from '../fake-node.js'
 
@@ -217,4 +217,21 @@ test('LockWaiters bounds its waiters and their steps', (t) => {
   t.deepEqual(scene.answers, [`${limits.lockWaiters}:OVERLOADED`])
   scene.after(1)
   t.is(scene.asks, MAX_QUEUED)
+})
+
+test('LockWaiters ignores an outdated event, but not that the key has been collected', (t) => {
+  const scene = queued('x')
+  const event = { type: 'change', key: LOCK.key, holders: 3, cursor: undefined } as const
+  scene.notify({ ...event, object: encodeRemoved(1) })
+  t.deepEqual([scene.after(), scene.asks], ['[other,x]', 1])
+  scene.register = { ...scene.register, state: undefined }
+  scene.notify({ ...event, object: undefined })
+  t.is(scene.after(), '[x] x:x')
+})
+
+test('LockWaiters pauses between reads of a lease that is overdue only by its own clock', (t) => {
+  const scene = new Scene()
+  scene.node.clock.wallMs = () => 1e6
+  scene.acquire('x')
+  t.deepEqual([scene.after(1_000), scene.asks], ['[other,x]', 5])
 })

@@ -231,3 +231,14 @@ test('the parts of a split partition share its bytes', (t) => {
   }
   t.deepEqual([1, 2, 4, 6].map(sizesOf(trees as Trees, (at) => at !== 3).of(0.5)), [5, 15, 10, 10])
 })
+
+test('the last member can plan another weight, but not its end', (t) => {
+  const membership = cluster(1)
+  const requests = [{ kind: 'weight', weight: 2 }, { kind: 'leave' }, { kind: 'remove' }] as const
+  t.deepEqual(
+    requests.map(
+      (one) => plan({ ...one, member: 'n1' }, membership, new Trees(Q, true), ALL_THERE, () => []).status,
+    ),
+    ['ok', 'error', 'error'],
+  )
+})

@@ -137,6 +137,7 @@ test('Rebuilder begins again with other owners, the first atomic key, or without
 
 test('Rebuilder saves its copies and its progress, and clears the progress of an earlier refill', (t) => {
   const { node, rebuilder, plans } = rebuilding(INCOMPLETE, {}, { mayCompare: () => false })
+  t.is(rebuilding(INCOMPLETE, { rebuild: encodeCovered(1) }).node.writes.length, 1)
   t.like(node.written(false), [{ name: 'copies' }, { name: 'rebuild', value: undefined }])
   node.tick(rebuilder)
   node.tick(rebuilder)

@@ -13,7 +13,6 @@ import type { OpenReport, RecordRead, RowRead } from '../../../../src/node/stora
 import { atomicBucket } from '../../../../src/protocol/atomic/key-space.js'
 import { encodeFallback, hintKey, hintsOf } from '../../../../src/protocol/hints/record.js'
 import { ActorSource } from '../../../../src/protocol/replica/actor-source.js'
-import { record } from '../../../../src/wire/layout.js'
 import { putRow } from '../../../model/objects.js'
 import { KEY, NOTHING } from '../../protocol/state-machines.js'
 import { AS_IS, B, C, FakeNode, FENCED, keyIn, type Twist } from '../fake-node.js'

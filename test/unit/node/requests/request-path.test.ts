@@ -146,3 +146,14 @@ test('a malformed request closes the connection of its sender', (t) => {
   cluster.has(first, 'k')
   t.deepEqual([sumOf(cluster, 'frames_malformed_total'), sumOf(cluster, 'bugs_total')], [1, 0])
 })
+
+test('frequent writes have a spare owner, which is hurried when another is slow', (t) => {
+  const cluster = ScriptedCluster.formed(3)
+  const [first, second] = cluster.hosts as [SimHost, SimHost]
+  for (let at = 0; at < 40; at++) {
+    if (at === 36) second.pause()
+    cluster.write(first, 'put', `k${at}`, 'quorum')
+  }
+  t.true(sumOf(cluster, 'writes_sparing_total') > 0)
+  t.true(sumOf(cluster, 'writes_hurried_total') > 0)
+})

@@ -363,3 +363,10 @@ test('Forwarder names an unnamed write, and strips fingerprints only for older o
     t.like(forwarded(), { context: context.subarray(at), operation: { length: 9 } })
   }
 })
+
+test('Forwarder asks nobody while all owners are down', (t) => {
+  const { node, put } = routing(NO_OWNER)
+  node.down.add(B).add(C).add(D)
+  put()
+  t.like(outcome(begin(node.begun[0]!.machine)), { status: 'unreached' })
+})

@@ -305,3 +305,11 @@ test('a member saves its GC history before it agrees, and does not agree to keys
   writes[2]!.done(new StorageFault('failed', 'the disk'))
   t.like(said.at(-1)!, { type: 'gcAnswer', status: ReplicaStatus.unavailable })
 })
+
+test('a round that could not be saved does not show in the history', (t) => {
+  const { answers, world, writes } = member()
+  world.history.recordRound([KEY])
+  answers.saveHistory(world.history, () => {})
+  writes[0]!.done(new StorageFault('fenced', 'fenced'))
+  t.is(world.history.rounds, 0)
+})

@@ -176,6 +176,8 @@ test('TombstoneGc leaves a member out for a while that has stopped the removal o
     node.down.add(C)
     t.deepEqual(gc.leftOut, [{ member: C, reason: 'away' }])
     node.down.clear()
+    node.timeline.advance(1_000)
+    t.is(gc.leftOut?.length, 1)
     t.is(asked(12_000), 'abc')
   }
 })

@@ -202,6 +202,7 @@ test('a time to live that a clock far ahead has set begins again', (t) => {
   t.like(stateIf(true, false), { expiryMs: 55, wallMs: 5 })
   t.like(stateIf(false, false), { expiryMs: 1_050, wallMs: 1_000 })
   t.like(stateIf(false, true), { value: undefined })
+  t.is(key.at(12, [put(ANY, 'renewed', { ttlMs: 50 })]).state.wallMs, 1_020)
 })
 
 test('a repeat is told the expiry of its write only while that is the last one', (t) => {

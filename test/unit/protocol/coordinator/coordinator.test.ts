@@ -872,3 +872,19 @@ test('forward: a failure keeps its words, and only a write that has not begun ma
     t.deepEqual([isBegun(outcome(out) as Failure), machine.onlyReads], [fresh, false])
   }
 })
+
+test('read: a skipped owner is due after the given time', (t) => {
+  const machine = new ReadMachine({
+    id: 1,
+    self: 'a',
+    rowKey: KEY,
+    needed: 2,
+    sloppy: true,
+    placement: PLACEMENT,
+    deadlineMs: 100,
+    skipped: ['c'],
+    lateAfterMs: 7,
+  })
+  after(machine, row(VALUE))
+  t.is(machine.lateMs, 7)
+})

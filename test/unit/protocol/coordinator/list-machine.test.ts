@@ -126,3 +126,15 @@ test('a page does not count if it is stale, incomplete, or does not tell how far
     t.is(machine.isStale, input === answers[0])
   }
 })
+
+test('a key that its read finds deleted or missing is not listed', (t) => {
+  const { machine } = played({ x: held('abc'), y: [] })
+  const out: ListEffect[] = []
+  for (const [key, object] of Object.entries({
+    a: objectOf('x', { tombstone: true }),
+    b: undefined,
+    c: OBJECT,
+  }))
+    machine.keyRead(Buffer.from(key), { status: 'ok', object }, out)
+  t.is(told(out), 'c, next undefined')
+})

@@ -170,3 +170,18 @@ test('owners behind a relay get a write directly once the relay has failed or is
   }
   t.deepEqual(new Relays({ ...placed('aAB'), others: [['c']] }, ['A', 'B'], 0, 1).behind, [])
 })
+
+test('a far fallback of a near owner makes no second zone, and without zones the words change nothing', (t) => {
+  const placement = placed('abA', 'B')
+  const tally = new QuorumTally(placement.owners, 2, true)
+  tally.requireTwoZones(placement)
+  tally.count('a')
+  for (const owner of 'bA') tally.fail(owner)
+  tally.countFallback(tally.nextFallback('b', placement, 'a')!)
+  t.false(tally.enough)
+  const { zones: _, ...plain } = placement
+  tally.place(plain.owners, 1)
+  tally.requireLocal(plain, 'near')
+  tally.requireTwoZones(plain)
+  t.true(tally.enough)
+})

@@ -1,7 +1,13 @@
 /** How far moves are, how fast they go, and whom they wait for. */
 import test from 'ava'
 import type { PartitionLists, TransferRecord } from '../../../../src/protocol/membership/moves.js'
-import { bytesMoving, ProgressMeter, waitsFor } from '../../../../src/protocol/transfer/progress.js'
+import {
+  bytesMoving,
+  ProgressMeter,
+  partitionsMoved,
+  waitsFor,
+} from '../../../../src/protocol/transfer/progress.js'
+import { A, B, C, D, FakeNode } from '../../node/fake-node.js'
 
 const TARGET = { level: 5, table: 'f'.repeat(16), gone: ['b'], list: ['a', 'c', 'd'] }
 /** b died, and d takes its place. */
@@ -79,4 +85,21 @@ test('bytes of partitions that move: once for each new owner, until all have tra
   t.deepEqual(bytesMoving('d', moving, known, here), { all: 210, arrived: 6 })
   sizes.delete(2)
   t.deepEqual(bytesMoving('e', moving, known, here), { all: undefined, arrived: 2 }, 'nobody can tell')
+})
+
+test('a change counts its finished and its moving partitions, and no bytes if one size is unknown', (t) => {
+  const { ring } = new FakeNode()
+  ring.move([B, C, D])
+  const current = [3, 3, 2].map((level) => ({ level }))
+  t.is(partitionsMoved({ moves: { current } } as never, ring as never), 2)
+  ring.moving.set(1, ring.moving.get(0)!)
+  t.is(
+    bytesMoving(
+      A,
+      ring.moving as never,
+      (partition) => partition || undefined,
+      () => 0,
+    ).all,
+    undefined,
+  )
 })
