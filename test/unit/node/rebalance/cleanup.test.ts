@@ -15,6 +15,7 @@ import { Disk } from '../storage/scripted-engine.js'
 import { nameOf, rowKeyOf, World } from '../storage/storage-world.js'
 
 const PARTITIONS = 4
+const PIECE_BYTES = 4_096
 const KEY = 'k'
 const OTHERS = ['a', 'b', 'c']
 
@@ -69,7 +70,7 @@ class Node {
         done('held')
       },
     }
-    const throttle = { pieceBytes: 1 << 20, countCleanedUp: quiet, mayCleanUp: () => true }
+    const throttle = { pieceBytes: PIECE_BYTES, countCleanedUp: quiet, mayCleanUp: () => true }
     const deps = { clock, log, guard, membership: { self: 'me', ring }, conversations, throttle }
     this.cleanup = new Cleanup({
       ...deps,
@@ -234,4 +235,16 @@ test('after a doubtful comparison, or one that cannot end in time, the row is se
     node.ticks()
     t.deepEqual([node.hasRow, node.transferred.length], [false, 1])
   }
+})
+
+test('a page of rows to send is no larger than a piece of the throttle', (t) => {
+  const node = withRow()
+  const { guard } = node.world
+  const scan = guard.scan.bind(guard)
+  guard.scan = (range, done) => {
+    t.is(range.maxBytes, PIECE_BYTES)
+    scan(range, done)
+  }
+  node.compare(1, { doubtful: true })
+  node.ticks()
 })

@@ -335,3 +335,12 @@ test('TreeStore writes no mark after a failed write, and knows the mark of a dam
   }
   t.deepEqual([INDEX_HAS_GAPS, KEY, undefined].map(saysIndexHasGaps), [true, false, false])
 })
+
+test('a scan for one target does not make Hints count again', (t) => {
+  const { node, hints } = loadingHints(undefined, 'tail')
+  const records = [{ key: hintKey(B, KEY), value: 'unreadable' as const }]
+  node.scanned({ records })
+  hints.scan(B, undefined, () => {})
+  node.scanned({ records })
+  t.deepEqual([hints.count.hints, node.scans], [1, []])
+})

@@ -157,3 +157,11 @@ test('frequent writes have a spare owner, which is hurried when another is slow'
   t.true(sumOf(cluster, 'writes_sparing_total') > 0)
   t.true(sumOf(cluster, 'writes_hurried_total') > 0)
 })
+
+test('a fallback without room for hints takes no write of its own', (t) => {
+  const { cluster, first, second, fallback } = twoOwners({ hintBytes: 1 })
+  cluster.kill([first, second])
+  cluster.wait(1_000)
+  t.throws(() => cluster.write(fallback, 'put', 'k', 1), { message: /STORAGE_FULL/ })
+  t.is(sumOf(cluster, 'hints_held'), 0)
+})
