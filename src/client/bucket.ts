@@ -433,6 +433,7 @@ export class PlainBucket<Value, Input = never> {
       quorumOf: (options) => this.withQuorums(options as ReadOptions).r,
       get: (key, options) => this.get(key, options),
       readOf: (key, reply, deadline) => this.readOf(key, reply, deadline),
+      coder: this.#coder,
       bytesRead: () => this.#bytesRead,
     })
   }

@@ -9,7 +9,8 @@ import type { Caller, CallOptions } from './client.js'
 import { type Deadline, onAbort } from './deadline.js'
 import { CodecError, RotundaError } from './errors.js'
 import { traced } from './tracing.js'
-import { type Fields, type Reply, valueBytesIn } from './transport/target.js'
+import { type Fields, type RawVersion, type Reply, valueBytesIn } from './transport/target.js'
+import type { ValueCoder } from './value-coder.js'
 
 /** Keys are compared by their UTF-8 bytes. All bounds that are given apply. */
 export interface RangeOptions extends CallOptions {
@@ -68,6 +69,8 @@ export interface Listable<Value> {
   get(key: string, options: CallOptions): Read<Value>
   /** What `get` makes of a node's answer. */
   readOf(key: string, reply: Reply, deadline: Deadline): Read<Value>
+  /** For the entries that have only a value and its content type. */
+  readonly coder: ValueCoder<Value>
   /** The size of all values read so far. Not needed if they are small. */
   readonly bytesRead?: () => number
 }
@@ -145,7 +148,8 @@ export class Listing<Value> {
   async *entries(options: Options): AsyncGenerator<[key: string, value: Value], void, undefined> {
     check('entries', options, PAGE_OPTIONS)
     const walk = { options, unreadable: 0 }
-    for await (const part of this.#parts(walk, true)) yield* this.#entriesOf(part, walk)
+    for await (const part of this.#parts(walk, true))
+      yield* this.#decodedAtOnce(part) ?? this.#entriesOf(part, walk)
   }
 
   async count(options: Options): Promise<number> {
@@ -165,7 +169,9 @@ export class Listing<Value> {
     let bytes = 0
     do {
       const part = await this.#partAt(place, options, true, limit - entries.length, deadline)
-      for await (const entry of this.#entriesOf(part, walk, entries)) entries.push(entry)
+      const decoded = this.#decodedAtOnce(part)
+      if (decoded) entries.push(...decoded)
+      else for await (const entry of this.#entriesOf(part, walk, entries)) entries.push(entry)
       for (const entry of part.entries ?? []) bytes += valueBytesIn(entry)
       place = placeAfter(part, place)
     } while (
@@ -256,12 +262,23 @@ export class Listing<Value> {
       reverse: options.reverse || undefined,
     }
     try {
-      return await ask({ ...plain, ...range, r, values: values || undefined })
+      return await ask({ ...plain, ...range, r, values: values || undefined, brief: values || undefined })
     } catch (error) {
       if (!(error instanceof RotundaError) || !lacksRanges(error)) throw error
       if (range.start || range.end || range.reverse || r === 'local')
         throw new RotundaError({ ...error, ...NO_RANGES })
       return await ask(plain)
+    }
+  }
+
+  /** The usual case without promises, which would cost more than the decoding. Undefined for any other. */
+  #decodedAtOnce({ keys, entries }: Part): Page<Value>['entries'] | undefined {
+    const { coder } = this.#bucket
+    if (coder.schema || !entries?.every(hasValue)) return undefined
+    try {
+      return entries.map((entry, at) => [keyText(keys[at]!), coder.decoded(keys[at]!, entry)])
+    } catch {
+      return undefined
     }
   }
 
@@ -279,6 +296,11 @@ export class Listing<Value> {
       const [key, entry] = [keys[at]!, entries?.[at]]
       try {
         const text = keyText(key)
+        if (entry && hasValue(entry)) {
+          const decoded = bucket.coder.decoded(text, entry)
+          const value = await bucket.coder.checked(text, decoded, caller.deadline(options), entry.value)
+          return { key, found: true, value }
+        }
         const { found, value } = await (entry
           ? bucket.readOf(text, entry, caller.deadline(options))
           : bucket.get(text, options))
@@ -293,6 +315,10 @@ export class Listing<Value> {
         if ('error' in one) await leaveOut(walk, part, one.key, one.error, earlier)
         else if (one.found) yield [one.key as string, one.value as Value]
   }
+}
+
+function hasValue(entry: Reply): entry is Reply & Pick<RawVersion, 'value' | 'contentType'> {
+  return entry.value !== undefined
 }
 
 /** Tells `onError` of an entry that cannot be read. Without it, throws the ListError. */

@@ -9,3 +9,10 @@ export function asBuffer(bytes: Uint8Array): Buffer {
 export function latin1(bytes: Uint8Array): string {
   return asBuffer(bytes).toString('latin1')
 }
+
+/** Like `Buffer.compare`. A loop is cheaper than that native call for keys and digests. */
+export function compareShort(one: Uint8Array, other: Uint8Array): number {
+  const length = Math.min(one.length, other.length)
+  for (let at = 0; at < length; at++) if (one[at] !== other[at]) return one[at]! - other[at]!
+  return one.length - other.length
+}

@@ -435,13 +435,16 @@ export const limits = {
   storageLookupBytes: 16 * MiB,
   storageLookupMostBytes: 32 * MiB,
   storageLookups: 2,
-  /** Scan pages in flight, queued, and the size of one page, which is verified in one event-loop turn. */
+  /** Scan pages in flight and queued, of quick ones and of others, and the size of one page, which is verified in one event-loop turn. */
   storageScans: 1,
   storageQueueScans: 1_024,
   storageScanRows: 4_096,
   storageScanBytes: 4 * MiB,
   /** A listing of up to this many keys relies on the scrub. A longer one verifies the blocks that it reads. */
   quickScanRows: 256,
+  /** The cache of such listings' ranges: the keys of one range, and the scans that may fill it at a time. */
+  rangeCacheSpanKeys: 1_024,
+  rangeCacheScans: 64,
   /** Default time in which the scrub reads all tables. With 100 GB it reads 2.3 MB a second, for half of that time. */
   scrubPeriodMs: 86_400_000,
   /** While compaction fails, rows are refused at this many tables in level 0. RocksDB slows writes at 20, and stops at 36. */

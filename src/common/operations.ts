@@ -130,7 +130,7 @@ export const OPERATIONS = {
       'r',
       'timeout',
     ],
-    fields: ['bucket', 'atomic'],
+    fields: ['bucket', 'atomic', 'brief'],
   },
   clear: {
     method: 'POST',

@@ -214,6 +214,7 @@ function readKeyState(body: ByteReader): KeyState {
   const key = bounded(body.raw(body.u16()), limits.keyBytes)
   const bits = body.u8()
   const digest = body.raw((bits & 2) !== 0 ? 16 : 0)
-  const state = { key, live: (bits & 1) !== 0, conflict: (bits & 4) !== 0, digest }
-  return (bits & 8) === 0 ? state : { ...state, object: body.bytes() }
+  const [live, conflict] = [(bits & 1) !== 0, (bits & 4) !== 0]
+  if ((bits & 8) === 0) return { key, live, conflict, digest }
+  return { key, live, conflict, digest, object: body.bytes() }
 }

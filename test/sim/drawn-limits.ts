@@ -69,6 +69,9 @@ const STEPS = {
   listValueBytes: BYTES,
   listPageReads: FEW,
   listPageRounds: [1, 2],
+  quickScanRows: SOME,
+  rangeCacheSpanKeys: SOME,
+  rangeCacheScans: [1],
   backupPageRows: FEW,
   backupPageBytes: BYTES,
   restoredRowsAtOnce: FEW,
@@ -166,7 +169,7 @@ export const NOT_DRAWN: Readonly<Record<string, readonly (keyof Limits)[]>> = {
     'watchExpiries',
     'watchLogsRemembered',
   ],
-  'the simulated engine has no tables': ['level0Tables', 'quickScanRows'],
+  'the simulated engine has no tables': ['level0Tables'],
   'seeds reach it as it is': ['background', 'fewRequests', 'minAdmittedRequests', 'storageReserveAfter'],
   'it turns a request away at the door, as the fault `crowd` does': [
     'bucketChanges',

@@ -429,6 +429,7 @@ export class AtomicKeys<Value, Input = never> {
     return new Listing(this.#caller, {
       fields: { bucket: this.#name, atomic: true },
       get: (key, options) => this.get(key, options),
+      coder: this.#coder,
       readOf: (key, reply, deadline) => this.#toRead(key, reply as AtomicReply, deadline),
     })
   }

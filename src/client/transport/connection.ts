@@ -333,6 +333,7 @@ export class Connection implements Target {
       const message: Record<string, unknown> = { id: request.id, ...request.fields }
       // Builds without expiry refuse the field, and keep every value for ever anyway.
       if (message.ttl === 'none' && this.hello!.features === undefined) message.ttl = undefined
+      if (message.brief && !this.hello!.features?.includes('indexes')) message.brief = undefined
       this.#writer.write(message)
     }
     if (bytes > 0) this.#socket.send(this.#writer.take())

@@ -1,7 +1,7 @@
 /** A member's side of listings, including this node's own: its next keys of a range, and the names of its buckets. */
 
 import { limits } from '../../common/limits.js'
-import { digestOf, liveCount, makeRowKey, versionDigest } from '../../kernel/index.js'
+import { DIGEST_BYTES, liveCount, makeRowKey, objectDigest, versionDigest } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import { senderOf } from '../../protocol/coordinator/list.js'
 import { showsConflict, visibleVersions } from '../../protocol/documents/versions.js'
@@ -16,7 +16,7 @@ import {
   type Message,
   ReplicaStatus,
 } from '../../wire/messages.js'
-import { type LocalRow, type Replica, readEach } from '../replica/replica.js'
+import { type LocalRow, type Replica, readEach, readEachNow } from '../replica/replica.js'
 import type { MessageHandlers, Service } from '../service.js'
 import type { FirstKey, IndexPage, StorageGuard } from '../storage/index.js'
 
@@ -30,8 +30,6 @@ export interface KeyListerDeps {
 
 const NOTHING = new Uint8Array(0)
 const WHOLE_PREFIX = { start: NOTHING, end: NOTHING, reverse: false, valueBytes: 0, skipped: [] } as const
-/** See `digestOf` for why it is shared. */
-const VERSION_DIGEST = new Uint8Array(16)
 
 export class KeyLister implements Service {
   readonly handlers: MessageHandlers = {
@@ -54,9 +52,17 @@ export class KeyLister implements Service {
   #list(asker: string, question: Question): void {
     const { id, ring, bucket, prefix, start, end, reverse, after, limit } = question
     if (this.#isStale(ring)) return this.#refuse(asker, id, ReplicaStatus.stale)
-    const bounds = { ...(end.length > 0 && { end }), ...(after.length > 0 && { after }) }
     const maxRows = Math.max(1, Math.min(limit, limits.listPageKeys + 1))
-    this.#deps.guard.scanIndex({ bucket, prefix, start, ...bounds, reverse, maxRows }, (page) => {
+    const range = {
+      bucket,
+      prefix,
+      start,
+      end: unlessEmpty(end),
+      after: unlessEmpty(after),
+      reverse,
+      maxRows,
+    }
+    this.#deps.guard.scanIndex(range, (page) => {
       if (page.failed) this.#refuse(asker, id, ReplicaStatus.unavailable)
       else this.#readRows(asker, question, page)
     })
@@ -66,20 +72,21 @@ export class KeyLister implements Service {
   #readRows(asker: string, { id, ring, bucket, valueBytes, skipped }: Question, page: IndexPage): void {
     const { clock, membership, reply } = this.#deps
     const rowKeys = page.keys.map((key) => makeRowKey(bucket, key))
+    const stateOf = this.#statesIn(bucket, valueBytes > 0)
     const sends = (rowKey: Uint8Array) =>
       valueBytes > 0 && senderOf(membership.ring.ownersOf(rowKey), asker, skipped) === membership.self
     const untilMs = clock.monotonicMs() + limits.listPageMs
     const keys: KeyState[] = []
     let [bytes, liveBytes] = [0, 0]
-    readEach(this.#deps, rowKeys, {
+    readEachNow(this.#deps, rowKeys, {
       kind: 'scan',
       bytesAtOnce: limits.listStepBytes,
       each: (row, index) => {
-        const state = this.#stateOf({ bucket, key: page.keys[index]! }, row, valueBytes > 0)
+        const state = stateOf(page.keys[index]!, row)
         const { object = NOTHING } = row
         // Larger ones are read by key, and only if the page has room for them.
         const isSent = state.live && object.length <= limits.largeValueBytes && sends(rowKeys[index]!)
-        keys.push(isSent ? { ...state, object } : state)
+        keys.push(isSent ? withObject(state, object) : state)
         bytes += object.length
         if (state.live) liveBytes += object.length
         if (valueBytes > 0 && liveBytes >= Math.min(valueBytes, limits.listValueBytes)) return false
@@ -127,7 +134,7 @@ export class KeyLister implements Service {
       each: (row, index) => {
         // The asker lists the buckets whose first keys stay unknown.
         if (this.#isStale(ring) || this.#deps.clock.monotonicMs() >= untilMs) return false
-        buckets[index]!.first = this.#stateOf(found[index]!, row, false)
+        buckets[index]!.first = this.#statesIn(found[index]!.bucket, false)(found[index]!.key, row)
         return true
       },
       done: () => this.#deps.reply(asker, { type: 'firstKeys', id, incomplete, buckets }),
@@ -135,13 +142,18 @@ export class KeyLister implements Service {
   }
 
   /** `isExact`: the digest covers the whole object, so that it vouches for the expiry times of one that is sent. */
-  #stateOf({ bucket, key }: FirstKey, { object, known, incomplete }: LocalRow, isExact: boolean): KeyState {
-    if (!known || incomplete || object === undefined) return unknownState(key)
+  #statesIn(bucket: Uint8Array, isExact: boolean): (key: Uint8Array, row: LocalRow) => KeyState {
     const { clock, membership } = this.#deps
-    const visible = visibleVersions(object, clock.wallMs(), propertiesOf(membership, bucket)?.newest === true)
-    if (!isExact) versionDigest(object, VERSION_DIGEST)
-    const digest = isExact ? digestOf(object) : VERSION_DIGEST.slice()
-    return { key, live: liveCount(visible) > 0, conflict: showsConflict(visible), digest }
+    const [wallMs, newest] = [clock.wallMs(), propertiesOf(membership, bucket)?.newest === true]
+    return (key, { object, known, incomplete }) => {
+      if (!known || incomplete || object === undefined) return unknownState(key)
+      const visible = visibleVersions(object, wallMs, newest)
+      // From the pool: a small array of its own would have to leave the heap for each native call.
+      const digest = Buffer.allocUnsafe(DIGEST_BYTES)
+      if (isExact) objectDigest(object, digest)
+      else versionDigest(object, digest)
+      return { key, live: liveCount(visible) > 0, conflict: showsConflict(visible), digest }
+    }
   }
 
   #isStale(ring: Digest64): boolean {
@@ -158,4 +170,13 @@ type Question = Omit<ListRange, 'type'>
 
 function unknownState(key: Uint8Array): KeyState {
   return { key, live: false, conflict: false, digest: NOTHING }
+}
+
+/** A spread would cost more than the digest. */
+function withObject({ key, live, conflict = false, digest }: KeyState, object: Uint8Array): KeyState {
+  return { key, live, conflict, digest, object }
+}
+
+function unlessEmpty(bound: Uint8Array): Uint8Array | undefined {
+  return bound.length > 0 ? bound : undefined
 }

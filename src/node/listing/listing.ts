@@ -30,6 +30,7 @@ import { NO_SITES, OVERLOADED, outOfRange } from '../refusals.js'
 import type { Coordinator } from '../requests/coordinator.js'
 import type { Failure, Listed, ListRequest, QuorumChoice } from '../requests.js'
 import type { PeerUnavailable, Service } from '../service.js'
+import type { SpareMembers } from './spare-members.js'
 
 export interface ListingDeps {
   readonly clock: Clock
@@ -38,6 +39,7 @@ export interface ListingDeps {
   readonly coordinator: Coordinator
   readonly atomicKeys: Pick<AtomicKeys, 'read'>
   readonly conversations: Pick<Conversations, 'nextId'>
+  readonly spareMembers: Pick<SpareMembers, 'leaveOut'>
   wireInUse(): number
   wireWith(peer: string): number
   perform(effect: IoEffect): void
@@ -55,6 +57,8 @@ interface Page {
   bytes: number
   /** At `local`: the zone has too few owners, so all members are asked. */
   borrows: boolean
+  /** Only a majority is asked, until a round fails. */
+  spares: boolean
   /** The number of rounds that have succeeded, and the last key that they examined. */
   rounds: number
   after: Uint8Array | undefined
@@ -142,6 +146,7 @@ export class Listing implements Service {
       objects: [],
       bytes: 0,
       borrows: false,
+      spares: (r === 'quorum' || r === 'local') && !request.conflicts && !request.precedesWrites,
       rounds: 0,
       after,
       retries: 0,
@@ -180,11 +185,13 @@ export class Listing implements Service {
     const id = conversations.nextId()
     const newest = propertiesOf(membership, bucket)?.newest === true
     const asked = this.#asked(ring, page.borrows ? 'quorum' : page.r)
-    const { members, voters } = asked
+    const { voters, share } = asked
+    const members = page.spares ? this.#deps.spareMembers.leaveOut(asked, clock.monotonicMs()) : asked.members
+    page.spares = members.length < asked.members.length
     const machine = new ListMachine({
       id,
       members,
-      question: this.#question(id, page, asked),
+      question: this.#question(id, page, members, share),
       reverse,
       limit: wantedBy(page),
       r: page.r,
@@ -212,7 +219,7 @@ export class Listing implements Service {
     return this.#local
   }
 
-  #question(id: number, page: Page, { members, share }: Asked): ListKeys | ListRange {
+  #question(id: number, page: Page, members: Asked['members'], share: number): ListKeys | ListRange {
     const { membership, peers } = this.#deps
     const { ring, self } = membership
     const { request, rounds, after = NOTHING } = page
@@ -265,7 +272,10 @@ export class Listing implements Service {
   #ended({ machine, page, heldBytes }: Round, outcome: ListedPart | Failure): void {
     this.#rounds.delete(machine.id)
     this.#heldBytes -= heldBytes
+    const hasSpared = page.spares
+    page.spares &&= outcome.status === 'ok'
     if (outcome.status === 'ok') this.#add(page, outcome)
+    else if (hasSpared && outcome.code === 'QUORUM_UNMET') this.#beginRound(page)
     // Return the keys found so far. If the failure lasts, the next page reports it.
     else if (page.rounds > 0) answer(page, page.after)
     else if (outcome.code === 'QUORUM_UNMET' && machine.isStale) this.#again.push(page)

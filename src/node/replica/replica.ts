@@ -166,6 +166,12 @@ export class Replica {
       )
   }
 
+  /** The row without hinted data, if it is in memory. */
+  readCached(rowKey: Uint8Array): LocalRow | undefined {
+    const cached = this.#guard.readCached(rowKey)
+    return cached && this.#localRow(rowKey, cached)
+  }
+
   /** Reads the rows of the first keys: as many as fit into memory at once, and at least one. See `readEach`. */
   readMany(rowKeys: readonly Uint8Array[], done: (rows: readonly LocalRow[]) => void): void {
     if (rowKeys.length === 0) done([])
@@ -386,4 +392,21 @@ export function readEach(deps: ReadEachDeps, rowKeys: readonly Uint8Array[], vis
     })
   }
   next(FIRST_ROWS)
+}
+
+/** Like `readEach`, for a client that waits. The first rows are visited at once, as far as they are in memory. */
+export function readEachNow(
+  deps: ReadEachDeps & { readonly replica: Pick<Replica, 'readCached'> },
+  rowKeys: readonly Uint8Array[],
+  visitor: RowVisitor,
+): void {
+  let [read, bytes] = [0, 0]
+  while (read < Math.min(rowKeys.length, limits.sliceItems) && bytes < BYTES_AT_ONCE) {
+    const row = deps.replica.readCached(rowKeys[read]!)
+    if (row === undefined) break
+    if (visitor.each(row, read++) === false) return visitor.done()
+    bytes += row.object!.length
+  }
+  if (read === rowKeys.length) return visitor.done()
+  readEach(deps, rowKeys.slice(read), { ...visitor, each: (row, index) => visitor.each(row, read + index) })
 }

@@ -51,7 +51,7 @@ interface CommitQueueDeps {
   readonly scheduler: Scheduler
   readonly sync: boolean
   /** The batch is durable; called before its writes are acknowledged. */
-  committed(flight: InFlightBatch): void
+  committed(flight: InFlightBatch, batch: readonly BatchOperation[]): void
   /** Nothing more is committed until `resume`. The flight's writes are still unanswered. */
   failed(error: EngineError, flight: InFlightBatch): void
 }
@@ -245,7 +245,7 @@ export class CommitQueue {
     this.#flight = flight
     this.#flightBytes = flight.writes.reduce((sum, write) => sum + write.bytes, 0)
     this.#flightMs = this.#deps.clock.monotonicMs()
-    this.#deps.engine.batch(batch, sync, (error) => this.#batchEnded(flight, error))
+    this.#deps.engine.batch(batch, sync, (error) => this.#batchEnded(flight, batch, error))
   }
 
   /** Takes as many queued writes as fit in a batch, and at least one. */
@@ -269,7 +269,7 @@ export class CommitQueue {
   }
 
   /** Starts the next batch before it acknowledges this one, because the callbacks take time. */
-  #batchEnded(flight: InFlightBatch, error: EngineError | undefined): void {
+  #batchEnded(flight: InFlightBatch, batch: readonly BatchOperation[], error: EngineError | undefined): void {
     this.#lastBatchMs = this.#deps.clock.monotonicMs() - this.#flightMs
     this.#flight = undefined
     this.#flightBytes = 0
@@ -278,7 +278,7 @@ export class CommitQueue {
     this.#afterBatch = []
     if (error === undefined) {
       this.#lastCommit = flight.commit
-      this.#deps.committed(flight)
+      this.#deps.committed(flight, batch)
       this.#flush()
       for (const write of flight.writes) write.done(undefined)
       this.#passBarriers()

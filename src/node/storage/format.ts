@@ -91,6 +91,11 @@ export function indexOfLength(length: number, prefix: Uint8Array): Buffer {
   return Buffer.concat([Buffer.of(INDEX, length), prefix])
 }
 
+/** True for the keys that listings scan. */
+export function isIndexKey(key: Uint8Array): boolean {
+  return key[0] === INDEX
+}
+
 export function endOfIndex(): Buffer {
   return Buffer.of(INDEX + 1)
 }

@@ -15,6 +15,7 @@
 
 import { limits } from '../../common/limits.js'
 import type {
+  BatchOperation,
   Completion,
   Engine,
   EngineError,
@@ -33,6 +34,7 @@ import { holdsData, recordKey, systemKey } from './format.js'
 import { FreeSpace } from './free-space.js'
 import { openStorage, rowKeysOf } from './opening.js'
 import { OwnedEngine } from './owned-engine.js'
+import { RangeCache } from './range-cache.js'
 import { DamageLog, LargestRow, ReadQueue, RecordReads, type RowsRead } from './read-queue.js'
 import { type CommitState, Recovery, TABLE_REPAIR } from './recovery.js'
 import { RowCache } from './row-cache.js'
@@ -65,6 +67,8 @@ import {
 import { WriteBuffer } from './write-buffer.js'
 
 const READ_AGAIN_MS = 100
+/** The size of the range cache, as a share of the row cache. */
+const RANGE_CACHE_SHARE = 1 / 16
 
 const ALREADY_ACKNOWLEDGED = () => {}
 
@@ -83,6 +87,7 @@ export class StorageGuard {
   readonly #turn: TurnQueue
   readonly #engine: OwnedEngine
   readonly #cache: RowCache
+  readonly #ranges: RangeCache
   /** In the modes `buffered` and `memory` only. */
   readonly #buffer: WriteBuffer | undefined
   readonly #commits: CommitQueue
@@ -109,6 +114,7 @@ export class StorageGuard {
     const engine = new OwnedEngine({ engine: ports.engine, turn, scheduler, stuck })
     this.#isUnsynced = options.durability === 'os'
     const cache = new RowCache(options.cacheBytes)
+    const ranges = new RangeCache(options.cacheBytes * RANGE_CACHE_SHARE)
     const isBuffered = options.durability === 'buffered' || options.durability === 'memory'
     const buffer = isBuffered ? new WriteBuffer(stats) : undefined
     const mayRead = () => this.#mayRead()
@@ -121,7 +127,7 @@ export class StorageGuard {
       clock,
       scheduler,
       sync: options.durability !== 'os',
-      committed: (flight) => this.#committed(flight),
+      committed: (flight, batch) => this.#committed(flight, batch),
       failed: (error, flight) => this.#failed(error, flight),
     })
     this.slices = slices
@@ -129,10 +135,11 @@ export class StorageGuard {
     this.#turn = turn
     this.#engine = engine
     this.#cache = cache
+    this.#ranges = ranges
     this.#buffer = buffer
     this.#commits = commits
     this.#reads = new ReadQueue({ engine, turn, cache, buffer, commits, stats, mayRead, damage, largest })
-    this.#scans = new ScanQueue({ engine, turn, slices, commits, mayRead, mayWrite, damage })
+    this.#scans = new ScanQueue({ engine, turn, slices, commits, ranges, mayRead, mayWrite, damage })
     this.#records = new RecordReads({ engine, turn, commits, mayRead, largest })
     this.#watermark = new WatermarkWriter({
       sideFile,
@@ -152,11 +159,15 @@ export class StorageGuard {
       commitState: () => this.#commitState(),
       reopened: (report, lastCommit) => this.#reopened(report, lastCommit),
     })
-    ports.engine.onBroken?.((error) => {
+    this.#listenTo(ports, damage)
+  }
+
+  #listenTo({ engine, log }: GuardPorts, damage: DamageLog): void {
+    engine.onBroken?.((error) => {
       if (this.#state === 'open') this.#fence(error)
     })
-    ports.engine.onDamage?.((error) => damage.scan(error, new Uint8Array(0)))
-    ports.engine.onTrouble?.((reason) => {
+    engine.onDamage?.((error) => damage.scan(error, new Uint8Array(0)))
+    engine.onTrouble?.((reason) => {
       if (reason === null) log.info('storage-compacts-again')
       else log.warn('storage-not-compacted', { reason })
     })
@@ -437,7 +448,8 @@ export class StorageGuard {
     if (this.#whenClosed.length > 0) this.#beginClose()
   }
 
-  #committed({ writes }: InFlightBatch): void {
+  #committed({ writes }: InFlightBatch, batch: readonly BatchOperation[]): void {
+    this.#ranges.committed(batch)
     const { stats } = this
     stats.commits++
     let bytes = 0
@@ -496,6 +508,7 @@ export class StorageGuard {
     countRepaired(this.stats, report.mended)
     this.#epoch = { boot, incarnation, lost }
     this.#failedFlight = undefined
+    this.#ranges.clear()
     this.#cache.clear()
     this.#commits.resume(lastCommit, this.#epoch)
     this.#state = 'open'
@@ -547,6 +560,7 @@ export class StorageGuard {
     this.#state = state
     const rows = this.#buffer?.abandon() ?? 0
     if (rows > 0) this.#ports.log.error('storage-buffer-lost', { rows })
+    this.#ranges.clear()
     this.#cache.clear()
     for (const done of this.#whenClosed.splice(0)) done()
   }

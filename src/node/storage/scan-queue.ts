@@ -6,6 +6,7 @@
  * as damaged.
  */
 
+import { latin1 } from '../../common/bytes.js'
 import { limits } from '../../common/limits.js'
 import { checkRow, makeRowKey, ROW_FLAGS, rowCommit, rowFlags } from '../../kernel/index.js'
 import type { ScanRange, ScanResult, ScanRow } from '../../ports/engine.js'
@@ -29,6 +30,7 @@ import {
   successor,
 } from './format.js'
 import type { OwnedEngine } from './owned-engine.js'
+import type { FoundKeys, RangeCache, TextRange } from './range-cache.js'
 import type { DamageLog } from './read-queue.js'
 import type {
   FirstKey,
@@ -49,6 +51,7 @@ interface ScanQueueDeps {
   readonly slices: Slices
   readonly commits: CommitQueue
   readonly damage: DamageLog
+  readonly ranges: RangeCache
   mayRead(): boolean
   mayWrite(): boolean
 }
@@ -65,6 +68,11 @@ interface Waiting {
   readonly done: (result: ScanResult | undefined) => void
 }
 
+interface Lane {
+  readonly waiting: Waiting[]
+  inFlight: number
+}
+
 /** The limit per page. Later listings rewrite the rest. */
 const INDEX_ROWS_HEALED = 64
 /** The read-ahead of a bucket listing, in index rows. It costs about as much as one more seek. */
@@ -75,8 +83,9 @@ const FAILED = { next: undefined, damaged: true, failed: true } as const
 
 export class ScanQueue {
   readonly #deps: ScanQueueDeps
-  readonly #waiting: Waiting[] = []
-  #inFlight = 0
+  /** A client's page does not wait behind the megabytes of a backup or a refill. */
+  readonly #quick: Lane = { waiting: [], inFlight: 0 }
+  readonly #long: Lane = { waiting: [], inFlight: 0 }
 
   constructor(deps: ScanQueueDeps) {
     this.#deps = deps
@@ -97,11 +106,34 @@ export class ScanQueue {
   }
 
   index(asked: IndexRange, done: (page: IndexPage) => void, whole: boolean): void {
-    const { bucket, maxRows, reverse = false } = asked
+    const { ranges, turn, mayWrite } = this.#deps
+    const head = latin1(headOf(asked))
+    const range = indexRange(head, asked)
+    const scan = () => this.#scanIndex(asked, range, done)
+    if (!whole) return turn.after(() => done({ keys: [], ...FAILED }))
+    // While the storage is fenced, the cache lacks the batch that has failed.
+    if (asked.maxRows > limits.quickScanRows || !mayWrite()) return scan()
+    const known = ranges.find(range)
+    if (known !== undefined) return turn.after(() => done(cachedPage(head, known)), true)
+    const unknown = ranges.unknownPart(range)
+    const remember = ranges.expect(unknown)
+    this.#scanIndex(asked, unknown, (page) => {
+      const keys = page.keys.map((key) => head + latin1(key))
+      remember(page.damaged || page.failed ? undefined : { keys, done: page.next === undefined })
+      if (unknown === range) return done(page)
+      const found = mayWrite() ? ranges.find(range) : undefined
+      if (found === undefined) scan()
+      else done(cachedPage(head, found))
+    })
+  }
+
+  #scanIndex(asked: IndexRange, part: TextRange, done: (page: IndexPage) => void): void {
+    const { reverse, maxRows } = part
+    const [from, to] = [Buffer.from(part.from, 'latin1'), Buffer.from(part.to, 'latin1')]
     const quick = maxRows <= limits.quickScanRows
-    const range = { ...indexBounds(asked), reverse, quick, maxRows, maxBytes: limits.storageScanBytes }
-    this.#enqueue(whole ? range : undefined, (result) =>
-      done(result === undefined ? { keys: [], ...FAILED } : this.#indexPage(bucket, range, result)),
+    const range = { from, to, reverse, quick, maxRows, maxBytes: limits.storageScanBytes }
+    this.#enqueue(range, (result) =>
+      done(result === undefined ? { keys: [], ...FAILED } : this.#indexPage(asked, range, result)),
     )
   }
 
@@ -109,8 +141,9 @@ export class ScanQueue {
    * Rewrites unreadable index rows, which hold nothing but their key. The page still counts as damaged. A key without
    * a row does no harm, because listings check every key.
    */
-  #indexPage(bucket: Uint8Array, range: Bounds, result: ScanResult): IndexPage {
-    const page = indexPage(bucket, range, result)
+  #indexPage(asked: IndexRange, range: Bounds, result: ScanResult): IndexPage {
+    const { bucket } = asked
+    const page = indexPage(headOf(asked).length, range, result)
     if (page.damaged) this.#doubt(range, result)
     if (!page.damaged || !inOrder(range, result) || !this.#deps.mayWrite()) return page
     const unreadable = result.rows.filter(({ key, value }) => openRecord(key, value) === 'damaged')
@@ -187,35 +220,36 @@ export class ScanQueue {
   }
 
   #enqueue(range: ScanRange | undefined, done: (result: ScanResult | undefined) => void): void {
-    if (range === undefined || this.#waiting.length >= limits.storageQueueScans) {
+    const lane = range?.quick ? this.#quick : this.#long
+    if (range === undefined || lane.waiting.length >= limits.storageQueueScans) {
       this.#deps.turn.after(() => done(undefined))
       return
     }
-    this.#waiting.push({ range, done })
-    this.#deps.turn.after(() => this.#next())
+    lane.waiting.push({ range, done })
+    this.#deps.turn.after(() => this.#next(lane))
   }
 
-  #next(): void {
-    while (this.#inFlight < limits.storageScans) {
-      const waiting = this.#waiting.shift()
+  #next(lane: Lane): void {
+    while (lane.inFlight < limits.storageScans) {
+      const waiting = lane.waiting.shift()
       if (waiting === undefined) return
-      this.#start(waiting)
+      this.#start(lane, waiting)
     }
   }
 
-  #start({ range, done }: Waiting): void {
+  #start(lane: Lane, { range, done }: Waiting): void {
     if (!this.#deps.mayRead()) {
       done(undefined)
       return
     }
-    this.#inFlight++
+    lane.inFlight++
     const maxRows = Math.min(range.maxRows, limits.storageScanRows)
     const maxBytes = Math.min(range.maxBytes, limits.storageScanBytes)
     this.#deps.engine.scan({ ...range, maxRows, maxBytes }, (error, result) => {
-      this.#inFlight--
+      lane.inFlight--
       this.#deps.damage.scan(error, range.from)
       done(error === undefined ? result : undefined)
-      this.#next()
+      this.#next(lane)
     })
   }
 
@@ -271,21 +305,39 @@ function pageEnd(range: Bounds, result: ScanResult, hasUnreadable: boolean): Omi
   }
 }
 
-function indexBounds({ bucket, prefix, start, end, after, reverse }: IndexRange): Bounds {
-  const inIndex = (key: Uint8Array | undefined) => (key === undefined ? [] : [indexPrefix(bucket, key)])
-  const first = indexPrefix(bucket, prefix)
-  const lower = [first, ...inIndex(start), ...(reverse ? [] : inIndex(after).map(successor))]
-  const upper = [afterPrefix(first)!, ...inIndex(end), ...(reverse ? inIndex(after) : [])]
-  return { from: lower.sort(Buffer.compare).at(-1)!, to: upper.sort(Buffer.compare)[0]! }
+/** What the engine keys of the range begin with. */
+function headOf({ bucket }: IndexRange): Buffer {
+  return indexPrefix(bucket, NOTHING)
 }
 
-function indexPage(bucket: Uint8Array, range: Bounds, result: ScanResult): IndexPage {
+function indexRange(head: string, asked: IndexRange): TextRange {
+  const { prefix, start, end, after, reverse = false, maxRows } = asked
+  let from = head + latin1(prefix)
+  let to = latin1(afterPrefix(Buffer.from(from, 'latin1'))!)
+  for (const lower of [start, reverse ? undefined : after && successor(after)])
+    if (lower?.length && head + latin1(lower) > from) from = head + latin1(lower)
+  for (const upper of [end, reverse ? after : undefined])
+    if (upper !== undefined && head + latin1(upper) < to) to = head + latin1(upper)
+  return { from, to, reverse, maxRows }
+}
+
+function cachedPage({ length }: string, found: FoundKeys): IndexPage {
+  const keys = found.keys.map((text) => {
+    // A loop is cheaper than a native call for keys of the usual length.
+    const key = Buffer.allocUnsafe(text.length - length)
+    for (let at = 0; at < key.length; at++) key[at] = text.charCodeAt(length + at)
+    return key
+  })
+  return { keys, next: found.done ? undefined : keys.at(-1), damaged: false, failed: false }
+}
+
+function indexPage(headBytes: number, range: Bounds, result: ScanResult): IndexPage {
   const intact = result.rows.filter(({ key, value }) => openRecord(key, value) !== 'damaged')
   const last = result.rows.at(-1)?.key
   const goesOn = nextKey(range, result) !== undefined
   return {
-    keys: intact.map(({ key }) => keyInIndex(bucket, key)),
-    next: goesOn && last !== undefined ? keyInIndex(bucket, last) : undefined,
+    keys: intact.map(({ key }) => key.subarray(headBytes)),
+    next: goesOn && last !== undefined ? last.subarray(headBytes) : undefined,
     damaged: !inOrder(range, result) || intact.length < result.rows.length,
     failed: !goesOn && !result.done,
   }

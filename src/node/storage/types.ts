@@ -234,10 +234,10 @@ export interface IndexRange {
   readonly prefix: Uint8Array
   /** Of the keys with the prefix, those from `start` (included) to `end` (excluded). */
   readonly start?: Uint8Array
-  readonly end?: Uint8Array
+  readonly end?: Uint8Array | undefined
   readonly reverse?: boolean
   /** Only keys that come after this one, in the direction of the scan. */
-  readonly after?: Uint8Array
+  readonly after?: Uint8Array | undefined
   readonly maxRows: number
 }
 

@@ -1,5 +1,6 @@
 /** What clients use besides plain reads and writes: buckets, tokens, atomic keys and listing. */
 
+import { limits } from '../../common/limits.js'
 import { withFloor } from '../../protocol/atomic/floor.js'
 import { presentMembers } from '../../protocol/membership/state.js'
 import { Adoptions } from '../atomic/adoptions.js'
@@ -10,6 +11,7 @@ import type { AtomicAvailability } from '../health/atomic-availability.js'
 import { BucketNames } from '../listing/bucket-names.js'
 import { KeyLister } from '../listing/key-lister.js'
 import { Listing } from '../listing/listing.js'
+import { SpareMembers } from '../listing/spare-members.js'
 import type { Rebuilder } from '../repair/rebuilder.js'
 import { TokenService } from '../tokens/tokens.js'
 import type { Base } from './base.js'
@@ -88,6 +90,8 @@ export function wireListing(base: Base, { wireInUse, wireWith }: Cluster, { atom
   const { guard, membership, peers } = base
   const { clock } = base.ports
   const { conversations, coordinator, replica, perform, reply } = base.requests
+  const { steadyMs = limits.steadyMs } = base.options
+  const holdsHintsFor = (owner: string) => replica.hints.count.hintsFor(owner) > 0
   return {
     bucketNames: new BucketNames({ membership, conversations, perform, wireInUse, wireWith }),
     keyLister: new KeyLister({ clock, guard, replica, membership, reply }),
@@ -96,6 +100,7 @@ export function wireListing(base: Base, { wireInUse, wireWith }: Cluster, { atom
       membership,
       peers,
       coordinator,
+      spareMembers: new SpareMembers({ membership, peers, steadyMs, holdsHintsFor }),
       atomicKeys,
       conversations,
       perform,

@@ -12,7 +12,7 @@
  * The result is exact as long as R owners of every partition answer. Otherwise it is QUORUM_UNMET.
  */
 
-import { latin1 } from '../../common/bytes.js'
+import { compareShort, latin1 } from '../../common/bytes.js'
 import type { Failure } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import { checkObject, liveCount } from '../../kernel/index.js'
@@ -64,8 +64,8 @@ export interface ListTask {
 
 interface Candidate {
   readonly key: Uint8Array
-  /** The members that hold it. */
-  readonly by: Map<string, KeyState>
+  /** What each page has of it, in the order of the pages. */
+  readonly by: readonly (KeyState | undefined)[]
   /** Undefined until a read has decided. */
   isListed: boolean | undefined
   object: Uint8Array | undefined
@@ -77,8 +77,8 @@ export function senderOf(
   asker: string,
   skipped: readonly string[],
 ): string | undefined {
-  const able = skipped.length === 0 ? owners : owners.filter((owner) => !skipped.includes(owner))
-  return able.includes(asker) ? asker : able[0]
+  if (owners.includes(asker) && !skipped.includes(asker)) return asker
+  return owners.find((owner) => !skipped.includes(owner))
 }
 
 /**
@@ -92,7 +92,7 @@ export function agreedState(held: readonly (KeyState | undefined)[], needed: num
   const agrees = (other: KeyState | undefined) =>
     other?.live === first.live &&
     other.conflict === first.conflict &&
-    Buffer.compare(other.digest, first.digest) === 0
+    compareShort(other.digest, first.digest) === 0
   return held.every(agrees) ? first : undefined
 }
 
@@ -101,6 +101,8 @@ export class ListMachine {
   readonly deadlineMs: number
   readonly #task: ListTask
   readonly #pages = new Map<string, KeyPage>()
+  /** By member, the place of its page among them. */
+  readonly #places = new Map<string, number>()
   readonly #awaited: Set<string>
   readonly #candidates: Candidate[] = []
   /** The candidates that need a quorum read, by `latin1`, and those whose read has not started. */
@@ -158,9 +160,14 @@ export class ListMachine {
       out.push({ kind: 'learn', conversation: 0, from, state: page.state })
     }
     // A page that goes on but shows no key (its records are damaged) does not tell how far it reaches.
-    const isUsable = page.done || page.keys.length > 0
+    const isUsable = (page.done || page.keys.length > 0) && (!page.incomplete || this.#isSorted(page))
     if (page.status === ReplicaStatus.ok && isUsable) this.#pages.set(from, page)
     this.#awaited.delete(from)
+  }
+
+  /** A damaged table may give keys out of order. */
+  #isSorted({ keys }: KeyPage): boolean {
+    return keys.every(({ key }, at) => at === 0 || this.#order(keys[at - 1]!.key, key) < 0)
   }
 
   readonly #counts = (member: string): boolean => this.#pages.get(member)?.incomplete === false
@@ -200,34 +207,37 @@ export class ListMachine {
   }
 
   readonly #order = (one: Uint8Array, other: Uint8Array): number =>
-    this.#task.reverse ? Buffer.compare(other, one) : Buffer.compare(one, other)
+    this.#task.reverse ? compareShort(other, one) : compareShort(one, other)
 
   #horizon(): Uint8Array | undefined {
     const ends = [...this.#pages.values()].filter(({ done }) => !done).map(({ keys }) => keys.at(-1)!.key)
     return ends.sort(this.#order)[0]
   }
 
-  #merge(horizon: Uint8Array | undefined): Candidate[] {
-    const seen = new Map<string, Candidate>()
-    const last = horizon && latin1(horizon)
-    const { reverse } = this.#task
-    for (const [member, page] of this.#pages) {
-      for (const state of page.keys) {
-        // These names sort like the bytes.
-        const name = latin1(state.key)
-        if (last !== undefined && (reverse ? name < last : name > last)) break
-        const known = seen.get(name) ?? {
-          key: state.key,
-          by: new Map(),
-          isListed: undefined,
-          object: undefined,
-        }
-        seen.set(name, known)
-        known.by.set(member, state)
-      }
+  /** Merges no more than is taken. */
+  *#merge(horizon: Uint8Array | undefined): Generator<Candidate> {
+    for (const member of this.#pages.keys()) this.#places.set(member, this.#places.size)
+    const heads = Array.from(this.#pages.values(), ({ keys }) => ({ keys, at: 0 }))
+    for (;;) {
+      const key = this.#firstOf(heads)
+      if (key === undefined || (horizon !== undefined && this.#order(key, horizon) > 0)) return
+      const by = heads.map((head) => {
+        const state = head.keys[head.at]
+        return state !== undefined && compareShort(state.key, key) === 0 ? head.keys[head.at++] : undefined
+      })
+      yield { key, by, isListed: undefined, object: undefined }
     }
-    const names = [...seen.keys()].sort()
-    return (reverse ? names.reverse() : names).map((name) => seen.get(name)!)
+  }
+
+  #firstOf(
+    heads: readonly { readonly keys: KeyPage['keys']; readonly at: number }[],
+  ): Uint8Array | undefined {
+    let first: Uint8Array | undefined
+    for (const { keys, at } of heads) {
+      const key = keys[at]?.key
+      if (key !== undefined && (first === undefined || this.#order(key, first) < 0)) first = key
+    }
+    return first
   }
 
   /** Decides by the pages, if they suffice. */
@@ -235,7 +245,7 @@ export class ListMachine {
     const { conflicts, visible, voters, r, partitionOf } = this.#task
     if (conflicts?.areMarked === false) return
     const owners = voters[partitionOf(candidate.key)]!
-    const held = owners.filter(this.#counts).map((owner) => candidate.by.get(owner))
+    const held = owners.filter(this.#counts).map((owner) => candidate.by[this.#places.get(owner)!])
     const agreed = agreedState(held, quorumOf(r, owners.length))
     if (agreed === undefined) return
     const isListed = conflicts === undefined ? agreed.live : agreed.conflict === true
@@ -254,7 +264,9 @@ export class ListMachine {
     for (const key of this.#unread.splice(0, count))
       out.push({ kind: 'read-key', conversation: this.id, key })
     if (this.#undecided.size > 0) return
-    const entries = this.#candidates.flatMap(({ key, object, isListed }) => (isListed ? { key, object } : []))
+    const entries = this.#candidates
+      .filter(({ isListed }) => isListed)
+      .map(({ key, object }) => ({ key, object }))
     const next = this.#isLast ? undefined : this.#candidates.at(-1)!.key
     this.#finish(out, { status: 'ok', entries, next })
   }

@@ -3,7 +3,8 @@ import { isUtf8 } from 'node:buffer'
 import { asBuffer } from '../../common/bytes.js'
 import { type Failure, failedWrite, messageOfRead, RotundaError } from '../../common/errors.js'
 import { operationNamed } from '../../common/operations.js'
-import type { Sibling } from '../../kernel/index.js'
+import { decodeObject, type Sibling } from '../../kernel/index.js'
+import { showDocuments } from '../../protocol/documents/versions.js'
 import { attributeFields } from '../attribute-fields.js'
 import { digestText } from '../http/representation.js'
 import type { ServerState } from '../state.js'
@@ -59,6 +60,13 @@ export function versionsAnswer(
   const versions = live.map(versionOf)
   const dots = live.length === 1 ? live[0]!.seen : undefined
   return { status, context, etag, versions, tombstones: tombstones.length, seen: dots }
+}
+
+/** The entry of a key with one version, without context and times, which cost more than the value. */
+export function briefEntry(object: Uint8Array): { value: Uint8Array; contentType: unknown } | undefined {
+  const { siblings } = decodeObject(object)
+  const [only] = siblings.length === 1 ? showDocuments(siblings) : []
+  return only && { value: only.value, contentType: attributeFields(only).contentType }
 }
 
 function versionOf(sibling: Sibling): Record<string, unknown> {

@@ -25,7 +25,7 @@ import { narrowRequestOf } from '../narrow-token.js'
 import type { Operation } from '../request-metrics.js'
 import type { ServerState } from '../state.js'
 import { contextOf, expiresAt, featuresOf } from '../values.js'
-import { type Answer, textOrBytes, thrown, versionsAnswer } from './answers.js'
+import { type Answer, briefEntry, textOrBytes, thrown, versionsAnswer } from './answers.js'
 import { ask, type Link, type OpContext } from './ask.js'
 import { ATOMIC_OPS } from './atomic.js'
 import {
@@ -290,12 +290,16 @@ function list(call: OpContext): void {
     deadlineMs: startMs + timeoutField(fields),
     conflicts: flagField(fields, 'conflicts', false),
   }
+  const isBrief = flagField(fields, 'brief', false) && !isAtomicBucket(bucket)
   ask(call, 'list', given, ({ keys, objects, cursor }) => {
     const names = keys.map(textOrBytes)
-    const entries = objects?.map((object, at) => ({
-      key: names[at],
-      ...readAnswer(server, bucket, keys[at]!, object),
-    }))
+    const entries = objects?.map(
+      (object, at) =>
+        (isBrief && briefEntry(object)) || {
+          key: names[at],
+          ...readAnswer(server, bucket, keys[at]!, object),
+        },
+    )
     return { status: 'ok', keys: names, entries, cursor }
   })
 }

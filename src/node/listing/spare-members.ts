@@ -1,0 +1,61 @@
+/**
+ * Leaves members out of a listing where the others are a majority of every partition: one of three, a whole zone of
+ * three, or all processes of one machine. Distant ones are left out first, and the others in turn.
+ *
+ * All are asked while one may be behind: if it is down, refills or has just come back, or while partitions move.
+ */
+import type { ListTask } from '../../protocol/coordinator/list.js'
+import { shortfallOf } from '../../protocol/membership/majorities.js'
+import type { Membership } from '../../protocol/membership/membership.js'
+import { factsOf } from '../../protocol/membership/state.js'
+import type { Peers } from '../peers/peers.js'
+
+export interface SpareMembersDeps {
+  readonly membership: Membership
+  readonly peers: Pick<Peers, 'upForMs' | 'near'>
+  /** A member that has been up this long is no more likely to be behind than others. */
+  readonly steadyMs: number
+  holdsHintsFor(member: string): boolean
+}
+
+type Asked = Pick<ListTask, 'members' | 'voters'>
+
+export class SpareMembers {
+  readonly #deps: SpareMembersDeps
+  /** For the voters of a ring: who is asked, by the first member that is left out. */
+  readonly #known = new WeakMap<Asked['voters'], Map<string, readonly string[]>>()
+  #turn = 0
+
+  constructor(deps: SpareMembersDeps) {
+    this.#deps = deps
+  }
+
+  /** The members that must be asked. */
+  leaveOut({ members, voters }: Asked, nowMs: number): readonly string[] {
+    const { membership, peers, steadyMs, holdsHintsFor } = this.#deps
+    const { ring, self, own, state } = membership
+    const others = members.filter((member) => member !== self)
+    const mayBeBehind = (member: string) =>
+      peers.upForMs(member, nowMs) <= steadyMs || holdsHintsFor(member) || factsOf(state, member)?.incomplete
+    if (others.length === 0 || ring.moving.size > 0 || own.incomplete || others.some(mayBeBehind))
+      return members
+    const near = peers.near(others)
+    const choices = near.length < others.length ? others.filter((member) => !near.includes(member)) : near
+    const first = choices[this.#turn++ % choices.length]!
+    const known = this.#known.get(voters) ?? new Map<string, readonly string[]>()
+    if (!known.has(first))
+      this.#known.set(voters, known.set(first, without([first, ...choices, ...near], { members, voters })))
+    return known.get(first)!
+  }
+}
+
+/** Leaves out as many as it can, in this order. */
+function without(choices: readonly string[], { members, voters }: Asked): string[] {
+  const asked = new Set(members)
+  for (const member of new Set(choices)) {
+    asked.delete(member)
+    const owned = voters.filter((owners) => owners.includes(member))
+    if (shortfallOf(owned, 'quorum', (owner) => asked.has(owner)) !== undefined) asked.add(member)
+  }
+  return [...asked]
+}
