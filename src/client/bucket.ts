@@ -23,10 +23,12 @@ import type { Caller, CallOptions } from './client.js'
 import type { Deadline } from './deadline.js'
 import { RotundaError, repeatableAs, SiblingsError, type Version } from './errors.js'
 import { FOREIGN_SCOPES, FOREIGN_TO_PLAIN } from './foreign-options.js'
+import { type FieldPath, type Index, type Indexable, openIndex, type TermAt } from './indexes.js'
 import type { KeyQueue } from './key-queue.js'
 import type { Base, DocumentChange, Draft, Get, SetValue, Update, Work } from './key-work.js'
 import {
   keyText,
+  type Listable,
   Listing,
   type ListOptions,
   type Page,
@@ -427,15 +429,25 @@ export class PlainBucket<Value, Input = never> {
     return this.#listing().count(options)
   }
 
+  /** The index on a field of the values, such as `address.city`. */
+  index<Of, Path extends FieldPath<Of>>(this: Indexable<Of>, field: Path): Index<Of, TermAt<Of, Path>>
+  index(field: string): unknown {
+    return openIndex(this.#caller, this.#listable(), field)
+  }
+
   #listing(): Listing<Value> {
-    return new Listing(this.#caller, {
+    return new Listing(this.#caller, this.#listable())
+  }
+
+  #listable(): Listable<Value> {
+    return {
       fields: { bucket: this.#name },
       quorumOf: (options) => this.withQuorums(options as ReadOptions).r,
       get: (key, options) => this.get(key, options),
       readOf: (key, reply, deadline) => this.readOf(key, reply, deadline),
       coder: this.#coder,
       bytesRead: () => this.#bytesRead,
-    })
+    }
   }
 
   /**

@@ -54,6 +54,7 @@ export {
   SiblingsError,
   type Version,
 } from './errors.js'
+export type { Condition, FieldPath, Index, Term, TermAt } from './indexes.js'
 export type { ListError, ListOptions, Page, PageOptions, RangeOptions } from './listing.js'
 export { type Merge, maximum, newest, perField, union } from './merges.js'
 export type { TracedCall } from './platform.js'

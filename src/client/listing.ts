@@ -3,7 +3,7 @@
 import { encoder } from '../common/msgpack.js'
 import { NO_RANGES } from '../common/needs-upgrade.js'
 import { lacksRanges } from '../common/older-answers.js'
-import { checkOption, checkOptions, OPTIONS } from './arguments.js'
+import { badArgument, checkOption, checkOptions, OPTIONS } from './arguments.js'
 import { inBatches, isOfEntry } from './bulk.js'
 import type { Caller, CallOptions } from './client.js'
 import { type Deadline, onAbort } from './deadline.js'
@@ -62,7 +62,7 @@ type Options = PageOptions & { readonly r?: unknown }
 
 /** What a listing needs of its bucket. */
 export interface Listable<Value> {
-  /** The fields of a request that name it. */
+  /** The fields of a request that name it, and those of a query. */
   readonly fields: Fields
   /** The `r` of a call with these options. Atomic buckets have none. */
   quorumOf?(options: CallOptions): unknown
@@ -79,6 +79,8 @@ interface Answer {
   readonly keys: readonly Key[]
   /** Absent while the cluster has older members. */
   readonly entries?: readonly Reply[]
+  /** In hex. A query has them if its keys are not in their own order. */
+  readonly positions?: readonly string[] | undefined
   readonly cursor?: string | null
 }
 
@@ -89,7 +91,7 @@ interface Part extends Answer {
 
 /**
  * Where a listing goes on. Nodes make cursors only for the ends of their answers, so the cursor behind one key is that of
- * its answer, and the key in hex: the answer is asked for again, and the keys up to this one are dropped.
+ * its answer, and its position in hex: the answer is asked for again, and the keys up to this one are dropped.
  */
 interface Place {
   readonly cursor: string | undefined
@@ -107,6 +109,8 @@ const COUNT_OPTIONS = new Set([...OPTIONS, 'start', 'end', 'reverse'])
 const LIST_OPTIONS = new Set([...COUNT_OPTIONS, 'limit', 'onError'])
 const PAGE_OPTIONS = new Set([...LIST_OPTIONS, 'cursor'])
 
+export const CONDITIONS = ['equals', 'from', 'below', 'startsWith'] as const
+
 const REQUEST_KEYS = 500
 const DEFAULT_PAGE_KEYS = 100
 /** A `page` with this many bytes is not filled up. */
@@ -116,6 +120,9 @@ const PAGE_UNREADABLE = 16
 
 function check(call: string, options: Options, known: Set<string>): void {
   checkOptions(options, known, call)
+  for (const name of ['index', ...CONDITIONS])
+    if ((options as Fields)[name] !== undefined)
+      throw badArgument(`${call} has no option ${name}: use index(field).${call}`)
   const { limit, reverse, onError } = options
   checkOption('onError', onError, typeof onError === 'function', 'a function')
   checkOption('limit', limit, limit! >= 1 && Math.floor(limit!) === limit, 'a whole number above 0')
@@ -227,10 +234,11 @@ export class Listing<Value> {
   ): Promise<Part> {
     const answer = await this.#ask(options, values, cursor, wanted, deadline)
     if (behind === undefined) return { from: cursor, ...answer }
-    const isNew = (key: Key): boolean => (options.reverse ? hexOf(key) < behind : hexOf(key) > behind)
-    const keys = answer.keys.filter(isNew)
-    const entries = answer.entries?.slice(answer.keys.length - keys.length)
-    return { from: cursor, ...answer, keys, ...(entries && { entries }) }
+    const all = answer.positions ?? answer.keys.map(hexOf)
+    const positions = all.filter((position) => (options.reverse ? position < behind : position > behind))
+    const keys = answer.keys.slice(all.length - positions.length)
+    const entries = answer.entries?.slice(all.length - positions.length)
+    return { from: cursor, ...answer, keys, positions, ...(entries && { entries }) }
   }
 
   async #ask(
@@ -324,7 +332,7 @@ function hasValue(entry: Reply): entry is Reply & Pick<RawVersion, 'value' | 'co
 /** Tells `onError` of an entry that cannot be read. Without it, throws the ListError. */
 async function leaveOut(
   walk: Walk,
-  { from = '' }: Part,
+  { from = '', keys, positions }: Part,
   key: Key,
   thrown: unknown,
   entries?: unknown,
@@ -338,7 +346,7 @@ async function leaveOut(
   if (!onError) {
     // Not enumerable, so that a log of the error does not hold the values of others.
     if (entries) Object.defineProperty(error, 'entries', { value: entries, configurable: true })
-    throw Object.assign(error, { key, cursor: `${from}.${hexOf(key)}` })
+    throw Object.assign(error, { key, cursor: `${from}.${positions?.[keys.indexOf(key)] ?? hexOf(key)}` })
   }
   walk.unreadable++
   await onError(key, error)

@@ -519,3 +519,21 @@ export interface TablesJson {
   readonly scrubbingSeconds: number
   readonly scrubPeriodSeconds: number
 }
+
+/** How far one process has built an index. */
+export interface IndexBuildJson {
+  /** From 0 to 1. */
+  readonly done: number
+  readonly secondsLeft: number | null
+  /** Why it does not go on, as the end of a sentence about the member. */
+  readonly problem: string | null
+}
+
+export interface IndexJson {
+  readonly field: string
+  /** All members that are up have built it. */
+  readonly ready: boolean
+  /** These two are there unless it is ready. Queries work once a majority of every key's owners has built it. */
+  readonly queriesWork?: boolean
+  readonly building?: readonly (IndexBuildJson & { readonly member: string })[]
+}

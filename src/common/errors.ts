@@ -238,6 +238,9 @@ export const REASONS = {
   'documents-need-upgrade': 'A member is too old for documents.',
   'create-needs-upgrade': 'A member is too old for a change with `create=false`.',
   'replace-needs-upgrade': 'A member is too old for the operators `replace`, `replaceAll` and `update`.',
+  'indexes-need-upgrade': 'A member is too old for indexes.',
+  'no-index': 'No member that answered has an index on this field.',
+  'index-building': 'Too few owners have built the index for a query.',
   'ranges-need-upgrade':
     'A member is too old for listings with `start`, `end`, `reverse`, `values` or `r=local`.',
 } as const

@@ -94,6 +94,21 @@ export const limits = {
   listBytesHeld: 128 * MiB,
   /** Rounds to fill one page. The last ones pass over `listPageKeys` deleted keys of each member. */
   listPageRounds: 6,
+  /** Each index of a bucket costs each of its writes. Creations that race may exceed these two. */
+  bucketIndexes: 8,
+  indexes: 256,
+  /** Definitions that are gossiped, dropped ones included. Raising it needs a wire version. */
+  indexRegisterEntries: 1_024,
+  indexFieldBytes: 255,
+  /** An entry holds this much of a text. LMDB takes no key above 1,978 bytes. */
+  indexTermBytes: 256,
+  /** A client's write may not grow an indexed field beyond this. Merges and older values may. */
+  indexTerms: 1_000,
+  /** The JSON of a term in a query. */
+  queryTermBytes: 16 * KiB,
+  /** One step of a build or a sweep, and the rows and entries at which a build's ends early. */
+  indexStepKeys: 1_024,
+  indexStepBytes: 2 * MiB,
   /** Each bucket of a page costs every member a seek and a read, and a short listing if its first key is deleted. */
   listPageBuckets: 100,
   /** Concurrent listings for that page. A member runs its scans one after another. */

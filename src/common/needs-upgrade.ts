@@ -34,3 +34,9 @@ export const NO_CANCEL = {
   message:
     'A leave can be cancelled once every member is upgraded, and one still runs an older build; nothing was changed.',
 } as const
+
+export const NO_INDEXES = {
+  code: 'NOT_READY',
+  reason: 'indexes-need-upgrade',
+  message: 'Indexes work once every member is upgraded to 0.5.0, and one still runs an older build.',
+} as const

@@ -5,9 +5,9 @@
 
 export interface OperationEntry {
   readonly method: 'GET' | 'PUT' | 'PATCH' | 'POST' | 'DELETE'
-  /** What its URL names: one value, an atomic key, a lock, the keys of a bucket, the clearing of a bucket, all buckets, or narrow tokens. */
-  readonly path: 'value' | 'atomic' | 'lock' | 'keys' | 'clear' | 'buckets' | 'narrow'
-  readonly scope: 'status' | 'read' | 'write'
+  /** What its URL names: one value, an atomic key, a lock, the keys of a bucket, the clearing of a bucket, all buckets, narrow tokens, or indexes. */
+  readonly path: 'value' | 'atomic' | 'lock' | 'keys' | 'clear' | 'buckets' | 'narrow' | 'index' | 'indexes'
+  readonly scope: 'status' | 'read' | 'write' | 'admin'
   /** The keys that it reaches: that of `key`, or those of `prefix`, `start` and `end`. Without this, narrow tokens are refused. */
   readonly keys?: 'key' | 'range'
   /** A failure then says whether something may have been written. */
@@ -34,6 +34,15 @@ const LOCK_WRITE = {
   writes: true,
   fields: ['bucket', 'key'],
   keys: 'key',
+} as const
+
+const INDEX_CHANGE = {
+  path: 'index',
+  scope: 'admin',
+  writes: true,
+  label: 'bucket',
+  parameters: ['atomic', 'timeout'],
+  fields: ['bucket', 'index'],
 } as const
 
 export const OPERATIONS = {
@@ -127,6 +136,12 @@ export const OPERATIONS = {
       'limit',
       'cursor',
       'conflicts',
+      'index',
+      'equals',
+      'from',
+      'below',
+      'startsWith',
+      'positions',
       'r',
       'timeout',
     ],
@@ -171,6 +186,16 @@ export const OPERATIONS = {
     label: 'watch',
     parameters: ['prefix', 'cursor', 'initial'],
     fields: ['bucket', 'key', 'window', 'atomic'],
+  },
+  'index.create': { ...INDEX_CHANGE, method: 'PUT' },
+  'index.drop': { ...INDEX_CHANGE, method: 'DELETE' },
+  'index.list': {
+    ...INDEX_CHANGE,
+    method: 'GET',
+    path: 'indexes',
+    scope: 'read',
+    writes: false,
+    fields: ['bucket'],
   },
   'atomic.get': {
     method: 'GET',

@@ -4,6 +4,7 @@
  */
 
 import type {
+  IndexJson,
   LossForecastJson,
   Pace,
   PartitionShareJson,
@@ -16,6 +17,7 @@ import type { SavedBucket } from '../protocol/backups/bucket-list.js'
 import type { BackupNews } from '../protocol/backups/last-backup.js'
 import type { ReplicaAnswer } from '../protocol/coordinator/explain.js'
 import type { QuorumChoice } from '../protocol/coordinator/quorum.js'
+import type { IndexDefinition } from '../protocol/indexes/definitions.js'
 import type { TokenRecord, TokenSet } from '../protocol/tokens/tokens.js'
 import type { HistoryMark } from '../protocol/tombstone-gc/history.js'
 import type { CopiedRow } from '../wire/backup-rows.js'
@@ -49,6 +51,18 @@ export interface Recorded {
 }
 
 export type BucketSet = Recorded
+
+export interface IndexChange extends IndexDefinition {
+  readonly kind: 'create' | 'drop'
+  readonly deadlineMs: number
+}
+
+export type IndexesRequest = Pick<IndexChange, 'bucket' | 'deadlineMs'>
+
+export interface IndexesListed {
+  readonly status: 'ok'
+  readonly indexes: readonly IndexJson[]
+}
 
 export interface TokenChange {
   readonly kind: 'add' | 'revoke'
@@ -303,6 +317,11 @@ export interface Administration {
   /** Undefined for a node that has no cluster yet. */
   bucket(bucket: Uint8Array): BucketView | undefined
   setBucket(request: BucketRequest, done: (outcome: BucketSet | Failure) => void): void
+  changeIndex(request: IndexChange, done: (outcome: Recorded | Failure) => void): void
+  /** Asks all members how far they have built the indexes of a bucket. */
+  listIndexes(request: IndexesRequest, done: (outcome: IndexesListed | Failure) => void): void
+  /** The indexes of all buckets. Undefined while the node starts. */
+  indexes(): readonly IndexDefinition[] | undefined
   /** API tokens as this node knows them now. */
   readonly tokenBook: TokenSet
   /** Adds an API token, or revokes one. Answered once it is on this node's disk; the others hear of it at once. */

@@ -74,6 +74,7 @@ export function measurements(
   out.set('gossip_frames_left_out_total', outbox.controlFramesLeftOut)
   refillMeasurements(running, out)
   tableMeasurements(running, out)
+  indexMeasurements(running, out)
   transferMeasurements(running, out)
   entropyMeasurements(running, out)
   gcMeasurements(running, out)
@@ -121,6 +122,19 @@ function tableMeasurements({ scrub }: NodeParts, out: Map<Series, number>): void
   out.set('scrub_last_timestamp_seconds', (report?.scrubbedMs ?? 0) / 1_000)
   out.set('scrub_running_seconds', report?.scrubbingSeconds ?? 0)
   out.set('scrub_period_seconds', report?.scrubPeriodSeconds ?? 0)
+}
+
+function indexMeasurements({ indexBuilder }: NodeParts, out: Map<Series, number>): void {
+  const { reports, counts } = indexBuilder
+  out.set('indexes', reports.length)
+  out.set('indexes_building', reports.filter(({ isBuilt }) => !isBuilt).length)
+  out.set('indexes_waiting', reports.filter(({ waitsFor }) => waitsFor !== '').length)
+  out.set(
+    'index_bytes',
+    reports.reduce((sum, { bytes }) => sum + bytes, 0),
+  )
+  out.set('index_keys_filed_total', counts.keysFiled)
+  out.set('index_entries_swept_total', counts.entriesSwept)
 }
 
 function healthMeasurements(running: NodeParts, out: Map<Series, number>): void {

@@ -5,9 +5,10 @@ import type { ErrorCode } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import { keyHash, makeRowKey } from '../kernel/index.js'
 import type { Channel, Hello, NetworkSink } from '../ports/network.js'
-import { isAtomicBucket } from '../protocol/atomic/key-space.js'
+import { atomicBucket, isAtomicBucket } from '../protocol/atomic/key-space.js'
 import { type SavedBucket, savedBuckets } from '../protocol/backups/bucket-list.js'
 import { isSiteQuorum } from '../protocol/coordinator/quorum.js'
+import type { IndexDefinition } from '../protocol/indexes/definitions.js'
 import { isYoung } from '../protocol/joining/bootstrap.js'
 import { admittedVersions, speaksOf } from '../protocol/membership/versions.js'
 import { largestBuckets } from '../protocol/replica/bucket-tally.js'
@@ -28,6 +29,9 @@ import type {
   CopyRequest,
   Explained,
   ExplainRequest,
+  IndexChange,
+  IndexesListed,
+  IndexesRequest,
   LossAcknowledged,
   LossAcknowledgement,
   Measurements,
@@ -51,6 +55,7 @@ import { LockWaiters } from './atomic/lock-waiters.js'
 import type { ClusterView, Condition, Health, RingView } from './cluster-view.js'
 import { measurements } from './collect-metrics.js'
 import type { Database } from './database.js'
+import { mayHaveTooManyTerms, withinTermLimit } from './indexes/term-limit.js'
 import { ForeignClusterCheck, Joiner, recoveryAdvice } from './joining/joiner.js'
 import type { NodeOptions, NodePorts, StartFailure } from './options.js'
 import { plan } from './rebalance/planning.js'
@@ -269,7 +274,9 @@ export class RotundaNode implements Database {
     // values.
     if (request.operation !== undefined && running.mayReadBacklog()) return done(WAS_PAUSED)
     if (this.#cannotStamp(request)) return done(CHECKS_CLOCK)
-    running.parts.requests.coordinator.write(request, this.#timed(running, done))
+    const [{ requests }, timed] = [running.parts, this.#timed(running, done)]
+    if (!mayHaveTooManyTerms(request.value)) requests.coordinator.write(request, timed)
+    else withinTermLimit(requests, request, done, () => requests.coordinator.write(request, timed))
   }
 
   changeDocument(request: DocumentRequest, done: (outcome: Written | Failure) => void): void {
@@ -288,7 +295,12 @@ export class RotundaNode implements Database {
       return done({ ...WAS_PAUSED, begun: false })
     if (request.operation.kind !== 'get' && this.clock.isChecking)
       return done({ ...CHECKS_CLOCK, begun: false })
-    running.parts.atomicKeys.request(request, this.#timed(running, done))
+    const [{ requests, atomicKeys }, timed] = [running.parts, this.#timed(running, done)]
+    const { operation } = request
+    if (!('value' in operation) || !mayHaveTooManyTerms(operation.value))
+      return atomicKeys.request(request, timed)
+    const put = { ...request, bucket: atomicBucket(request.bucket), value: operation.value }
+    withinTermLimit(requests, put, done, () => atomicKeys.request(request, timed))
   }
 
   list(request: ListRequest, done: (outcome: Listed | Failure) => void): void {
@@ -351,6 +363,24 @@ export class RotundaNode implements Database {
     const needsSites = isSiteQuorum(request.properties?.r) || isSiteQuorum(request.properties?.w)
     if (needsSites && !running.parts.membershipService.versions.hasSites) return done(NO_SITES)
     running.parts.buckets.put(request, running.parts.secondCopy.after('membership', request, done))
+  }
+
+  changeIndex(request: IndexChange, done: (outcome: Recorded | Failure) => void): void {
+    const running = this.#serving()
+    if (running === undefined) return done(this.#notReady)
+    running.enter()
+    running.parts.indexes.change(request, running.parts.secondCopy.after('indexes', request, done))
+  }
+
+  listIndexes(request: IndexesRequest, done: (outcome: IndexesListed | Failure) => void): void {
+    const running = this.#serving()
+    if (running === undefined) return done(this.#notReady)
+    running.enter()
+    running.parts.indexes.list(request, done)
+  }
+
+  indexes(): readonly IndexDefinition[] | undefined {
+    return this.#running?.parts.indexes.definitions
   }
 
   get tokenBook(): TokenSet {

@@ -44,6 +44,9 @@ export const RECORDS = {
   progress: 'progress',
   /** The cluster register. Earlier builds ignore it. */
   register: 'register',
+  /** The definitions of indexes, and how far this node has built them. Earlier builds ignore both. */
+  indexes: 'indexes',
+  indexBuilds: 'index-builds',
   /** How far the scrub has come. Earlier builds ignore it. */
   scrub: 'scrub',
   /** Never stored. A write to it completes once all earlier writes have. */

@@ -9,6 +9,7 @@ import type { ErrorCode, Failure } from '../common/errors.js'
 import type { LockClaim, LockValue } from '../common/lock-value.js'
 import type { QuorumChoice } from '../protocol/coordinator/quorum.js'
 import type { Change } from '../protocol/documents/change.js'
+import type { IndexQuery } from '../protocol/indexes/query.js'
 import type { AtomicOperation, AtomicResult, AtomicValue } from '../wire/atomic-operation.js'
 import type { BucketRange, KeyRange, WriteKind } from '../wire/messages.js'
 
@@ -149,6 +150,8 @@ export interface ListRequest {
   readonly end?: Uint8Array
   /** From the last key of the range to its first. */
   readonly reverse?: boolean
+  /** Only the keys that match, by term. `after` and `next` are then positions in the index. */
+  readonly query?: IndexQuery | undefined
   /** Also give the objects. */
   readonly values?: boolean
   /** How many owners of every key must answer. Default: a quorum. */
@@ -168,6 +171,8 @@ export interface Listed {
   readonly status: 'ok'
   /** Live keys in the order asked for. Fewer than the limit: at the end, or after many bytes or many deleted keys. */
   readonly keys: readonly Uint8Array[]
+  /** Of a query: the position of each key. */
+  readonly positions?: readonly Uint8Array[]
   /** With `values`: the object of each key, as in `Found`. */
   readonly objects?: readonly Uint8Array[]
   /** False when there may be more after the last key looked at, which is `next`. */

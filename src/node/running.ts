@@ -44,6 +44,7 @@ export class RunningNode {
     this.parts.membershipService.stop()
     this.parts.watches.stop()
     this.parts.requests.stop()
+    this.parts.indexBuilder.stop()
     this.#cancelTick()
   }
 
@@ -51,8 +52,18 @@ export class RunningNode {
   leave(): void {
     this.parts.hintReplay.stop()
     this.parts.requests.coordinator.refuseDeferred()
-    const { atomicKeys, buckets, bucketNames, tokens, losses, register, secondCopy } = this.parts
-    for (const service of [atomicKeys, buckets, bucketNames, tokens, losses, register, secondCopy])
+    const { atomicKeys, buckets, bucketNames, tokens, losses, register, indexRegister, secondCopy } =
+      this.parts
+    for (const service of [
+      atomicKeys,
+      buckets,
+      bucketNames,
+      tokens,
+      losses,
+      register,
+      indexRegister,
+      secondCopy,
+    ])
       service.tick(Number.POSITIVE_INFINITY)
     this.parts.membershipService.changes.expire(Number.POSITIVE_INFINITY)
     this.stop()

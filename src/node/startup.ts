@@ -14,7 +14,13 @@ import { asFacts } from '../protocol/membership/versions.js'
 import { GcHistory } from '../protocol/tombstone-gc/history.js'
 import { WireError } from '../wire/bytes.js'
 import type { JoinAnswer } from '../wire/messages.js'
-import { rangeText, SPEAKS, type SupportedVersions, WIRE_OF_SESSIONS } from '../wire/versions.js'
+import {
+  rangeText,
+  SPEAKS,
+  type SupportedVersions,
+  WIRE_OF_INDEXES,
+  WIRE_OF_SESSIONS,
+} from '../wire/versions.js'
 import type { NodeOptions, NodePorts, StartFailure } from './options.js'
 import type { Identity } from './records.js'
 import {
@@ -27,6 +33,7 @@ import {
   RECORDS,
 } from './records.js'
 import { BucketCounts } from './replica/bucket-counts.js'
+import { IndexBuilds } from './replica/index-builds.js'
 import { UnseenRanges } from './replica/tombstones.js'
 import { loadTrees, saysIndexHasGaps } from './replica/tree-store.js'
 import type { OpenReport, RowRead, StorageGuard, WriteOperation } from './storage/index.js'
@@ -60,6 +67,7 @@ export interface Started {
   /** Where tombstones of earlier starts may be. */
   readonly unseen: UnseenRanges
   readonly bucketCounts: BucketCounts
+  readonly indexBuilds: IndexBuilds
   readonly wasCompacting: boolean
   /** Undefined where none is kept. */
   readonly history: GcHistory
@@ -163,6 +171,7 @@ export class Startup {
       RECORDS.tombstones,
       RECORDS.bucketCounts,
       RECORDS.compaction,
+      RECORDS.indexBuilds,
       RECORDS.gcHistory,
       RECORDS.gcHistoryBuckets,
       RECORDS.changeLog,
@@ -350,6 +359,7 @@ export class Startup {
     if (lost) this.#ports.log.warn('rebuilding', { reason: `the directory lost ${report.lost}` })
     const { partitions } = tableOf(state.birth, state.changes)
     const starts = [...decodeStarts(this.#records.get(RECORDS.starts)), own].slice(-limits.startsRemembered)
+    const hasIndexes = this.#speaks.wire.max >= WIRE_OF_INDEXES
     const treesRecord = this.#records.get(RECORDS.trees)
     loadTrees(this.#guard, this.#ports.log, partitions, report, treesRecord, (trees) => {
       // After the trees are loaded, which are valid only if nothing was written since they were saved.
@@ -369,6 +379,10 @@ export class Startup {
         unseen: UnseenRanges.resume(this.#records.get(RECORDS.tombstones), report),
         wasCompacting: this.#readable(RECORDS.compaction) !== undefined,
         bucketCounts: BucketCounts.resume(this.#records.get(RECORDS.bucketCounts), report),
+        indexBuilds: IndexBuilds.resume(
+          hasIndexes ? this.#records.get(RECORDS.indexBuilds) : undefined,
+          report,
+        ),
         history,
         copies: this.#readable(RECORDS.copies),
         arrived: this.#readable(RECORDS.arrived),

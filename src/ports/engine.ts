@@ -29,6 +29,8 @@ export type BatchOperation = (
       readonly key: Uint8Array
       /** Many more deletions are likely, as with expiry, so an engine may put off its compaction. */
       readonly moreFollow?: true
+      /** Queries begin among such deletions, so their compaction must not be put off. */
+      readonly isQueried?: true
     }
 ) & {
   /** The size of the value that this replaces or deletes, if known. It tells an engine when to compact. */

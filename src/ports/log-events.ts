@@ -46,6 +46,8 @@ export const LOG_EVENTS = {
   'membership-not-written': 'the membership could not be written to disk; the node tries again',
   'mending-put-off': 'table repair is postponed: the disk refused a write',
   'mending-waits': 'table repair waits for other members',
+  'index-built': 'this node has built an index',
+  'index-rebuilding': 'an index is built anew after damage or a failed write, and serves meanwhile',
   'scrub-complete': 'the scrub has read all tables of the database',
   'scrub-put-off': 'the scrub cannot read a table now, and tries again',
   'time-stepped': "the cluster's time has stepped: most clocks have jumped, or this node had it wrong",

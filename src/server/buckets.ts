@@ -238,15 +238,24 @@ function probe(server: ServerState, bucket: Uint8Array, deadlineMs: number): Pro
 }
 
 /** The keys that a cursor belongs to. */
-type Bounds = Pick<ListRequest, 'bucket' | 'prefix' | 'start' | 'end' | 'reverse'>
+type Bounds = Pick<ListRequest, 'bucket' | 'prefix' | 'start' | 'end' | 'reverse' | 'query'>
 
 /** What a cursor is sealed with. That of a bare prefix is as earlier releases make it, so any node takes it. */
-function bindingOf({ prefix, start = NO_BYTES, end = NO_BYTES, reverse }: Bounds): [Purpose, Uint8Array] {
-  if (start.length === 0 && end.length === 0 && !reverse) return ['cursor', prefix]
+function bindingOf({
+  prefix,
+  start = NO_BYTES,
+  end = NO_BYTES,
+  reverse,
+  query,
+}: Bounds): [Purpose, Uint8Array] {
+  if (start.length === 0 && end.length === 0 && !reverse && !query) return ['cursor', prefix]
   const head = Buffer.alloc(5, reverse ? 1 : 0)
   head.writeUInt16BE(prefix.length, 1)
   head.writeUInt16BE(start.length, 3)
-  return ['range', Buffer.concat([head, prefix, start, end])]
+  if (!query) return ['range', Buffer.concat([head, prefix, start, end])]
+  const { field, low, high } = query
+  const terms = Buffer.from(`${low.length} ${high.length} ${low}${high}`, 'latin1')
+  return ['query', Buffer.concat([Buffer.from(`${field}\0`), terms, head, prefix, start, end])]
 }
 
 /** The key after which the next page begins; undefined for an empty cursor. Throws BAD_PARAM. */
@@ -260,7 +269,7 @@ export function afterCursor(
   const opened = openToken(server, purpose, bounds.bucket, bound, cursor)
   if (opened !== undefined) return opened.payload
   throw badParameter(
-    'The cursor is damaged, or belongs to another bucket or prefix, range or direction; start again without one',
+    'The cursor is damaged, or belongs to another bucket or prefix, range, query or direction; start again without one',
   )
 }
 

@@ -3,9 +3,11 @@
  * encode its result. What lies between is here.
  */
 
+import { asBuffer } from '../common/bytes.js'
 import { type Failure, RotundaError } from '../common/errors.js'
 import { OPERATIONS, type OperationEntry, type RequestName } from '../common/operations.js'
 import { liveCount } from '../kernel/index.js'
+import type { IndexChange, IndexesListed, IndexesRequest, Recorded } from '../node/administration.js'
 import type { Found, GetRequest, Listed, ListRequest, Written } from '../node/requests.js'
 import { atomicBucketName, isAtomicBucket } from '../protocol/atomic/key-space.js'
 import type { Change } from '../protocol/documents/change.js'
@@ -36,6 +38,7 @@ import {
   type Start,
   withCallback,
 } from './buckets.js'
+import { type QueryTexts, queryOf } from './indexes.js'
 import {
   type LockAcquire,
   type LockAnswer,
@@ -76,10 +79,16 @@ export interface Arguments {
     readonly mustExist: boolean
   }
   list: Paged &
-    Required<Pick<ListRequest, 'start' | 'end' | 'reverse' | 'values' | 'limit' | 'conflicts' | 'r'>>
+    Required<Pick<ListRequest, 'start' | 'end' | 'reverse' | 'values' | 'limit' | 'conflicts' | 'r'>> & {
+      readonly texts: QueryTexts
+      readonly showsPositions: boolean
+    }
   clear: Paged & Pick<ClearStep, 'w'>
   buckets: BucketQuery
   narrow: NarrowRequest
+  'index.create': Omit<IndexChange, 'kind'>
+  'index.drop': Omit<IndexChange, 'kind'>
+  'index.list': IndexesRequest
   'atomic.get': AtomicKey
   'atomic.create': AtomicPut
   'atomic.replace': AtomicPut
@@ -103,10 +112,17 @@ export interface Results {
     readonly sloppy: true | undefined
   }
   change: Written
-  list: Page & Pick<Listed, 'keys'> & { readonly objects: Listed['objects'] }
+  list: Page &
+    Pick<Listed, 'keys'> & {
+      readonly objects: Listed['objects']
+      readonly positions: readonly string[] | undefined
+    }
   clear: Page & { readonly deleted: number }
   buckets: BucketList
   narrow: { readonly status: 'ok'; readonly token: string; readonly expiresAt: string }
+  'index.create': Recorded
+  'index.drop': Recorded
+  'index.list': IndexesListed
   'atomic.get': AtomicRead
   'atomic.create': AtomicWritten
   'atomic.replace': AtomicWritten
@@ -220,11 +236,36 @@ const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
     return (done) => server.database.changeDocument(request, done)
   },
 
-  list(server, _, { cursor, ...range }) {
-    const after = afterCursor(server, range, cursor)
+  list(server, _, given) {
+    const { bucket, prefix, start, end, reverse, values, limit, conflicts, r, deadlineMs } = given
+    const query = queryOf(given.texts, given)
+    const range = { bucket, prefix, start, end, reverse, query }
+    const after = afterCursor(server, range, given.cursor)
+    const request = {
+      bucket,
+      prefix,
+      start,
+      end,
+      reverse,
+      query,
+      after,
+      values,
+      limit,
+      conflicts,
+      r,
+      deadlineMs,
+    }
     return mapped<Listed, Results['list']>(
-      (done) => server.database.list({ ...range, after }, done),
-      ({ keys, objects, next }) => ({ status: 'ok', keys, objects, cursor: cursorAt(server, range, next) }),
+      (done) => server.database.list(request, done),
+      ({ keys, objects, positions = keys, next }) => ({
+        status: 'ok',
+        keys,
+        objects,
+        positions: given.showsPositions
+          ? positions.map((position) => asBuffer(position).toString('hex'))
+          : undefined,
+        cursor: cursorAt(server, range, next),
+      }),
     )
   },
 
@@ -246,6 +287,11 @@ const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
       throw new RotundaError('NOT_READY', 'Narrow tokens work once every member is upgraded.')
     return (done) => done({ status: 'ok', token, expiresAt: new Date(endsMs).toISOString() })
   },
+
+  'index.create': (server, _, given) => (done) =>
+    server.database.changeIndex({ ...given, kind: 'create' }, done),
+  'index.drop': (server, _, given) => (done) => server.database.changeIndex({ ...given, kind: 'drop' }, done),
+  'index.list': (server, _, given) => (done) => server.database.listIndexes(given, done),
 
   'atomic.get': atomicGet,
   'atomic.create': atomicPut,

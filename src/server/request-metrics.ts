@@ -13,7 +13,7 @@ const LABELS = [
 export type Operation = (typeof LABELS)[number]
 
 const KEY_ACCESS = new Map<unknown, 'read' | 'write'>(
-  OPERATION_NAMES.filter((name) => name !== 'watch' && OPERATIONS[name].scope !== 'status').map((name) => [
+  OPERATION_NAMES.filter((name) => name !== 'watch' && 'keys' in OPERATIONS[name]).map((name) => [
     OPERATIONS[name].label,
     OPERATIONS[name].writes ? 'write' : 'read',
   ]),

@@ -149,9 +149,9 @@ export interface LossesKnown<Type extends string = 'lossesKnown'> {
   readonly losses: Uint8Array
 }
 
-/** The whole cluster register, as the sender knows it. Wire version 14. */
-export interface RegisterKnown {
-  readonly type: 'registerKnown'
+/** A whole register, as the sender knows it: the cluster's from wire version 14, that of indexes from 15. */
+export interface RegisterKnown<Type = 'registerKnown'> {
+  readonly type: Type
   readonly id: number
   readonly register: Uint8Array
 }
@@ -200,6 +200,7 @@ export type MembershipMessage =
   | SaveAsk
   | SaveDone
   | RegisterKnown
+  | RegisterKnown<'indexesKnown'>
   | LossesKnown<'diskLossesKnown'>
 
 const idText = text(64)
@@ -261,4 +262,5 @@ export const MEMBERSHIP_CODEC = familyCodec<MembershipMessage>({
   saveDone: {},
   diskLossesKnown: { losses: rest },
   registerKnown: { register: rest },
+  indexesKnown: { register: rest },
 })

@@ -81,6 +81,7 @@ const CODECS: readonly Codec[] = [
     listFirstKeys: 206,
     firstKeys: 207,
     partitionRead: 208,
+    listIndex: 213,
   }),
   family(MEMBERSHIP_CODEC, {
     gossipDigest: 20,
@@ -103,6 +104,7 @@ const CODECS: readonly Codec[] = [
     saveDone: 163,
     diskLossesKnown: 150,
     registerKnown: 164,
+    indexesKnown: 212,
   }),
   family(ENTROPY_CODEC, {
     treeRoots: 40,

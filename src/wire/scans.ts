@@ -24,6 +24,7 @@ import {
   rest,
   rowKey,
   shortBytes,
+  text,
   u32,
 } from './layout.js'
 
@@ -78,6 +79,11 @@ export interface ListRange extends Omit<ListKeys, 'type'> {
   /** Ids of the members that are not expected to answer. Others send their values. */
   readonly skipped: readonly string[]
 }
+/** Lists an index. Its bounds, and the keys of its answer, are positions (protocol/indexes/terms.ts). Wire version 15. */
+export interface ListIndex extends Omit<ListRange, 'type'> {
+  readonly type: 'listIndex'
+  readonly field: string
+}
 /** What one member holds of a key. */
 export interface KeyState {
   readonly key: Uint8Array
@@ -98,6 +104,8 @@ export interface KeyPage {
   readonly state: Uint8Array
   readonly keys: readonly KeyState[]
   readonly done: boolean
+  /** Why the member cannot list an index. The page is then empty and incomplete. */
+  readonly index?: 'unknown' | 'building'
 }
 /** The first `limit` names of buckets from `from` (included) to `to` (excluded), in byte order. */
 export interface BucketRange {
@@ -136,6 +144,7 @@ export type ScanMessage =
   | RangeRows
   | ListKeys
   | ListRange
+  | ListIndex
   | KeyPage
   | ListBuckets
   | BucketPage
@@ -144,6 +153,11 @@ export type ScanMessage =
 
 const NOTHING = new Uint8Array(0)
 
+/** A key after a term, each of whose bytes may be escaped. */
+const POSITION_BYTES = 2 + 2 * limits.indexTermBytes + limits.keyBytes
+const INDEX_STATES = [undefined, 'unknown', 'building'] as const
+
+const position = bytes(POSITION_BYTES)
 const keyBytes = bytes(limits.keyBytes)
 const bucketBytes = bytes(limits.bucketBytes)
 const rangePage = record({ next: shortBytes(), rows: counted(record({ rowKey, object: bytes() }), 9) })
@@ -164,6 +178,17 @@ export const SCAN_CODEC = familyCodec<ScanMessage>({
     reverse: flag,
     valueBytes: u32,
     skipped: nodeIds,
+  },
+  listIndex: {
+    ...ofPrefix,
+    prefix: position,
+    after: position,
+    start: position,
+    end: position,
+    reverse: flag,
+    valueBytes: u32,
+    skipped: nodeIds,
+    field: text(limits.indexFieldBytes),
   },
   keyPage: { write: encodeKeyPage, read: decodeKeyPage },
   listBuckets: ofBuckets,
@@ -189,7 +214,9 @@ function decodeRangeRows(body: ByteReader): Body<RangeRows> {
 
 function encodeKeyPage(writer: ByteWriter, message: Body<KeyPage>): void {
   writer.u8(message.status)
-  writer.u8((message.incomplete ? 1 : 0) | (message.done ? 2 : 0))
+  writer.u8(
+    (message.incomplete ? 1 : 0) | (message.done ? 2 : 0) | (INDEX_STATES.indexOf(message.index) << 2),
+  )
   writer.bytes(message.state)
   keyStates.write(writer, message.keys)
 }
@@ -197,10 +224,12 @@ function encodeKeyPage(writer: ByteWriter, message: Body<KeyPage>): void {
 function decodeKeyPage(body: ByteReader): Body<KeyPage> {
   const code = readStatus(body)
   const flags = body.u8()
-  if (flags > 3) throw new WireError('an unknown flag is set')
+  const index = INDEX_STATES[flags >> 2]
+  if (flags > 3 && index === undefined) throw new WireError('an unknown flag is set')
   const state = body.bytes()
   const keys = keyStates.read(body)
-  return { status: code, incomplete: (flags & 1) !== 0, state, keys, done: (flags & 2) !== 0 }
+  const page = { status: code, incomplete: (flags & 1) !== 0, state, keys, done: (flags & 2) !== 0 }
+  return index === undefined ? page : { ...page, index }
 }
 
 function writeKeyState(writer: ByteWriter, { key, live, digest, conflict, object }: KeyState): void {
@@ -211,7 +240,7 @@ function writeKeyState(writer: ByteWriter, { key, live, digest, conflict, object
 }
 
 function readKeyState(body: ByteReader): KeyState {
-  const key = bounded(body.raw(body.u16()), limits.keyBytes)
+  const key = bounded(body.raw(body.u16()), POSITION_BYTES)
   const bits = body.u8()
   const digest = body.raw((bits & 2) !== 0 ? 16 : 0)
   const [live, conflict] = [(bits & 1) !== 0, (bits & 4) !== 0]

@@ -38,6 +38,19 @@ export interface CompactionReport {
 
 export const NO_COMPACTION: CompactionReport = { state: 'none', done: 0, waitsFor: '', problems: [] }
 
+/** One index at one process. */
+export interface IndexReport {
+  /** See protocol/indexes/definitions.ts. */
+  readonly name: string
+  readonly isBuilt: boolean
+  /** Estimates: the share of the keys that is filed, the time for the others (-1: unknown), and the entries' size. */
+  readonly done: number
+  readonly secondsLeft: number
+  readonly bytes: number
+  /** The end of the sentence "n1 waits for …", or ''. */
+  readonly waitsFor: string
+}
+
 export interface SpaceReport {
   /** The size of the database, and the free space for rows. -1: unknown. */
   readonly bytes: number
@@ -54,6 +67,7 @@ export interface SpaceReport {
   readonly comparedAgoMs: number
   /** True if it holds hints for the asker. */
   readonly hasHints: boolean
+  readonly indexes: readonly IndexReport[]
 }
 
 const ID = text(64)
@@ -80,6 +94,17 @@ const REPORT: Field<SpaceReport> = record<SpaceReport>({
   }),
   comparedAgoMs: f64,
   hasHints: flag,
+  indexes: counted(
+    record<IndexReport>({
+      name: SENTENCE,
+      isBuilt: flag,
+      done: f64,
+      secondsLeft: f64,
+      bytes: f64,
+      waitsFor: SENTENCE,
+    }),
+    29,
+  ),
 })
 
 export function encodeSpaceReport(report: SpaceReport): Uint8Array {

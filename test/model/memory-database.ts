@@ -41,6 +41,9 @@ import type {
   CopyRequest,
   Explained,
   ExplainRequest,
+  IndexChange,
+  IndexesListed,
+  IndexesRequest,
   Measurements,
   PaceRequest,
   PaceSet,
@@ -77,6 +80,7 @@ import type {
 import { decide, idOf } from '../../src/protocol/atomic/decide.js'
 import { atomicBucket } from '../../src/protocol/atomic/key-space.js'
 import { decodeRegister, encodeAccepted } from '../../src/protocol/atomic/register.js'
+import { type IndexDefinition, indexName } from '../../src/protocol/indexes/definitions.js'
 import { mergeTokens, revoked, TokenSet } from '../../src/protocol/tokens/tokens.js'
 import type { AtomicKey } from '../../src/server/atomic.js'
 import type { AtomicResult } from '../../src/wire/atomic-operation.js'
@@ -273,6 +277,24 @@ export class MemoryDatabase implements Database {
 
   recordBackup(_request: unknown, done: Done<{ readonly status: 'ok' }>): void {
     done({ status: 'ok' })
+  }
+
+  /** Only the definitions. Queries are tested on real nodes. */
+  readonly #indexes = new Map<string, IndexDefinition>()
+
+  changeIndex({ kind, bucket, field }: IndexChange, done: Done<{ status: 'ok' }>): void {
+    if (kind === 'drop') this.#indexes.delete(indexName({ bucket, field }))
+    else this.#indexes.set(indexName({ bucket, field }), { bucket: Buffer.from(bucket), field })
+    done({ status: 'ok' })
+  }
+
+  listIndexes({ bucket }: IndexesRequest, done: Done<IndexesListed>): void {
+    const own = this.indexes().filter((one) => Buffer.compare(one.bucket, bucket) === 0)
+    done({ status: 'ok', indexes: own.map(({ field }) => ({ field, ready: true })) })
+  }
+
+  indexes(): IndexDefinition[] {
+    return [...this.#indexes.values()]
   }
 
   savedBuckets(): [] {

@@ -222,6 +222,21 @@ export const message = fc.oneof(
       { maxLength: 3 },
     ),
   }),
+  of('listIndex', {
+    ...{ ring, limit: u32, bucket: bytes(255), prefix: bytes(1_500), after: bytes(100), field: shortText },
+    ...{
+      start: bytes(100),
+      end: bytes(100),
+      reverse: fc.boolean(),
+      valueBytes: u32,
+      skipped: fc.constant([]),
+    },
+  }),
+  of('keyPage', {
+    ...{ status, incomplete: fc.boolean(), done: fc.boolean(), state: bytes(40), keys: fc.constant([]) },
+    index: fc.constantFrom('unknown' as const, 'building' as const),
+  }),
+  of('indexesKnown', { register: bytes(200) }),
   of('listFirstKeys', { ring, limit: u32, from: bytes(100), to: bytes(100) }),
   of('firstKeys', {
     incomplete: fc.boolean(),

@@ -2,13 +2,10 @@
 import test from 'ava'
 import fc from 'fast-check'
 import { limits } from '../../src/common/limits.js'
-import {
-  decodeRegister,
-  encodeRegister,
-  mergeRegisters as merge,
-  withEntry,
-} from '../../src/protocol/membership/register.js'
+import { CLUSTER_REGISTER } from '../../src/protocol/membership/register.js'
 import { WireError } from '../../src/wire/bytes.js'
+
+const { decode: decodeRegister, encode: encodeRegister, merge, withEntry } = CLUSTER_REGISTER
 
 const entry = fc.record(
   {

@@ -22,8 +22,10 @@ import { CODECS } from '../codecs.js'
 import type { Deadline } from '../deadline.js'
 import { RotundaError } from '../errors.js'
 import { FOREIGN_SCOPES } from '../foreign-options.js'
+import { type FieldPath, type Index, type Indexable, openIndex, type TermAt } from '../indexes.js'
 import {
   keyText,
+  type Listable,
   Listing,
   type ListOptions,
   type Page,
@@ -425,13 +427,23 @@ export class AtomicKeys<Value, Input = never> {
     return deleted
   }
 
+  /** The index on a field of the values, such as `address.city`. A query is not linearizable. */
+  index<Of, Path extends FieldPath<Of>>(this: Indexable<Of>, field: Path): Index<Of, TermAt<Of, Path>>
+  index(field: string): unknown {
+    return openIndex(this.#caller, this.#listable(), field)
+  }
+
   #listing(): Listing<Value> {
-    return new Listing(this.#caller, {
+    return new Listing(this.#caller, this.#listable())
+  }
+
+  #listable(): Listable<Value> {
+    return {
       fields: { bucket: this.#name, atomic: true },
       get: (key, options) => this.get(key, options),
       coder: this.#coder,
       readOf: (key, reply, deadline) => this.#toRead(key, reply as AtomicReply, deadline),
-    })
+    }
   }
 
   /** As the watch of a plain bucket. It shows only states that `get` could have given. */

@@ -95,6 +95,10 @@ function pathOf(fields: Fields): string {
   if (path === 'narrow') return '/v1/tokens/narrow'
   if (path === 'buckets') return `/v1/buckets?prefix=${encodeURIComponent(String(prefix ?? ''))}`
   const name = base64url(bytesOf(bucket))
+  if (path === 'indexes') return `/v1/buckets64/${name}/indexes`
+  // A URL parser would remove a field of dots, and reach the bucket itself.
+  if (path === 'index')
+    return `/v1/buckets64/${name}/indexes/${encodeURIComponent(`${fields.index}`.replace(/^\.+$/, ''))}`
   const keys = `/v1/${path === 'lock' ? 'locks' : isAtomicRequest(fields) ? 'atomic' : 'kv'}64/${name}`
   if (key !== undefined) return `${keys}/${base64url(bytesOf(key))}`
   const query = `?prefix=${base64url(bytesOf(prefix ?? ''))}`
@@ -206,7 +210,14 @@ async function replyOf(response: Response, fields: Fields, arriving: () => void)
       ? { status: 'ok', ...json }
       : foreignReply(response)
   }
-  if (op === 'ping' || op === 'list' || op === 'clear' || op === 'buckets' || op === 'narrow') {
+  if (
+    op === 'ping' ||
+    op === 'list' ||
+    op === 'index.list' ||
+    op === 'clear' ||
+    op === 'buckets' ||
+    op === 'narrow'
+  ) {
     const json = await jsonOf(response, arriving)
     if (op === 'ping') return json?.live === true ? { status: 'pong' } : foreignReply(response)
     if (op !== 'list') return isMarked && json ? { status: 'ok', ...json } : foreignReply(response)
@@ -217,7 +228,7 @@ async function replyOf(response: Response, fields: Fields, arriving: () => void)
       versions: versionsIn(entry),
       value: atomicValueIn(entry),
     }))
-    return { status: 'ok', cursor: json.cursor, keys, entries }
+    return { status: 'ok', cursor: json.cursor, keys, entries, positions: json.positions }
   }
   // A redirect can turn a write into a GET, or lead to another page of a node.
   if (op === 'get' || fields.return ? context === undefined : !isMarked || status !== NO_CONTENT) {

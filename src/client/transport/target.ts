@@ -1,4 +1,6 @@
 /** The interface between calls and transports. A target is a node that a request can be sent to. */
+
+import { NO_INDEXES } from '../../common/needs-upgrade.js'
 import { type AnsweredError, lacksOp, lacksParameter } from '../../common/older-answers.js'
 import { isAtomicRequest, operationNamed } from '../../common/operations.js'
 
@@ -64,12 +66,14 @@ export function creditFor(change: Reply): number {
   return 256 + valueBytesIn(change)
 }
 
-/** A node without atomic keys knows neither their ops nor their paths. This gives the error that upgraded members give. */
+/** A node without atomic keys or indexes knows neither their ops nor their paths. This gives the error that upgraded members give. */
 export function asUpgradeError<Answer extends Reply | Lost>(fields: Fields, reply: Answer): Answer {
   const error = reply as AnsweredError
   const isUnknown =
     error.code === 'NOT_FOUND' ||
-    (error.code === 'BAD_PARAM' && (lacksOp(error) || lacksParameter(error, 'atomic')))
+    (error.code === 'BAD_PARAM' && (lacksOp(error) || lacksParameter(error, 'atomic', 'index')))
+  if (isUnknown && (fields.index !== undefined || fields.op === 'index.list'))
+    return { ...reply, ...NO_INDEXES }
   if (!isUnknown || !isAtomicRequest(fields)) return reply
   // A node of 0.2.0 has the atomic key of a lock, which the caller can write itself.
   if (operationNamed(fields.op)?.path === 'lock') return { status: 'unsupported' } as Answer

@@ -9,10 +9,12 @@ import { DocumentWrite } from '../../protocol/documents/document-write.js'
 import { isDocument } from '../../protocol/documents/origins.js'
 import { showsConflict } from '../../protocol/documents/versions.js'
 import { type DurableBy, type Failure, holdersOf, type Placement } from '../../protocol/effects.js'
+import { excessOfTerms, termsOfDocument } from '../../protocol/indexes/extract.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
 import type { MembershipService } from '../membership/membership-service.js'
 import type { Conversations } from '../peers/conversations.js'
 import type { PrunableFingerprints } from '../replica/prunable-fingerprints.js'
+import type { Replica } from '../replica/replica.js'
 import { ChangeQueue, type Ended, type QueuedChange } from './change-queue.js'
 
 const NOTHING = new Uint8Array(0)
@@ -23,6 +25,7 @@ interface ChangeWriterDeps {
   readonly clock: Clock
   readonly membership: Membership
   readonly conversations: Conversations
+  readonly replica: Pick<Replica, 'indexBuilds'>
   readonly documentOperations: number
   readonly node: { readonly prunable: PrunableFingerprints; readonly membershipService: MembershipService }
 }
@@ -95,7 +98,8 @@ export class ChangeWriter extends ChangeQueue {
 
   #documentWrite(rowKey: Uint8Array, placement: Placement, changes: readonly QueuedChange[]): DocumentWrite {
     const { membership, clock, node, documentOperations } = this.#deps
-    const bucket = propertiesOf(membership, splitRowKey(rowKey).bucket)
+    const name = splitRowKey(rowKey).bucket
+    const [bucket, paths] = [propertiesOf(membership, name), this.#deps.replica.indexBuilds.pathsOf(name)]
     const nowMs = clock.wallMs()
     const wanted = () => changes.filter(({ done }) => done !== undefined).map(({ order }) => order)
     return new DocumentWrite(wanted, {
@@ -107,6 +111,12 @@ export class ChangeWriter extends ChangeQueue {
       prunable: node.prunable.at(nowMs),
       hasExtensions: node.membershipService.versions.hasDocumentRemovals,
       hasConditions: node.membershipService.versions.hasDocumentConditions,
+      refusalOf: (changed, before) =>
+        excessOfTerms(
+          paths,
+          (path) => termsOfDocument(changed, path),
+          (path) => termsOfDocument(before, path),
+        ),
     })
   }
 }

@@ -1,6 +1,6 @@
 /**
  * Holds back the answer to an operator's change until a second member has it on its disk. Until then the change would be
- * lost with this node. That goes for all gossiped state: the membership, bucket properties, tokens, losses
+ * lost with this node. That goes for all gossiped state: the membership, bucket properties, tokens, losses, indexes
  * and the cluster register.
  *
  * If no member confirms, the change is in effect all the same, and its answer carries a warning. An operator must be
@@ -12,7 +12,7 @@ import type { Membership } from '../../protocol/membership/membership.js'
 import { isAwaited, presentMembers } from '../../protocol/membership/state.js'
 import { hostOf } from '../../protocol/membership/table.js'
 import type { Message } from '../../wire/messages.js'
-import { WIRE_OF_REGISTER, WIRE_OF_SECOND_COPIES } from '../../wire/versions.js'
+import { WIRE_OF_INDEXES, WIRE_OF_REGISTER, WIRE_OF_SECOND_COPIES } from '../../wire/versions.js'
 import type { Recorded } from '../administration.js'
 import { RECORDS } from '../records.js'
 import type { Failure } from '../requests.js'
@@ -26,6 +26,11 @@ const MARGIN_MS = 300
 /** Each record is written again at most once after a write in flight. More tries cover a change that came meanwhile. */
 const BARRIERS = 4
 
+const WIRE_OF_RECORD: Readonly<Record<string, number>> = {
+  register: WIRE_OF_REGISTER,
+  indexes: WIRE_OF_INDEXES,
+}
+
 const UNCONFIRMED =
   'No other member has confirmed this change. It is in effect here, and is lost if this node loses its disk or is removed before another member hears of it.'
 
@@ -36,7 +41,10 @@ interface SecondCopyDeps {
   readonly peers: { isUp(id: string): boolean }
   /** The gossiped records outside the membership. */
   readonly registers: Readonly<
-    Record<'tokens' | 'losses' | 'register', { readonly isSaved: boolean; tellAll(peer: string): void }>
+    Record<
+      'tokens' | 'losses' | 'register' | 'indexes',
+      { readonly isSaved: boolean; tellAll(peer: string): void }
+    >
   >
   send(to: string, message: Message): void
   wireWith(peer: string): number
@@ -65,7 +73,7 @@ export class SecondCopy implements Service {
 
   /** Wraps the `done` of a change of this record, which is called once the change is on this node's disk. */
   after<Outcome extends Recorded>(
-    record: 'membership' | 'tokens' | 'losses' | 'register',
+    record: 'membership' | keyof SecondCopyDeps['registers'],
     { deadlineMs }: { readonly deadlineMs: number },
     done: (outcome: Outcome | Failure) => void,
   ): (outcome: Outcome | Failure) => void {
@@ -78,7 +86,7 @@ export class SecondCopy implements Service {
         done(
           isConfirmed ? outcome : { ...outcome, warning: `${outcome.warning ?? ''} ${UNCONFIRMED}`.trim() },
         )
-      const wire = record === 'register' ? WIRE_OF_REGISTER : WIRE_OF_SECOND_COPIES
+      const wire = WIRE_OF_RECORD[record] ?? WIRE_OF_SECOND_COPIES
       const asked = others.filter((id) => peers.isUp(id) && wireWith(id) >= wire).slice(0, ASKED)
       if (asked.length === 0 || this.#waiting.size >= limits.secondCopies) return end(false)
       const id = ++this.#id

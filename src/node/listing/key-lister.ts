@@ -1,10 +1,13 @@
 /** A member's side of listings, including this node's own: its next keys of a range, and the names of its buckets. */
 
+import { latin1 } from '../../common/bytes.js'
 import { limits } from '../../common/limits.js'
 import { DIGEST_BYTES, liveCount, makeRowKey, objectDigest, versionDigest } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import { senderOf } from '../../protocol/coordinator/list.js'
 import { showsConflict, visibleVersions } from '../../protocol/documents/versions.js'
+import { indexName } from '../../protocol/indexes/definitions.js'
+import { keyAt } from '../../protocol/indexes/terms.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
 import { sameDigest } from '../../protocol/membership/ring.js'
 import {
@@ -12,10 +15,12 @@ import {
   type Digest64,
   type KeyState,
   type ListFirstKeys,
+  type ListIndex,
   type ListRange,
   type Message,
   ReplicaStatus,
 } from '../../wire/messages.js'
+import type { Build } from '../replica/index-builds.js'
 import { type LocalRow, type Replica, readEach, readEachNow } from '../replica/replica.js'
 import type { MessageHandlers, Service } from '../service.js'
 import type { FirstKey, IndexPage, StorageGuard } from '../storage/index.js'
@@ -30,11 +35,20 @@ export interface KeyListerDeps {
 
 const NOTHING = new Uint8Array(0)
 const WHOLE_PREFIX = { start: NOTHING, end: NOTHING, reverse: false, valueBytes: 0, skipped: [] } as const
+const EMPTY_PAGE = {
+  type: 'keyPage',
+  status: ReplicaStatus.ok,
+  incomplete: true,
+  state: NOTHING,
+  keys: [],
+  done: true,
+} as const
 
 export class KeyLister implements Service {
   readonly handlers: MessageHandlers = {
     listKeys: (asker, message) => this.#list(asker, { ...message, ...WHOLE_PREFIX }),
     listRange: (asker, message) => this.#list(asker, message),
+    listIndex: (asker, message) => this.#listIndex(asker, message),
     listBuckets: (asker, message) =>
       this.#scanBuckets(message, (found, incomplete) => {
         const names = found.map(({ bucket }) => bucket)
@@ -49,12 +63,19 @@ export class KeyLister implements Service {
     this.#deps = deps
   }
 
-  #list(asker: string, question: Question): void {
+  #listIndex(asker: string, question: ListIndex): void {
+    const build = this.#deps.replica.indexBuilds.of(indexName(question))
+    if (build?.isBuilt) return this.#list(asker, question, build)
+    this.#deps.reply(asker, { ...EMPTY_PAGE, id: question.id, index: build ? 'building' : 'unknown' })
+  }
+
+  #list(asker: string, question: Question, build?: Build): void {
     const { id, ring, bucket, prefix, start, end, reverse, after, limit } = question
     if (this.#isStale(ring)) return this.#refuse(asker, id, ReplicaStatus.stale)
     const maxRows = Math.max(1, Math.min(limit, limits.listPageKeys + 1))
     const range = {
       bucket,
+      build: build?.id,
       prefix,
       start,
       end: unlessEmpty(end),
@@ -63,15 +84,23 @@ export class KeyLister implements Service {
       maxRows,
     }
     this.#deps.guard.scanIndex(range, (page) => {
-      if (page.failed) this.#refuse(asker, id, ReplicaStatus.unavailable)
-      else this.#readRows(asker, question, page)
+      if (build !== undefined && page.damaged && !page.failed) build.isSuspect = true
+      // The sweep of a dropped build may have overtaken the scan.
+      if (page.failed || build?.isDropped) this.#refuse(asker, id, ReplicaStatus.unavailable)
+      else this.#readRows(asker, question, page, build !== undefined)
     })
   }
 
   /** A page of large values ends early, so that it is answered in time. */
-  #readRows(asker: string, { id, ring, bucket, valueBytes, skipped }: Question, page: IndexPage): void {
+  #readRows(
+    asker: string,
+    { id, ring, bucket, valueBytes, skipped }: Question,
+    page: IndexPage,
+    isQuery: boolean,
+  ): void {
     const { clock, membership, reply } = this.#deps
-    const rowKeys = page.keys.map((key) => makeRowKey(bucket, key))
+    const rowKeys = page.keys.map((key) => makeRowKey(bucket, isQuery ? keyAt(key) : key))
+    const met = isQuery ? new Set<string>() : undefined
     const stateOf = this.#statesIn(bucket, valueBytes > 0)
     const sends = (rowKey: Uint8Array) =>
       valueBytes > 0 && senderOf(membership.ring.ownersOf(rowKey), asker, skipped) === membership.self
@@ -82,6 +111,11 @@ export class KeyLister implements Service {
       kind: 'scan',
       bytesAtOnce: limits.listStepBytes,
       each: (row, index) => {
+        // A key with several terms is decided at its first entry.
+        if (met !== undefined && met.size === met.add(latin1(rowKeys[index]!)).size) {
+          keys.push(unknownState(page.keys[index]!))
+          return true
+        }
         const state = stateOf(page.keys[index]!, row)
         const { object = NOTHING } = row
         // Larger ones are read by key, and only if the page has room for them.
@@ -162,7 +196,7 @@ export class KeyLister implements Service {
 
   #refuse(to: string, id: number, status: ReplicaStatus): void {
     const state = status === ReplicaStatus.stale ? this.#deps.membership.encoded : NOTHING
-    this.#deps.reply(to, { type: 'keyPage', id, status, incomplete: true, state, keys: [], done: true })
+    this.#deps.reply(to, { ...EMPTY_PAGE, id, status, state })
   }
 }
 

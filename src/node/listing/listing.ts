@@ -5,7 +5,7 @@
  */
 
 import { limits } from '../../common/limits.js'
-import { NO_RANGES } from '../../common/needs-upgrade.js'
+import { NO_INDEXES, NO_RANGES } from '../../common/needs-upgrade.js'
 import { makeRowKey } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import { isAtomicBucket } from '../../protocol/atomic/key-space.js'
@@ -19,10 +19,17 @@ import {
 import { resolveQuorum } from '../../protocol/coordinator/quorum.js'
 import { visibleVersions } from '../../protocol/documents/versions.js'
 import type { Input, IoEffect } from '../../protocol/effects.js'
+import { placerOf, positionBounds } from '../../protocol/indexes/query.js'
+import { isOneTerm, keyAt } from '../../protocol/indexes/terms.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
 import type { Ring } from '../../protocol/membership/ring.js'
-import type { ListKeys, ListRange } from '../../wire/messages.js'
-import { WIRE_OF_CONFLICT_MARKS, WIRE_OF_RANGES, WIRE_OF_SITES } from '../../wire/versions.js'
+import type { ListIndex, ListKeys, ListRange } from '../../wire/messages.js'
+import {
+  WIRE_OF_CONFLICT_MARKS,
+  WIRE_OF_INDEXES,
+  WIRE_OF_RANGES,
+  WIRE_OF_SITES,
+} from '../../wire/versions.js'
 import type { AtomicKeys } from '../atomic/atomic-keys.js'
 import { type Conversations, staleRingPauseMs } from '../peers/conversations.js'
 import { valueBytesOf } from '../peers/outbox.js'
@@ -52,6 +59,7 @@ interface Page {
   readonly done: (outcome: Listed | Failure) => void
   /** Halfway to the deadline. No further round begins after it. */
   readonly halfTimeMs: number
+  /** In a query, their positions. */
   readonly keys: Uint8Array[]
   readonly objects: Uint8Array[]
   bytes: number
@@ -127,6 +135,7 @@ export class Listing implements Service {
   begin(request: ListRequest, nowMs: number, done: Page['done']): void {
     const { membership, wireInUse } = this.#deps
     const { n } = membership.ring
+    if (request.query && wireInUse() < WIRE_OF_INDEXES) return done({ status: 'error', ...NO_INDEXES })
     if (needsRanges(request) && wireInUse() < WIRE_OF_RANGES) return done({ status: 'error', ...NO_RANGES })
     if (request.r !== undefined && isAtomicBucket(request.bucket)) return done(NO_ATOMIC_R)
     // A bucket's r=one is for single reads: a listing that rests on one owner would miss keys.
@@ -181,7 +190,7 @@ export class Listing implements Service {
   #beginRound(page: Page): void {
     const { membership, conversations, clock, wireInUse } = this.#deps
     const { ring } = membership
-    const { bucket, reverse = false, values, conflicts, deadlineMs } = page.request
+    const { bucket, reverse = false, query, conflicts, deadlineMs } = page.request
     const id = conversations.nextId()
     const newest = propertiesOf(membership, bucket)?.newest === true
     const asked = this.#asked(ring, page.borrows ? 'quorum' : page.r)
@@ -193,13 +202,16 @@ export class Listing implements Service {
       members,
       question: this.#question(id, page, members, share),
       reverse,
-      limit: wantedBy(page),
+      limit: wantedBy(page) * (startsOver(page.request) ? ROUND_GROWTH ** page.rounds : 1),
       r: page.r,
       voters,
       // Export and other callers that name no R must go on while every partition has a majority.
       halfOf: page.borrows && page.request.r === 'local' ? this.#asked(ring, 'local').voters : undefined,
       conflicts: conflicts ? { areMarked: wireInUse() >= WIRE_OF_CONFLICT_MARKS } : undefined,
-      visible: values ? (stored) => visibleVersions(stored, clock.wallMs(), newest) : undefined,
+      query: query && { place: placerOf(query, reverse), after: startOf(page) },
+      visible: needsValues(page.request)
+        ? (stored) => visibleVersions(stored, clock.wallMs(), newest)
+        : undefined,
       deadlineMs,
       partitionOf: (key) => ring.partitionOf(makeRowKey(bucket, key)),
     })
@@ -219,22 +231,30 @@ export class Listing implements Service {
     return this.#local
   }
 
-  #question(id: number, page: Page, members: Asked['members'], share: number): ListKeys | ListRange {
+  #question(
+    id: number,
+    page: Page,
+    members: Asked['members'],
+    share: number,
+  ): ListKeys | ListRange | ListIndex {
     const { membership, peers } = this.#deps
     const { ring, self } = membership
-    const { request, rounds, after = NOTHING } = page
-    const { bucket, prefix, start = NOTHING, end = NOTHING, reverse = false, values, conflicts } = request
+    const { request, rounds } = page
+    const [after, values] = [startOf(page) ?? NOTHING, needsValues(request)]
+    const { bucket, prefix, start = NOTHING, end = NOTHING, reverse = false, query, conflicts } = request
     // Asking for three standard deviations more than a member's share rarely leaves a page short.
     const wanted = wantedBy(page)
     const expected = wanted * share
     const first = conflicts ? wanted : Math.min(wanted, expected + 3 * Math.sqrt(expected) + 1)
     const limit = Math.min(limits.listPageKeys + 1, Math.ceil(first * ROUND_GROWTH ** rounds))
     const common = { id, ring: ring.digest, bucket, prefix, after, limit }
-    if (!needsRanges(request)) return { type: 'listKeys', ...common }
+    if (!needsRanges(request) && !query) return { type: 'listKeys', ...common }
     const isThere = (member: string) => members.includes(member) && (member === self || peers.isUp(member))
     const valueBytes = values ? Math.ceil(limits.listValueBytes * share) : 0
     const skipped = values ? ring.members.filter((member) => !isThere(member)) : []
-    return { type: 'listRange', ...common, start, end, reverse, valueBytes, skipped }
+    if (!query) return { type: 'listRange', ...common, start, end, reverse, valueBytes, skipped }
+    const bounds = positionBounds(query, { prefix, start, end })
+    return { type: 'listIndex', ...common, ...bounds, reverse, valueBytes, skipped, field: query.field }
   }
 
   /** Bounds the memory of pages that wait for a slow member, by giving up large ones. */
@@ -263,10 +283,11 @@ export class Listing implements Service {
     }
   }
 
-  /** A member that has just gone back to an earlier build would hang up on a `listRange`. */
+  /** A member that has just gone back to an earlier build would hang up on a newer question. */
   #understands({ to, message }: ListEffect & { kind: 'send' }): boolean {
     const { membership, wireWith } = this.#deps
-    return message.type === 'listKeys' || to === membership.self || wireWith(to) >= WIRE_OF_RANGES
+    const wire = message.type === 'listIndex' ? WIRE_OF_INDEXES : WIRE_OF_RANGES
+    return message.type === 'listKeys' || to === membership.self || wireWith(to) >= wire
   }
 
   #ended({ machine, page, heldBytes }: Round, outcome: ListedPart | Failure): void {
@@ -275,11 +296,11 @@ export class Listing implements Service {
     const hasSpared = page.spares
     page.spares &&= outcome.status === 'ok'
     if (outcome.status === 'ok') this.#add(page, outcome)
-    else if (hasSpared && outcome.code === 'QUORUM_UNMET') this.#beginRound(page)
+    else if (hasSpared && lacksOwners(outcome)) this.#beginRound(page)
     // Return the keys found so far. If the failure lasts, the next page reports it.
     else if (page.rounds > 0) answer(page, page.after)
-    else if (outcome.code === 'QUORUM_UNMET' && machine.isStale) this.#again.push(page)
-    else if (outcome.code === 'QUORUM_UNMET' && page.r === 'local' && !page.borrows) {
+    else if (lacksOwners(outcome) && machine.isStale) this.#again.push(page)
+    else if (lacksOwners(outcome) && page.r === 'local' && !page.borrows) {
       page.borrows = true
       this.#beginRound(page)
     } else page.done(outcome)
@@ -287,6 +308,7 @@ export class Listing implements Service {
 
   #add(page: Page, { entries, next }: ListedPart): void {
     const { request, keys, objects } = page
+    if (startsOver(request)) [keys.length, objects.length, page.bytes] = [0, 0, 0]
     for (const { key, object } of entries) {
       page.bytes += object?.length ?? 0
       const isOver = keys.length === request.limit || (page.bytes > limits.listValueBytes && keys.length > 0)
@@ -294,17 +316,20 @@ export class Listing implements Service {
       keys.push(key)
       if (object !== undefined) objects.push(object)
     }
+    // The members' pages are as long as they can be.
+    const isStuck = next && page.after && Buffer.compare(next, page.after) === 0
     page.after = next
     page.rounds++
     const isFull = page.bytes > limits.listValueBytes / 2
     const isLate = page.rounds === limits.listPageRounds || this.#deps.clock.monotonicMs() >= page.halfTimeMs
-    if (next === undefined || isFull || isLate || request.conflicts) answer(page, next)
+    if (next === undefined || isFull || isLate || isStuck || request.conflicts) answer(page, next)
     else this.#beginRound(page)
   }
 
   /** A fallback's "missing" would leave a key out, so the read is strict. */
   #readKey(id: number, page: Page, key: Uint8Array, r = page.r): void {
-    const { bucket, values, deadlineMs } = page.request
+    const { bucket, deadlineMs } = page.request
+    const values = needsValues(page.request)
     const { coordinator, atomicKeys } = this.#deps
     const done = (outcome: Parameters<ListMachine['keyRead']>[1]) => {
       const isUnmet = outcome.status === 'error' && outcome.code === 'QUORUM_UNMET'
@@ -323,11 +348,33 @@ export class Listing implements Service {
   }
 }
 
+/** True if the answers of other members could have avoided it. */
+function lacksOwners({ code, reason }: Failure): boolean {
+  return code === 'QUORUM_UNMET' || reason === 'no-index' || reason === 'index-building'
+}
+
+function needsValues({ values, query }: ListRequest): boolean {
+  return values === true || query !== undefined
+}
+
+/**
+ * True if each round begins at the start of the page. A key whose term changes could otherwise cross from one round's
+ * part into another's, and be missing or repeated within one page.
+ */
+function startsOver({ query }: ListRequest): boolean {
+  return query !== undefined && !isOneTerm(query)
+}
+
+function startOf({ request, after }: Page): Uint8Array | undefined {
+  return startsOver(request) ? request.after : after
+}
+
 /** Asks for one key more than fits, to learn whether this is the last page. */
-function wantedBy({ request: { limit, conflicts }, keys }: Page): number {
-  return conflicts ? limit : limit - keys.length + 1
+function wantedBy({ request, keys }: Page): number {
+  return request.conflicts ? request.limit : request.limit + 1 - (startsOver(request) ? 0 : keys.length)
 }
 
 function answer({ request, keys, objects, done }: Page, next: Uint8Array | undefined): void {
-  done({ status: 'ok', keys, ...(request.values && { objects }), done: next === undefined, next })
+  const listed = request.query ? { keys: keys.map(keyAt), positions: keys } : { keys }
+  done({ status: 'ok', ...listed, ...(request.values && { objects }), done: next === undefined, next })
 }

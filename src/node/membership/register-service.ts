@@ -1,20 +1,16 @@
 /**
- * Keeps the cluster register (protocol/membership/register.ts) on this node's disk, and gossips it. The whole register
+ * Keeps a register (protocol/membership/register.ts) on this node's disk, and gossips it. The whole register
  * goes to all peers when this node sets an entry, to a peer that connects, and to one peer in turn every few seconds.
  * A peer that knows more answers with its own.
  */
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
+import { INDEX_REGISTER } from '../../protocol/indexes/definitions.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import {
-  decodeRegister,
-  encodeRegister,
-  mergeRegisters,
-  type Register,
-  withEntry,
-} from '../../protocol/membership/register.js'
+import { CLUSTER_REGISTER, type Register, type RegisterFormat } from '../../protocol/membership/register.js'
+import type { RegisterKnown } from '../../wire/membership.js'
 import type { Message } from '../../wire/messages.js'
-import { WIRE_OF_REGISTER } from '../../wire/versions.js'
+import { WIRE_OF_INDEXES, WIRE_OF_REGISTER } from '../../wire/versions.js'
 import type { Recorded } from '../administration.js'
 import { listIn, RECORDS } from '../records.js'
 import type { Failure } from '../requests.js'
@@ -22,6 +18,23 @@ import type { MessageHandlers, Service } from '../service.js'
 import type { ReopenReport, StorageGuard } from '../storage/index.js'
 
 const TELL_EVERY_MS = 2_000
+
+export const REGISTERS = {
+  cluster: {
+    format: CLUSTER_REGISTER,
+    record: RECORDS.register,
+    message: 'registerKnown',
+    wire: WIRE_OF_REGISTER,
+  },
+  indexes: {
+    format: INDEX_REGISTER,
+    record: RECORDS.indexes,
+    message: 'indexesKnown',
+    wire: WIRE_OF_INDEXES,
+  },
+} as const
+
+type RegisterKind = (typeof REGISTERS)[keyof typeof REGISTERS]
 
 const NOT_SAVED: Failure = {
   status: 'error',
@@ -46,9 +59,11 @@ interface Waiting {
 }
 
 export class RegisterService implements Service {
-  readonly handlers: MessageHandlers = {
-    registerKnown: (from, { register }) => this.#heard(from, decodeRegister(register)),
-  }
+  readonly handlers: MessageHandlers
+  /** Called once the stored record is loaded, and after each change from then on. */
+  onChange: (register: Register) => void = () => {}
+  readonly #kind: RegisterKind
+  readonly #format: RegisterFormat
   readonly #deps: RegisterServiceDeps
   /** The record begins with the cluster's id, so a node that switches clusters brings no entry along. */
   readonly #clusterId: Buffer
@@ -65,7 +80,13 @@ export class RegisterService implements Service {
   readonly #linked = new Set<string>()
   #waiting: Waiting[] = []
 
-  constructor(deps: RegisterServiceDeps) {
+  constructor(deps: RegisterServiceDeps, kind: RegisterKind = REGISTERS.cluster) {
+    this.#kind = kind
+    this.#format = kind.format
+    this.handlers = {
+      [kind.message]: (from: string, { register }: RegisterKnown) =>
+        this.#heard(from, kind.format.decode(register)),
+    }
     this.#deps = deps
     this.#clusterId = Buffer.from(deps.membership.state.birth.clusterId)
   }
@@ -74,11 +95,12 @@ export class RegisterService implements Service {
   load(): void {
     const { length } = this.#clusterId
     const decode = (bytes: Uint8Array) =>
-      this.#clusterId.equals(bytes.subarray(0, length)) ? decodeRegister(bytes.subarray(length)) : []
-    this.#deps.guard.readSystem(RECORDS.register, (bytes) => {
-      this.#register = mergeRegisters(this.#register, listIn(bytes, decode))
+      this.#clusterId.equals(bytes.subarray(0, length)) ? this.#format.decode(bytes.subarray(length)) : []
+    this.#deps.guard.readSystem(this.#kind.record, (bytes) => {
+      this.#register = this.#format.merge(this.#register, listIn(bytes, decode))
       this.#isLoaded = true
       this.#write()
+      this.onChange(this.#register)
     })
   }
 
@@ -91,10 +113,11 @@ export class RegisterService implements Service {
   set(name: string, value: Uint8Array, deadlineMs: number, done: Waiting['done']): void {
     if (!this.#isLoaded) return done({ status: 'error', code: 'NOT_READY' })
     if (this.#waiting.length >= limits.registerWrites) return done({ status: 'error', code: 'OVERLOADED' })
-    this.#register = withEntry(this.#register, name, value, this.#deps.clock.wallMs())
+    this.#register = this.#format.withEntry(this.#register, name, value, this.#deps.clock.wallMs())
     this.#waiting.push({ change: ++this.#changes, deadlineMs, done })
     this.#tell(this.#deps.peers.ids)
     this.#write()
+    this.onChange(this.#register)
   }
 
   get isSaved(): boolean {
@@ -126,22 +149,27 @@ export class RegisterService implements Service {
   }
 
   #heard(from: string, heard: Register): void {
-    const merged = mergeRegisters(this.#register, heard)
+    const merged = this.#format.merge(this.#register, heard)
     if (merged !== this.#register) {
       this.#register = merged
       this.#changes++
       this.#write()
+      if (this.#isLoaded) this.onChange(merged)
     }
-    if (mergeRegisters(heard, merged) !== heard) this.#tell([from])
+    if (this.#format.merge(heard, merged) !== heard) this.#tell([from])
   }
 
   #tell(some: readonly string[]): void {
     if (this.#register.length === 0) return
     const { send, wireWith, peers } = this.#deps
-    const message = { type: 'registerKnown', id: 0, register: encodeRegister(this.#register) } as const
+    const message = {
+      type: this.#kind.message,
+      id: 0,
+      register: this.#format.encode(this.#register),
+    } as const
     // A node that is still joining is connected, but no member.
     for (const peer of some)
-      if (peers.ids.includes(peer) && wireWith(peer) >= WIRE_OF_REGISTER) send(peer, message)
+      if (peers.ids.includes(peer) && wireWith(peer) >= this.#kind.wire) send(peer, message)
   }
 
   /** After a fault, a later tick tries again. */
@@ -149,8 +177,8 @@ export class RegisterService implements Service {
     if (!this.#isLoaded || this.#isWriting || this.isSaved) return
     this.#isWriting = true
     const changes = this.#changes
-    const value = Buffer.concat([this.#clusterId, encodeRegister(this.#register)])
-    this.#deps.guard.write([{ type: 'system', name: RECORDS.register, value, syncs: true }], (fault) => {
+    const value = Buffer.concat([this.#clusterId, this.#format.encode(this.#register)])
+    this.#deps.guard.write([{ type: 'system', name: this.#kind.record, value, syncs: true }], (fault) => {
       this.#isWriting = false
       if (fault !== undefined) return
       this.#written = changes

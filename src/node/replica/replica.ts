@@ -27,6 +27,7 @@ import type { Lost, RecordRead, RowRead, ScannedRow, StorageFault, StorageGuard 
 import { BucketCounts } from './bucket-counts.js'
 import { ExpiryIndex } from './expiry-index.js'
 import { Hints } from './hints.js'
+import { IndexBuilds } from './index-builds.js'
 import { localFault } from './local-fault.js'
 import { Tombstones, type UnseenRanges } from './tombstones.js'
 
@@ -54,6 +55,7 @@ interface ReplicaDeps {
   readonly lost: Lost
   /** Default: those of an empty database. */
   readonly bucketCounts?: BucketCounts
+  readonly indexBuilds?: IndexBuilds
 }
 
 export interface ReplicaListener {
@@ -74,6 +76,7 @@ export class Replica {
   readonly tombstones: Tombstones
   readonly expiryIndex: ExpiryIndex
   readonly bucketCounts: BucketCounts
+  readonly indexBuilds: IndexBuilds
   /** Called, after the trees are updated, when a row was or may have been written. */
   onWritten: (rowKey: Uint8Array) => void = () => {}
   /** Called with the commits that reads can see now, before they are acknowledged. */
@@ -106,6 +109,7 @@ export class Replica {
     this.tombstones = new Tombstones(guard, deps.unseen, deps.unusedEntries, deps.tombstoneBytes)
     this.expiryIndex = new ExpiryIndex(guard, hasRows)
     this.bucketCounts = deps.bucketCounts ?? new BucketCounts()
+    this.indexBuilds = deps.indexBuilds ?? new IndexBuilds()
     this.#guard = guard
     this.#trees = trees
     this.#actors = actors
@@ -254,6 +258,9 @@ export class Replica {
 
   #write(commits: readonly KeyCommit[]): void {
     this.#hasRows = true
+    if (this.indexBuilds.all.length > 0)
+      for (const commit of commits)
+        Object.assign(commit, { entries: this.indexBuilds.entriesOf(commit, this.isBuffered) })
     this.#guard.write(commits, (fault) => this.#committed(commits, fault), true, commits.every(mayWait))
   }
 

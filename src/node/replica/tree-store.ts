@@ -152,6 +152,11 @@ export class TreeStore {
     return this.#deps.trees
   }
 
+  /** True while the key index may lack keys that have a row. */
+  get indexHasGaps(): boolean {
+    return this.#indexHasGaps
+  }
+
   get isBuilding(): boolean {
     return this.#building
   }

@@ -193,7 +193,7 @@ export class RequestPath {
 
   #newReplica(
     guard: StorageGuard,
-    { own, report, hasRows, trees, unseen, bucketCounts }: Started,
+    { own, report, hasRows, trees, unseen, bucketCounts, indexBuilds }: Started,
     options: NodeOptions,
   ): Replica {
     const { scheduler, log, random } = this.#ports
@@ -206,6 +206,7 @@ export class RequestPath {
       hintBytes,
       unseen,
       bucketCounts,
+      indexBuilds,
       unusedEntries,
       tombstoneBytes,
       lost: report.lost,

@@ -28,6 +28,7 @@ import type { Conversations } from '../peers/conversations.js'
 import type { Peers } from '../peers/peers.js'
 import { OVERLOADED } from '../refusals.js'
 import type { PrunableFingerprints } from '../replica/prunable-fingerprints.js'
+import type { Replica } from '../replica/replica.js'
 import type { Failure, Written } from '../requests.js'
 import type { Durability, StorageGuard } from '../storage/index.js'
 import type { WriteDone } from './coordinated.js'
@@ -43,6 +44,7 @@ export interface WriteRunnerDeps {
   readonly conversations: Conversations
   readonly counts: Pick<Counts, 'writesSparing' | 'writesHurried'>
   readonly guard: StorageGuard
+  readonly replica: Pick<Replica, 'indexBuilds'>
   readonly durability: Durability
   /** How many named changes a document remembers. */
   readonly documentOperations: number

@@ -106,6 +106,7 @@ export class Compaction implements Service {
       (done) => oldValues.inChangedDocuments(done),
       (done) => oldValues.inDeletedDocuments(done),
       (done) => oldValues.inHints(done),
+      (done) => oldValues.inIndexes(done),
       (done) => this.#awaitTurn(done),
     ]
     return {

@@ -11,6 +11,7 @@ import { versionsToPurge } from '../../protocol/documents/hidden-values.js'
 import { shortfallOf } from '../../protocol/membership/majorities.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf, presentMembers } from '../../protocol/membership/state.js'
+import type { IndexBuilder } from '../indexes/index-builder.js'
 import type { Peers } from '../peers/peers.js'
 import type { Cleanup } from '../rebalance/cleanup.js'
 import type { Replica } from '../replica/replica.js'
@@ -31,6 +32,7 @@ export interface OldValuesDeps {
   readonly coordinator: Pick<Coordinator, 'read' | 'changeDocument'>
   readonly cleanup: Pick<Cleanup, 'isClean' | 'dropped'>
   readonly reports: Pick<SpaceReports, 'ask'>
+  readonly indexBuilder: Pick<IndexBuilder, 'hasOldEntries' | 'counts'>
   /** See `SpaceReport.comparedAgoMs`. */
   comparedAgoMs(peer: string): number
 }
@@ -83,6 +85,13 @@ export class OldValues {
     if (membership.ring.moving.size > 0) done({ waitsFor: 'the end of the rebalancing', lasts: true })
     else if (cleanup.isClean) done()
     else done({ waitsFor: 'the cleanup of rows that have moved away', progress: cleanup.dropped })
+  }
+
+  /** An entry holds a field of its value. */
+  inIndexes(done: Checked): void {
+    const { hasOldEntries, counts } = this.#deps.indexBuilder
+    const progress = counts.keysFiled + counts.entriesSwept
+    done(hasOldEntries ? { waitsFor: 'the removal of old entries of indexes', progress } : undefined)
   }
 
   /** This replica may have missed a delete. Hint replay and anti-entropy bring it from all members that are up. */

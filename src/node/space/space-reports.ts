@@ -16,6 +16,7 @@ import {
   type SpaceRequest,
 } from '../../wire/space.js'
 import { WIRE_OF_SPACE } from '../../wire/versions.js'
+import type { IndexBuilder } from '../indexes/index-builder.js'
 import type { MemberProxy } from '../peers/member-proxy.js'
 import type { Peers } from '../peers/peers.js'
 import type { BucketCounts } from '../replica/bucket-counts.js'
@@ -31,6 +32,7 @@ export interface SpaceReportsDeps {
   readonly trees: Trees
   readonly counts: BucketCounts
   readonly memberProxy: Pick<MemberProxy, 'pass'>
+  readonly indexBuilder: Pick<IndexBuilder, 'reports'>
   wireWith(peer: string): number
   comparedAgoMs(peer: string): number
   hasHintsFor(peer: string): boolean
@@ -92,6 +94,7 @@ export class SpaceReports implements Service {
         compaction: compaction.report,
         comparedAgoMs: comparedAgoMs(asker),
         hasHints: hasHintsFor(asker),
+        indexes: this.#deps.indexBuilder.reports,
       })
     })
   }

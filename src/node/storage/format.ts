@@ -5,6 +5,7 @@
  *
  *   d [row key]                       a row (the row key is hash bits, bucket length, bucket, key)
  *   i [bucket length][bucket][key]    the key index, for listings in key order
+ *   e [build id][term][key]           an entry of an index on a field
  *   f [row key]                       a fallback record: data kept for owners that were down
  *   g [row key]                       the tombstone index: a candidate for GC that is not tracked in memory
  *   h [16 bytes of node id][row key]  a hint: replay that record to this node
@@ -16,14 +17,21 @@
 import { asBuffer } from '../../common/bytes.js'
 import { crc32c, sealRow } from '../../kernel/index.js'
 import type { BatchOperation } from '../../ports/engine.js'
-import type { Lost, RecordSpace, RowRead, WriteOperation } from './types.js'
+import type { EntryChanges, Lost, RecordSpace, RowRead, WriteOperation } from './types.js'
 
 const DATA = 0x64
 const INDEX = 0x69
 const SYSTEM = 0x73
 
 /** Key spaces of sealed records other than the node's own. */
-const RECORD_SPACES = { fallback: 0x66, hint: 0x68, tree: 0x74, expiry: 0x78, tombstone: 0x67 } as const
+const RECORD_SPACES = {
+  fallback: 0x66,
+  hint: 0x68,
+  tree: 0x74,
+  expiry: 0x78,
+  tombstone: 0x67,
+  entry: 0x65,
+} as const
 
 /** A row key begins with a hash of this length. The key index leaves it out. */
 const HASH_BYTES = 2
@@ -93,7 +101,12 @@ export function indexOfLength(length: number, prefix: Uint8Array): Buffer {
 
 /** True for the keys that listings scan. */
 export function isIndexKey(key: Uint8Array): boolean {
-  return key[0] === INDEX
+  return key[0] === INDEX || key[0] === RECORD_SPACES.entry
+}
+
+/** The engine key of an entry, or what all of a build begin with. */
+export function entryKey(entry: string): Buffer {
+  return Buffer.from(`e${entry}`, 'latin1')
 }
 
 export function endOfIndex(): Buffer {
@@ -333,6 +346,10 @@ export function appendOperations(
         })
         batch.push({ type: 'del', key: indexKeyOf(operation.rowKey) })
         appendExpiry(batch, operation, commit)
+        appendEntries(batch, operation.entries)
+        break
+      case 'entries':
+        appendEntries(batch, operation.entries)
         break
       case 'record':
         batch.push(
@@ -363,16 +380,18 @@ export function markOperation(mark: CommitMark): BatchOperation {
 /** True if the operation stores user data. Such writes need free space, and make the node non-empty. */
 export function holdsData(operation: WriteOperation): boolean {
   if (operation.type === 'record') return operation.space === 'fallback' && operation.value !== undefined
-  return operation.type === 'row'
+  return operation.type === 'row' || (operation.type === 'entries' && operation.entries.added.length > 0)
 }
 
 /** The approximate size of an operation in a batch. */
 function operationBytes(operation: WriteOperation): number {
   switch (operation.type) {
     case 'row':
-      return operation.rowKey.length + operation.row.length
+      return operation.rowKey.length + operation.row.length + changeBytes(operation.entries)
     case 'drop':
-      return 2 * operation.rowKey.length
+      return 2 * operation.rowKey.length + changeBytes(operation.entries)
+    case 'entries':
+      return changeBytes(operation.entries)
     case 'record':
       return operation.key.length + (operation.value?.length ?? 0)
     case 'index':
@@ -409,6 +428,23 @@ function appendRow(
   })
   if (isNew) batch.push(indexOperation(rowKey))
   appendExpiry(batch, operation, commit)
+  appendEntries(batch, operation.entries)
+}
+
+function appendEntries(batch: BatchOperation[], entries: EntryChanges | undefined): void {
+  if (entries === undefined) return
+  for (const entry of entries.removed) batch.push({ type: 'del', key: entryKey(entry), isQueried: true })
+  for (const key of entries.added.map(entryKey))
+    batch.push({ type: 'put', key, value: sealRecord(key, NOTHING) })
+}
+
+/** The size of these entries before compression. */
+export function entryBytes(entries: readonly string[]): number {
+  return entries.reduce((sum, { length }) => sum + 1 + length + HEAD_BYTES, 0)
+}
+
+function changeBytes(entries: EntryChanges | undefined): number {
+  return entries === undefined ? 0 : entryBytes(entries.added) + entryBytes(entries.removed)
 }
 
 /**

@@ -385,6 +385,12 @@ export class StorageGuard {
     else this.#commits.whenCommitted(done)
   }
 
+  /** Like `whenDurable`, but it also waits for the writes that are not acknowledged yet. */
+  afterWrites(done: (committed: boolean) => void): void {
+    if (this.#state === 'open') this.#commits.whenCommitted(done)
+    else done(false)
+  }
+
   /** A page of rows in order of their keys. */
   scan(range: RowRange, done: (page: ScanPage) => void): void {
     this.whenDurable((durable) => this.#scans.rows(range, done, durable))

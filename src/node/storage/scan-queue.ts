@@ -20,6 +20,7 @@ import {
   endOfRecords,
   endOfRows,
   engineToRowKey,
+  entryKey,
   indexOfLength,
   indexPrefix,
   keyInIndex,
@@ -145,7 +146,8 @@ export class ScanQueue {
     const { bucket } = asked
     const page = indexPage(headOf(asked).length, range, result)
     if (page.damaged) this.#doubt(range, result)
-    if (!page.damaged || !inOrder(range, result) || !this.#deps.mayWrite()) return page
+    if (!page.damaged || asked.build !== undefined || !inOrder(range, result) || !this.#deps.mayWrite())
+      return page
     const unreadable = result.rows.filter(({ key, value }) => openRecord(key, value) === 'damaged')
     const healed = unreadable.slice(0, INDEX_ROWS_HEALED).map(({ key }) => {
       const rowKey = makeRowKey(bucket, keyInIndex(bucket, key))
@@ -306,8 +308,8 @@ function pageEnd(range: Bounds, result: ScanResult, hasUnreadable: boolean): Omi
 }
 
 /** What the engine keys of the range begin with. */
-function headOf({ bucket }: IndexRange): Buffer {
-  return indexPrefix(bucket, NOTHING)
+function headOf({ bucket, build }: IndexRange): Buffer {
+  return build === undefined ? indexPrefix(bucket, NOTHING) : entryKey(build)
 }
 
 function indexRange(head: string, asked: IndexRange): TextRange {

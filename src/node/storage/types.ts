@@ -144,7 +144,13 @@ export type RowRead = Uint8Array | undefined | 'unreadable'
 /** `damaged` means that the record itself is corrupt, so a retry will not help. */
 export type RecordRead = RowRead | 'damaged'
 
-export type RecordSpace = 'fallback' | 'hint' | 'tree' | 'expiry' | 'tombstone'
+export type RecordSpace = 'fallback' | 'hint' | 'tree' | 'expiry' | 'tombstone' | 'entry'
+
+/** Entries of indexes, each a build's id and a position, in latin1. */
+export interface EntryChanges {
+  readonly added: readonly string[]
+  readonly removed: readonly string[]
+}
 
 export type WriteOperation =
   /** Envelope and object, not yet sealed. `isNew`: this node has no row for the key, so its index row goes into the same batch. */
@@ -158,14 +164,18 @@ export type WriteOperation =
       readonly expiryBeforeMs?: number
       /** The row that this replaces. Its size tells the engine when to compact. */
       readonly before?: RowRead
+      readonly entries?: EntryChanges | undefined
     }
-  /** Removes the row and its entries in both indexes. */
+  /** Removes the row and its entries in all indexes. */
   | {
       readonly type: 'drop'
       readonly rowKey: Uint8Array
       readonly expiryBeforeMs?: number
       readonly before?: RowRead
+      readonly entries?: EntryChanges | undefined
     }
+  /** A step of an index's build or sweep. */
+  | { readonly type: 'entries'; readonly entries: EntryChanges }
   /** Rewrites an unreadable index row. */
   | { readonly type: 'index'; readonly rowKey: Uint8Array }
   /** A fallback's record, a hint or an entry of the expiry index; `undefined` removes. */
@@ -231,6 +241,8 @@ export interface RecordPage extends Page {
 
 export interface IndexRange {
   readonly bucket: Uint8Array
+  /** The id of an index's build. The range and its page then have positions in the place of keys. */
+  readonly build?: string | undefined
   readonly prefix: Uint8Array
   /** Of the keys with the prefix, those from `start` (included) to `end` (excluded). */
   readonly start?: Uint8Array

@@ -7,6 +7,7 @@ import type { Base } from './base.js'
 import type { Atomic } from './clients.js'
 import type { Cluster } from './cluster.js'
 import type { Gc } from './gc.js'
+import type { Health } from './health.js'
 import type { Handoff, Repair } from './repair.js'
 import { wireSpace } from './space.js'
 
@@ -14,7 +15,7 @@ export function wireBackups(
   base: Base,
   cluster: Cluster,
   { atomicKeys }: Atomic,
-  repair: Repair & Handoff,
+  repair: Repair & Handoff & Health,
   { tombstoneGc }: Gc,
 ) {
   const { guard, membership, peers, governor, requests } = base

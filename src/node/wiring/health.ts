@@ -1,5 +1,6 @@
 /** What the node observes about itself and its cluster, for the doctor, the alerts and `/health/settled`. */
 
+import { speaksOf } from '../../protocol/membership/versions.js'
 import { AtomicAvailability } from '../health/atomic-availability.js'
 import { ClientOutcomes } from '../health/client-outcomes.js'
 import { Restarts } from '../health/restarts.js'
@@ -8,7 +9,7 @@ import type { HintReplay } from '../hints/hint-replay.js'
 import { SecondCopy } from '../identity/second-copy.js'
 import { LossRegister } from '../losses/loss-register.js'
 import { PaceService } from '../membership/pace-service.js'
-import { RegisterService } from '../membership/register-service.js'
+import { REGISTERS, RegisterService } from '../membership/register-service.js'
 import type { Rebuilder } from '../repair/rebuilder.js'
 import { DiskStallMonitor } from '../replica/disk-stall-monitor.js'
 import { ClockComparison } from '../time/clock-comparison.js'
@@ -34,7 +35,12 @@ export function wireHealth(base: Base, { wireWith }: Cluster, { tokens }: Settin
   const register = new RegisterService({ clock, guard, membership, peers, send, wireWith })
   register.load()
   const pace = new PaceService({ clock, log, membership, governor, register })
-  const registers = { tokens, losses, register }
+  const indexRegister = new RegisterService(
+    { clock, guard, membership, peers, send, wireWith },
+    REGISTERS.indexes,
+  )
+  if (speaksOf(membership.own).wire.max >= REGISTERS.indexes.wire) indexRegister.load()
+  const registers = { tokens, losses, register, indexes: indexRegister }
   const secondCopy = new SecondCopy({ clock, guard, membership, peers, registers, send, wireWith })
   return {
     clientOutcomes,
@@ -44,6 +50,7 @@ export function wireHealth(base: Base, { wireWith }: Cluster, { tokens }: Settin
     atomicAvailability,
     losses,
     register,
+    indexRegister,
     pace,
     secondCopy,
   }

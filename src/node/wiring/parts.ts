@@ -74,7 +74,7 @@ export function wireNode(inputs: Inputs): Readonly<NodeParts> {
     ...repair,
     ...settling,
     ...gc,
-    ...wireBackups(base, cluster, atomic, { ...repair, ...handoff }, gc),
+    ...wireBackups(base, cluster, atomic, { ...repair, ...handoff, ...health }, gc),
     ...wireWatches(base, cluster, atomic, repair),
   }
   const services = new Services(inputs.guard.slices, inEventOrder(parts))
@@ -93,6 +93,8 @@ function inEventOrder(parts: Omit<NodeParts, 'services' | 'trends'>): Service[] 
     parts.diskStalls,
     parts.scrub,
     parts.tableRepair,
+    // Before those that write when the storage reopens, so that no row overtakes its record.
+    parts.indexBuilder,
     parts.requests.inFlight,
     parts.listing,
     parts.bucketNames,
@@ -106,6 +108,7 @@ function inEventOrder(parts: Omit<NodeParts, 'services' | 'trends'>): Service[] 
     parts.atomicAvailability,
     parts.losses,
     parts.register,
+    parts.indexRegister,
     parts.pace,
     parts.secondCopy,
     parts.memberProxy,

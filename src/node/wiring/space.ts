@@ -1,17 +1,20 @@
-/** What shows the use of the disks, and compacts them on request. */
+/** What shows the use of the disks, compacts them on request, and builds indexes. */
 
+import { ClusterIndexes } from '../indexes/cluster-indexes.js'
+import { IndexBuilder } from '../indexes/index-builder.js'
 import type { MemberProxy } from '../peers/member-proxy.js'
 import { Compaction } from '../space/compaction.js'
 import { SpaceReports } from '../space/space-reports.js'
 import { ClusterUsage } from '../space/usage.js'
 import type { Base } from './base.js'
 import type { Cluster } from './cluster.js'
+import type { Health } from './health.js'
 import type { Handoff, Repair } from './repair.js'
 
 export function wireSpace(
   base: Base,
   { wireWith, wireInUse }: Cluster,
-  { antiEntropy, hintReplay, transfers }: Repair & Handoff,
+  { antiEntropy, hintReplay, transfers, indexRegister: register }: Repair & Handoff & Health,
   memberProxy: MemberProxy,
 ) {
   const { guard, membership, peers, governor } = base
@@ -21,6 +24,17 @@ export function wireSpace(
   const comparedAgoMs = (peer: string) =>
     antiEntropy.syncTimes.comparedAgoMs(membership.self, peer) ?? Number.MAX_SAFE_INTEGER
   const shared = { clock, scheduler, guard, membership, peers, engineName: engine.name, comparedAgoMs }
+  const builder = new IndexBuilder({
+    ...base.ports,
+    guard,
+    replica,
+    governor,
+    keyIndexHasGaps: () => antiEntropy.treeStore.indexHasGaps,
+    keysByBucket: () =>
+      counts.cursor
+        ? undefined
+        : new Map(counts.tally.buckets(clock.wallMs()).map(({ name, keys }) => [name, keys])),
+  })
   const reports: SpaceReports = new SpaceReports({
     ...shared,
     trees,
@@ -29,6 +43,7 @@ export function wireSpace(
     wireWith,
     hasHintsFor: (peer) => hintReplay.hasHintsFor(peer),
     compaction: () => compaction,
+    indexBuilder: builder,
   })
   const compaction = new Compaction(
     {
@@ -38,11 +53,14 @@ export function wireSpace(
       replica,
       coordinator,
       reports,
+      indexBuilder: builder,
       cleanup: transfers.cleanup,
       rewrite: () => engine.rewrite?.(),
       setAside: () => base.options.setAside?.() ?? [],
     },
     wasCompacting,
   )
-  return { spaceReports: reports, compaction, usage: new ClusterUsage({ ...shared, reports, wireInUse }) }
+  const indexes = new ClusterIndexes({ ...shared, register, builder, reports, wireInUse })
+  const usage = new ClusterUsage({ ...shared, reports, wireInUse })
+  return { spaceReports: reports, compaction, usage, indexes, indexBuilder: builder }
 }

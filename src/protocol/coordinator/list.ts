@@ -10,6 +10,9 @@
  * value comes with the answer of one owner, and the digests of the others vouch for it.
  *
  * The result is exact as long as R owners of every partition answer. Otherwise it is QUORUM_UNMET.
+ *
+ * In a query the members send positions in an index instead of keys. These only name candidates: each key is decided
+ * once, and its value says whether it is listed, and where. An owner that does not send the position disagrees.
  */
 
 import { compareShort, latin1 } from '../../common/bytes.js'
@@ -19,11 +22,14 @@ import { checkObject, liveCount } from '../../kernel/index.js'
 import { type KeyPage, type KeyState, type Message, ReplicaStatus } from '../../wire/messages.js'
 import { showsConflict } from '../documents/versions.js'
 import type { Effect, Input } from '../effects.js'
+import type { Placer } from '../indexes/query.js'
+import { keyAt } from '../indexes/terms.js'
 import { type Shortfall, shortfallOf } from '../membership/majorities.js'
 import { isHalf, type QuorumChoice, quorumOf } from './quorum.js'
 import { TOO_FEW_TO_READ } from './read.js'
 
 export interface ListedKey {
+  /** In a query, its position. */
   readonly key: Uint8Array
   /** As readers see it. It is there if values were asked for. */
   readonly object: Uint8Array | undefined
@@ -58,12 +64,16 @@ export interface ListTask {
   readonly conflicts?: { readonly areMarked: boolean } | undefined
   /** Given if values are wanted: what readers see of a stored object. */
   readonly visible?: ((stored: Uint8Array) => Uint8Array) | undefined
+  /** Given for a query, which needs `visible` too. `after` is where the page before has ended. */
+  readonly query?: { readonly place: Placer; readonly after: Uint8Array | undefined } | undefined
   readonly deadlineMs: number
   partitionOf(key: Uint8Array): number
 }
 
 interface Candidate {
   readonly key: Uint8Array
+  /** The key itself, or its position in an index: that of the entry, and once it is listed, that of its value. */
+  position: Uint8Array
   /** What each page has of it, in the order of the pages. */
   readonly by: readonly (KeyState | undefined)[]
   /** Undefined until a read has decided. */
@@ -96,6 +106,20 @@ export function agreedState(held: readonly (KeyState | undefined)[], needed: num
   return held.every(agrees) ? first : undefined
 }
 
+const NO_INDEX: Failure = {
+  status: 'error',
+  code: 'BAD_PARAM',
+  reason: 'no-index',
+  message: 'This bucket has no index on this field. Create it first.',
+}
+
+const INDEX_BUILDING: Failure = {
+  status: 'error',
+  code: 'NOT_READY',
+  reason: 'index-building',
+  message: 'The index is still being built; "rotunda index list" shows how far it is.',
+}
+
 export class ListMachine {
   readonly id: number
   readonly deadlineMs: number
@@ -108,7 +132,8 @@ export class ListMachine {
   /** The candidates that need a quorum read, by `latin1`, and those whose read has not started. */
   readonly #undecided = new Map<string, Candidate>()
   readonly #unread: Uint8Array[] = []
-  #isLast = false
+  /** The last position that was examined, unless the range has no more. */
+  #next: Uint8Array | undefined
   #closed = false
   #isStale = false
 
@@ -173,18 +198,20 @@ export class ListMachine {
   readonly #counts = (member: string): boolean => this.#pages.get(member)?.incomplete === false
 
   #gather(out: ListEffect[]): void {
-    const { members, limit, conflicts } = this.#task
-    const numbers = members.every(this.#counts) ? undefined : this.#shortfall()
-    if (numbers !== undefined)
-      return this.#finish(out, { status: 'error', code: 'QUORUM_UNMET', message: TOO_FEW_TO_READ, numbers })
+    const { members, limit, conflicts, query } = this.#task
+    const failure = members.every(this.#counts) ? undefined : this.#failure()
+    if (failure !== undefined) return this.#finish(out, failure)
     const horizon = this.#horizon()
-    this.#isLast = horizon === undefined
-    let room = limit
+    const taken = query && new Set<string>()
+    let [room, last] = [limit, horizon]
+    this.#next = horizon
     for (const candidate of this.#merge(horizon)) {
       if (room === 0) {
-        this.#isLast = false
+        this.#next = last
         break
       }
+      last = candidate.position
+      if (taken !== undefined && taken.size === taken.add(latin1(candidate.key)).size) continue
       this.#take(candidate)
       // Deleted keys take no room.
       if (candidate.isListed !== false || conflicts !== undefined) room--
@@ -192,10 +219,20 @@ export class ListMachine {
     this.#readNext(limits.listPageReads, out)
   }
 
-  #shortfall(): Shortfall | undefined {
+  #failure(): Failure | undefined {
+    const numbers = this.#shortfall(this.#counts)
+    if (numbers === undefined) return undefined
+    const pages = [...this.#pages.values()]
+    if (!this.#isStale && pages.length > 0 && pages.every(({ index }) => index === 'unknown')) return NO_INDEX
+    const willCount = (member: string) => this.#counts(member) || this.#pages.get(member)?.index !== undefined
+    if (this.#shortfall(willCount) === undefined) return INDEX_BUILDING
+    return { status: 'error', code: 'QUORUM_UNMET', message: TOO_FEW_TO_READ, numbers }
+  }
+
+  #shortfall(counts: (member: string) => boolean): Shortfall | undefined {
     const { voters, r, halfOf = [] } = this.#task
-    const short = halfOf.filter((owners) => !isHalf(owners.filter(this.#counts).length, owners.length))
-    return shortfallOf(short, r, this.#counts) ?? shortfallOf(voters, r, this.#counts)
+    const short = halfOf.filter((owners) => !isHalf(owners.filter(counts).length, owners.length))
+    return shortfallOf(short, r, counts) ?? shortfallOf(voters, r, counts)
   }
 
   #take(candidate: Candidate): void {
@@ -225,7 +262,13 @@ export class ListMachine {
         const state = head.keys[head.at]
         return state !== undefined && compareShort(state.key, key) === 0 ? head.keys[head.at++] : undefined
       })
-      yield { key, by, isListed: undefined, object: undefined }
+      yield {
+        key: this.#task.query ? keyAt(key) : key,
+        position: key,
+        by,
+        isListed: undefined,
+        object: undefined,
+      }
     }
   }
 
@@ -255,19 +298,27 @@ export class ListMachine {
   }
 
   #decideBy(candidate: Candidate, object: Uint8Array | undefined): void {
-    const { conflicts, visible } = this.#task
+    const { conflicts, visible, query } = this.#task
     candidate.isListed = object !== undefined && (conflicts ? showsConflict(object) : liveCount(object) > 0)
     if (visible !== undefined) candidate.object = object
+    if (query === undefined || !candidate.isListed) return
+    const place = query.place(candidate.key, object!)
+    candidate.isListed =
+      place !== undefined && (query.after === undefined || this.#order(place, query.after) > 0)
+    candidate.position = place ?? candidate.position
   }
 
   #readNext(count: number, out: ListEffect[]): void {
     for (const key of this.#unread.splice(0, count))
       out.push({ kind: 'read-key', conversation: this.id, key })
     if (this.#undecided.size > 0) return
-    const entries = this.#candidates
-      .filter(({ isListed }) => isListed)
-      .map(({ key, object }) => ({ key, object }))
-    const next = this.#isLast ? undefined : this.#candidates.at(-1)!.key
+    const next = this.#next
+    let listed = this.#candidates.filter(({ isListed }) => isListed)
+    if (this.#task.query !== undefined)
+      listed = listed
+        .filter(({ position }) => next === undefined || this.#order(position, next) <= 0)
+        .sort((one, other) => this.#order(one.position, other.position))
+    const entries = listed.map(({ position, object }) => ({ key: position, object }))
     this.#finish(out, { status: 'ok', entries, next })
   }
 

@@ -55,6 +55,8 @@ export interface DocumentRules {
   readonly hasExtensions: boolean
   /** All members know conditional writers and the roles of cells, so they show the same JSON for them. */
   readonly hasConditions: boolean
+  /** Refuses a change for what it makes of the document. */
+  readonly refusalOf?: ((changed: Document, before: Document) => Failure | undefined) | undefined
 }
 
 /** Changes between two sweeps of old increments into totals. A sweep reads every counter with recent increments. */
@@ -212,6 +214,8 @@ export class DocumentWrite implements Deriver {
         const attempt = { change, name, wallMs, stampsMarkers, hasRoles: hasConditions }
         const before = next?.document ?? document
         const changed = applyChange(order.purges ? purged(before) : before, next?.term ?? begun.term, attempt)
+        const refusal = this.#rules.refusalOf?.(changed, document)
+        if (refusal !== undefined) throw new RotundaError(refusal.code, refusal.message, refusal.numbers)
         if (isNearLimit) encoded = this.#encodeWithin(order.maxValueBytes, changed, document)
         document = changed
         conditionalTerm ??= next?.term

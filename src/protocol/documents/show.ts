@@ -54,7 +54,7 @@ export function numberIn(field: Field): number {
   return (text === 'null' ? 0 : Number(text)) + sumOf(field.cells)
 }
 
-function showField(field: Field): string {
+export function showField(field: Field): string {
   const type = typeOf(field)
   if (type === 'object') return showObject(field)
   if (type === 'array') return showArray(field)

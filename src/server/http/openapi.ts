@@ -127,8 +127,16 @@ function parametersOf({ path, query, headers = {} }: RouteAt): Json[] {
   ]
 }
 
-/** A bucket or a key in a path. */
+/** A bucket, a key or a field in a path. */
 function pieceOf(name: string, path: string): Json {
+  if (name === 'field')
+    return {
+      name,
+      in: 'path',
+      required: true,
+      description: 'Names joined by dots, in percent-encoded UTF-8.',
+      schema: TEXT,
+    }
   const isAtomic = isAtomicPath(path)
   const bucketBytes = isAtomic ? limits.atomicBucketBytes : limits.bucketBytes
   const inBase64 = path.includes('64/{bucket}')

@@ -27,6 +27,10 @@ export const EXPLAIN_PATH = '/v1/explain/{bucket}/{key}'
 export const PROPERTIES_PATH = '/v1/buckets/{bucket}'
 export const CLEAR_PATH = '/v1/buckets/{bucket}/clear'
 export const CLEAR64_PATH = '/v1/buckets64/{bucket}/clear'
+export const INDEXES_PATH = '/v1/buckets/{bucket}/indexes'
+export const INDEXES64_PATH = '/v1/buckets64/{bucket}/indexes'
+export const INDEX_PATH = `${INDEXES_PATH}/{field}`
+export const INDEX64_PATH = `${INDEXES64_PATH}/{field}`
 export const SOCKET_PATH = '/v1/ws'
 
 /** A request target, matched to a route. Bucket and key are not decoded yet. */
@@ -86,8 +90,8 @@ interface Prefix {
   readonly text: string
   readonly keyed: string
   readonly bare: string
-  /** The route where `/clear` follows the bucket. */
-  readonly clear?: string
+  /** The routes where `/clear`, `/indexes` or `/indexes/FIELD` follows the bucket. */
+  readonly below?: { readonly clear: string; readonly indexes: string; readonly index: string }
 }
 
 /** A path that matches no route. */
@@ -99,7 +103,7 @@ const BUCKETS64: Prefix = {
   text: '/v1/buckets64/',
   keyed: BEYOND_PROPERTIES,
   bare: BEYOND_PROPERTIES,
-  clear: CLEAR64_PATH,
+  below: { clear: CLEAR64_PATH, indexes: INDEXES64_PATH, index: INDEX64_PATH },
 }
 const ATOMIC64: Prefix = { text: '/v1/atomic64/', keyed: ATOMIC64_PATH, bare: ATOMIC_BUCKET64_PATH }
 const OTHERS: readonly Prefix[] = [
@@ -108,7 +112,12 @@ const OTHERS: readonly Prefix[] = [
   { text: '/v1/locks/', keyed: LOCK_PATH, bare: LOCK_PATH },
   { text: '/v1/locks64/', keyed: LOCK64_PATH, bare: LOCK64_PATH },
   { text: '/v1/explain/', keyed: EXPLAIN_PATH, bare: EXPLAIN_PATH },
-  { text: '/v1/buckets/', keyed: BEYOND_PROPERTIES, bare: PROPERTIES_PATH, clear: CLEAR_PATH },
+  {
+    text: '/v1/buckets/',
+    keyed: BEYOND_PROPERTIES,
+    bare: PROPERTIES_PATH,
+    below: { clear: CLEAR_PATH, indexes: INDEXES_PATH, index: INDEX_PATH },
+  },
   BUCKETS64,
 ]
 
@@ -125,6 +134,14 @@ function prefixOf(url: string): Prefix | undefined {
 function pathAfter(prefix: Prefix, hasKey: boolean, isEmpty: boolean): string {
   if (prefix.bare === PROPERTIES_PATH) return hasKey ? prefix.keyed : prefix.bare
   return hasKey || isEmpty ? prefix.keyed : prefix.bare
+}
+
+function pathBelow(
+  { clear, indexes, index }: NonNullable<Prefix['below']>,
+  rest: string,
+): string | undefined {
+  if (rest.startsWith('/indexes/')) return index
+  return rest === '/clear' ? clear : rest === '/indexes' ? indexes : undefined
 }
 
 function isDigit(code: number): boolean {
@@ -148,8 +165,8 @@ export function classify(raw: string): Target {
   const bucketAt = prefix.text.length
   const slash = url.indexOf('/', bucketAt)
   const hasKey = slash !== -1 && slash < pathEnd
-  const clears = prefix.clear !== undefined && hasKey && url.slice(slash, pathEnd) === '/clear'
-  const path = clears ? prefix.clear! : pathAfter(prefix, hasKey, bucketAt === pathEnd)
+  const below = prefix.below && hasKey ? pathBelow(prefix.below, url.slice(slash, pathEnd)) : undefined
+  const path = below ?? pathAfter(prefix, hasKey, bucketAt === pathEnd)
   const bucketEnd = hasKey ? slash : pathEnd
   return {
     path,

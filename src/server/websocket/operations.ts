@@ -21,6 +21,7 @@ import { atomicValueOf } from '../../protocol/atomic/register.js'
 import type { Caller, Permission } from '../access.js'
 import { valueFields } from '../atomic.js'
 import { auditedName } from '../http/audit.js'
+import { fieldOf } from '../indexes.js'
 import { narrowRequestOf } from '../narrow-token.js'
 import type { Operation } from '../request-metrics.js'
 import type { ServerState } from '../state.js'
@@ -79,6 +80,9 @@ const RUN: Readonly<Record<OperationName, Op['run']>> = {
   buckets,
   narrow: (call) => ask(call, 'narrow', narrowRequestOf(call.fields), (made) => made),
   watch,
+  'index.create': (call) => changeIndex(call, 'index.create'),
+  'index.drop': (call) => changeIndex(call, 'index.drop'),
+  'index.list': (call) => ask(call, 'index.list', indexedBucket(call), (listed) => ({ ...listed })),
   ...ATOMIC_OPS,
   ...LOCK_OPS,
 }
@@ -133,6 +137,7 @@ export function perform(
 ): void {
   const startMs = server.clock.monotonicMs()
   let operation: Operation = 'other'
+  let isAudited = false
   const isNarrow = caller.narrow !== undefined
   const answerOnce = (given: Answer): void => {
     const error = given.status === 'error' ? (given.code as ErrorCode) : undefined
@@ -140,13 +145,14 @@ export function perform(
     server.noteOutcome(operation, error)
     server.socketMetrics.record(operation, status, server.clock.monotonicMs() - startMs)
     // A user's clear of its own keys is no administrative act, and browsers must not fill the audit log.
-    if (operation === 'clear' && !isNarrow) auditClear(server, caller, link.from, fields, given)
+    if (isAudited && !isNarrow) audit(server, caller, link.from, fields, given)
     answer(given)
   }
   try {
     const op = opOf(fields)
     // The dashboard searches for conflicts when it opens. That must not show as slow reads in its own charts.
     operation = op.operation === 'list' && fields.conflicts === true ? 'explain' : op.operation
+    isAudited = operation === 'clear' || op.needs === 'admin'
     refuseUnknown(fields, op.fields)
     if (!server.access.isOpenTo(caller.certificate)) authorizeOp(server, caller, op, fields)
     op.run({ server, caller, fields, startMs, link, answer: answerOnce })
@@ -289,9 +295,11 @@ function list(call: OpContext): void {
     cursor: textField(fields, 'cursor'),
     deadlineMs: startMs + timeoutField(fields),
     conflicts: flagField(fields, 'conflicts', false),
+    texts: (name: string) => textField(fields, name),
+    showsPositions: flagField(fields, 'positions', false),
   }
   const isBrief = flagField(fields, 'brief', false) && !isAtomicBucket(bucket)
-  ask(call, 'list', given, ({ keys, objects, cursor }) => {
+  ask(call, 'list', given, ({ keys, objects, positions, cursor }) => {
     const names = keys.map(textOrBytes)
     const entries = objects?.map(
       (object, at) =>
@@ -300,7 +308,7 @@ function list(call: OpContext): void {
           ...readAnswer(server, bucket, keys[at]!, object),
         },
     )
-    return { status: 'ok', keys: names, entries, cursor }
+    return { status: 'ok', keys: names, entries, positions, cursor }
   })
 }
 
@@ -308,6 +316,15 @@ function list(call: OpContext): void {
 function readAnswer(server: ServerState, bucket: Uint8Array, key: Uint8Array, object: Uint8Array): Answer {
   if (!isAtomicBucket(bucket)) return versionsAnswer(server, bucket, key, object, '', true)
   return { status: 'value', ...valueFields(atomicValueOf(object)!) }
+}
+
+function indexedBucket({ fields, startMs }: OpContext) {
+  return { bucket: storedBucketField(fields), deadlineMs: startMs + timeoutField(fields) }
+}
+
+function changeIndex(call: OpContext, name: 'index.create' | 'index.drop'): void {
+  const field = fieldOf(textField(call.fields, 'index'))
+  ask(call, name, { ...indexedBucket(call), field }, (recorded) => ({ ...recorded }))
 }
 
 function buckets(call: OpContext): void {
@@ -334,21 +351,22 @@ function clear(call: OpContext): void {
   ask(call, 'clear', given, ({ deleted, cursor }) => ({ status: 'ok', deleted, cursor }))
 }
 
-/** Also runs for a refused clear, whose fields may hold anything. */
-function auditClear(
+/** Also runs for a refused request, whose fields may hold anything. */
+function audit(
   server: ServerState,
   caller: Caller,
   from: string | null,
   fields: Fields,
   answer: Answer,
 ): void {
-  const [bucket, prefix] = [fields.bucket, fields.prefix ?? ''].map((name) =>
+  const [bucket, prefix, field] = [fields.bucket, fields.prefix ?? '', fields.index].map((name) =>
     typeof name === 'string' || isBytes(name)
       ? auditedName(Buffer.from(name.slice(0, limits.keyBytes)))
       : undefined,
   )
   const outcome = String(answer.code ?? 'done')
-  const act = { act: 'clear', by: server.access.principalOf(caller), from, bucket, what: { prefix }, outcome }
+  const what = fields.op === 'clear' ? { prefix } : { field, atomic: fields.atomic === true }
+  const act = { act: String(fields.op), by: server.access.principalOf(caller), from, bucket, what, outcome }
   server.audit.record(act, Boolean(fields.cursor))
 }
 

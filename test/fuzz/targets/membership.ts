@@ -14,13 +14,15 @@ import {
   rumour,
   summaryOf,
 } from '../../../src/protocol/membership/gossip.js'
-import { decodeRegister, encodeRegister } from '../../../src/protocol/membership/register.js'
+import { CLUSTER_REGISTER } from '../../../src/protocol/membership/register.js'
 import { decodeState, encodeState } from '../../../src/protocol/membership/state-codec.js'
 import { decodeTokens, encodeTokens } from '../../../src/protocol/tokens/tokens.js'
 import { WireError } from '../../../src/wire/bytes.js'
 import { MovingCluster } from '../../model/moving-cluster.js'
 import { Prng } from '../../sim/prng.js'
 import { roundTrip, type Target } from '../target.js'
+
+const { decode: decodeRegister, encode: encodeRegister } = CLUSTER_REGISTER
 
 /** States of small clusters with joins, leaves and partition transfers, each with an earlier state of the same cluster. */
 function histories() {

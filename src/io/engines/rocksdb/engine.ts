@@ -85,6 +85,8 @@ const CHAINED_ROW_BYTES = 2 * KiB
 /** How much an iterator reads ahead in one visit to the thread pool. */
 const SCAN_AHEAD_BYTES = MiB
 
+/** Each run flushes the memtable, and every change of an indexed field deletes an entry. */
+const ENTRY_DELETIONS = 65_536
 /** RocksDB repeats a failed compaction after a second, but a large one may take this long to fail again. */
 const FAILING_MS = 60_000
 const STUCK_POLL_MS = 100
@@ -100,6 +102,8 @@ export class RocksdbEngine implements Engine {
   readonly #tables: RocksdbTables
   #database: RocksDatabase | undefined
   #compaction: RocksdbCompaction | undefined
+  /** For the entries of indexes, which expiry must not hold back. */
+  #entryCompaction: RocksdbCompaction | undefined
   #reclaim: RocksdbReclaim | undefined
   /** Failed flushes and compactions. RocksDB counts them since the open. */
   readonly #errors = { total: 0, sinceOpen: 0, lastMs: Number.NEGATIVE_INFINITY }
@@ -221,6 +225,7 @@ export class RocksdbEngine implements Engine {
       if (!error) {
         this.#database = database
         this.#compaction = new RocksdbCompaction(this.#compactionDeps())
+        this.#entryCompaction = new RocksdbCompaction(this.#compactionDeps(), { deletions: ENTRY_DELETIONS })
         this.#reclaim = readOnly ? undefined : new RocksdbReclaim(this.#reclaimDeps())
         this.room.opened()
         this.#tables.opened()
@@ -248,6 +253,7 @@ export class RocksdbEngine implements Engine {
   close(done: Completion<void>): void {
     const database = this.#gate.isOpen ? this.#database : undefined
     this.#compaction?.stop()
+    this.#entryCompaction?.stop()
     const saved = this.#reclaim?.stop()
     if (saved !== undefined)
       this.#gate.run(
@@ -298,7 +304,8 @@ export class RocksdbEngine implements Engine {
       } else {
         batch.del(key)
         if (operation.moreFollow) this.#compaction?.postpone()
-        this.#compaction?.deleted(key)
+        if (operation.isQueried) this.#entryCompaction?.deleted(key)
+        else this.#compaction?.deleted(key)
       }
     }
     while (this.#markers.length > 0) batch.del(this.#markers.pop()!)

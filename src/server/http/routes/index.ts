@@ -15,6 +15,10 @@ import {
   CLEAR_PATH,
   CLEAR64_PATH,
   EXPLAIN_PATH,
+  INDEX_PATH,
+  INDEX64_PATH,
+  INDEXES_PATH,
+  INDEXES64_PATH,
   LOCK_PATH,
   LOCK64_PATH,
   PROPERTIES_PATH,
@@ -42,6 +46,7 @@ import { showOrFollowCluster } from './cluster-events.js'
 import { withChange } from './documents.js'
 import { explainKey } from './explain.js'
 import { forHaproxy, showLive, showReady, showSettled } from './health.js'
+import { createIndex, dropIndex, listIndexes } from './indexes.js'
 import { listKeys } from './keys.js'
 import { acquireLock, releaseLock, renewLock, showLockHolder } from './locks.js'
 import { showMetrics } from './metrics.js'
@@ -91,6 +96,9 @@ const OF_OPERATIONS: Readonly<Record<Exclude<RequestName, 'change'>, Route>> = {
   clear: clearBucket,
   buckets: listBuckets,
   narrow: narrowToken,
+  'index.create': createIndex,
+  'index.drop': dropIndex,
+  'index.list': listIndexes,
   'atomic.get': withWatch(getAtomic, true),
   'atomic.create': putAtomic,
   'atomic.replace': putAtomic,
@@ -125,6 +133,10 @@ const BY_PATH: Readonly<Record<string, readonly Route[]>> = {
   [PROPERTIES_PATH]: [showBucket, putBucket, dropBucket],
   [CLEAR_PATH]: operationsAt('clear'),
   [CLEAR64_PATH]: operationsAt('clear'),
+  [INDEXES_PATH]: operationsAt('indexes'),
+  [INDEXES64_PATH]: operationsAt('indexes'),
+  [INDEX_PATH]: operationsAt('index'),
+  [INDEX64_PATH]: operationsAt('index'),
   '/v1/cluster': [showOrFollowCluster],
   '/v1/cluster/ring': [showRing],
   '/v1/cluster/plan': [showPlan],

@@ -5,6 +5,7 @@ import { atomicBucketName, isAtomicBucket } from '../../../protocol/atomic/key-s
 import { atomicValueOf } from '../../../protocol/atomic/register.js'
 import { valueFields } from '../../atomic.js'
 import type { Results } from '../../handlers.js'
+import type { QueryTexts } from '../../indexes.js'
 import { versionsOf } from '../../values.js'
 import type { Exchange } from '../exchange.js'
 import { bytesMember, listed, NAMED_KEY, VERSIONS, versionsParts, withValue } from '../representation.js'
@@ -53,6 +54,7 @@ const KEYS = new NamedSchema(
       },
     },
     {
+      positions: listOf(TEXT, 'With positions=true: one for each key, in hex.'),
       entries: listOf(
         { oneOf: [VERSIONS, ATOMIC_ENTRY] },
         'With values=true: one for each key, in their order.',
@@ -73,6 +75,17 @@ export function prefixIn(raw: string, base64: boolean, name = 'prefix'): Uint8Ar
   return (base64 ? decodeBase64urlComponent : decodePercent)(raw, 0, raw.length, component)
 }
 
+function textIn(raw: string, parameter: string): string {
+  const [name, maxBytes] = [`parameter ${parameter}`, limits.queryTermBytes]
+  return decodePercent(raw, 0, raw.length, {
+    name,
+    minBytes: 0,
+    maxBytes,
+    code: 'BAD_PARAM',
+    form: true,
+  }).toString()
+}
+
 function flag(description: string) {
   return word(description, ['true', 'false'], 'false')
 }
@@ -89,9 +102,17 @@ export const listKeys = defineRoute({
     values: flag('Also the values, as entries. A page then holds about 4 MiB of them at most, or one key.'),
     limit: number('How many keys a page has at most.', 1, limits.listPageKeys, limits.listPageKeysDefault),
     cursor: rawText(
-      'From the page before; opaque, and bound to bucket, prefix, start, end and reverse. Empty: from the start.',
+      'From the page before; opaque, and bound to bucket, prefix, start, end, reverse and the query. Empty: from the start.',
     ),
     conflicts: flag('Only keys with siblings. A page examines `limit` keys, so most pages are empty.'),
+    index: rawText('An indexed field. Lists the keys that have a term in it, by term and then by key.'),
+    equals: rawText(
+      'With index: only this term, as JSON, such as "paid" or 5. Only this condition goes with prefix, start and end.',
+    ),
+    from: rawText('With index: the lowest number or text, as JSON.'),
+    below: rawText('With index: only numbers or texts below this one, as JSON.'),
+    startsWith: rawText('With index: only texts that begin with this one, as JSON.'),
+    positions: flag('Also a text for each key that sorts as the listing does.'),
     r: quorum(
       'r',
       'How many owners of every key must answer. Default: local if the bucket has that, else quorum. Not for atomic keys.',
@@ -104,6 +125,7 @@ export const listKeys = defineRoute({
     const { cursor, limit, r, timeout } = query
     const bound = (name: 'prefix' | 'start' | 'end') =>
       prefixIn(query[name] ?? '', exchange.target.base64, name)
+    const texts: QueryTexts = (name) => query[name] && textIn(query[name], name)
     const bucket = storedBucketOf(exchange.target)
     const given = {
       bucket,
@@ -113,6 +135,8 @@ export const listKeys = defineRoute({
       reverse: query.reverse === 'true',
       values: query.values === 'true',
       conflicts: query.conflicts === 'true',
+      texts,
+      showsPositions: query.positions === 'true',
       cursor,
       limit,
       r,
@@ -122,8 +146,16 @@ export const listKeys = defineRoute({
   },
 })
 
-function sendPage(exchange: Exchange, bucket: Uint8Array, { keys, objects, cursor }: Results['list']): void {
-  const page = { keys: keys.map((key) => bytesMember('key', key)).map((named) => named.key ?? named), cursor }
+function sendPage(
+  exchange: Exchange,
+  bucket: Uint8Array,
+  { keys, objects, positions, cursor }: Results['list'],
+): void {
+  const page = {
+    keys: keys.map((key) => bytesMember('key', key)).map((named) => named.key ?? named),
+    positions,
+    cursor,
+  }
   if (objects === undefined) return sendJson(exchange, page)
   const parts: BodyPart[] = [Buffer.from(`${JSON.stringify(page).slice(0, -1)},"entries":[`)]
   for (const [at, object] of objects.entries()) {

@@ -3,11 +3,13 @@ import test from 'ava'
 import { PACES, type Pace } from '../../../../src/common/cluster-json.js'
 import type { PaceSet } from '../../../../src/node/administration.js'
 import { decodePace, encodePace, paceAt, withPace } from '../../../../src/protocol/background/pace-setting.js'
-import { decodeRegister, encodeRegister, withEntry } from '../../../../src/protocol/membership/register.js'
+import { CLUSTER_REGISTER } from '../../../../src/protocol/membership/register.js'
 import { SPEAKS } from '../../../../src/wire/versions.js'
 import type { SimHost } from '../../../sim/host.js'
 import type { Prng } from '../../../sim/prng.js'
 import { ScriptedCluster } from '../scripted-cluster.js'
+
+const { decode: decodeRegister, encode: encodeRegister, withEntry } = CLUSTER_REGISTER
 
 type Three = readonly [SimHost, SimHost, SimHost]
 

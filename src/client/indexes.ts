@@ -1,0 +1,177 @@
+/** An index of a bucket: its creation, and queries, which are listings. */
+import type { IndexJson } from '../common/cluster-json.js'
+import { badArgument, checkOptions, OPTIONS } from './arguments.js'
+import type { ReadOptions } from './bucket.js'
+import type { Caller, CallOptions } from './client.js'
+import { RotundaError } from './errors.js'
+import {
+  CONDITIONS,
+  type Listable,
+  Listing,
+  type ListOptions,
+  type Page,
+  type PageOptions,
+  type RangeOptions,
+} from './listing.js'
+import { traced } from './tracing.js'
+import type { Fields, Reply } from './transport/target.js'
+
+/** What an index sorts by. A Date stands for the text that JSON makes of it. */
+export type Term = null | boolean | number | string | Date
+
+/** The fields of a type that have terms, as names joined by dots. Below five levels any name is taken. */
+export type FieldPath<Value, Depth extends unknown[] = []> = unknown extends Value
+  ? string
+  : Value extends Term | undefined | readonly unknown[]
+    ? never
+    : Depth['length'] extends 5
+      ? string
+      : {
+          [Name in keyof Value & string]:
+            | ([TermsOf<Value[Name]>] extends [never] ? never : Name)
+            | `${Name}.${FieldPath<Value[Name], [...Depth, 0]>}`
+        }[keyof Value & string]
+
+type Scalars<Value> = unknown extends Value ? Term : Extract<Value, Term>
+type TermsOf<Value> = Value extends readonly (infer Element)[] ? Scalars<Element> : Scalars<Value>
+
+/** The terms of a field of a type. */
+export type TermAt<Value, Path extends string> = unknown extends Value
+  ? Term
+  : Value extends object
+    ? Path extends `${infer Name}.${infer Rest}`
+      ? TermAt<Value[Name & keyof Value], Rest>
+      : TermsOf<Value[Path & keyof Value]>
+    : never
+
+type Bound<Of> = Of extends string ? string : Of extends number ? number : Of extends Date ? Date : never
+
+/** At most one condition, or `from` with `below`. `prefix`, `start` and `end` bound the keys, and need `equals`. */
+export interface Condition<Of = Term> {
+  /** Only this term. */
+  readonly equals?: Of
+  /** Only numbers or texts from this one on. */
+  readonly from?: Bound<Of> | undefined
+  /** Only numbers or texts below this one. */
+  readonly below?: Bound<Of> | undefined
+  /** Only texts that begin with this. */
+  readonly startsWith?: (Of extends string | Date ? string : never) | undefined
+}
+
+/** Keys come by term, then by key. Each comes once, at its first term that matches. */
+export interface Index<Value, Of = Term> {
+  /**
+   * Creates the index unless it exists, and resolves when queries work. That takes as long as the existing keys need. Only
+   * a `timeoutMs` or `signal` of this call ends the wait, and the build goes on then.
+   */
+  create(options?: CallOptions): Promise<void>
+  drop(options?: CallOptions): Promise<void>
+  keys(options?: Condition<Of> & ListOptions & ReadOptions): AsyncGenerator<string, void, undefined>
+  entries(
+    options?: Condition<Of> & PageOptions & ReadOptions,
+  ): AsyncGenerator<[key: string, value: Value], void, undefined>
+  page(options?: Condition<Of> & PageOptions & ReadOptions): Promise<Page<Value>>
+  /** It lists the matches, so it takes as long as `keys`. */
+  count(options?: Condition<Of> & RangeOptions & ReadOptions): Promise<number>
+}
+
+/** The `this` of a bucket's `index`. Types that came from the bucket's own parameter would make that invariant. */
+export interface Indexable<Value> {
+  page(): Promise<Page<Value>>
+}
+
+const POLL_MS = { first: 10, longest: 1_000 }
+/** How long `create` waits for the last members once queries work. Until they finish, no other owner may fail. */
+const LAST_MEMBERS_MS = 5_000
+const KNOWN_OPTIONS = new Set([
+  ...OPTIONS,
+  ...CONDITIONS,
+  'start',
+  'end',
+  'reverse',
+  'limit',
+  'onError',
+  'cursor',
+])
+
+export function openIndex<Value>(caller: Caller, bucket: Listable<Value>, index: string): Index<Value> {
+  if (typeof index !== 'string') throw badArgument('index takes the path of a field, such as "address.city"')
+  const fields = { ...bucket.fields, index }
+  const change = (op: string, options: CallOptions, then?: () => Promise<void>) =>
+    traced(caller.platform, { op, bucket: bucket.fields.bucket as string, key: undefined }, async () => {
+      await caller.call({ op, ...fields }, true, caller.deadline(options))
+      await then?.()
+    })
+  const query =
+    <Result>(run: (listing: Listing<Value>, options: PageOptions) => Result) =>
+    (options: Condition & PageOptions = {}): Result => {
+      const terms = termsOf(options)
+      const { equals, from, below, startsWith, ...rest } = options
+      return run(new Listing(caller, { ...bucket, fields: { ...fields, ...terms } }), rest)
+    }
+  return {
+    create: (options = {}) =>
+      change('index.create', options, () => untilBuilt(caller, bucket.fields, index, options)),
+    drop: (options = {}) => change('index.drop', options),
+    keys: query((listing, options) => listing.keys(options)),
+    entries: query((listing, options) => listing.entries(options)),
+    page: async (options) => query((listing, rest) => listing.page(rest))(options),
+    count: async (options) => query((listing, rest) => listing.count(rest))(options),
+  }
+}
+
+/** The conditions as JSON. One that is mistyped, or undefined by mistake, must not match every key. */
+function termsOf(options: Condition): Fields {
+  const foreign = Object.keys(options ?? {}).find((name) =>
+    /^\$?(eq|is|ne|not|in|gte?|lte?|to|min|max|above|after|before|between|value|term|contains|includes|like|beginsWith|endsWith)$/.test(
+      name,
+    ),
+  )
+  if (foreign) throw badArgument(`a query has no condition ${foreign}; it takes ${CONDITIONS.join(', ')}`)
+  checkOptions(options, KNOWN_OPTIONS, 'a query')
+  // Keys with one term are in their own order. Others need their positions for the cursor of a ListError.
+  const terms: Record<string, unknown> = 'equals' in options ? {} : { positions: true }
+  for (const name of CONDITIONS) {
+    const given = options[name]
+    if (given === undefined && !(name === 'equals' && name in options)) continue
+    const text = typeof given === 'bigint' ? undefined : JSON.stringify(given)
+    if (text === undefined || /^[[{]/.test(text) || (text === 'null' && given !== null))
+      throw badArgument(`${name} must be a text, a finite number, true, false or null`)
+    terms[name] = text
+  }
+  return terms
+}
+
+async function untilBuilt(
+  caller: Caller,
+  bucket: Fields,
+  field: string,
+  options: CallOptions,
+): Promise<void> {
+  const { platform } = caller
+  const beganMs = platform.monotonicMs()
+  let [seenMs, unusableMs] = [beganMs, beganMs]
+  for (let pauseMs = POLL_MS.first; ; pauseMs = Math.min(2 * pauseMs, POLL_MS.longest)) {
+    const reply: Reply = await caller.call({ op: 'index.list', ...bucket }, false, caller.deadline(options))
+    const state = (reply.indexes as IndexJson[]).find((one) => one.field === field)
+    const nowMs = platform.monotonicMs()
+    const leftMs = beganMs + (options.timeoutMs ?? Number.POSITIVE_INFINITY) - nowMs
+    if (state) seenMs = nowMs
+    if (!state?.queriesWork) unusableMs = nowMs
+    if (state?.ready || (state?.queriesWork && (leftMs <= 0 || nowMs - unusableMs >= LAST_MEMBERS_MS))) return
+    // At first, the node that answers may not have heard of it.
+    if (nowMs - seenMs >= LAST_MEMBERS_MS)
+      throw new RotundaError({
+        code: 'BAD_PARAM',
+        reason: 'no-index',
+        message: `the index on ${field} was dropped`,
+      })
+    if (leftMs <= 0)
+      throw new RotundaError({
+        code: 'TIMEOUT',
+        reason: 'index-building',
+        message: `the index on ${field} is still being built`,
+      })
+    await caller.deadline(options).pause(Math.min(pauseMs, leftMs))
+  }
+}

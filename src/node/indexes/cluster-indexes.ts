@@ -1,0 +1,123 @@
+/** Creates and drops indexes, and asks all processes how far they have built them. */
+import type { IndexBuildJson, IndexJson } from '../../common/cluster-json.js'
+import { limits } from '../../common/limits.js'
+import { NO_INDEXES } from '../../common/needs-upgrade.js'
+import type { Clock } from '../../ports/clock.js'
+import {
+  CREATED,
+  DROPPED,
+  definitionOf,
+  type IndexDefinition,
+  indexName,
+  isCreated,
+} from '../../protocol/indexes/definitions.js'
+import { hasMajorities } from '../../protocol/membership/majorities.js'
+import type { Membership } from '../../protocol/membership/membership.js'
+import { factsOf, presentMembers } from '../../protocol/membership/state.js'
+import type { IndexReport } from '../../wire/space.js'
+import { WIRE_OF_INDEXES } from '../../wire/versions.js'
+import type { IndexChange, IndexesListed, IndexesRequest, Recorded } from '../administration.js'
+import type { RegisterService } from '../membership/register-service.js'
+import type { Failure } from '../requests.js'
+import { REPORT, type Reported, type SpaceReports } from '../space/space-reports.js'
+import type { IndexBuilder } from './index-builder.js'
+
+export interface ClusterIndexesDeps {
+  readonly clock: Clock
+  readonly membership: Membership
+  readonly peers: { isUp(id: string): boolean }
+  readonly register: Pick<RegisterService, 'set' | 'onChange'>
+  readonly builder: Pick<IndexBuilder, 'define'>
+  readonly reports: Pick<SpaceReports, 'ask'>
+  wireInUse(): number
+}
+
+export class ClusterIndexes {
+  /** As this node knows them. Undefined until it has read its record. */
+  definitions: readonly IndexDefinition[] | undefined
+  readonly #deps: ClusterIndexesDeps
+
+  constructor(deps: ClusterIndexesDeps) {
+    this.#deps = deps
+    deps.register.onChange = (register) => {
+      const names = register.filter(isCreated).map(({ name }) => name)
+      this.definitions = names.map(definitionOf)
+      deps.builder.define(names)
+    }
+  }
+
+  /** A repeat is recorded too: it must win over a change that this node has not heard of yet. */
+  change(change: IndexChange, done: (outcome: Recorded | Failure) => void): void {
+    const { register, wireInUse } = this.#deps
+    const { bucket, field, kind, deadlineMs } = change
+    const fields = this.#fieldsOf(bucket)
+    const exists = fields.includes(field)
+    if (wireInUse() < WIRE_OF_INDEXES && (kind === 'create' || !exists))
+      return done({ status: 'error', ...NO_INDEXES })
+    if (kind === 'create' && !exists) {
+      if (fields.length >= limits.bucketIndexes) return done(tooMany('bucket', limits.bucketIndexes))
+      if ((this.definitions?.length ?? 0) >= limits.indexes) return done(tooMany('cluster', limits.indexes))
+    }
+    register.set(indexName(change), kind === 'create' ? CREATED : DROPPED, deadlineMs, done)
+  }
+
+  list({ bucket, deadlineMs }: IndexesRequest, done: (outcome: IndexesListed | Failure) => void): void {
+    const { clock, membership, peers, reports } = this.#deps
+    if (this.definitions === undefined) return done({ status: 'error', code: 'NOT_READY' })
+    const fields = this.#fieldsOf(bucket)
+    const up = presentMembers(membership.state).flatMap(({ id }) =>
+      id === membership.self || peers.isUp(id) ? id : [],
+    )
+    reports.ask(fields.length > 0 ? up : [], REPORT, (clock.monotonicMs() + deadlineMs) / 2, (answers) =>
+      done({ status: 'ok', indexes: fields.map((field) => this.stateOf({ bucket, field }, answers)) }),
+    )
+  }
+
+  /** `answers` are those of the processes that are up. */
+  stateOf(definition: IndexDefinition, answers: ReadonlyMap<string, Reported>): IndexJson {
+    const { state, ring } = this.#deps.membership
+    const { field } = definition
+    const isBuilt = (id: string) => reportOn(definition, answers.get(id))?.isBuilt === true
+    const building = [...answers]
+      .filter(([id]) => !isBuilt(id))
+      .map(([id, answer]) => ({ member: factsOf(state, id)?.name ?? id, ...progressOf(definition, answer) }))
+      .sort((one, other) => (one.member < other.member ? -1 : 1))
+    if (building.length === 0) return { field, ready: true }
+    const queriesWork = hasMajorities(ring, (id) => isBuilt(id) && !factsOf(state, id)?.incomplete)
+    return { field, ready: false, queriesWork, building }
+  }
+
+  #fieldsOf(bucket: Uint8Array): string[] {
+    return (this.definitions ?? []).flatMap((one) =>
+      Buffer.compare(one.bucket, bucket) === 0 ? one.field : [],
+    )
+  }
+}
+
+export function reportOn(definition: IndexDefinition, answer: Reported | undefined): IndexReport | undefined {
+  const name = indexName(definition)
+  return typeof answer === 'object' ? answer.indexes.find((one) => one.name === name) : undefined
+}
+
+function progressOf(definition: IndexDefinition, answer: Reported): IndexBuildJson {
+  const report = reportOn(definition, answer)
+  if (report !== undefined) return buildJson(report)
+  return {
+    done: 0,
+    secondsLeft: null,
+    problem: typeof answer === 'string' ? answer : 'has not heard of the index yet',
+  }
+}
+
+export function buildJson({ done, secondsLeft, waitsFor }: IndexReport): IndexBuildJson {
+  return {
+    done,
+    secondsLeft: secondsLeft < 0 ? null : secondsLeft,
+    problem: waitsFor ? `waits for ${waitsFor}` : null,
+  }
+}
+
+function tooMany(place: string, limit: number): Failure {
+  const message = `A ${place} has at most ${limit} indexes: drop one first. Nothing was changed.`
+  return { status: 'error', code: 'BAD_PARAM', message, numbers: { limit } }
+}

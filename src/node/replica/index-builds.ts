@@ -1,0 +1,167 @@
+/**
+ * This replica's indexes. Each commit of a row takes the changes of its entries along, so the two never differ on the
+ * disk. node/indexes/index-builder.ts files the rows that were there before.
+ *
+ * The entries of a *build* begin with its random id. An index that cannot be trusted gets a new build, and entries with
+ * an unknown id are swept. So nothing ever has to be repaired in place.
+ */
+import { latin1 } from '../../common/bytes.js'
+import { rowObject } from '../../kernel/index.js'
+import { definitionOf } from '../../protocol/indexes/definitions.js'
+import { filedTerms, type Path } from '../../protocol/indexes/extract.js'
+import type { KeyCommit } from '../../protocol/replica/key-queues.js'
+import { ByteWriter } from '../../wire/bytes.js'
+import { counted, f64, flag, record, text, u53 } from '../../wire/layout.js'
+import { readVersioned } from '../../wire/records.js'
+import { entryBytes } from '../storage/format.js'
+import type { EntryChanges, OpenReport, RowRead } from '../storage/index.js'
+
+/** Bytes are latin1 strings here. */
+interface SavedBuild {
+  readonly id: string
+  /** Of its definition. */
+  readonly name: string
+  isBuilt: boolean
+  /** The keys up to this one are filed, and their number. */
+  after: string
+  keys: number
+  /** An estimate of the entries' size. */
+  bytes: number
+  /** It has damaged entries, or some that no row accounts for. It serves until a new build has replaced it. */
+  isSuspect: boolean
+}
+
+export interface Build extends SavedBuild {
+  readonly bucket: Uint8Array
+  readonly path: Path
+  /** Commits file it until the record on the disk lacks it, since a start would trust it again. */
+  isDropped: boolean
+  /** The keys of the builder's step that no commit has filed meanwhile. */
+  untouched: Set<string> | undefined
+}
+
+export const BUILD_ID_BYTES = 6
+
+const VERSION = 1
+const TEXT = text(4_096)
+const RECORD = record({
+  boot: u53,
+  builds: counted(
+    record<SavedBuild>({
+      id: TEXT,
+      name: TEXT,
+      isBuilt: flag,
+      after: TEXT,
+      keys: u53,
+      bytes: f64,
+      isSuspect: flag,
+    }),
+    24,
+  ),
+})
+const BUCKET_AT = 3
+const NO_TERMS: ReadonlySet<string> = new Set()
+const NO_PATHS: readonly Path[] = []
+
+export class IndexBuilds {
+  /** True if the database may hold entries. */
+  wasUsed = false
+  #all: readonly Build[] = []
+  #byBucket = new Map<string, { builds: Build[]; paths: Path[] }>()
+
+  /** The builds count only if the boot before this one has kept them: an earlier release writes rows without entries. */
+  static resume(stored: RowRead, { boot, lost }: OpenReport): IndexBuilds {
+    const resumed = new IndexBuilds()
+    resumed.wasUsed = stored !== undefined
+    const saved = typeof stored === 'object' ? readVersioned(stored, VERSION, RECORD.read) : undefined
+    if (saved?.boot === boot - 1 && lost === 'nothing') resumed.#set(saved.builds.map(buildOf))
+    return resumed
+  }
+
+  record(boot: number): Uint8Array {
+    const writer = new ByteWriter(256)
+    writer.u8(VERSION)
+    RECORD.write(writer, { boot, builds: this.live })
+    return writer.take()
+  }
+
+  /** The oldest first. */
+  get all(): readonly Build[] {
+    return this.#all
+  }
+
+  get live(): Build[] {
+    return this.#all.filter(({ isDropped }) => !isDropped)
+  }
+
+  /** The build that serves this index, or else the one that will. */
+  of(name: string): Build | undefined {
+    return this.#all.find((build) => build.name === name && !build.isDropped)
+  }
+
+  /** The indexed fields of a bucket. */
+  pathsOf(bucket: Uint8Array): readonly Path[] {
+    return (this.#all.length > 0 && this.#byBucket.get(latin1(bucket))?.paths) || NO_PATHS
+  }
+
+  /** Commits are filed in it from now on. */
+  add(id: string, name: string): void {
+    this.wasUsed = true
+    this.#set([
+      ...this.#all,
+      buildOf({ id, name, isBuilt: false, after: '', keys: 0, bytes: 0, isSuspect: false }),
+    ])
+  }
+
+  remove(builds: readonly Build[]): void {
+    this.#set(this.#all.filter((build) => !builds.includes(build)))
+  }
+
+  /**
+   * What a commit changes. Call it as the commit goes to the storage. With `isBuffered`, unchanged entries are written
+   * too, because after a failed batch only a key's newest write is retried.
+   */
+  entriesOf({ rowKey, before, row }: KeyCommit, isBuffered: boolean): EntryChanges | undefined {
+    const [names, keyAt] = [latin1(rowKey), BUCKET_AT + rowKey[BUCKET_AT - 1]!]
+    const indexed = this.#byBucket.get(names.slice(BUCKET_AT, keyAt))
+    if (indexed === undefined) return undefined
+    const key = names.slice(keyAt)
+    const termsOf = (one: RowRead) =>
+      typeof one === 'object' ? filedTerms(rowObject(one), indexed.paths) : []
+    const [old, now] = [termsOf(before), termsOf(row)]
+    let [added, removed]: [string[], string[]] = [[], []]
+    for (const [at, build] of indexed.builds.entries()) {
+      const [gone, come] = [
+        entriesFor(build, key, old[at], now[at]),
+        entriesFor(build, key, now[at], old[at]),
+      ]
+      removed = removed.concat(gone)
+      added = added.concat(build.isBuilt && !isBuffered ? come : entriesFor(build, key, now[at]))
+      if (build.isBuilt || key <= build.after) build.bytes += entryBytes(come) - entryBytes(gone)
+      if (before === 'unreadable') build.isSuspect = true
+      build.untouched?.delete(key)
+    }
+    return { added, removed }
+  }
+
+  #set(all: readonly Build[]): void {
+    this.#all = all
+    this.#byBucket = new Map()
+    for (const build of all) {
+      const { builds = [], paths = [] } = this.#byBucket.get(latin1(build.bucket)) ?? {}
+      this.#byBucket.set(latin1(build.bucket), { builds: [...builds, build], paths: [...paths, build.path] })
+    }
+  }
+}
+
+/** The entries of a key under these filed terms. */
+export function entriesFor({ id }: Build, key: string, terms = NO_TERMS, except = NO_TERMS): string[] {
+  const entries: string[] = []
+  for (const term of terms) if (!except.has(term)) entries.push(id + term + key)
+  return entries
+}
+
+function buildOf(saved: SavedBuild): Build {
+  const { bucket, field } = definitionOf(saved.name)
+  return { ...saved, bucket, path: field.split('.'), isDropped: false, untouched: undefined }
+}

@@ -1,0 +1,95 @@
+/** The routes that create, drop and list the indexes of a bucket. A query is a listing (keys.ts). */
+import { limits } from '../../../common/limits.js'
+import { fieldOf } from '../../indexes.js'
+import {
+  defineRoute,
+  inJson,
+  ofOperation,
+  type Route,
+  sendJson,
+  WARNING_HEADER,
+  warningHeader,
+} from '../route.js'
+import { closedObject, listOf, NamedSchema, TEXT } from '../schema.js'
+import { decodePercent, storedBucketOf, TIMEOUT, word } from '../url.js'
+
+const NO_CONTENT = 204
+
+const PARAMETERS = {
+  atomic: word('The bucket of atomic keys that has this name.', ['true', 'false'], 'false'),
+  timeout: TIMEOUT,
+}
+
+const FIELD = {
+  name: 'field',
+  minBytes: 1,
+  maxBytes: limits.indexFieldBytes,
+  code: 'BAD_PARAM',
+  form: false,
+} as const
+
+const BUILD = closedObject({
+  member: TEXT,
+  done: { type: 'number', description: 'From 0 to 1.' },
+  secondsLeft: { type: ['integer', 'null'] },
+  problem: { type: ['string', 'null'], description: 'Why the member does not go on.' },
+})
+
+const INDEX = new NamedSchema(
+  'Index',
+  closedObject(
+    { field: TEXT, ready: { type: 'boolean', description: 'All members that are up have built it.' } },
+    {
+      queriesWork: {
+        type: 'boolean',
+        description: "Unless ready: a majority of every key's owners has built it.",
+      },
+      building: listOf(BUILD, 'Unless ready: the members that have not finished.'),
+    },
+  ),
+)
+
+export const listIndexes = defineRoute({
+  summary: 'List the indexes of a bucket',
+  ...ofOperation('index.list', PARAMETERS),
+  answers: {
+    200: {
+      content: inJson(new NamedSchema('Indexes', closedObject({ indexes: listOf(INDEX, 'By field.') }))),
+    },
+  },
+  work({ exchange, query, sinceMs }) {
+    const bucket = storedBucketOf(exchange.target, query.atomic === 'true')
+    exchange.carryOut('index.list', { bucket, deadlineMs: sinceMs + query.timeout }, ({ indexes }) =>
+      sendJson(exchange, { indexes }),
+    )
+  },
+})
+
+function changeIndex(name: 'index.create' | 'index.drop', summary: string, description: string): Route {
+  return defineRoute({
+    summary,
+    description,
+    ...ofOperation(name, PARAMETERS),
+    answers: { [NO_CONTENT]: { description: 'The change is recorded.', headers: WARNING_HEADER } },
+    work({ exchange, query, sinceMs }) {
+      const { target, audited } = exchange
+      const atomic = query.atomic === 'true'
+      const fieldAt = target.url.indexOf('/', target.bucketEnd + 1) + 1
+      const field = fieldOf(decodePercent(target.url, fieldAt, target.pathEnd, FIELD).toString())
+      if (audited !== undefined) audited.what = { field, atomic }
+      const given = { bucket: storedBucketOf(target, atomic), field, deadlineMs: sinceMs + query.timeout }
+      exchange.carryOut(name, given, (recorded) => exchange.send(NO_CONTENT, warningHeader(recorded)))
+    },
+  })
+}
+
+export const createIndex = changeIndex(
+  'index.create',
+  'Create an index on a field',
+  'Existing keys are indexed in the background. It may be repeated.',
+)
+export const dropIndex = changeIndex(
+  'index.drop',
+  'Drop an index',
+  'Its entries are deleted in the background. It may be repeated.',
+)

@@ -1,0 +1,82 @@
+/** The parameters of indexes and queries, for HTTP and WebSocket alike. */
+import { limits } from '../common/limits.js'
+import type { ListRequest } from '../node/requests.js'
+import { isValidField } from '../protocol/indexes/definitions.js'
+import type { IndexQuery } from '../protocol/indexes/query.js'
+import {
+  ALL_TERMS,
+  between,
+  equalTo,
+  isScalar,
+  type Scalar,
+  startingWith,
+  type TermRange,
+} from '../protocol/indexes/terms.js'
+import { badParameter } from './http/url.js'
+
+const CONDITIONS = ['equals', 'from', 'below', 'startsWith'] as const
+
+/** Gives a parameter of the request as text. */
+export type QueryTexts = (name: 'index' | (typeof CONDITIONS)[number]) => string | undefined
+
+/** Throws BAD_PARAM. */
+export function fieldOf(index: string | undefined): string {
+  if (index !== undefined && isValidField(index)) return index
+  throw badParameter(
+    `The field of an index is names joined by dots, such as address.city, with at most ${limits.indexFieldBytes} bytes and no control characters`,
+  )
+}
+
+/** Undefined for an ordinary listing. Throws BAD_PARAM. */
+export function queryOf(
+  textOf: QueryTexts,
+  { prefix, start, end, conflicts }: Pick<ListRequest, 'prefix' | 'start' | 'end' | 'conflicts'>,
+): IndexQuery | undefined {
+  const index = textOf('index')
+  const given = CONDITIONS.filter((name) => textOf(name) !== undefined)
+  if (index === undefined) {
+    if (given.length > 0)
+      throw badParameter(`The condition ${given[0]} needs index, the field that it is about`)
+    return undefined
+  }
+  if (given.length > 1 && given.join() !== 'from,below')
+    throw badParameter(`A query takes one condition, or from with below, but not ${given.join(' with ')}`)
+  // The cursors of such a query would show the keys and terms of other tenants.
+  if (given[0] !== 'equals' && (prefix.length || start?.length || end?.length))
+    throw badParameter(
+      'In a query, prefix, start and end bound the keys, and need equals; from, below and startsWith bound the terms',
+    )
+  if (conflicts) throw badParameter('A listing takes index or conflicts, not both')
+  return { field: fieldOf(index), ...termsOf(textOf) }
+}
+
+function termsOf(textOf: QueryTexts): TermRange {
+  const [equals, from, below, startsWith] = CONDITIONS.map((name) => parseTerm(name, textOf(name)))
+  if (typeof equals === 'number' && Math.abs(equals) > Number.MAX_SAFE_INTEGER)
+    throw badParameter('A number beyond 2^53 − 1 would also equal its neighbours; store such ids as texts')
+  if (equals !== undefined) return equalTo(equals)
+  if (typeof startsWith === 'string') return startingWith(startsWith)
+  if (startsWith !== undefined) throw badParameter('The condition startsWith takes a text, in double quotes')
+  const types = [
+    ...new Set([from, below].flatMap((bound) => (bound === undefined ? [] : typeof bound))),
+  ].join()
+  if (types === '') return ALL_TERMS
+  if (types !== 'number' && types !== 'string')
+    throw badParameter('The bounds from and below are both numbers or both texts')
+  return between(from as number | string | undefined, below as number | string | undefined)
+}
+
+function parseTerm(name: string, text: string | undefined): Scalar | undefined {
+  if (text === undefined) return undefined
+  if (Buffer.byteLength(text) > limits.queryTermBytes)
+    throw badParameter(`The condition ${name} has at most ${limits.queryTermBytes} bytes`)
+  try {
+    const term: unknown = JSON.parse(text)
+    if (isScalar(term)) return term
+  } catch {
+    // It gets the same message as an array or an object.
+  }
+  throw badParameter(
+    `The condition ${name} takes JSON: a text in double quotes, a number, true, false or null`,
+  )
+}
