@@ -703,25 +703,26 @@ export class PlainBucket<Value, Input = never> {
     { context }: Base,
     w: Quorum | undefined,
     deadline: Deadline,
+    more?: Fields,
   ): Promise<Written> {
     for (let merges = 0; ; merges++) {
       try {
-        if (merges > 0) await this.#mergeSiblings(key, w, deadline)
-        return await this.#put(key, value, { context, w, ...expiry }, deadline)
+        if (merges > 0) await this.#mergeSiblings(key, w, deadline, more)
+        return await this.#put(key, value, { context, w, ...more, ...expiry }, deadline)
       } catch (error) {
         if (!isAtSiblingCap(error) || merges === MAX_MERGES) throw error
       }
     }
   }
 
-  async #mergeSiblings(key: Key, w: unknown, deadline: Deadline): Promise<void> {
+  async #mergeSiblings(key: Key, w: unknown, deadline: Deadline, more?: Fields): Promise<void> {
     const reply = await this.#read(key, undefined, deadline)
     if (versionsOf(reply).length < 2) return
     const { read, encode } = await this.#toEdit(key, reply, deadline)
     await this.#put(
       key,
       (await encode(read.value)).bytes,
-      { context: read.context, w, ...sameExpiry(read) },
+      { context: read.context, w, ...more, ...sameExpiry(read) },
       deadline,
     )
   }

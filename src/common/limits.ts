@@ -58,6 +58,8 @@ export const limits = {
   documentCuts: 32,
   /** Removed puts that a document remembers, at 9 to 14 bytes each, to take their fields out of concurrent versions. */
   documentPuts: 8,
+  /** Creators that the put of an update takes over. They fill half of `seenChars`. */
+  inheritedCreators: 64,
   /** The bookkeeping that the tombstone of a document carries. It usually has up to 2 KiB. */
   remainsBytes: 16 * KiB,
   /** Nodes whose deletes and touches since a document's last change its tombstone records, at 12 bytes each. */

@@ -63,7 +63,7 @@ export const OPERATIONS = {
     keys: 'key',
     writes: true,
     label: 'put',
-    parameters: ['replace', 'w', 'timeout', 'ttl', 'expiresAt'],
+    parameters: ['replace', 'w', 'timeout', 'ttl', 'expiresAt', 'seen'],
     fields: [
       'bucket',
       'key',

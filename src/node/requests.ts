@@ -58,6 +58,8 @@ export interface WriteRequest {
   readonly deadlineMs: number
   /** The context's hint: the node that answered the preceding read fastest, or ''. */
   readonly preferred: string
+  /** Makes a put with a context the write of a document's update, which a concurrent delete wins over. */
+  readonly update?: { readonly seen: string; readonly maxValueBytes: number } | undefined
   /** Also give the merged object as this coordinator now sees it. */
   readonly returnObject: boolean
 }

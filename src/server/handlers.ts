@@ -5,6 +5,7 @@
 
 import { asBuffer } from '../common/bytes.js'
 import { type Failure, RotundaError } from '../common/errors.js'
+import { limits } from '../common/limits.js'
 import { OPERATIONS, type OperationEntry, type RequestName } from '../common/operations.js'
 import { liveCount } from '../kernel/index.js'
 import type { IndexChange, IndexesListed, IndexesRequest, Recorded } from '../node/administration.js'
@@ -70,7 +71,7 @@ interface Page {
 
 export interface Arguments {
   get: GetRequest
-  put: WriteArguments & { readonly replaces: boolean }
+  put: WriteArguments & { readonly replaces: boolean; readonly seen?: string | undefined }
   delete: WriteArguments
   touch: WriteArguments
   change: Omit<WriteArguments, 'value' | 'attributes' | 'context' | 'expiresAtMs'> & {
@@ -191,7 +192,15 @@ const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
     if (given.replaces && given.context !== undefined)
       throw new RotundaError('BAD_PARAM', REPLACE_WITH_CONTEXT)
     const request = writeRequest(server, given.replaces ? 'replace' : 'put', given)
-    return (done) => server.database.write(request, done)
+    const { seen } = given
+    if (seen === undefined) return (done) => server.database.write(request, done)
+    if (given.context === undefined || seen.length > limits.seenChars)
+      throw new RotundaError(
+        'BAD_PARAM',
+        `seen needs the context of its read, and has at most ${limits.seenChars} characters; nothing was written.`,
+      )
+    const update = { seen, maxValueBytes: server.valueBytes }
+    return (done) => server.database.write({ ...request, update }, done)
   },
 
   delete(server, _, given) {

@@ -1,7 +1,7 @@
 /** Deletes, touches, imports and restores beside changes, on real nodes. test/property/document-pairs.test.ts has all pairs. */
 import { join } from 'node:path'
 import test from 'ava'
-import { connect } from '../../src/client/node.js'
+import { connect, perField } from '../../src/client/node.js'
 import { startTestCluster, type TestCluster } from '../../src/testing/index.js'
 import { application } from '../hosts/application.js'
 import { rotunda } from './run.js'
@@ -133,4 +133,21 @@ test.serial('two updates of one counter take only the increments that they have 
     })
     t.deepEqual((await other.get(transport)).value, { n: 3 })
   }
+})
+
+test.serial('across a partition, a clear wins over updates that must be puts', async (t) => {
+  await using cluster = await startTestCluster()
+  const most = cluster.node('n1').documents('carts')
+  const lone = cluster.node('n3').documents('carts', { merge: perField() })
+  for (const key of ['large', 'siblings']) await most.change(key, CART, { w: 'all' })
+  for (const key of ['imported', 'siblings']) await most.put(key, { note: 'x' }, { context: null, w: 'all' })
+  cluster.cut('n3')
+  await most.clear()
+  const keys = ['imported', 'large', 'siblings']
+  for (const key of keys) {
+    const list = Array(key === 'siblings' ? 1 : 30_000).fill(0)
+    await lone.update(key, (old) => ({ ...old, list }), { ...ALONE, r: 1 })
+  }
+  await cluster.heal()
+  for (const key of keys) t.false((await most.get(key, { r: 'all' })).found, key)
 })

@@ -326,6 +326,34 @@ test.serial('an update that must be a put does not bring back a deleted document
   }
 })
 
+test.serial('an update that must be a put is refused if the document was created again', async (t) => {
+  for (const client of [db, byHttp, node]) {
+    const name = await newBucket()
+    const [documents, other] = [client.documents(name), (client === db ? node : db).documents(name)]
+    await documents.set('k', { n: 1 })
+    const update = documents.update('k', async (old) => {
+      await other.delete('k')
+      await other.set('k', { m: 1 })
+      return { ...old, list: times(30_000, () => 0) }
+    })
+    t.like(await rejection(update), { code: 'DOCUMENT_CHANGED', isIndeterminate: false })
+    t.deepEqual((await documents.get('k')).value, { m: 1 })
+  }
+})
+
+test.serial('a put with seen needs a context, and older nodes get it without seen', async (t) => {
+  const { documents, name } = await relayed(async (fields) =>
+    fields.seen
+      ? { status: 'error', code: 'BAD_PARAM', message: 'Unknown field "seen"', written: 'no' }
+      : askNode(fields),
+  )
+  await documents.set('k', { n: 1 })
+  await documents.update('k', () => ({ n: 2, list: times(30_000, () => 0) }))
+  t.is((await documents.get('k')).value?.n, 2)
+  const put = { op: 'put', bucket: name, key: 'k', value: Buffer.from('{}'), seen: 'none' }
+  t.like(await askNode(put), { code: 'BAD_PARAM' })
+})
+
 test.serial('an update of siblings writes what the merge made of them, and ends them', async (t) => {
   const documents = db.documents<{ n: number }>(await newBucket(), { merge: perField() })
   await documents.change('k', { increment: { n: 1 } })

@@ -20,6 +20,7 @@ import {
 import { DeleteMachine, TouchMachine } from '../../src/protocol/coordinator/read-then-write.js'
 import type { CoordinatedWrite, WritePlan, WriteTask } from '../../src/protocol/coordinator/write-plan.js'
 import type { Change } from '../../src/protocol/documents/change.js'
+import { conditionalContent } from '../../src/protocol/documents/conditional-put.js'
 import { hashOf } from '../../src/protocol/documents/document.js'
 import { type DocumentRules, DocumentWrite } from '../../src/protocol/documents/document-write.js'
 import { shareExpiry, withTouchOfPut } from '../../src/protocol/documents/shared-expiry.js'
@@ -165,6 +166,29 @@ export class DocumentReplica {
     const attributes = encodeAttributes({ contentType, contentEncoding: '', meta: [] })
     const write = { ...this.#fields(), attributes, expiryMs, value: Buffer.from(value), wallMs: this.nowMs++ }
     this.#apply(write, isBlind || this.row.length === 0 ? NOTHING : readContext(this.object))
+  }
+
+  /** What the put of an update takes from a read. */
+  get read(): { context: Uint8Array; seen: string } {
+    const [only, sibling] = this.shown
+    return { context: readContext(this.object), seen: (!sibling && only?.seen) || 'none' }
+  }
+
+  /** The put of an update. Returns the refusal, if any. */
+  putUpdate(json: unknown, read = this.read, name = ''): Failure | undefined {
+    const write = {
+      ...this.#fields(),
+      attributes: encodeAttributes({ contentType: 'application/json', contentEncoding: '', meta: [] }),
+      value: Buffer.from(JSON.stringify(json)),
+      operation: Buffer.from(name),
+      operationIsClients: name !== '',
+      prunable: { beforeMs: 0, table: NOTHING },
+    }
+    const visible = visibleVersions(this.object, this.nowMs++, this.#rules.newest ?? false)
+    const content = conditionalContent({ ...write, ...read, maxValueBytes: limits.valueBytes }, visible)
+    if ('status' in content) return content
+    this.#apply({ ...write, value: content.value, attributes: content.attributes }, read.context)
+    return undefined
   }
 
   /** `read` is what the coordinator's quorum read has found. Returns the refusal, if any. */

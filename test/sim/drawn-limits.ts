@@ -168,6 +168,7 @@ export const NOT_DRAWN: Readonly<Record<string, readonly (keyof Limits)[]>> = {
     'atomicNames',
     'documentCuts',
     'documentPuts',
+    'inheritedCreators',
     'forwardsRemembered',
     'prunableBytes',
     'remainsBytes',

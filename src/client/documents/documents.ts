@@ -1,7 +1,7 @@
 /** The client's API for a bucket of documents: JSON objects that are changed in place. See docs/documents.md. */
 
 import { decoder, encoder } from '../../common/msgpack.js'
-import { changeUpgradeError } from '../../common/older-answers.js'
+import { changeUpgradeError, lacksParameter } from '../../common/older-answers.js'
 import { checkOption, checkOptions, checkWrite } from '../arguments.js'
 import {
   type BucketOptions,
@@ -9,7 +9,6 @@ import {
   type Present,
   type Quorum,
   queueIdOf,
-  type ReadOptions,
   type RepeatOptions,
   type SetOptions,
   ttlField,
@@ -145,23 +144,13 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
       if (written) return written
       refused = text
     }
-    if (read) await this.#refuseIfDeleted(key, w, expiresAt, deadline)
-    return super.writeUpdate(key, draft, base, w, deadline)
-  }
-
-  /** A put would bring a deleted document back. One with an expiry that has passed does no harm. */
-  async #refuseIfDeleted(
-    key: Key,
-    w: Quorum | undefined,
-    expiresAt: unknown,
-    deadline: Deadline,
-  ): Promise<void> {
-    // The read must not need more nodes than the write.
-    const r = w === 'one' || w === 1 || w === 'local' ? w : this.withQuorums<ReadOptions>({}).r
-    const now = await this.#caller.call({ op: 'get', bucket: this.#name, key, r }, false, deadline)
-    if (versionsOf(now).length > 0 || +new Date(expiresAt as string) <= this.#caller.platform.wallMs()) return
-    const message = 'the document was deleted or has expired since this update read it; nothing was written'
-    throw new RotundaError({ code: 'DOCUMENT_CHANGED', message })
+    try {
+      // With `seen`, a concurrent delete wins over the put.
+      return await super.writeUpdate(key, draft, base, w, deadline, read && { seen: base.seen || 'none' })
+    } catch (error) {
+      if (!lacksParameter(error as Error, 'seen')) throw error
+      return super.writeUpdate(key, draft, base, w, deadline)
+    }
   }
 
   /**

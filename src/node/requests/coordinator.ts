@@ -32,6 +32,7 @@ import {
   WIRE_OF_REPLACING,
   WIRE_OF_SITES,
 } from '../../wire/versions.js'
+import { putUpdate } from '../documents/update-put.js'
 import type { StartupMembers } from '../joining/startup-members.js'
 import type { Counts } from '../metrics.js'
 import {
@@ -110,6 +111,8 @@ export class Coordinator {
   }
 
   write(request: WriteRequest, done: WriteDone): void {
+    if (request.update !== undefined)
+      return putUpdate(this, this.#deps.node.membershipService.versions, request, done)
     const { wallMs, operation = NOTHING } = request
     const { membership } = this.#deps
     const set = propertiesOf(membership, request.bucket)

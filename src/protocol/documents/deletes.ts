@@ -12,7 +12,7 @@
  * A count of deletes would be smaller. But it starts again after a put or tombstone GC, and an old version with a higher
  * count would then undo the updates of a document that nobody has deleted.
  */
-import { type Creator, type Document, latestOf, writerOf } from './document.js'
+import { type Creator, type Document, latestOf, type Put, writerOf } from './document.js'
 import { mapCells } from './fields.js'
 
 export function creatorsOf(document: Document): Creator[] {
@@ -37,14 +37,23 @@ export function joinCreators(creators: readonly Creator[]): Creator[] {
   return joined
 }
 
-/** Records that all writes which the document has seen are deleted. */
+/** Records that all writes which the document has seen are deleted, and those that a conditional put has replaced. */
 export function withDelete(document: Document): Document {
-  const writers = ordinaryWriters(document).map((writer) => ({ ...writer, deleted: writer.written }))
+  const inherited = document.puts.some(({ isConditional }) => isConditional) ? document.creators : []
+  const writers = [...ordinaryWriters(document), ...inherited].map((writer) => ({
+    ...writer,
+    deleted: writer.written,
+  }))
   const puts = document.puts.map((put) => ({ ...put, isDeleted: true }))
   return { ...document, puts, creators: joinCreators([...document.creators, ...writers]) }
 }
 
-function isLive({ written, deleted }: Creator): boolean {
+/** True for a conditional put whose fields are still there. */
+export function isConditionalPut({ isConditional = false, isRemoved }: Put): boolean {
+  return isConditional && !isRemoved
+}
+
+export function isLive({ written, deleted }: Creator): boolean {
   return written > deleted
 }
 
@@ -79,8 +88,11 @@ export function withCreatorsOfRead(document: Document, read: readonly Creator[])
     return known === undefined || deleted > known.deleted || (!isLive(known) && written > known.written)
   })
   if (news.length === 0) return document
-  const left = hasMissedDelete(own, news) ? withoutConditional(document) : document
-  return { ...left, creators: joinCreators([...document.creators, ...news]) }
+  const creators = joinCreators([...document.creators, ...news])
+  if (!hasMissedDelete(own, news)) return { ...document, creators }
+  // Readers drop the fields of a removed put.
+  const puts = document.puts.map((put) => (isConditionalPut(put) ? { ...put, isRemoved: true } : put))
+  return { ...withoutConditional(document), puts, creators }
 }
 
 function withoutConditional(document: Document): Document {

@@ -81,6 +81,8 @@ export interface Put {
   readonly isRemoved: boolean
   /** A delete has seen it, or has seen the `replaceAll` that removed it. */
   readonly isDeleted: boolean
+  /** A delete of any creator of its document removes it (conditional-put.ts). Its id is then that origin. */
+  readonly isConditional?: boolean
 }
 
 /** An ordinary writer or a put (deletes.ts). A put counts as one change. */

@@ -76,7 +76,8 @@ export function encodeDocument(document: Document, buffer: Buffer = Buffer.alloc
 
 function writeBeginning(out: Output, { begunMs, puts, writers, creators }: Document): void {
   const conditional = writers.filter(({ isConditional }) => isConditional)
-  const hasDeleteRecord = conditional.length > 0 || creators.length > 0
+  const conditionalPuts = puts.filter(({ isConditional }) => isConditional)
+  const hasDeleteRecord = conditional.length + creators.length + conditionalPuts.length > 0
   if (begunMs === 0 && puts.length === 0 && !hasDeleteRecord) return
   writeExtension(out, NO_FIELDS, () => {
     out.u48(begunMs)
@@ -96,6 +97,9 @@ function writeBeginning(out: Output, { begunMs, puts, writers, creators }: Docum
       out.varint(written)
       out.varint(deleted)
     }
+    if (conditionalPuts.length === 0) return
+    out.varint(conditionalPuts.length)
+    for (const put of conditionalPuts) out.varint(puts.indexOf(put))
   })
 }
 
@@ -146,7 +150,7 @@ export function decodeDocument(value: Uint8Array): Document {
   return {
     origin,
     puts,
-    creators: readDeleteRecord(extension, writers),
+    creators: readDeleteRecord(extension, writers, puts),
     begunMs,
     time,
     unswept,
@@ -159,7 +163,7 @@ export function decodeDocument(value: Uint8Array): Document {
 }
 
 /** 0.2.0 wrote none of this. */
-function readBeginning(reader: Reader | undefined): Pick<Document, 'begunMs' | 'puts'> {
+function readBeginning(reader: Reader | undefined): { begunMs: number; puts: Put[] } {
   if (reader === undefined) return { begunMs: 0, puts: [] }
   const begunMs = reader.u48()
   const puts: Put[] = []
@@ -172,8 +176,8 @@ function readBeginning(reader: Reader | undefined): Pick<Document, 'begunMs' | '
   return { begunMs, puts }
 }
 
-/** Marks the conditional ones among `writers`. Releases before 0.5.0 skip this part, and drop it when they write. */
-function readDeleteRecord(reader: Reader | undefined, writers: Writer[]): Creator[] {
+/** Marks the conditional ones among `writers` and `puts`. Releases before 0.5.0 skip this part, and drop it when they write. */
+function readDeleteRecord(reader: Reader | undefined, writers: Writer[], puts: Put[]): Creator[] {
   const creators: Creator[] = []
   if (reader === undefined || reader.left === 0) return creators
   for (let left = reader.varint(); left > 0; left--) {
@@ -186,6 +190,10 @@ function readDeleteRecord(reader: Reader | undefined, writers: Writer[]): Creato
   for (let left = reader.varint(); left > 0; left--) {
     if (creators.length === limits.documentEntries) reader.fail('Too many creators')
     creators.push({ id: reader.u48(), written: reader.varint(), deleted: reader.varint() })
+  }
+  for (let left = reader.left === 0 ? 0 : reader.varint(); left > 0; left--) {
+    const at = reader.varint()
+    puts[at] = { ...(puts[at] ?? reader.fail('A conditional put is not listed')), isConditional: true }
   }
   return creators
 }

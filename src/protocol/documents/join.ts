@@ -79,7 +79,7 @@ function conditionalChanges(document: Document, ordinary: Writer): number {
 function joinPuts(x: Put, y: Put): Put {
   const [wallMs, expiryMs] = [Math.min(x.wallMs, y.wallMs), Math.max(x.expiryMs, y.expiryMs)]
   const [isRemoved, isDeleted] = [x.isRemoved || y.isRemoved, x.isDeleted || y.isDeleted]
-  return { id: x.id, wallMs, expiryMs, isRemoved, isDeleted }
+  return { ...x, ...y, wallMs, expiryMs, isRemoved, isDeleted }
 }
 
 function joinTerms(x: Term, y: Term): Term {

@@ -4,13 +4,14 @@
  * A put may hold the counts of the document that it replaces, as plain numbers. Joined, they would count twice. So a
  * document that began from a put has that put as its *origin*, and versions of different origins stay apart, unless
  *
- * - the put was removed, by a delete or by `replaceAll`. Its fields go, and the version has no origin any more;
+ * - the put was removed, by a delete or by `replaceAll`. Its fields go, and the version has no origin any more. A
+ *   conditional put (conditional-put.ts) is also removed by a delete that has not seen it;
  * - or a version without an origin began after the put, which therefore cannot hold its counts. That happens where a
  *   backup is restored beside a newer document, or a fallback takes a change without having the document.
  */
 import { limits } from '../../common/limits.js'
 import { decodeAttributes, encodeAttributes, KernelError, type Sibling } from '../../kernel/index.js'
-import { afterDeletes } from './deletes.js'
+import { afterDeletes, creatorsOf, hasMissedDelete, isConditionalPut } from './deletes.js'
 import { type Document, EMPTY_DOCUMENT, markOf, NEVER_MS, type Put } from './document.js'
 import { decodeCarried, decodeDocument, originOf } from './format.js'
 import { joinDocuments } from './join.js'
@@ -25,7 +26,9 @@ export const DOCUMENT_ATTRIBUTES = encodeAttributes({
   meta: [],
 })
 
-export function isDocument({ attributes, value }: Sibling): boolean {
+export type Content = Pick<Sibling, 'value' | 'attributes'>
+
+export function isDocument({ attributes, value }: Content): boolean {
   for (let at = 0; at < DOCUMENT_ATTRIBUTES.length; at++)
     if (attributes[at] !== DOCUMENT_ATTRIBUTES[at]) return false
   return originOf(value) !== undefined
@@ -36,7 +39,7 @@ export function hasRemains(sibling: Sibling): boolean {
 }
 
 /** True if the value begins like a JSON object. It does not parse the rest. */
-export function mayBeJsonObject({ value, attributes }: Sibling): boolean {
+export function mayBeJsonObject({ value, attributes }: Content): boolean {
   // Spaces and a byte-order mark may come first.
   const first = value.find((byte) => byte > 0x20 && byte < 0x80)
   return first === 0x7b && decodeAttributes(attributes).contentEncoding === ''
@@ -110,14 +113,20 @@ export function documentsAmong<Version extends Sibling>(siblings: readonly Versi
   const versions = all.flatMap(({ sibling, document }) => {
     if (sibling.tombstone) return []
     const isGone = document.origin !== 0 && document.puts.every(({ id }) => removed.has(id))
-    return [{ sibling, document, origin: isGone ? 0 : document.origin }]
+    const hasLost = all.some((other) => losesPutTo(document, other.document))
+    return [{ sibling, document, origin: isGone || hasLost ? 0 : document.origin }]
   })
   const begunFromPut = versions.filter(({ origin }) => origin !== 0)
   const putMs = Math.max(...begunFromPut.flatMap(({ document }) => document.puts.map(({ wallMs }) => wallMs)))
   const [first] = begunFromPut
   const onlyOrigin = begunFromPut.every(({ origin }) => origin === first?.origin) ? (first?.origin ?? 0) : 0
-  const groupOf = ({ origin, document }: (typeof versions)[number]) =>
+  const ownGroupOf = ({ origin, document }: (typeof versions)[number]) =>
     origin === 0 && document.begunMs > putMs + limits.repeatClockMarginMs ? onlyOrigin : origin
+  // On its own, a version that has lost its put would be shown as an empty sibling.
+  const groupOf = (version: (typeof versions)[number]) => {
+    const winners = versions.filter(({ document }) => losesPutTo(version.document, document))
+    return ownGroupOf(winners.find(({ origin }) => origin !== 0) ?? winners[0] ?? version)
+  }
   return [...new Set(versions.map(groupOf))].map((group) => {
     const own = versions.filter((version) => groupOf(version) === group)
     const parts = own.map(({ document, origin }) => (origin === 0 ? withoutOrigin(document) : document))
@@ -126,6 +135,11 @@ export function documentsAmong<Version extends Sibling>(siblings: readonly Versi
       [...parts, ...remains],
     )
   })
+}
+
+/** True if the document began from a conditional put, and `other` records a delete that it has missed. */
+function losesPutTo(document: Document, other: Document): boolean {
+  return document.puts.some(isConditionalPut) && hasMissedDelete(creatorsOf(document), creatorsOf(other))
 }
 
 function idIfRemoved({ id, isRemoved }: Put): number[] {

@@ -7,7 +7,7 @@
  */
 import { arrayEdit } from '../../common/array-edit.js'
 import { limits } from '../../common/limits.js'
-import { creatorsOf } from './deletes.js'
+import { creatorsOf, isConditionalPut } from './deletes.js'
 import { type ChangeDot, type Creator, type Document, HASH_BYTES, termOf } from './document.js'
 import { CELL, type Cell, type Field, ORIGIN } from './fields.js'
 import { asMember, elementsOf } from './json-text.js'
@@ -58,8 +58,9 @@ export function addedSince(from: number, field: Field): number {
  * at which the document began, and three numbers for each creator. Releases ignore the numbers that they do not know.
  */
 export function seenText(document: Document): string | undefined {
-  const { terms, begunMs } = document
-  if (terms.length === 0) return ''
+  const { begunMs, puts } = document
+  if (document.terms.length === 0 && !puts.some(isConditionalPut)) return ''
+  const terms = document.terms.length > 0 ? document.terms : [{ id: ORIGIN, seen: 0 }]
   const dots = `${terms.map(({ id, seen }) => `${base36(id)}.${base36(seen)}`).join('-')}.${base36(begunMs)}`
   let text = dots
   for (const { id, written, deleted } of creatorsOf(document))
@@ -135,6 +136,8 @@ export class Seen {
 
   /** True if the read had seen changes that have not reached this node. */
   get isAhead(): boolean {
+    // The read of a conditional put has seen no change.
+    if (this.stamp === 1 && this.creators.some(({ id }) => id === this.#document.origin)) return false
     return !this.isPartOf(this.#document)
   }
 

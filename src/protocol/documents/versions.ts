@@ -20,6 +20,7 @@ import {
 } from '../../kernel/index.js'
 import { markOf } from './document.js'
 import {
+  type Content,
   DOCUMENT_ATTRIBUTES,
   DOCUMENT_TYPE,
   documentsAmong,
@@ -44,7 +45,7 @@ function typed(contentType: string, meta: Attributes['meta']): Uint8Array {
 }
 
 /** The attributes of a document's version, with the meta of the value that it replaces. */
-export function documentAttributes(replaced: Sibling | undefined): Uint8Array {
+export function documentAttributes(replaced: Content | undefined): Uint8Array {
   if (replaced === undefined) return DOCUMENT_ATTRIBUTES
   return isDocument(replaced)
     ? replaced.attributes

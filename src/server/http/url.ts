@@ -534,6 +534,13 @@ export const AGE = parameter(
   (text) => (/^\d{1,15}$/.test(text) ? Number(text) : undefined),
 )
 
+export const SEEN = parameter(
+  'Makes a put with a context the update of a document, which a concurrent delete wins over. It is the Rotunda-Seen of the read, or none.',
+  TEXT,
+  'the Rotunda-Seen of a read, or none',
+  (text) => text || undefined,
+)
+
 export const EXPIRES_AT = parameter(
   'The value expires at this time. Not together with ttl.',
   TIME,

@@ -212,6 +212,7 @@ function put(call: OpContext): void {
     value,
     attributes,
     replaces,
+    seen: textField(fields, 'seen'),
     w: quorumField(fields, 'w'),
     context: contextOf(server, bucket, key, textField(fields, 'context')),
     ttlMs: ttlField(fields),

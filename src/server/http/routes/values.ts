@@ -30,6 +30,7 @@ import {
   keyOf,
   Query,
   quorum,
+  SEEN,
   TIMEOUT,
   TOUCH_TTL,
   TTL,
@@ -292,6 +293,7 @@ const PUT = ofOperation('put', {
   ),
   ttl: TTL,
   expiresAt: EXPIRES_AT,
+  seen: SEEN,
 })
 const PUT_QUERY = new Query(PUT.query)
 
@@ -317,7 +319,7 @@ export const putValue: Route = {
     ...VALUE_RESPONSES,
     204: { ...WRITTEN, headers: { ...WRITTEN.headers, 'Rotunda-Expires': EXPIRES } },
   },
-  errors: ['BAD_CONTEXT', 'QUORUM_UNMET', 'STORAGE_FULL', 'TOO_MANY_SIBLINGS'],
+  errors: ['BAD_CONTEXT', 'QUORUM_UNMET', 'STORAGE_FULL', 'TOO_MANY_SIBLINGS', 'DOCUMENT_CHANGED'],
   answer: writeValue,
 }
 
@@ -327,7 +329,7 @@ function writeValue(exchange: Exchange): void {
   const { server, target } = exchange
   const bucket = bucketOf(target)
   const key = keyOf(target)
-  const { w, timeout, return: returned, replace, ttl, expiresAt } = PUT_QUERY.read(target)
+  const { w, timeout, return: returned, replace, ttl, expiresAt, seen } = PUT_QUERY.read(target)
   const returnObject = returned === 'body'
   const replaces = replace === 'true'
   refuseWriteConditions(exchange)
@@ -337,6 +339,7 @@ function writeValue(exchange: Exchange): void {
   readBody(exchange, server.valueBytes, (value) => {
     const given = {
       replaces,
+      seen,
       bucket,
       key,
       value,
