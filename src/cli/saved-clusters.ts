@@ -1,3 +1,7 @@
+/**
+ * The user's named clusters, in `clusters.json` in the configuration directory. The file holds paths of secrets, never
+ * the secrets.
+ */
 import { dirname, join } from 'node:path'
 import { UsageError } from '../config/errors.js'
 import { writeDurablyNow } from '../io/durable-file.js'
