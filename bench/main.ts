@@ -23,6 +23,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
   absence: ['expiry/absence', 'what expired keys leave on the disks while a member is away'],
   expiry: ['expiry/main', 'a million values that expire within a minute'],
   ranges: ['ranges', 'pages of a million keys, beside single gets; the list of many buckets'],
+  indexes: ['indexes', 'writes, queries and builds of indexes, beside plain writes, pages and gets'],
   watch: ['watch/main', 'what watches cost, and how fast they are'],
   documents: ['documents/cost', 'a change of a document, beside a put of it'],
   bookkeeping: ['documents/size', 'the size of documents after a million changes and a hundred kills'],

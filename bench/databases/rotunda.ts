@@ -7,13 +7,6 @@ import { atEnd } from '../harness/run.js'
 import { eventually } from '../peers/programs.js'
 import { type Database, type Fields, PAGE_RECORDS, type Plan, TIMEOUT_MS } from './database.js'
 
-interface Indexed {
-  index(field: string): {
-    create(): Promise<unknown>
-    page(options: { equals: string; limit: number }): Promise<ownClient.Page<Fields>>
-  }
-}
-
 export async function startRotunda({ nodes, tables }: Plan, options: ClusterOptions = {}): Promise<Database> {
   const cluster = await Cluster.start({ ...options, nodes })
   for (const url of cluster.urls) {
@@ -29,7 +22,7 @@ export async function startRotunda({ nodes, tables }: Plan, options: ClusterOpti
   atEnd(() => db.close())
   const records = db.bucket<Fields>('records')
   const documents = db.documents<Fields>('documents')
-  const orders = db.bucket<Fields>('orders') as ownClient.Bucket<Fields> & Indexed
+  const orders = db.bucket<Fields>('orders')
   const buckets = { records, documents, orders }
   if (tables.includes('orders')) await orders.index('status').create()
   return {

@@ -16,6 +16,7 @@ import {
   WIRE_OF_DOCUMENT_CONDITIONS,
   WIRE_OF_DOCUMENT_REMOVALS,
   WIRE_OF_DOCUMENTS,
+  WIRE_OF_INDEXES,
   WIRE_OF_LOCKS,
   WIRE_OF_REGISTER,
 } from '../../src/wire/versions.js'
@@ -41,6 +42,7 @@ const BEFORE_ATOMIC_KEYS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_ATOMIC
 const BEFORE_DOCUMENTS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_DOCUMENTS)!
 const BEFORE_REPLACE = RELEASES.findLast(({ wire }) => wire < WIRE_OF_DOCUMENT_REMOVALS)!
 const BEFORE_CONDITIONS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_DOCUMENT_CONDITIONS)!
+const BEFORE_INDEXES = RELEASES.findLast(({ wire }) => wire < WIRE_OF_INDEXES)!
 const BEFORE_LOCKS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_LOCKS)!
 const BEFORE_PACES = RELEASES.findLast(({ wire }) => wire < WIRE_OF_REGISTER)!
 const PLANTER = new URL('./plant-build.js', import.meta.url).href
@@ -751,5 +753,37 @@ testWith(
       refused.stderr,
       /^rotunda: n2 and n3 tell clients the same address, .* give each its own with --advertise/m,
     )
+  },
+)
+
+testWith(
+  BEFORE_INDEXES,
+  'queries are refused after a downgrade, and find its writes after the next upgrade',
+  async (t) => {
+    const node = (await TestCluster.start(t, { nodes: 1 })).nodes[0]!
+    const [db, overHttp] = [
+      await connect(node.url, { timeoutMs: 30_000 }),
+      await connect(node.url, { transport: 'http' }),
+    ]
+    const older = as(node, BEFORE_INDEXES)
+    t.teardown(() => Promise.all([db.close(), overHttp.close(), older.kill()]))
+    const orders = db.bucket<{ status: string }>('orders')
+    await orders.index('status').create()
+    await orders.set('o', { status: 'open' })
+    await node.stop()
+    older.launch()
+    await older.untilReady()
+    await orders.set('o', { status: 'paid' })
+    const entries = [['o', { status: 'paid' }]]
+    t.deepEqual((await orders.page()).entries, entries)
+    const calls = [db, overHttp]
+      .map((client) => client.bucket('orders').index('status'))
+      .flatMap(({ page, create }) => [page, create])
+    for (const error of await Promise.all(calls.map((call) => t.throwsAsync(call({ timeoutMs: 3_000 })))))
+      t.like(error, { reason: 'indexes-need-upgrade' })
+    await older.stop()
+    node.launch()
+    await node.untilReady()
+    t.deepEqual((await orders.index('status').page({ equals: 'paid' })).entries, entries)
   },
 )

@@ -1,0 +1,206 @@
+/** Indexes through kills, losses, moves and full disks. Each test ends by comparing every disk's entries with its rows. */
+import test, { type ExecutionContext } from 'ava'
+import { latin1 } from '../../../../src/common/bytes.js'
+import { decodeObject, makeRowKey, rowObject } from '../../../../src/kernel/index.js'
+import type { IndexesListed, Recorded } from '../../../../src/node/administration.js'
+import type { NodeOptions } from '../../../../src/node/options.js'
+import type { Listed, ListRequest } from '../../../../src/node/requests.js'
+import { equalTo } from '../../../../src/protocol/indexes/terms.js'
+import { SPEAKS } from '../../../../src/wire/versions.js'
+import type { SimHost } from '../../../sim/host.js'
+import { BUCKET, ScriptedCluster } from '../scripted-cluster.js'
+
+const INDEX = { bucket: BUCKET, field: 'status' }
+const entriesOn = ({ disk }: SimHost) => disk.keys().filter((key) => key.startsWith('e'))
+const rowOf = (key: string) => `d${latin1(makeRowKey(BUCKET, Buffer.from(key)))}`
+const filedBy = ({ node }: SimHost) => node!.measurements().get('index_keys_filed_total')!
+
+/** Three members and a spare host, with the keys k0, k1 … all `open`. */
+function orders(count = 12, options: Partial<NodeOptions> = {}) {
+  const cluster = ScriptedCluster.formed(4, { cacheBytes: 0, ...options }, 3)
+  const [n1, n2, n3, n4] = cluster.hosts as [SimHost, SimHost, SimHost, SimHost]
+  const set = (key: string, status: string, w: 'all' | 'quorum' = 'all') =>
+    cluster.write(n1, 'put', key, w, { kind: 'replace', value: Buffer.from(JSON.stringify({ status })) })
+  for (let at = 0; at < count; at++) set(`k${at}`, 'open')
+  const change = (kind: 'create' | 'drop') =>
+    cluster.ask<Recorded>(n1, (node, deadlineMs, done) =>
+      node.changeIndex({ ...INDEX, kind, deadlineMs }, done),
+    )
+  const state = () =>
+    (
+      cluster.ask(n1, (node, deadlineMs, done) =>
+        node.listIndexes({ ...INDEX, deadlineMs }, done),
+      ) as IndexesListed
+    ).indexes[0]!
+  /** The number of matches, or why the query has failed. */
+  const matches = (status: string, r: ListRequest['r'] = 'quorum', host = n1) => {
+    const request = { ...INDEX, prefix: Buffer.alloc(0), after: undefined, limit: 200, r }
+    const query = { ...INDEX, ...equalTo(status) }
+    const page = cluster.ask<Listed>(host, (node, deadlineMs, done) =>
+      node.list({ ...request, query, deadlineMs }, done),
+    )
+    return page.status === 'ok' ? page.keys.length : (page.reason ?? page.code)
+  }
+  const create = () => {
+    change('create')
+    cluster.until('built', () => state().ready)
+  }
+  const restart = (host: SimHost, more: Partial<NodeOptions> = {}) => {
+    cluster.kill(host.state === 'off' ? [] : [host])
+    cluster.options = { ...options, ...more }
+    cluster.start([host], [n1, n2, n3])
+    cluster.settle([n1, n2, n3])
+  }
+  const isExact = (t: ExecutionContext) => {
+    cluster.wait(5_000)
+    t.true(state().ready)
+    for (const host of cluster.hosts) {
+      const rows = host.disk.keys().filter((key) => key.startsWith('d'))
+      const wanted = rows.flatMap((key) =>
+        decodeObject(rowObject(host.disk.get(key)!)).siblings.map(
+          ({ value }) => `${JSON.parse(latin1(value)).status}\0${key.slice(5)}`,
+        ),
+      )
+      t.deepEqual(
+        entriesOn(host).map((key) => key.slice(8)),
+        wanted.sort(),
+        host.name,
+      )
+    }
+  }
+  return { cluster, n1, n2, n3, n4, set, change, state, matches, create, restart, isExact }
+}
+
+test('a build tells its progress, goes on after a kill, and is not repeated after another', (t) => {
+  const { cluster, n1, n3, change, state, restart, isExact } = orders(300)
+  cluster.ask(n1, (node, deadlineMs, done) => node.setPace({ pace: 'gentle', forMs: 0, deadlineMs }, done))
+  cluster.wait(1_000)
+  n3.disk.slowMs = 150
+  change('create')
+  cluster.until('begun', () => filedBy(n3) > 150)
+  const [progress] = state().building!
+  t.like(state(), { ready: false, queriesWork: true })
+  t.true(progress!.done > 0.5 && progress!.done < 1 && progress!.secondsLeft! > 0, JSON.stringify(progress))
+  t.deepEqual(n3.node!.unsettled(), [])
+  n3.disk.slowMs = 0
+  restart(n3)
+  isExact(t)
+  t.true(filedBy(n3) > 0 && filedBy(n3) < 300, `${filedBy(n3)} keys were filed again`)
+  restart(n3)
+  isExact(t)
+  t.is(filedBy(n3), 0)
+})
+
+test('writes beside a build leave no old entry, and lose none', (t) => {
+  const { n3, set, change, isExact } = orders()
+  Object.assign(n3.disk, { slowMs: 10, lateReadMs: 30 })
+  change('create')
+  for (let at = 0; at < 40; at++) set(`k${(7 * at) % 20}`, `status ${at}`, 'quorum')
+  isExact(t)
+})
+
+test('a refilled member and a new one get the index, and moved rows leave no entries', (t) => {
+  const { cluster, n3, n4, matches, create, restart, isExact } = orders()
+  create()
+  cluster.kill([n3])
+  n3.disk.wipe()
+  restart(n3)
+  cluster.start([n4])
+  for (let round = 0; round < 40; round++) {
+    t.is(matches('open'), 12)
+    cluster.wait(50)
+  }
+  cluster.settle()
+  isExact(t)
+  t.is(matches('open', 'all', n4), 12)
+})
+
+test('an index is built anew after an older release has written rows', (t) => {
+  const { cluster, n3, set, change, matches, create, restart, isExact } = orders()
+  create()
+  restart(n3, { speaks: { ...SPEAKS, wire: { ...SPEAKS.wire, max: 14 } } })
+  set('k1', 'paid')
+  cluster.wait(1_000)
+  t.is(matches('paid'), 'indexes-need-upgrade')
+  t.like(change('create'), { code: 'NOT_READY', reason: 'indexes-need-upgrade' })
+  restart(n3)
+  isExact(t)
+  t.is(matches('paid', 'all'), 1)
+})
+
+test('a table repair that loses entries of intact rows leads to a new build', (t) => {
+  const { cluster, n3, matches, create, isExact } = orders()
+  create()
+  n3.disk.damageTable([...entriesOn(n3).slice(0, 3), 'i\x01bk0', rowOf('k9')])
+  cluster.has(n3, 'k9')
+  t.is(matches('open', 'quorum', n3), 12)
+  cluster.until('repaired', () => !n3.disk.hasDamagedTable)
+  isExact(t)
+})
+
+test('a damaged entry does not count, and its build is replaced', (t) => {
+  const { n3, matches, create, isExact } = orders()
+  create()
+  n3.disk.damaged.set(entriesOn(n3)[0]!, 'flip')
+  t.deepEqual([matches('open', 'all'), matches('open')], ['QUORUM_UNMET', 12])
+  isExact(t)
+  t.is(matches('open', 'all'), 12)
+})
+
+test('the entries of a damaged row go away after it was written over', (t) => {
+  const { n3, set, create, isExact } = orders()
+  create()
+  n3.disk.damaged.set(rowOf('k1'), 'flip')
+  set('k1', 'paid', 'quorum')
+  isExact(t)
+})
+
+test('a build waits at a row that it cannot read, and says so', (t) => {
+  const { cluster, n3, change, state, isExact } = orders()
+  n3.disk.failingReads.add(rowOf('k5'))
+  change('create')
+  cluster.wait(2_000)
+  t.like(state().building, [{ member: 'n3', problem: 'waits for the repair of a damaged row' }])
+  n3.disk.failingReads.clear()
+  isExact(t)
+})
+
+test('a full disk pauses a build, and still takes a drop', (t) => {
+  const { cluster, n2, n3, change, state, matches, isExact } = orders(12, { minFreeBytes: 1_000_000 })
+  const resize = (sizeBytes: number) => {
+    for (const { disk } of [n2, n3]) disk.sizeBytes = sizeBytes
+    cluster.wait(12_000)
+  }
+  resize(900_000)
+  change('create')
+  cluster.wait(500)
+  t.like(state(), { queriesWork: false, building: [{ problem: 'waits for free disk space' }] })
+  t.is(matches('open'), 'index-building')
+  resize(Number.POSITIVE_INFINITY)
+  isExact(t)
+  resize(900_000)
+  change('drop')
+  cluster.until('swept', () => cluster.hosts.flatMap(entriesOn).length === 0)
+  t.is(matches('open'), 'no-index')
+})
+
+test('a member that was away during a drop does not bring the index back', (t) => {
+  const { cluster, n3, change, matches, create, restart } = orders()
+  create()
+  cluster.kill([n3])
+  change('drop')
+  restart(n3)
+  cluster.until('swept', () => cluster.hosts.flatMap(entriesOn).length === 0)
+  t.is(matches('open', 'all', n3), 'no-index')
+})
+
+test('a page asks two of three steady members, and the third if one of them fails', (t) => {
+  const { cluster, n2, matches, create } = orders(12, { steadyMs: 100, cacheBytes: 1_000_000 })
+  create()
+  const asked: string[] = []
+  cluster.filter(({ type }, _, to) => type === 'listIndex' && asked.push(to.name) < 0)
+  cluster.wait(200)
+  t.deepEqual([matches('open'), matches('open'), asked.sort()], [12, 12, ['n2', 'n3']])
+  n2.pause()
+  t.deepEqual([matches('open'), matches('open')], [12, 12])
+})
