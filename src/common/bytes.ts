@@ -1,5 +1,8 @@
 /** Views of bytes. They need Node's Buffer, so the browser's client cannot use them. */
 
+// For the pure layers, which import nothing of Node.
+export { isUtf8 } from 'node:buffer'
+
 /** The same memory as a Buffer. */
 export function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)

@@ -11,7 +11,6 @@ import { versionsToPurge } from '../../protocol/documents/hidden-values.js'
 import { shortfallOf } from '../../protocol/membership/majorities.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf, presentMembers } from '../../protocol/membership/state.js'
-import type { IndexBuilder } from '../indexes/index-builder.js'
 import type { Peers } from '../peers/peers.js'
 import type { Cleanup } from '../rebalance/cleanup.js'
 import type { Replica } from '../replica/replica.js'
@@ -32,7 +31,10 @@ export interface OldValuesDeps {
   readonly coordinator: Pick<Coordinator, 'read' | 'changeDocument'>
   readonly cleanup: Pick<Cleanup, 'isClean' | 'dropped'>
   readonly reports: Pick<SpaceReports, 'ask'>
-  readonly indexBuilder: Pick<IndexBuilder, 'hasOldEntries' | 'counts'>
+  readonly indexBuilder: {
+    readonly hasOldEntries: boolean
+    readonly counts: { readonly keysFiled: number; readonly entriesSwept: number }
+  }
   /** See `SpaceReport.comparedAgoMs`. */
   comparedAgoMs(peer: string): number
 }

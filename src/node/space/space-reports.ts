@@ -16,7 +16,6 @@ import {
   type SpaceRequest,
 } from '../../wire/space.js'
 import { WIRE_OF_SPACE } from '../../wire/versions.js'
-import type { IndexBuilder } from '../indexes/index-builder.js'
 import type { MemberProxy } from '../peers/member-proxy.js'
 import type { Peers } from '../peers/peers.js'
 import type { BucketCounts } from '../replica/bucket-counts.js'
@@ -32,7 +31,7 @@ export interface SpaceReportsDeps {
   readonly trees: Trees
   readonly counts: BucketCounts
   readonly memberProxy: Pick<MemberProxy, 'pass'>
-  readonly indexBuilder: Pick<IndexBuilder, 'reports'>
+  readonly indexBuilder: { readonly reports: SpaceReport['indexes'] }
   wireWith(peer: string): number
   comparedAgoMs(peer: string): number
   hasHintsFor(peer: string): boolean

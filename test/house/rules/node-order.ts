@@ -7,7 +7,7 @@ import { type Finding, lineAt, type Source } from '../repository.js'
  */
 export const NODE_ORDER: readonly string[] = [
   ['node.ts', 'running.ts', 'views.ts', 'collect-metrics.ts', 'wiring/', 'job-monitor.ts'],
-  ['backups/', 'space/', 'anti-entropy/', 'hints/', 'listing/', 'watch/', 'atomic/', 'trends.ts'],
+  ['backups/', 'indexes/', 'space/', 'anti-entropy/', 'hints/', 'listing/', 'watch/', 'atomic/', 'trends.ts'],
   ['requests/', 'documents/'],
   ['rebalance/', 'health/', 'tombstone-gc/', 'expiry/', 'repair/', 'losses/', 'streaming/'],
   ['identity/', 'membership/', 'joining/', 'buckets/', 'tokens/', 'time/'],
