@@ -232,6 +232,12 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: 'a {{ $labels.task }} stands still on {{ $labels.instance }}; "rotunda doctor" says why'
+      - alert: RotundaIndexWaits
+        expr: rotunda_indexes_waiting > 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'the build of an index waits on {{ $labels.instance }}; "rotunda doctor" says why'
       - alert: RotundaTombstonesStay
         expr: rotunda_reaping_stopped_by > 0
         for: 12h

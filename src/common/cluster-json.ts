@@ -241,6 +241,7 @@ export interface ConditionJson {
   /** Null if the cluster has never had a whole backup, and expects none. */
   readonly lastBackup?: LastBackupJson | null
   readonly pace?: PaceJson | null
+  readonly unbuiltIndexes?: readonly UnbuiltIndexJson[] | null
 }
 
 /** `gentle`: moving data is background work like any other. `urgent`: it does not yield to clients. */
@@ -466,6 +467,7 @@ export interface ViewJson {
 export interface UsageJson {
   /** The largest first. */
   readonly buckets: readonly BucketUsageJson[]
+  readonly indexes: readonly IndexUsageJson[]
   readonly members: readonly MemberUsageJson[]
   /** True if small buckets are left out. */
   readonly hasMore: boolean
@@ -473,12 +475,15 @@ export interface UsageJson {
   readonly coverage: number
 }
 
-/** One copy of a bucket's live values. */
-export interface BucketUsageJson {
+export interface BucketNameJson {
   readonly bucket: string
   /** The exact name. Present only if it is not UTF-8. */
   readonly bucket64?: string
   readonly atomic: boolean
+}
+
+/** One copy of a bucket's live values. */
+export interface BucketUsageJson extends BucketNameJson {
   readonly keys: number
   readonly bytes: number
 }
@@ -527,6 +532,22 @@ export interface IndexBuildJson {
   readonly secondsLeft: number | null
   /** Why it does not go on, as the end of a sentence about the member. */
   readonly problem: string | null
+}
+
+/** It does not name the bucket, because every token may read a member's condition. */
+export interface UnbuiltIndexJson extends IndexBuildJson {
+  /** The same at all members. */
+  readonly id: string
+  readonly field: string
+}
+
+export interface IndexDefinitionJson extends BucketNameJson {
+  readonly field: string
+}
+
+export interface IndexUsageJson extends IndexDefinitionJson, Pick<IndexJson, 'ready'> {
+  /** The entries at all members that have answered, before compression. */
+  readonly bytes: number
 }
 
 export interface IndexJson {

@@ -107,7 +107,7 @@ export const ERRORS = {
     retry: true,
     mayBeWritten: false,
     sentence:
-      'Without these members, a partition has no majority of owners that are up and complete, or a bucket cannot meet its quorum.',
+      'Without these members, a partition has no majority of owners that are up and complete, or a bucket or an index cannot meet its quorum.',
   },
   LENGTH_REQUIRED: {
     status: 411,

@@ -17,6 +17,7 @@ import {
 import { expiry } from './expiry.js'
 import { type Check, type Finding, URGENCIES } from './finding.js'
 import { clones, splitCluster, unmergedWrites } from './identity.js'
+import { unbuiltIndexes } from './indexes.js'
 import { lostData, unsyncedWrites } from './losses.js'
 import { joinNames } from './members.js'
 import {
@@ -74,6 +75,7 @@ const CHECKS: Readonly<Record<string, readonly Check[]>> = {
   zones: [placement],
   builds: [builds],
   'moves and refills': [stalledJobs],
+  indexes: [unbuiltIndexes],
   'hinted handoff': [hints],
   'anti-entropy': [antiEntropy],
   'tombstone GC': [tombstoneGc],

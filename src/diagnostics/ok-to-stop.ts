@@ -1,7 +1,7 @@
 /**
  * Tells whether members may stop: without them, every partition must keep a majority of owners that are up and
- * complete, and every bucket its own quorums. Each member is asked now, since gossip still calls one complete that has
- * just come back empty.
+ * complete, every bucket its own quorums, and every index that works a majority that has built it. Each member is asked
+ * now, since gossip still calls one complete that has just come back empty.
  *
  * A node runs this for `GET /v1/cluster/ok-to-stop`. The command runs it if the node's release lacks that route.
  */
@@ -9,6 +9,7 @@ import type { ClusterJson, MemberJson, StopVerdictJson } from '../common/cluster
 import { hostName } from '../common/core-names.js'
 import { RotundaError } from '../common/errors.js'
 import { type BucketQuorums, type OwnerLists, Remaining } from './bucket-quorums.js'
+import { buildsByIndex, unbuiltAt, unbuiltText } from './indexes.js'
 import { joinNames } from './members.js'
 import { type Ask, type SurveyedMember, supportsMemberProxy, surveyMembers, type View } from './survey.js'
 
@@ -16,6 +17,8 @@ export interface StopRequest {
   /** Names or ids. */
   readonly members: readonly string[]
   readonly zones: readonly string[]
+  /** Queries may fail. */
+  readonly majorityOnly?: boolean
 }
 
 const ACCEPT_IT =
@@ -56,7 +59,11 @@ export async function judgeStop(
       .sort()
   if (short.length === 0) {
     const unserved = new Remaining(cluster.members, up, complete).unserved(buckets, partitions)
-    if (unserved.length === 0) return { okToStop: true, members, reasons: [], waitingHelps: true }
+    if (unserved.length === 0) {
+      const failing = request.majorityOnly ? [] : await failingIndexes(own, partitions, staying, going, ask)
+      const reasons = failing.map((text) => `without ${joinNames(members)}, queries fail while ${text}`)
+      return { okToStop: reasons.length === 0, members, reasons, waitingHelps: true }
+    }
     const all = new Set(staying.map(({ id }) => id))
     const waitingHelps =
       partitions.some((lists) => lists.length > 1) ||
@@ -79,6 +86,30 @@ export async function judgeStop(
         : 'they own too many copies of the same partitions: stop fewer at a time',
     )
   return { okToStop: false, members, reasons: [lack, ...causes], waitingHelps }
+}
+
+/** A sentence for each index whose queries work now, and would not without the members that are `going`. */
+async function failingIndexes(
+  own: View,
+  partitions: OwnerLists,
+  staying: readonly SurveyedMember[],
+  going: ReadonlySet<string>,
+  ask: Ask,
+): Promise<string[]> {
+  const worksWith = (members: readonly SurveyedMember[], index: string) => {
+    const able = members.filter(
+      (member) => whyNotComplete(member) === undefined && !unbuiltAt(member).some(({ id }) => id === index),
+    )
+    const ids = new Set(able.map(({ id }) => id))
+    return partitions.every(([owners]) => isMajority(owners!, (id) => ids.has(id)))
+  }
+  const failing = buildsByIndex(staying).filter(([build]) => !worksWith(staying, build!.id))
+  if (failing.length === 0 || !own.cluster.features?.includes('indexes')) return []
+  const survey = await surveyMembers(own, async (id) => (going.has(id!) ? ask(id) : undefined))
+  const all = staying.concat(
+    typeof survey === 'string' ? [] : survey.members.filter(({ id }) => going.has(id)),
+  )
+  return failing.filter(([build]) => worksWith(all, build!.id)).map(unbuiltText)
 }
 
 function isMajority(owners: readonly string[], counts: (id: string) => boolean): boolean {

@@ -31,7 +31,11 @@ const CAUSES: Readonly<Record<string, { readonly words: string; readonly remedy:
     words: 'refused for overload',
     remedy: 'Send fewer requests at a time, or add a node: docs/operations.md#overload',
   },
-  NOT_READY: { words: 'refused as not ready', remedy: 'Ask /health/ready of each member for the reason' },
+  NOT_READY: {
+    words: 'refused as not ready',
+    remedy:
+      'Ask /health/ready of each member for the reason; queries also need a built index, and 0.5.0 on every member',
+  },
   INTERNAL: { words: 'met a bug', remedy: 'Report the lines of its log with "bug" or "request-failed"' },
 }
 

@@ -1,10 +1,20 @@
 /** The words that `rotunda usage` and the dashboard share. */
-import type { BucketUsageJson, CompactionJson, MemberUsageJson, UsageJson } from '../common/cluster-json.js'
+import type {
+  BucketNameJson,
+  CompactionJson,
+  IndexDefinitionJson,
+  MemberUsageJson,
+  UsageJson,
+} from '../common/cluster-json.js'
 import { bytesText } from './amounts.js'
 import { joinNames } from './members.js'
 
-export function bucketLabel({ bucket, bucket64, atomic }: BucketUsageJson): string {
+export function bucketLabel({ bucket, bucket64, atomic }: BucketNameJson): string {
   return `${bucket64 === undefined ? bucket : `base64url:${bucket64}`}${atomic ? ' (atomic)' : ''}`
+}
+
+export function indexLabel(index: IndexDefinitionJson): string {
+  return `${index.field} of ${bucketLabel(index)}`
 }
 
 export function sizeText(bytes: number | null): string {

@@ -21,6 +21,7 @@ import { clientAddress } from '../wire/client-address.js'
 import type { Explained } from './administration.js'
 import type { ClusterView, Condition, MemberView, RingView } from './cluster-view.js'
 import { reasonsForNoQuorum } from './health/quorum-reach.js'
+import { unbuiltIndexes } from './indexes/cluster-indexes.js'
 import type { NodeOptions } from './options.js'
 import { isMeasured } from './rebalance/room.js'
 import type { StorageGuard } from './storage/index.js'
@@ -260,5 +261,6 @@ export function conditionOf(deps: ConditionDeps): Condition {
     atomic: running.atomicAvailability.report,
     lastBackup: lastBackupOf(running.membership.state),
     pace: { ...running.pace.inEffect, ...running.governor.moving, transferRate: options.transferRate },
+    unbuiltIndexes: unbuiltIndexes(running.indexBuilder.reports),
   }
 }

@@ -1,7 +1,7 @@
 /** The parameters of indexes and queries, for HTTP and WebSocket alike. */
 import { limits } from '../common/limits.js'
 import type { ListRequest } from '../node/requests.js'
-import { isValidField } from '../protocol/indexes/definitions.js'
+import { FIELD_RULE, isValidField } from '../protocol/indexes/definitions.js'
 import type { IndexQuery } from '../protocol/indexes/query.js'
 import {
   ALL_TERMS,
@@ -22,9 +22,7 @@ export type QueryTexts = (name: 'index' | (typeof CONDITIONS)[number]) => string
 /** Throws BAD_PARAM. */
 export function fieldOf(index: string | undefined): string {
   if (index !== undefined && isValidField(index)) return index
-  throw badParameter(
-    `The field of an index is names joined by dots, such as address.city, with at most ${limits.indexFieldBytes} bytes and no control characters`,
-  )
+  throw badParameter(`The field of an index is ${FIELD_RULE}`)
 }
 
 /** Undefined for an ordinary listing. Throws BAD_PARAM. */

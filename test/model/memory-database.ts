@@ -283,6 +283,7 @@ export class MemoryDatabase implements Database {
   readonly #indexes = new Map<string, IndexDefinition>()
 
   changeIndex({ kind, bucket, field }: IndexChange, done: Done<{ status: 'ok' }>): void {
+    if (this.failing) return done(this.failing)
     if (kind === 'drop') this.#indexes.delete(indexName({ bucket, field }))
     else this.#indexes.set(indexName({ bucket, field }), { bucket: Buffer.from(bucket), field })
     done({ status: 'ok' })
@@ -346,7 +347,9 @@ export class MemoryDatabase implements Database {
   }
 
   usage(_request: UsageRequest, done: Done<Usage>): void {
-    setImmediate(() => done({ status: 'ok', buckets: [], members: [], hasMore: false, coverage: 1 }))
+    setImmediate(() =>
+      done({ status: 'ok', buckets: [], indexes: [], members: [], hasMore: false, coverage: 1 }),
+    )
   }
 
   compact(_request: CompactRequest, done: Done<Compacting>): void {

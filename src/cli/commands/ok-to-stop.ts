@@ -51,7 +51,7 @@ function verdictText({ okToStop, members, reasons }: StopVerdictJson): string {
 }
 
 async function verdictOf(
-  request: StopRequest & { readonly majorityOnly: boolean },
+  request: StopRequest,
   url: URL,
   timeoutMs: number | undefined,
   patienceMs: number,

@@ -1,7 +1,7 @@
-/** `rotunda usage`: the size of each bucket, and of each member's database. */
+/** `rotunda usage`: the size of each bucket and index, and of each member's database. */
 import type { UsageJson } from '../../common/cluster-json.js'
 import type { Invocation } from '../../config/settings.js'
-import { bucketLabel, sizeText, usageNotes } from '../../diagnostics/usage.js'
+import { bucketLabel, indexLabel, sizeText, usageNotes } from '../../diagnostics/usage.js'
 import { askAboutSpace } from '../remote/space.js'
 import { oneLine, printJson, printLine, table, wrapped } from '../terminal.js'
 
@@ -17,9 +17,15 @@ function usageText(found: UsageJson): string {
   const size = (bytes: number | null) => sizeText(bytes).padStart(8)
   const share = (bytes: number) => `${Math.round((100 * bytes) / (total || 1))} %`.padStart(5)
   const buckets = found.buckets.map((one) => [bucketLabel(one), one.keys, size(one.bytes), share(one.bytes)])
+  const indexes = found.indexes.map((one) => [
+    indexLabel(one),
+    size(one.bytes).padStart(10),
+    one.ready ? 'ready' : 'building',
+  ])
   const members = found.members.map(({ name, bytes, freeBytes }) => [name, size(bytes), size(freeBytes)])
   return [
     buckets.length > 0 && table(['BUCKET', 'KEYS', 'ONE COPY', 'SHARE'], buckets),
+    indexes.length > 0 && table(['INDEX', 'ALL COPIES', 'STATE'], indexes),
     table(['MEMBER', 'DATABASE', '    FREE'], members),
     usageNotes(found)
       .map((note) => wrapped(oneLine(note), ''))

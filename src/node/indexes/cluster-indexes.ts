@@ -2,6 +2,7 @@
 import type { IndexBuildJson, IndexJson } from '../../common/cluster-json.js'
 import { limits } from '../../common/limits.js'
 import { NO_INDEXES } from '../../common/needs-upgrade.js'
+import { keyHash } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import {
   CREATED,
@@ -17,6 +18,7 @@ import { factsOf, presentMembers } from '../../protocol/membership/state.js'
 import type { IndexReport } from '../../wire/space.js'
 import { WIRE_OF_INDEXES } from '../../wire/versions.js'
 import type { IndexChange, IndexesListed, IndexesRequest, Recorded } from '../administration.js'
+import type { Condition } from '../cluster-view.js'
 import type { RegisterService } from '../membership/register-service.js'
 import type { Failure } from '../requests.js'
 import { REPORT, type Reported, type SpaceReports } from '../space/space-reports.js'
@@ -69,12 +71,12 @@ export class ClusterIndexes {
       id === membership.self || peers.isUp(id) ? id : [],
     )
     reports.ask(fields.length > 0 ? up : [], REPORT, (clock.monotonicMs() + deadlineMs) / 2, (answers) =>
-      done({ status: 'ok', indexes: fields.map((field) => this.stateOf({ bucket, field }, answers)) }),
+      done({ status: 'ok', indexes: fields.map((field) => this.#stateOf({ bucket, field }, answers)) }),
     )
   }
 
   /** `answers` are those of the processes that are up. */
-  stateOf(definition: IndexDefinition, answers: ReadonlyMap<string, Reported>): IndexJson {
+  #stateOf(definition: IndexDefinition, answers: ReadonlyMap<string, Reported>): IndexJson {
     const { state, ring } = this.#deps.membership
     const { field } = definition
     const isBuilt = (id: string) => reportOn(definition, answers.get(id))?.isBuilt === true
@@ -94,7 +96,7 @@ export class ClusterIndexes {
   }
 }
 
-export function reportOn(definition: IndexDefinition, answer: Reported | undefined): IndexReport | undefined {
+function reportOn(definition: IndexDefinition, answer: Reported | undefined): IndexReport | undefined {
   const name = indexName(definition)
   return typeof answer === 'object' ? answer.indexes.find((one) => one.name === name) : undefined
 }
@@ -109,7 +111,18 @@ function progressOf(definition: IndexDefinition, answer: Reported): IndexBuildJs
   }
 }
 
-export function buildJson({ done, secondsLeft, waitsFor }: IndexReport): IndexBuildJson {
+/** For the condition of this process. */
+export function unbuiltIndexes(reports: readonly IndexReport[]): Condition['unbuiltIndexes'] {
+  return reports.flatMap((report) => {
+    if (report.isBuilt) return []
+    const { bucket, field } = definitionOf(report.name)
+    const { done, secondsLeft, problem } = buildJson(report)
+    const id = keyHash(bucket, Buffer.from(field)).toString(16)
+    return { id, field, done, secondsLeft: secondsLeft ?? undefined, problem: problem ?? undefined }
+  })
+}
+
+function buildJson({ done, secondsLeft, waitsFor }: IndexReport): IndexBuildJson {
   return {
     done,
     secondsLeft: secondsLeft < 0 ? null : secondsLeft,

@@ -3,11 +3,12 @@
  * process for its size, and finds those that can count. In a second, each gives its part of one copy of each bucket.
  */
 
-import type { CompactionJson, MemberUsageJson } from '../../common/cluster-json.js'
+import type { CompactionJson, IndexUsageJson, MemberUsageJson } from '../../common/cluster-json.js'
 import { hostName } from '../../common/core-names.js'
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
+import { definitionJson, definitionOf } from '../../protocol/indexes/definitions.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf, presentMembers } from '../../protocol/membership/state.js'
 import { largestBuckets } from '../../protocol/replica/bucket-tally.js'
@@ -92,22 +93,29 @@ export class ClusterUsage {
       const isCounting = counters.some(({ places }) => places < RING_PLACES)
       if (isCounting && this.#coverage(counters) < 1 && clock.monotonicMs() < patientMs)
         scheduler.after(RETRY_MS, () => this.#survey(patientMs, deadlineMs, done))
-      else this.#count(counters, this.#byMember(reports), deadlineMs, done)
+      else this.#count(counters, reports, deadlineMs, done)
     })
   }
 
-  #count(counters: readonly Counter[], members: MemberUsageJson[], deadlineMs: number, done: Done): void {
+  #count(counters: readonly Counter[], first: Reports, deadlineMs: number, done: Done): void {
     const ids = counters.map(({ id }) => id)
     this.#deps.reports.ask(ids, { ...REPORT, counters }, this.#halfwayTo(deadlineMs), (reports) => {
       const answered = counters.filter(({ id }) => isReport(reports.get(id)!))
       // The others have left a part of each partition to the one that failed.
-      if (answered.length < counters.length) return this.#count(answered, members, deadlineMs, done)
+      if (answered.length < counters.length) return this.#count(answered, first, deadlineMs, done)
       const parts = [...reports.values()].filter(isReport)
       const coverage = this.#coverage(counters)
       const all = coverage === 0 ? [] : sumOf(parts, coverage)
       const buckets = largestBuckets(all, limits.usageBuckets)
       const hasMore = buckets.length < all.length || parts.some((part) => part.hasMore)
-      done({ status: 'ok', buckets, hasMore, coverage, members })
+      done({
+        status: 'ok',
+        buckets,
+        hasMore,
+        coverage,
+        members: this.#byMember(first),
+        indexes: indexUsage(first),
+      })
     })
   }
 
@@ -138,6 +146,20 @@ export class ClusterUsage {
 
 function isReport(report: Reported): report is SpaceReport {
   return typeof report !== 'string'
+}
+
+function indexUsage(answers: Reports): IndexUsageJson[] {
+  const reports = [...answers.values()].filter(isReport)
+  const sums = new Map<string, { bytes: number; built: number }>()
+  for (const { name, bytes, isBuilt } of reports.flatMap(({ indexes }) => indexes)) {
+    const sum = sums.get(name) ?? { bytes: 0, built: 0 }
+    sums.set(name, { bytes: sum.bytes + bytes, built: sum.built + Number(isBuilt) })
+  }
+  return Array.from(sums, ([name, { bytes, built }]) => ({
+    ...definitionJson(definitionOf(name)),
+    bytes,
+    ready: built === reports.length,
+  })).sort((one, other) => other.bytes - one.bytes)
 }
 
 function memberUsage(name: string, processes: readonly Reported[]): MemberUsageJson {

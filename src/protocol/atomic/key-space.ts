@@ -2,7 +2,10 @@
  * Atomic keys are ordinary rows in buckets of their own. The stored name of such a bucket begins with eight bytes that
  * are no UTF-8, and plain requests refuse such names. So no plain write can pass a condition by.
  */
+
 import { ATOMIC_PREFIX as PREFIX } from '../../common/atomic-prefix.js'
+import { isUtf8 } from '../../common/bytes.js'
+import type { BucketNameJson } from '../../common/cluster-json.js'
 
 const BUCKET_LENGTH_AT = 2
 const BUCKET_AT = 3
@@ -20,6 +23,13 @@ export function isAtomicBucket(bucket: Uint8Array): boolean {
 /** The name that clients gave to a stored atomic bucket, not copied. */
 export function atomicBucketName(bucket: Uint8Array): Uint8Array {
   return bucket.subarray(PREFIX.length)
+}
+
+/** A stored bucket name as operators see it. */
+export function bucketNameJson(stored: Uint8Array): BucketNameJson {
+  const atomic = isAtomicBucket(stored)
+  const own = Buffer.from(atomic ? atomicBucketName(stored) : stored)
+  return { bucket: own.toString(), ...(!isUtf8(own) && { bucket64: own.toString('base64url') }), atomic }
 }
 
 export function isAtomicRowKey(rowKey: Uint8Array): boolean {

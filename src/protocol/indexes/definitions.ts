@@ -3,7 +3,9 @@
  * entry of a gossiped register of their own, so concurrent creations all hold. The last create or drop of one wins.
  */
 import { latin1 } from '../../common/bytes.js'
+import type { IndexDefinitionJson } from '../../common/cluster-json.js'
 import { limits } from '../../common/limits.js'
+import { bucketNameJson } from '../atomic/key-space.js'
 import { type Entry, RegisterFormat } from '../membership/register.js'
 
 export interface IndexDefinition {
@@ -36,6 +38,12 @@ export function definitionOf(name: string): IndexDefinition {
   const fieldAt = 1 + name.charCodeAt(0)
   return { bucket: Buffer.from(name.slice(1, fieldAt), 'latin1'), field: name.slice(fieldAt) }
 }
+
+export function definitionJson({ bucket, field }: IndexDefinition): IndexDefinitionJson {
+  return { ...bucketNameJson(bucket), field }
+}
+
+export const FIELD_RULE = `names joined by dots, such as address.city, with at most ${limits.indexFieldBytes} bytes and no control characters`
 
 /** Commands and the doctor print fields, so they have no control characters. */
 export function isValidField(field: string): boolean {

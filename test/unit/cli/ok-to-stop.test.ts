@@ -12,6 +12,7 @@ interface Told {
   readonly own?: Record<string, { incomplete?: boolean; condition?: object } | null>
   readonly lists?: OwnerLists
   readonly zones?: readonly string[]
+  readonly majorityOnly?: boolean
   readonly n?: number
   readonly buckets?: readonly BucketQuorums[]
 }
@@ -21,7 +22,7 @@ const SETTLED = { reasons: [], unsettled: [], storage: { tablesDamaged: 0 } }
 
 function judge(
   names: readonly string[],
-  { gossip = {}, own = {}, lists = FIVE, zones = [], n = 3, buckets }: Told = {},
+  { gossip = {}, own = {}, lists = FIVE, zones = [], n = 3, buckets, majorityOnly = false }: Told = {},
 ) {
   const viewOf = (self: string) => {
     const members = [...new Set([...'abcde', ...Object.keys(gossip)])].map((name) => ({
@@ -30,11 +31,17 @@ function judge(
       incomplete: name === self && own[self]?.incomplete === true,
       ...gossip[name],
     }))
-    const cluster = { self, n, members, condition: { ...SETTLED, ...own[self]?.condition } }
+    const cluster = {
+      self,
+      n,
+      members,
+      features: ['indexes'],
+      condition: { ...SETTLED, ...own[self]?.condition },
+    }
     return { cluster: cluster as unknown as ClusterJson, askedMs: 0, answeredMs: 0 }
   }
   return judgeStop(
-    { members: names, zones },
+    { members: names, zones, majorityOnly },
     viewOf('a'),
     lists,
     async (id) => (own[id!] === null ? undefined : viewOf(id!)),
@@ -124,6 +131,23 @@ test('a bucket that lacks only a member that is down is waited for', async (t) =
   const verdict = await judge(['a'], { ...told, own: { b: null } })
   t.like(verdict, { okToStop: false, waitingHelps: true })
   t.is(verdict.reasons[1], 'b does not answer')
+})
+
+test('a member may not stop if queries that work would fail without it', async (t) => {
+  const lacks = (id: string) => ({
+    condition: { unbuiltIndexes: [{ id, field: 'status', done: 0, secondsLeft: 9, problem: null }] },
+  })
+  const own = { b: lacks('1') }
+  t.deepEqual(await judge(['c'], { own }), {
+    okToStop: false,
+    members: ['c'],
+    reasons: ['without c, queries fail while b has not built the index on status: 0 % done, about 9 s left'],
+    waitingHelps: true,
+  })
+  for (const name of 'be') t.true((await judge([name], { own })).okToStop, name)
+  t.true((await judge(['c'], { own, majorityOnly: true })).okToStop)
+  t.true((await judge(['c'], { own: { ...own, c: lacks('1') } })).okToStop, 'they do not work yet')
+  t.false((await judge(['c'], { own: { ...own, c: lacks('2') } })).okToStop)
 })
 
 test('the processes of a member stop together', async (t) => {

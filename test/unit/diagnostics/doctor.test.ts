@@ -95,6 +95,26 @@ test('where all is well nothing is found', (t) => {
   t.deepEqual(findingsOf(survey(well('n1'), well('n2'), well('n3'))), [])
 })
 
+test('each unbuilt index is reported once, with its members and why they wait', (t) => {
+  const build = { id: '1', field: 'status', done: 0.5, secondsLeft: 20, problem: null }
+  const slower = { ...build, done: 0.25, secondsLeft: 300 }
+  const waiting = { ...build, id: '2', problem: 'waits for free disk space' }
+  const found = findingsOf(
+    survey(
+      well('n1', { unbuiltIndexes: [build] }),
+      well('n2', { unbuiltIndexes: [slower, waiting] }),
+      well('n3'),
+    ),
+  )
+  t.deepEqual(
+    found.map(({ urgency, problem }) => `${urgency}: ${problem}`),
+    [
+      'soon: n2 has not built the index on status: 50 % done, n2 waits for free disk space',
+      'later: n1 and n2 have not built the index on status: 25 % done, about 5 min left',
+    ],
+  )
+})
+
 test('a job that stands still is reported once, with its causes and the way back', (t) => {
   const stalls = [
     { job: 'move', of: null, waitsFor: 'n1', reason: 'no-room' },

@@ -28,12 +28,13 @@ const FIELD = {
   form: false,
 } as const
 
-const BUILD = closedObject({
-  member: TEXT,
+export const BUILD_FIELDS = {
   done: { type: 'number', description: 'From 0 to 1.' },
   secondsLeft: { type: ['integer', 'null'] },
   problem: { type: ['string', 'null'], description: 'Why the member does not go on.' },
-})
+}
+
+const BUILD = closedObject({ member: TEXT, ...BUILD_FIELDS })
 
 const INDEX = new NamedSchema(
   'Index',

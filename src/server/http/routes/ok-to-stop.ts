@@ -25,11 +25,11 @@ export const showOkToStop = defineRoute({
   needs: 'status',
   summary: 'May these members stop now?',
   description:
-    'They may if every partition keeps a majority of owners that are up and complete, and every bucket can meet its own `r` and `w`. It reserves nothing: two callers may both be told yes.',
+    'They may if every partition keeps a majority of owners that are up and complete, every bucket can meet its own `r` and `w`, and queries that work go on working. It reserves nothing: two callers may both be told yes.',
   query: {
     member: names('The names or ids of the members.'),
     zone: names('All members of these zones, too.'),
-    majorityOnly: word('Ignore the quorums of buckets.', ['true', 'false']),
+    majorityOnly: word('Ignore the quorums of buckets, and indexes.', ['true', 'false']),
     timeout: TIMEOUT,
   },
   answers: { 200: { content: inJson(VERDICT) } },
@@ -47,8 +47,9 @@ export const showOkToStop = defineRoute({
       const outcome = await new Promise<Viewed | Failure>((done) => database.view(request, done))
       return outcome.status === 'ok' ? asView(outcome.cluster) : undefined
     }
-    const buckets = majorityOnly === 'true' ? [] : database.savedBuckets()
-    judgeStop({ members, zones }, asView(database.cluster()), database.ownerLists(), ask, buckets)
+    const request = { members, zones, majorityOnly: majorityOnly === 'true' }
+    const buckets = request.majorityOnly ? [] : database.savedBuckets()
+    judgeStop(request, asView(database.cluster()), database.ownerLists(), ask, buckets)
       .then((verdict) => {
         if (verdict.okToStop) return sendJson(exchange, verdict)
         const message = `Not ok to stop: ${verdict.reasons.join('; ')}.`

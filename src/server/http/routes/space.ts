@@ -1,14 +1,13 @@
 /** The routes for disk space. */
-import { isUtf8 } from 'node:buffer'
 import type { BucketUsageJson, CompactionJson, UsageJson } from '../../../common/cluster-json.js'
 import { limits } from '../../../common/limits.js'
 import type { Compacting, CompactRequest, Usage } from '../../../node/administration.js'
-import { atomicBucketName, isAtomicBucket } from '../../../protocol/atomic/key-space.js'
+import { bucketNameJson } from '../../../protocol/atomic/key-space.js'
 import { covers } from '../../../protocol/tokens/tokens.js'
 import type { BucketAmount } from '../../../wire/space.js'
 import type { Exchange } from '../exchange.js'
 import { defineRoute, inJson, type Route, sendJson } from '../route.js'
-import { AMOUNT, BASE64URL, COUNT, FLAG, listOf, NamedSchema, object, TEXT } from '../schema.js'
+import { AMOUNT, BASE64URL, COUNT, FLAG, type Json, listOf, NamedSchema, object, TEXT } from '../schema.js'
 import { names, TIMEOUT } from '../url.js'
 
 const SHARE = { type: 'number', minimum: 0, maximum: 1 }
@@ -33,15 +32,24 @@ const MEMBERS = listOf(
 
 const COMPACTING = new NamedSchema('Compacting', object({ members: MEMBERS }))
 
+/** The schema of a `BucketNameJson` with further fields. */
+export function ofBucket(fields: Readonly<Record<string, Json>>): Json {
+  return object(
+    { bucket: TEXT, atomic: FLAG, ...fields },
+    { bucket64: { ...BASE64URL, description: 'The exact name, if it is not UTF-8.' } },
+  )
+}
+
 const USAGE = new NamedSchema(
   'Usage',
   object<keyof UsageJson>({
     buckets: listOf(
-      object(
-        { bucket: TEXT, atomic: FLAG, keys: COUNT, bytes: COUNT },
-        { bucket64: { ...BASE64URL, description: 'The exact name, if it is not UTF-8.' } },
-      ),
+      ofBucket({ keys: COUNT, bytes: COUNT }),
       `One copy of the live values of up to ${limits.usageBuckets} buckets, the largest first.`,
+    ),
+    indexes: listOf(
+      ofBucket({ field: TEXT, bytes: COUNT, ready: FLAG }),
+      'The size of their entries at all members that have answered, before compression.',
     ),
     members: MEMBERS,
     hasMore: { ...FLAG, description: 'True if small buckets are left out.' },
@@ -65,9 +73,10 @@ export const showUsage = defineRoute({
   work({ exchange, query, sinceMs }) {
     exchange.ask<Usage>(
       (done) => exchange.server.database.usage({ deadlineMs: sinceMs + query.timeout }, done),
-      ({ buckets, members, hasMore, coverage }) => {
-        const shown = buckets.map(bucketJson).filter(mayListBucket(exchange))
-        sendJson(exchange, { buckets: shown, members, hasMore, coverage } satisfies UsageJson)
+      ({ buckets, indexes, members, hasMore, coverage }) => {
+        const mayList = mayListBucket(exchange)
+        const shown = { buckets: buckets.map(bucketJson).filter(mayList), indexes: indexes.filter(mayList) }
+        sendJson(exchange, { ...shown, members, hasMore, coverage } satisfies UsageJson)
       },
     )
   },
@@ -109,11 +118,7 @@ export const COMPACTION_ROUTES = [
 ]
 
 export function bucketJson({ name, keys, bytes }: BucketAmount): BucketUsageJson {
-  const stored = Buffer.from(name, 'latin1')
-  const atomic = isAtomicBucket(stored)
-  const own = Buffer.from(atomic ? atomicBucketName(stored) : stored)
-  const exact = isUtf8(own) ? {} : { bucket64: own.toString('base64url') }
-  return { bucket: own.toString(), ...exact, atomic, keys, bytes }
+  return { ...bucketNameJson(Buffer.from(name, 'latin1')), keys, bytes }
 }
 
 /** Tells whether a listing of buckets would show one to this caller. */
