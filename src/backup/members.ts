@@ -44,6 +44,8 @@ export interface Members {
   readonly isUpgraded: boolean
   /** False if a member runs a release before 0.4.0. */
   readonly supportsRecovery: boolean
+  /** False if a member runs a release before 0.5.0. */
+  readonly supportsIndexes: boolean
   member(id: string): Member | undefined
   /** Refreshes the members and the placement table. */
   ring(): Promise<RingSnapshot>

@@ -6,7 +6,7 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { LossJson } from '../../common/cluster-json.js'
+import type { IndexDefinitionJson, LossJson } from '../../common/cluster-json.js'
 import { Fault } from '../../config/errors.js'
 import { writeDurably } from '../../io/durable-file.js'
 import { isFile } from '../../io/files.js'
@@ -67,6 +67,8 @@ export interface Manifest {
   readonly atomicFloor?: number
   /** The buckets that have properties. Absent in backups of releases before 0.3.0. */
   readonly buckets?: readonly SavedBucket[]
+  /** Absent if there are none. Releases before 0.5.0 ignore them. */
+  readonly indexes?: readonly IndexDefinitionJson[]
   /** Present in a point of a series, whose `ranges` are empty. */
   readonly series?: SeriesPoint
 }
@@ -86,7 +88,7 @@ export interface SeriesPoint {
 
 export type BegunManifest = Pick<
   Manifest,
-  'cluster' | 'n' | 'q' | 'ring' | 'members' | 'atomicFloor' | 'buckets' | 'overdueSeconds'
+  'cluster' | 'n' | 'q' | 'ring' | 'members' | 'atomicFloor' | 'buckets' | 'indexes' | 'overdueSeconds'
 >
 
 export function begin(found: BegunManifest): Manifest {

@@ -3,6 +3,7 @@
  * (merge-target.ts) loses nothing newer. With --overwrite or --into the rows become new writes (overwrite-target.ts).
  */
 
+import type { IndexDefinitionJson } from '../../common/cluster-json.js'
 import { forEachConcurrently } from '../../common/concurrency.js'
 import type { Settings } from '../../config/settings.js'
 import { isAtomicRowKey } from '../../protocol/atomic/key-space.js'
@@ -12,6 +13,7 @@ import { propertiesIn, type RestoredProperties, restoreProperties } from '../buc
 import { RANGES } from '../files/range-file.js'
 import { MAX_PAUSE_MS } from '../files/readers.js'
 import { type DamagedFile, rowsOfBucket, type StoredBackup } from '../files/stored-backup.js'
+import { type RestoredIndexes, restoreIndexes } from '../indexes.js'
 import type { Members } from '../members.js'
 import type { Output, Progress } from '../output.js'
 import { inFullPages, type Page, type Pages } from '../sorted-rows.js'
@@ -34,6 +36,7 @@ export interface RestoreOutcome {
   readonly canTell: boolean
   readonly damaged: readonly DamagedFile[]
   readonly properties: RestoredProperties
+  readonly indexes: RestoredIndexes
   readonly warnings: readonly string[]
 }
 
@@ -128,8 +131,19 @@ export class Restore {
       bar.stop()
       await progress.flush()
     }
+    // Indexes come last, so that queries show no part of the rows, and the limit of terms refuses no old value.
+    const indexes = await restoreIndexes(members, this.#savedIndexes(), dryRun)
     await progress.remove()
-    return { backup, tally, skipped, canTell: target.canTell, damaged: this.#damaged, properties, warnings }
+    return {
+      backup,
+      tally,
+      skipped,
+      canTell: target.canTell,
+      damaged: this.#damaged,
+      properties,
+      indexes,
+      warnings,
+    }
   }
 
   #savedBuckets(): readonly SavedBucket[] {
@@ -138,6 +152,16 @@ export class Restore {
     return into === undefined
       ? buckets
       : buckets.flatMap((one) => (one.bucket === bucket ? { ...one, bucket: into } : []))
+  }
+
+  #savedIndexes(): readonly IndexDefinitionJson[] {
+    const { bucket, into = bucket, restoreAtomic } = this.#settings
+    const { indexes = [] } = this.#backup.manifest
+    if (into === undefined) return indexes
+    const takesAtomic = restoreAtomic || !isRewrite(this.#settings)
+    return indexes
+      .filter((one) => one.bucket === bucket && one.bucket64 === undefined && (takesAtomic || !one.atomic))
+      .map((one) => ({ ...one, bucket: into }))
   }
 
   async #progress(begunMs: number): Promise<RestoreProgress> {

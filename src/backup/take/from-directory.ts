@@ -14,6 +14,12 @@ import { type Engine, EngineError } from '../../ports/engine.js'
 import { floorOf } from '../../protocol/atomic/floor.js'
 import { savedBuckets } from '../../protocol/backups/bucket-list.js'
 import { bucketProperties } from '../../protocol/buckets/buckets.js'
+import {
+  definitionJson,
+  definitionOf,
+  INDEX_REGISTER,
+  isCreated,
+} from '../../protocol/indexes/definitions.js'
 import { digestText, Ring } from '../../protocol/membership/ring.js'
 import { factsOf, presentMembers } from '../../protocol/membership/state.js'
 import { runOf } from '../../protocol/tombstone-gc/history.js'
@@ -139,6 +145,11 @@ function clusterOf(stores: readonly StoredRows[]): manifests.BegunManifest {
     })
     return { id, name, reapHistory: null, ...(isKnownToAll && { run }) }
   })
+  const indexes = stores
+    .map((store) => store.indexes)
+    .reduce((all, one) => INDEX_REGISTER.merge(all, one))
+    .filter(isCreated)
+    .map(({ name }) => definitionJson(definitionOf(name)))
   const ring = new Ring(state)
   const atomicFloor = Math.max(...stores.map((store) => (store.state ? floorOf(store.state) : 0)))
   return {
@@ -148,6 +159,7 @@ function clusterOf(stores: readonly StoredRows[]): manifests.BegunManifest {
     ring: digestText(ring.digest),
     members,
     buckets: savedBuckets(bucketProperties(state.buckets)),
+    ...(indexes.length > 0 && { indexes }),
     ...(atomicFloor > 0 && { atomicFloor }),
   }
 }

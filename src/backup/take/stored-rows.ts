@@ -7,6 +7,7 @@ import { toPromise } from '../../io/engines/gate.js'
 import { RocksdbEngine } from '../../io/engines/rocksdb/engine.js'
 import { checkRow, rowObject } from '../../kernel/index.js'
 import { fallbackObject } from '../../node/backups/backup-reader.js'
+import { storedRegister } from '../../node/membership/register-service.js'
 import { decodeIdentity, RECORDS } from '../../node/records.js'
 import {
   afterPrefix,
@@ -24,6 +25,8 @@ import {
   type ScanResult,
   type ScanRow,
 } from '../../ports/engine.js'
+import { INDEX_REGISTER } from '../../protocol/indexes/definitions.js'
+import type { Register } from '../../protocol/membership/register.js'
 import type { ClusterState } from '../../protocol/membership/state.js'
 import { decodeState } from '../../protocol/membership/state-codec.js'
 import type { CopiedRow } from '../../wire/backup-rows.js'
@@ -33,6 +36,8 @@ export class StoredRows {
   readonly directory: string
   /** Undefined: the record of the membership is missing or damaged. */
   state: ClusterState | undefined
+  /** The definitions of indexes, dropped ones included. */
+  indexes: Register = []
   /** Some of its rows could not be read. */
   isDamaged = false
   #engine: Engine
@@ -61,6 +66,9 @@ export class StoredRows {
       throw new Fault(`${this.directory} was written by a later version of Rotunda: read it with that one`)
     const membership = await this.#record(RECORDS.membership)
     this.state = membership && decodeState(membership)
+    const clusterId = this.state && Buffer.from(this.state.birth.clusterId)
+    if (clusterId)
+      this.indexes = storedRegister(await this.#record(RECORDS.indexes), clusterId, INDEX_REGISTER)
   }
 
   async close(): Promise<void> {

@@ -7,7 +7,12 @@ import type { Member, Members, RingSnapshot } from '../../backup/members.js'
 import { backoffMs } from '../../common/backoff.js'
 import type { ClusterJson, LastBackupJson, RingJson } from '../../common/cluster-json.js'
 import { Fault } from '../../config/errors.js'
-import { WIRE_OF_ATOMIC_KEYS, WIRE_OF_DRY_RESTORES, WIRE_OF_RECOVERY } from '../../wire/versions.js'
+import {
+  WIRE_OF_ATOMIC_KEYS,
+  WIRE_OF_DRY_RESTORES,
+  WIRE_OF_INDEXES,
+  WIRE_OF_RECOVERY,
+} from '../../wire/versions.js'
 import { ask, type HttpRequest, type HttpResponse, json, refusal } from './http.js'
 import { ignoreFault, MemberRoutes, type Route } from './member-routes.js'
 
@@ -72,6 +77,10 @@ export class HttpMembers implements Members {
 
   get supportsRecovery(): boolean {
     return (this.#cluster.versions?.wire ?? 1) >= WIRE_OF_RECOVERY
+  }
+
+  get supportsIndexes(): boolean {
+    return (this.#cluster.versions?.wire ?? 1) >= WIRE_OF_INDEXES
   }
 
   get lastBackup(): LastBackupJson | undefined {

@@ -15,7 +15,7 @@ import type { Recorded } from '../administration.js'
 import { listIn, RECORDS } from '../records.js'
 import type { Failure } from '../requests.js'
 import type { MessageHandlers, Service } from '../service.js'
-import type { ReopenReport, StorageGuard } from '../storage/index.js'
+import type { ReopenReport, RowRead, StorageGuard } from '../storage/index.js'
 
 const TELL_EVERY_MS = 2_000
 
@@ -93,11 +93,11 @@ export class RegisterService implements Service {
 
   /** Reads the stored record. Until then the service only listens. */
   load(): void {
-    const { length } = this.#clusterId
-    const decode = (bytes: Uint8Array) =>
-      this.#clusterId.equals(bytes.subarray(0, length)) ? this.#format.decode(bytes.subarray(length)) : []
     this.#deps.guard.readSystem(this.#kind.record, (bytes) => {
-      this.#register = this.#format.merge(this.#register, listIn(bytes, decode))
+      this.#register = this.#format.merge(
+        this.#register,
+        storedRegister(bytes, this.#clusterId, this.#format),
+      )
       this.#isLoaded = true
       this.#write()
       this.onChange(this.#register)
@@ -192,4 +192,12 @@ export class RegisterService implements Service {
     this.#waiting = this.#waiting.filter((waiting) => !isDue(waiting))
     for (const { done } of due) done(outcome)
   }
+}
+
+/** Empty if the record is missing, damaged or of another cluster. */
+export function storedRegister(record: RowRead, clusterId: Buffer, format: RegisterFormat): Register {
+  const { length } = clusterId
+  return listIn(record, (bytes) =>
+    clusterId.equals(bytes.subarray(0, length)) ? format.decode(bytes.subarray(length)) : [],
+  )
 }

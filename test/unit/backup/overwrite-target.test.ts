@@ -54,7 +54,11 @@ async function overwritten(keys: readonly string[], reason: string) {
   await new OverwriteTarget(members, BACKUP, SETTINGS, printError).restore(rows, tally)
   const outcome = { backup: BACKUP, tally, skipped: 0, canTell: true, damaged: [], warnings: [] }
   const properties = { set: [], failed: [] }
-  return { written, code: await report({ ...outcome, properties }, { settings: SETTINGS } as Invocation) }
+  const indexes = { created: [], failed: [] }
+  return {
+    written,
+    code: await report({ ...outcome, properties, indexes }, { settings: SETTINGS } as Invocation),
+  }
 }
 
 test.serial(

@@ -4,6 +4,7 @@ import { damageText, lossWarnings } from '../../../backup/files/stored-backup.js
 import type { RestoreOutcome } from '../../../backup/restore/restore.js'
 import { COUNTS, type Counts } from '../../../backup/restore/tally.js'
 import type { Invocation, Settings } from '../../../config/settings.js'
+import { indexLabel } from '../../../diagnostics/usage.js'
 import type { RestoreEffect } from '../../../server/restore-effects.js'
 import { oneLine, printError, printJson, printLine } from '../../terminal.js'
 import { count, keysOf } from './progress-bar.js'
@@ -12,7 +13,7 @@ type Totals = Required<Counts> & { readonly differ: number }
 
 /** Returns exit code 1 if part of the backup was not restored, or the point was not chosen and is from after a loss. */
 export async function report(outcome: RestoreOutcome, invocation: Invocation): Promise<number> {
-  const { backup, tally, skipped, canTell, properties } = outcome
+  const { backup, tally, skipped, canTell, properties, indexes } = outcome
   const { json, dryRun, salvage, overwrite, into, at } = invocation.settings
   const afterLoss = lossWarnings(backup)
   const warnings = [...outcome.warnings, ...afterLoss]
@@ -29,6 +30,7 @@ export async function report(outcome: RestoreOutcome, invocation: Invocation): P
       dryRun,
       ended,
       properties,
+      indexes,
       examples: tally.examples.keys,
       warnings,
     })
@@ -41,6 +43,8 @@ export async function report(outcome: RestoreOutcome, invocation: Invocation): P
   }
   for (const { bucket, reason } of properties.failed)
     printError(`the properties of ${bucket} were not set: ${reason}`)
+  for (const index of indexes.failed)
+    printError(`the index on ${indexLabel(index)} was not created: ${index.reason}`)
   const { held, unsupported, atomic, failed } = totals
   if (failed > 0)
     printError(
@@ -58,7 +62,9 @@ export async function report(outcome: RestoreOutcome, invocation: Invocation): P
   if (!overwrite && into === undefined) suggestOverwrite(outcome, totals, invocation)
   for (const warning of warnings) printError(warning)
   if (afterLoss.length > 0 && backup.manifest.series !== undefined && at === undefined) return 1
-  return held + failed + unsupported + damaged.length + properties.failed.length > 0 ? 1 : 0
+  return held + failed + unsupported + damaged.length + properties.failed.length + indexes.failed.length > 0
+    ? 1
+    : 0
 }
 
 function atomicKeysWere(keys: number): string {
@@ -75,7 +81,7 @@ const MEANINGS: Readonly<Record<Exclude<RestoreEffect, 'same'>, string>> = {
 }
 
 function linesOf(
-  { backup, tally, properties }: RestoreOutcome,
+  { backup, tally, properties, indexes }: RestoreOutcome,
   totals: Totals,
   settings: Settings,
 ): string[] {
@@ -103,6 +109,9 @@ function linesOf(
     ...(spared === 0 ? [] : [`Not pruned, because written after the restore began: ${keysOf(spared)}`]),
     ...(isDryRun ? examples : []),
     ...(buckets === '' ? [] : [`Properties ${isDryRun ? 'would be' : 'were'} set for: ${buckets}`]),
+    ...indexes.created.map(
+      (index) => `The index on ${indexLabel(index)} ${isDryRun ? 'would be created' : 'is being built'}`,
+    ),
     ...(backup.manifest.series === undefined
       ? []
       : [`From the point that ended at ${backup.manifest.ended}`]),

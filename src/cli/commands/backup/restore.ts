@@ -101,10 +101,10 @@ async function checkBackup(backup: StoredBackup, settings: Settings): Promise<vo
       `${directory} has the keys of one member only, so --prune would delete those of the others`,
     )
   if (bucket === undefined) return
-  // --prune has work under a prefix that the backup lacks, and a merge may be meant for the properties alone.
+  // --prune has work under a prefix that the backup lacks, and a merge may be meant for properties or indexes alone.
   const prefix = prune ? undefined : settings.prefix
-  if (!isRewrite(settings) && prefix === undefined && manifest.buckets?.some((one) => one.bucket === bucket))
-    return
+  const described = [...(manifest.buckets ?? []), ...(manifest.indexes ?? [])]
+  if (!isRewrite(settings) && prefix === undefined && described.some((one) => one.bucket === bucket)) return
   const tests = [false, true].map((isAtomic) => rowsOfBucket(bucket, prefix, isAtomic))
   // A point from just after a clear has the bucket's tombstones, which only a merge can use. Expired values count.
   const isOfUse = (row: CopiedRow) =>

@@ -12,6 +12,7 @@ import type { CopiedRange, Recorded, Restored } from '../../../node/administrati
 import { HIGHEST_RESTORED } from '../../../protocol/atomic/floor.js'
 import { isAtomicRowKey } from '../../../protocol/atomic/key-space.js'
 import { decodeRegister } from '../../../protocol/atomic/register.js'
+import { definitionJson } from '../../../protocol/indexes/definitions.js'
 import { type CopiedRow, decodeRows, ROW_KEY_BYTES } from '../../../wire/backup-rows.js'
 import { WireError } from '../../../wire/bytes.js'
 import { withCallback } from '../../buckets.js'
@@ -42,6 +43,7 @@ import {
 } from '../url.js'
 import { HISTORY } from './cluster.js'
 import { prefixIn } from './keys.js'
+import { ofBucket } from './space.js'
 
 const OK = 200
 const NO_CONTENT = 204
@@ -118,18 +120,23 @@ export const listBucketProperties = defineRoute({
   method: 'GET',
   operation: 'backup',
   needs: 'admin',
-  summary: 'The properties of all buckets that have some, for a backup',
+  summary: 'The properties of all buckets that have some, and all indexes, for a backup',
   answers: {
     200: {
       description: 'Each with the properties that are set, as `PUT /v1/buckets/{bucket}` takes them.',
-      content: inJson(object({ buckets: listOf(object({ bucket: TEXT, properties: { type: 'object' } })) })),
+      content: inJson(
+        object(
+          { buckets: listOf(object({ bucket: TEXT, properties: { type: 'object' } })) },
+          { indexes: listOf(ofBucket({ field: TEXT }), 'Absent until the node has read them.') },
+        ),
+      ),
     },
   },
   errors: ['NOT_READY'],
   work({ exchange }) {
     const buckets = exchange.server.database.savedBuckets()
     if (buckets === undefined) exchange.fail('NOT_READY')
-    else sendJson(exchange, { buckets })
+    else sendJson(exchange, { buckets, indexes: exchange.server.database.indexes()?.map(definitionJson) })
   },
 })
 
