@@ -11,6 +11,7 @@ import type { Invocation, SettingKey } from '../config/settings.js'
 const BUCKET: Operand = { name: 'BUCKET' }
 const KEY: Operand = { name: 'KEY' }
 const PLACE: Operand = { name: 'FILE|DIR|-', check: path }
+const QUERY = ['index', 'equals', 'fromTerm', 'below', 'startsWith'] as const
 
 export const KEY_COMMANDS: readonly Command[] = [
   {
@@ -125,7 +126,7 @@ export const KEY_COMMANDS: readonly Command[] = [
   },
   {
     name: 'list',
-    synonyms: ['ls', 'keys', 'scan', 'buckets'],
+    synonyms: ['ls', 'keys', 'scan', 'buckets', 'query', 'find'],
     summary: 'List the buckets, or the keys of one.',
     operands: [{ ...BUCKET, optional: true }],
     settings: [
@@ -136,6 +137,7 @@ export const KEY_COMMANDS: readonly Command[] = [
       'limit',
       'values',
       'conflicts',
+      ...QUERY,
       'atomic',
       'key64',
       'r',
@@ -144,10 +146,12 @@ export const KEY_COMMANDS: readonly Command[] = [
       'url',
       'config',
     ],
+    flagsOnly: QUERY,
     notes: [
       'Without BUCKET: the buckets that hold keys and that your token may read. --prefix and --limit then apply to their names.',
       'One key per line, in byte order. A key that cannot be printed on a line is shown as --key64 and its bytes in base64url, the form that get, put and delete take.',
       '--values adds a tab and the value to each line: text as it is, or as a JSON string if it cannot be printed on a line, and other bytes as their size. Siblings get a line each. With --json the entries are as in HTTP.',
+      `With --index, keys come by term and then by key. Terms are JSON, so a text needs double quotes that the shell leaves alone: --equals '"paid"'. --prefix, --start and --end then need --equals.`,
       '--key64 shows all keys in that form, and takes --prefix, --start and --end in it. Keys that are written or deleted meanwhile may or may not be listed.',
     ],
     examples: [
@@ -243,6 +247,43 @@ export const KEY_COMMANDS: readonly Command[] = [
     ],
     examples: ['rotunda bench', 'rotunda bench --rate 1000 --reads 90 --seconds 60'],
     load: async () => (await import('./commands/bench/bench.js')).bench,
+  },
+]
+
+const FIELD: Operand = { name: 'FIELD' }
+
+const INDEX_COMMANDS: readonly Command[] = [
+  {
+    name: 'index create',
+    summary: 'Create an index on a field of JSON values.',
+    operands: [BUCKET, FIELD],
+    settings: ['atomic', 'waitForIndex', 'timeout', 'json', 'url', 'config'],
+    notes: [
+      'FIELD is names joined by dots, such as address.city. "rotunda list BUCKET --index FIELD" queries it.',
+      'Existing keys are indexed in the background, at the pace of "rotunda pace". The members go on if you interrupt the command, and it may be repeated.',
+    ],
+    examples: ['rotunda index create orders status --wait'],
+    load: async () => (await import('./commands/indexes.js')).create,
+  },
+  {
+    name: 'index list',
+    synonyms: ['indexes', 'indices'],
+    summary: 'Show the indexes of a bucket, and how far they are built.',
+    operands: [BUCKET],
+    settings: ['atomic', 'timeout', 'json', 'url', 'config'],
+    notes: ['"rotunda usage" shows the indexes of all buckets, with their sizes.'],
+    examples: ['rotunda index list orders'],
+    load: async () => (await import('./commands/indexes.js')).list,
+  },
+  {
+    name: 'index drop',
+    summary: 'Drop an index. The keys stay.',
+    operands: [BUCKET, FIELD],
+    settings: ['atomic', 'timeout', 'json', 'url', 'config'],
+    flagsOnly: ['atomic'],
+    notes: ['Its queries fail at once, and its space comes back in the background. It may be repeated.'],
+    examples: ['rotunda index drop orders status'],
+    load: async () => (await import('./commands/indexes.js')).drop,
   },
 ]
 
@@ -497,7 +538,7 @@ const TABLE: readonly Command[] = [
     operands: [{ ...MEMBER, name: 'NAME', optional: true, repeats: true }],
     settings: ['stopZones', 'waitToStop', 'majorityOnly', 'json', 'url', 'timeout', 'config'],
     notes: [
-      'Exit code 0 if, without these members, every partition keeps a majority of owners that are up and complete, and every bucket can meet its own r and w. Else 1, with the reason. With N = 1 or 2 no owner can be spared.',
+      'Exit code 0 if, without these members, every partition keeps a majority of owners that are up and complete, every bucket can meet its own r and w, and queries that work go on working. Else 1, with the reason. With N = 1 or 2 no owner can be spared.',
       'Run it before each restart or swap of a machine. It reserves nothing, so stop the members before you ask for others.',
       '--wait gives up at once if waiting cannot help. Nodes of earlier releases can be asked too.',
     ],
@@ -619,7 +660,7 @@ const TABLE: readonly Command[] = [
   {
     name: 'usage',
     synonyms: ['du', 'df', 'space', 'size'],
-    summary: 'Show how much space each bucket and each member takes.',
+    summary: 'Show how much space each bucket, index and member takes.',
     operands: [],
     settings: ['json', 'url', 'timeout', 'config'],
     notes: [
@@ -795,7 +836,7 @@ const TABLE: readonly Command[] = [
     flagsOnly: RESTORE_CHOICES,
     notes: [
       'Each key is merged with its versions in the cluster, which may have any size: nothing newer is lost, and deleted keys stay deleted. --overwrite undoes writes and deletes.',
-      'Buckets without properties get those of the backup. Expiry times stay as they were, and an expired value replaces nothing.',
+      'Buckets without properties get those of the backup, and missing indexes are created. Expiry times stay as they were, and an expired value replaces nothing.',
       'Exit code 1 if something was left out, or if --at is not given and the newest point was taken after a loss of data.',
       'A cluster that is restored from the backup of another one goes on with its series, and is expected to have backups. For a staging cluster, give --overdue-after none.',
       'If it is interrupted, run it again within a day: it continues where it stopped.',
@@ -804,6 +845,7 @@ const TABLE: readonly Command[] = [
     load: async () => (await import('./commands/backup/restore.js')).restore,
   },
   ...KEY_COMMANDS,
+  ...INDEX_COMMANDS,
   ...ATOMIC_COMMANDS,
   ...CLUSTER_COMMANDS,
   {

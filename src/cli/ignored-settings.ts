@@ -32,6 +32,7 @@ export const NARROWED_BY: Readonly<Record<string, readonly SettingKey[]>> = {
   backup: [],
   'atomic replace': [],
   'atomic delete': [],
+  'index drop': ['atomic'],
   'ring split': [],
   'ring copies': [],
   leave: ['cancel'],

@@ -298,7 +298,7 @@ export const SETTINGS = {
   cacheBytes: {
     flag: 'cache-bytes',
     shape: 'SIZE',
-    help: 'Memory for caching rows.',
+    help: 'Memory for caching rows. The cache of listed ranges takes a sixteenth more.',
     parse: bytes(0, 1024 ** 4),
     without: 'an eighth of the memory of the machine or container, less below 1 GiB',
   },
@@ -597,6 +597,37 @@ export const SETTINGS = {
     parse: toggle,
     fallback: 'false',
   },
+  index: {
+    flag: 'index',
+    shape: 'FIELD',
+    help: 'Query the index on this field.',
+    parse: (text: string) => text,
+  },
+  equals: {
+    flag: 'equals',
+    shape: 'JSON',
+    help: 'Only keys whose indexed field has this term.',
+    parse: (text: string) => text,
+  },
+  fromTerm: {
+    flag: 'from',
+    longName: 'from-term',
+    shape: 'JSON',
+    help: 'Only numbers or texts from this one on.',
+    parse: (text: string) => text,
+  },
+  below: {
+    flag: 'below',
+    shape: 'JSON',
+    help: 'Only numbers or texts below this one.',
+    parse: (text: string) => text,
+  },
+  startsWith: {
+    flag: 'starts-with',
+    shape: 'JSON',
+    help: 'Only texts that begin with this one.',
+    parse: (text: string) => text,
+  },
   conflicts: {
     flag: 'conflicts',
     help: 'Only keys that have siblings.',
@@ -889,6 +920,13 @@ export const SETTINGS = {
     parse: toggle,
     fallback: 'false',
   },
+  waitForIndex: {
+    flag: 'wait',
+    longName: 'wait-for-index',
+    help: 'Wait until all members that are up have built it, and show the progress.',
+    parse: toggle,
+    fallback: 'false',
+  },
   waitForCompaction: {
     flag: 'wait',
     longName: 'wait-for-compaction',
@@ -905,7 +943,7 @@ export const SETTINGS = {
   },
   majorityOnly: {
     flag: 'majority-only',
-    help: 'Ask only for majorities, even if buckets with stricter quorums then fail.',
+    help: 'Ask only for majorities, even if queries, or buckets with stricter quorums, then fail.',
     parse: toggle,
     fallback: 'false',
   },

@@ -21,6 +21,8 @@ function flagsOf({ settings }: Command): string[] {
 }
 
 const FIRST_WORDS = [...new Set(COMMANDS.map(({ name }) => name.split(' ')[0]!))]
+/** First words that are no commands by themselves. */
+const GROUPS = FIRST_WORDS.filter((first) => !COMMANDS.some(({ name }) => name === first))
 
 /** The subcommands of a command. */
 function secondWords(first: string): string[] {
@@ -34,6 +36,7 @@ function bash(): string {
     const pattern = command.name.includes(' ') ? `"${command.name}"` : `"${command.name} "*`
     return `    ${pattern}) words='${[...secondWords(command.name), ...flagsOf(command)].join(' ')}' ;;`
   })
+  for (const first of GROUPS) cases.push(`    "${first} "*) words='${secondWords(first).join(' ')}' ;;`)
   return `# source <(rotunda completion bash)
 _rotunda() {
   local words current="\${COMP_WORDS[COMP_CWORD]}"
@@ -72,5 +75,6 @@ function fish(): string {
     })
     return [name, ...flags]
   })
+  for (const first of GROUPS) lines.push(`complete -c rotunda -f -n __fish_use_subcommand -a ${first}`)
   return `# rotunda completion fish | source\n${lines.join('\n')}\n`
 }

@@ -4,12 +4,12 @@ import { isUtf8 } from 'node:buffer'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { backoffMs } from '../../common/backoff.js'
 import { limits } from '../../common/limits.js'
-import { NO_RANGES } from '../../common/needs-upgrade.js'
-import { lacksRanges } from '../../common/older-answers.js'
+import { NO_INDEXES, NO_RANGES } from '../../common/needs-upgrade.js'
+import { lacksParameter, lacksRanges } from '../../common/older-answers.js'
 import { Fault, UsageError } from '../../config/errors.js'
-import type { Invocation } from '../../config/settings.js'
+import { type Invocation, setting } from '../../config/settings.js'
 import { bytesText } from '../../diagnostics/amounts.js'
-import { plainJson } from '../../io/plain-json.js'
+import { jsonOrUndefined, plainJson } from '../../io/plain-json.js'
 import { ask, codeOf, errorBody, type HttpRequest, type HttpResponse, json } from '../remote/http.js'
 import { base64, bucketPath, checked64, rangeText, refuseOldNode } from '../remote/keys.js'
 import { warnOfOtherKind } from '../remote/other-kind.js'
@@ -41,8 +41,13 @@ interface Listing<Item> {
   readonly whenEmpty: string
 }
 
+/** The settings by their parameters. */
+const CONDITIONS = { equals: 'equals', from: 'fromTerm', below: 'below', startsWith: 'startsWith' } as const
+
 export async function list({ settings, operands: [bucket] }: Invocation): Promise<number> {
   if (settings.atomic && settings.conflicts) throw new UsageError('atomic keys have no conflicts')
+  const condition = Object.values(CONDITIONS).find((key) => settings[key] !== undefined)
+  if (condition && !settings.index) throw new UsageError(`--${setting(condition).flag} needs --index FIELD`)
   if (bucket === undefined) await printAll(bucketListing(settings), bucket, settings)
   else if (settings.values)
     await printAll(entryListing(keyListing(bucket, settings), settings), bucket, settings)
@@ -51,7 +56,7 @@ export async function list({ settings, operands: [bucket] }: Invocation): Promis
 }
 
 function keyListing(bucket: string, settings: Settings): Listing<Key> {
-  const { json: asJson, key64, reverse, conflicts, atomic, r } = settings
+  const { json: asJson, key64, reverse, conflicts, atomic, r, index } = settings
   const bound = (name: 'prefix' | 'start' | 'end') => {
     const text = settings[name]
     return text && (key64 ? checked64(text, `--${name}`) : base64(text))
@@ -61,6 +66,9 @@ function keyListing(bucket: string, settings: Settings): Listing<Key> {
     member: 'keys',
     path: bucketPath(bucket, atomic ? 'atomic' : 'kv'),
     query: {
+      // It comes first, so that an older node names it in its refusal.
+      index,
+      ...termsOf(settings),
       ...{ prefix: bound('prefix'), start: bound('start'), end: bound('end'), r },
       reverse: reverse ? 'true' : undefined,
       conflicts: conflicts ? 'true' : undefined,
@@ -68,8 +76,22 @@ function keyListing(bucket: string, settings: Settings): Listing<Key> {
     // A search for conflicts examines this many keys, however few it finds.
     pageSize: (wanted) => (conflicts ? limits.listPageKeys : Math.min(wanted, limits.listPageKeys)),
     shown: asJson ? inJson : key64 ? bytesOf : lineOf,
-    whenEmpty: `no keys ${conflicts ? 'with siblings ' : ''}in ${bucket}${rangeText(settings)}`,
+    whenEmpty: `no ${index ? 'matching ' : ''}keys ${conflicts ? 'with siblings ' : ''}in ${bucket}${rangeText(settings)}`,
   }
+}
+
+function termsOf(settings: Settings): HttpRequest['query'] {
+  const terms = Object.entries(CONDITIONS).map(([parameter, key]) => {
+    const text = settings[key]
+    if (text === undefined) return [parameter, text]
+    const term = jsonOrUndefined(text)
+    if (key === 'startsWith' ? typeof term === 'string' : term !== undefined) return [parameter, text]
+    const [{ flag }, quoted] = [setting(key), JSON.stringify(text).replaceAll("'", "'\\''")]
+    throw new UsageError(
+      `--${flag} takes JSON, and a shell removes bare double quotes: for a text, write --${flag} '${quoted}'`,
+    )
+  })
+  return Object.fromEntries(terms)
 }
 
 function entryListing(keys: Listing<Key>, { json: asJson }: Settings): Listing<Entry> {
@@ -88,7 +110,7 @@ function valueText(value: Buffer): string {
   return UNPRINTABLE.test(text) ? plainJson(JSON.stringify(text)) : text
 }
 
-const OF_KEYS = ['key64', 'conflicts', 'start', 'end', 'reverse', 'values', 'r'] as const
+const OF_KEYS = ['key64', 'conflicts', 'start', 'end', 'reverse', 'values', 'r', 'index'] as const
 
 function bucketListing(settings: Settings): Listing<BucketName> {
   const { json: asJson, prefix, atomic } = settings
@@ -121,7 +143,7 @@ async function printAll<Item>(
   }
   if (settings.json) await print(isEmpty ? `${opening}]}\n` : '\n]}\n')
   else if (isEmpty && isInteractive()) printError(listing.whenEmpty)
-  if (isEmpty && !settings.conflicts) await warnOfOtherKind(bucket, settings)
+  if (isEmpty && !settings.conflicts && !settings.index) await warnOfOtherKind(bucket, settings)
 }
 
 /** Yields only non-empty pages. */
@@ -139,6 +161,8 @@ async function* pages<Item>(
       const query = { ...listing.query, cursor, limit: `${pageSize(left)}`, timeout: timeout?.toString() }
       const answer = await askWithRetries(url, { method: 'GET', path, query, timeoutMs: timeout, agent })
       if (atomic) refuseOldNode(answer, url)
+      if (answer.status >= 400 && lacksParameter(errorBody(answer), 'index'))
+        throw new Fault(NO_INDEXES.message)
       if (answer.status >= 400 && lacksRanges(errorBody(answer))) throw new Fault(NO_RANGES.message)
       if (member === 'buckets' && codeOf(answer) === 'NOT_FOUND' && url.pathname === '/')
         throw new Fault(`${url.origin} runs a version that cannot list buckets: upgrade it, or name a BUCKET`)
@@ -164,6 +188,7 @@ async function askWithRetries(url: URL, httpRequest: HttpRequest): Promise<HttpR
   for (let attempt = 1; ; attempt++) {
     const answer = await ask(url, httpRequest)
     if ((answer.status !== 503 && answer.status !== 504) || attempt === TRIES) return answer
+    if (errorBody(answer)?.reason === NO_INDEXES.reason) return answer
     await sleep(backoffMs(attempt - 1, INITIAL_BACKOFF_MS))
   }
 }

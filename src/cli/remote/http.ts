@@ -178,6 +178,8 @@ const ADVICE: Partial<Record<ErrorCode, string>> = {
 /** These replace the advice of the code. Undefined: the message has its own. */
 const ADVICE_BY_REASON: Partial<Record<ErrorReason, string | undefined>> = {
   'see-doctor': undefined,
+  'index-building': undefined,
+  'no-index': 'see "rotunda index create --help"',
   'certificate-refused': undefined,
   'no-certificate': 'send one with --cert FILE and --key FILE',
   'connection-lost': 'read the key to see',

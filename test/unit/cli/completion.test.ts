@@ -15,6 +15,7 @@ inBash('commands, their second words and their flags (needs bash)', async (t) =>
     return spawnSync('bash', ['-c', script], { encoding: 'utf8' }).stdout.trim().split(' ')
   }
   t.deepEqual(completed('rotunda', 'expl'), ['explain'])
+  t.deepEqual(completed('rotunda', 'index', ''), ['create', 'list', 'drop'])
   t.deepEqual(completed('rotunda', 'ring', 's'), ['split'])
   t.deepEqual(completed('rotunda', 'ring', 'split', '--par'), ['--partitions'])
   t.deepEqual(completed('rotunda', 'get', 'b', 'k', '--vers'), ['--versions'])
