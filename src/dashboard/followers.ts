@@ -6,9 +6,11 @@
  * the cost depends neither on the size of the bucket nor on the rate of writes.
  */
 import { RotundaError } from '../client/errors.js'
+import type { IndexJson } from '../common/cluster-json.js'
 import { type Explained, lettered } from '../diagnostics/replicas.js'
 import {
   type Bucket,
+  callNode,
   explain,
   type Found,
   isSame,
@@ -161,6 +163,7 @@ export class ListFollower extends Follower {
   readonly bucket: Bucket
   readonly range: Range
   keys: Keys | undefined
+  indexes: readonly IndexJson[] = []
   readonly #cursor: string | undefined
 
   constructor(bucket: Bucket, range: Range, cursor: string | undefined, changed: () => void) {
@@ -171,6 +174,8 @@ export class ListFollower extends Follower {
   }
 
   protected async follow(signal: AbortSignal): Promise<void> {
+    // An older node has none. Other failures show in the listing.
+    this.#followIndexes(signal).catch(() => {})
     await this.#list(signal, false)
     for (;;) {
       const { changed } = await watchBucket(this.bucket, this.range.prefix, signal)
@@ -178,6 +183,17 @@ export class ListFollower extends Follower {
       await this.#list(signal, true)
       const pauseMs = Math.max(LIST_PAUSE_MS, LIST_PAUSE_FACTOR * (performance.now() - startMs))
       await Promise.all([changed, pause(pauseMs, signal)])
+    }
+  }
+
+  /** Ends when all are built. */
+  async #followIndexes(signal: AbortSignal): Promise<void> {
+    for (; ; await pause(LIST_PAUSE_MS, signal)) {
+      const { indexes } = await callNode({ op: 'index.list', ...this.bucket })
+      signal.throwIfAborted()
+      this.indexes = indexes as IndexJson[]
+      this.changed()
+      if (this.indexes.every(({ ready }) => ready)) return
     }
   }
 

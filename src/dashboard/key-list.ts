@@ -1,18 +1,26 @@
-/** A page of a bucket's keys in the key browser, and the form that narrows it to a range. */
+/** A page of a bucket's keys in the key browser, and the form that narrows it to a range or a query. */
+
+import type { IndexJson } from '../common/cluster-json.js'
 import { bytesText, count } from '../diagnostics/amounts.js'
+import { indexStateText } from '../diagnostics/indexes.js'
 import { button, html } from './dom.js'
 import { type Bucket, type Key, type Keys, nameOf, type Range, type Version } from './keys.js'
 import { textIn } from './value-text.js'
 
 const PREVIEW_LETTERS = 120
 
-export function rangeForm({ bucket, atomic }: Bucket, range: Range, chosen: (range: Range) => void): Node {
+export function rangeForm(
+  { bucket, atomic }: Bucket,
+  range: Range,
+  indexes: readonly IndexJson[],
+  chosen: (range: Range) => void,
+): Node {
   const submit = (event: SubmitEvent) => {
     event.preventDefault()
     const given = [...new FormData(event.target as HTMLFormElement)].filter(([, value]) => value !== '')
-    chosen(Object.fromEntries(given.map(([name, value]) => [name, /reverse|values/.test(name) || value])))
+    chosen(Object.fromEntries(given.map(([name, value]) => [name, fieldValue(name, `${value}`)])))
   }
-  const text = (name: 'prefix' | 'start' | 'end', words: string) =>
+  const text = (name: keyof Range, words: string) =>
     html(
       'label',
       {},
@@ -31,13 +39,50 @@ export function rangeForm({ bucket, atomic }: Bucket, range: Range, chosen: (ran
     'form',
     // Another bucket gets an empty form.
     { id: `range-${atomic ? 'atomic' : 'plain'}-${bucket}`, class: 'row look-up range', onsubmit: submit },
-    text('prefix', 'Prefix'),
-    text('start', 'From key'),
-    text('end', 'Below key'),
-    choice('reverse', 'Reverse'),
-    choice('values', 'Values'),
-    html('button', { class: 'quiet' }, 'List'),
+    indexes.length > 0 &&
+      html(
+        'div',
+        { id: 'query', class: 'row' },
+        indexChoice(indexes, range.index),
+        text('equals', 'Equals'),
+        text('from', 'From'),
+        text('below', 'Below'),
+        text('startsWith', 'Starts with'),
+        indexes.map(
+          (one) => !one.ready && html('p', { class: 'note' }, `${one.field}: ${indexStateText(one)}`),
+        ),
+      ),
+    html(
+      'div',
+      { id: 'bounds', class: 'row' },
+      text('prefix', 'Prefix'),
+      text('start', 'From key'),
+      text('end', 'Below key'),
+      choice('reverse', 'Reverse'),
+      choice('values', 'Values'),
+      html('button', { class: 'quiet' }, 'List'),
+    ),
   )
+}
+
+function indexChoice(indexes: readonly IndexJson[], chosen: string | undefined): Node {
+  const options = indexes.map(({ field }) =>
+    html('option', { value: field, selected: field === chosen }, field),
+  )
+  return html(
+    'label',
+    {},
+    'Index',
+    html('select', { name: 'index' }, html('option', { value: '' }, 'None'), options),
+  )
+}
+
+/** A term needs quotes only if it is a text that would read as something else. */
+function fieldValue(name: string, typed: string): string | true {
+  if (name === 'reverse' || name === 'values') return true
+  if (!/^(equals|from|below|startsWith)$/.test(name) || /^".*"$/.test(typed)) return typed
+  const isLiteral = /^(true|false|null|-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d+)?)$/.test(typed)
+  return isLiteral && name !== 'startsWith' ? typed : JSON.stringify(typed)
 }
 
 export function keyList(
@@ -48,8 +93,9 @@ export function keyList(
 ): Node {
   if (keys.length === 0) {
     const where = range.prefix || range.start || range.end ? ' in this range' : ''
-    const none = `${bucket.atomic ? 'Atomic bucket' : 'Bucket'} ${bucket.bucket} has no keys${where}.`
-    return html('p', { class: 'note' }, cursor == null ? none : 'All keys of this page are deleted.')
+    const none = `${bucket.atomic ? 'Atomic bucket' : 'Bucket'} ${bucket.bucket} has no ${range.index ? 'matching ' : ''}keys${where}.`
+    const empty = range.index ? 'No key of this page matches.' : 'All keys of this page are deleted.'
+    return html('p', { class: 'note' }, cursor == null ? none : empty)
   }
   const item = (key: Key, at: number) =>
     html(

@@ -82,7 +82,7 @@ export class KeysPanel {
       html('h2', {}, 'Look up a key'),
       this.#form(),
       shown instanceof ListFollower &&
-        rangeForm(shown.bucket, shown.range, (range) => this.#list(shown.bucket, range)),
+        rangeForm(shown.bucket, shown.range, shown.indexes, (range) => this.#list(shown.bucket, range)),
       html('div', { class: 'looked-up', 'aria-live': 'polite' }, this.#result()),
     ]
   }
@@ -281,7 +281,11 @@ export class KeysPanel {
 
   #list(bucket: Bucket, range: Range = {}, cursor?: string): void {
     showInAddress(bucket)
-    this.#follow(new ListFollower(bucket, range, cursor, () => this.#arrived()))
+    const follower = new ListFollower(bucket, range, cursor, () => this.#arrived())
+    // The form keeps its fields for queries until the node has answered.
+    if (this.#shown instanceof ListFollower && this.#shown.bucket === bucket)
+      follower.indexes = this.#shown.indexes
+    this.#follow(follower)
   }
 
   #follow(follower: KeyFollower | ListFollower): void {

@@ -43,6 +43,12 @@ export interface Range {
   readonly end?: string
   readonly reverse?: true
   readonly values?: true
+  readonly index?: string
+  /** These four are JSON. */
+  readonly equals?: string
+  readonly from?: string
+  readonly below?: string
+  readonly startsWith?: string
 }
 
 const KEYS_PER_PAGE = 60

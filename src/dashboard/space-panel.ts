@@ -1,8 +1,8 @@
-/** What takes the space: a bar for each bucket and each member. */
+/** What takes the space: a bar for each bucket, member and index. */
 
 import type { UsageJson } from '../common/cluster-json.js'
 import { bytesText, count } from '../diagnostics/amounts.js'
-import { bucketLabel, sizeText, usageNotes } from '../diagnostics/usage.js'
+import { bucketLabel, indexLabel, sizeText, usageNotes } from '../diagnostics/usage.js'
 import { ask } from './api.js'
 import { button, type Child, html } from './dom.js'
 
@@ -28,7 +28,14 @@ export class SpacePanel {
     const usage = this.#usage
     return [
       html('h2', {}, 'Disk space'),
-      usage && html('div', { class: 'usage' }, this.#buckets(usage), members(usage)),
+      usage &&
+        html(
+          'div',
+          { class: 'usage' },
+          this.#buckets(usage),
+          members(usage),
+          usage.indexes.length > 0 && indexes(usage),
+        ),
       ...(usage ? usageNotes(usage) : []).map((note) => html('p', {}, html('small', {}, note))),
       this.#failure && html('p', { class: 'refused' }, `No current figures: ${this.#failure}`),
     ]
@@ -73,6 +80,18 @@ function members(usage: UsageJson): Node {
       bytes === null || freeBytes === null
         ? bar(name, sizeText(bytes), 0)
         : bar(name, `${bytesText(bytes)}, ${bytesText(freeBytes)} free`, bytes / (bytes + freeBytes)),
+    ),
+  )
+}
+
+function indexes(usage: UsageJson): Node {
+  const total = usage.indexes.reduce((sum, { bytes }) => sum + bytes, 0)
+  return html(
+    'div',
+    {},
+    html('h3', {}, 'Indexes: all copies'),
+    usage.indexes.map((one) =>
+      bar(indexLabel(one), `${bytesText(one.bytes)}${one.ready ? '' : ', building'}`, one.bytes / total),
     ),
   )
 }

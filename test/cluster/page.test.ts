@@ -309,7 +309,7 @@ inChromium('an atomic key is found, edited under its version, and deleted (needs
   await untilText(page, '#keys', /has one value[\s\S]*plain/)
 })
 
-inChromium('the list of keys takes a range, and shows values (needs Chromium)', async (t) => {
+inChromium('the list of keys takes a range or a query, and shows values (needs Chromium)', async (t) => {
   const { nodes } = await TestCluster.prepare(t, { nodes: 1, flags: ['--engine', 'memory'] })
   const node = nodes[0]!
   node.launch()
@@ -327,5 +327,18 @@ inChromium('the list of keys takes a range, and shows values (needs Chromium)', 
   await type(page, '.range [name=prefix]', 'x')
   await press(page, 'List')
   await untilText(page, '.looked-up', /has no keys in this range/)
+
+  for (const [key, status] of Object.entries({ x: 'paid', y: 'open', z: 7 }))
+    await fetch(`${node.url}/v1/kv/shop/${key}`, { method: 'PUT', body: JSON.stringify({ status }) })
+  await fetch(`${node.url}/v1/buckets/shop/indexes/status`, { method: 'PUT' })
+  await type(page, '#look-up-bucket', 'shop')
+  await press(page, 'Look up')
+  await untilText(page, '#query', /status/)
+  await type(page, '#query select', 'status')
+  for (const [term, shown] of Object.entries({ paid: /^x\s+Ch/, 7: /^z\s+Ch/, '"7"': /no matching keys/ })) {
+    await type(page, '#query [name=equals]', term)
+    await press(page, 'List')
+    await untilText(page, '.looked-up', shown)
+  }
   t.pass()
 })
