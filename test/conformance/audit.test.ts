@@ -7,6 +7,7 @@ import { isAdministrative } from '../../src/server/http/audit.js'
 import { ROUTES } from '../../src/server/http/routes/index.js'
 import { OPS } from '../../src/server/websocket/operations.js'
 import { MemoryDatabase } from '../model/memory-database.js'
+import { SocketClient } from '../model/socket-client.js'
 import { SECRET, TestServer } from '../model/test-server.js'
 
 const token = `rotunda_${'r'.repeat(43)}`
@@ -69,8 +70,32 @@ test('every route × the audit log: a line for each administrative one, whatever
   t.true(administrative > 50)
 })
 
-test('no operation of a WebSocket is administrative: one that were would have to be in the audit log', (t) => {
-  for (const [op, { needs }] of OPS) t.false(isAdministrative(needs), op)
+test('creating and dropping an index are audited on both transports, also if they are refused', async (t) => {
+  const methods = { 'index.create': 'PUT', 'index.drop': 'DELETE' }
+  t.deepEqual(
+    [...OPS].flatMap(([op, { needs }]) => (isAdministrative(needs) ? op : [])),
+    Object.keys(methods),
+  )
+  const server = await TestServer.during(t, { requireAuth: true }, database())
+  const what = { field: 'status', atomic: true }
+  for (const [shown, line] of [
+    [reader, { by: READER, outcome: 'FORBIDDEN' }],
+    [token, { by: ROOT, outcome: 'done', what }],
+  ] as const) {
+    const headers = bearer(shown)
+    const client = await SocketClient.open(server.port, undefined, headers)
+    t.teardown(() => client.socket.terminate())
+    for (const [op, method] of Object.entries(methods)) {
+      await client.ask({ op, bucket: 'shop', index: 'status', atomic: true })
+      t.like(server.acts.pop(), { act: op, bucket: 'shop', ...line })
+      await server.send(method, '/v1/buckets/shop/indexes/status?atomic=true', { headers })
+      t.like(server.acts.pop(), {
+        act: `${method} /v1/buckets/{bucket}/indexes/{field}`,
+        bucket: 'shop',
+        ...line,
+      })
+    }
+  }
 })
 
 test('a line says what was asked for, and neither a token nor its hash nor a value', async (t) => {

@@ -49,6 +49,12 @@ const ROUTES_NEED: Readonly<Record<string, Permission>> = {
   'DELETE /v1/buckets/{bucket}': 'admin',
   'POST /v1/buckets/{bucket}/clear': 'write',
   'POST /v1/buckets64/{bucket}/clear': 'write',
+  'GET /v1/buckets/{bucket}/indexes': 'read',
+  'GET /v1/buckets64/{bucket}/indexes': 'read',
+  'PUT /v1/buckets/{bucket}/indexes/{field}': 'admin',
+  'DELETE /v1/buckets/{bucket}/indexes/{field}': 'admin',
+  'PUT /v1/buckets64/{bucket}/indexes/{field}': 'admin',
+  'DELETE /v1/buckets64/{bucket}/indexes/{field}': 'admin',
   'GET /v1/cluster': 'status',
   'GET /v1/cluster/ring': 'status',
   'GET /v1/cluster/plan': 'status',
@@ -108,6 +114,9 @@ const OPERATIONS_NEED: Readonly<Record<string, Permission>> = {
   'lock.renew': 'write',
   'lock.release': 'write',
   'lock.holder': 'read',
+  'index.create': 'admin',
+  'index.drop': 'admin',
+  'index.list': 'read',
   unwatch: 'nothing',
   credit: 'nothing',
   clear: 'write',
@@ -231,6 +240,22 @@ test('a token that is shown counts on nodes that demand none, and its absence do
   t.is(await status({ authorization: 'Basic dTpw' }), 404)
   // Otherwise any client could create tokens before they are required.
   t.is((await server.send('GET', '/v1/tokens')).status, 401)
+})
+
+test('usage shows a token only the indexes of buckets that it may read', async (t) => {
+  const made = database()
+  const indexes = ['shop-cart', 'other'].map((bucket) => ({
+    bucket,
+    atomic: false,
+    field: 'f',
+    bytes: 1,
+    ready: true,
+  }))
+  made.usage = (_, done) =>
+    done({ status: 'ok', buckets: [], indexes, members: [], hasMore: false, coverage: 1 })
+  const server = await TestServer.during(t, { requireAuth: true }, made)
+  const { json } = await server.send('GET', '/v1/cluster/usage', { headers: bearer(tokenOf('readHere')) })
+  t.deepEqual(json.indexes, [indexes[0]])
 })
 
 test('a cluster without tokens takes any token', async (t) => {

@@ -30,6 +30,8 @@ const WRITES: Record<string, [target: string, sent: Sent, fields: object]> = {
   'lock.renew': ['/v1/locks/b/k?lease=a', { body: '' }, { ...KEY, lease: 'a' }],
   'lock.release': ['/v1/locks/b/k?lease=a', {}, { ...KEY, lease: 'a' }],
   clear: ['/v1/buckets/b/clear', { body: '' }, { bucket: 'b' }],
+  'index.create': ['/v1/buckets/b/indexes/f', { body: '' }, { bucket: 'b', index: 'f' }],
+  'index.drop': ['/v1/buckets/b/indexes/f', {}, { bucket: 'b', index: 'f' }],
 }
 
 function agrees(t: ExecutionContext, error: Record<string, unknown>, written: string, where: string): void {
