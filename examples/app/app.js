@@ -25,6 +25,9 @@ const carts = db.documents('carts')
 const prices = db.bucket('prices', { merge: newest })
 const visits = db.bucket('visits', { merge: newest })
 const online = await visits.mirror()
+// An index finds keys by a field of their values. Creating it again changes nothing.
+const byJoinedAt = users.index('joinedAt')
+await byJoinedAt.create()
 
 const app = fastify({ logger: { level: 'error' } })
 await app.register(cookie)
@@ -63,7 +66,7 @@ app.post('/sign-up', credentials, async (request, reply) => {
   const { name, password } = request.body
   const salt = randomBytes(16).toString('hex')
   const hash = (await hashOf(password, salt)).toString('hex')
-  const { written } = await users.create(name, { salt, hash })
+  const { written } = await users.create(name, { salt, hash, joinedAt: Date.now() })
   if (written) return signIn(request, name)
   return reply.code(409).send({ message: 'That name is taken.' })
 })
@@ -92,7 +95,8 @@ async function priceOf(item) {
 async function shopOf(name) {
   const [cart, cents] = await Promise.all([carts.get(name), Promise.all(ITEMS.map(priceOf))])
   const items = ITEMS.map((item, n) => ({ item, cents: cents[n], count: cart.value?.[item] ?? 0 }))
-  return { name, items, online: [...online.keys()].sort() }
+  const { entries } = await byJoinedAt.page({ reverse: true, limit: 3 })
+  return { name, items, newcomers: entries.map(([key]) => key), online: [...online.keys()].sort() }
 }
 
 const signedIn = {

@@ -65,13 +65,17 @@ export interface Index<Value, Of = Term> {
    * a `timeoutMs` or `signal` of this call ends the wait, and the build goes on then.
    */
   create(options?: CallOptions): Promise<void>
+  /** Drops the index if it exists. The keys stay. */
   drop(options?: CallOptions): Promise<void>
+  /** The keys that match. */
   keys(options?: Condition<Of> & ListOptions & ReadOptions): AsyncGenerator<string, void, undefined>
+  /** The keys that match, with their values. */
   entries(
     options?: Condition<Of> & PageOptions & ReadOptions,
   ): AsyncGenerator<[key: string, value: Value], void, undefined>
+  /** One page of `entries`, and the cursor of the next. */
   page(options?: Condition<Of> & PageOptions & ReadOptions): Promise<Page<Value>>
-  /** It lists the matches, so it takes as long as `keys`. */
+  /** The number of keys that match. It lists them, so it takes as long as `keys`. */
   count(options?: Condition<Of> & RangeOptions & ReadOptions): Promise<number>
 }
 

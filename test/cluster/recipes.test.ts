@@ -94,6 +94,7 @@ test.serial('all recipes hold on three servers at once, while a node is killed',
   )
   t.teardown(() => Promise.all(clients.map((client) => client.close())))
   const db = clients[0]!
+  await load(db).createIndexes()
   for (const server of clients.keys()) await db.atomic('users').create(`user${server}`, {})
 
   let calls = 0
@@ -109,8 +110,8 @@ test.serial('all recipes hold on three servers at once, while a node is killed',
   const notes = ROUNDS.flatMap((round) => [0, 1, 2].map((server) => `${server}.${round}`)).sort()
   t.deepEqual(await emailFaults(db, ADDRESSES), [])
   t.deepEqual(await orderFaults(db, STATUSES), [])
-  const orders = await all(db.atomic<{ order: Order }>('orders').entries())
-  t.deepEqual(orders.flatMap(([, { order }]) => order.notes).sort(), notes)
+  const orders = await all(db.atomic<Order>('orders').entries())
+  t.deepEqual(orders.flatMap(([, order]) => order.notes).sort(), notes)
   t.is(new Set(work.runs).size, 2 * ROUNDS.length)
   // The page allows a second run only after an error.
   const repeated = work.runs.filter((name, at) => work.runs.indexOf(name) < at && !work.errors.includes(name))

@@ -10,6 +10,7 @@ const NODE = /^ *(n\d) +http:\S+ +pid (\d+)$/
 
 interface Shop {
   readonly items: { item: string; cents: number; count: number }[]
+  readonly newcomers: string[]
   readonly online: string[]
 }
 
@@ -96,6 +97,7 @@ test('the shop keeps its promises at two replicas, while a node is killed', {
   await alice.ask('DELETE', '/cart/tea')
   const items = before.items.map((line) => ({ ...line, count: line.item === 'milk' ? 20 : 0 }))
   for (const _ of [0, 1]) assert.deepEqual((await alice.shop()).items, items)
+  assert.deepEqual((await alice.shop()).newcomers, ['bob', 'alice'])
   assert.equal((await alice.ask('POST', '/cart/caviar')).status, 400)
   await alice.ask('POST', '/sign-out')
   assert.deepEqual(await statuses(2, () => alice.ask('GET', '/shop')), [401, 401])

@@ -120,48 +120,20 @@ test.serial(
 const moveTo = (status: string) => (recipes: Recipes) =>
   recipes.saveOrder('7', (order) => ({ ...order, status }))
 const HOLD: Race = {
-  prepare: moveTo('paid'),
+  prepare: (recipes) => moveTo('paid')(recipes).then(recipes.createIndexes),
   slow: moveTo('held'),
   rival: moveTo('paid'),
   faults: (store, code) => orderFaults(store, ['paid', 'held'], code),
 }
 
-test.serial('orders: an order that is moved back during a change stays listed', async (t) => {
+test.serial('orders: an order is listed under its present status only', async (t) => {
   t.deepEqual(await faultsOf(HOLD), [])
-  const code = naive(/\/\$\{crypto\.randomUUID\(\)\}/g, '')
-  t.regex(`${await faultsOf(HOLD, code)}`, /paid has \[7\], and lists \[\]/)
-})
-
-test.serial('orders: two callers that add one order list it once', async (t) => {
-  t.deepEqual(await faultsOf({ ...HOLD, prepare: async () => {}, rival: moveTo('held') }), [])
-})
-
-test.serial('orders: a listing leaves the pointer of a write that may still finish', async (t) => {
-  const race = { ...HOLD, rival: async () => {} }
-  t.deepEqual(await faultsOf(race), [])
-  t.regex(
-    `${await faultsOf(race, naive('if (version > readVersion)', ''))}`,
-    /held has \[7\], and lists \[\]/,
-  )
 })
 
 test.serial('orders: a listing has an order that is written meanwhile and keeps its status', async (t) => {
   const slow: Race['slow'] = async ({ ordersWithStatus }) =>
     t.is((await all(ordersWithStatus('paid'))).length, 1)
   t.deepEqual(await faultsOf({ ...HOLD, slow }), [])
-})
-
-test.serial('orders: listings delete the pointers that failed calls left behind', async (t) => {
-  for (const step of [2, 3]) {
-    let calls = 0
-    const [first, second, store] = fresh((call) => (calls++ === step ? Promise.reject(LOST) : call()))
-    await moveTo('paid')(load(second))
-    await t.throwsAsync(moveTo('held')(load(first)), { is: LOST })
-    await moveTo('held')(load(second))
-    t.is(await store.atomic('orders-by-status').count(), 2)
-    t.deepEqual(await orderFaults(store, ['paid', 'held']), [])
-    t.is(await store.atomic('orders-by-status').count(), 1)
-  }
 })
 
 /** The runs of a short job that three machines start at once, and then one after the other. */
@@ -385,7 +357,7 @@ async function afterBackfill(code: string) {
     update: (id: string, change: (old: unknown) => never) =>
       own.update(id, (old) => rivals[id]!().then(() => change(old))),
   }
-  const { backfill } = load({ atomic() {}, documents: () => raced } as never, code)
+  const { backfill } = load({ atomic: () => ({ index() {} }), documents: () => raced } as never, code)
   const found = [await backfill(), await backfill()]
   return {
     found,

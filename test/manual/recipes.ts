@@ -29,7 +29,8 @@ export interface Recipes {
   findByEmail(email: string): Promise<{ id: string } | undefined>
   setEmail(id: string, email: string): Promise<boolean>
   freeIfUnused(email: string): Promise<string | undefined>
-  saveOrder(id: string, change: (order?: Order) => Order): Promise<Order>
+  createIndexes(): Promise<void>
+  saveOrder(id: string, change: (order?: Order) => Order): Promise<void>
   ordersWithStatus(status: string): AsyncIterable<Order & { id: string }>
   runNightly(name: string, night: string, job: (signal: AbortSignal) => unknown): Promise<boolean>
   credit(event: { id: string; userId: string; cents: number }): Promise<void>
@@ -101,6 +102,7 @@ export function scoped(db: Database, prefix: string, around: Around = (call) => 
     new Proxy(target, {
       get(_, name) {
         const method = (Reflect.get(target, name) as (...given: unknown[]) => Promise<unknown>).bind(target)
+        if (name === 'index') return (field: string) => intercepted(method(field))
         if (name !== 'entries' && name !== 'keys')
           return (...given: unknown[]) => around(() => method(...given))
         return (...given: unknown[]) => ({ [Symbol.asyncIterator]: () => intercepted(method(...given)) })
@@ -147,10 +149,10 @@ export async function emailFaults(db: Database, addresses: readonly string[]): P
 
 /** What is wrong with the lists of orders, while nobody writes. */
 export async function orderFaults(db: Database, statuses: readonly string[], code = CODE): Promise<string[]> {
-  const orders = await all(db.atomic<{ order: Order }>('orders').entries())
+  const orders = await all(db.atomic<Order>('orders').entries())
   const faults: string[] = []
   for (const status of statuses) {
-    const stored = orders.filter(([, { order }]) => order.status === status).map(([id]) => id)
+    const stored = orders.filter(([, order]) => order.status === status).map(([id]) => id)
     const listed = (await all(load(db, code).ordersWithStatus(status))).map(({ id }) => id)
     if (`${stored.sort()}` !== `${listed.sort()}`)
       faults.push(`${status} has [${stored}], and lists [${listed}]`)

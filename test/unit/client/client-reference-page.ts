@@ -19,6 +19,11 @@ const OBJECTS = [
     '`db.documents(name)` returns a bucket of [documents](documents.md). It has all methods of a [`Bucket`](#bucket), and `change`.',
   ],
   ['AtomicBucket', 'atomic', '`db.atomic(name)` returns a bucket of [atomic keys](atomic.md).'],
+  [
+    'Index',
+    'index',
+    '`bucket.index(field)` returns an [index](indexes.md). Keys come by term, then by key. Each comes once, at its first term that matches.',
+  ],
 ] as const
 
 /** Types that only steer the compiler. They get no section. */
@@ -30,6 +35,9 @@ const COMPILER_ONLY = [
   'Declared',
   'Mixed',
   'SchemaResult',
+  'Indexable',
+  'Scalars',
+  'TermsOf',
 ]
 
 /** Descriptions of members that have no doc comment. */
