@@ -283,7 +283,11 @@ test('entries reads large values a few at a time', async (t) => {
       return bytes
     },
   }
-  const db = new Client(nodePlatform, new LocalTargets(server.api.perform), { timeoutMs: 60_000 })
+  // A node bounds the values that it sends with a page. An older one sends none, and they are read by key.
+  const targets = new LocalTargets(({ values, brief, ...fields }, ...rest) =>
+    server.api.perform(fields, ...rest),
+  )
+  const db = new Client(nodePlatform, targets, { timeoutMs: 60_000 })
   const bucket = db.bucket('b', { codec })
   const value = new Uint8Array(1024 * 1024)
   await bucket.setMany(pairs(60).map(([key]) => [key, value] as const))
