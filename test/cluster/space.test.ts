@@ -34,10 +34,15 @@ test('usage sums up the processes of a member, and compact erases cleared values
     headers: { 'If-None-Match': '*' },
   })
   await node.request('DELETE', '/v1/atomic/names/a', { headers: { 'If-Match': created.headers.etag! } })
+  const term = Buffer.from(randomBytes(90).toString('base64url'))
+  t.like(await run('index', 'create', 'people', 'email', '--wait'), { code: 0 })
+  await node.request('PUT', '/v1/kv/people/indexed', { body: `{"email":"${term}"}` })
   await node.request('POST', '/v1/buckets/people/clear')
+  t.is(foundInFiles(directory, [term]), 1)
   t.true(foundInFiles(directory, values) > 30)
   t.like(await run('compact', '--wait'), { code: 0 })
   t.deepEqual([foundInFiles(directory, values.slice(0, 30)), foundInFiles(directory, values)], [0, 10])
+  t.is(foundInFiles(directory, [term]), 0)
   t.deepEqual((await node.json<UsageJson>('/v1/cluster/usage')).buckets, [
     { bucket: 'a",b', atomic: false, keys: 10, bytes: 5_000 },
   ])

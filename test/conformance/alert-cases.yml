@@ -191,3 +191,14 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, instance: a }
             exp_annotations: { summary: 'a uses 95% of its memory, and may be killed' }
+  - name: the build of an index waits
+    interval: 1m
+    input_series:
+      - { series: 'rotunda_indexes_waiting{instance="a"}', values: 1x12 }
+    alert_rule_test:
+      - { eval_time: 9m, alertname: RotundaIndexWaits }
+      - eval_time: 11m
+        alertname: RotundaIndexWaits
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: a }
+            exp_annotations: { summary: 'the build of an index waits on a; "rotunda doctor" says why' }
