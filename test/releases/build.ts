@@ -50,7 +50,17 @@ async function checkOut({ ref }: Release, checkout: string): Promise<void> {
   // Each binary has a stamp of its sources. The release's script rebuilds one whose stamp is not its own.
   for (const part of ['kernel', 'rocksdb']) copy(join('native', part, 'build', 'Release'), partial)
   copyCompiledCrates(partial)
+  compileOnlyProduct(partial)
   fs.renameSync(partial, checkout)
+}
+
+/** Its types were checked when it was released, and its tests do not run here. The JavaScript stays the same. */
+function compileOnlyProduct(checkout: string): void {
+  const file = join(checkout, 'tsconfig.json')
+  const config = JSON.parse(fs.readFileSync(file, 'utf8'))
+  config.include = ['src/**/*.ts']
+  config.compilerOptions.noCheck = true
+  fs.writeFileSync(file, JSON.stringify(config))
 }
 
 /**
