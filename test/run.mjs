@@ -5,6 +5,7 @@
  *   npm run test:slow                          all others, those in Rust first; `-- --only-rust` and `-- --no-rust` run a half
  *   npm test -- dist/test/unit/wire/frame.test.js   one file, quick or slow
  *   npm test -- --times                        ends with the time of each file, as the slow run always does
+ *   npm test -- --linked FILE                  with the linked command (test/linked/link.mjs), as in the slow run
  */
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -13,8 +14,9 @@ import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
-const FLAGS = ['--slow', '--times', '--only-rust', '--no-rust']
-const [isSlow, isTimed, isOnlyRust, isNoRust] = FLAGS.map((flag) => process.argv.includes(flag))
+const FLAGS = ['--slow', '--times', '--only-rust', '--no-rust', '--linked']
+const [isSlow, isTimed, isOnlyRust, isNoRust, wantsLinked] = FLAGS.map((flag) => process.argv.includes(flag))
+const isFull = process.env.FULL === '1'
 const given = process.argv.slice(2).filter((argument) => !FLAGS.includes(argument))
 
 /** Beginnings of paths below test/. Together they must stay under five minutes on two cores. */
@@ -36,7 +38,10 @@ const QUICK = [
 const BUSY =
   /^(browser|buffered|cores|engines|hung-disk|kubernetes|many-clients|memory|mysql-servers|page|paused|real-files|slices|storage-.*|tls|transfer-rate|web-pages)\./
 /** Clients of the full run never pause (test/full-run.ts), so fewer files fill two cores. */
-const [WAITING_AT_ONCE, OTHERS_AT_ONCE] = process.env.FULL === '1' ? [4, 2] : [5, 3]
+const [WAITING_AT_ONCE, OTHERS_AT_ONCE] = isFull ? [4, 2] : [5, 3]
+
+/** These are long, and late in the alphabet. Begun last, they would run alone while a core is idle. */
+const BEGUN_FIRST = /\/(upgrade|watch-protocol|simulation)\.test\.js$/
 
 function mostlyWaits(file) {
   return file.startsWith('dist/test/cluster/') && !BUSY.test(path.basename(file))
@@ -59,7 +64,18 @@ function passes(program, args, env = process.env) {
 
 function ava(args, timesFile) {
   const cli = path.join(root, 'node_modules', 'ava', 'entrypoints', 'cli.mjs')
-  return passes(process.execPath, [cli, ...args], { ...process.env, TEST_TIMES: timesFile })
+  // With extra CAs, each process parses all root certificates as it starts. No test calls another machine.
+  const env = { ...process.env, NODE_EXTRA_CA_CERTS: undefined, TEST_TIMES: timesFile }
+  return passes(process.execPath, [cli, ...args], env)
+}
+
+/** Makes the tests of this run start linked commands. */
+async function useLinkedCommands() {
+  mkdirSync(path.join(root, 'target'), { recursive: true })
+  const folder = mkdtempSync(path.join(root, 'target', 'linked-'))
+  process.on('exit', () => rmSync(folder, { recursive: true }))
+  const { linkCommands } = await import('./linked/link.mjs')
+  process.env.TEST_LINKED = JSON.stringify(await linkCommands(folder))
 }
 
 /** Prints what test/file-time.mjs has recorded, the longest first. */
@@ -107,6 +123,7 @@ function runs() {
   const files = testFiles()
   if (!isSlow)
     return [[...joined(files.filter(mayShareProcess)), ...files.filter((file) => !mayShareProcess(file))]]
+  files.sort((a, b) => BEGUN_FIRST.test(b) - BEGUN_FIRST.test(a))
   return [
     [`--concurrency=${WAITING_AT_ONCE}`, ...files.filter(mostlyWaits)],
     [`--concurrency=${OTHERS_AT_ONCE}`, ...files.filter((file) => !mostlyWaits(file))],
@@ -122,6 +139,9 @@ const rust =
   given.length > 0 ||
   passes('cargo', ['test', '--release', '--locked', '-p', 'rotunda-kernel', '-p', 'rotunda-log'])
 if (isOnlyRust) process.exit(rust ? 0 : 1)
+
+if (wantsLinked || (isSlow && given.length === 0 && !isFull && process.platform === 'linux'))
+  await useLinkedCommands()
 
 const scratch = mkdtempSync(path.join(tmpdir(), 'rotunda-times-'))
 const timesFile = path.join(scratch, 'times')

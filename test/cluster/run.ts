@@ -4,6 +4,14 @@ import { fileURLToPath } from 'node:url'
 
 export const LAUNCHER = fileURLToPath(new URL('../../../native/rotunda.cjs', import.meta.url))
 
+/** Set by test/run.mjs: for a launcher, its linked form (test/linked/link.mjs). */
+const LINKED: Readonly<Record<string, string>> = JSON.parse(process.env.TEST_LINKED ?? '{}')
+
+/** The linked form of a launcher, if there is one. Tests that set NODE_OPTIONS patch modules or judge memory, and never get it. */
+export function quickLauncher(launcher: string, env: RunWish['env']): string {
+  return env?.NODE_OPTIONS === undefined ? (LINKED[launcher] ?? launcher) : launcher
+}
+
 export interface Ended {
   readonly code: number | null
   readonly signal: NodeJS.Signals | null
@@ -30,7 +38,7 @@ export function cleanEnvironment(extra: Readonly<Record<string, string>> = {}): 
 }
 
 export function rotunda(args: readonly string[], wish: RunWish = {}): Promise<Ended> {
-  const child = spawn(process.execPath, [LAUNCHER, ...args], {
+  const child = spawn(process.execPath, [quickLauncher(LAUNCHER, wish.env), ...args], {
     env: cleanEnvironment(wish.env),
     timeout: wish.timeoutMs ?? 60_000,
     killSignal: 'SIGKILL',

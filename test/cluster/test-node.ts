@@ -4,7 +4,7 @@ import { appendFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Ask, http, type Reply } from './http.js'
-import { cleanEnvironment, LAUNCHER } from './run.js'
+import { cleanEnvironment, LAUNCHER, quickLauncher } from './run.js'
 import { until } from './until.js'
 
 /** The output lines kept for the report of a failed test. */
@@ -85,7 +85,7 @@ export class TestNode {
       ...extra,
     ]
     this.#scheme = schemeOf(args)
-    const child = this.#spawn([this.setup.launcher ?? LAUNCHER, ...args])
+    const child = this.#spawn(args)
     child.stdin.on('error', () => {})
     this.#child = child
     this.#spoken = false
@@ -102,11 +102,13 @@ export class TestNode {
   }
 
   #spawn(args: readonly string[]) {
-    const { env, openFiles } = this.setup
+    const { env, openFiles, launcher = LAUNCHER } = this.setup
     const options = { env: cleanEnvironment(env) }
-    if (openFiles === undefined) return spawn(process.execPath, args, options)
+    if (openFiles === undefined)
+      return spawn(process.execPath, [quickLauncher(launcher, env), ...args], options)
+    // As shipped, because each module that it loads needs one of the few files.
     const limited = `ulimit -n ${openFiles} && exec "$0" "$@"`
-    return spawn('/bin/sh', ['-c', limited, process.execPath, ...args], options)
+    return spawn('/bin/sh', ['-c', limited, process.execPath, launcher, ...args], options)
   }
 
   #keep(line: string): void {
