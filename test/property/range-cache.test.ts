@@ -58,3 +58,20 @@ test('a scan goes on behind the known part of its range, whose keys have all bee
   t.is(cache.find(head), undefined)
   t.is(cache.unknownPart(head).from, 'ib\0')
 })
+
+test('pages all over a range that is longer than a span are nearly always known', (t) => {
+  const all = Array.from({ length: 5_000 }, (_, at) => `i${10_000 + at}`)
+  const cache = new RangeCache(1e6)
+  let misses = 0
+  for (const [turn, at] of fc.sample(fc.nat(4_900), { seed: 1, numRuns: 4_000, unbiased: true }).entries()) {
+    const page = { from: all[at]!, to: 'j', reverse: false, maxRows: 20 }
+    if (cache.find(page) === undefined) {
+      const part = cache.unknownPart(page)
+      const first = all.findIndex((one) => one >= part.from)
+      cache.expect(part)({ keys: all.slice(first, first + 20), done: false })
+      if (turn >= 2_000) misses++
+    }
+    t.is(`${cache.find(page)?.keys}`, `${all.slice(at, at + 20)}`)
+  }
+  t.true(misses < 100, `${misses} of 2,000`)
+})

@@ -113,7 +113,7 @@ export class RangeCache {
     if (span.keys.length > limits.rangeCacheSpanKeys) this.#remove(span)
   }
 
-  /** Joins it with the spans that it meets, or replaces them if all together would be too long. */
+  /** Joins it with the spans that it meets. */
   #add(added: Span): void {
     const at = this.#firstReaching(added.from)
     const end = firstWhere(this.#spans, ({ from }) => from > added.to)
@@ -123,11 +123,13 @@ export class RangeCache {
     const keys = before.concat(added.keys, last.keys.slice(placeOf(last.keys, added.to)))
     const from = first.from < added.from ? first.from : added.from
     const to = last.to > added.to ? last.to : added.to
-    const span = keys.length > limits.rangeCacheSpanKeys ? added : { from, to, keys }
+    const spans = split({ from, to, keys }, before.length, before.length + added.keys.length)
     for (const old of met) this.#remove(old)
-    this.#spans.splice(at, 0, span)
-    this.#byUse.add(span)
-    this.bytes += bytesOf(span)
+    this.#spans.splice(at, 0, ...spans)
+    for (const span of spans) {
+      this.#byUse.add(span)
+      this.bytes += bytesOf(span)
+    }
     this.#evict()
   }
 
@@ -155,6 +157,18 @@ export class RangeCache {
 function spanOf({ from, to, reverse }: TextRange, { keys, done }: FoundKeys): Span {
   if (reverse) return { from: done ? from : keys.at(-1)!, to, keys: keys.toReversed() }
   return { from, to: done ? to : `${keys.at(-1)}\0`, keys: [...keys] }
+}
+
+/** Cuts a span that is too long, well away from the keys from `first` to `end`. Each cut forgets one key. */
+function split({ from, to, keys }: Span, first: number, end: number): Span[] {
+  const margin = Math.floor(limits.rangeCacheSpanKeys / 4)
+  const isLong = keys.length > limits.rangeCacheSpanKeys
+  const cuts = [first - margin, end + margin].filter((at) => isLong && at > 0 && at < keys.length - 1)
+  return [-1, ...cuts].map((cut, at) => ({
+    from: cut < 0 ? from : `${keys[cut]}\0`,
+    to: at < cuts.length ? keys[cuts[at]!]! : to,
+    keys: keys.slice(cut + 1, cuts[at]),
+  }))
 }
 
 function holds({ from, to }: Span | TextRange, key: string): boolean {
