@@ -110,6 +110,12 @@ const OF_CLIENTS = {
     wire: 12,
     draw: () => ({ sharesKeys: true }),
   },
+  indexes: {
+    effect: ['queries with matches', 'query indexes-need-upgrade'],
+    needs: ['anti-entropy'],
+    wire: 12,
+    draw: () => ({ indexes: true }),
+  },
   documents: {
     effect: ['changes acknowledged'],
     needs: ['anti-entropy'],

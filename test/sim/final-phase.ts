@@ -5,6 +5,7 @@
 
 import { Caller, type ClientWorld } from './caller.js'
 import { engineKeyOf, FinalCheck, type FinalRow } from './check/final-check.js'
+import { INDEXED } from './check/index-check.js'
 import { partitionOfRow } from './check/row-book.js'
 import { SITES } from './check/site-check.js'
 import { treeFault } from './check/tree-check.js'
@@ -34,7 +35,7 @@ const SERVE_MS = 60_000
 const ROUND_MS = 30_000
 const ROUNDS = 6
 const CONVERGE_MS = 120_000
-const SITES_MS = 180_000
+const BUCKET_MS = 180_000
 const LOOK_MS = 1_000
 const TREES_MS = 60_000
 const GC_MS = 60_000
@@ -89,7 +90,8 @@ export class FinalPhase {
       () => this.#awaitPruning(),
       () => atomic?.readAgain(this.#runUntil) ?? true,
       () => watches?.finish(this.#runUntil) ?? true,
-      () => this.#awaitSites(),
+      () => this.#deps.world.config.sites === 0 || this.#awaitBucket(SITES),
+      () => !this.#deps.world.config.indexes || this.#awaitBucket(INDEXED),
       () => this.#treesAreRight(),
       () => this.#agree(),
       () => this.#list(),
@@ -330,14 +332,13 @@ export class FinalPhase {
     }
   }
 
-  /** What a site has written reaches the owners in all others, without a read. */
-  #awaitSites(): boolean {
+  /** What was written to the bucket reaches all owners, also those in other sites, without a read. */
+  #awaitBucket(bucket: string): boolean {
     const { world, violations } = this.#deps
-    const { sites, exchangeEveryMs } = world.config
-    if (sites === 0 || exchangeEveryMs === 0 || !world.hosts.every(hasNoDamage)) return true
-    const unsettled = () => new Holdings(world, SITES).unsettled
+    if (world.config.exchangeEveryMs === 0 || !world.hosts.every(hasNoDamage)) return true
+    const unsettled = () => new Holdings(world, bucket).unsettled
     for (let waitedMs = 0; unsettled().length > 0 && !violations.any; waitedMs += LOOK_MS) {
-      if (waitedMs > SITES_MS) violations.add('A4', `the sites still differ in ${unsettled()}`)
+      if (waitedMs > BUCKET_MS) violations.add('A4', `the owners of ${bucket} still differ in ${unsettled()}`)
       else this.#within(LOOK_MS, () => false)
     }
     return !violations.any

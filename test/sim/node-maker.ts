@@ -16,10 +16,12 @@ const SEEDS_AFTER_MS = 500
 const CACHE_BYTES = 8 * 1024 * 1024
 
 /** `onOldRelease` is called for each start that speaks the wire version of an earlier release. */
-export function makeNode(config: Config, onOldRelease: () => void): NodeMaker {
+export function makeNode(config: Config, onOldRelease: () => void, isUpgraded = () => false): NodeMaker {
   const builds = new Prng(`seed ${config.seed}`).split('builds')
   const prng = new Prng(`seed ${config.seed}`).split('options')
-  const cacheBytes = config.asShipped ? CACHE_BYTES : prng.pick([0, 4_096, CACHE_BYTES])
+  // The range cache gets a sixteenth: room for no range, or for one or two.
+  const smallBytes = prng.split('cache').pick([4_096, 16_384])
+  const cacheBytes = config.asShipped ? CACHE_BYTES : prng.pick([0, smallBytes, CACHE_BYTES])
   const cutDown = {
     // Values are small here, so a low threshold is needed for replicas to answer with metadata only.
     inlineObjectBytes: prng.pick([0, limits.inlineObjectBytes]),
@@ -29,7 +31,7 @@ export function makeNode(config: Config, onOldRelease: () => void): NodeMaker {
     seedsAfterMs: SEEDS_AFTER_MS,
   }
   return (ports, identity, join, place) => {
-    const isOld = config.mixed && builds.chance(0.4)
+    const isOld = config.mixed && builds.chance(0.4) && !isUpgraded()
     if (isOld) onOldRelease()
     return new RotundaNode(ports, {
       ...identity,

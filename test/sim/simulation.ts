@@ -39,6 +39,7 @@ import { DeadNodeScenario } from './scenarios/dead-node.js'
 import { DiskLossScenario } from './scenarios/disk-losses.js'
 import { DocumentScenario } from './scenarios/documents.js'
 import { ExpiryScenario } from './scenarios/expiry.js'
+import { IndexScenario } from './scenarios/indexes.js'
 import { JoinLeaveScenario } from './scenarios/join-leave.js'
 import { ListingScenario } from './scenarios/listings.js'
 import { loseFounders } from './scenarios/lost-founders.js'
@@ -93,13 +94,18 @@ export class Simulation {
   readonly #atomic: AtomicScenario | undefined
   readonly #documents: DocumentScenario | undefined
   readonly #shared: SharedKeyScenario | undefined
+  readonly #indexes: IndexScenario | undefined
   readonly #tenants: TenantScenario
   readonly #sites: SiteScenario | undefined
   readonly #diskLosses: DiskLossScenario | undefined
 
   constructor(config: Config, keepTranscript = false) {
     this.#config = config
-    const make = makeNode(config, () => this.#counters.count('starts of an old release'))
+    const make = makeNode(
+      config,
+      () => this.#counters.count('starts of an old release'),
+      () => this.#world.isUpgraded,
+    )
     this.#prng = new Prng(`seed ${config.seed}`)
     this.#timeline = new Timeline(this.#prng.split('timeline'), new Trace(keepTranscript))
     const asked = config.unbudgeted ? WITHOUT_BUDGET : undefined
@@ -139,6 +145,7 @@ export class Simulation {
     this.#shared = config.sharesKeys
       ? new SharedKeyScenario(this.#deps, this.#prng.split('shared'))
       : undefined
+    this.#indexes = config.indexes ? new IndexScenario(this.#deps, this.#prng.split('indexes')) : undefined
     this.#tenants = new TenantScenario(this.#deps, this.#prng.split('tenants'))
     this.#sites = config.sites > 0 ? new SiteScenario(this.#deps, this.#prng.split('sites')) : undefined
     const expiring = [...(this.#sessions?.histories ?? []), ...(this.#shared ? [this.#shared.history] : [])]
@@ -191,6 +198,7 @@ export class Simulation {
     if (!this.#violations.any)
       new RepairCheck(this.#deps, (untilMs, done) => this.#runUntil(untilMs, done)).judge(this.#diskLosses)
     if (!this.#violations.any) this.#bounds.atRest()
+    if (!this.#violations.any) this.#indexes?.finish((untilMs, done) => this.#runUntil(untilMs, done))
     checkDistinctHosts(this.#world.hosts, this.#violations)
     if (!this.#violations.any) this.#clones?.finish((untilMs, done) => this.#runUntil(untilMs, done))
     if (!this.#violations.any && this.#config.names.has('lost-founders'))
@@ -262,6 +270,7 @@ export class Simulation {
       this.#atomic,
       this.#documents,
       this.#shared,
+      this.#indexes,
       this.#sites,
       this.#diskLosses,
       remover,

@@ -94,11 +94,21 @@ const OF_ATOMIC_KEYS: Readonly<Record<string, string>> = {
   atomic_inquiries_total: 'a node asked for the outcome of a forwarded atomic write',
 }
 
+/** Expected only where seeds have indexes. */
+const OF_INDEXES: Readonly<Record<string, string>> = {
+  'query index-building': 'a query met an index that too few had built',
+  'query no-index': 'a query met a dropped index',
+  index_keys_filed_total: 'a build filed keys that were there before',
+  index_entries_swept_total: 'the entries of a dropped index were swept',
+  'log index-rebuilding': 'an index with doubtful entries was built again',
+}
+
 /** Those that never happened, in words. */
 export function neverHappened(counts: ReadonlyMap<string, number>): readonly string[] {
   const expected = {
     ...EXPECTED,
     ...(counts.has('watch event ready') && OF_WATCHERS),
+    ...(counts.has('queries with matches') && OF_INDEXES),
     ...(counts.has('atomic read') && OF_ATOMIC_KEYS),
     ...(counts.get('writes_sparing_total') && { writes_hurried_total: 'a late write hurried a spare owner' }),
   }

@@ -10,6 +10,7 @@ import { isDocumentRow } from './check/document-check.js'
 import type { Excuse } from './check/excuses.js'
 import { isExpiring } from './check/expiry-check.js'
 import { HintCheck, type HintDisk } from './check/hint-check.js'
+import { isIndexed } from './check/index-check.js'
 import { partitionOfRow, type RowBook, rowNameOf } from './check/row-book.js'
 import { RowHistory } from './check/row-history.js'
 import { isShared } from './check/shared-key-check.js'
@@ -90,6 +91,8 @@ export class World {
   hasLostJoin = false
   /** A member was asked to change its zone. */
   hasOtherZones = false
+  /** No further start runs an earlier release. */
+  isUpgraded = false
   /** Replaces the operator, who would start the node again. */
   onEnded: ((host: SimHost, failure: StartFailure) => void) | undefined
   readonly #violations: Violations
@@ -580,7 +583,9 @@ function watchDisk(host: SimHost, book: RowBook, hints: HintCheck, world: World)
         rows.written(host.name, change.key, row, change.value)
         if (change.key === 'smembership' && change.value) world.copyCheck.membershipSaved(host, change.value)
         const name = rowNameOf(change.key)
-        const isJudgedByReads = [isQuiet, isShared, isOfSites, isDocumentRow].some((is) => is(change.key))
+        const isJudgedByReads = [isQuiet, isShared, isIndexed, isOfSites, isDocumentRow].some((is) =>
+          is(change.key),
+        )
         if (isJudgedByReads || isExpiring(change.key) || isAtomic(change.key)) {
           if (name !== undefined && row !== undefined && change.value === undefined)
             gcCheck.droppedUnlisted(host.name, change.key, name.key, row, (dot) =>

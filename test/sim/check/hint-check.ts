@@ -7,6 +7,7 @@ import { fallbackKey, hintOf, readFallback } from '../fallback-reader.js'
 import type { ReadObject, ReadSibling } from '../object-reader.js'
 import { isQuiet } from '../quiet-keys.js'
 import { isExpiring } from './expiry-check.js'
+import { isIndexed } from './index-check.js'
 import { type RowBook, rowNameOf } from './row-book.js'
 import { isShared } from './shared-key-check.js'
 import { isOfSites } from './site-check.js'
@@ -31,7 +32,7 @@ export interface HintChange {
 }
 
 function isUnlisted(rowKey: string): boolean {
-  return isExpiring(rowKey) || isQuiet(rowKey) || isShared(rowKey) || isOfSites(rowKey)
+  return [isExpiring, isQuiet, isShared, isIndexed, isOfSites].some((is) => is(rowKey))
 }
 
 export class HintCheck {

@@ -28,6 +28,8 @@ export const INVARIANTS = {
   losses: 'lost keys were not reported, or a loss was reported that was none',
   properties: 'a member lacks the properties of a bucket, or has dropped ones again',
   listing: 'a listing does not show exactly the live keys',
+  queries: 'a query lacks a key that a quorum read shows as matching, or lists another',
+  indexes: 'an index did not get ready, or the entries on a disk are not those of its rows',
   sites: 'a site does not read its own local writes, or a write with w=zones would be lost with a site',
   crash: 'a node crashed or gave up',
 } as const
@@ -58,6 +60,8 @@ export const LIES = {
   'deleted shared keys': 'a read of a shared key also shows a removed write',
   'atomic reads': 'a read of an atomic key shows the version before',
   'atomic writes': 'a second write succeeds on the same version',
+  queries: 'a page of a query lacks a key',
+  'stale queries': 'a page of a query also shows a key by its value before',
   sites: 'a local read lacks the last write of its site',
 } as const
 

@@ -1,0 +1,228 @@
+/**
+ * Judges the pages of queries. Each key has one writer, who gives it up after a write that is in doubt. So its states are
+ * a sequence, and a quorum read can only show the last one that was certain when the page was asked for, or a later one.
+ *
+ *   nothing is missed    a key is listed if each of these states puts it within the page
+ *   nothing is made up   a listed key shows one of them, matches, and stands once, at its first matching term
+ */
+import { filedTerms } from '../../../src/protocol/indexes/extract.js'
+import type { SimHost } from '../host.js'
+import { readRow } from '../object-reader.js'
+import type { Excuse } from './excuses.js'
+import { rowNameOf } from './row-book.js'
+import type { Violations } from './violation.js'
+
+export const INDEXED = 'indexed~'
+export const FIELDS = ['v', 'in.tags', 'n'] as const
+
+export function isIndexed(engineKey: string): boolean {
+  return engineKey.includes(INDEXED)
+}
+
+export type Field = (typeof FIELDS)[number]
+export type Term = null | boolean | number | string
+
+export interface Value {
+  readonly json: { readonly v?: Term; readonly in?: { readonly tags?: readonly Term[] }; readonly n?: number }
+  readonly expiryMs?: number | undefined
+}
+
+/** The siblings of a key after a write. */
+export interface State {
+  readonly values: readonly Value[]
+  /** Infinity unless it was acknowledged. */
+  ackedMs: number
+  /** Why quorum reads may miss it even so. */
+  mayBeMissed?: Excuse | undefined
+  /** Its `n` is the sum of increments that were sent together. */
+  readonly isSum?: boolean
+}
+
+export interface Query {
+  readonly field: Field
+  readonly equals?: Term
+  readonly from?: number | string | undefined
+  readonly below?: number | string | undefined
+  readonly startsWith?: string
+  /** Of the keys. */
+  readonly prefix: string
+  readonly reverse: boolean
+}
+
+export interface QueryPage {
+  readonly query: Query
+  readonly shown: readonly { readonly key: string; readonly values: readonly Value[] }[]
+  /** It covers the positions behind `after`, up to and with `next`. */
+  readonly after: string | undefined
+  readonly next: string | undefined
+  readonly begunMs: number
+  /** The latest time that any clock has shown. */
+  readonly latestWallMs: number
+  /** Why it may lack any write. */
+  readonly mayBeOld: Excuse | undefined
+}
+
+const TERM_BYTES = 256
+/** The tag of entries, and the id of a build. */
+const ENTRY_HEAD = 7
+
+export class IndexCheck {
+  /** By key, the oldest first. */
+  readonly states = new Map<string, State[]>()
+  readonly #violations: Violations
+
+  constructor(violations: Violations) {
+    this.#violations = violations
+  }
+
+  page(page: QueryPage, where: string): void {
+    const object = (what: string) => this.#violations.add('queries', `${where} ${what}`)
+    const listed = new Set<string>()
+    let { after } = page
+    for (const { key, values } of page.shown) {
+      const place = placeIn({ ...page, after }, key, values)
+      if (place === undefined) object(`shows ${key} out of place, or without a match: ${textOf(values)}`)
+      if (listed.has(key)) object(`shows ${key} twice`)
+      if (!page.mayBeOld && !this.#possible(page, key).some((one) => textOf(one) === textOf(values)))
+        object(`shows ${key} as ${textOf(values)}, and it is ${this.#inWords(page, key)}`)
+      listed.add(key)
+      after = place ?? after
+    }
+    for (const key of this.states.keys()) {
+      if (listed.has(key) || page.mayBeOld || this.#isSum(page, key)) continue
+      if (this.#possible(page, key).every((values) => placeIn(page, key, values)))
+        object(`lacks ${key}, which is ${this.#inWords(page, key)}`)
+    }
+  }
+
+  /** Judges the page again without one of its keys, and with a key that only an overwritten value puts there. */
+  falsify(page: QueryPage): void {
+    const { shown, query } = page
+    this.#violations.falsify(
+      'queries',
+      shown,
+      (left) => this.page({ ...page, shown: shown.filter((one) => one !== left) }, ''),
+      ({ key }) => (this.#isSum(page, key) ? 'concurrent increments' : this.#whyUncertain(page, key)),
+    )
+    const placeOf = ({ key, values }: QueryPage['shown'][number]) => placeIn(page, key, values)
+    const ghosts = [...this.states]
+      .filter(([key]) => !shown.some((one) => one.key === key))
+      .flatMap(([key, states]) => states.slice(-2, -1).map(({ values }) => ({ key, values })))
+    this.#violations.falsify(
+      'stale queries',
+      ghosts.filter(placeOf),
+      (ghost) => {
+        const sorted = [...shown, ghost].sort((a, b) => (isBehind(query, placeOf(a)!, placeOf(b)!) ? 1 : -1))
+        this.page({ ...page, shown: sorted }, '')
+      },
+      ({ key }) => (this.#isSum(page, key) ? 'concurrent increments' : this.#whyUncertain(page, key)),
+    )
+  }
+
+  #since({ begunMs }: QueryPage, key: string): State[] {
+    const states = this.states.get(key) ?? []
+    return states.slice(states.findLastIndex(({ ackedMs, mayBeMissed }) => ackedMs < begunMs && !mayBeMissed))
+  }
+
+  /** All that a quorum read could show of the key while the page was made. */
+  #possible(page: QueryPage, key: string): Value[][] {
+    return this.#since(page, key).flatMap(({ values }) =>
+      values.reduce<Value[][]>(
+        (all, value) => all.flatMap((some) => [[...some, value], ...(mayBeOver(page, value) ? [some] : [])]),
+        [[]],
+      ),
+    )
+  }
+
+  #isSum(page: QueryPage, key: string): boolean {
+    return page.query.field === 'n' && this.#since(page, key).some(({ isSum }) => isSum)
+  }
+
+  #whyUncertain(page: QueryPage, key: string): Excuse | undefined {
+    const [certain, later] = this.#since(page, key)
+    if (page.mayBeOld) return page.mayBeOld
+    if (later?.mayBeMissed) return later.mayBeMissed === 'sloppy' ? 'sloppy write' : later.mayBeMissed
+    if (later) return Number.isFinite(later.ackedMs) ? 'changed during the query' : 'not acknowledged'
+    return certain?.values.some((value) => mayBeOver(page, value)) ? 'expired' : undefined
+  }
+
+  #inWords(page: QueryPage, key: string): string {
+    return this.#possible(page, key).map(textOf).join(' or ')
+  }
+}
+
+function mayBeOver({ latestWallMs }: QueryPage, { expiryMs }: Value): boolean {
+  return expiryMs !== undefined && expiryMs <= latestWallMs
+}
+
+function termsOf({ json }: Value, field: Field): Term[] {
+  return [field === 'in.tags' ? json.in?.tags : json[field]].flat().filter((term) => term !== undefined)
+}
+
+/** The same for equal values, in any order of siblings and members. */
+function textOf(values: readonly Value[]): string {
+  const texts = values.map((value) => JSON.stringify(FIELDS.map((field) => termsOf(value, field).sort())))
+  return shortened(`{${[...new Set(texts)].sort()}}`)
+}
+
+export function shortened(text: string): string {
+  return text.replaceAll(/x{200}x*/g, ({ length }) => `x*${length}`)
+}
+
+function matches({ equals, from, below, startsWith }: Query, term: Term): boolean {
+  if (equals !== undefined) return term === equals
+  if (startsWith !== undefined) return typeof term === 'string' && term.startsWith(startsWith)
+  if ((from ?? below) === undefined) return true
+  if (typeof term !== typeof (from ?? below)) return false
+  return (from === undefined || term! >= from) && (below === undefined || term! < below)
+}
+
+/** The position of a key with these values, if it lies within the page. */
+function placeIn(
+  { query, after, next }: QueryPage,
+  key: string,
+  values: readonly Value[],
+): string | undefined {
+  const terms = values.flatMap((value) => termsOf(value, query.field)).filter((term) => matches(query, term))
+  const places = terms.map((term) => sortable(term) + key).sort()
+  const first = places.at(query.reverse ? -1 : 0)
+  if (first === undefined || !key.startsWith(query.prefix)) return undefined
+  return (!after || isBehind(query, first, after)) && !(next && isBehind(query, first, next))
+    ? first
+    : undefined
+}
+
+function isBehind({ reverse }: Query, one: string, other: string): boolean {
+  return reverse ? one < other : one > other
+}
+
+/** As a position begins, in latin1. The texts of seeds have no control characters. */
+function sortable(term: Term): string {
+  if (typeof term === 'string') return `\x05${Buffer.from(term).toString('latin1', 0, TERM_BYTES)}\0`
+  if (typeof term !== 'number') return String.fromCharCode(1 + [null, false, true].indexOf(term))
+  const bytes = Buffer.alloc(8)
+  bytes.writeDoubleBE(term)
+  return String.fromCharCode(4, ...bytes.map((byte, at) => byte ^ (term < 0 ? 0xff : at === 0 ? 0x80 : 0)))
+}
+
+/**
+ * Where the entries on a disk are not those of its rows under these fields, in words. The product extracts the terms:
+ * whether those are the right ones, the pages show.
+ */
+export function entryFaults({ name, disk }: SimHost, fields: readonly Field[]): string[] {
+  const surplus = new Map<string, number>()
+  const count = (position: string, by: number) => surplus.set(position, (surplus.get(position) ?? 0) + by)
+  const paths = fields.map((field) => field.split('.'))
+  for (const engineKey of disk.keys()) {
+    if (engineKey[0] === 'e') count(engineKey.slice(ENTRY_HEAD), 1)
+    const key = isIndexed(engineKey) ? rowNameOf(engineKey)?.key : undefined
+    if (key === undefined) continue
+    for (const terms of filedTerms(readRow(disk.get(engineKey)!).objectBytes, paths))
+      for (const term of terms) count(term + key, -1)
+  }
+  return [...surplus].flatMap(([position, more]) =>
+    more === 0
+      ? []
+      : `${name} ${more > 0 ? 'has a stray' : 'lacks the'} entry ${shortened(JSON.stringify(position))}`,
+  )
+}
