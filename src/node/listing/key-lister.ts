@@ -83,11 +83,14 @@ export class KeyLister implements Service {
       reverse,
       maxRows,
     }
+    // A refill that ends before the answer may have brought keys that the scan has missed.
+    const { incomplete } = this.#deps.membership.own
     this.#deps.guard.scanIndex(range, (page) => {
       if (build !== undefined && page.damaged && !page.failed) build.isSuspect = true
       // The sweep of a dropped build may have overtaken the scan.
       if (page.failed || build?.isDropped) this.#refuse(asker, id, ReplicaStatus.unavailable)
-      else this.#readRows(asker, question, page, build !== undefined)
+      else
+        this.#readRows(asker, question, incomplete ? { ...page, damaged: true } : page, build !== undefined)
     })
   }
 
