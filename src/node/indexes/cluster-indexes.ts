@@ -44,7 +44,7 @@ export class ClusterIndexes {
     deps.register.onChange = (register) => {
       const names = register.filter(isCreated).map(({ name }) => name)
       this.definitions = names.map(definitionOf)
-      deps.builder.define(names)
+      deps.builder.define(names, register.length > 0)
     }
   }
 

@@ -57,6 +57,7 @@ export class IndexBuilder implements Service {
   constructor(deps: IndexBuilderDeps) {
     this.#deps = deps
     this.#builds = deps.replica.indexBuilds
+    this.#builds.onSuspect = () => this.#save()
     if (this.#builds.wasUsed) this.#sweep = { from: NOTHING }
     this.#save()
   }
@@ -88,7 +89,12 @@ export class IndexBuilder implements Service {
     })
   }
 
-  define(names: readonly string[]): void {
+  /** `wereUsed`: the cluster has had an index. Its entries may be here even if a table repair took their record. */
+  define(names: readonly string[], wereUsed: boolean): void {
+    if (wereUsed && !this.#builds.wasUsed) {
+      this.#builds.wasUsed = true
+      this.#sweep = { from: NOTHING }
+    }
     this.#wanted = names
     this.#reconcile()
     this.#step()

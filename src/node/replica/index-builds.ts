@@ -66,6 +66,8 @@ const NO_PATHS: readonly Path[] = []
 export class IndexBuilds {
   /** True if the database may hold entries. */
   wasUsed = false
+  /** Called before a commit that leaves unknown entries behind. The record must reach the disk first, or a crash would forget them. */
+  onSuspect: () => void = () => {}
   #all: readonly Build[] = []
   #byBucket = new Map<string, { builds: Build[]; paths: Path[] }>()
 
@@ -138,7 +140,10 @@ export class IndexBuilds {
       removed = removed.concat(gone)
       added = added.concat(build.isBuilt && !isBuffered ? come : entriesFor(build, key, now[at]))
       if (build.isBuilt || key <= build.after) build.bytes += entryBytes(come) - entryBytes(gone)
-      if (before === 'unreadable') build.isSuspect = true
+      if (before === 'unreadable' && !build.isSuspect) {
+        build.isSuspect = true
+        this.onSuspect()
+      }
       build.untouched?.delete(key)
     }
     return { added, removed }

@@ -138,3 +138,14 @@ test('a key that its read finds deleted or missing is not listed', (t) => {
     machine.keyRead(Buffer.from(key), { status: 'ok', object }, out)
   t.is(told(out), 'c, next undefined')
 })
+
+test('a query lists a key where its value stands, if that is within the page', (t) => {
+  const at = (term: string, key: string) => Buffer.from(`\x05${term}\0${key}`)
+  const x = [at('c', '1'), at('e', '2')].flatMap((key) => held('k', { key, object: OBJECT }))
+  const listed = (term: string) => {
+    const place = (key: Uint8Array) => (`${key}` === '1' ? at(term, '1') : undefined)
+    const task = { visible: (stored: Uint8Array) => stored, query: { place, after: at('b', '0') } }
+    return told(played({ x, y: x }, task, 'x').out).split(',')[0]
+  }
+  t.deepEqual([...'abdf'].map(listed), ['', `${at('b', '1')}`, `${at('d', '1')}`, ''])
+})
