@@ -183,6 +183,15 @@ const GUARANTEES: readonly Guarantee[] = [
     },
   },
   {
+    words: 'agrees with quorum reads of the keys',
+    simulated: ['queries', 'indexes'],
+    tests: {
+      'manual/indexes.test.ts': [
+        'an index is created and queried while a node is cut off, which then catches up',
+      ],
+    },
+  },
+  {
     words: 'It stays one write',
     simulated: ['A2', 'A3', 'A7'],
     tests: {

@@ -238,4 +238,15 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     },
     patches: [{ file: at('terms'), find: 'writer.mark === lastMark', replace: 'true' }],
   },
+  {
+    name: 'put-of-update-outlasts-delete',
+    description: 'The put of an update inherits no creators, so it brings an erased document back.',
+    patches: [
+      { file: 'src/protocol/documents/conditional-put.js', find: 'kept.includes(id)', replace: 'false' },
+    ],
+    test: {
+      file: 'unit/protocol/documents/conditional-put',
+      title: 'an ordinary change after the put outlasts the delete alone',
+    },
+  },
 ]

@@ -2,6 +2,7 @@
 import type { Name } from '../features.js'
 import { BUFFERED_CANARIES } from './buffered.js'
 import { type Canary, CROWD, type Focus, type Patch, plus } from './canary.js'
+import { CANARIES_OF_QUERIES } from './indexes.js'
 import { PROTOCOL_CANARIES } from './protocol.js'
 import { STORAGE_CANARIES } from './storage.js'
 
@@ -230,4 +231,5 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
       patches: patchesOf('killed-buffered-node-counts'),
     },
   ],
+  ...CANARIES_OF_QUERIES,
 }

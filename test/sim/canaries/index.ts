@@ -15,6 +15,7 @@ import { CANARIES_OF_ROWS } from './guarantees.js'
 import { HINT_CANARIES } from './hints.js'
 import { HISTORY_CANARIES } from './histories.js'
 import { IDENTITY_CANARIES } from './identity.js'
+import { INDEX_CANARIES } from './indexes.js'
 import { LISTING_CANARIES } from './listings.js'
 import { PROTOCOL_CANARIES } from './protocol.js'
 import { RARE_CANARIES } from './rare.js'
@@ -51,6 +52,7 @@ export const CANARIES: readonly Canary[] = [
   ...ATOMIC_CANARIES,
   ...DOCUMENT_CANARIES,
   ...LISTING_CANARIES,
+  ...INDEX_CANARIES,
   ...TENANT_CANARIES,
   ...SITE_CANARIES,
   ...SPACE_CANARIES,
