@@ -196,13 +196,14 @@ export class IndexedBucket {
     if (act === 'set') send({ set: { v: term } }, { v: term })
     else if (act === 'increment') send({ increment: { n: 1 } }, { n: n + 1 })
     else if (act === 'increments')
-      this.#incrementTwice(key, stateWith({ n: n + 1 }), { ...stateWith({ n: n + 2 }), isSum: true }, done)
+      this.#incrementTwice(key, stateWith({ n: n + 1 }), stateWith({ n: n + 2 }), done)
     else if (!tags.includes(term)) send({ add: { in: { tags: [term] } } }, { in: { tags: [...tags, term] } })
     else send({ remove: { in: { tags: [term] } } }, { in: { tags: tags.filter((one) => one !== term) } })
   }
 
   /** At once, so that owners may each have one of the two. */
-  #incrementTwice(key: string, withOne: State, withBoth: State, done: Done): void {
+  #incrementTwice(key: string, withOne: State, sum: State, done: Done): void {
+    const withBoth = { ...sum, halfway: withOne }
     this.check.states.get(key)!.push(withOne, withBoth)
     const open = [withOne, withBoth]
     let left = open.length

@@ -18,8 +18,8 @@ const LEAST_CAUGHT: Readonly<Record<Lie, readonly [ordinary: number, small: numb
   'deleted shared keys': [34, 64],
   'atomic reads': [84, 70],
   'atomic writes': [100, 100],
-  queries: [0, 0],
-  'stale queries': [0, 0],
+  queries: [52, 84],
+  'stale queries': [44, 87],
   sites: [62, 94],
 }
 

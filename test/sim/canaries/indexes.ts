@@ -72,7 +72,12 @@ export const CANARIES_OF_QUERIES: Readonly<Record<string, readonly Canary[]>> = 
       name: 'query-misses-unmarked-write',
       description: 'A write for which a fallback counted does not say so.',
       breaks: ['queries'],
-      focus: plus(APART, ['sloppy', 'partition-halves'], { nodes: 5, sloppiness: 1, clients: 0, writes: 0 }),
+      focus: plus(querying(['as-shipped', 'partition-halves']), ['sloppy'], {
+        nodes: 5,
+        sloppiness: 1,
+        clients: 0,
+        writes: 0,
+      }),
       patches: [
         {
           file: 'src/protocol/coordinator/quorum.js',

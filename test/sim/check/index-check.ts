@@ -34,8 +34,8 @@ export interface State {
   ackedMs: number
   /** Why quorum reads may miss it even so. */
   mayBeMissed?: Excuse | undefined
-  /** Its `n` is the sum of increments that were sent together. */
-  readonly isSum?: boolean
+  /** After two increments that were sent together: the state with one of them. */
+  readonly halfway?: State
 }
 
 export interface Query {
@@ -89,7 +89,7 @@ export class IndexCheck {
       after = place ?? after
     }
     for (const key of this.states.keys()) {
-      if (listed.has(key) || page.mayBeOld || this.#isSum(page, key)) continue
+      if (listed.has(key) || page.mayBeOld || this.#mayLackSum(page, key)) continue
       if (this.#possible(page, key).every((values) => placeIn(page, key, values)))
         object(`lacks ${key}, which is ${this.#inWords(page, key)}`)
     }
@@ -102,7 +102,7 @@ export class IndexCheck {
       'queries',
       shown,
       (left) => this.page({ ...page, shown: shown.filter((one) => one !== left) }, ''),
-      ({ key }) => (this.#isSum(page, key) ? 'concurrent increments' : this.#whyUncertain(page, key)),
+      ({ key }) => (this.#mayLackSum(page, key) ? 'concurrent increments' : this.#whyUncertain(page, key)),
     )
     const placeOf = ({ key, values }: QueryPage['shown'][number]) => placeIn(page, key, values)
     const ghosts = [...this.states]
@@ -115,7 +115,7 @@ export class IndexCheck {
         const sorted = [...shown, ghost].sort((a, b) => (isBehind(query, placeOf(a)!, placeOf(b)!) ? 1 : -1))
         this.page({ ...page, shown: sorted }, '')
       },
-      ({ key }) => (this.#isSum(page, key) ? 'concurrent increments' : this.#whyUncertain(page, key)),
+      ({ key }) => this.#whyUncertain(page, key),
     )
   }
 
@@ -134,8 +134,9 @@ export class IndexCheck {
     )
   }
 
-  #isSum(page: QueryPage, key: string): boolean {
-    return page.query.field === 'n' && this.#since(page, key).some(({ isSum }) => isSum)
+  /** True if owners that have one increment each have no entry within the page. */
+  #mayLackSum(page: QueryPage, key: string): boolean {
+    return this.#since(page, key).some(({ halfway }) => halfway && !placeIn(page, key, halfway.values))
   }
 
   #whyUncertain(page: QueryPage, key: string): Excuse | undefined {
