@@ -11,7 +11,7 @@ import { cpuTime } from './measure/cpu.js'
 import { inTurns, median } from './measure/statistics.js'
 
 const given = options({
-  nodes: option.whole(3, 'members', 3, 9),
+  nodes: option.whole(3, 'members', 1, 9),
   records: option.whole(10_000, 'records of 1 KB, with and without an index', 1_000),
   keys: option.whole(100_000, 'small records for builds and a change of status; 0 leaves these out', 0),
   largeKeys: option.whole(1_000_000, 'small records in the large bucket; 0 leaves it out', 0),
