@@ -6,6 +6,7 @@
  * - A refill is complete: the node has every version that a majority of the other owners must have shown it.
  */
 import type { TransferRecord } from '../../../src/protocol/membership/moves.js'
+import { removed } from '../../../src/protocol/membership/state.js'
 import { decodeState } from '../../../src/protocol/membership/state-codec.js'
 import type { Counters } from '../counters.js'
 import type { SimHost } from '../host.js'
@@ -33,6 +34,7 @@ export class CopyCheck {
   readonly #beforeRefill = new Map<SimHost, ReadonlyMap<SimHost, Snapshot>>()
   /** What a host's disk lacked when its refill ended. */
   readonly #owed = new Map<SimHost, readonly Version[]>()
+  readonly #memberships = new Map<SimHost, Uint8Array>()
   readonly #checked = new Set<string>()
 
   constructor(world: World, violations: Violations, counters: Counters) {
@@ -43,6 +45,7 @@ export class CopyCheck {
 
   /** A node saves a membership before it adopts it, or tells of it. */
   membershipSaved(host: SimHost, record: Uint8Array): void {
+    this.#memberships.set(host, record)
     if (host.state !== 'up') return void this.#owed.delete(host)
     const { self, transfers } = host.node!.cluster()
     const state = () => decodeState(record.subarray(RECORD_HEAD_BYTES))
@@ -73,15 +76,17 @@ export class CopyCheck {
     if (before === undefined || host.lostSomethingAtMs > before.get(host)!.atMs) return
     const { owners, members, partitions } = host.node!.ring()
     const { self } = host.node!.cluster()
+    const gone = this.#removedAt(host)
     const owed: Version[] = []
     for (const row of new Set([...before.values()].flatMap(({ rows }) => [...rows.keys()]))) {
       const list = owners[partitionOfRow(row, partitions)]?.map((index) => members[index]!) ?? []
       // A removed member of the same name may still be in the list.
       if (!list.some(({ id }) => id === self)) continue
-      const names = list.map(({ name }) => name)
+      // A removed owner shows nothing, whatever its disk holds.
+      const names = list.filter(({ id }) => !gone.includes(id)).map(({ name }) => name)
       const others = this.#hostsNamed(names).filter((other) => other !== host)
       const dots = others.flatMap((other) => this.#keptSince(before.get(other)!, other, row))
-      const isOwed = (dot: string) => 2 * dots.filter((one) => one === dot).length >= names.length - 1
+      const isOwed = (dot: string) => 2 * dots.filter((one) => one === dot).length >= list.length - 1
       this.#counters.count('claims checked: refilled rows')
       for (const dot of dots) if (this.#lacks(host, row, dot) && isOwed(dot)) owed.push([row, dot])
     }
@@ -97,6 +102,11 @@ export class CopyCheck {
           `${host.name} calls its refill complete, and lacks a version of ${rowNameOf(row)!.key}`,
         )
     this.#owed.delete(host)
+  }
+
+  #removedAt(host: SimHost): readonly string[] {
+    const record = this.#memberships.get(host)
+    return record === undefined ? [] : removed(decodeState(record.subarray(RECORD_HEAD_BYTES)))
   }
 
   #unchecked({ by, table, transferred }: TransferRecord, partitions: number) {
