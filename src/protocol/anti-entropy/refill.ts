@@ -15,6 +15,8 @@ import { type Chunk, chunkOf, chunksOf, comparedOf, isWhole } from './schedule.j
 /** Delays before a failed or a doubtful chunk is retried. */
 const RETRY_MS = 500
 const DOUBTFUL_MS = 2_000
+/** A chunk keeps its place in the queue until it has failed so often. */
+const MAX_FAILURES = 4
 
 interface Lists {
   readonly owners: readonly (readonly string[])[]
@@ -111,9 +113,15 @@ export class TreeRefill {
     this.#running.delete(chunk)
     const whole = isWhole(outcome)
     chunk.dueMs = nowMs + (whole ? DOUBTFUL_MS : RETRY_MS)
+    if (whole || ++chunk.failures >= MAX_FAILURES) this.#putLast(chunk)
     if (!whole) return
     for (const partition of comparedOf(chunk, outcome)) this.#heard(partition, chunk.peer, !outcome.doubtful)
     this.#chunks = this.#chunks.filter((one) => this.#isUseful(one))
+  }
+
+  /** Only a few exchanges begin per second. Chunks that are due again and again would take every turn. */
+  #putLast(chunk: Chunk): void {
+    if (this.#chunks.includes(chunk)) this.#chunks = [...this.#chunks.filter((one) => one !== chunk), chunk]
   }
 
   #heard(partition: number, peer: string, isSound: boolean): void {

@@ -199,6 +199,12 @@ export const RARE_CANARIES: readonly Canary[] = [
     { file: 'src/protocol/anti-entropy/schedule.js', find: 'skipped.length === 0 ?', replace: 'true ?' },
   ),
   canary(
+    'refill-repeats-first-chunks',
+    'Owners that refill from each other compare their first chunks for ever, and never reach the others.',
+    ['protocol/anti-entropy/refill', 'chunks that are asked for again keep no others from their turn'],
+    { file: 'src/protocol/anti-entropy/refill.js', find: 'this.#putLast(chunk);', replace: ';' },
+  ),
+  canary(
     'refill-counts-after-one-copy',
     'A refilled node counts again when it has copied each partition from one owner.',
     [

@@ -1,5 +1,6 @@
 /** A replica that lost rows: with whom it compares trees or whom it scans, and when it counts again. */
 import test from 'ava'
+import { limits } from '../../../../src/common/limits.js'
 import type { ExchangeOutcome } from '../../../../src/protocol/anti-entropy/exchange.js'
 import { isCovered, TreeRefill } from '../../../../src/protocol/anti-entropy/refill.js'
 import { sharedPartitions } from '../../../../src/protocol/anti-entropy/schedule.js'
@@ -94,6 +95,20 @@ test('doubtful owners count only where there is nobody else, and are asked again
   t.false(away.isComplete)
   away.ended(away.next(10_000, (one) => one === 'c')!, OUTCOME, 10_000)
   t.true(away.isComplete)
+})
+
+test('chunks that are asked for again keep no others from their turn', (t) => {
+  const completes = (owners: readonly string[], outcomeOf: (peer: string) => ExchangeOutcome) => {
+    const one = refill(Array.from({ length: 16 * limits.exchangePartitions }, () => owners))
+    for (let nowMs = 0; nowMs < 60_000; nowMs += limits.exchangeGapMs) {
+      const chunk = one.next(nowMs, everybody)
+      if (chunk !== undefined) one.ended(chunk, outcomeOf(chunk.peer), nowMs)
+    }
+    return one.isComplete
+  }
+  t.true(completes(['a', 'b', 'c'], () => DOUBTFUL))
+  const failed: ExchangeOutcome = { ...OUTCOME, result: 'unavailable' }
+  t.true(completes(['a', 'b', 'c', 'd', 'e'], (peer) => (peer === 'b' ? failed : OUTCOME)))
 })
 
 test('who owns alone has nobody to ask', (t) => {
