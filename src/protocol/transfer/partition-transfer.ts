@@ -30,6 +30,8 @@ import { mayMoveWithout } from './full-owners.js'
 /** The retry delays after an aborted exchange, and after an inconclusive one. */
 const RETRY_MS = 500
 const DOUBTFUL_MS = 2_000
+/** Chunks go in their order, unless one has waited this long: those that are retried could take every turn. */
+const OVERDUE_MS = 30_000
 
 /** A partition that is still being copied is compared again after an eighth of the time so far, within these bounds. */
 const COPYING_MS = { least: 250, most: 30_000 }
@@ -133,19 +135,22 @@ export class PartitionTransfer {
   /** The next chunk to compare with a free peer. Report the result to `ended`. */
   next(nowMs: number, isFree: (peer: string) => boolean): Chunk | undefined {
     if (!this.#drained || this.#entries.size === 0) return undefined
+    const due: Comparison[] = []
     for (const [peer, shared] of this.#shared) {
       if (!isFree(peer)) continue
       for (let chunk = 0; chunk < chunksOf(shared); chunk++) {
         const partitions = chunkOf(shared, chunk)
-        if ((this.#retryAtMs.get(`${peer} ${chunk}`) ?? 0) > nowMs) continue
-        if (partitions.every((partition) => !this.#isOpen(partition, peer))) continue
-        const next: Comparison = { peer, chunk, partitions, dueMs: nowMs, failures: 0, epoch: this.#epoch }
-        this.#begunMs ??= nowMs
-        this.#running.add(next)
-        return next
+        const dueMs = Math.max(this.#retryAtMs.get(`${peer} ${chunk}`) ?? 0, this.#begunMs ?? nowMs)
+        if (dueMs > nowMs || partitions.every((partition) => !this.#isOpen(partition, peer))) continue
+        due.push({ peer, chunk, partitions, dueMs, failures: 0, epoch: this.#epoch })
       }
     }
-    return undefined
+    const overdue = due.filter(({ dueMs }) => nowMs - dueMs > OVERDUE_MS)
+    const next = overdue.sort((one, other) => one.dueMs - other.dueMs)[0] ?? due[0]
+    if (next === undefined) return undefined
+    this.#begunMs ??= nowMs
+    this.#running.add(next)
+    return next
   }
 
   /**

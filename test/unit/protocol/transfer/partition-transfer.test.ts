@@ -143,3 +143,12 @@ test('PartitionTransfer acknowledges a cutover only when all have transferred', 
   Object.assign(complete.moving.get(0)!, { complete: 0 })
   t.deepEqual(after(complete, recordOf(1, 0)), [0, 1, 255])
 })
+
+test('PartitionTransfer reaches the other peers although the first is due again at every turn', (t) => {
+  const { transfer } = transferring()
+  for (let nowMs = 0; nowMs < 60_000; nowMs += 500) {
+    const chunk = transfer.next(nowMs, () => true)!
+    transfer.ended(chunk, chunk.peer === 'b' ? { ...SAME, result: 'lost' } : SAME, nowMs)
+  }
+  t.deepEqual(transfer.awaited, ['b'])
+})
