@@ -40,7 +40,7 @@ export const LOG_EVENTS = {
   'join-renewed': 'this node records its join again: the member that had admitted it was removed meanwhile',
   'join-later': 'a member cannot let this node join yet',
   'known-elsewhere': 'another cluster has this node as a member',
-  'leaving-unheard': 'this node has left the cluster, but no other member has heard of it yet',
+  'leaving-unheard': 'this node has left the cluster, but too few members have heard of it yet',
   'little-memory': 'this process has too little memory, and may be killed under load',
   'log-lines-lost': 'lines of this log could not be written',
   'membership-not-written': 'the membership could not be written to disk; the node tries again',

@@ -15,6 +15,7 @@ import type { Scheduler } from '../../ports/scheduler.js'
 import type { BucketProperties } from '../../protocol/buckets/buckets.js'
 import { Sponsor, type SponsorView } from '../../protocol/joining/sponsor.js'
 import type { Membership, MembershipEffect } from '../../protocol/membership/membership.js'
+import { turnoutOf } from '../../protocol/membership/removal-vote.js'
 import { removalMessage } from '../../protocol/membership/replacement.js'
 import {
   type ClusterState,
@@ -352,13 +353,24 @@ export class MembershipService implements Service {
   }
 
   #exitOnceAcknowledged(): void {
-    const { membership, scheduler, log, fatal } = this.#deps
+    const { scheduler, log, fatal } = this.#deps
     scheduler.after(LEAVE_WAIT_MS, () => {
       if (this.#stopped) return
-      if (membership.isKnownToHaveLeft) return fatal({ kind: 'left', message: LEFT })
+      if (this.#mayExit()) return fatal({ kind: 'left', message: LEFT })
       log.warn('leaving-unheard', { peers: this.#deps.peers.ids.length })
       this.#exitOnceAcknowledged()
     })
+  }
+
+  /**
+   * The word of a peer in a cut-off minority is not enough: the others may have removed that peer, which then stops
+   * without telling them. Half of the members that stay are a majority together with this node.
+   */
+  #mayExit(): boolean {
+    const { membership, peers } = this.#deps
+    const reached = peers.ids.filter((id) => peers.isUp(id))
+    const { got, members } = turnoutOf(membership.state, reached)
+    return membership.isKnownToHaveLeft && 2 * got >= members
   }
 
   #connect(): void {

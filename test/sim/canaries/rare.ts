@@ -229,9 +229,15 @@ export const RARE_CANARIES: readonly Canary[] = [
     ['node/cluster-races', 'a node that has left ends only when another member knows it'],
     {
       file: 'src/node/membership/membership-service.js',
-      find: 'if (membership.isKnownToHaveLeft)',
-      replace: 'if (true)',
+      find: 'return membership.isKnownToHaveLeft &&',
+      replace: 'return',
     },
+  ),
+  canary(
+    'leaver-ends-in-a-minority',
+    'A node that has left ends on the word of a member that is cut off with it, and the others never hear of it.',
+    ['node/cluster-races', 'a node that has left does not end in a minority'],
+    { file: 'src/node/membership/membership-service.js', find: '2 * got >= members', replace: 'true' },
   ),
   canary(
     'returning-member-reuses-a-boot',

@@ -115,10 +115,10 @@ test('the first node starts again wherever its first start was killed, in mode b
   }
 })
 
-/** The third node has recorded that it left, and all its gossip since then is lost. */
-function leftUnheard() {
-  const cluster = ScriptedCluster.formed(3, { n: 2 }, 2)
-  const [a, , leaver] = cluster.hosts as Three
+/** The last node has recorded that it left, and all its gossip since then is lost. */
+function leftUnheard(size = 3) {
+  const cluster = ScriptedCluster.formed(size, { n: 2 }, size - 1)
+  const [a, leaver] = [cluster.hosts[0]!, cluster.hosts.at(-1)!]
   // It is no founder, or it would hold writes back once the cluster is smaller than at its start.
   cluster.start([leaver], [a])
   cluster.settle()
@@ -143,6 +143,21 @@ test('a node that has left ends only when another member knows it', (t) => {
   cluster.until('ended', () => leaver.state === 'off')
   t.like(cluster.ended, [{ kind: 'left' }])
   t.false(a.node!.cluster().members.some(({ status }) => status === 'leaving'))
+})
+
+test('a node that has left does not end in a minority', (t) => {
+  const { cluster, a, leaver } = leftUnheard(5)
+  const majority = cluster.hosts.slice(1, -1)
+  cluster.cut([a, leaver], majority)
+  cluster.wait(5_000)
+  cluster.filter()
+  cluster.wait(10_000)
+  t.is(leaver.state, 'up')
+  cluster.kill([a, majority[0]!])
+  cluster.cut([a, leaver], majority, false)
+  cluster.until('ended', () => leaver.state === 'off')
+  t.like(cluster.ended, [{ kind: 'left' }])
+  t.false(majority[1]!.node!.cluster().members.some(({ status }) => status === 'leaving'))
 })
 
 test('a node that has left acknowledges no write as a fallback', (t) => {
