@@ -15,7 +15,7 @@ import { partitionOfRow, rowNameOf } from './row-book.js'
 import type { Violations } from './violation.js'
 
 /** Seal and commit number. */
-const RECORD_HEAD_BYTES = 13
+export const RECORD_HEAD_BYTES = 13
 
 type Version = readonly [row: string, dot: string]
 

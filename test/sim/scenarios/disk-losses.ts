@@ -2,7 +2,10 @@
  * Several disks lose data at once or in quick turns: more than W copies can make up for. It runs in the seeds that have
  * no fault budget, on keys that rest, and check/repair-check.ts judges.
  */
+import { movesOf } from '../../../src/protocol/membership/state.js'
+import { decodeState } from '../../../src/protocol/membership/state-codec.js'
 import type { ClientWorld } from '../caller.js'
+import { RECORD_HEAD_BYTES } from '../check/copy-check.js'
 import type { RunUntil } from '../final-phase.js'
 import type { SimHost } from '../host.js'
 import { spoilTable } from '../lost-files.js'
@@ -18,13 +21,15 @@ const LOOK_MS = 50
 
 export class DiskLossScenario {
   readonly resting: RestingKeys
-  /** Keys that at some moment were on no disk but those that were being filled from empty. */
+  /** Keys that at some moment were only on disks that were being filled from empty, or that are no known copy. */
   readonly endangered = new Set<string>()
   readonly #deps: ClientWorld
   readonly #world: World
   readonly #prng: Prng
   readonly #scheduler: ScenarioScheduler
   readonly #emptied = new Set<SimHost>()
+  /** By the record of a membership. */
+  readonly #entrusted = new WeakMap<Uint8Array, readonly (readonly string[])[]>()
   #lookedMs = Number.NEGATIVE_INFINITY
   #left = 0
   /** Undefined if the keys could not be written. */
@@ -102,11 +107,29 @@ export class DiskLossScenario {
     const sound = allHosts.filter((host) => !this.#emptied.has(host) && !deadHosts.hasDied(host))
     if (sound.length < allHosts.length || allHosts.some((host) => host.lostSomethingAtMs >= this.#lookedMs))
       for (const key of this.resting.keys)
-        if (!sound.some(({ disk }) => disk.get(this.resting.rowOf(key)) !== undefined))
-          this.endangered.add(key)
+        if (!sound.some((host) => this.#hasCopy(host, key))) this.endangered.add(key)
     this.#lookedMs = timeline.nowMs
     timeline.after(LOOK_MS, 'disk losses', () => this.#look())
   }
+
+  /** Rows on a future owner before the transfer, or on a former one, may be any part of their partition. */
+  #hasCopy({ name, disk }: SimHost, key: string): boolean {
+    const record = disk.get('smembership')
+    if (record === undefined || disk.get(this.resting.rowOf(key)) === undefined) return false
+    const names = this.#entrusted.get(record) ?? entrustedIn(record)
+    this.#entrusted.set(record, names)
+    return names[this.resting.partitionOf(key, names.length)]!.includes(name)
+  }
+}
+
+/** By partition, the names of its owners and of those that it was transferred to. */
+function entrustedIn(record: Uint8Array): string[][] {
+  const state = decodeState(record.subarray(RECORD_HEAD_BYTES))
+  const { current, transfers } = movesOf(state)
+  return current.map(({ list }, partition) => {
+    const ids = [...list, ...transfers.flatMap(({ transferred }) => transferred.get(partition) ?? [])]
+    return state.facts.filter(({ id }) => ids.includes(id)).map(({ name }) => name)
+  })
 }
 
 function isSettled({ node }: SimHost): boolean {
