@@ -19,10 +19,12 @@ import { turnoutOf } from '../../protocol/membership/removal-vote.js'
 import { removalMessage } from '../../protocol/membership/replacement.js'
 import {
   type ClusterState,
+  isAwaited,
   type MemberFacts,
   presentMembers,
   removed,
 } from '../../protocol/membership/state.js'
+import { hostOf } from '../../protocol/membership/table.js'
 import type { JoinAnswer, Message } from '../../wire/messages.js'
 import { FIRST, SPEAKS, type SupportedVersions } from '../../wire/versions.js'
 import { OwnCores } from '../joining/own-cores.js'
@@ -82,6 +84,7 @@ export class MembershipService implements Service {
   readonly #cores: OwnCores
   #stopped = false
   #isLeaving = false
+  #mayBeOldCopy = true
 
   constructor(deps: MembershipServiceDeps) {
     this.#deps = deps
@@ -173,6 +176,7 @@ export class MembershipService implements Service {
 
   tick(nowMs: number): void {
     const { membership, peers, random, clock } = this.#deps
+    this.#noteCheck()
     this.changes.expire(nowMs)
     this.versions.tick()
     this.#cores.tick()
@@ -240,10 +244,25 @@ export class MembershipService implements Service {
     }
   }
 
+  /**
+   * An old copy gets no link with a member that knows better (protocol/identity/rollback.ts). `membership.confirmed`
+   * says less: the processes of one member confirm each other, and are reverted together.
+   */
+  #noteCheck(): void {
+    if (!this.#mayBeOldCopy) return
+    const { membership, peers } = this.#deps
+    const { state, self } = membership
+    const host = hostOf(state, self)
+    const others = presentMembers(state).filter((one) => !isAwaited(one) && hostOf(state, one.id) !== host)
+    this.#mayBeOldCopy = others.length > 0 && !others.some(({ id }) => peers.isConnected(id))
+  }
+
   #view(): SponsorView {
     const { replica, clock, peers } = this.#deps
+    this.#noteCheck()
     return {
       empty: replica.isEmpty,
+      mayBeOldCopy: this.#mayBeOldCopy,
       isMoveStalled: this.#deps.moveBlockers().length > 0,
       wallMs: clock.wallMs(),
       isUp: (peer) => peers.isConnected(peer),

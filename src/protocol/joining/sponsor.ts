@@ -55,12 +55,16 @@ import { isBeingAdded } from '../membership/zones.js'
 const ROUND_MS = 3000
 const PREPARED_MS = 10_000
 const UNHEARD = 'The member that was asked has lost data, and has not heard another member since.'
+const UNCHECKED =
+  'The member that was asked has reached no other member since its start. Start one, or remove those that are gone for good.'
 
 /** What the sponsor must know of its own node. */
 export interface SponsorView {
   /** True if this node has no rows and no write in flight. */
   readonly empty: boolean
   readonly isMoveStalled?: boolean
+  /** True if there are other members, and none has checked this node's directory since its start. */
+  readonly mayBeOldCopy?: boolean
   readonly wallMs: number
   isUp(peer: string): boolean
   /** The versions from a connected node's handshake. */
@@ -263,7 +267,11 @@ export class Sponsor {
     const isMoving = ring.moving.size > 0
     if (isMoving && !view.isMoveStalled && !isBeingAdded(this.#membership.state, request.zone))
       return decline(out, from, request, 'later', MOVING)
-    if (isMoving || !view.empty) return this.#begin('moving', attempt, undefined, [], out)
+    const needsTransfer = isMoving || !view.empty
+    // A new node knows only its sponsor's GC marks, so it would take deleted values from an old copy. A node that
+    // returns or has a reserved place does not wait: this may be the last member with a disk.
+    if (needsTransfer && view.mayBeOldCopy) return decline(out, from, request, 'later', UNCHECKED)
+    if (needsTransfer) return this.#begin('moving', attempt, undefined, [], out)
     const others = present.filter(({ id }) => id !== this.#membership.self)
     const away = others.find(({ id }) => !view.isUp(id))
     if (away !== undefined)

@@ -77,6 +77,53 @@ for (const durability of ['fsync', 'os', 'buffered', 'memory'] as const) {
   })
 }
 
+/** Three members are down. n1 is reverted and starts alone, and the new n4 asks it to join. */
+function joiningThroughOldCopy() {
+  const cluster = ScriptedCluster.formed(4, {}, 3)
+  const [n1, n2, n3, n4] = cluster.hosts as readonly [...Three, SimHost]
+  deletedSince(cluster, [n1])()
+  cluster.kill([n2, n3])
+  cluster.start([n1, n4], [n1])
+  cluster.wait(10_000)
+  return { cluster, n1, n2, n3, n4 }
+}
+
+test('a reverted machine hands no deleted value to a new node', (t) => {
+  const { cluster, n2, n3, n4 } = joiningThroughOldCopy()
+  const waitsFor = n4.node!.health().reasons.join()
+  cluster.start([n2, n3])
+  cluster.until('set aside', () => cluster.setAside.length > 0)
+  cluster.settle()
+  t.deepEqual(shown(cluster, n4), KEPT)
+  t.regex(waitsFor, /has reached no other member since its start/)
+})
+
+test('the last member admits a new node once the others are removed', (t) => {
+  const { cluster, n1, n4 } = joiningThroughOldCopy()
+  for (const member of ['n2', 'n3'])
+    cluster.ask(n1, (node, deadlineMs, done) =>
+      node.change({ kind: 'remove', member, force: true, deadlineMs }, done),
+    )
+  cluster.settle([n1, n4])
+  t.true(KEPT.every((key) => cluster.has(n4, key) === true))
+})
+
+test('the last member admits a node whose place was reserved by force', (t) => {
+  const { cluster, n1, n4 } = joiningThroughOldCopy()
+  const change = { kind: 'replace', member: 'n2', by: 'n4', force: true } as const
+  cluster.ask(n1, (node, deadlineMs, done) => node.change({ ...change, deadlineMs }, done))
+  cluster.until('admitted', () => cluster.logged('identity-confirmed').includes('n4'))
+  t.is(n4.node!.clusterId, n1.node!.clusterId)
+})
+
+test('the last member admits those that have lost their disks, and then a new node', (t) => {
+  const { cluster, n1, n2, n3, n4 } = joiningThroughOldCopy()
+  for (const { disk } of [n2, n3]) disk.wipe()
+  cluster.start([n2, n3], [n1])
+  cluster.settle()
+  t.true(KEPT.every((key) => cluster.has(n4, key) === true))
+})
+
 const cutsPower = test.macro((t, durability: Durability) => {
   const cluster = ScriptedCluster.formed(3, { durability })
   const [n1] = cluster.hosts as Three
