@@ -240,6 +240,12 @@ export const RARE_CANARIES: readonly Canary[] = [
     { file: 'src/node/membership/membership-service.js', find: '2 * got >= members', replace: 'true' },
   ),
   canary(
+    'old-copy-admits-new-node',
+    'A reverted machine admits a new node before any member has refused it, and hands it deleted values.',
+    ['node/identity/rollback', 'a reverted machine hands no deleted value to a new node'],
+    { file: 'src/protocol/joining/sponsor.js', find: 'needsTransfer && view.mayBeOldCopy', replace: 'false' },
+  ),
+  canary(
     'returning-member-reuses-a-boot',
     'A member that returns without its disk gets a boot number that is taken, and joins stop for ever.',
     [
