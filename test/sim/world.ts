@@ -459,6 +459,10 @@ export class World {
         this.allHosts
           .filter((other) => this.#acks.wasFullFor(host, other) && isOwnerAt(host, other, engineKey))
           .map((other) => other.name),
+      runningOwners: (engineKey) =>
+        this.allHosts
+          .filter((other) => other.state === 'up' && isOwnerAt(host, other, engineKey))
+          .map((other) => other.name),
       mayBeBehind: () => hasLost && !isRefilled(host),
       goneSinceMs: this.deadHosts.goneSinceMs(host),
       lostRows: (engineKey) =>

@@ -18,6 +18,8 @@ export interface GcDisk {
   mayBeBehind(): boolean
   /** The owners of this key that have refused a row of this node for lack of space. A move does not wait for them. */
   fullOwners(engineKey: string): readonly string[]
+  /** By its own ring. A machine that was taken for dead may be among them. */
+  runningOwners?(engineKey: string): readonly string[]
   /** When its host died permanently. The contents no longer count. */
   readonly goneSinceMs: number | undefined
   /** The rows of this key that it may have acknowledged before its disk lost them. */
@@ -137,7 +139,8 @@ export class TombstoneGcCheck {
       row !== undefined && siblings.every(({ dot }) => this.#book.parse(row).object.clock.has(dot))
     const holders = this.#disks().filter((disk) => {
       if (disk.name === holder) return false
-      if (this.#nowMs() - (disk.goneSinceMs ?? this.#nowMs()) > SAID_MS) return false
+      const isLongGone = this.#nowMs() - (disk.goneSinceMs ?? this.#nowMs()) > SAID_MS
+      if (isLongGone && !own.runningOwners?.(engineKey).includes(disk.name)) return false
       return hasAll(disk.get(engineKey)) || disk.lostRows(engineKey).some(hasAll)
     })
     return (
