@@ -359,7 +359,9 @@ export class FinalPhase {
     if (sessions && (asShipped || backups > 0)) return true
     // An exchange that started before the replicas agreed may still send rows.
     const exchanging = (): number => sumOf(this.#measured('exchanges_in_flight').values())
-    this.#within(TREES_MS, () => exchanging() === 0)
+    // So may a former owner, which can be the only one to have a write that was not acknowledged.
+    const handsOver = ({ node }: SimHost) => (node?.cluster().toHandOver ?? 0) > 0
+    this.#within(TREES_MS, () => exchanging() === 0 && !world.hosts.some(handsOver))
     const ring = this.#rings()
     const before = this.#measured('exchange_keys_repaired_total')
     this.#within(QUIET_MS, () => false)
