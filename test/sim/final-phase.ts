@@ -359,9 +359,9 @@ export class FinalPhase {
     if (sessions && (asShipped || backups > 0)) return true
     // An exchange that started before the replicas agreed may still send rows.
     const exchanging = (): number => sumOf(this.#measured('exchanges_in_flight').values())
+    this.#within(TREES_MS, () => exchanging() === 0)
     // So may a former owner, which can be the only one to have a write that was not acknowledged.
-    const handsOver = ({ node }: SimHost) => (node?.cluster().toHandOver ?? 0) > 0
-    this.#within(TREES_MS, () => exchanging() === 0 && !world.hosts.some(handsOver))
+    const wasHandingOver = world.hosts.some(hasUnownedRows)
     const ring = this.#rings()
     const before = this.#measured('exchange_keys_repaired_total')
     this.#within(QUIET_MS, () => false)
@@ -369,6 +369,7 @@ export class FinalPhase {
     if (this.#rings() !== ring && !violations.any) return this.#treesAreRight()
     const after = this.#measured('exchange_keys_repaired_total')
     const haveRepaired = [...after].some(([host, count]) => count !== before.get(host))
+    if (haveRepaired && wasHandingOver && !world.hosts.some(hasUnownedRows)) return this.#treesAreRight()
     if (haveRepaired && !violations.any)
       violations.add('A14', 'an exchange sent rows, though all replicas were alike')
     return !violations.any
@@ -500,6 +501,14 @@ export class FinalPhase {
 /** No row of it has gone bad without being noticed. */
 function hasNoDamage(host: SimHost): boolean {
   return ![...host.disk.damaged.keys()].some((name) => name.startsWith('d'))
+}
+
+function hasUnownedRows({ node, disk, name }: SimHost): boolean {
+  if (node === undefined) return false
+  const { owners, members, partitions } = node.ring()
+  const isOwned = (row: string) =>
+    owners[partitionOfRow(row, partitions)]?.some((at) => members[at]!.name === name)
+  return disk.keys().some((key) => key.startsWith('d') && !isOwned(key))
 }
 
 function rowOn(host: SimHost, key: string): Uint8Array | undefined {
