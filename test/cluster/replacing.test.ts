@@ -117,27 +117,30 @@ test.serial(
   'a machine that lost its disk between two parts of the cluster is one member in the end',
   async (t) => {
     t.timeout(300_000, 'machines under test may be slow')
-    const cluster = await TestCluster.prepare(t, { nodes: 3 })
-    const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
+    const cluster = await TestCluster.prepare(t, { nodes: 4 })
+    const [n1, n2, n3, n4] = cluster.nodes as [TestNode, TestNode, TestNode, TestNode]
     n1.launch()
     n2.launch()
-    await untilRebalanced([n1, n2], ['n1', 'n2'])
+    n4.launch()
+    await untilRebalanced([n1, n2, n4], ['n1', 'n2', 'n4'])
     await putMany(n1)
     const knowsNewcomer = (node: TestNode) => async () =>
       (await node.json<Cluster>('/v1/cluster').catch(() => undefined))?.members.some(
         ({ name }) => name === 'n3',
       ) === true
-    await n2.kill()
+    await Promise.all([n2.kill(), n4.kill()])
     n3.launch()
     await until('n1 lets n3 in', knowsNewcomer(n1))
     await n3.kill()
     await n1.kill()
     rmSync(n3.setup.directory, { recursive: true })
     n2.launch()
+    // After its start, n2 admits a new node only once it has reached another member.
+    n4.launch()
     n3.launch('--join', `127.0.0.1:${n2.setup.peerPort}`)
     await until('n2 lets n3 in', knowsNewcomer(n2))
     n1.launch()
-    await untilRebalanced([n1, n2, n3], ['n1', 'n2', 'n3'])
+    await untilRebalanced([n1, n2, n3, n4], ['n1', 'n2', 'n3', 'n4'])
     for (let i = 0; i < KEYS; i++)
       t.is((await http('GET', `${kv(n3.url, 'b', `k${i}`)}?r=all`)).body.toString(), `v${i}`)
   },
