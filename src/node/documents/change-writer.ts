@@ -84,7 +84,8 @@ export class ChangeWriter extends ChangeQueue {
       if (document.staysUnknown) {
         const nothing = { status: 'ok', context: NOTHING, object: undefined, fastest: plan.self } as const
         return ended(
-          ({ order }) => document.refusals.get(order) ?? markedIf(machine.hasReadSloppily, nothing),
+          ({ order }) =>
+            document.refusals.get(order) ?? document.unread ?? markedIf(machine.hasReadSloppily, nothing),
         )
       }
       if (machine.hasRead) return ended(({ order }) => document.refusals.get(order) ?? outcome)

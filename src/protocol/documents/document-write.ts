@@ -81,14 +81,14 @@ export class DocumentWrite implements Deriver {
   expiryMs = 0
   /** The order whose client knows the whole document as it was written. */
   fullyKnownTo: ChangeOrder | undefined
-  /** The key is unknown and no order creates it, so there is nothing to write. Those that were not refused have succeeded. */
+  /** The key is unknown and no order creates it, so there is nothing to write. Unless refused or `unread`, they have succeeded. */
   staysUnknown = false
   /** Set it when a majority of the owners has been read. */
   isInformed = false
   /** Set it when a `local` write has read a majority of its zone, where this node's earlier ones are. */
   hasOwnWrites = false
-  /** The refusal of `create: false` if no document is found. Set another if no owner was read. */
-  whenMissing = NO_DOCUMENT
+  /** Set it if no owner was read. It is then the refusal of changes that need a document and find none. */
+  unread: Failure | undefined
   /** What `derive` has caught and did not expect. */
   bug: unknown
   readonly #orders: () => readonly ChangeOrder[]
@@ -196,7 +196,7 @@ export class DocumentWrite implements Deriver {
       const name = operation.length === 0 ? undefined : nameOf(operation)
       if (name !== undefined && knowsName(document, name)) continue
       if (order.mustExist && !stored.exists && applied.length === 0) {
-        this.refusals.set(order, this.whenMissing)
+        this.refusals.set(order, this.unread ?? NO_DOCUMENT)
         continue
       }
       if (order.purges && versionsToPurge([...stored.versions, ...stored.tombstones]).length === 0) continue

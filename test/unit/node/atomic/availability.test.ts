@@ -20,7 +20,7 @@ const FIELDS = {
   attributes: NO_ATTRIBUTES,
 }
 /** More than the calls of all rows need. */
-const KEYS = 48
+const KEYS = 56
 
 interface Key {
   readonly bucket: Uint8Array
@@ -98,14 +98,18 @@ class Outage {
   /** A put and a delete with a context, and a change. */
   writes(host: SimHost, w?: QuorumChoice): string[] {
     const key = this.key()
-    const change = { ...FIELDS, ...key, w, change: checkChange({ set: { a: 1 } }), maxValueBytes: 1_000 }
     return [
       this.write(host, key, { kind: 'put', w }),
       this.write(host, key, { kind: 'delete', w }),
-      this.cluster.ask<Written>(host, (node, deadlineMs, done) =>
-        node.changeDocument({ ...change, deadlineMs }, done),
-      ),
+      this.change(host, key, { set: { a: 1 } }, w),
     ].map(cellOf)
+  }
+
+  change(host: SimHost, key: Key, change: object, w?: QuorumChoice): Written | Failure {
+    const request = { ...FIELDS, ...key, w, change: checkChange(change), maxValueBytes: 1_000 }
+    return this.cluster.ask<Written>(host, (node, deadlineMs, done) =>
+      node.changeDocument({ ...request, deadlineMs }, done),
+    )
   }
 
   withoutContext(host: SimHost, kind: WriteRequest['kind']): string[] {
@@ -204,6 +208,12 @@ row(
   'deletes without a context and touches work as the table says',
   '`delete` without a context and `touch`, with any `w`',
   (outage, host) => [...outage.withoutContext(host, 'delete'), ...outage.withoutContext(host, 'touch')],
+)
+
+row('removals work as the table says', 'a `change` that only removes fields or elements', (outage, host) =>
+  [{ set: { a: null } }, { remove: { tags: ['a'] } }].map((change) =>
+    cellOf(outage.change(host, outage.key(), change)),
+  ),
 )
 
 row('strict buckets work as the table says', 'calls in a bucket with `sloppy: false`', (outage, host) => {
