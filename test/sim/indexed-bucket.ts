@@ -1,7 +1,9 @@
 /** The requests for the keys of a bucket with indexes. Each write goes into the states of its checker. */
+
+import { latin1 } from '../../src/common/bytes.js'
 import { writtenOf } from '../../src/common/errors.js'
 import { limits } from '../../src/common/limits.js'
-import { encodeAttributes } from '../../src/kernel/index.js'
+import { encodeAttributes, makeRowKey } from '../../src/kernel/index.js'
 import type { AtomicDone, Failure, Found, Written } from '../../src/node/requests.js'
 import { atomicBucket } from '../../src/protocol/atomic/key-space.js'
 import type { Change } from '../../src/protocol/documents/change.js'
@@ -10,6 +12,7 @@ import { Caller, type ClientWorld } from './caller.js'
 import { ATOMIC_BUCKET } from './check/atomic-check.js'
 import { INDEXED, IndexCheck, type State, shortened, type Term, type Value } from './check/index-check.js'
 import { ANY } from './check/linearizability.js'
+import { fallbackKey } from './fallback-reader.js'
 import type { SimHost } from './host.js'
 import type { Prng } from './prng.js'
 
@@ -85,6 +88,23 @@ export class IndexedBucket {
         done,
       )
     })
+  }
+
+  /**
+   * Queries must see a sloppy write once no disk has a hint of its key, unless a hint may have been lost. Documents wait
+   * for `settle`: the result of a sloppy change depends on what it could read.
+   */
+  noteDeliveries(): void {
+    const { world, counters } = this.#deps
+    for (const [key, states] of this.check.states) {
+      const state = states.at(-1)!
+      if (state.mayBeMissed !== 'sloppy' || key.startsWith('doc')) continue
+      const hint = fallbackKey(latin1(makeRowKey(this.stored, Buffer.from(key))))
+      const sentMs = state.ackedMs - 2 * TIMEOUT_MS
+      if (world.allHosts.some((host) => host.disk.get(hint) || world.hasLostSince(host, sentMs))) continue
+      Object.assign(state, { mayBeMissed: undefined, ackedMs: world.timeline.nowMs })
+      counters.count('indexed hints delivered')
+    }
   }
 
   /** Once the replicas agree: the key's only state becomes what a read shows. */

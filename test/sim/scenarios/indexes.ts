@@ -145,6 +145,7 @@ export class IndexScenario {
     const { world, counters, violations } = this.#deps
     const [begunMs, limit] = [world.timeline.nowMs, this.#prng.pick([1, 2, 4, 100, 100])]
     let begunWallMs = 0
+    bucket.noteDeliveries()
     bucket.ask<Listed>(
       `query ${JSON.stringify({ ...query, after, limit })}`,
       (host, deadlineMs, answer) => {
