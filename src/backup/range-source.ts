@@ -1,6 +1,6 @@
 /**
  * Reads a hash range from a live cluster in chunks. Like a quorum read, it merges at least R complete owners, so it
- * sees every write that was acknowledged earlier.
+ * sees every write that was acknowledged before its first read.
  *
  *     kept     hints, from every member. Read first: a hint replayed meanwhile is then found at its owner
  *     rows     full rows from one owner, which set the end of the chunk
@@ -127,6 +127,7 @@ export class RangeSource {
   readonly #only: ReadonlySet<string> | undefined
   #ring: RingSnapshot
   #turn = 0
+  #needsHints: Promise<boolean> | undefined
 
   /** With `only` it reads as a client would: from these members, without hints, and without waiting for a quorum. */
   constructor(members: Members, ring: RingSnapshot, only?: ReadonlySet<string>) {
@@ -275,10 +276,12 @@ export class RangeSource {
    * first owner's.
    */
   async #quorum({ from, to: end }: Range, of: 'rows' | 'digests') {
+    this.#needsHints ??= this.#mayMissHints()
+    const needsHints = await this.#needsHints
     const ring = this.#ring
     const partition = partitionOf(from, Math.log2(ring.q))
     const whole = { from, to: earlierEnd(endOfPartition(partition, ring.q), end) }
-    const hints = this.#only === undefined ? await this.#hints(whole) : { ...whole, rows: [] }
+    const hints = needsHints ? await this.#hints(whole) : { ...whole, rows: [] }
     const owners = this.#ownersOf(ring, partition).filter(({ id }) => this.#only?.has(id) ?? true)
     const { owner, page: first, to } = await this.#firstPage(owners, of, { from, to: hints.to }, ring)
     const answers = await Promise.all(
@@ -304,6 +307,17 @@ export class RangeSource {
     const ids = owners[partition]!
     this.#turn++
     return ids.flatMap((_, index) => this.#members.member(ids[(index + this.#turn) % ids.length]!) ?? [])
+  }
+
+  /** If no member has a hint at the start, all earlier writes are at their owners. That saves a request for each member and chunk. */
+  async #mayMissHints(): Promise<boolean> {
+    if (this.#only !== undefined) return false
+    const all = { from: boundsOf(0).from, to: NOTHING }
+    for (const member of this.#members.all) {
+      const page = await this.#page(member, 'kept', all)
+      if (page?.incomplete !== false || page.rows.length + page.next.length > 0) return true
+    }
+    return false
   }
 
   /** The hints of all members, up to the end of the shortest page. */

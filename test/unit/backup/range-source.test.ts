@@ -183,9 +183,28 @@ test('the result includes hints, which are read before any owner', async (t) => 
   const rows = shown(await read())
   t.deepEqual(rows[1], [1, ['kept', 'v1']])
   t.deepEqual(rows[7], [7, ['v7']])
-  const lastKept = log.slice(0, 4).findLastIndex((line) => line.startsWith('kept'))
-  t.is(lastKept, 2)
-  t.true(log[3]!.startsWith('rows'))
+  const firstRows = log.findIndex((line) => !line.startsWith('kept'))
+  t.deepEqual(log.slice(nodes.length, firstRows).sort(), ['kept 0', 'kept 1', 'kept 2'])
+})
+
+test('a cluster without hints is asked for them only once', async (t) => {
+  const { log, read } = await cluster(t)
+  t.deepEqual(shown(await read()), plain)
+  t.is(
+    log.findLastIndex((line) => line.startsWith('kept')),
+    2,
+  )
+})
+
+test('hints are read for each chunk if some were unreadable at the start, or lay in a later range', async (t) => {
+  const later = { ...ROWS[0]!, rowKey: Buffer.concat([Buffer.of(0xff), KEYS[0]!.subarray(1)]) }
+  for (const atStart of [{ incomplete: true }, { kept: [later] }]) {
+    const { nodes, read } = await cluster(t)
+    Object.assign(nodes[1], atStart)
+    await read()
+    Object.assign(nodes[1], { incomplete: false, kept: [value('kept', 1)] })
+    t.deepEqual(shown(await read())[1], [1, ['kept', 'v1']])
+  }
 })
 
 test('hints that exceed one page are all read', async (t) => {
