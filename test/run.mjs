@@ -12,6 +12,7 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, 
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { YOUNG } from '../dist/test/sim/pool.js'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const FLAGS = ['--slow', '--times', '--only-rust', '--no-rust', '--linked']
@@ -38,7 +39,7 @@ const QUICK = [
 const BUSY =
   /^(browser|buffered|cores|engines|hung-disk|kubernetes|many-clients|memory|mysql-servers|page|paused|real-files|slices|storage-.*|tls|transfer-rate|web-pages)\./
 /** Clients of the full run never pause (test/full-run.ts), so fewer files fill two cores. */
-const [WAITING_AT_ONCE, OTHERS_AT_ONCE] = isFull ? [4, 2] : [5, 3]
+const [WAITING_AT_ONCE, OTHERS_AT_ONCE] = isFull ? [4, 2] : [6, 3]
 
 /** These are long, and late in the alphabet. Begun last, they would run alone while a core is idle. */
 const BEGUN_FIRST = /\/(upgrade|watch-protocol|simulation)\.test\.js$/
@@ -121,8 +122,11 @@ function joined(files) {
 function runs() {
   if (given.length > 0) return [given]
   const files = testFiles()
-  if (!isSlow)
-    return [[...joined(files.filter(mayShareProcess)), ...files.filter((file) => !mayShareProcess(file))]]
+  if (!isSlow) {
+    const single = files.filter((file) => !mayShareProcess(file))
+    // Most of their time goes to scripted clusters, which gain from the simulator's flags.
+    return [[`--node-arguments=${YOUNG.join(' ')}`, ...joined(files.filter(mayShareProcess)), ...single]]
+  }
   files.sort((a, b) => BEGUN_FIRST.test(b) - BEGUN_FIRST.test(a))
   return [
     [`--concurrency=${WAITING_AT_ONCE}`, ...files.filter(mostlyWaits)],

@@ -41,6 +41,7 @@ export class TestNode {
   /** Lines of both outputs of all its processes, oldest first. */
   readonly lines: string[] = []
   #child: ChildProcess | undefined
+  #nextMetrics: Promise<Reply> | undefined
   #spoken = false
   #scheme: 'http' | 'https'
   #exit: Promise<Exit> = Promise.resolve({ code: 0, signal: null })
@@ -156,9 +157,13 @@ export class TestNode {
     return JSON.parse(body.toString()) as T
   }
 
-  /** One series of its metrics, by name and labels, without the prefix. */
+  /** One series of its metrics, by name and labels, without the prefix. Calls that are made together share a request. */
   async metric(series: string): Promise<number> {
-    const { body } = await this.request('GET', '/metrics')
+    this.#nextMetrics ??= Promise.resolve().then(() => {
+      this.#nextMetrics = undefined
+      return this.request('GET', '/metrics')
+    })
+    const { body } = await this.#nextMetrics
     const line = body
       .toString()
       .split('\n')

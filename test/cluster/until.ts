@@ -1,11 +1,17 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 
-/** The most that one check and one sleep count towards the timeout, so that a paused host does not use it up. */
+/** The most that one check counts towards the timeout, so that a paused host does not use it up. */
 const LOOK_MS = 15_000
-const PAUSE_MS = 200
+/** The same for the lateness of a timer. */
+const LATE_MS = 100
 
-/** Most checks are requests to nodes. Fifty a second through a long wait take processor time from other tests. */
-const pauseAfter = (spentMs: number) => Math.min(100, Math.max(20, spentMs / 10))
+/**
+ * Most checks are requests to nodes, which take processor time from other tests: the metrics of three nodes, ten times a
+ * second, take a third of a core. So pauses grow with the wait, and faster if a check is costly.
+ */
+function pauseAfter(spentMs: number, lookMs: number): number {
+  return Math.max(20, Math.min(100, spentMs / 10), Math.min(500, spentMs / 3, 20 * lookMs))
+}
 
 /** Waits for a condition, asking again and again; throws with the description when it does not come about. */
 export async function until(
@@ -18,8 +24,10 @@ export async function until(
     const lookedMs = performance.now()
     if (await condition()) return
     const pausedMs = performance.now()
-    await new Promise((resolve) => setTimeout(resolve, pauseAfter(spentMs)))
-    spentMs += Math.min(pausedMs - lookedMs, LOOK_MS) + Math.min(performance.now() - pausedMs, PAUSE_MS)
+    const lookMs = Math.min(pausedMs - lookedMs, LOOK_MS)
+    const pauseMs = pauseAfter(spentMs, lookMs)
+    await new Promise((resolve) => setTimeout(resolve, pauseMs))
+    spentMs += lookMs + Math.min(performance.now() - pausedMs, pauseMs + LATE_MS)
     if (spentMs > timeoutMs) throw new Error(`not within ${timeoutMs} ms: ${description}`)
   }
 }

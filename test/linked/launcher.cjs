@@ -7,7 +7,7 @@ const { Script } = require('node:vm')
 
 const filename = path.join(__dirname, 'script.js')
 /** Other commands would spend more time on reading a node's cache than it saves them. */
-const cache = path.join(__dirname, process.argv[2] === 'start' ? 'node.cache' : 'command.cache')
+const cache = path.join(__dirname, /^(start|core)$/.test(process.argv[2]) ? 'node.cache' : 'command.cache')
 
 const script = new Script(fs.readFileSync(filename, 'latin1'), {
   filename,

@@ -33,6 +33,7 @@ export async function linkCommands(folder) {
 
 async function link(launcher, folder) {
   mkdirSync(folder)
+  const linked = path.join(folder, 'rotunda.cjs')
   const { outputFiles } = await build({
     stdin: { contents: `import ${JSON.stringify(launcher)}`, resolveDir: folder },
     bundle: true,
@@ -42,7 +43,7 @@ async function link(launcher, folder) {
     // Leaves out esbuild's own condition `module`, so that each package is the build that Node would load.
     conditions: [],
     write: false,
-    plugins: [asScript(launcher)],
+    plugins: [asScript(launcher, linked)],
     logLevel: 'error',
   })
   const code = outputFiles[0].text
@@ -55,14 +56,13 @@ async function link(launcher, folder) {
     path.join(folder, 'script.js'),
     `(function (require, requireOutside, importOutside) {'use strict';${ascii}\n})`,
   )
-  const linked = path.join(folder, 'rotunda.cjs')
   copyFileSync(fileURLToPath(new URL('./launcher.cjs', import.meta.url)), linked)
   await rehearse(linked, folder)
   return linked
 }
 
-/** Rewrites what a script lacks: the place of each file, and imports of what stays outside. */
-function asScript(launcher) {
+/** Rewrites what a script lacks: the place of each file, and imports of what stays outside. Its children are linked too. */
+function asScript(launcher, linked) {
   const setup = (bundle) => {
     bundle.onResolve({ filter: /^[^.]/ }, ({ path: name, kind }) => {
       if (name === '#native') return { path: path.join(launcher, '..', 'load.cjs'), namespace: 'outside' }
@@ -73,6 +73,7 @@ function asScript(launcher) {
     }))
     bundle.onLoad({ filter: /\.c?js$/ }, ({ path: file }) => ({
       contents: readFileSync(file, 'utf8')
+        .replace("'../../../native/rotunda.cjs'", () => JSON.stringify(pathToFileURL(linked)))
         .replaceAll('import.meta.url', () => JSON.stringify(pathToFileURL(file)))
         .replace(/\b__dirname\b/g, () => JSON.stringify(path.dirname(file)))
         .replace(/\bimport(?=\(['"](lmdb|mysql2)['"]\))/g, 'importOutside'),
