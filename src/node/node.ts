@@ -307,7 +307,9 @@ export class RotundaNode implements Database {
     const running = this.#serving()
     if (running === undefined) return done(this.#notReady)
     if (request.precedesWrites && running.mayReadBacklog()) return done(WAS_PAUSED)
-    running.parts.listing.begin(request, running.enter(), done)
+    // Long pages are bulk work, as of an export. Their times would hide how long other clients wait.
+    const isShort = request.limit <= limits.listPageKeysDefault
+    running.parts.listing.begin(request, running.enter(), isShort ? this.#timed(running, done) : done)
   }
 
   bucketNames(request: BucketNamesRequest, done: (outcome: BucketsFound | Failure) => void): void {

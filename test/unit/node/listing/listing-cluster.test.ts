@@ -294,3 +294,14 @@ test('expiry waits for each member separately, and for less time if the disk fil
   t.true(after([0, 'cd', 100], [100, 'cd', 49]))
   t.false(after([0, 'cd', 100], [99, 'cd', 0]))
 })
+
+test('moving data yields to clients that read short pages, but not to an export', (t) => {
+  const cluster = ScriptedCluster.formed(3)
+  const [host] = cluster.hosts as [SimHost]
+  const shareAfter = (limit: number) => {
+    for (let page = 0; page < 30; page++) t.deepEqual(list(cluster, host, { limit }), [])
+    return host.node!.measurements().get('pace_share_ratio')
+  }
+  t.is(shareAfter(1_000), 1)
+  t.is(shareAfter(20), 0.5)
+})
