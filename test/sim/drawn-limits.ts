@@ -126,6 +126,7 @@ export const NOT_DRAWN: Readonly<Record<string, readonly (keyof Limits)[]>> = {
     'watchPageKeys',
     'watchQueueKeys',
   ],
+  'it only decides whether a page counts towards the pace of background work': ['listPageKeysDefault'],
   'it defines valid input or a format, and larger input is refused before any work': [
     'atomicValueBytes',
     'attributesBytes',
