@@ -4,10 +4,12 @@ import { fileURLToPath } from 'node:url'
 import type { ConfigOverrides } from './swarm.js'
 import type { Job, Report } from './worker.js'
 
+/** Each seed takes new paths, so code is optimised again and again. With the default inlining, that takes a third of the processor time. */
+export const LESS_INLINING = '--max-inlined-bytecode-size-cumulative=100'
+
 /**
  * V8's flags for a process that plays seeds. Most objects die young, and with a large young generation few are copied.
- * Other workers use the other cores, so parallel GC only costs. Each seed takes new paths, so code is optimised again and
- * again: with the default inlining, that takes a third of the processor time.
+ * Other workers use the other cores, so parallel GC only costs.
  */
 export const YOUNG = [
   '--min-semi-space-size=32',
@@ -15,7 +17,7 @@ export const YOUNG = [
   '--heap-growing-percent=400',
   '--single-threaded-gc',
   '--no-flush-bytecode',
-  '--max-inlined-bytecode-size-cumulative=100',
+  LESS_INLINING,
 ]
 
 export interface PoolOptions {

@@ -2,14 +2,17 @@
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { setFlagsFromString } from 'node:v8'
 import test from 'ava'
 import { canaryNamed, type SeedCanary, type TestCanary } from './canaries/index.js'
 import { simulatorWith } from './canary-loader.js'
 import { search } from './canary-search.js'
 import { failsItsTest, withPassingTests } from './canary-test-run.js'
 import { Counters } from './counters.js'
-import { runPool } from './pool.js'
+import { LESS_INLINING, runPool } from './pool.js'
 import { runSeed } from './run-seed.js'
+
+setFlagsFromString(LESS_INLINING)
 
 const MAIN = fileURLToPath(new URL('./main.js', import.meta.url))
 
@@ -57,8 +60,13 @@ test('without faults, the checkers of documents and shared keys catch most lies'
 })
 
 test('the same seed gives the same trace, another one another', (t) => {
-  for (const seed of [3, 11, 21]) t.is(runSeed(seed).traceHash, runSeed(seed, {}, true).traceHash)
-  t.not(runSeed(3).traceHash, runSeed(4).traceHash)
+  const seeds = [3, 11, 21]
+  const hashes = seeds.map((seed) => runSeed(seed).traceHash)
+  t.deepEqual(
+    seeds.map((seed) => runSeed(seed, {}, true).traceHash),
+    hashes,
+  )
+  t.is(new Set(hashes).size, seeds.length)
 })
 
 test('a seed gives the same trace in a new process as after a run with another N', async (t) => {
