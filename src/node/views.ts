@@ -109,7 +109,8 @@ function memberView(
     peerAddress,
     zone,
     weight,
-    incomplete,
+    // After a start, this node knows of a loss before its record in the membership does.
+    incomplete: incomplete || (isSelf && membership.own.incomplete),
     refill: refillProgress.of(id),
     liveness: isSelf ? 'self' : peers.stateOf(id),
     silentSeconds: heardMs === undefined ? undefined : Math.round((nowMs - heardMs) / 1_000),

@@ -486,3 +486,16 @@ test('a damaged table beside a power failure in mode buffered is repaired, and n
   t.deepEqual(cluster.keys.read(10_000), ALL_THERE)
   cluster.reports(0)
 })
+
+test('a node that has lost rows shows itself as incomplete before it reaches any member', (t) => {
+  const cluster = new Cluster(t, { durability: 'buffered' })
+  const [n1] = cluster.hosts
+  for (const host of cluster.hosts) host.crash(true)
+  cluster.world.start(n1)
+  cluster.wait(500)
+  const incomplete = n1.node!.cluster().members.filter(({ incomplete }) => incomplete)
+  t.deepEqual(
+    incomplete.map(({ name }) => name),
+    [n1.name],
+  )
+})
