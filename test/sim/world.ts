@@ -378,6 +378,12 @@ export class World {
     return this.#forgetful.size > 1 && !isOnOneDisk
   }
 
+  /** Restarts all nodes with this release. */
+  upgrade(): void {
+    this.isUpgraded = true
+    for (const host of this.hosts) host.stop(() => this.startLater(host, 1))
+  }
+
   /** Cuts these hosts off from all others in both directions, or reconnects them. */
   cutOff(apart: readonly SimHost[], isCut: boolean): void {
     for (const host of this.allHosts) {

@@ -37,7 +37,7 @@ export interface Value {
   /** A fallback counted for its put or a touch, which therefore promises nothing. */
   isSloppy: boolean
   /** Acknowledged ones, each with the time after which the value had to end for it to count (`promisesFrom`). */
-  readonly touches: { readonly expiryMs: number; readonly clockMs: number }[]
+  readonly touches: { readonly expiryMs: number; readonly clockMs: number; readonly sentMs: number }[]
   mayBeReplaced: boolean
   isReplaced: boolean
   /** A disk has removed it as expired. */
@@ -238,8 +238,16 @@ export class ExpiryCheck {
     if (behind !== undefined)
       this.#broken(`${host.name} removed ${value.name}, which has not ended on ${behind.name}`)
     // A clock that was set back can touch what all clocks had seen ended. That promises nothing.
-    if (value.touches.some((touch) => touch.expiryMs > expiryMs && touch.clockMs < expiryMs))
+    const later = value.touches.filter((touch) => touch.expiryMs > expiryMs && touch.clockMs < expiryMs)
+    if (later.some(({ sentMs }) => this.#whyLost(sentMs) === undefined))
       this.#broken(`${host.name} removed ${value.name} without an acknowledged touch`)
+  }
+
+  /** Like any write, a touch that was acknowledged from memory can go with two nodes. */
+  #whyLost(sentMs: number): Excuse | undefined {
+    const world = this.#world
+    const losers = world.allHosts.filter((host) => world.hasLostSince(host, sentMs))
+    return world.mayHaveLostWrites && losers.length > 1 ? 'lost from memory' : undefined
   }
 
   #noteGone(engineKey: string, key: string): void {

@@ -2,6 +2,8 @@
  * What holds after any number of disks have lost data. With all members up, no repair waits for ever, and every row
  * that a member has becomes readable. Lost keys are reported by all members, and no loss is reported that was none.
  */
+
+import { WIRE_OF_DISK_LOSSES } from '../../../src/wire/versions.js'
 import type { ClientWorld } from '../caller.js'
 import type { RunUntil } from '../final-phase.js'
 import { insist, type Request } from '../resting-keys.js'
@@ -32,7 +34,8 @@ export class RepairCheck {
       if (losesData(world.config)) this.#checkRows()
       return this.#checkNoLoss()
     }
-    const isWhole = this.#within(REPAIR_MS, () => world.isWhole() || !this.#areAllUp())
+    const isWhole =
+      this.#within(REPAIR_MS, () => world.isWhole() || !this.#areAllUp()) || this.#healsByUpgrade()
     // Other checks say why a node does not come back. Without a fault budget it need not.
     if (violations.any || !this.#areAllUp()) return
     if (!isWhole) return violations.add('repairs', `all members are up, but ${world.whyNotHealthy()}`)
@@ -55,6 +58,16 @@ export class RepairCheck {
         )
       })
     )
+  }
+
+  /** A member of 0.2.0 cannot tell a damaged row from a busy disk, so a move waits for a row that two owners have lost. */
+  #healsByUpgrade(): boolean {
+    const { world } = this.#deps
+    const { mixed, oldWire } = world.config
+    const damaged = world.hosts.flatMap(({ disk }) => [...disk.damaged.keys()])
+    if (!mixed || oldWire >= WIRE_OF_DISK_LOSSES || new Set(damaged).size === damaged.length) return false
+    world.upgrade()
+    return this.#within(REPAIR_MS, () => world.isWhole())
   }
 
   /** The keys that clients have worked on, of which some member has an intact row. */

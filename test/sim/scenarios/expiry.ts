@@ -227,6 +227,7 @@ export class ExpiryScenario {
     const { counters, violations, world } = this.#deps
     const expiryMs = host.timeMs() + this.#prng.pick(TTLS_MS)
     const judge = this.#check.reading(session)
+    const sentMs = world.timeline.nowMs
     session.touchEnds.add(expiryMs)
     this.#write(turn, { kind: 'touch', expiryMs, returnObject: true }, (written, wallMs) => {
       for (const [value, shownExpiryMs] of judge(
@@ -237,7 +238,7 @@ export class ExpiryScenario {
         counters.count('touches acknowledged')
         if (shownExpiryMs < expiryMs)
           violations.add('expiry', `a touch has not raised the end of ${value.name}`)
-        value.touches.push({ expiryMs: shownExpiryMs, clockMs: this.#check.promisesFrom() })
+        value.touches.push({ expiryMs: shownExpiryMs, clockMs: this.#check.promisesFrom(), sentMs })
         this.#promise(turn, written, value, shownExpiryMs)
       }
     })

@@ -204,8 +204,7 @@ export class IndexScenario {
 
   #upgrade(runUntil: RunUntil): void {
     const { world } = this.#deps
-    world.isUpgraded = true
-    for (const host of world.hosts) host.stop(() => world.startLater(host, 1))
+    world.upgrade()
     this.#await(runUntil, () => (world.isWhole() ? [] : [world.whyNotHealthy()]))
   }
 
