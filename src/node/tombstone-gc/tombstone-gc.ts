@@ -95,7 +95,7 @@ export interface ExpiryStoppedBy {
 
 interface Flushing {
   readonly without: readonly string[]
-  readonly done: (complete: boolean) => void
+  readonly callers: ((complete: boolean) => void)[]
 }
 
 export class TombstoneGc implements Service {
@@ -152,7 +152,7 @@ export class TombstoneGc implements Service {
       batchKeys: () => this.#sizes.batchKeys,
       pastMs: () => this.expiredRows.agreedMs(),
       history: () => this.#history,
-      flush: (without, done) => this.#flushAll({ without, done }),
+      flush: (without, done) => this.#flushAll({ without, callers: [done] }),
     })
     this.#responder.saveHistory(this.#history, () => {})
   }
@@ -433,10 +433,15 @@ export class TombstoneGc implements Service {
     this.#deps.log.debug('reaping-stopped', { by: by.join(', ') })
   }
 
-  /** Runs one flush at a time. A caller that comes during a flush waits for the next one. */
+  /**
+   * Runs one flush at a time. Callers that come during it share a later one, if they leave out the same members. With a
+   * flush for each, rounds could arrive faster than a far site answers, and the queue would grow without end.
+   */
   #flushAll(flushing: Flushing): void {
     if (this.#flush !== undefined) {
-      this.#flushNext.push(flushing)
+      const alike = this.#flushNext.find(({ without }) => without.join() === flushing.without.join())
+      if (alike === undefined) this.#flushNext.push(flushing)
+      else alike.callers.push(...flushing.callers)
       return
     }
     const { membership, conversations, clock, progress } = this.#deps
@@ -464,7 +469,7 @@ export class TombstoneGc implements Service {
     this.#flush = undefined
     this.#flushing = undefined
     this.#flushNext = []
-    flushed?.done(complete)
+    for (const done of flushed?.callers ?? []) done(complete)
     for (const flushing of next) this.#flushAll(flushing)
   }
 }

@@ -274,19 +274,24 @@ test('TombstoneGc raises the floor to the promise of a deleted atomic key before
   t.deepEqual([asked(5_000), raised.length], ['abc', 1])
 })
 
-test('TombstoneGc gives a round that comes during a flush a flush of its own', (t) => {
+test('rounds that wait for a flush share the next one if they leave out the same members', (t) => {
   const { node, gc } = collecting(
     false,
     ({ conversations }) => Object.assign(conversations, { machines: () => [] }),
     { everyMs: 0, progress: { tell() {} } },
   )
   Object.assign(gc.expiredRows, { agreedMs: () => 0 })
-  for (const from of [B, C, B])
+  for (const [from, absent] of [
+    [B, C],
+    [C, C],
+    [C, B],
+    [B, C],
+  ] as const)
     gc.handlers.removalAsk!(from, {
       type: 'removalAsk',
       id: 1,
       state: node.membership.digest,
-      without: [C],
+      without: [absent],
       keys: [],
     })
   const { id } = node.messages[0]!
@@ -294,7 +299,7 @@ test('TombstoneGc gives a round that comes during a flush a flush of its own', (
   gc.step(id, { kind: 'answer', from: B, message: { type: 'gcFlushed', id } })
   t.deepEqual(node.told(), ['b:gcAnswer', 'b:gcFlush'])
   gc.away({ kind: 'lost', to: B })
-  t.deepEqual(node.told(), ['c:gcAnswer', 'b:gcFlush'])
+  t.deepEqual(node.told(), ['c:gcAnswer', 'b:gcAnswer', 'c:gcFlush'])
   node.tick(gc, limits.gcFlushMs)
   t.deepEqual([node.status, gc.isBusy], ['unavailable', false])
 })
