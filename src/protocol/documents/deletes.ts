@@ -12,8 +12,9 @@
  * A count of deletes would be smaller. But it starts again after a put or tombstone GC, and an old version with a higher
  * count would then undo the updates of a document that nobody has deleted.
  */
-import { type Creator, type Document, latestOf, type Put, writerOf } from './document.js'
+import { type Creator, type Document, hasSeen, latestOf, type Put, writerOf } from './document.js'
 import { mapCells } from './fields.js'
+import { namesWhere } from './names.js'
 
 export function creatorsOf(document: Document): Creator[] {
   const puts = document.puts.map(({ id, isDeleted }) => ({ id, written: 1, deleted: Number(isDeleted) }))
@@ -70,11 +71,12 @@ export function afterDeletes(parts: readonly Document[]): readonly Document[] {
   if (!hasDeletedPut && parts.every(({ creators }) => creators.length === 0)) return parts
   const creators = parts.map(creatorsOf)
   const known = joinCreators(creators.flat())
-  return parts.map((part, at) => {
+  const informed = parts.filter((_, at) => {
     // The read of a put names no creators, so its update has none at a node that lacks the put.
     const hasMissed = creators[at]!.length === 0 ? hasDeletedPut : hasMissedDelete(creators[at]!, known)
-    return hasMissed ? withoutConditional(part) : part
+    return !hasMissed
   })
+  return parts.map((part) => (informed.includes(part) ? part : withoutConditional(part, informed)))
 }
 
 /**
@@ -92,12 +94,21 @@ export function withCreatorsOfRead(document: Document, read: readonly Creator[])
   if (!hasMissedDelete(own, news)) return { ...document, creators }
   // Readers drop the fields of a removed put.
   const puts = document.puts.map((put) => (isConditionalPut(put) ? { ...put, isRemoved: true } : put))
-  return { ...withoutConditional(document), puts, creators }
+  return { ...withoutConditional(document, []), puts, creators }
 }
 
-function withoutConditional(document: Document): Document {
+/**
+ * A change that no `informed` version has seen loses its name too. Otherwise it would pass for one that was removed, and
+ * take with it another attempt that was made after the document had been created again (names.ts).
+ */
+function withoutConditional(document: Document, informed: readonly Document[]): Document {
   const conditional = document.terms.filter(({ writer }) => writerOf(document, writer)!.isConditional)
   if (conditional.length === 0) return document
-  const ids = new Set(conditional.map(({ id }) => id))
-  return { ...document, root: mapCells(document.root, (cells) => cells.filter(({ term }) => !ids.has(term))) }
+  const writers = new Map(conditional.map(({ id, writer }) => [id, writer]))
+  const names = namesWhere(document, (dot) => {
+    const writer = writers.get(dot.term)
+    return writer === undefined || informed.some((other) => hasSeen(other, dot, writer))
+  })
+  const root = mapCells(document.root, (cells) => cells.filter(({ term }) => !writers.has(term)))
+  return { ...document, names, root }
 }

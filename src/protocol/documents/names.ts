@@ -129,16 +129,22 @@ export function withoutRepeats(document: Document): Document {
     const copies = cells.filter((other) => other.kind === cell.kind && attempts(other) === dots)
     return copies.length === dots.length && cell === copies[0] ? [copies.reduce(joinCopies)] : []
   }
-  const names = document.names.map((block) => ({
-    ...block,
-    names: block.names.map((byte, at) => {
-      const dot = { term: block.term, number: block.from + Math.floor(at / NAME_BYTES) }
-      const first = attempts(dot)?.[0] ?? dot
-      return first.term === dot.term && first.number === dot.number ? byte : 0
-    }),
-  }))
+  const names = namesWhere(document, (dot) => {
+    const first = attempts(dot)?.[0] ?? dot
+    return first.term === dot.term && first.number === dot.number
+  })
   const root = mapCells(document.root, (cells) => cells.flatMap((cell) => once(cell, cells)))
   return { ...document, names, root }
+}
+
+/** The blocks, with zeros for the names of all other changes. */
+export function namesWhere({ names }: Document, isKept: (dot: ChangeDot) => boolean): NameBlock[] {
+  return names.map((block) => ({
+    ...block,
+    names: block.names.map((byte, at) =>
+      isKept({ term: block.term, number: block.from + Math.floor(at / NAME_BYTES) }) ? byte : 0,
+    ),
+  }))
 }
 
 /** For each dot of a change with several attempts: the dots of all, in order. Every node keeps the first. */

@@ -307,3 +307,22 @@ test('a conditional write that its node lost in a crash counts once when it turn
   exchange(a, b)
   t.like(a.json, { visits: 6 })
 })
+
+test('an attempt that loses to a delete does not undo its repeat on the new document', (t) => {
+  const heartbeat = { ...HEARTBEAT, operation: Buffer.from('once') }
+  for (const meetsDeleteFirst of [false, true]) {
+    const { a, b } = user()
+    a.delete()
+    const deleted = a.object
+    a.change({ set: { plan: 'new' } })
+    t.deepEqual(b.write([heartbeat], CUT_OFF), [undefined])
+    if (meetsDeleteFirst) {
+      b.merge(deleted)
+      b.change({ set: { plan: 'new' } })
+    }
+    t.deepEqual(a.write([heartbeat]), [undefined])
+    exchange(a, b)
+    a.write([heartbeat])
+    for (const { json } of [a, b]) t.deepEqual(json, { plan: 'new', online: true, visits: 1 })
+  }
+})
