@@ -60,6 +60,8 @@ export function insist<T>(
 export class RestingKeys {
   /** Atomic ones begin with `a`. The value of each is its name. */
   readonly keys: readonly string[]
+  /** Atomic keys that only a majority of their owners got. They can be lost while another owner keeps its disk. */
+  readonly onMajority = new Set<string>()
   readonly #world: World
   readonly #runUntil: RunUntil
   /** By key, the name of its row in a database. */
@@ -72,13 +74,17 @@ export class RestingKeys {
     this.keys = [...names('p', plain), ...names('a', atomic)]
   }
 
-  /** True once all owners have every key. */
+  /** True once all owners have every plain key, and a majority has each atomic one. */
   write(): boolean {
     const written = this.#each(30_000, writeOf)
     const { timeline, hosts } = this.#world
     this.#runUntil(timeline.nowMs + 500, () => false)
     for (const name of hosts.flatMap(({ disk }) => disk.keys()))
       if (rowNameOf(name)?.bucket.endsWith(BUCKET)) this.#rows.set(rowNameOf(name)!.key, name)
+    for (const key of this.keys) {
+      const copies = hosts.filter((host) => this.isOn(host, key)).length
+      if (key.startsWith('a') && copies < this.#world.n) this.onMajority.add(key)
+    }
     return written.size === this.keys.length
   }
 

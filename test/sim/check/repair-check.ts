@@ -105,7 +105,9 @@ export class RepairCheck {
     const { partitions } = world.hosts[0]!.node!.ring()
     const partitionsOf = (keys: readonly string[]) =>
       new Set(keys.map((key) => resting.partitionOf(key, partitions)))
-    const lost = partitionsOf(found.missing.filter((key) => !exists(key))).size
+    const lost = partitionsOf(
+      found.missing.filter((key) => !exists(key) && !resting.onMajority.has(key)),
+    ).size
     counters.count('partitions with lost keys', lost)
     // A move that leaves unreadable rows behind has an alert of its own, on the node that keeps their bytes.
     const leftBehind = counters.counts.get('log rows-left-behind') ?? 0
