@@ -101,7 +101,7 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     'update-outlasts-delete',
     'A delete removes only what it has seen, so a concurrent update leaves a fragment.',
     DELETES,
-    { file: at('deletes'), find: 'hasMissed ? withoutConditional(part) : part', replace: 'part' },
+    { file: at('deletes'), find: 'return !hasMissed', replace: 'return true' },
   ),
   canary(
     'old-delete-undoes-updates',
