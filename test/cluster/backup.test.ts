@@ -71,14 +71,14 @@ async function contentOf(directory: string): Promise<Map<string, Buffer>> {
 }
 
 /** Values with what they replaced, siblings, deletions beside values, and deletions alone. */
-async function fill(nodes: readonly TestNode[], count: number): Promise<void> {
+async function fill(nodes: readonly TestNode[], count: number, { deletes = true } = {}): Promise<void> {
   const at = (index: number) => nodes[index % nodes.length]!
   for (let index = 0; index < count; index++) {
     const key = `k${index}`
     await put(at(index), key, `value ${index}`)
     if (index % 10 === 1) await put(at(index + 1), key, 'written beside it')
     if (index % 10 === 2) await put(at(index + 1), key, 'written over', await contextOf(at(index), key))
-    if (index % 10 === 3) await remove(at(index + 1), key)
+    if (deletes && index % 10 === 3) await remove(at(index + 1), key)
   }
 }
 
@@ -145,7 +145,8 @@ test.serial(
 test.serial('stopped and begun again, a backup and a restore go on with what is missing', async (t) => {
   const { nodes, directory } = await TestCluster.start(t)
   const [n1, n2] = nodes as [TestNode, TestNode]
-  await fill(nodes, 300)
+  // A tombstone that is collected between the two runs would rightly change a finished file.
+  await fill(nodes, 300, { deletes: false })
   const copy = join(directory, 'copy')
   const wasKilled = await killed(['backup', copy, '--url', n1.url], () => filesIn(copy).length >= 20)
   t.true(wasKilled)

@@ -22,10 +22,12 @@ export async function until(
   let spentMs = 0
   for (;;) {
     const lookedMs = performance.now()
-    if (await condition()) return
+    const answer = condition()
+    if (await answer) return
     const pausedMs = performance.now()
     const lookMs = Math.min(pausedMs - lookedMs, LOOK_MS)
-    const pauseMs = pauseAfter(spentMs, lookMs)
+    // A check that asks no node is cheap, and may wait for a short moment, such as the middle of a command.
+    const pauseMs = pauseAfter(spentMs, answer instanceof Promise ? lookMs : 0)
     await new Promise((resolve) => setTimeout(resolve, pauseMs))
     spentMs += lookMs + Math.min(performance.now() - pausedMs, pauseMs + LATE_MS)
     if (spentMs > timeoutMs) throw new Error(`not within ${timeoutMs} ms: ${description}`)
