@@ -65,8 +65,9 @@ export interface SupportedVersions {
  *   A message that is larger than a frame travels in parts (message 211). Pairwise.
  *   A leave can be cancelled. Cluster-wide.
  *   Changes of documents can be conditional, and concurrent replaces stay whole. Cluster-wide.
+ * - 16: that of release 0.6.0. The constants below name its features.
  */
-export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 15 }, storage: { min: 1, max: 1 } }
+export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 16 }, storage: { min: 1, max: 1 } }
 
 export const WIRE_OF_MEMBER_PROXY = 3
 
