@@ -48,7 +48,7 @@ export function wayBackText(name: string, atMs?: number): string {
     atMs === undefined
       ? 'rotunda restore DIR --at TIME --allow-reaped, with the time that rotunda doctor gives'
       : `rotunda restore DIR --at ${new Date(atMs).toISOString()} --allow-reaped`
-  return `Restore the last backup from before the loss: ${command}. If an old disk has survived, rotunda backup --data makes one of it (docs/operations.md#losing-every-copy). Then: rotunda acknowledge-loss ${name}`
+  return `Restore the last backup from before the loss: ${command}. If an old disk has survived, rotunda backup --data makes one of it (docs/recovery.md#losing-every-copy). Then: rotunda acknowledge-loss ${name}`
 }
 
 /** Equal for the reports of one loss. */

@@ -29,7 +29,7 @@ const CAUSES: Readonly<Record<string, { readonly words: string; readonly remedy:
   },
   OVERLOADED: {
     words: 'refused for overload',
-    remedy: 'Send fewer requests at a time, or add a node: docs/operations.md#overload',
+    remedy: 'Send fewer requests at a time, or add a node: docs/load.md#overload',
   },
   NOT_READY: {
     words: 'refused as not ready',
@@ -119,7 +119,7 @@ export const floodingCallers: Check = ({ members }) => {
       members: names,
       problem: `${caller} ${verb}: up to ${underWay} requests at a time, ${refused} refused`,
       remedy:
-        'It is refused first. Make it send fewer requests at a time, or add a node: docs/operations.md#overload',
+        'It is refused first. Make it send fewer requests at a time, or add a node: docs/load.md#overload',
     }
   })
 }

@@ -97,14 +97,14 @@ export const processor: Check = ({ members }) =>
           {
             ...found,
             problem: `${was}, and uses ${used} of ${cores} processor cores`,
-            remedy: 'Let it use all: start it again with --cores auto (docs/operations.md#several-cores)',
+            remedy: 'Let it use all: start it again with --cores auto (docs/scaling.md#several-cores)',
           },
         ]
       : [
           {
             ...found,
             problem: `${was}, with all processor cores that it may use`,
-            remedy: 'Add a node (docs/operations.md#adding-and-removing-nodes), or give this one more cores',
+            remedy: 'Add a node (docs/scaling.md#adding-and-removing-nodes), or give this one more cores',
           },
         ]
   })
@@ -186,7 +186,7 @@ export const disk = perHost(({ name, incomplete }, { storage }, { isOnlyCopy }, 
       urgency: 'now',
       problem: `${name} has a damaged table: it serves no listings, and takes no part in anti-entropy`,
       remedy:
-        'Start the members that are down: table repair then continues. If it does not with all members up: docs/operations.md#a-lost-disk',
+        'Start the members that are down: table repair then continues. If it does not with all members up: docs/recovery.md#a-lost-disk',
     }
   const refill = refillOf(processes)
   if (incomplete)

@@ -163,8 +163,9 @@ test('the test cluster finds the bug that its page shows, and the printed fix me
   t.is(passed.ending, 0, passed.output)
 })
 
-test('each start command of the operations page has all that a new machine needs', (t) => {
-  const lines = blocks(page('docs/operations.md'), 'sh|console').join('').replaceAll('\\\n', '').split('\n')
+test('each start command of the operators’ pages has all that a new machine needs', (t) => {
+  const text = ['operations', 'scaling', 'recovery'].map((name) => page(`docs/${name}.md`)).join('')
+  const lines = blocks(text, 'sh|console').join('').replaceAll('\\\n', '').split('\n')
   const commands = lines.filter((line) => line.includes('rotunda start'))
   t.true(commands.length >= 3)
   for (const command of commands)
