@@ -185,6 +185,7 @@ export class Listing<Value> {
       place.cursor &&
       entries.length < limit &&
       bytes < PAGE_BYTES &&
+      deadline.leftMs > deadline.timeoutMs / 2 &&
       walk.unreadable < PAGE_UNREADABLE
     )
     return { entries, cursor: place.cursor }

@@ -81,13 +81,10 @@ export const limits = {
   maxTimeoutMs: 60_000,
   listPageKeys: 1_000,
   listPageKeysDefault: 100,
-  /**
-   * A member reads the row of each key that it lists, about `listStepBytes` at a time. After `listPageBytes` it ends a
-   * page early that would otherwise miss `defaultTimeoutMs`.
-   */
+  /** A member reads the row of each key that it lists, about this much at a time. */
   listStepBytes: 4 * MiB,
-  listPageBytes: 64 * MiB,
-  listPageMs: 3_000,
+  /** It reads this long for an older node, which tells no deadline: half of what a client's attempt has by default. */
+  listPageMs: 1_000,
   /** Concurrent quorum reads of one page, for keys whose replicas differ. Each brings a whole value. */
   listPageReads: 32,
   /** The stored objects of a page with values, unless a single one is larger. */

@@ -178,6 +178,8 @@ export async function bucketList(
     },
     limits.bucketProbes,
   )
+  const late = probes.findIndex((page) => page.status === 'error' && page.code === 'TIMEOUT')
+  if (late > 0) probes.length = late
   const buckets = []
   for (const [index, page] of probes.entries()) {
     if (page.status === 'error') return page

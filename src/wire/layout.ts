@@ -109,6 +109,16 @@ export function repeated<Item>(item: Field<Item>): Field<readonly Item[]> {
   }
 }
 
+/** A last field that earlier wire versions lack. */
+export function trailing<Value>(field: Field<Value>): Field<Value | undefined> {
+  return {
+    write(writer, value) {
+      if (value !== undefined) field.write(writer, value)
+    },
+    read: (body) => (body.left > 0 ? field.read(body) : undefined),
+  }
+}
+
 export function record<Value>(layout: Layout<Value>): Field<Value> {
   const fields = Object.entries(layout) as [keyof Value, Field<Value[keyof Value]>][]
   return {

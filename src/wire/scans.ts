@@ -25,6 +25,7 @@ import {
   rowKey,
   shortBytes,
   text,
+  trailing,
   u32,
 } from './layout.js'
 
@@ -57,7 +58,11 @@ export interface RangeRows {
   readonly next: Uint8Array
   readonly rows: readonly { readonly rowKey: Uint8Array; readonly object: Uint8Array }[]
 }
-export interface ListKeys {
+interface Timed {
+  /** How long the asker still waits. From wire version 16 on. */
+  readonly leftMs?: number | undefined
+}
+export interface ListKeys extends Timed {
   readonly type: 'listKeys'
   readonly id: number
   readonly ring: Digest64
@@ -127,7 +132,7 @@ export interface BucketPage {
 }
 
 /** Like `ListBuckets`. Wire version 13. */
-export interface ListFirstKeys extends BucketRange {
+export interface ListFirstKeys extends BucketRange, Timed {
   readonly type: 'listFirstKeys'
   readonly id: number
   readonly ring: Digest64
@@ -164,13 +169,14 @@ const rangePage = record({ next: shortBytes(), rows: counted(record({ rowKey, ob
 const keyState: Field<KeyState> = { write: writeKeyState, read: readKeyState }
 const keyStates = counted(keyState, 4)
 const ofPrefix = { ring: digest64, limit: u32, bucket: bucketBytes, prefix: keyBytes, after: keyBytes }
+const leftMs = trailing(u32)
 const ofBuckets = { limit: u32, from: keyBytes, to: keyBytes }
 
 export const SCAN_CODEC = familyCodec<ScanMessage>({
   rangeRead: { ring: digest64, maxRows: u32, maxBytes: u32, from: rest },
   partitionRead: { ring: digest64, maxRows: u32, maxBytes: u32, end: u32, from: rest },
   rangeRows: { write: encodeRangeRows, read: decodeRangeRows },
-  listKeys: ofPrefix,
+  listKeys: { ...ofPrefix, leftMs },
   listRange: {
     ...ofPrefix,
     start: keyBytes,
@@ -178,6 +184,7 @@ export const SCAN_CODEC = familyCodec<ScanMessage>({
     reverse: flag,
     valueBytes: u32,
     skipped: nodeIds,
+    leftMs,
   },
   listIndex: {
     ...ofPrefix,
@@ -189,10 +196,11 @@ export const SCAN_CODEC = familyCodec<ScanMessage>({
     valueBytes: u32,
     skipped: nodeIds,
     field: text(limits.indexFieldBytes),
+    leftMs,
   },
   keyPage: { write: encodeKeyPage, read: decodeKeyPage },
   listBuckets: ofBuckets,
-  listFirstKeys: { ...ofBuckets, ring: digest64 },
+  listFirstKeys: { ...ofBuckets, ring: digest64, leftMs },
   firstKeys: { incomplete: flag, buckets: counted(record({ bucket: bucketBytes, first: keyState }), 8) },
   bucketPage: { incomplete: flag, names: counted(bucketBytes, 4) },
 })

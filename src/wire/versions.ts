@@ -189,6 +189,8 @@ export const WIRE_OF_SITES = 13
 export const WIRE_OF_CLUSTER_TIME = 13
 /** From this wire version on members list ranges of keys, in both directions and with values. */
 export const WIRE_OF_RANGES = 13
+/** Pairwise. From this wire version on the questions of a listing tell the time that is left. */
+export const WIRE_OF_LIST_DEADLINES = 16
 
 /** From this wire version on a proxied request can ask for the repair of damaged tables. */
 export const WIRE_OF_REPAIR_REQUESTS = 14

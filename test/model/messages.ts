@@ -121,6 +121,7 @@ const ofKey = {
   conflict: fc.boolean(),
   digest: fc.oneof(bytes(16, 16), fc.constant(NOTHING)),
 }
+const leftMs = fc.option(u32, { nil: undefined })
 const keyState = fc.oneof(record(ofKey), record({ ...ofKey, object: bytes(100) }))
 
 export const message = fc.oneof(
@@ -204,7 +205,7 @@ export const message = fc.oneof(
     object: fc.constant(NOTHING),
     state: fc.constant(NOTHING),
   }),
-  of('listKeys', { ring, limit: u32, bucket: bytes(255), prefix: bytes(100), after: bytes(100) }),
+  of('listKeys', { leftMs, ring, limit: u32, bucket: bytes(255), prefix: bytes(100), after: bytes(100) }),
   of('listBuckets', { limit: u32, from: bytes(100), to: bytes(100) }),
   of('bucketPage', { incomplete: fc.boolean(), names: fc.array(bytes(60, 1), { maxLength: 5 }) }),
   of('keyPage', {
@@ -215,6 +216,7 @@ export const message = fc.oneof(
     keys: fc.array(keyState, { maxLength: 5 }),
   }),
   of('listRange', {
+    leftMs,
     ...{ ring, limit: u32, bucket: bytes(255), prefix: bytes(100), after: bytes(100) },
     ...{ start: bytes(100), end: bytes(100), reverse: fc.boolean(), valueBytes: u32 },
     skipped: fc.array(
@@ -223,6 +225,7 @@ export const message = fc.oneof(
     ),
   }),
   of('listIndex', {
+    leftMs,
     ...{ ring, limit: u32, bucket: bytes(255), prefix: bytes(1_500), after: bytes(100), field: shortText },
     ...{
       start: bytes(100),
@@ -237,7 +240,7 @@ export const message = fc.oneof(
     index: fc.constantFrom('unknown' as const, 'building' as const),
   }),
   of('indexesKnown', { register: bytes(200) }),
-  of('listFirstKeys', { ring, limit: u32, from: bytes(100), to: bytes(100) }),
+  of('listFirstKeys', { leftMs, ring, limit: u32, from: bytes(100), to: bytes(100) }),
   of('firstKeys', {
     incomplete: fc.boolean(),
     buckets: fc.array(record({ bucket: bytes(60, 1), first: keyState }), { maxLength: 5 }),

@@ -220,7 +220,6 @@ export const NOT_DRAWN: Readonly<Record<string, readonly (keyof Limits)[]>> = {
   'seeds have no tokens, list no buckets, and read no page for seconds': [
     'gossipedTokensBytes',
     'listPageBuckets',
-    'listPageBytes',
     'retiredTokensBytes',
     'tokenChanges',
     'tokenNameBytes',

@@ -16,10 +16,11 @@ import { WIRE_OF_BUCKET_NAMES, WIRE_OF_RANGES } from '../../wire/versions.js'
 import type { BucketNamesRequest, BucketsFound, Failure } from '../requests.js'
 import type { PeerUnavailable, Service } from '../service.js'
 import type { ListingDeps } from './listing.js'
+import { timed } from './page-time.js'
 
 export type BucketNamesDeps = Pick<
   ListingDeps,
-  'membership' | 'conversations' | 'perform' | 'wireInUse' | 'wireWith'
+  'clock' | 'membership' | 'conversations' | 'perform' | 'wireInUse' | 'wireWith'
 >
 
 interface Question {
@@ -63,7 +64,13 @@ export class BucketNames implements Service {
           ? ({ type: 'listBuckets', ...range } as const)
           : ({ type: 'listFirstKeys', ring: ring.digest, ...range } as const)
       if (wire < WIRE_OF_BUCKET_NAMES) this.#heard(id, to)
-      else perform({ kind: 'send', conversation: id, to, message })
+      else
+        perform({
+          kind: 'send',
+          conversation: id,
+          to,
+          message: timed(this.#deps, to, message, request.deadlineMs),
+        })
     }
   }
 

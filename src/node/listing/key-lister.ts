@@ -24,6 +24,7 @@ import type { Build } from '../replica/index-builds.js'
 import { type LocalRow, type Replica, readEach, readEachNow } from '../replica/replica.js'
 import type { MessageHandlers, Service } from '../service.js'
 import type { FirstKey, IndexPage, StorageGuard } from '../storage/index.js'
+import { PageTime } from './page-time.js'
 
 export interface KeyListerDeps {
   readonly clock: Clock
@@ -55,7 +56,9 @@ export class KeyLister implements Service {
         this.#deps.reply(asker, { type: 'bucketPage', id: message.id, incomplete, names })
       }),
     listFirstKeys: (asker, message) =>
-      this.#scanBuckets(message, (found, incomplete) => this.#firstKeys(asker, message, found, incomplete)),
+      this.#scanBuckets(message, (found, incomplete, time) =>
+        this.#firstKeys(asker, message, found, incomplete, time),
+      ),
   }
   readonly #deps: KeyListerDeps
 
@@ -73,6 +76,7 @@ export class KeyLister implements Service {
     const { id, ring, bucket, prefix, start, end, reverse, after, limit } = question
     if (this.#isStale(ring)) return this.#refuse(asker, id, ReplicaStatus.stale)
     const maxRows = Math.max(1, Math.min(limit, limits.listPageKeys + 1))
+    const time = new PageTime(this.#deps.clock, question.leftMs)
     const range = {
       bucket,
       build: build?.id,
@@ -82,15 +86,23 @@ export class KeyLister implements Service {
       after: unlessEmpty(after),
       reverse,
       maxRows,
+      isWanted: time.isAwaited,
     }
     // A refill that ends before the answer may have brought keys that the scan has missed.
     const { incomplete } = this.#deps.membership.own
     this.#deps.guard.scanIndex(range, (page) => {
       if (build !== undefined && page.damaged && !page.failed) build.isSuspect = true
+      if (!time.isAwaited()) return
       // The sweep of a dropped build may have overtaken the scan.
       if (page.failed || build?.isDropped) this.#refuse(asker, id, ReplicaStatus.unavailable)
       else
-        this.#readRows(asker, question, incomplete ? { ...page, damaged: true } : page, build !== undefined)
+        this.#readRows(
+          asker,
+          question,
+          incomplete ? { ...page, damaged: true } : page,
+          build !== undefined,
+          time,
+        )
     })
   }
 
@@ -100,19 +112,20 @@ export class KeyLister implements Service {
     { id, ring, bucket, valueBytes, skipped }: Question,
     page: IndexPage,
     isQuery: boolean,
+    time: PageTime,
   ): void {
-    const { clock, membership, reply } = this.#deps
+    const { membership, reply } = this.#deps
     const rowKeys = page.keys.map((key) => makeRowKey(bucket, isQuery ? keyAt(key) : key))
     const met = isQuery ? new Set<string>() : undefined
     const stateOf = this.#statesIn(bucket, valueBytes > 0)
     const sends = (rowKey: Uint8Array) =>
       valueBytes > 0 && senderOf(membership.ring.ownersOf(rowKey), asker, skipped) === membership.self
-    const untilMs = clock.monotonicMs() + limits.listPageMs
     const keys: KeyState[] = []
-    let [bytes, liveBytes] = [0, 0]
+    let liveBytes = 0
     readEachNow(this.#deps, rowKeys, {
       kind: 'scan',
       bytesAtOnce: limits.listStepBytes,
+      isWanted: () => time.mayGrow(keys.length),
       each: (row, index) => {
         // A key with several terms is decided at its first entry.
         if (met !== undefined && met.size === met.add(latin1(rowKeys[index]!)).size) {
@@ -124,12 +137,11 @@ export class KeyLister implements Service {
         // Larger ones are read by key, and only if the page has room for them.
         const isSent = state.live && object.length <= limits.largeValueBytes && sends(rowKeys[index]!)
         keys.push(isSent ? withObject(state, object) : state)
-        bytes += object.length
         if (state.live) liveBytes += object.length
-        if (valueBytes > 0 && liveBytes >= Math.min(valueBytes, limits.listValueBytes)) return false
-        return bytes < limits.listPageBytes || clock.monotonicMs() < untilMs
+        return valueBytes === 0 || liveBytes < Math.min(valueBytes, limits.listValueBytes)
       },
       done: () => {
+        if (!time.isAwaited()) return
         // Under a newer ring, rows may have been dropped meanwhile.
         if (this.#isStale(ring)) return this.#refuse(asker, id, ReplicaStatus.stale)
         const incomplete = membership.own.incomplete || page.damaged
@@ -147,12 +159,20 @@ export class KeyLister implements Service {
     })
   }
 
-  #scanBuckets(asked: BucketRange, done: (found: readonly FirstKey[], incomplete: boolean) => void): void {
-    const { guard, membership } = this.#deps
+  #scanBuckets(
+    asked: BucketRange & Pick<ListFirstKeys, 'leftMs'>,
+    done: (found: readonly FirstKey[], incomplete: boolean, time: PageTime) => void,
+  ): void {
+    const { clock, guard, membership } = this.#deps
+    const time = new PageTime(clock, asked.leftMs)
     // Copies: the scan outlives the frame.
     const [from, to] = [Buffer.from(asked.from), Buffer.from(asked.to)]
-    guard.scanBuckets({ from, to, limit: Math.min(asked.limit, limits.listPageBuckets) }, (found) =>
-      done(found ?? [], found === undefined || membership.own.incomplete),
+    guard.scanBuckets(
+      { from, to, limit: Math.min(asked.limit, limits.listPageBuckets) },
+      (found) => {
+        if (time.isAwaited()) done(found ?? [], found === undefined || membership.own.incomplete, time)
+      },
+      time.isAwaited,
     )
   }
 
@@ -161,16 +181,17 @@ export class KeyLister implements Service {
     { id, ring }: ListFirstKeys,
     found: readonly FirstKey[],
     incomplete: boolean,
+    time: PageTime,
   ): void {
     const buckets = found.map(({ bucket, key }) => ({ bucket, first: unknownState(key) }))
-    const untilMs = this.#deps.clock.monotonicMs() + limits.listPageMs / 2
     const rowKeys = found.map(({ bucket, key }) => makeRowKey(bucket, key))
     readEach(this.#deps, rowKeys, {
       kind: 'scan',
       bytesAtOnce: limits.listStepBytes,
+      // The asker lists the buckets whose first keys stay unknown.
+      isWanted: () => time.mayGrow(buckets.length),
       each: (row, index) => {
-        // The asker lists the buckets whose first keys stay unknown.
-        if (this.#isStale(ring) || this.#deps.clock.monotonicMs() >= untilMs) return false
+        if (this.#isStale(ring)) return false
         buckets[index]!.first = this.#statesIn(found[index]!.bucket, false)(found[index]!.key, row)
         return true
       },

@@ -37,6 +37,7 @@ import { NO_SITES, OVERLOADED, outOfRange } from '../refusals.js'
 import type { Coordinator } from '../requests/coordinator.js'
 import type { Failure, Listed, ListRequest, QuorumChoice } from '../requests.js'
 import type { PeerUnavailable, Service } from '../service.js'
+import { timed } from './page-time.js'
 import type { SpareMembers } from './spare-members.js'
 
 export interface ListingDeps {
@@ -183,8 +184,10 @@ export class Listing implements Service {
         this.#beginRound(page)
       }
     }
-    for (const [id, { machine }] of [...this.#rounds])
+    for (const [id, { machine, page }] of [...this.#rounds])
       if (nowMs >= machine.deadlineMs) this.#run(id, (_, out) => machine.expire(out))
+      else if (nowMs >= (page.halfTimeMs + machine.deadlineMs) / 2)
+        this.#run(id, (_, out) => machine.cutShort(out))
   }
 
   #beginRound(page: Page): void {
@@ -279,6 +282,11 @@ export class Listing implements Service {
       else if (effect.kind === 'read-key') this.#readKey(id, page, effect.key)
       else if (effect.kind === 'send' && !this.#understands(effect))
         this.step(id, { kind: 'unsent', to: effect.to })
+      else if (effect.kind === 'send')
+        this.#deps.perform({
+          ...effect,
+          message: timed(this.#deps, effect.to, effect.message, machine.deadlineMs),
+        })
       else if (effect.kind !== 'close') this.#deps.perform(effect)
     }
   }

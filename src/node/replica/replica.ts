@@ -23,7 +23,15 @@ import { GcWatchList } from '../../protocol/tombstone-gc/watch-list.js'
 import { HeldRows } from '../held-rows.js'
 import type { SliceKind } from '../slices.js'
 import { releaseBytes, reserveBytes } from '../storage/free-space.js'
-import type { Lost, RecordRead, RowRead, ScannedRow, StorageFault, StorageGuard } from '../storage/index.js'
+import type {
+  IsWanted,
+  Lost,
+  RecordRead,
+  RowRead,
+  ScannedRow,
+  StorageFault,
+  StorageGuard,
+} from '../storage/index.js'
 import { BucketCounts } from './bucket-counts.js'
 import { ExpiryIndex } from './expiry-index.js'
 import { Hints } from './hints.js'
@@ -152,21 +160,23 @@ export class Replica {
   }
 
   /** Reads the durable row, merged with any hinted data. `done` runs at once if the row is in memory. */
-  read(rowKey: Uint8Array, done: (row: LocalRow) => void): void {
-    if (!this.hints.mayHold(rowKey)) this.readOwn(rowKey, done)
+  read(rowKey: Uint8Array, done: (row: LocalRow) => void, isWanted?: IsWanted): void {
+    if (!this.hints.mayHold(rowKey)) this.readOwn(rowKey, done, isWanted)
     else
       this.hints.readObject(rowKey, (kept) => {
-        this.readOwn(rowKey, (row) => done(merged(row, kept)))
+        this.readOwn(rowKey, (row) => done(merged(row, kept)), isWanted)
       })
   }
 
   /** Reads the row without hinted data. */
-  readOwn(rowKey: Uint8Array, done: (row: LocalRow) => void): void {
+  readOwn(rowKey: Uint8Array, done: (row: LocalRow) => void, isWanted?: IsWanted): void {
     const cached = this.#guard.readCached(rowKey)
     if (cached !== undefined) done(this.#localRow(rowKey, cached))
     else
-      this.#guard.read([rowKey], ([row], isDamaged) =>
-        done(isDamaged ? DAMAGED : this.#localRow(rowKey, row)),
+      this.#guard.read(
+        [rowKey],
+        ([row], isDamaged) => done(isDamaged ? DAMAGED : this.#localRow(rowKey, row)),
+        isWanted,
       )
   }
 
@@ -177,11 +187,17 @@ export class Replica {
   }
 
   /** Reads the rows of the first keys: as many as fit into memory at once, and at least one. See `readEach`. */
-  readMany(rowKeys: readonly Uint8Array[], done: (rows: readonly LocalRow[]) => void): void {
+  readMany(
+    rowKeys: readonly Uint8Array[],
+    done: (rows: readonly LocalRow[]) => void,
+    isWanted?: IsWanted,
+  ): void {
     if (rowKeys.length === 0) done([])
     else
-      this.#guard.read(rowKeys.slice(0, this.#guard.rowsAtOnce), (rows) =>
-        done(rows.map((row, index) => this.#localRow(rowKeys[index]!, row))),
+      this.#guard.read(
+        rowKeys.slice(0, this.#guard.rowsAtOnce),
+        (rows) => done(rows.map((row, index) => this.#localRow(rowKeys[index]!, row))),
+        isWanted,
       )
   }
 
@@ -365,6 +381,8 @@ interface RowVisitor {
   readonly kind: SliceKind
   /** Default: 256 KiB. */
   readonly bytesAtOnce?: number
+  /** Once it returns false, only the rows that have been read are still visited. */
+  readonly isWanted?: IsWanted
   /** Called in the order of the keys. Return false to stop. */
   each(row: LocalRow, index: number): boolean | undefined
   done(): void
@@ -381,22 +399,25 @@ interface ReadEachDeps {
  */
 export function readEach(deps: ReadEachDeps, rowKeys: readonly Uint8Array[], visitor: RowVisitor): void {
   const { guard, replica } = deps
-  const { bytesAtOnce = BYTES_AT_ONCE } = visitor
+  const { bytesAtOnce = BYTES_AT_ONCE, isWanted } = visitor
   let read = 0
   const next = (count: number): void => {
     const first = read
     let largest = 1
-    replica.readMany(rowKeys.slice(first, first + count), (rows) => {
+    const visit = (rows: readonly LocalRow[]): void => {
       const goesOn = guard.slices.run(visitor.kind, () =>
         rows.every((row, index) => {
+          if (!row.known && isWanted?.() === false) return false
           read++
           largest = Math.max(largest, row.object?.length ?? 0)
           return visitor.each(row, first + index) !== false
         }),
       )
-      if (!goesOn || read === rowKeys.length) guard.slices.run(visitor.kind, visitor.done)
+      if (!goesOn || read === rowKeys.length || isWanted?.() === false)
+        guard.slices.run(visitor.kind, visitor.done)
       else next(Math.min(MAX_ROWS, Math.max(1, Math.floor(bytesAtOnce / largest))))
-    })
+    }
+    replica.readMany(rowKeys.slice(first, first + count), visit, isWanted)
   }
   next(FIRST_ROWS)
 }

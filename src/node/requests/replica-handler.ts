@@ -174,12 +174,13 @@ export class ReplicaHandler {
     }
     const { clock, outbox } = this.#deps
     this.#latency.began(from, id)
-    this.#process(from, message, (answer) => {
+    const untilMs = clock.monotonicMs() + leftMs
+    this.#process(from, message, untilMs, (answer) => {
       this.#latency.ended(from, id)
       // A large object is not queued for a congested peer.
       if (answer.object.length <= limits.largeValueBytes || !outbox.isCongested(from))
         this.#deps.reply(from, answer)
-      else this.#replyLater(from, message, clock.monotonicMs() + leftMs)
+      else this.#replyLater(from, message, untilMs)
     })
   }
 
@@ -189,7 +190,7 @@ export class ReplicaHandler {
     outbox.answerLater(from, (done) => {
       if (clock.monotonicMs() >= untilMs) return done()
       if (this.#isCurrent(message.ring, message.rowKey))
-        return this.#process(from, message, (answer) => {
+        return this.#process(from, message, untilMs, (answer) => {
           reply(from, answer)
           done()
         })
@@ -198,15 +199,24 @@ export class ReplicaHandler {
     })
   }
 
-  #process(from: string, { id, rowKey, digest }: ReplicaRead, reply: (answer: ReplicaRow) => void): void {
-    const { reads, replica } = this.#deps
+  #process(
+    from: string,
+    { id, rowKey, digest }: ReplicaRead,
+    untilMs: number,
+    reply: (answer: ReplicaRow) => void,
+  ): void {
+    const { clock, reads, replica } = this.#deps
     const begun = reads.enter()
-    replica.read(rowKey, (row) => {
+    const isWanted = () => clock.monotonicMs() < untilMs
+    const tell = (row: LocalRow): void => {
       const answer = this.#readReply(id, row, digest)
       const tells = row.isDamaged && this.#deps.wireWith(from) >= WIRE_OF_DISK_LOSSES
-      reply(tells ? { ...answer, damaged: true } : answer)
+      // `unknown` would make the peer doubt a row that was only left unread.
+      if (!row.known && !row.isDamaged && !isWanted()) reply({ ...answer, status: ReplicaStatus.overloaded })
+      else reply(tells ? { ...answer, damaged: true } : answer)
       reads.leave(begun)
-    })
+    }
+    replica.read(rowKey, tell, isWanted)
   }
 
   #overload(): LocalFault | undefined {

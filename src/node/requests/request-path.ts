@@ -36,7 +36,7 @@ import { Outbox } from '../peers/outbox.js'
 import type { Peers } from '../peers/peers.js'
 import type { Rebuilder } from '../repair/rebuilder.js'
 import type { PrunableFingerprints } from '../replica/prunable-fingerprints.js'
-import { needsDisk, Replica } from '../replica/replica.js'
+import { type LocalRow, needsDisk, Replica } from '../replica/replica.js'
 import type { Service, Services } from '../service.js'
 import type { Started } from '../startup.js'
 import type { StorageGuard } from '../storage/index.js'
@@ -137,7 +137,7 @@ export class RequestPath {
       network,
       scheduler,
       unsent: (id, to) => this.#route(id, { kind: 'unsent', to }),
-      isOpen: (id) => this.conversations.has(id) || node.services.owns(id),
+      isOpen: (id) => this.#isOpen(id),
       takesParts: (peer) => node.membershipService.versions.wireWith(peer) >= WIRE_OF_MESSAGE_PARTS,
       wake,
     })
@@ -466,7 +466,7 @@ export class RequestPath {
 
   #readNow(effect: Effect & { kind: 'read' }): void {
     const { conversation, rowKey } = effect
-    this.replica.read(rowKey, ({ object, known, incomplete }) => {
+    const tell = ({ object, known, incomplete }: LocalRow): void => {
       const bytes = object?.length ?? 0
       if (!this.conversations.mayHold(conversation, 'requests', bytes, () => this.#read(effect))) return
       this.#route(conversation, {
@@ -475,7 +475,12 @@ export class RequestPath {
         known,
         counts: !incomplete && !this.#node.membership.own.incomplete,
       })
-    })
+    }
+    this.replica.read(rowKey, tell, () => this.#isOpen(conversation))
+  }
+
+  #isOpen(conversation: number): boolean {
+    return this.conversations.has(conversation) || this.#node.services.owns(conversation)
   }
 
   #submit(effect: Effect & { kind: 'write' | 'merge' }): void {

@@ -48,6 +48,7 @@ import {
   type GuardStats,
   type IndexPage,
   type IndexRange,
+  type IsWanted,
   type Lost,
   type OpenFailure,
   type OpenReport,
@@ -275,8 +276,8 @@ export class StorageGuard {
   }
 
   /** Returns one result per key. The reads of a turn share one lookup in the engine. */
-  read(rowKeys: readonly Uint8Array[], done: RowsRead): void {
-    this.#reads.read(rowKeys, done)
+  read(rowKeys: readonly Uint8Array[], done: RowsRead, isWanted?: IsWanted): void {
+    this.#reads.read(rowKeys, done, isWanted)
   }
 
   /** The most keys for one `read`, which holds all its rows in memory. */
@@ -402,8 +403,8 @@ export class StorageGuard {
   }
 
   /** The buckets that have rows here; undefined if the scan failed or met damage. */
-  scanBuckets(range: BucketRange, done: (found: FirstKey[] | undefined) => void): void {
-    this.whenDurable((durable) => (durable ? this.#scans.buckets(range, done) : done(undefined)))
+  scanBuckets(range: BucketRange, done: (found: FirstKey[] | undefined) => void, isWanted?: IsWanted): void {
+    this.whenDurable((durable) => (durable ? this.#scans.buckets(range, done, isWanted) : done(undefined)))
   }
 
   /** A page of records in order of their keys. */

@@ -18,7 +18,7 @@ import type { CommitQueue } from './commit-queue.js'
 import { engineToRowKey, isTreePage, openPayload, rowKeyToEngine } from './format.js'
 import type { OwnedEngine } from './owned-engine.js'
 import { hashOf, type RowCache } from './row-cache.js'
-import type { GuardListener, GuardStats, RecordRead, RowRead, Turn } from './types.js'
+import type { GuardListener, GuardStats, IsWanted, RecordRead, RowRead, Turn } from './types.js'
 import type { WriteBuffer } from './write-buffer.js'
 
 interface RowRequest {
@@ -27,6 +27,7 @@ interface RowRequest {
   left: number
   isDamaged: boolean
   readonly done: RowsRead
+  readonly isWanted: IsWanted | undefined
 }
 
 /** `isDamaged`: a row is unreadable because it is corrupt, not for a reason that may pass. */
@@ -94,9 +95,9 @@ export class ReadQueue {
     this.#deps = deps
   }
 
-  read(rowKeys: readonly Uint8Array[], done: RowsRead): void {
+  read(rowKeys: readonly Uint8Array[], done: RowsRead, isWanted?: IsWanted): void {
     const rows = new Array<RowRead>(rowKeys.length)
-    const asked: RowRequest = { rowKeys, rows, left: 0, isDamaged: false, done }
+    const asked: RowRequest = { rowKeys, rows, left: 0, isDamaged: false, done, isWanted }
     for (let slot = 0; slot < rowKeys.length; slot++) {
       const held = this.#deps.buffer?.get(rowKeys[slot]!)
       if (held === 'dropped') continue
@@ -136,7 +137,7 @@ export class ReadQueue {
     while (this.#misses.length > 0 && this.#lookups.length < limits.storageLookups) {
       const misses = this.#misses
         .splice(0, this.#nextLookupSize())
-        .filter((miss) => !this.#answerFromMemory(miss))
+        .filter((miss) => !this.#answerFromMemory(miss) && !this.#dropIfUnwanted(miss))
       if (misses.length > 0) this.#start(misses)
     }
     this.#deps.stats.queuedReads = this.#misses.length
@@ -149,6 +150,12 @@ export class ReadQueue {
     const row = buffer?.get(rowKey) ?? cache.get(rowKey)
     if (row !== undefined) this.#answer(miss, row === 'dropped' ? undefined : row)
     return row !== undefined
+  }
+
+  #dropIfUnwanted(miss: Miss): boolean {
+    const isDropped = miss.asked.isWanted?.() === false
+    if (isDropped) this.#answer(miss, 'unreadable')
+    return isDropped
   }
 
   /** How many of the waiting misses the next getMany takes. */

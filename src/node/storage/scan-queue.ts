@@ -37,6 +37,7 @@ import type {
   FirstKey,
   IndexPage,
   IndexRange,
+  IsWanted,
   RecordPage,
   RecordRange,
   RecordSpace,
@@ -65,7 +66,7 @@ interface Bounds {
 
 /** A queued engine scan. */
 interface Waiting {
-  readonly range: ScanRange
+  readonly range: ScanRange & { readonly isWanted?: IsWanted | undefined }
   readonly done: (result: ScanResult | undefined) => void
 }
 
@@ -132,7 +133,15 @@ export class ScanQueue {
     const { reverse, maxRows } = part
     const [from, to] = [Buffer.from(part.from, 'latin1'), Buffer.from(part.to, 'latin1')]
     const quick = maxRows <= limits.quickScanRows
-    const range = { from, to, reverse, quick, maxRows, maxBytes: limits.storageScanBytes }
+    const range = {
+      from,
+      to,
+      reverse,
+      quick,
+      maxRows,
+      maxBytes: limits.storageScanBytes,
+      isWanted: asked.isWanted,
+    }
     this.#enqueue(range, (result) =>
       done(result === undefined ? { keys: [], ...FAILED } : this.#indexPage(asked, range, result)),
     )
@@ -165,7 +174,7 @@ export class ScanQueue {
   }
 
   /** Each read is queued separately, so other scans run in between. One read serves the seeks of several small buckets. */
-  buckets(asked: BucketRange, done: (found: FirstKey[] | undefined) => void): void {
+  buckets(asked: BucketRange, done: (found: FirstKey[] | undefined) => void, isWanted?: IsWanted): void {
     const scan = bucketScan(asked)
     const to = endOfIndex()
     /** By the length of the names, since each length is a run of its own: the rows after the last seek. */
@@ -180,7 +189,14 @@ export class ScanQueue {
       const from = step.value
       const known = ahead.get(from[1]!)?.find(({ key }) => Buffer.compare(key, from) >= 0)
       if (known !== undefined) return advance(known)
-      const range = { from, to, quick: true, maxRows: BUCKET_ROWS_AHEAD, maxBytes: limits.storageScanBytes }
+      const range = {
+        from,
+        to,
+        quick: true,
+        maxRows: BUCKET_ROWS_AHEAD,
+        maxBytes: limits.storageScanBytes,
+        isWanted,
+      }
       this.#enqueue(range, (result) => {
         if (result === undefined || !inOrder(range, result)) return done(undefined)
         if (result.rows.length === 0 && !result.done) return done(undefined)
@@ -221,7 +237,7 @@ export class ScanQueue {
     return { records, ...pageEnd(range, result, hasUnreadable) }
   }
 
-  #enqueue(range: ScanRange | undefined, done: (result: ScanResult | undefined) => void): void {
+  #enqueue(range: Waiting['range'] | undefined, done: (result: ScanResult | undefined) => void): void {
     const lane = range?.quick ? this.#quick : this.#long
     if (range === undefined || lane.waiting.length >= limits.storageQueueScans) {
       this.#deps.turn.after(() => done(undefined))
@@ -239,8 +255,8 @@ export class ScanQueue {
     }
   }
 
-  #start(lane: Lane, { range, done }: Waiting): void {
-    if (!this.#deps.mayRead()) {
+  #start(lane: Lane, { range: { isWanted, ...range }, done }: Waiting): void {
+    if (!this.#deps.mayRead() || isWanted?.() === false) {
       done(undefined)
       return
     }

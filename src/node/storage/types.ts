@@ -239,7 +239,11 @@ export interface RecordPage extends Page {
   readonly records: readonly { readonly key: Uint8Array; readonly value: Uint8Array | 'unreadable' }[]
 }
 
+/** Asked when a read leaves its queue. If it returns false the read fails without touching the disk. Once false, it stays so. */
+export type IsWanted = () => boolean
+
 export interface IndexRange {
+  readonly isWanted?: IsWanted
   readonly bucket: Uint8Array
   /** The id of an index's build. The range and its page then have positions in the place of keys. */
   readonly build?: string | undefined

@@ -34,6 +34,7 @@ import {
   type WatchSubscribe,
 } from '../../wire/messages.js'
 import { WIRE_OF_EXPIRY_REMAINDERS } from '../../wire/versions.js'
+import { PageTime } from '../listing/page-time.js'
 import type { Outbox } from '../peers/outbox.js'
 import { RECORDS } from '../records.js'
 import { type Replica, readEach } from '../replica/replica.js'
@@ -402,8 +403,10 @@ export class Publisher implements Service {
     const refuseStale = () => answer({ status: ReplicaStatus.stale, state: membership.encoded })
     if (isStale()) return refuseStale()
     const start = after.length > 0 ? { after } : {}
+    // Every release waits this long for the page of a watch.
+    const time = new PageTime(this.#deps.clock, limits.defaultTimeoutMs)
     guard.scanIndex(
-      { bucket, prefix, ...start, maxRows: this.#deps.watchPageKeys },
+      { bucket, prefix, ...start, maxRows: this.#deps.watchPageKeys, isWanted: time.isAwaited },
       ({ keys, next, ...page }) => {
         // A page that goes on but shows no key does not tell how far it reaches.
         if (page.failed || (next !== undefined && keys.length === 0))
@@ -413,6 +416,7 @@ export class Publisher implements Service {
         let [read, bytes, incomplete] = [0, 0, page.damaged]
         readEach(this.#deps, rowKeys, {
           kind: 'scan',
+          isWanted: () => time.mayGrow(read),
           each: ({ object, known, ...row }, index) => {
             const rowKey = rowKeys[index]!
             if (object !== undefined) rows.push({ rowKey, object })
@@ -424,6 +428,7 @@ export class Publisher implements Service {
             return bytes < Math.min(maxBytes, limits.watchPageBytes)
           },
           done: () => {
+            if (!time.isAwaited()) return answer({ status: ReplicaStatus.unavailable })
             // Under a newer ring, rows may have been dropped meanwhile.
             if (isStale()) return refuseStale()
             const last = read < keys.length || next !== undefined ? keys[read - 1]! : NOTHING

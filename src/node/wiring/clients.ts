@@ -93,7 +93,7 @@ export function wireListing(base: Base, { wireInUse, wireWith }: Cluster, { atom
   const { steadyMs = limits.steadyMs } = base.options
   const holdsHintsFor = (owner: string) => replica.hints.count.hintsFor(owner) > 0
   return {
-    bucketNames: new BucketNames({ membership, conversations, perform, wireInUse, wireWith }),
+    bucketNames: new BucketNames({ clock, membership, conversations, perform, wireInUse, wireWith }),
     keyLister: new KeyLister({ clock, guard, replica, membership, reply }),
     listing: new Listing({
       clock,

@@ -74,6 +74,8 @@ interface Candidate {
   readonly key: Uint8Array
   /** The key itself, or its position in an index: that of the entry, and once it is listed, that of its value. */
   position: Uint8Array
+  /** Its position in the members' pages. */
+  readonly foundAt: Uint8Array
   /** What each page has of it, in the order of the pages. */
   readonly by: readonly (KeyState | undefined)[]
   /** Undefined until a read has decided. */
@@ -168,6 +170,7 @@ export class ListMachine {
     out: ListEffect[],
   ): void {
     if (this.#closed) return
+    if (outcome.status === 'error' && outcome.code === 'TIMEOUT') this.cutShort(out)
     if (outcome.status === 'error') return this.#finish(out, outcome)
     const name = latin1(key)
     this.#decideBy(this.#undecided.get(name)!, outcome.object)
@@ -175,7 +178,17 @@ export class ListMachine {
     this.#readNext(1, out)
   }
 
+  /** Time is running out. Ends the page before the first key that is still being read, unless that is its first. */
+  cutShort(out: ListEffect[]): void {
+    const decided = this.#candidates.findIndex(({ isListed }) => isListed === undefined)
+    if (decided <= 0) return
+    this.#candidates.length = decided
+    this.#next = this.#candidates.at(-1)!.foundAt
+    this.#answer(out)
+  }
+
   expire(out: ListEffect[]): void {
+    this.cutShort(out)
     this.#finish(out, { status: 'error', code: 'TIMEOUT' })
   }
 
@@ -265,6 +278,7 @@ export class ListMachine {
       yield {
         key: this.#task.query ? keyAt(key) : key,
         position: key,
+        foundAt: key,
         by,
         isListed: undefined,
         object: undefined,
@@ -311,7 +325,10 @@ export class ListMachine {
   #readNext(count: number, out: ListEffect[]): void {
     for (const key of this.#unread.splice(0, count))
       out.push({ kind: 'read-key', conversation: this.id, key })
-    if (this.#undecided.size > 0) return
+    if (this.#undecided.size === 0) this.#answer(out)
+  }
+
+  #answer(out: ListEffect[]): void {
     const next = this.#next
     let listed = this.#candidates.filter(({ isListed }) => isListed)
     if (this.#task.query !== undefined)

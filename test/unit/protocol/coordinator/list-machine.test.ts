@@ -62,6 +62,16 @@ test('a page ends where the shortest unfinished answer does, in both directions'
   t.is(told(played({ x: held('dcba'), y: held('dc') }, { reverse: true }, 'xy').out), 'dc, next c')
 })
 
+test('a page that runs out of time ends before its first undecided key', (t) => {
+  const { machine } = played({ x: held('abcd'), y: held('bd') })
+  const out: ListEffect[] = []
+  machine.cutShort(out)
+  t.is(out.length, 0)
+  machine.keyRead(Buffer.from('a'), { status: 'ok', object: OBJECT }, out)
+  machine.expire(out)
+  t.is(told(out), 'ab, next b')
+})
+
 test('deleted keys take no room', (t) => {
   const of = (letters: string) => told(played({ x: held(letters), y: held(letters) }, { limit: 2 }).out)
   t.is(of('ABcDeFg'), 'ce, next e')

@@ -1,0 +1,92 @@
+/** Work for a request ends with its deadline, on every member. */
+import test from 'ava'
+import { limits } from '../../../../src/common/limits.js'
+import type { Listed } from '../../../../src/node/requests.js'
+import { SPEAKS, WIRE_OF_LIST_DEADLINES } from '../../../../src/wire/versions.js'
+import { SimEngine } from '../../../sim/engine.js'
+import type { SimHost } from '../../../sim/host.js'
+import { BUCKET, ScriptedCluster } from '../scripted-cluster.js'
+
+const KEYS = Array.from({ length: 200 }, (_, at) => `k${1_000 + at}`)
+const RANGE = { bucket: BUCKET, prefix: Buffer.alloc(0), after: undefined, limit: 1_000 }
+const DISK_MS = 100
+
+let engineCalls = 0
+for (const name of ['getMany', 'scan'] as const)
+  Object.assign(SimEngine.prototype, {
+    [name]: new Proxy(SimEngine.prototype[name], {
+      apply(call, engine, args) {
+        engineCalls++
+        return Reflect.apply(call, engine, args)
+      },
+    }),
+  })
+
+const cluster = ScriptedCluster.formed(3, { exchangeEveryMs: 3_600_000 })
+const [host] = cluster.hosts as [SimHost]
+for (const key of KEYS) cluster.write(host, 'put', key)
+cluster.wait(5_000)
+for (const { disk } of cluster.hosts) disk.slowMs = DISK_MS
+
+/** Begins many requests, and counts the members' disk reads after the deadline. */
+function readsAfter(begin: (key: Buffer, deadlineMs: number) => void): number {
+  const deadlineMs = host.clock.monotonicMs() + 3 * DISK_MS
+  for (const key of KEYS) host.process!.enter('request', () => begin(Buffer.from(key), deadlineMs))
+  cluster.wait(6 * DISK_MS)
+  engineCalls = 0
+  cluster.wait(20 * DISK_MS)
+  return engineCalls
+}
+
+test.serial('listings of keys and buckets read nothing after their deadline', (t) => {
+  t.is(
+    readsAfter((_, deadlineMs) => host.node!.list({ ...RANGE, deadlineMs }, () => {})),
+    0,
+  )
+  const names = { from: Buffer.from('a'), to: Buffer.from('z'), limit: 10 }
+  t.is(
+    readsAfter((_, deadlineMs) => host.node!.bucketNames({ ...names, deadlineMs }, () => {})),
+    0,
+  )
+})
+
+test.serial('gets that wait for the disk are dropped at their deadline', (t) => {
+  const { storageLookupRows } = limits
+  t.teardown(() => void Object.assign(limits, { storageLookupRows }))
+  Object.assign(limits, { storageLookupRows: 1 })
+  t.is(
+    readsAfter((key, deadlineMs) => host.node!.get({ bucket: BUCKET, key, deadlineMs }, () => {})),
+    0,
+  )
+})
+
+test.serial('a listing that cannot fill its page in time returns shorter ones, and misses no key', (t) => {
+  const pages: Listed[] = []
+  do {
+    const request = {
+      ...RANGE,
+      after: pages.at(-1)?.next,
+      deadlineMs: host.clock.monotonicMs() + 5 * DISK_MS,
+    }
+    const page = cluster.ask<Listed>(host, (node, _, done) => node.list(request, done))
+    if (page.status === 'error') return t.fail(page.code)
+    pages.push(page)
+  } while (!pages.at(-1)!.done)
+  t.true(pages.length > 1)
+  t.deepEqual(
+    pages.flatMap(({ keys }) => keys.map((key) => `${Buffer.from(key)}`)),
+    KEYS,
+  )
+})
+
+test.serial('members of earlier releases are not told the time that is left', (t) => {
+  const wire = { ...SPEAKS.wire, max: WIRE_OF_LIST_DEADLINES - 1 }
+  const old = ScriptedCluster.formed(2, { speaks: { ...SPEAKS, wire } })
+  const told: unknown[] = []
+  old.filter((message) => {
+    if (message.type === 'listKeys') told.push(message.leftMs)
+    return false
+  })
+  old.ask<Listed>(old.hosts[0]!, (node, deadlineMs, done) => node.list({ ...RANGE, deadlineMs }, done))
+  t.deepEqual(told, [undefined])
+})
