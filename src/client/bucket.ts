@@ -37,6 +37,7 @@ import {
 } from './listing.js'
 import type { Merge } from './merges.js'
 import { unmarkElements } from './schemas/elements.js'
+import { overlaid } from './schemas/trees.js'
 import type { Writable } from './schemas/types.js'
 import { SKIP, type Skip, type Skipped, type Updater } from './skip.js'
 import { traceMethods } from './tracing.js'
@@ -51,7 +52,7 @@ import {
   type Written,
   writtenIn,
 } from './transport/target.js'
-import { ValueCoder, type ValueOptions } from './value-coder.js'
+import { type NormalizeOptions, ValueCoder, type ValueOptions } from './value-coder.js'
 import { type Mirror, type MirrorOptions, openMirror } from './watch/mirror.js'
 import type { EndlessWatch, Watch, WatchEvent, WatchOptions } from './watch/watch.js'
 
@@ -321,17 +322,17 @@ export class PlainBucket<Value, Input = never> {
   update(
     key: Key,
     change: Updater<Value, Writable<Value, Input>>,
-    options?: ReadOptions & SetOptions,
+    options?: ReadOptions & SetOptions & NormalizeOptions,
   ): Promise<Updated<Value>>
   update(
     key: Key,
     change: Updater<Value, Writable<Value, Input> | Skip>,
-    options?: ReadOptions & SetOptions,
+    options?: ReadOptions & SetOptions & NormalizeOptions,
   ): Promise<Updated<Value> | (Skipped<Value> & Marked)>
   async update(
     key: Key,
     change: Updater<Value, unknown>,
-    options: ReadOptions & SetOptions = {},
+    options: ReadOptions & SetOptions & NormalizeOptions = {},
   ): Promise<Updated<Value> | (Skipped<Value> & Marked)> {
     if (typeof change !== 'function') throw badArgument('update takes a function; set takes a value')
     checkWrite('update', options)
@@ -355,13 +356,14 @@ export class PlainBucket<Value, Input = never> {
           skipped = { skipped: true, value: read.value }
           return undefined
         }
-        const encoded = await encode(returned)
+        const encoded = await encode(returned, options)
         value = encoded.value
         return {
           value: encoded.bytes,
           contentType: this.#coder.codec.contentType,
           expiry: ttl ?? before?.expiry ?? sameExpiry(read),
           namesExpiry: ttl !== undefined || before?.namesExpiry === true,
+          defaults: overlaid(encoded.defaults, before?.defaults),
         }
       },
       holdsDocuments: this.holdsDocuments,

@@ -250,8 +250,13 @@ export function issueText({
   issues,
 }: Extract<SchemaResult<unknown>, { readonly issues: readonly unknown[] }>): string {
   const [first] = issues
-  const path = first?.path?.map((part) =>
+  const path = first && issuePath(first)
+  return `${path ? `${path}: ` : ''}${first?.message ?? 'refused'}`
+}
+
+/** The names that lead to an issue, joined by dots. */
+export function issuePath({ path = [] }: { readonly path?: readonly unknown[] | undefined }): string {
+  return Array.from(path, (part) =>
     typeof part === 'object' && part !== null && 'key' in part ? part.key : part,
-  )
-  return `${path === undefined || path.length === 0 ? '' : `${path.join('.')}: `}${first?.message ?? 'refused'}`
+  ).join('.')
 }

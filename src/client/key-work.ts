@@ -63,6 +63,8 @@ export interface Draft {
   readonly expiry: Fields
   /** False if `expiry` only keeps what was read. */
   readonly namesExpiry: boolean
+  /** Of a document: the schema's defaults in `value` that were not stored before. They must not undo a concurrent write. */
+  readonly defaults?: unknown
 }
 
 /** What the first draft of a write was built on: the versions that were read, or the draft that was written since. */

@@ -7,6 +7,7 @@ import { CodecError } from './errors.js'
 import { ConvertedReads, conversions } from './schemas/converted-reads.js'
 import { withStoredDigits } from './schemas/edits.js'
 import { markElements, unmarkElements, type View } from './schemas/elements.js'
+import { newDefaults } from './schemas/gaps.js'
 import { type Encoded, type Refusal, SchemaWrite } from './schemas/schema-write.js'
 import { snapshotOf } from './schemas/trees.js'
 import type { RawVersion } from './transport/target.js'
@@ -16,6 +17,16 @@ export interface ValueOptions<Value, Input = unknown> {
   readonly codec?: CodecName | Codec<Value>
   /** Checks values that are read and written, and gives their type. Reads give its output, and writes also take its input. */
   readonly schema?: Schema<Value, Input>
+}
+
+export interface NormalizeOptions {
+  /** Also stores the schema's defaults and computed fields that the function has left alone, so that indexes find them. */
+  readonly normalize?: boolean | undefined
+}
+
+interface Edited<Value> extends Encoded<Value> {
+  /** As in a `Draft`. */
+  readonly defaults: unknown
 }
 
 type Key = string | Uint8Array
@@ -70,19 +81,25 @@ export class ValueCoder<Value> {
       ? read.map(([raw, shown]) => ({ stored: this.decoded(key, raw), shown: snapshotOf(shown) }))
       : []
     const marked = read.filter(([, shown], at) => schema && markElements({ ...views[at]!, shown }))
-    return async (returned: unknown): Promise<Encoded<Value>> => {
+    return async (returned: unknown, { normalize }: NormalizeOptions = {}): Promise<Edited<Value>> => {
       for (const [, shown] of marked) unmarkElements([returned, shown])
       if (returned === undefined && codec === CODECS.json)
         throw this.#refused(key, {
           reason: 'the function returned undefined; return a value, or SKIP to write nothing',
         })
-      const nowMs = isDocument ? this.#caller.platform.wallMs() : undefined
       const { bytes, value } = schema
-        ? await this.#found(key, new SchemaWrite(schema, codec).edited(views, returned, nowMs), deadline)
+        ? await this.#found(key, new SchemaWrite(schema, codec).edited(views, returned, normalize), deadline)
         : { bytes: this.#bytesOf(key, returned), value: returned }
-      if (schema) this.#noteRead(key, bytes, codec.decode(new Uint8Array(bytes)), value)
+      const written = schema && codec.decode(new Uint8Array(bytes))
+      if (schema) this.#noteRead(key, bytes, written, value)
+      const defaults =
+        schema && isDocument ? newDefaults({ stored: written, read: value, views, returned }) : undefined
       const stored = codec === CODECS.json ? read.map(([raw]) => raw.value) : []
-      return { bytes: this.#charged(withStoredDigits(stored, bytes), deadline), value: value as Value }
+      return {
+        bytes: this.#charged(withStoredDigits(stored, bytes), deadline),
+        value: value as Value,
+        defaults,
+      }
     }
   }
 

@@ -47,6 +47,11 @@ export function lacksParameter(error: AnsweredError | undefined, ...names: strin
   return says(error, new RegExp(`^Unknown \\w+ "(${names.join('|')})"`))
 }
 
+/** True if the operator `update` has a field that a node before 0.6.0 does not know. */
+export function lacksUpdateField(error: AnsweredError): boolean {
+  return says(error, /^update takes the objects from and to, and may take the texts seen and expiresAt;/)
+}
+
 /** True if the node does not know the op of a WebSocket request. */
 export function lacksOp(error: AnsweredError): boolean {
   return says(error, /^No op is called/)

@@ -53,6 +53,19 @@ const FAN = { label: 'fan', count: 1, maker: 'A' }
 const LED = { label: 'led', count: 2, maker: 'B' }
 const INPUT = { name: 'hall', interval: 5, tags: 'x,y', seenAt: MAY, parts: [] }
 const STORED = { ...INPUT, parts: [FAN, LED], site: 'Bonn' }
+const TICKET = z
+  .object({
+    id: z.string().default(() => crypto.randomUUID()),
+    status: z.string().default('open'),
+    due: z.string().trim(),
+    wait: z.number().transform(toMs),
+    lines: z.array(z.object({ n: z.number() }).transform(({ n }) => ({ n, twice: 2 * n }))),
+  })
+  .transform((one) => ({
+    ...one,
+    queue: `${one.status}/${one.due}`,
+    ...(one.status === 'closed' && { isDone: true }),
+  }))
 const KINDS = ['bucket', 'documents', 'atomic'] as const
 
 /** A bucket with the schema, whose key `k` holds `first`. The calls that are used here are alike in all kinds. */
@@ -134,12 +147,60 @@ for (const kind of KINDS) {
     t.deepEqual(await stored(), { ...STORED, interval: 6 })
   })
 
-  test(`${kind}: an update that creates a key stores its random and timed defaults`, async (t) => {
+  test(`${kind}: an update that creates a key stores its defaults`, async (t) => {
     const id = z.string().default(() => crypto.randomUUID())
     const schema = z.object({ id, at: z.number().default(Date.now), unit: z.string().default('C') })
     const { typed, stored } = await opened(kind, schema)
-    const { unit, ...computed } = (await typed.update('k', () => ({}))).value
-    t.deepEqual(await stored(), kind === 'documents' ? computed : { unit, ...computed })
+    const { value } = await typed.update('k', () => ({}))
+    t.deepEqual(await stored(), { ...value, unit: 'C' })
+  })
+
+  test(`${kind}: computed fields follow an edit, and come and go with it`, async (t) => {
+    const first = { due: 'may', wait: 5, site: 'Bonn', lines: [{ n: 1, note: 'a' }] }
+    const { typed, stored } = await opened(kind, TICKET, first)
+    await typed.update('k', (old) => ({ ...old, status: 'closed' }))
+    t.deepEqual(await stored(), { ...first, status: 'closed', queue: 'closed/may', isDone: true })
+    await typed.update('k', (old) => ({
+      ...old,
+      status: undefined,
+      lines: [{ n: 3 }, { ...old!.lines[0], n: 2 }],
+    }))
+    const lines = [
+      { n: 3, twice: 6 },
+      { n: 2, twice: 4, note: 'a' },
+    ]
+    t.deepEqual(await stored(), { ...first, status: 'open', queue: 'open/may', lines })
+    await typed.set('k', { ...(await typed.get('k')).value, wait: 7, due: 'june' })
+    t.like(await stored(), { wait: 7, queue: 'open/june' })
+  })
+
+  test(`${kind}: normalize stores what reads show, and keeps unknown and converted fields`, async (t) => {
+    const first = { due: ' may ', wait: 5, site: 'Bonn', queue: 'stale', lines: [{ n: 1, note: 'a' }] }
+    const { typed, stored } = await opened(kind, TICKET, first)
+    await typed.update('k', (old) => old!)
+    t.deepEqual(await stored(), first)
+    const { value } = await typed.update('k', (old) => old!, { normalize: true })
+    const lines = [{ n: 1, twice: 2, note: 'a' }]
+    t.deepEqual(await stored(), {
+      ...first,
+      id: value.id,
+      due: 'may',
+      status: 'open',
+      queue: 'open/may',
+      lines,
+    })
+  })
+
+  test(`${kind}: a default does not return to a list or a record that an update has emptied`, async (t) => {
+    const schema = z.object({
+      tags: z.array(z.string()).default(['new']),
+      votes: z.record(z.string(), z.number()).default({ a: 1 }),
+    })
+    for (const first of [{}, schema.parse({})]) {
+      const { typed, stored } = await opened(kind, schema, first)
+      await typed.update('k', () => ({ tags: [], votes: {} }))
+      t.deepEqual(await stored(), { tags: [], votes: {} })
+    }
   })
 
   test(`${kind}: update keeps the digits of long numbers`, async (t) => {
@@ -177,6 +238,74 @@ test('a default does not overwrite a concurrent change of a document', async (t)
     return { look: { ...old!.look, size: 2 } }
   })
   t.deepEqual(await stored(), { site: 'Bonn', look: { hue: 7, size: 2 } })
+})
+
+test('defaults that an update stores or appends to lose no concurrent change', async (t) => {
+  const schema = z.object({ unit: z.string().default('C'), tags: z.array(z.string()).default(['a', 'b']) })
+  const value = new TextEncoder().encode('{"set":{"unit":"F","tags":["a","b","x"]}}')
+  const cases = [
+    [undefined, {}, ['a', 'b', 'x']],
+    [{}, { unit: 'C', tags: ['a', 'b', 'z', 'y'] }, ['a', 'b', 'x', 'z', 'y']],
+    [{}, { unit: 'C', tags: ['b'] }, ['b', 'x']],
+  ] as const
+  for (const [first, returned, tags] of cases) {
+    const { name, typed, stored } = await opened('documents', schema, first)
+    const race = () => db.call({ op: 'change', bucket: name, key: 'k', value }, true, db.deadline({}))
+    await typed.update('k', () => race().then(() => returned), { normalize: true })
+    t.deepEqual(await stored(), { unit: 'F', tags })
+  }
+})
+
+test('a field that an edit hides from the schema stays stored', async (t) => {
+  const schema = v.union([
+    v.object({ by: v.literal('post'), city: v.string() }),
+    v.object({ by: v.literal('mail') }),
+  ])
+  const { typed, stored } = await opened('bucket', schema, { by: 'post', city: 'Bonn' })
+  await typed.update('k', (old) => ({ ...old, by: 'mail' }))
+  t.deepEqual(await stored(), { by: 'mail', city: 'Bonn' })
+})
+
+test('the operator set stores a null that the schema requires, and removes other fields', async (t) => {
+  const ofZod = { n: z.number(), to: z.string().nullable(), note: z.string().nullish() }
+  const ofValibot = { n: v.number(), to: v.nullable(v.string()), note: v.nullish(v.string()) }
+  const ofArk = { n: 'number', to: 'string | null', 'note?': 'string | null' } as const
+  const schemas: Schema<Record<string, unknown>>[] = [
+    z.object({ ...ofZod, inner: z.object(ofZod) }),
+    v.object({ ...ofValibot, inner: v.object(ofValibot) }),
+    type({ ...ofArk, inner: ofArk }),
+  ]
+  const twice = (fields: object) => ({ ...fields, inner: fields })
+  const [first, set] = [{ n: 1, to: 'ann', note: 'x' }, twice({ to: null, note: null })]
+  for (const schema of schemas) {
+    const tickets = db.documents(await newBucket(), { schema })
+    await tickets.change('k', { set })
+    t.false((await tickets.get('k')).found)
+    for (const replace of [undefined, { inner: first }]) {
+      await tickets.set('k', twice(first))
+      const { value } = await tickets.change('k', { replace, set }, { return: true })
+      t.deepEqual(value, twice({ n: 1, to: null }))
+    }
+  }
+})
+
+test('writes compile with a field for any JSON', async (t) => {
+  const [name, schema] = [await newBucket(), z.object({ n: z.number(), custom: z.json() })]
+  const [tickets, value] = [db.documents(name, { schema }), { n: 1, custom: { seats: [1] } }]
+  await db.bucket(name, { schema }).setMany([['p', value]])
+  await db.atomic(name, { schema }).create('a', value)
+  await db.documents<z.infer<typeof schema>>(name).set('k', value)
+  await tickets.set('k', value)
+  await tickets.update('k', (old) => ({ ...old!, n: 2 }))
+  await tickets.change('k', {
+    replace: { custom: { a: 1 } },
+    set: { custom: { b: [] } },
+    increment: { n: 1 },
+  })
+  t.deepEqual((await tickets.get('k')).value, { n: 3, custom: { a: 1, b: [] } })
+  t.is(typeof tickets.index('custom.a').count, 'function')
+  // @ts-expect-error: the other fields are still checked
+  await rejection(tickets.set('k', { ...value, n: 'one' }))
 })
 
 test('an update of merged siblings keeps the unknown fields of each', async (t) => {

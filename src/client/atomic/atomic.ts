@@ -37,7 +37,7 @@ import type { Writable } from '../schemas/types.js'
 import { SKIP, type Skip, type Skipped, type Updater } from '../skip.js'
 import { traceMethods } from '../tracing.js'
 import type { Fields } from '../transport/target.js'
-import { ValueCoder, type ValueOptions } from '../value-coder.js'
+import { type NormalizeOptions, ValueCoder, type ValueOptions } from '../value-coder.js'
 import type { Watch, WatchError, WatchMark, WatchOptions } from '../watch/watch.js'
 import { AtomicKey, type AtomicReply, isWritten } from './atomic-key.js'
 import { acquireLock, type Lock, type LockHolder, type LockOptions } from './lock.js'
@@ -270,17 +270,17 @@ export class AtomicKeys<Value, Input = never> {
   update(
     key: Key,
     change: Updater<Value, Writable<Value, Input>>,
-    options?: AtomicWriteOptions,
+    options?: AtomicWriteOptions & NormalizeOptions,
   ): Promise<AtomicUpdated<Value>>
   update(
     key: Key,
     change: Updater<Value, Writable<Value, Input> | Skip>,
-    options?: AtomicWriteOptions,
+    options?: AtomicWriteOptions & NormalizeOptions,
   ): Promise<AtomicUpdated<Value> | Skipped<Value>>
   async update(
     key: Key,
     change: Updater<Value, unknown>,
-    options: AtomicWriteOptions = {},
+    options: AtomicWriteOptions & NormalizeOptions = {},
   ): Promise<AtomicUpdated<Value> | Skipped<Value>> {
     if (typeof change !== 'function') throw badArgument('update takes a function; set takes a value')
     checkWrite('atomic update', options)
@@ -298,7 +298,7 @@ export class AtomicKeys<Value, Input = never> {
           skipped = { skipped: true, value: read.value }
           return undefined
         }
-        const encoded = await encode(returned)
+        const encoded = await encode(returned, options)
         value = encoded.value
         const expiry = ttl ?? { expiresAt: state.expiresAt ?? undefined }
         const { contentType } = this.#coder.codec

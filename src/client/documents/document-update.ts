@@ -18,7 +18,7 @@ const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
 export function updateText(
   fromBytes: Uint8Array | undefined,
   toBytes: Uint8Array,
-  read: { readonly seen: unknown; readonly expiresAt: unknown },
+  read: { readonly seen: unknown; readonly expiresAt: unknown; readonly defaults?: unknown },
   isBrief = false,
 ): string | undefined {
   const stored = fromBytes ? decoder.decode(fromBytes) : '{}'

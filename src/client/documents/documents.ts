@@ -1,7 +1,7 @@
 /** The client's API for a bucket of documents: JSON objects that are changed in place. See docs/documents.md. */
 
 import { decoder, encoder } from '../../common/msgpack.js'
-import { changeUpgradeError, lacksParameter } from '../../common/older-answers.js'
+import { changeUpgradeError, lacksParameter, lacksUpdateField } from '../../common/older-answers.js'
 import { checkOption, checkOptions, checkWrite } from '../arguments.js'
 import {
   type BucketOptions,
@@ -14,10 +14,11 @@ import {
   ttlField,
 } from '../bucket.js'
 import type { Caller } from '../client.js'
-import { jsonText } from '../codecs.js'
+import { jsonText, type Schema } from '../codecs.js'
 import type { Deadline } from '../deadline.js'
 import { asIndeterminate, CodecError, RotundaError, repeatableAs } from '../errors.js'
 import type { Base, DocumentChange, Draft } from '../key-work.js'
+import { onlyRemoves, withRequiredNulls } from '../schemas/required-nulls.js'
 import { traceMethods } from '../tracing.js'
 import {
   type Fields,
@@ -61,6 +62,7 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     'a put, import or restore has left a value beside the document: choose one and write it with set, or give the bucket a merge'
   readonly #caller: Caller
   readonly #name: Key
+  readonly #schema: Schema | undefined
 
   static {
     traceMethods<DocumentBucket<object>>(DocumentBucket, ['change'], (bucket) => ({
@@ -76,6 +78,7 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     super(caller, name, options)
     this.#caller = caller
     this.#name = name
+    this.#schema = options.schema
   }
 
   /**
@@ -100,13 +103,17 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
       // Older nodes do not know the option, so its default is not sent. The node checks other values.
       create: create === true ? undefined : create,
     }
+    const given = textOf(change)
+    const mayNeedNulls = this.#schema && given.includes(':null')
     const work: DocumentChange = {
       kind: 'change',
-      options: operation ? undefined : `${w} ${ttlMs} ${how.return} ${create}`,
-      text: textOf(change),
+      // Other changes in the key's queue may have another schema, or none.
+      options: operation || mayNeedNulls ? undefined : `${w} ${ttlMs} ${how.return} ${create}`,
+      text: given,
       send: (text, shared, isCombined) => {
         const name = operation ?? this.#caller.operation() + (isCombined ? COMBINED : '')
-        const sent = this.#sendChange(key, text, { operation: name, isCombined, ...how }, shared)
+        const send = mayNeedNulls ? this.#sendWithNulls : this.#sendChange
+        const sent = send.call(this, key, text, { operation: name, isCombined, ...how }, shared)
         return sent.catch((error) => Promise.reject(repeatableAs(name, error)))
       },
     }
@@ -139,7 +146,12 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     const how = { w, ...(draft.namesExpiry && draft.expiry) }
     let refused: string | undefined
     for (const isBrief of sibling ? [] : [false, true]) {
-      const text = updateText(read?.value, draft.value, { seen: base.seen, expiresAt }, isBrief)
+      const text = updateText(
+        read?.value,
+        draft.value,
+        { seen: base.seen, expiresAt, defaults: draft.defaults },
+        isBrief,
+      )
       const written = text !== refused && (await this.#tryAsChange(key, text, how, deadline))
       if (written) return written
       refused = text
@@ -168,6 +180,8 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
       return writtenIn(await this.#request(key, text, how, deadline))
     } catch (error) {
       if (!(error instanceof RotundaError)) throw error
+      const { defaults, ...update } = lacksUpdateField(error) ? JSON.parse(text).update : ({} as Fields)
+      if (defaults) return this.#tryAsChange(key, jsonText({ update }), how, deadline)
       // A cluster that is too old has also refused an earlier attempt that got no answer.
       if (changeUpgradeError(error) || (error.code === 'TOO_LARGE' && !error.isIndeterminate))
         return undefined
@@ -200,6 +214,25 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     if (typeof operation !== 'string') return
     const combined = isCombined ? text : undefined
     this.#caller.unsettled.add(queueIdOf(this.#name, key), operation, { sinceMs, combined })
+  }
+
+  async #sendWithNulls(key: Key, text: string, how: Fields, deadline: Deadline): Promise<Reply> {
+    const given = JSON.parse(text)
+    const change = await deadline.awaits(withRequiredNulls(this.#schema!, given))
+    const isRemoval = how.create === undefined && onlyRemoves(given)
+    try {
+      if (change)
+        return await this.#sendChange(
+          key,
+          jsonText(change),
+          isRemoval ? { ...how, create: false } : how,
+          deadline,
+        )
+    } catch (error) {
+      const isMissing = isRemoval && (error as RotundaError)?.code === 'NOT_FOUND'
+      if (!isMissing && !changeUpgradeError(error as Error)) throw error
+    }
+    return this.#sendChange(key, text, how, deadline)
   }
 
   async #sendChange(key: Key, text: string, how: Fields, deadline: Deadline): Promise<Reply> {

@@ -11,11 +11,11 @@ import { jsonText } from '../codecs.js'
 import { sourcesOf, type View } from './elements.js'
 import { counterparts, fieldOf, isFields, isSame, mapFields } from './trees.js'
 
-function viewsOfField(views: readonly View[], name: string): View[] {
+export function viewsOfField(views: readonly View[], name: string): View[] {
   return views.map(({ stored, shown }) => ({ stored: fieldOf(stored, name), shown: fieldOf(shown, name) }))
 }
 
-function viewsOfElements(views: readonly View[], returned: readonly unknown[]): View[][] {
+export function viewsOfElements(views: readonly View[], returned: readonly unknown[]): View[][] {
   const all = views.flatMap(({ stored, shown }) =>
     Array.isArray(stored) && Array.isArray(shown)
       ? counterparts(stored, shown).map((one, at) => ({ stored: one, shown: shown[at] }))
@@ -26,7 +26,7 @@ function viewsOfElements(views: readonly View[], returned: readonly unknown[]): 
 }
 
 /** The view that showed this very value. One that stores it comes before one that got it as a default. */
-function untouched(views: readonly View[], returned: unknown): View | undefined {
+export function untouched(views: readonly View[], returned: unknown): View | undefined {
   const equal = views.filter(({ shown }) => isSame(shown, returned))
   return equal.find(({ stored }) => stored !== undefined) ?? equal[0]
 }

@@ -8,17 +8,8 @@ import { type Codec, issueText, type Schema } from '../codecs.js'
 import { conversions, type EarlierRead } from './converted-reads.js'
 import { type Deviation, mapDeviations, withEdits } from './edits.js'
 import { asCopyOf, type View } from './elements.js'
-import {
-  counterparts,
-  type Fields,
-  fieldOf,
-  isFields,
-  isSame,
-  jsonOf,
-  mapFields,
-  mapLeaves,
-  restored,
-} from './trees.js'
+import { followsEdit, gapPaths, mapGaps, type Place, withoutPath } from './gaps.js'
+import { counterparts, fieldOf, isFields, isSame, jsonOf, mapFields, mapLeaves, restored } from './trees.js'
 
 /** Bytes to write, and what a read makes of them. */
 export interface Encoded<Value = unknown> {
@@ -78,8 +69,12 @@ function isDerived({ views, read }: Deviation): boolean {
   return read !== undefined && views.some(({ stored, shown }) => stored === undefined && isSame(shown, read))
 }
 
-/** A default within this distance of the clock is taken for the present time. */
-const NOW_MS = 60_000
+function differences(stored: unknown, read: unknown): string[] {
+  return gapPaths({ stored, read, views: [] })
+}
+
+/** Bounds the search in a record with thousands of converted fields. Outer fields are tried first. */
+const MAX_TRIALS = 64
 
 export class SchemaWrite {
   readonly #schema: Schema
@@ -93,7 +88,7 @@ export class SchemaWrite {
     this.#codec = codec
   }
 
-  /** For a write of a whole value. It stores the schema's output if that reads as itself, and else the input. */
+  /** For a write of a whole value. Each field is stored as the schema's output if that reads as itself, and else as the input. */
   async whole(value: unknown, earlier?: EarlierRead): Promise<Encoded | Refusal> {
     const given = copyOf(value)
     const checked = await this.#asInput(given, [])
@@ -107,7 +102,15 @@ export class SchemaWrite {
     if (readBefore) return readBefore
     for (const stored of [withDefaults(input, wanted), input, withDefaults(input, wanted, true)]) {
       const found = await this.#firstForm(stored, isWanted)
-      if (found) return found
+      if (!found) continue
+      const top = this.#placeOf(found)
+      // A field that the schema renames is not stored under both names.
+      const renames = gapPaths(top, ({ read }) => read === undefined).length > 0
+      return this.#closed(
+        found,
+        top,
+        (gap) => gap.read !== undefined && !(renames && gap.stored === undefined),
+      )
     }
     // A schema that gives another output each time can only be asked whether it accepts the value.
     const accepted = (await this.#readBack(withDefaults(input, wanted))) ?? (await this.#readBack(input))
@@ -138,23 +141,74 @@ export class SchemaWrite {
     return { reason: `it could not be read back: ${reason}. ${advice}`, ...rest }
   }
 
-  /**
-   * For an update: the stored value with the function's edits. `nowMs` is given for documents, whose new objects get no
-   * constant defaults: those would overwrite concurrent changes.
-   */
-  async edited(views: readonly View[], returned: unknown, nowMs?: number): Promise<Encoded | Refusal> {
+  /** For an update: the stored value with the function's edits, and with what the schema makes of them. */
+  async edited(views: readonly View[], returned: unknown, normalizes = false): Promise<Encoded | Refusal> {
+    const found = await this.#onlyEdits(views, returned)
+    if ('reason' in found) return found
+    const top = this.#placeOf(found, views, returned)
+    const isDue = (gap: Place) => (normalizes && gap.read !== undefined) || followsEdit(gap)
+    if (gapPaths(top, isDue).length === 0) return found
+    // A random default, or the present time, differs without any edit.
+    const unsteady = await this.#differences(views, (stored) => stored)
+    // A field that the schema now drops stays stored, unless the schema had computed it.
+    const kept: string[] = []
+    for (const path of gapPaths(top, (gap) => gap.read === undefined && isDue(gap))) {
+      const lost = await this.#differences(views, (stored) => withoutPath(stored, path))
+      if (lost.some((one) => !unsteady.includes(one))) kept.push(path)
+    }
+    const stays = (gap: Place, path: string) =>
+      gap.read === undefined
+        ? kept.includes(path)
+        : !normalizes && gap.returned !== undefined && unsteady.includes(path)
+    return this.#closed(found, top, (gap, path) => isDue(gap) && !stays(gap, path), unsteady)
+  }
+
+  #placeOf({ bytes, value }: Encoded, views: readonly View[] = [], returned?: unknown): Place {
+    return { stored: this.#codec.decode(new Uint8Array(bytes)), read: value, views, returned }
+  }
+
+  /** The paths at which the old versions, after this change, read otherwise than they did. */
+  async #differences(views: readonly View[], change: (stored: unknown) => unknown): Promise<string[]> {
+    const paths = views.map(async ({ stored, shown }) =>
+      differences(shown, (await this.#validated(copyOf(change(stored))))?.value),
+    )
+    return (await Promise.all(paths)).flat()
+  }
+
+  /** Stores what a read shows in the gaps that are due, as far as the value then reads the same. */
+  async #closed(
+    found: Encoded,
+    top: Place,
+    isDue: (gap: Place, path: string) => boolean,
+    unsteady: readonly string[] = [],
+  ): Promise<Encoded> {
+    const isOpen = (gap: Place, path: string) =>
+      isDue(gap, path) && ![...formsOf(gap.read)].some((form) => isSame(form, gap.stored))
+    let [best, closed, trials] = [found, new Set<string>(), 0]
+    const close = async (paths: string[]): Promise<void> => {
+      if (paths.length === 0 || ++trials > MAX_TRIALS) return
+      const all = new Set([...closed, ...paths])
+      const trial = await this.#firstForm(
+        mapGaps(top, (gap, path) => (all.has(path) && isOpen(gap, path) ? gap.read : gap.stored)),
+        (read) => differences(top.read, read).every((path) => unsteady.includes(path)),
+      )
+      if (trial) [best, closed] = [trial, all]
+      else if (paths.length > 1)
+        for (const half of [paths.splice(0, paths.length >> 1), paths]) await close(half)
+    }
+    const depthOf = (path: string) => path.split('.').length
+    await close(gapPaths(top, isOpen).sort((one, other) => depthOf(one) - depthOf(other)))
+    return best
+  }
+
+  async #onlyEdits(views: readonly View[], returned: unknown): Promise<Encoded | Refusal> {
     const exact = await this.#firstForm(withEdits(views, returned, true), (read) => isSame(read, returned))
     if (exact) return exact
     const inverted = await this.#inverted(views, returned)
     if (inverted) return inverted
     const checked = await this.#asInput(returned, views)
     if ('reason' in checked) return checked
-    const again = nowMs === undefined ? undefined : await this.#validated(copyOf(checked.input))
-    const fills = (filled: Deviation) => !again || !isConstant(filled, again.value, nowMs!)
-    return (
-      (await this.#normalized({ path: [], views, returned, read: checked.output }, fills)) ??
-      this.#unreadable()
-    )
+    return (await this.#normalized({ path: [], views, returned, read: checked.output })) ?? this.#unreadable()
   }
 
   /** The first form that the schema accepts, and whose converted leaves it gives back as they were. */
@@ -183,18 +237,13 @@ export class SchemaWrite {
    * The schema may tidy an edit, as `trim` does: the tidy value is written, since it reads as itself. An edit that
    * changes on every pass, such as seconds to milliseconds, is refused.
    */
-  async #normalized(
-    top: Deviation,
-    fills: (filled: Deviation) => boolean,
-  ): Promise<Encoded | Refusal | undefined> {
+  async #normalized(top: Deviation): Promise<Encoded | Refusal | undefined> {
     const all = deviationsIn(top)
     let wrong = all.find(isDerived)
     const tidied = (keeps: (deviation: Deviation) => boolean) =>
       asCopyOf(
         top.returned,
-        mapDeviations(top, (one) =>
-          keeps(one) || (one.returned === undefined && !fills(one)) ? one.returned : one.read,
-        ),
+        mapDeviations(top, (one) => (keeps(one) ? one.returned : one.read)),
       )
     const wanted = tidied(() => false)
     const isWanted = (read: unknown) => {
@@ -273,12 +322,4 @@ function deviationsIn(top: Deviation): Deviation[] {
   const all: Deviation[] = []
   mapDeviations(top, (one) => one.returned !== undefined && all.push(one))
   return all
-}
-
-/** False for a default that a later read would not give again: a random id, or the present time. `again`: a second read. */
-function isConstant({ path, read }: Deviation, again: unknown, nowMs: number): boolean {
-  const ms =
-    typeof read === 'string' ? Date.parse(read) : typeof read === 'number' || isDate(read) ? +read : 0
-  const second = path.reduce((value, name) => (value as Fields | undefined)?.[name], again)
-  return isSame(read, second) && ![ms, ms * 1_000].some((time) => Math.abs(time - nowMs) < NOW_MS)
 }

@@ -18,6 +18,12 @@ export function mapFields(sources: readonly unknown[], valueAt: (name: string) =
   return Object.fromEntries(names.map((name) => [name, valueAt(name)]).filter(([, one]) => one !== undefined))
 }
 
+/** `over`, with the fields of `under` that it lacks, at any depth. */
+export function overlaid(under: unknown, over: unknown): unknown {
+  if (!isFields(under) || !isFields(over)) return over === undefined ? under : over
+  return mapFields([under, over], (name) => overlaid(fieldOf(under, name), fieldOf(over, name)))
+}
+
 export function mapLeaves(value: unknown, map: (leaf: unknown) => unknown): unknown {
   if (Array.isArray(value)) return value.map((element) => mapLeaves(element, map))
   if (!isFields(value)) return map(value)

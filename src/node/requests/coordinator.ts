@@ -19,12 +19,13 @@ import {
 import { ReadMachine } from '../../protocol/coordinator/read.js'
 import { contextToReplace } from '../../protocol/coordinator/read-then-write.js'
 import type { CoordinatedWrite } from '../../protocol/coordinator/write-plan.js'
-import { replacesFields } from '../../protocol/documents/change.js'
+import { replacesFields, withoutDefaults } from '../../protocol/documents/change.js'
 import { encodeOrder } from '../../protocol/documents/order.js'
 import { visibleVersions } from '../../protocol/documents/versions.js'
 import type { Placement } from '../../protocol/effects.js'
 import { clampQuorum, propertiesOf } from '../../protocol/membership/membership.js'
 import {
+  WIRE_OF_DEFAULTS,
   WIRE_OF_DOCUMENT_CONDITIONS,
   WIRE_OF_DOCUMENT_REMOVALS,
   WIRE_OF_DOCUMENTS,
@@ -384,6 +385,13 @@ export class Coordinator {
       return done(NO_REPLACE)
     if (write.order?.mustExist && !this.forwarder.allSpeak(placement.owners, WIRE_OF_DOCUMENT_CONDITIONS))
       return done(NO_CREATE_OPTION)
+    if (
+      write.order?.change.update?.defaults &&
+      !this.forwarder.allSpeak(placement.owners, WIRE_OF_DEFAULTS)
+    ) {
+      const order = { ...write.order, change: withoutDefaults(write.order.change) }
+      return this.#forwardWrite({ ...write, order, value: encodeOrder(order) }, w, placement, done)
+    }
     if (write.kind === 'replace' && !this.forwarder.allSpeak(placement.owners, WIRE_OF_REPLACING))
       return this.#replaceRead(write, done)
     const isMine = placement.owners.includes(this.#deps.membership.self)

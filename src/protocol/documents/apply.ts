@@ -74,7 +74,9 @@ export function applyChange(document: Document, term: number, attempt: Attempt):
   const { replaceAll, update, replace, set, increment, remove, add } = change
   let { root } = document
   if (replaceAll !== undefined) root = edit.replaceAll(root, replaceAll, ROOT_PATH)
-  if (update !== undefined) root = edit.update(root, update.from, update.to, ROOT_PATH)
+  if (update?.defaults !== undefined) root = edit.fill(root, update.defaults, update.from)
+  if (update !== undefined)
+    root = edit.update(root, assumed(update.from, update.defaults), update.to, ROOT_PATH)
   if (replace !== undefined) root = edit.replace(root, replace, ROOT_PATH)
   if (set !== undefined) root = edit.set(root, set, ROOT_PATH)
   if (increment !== undefined)
@@ -91,6 +93,16 @@ export function applyChange(document: Document, term: number, attempt: Attempt):
     root,
   }
   return name === undefined ? changed : withName(changed, dot, name, wallMs)
+}
+
+/** What was read, with the defaults of the fields that it lacks. */
+function assumed(read: JsonObject, defaults: Json | undefined): JsonObject {
+  if (!isObject(defaults)) return read
+  const fields = Object.entries(read).map(([name, value]) => [
+    name,
+    isObject(value) && Object.hasOwn(defaults, name) ? assumed(value, defaults[name]) : value,
+  ])
+  return { ...defaults, ...Object.fromEntries(fields) }
 }
 
 type Operator = 'increment' | 'add' | 'remove'
@@ -149,6 +161,19 @@ class Edit {
     const whole = { ...newCell(CELL.OBJECT, this.#dot, stamp), role: 'whole' } as const
     const cells = this.#hasRoles ? [whole] : object.cells.filter(({ role }) => role === undefined)
     return this.replace({ ...object, cells, fields: NO_FIELDS.with(kept) }, values, path)
+  }
+
+  /** Writes the defaults of fields that are missing here and in what was read. They get the earliest stamps. */
+  fill(object: Field, defaults: JsonObject, read: Json | undefined): Field {
+    return this.#withFields(object, Object.keys(defaults), ROOT_PATH, (name, field) => {
+      const [value, type] = [defaults[name]!, typeOf(field)]
+      const found = isObject(read) && Object.hasOwn(read, name) ? read[name] : undefined
+      if (isObject(value) && type === 'object') return this.fill(field, value, found)
+      if (type !== 'missing' || found !== undefined) return field
+      if (!isObject(value)) return fieldOf(newCell(CELL.VALUE, this.#dot, 0, textOf(value)))
+      // A marker with the stamp 0 would count as the latest.
+      return this.fill(fieldOf(newCell(CELL.OBJECT, this.#dot, Number(this.#stampsMarkers))), value, found)
+    })
   }
 
   /** Writes only what differs between `from` and `to`; see update.ts. */

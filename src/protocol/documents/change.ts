@@ -22,6 +22,8 @@ interface Update {
   readonly seen?: string
   /** The expiry that was read, in ISO 8601. It applies only if the node lacks the document. */
   readonly expiresAt?: string
+  /** What the reader has assumed for fields that it did not find. They are stored, and lose to every other write. */
+  readonly defaults?: JsonObject
 }
 
 /** The operators are applied in this order. */
@@ -44,6 +46,12 @@ type Operator = (typeof OPERATORS)[number]
 /** True if the change has an operator that 0.2.0 does not know. */
 export function replacesFields({ replaceAll, update, replace }: Change): boolean {
   return (replaceAll ?? update ?? replace) !== undefined
+}
+
+/** For a node before 0.6.0. The defaults are also in `to`, so it writes them like other fields. */
+export function withoutDefaults(change: Change): Change {
+  const { defaults, ...update } = change.update!
+  return { ...change, update }
 }
 
 /** True for an update whose read had found a value. Without `seen`, only fields or an expiry show that. */
@@ -113,13 +121,15 @@ class ChangeCheck {
     })
   }
 
-  update({ from, to, seen = '', expiresAt, ...others }: JsonObject): void {
+  update({ from, to, seen = '', expiresAt, defaults = {}, ...others }: JsonObject): void {
     const isSeen = typeof seen === 'string' && seen.length <= limits.seenChars
-    if (!isObject(from) || !isObject(to) || !isSeen || Object.keys(others).length > 0)
-      throw malformed('update takes the objects from and to, and may take the texts seen and expiresAt')
+    if (!isObject(from) || !isObject(to) || !isObject(defaults) || !isSeen || Object.keys(others).length > 0)
+      throw malformed(
+        'update takes the objects from and to, and may take the object defaults and the texts seen and expiresAt',
+      )
     if (expiresAt !== undefined && parseExpiry(expiresAt) === undefined)
       throw malformed('expiresAt of an update must be a time such as 2031-03-04T08:30:00Z')
-    for (const side of [from, to]) this.mirror('update', side)
+    for (const side of [from, to, defaults]) this.mirror('update', side)
   }
 
   #amount(value: unknown): void {

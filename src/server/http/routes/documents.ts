@@ -52,7 +52,7 @@ const CHANGE_SCHEMA = new NamedSchema(
         'The whole document. It replaces any value and its siblings, and has the expiry that a put would have.',
       ),
       update: operator(
-        'Has the objects `from`, the document as it was read, and `to`; `seen` and `expiresAt` are the Rotunda-Seen and Rotunda-Expires of that read. It writes only what differs, and keeps the changes since the read. Appends to an array and removals from it merge; of two other edits of an array, one stays. A concurrent delete wins over it. If the document was deleted since, it stays missing, and an update that would add or change a field fails with DOCUMENT_CHANGED.',
+        'Has the objects `from`, the document as it was read, and `to`; `seen` and `expiresAt` are the Rotunda-Seen and Rotunda-Expires of that read. The object `defaults` has what the reader assumed for missing fields: they are stored unless another write sets them. It writes only what differs, and keeps the changes since the read. Appends to an array and removals from it merge; of two other edits of an array, one stays. A concurrent delete wins over it. If the document was deleted since, it stays missing, and an update that would add or change a field fails with DOCUMENT_CHANGED.',
       ),
       replace: operator(
         'Each of these fields of the document becomes exactly its value, null included. Of two concurrent replaces of a field, the later one stays whole.',

@@ -38,6 +38,24 @@ test('replace gives a field exactly its value, stores null, and comes before the
   t.deepEqual(a.json, { address: { city: 'Bonn', floor: null }, items: { eggs: 3 }, kept: 1, note: null })
 })
 
+for (const isKnown of [true, false])
+  test(`the defaults of an update lose to an earlier write that its node ${isKnown ? 'has' : 'lacks'}`, (t) => {
+    const { a, b, joined } = pair({ set: { kept: 1 } })
+    const defaults = { unit: 'C', look: { hue: 1, size: 1 }, place: { x: 0 }, tags: ['a'], n: 0 }
+    a.change({ replace: { unit: 'F', place: null }, set: { look: { hue: 7 } }, increment: { n: 2 } })
+    a.change({ update: { from: {}, to: { tags: ['a', 'b'] }, defaults: { tags: ['a'] } } })
+    if (isKnown) exchange(a, b)
+    b.change({ update: { from: {}, to: { ...defaults, tags: ['a', 'c'] }, defaults } })
+    t.deepEqual(joined(), {
+      kept: 1,
+      unit: 'F',
+      look: { hue: 7, size: 1 },
+      place: null,
+      tags: ['a', 'b', 'c'],
+      n: 2,
+    })
+  })
+
 for (const operator of ['replace', 'replaceAll']) {
   test(`${operator} removes what its writer had seen, and keeps what a concurrent change adds`, (t) => {
     const { a, b, joined } = pair({ increment: { items: { milk: 5, eggs: 1 } } }, { keptNames: 1 })

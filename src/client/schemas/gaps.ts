@@ -1,0 +1,75 @@
+/**
+ * Where a read shows something else than is stored: a default, a computed field, a converted or a dropped one. Indexes
+ * see only what is stored, so a write closes the gaps that it has caused.
+ */
+import { untouched, viewsOfElements, viewsOfField } from './edits.js'
+import type { View } from './elements.js'
+import { counterparts, type Fields, fieldOf, isFields, isSame, mapFields, restored } from './trees.js'
+
+/** A part of a value: as it would be stored and read, and what the function of an update got and returned for it. */
+export interface Place {
+  readonly stored: unknown
+  readonly read: unknown
+  readonly views: readonly View[]
+  readonly returned?: unknown
+}
+
+function placeOfField({ stored, read, views, returned }: Place, name: string): Place {
+  return {
+    stored: fieldOf(stored, name),
+    read: fieldOf(read, name),
+    views: viewsOfField(views, name),
+    returned: fieldOf(returned, name),
+  }
+}
+
+/** The stored value, with each gap replaced by what `settle` gives for it. The elements of an array share a `path`. */
+export function mapGaps(place: Place, settle: (gap: Place, path: string) => unknown, path = ''): unknown {
+  const { stored, read, views } = place
+  if (isSame(stored, read)) return stored
+  if (isFields(stored) && isFields(read))
+    return mapFields([stored, read], (name) => mapGaps(placeOfField(place, name), settle, `${path}.${name}`))
+  if (!Array.isArray(stored) || !Array.isArray(read) || stored.length !== read.length || !read.some(isFields))
+    return settle(place, path)
+  const returned = Array.isArray(place.returned) ? place.returned : []
+  const sources = viewsOfElements(views, returned)
+  return counterparts(read, stored).map((one, at) =>
+    mapGaps(
+      { stored: stored[at], read: one, views: sources[at] ?? [], returned: returned[at] },
+      settle,
+      path,
+    ),
+  )
+}
+
+export function gapPaths(place: Place, counts = (_gap: Place, _path: string) => true): string[] {
+  const paths = new Set<string>()
+  mapGaps(place, (gap, path) => counts(gap, path) && paths.add(path))
+  return [...paths]
+}
+
+export function withoutPath(value: unknown, removed: string, path = ''): unknown {
+  if (path === removed) return undefined
+  if (Array.isArray(value)) return value.map((element) => withoutPath(element, removed, path))
+  if (!isFields(value)) return value
+  return mapFields([value], (name) => withoutPath(value[name], removed, `${path}.${name}`))
+}
+
+/** True if the function has given this place no value, and yet has changed what is read or stored there. */
+export function followsEdit({ stored, read, views, returned }: Place): boolean {
+  if (returned !== undefined) return !!untouched(views, returned) && !untouched(views, read)
+  return !untouched(views, read) || (stored === undefined && views.some((view) => view.stored !== undefined))
+}
+
+/** The defaults that an update stores for the first time, or edits as an array. Undefined if there are none. */
+export function newDefaults(place: Place): unknown {
+  const { stored, read, views, returned } = place
+  const shown = restored(views[0]?.shown)
+  if (stored !== undefined && views[0]?.stored === undefined) {
+    if (returned === undefined || isSame(shown, read)) return stored
+    if (Array.isArray(shown) && Array.isArray(stored) && (shown.length === 0 || isSame(stored, read)))
+      return shown
+  }
+  const fields: Fields = mapFields([stored], (name) => newDefaults(placeOfField(place, name)))
+  return Object.keys(fields).length > 0 ? fields : undefined
+}
