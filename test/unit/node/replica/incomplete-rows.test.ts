@@ -72,6 +72,7 @@ test('an incomplete row keeps a page of a watch from counting only if the member
     const own = { incarnation: '0'.repeat(16), session: '1'.repeat(16), incomplete: false }
     const ring = { digest, members: [], moving: new Map(), ownersOf: () => [owner] }
     const deps = {
+      clock: { monotonicMs: () => 0 },
       guard: world.guard,
       replica,
       membership: { self: 'self', own, ring, state: { facts: [] } },
