@@ -38,6 +38,8 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
   import: ['import', 'an import of a million records as CSV and as JSON, beside setMany'],
   backups: ['backup/memory', 'the memory of backup, restore and export with ten million keys'],
   memory: ['memory', 'the peak memory of nodes with 256 MiB, 512 MiB and 1 GiB, under large values'],
+  budgets: ['budgets', 'the peak memory of a node whose clients fill all its budgets at once'],
+  churn: ['churn', 'the heap after rounds of connections, watches, buckets and indexes that come and go'],
   flushes: ['flushes', 'a page of RocksDB while tables are flushed and compacted, beside a quiet one'],
   footprint: ['footprint', 'bytes on the disk for each value'],
   space: ['space', 'the cost of rotunda usage, the space that comes back, and the room for rotunda compact'],

@@ -18,7 +18,7 @@ const PROFILE_BYTES = 512 * 1024 * 1024
 
 interface InspectorAnswer {
   readonly id?: number
-  readonly result?: { profile?: unknown }
+  readonly result?: { profile?: unknown; result?: { value?: unknown } }
   readonly error?: { message: string }
 }
 
@@ -73,6 +73,21 @@ export class Profiler {
 
   async stopAllocations(file: string): Promise<AllocationNode> {
     return ((await this.#stop('HeapProfiler.stopSampling', file)) as { head: AllocationNode }).head
+  }
+
+  /** The heap without compiled code, that code, and buffers, after a full collection. */
+  async liveBytes(): Promise<{ data: number; code: number; buffers: number }> {
+    await this.#call('HeapProfiler.collectGarbage')
+    return (await this.evaluate(`(() => {
+      const { heapUsed, arrayBuffers } = process.memoryUsage()
+      const sizes = process.getBuiltinModule('v8').getHeapCodeStatistics()
+      const code = sizes.code_and_metadata_size + sizes.bytecode_and_metadata_size
+      return { data: heapUsed - code, code, buffers: arrayBuffers }
+    })()`)) as Awaited<ReturnType<Profiler['liveBytes']>>
+  }
+
+  async evaluate(expression: string): Promise<unknown> {
+    return (await this.#call('Runtime.evaluate', { expression, returnByValue: true })).result?.result?.value
   }
 
   detach(): void {

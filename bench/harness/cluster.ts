@@ -39,6 +39,8 @@ export interface ClusterOptions {
   readonly syncDelayMs?: number
   /** The memory limit that each node is shown (Linux, with `unshare`). Nothing enforces it. */
   readonly memoryBytes?: readonly number[]
+  /** A command prefix for each node, such as `underMemoryLimit` gives. */
+  readonly prefixes?: readonly (readonly string[])[]
   /** Opens the nodes' inspectors on consecutive ports, starting at this one. */
   readonly firstInspectorPort?: number | undefined
 }
@@ -202,6 +204,7 @@ function spawnNode(
   const inspected = inspector === undefined ? [] : [`--inspect=127.0.0.1:${inspector + number}`]
   const command = commandOf(options, number, clientPorts, peerPorts)
   const [program, ...rest] = [
+    ...(options.prefixes?.[number] ?? []),
     ...limited(options.memoryBytes?.[number]),
     ...slowly(options.syncDelayMs),
     process.execPath,

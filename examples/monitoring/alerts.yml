@@ -176,6 +176,11 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: '{{ $labels.instance }} has no room for more connections'
+      - alert: RotundaWatchesRefused
+        expr: increase(rotunda_watch_refusals_total[5m]) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} has no room for more watches'
       - alert: RotundaCertificateEnds
         expr: rotunda_tls_certificate_days_left < 14 unless rotunda_tls_certificate_days_left >= rotunda_tls_certificate_warning_days
         labels: { severity: ticket }

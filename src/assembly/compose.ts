@@ -134,9 +134,7 @@ export async function composeNode(
     valueBytes: config.valueBytes,
     bounds: {
       keepAliveMs: config.keepAliveMs,
-      clientConnections: files.clients,
-      requestBytesInFlight: shares.requestBytes,
-      responseBytesInFlight: shares.responseBytes,
+      clientConnections: Math.min(files.clients, shares.connections),
     },
   })
   return {

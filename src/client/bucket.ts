@@ -457,7 +457,7 @@ export class PlainBucket<Value, Input = never> {
    * state of each key, and may skip or repeat states. A key that `get` would reject is an event of type `error`.
    *
    * `break` and the client's `close()` end the iteration. It throws the reason of `signal`, and errors that no retry
-   * can help, such as FORBIDDEN.
+   * can help, such as FORBIDDEN. A new watch throws OVERLOADED if no node has room for it within `timeoutMs`.
    */
   watch<Watched extends Key = string>(
     options: WatchOptions<Watched> = {},

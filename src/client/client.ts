@@ -256,7 +256,7 @@ export class Client implements Caller {
       onClose: (end) => this.onClose(end),
       tell: (event) => this.tell(event),
     }
-    return new EndlessWatch(host, { op: 'watch', ...fields }, this.deadline(options).signal, changeOf)
+    return new EndlessWatch(host, { op: 'watch', ...fields }, this.deadline(options), changeOf)
   }
 
   onClose(end: () => void): () => void {

@@ -229,6 +229,8 @@ export interface ConditionJson {
   readonly clients?: readonly ClientsJson[] | null
   /** Callers that were refused here in the last minute while they had the most requests under way. */
   readonly floods?: readonly FloodJson[] | null
+  /** What this process had no room for in the last minute. */
+  readonly shortages?: readonly ShortageJson[] | null
   /** Members that answer this node's probes, but few of its requests. */
   readonly unanswered?: readonly UnansweredJson[] | null
   /** Members that have restarted in the last hour, as far as this node has seen. */
@@ -306,6 +308,17 @@ export interface ClientsJson {
   readonly lastFailedSeconds: number
   /** Requests served since the last failure. */
   readonly servedSince: number
+}
+
+export interface ShortageJson {
+  /** `subscriptions`: what a replica keeps for the watches of all nodes. */
+  readonly of: 'connections' | 'watches' | 'subscriptions'
+  /** Since the shortage began: new ones that were refused, and old ones that were closed to make room. */
+  readonly refused: number
+  readonly closed: number
+  readonly lastSeconds: number
+  /** A caller with most of them, named as in `FloodJson`. */
+  readonly heaviest: { readonly caller: string; readonly holds: number } | null
 }
 
 export interface FloodJson {

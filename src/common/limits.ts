@@ -1,6 +1,6 @@
 /**
  * Every bound of the system, with its reason. A limit that can be configured has its default here. In a process with
- * less than 1 GiB, those that bound memory are smaller (`fitLimits` in io/resources.ts).
+ * little memory, those that bound it are smaller (`fitLimits` in io/resources.ts).
  */
 
 const KiB = 1024
@@ -279,10 +279,12 @@ export const limits = {
   /** Requests of one connection that wait for the answer to one before them. */
   pipelinedRequests: 100,
   /**
-   * Client connections per node; fewer under a low open-file limit (diagnostics/file-budget.ts). Each may hold a 64
-   * KiB request head.
+   * Client connections per node; fewer under a low open-file limit (diagnostics/file-budget.ts) or with little memory.
+   * Each may hold a 64 KiB request head.
    */
   clientConnections: 10_000,
+  /** Of those, kept for probes, operators, and clients that have yet to say who they are. A sixteenth at most. */
+  spareConnections: 64,
   /**
    * At the connection limit, one that was idle this long is evicted for a new one. Active clients send more often, and
    * pools expect to lose connections.
@@ -610,6 +612,8 @@ export const limits = {
   watchesPerTurn: 128,
   /** The memory of these watches without their changes. Long keys and many members reach it before their number. */
   watchBytes: 512 * MiB,
+  /** Callers with few watches may exceed both by this share, so that a leak of another does not lock them out. */
+  watchReserve: 1 / 8,
   /** The memory of all subscriptions to this node's changes. */
   watchSubscriptionBytes: 256 * MiB,
   /** The keys of a member's recent commits, for watches that were away: some 250,000 short ones. */

@@ -29,7 +29,7 @@ import {
   unableToServe,
   unknown,
 } from './reachability.js'
-import { failingClients, floodingCallers, unansweredRequests } from './requests.js'
+import { failingClients, floodingCallers, shortages, unansweredRequests } from './requests.js'
 import {
   certificates,
   clientAuthorities,
@@ -61,7 +61,7 @@ const CHECKS: Readonly<Record<string, readonly Check[]>> = {
   ],
   restarts: [restartLoops],
   disks: [freeSpace, disk, compaction, lateScrub],
-  requests: [unansweredRequests, floodingCallers, failingClients],
+  requests: [unansweredRequests, floodingCallers, shortages, failingClients],
   'atomic keys': [atomicKeys],
   'lost data': [lostData, unmergedWrites, unsyncedWrites],
   memory: [memory],

@@ -2,7 +2,7 @@
 import type { ClientsJson } from '../common/cluster-json.js'
 import { hostName } from '../common/core-names.js'
 import { count, duration } from './amounts.js'
-import type { Check, Finding } from './finding.js'
+import { type Check, type Finding, perHost } from './finding.js'
 import { joinNames, processesByHost } from './members.js'
 import type { Survey } from './survey.js'
 
@@ -123,6 +123,39 @@ export const floodingCallers: Check = ({ members }) => {
     }
   })
 }
+
+const WATCH_REMEDY =
+  'End the watches that are not needed, watch a prefix instead of many keys, or give it more memory: docs/planning.md#memory-budgets'
+const SHORTAGES = {
+  connections: {
+    words: 'connections',
+    remedy:
+      'Look for a program that makes clients and never closes them, or raise the limit: docs/operations.md#connections',
+  },
+  watches: { words: 'watches', remedy: WATCH_REMEDY },
+  subscriptions: { words: 'watches of the keys that it stores', remedy: WATCH_REMEDY },
+}
+
+/** One finding for each member and each thing that it has no room for. */
+export const shortages: Check = (survey) =>
+  Object.entries(SHORTAGES).flatMap(([kind, { words, remedy }]) =>
+    perHost(({ name }, condition) => {
+      const shortage = condition.shortages?.find(({ of }) => of === kind)
+      if (shortage === undefined) return false
+      const { refused, closed, lastSeconds, heaviest } = shortage
+      const isOver = lastSeconds >= OVER_SECONDS
+      const state = isOver
+        ? `had no room for more ${words} ${duration(lastSeconds)} ago`
+        : `has no room for more ${words}`
+      const counts = [refused > 0 && `${refused} refused`, closed > 0 && `${closed} closed for new ones`]
+      const who = heaviest == null ? '' : `; ${heaviest.caller} holds ${heaviest.holds}`
+      return {
+        urgency: refused > 0 && !isOver ? 'now' : 'soon',
+        problem: `${name} ${state}: ${counts.filter(Boolean).join(', ')}${who}`,
+        remedy,
+      }
+    })(survey),
+  )
 
 export const PROBES_ONLY_REMEDY =
   'Look for a link between the peer ports that drops large packets (MTU), and for an overloaded machine'

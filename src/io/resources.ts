@@ -18,9 +18,7 @@ export interface ProcessMemory {
 export interface MemoryShares {
   /** The default size of the row cache, which fills with use. */
   cacheBytes(engine: EngineName): number
-  /** Values of requests in flight, and of answers that their clients have not taken. */
-  readonly requestBytes: number
-  readonly responseBytes: number
+  readonly connections: number
   /** Keys of tombstones, in V8's heap. */
   readonly tombstoneBytes: number
   /** Each of RocksDB's two write buffers, and its block cache. */
@@ -44,18 +42,33 @@ const SHRINKING = {
   deferredBytes: 4,
   largeWriteBytes: 4,
   largeWriteBytesWaiting: 32,
-  listBytesHeld: 16,
   peerPartsBytes: 48,
   storageBatchBytes: 2,
   storageLookupBytes: 2,
   storageLookupMostBytes: 4,
   storageQueueBytes: 24,
   streakBytes: 4,
-  watchBytes: 16,
-  watchBytesWaiting: 16,
-  watchKeptPageBytes: 4,
-  watchSubscriptionBytes: 16,
 } satisfies Partial<Record<keyof typeof limits, number>>
+
+/**
+ * The same for what clients can fill and keep full, all at once (bench/budgets.ts). Together these are far larger than
+ * the queues, and have their full size only from `ROOMY_BYTES`.
+ */
+const HELD_BY_CLIENTS = {
+  listBytesHeld: 16,
+  // A value of the largest size must still pass.
+  requestBytesInFlight: 10,
+  responseBytesInFlight: 10,
+  watchBytes: 10,
+  watchBytesWaiting: 4,
+  watchKeptPageBytes: 2,
+  watchSubscriptionBytes: 5,
+} satisfies Partial<Record<keyof typeof limits, number>>
+const ROOMY_BYTES = 6 * FULL_BYTES
+
+/** A process takes one connection for this much of its memory. */
+const BYTES_PER_CONNECTION = 128 * 1024
+const LEAST_CONNECTIONS = 512
 
 const FULL_LIMITS = { ...limits }
 
@@ -80,35 +93,44 @@ export function processMemory(processes = 1): ProcessMemory {
 export function memoryShares({ totalBytes, heapBytes }: ProcessMemory): MemoryShares {
   const eighth = Math.floor(totalBytes / 8)
   const cacheBytes = totalBytes < FULL_BYTES ? shrunk(FULL_BYTES / 8, 4 * MiB, totalBytes) : eighth
-  // A value of the largest size must still pass.
-  const inFlight = Math.max(2 * limits.valueBytesCeiling, eighth)
+  const connections = Math.floor((totalBytes - FIXED_BYTES) / BYTES_PER_CONNECTION)
   return {
     cacheBytes: (engine) =>
       engine === 'memory' ? Math.min(limits.storageCacheOfMemoryBytes, cacheBytes) : cacheBytes,
     engineBufferBytes: shrunk(limits.writeBufferBytes.most, limits.writeBufferBytes.least, totalBytes),
-    requestBytes: Math.min(limits.requestBytesInFlight, inFlight),
-    responseBytes: Math.min(limits.responseBytesInFlight, inFlight),
-    tombstoneBytes: Math.min(limits.tombstoneBytes, Math.floor(heapBytes / 8)),
+    connections: Math.min(limits.clientConnections, Math.max(LEAST_CONNECTIONS, connections)),
+    tombstoneBytes: Math.min(shrunk(limits.tombstoneBytes, 4 * MiB, totalBytes), Math.floor(heapBytes / 8)),
   }
 }
 
-/** A seventh of the full size with 256 MiB, three sevenths with 512 MiB. */
-function shrunk(fullBytes: number, leastBytes: number, totalBytes: number): number {
-  const share = (totalBytes - FIXED_BYTES) / (FULL_BYTES - FIXED_BYTES)
+/** By default a seventh of the full size with 256 MiB, three sevenths with 512 MiB. */
+function shrunk(
+  fullBytes: number,
+  leastBytes: number,
+  totalBytes: number,
+  fullFromBytes = FULL_BYTES,
+): number {
+  const share = (totalBytes - FIXED_BYTES) / (fullFromBytes - FIXED_BYTES)
   return Math.min(fullBytes, Math.max(leastBytes, Math.floor((fullBytes * share) / MiB) * MiB))
 }
 
 /** Fits `limits` to the memory. They belong to the process, as its memory does. Call it before a node is made. */
-export function fitLimits({ totalBytes }: ProcessMemory): void {
-  const fitted = Object.entries(SHRINKING).map(([name, leastMiB]) => [
-    name,
-    shrunk(FULL_LIMITS[name as keyof typeof SHRINKING], leastMiB * MiB, totalBytes),
-  ])
+export function fitLimits(memory: ProcessMemory): void {
+  const { totalBytes } = memory
+  const sizes = (least: Record<string, number>, fullFromBytes: number) =>
+    Object.entries(least).map(([name, leastMiB]) => [
+      name,
+      shrunk(FULL_LIMITS[name as keyof typeof SHRINKING], leastMiB * MiB, totalBytes, fullFromBytes),
+    ])
+  const fitted = [...sizes(SHRINKING, FULL_BYTES), ...sizes(HELD_BY_CLIENTS, ROOMY_BYTES)]
   const held = Object.entries(FULL_LIMITS.heldRowBytes).map(([name, bytes]) => [
     name,
     shrunk(bytes, 4 * MiB, totalBytes),
   ])
-  Object.assign(limits, Object.fromEntries(fitted), { heldRowBytes: Object.fromEntries(held) })
+  Object.assign(limits, Object.fromEntries(fitted), {
+    heldRowBytes: Object.fromEntries(held),
+    lockWaiters: Math.min(FULL_LIMITS.lockWaiters, Math.floor(memoryShares(memory).connections / 2)),
+  })
 }
 
 /** Says why a process with this row cache may run out of memory, if it may. */

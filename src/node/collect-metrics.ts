@@ -211,11 +211,15 @@ function expiryMeasurements({ expiryBacklog }: NodeParts, out: Map<Series, numbe
 }
 
 function watchMeasurements(
-  { watches, watchReads, atomicKeys, publisher }: NodeParts,
+  { watches, watchReads, atomicKeys, publisher, clientOutcomes }: NodeParts,
   out: Map<Series, number>,
 ): void {
   out.set('watches', watches.size)
   out.set('watch_subscriptions', publisher.subscriptions)
+  for (const of of ['watches', 'subscriptions'] as const) {
+    out.set(`watch_budget_used_ratio{of="${of}"}`, (of === 'watches' ? watches : publisher).fullness)
+    out.set(`watch_refusals_total{of="${of}"}`, clientOutcomes.refusedForRoom[of])
+  }
   out.set('watch_changes_total', watches.counts.changes)
   for (const [reason, count] of Object.entries(watches.counts.restarts))
     out.set(`watch_restarts_total{reason="${reason}"}`, count)

@@ -161,6 +161,8 @@ export const METRICS = {
     'Atomic keys: forwarded writes that lost their answer, so the key was asked for their outcome',
   watches: 'Watches that this node serves',
   watch_subscriptions: 'Watched keys and prefixes of all nodes whose changes this replica reports',
+  watch_budget_used_ratio: 'The used share of the room for watches, and for subscriptions to this replica',
+  watch_refusals_total: 'Watches, and subscriptions to this replica, that there was no room for',
   watch_changes_total: 'Changes that watches have shown',
   watch_restarts_total:
     'Watches that restarted: their cursor was unusable, members changed or crashed, or their reader was slow',

@@ -1,6 +1,6 @@
 /** A node's life cycle (start, join, stop) and its entry points for the server. */
 
-import type { RequestKind } from '../common/cluster-json.js'
+import type { RequestKind, ShortageJson } from '../common/cluster-json.js'
 import type { ErrorCode } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import { keyHash, makeRowKey } from '../kernel/index.js'
@@ -244,6 +244,10 @@ export class RotundaNode implements Database {
   admits(inProgress: number, headroom: number): boolean {
     const sharing = this.#running?.parts.atomicKeys.sharing ?? 0
     return this.#running?.parts.requests.admission.admits(inProgress - sharing, headroom) ?? true
+  }
+
+  crowded(of: ShortageJson['of'], isRefused: boolean, heaviest?: ShortageJson['heaviest']): void {
+    this.#running?.parts.clientOutcomes.crowded(of, isRefused, heaviest)
   }
 
   flooded(caller: string, underWay: number): void {

@@ -4,7 +4,7 @@
  * never exceptions. `done` is called exactly once, possibly before the call returns.
  */
 
-import type { RequestKind } from '../common/cluster-json.js'
+import type { RequestKind, ShortageJson } from '../common/cluster-json.js'
 import type { ErrorCode, Failure } from '../common/errors.js'
 import type { LockClaim, LockValue } from '../common/lock-value.js'
 import type { QuorumChoice } from '../protocol/coordinator/quorum.js'
@@ -203,6 +203,8 @@ export interface WatchRequest extends KeyRange {
   readonly initial: boolean
   /** From an earlier watch of the same keys, on any node. Bytes that are no cursor lead to a `restart`. */
   readonly cursor: Uint8Array | undefined
+  /** Above 1, up to 2, if another caller has far more watches. This one may then use `limits.watchReserve`. */
+  readonly headroom?: number
 }
 
 /** See docs/watch.md. A cursor covers the events before it. */
@@ -250,6 +252,8 @@ export interface DataRequests {
   admits(inProgress: number, headroom: number): boolean
   /** Notes that a caller with many requests under way was refused. */
   flooded(caller: string, underWay: number): void
+  /** Notes that a connection or watch was refused for lack of room, or else closed for another. */
+  crowded(of: ShortageJson['of'], isRefused: boolean, heaviest?: ShortageJson['heaviest']): void
   /** The Retry-After for a refused client. It varies, so that clients do not return together. */
   retryAfterSeconds(): number
   /** Notes the answer to a client's request for keys, also of one that the server refused by itself. */

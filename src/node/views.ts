@@ -255,6 +255,10 @@ export function conditionOf(deps: ConditionDeps): Condition {
     busyPercent: trends.busy.percent,
     clients: running.clientOutcomes.failing,
     floods: running.clientOutcomes.floods,
+    shortages: running.clientOutcomes.shortages.map((one) => ({
+      ...one,
+      heaviest: one.heaviest ?? undefined,
+    })),
     unanswered: running.replicaAnswers.unanswered,
     restarts: running.restarts.recent,
     losses: running.losses.open,

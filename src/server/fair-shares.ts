@@ -9,6 +9,7 @@
  * subjects of one token's narrow tokens compete within it. A tenant gains nothing by inventing subjects.
  */
 import { limits } from '../common/limits.js'
+import type { Caller } from './access.js'
 
 /** How far beyond the limit a light caller may go. Subjects stop earlier, which leaves room for other tokens. */
 const TOKEN_HEADROOM = 2
@@ -23,6 +24,18 @@ export interface Share {
   subjects: Level | undefined
   /** For the doctor. Set when it is first refused. */
   name: string | undefined
+}
+
+/** Who holds a connection or a watch. `from` is the client's address. */
+export interface Holder {
+  readonly caller: Caller | undefined
+  readonly from: string | null | undefined
+}
+
+/** Its `id` and `subject`. A leak is the fault of one program, so the hosts that share a token compete like subjects. */
+export function idsOf({ caller, from }: Holder): [id: string, subject: string] {
+  const id = caller?.hash ?? caller?.certificate?.name
+  return id === undefined ? [from ?? '', ''] : [id, caller?.narrow?.subject ?? from ?? '']
 }
 
 /** Callers that compete with each other. */

@@ -7,6 +7,7 @@ import { keptRange } from '../protocol/watch/ranges.js'
 import type { KeyRange } from '../wire/messages.js'
 import type { Caller } from './access.js'
 import { valueFields } from './atomic.js'
+import { type Holder, idsOf, type Share } from './fair-shares.js'
 import type { Keys } from './narrow-token.js'
 import type { ServerState } from './state.js'
 import type { Permit, PermitHolder } from './watch-access.js'
@@ -15,6 +16,10 @@ import { type Answer, errorAnswer, textOrBytes, thrown, versionsAnswer } from '.
 export interface WatchQuery extends KeyRange {
   readonly initial: boolean
   readonly cursor: string | undefined
+}
+
+export interface WatchHolder extends Holder {
+  readonly caller: Caller
 }
 
 /** Like any text that is no cursor, it leads to a `restart`. An empty one would count as absent. */
@@ -31,10 +36,12 @@ export class ServedWatch implements PermitHolder {
   readonly #range: KeyRange
   readonly #watch: Watch
   readonly #wake: () => void
+  #share: Share | undefined
   #failure: Omit<Failure, 'status'> | undefined
 
   /** The caller must be authorized for the bucket. `wake` is as for `DataRequests.watch`. Throws the node's refusal. */
-  constructor(server: ServerState, caller: Caller, query: WatchQuery, wake: () => void) {
+  constructor(server: ServerState, holder: WatchHolder, query: WatchQuery, wake: () => void) {
+    const { caller } = holder
     const { initial } = query
     const range = keptRange(query)
     const name = isAtomicBucket(range.bucket) ? Buffer.from(atomicBucketName(range.bucket)) : range.bucket
@@ -46,8 +53,15 @@ export class ServedWatch implements PermitHolder {
         ? server.cursorCipher.decrypt(opened.payload)
         : NO_CURSOR
       : undefined
-    const watch = server.database.watch({ ...range, initial, cursor }, wake)
-    if (watch.status === 'error') throw new RotundaError(watch.code, watch.message, watch.numbers)
+    const ids = idsOf(holder)
+    const headroom = server.watchShares.headroom(...ids)
+    const watch = server.database.watch({ ...range, initial, cursor, headroom }, wake)
+    if (watch.status === 'error') {
+      const share = server.watchShares.flooder(...ids)
+      if (watch.code === 'OVERLOADED') server.crowded('watches', true, share && { holder, share })
+      throw new RotundaError(watch.code, watch.message, watch.numbers)
+    }
+    this.#share = server.watchShares.take(...ids)
     this.#server = server
     this.#range = range
     this.#watch = watch
@@ -98,6 +112,8 @@ export class ServedWatch implements PermitHolder {
   }
 
   close(): void {
+    if (this.#share !== undefined) this.#server.watchShares.release(this.#share)
+    this.#share = undefined
     this.#server.watchAccess.delete(this, this.#permit)
     this.#watch.close()
   }

@@ -3,6 +3,7 @@
 import type { X509Certificate } from 'node:crypto'
 import type { Socket } from 'node:net'
 import type { SecureContextOptions } from 'node:tls'
+import type { ShortageJson } from '../common/cluster-json.js'
 import type { ErrorCode, RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import { setTimeout } from '../common/real-timers.js'
@@ -16,7 +17,7 @@ import { WIRE_OF_ENCRYPTED_CURSORS } from '../wire/versions.js'
 import { Access, type Caller, Hosts } from './access.js'
 import { Connections } from './connections.js'
 import { CursorCipher } from './cursor-cipher.js'
-import { FairShares, type Share } from './fair-shares.js'
+import { FairShares, type Holder, type Share } from './fair-shares.js'
 import {
   keyAccessOf,
   type MetricFamily,
@@ -27,6 +28,7 @@ import {
 import { TokenSealer } from './sealed-token.js'
 import { WatchAccess } from './watch-access.js'
 import { WatchSlices } from './watch-slices.js'
+import { UnfinishedFrames } from './websocket/unfinished-frames.js'
 
 const ROOM_RETRY_MS = 20
 /** A view of the cluster costs too much to make one for each cursor. */
@@ -107,6 +109,8 @@ export class ServerState {
   readonly cursorCipher: CursorCipher
   readonly access: Access
   readonly watchAccess: WatchAccess
+  /** Counts the open watches by caller. */
+  readonly watchShares = new FairShares()
   readonly watchSlices = new WatchSlices()
   readonly measurements = new RequestMetrics()
   /** Counts WebSocket requests; `measurements` counts HTTP. */
@@ -115,6 +119,7 @@ export class ServerState {
   readonly readVersions = new Float64Array(READ_VERSIONS.length)
   readonly bounds: ServerLimits
   readonly connections: Connections
+  readonly unfinishedFrames: UnfinishedFrames
   readonly valueBytes: number
   readonly version: string
   readonly nodeName: string
@@ -173,7 +178,10 @@ export class ServerState {
     })
     this.watchAccess = new WatchAccess(this.access, this.watchSlices)
     this.bounds = { ...limits, ...options.bounds }
-    this.connections = new Connections(this.bounds, this.clock, this.log)
+    this.connections = new Connections(this.bounds, this.clock, this.log, (...how) =>
+      this.crowded('connections', ...how),
+    )
+    this.unfinishedFrames = new UnfinishedFrames(this.bounds.requestBytesInFlight / 2)
     this.valueBytes = options.valueBytes ?? limits.valueBytes
     this.certificate = options.certificate
     this.version = options.version
@@ -255,6 +263,25 @@ export class ServerState {
     if (by && 'token' in by) return `${parent ? `subject ${JSON.stringify(id)} of ` : ''}token ${by.token}`
     if (by && 'certificate' in by) return `certificate ${JSON.stringify(by.certificate)}`
     return id === '' ? 'the program that runs the node' : `address ${id}`
+  }
+
+  /** Tells the node that one was refused, or else closed for another, and who has most of them. */
+  crowded(
+    of: ShortageJson['of'],
+    isRefused: boolean,
+    heaviest?: { readonly holder: Holder; readonly share: Share },
+  ): void {
+    if (heaviest === undefined) return this.database.crowded(of, isRefused)
+    const {
+      holder: { caller },
+      share,
+    } = heaviest
+    const token = share.parent ?? share
+    // One subject or host is named only if it has most of its token's.
+    const blamed = 2 * share.underWay > token.underWay ? share : token
+    const isHost = blamed !== token && caller?.narrow === undefined
+    blamed.name ??= isHost ? `${this.#nameOf(caller, token)} at ${share.id}` : this.#nameOf(caller, blamed)
+    this.database.crowded(of, isRefused, { caller: blamed.name, holds: blamed.underWay })
   }
 
   /** Adds the listen address to the allowed hosts. */

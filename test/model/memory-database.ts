@@ -4,6 +4,7 @@
  */
 
 import { randomBytes as bytes } from 'node:crypto'
+import type { ShortageJson } from '../../src/common/cluster-json.js'
 import { ERRORS, type ErrorCode } from '../../src/common/errors.js'
 import { limits } from '../../src/common/limits.js'
 import { eventLoopScheduler, systemClock } from '../../src/io/clock.js'
@@ -159,6 +160,13 @@ export class MemoryDatabase implements Database {
 
   flooded(caller: string): void {
     this.flooders.add(caller)
+  }
+
+  /** The caller that was last named for each shortage. */
+  readonly heaviest = new Map<string, string | undefined>()
+
+  crowded(of: ShortageJson['of'], _isRefused: boolean, heaviest?: ShortageJson['heaviest']): void {
+    this.heaviest.set(of, heaviest?.caller)
   }
 
   admits(inProgress: number, headroom: number): boolean {

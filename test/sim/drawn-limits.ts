@@ -195,6 +195,7 @@ export const NOT_DRAWN: Readonly<Record<string, readonly (keyof Limits)[]>> = {
     'watchBytes',
     'watchBytesWaiting',
     'watches',
+    'watchReserve',
     'watchSubscriptionBytes',
   ],
   'it bounds only what is reported or charged': [

@@ -150,7 +150,8 @@ export function rotundaDriver(from: Database | RotundaDriverConfig = {}, given: 
   async function watch(listener: Listener): Promise<() => Promise<void>> {
     const changes = items()
       .bucket()
-      .watch({ ...under(), initial: false })
+      // Nobody would begin it again, so it waits for as long as the nodes have no room.
+      .watch({ ...under(), initial: false, timeoutMs: 2 ** 31 - 1 })
     const unwatch = async (): Promise<void> => {
       watches.delete(changes)
       await changes.return()

@@ -401,6 +401,7 @@ export class Connection implements Target {
         void this.authenticate(this.#events.token())
       done(message)
     } else if (message.op === 'hello' && this.state === 'opening') this.#greeted(message as unknown as Hello)
+    else if (message.op === 'closing') this.#reason = message.reason as string
     else if (message.op === 'part') this.#takePart(message)
     else if (typeof message.op === 'string')
       this.#events.notified(this, message as Reply & { readonly op: string })

@@ -128,6 +128,8 @@ class LiveCopy<Value> implements Mirror<Value> {
     this.#statusListeners = new Listeners(watch.platform, this.#listenerFailed)
     this.subscribe = this.#keyListeners.add
     this.subscribeToStatus = this.#statusListeners.add
+    // A mirror has its own timeout, or was told to have none.
+    watch.patienceMs = Number.POSITIVE_INFINITY
     watch.onStatus = () => this.#tellStatus()
     this.#ended = this.#follow(timeoutMs, complete, fail)
   }

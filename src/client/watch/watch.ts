@@ -9,7 +9,7 @@ import { backoffMs, jittered } from '../../common/backoff.js'
 import type { Read } from '../bucket.js'
 import { type ErrorReply, RETRYABLE } from '../call.js'
 import type { CallOptions, ClientEvent } from '../client.js'
-import { onAbort } from '../deadline.js'
+import { type Deadline, onAbort } from '../deadline.js'
 import { type Attempt, RotundaError, type Version } from '../errors.js'
 import type { Platform, Timer } from '../platform.js'
 import {
@@ -113,6 +113,9 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
   isCurrent = false
   /** Called when `isCurrent` has changed. */
   onStatus: (() => void) | undefined
+  /** How long nodes may have no room for it before it throws. Infinity once it has been ready. */
+  patienceMs: number
+  #refusedSinceMs: number | undefined
   /** Why the last stream ended. */
   #lastAttempt: Attempt | undefined
   readonly #host: WatchHost
@@ -143,7 +146,8 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
     this.isCurrent = false
   }
 
-  constructor(host: WatchHost, fields: Fields, signal: AbortSignal | undefined, changeOf: ChangeOf<Change>) {
+  constructor(host: WatchHost, fields: Fields, { signal, timeoutMs }: Deadline, changeOf: ChangeOf<Change>) {
+    this.patienceMs = timeoutMs
     this.#host = host
     this.#fields = fields
     this.#changeOf = changeOf
@@ -332,19 +336,31 @@ export class EndlessWatch<Change> implements Watch<WatchMark | Change> {
     if (status !== 'ready') return status === 'restart'
     const isFirst = !this.#isReady
     this.#isReady = true
+    this.patienceMs = Number.POSITIVE_INFINITY
     this.#tried = []
     this.#pauses = 0
     return isFirst
   }
 
   /** Throws if a retry would get the same error. */
-  #reasonToRetry({ code, message }: ErrorReply, { address }: Target): string {
+  #reasonToRetry({ code, message }: ErrorReply, target: Target): string {
+    const { address } = target
+    if (code === 'OVERLOADED' && this.#findsNoRoom(target))
+      throw new RotundaError({ code, message, isRetryable: true })
     if (code === 'UNAUTHENTICATED' && this.#host.token && !this.#renewed.includes(address))
       this.#renewed.push(address)
     // A node without watches refuses with BAD_PARAM. The fields are not at fault if another node has taken them.
     else if (!RETRYABLE.includes(code) && !(code === 'BAD_PARAM' && this.#hasRun))
       throw new RotundaError({ code, message })
     return `${code}: ${message}`
+  }
+
+  /** Notes a refusal. True if they have gone on for too long, and other nodes have had their chance. */
+  #findsNoRoom(target: Target): boolean {
+    const nowMs = this.platform.monotonicMs()
+    this.#refusedSinceMs ??= nowMs
+    const hasTriedOthers = this.#tried.includes(target) || this.#tried.length >= 2
+    return hasTriedOthers && nowMs - this.#refusedSinceMs >= this.patienceMs
   }
 
   /** Chooses as for a write of the prefix, so that all clients prefer the same node. */

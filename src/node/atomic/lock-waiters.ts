@@ -75,7 +75,7 @@ const LEAVE_ATTEMPTS = 5
 const TOO_MANY: Failure = {
   status: 'error',
   code: 'OVERLOADED',
-  message: `${limits.lockWaiters} requests wait for locks at this node already.`,
+  message: 'Too many requests wait for locks at this node already.',
   begun: false,
 }
 const REPEATED: Failure = {

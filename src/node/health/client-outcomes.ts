@@ -1,5 +1,5 @@
 /** What this node's clients get: their requests for keys, counted by kind and by cause of failure. */
-import type { ClientsJson, FloodJson, RequestKind } from '../../common/cluster-json.js'
+import type { ClientsJson, FloodJson, RequestKind, ShortageJson } from '../../common/cluster-json.js'
 import type { ErrorCode } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
@@ -29,6 +29,10 @@ export class ClientOutcomes implements Service {
   readonly #samples: { readonly atMs: number; readonly read: number[]; readonly write: number[] }[] = []
   /** By caller. An entry ends `limits.clientOutcomesMs` after its last refusal. */
   readonly #floods = new Map<string, { refused: number; underWay: number; lastMs: number }>()
+  /** An entry ends in the same way. */
+  readonly #shortages = new Map<ShortageJson['of'], Omit<ShortageJson, 'lastSeconds'> & { lastMs: number }>()
+  /** Since the start. */
+  readonly refusedForRoom = { connections: 0, watches: 0, subscriptions: 0 }
 
   constructor(clock: Pick<Clock, 'monotonicMs'>) {
     this.#clock = clock
@@ -55,11 +59,25 @@ export class ClientOutcomes implements Service {
     flood.lastMs = this.#clock.monotonicMs()
   }
 
+  crowded(of: ShortageJson['of'], isRefused: boolean, heaviest?: ShortageJson['heaviest']): void {
+    const before = this.#shortages.get(of)
+    this.refusedForRoom[of] += Number(isRefused)
+    this.#shortages.set(of, {
+      of,
+      refused: (before?.refused ?? 0) + Number(isRefused),
+      closed: (before?.closed ?? 0) + Number(!isRefused),
+      heaviest: heaviest ?? before?.heaviest ?? null,
+      lastMs: this.#clock.monotonicMs(),
+    })
+  }
+
   tick(nowMs: number): void {
     const samples = this.#samples
     if (nowMs - (samples.at(-1)?.atMs ?? Number.NEGATIVE_INFINITY) < SAMPLE_MS) return
     for (const [caller, { lastMs }] of this.#floods)
       if (nowMs - lastMs >= limits.clientOutcomesMs) this.#floods.delete(caller)
+    for (const { of, lastMs } of this.#shortages.values())
+      if (nowMs - lastMs >= limits.clientOutcomesMs) this.#shortages.delete(of)
     samples.push({ atMs: nowMs, read: [...this.#counts.read], write: [...this.#counts.write] })
     while (samples.length > 1 && nowMs - samples[1]!.atMs >= limits.clientOutcomesMs) samples.shift()
   }
@@ -78,6 +96,14 @@ export class ClientOutcomes implements Service {
       refused,
       underWay,
       lastRefusedSeconds: Math.round((nowMs - lastMs) / 1_000),
+    }))
+  }
+
+  get shortages(): readonly ShortageJson[] {
+    const nowMs = this.#clock.monotonicMs()
+    return [...this.#shortages.values()].map(({ lastMs, ...shortage }) => ({
+      ...shortage,
+      lastSeconds: Math.round((nowMs - lastMs) / 1_000),
     }))
   }
 

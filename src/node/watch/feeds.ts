@@ -32,6 +32,8 @@ export interface Feed<Topic extends Subscriber> {
   position: LogPosition | undefined
   /** The log that it told from last; 0 if none. */
   log: number
+  /** The member had no room for the last subscription that it answered. */
+  isRefused: boolean
 }
 
 export interface FeedsDeps {

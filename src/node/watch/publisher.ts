@@ -93,6 +93,8 @@ export class Publisher implements Service {
     watchGap: (from, message) => this.#answerGap(from, message),
     watchScan: (from, message) => this.#scan(from, message),
   }
+  /** Called for each subscription that there is no room for. */
+  onRefused: (() => void) | undefined
   readonly #deps: PublisherDeps
   readonly #subscribers = new Map<string, Subscriber>()
   readonly #index = new RangeIndex<Subscription>()
@@ -132,6 +134,11 @@ export class Publisher implements Service {
   /** Replicas must tell of an expiry at about the same time, or the key is read. */
   get isBusy(): boolean {
     return this.#subscribers.size > 0 && this.#expiry?.isBusy === true
+  }
+
+  /** The share of their budget that the subscriptions take. */
+  get fullness(): number {
+    return this.#bytes / limits.watchSubscriptionBytes
   }
 
   get subscriptions(): number {
@@ -327,8 +334,10 @@ export class Publisher implements Service {
   #subscribe(from: string, { id, range }: WatchSubscribe): void {
     const peer = this.#subscribers.get(from) ?? { id: from, subscriptions: new Map(), queuedBytes: 0 }
     if (peer.subscriptions.has(id)) return
-    if (peer.subscriptions.size >= limits.watches || this.#bytes >= limits.watchSubscriptionBytes)
+    if (peer.subscriptions.size >= limits.watches * (1 + limits.watchReserve) || this.fullness >= 1) {
+      this.onRefused?.()
       return this.#deps.reply(from, { type: 'watchDropped', id })
+    }
     this.#expiry ??= new ExpiryNotices(this.#deps, this.#deps.clock.wallMs())
     const subscription = {
       id,

@@ -141,6 +141,10 @@ export class Topic {
     return this.#hasFeed('queued')
   }
 
+  get isRefused(): boolean {
+    return [...this.feeds.values()].some(({ isRefused, state }) => isRefused && state !== 'away')
+  }
+
   /** False for a topic that only waits for notices or for a member to connect. */
   get needsTicks(): boolean {
     const hasCheckpoint = this.#candidate !== undefined || this.#news !== 'nothing'
@@ -207,6 +211,7 @@ export class Topic {
         number: 0,
         position: undefined,
         log: 0,
+        isRefused: false,
       })
     for (const member of added) this.subscribe(member)
     if (!hasChanged) return
@@ -227,6 +232,12 @@ export class Topic {
   asked({ retryMs }: Feed<Topic>): void {
     this.#patientUntilMs = Math.min(this.#patientUntilMs, retryMs)
     this.#deps.startTicks(this)
+  }
+
+  /** The member has ended the subscription, or has no room for it. */
+  dropped(feed: Feed<Topic>): void {
+    feed.isRefused = feed.state === 'asked'
+    this.ended(feed)
   }
 
   /** The subscription is over. A later tick asks again: soon, unless the member has refused it. */
@@ -341,6 +352,7 @@ export class Topic {
   #began(feed: Feed<Topic>, position: LogPosition): void {
     if (feed.log !== 0 && feed.log !== position.log) this.#keys.distrust()
     feed.log = position.log
+    feed.isRefused = false
     this.#recheck()
     for (const listener of [...this.listeners]) listener.feedChanged(feed.member, position)
   }

@@ -67,6 +67,11 @@ export type GoodPage = Page<Change> & { readonly status: 'ok' }
 /** A watch that is not ready, and gets no further for this long, ends. Its client may find a better node. */
 const PATIENCE_MS = limits.defaultTimeoutMs
 const NO_QUORUM: Failure = { status: 'error', code: 'QUORUM_UNMET', message: TOO_FEW_TO_READ }
+const NO_ROOM: Failure = {
+  status: 'error',
+  code: 'OVERLOADED',
+  message: 'A member that stores these keys has no memory for more watches.',
+}
 const RESTART: WatchEvent = { type: 'restart' }
 const NO_PAGE: PageState = { name: 'none' }
 const QUEUED: PageState = { name: 'queued' }
@@ -164,7 +169,8 @@ export abstract class Watcher implements Watch, TopicListener {
   tick(nowMs: number): void {
     const isStuck = this.#page === FAILED || (this.#standing === 'blocked' && !this.topic.isQueued)
     this.#stuckSinceMs = isStuck ? (this.#stuckSinceMs ?? nowMs) : undefined
-    if (isStuck && !this.isReady && nowMs - this.#stuckSinceMs! >= PATIENCE_MS) return this.end(NO_QUORUM)
+    if (isStuck && !this.isReady && nowMs - this.#stuckSinceMs! >= PATIENCE_MS)
+      return this.end(this.topic.isRefused ? NO_ROOM : NO_QUORUM)
     if (this.#page === FAILED) this.#page = NO_PAGE
     this.advance()
   }

@@ -54,7 +54,7 @@ export class Watches implements Service, WatcherHost {
     watchChanges: (from, message) => this.#received(from, message),
     watchDropped: (from, { id }) => {
       const feed = this.#feeds.get(id)
-      if (feed?.member === from) feed.topic.ended(feed)
+      if (feed?.member === from) feed.topic.dropped(feed)
     },
   }
   readonly clock: Clock
@@ -114,6 +114,11 @@ export class Watches implements Service, WatcherHost {
     return this.#watchers.size
   }
 
+  /** The share of their budget that the watches take. */
+  get fullness(): number {
+    return Math.max(this.size / limits.watches, this.#bytes / limits.watchBytes)
+  }
+
   get isBusy(): boolean {
     return this.#busy.size > 0
   }
@@ -124,8 +129,9 @@ export class Watches implements Service, WatcherHost {
   }
 
   begin(request: WatchRequest, wake: () => void): Watch | Failure {
-    if (this.#watchers.size >= limits.watches) return TOO_MANY
-    if (this.#bytes >= limits.watchBytes) return tooLarge()
+    const factor = 1 + ((request.headroom ?? 1) - 1) * limits.watchReserve
+    if (this.#watchers.size >= limits.watches * factor) return TOO_MANY
+    if (this.#bytes >= limits.watchBytes * factor) return tooLarge()
     const topic = this.#topics.get(topicName(request)) ?? this.#addTopic(keptRange(request))
     const watcher = new (request.exact ? KeyWatcher : PrefixWatcher)(this, topic, request, wake)
     topic.listeners.add(watcher)

@@ -75,7 +75,7 @@ export function wireNode(inputs: Inputs): Readonly<NodeParts> {
     ...settling,
     ...gc,
     ...wireBackups(base, cluster, atomic, { ...repair, ...handoff, ...health }, gc),
-    ...wireWatches(base, cluster, atomic, repair),
+    ...wireWatches(base, cluster, atomic, repair, health),
   }
   const services = new Services(inputs.guard.slices, inEventOrder(parts))
   return { ...parts, services, trends: new Trends(parts) }

@@ -115,6 +115,10 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     ;(request.socket as ClientSocket).latestExchange = this
   }
 
+  get isWatch(): boolean {
+    return this.wantsEvents && this.target.bucketAt > 0
+  }
+
   /** Runs `work` in pipeline order. Answers OVERLOADED if too many requests are waiting. */
   enqueue(pipeline: Pipeline, work: (exchange: Exchange) => void): void {
     this.#work = work

@@ -15,7 +15,7 @@ import { limits } from '../../common/limits.js'
 import type { OperationEntry } from '../../common/operations.js'
 import { clearTimeout, setImmediate, setTimeout } from '../../common/real-timers.js'
 import { type Access, Caller, claimsProof, hostRefusal, type Permission } from '../access.js'
-import { isBusy } from '../connections.js'
+import { isBusy, NO_ROOM } from '../connections.js'
 import type { Operation } from '../request-metrics.js'
 import type { ServerState } from '../state.js'
 import { asksForEvents, asksForPage } from './accept.js'
@@ -52,12 +52,21 @@ function begin(exchange: Exchange, served: Served): void {
     if (request.method === 'OPTIONS' && answersPreflight(exchange, methodsOf(target.path))) return
     if (!checkHead(exchange)) return
     authorize(exchange, served)
+    admitConnection(exchange)
     if (!exchange.wantsEvents) served.answer(exchange)
     else if (request.method === 'HEAD') exchange.send(OK, eventHeaders())
     else served.answerWithEvents!(exchange)
   } catch (error) {
     exchange.failWith(error)
   }
+}
+
+/** Throws OVERLOADED. Probes and operators' commands name no bucket, and get in on a spare connection. */
+function admitConnection({ server, request, response, target, caller, wantsEvents }: Exchange): void {
+  const needsPlace = target.bucketAt > 0 || wantsEvents
+  if (!needsPlace || server.connections.admits(request.socket, caller)) return
+  response.shouldKeepAlive = false
+  throw new RotundaError('OVERLOADED', NO_ROOM)
 }
 
 type RequestHandler = (request: HttpRequest, response: ServerResponse) => void

@@ -2,11 +2,15 @@
 import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { RotundaError } from '../../common/errors.js'
-import type { ClientCertificate } from '../access.js'
+import type { Caller, ClientCertificate } from '../access.js'
 
 /** The part of an `Exchange` that the code for connections uses. */
 export interface SocketExchange {
   readonly response: ServerResponse
+  readonly caller: Caller | undefined
+  readonly isRead: boolean
+  readonly isWatch: boolean
+  readonly startMs: number
   readonly answered: boolean
   readonly answeredMs: number | undefined
   readonly body: { refuse(error: RotundaError): void } | undefined
@@ -19,6 +23,8 @@ export type HeaderList = string[]
 /** A socket keeps its latest exchange, which a parser error may have to fail. */
 export interface ClientSocket extends Socket {
   latestExchange?: SocketExchange
+  /** The last verdict of `Connections.admits`. */
+  isAdmitted?: boolean
   certificate?: ClientCertificate | undefined
   /** Set once a connection with a certificate is a WebSocket. It closes after the pending answers. */
   endWebSocket?: (reason: string) => void

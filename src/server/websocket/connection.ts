@@ -6,7 +6,10 @@ import type { WebSocket } from 'ws'
 import { Fifo } from '../../common/fifo.js'
 import { limits } from '../../common/limits.js'
 import { afterEvent, setImmediate } from '../../common/real-timers.js'
+import { isBytes } from '../../common/realms.js'
 import type { Caller } from '../access.js'
+import { NO_ROOM, type Upgraded } from '../connections.js'
+import type { ClientSocket } from '../http/types.js'
 import type { ServerState } from '../state.js'
 import { type Answer, errorAnswer, valueBytesOf } from './answers.js'
 import type { Link } from './ask.js'
@@ -16,7 +19,15 @@ import { NO_ANSWER, perform } from './operations.js'
 import { SocketWatches } from './socket-watches.js'
 
 const NO_ID = 'A request is a map with an id, a whole number from 0 to 2^53 - 1.'
+export const GOING_AWAY = 1001
+/** Part of the protocol: only these words tell clients that the node began no request which it left unanswered. */
+export const STOPPING = 'this node is stopping'
 const INTERNAL_ERROR = 1011
+const TRY_LATER = 1013
+/** The head and mask of a client's ping or pong. */
+const CONTROL_HEAD_BYTES = 6
+const NO_BYTES_LEFT =
+  'The values of the requests under way take all the memory for them; this request did nothing.'
 /** A close frame takes 123 bytes of reason. */
 const LONGEST_REASON = 120
 
@@ -35,9 +46,10 @@ function sizeOf(message: Message): number {
   return 256 + valueBytesOf(message, 256)
 }
 
-export class ClientConnection {
+export class ClientConnection implements Upgraded {
   readonly #server: ServerState
   readonly #socket: WebSocket
+  readonly #raw: ClientSocket
   readonly #format: Format
   readonly #caller: Caller
   readonly #link: Link
@@ -67,16 +79,15 @@ export class ClientConnection {
   /** The client sees only whole messages, and has asked for long frames in parts. */
   wantsParts = false
   lastHeardMs: number
+  /** When it last sent a request other than a ping. */
+  usedMs: number
+  /** How much of the chunk that ws is parsing belongs to no unfinished frame. Infinity once a frame has ended in it. */
+  #finishedBytes = 0
 
-  constructor(
-    server: ServerState,
-    socket: WebSocket,
-    format: Format,
-    caller: Caller,
-    from: string | null = null,
-  ) {
+  constructor(server: ServerState, socket: WebSocket, format: Format, caller: Caller, raw: ClientSocket) {
     this.#server = server
     this.#socket = socket
+    this.#raw = raw
     this.#format = format
     this.#caller = caller
     const watches = new SocketWatches(server, {
@@ -84,12 +95,19 @@ export class ClientConnection {
       send: (id, answer) => this.#add({ id, ...answer }, true),
     })
     this.#watches = watches
-    this.#link = { from, watches, waits: this.#waits }
-    socket.on('close', () => this.#endWatchesAndWaits())
+    this.#link = { from: raw.remoteAddress ?? null, watches, waits: this.#waits }
+    socket.on('close', () => {
+      server.unfinishedFrames.ended(this)
+      this.#endWatchesAndWaits()
+    })
     this.lastHeardMs = server.clock.monotonicMs()
+    this.usedMs = this.lastHeardMs
     socket.on('message', (frame: Buffer, isBinary: boolean) => this.#received(frame, isBinary))
-    socket.on('pong', () => this.#heard())
-    socket.on('ping', () => this.#heard())
+    const heardControl = ({ length }: Buffer): void => {
+      this.#finishedBytes += CONTROL_HEAD_BYTES + length
+      this.#heard()
+    }
+    socket.on('pong', heardControl).on('ping', heardControl)
     // ws closes the socket itself with the right code, and the close event follows.
     socket.on('error', () => {})
   }
@@ -109,6 +127,22 @@ export class ClientConnection {
     return this.#pending.size === 0 && !this.#flushIsDue
   }
 
+  get isBusy(): boolean {
+    return (
+      this.#pending.size > 0 ||
+      this.#heldFrames !== undefined ||
+      this.#added + this.#unsent > this.#waitingOfWatches
+    )
+  }
+
+  get caller(): Caller {
+    return this.#caller
+  }
+
+  get watches(): number {
+    return this.#watches.size
+  }
+
   /** A refusal can make this true in the middle of a frame. */
   get #hasEnded(): boolean {
     return this.#ending !== undefined
@@ -120,6 +154,12 @@ export class ClientConnection {
     this.#ending = { code, reason: reason.slice(0, LONGEST_REASON) }
     this.#endWatchesAndWaits()
     this.#closeWhenIdle()
+  }
+
+  /** Released clients would not repeat an increment after any other close reason, so the true one goes ahead. */
+  evict(reason: string): void {
+    this.push({ op: 'closing', reason })
+    this.end(GOING_AWAY, STOPPING)
   }
 
   terminate(): void {
@@ -143,11 +183,11 @@ export class ClientConnection {
     const holdsMuch =
       this.#unsent > limits.socketUnsentBytes || (this.#waitingOfWatches > 0 && this.#server.isShortOfRoom)
     const patienceMs = holdsMuch ? limits.socketStalledMs : limits.socketUnreadMs
-    if (nowMs - (this.#stalledSinceMs ?? nowMs) >= patienceMs) this.#giveUp()
+    if (nowMs - (this.#stalledSinceMs ?? nowMs) >= patienceMs) this.giveUp()
   }
 
-  #giveUp(): void {
-    this.end(1013, 'answers are read too slowly')
+  giveUp(reason = 'answers are read too slowly'): void {
+    this.end(TRY_LATER, reason)
     // The close frame would be stuck behind the unread answers.
     this.terminate()
   }
@@ -158,7 +198,10 @@ export class ClientConnection {
   }
 
   /** Called after each chunk from the network has been parsed. A chunk that completes no frame is a sign of life too. */
-  heardBytes(): void {
+  heardBytes(bytes: number): void {
+    if (bytes > this.#finishedBytes && !this.#raw.destroyed)
+      this.#server.unfinishedFrames.grew(this, bytes - this.#finishedBytes)
+    this.#finishedBytes = 0
     if (this.#server.clock.monotonicMs() - this.lastHeardMs < limits.socketLifeSignMs) return
     this.#heard()
     if (this.#socket.bufferedAmount > 0 || this.#socket.readyState !== this.#socket.OPEN) return
@@ -173,6 +216,8 @@ export class ClientConnection {
 
   #received(frame: Buffer, isBinary: boolean): void {
     this.#heard()
+    this.#finishedBytes = Number.POSITIVE_INFINITY
+    this.#server.unfinishedFrames.ended(this)
     if (this.#heldFrames === undefined) this.#beginFrame(frame, isBinary)
     else this.#heldFrames.push({ frame, isBinary })
   }
@@ -237,6 +282,8 @@ export class ClientConnection {
       return
     }
     const fields = request as Fields
+    if (fields.op !== 'ping') this.usedMs = this.lastHeardMs
+    if (fields.op !== 'auth' && !this.#isAdmitted()) return this.evict(NO_ROOM)
     // These carry the id of their watch, and are never refused for load: the watch would go on, or stand still.
     const steersWatch = fields.op === 'unwatch' || fields.op === 'credit'
     if (this.#pending.has(id) || (!steersWatch && this.#watches.has(id))) {
@@ -252,17 +299,35 @@ export class ClientConnection {
       this.#refuse(id, request, { code: 'OVERLOADED', message: this.#busy() })
       return
     }
+    const server = this.#server
+    // A larger value gets TOO_LARGE.
+    const bytes = isBytes(fields.value) && fields.value.length <= server.valueBytes ? fields.value.length : 0
+    if (server.requestBytes + bytes > server.bounds.requestBytesInFlight)
+      return this.#refuse(id, request, { code: 'OVERLOADED', message: NO_BYTES_LEFT })
+    server.requestBytes += bytes
     this.#pending.add(id)
     if (fields.op === 'topology') this.wantsTopology = true
     const answered = (answer: Answer): void => {
-      this.#pending.delete(id)
+      if (this.#pending.delete(id)) server.requestBytes -= bytes
       if (answer === NO_ANSWER) return
+      // Without the answer, a client counts the connection as failed, and backs off.
+      if (fields.op === 'auth' && !this.#isAdmitted()) return this.end(TRY_LATER, NO_ROOM)
       // Any answer with the id of a watch is its last.
       if (steersWatch) this.#watches.end(id)
       this.#answer(id, fields, answer)
     }
     perform(this.#server, this.#caller, fields, answered, this.#link)
     if (steersWatch) this.#checkUnread()
+  }
+
+  /** A client without valid credentials gets only errors, and must take no place from another. */
+  #isAdmitted(): boolean {
+    const { access, connections } = this.#server
+    return (
+      this.#raw.isAdmitted ||
+      access.isUnauthenticated(this.#caller) ||
+      connections.admits(this.#raw, this.#caller)
+    )
   }
 
   #busy(): string {
@@ -278,7 +343,7 @@ export class ClientConnection {
 
   /** Refusals need buffer space too, more than the requests they refuse. So do answers that cannot be refused. */
   #checkUnread(): void {
-    if (this.#added + this.#unsent > 2 * limits.socketUnsentBytes) this.#giveUp()
+    if (this.#added + this.#unsent > 2 * limits.socketUnsentBytes) this.giveUp()
   }
 
   #answer(id: number, { op }: Fields, answer: Answer): void {

@@ -28,6 +28,8 @@ const TOO_MANY_VALUES = `a frame holds at most ${limits.socketFrameValues} value
 const COMMA = 44
 /** Holds several answers. Each new buffer costs a copy of the frame so far. */
 const WRITER_BYTES = 16 * 1024
+/** Each may keep twice `limits.socketAnswerBytes`. */
+const SPARE_WRITERS = 4
 
 /** A message that the server pushes: `hello`, or a changed topology. */
 export type Message = Readonly<Record<string, unknown>>
@@ -56,13 +58,22 @@ export const NODE_TEXTS: Texts = {
   write: (text, target, at) => (target as Buffer).write(text, at, 'utf8'),
 }
 
+const spareWriters: MsgpackWriter[] = []
+
+/** Its first buffer is small: a change may go to thousands of connections in one turn. */
+function newWriter(): MsgpackWriter {
+  let buffers = 0
+  return new MsgpackWriter(NODE_TEXTS, [], (bytes) =>
+    Buffer.allocUnsafe(buffers++ === 0 ? bytes : Math.max(bytes, WRITER_BYTES)),
+  )
+}
+
 /** `rotunda.v1`: MessagePack maps, one after another. */
 export class BinaryFormat implements Format {
   readonly protocol = 'rotunda.v1'
   readonly isBinary = true
-  readonly #writer = new MsgpackWriter(NODE_TEXTS, [], (bytes) =>
-    Buffer.allocUnsafe(Math.max(bytes, WRITER_BYTES)),
-  )
+  /** Only while a frame is being written. An idle connection would keep the buffer of its longest one. */
+  #writer: MsgpackWriter | undefined
 
   requests(frame: Buffer, isBinary: boolean): unknown[] {
     if (!isBinary) throw new BadFrame(WRONG_KIND, 'rotunda.v1 takes binary frames of MessagePack')
@@ -79,11 +90,16 @@ export class BinaryFormat implements Format {
   }
 
   add(message: Message | Answer): void {
+    this.#writer ??= spareWriters.pop() ?? newWriter()
     this.#writer.write(message)
   }
 
   take(): Uint8Array[] {
-    return this.#writer.take()
+    const writer = this.#writer
+    if (writer === undefined) return []
+    this.#writer = undefined
+    if (spareWriters.length < SPARE_WRITERS) spareWriters.push(writer)
+    return writer.take()
   }
 }
 

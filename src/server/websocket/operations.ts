@@ -384,7 +384,7 @@ function watch({ caller, fields, link, answer }: OpContext): void {
   }
   const window = numberField(fields, 'window', 1, Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER)
   if (link.watches === undefined) throw new RotundaError('BAD_PARAM', 'A watch needs a connection.')
-  link.watches.begin(fields.id as number, caller, query, window)
+  link.watches.begin(fields.id as number, { caller, from: link.from }, query, window)
   answer(NO_ANSWER)
 }
 

@@ -6,12 +6,13 @@ import { RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../common/real-timers.js'
 import { allowsOrigin, Caller, hostRefusal, originRefusal } from '../access.js'
+import { NO_ROOM } from '../connections.js'
 import { answerRaw } from '../http/malformed.js'
 import type { HttpRequest } from '../http/request.js'
 import type { ClientSocket } from '../http/types.js'
 import type { ServerState } from '../state.js'
 import { featuresOf } from '../values.js'
-import { ClientConnection } from './connection.js'
+import { ClientConnection, GOING_AWAY, STOPPING } from './connection.js'
 import { BinaryFormat, JsonFormat } from './formats.js'
 import { topologyOf, topologySignature } from './operations.js'
 
@@ -20,9 +21,6 @@ const WITHHELD = 'withheld'
 /** Earlier builds ignore the query, and send whole frames. */
 const ASKS_FOR_PARTS = /[?&]parts=true(&|$)/
 const POLL_MS = 1_000
-const GOING_AWAY = 1001
-/** Part of the protocol: clients tell a node's 1001 from a proxy's by these words. */
-const STOPPING = 'this node is stopping'
 
 /** Reasons for the close codes that ws sends without one. */
 const REASONS: Readonly<Record<number, string>> = {
@@ -111,7 +109,10 @@ export class ClientSockets {
   /** Browsers cannot set the header. They send their token in an `auth` message. */
   #callerOf({ fields, socket }: HttpRequest): Caller | RotundaError {
     try {
-      return this.#server.access.callerBy((socket as ClientSocket).certificate, fields.authorization)
+      const { access, connections } = this.#server
+      const caller = access.callerBy((socket as ClientSocket).certificate, fields.authorization)
+      const isKnown = (access.isOpen || caller.hash !== undefined) && !access.isUnauthenticated(caller)
+      return !isKnown || connections.admits(socket, caller) ? caller : new RotundaError('OVERLOADED', NO_ROOM)
     } catch (error) {
       if (error instanceof RotundaError) return error
       throw error
@@ -121,16 +122,11 @@ export class ClientSockets {
   #open(request: HttpRequest, socket: Duplex, head: Buffer, caller: Caller): void {
     this.#upgrades.handleUpgrade(request.withAllHeaders(), socket, head, (webSocket) => {
       const format = webSocket.protocol === 'rotunda.v1' ? new BinaryFormat() : new JsonFormat()
-      const connection = new ClientConnection(
-        this.#server,
-        webSocket,
-        format,
-        caller,
-        request.socket.remoteAddress,
-      )
+      const connection = new ClientConnection(this.#server, webSocket, format, caller, request.socket)
+      this.#server.connections.upgraded(request.socket, connection)
       connection.wantsParts = format.isBinary && ASKS_FOR_PARTS.test(request.url ?? '')
       // This listener runs after that of ws.
-      socket.on('data', () => connection.heardBytes())
+      socket.on('data', (chunk: Buffer) => connection.heardBytes(chunk.length))
       this.#connections.add(connection)
       const client = socket as ClientSocket
       if (client.certificate !== undefined)

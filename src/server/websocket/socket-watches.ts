@@ -2,8 +2,7 @@
  * The watches of one connection. They take turns, and send only while the connection has room and their window is
  * open. Changes that cannot be sent wait in the node, where states of one key replace each other.
  */
-import type { Caller } from '../access.js'
-import { ServedWatch, type WatchQuery } from '../served-watch.js'
+import { ServedWatch, type WatchHolder, type WatchQuery } from '../served-watch.js'
 import type { ServerState } from '../state.js'
 import { type Answer, valueBytesOf } from './answers.js'
 
@@ -37,16 +36,20 @@ export class SocketWatches {
     this.#sink = sink
   }
 
+  get size(): number {
+    return this.#open.size
+  }
+
   has(id: number): boolean {
     return this.#open.has(id)
   }
 
   /** Sends nothing before the next `resume`. Throws the node's refusal. */
-  begin(id: number, caller: Caller, query: WatchQuery, window: number): void {
+  begin(id: number, holder: WatchHolder, query: WatchQuery, window: number): void {
     const open: Open = {
       id,
       window,
-      watch: new ServedWatch(this.#server, caller, query, () => this.#wake(open)),
+      watch: new ServedWatch(this.#server, holder, query, () => this.#wake(open)),
     }
     this.#open.set(id, open)
     this.#awake.add(open)

@@ -17,11 +17,11 @@ test('the row cache takes an eighth of the memory, and less in a small process o
 
 const having = (totalBytes: number) => ({ totalBytes, heapBytes: GiB })
 
-test('buffers and queues shrink below 1 GiB, and have their full size from there', (t) => {
+test('buffers, queues and budgets shrink with little memory', (t) => {
   const full = { ...limits }
   fitLimits(having(256 * MiB))
   const small = { ...limits }
-  fitLimits(having(GiB))
+  fitLimits(having(6 * GiB))
   t.deepEqual({ ...limits }, full)
   t.like(small, { answeredBytes: 9 * MiB, storageQueueBytes: 24 * MiB, heldRowBytes: { requests: 4 * MiB } })
   t.deepEqual(

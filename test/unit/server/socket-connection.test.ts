@@ -6,12 +6,17 @@ import type { WebSocket } from 'ws'
 import { RotundaError } from '../../../src/common/errors.js'
 import { limits } from '../../../src/common/limits.js'
 import { type Access, Caller } from '../../../src/server/access.js'
+import { FairShares } from '../../../src/server/fair-shares.js'
+import type { ClientSocket } from '../../../src/server/http/types.js'
 import { RequestMetrics } from '../../../src/server/request-metrics.js'
 import type { ServerState } from '../../../src/server/state.js'
 import { WatchAccess } from '../../../src/server/watch-access.js'
 import { WatchSlices } from '../../../src/server/watch-slices.js'
 import { ClientConnection } from '../../../src/server/websocket/connection.js'
 import { BinaryFormat, JsonFormat } from '../../../src/server/websocket/formats.js'
+import { UnfinishedFrames } from '../../../src/server/websocket/unfinished-frames.js'
+
+const ADMITTED = { isAdmitted: true } as ClientSocket
 
 class FailingFormat extends BinaryFormat {
   override requests(): never {
@@ -26,6 +31,7 @@ test('an unexpected error is logged under the name that the client is told', (t)
   const server = {
     clock: { monotonicMs: () => 0 },
     requestId: () => 'n1-7',
+    unfinishedFrames: new UnfinishedFrames(0),
     watchSlices: new WatchSlices(),
     log: { error: (...line: unknown[]) => logged.push(line) },
   }
@@ -34,6 +40,7 @@ test('an unexpected error is logged under the name that the client is told', (t)
     socket as unknown as WebSocket,
     new FailingFormat(),
     new Caller(),
+    ADMITTED,
   )
   t.notThrows(() => socket.emit('message', Buffer.of(0), true))
   t.deepEqual(closed, [[1011, 'an error of the node, in its log as n1-7']])
@@ -56,6 +63,8 @@ function watchServer() {
     clock: { monotonicMs: () => 0 },
     access,
     watchSlices,
+    watchShares: new FairShares(),
+    unfinishedFrames: new UnfinishedFrames(0),
     watchAccess: new WatchAccess(access, watchSlices),
     socketMetrics: new RequestMetrics(),
     responseBytes: 0,
@@ -78,7 +87,7 @@ function watchServer() {
       resume: () => Object.assign(socket, { isPaused: false }),
       send() {},
     })
-    new ClientConnection(server, socket as unknown as WebSocket, new JsonFormat(), new Caller())
+    new ClientConnection(server, socket as unknown as WebSocket, new JsonFormat(), new Caller(), ADMITTED)
     const send = (requests: unknown) => socket.emit('message', Buffer.from(JSON.stringify(requests)), false)
     const watches = (count: number) =>
       Array.from({ length: count }, (_, id) => ({ id, op: 'watch', bucket: 'b', key: `${name}${id}` }))

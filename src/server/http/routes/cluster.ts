@@ -257,6 +257,16 @@ const CONDITION = new NamedSchema(
       object({ caller: TEXT, refused: COUNT, underWay: COUNT, lastRefusedSeconds: COUNT }),
       'Callers that were refused here in the last minute while they had the most requests under way.',
     ),
+    shortages: listOrNull(
+      object({
+        of: described(TEXT, '`connections`, `watches`, or `subscriptions` of watches to this replica.'),
+        refused: COUNT,
+        closed: described(COUNT, 'Closed to make room for others.'),
+        lastSeconds: COUNT,
+        heaviest: { ...object({ caller: TEXT, holds: COUNT }), type: ['object', 'null'] },
+      }),
+      'What it had no room for in the last minute.',
+    ),
     unanswered: listOrNull(UNANSWERED, 'Members that answer its probes, but few of its requests.'),
     restarts: listOrNull(RESTARTS, 'Members that have restarted in the last hour, as far as it has seen.'),
     losses: listOrNull(LOSS, 'Losses of data that have not been acknowledged.'),

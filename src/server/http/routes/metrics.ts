@@ -148,7 +148,7 @@ function processFamilies(server: ServerState): MetricFamily[] {
     ),
     counter(
       `${PREFIX}http_connections_gave_way_total`,
-      'Idle connections closed to make room for new ones',
+      'Connections closed to make room for new ones',
       connections.evicted,
     ),
     gauge(

@@ -90,7 +90,9 @@ class StreamedWatch {
     const { server, request } = exchange
     if (server.closing) throw new RotundaError('NOT_READY', 'This node is stopping.')
     const caller = exchange.caller ?? new Caller((request.socket as ClientSocket).certificate)
-    this.#watch = new ServedWatch(server, caller, query, () => this.#send())
+    this.#watch = new ServedWatch(server, { caller, from: request.socket.remoteAddress }, query, () =>
+      this.#send(),
+    )
     this.#stream = new EventStream(
       exchange,
       {
