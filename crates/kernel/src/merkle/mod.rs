@@ -219,10 +219,12 @@ impl Tree {
         self.update(row_key, entry(before), entry(after))
     }
 
-    /// The segment of a row key.
+    /// The segment of a row key. Its stored 16 bits come first: in a grouped bucket they are those of the key's group.
     pub fn segment(&self, row_key: &[u8]) -> Result<u32, Fault> {
-        let placed = row_key.get(2..).ok_or(Fault::BadTree)?;
-        self.shape.segment(placed_hash(placed)).ok_or(Fault::BadTree)
+        let (range, placed) = row_key.split_first_chunk::<2>().ok_or(Fault::BadTree)?;
+        let mut hash = placed_hash(placed).to_be_bytes();
+        hash[..2].copy_from_slice(range);
+        self.shape.segment(u64::from_be_bytes(hash)).ok_or(Fault::BadTree)
     }
 
     /// The nodes of a level, from `first` on.
