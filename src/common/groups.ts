@@ -29,11 +29,6 @@ export function groupOfKey(key: Uint8Array): Uint8Array | undefined {
   return at < 0 ? undefined : key.subarray(0, at + 1)
 }
 
-/** The group that places a key. Undefined if the key is placed by itself. */
-export function groupOf(bucket: string | Uint8Array, key: Uint8Array): Uint8Array | undefined {
-  return isGroupedBucket(bucket) ? groupOfKey(key) : undefined
-}
-
 /** The group of all keys within these bounds, in any bucket. Undefined if they may have several. */
 export function groupOfRange({ prefix, start, end }: KeyBounds): Uint8Array | undefined {
   const ofPrefix = prefix && groupOfKey(prefix)

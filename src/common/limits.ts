@@ -658,6 +658,8 @@ export const limits = {
   registerValueBytes: KiB,
   /** Changes of the register that wait for the disk. */
   registerWrites: 64,
+  /** Buckets of earlier releases with a grouped name that the membership names. With more, no bucket is grouped. */
+  ungroupedBuckets: 256,
   /** The longest time for which a pace can be set. One without a time lasts. */
   paceSeconds: 30 * 86_400,
   /** Records of losses by disks that are kept for each cause. An incident makes one for each owner at most. */

@@ -24,6 +24,7 @@ export interface Replica {
 }
 
 export interface Explained {
+  readonly group?: string
   readonly partition: number
   readonly preferenceList: readonly {
     readonly name: string

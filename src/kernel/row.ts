@@ -2,6 +2,8 @@
  * Row keys (crates/kernel/src/key.rs) and stored rows (crates/kernel/src/row). A row is a local envelope around an
  * object. An empty Uint8Array is the row of a missing key.
  */
+
+import { groupOfKey, isGroupedBucket } from '../common/groups.js'
 import { binding, KernelError, outcome, wholeNumber } from './binding.js'
 import { ACTOR_BYTES, earliestExpiryMs, liveFrom, summarizeValues, type ValueSummary } from './object.js'
 
@@ -16,13 +18,17 @@ export function sealRowKey(rowKey: Uint8Array): number {
   return top
 }
 
-/** `[16 bits of key hash][bucket length u8][bucket][key]`, sealed. */
-export function makeRowKey(bucket: Uint8Array, key: Uint8Array): Buffer {
+/**
+ * `[16 bits of key hash][bucket length u8][bucket][key]`, sealed. `byGroup`: the hash is that of the key's group.
+ * A node calls `rowKeyIn`, which knows the buckets that are not grouped despite their names.
+ */
+export function makeRowKey(bucket: Uint8Array, key: Uint8Array, byGroup = isGroupedBucket(bucket)): Buffer {
   const rowKey = Buffer.allocUnsafe(KEY_HEAD_BYTES + bucket.length + key.length)
   rowKey[2] = wholeNumber('bucket length', bucket.length, 0, MAX_BUCKET_BYTES)
   rowKey.set(bucket, KEY_HEAD_BYTES)
   rowKey.set(key, KEY_HEAD_BYTES + bucket.length)
-  sealRowKey(rowKey)
+  const group = byGroup ? groupOfKey(key) : undefined
+  sealRowKey(group === undefined ? rowKey : rowKey.subarray(0, KEY_HEAD_BYTES + bucket.length + group.length))
   return rowKey
 }
 

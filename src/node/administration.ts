@@ -298,7 +298,9 @@ export interface ReplicaExplanation extends ReplicaAnswer {
 export interface Explained {
   readonly status: 'ok'
   readonly partition: number
-  /** The 64-bit key hash. */
+  /** Given if the key is placed by its group. */
+  readonly group?: Uint8Array
+  /** The 64-bit hash of the key, or of that group. */
   readonly hash: bigint
   readonly preferenceList: readonly {
     readonly nodeId: string

@@ -2,12 +2,14 @@
 
 import type { RequestKind, ShortageJson } from '../common/cluster-json.js'
 import type { ErrorCode } from '../common/errors.js'
+import { groupOfKey, isGroupedBucket } from '../common/groups.js'
 import { limits } from '../common/limits.js'
-import { keyHash, makeRowKey } from '../kernel/index.js'
+import { keyHash, splitRowKey } from '../kernel/index.js'
 import type { Channel, Hello, NetworkSink } from '../ports/network.js'
 import { atomicBucket, isAtomicBucket } from '../protocol/atomic/key-space.js'
 import { type SavedBucket, savedBuckets } from '../protocol/backups/bucket-list.js'
 import { isSiteQuorum } from '../protocol/coordinator/quorum.js'
+import { placesByGroup, rowKeyIn } from '../protocol/groups/layout.js'
 import type { IndexDefinition } from '../protocol/indexes/definitions.js'
 import { isYoung } from '../protocol/joining/bootstrap.js'
 import { admittedVersions, speaksOf } from '../protocol/membership/versions.js'
@@ -52,6 +54,7 @@ import type {
   ViewRequest,
 } from './administration.js'
 import { LockWaiters } from './atomic/lock-waiters.js'
+import { placedIn } from './backups/restorer.js'
 import type { ClusterView, Condition, Health, RingView } from './cluster-view.js'
 import { measurements } from './collect-metrics.js'
 import type { Database } from './database.js'
@@ -278,6 +281,8 @@ export class RotundaNode implements Database {
     // values.
     if (request.operation !== undefined && running.mayReadBacklog()) return done(WAS_PAUSED)
     if (this.#cannotStamp(request)) return done(CHECKS_CLOCK)
+    if (running.parts.groups.mustHold(request.bucket))
+      return running.parts.groups.hold({ ...request, retry: () => this.write(request, done), refuse: done })
     const [{ requests }, timed] = [running.parts, this.#timed(running, done)]
     if (!mayHaveTooManyTerms(request.value)) requests.coordinator.write(request, timed)
     else withinTermLimit(requests, request, done, () => requests.coordinator.write(request, timed))
@@ -288,6 +293,12 @@ export class RotundaNode implements Database {
     if (running === undefined) return done(this.#notReady)
     if (request.operation !== undefined && running.mayReadBacklog()) return done(WAS_PAUSED)
     if (this.#cannotStamp(request)) return done(CHECKS_CLOCK)
+    if (running.parts.groups.mustHold(request.bucket))
+      return running.parts.groups.hold({
+        ...request,
+        retry: () => this.changeDocument(request, done),
+        refuse: done,
+      })
     running.parts.requests.coordinator.changeDocument(request, this.#timed(running, done))
   }
 
@@ -299,6 +310,11 @@ export class RotundaNode implements Database {
       return done({ ...WAS_PAUSED, begun: false })
     if (request.operation.kind !== 'get' && this.clock.isChecking)
       return done({ ...CHECKS_CLOCK, begun: false })
+    if (request.operation.kind !== 'get' && isGroupedBucket(request.bucket)) {
+      const [{ groups }, bucket] = [running.parts, atomicBucket(request.bucket)]
+      if (groups.mustHold(bucket))
+        return groups.hold({ ...request, bucket, retry: () => this.atomic(request, done), refuse: done })
+    }
     const [{ requests, atomicKeys }, timed] = [running.parts, this.#timed(running, done)]
     const { operation } = request
     if (!('value' in operation) || !mayHaveTooManyTerms(operation.value))
@@ -336,10 +352,11 @@ export class RotundaNode implements Database {
     if (running === undefined) return done(this.#notReady)
     running.enter()
     const { bucket, key, deadlineMs } = request
-    const rowKey = makeRowKey(bucket, key)
+    const rowKey = rowKeyIn(running.parts.membership, bucket, key)
+    const group = placesByGroup(running.parts.membership, bucket) ? groupOfKey(key) : undefined
     const where = explainPlacement(running.parts.membership, rowKey)
     running.parts.requests.coordinator.explain(rowKey, deadlineMs, (answers) =>
-      done(where(keyHash(bucket, key), answers)),
+      done({ ...where(keyHash(bucket, group ?? key), answers), ...(group && { group }) }),
     )
   }
 
@@ -440,8 +457,13 @@ export class RotundaNode implements Database {
 
   restore(request: RestoreRequest, done: (outcome: Restored | Failure) => void): void {
     const running = this.#serving()
-    if (running === undefined) done(this.#notReady)
-    else running.parts.backups.restore(request, done)
+    if (running === undefined) return done(this.#notReady)
+    const { groups, membership, backups } = running.parts
+    const buckets = request.isDryRun ? [] : request.rows.map(({ rowKey }) => splitRowKey(rowKey).bucket)
+    const bucket = buckets.find((one) => groups.mustHold(one))
+    if (bucket !== undefined)
+      return groups.hold({ ...request, bucket, retry: () => this.restore(request, done), refuse: done })
+    backups.restore({ ...request, rows: placedIn(membership, request.rows) }, done)
   }
 
   recordBackup(request: BackupRecord, done: (outcome: Recorded | Failure) => void): void {

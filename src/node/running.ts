@@ -58,6 +58,7 @@ export class RunningNode {
       atomicKeys,
       buckets,
       bucketNames,
+      this.parts.groups,
       tokens,
       losses,
       register,
@@ -86,7 +87,8 @@ export class RunningNode {
   }
 
   get isIdle(): boolean {
-    return this.parts.requests.isIdle && this.parts.listing.size === 0 && !this.parts.atomicKeys.isBusy
+    const { requests, listing, atomicKeys, groups } = this.parts
+    return requests.isIdle && listing.size === 0 && !atomicKeys.isBusy && !groups.isBusy
   }
 
   /** Call at the start of each outside event. Detects process pauses and returns the time. */

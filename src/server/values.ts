@@ -27,6 +27,7 @@ import {
   WIRE_OF_DOCUMENT_REMOVALS,
   WIRE_OF_DOCUMENTS,
   WIRE_OF_EXPIRY,
+  WIRE_OF_GROUPS,
   WIRE_OF_INDEXES,
   WIRE_OF_NARROW_TOKENS,
   WIRE_OF_SITES,
@@ -232,6 +233,7 @@ const FEATURES = [
   { name: 'narrow', wire: WIRE_OF_NARROW_TOKENS },
   { name: 'document-conditions', wire: WIRE_OF_DOCUMENT_CONDITIONS },
   { name: 'indexes', wire: WIRE_OF_INDEXES },
+  { name: 'groups', wire: WIRE_OF_GROUPS },
 ]
 
 /** The features that every member supports. */

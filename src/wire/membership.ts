@@ -15,6 +15,7 @@ import {
   rest,
   text,
   u16,
+  u32,
   u53,
 } from './layout.js'
 
@@ -180,7 +181,23 @@ export interface SaveDone {
   readonly id: number
 }
 
+/** Asks a peer to finish the stage of groups that this membership has (protocol/groups/layout.ts). Wire version 16. */
+export interface GroupsAsk {
+  readonly type: 'groupsAsk'
+  readonly id: number
+  readonly state: Uint8Array
+}
+/** The sender has finished this stage, and has this membership on its disk. */
+export interface GroupsAnswer {
+  readonly type: 'groupsAnswer'
+  readonly id: number
+  readonly stage: number
+  readonly state: Uint8Array
+}
+
 export type MembershipMessage =
+  | GroupsAsk
+  | GroupsAnswer
   | GossipDigest
   | GossipState
   | JoinRequest
@@ -260,6 +277,8 @@ export const MEMBERSHIP_CODEC = familyCodec<MembershipMessage>({
   progressKnown: { record: rest },
   saveAsk: {},
   saveDone: {},
+  groupsAsk: { state: rest },
+  groupsAnswer: { stage: u32, state: rest },
   diskLossesKnown: { losses: rest },
   registerKnown: { register: rest },
   indexesKnown: { register: rest },

@@ -102,6 +102,8 @@ const CODECS: readonly Codec[] = [
     progressKnown: 161,
     saveAsk: 162,
     saveDone: 163,
+    groupsAsk: 226,
+    groupsAnswer: 227,
     diskLossesKnown: 150,
     registerKnown: 164,
     indexesKnown: 212,

@@ -106,6 +106,7 @@ export interface KeyPage {
   readonly id: number
   readonly status: ReplicaStatus
   readonly incomplete: boolean
+  /** With `stale`, the membership. With `ok`, a report on moves (protocol/membership/cutovers.ts). */
   readonly state: Uint8Array
   readonly keys: readonly KeyState[]
   readonly done: boolean

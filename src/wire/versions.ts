@@ -71,6 +71,12 @@ export const SPEAKS: SupportedVersions = { wire: { min: 2, max: 16 }, storage: {
 
 export const WIRE_OF_MEMBER_PROXY = 3
 
+/** From this wire version on members can place keys by their group (messages 226 to 228). */
+export const WIRE_OF_GROUPS = 16
+
+/** From this wire version on a scan of keys needs only the same table, and its answer tells how far moves have come. */
+export const WIRE_OF_SCANS_IN_MOVES = 16
+
 /** From this wire version on members answer requests about disk space. */
 export const WIRE_OF_SPACE = 15
 

@@ -130,7 +130,7 @@ export interface WatchRows {
   /** The last key that was looked at. Empty if the range has no more. */
   readonly last: Uint8Array
   readonly rows: readonly { readonly rowKey: Uint8Array; readonly object: Uint8Array }[]
-  /** Only with `stale`. */
+  /** As in `KeyPage`. */
   readonly state: Uint8Array
 }
 

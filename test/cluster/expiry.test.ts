@@ -304,6 +304,7 @@ test.serial('while one member runs an older build, nothing with an end is taken'
     'narrow',
     'document-conditions',
     'indexes',
+    'groups',
   ])
   for (const [method, path, body] of [
     ['PUT', 'kv/g/k?ttl=1', 'v'],

@@ -277,6 +277,8 @@ export const message = fc.oneof(
   of('saveDone', {}),
   of('progressKnown', { record: bytes(200) }),
   of('lossesKnown', { losses: bytes(200) }),
+  of('groupsAsk', { state: bytes(200) }),
+  of('groupsAnswer', { stage: fc.nat(3), state: bytes(200) }),
   of('registerKnown', { register: bytes(200) }),
   of('diskLossesKnown', { losses: bytes(200) }),
   of('birth', {

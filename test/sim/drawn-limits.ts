@@ -192,6 +192,7 @@ export const NOT_DRAWN: Readonly<Record<string, readonly (keyof Limits)[]>> = {
     'replicaOperations',
     'requestsInFlight',
     'secondCopies',
+    'ungroupedBuckets',
     'watchBytes',
     'watchBytesWaiting',
     'watches',

@@ -141,7 +141,8 @@ export class OverwriteTarget implements RestoreTarget {
         const key = typeof listed === 'string' ? Buffer.from(listed) : Buffer.from(listed.key64, 'base64url')
         while ((saved.row ?? (await saved.fill())) && key.compare(saved.row!.rowKey) > 0) saved.advance()
         if (saved.row === undefined || !key.equals(saved.row.rowKey))
-          rows.push({ rowKey: makeRowKey(stored, key), object: NOTHING })
+          // Nodes of all releases take this hash, and go by the key alone.
+          rows.push({ rowKey: makeRowKey(stored, key, false), object: NOTHING })
       }
       yield rows.sort(ascending)
       cursor = page.cursor

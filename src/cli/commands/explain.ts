@@ -45,7 +45,7 @@ function localQuorums(preferenceList: Explained['preferenceList']): string {
 
 function explainedText(
   key: string,
-  { partition, preferenceList, replicas }: Explained,
+  { group, partition, preferenceList, replicas }: Explained,
   isAtomic: boolean,
 ): string {
   const { versions, held } = lettered(replicas)
@@ -62,7 +62,7 @@ function explainedText(
     replica.answer === 'ok' ? held[index]!.join(' ') : oneLine(answerText(replica)),
   ])
   return [
-    `${key} is in partition ${partition}. Its owners are ${owners.join(', ')}${then}`,
+    `${key} is in ${group === undefined ? '' : `the group ${oneLine(JSON.stringify(group))}, in `}partition ${partition}. Its owners are ${owners.join(', ')}${then}`,
     ...(hasZones && !isAtomic ? [localQuorums(preferenceList)] : []),
     '',
     table(['NODE', ...(hasZones ? ['ZONE'] : []), 'AS', 'TOOK', 'HOLDS'], rows),

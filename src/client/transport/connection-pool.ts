@@ -12,7 +12,7 @@ import { Connection, type ConnectionEvents, type Hello } from './connection.js'
 import { HomeZone, inZoneOf, inZoneOfKey } from './home-zone.js'
 import type { Fields, Reply, Target, TargetQuery, Targets } from './target.js'
 import { noTokenText, type TokenEvent, type TokenSource } from './token-source.js'
-import { type Member, Topology, type TopologyMessage } from './topology.js'
+import { groupOfListing, type Member, Topology, type TopologyMessage } from './topology.js'
 
 export interface PoolOptions {
   readonly urls: readonly string[]
@@ -393,7 +393,7 @@ export class ConnectionPool implements Targets, ConnectionEvents {
 
   /** The connections to the key's owners, in preference order. Owners that are down count only if none is up. */
   #ownersAmong(connections: readonly Connection[], fields: Fields): readonly Connection[] {
-    const { bucket, key } = fields as Record<string, string | Uint8Array>
+    const { bucket, key = groupOfListing(fields) } = fields as Record<string, string | Uint8Array>
     if (key === undefined || this.#topology === undefined) return []
     const up: Connection[] = []
     const down: Connection[] = []

@@ -1,5 +1,6 @@
 /** Finds the owners of a key in the latest ring that the cluster sent. */
 import { ATOMIC_PREFIX } from '../../common/atomic-prefix.js'
+import { groupOfKey, groupOfRange, isGroupedBucket } from '../../common/groups.js'
 import { encoder } from '../../common/msgpack.js'
 import { md5Top32 } from './md5.js'
 
@@ -31,6 +32,14 @@ function append(name: string | Uint8Array, at: number): number {
   return at + bytes.length
 }
 
+/** The group of a listing in a grouped bucket, if it is within one. Its owners can answer without a further hop. */
+export function groupOfListing(fields: Readonly<Record<string, unknown>>): Uint8Array | undefined {
+  const { bucket, prefix, start, end } = fields as Record<string, string | Uint8Array | undefined>
+  if (bucket === undefined || !isGroupedBucket(bucket)) return undefined
+  const bytes = (bound: typeof prefix) => (typeof bound === 'string' ? encoder.encode(bound) : bound)
+  return groupOfRange({ prefix: bytes(prefix), start: bytes(start), end: bytes(end) })
+}
+
 export class Topology {
   readonly ringDigest: string
   readonly members: readonly Member[]
@@ -55,7 +64,9 @@ export class Topology {
   ownersOf(bucket: string | Uint8Array, key: string | Uint8Array, isAtomic = false): readonly Member[] {
     const keyAt = append(bucket, isAtomic ? append(ATOMIC_PREFIX, 1) : 1)
     hashInput[0] = keyAt - 1
-    const end = append(key, keyAt)
+    let end = append(key, keyAt)
+    if (isGroupedBucket(bucket))
+      end = keyAt + (groupOfKey(hashInput.subarray(keyAt, end))?.length ?? end - keyAt)
     // Shifts are taken modulo 32: one partition is number 0.
     const partition = this.#shift === 32 ? 0 : md5Top32(hashInput.subarray(0, end)) >>> this.#shift
     return this.#partitions[partition] ?? []

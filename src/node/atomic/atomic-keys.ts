@@ -6,7 +6,6 @@
 
 import { latin1 } from '../../common/bytes.js'
 import { limits } from '../../common/limits.js'
-import { makeRowKey } from '../../kernel/index.js'
 import type { Random } from '../../ports/random.js'
 import { idOf } from '../../protocol/atomic/decide.js'
 import { clockBallot, IN_USE } from '../../protocol/atomic/floor.js'
@@ -21,6 +20,7 @@ import {
 import { Streaks } from '../../protocol/atomic/streak.js'
 import { ForwardMachine, remoteFailure, type Unreached } from '../../protocol/coordinator/forward.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
+import { rowKeyIn } from '../../protocol/groups/layout.js'
 import type { ForwardAtomic, ForwardAtomicDone, Ticket } from '../../wire/atomic.js'
 import { type AtomicOperation, needsWireOfLocks } from '../../wire/atomic-operation.js'
 import { WireError } from '../../wire/bytes.js'
@@ -146,7 +146,7 @@ export class AtomicKeys implements Service {
   }
 
   request({ bucket, key, operation, deadlineMs }: AtomicRequest, done: Done): void {
-    this.#take(makeRowKey(atomicBucket(bucket), key), operation, deadlineMs, done)
+    this.#take(rowKeyIn(this.#deps.membership, atomicBucket(bucket), key), operation, deadlineMs, done)
   }
 
   /** A get, for watches. */

@@ -11,13 +11,16 @@
  * that it uses such keys.
  */
 
+import { latin1 } from '../../common/bytes.js'
+import { isGroupedBucket } from '../../common/groups.js'
 import { limits } from '../../common/limits.js'
-import { decodeObject, joinObjects, liveCount } from '../../kernel/index.js'
+import { decodeObject, joinObjects, liveCount, splitRowKey } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import { isAtomicRowKey } from '../../protocol/atomic/key-space.js'
 import type { Governor } from '../../protocol/background/governor.js'
 import { RestoreRowMachine } from '../../protocol/backups/restore-row.js'
+import { rowKeyIn } from '../../protocol/groups/layout.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import type { GcHistory } from '../../protocol/tombstone-gc/history.js'
 import type { CopiedRow } from '../../wire/backup-rows.js'
@@ -219,6 +222,22 @@ export class Restorer {
       done(outcome === 'written' || outcome === 'moved' ? outcome : 'failed'),
     )
   }
+}
+
+/** The rows under this cluster's row keys, in order. A bucket may be grouped here and not in the backup, or the reverse. */
+export function placedIn(membership: Membership, rows: readonly CopiedRow[]): readonly CopiedRow[] {
+  if (!rows.some(({ rowKey }) => isGroupedBucket(splitRowKey(rowKey).bucket))) return rows
+  const placed = new Map<string, CopiedRow>()
+  for (const row of rows) {
+    const { bucket, key } = splitRowKey(row.rowKey)
+    const rowKey = rowKeyIn(membership, bucket, key)
+    const twin = placed.get(latin1(rowKey))
+    placed.set(latin1(rowKey), {
+      rowKey,
+      object: (twin && joinObjects(twin.object, row.object)) ?? row.object,
+    })
+  }
+  return [...placed.values()].sort((one, other) => Buffer.compare(one.rowKey, other.rowKey))
 }
 
 /** Is there a value in `joined` that `before` does not hold? */

@@ -1,7 +1,7 @@
 /** One step of a build, and one of a sweep. index-builder.ts decides when they run. */
 import { latin1 } from '../../common/bytes.js'
 import { limits } from '../../common/limits.js'
-import { makeRowKey } from '../../kernel/index.js'
+import { type LayoutSource, rowKeyIn } from '../../protocol/groups/layout.js'
 import { filedTerms } from '../../protocol/indexes/extract.js'
 import { BUILD_ID_BYTES, type Build, entriesFor } from '../replica/index-builds.js'
 import { type Replica, readEach } from '../replica/replica.js'
@@ -10,6 +10,7 @@ import type { IndexPage, StorageGuard } from '../storage/index.js'
 
 export interface StepDeps {
   readonly guard: StorageGuard
+  readonly membership: LayoutSource
   readonly replica: Pick<Replica, 'readMany' | 'indexBuilds'>
 }
 
@@ -69,7 +70,7 @@ function fileRows(deps: StepDeps, build: Build, page: IndexPage & { fences: numb
   }
   readEach(
     deps,
-    page.keys.map((key) => makeRowKey(build.bucket, key)),
+    page.keys.map((key) => rowKeyIn(deps.membership, build.bucket, key)),
     {
       kind: 'rebuild',
       each: ({ object, known, incomplete }, at) => {

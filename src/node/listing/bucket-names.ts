@@ -4,11 +4,11 @@
  */
 
 import { latin1 } from '../../common/bytes.js'
-import { makeRowKey } from '../../kernel/index.js'
 import { agreedState } from '../../protocol/coordinator/list.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import { TOO_FEW_TO_READ } from '../../protocol/coordinator/read.js'
 import type { Input } from '../../protocol/effects.js'
+import { type LayoutSource, rowKeyIn } from '../../protocol/groups/layout.js'
 import { shortfallOf } from '../../protocol/membership/majorities.js'
 import type { Ring } from '../../protocol/membership/ring.js'
 import type { KeyState } from '../../wire/messages.js'
@@ -110,25 +110,33 @@ export class BucketNames implements Service {
     const question = this.#questions.get(id)
     if (!question?.awaited.delete(member) || question.awaited.size > 0) return
     this.#questions.delete(id)
-    question.done(outcomeOf(question))
+    question.done(outcomeOf(question, this.#deps.membership))
   }
 }
 
-function outcomeOf(question: Question): BucketsFound | Failure {
+function outcomeOf(question: Question, membership: LayoutSource): BucketsFound | Failure {
   const { ring, complete, buckets, request } = question
   const numbers = shortfallOf(ring.owners, 'quorum', (member) => complete.has(member))
   if (numbers !== undefined)
     return { status: 'error', code: 'QUORUM_UNMET', message: TOO_FEW_TO_READ, numbers }
   const first = [...buckets.keys()].sort().slice(0, request.limit)
   const names = first.map((name) => Buffer.from(name, 'latin1'))
-  return { status: 'ok', names, live: new Set(names.filter((name) => beginsLive(question, name))) }
+  return {
+    status: 'ok',
+    names,
+    live: new Set(names.filter((name) => beginsLive(question, membership, name))),
+  }
 }
 
-function beginsLive({ ring, complete, buckets }: Question, bucket: Uint8Array): boolean {
+function beginsLive(
+  { ring, complete, buckets }: Question,
+  membership: LayoutSource,
+  bucket: Uint8Array,
+): boolean {
   const firsts = buckets.get(latin1(bucket))!
   const [key] = [...firsts.values()].map((first) => first.key).sort(Buffer.compare)
   if (key === undefined) return false
-  const owners = ring.ownersOf(makeRowKey(bucket, key))
+  const owners = ring.ownersOf(rowKeyIn(membership, bucket, key))
   const held = owners.filter((owner) => complete.has(owner)).map((owner) => firsts.get(owner))
   const ofKey = held.map((first) => (first && Buffer.compare(first.key, key) === 0 ? first : undefined))
   return agreedState(ofKey, quorum(owners.length))?.live === true

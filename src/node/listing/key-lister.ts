@@ -2,14 +2,16 @@
 
 import { latin1 } from '../../common/bytes.js'
 import { limits } from '../../common/limits.js'
-import { DIGEST_BYTES, liveCount, makeRowKey, objectDigest, versionDigest } from '../../kernel/index.js'
+import { DIGEST_BYTES, liveCount, objectDigest, versionDigest } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import { senderOf } from '../../protocol/coordinator/list.js'
 import { showsConflict, visibleVersions } from '../../protocol/documents/versions.js'
+import { rowKeyIn } from '../../protocol/groups/layout.js'
 import { indexName } from '../../protocol/indexes/definitions.js'
 import { keyAt } from '../../protocol/indexes/terms.js'
+import { cutoverReport, mayScan } from '../../protocol/membership/cutovers.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
-import { sameDigest } from '../../protocol/membership/ring.js'
+import { type Ring, sameDigest } from '../../protocol/membership/ring.js'
 import {
   type BucketRange,
   type Digest64,
@@ -20,6 +22,7 @@ import {
   type Message,
   ReplicaStatus,
 } from '../../wire/messages.js'
+import { WIRE_OF_SCANS_IN_MOVES } from '../../wire/versions.js'
 import type { Build } from '../replica/index-builds.js'
 import { type LocalRow, type Replica, readEach, readEachNow } from '../replica/replica.js'
 import type { MessageHandlers, Service } from '../service.js'
@@ -31,6 +34,7 @@ export interface KeyListerDeps {
   readonly guard: StorageGuard
   readonly replica: Replica
   readonly membership: Membership
+  wireWith(peer: string): number
   reply(to: string, message: Message): void
 }
 
@@ -74,7 +78,7 @@ export class KeyLister implements Service {
 
   #list(asker: string, question: Question, build?: Build): void {
     const { id, ring, bucket, prefix, start, end, reverse, after, limit } = question
-    if (this.#isStale(ring)) return this.#refuse(asker, id, ReplicaStatus.stale)
+    if (this.#isStale(asker, ring)) return this.#refuse(asker, id, ReplicaStatus.stale)
     const maxRows = Math.max(1, Math.min(limit, limits.listPageKeys + 1))
     const time = new PageTime(this.#deps.clock, question.leftMs)
     const range = {
@@ -90,6 +94,7 @@ export class KeyLister implements Service {
     }
     // A refill that ends before the answer may have brought keys that the scan has missed.
     const { incomplete } = this.#deps.membership.own
+    const scan = { ring: this.#deps.membership.ring, time }
     this.#deps.guard.scanIndex(range, (page) => {
       if (build !== undefined && page.damaged && !page.failed) build.isSuspect = true
       if (!time.isAwaited()) return
@@ -101,7 +106,7 @@ export class KeyLister implements Service {
           question,
           incomplete ? { ...page, damaged: true } : page,
           build !== undefined,
-          time,
+          scan,
         )
     })
   }
@@ -112,10 +117,12 @@ export class KeyLister implements Service {
     { id, ring, bucket, valueBytes, skipped }: Question,
     page: IndexPage,
     isQuery: boolean,
-    time: PageTime,
+    { ring: began, time }: Scan,
   ): void {
     const { membership, reply } = this.#deps
-    const rowKeys = page.keys.map((key) => makeRowKey(bucket, isQuery ? keyAt(key) : key))
+    const rowKeys = page.keys.map((key) =>
+      rowKeyIn(this.#deps.membership, bucket, isQuery ? keyAt(key) : key),
+    )
     const met = isQuery ? new Set<string>() : undefined
     const stateOf = this.#statesIn(bucket, valueBytes > 0)
     const sends = (rowKey: Uint8Array) =>
@@ -143,7 +150,7 @@ export class KeyLister implements Service {
       done: () => {
         if (!time.isAwaited()) return
         // Under a newer ring, rows may have been dropped meanwhile.
-        if (this.#isStale(ring)) return this.#refuse(asker, id, ReplicaStatus.stale)
+        if (this.#isStale(asker, ring)) return this.#refuse(asker, id, ReplicaStatus.stale)
         const incomplete = membership.own.incomplete || page.damaged
         const done = page.next === undefined && keys.length === rowKeys.length
         reply(asker, {
@@ -151,7 +158,7 @@ export class KeyLister implements Service {
           id,
           status: ReplicaStatus.ok,
           incomplete,
-          state: NOTHING,
+          state: cutoverReport(membership.self, began, membership.ring),
           keys,
           done,
         })
@@ -184,14 +191,14 @@ export class KeyLister implements Service {
     time: PageTime,
   ): void {
     const buckets = found.map(({ bucket, key }) => ({ bucket, first: unknownState(key) }))
-    const rowKeys = found.map(({ bucket, key }) => makeRowKey(bucket, key))
+    const rowKeys = found.map(({ bucket, key }) => rowKeyIn(this.#deps.membership, bucket, key))
     readEach(this.#deps, rowKeys, {
       kind: 'scan',
       bytesAtOnce: limits.listStepBytes,
       // The asker lists the buckets whose first keys stay unknown.
       isWanted: () => time.mayGrow(buckets.length),
       each: (row, index) => {
-        if (this.#isStale(ring)) return false
+        if (!sameDigest(ring, this.#deps.membership.ring.digest)) return false
         buckets[index]!.first = this.#statesIn(found[index]!.bucket, false)(found[index]!.key, row)
         return true
       },
@@ -214,14 +221,25 @@ export class KeyLister implements Service {
     }
   }
 
-  #isStale(ring: Digest64): boolean {
-    return !sameDigest(ring, this.#deps.membership.ring.digest)
+  #isStale(asker: string, ring: Digest64): boolean {
+    const { membership, wireWith } = this.#deps
+    return !mayScan(
+      membership.ring,
+      ring,
+      asker === membership.self || wireWith(asker) >= WIRE_OF_SCANS_IN_MOVES,
+    )
   }
 
   #refuse(to: string, id: number, status: ReplicaStatus): void {
     const state = status === ReplicaStatus.stale ? this.#deps.membership.encoded : NOTHING
     this.#deps.reply(to, { ...EMPTY_PAGE, id, status, state })
   }
+}
+
+/** The ring under which a scan has begun, and its time. */
+interface Scan {
+  readonly ring: Ring
+  readonly time: PageTime
 }
 
 type Question = Omit<ListRange, 'type'>

@@ -1,12 +1,11 @@
 /**
- * Lists keys across all members. A page usually takes one round, which is a ListMachine. Where deleted keys leave it
+ * Lists keys across the members of a scope. A page usually takes one round, which is a ListMachine. Where deleted keys leave it
  * short, further rounds look ever further ahead. It runs here and not in `Conversations` because it also starts quorum
  * reads of single keys.
  */
 
 import { limits } from '../../common/limits.js'
 import { NO_INDEXES, NO_RANGES } from '../../common/needs-upgrade.js'
-import { makeRowKey } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import { isAtomicBucket } from '../../protocol/atomic/key-space.js'
 import { objectOfRead } from '../../protocol/atomic/register.js'
@@ -19,15 +18,18 @@ import {
 import { resolveQuorum } from '../../protocol/coordinator/quorum.js'
 import { visibleVersions } from '../../protocol/documents/versions.js'
 import type { Input, IoEffect } from '../../protocol/effects.js'
+import { placesByGroup, rowKeyIn } from '../../protocol/groups/layout.js'
 import { placerOf, positionBounds } from '../../protocol/indexes/query.js'
 import { isOneTerm, keyAt } from '../../protocol/indexes/terms.js'
+import { type Count, countedOwners, digestToAsk } from '../../protocol/membership/cutovers.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
-import type { Ring } from '../../protocol/membership/ring.js'
+import { type Scope, scanQuorumOf, scopeOf } from '../../protocol/membership/scope.js'
 import type { ListIndex, ListKeys, ListRange } from '../../wire/messages.js'
 import {
   WIRE_OF_CONFLICT_MARKS,
   WIRE_OF_INDEXES,
   WIRE_OF_RANGES,
+  WIRE_OF_SCANS_IN_MOVES,
   WIRE_OF_SITES,
 } from '../../wire/versions.js'
 import type { AtomicKeys } from '../atomic/atomic-keys.js'
@@ -85,12 +87,13 @@ interface Round {
 
 /** The members that a listing asks. At `local` these are the zone's, and all owners of the partitions that it lacks. */
 interface Asked extends Pick<ListTask, 'members' | 'voters'> {
+  readonly scope: Scope
   /** The part of all keys that each of them holds. */
   readonly share: number
 }
 
-function askedOf(members: Asked['members'], voters: Asked['voters'], copies: number): Asked {
-  return { members, voters, share: Math.min(1, copies / members.length) }
+function askedOf(scope: Scope, members: Asked['members'], voters: Asked['voters'], copies: number): Asked {
+  return { scope, members, voters, share: Math.min(1, copies / members.length) }
 }
 
 const NOTHING = new Uint8Array(0)
@@ -115,7 +118,7 @@ export class Listing implements Service {
   #heldBytes = 0
   /** Pages whose round failed because members had different rings. They are retried after a pause. */
   #again: Page[] = []
-  #local: (Asked & { readonly ring: Ring }) | undefined
+  readonly #local = new WeakMap<Scope, Asked>()
 
   constructor(deps: ListingDeps) {
     this.#deps = deps
@@ -139,10 +142,9 @@ export class Listing implements Service {
     if (request.query && wireInUse() < WIRE_OF_INDEXES) return done({ status: 'error', ...NO_INDEXES })
     if (needsRanges(request) && wireInUse() < WIRE_OF_RANGES) return done({ status: 'error', ...NO_RANGES })
     if (request.r !== undefined && isAtomicBucket(request.bucket)) return done(NO_ATOMIC_R)
-    // A bucket's r=one is for single reads: a listing that rests on one owner would miss keys.
     const isLocal = !isAtomicBucket(request.bucket) && propertiesOf(membership, request.bucket)?.r === 'local'
     const hasSites = wireInUse() >= WIRE_OF_SITES
-    const r = request.r ?? (isLocal && hasSites ? 'local' : 'quorum')
+    const r = request.r ?? (isLocal && hasSites ? 'local' : scanQuorumOf(membership, request.bucket))
     if (r === 'local' && !hasSites) return done(NO_SITES)
     if (resolveQuorum(r, n) === undefined) return done(outOfRange('r', n))
     const { after, deadlineMs } = request
@@ -196,65 +198,89 @@ export class Listing implements Service {
     const { bucket, reverse = false, query, conflicts, deadlineMs } = page.request
     const id = conversations.nextId()
     const newest = propertiesOf(membership, bucket)?.newest === true
-    const asked = this.#asked(ring, page.borrows ? 'quorum' : page.r)
-    const { voters, share } = asked
+    const scope = scopeOf(membership, page.request)
+    const asked = this.#asked(scope, page.borrows ? 'quorum' : page.r)
+    const { voters } = asked
     const members = page.spares ? this.#deps.spareMembers.leaveOut(asked, clock.monotonicMs()) : asked.members
     page.spares = members.length < asked.members.length
+    const question = this.#question(id, page, members, asked)
+    // Export and other callers that name no R must go on while every partition has a majority.
+    const needsHalf = page.borrows && page.request.r === 'local'
     const machine = new ListMachine({
       id,
       members,
-      question: this.#question(id, page, members, share),
+      question,
       reverse,
       limit: wantedBy(page) * (startsOver(page.request) ? ROUND_GROWTH ** page.rounds : 1),
       r: page.r,
       voters,
-      // Export and other callers that name no R must go on while every partition has a majority.
-      halfOf: page.borrows && page.request.r === 'local' ? this.#asked(ring, 'local').voters : undefined,
+      halfOf: needsHalf ? this.#asked(scope, 'local').voters : undefined,
+      recount: (reports) => {
+        const counted = (r: QuorumChoice) =>
+          countedOwners(scope, question.ring, { r, reports, votersOf: this.#votersOf(scope, r) })
+        const voters = counted(page.borrows ? 'quorum' : page.r)
+        return voters && { voters, halfOf: needsHalf ? counted('local') : undefined }
+      },
       conflicts: conflicts ? { areMarked: wireInUse() >= WIRE_OF_CONFLICT_MARKS } : undefined,
       query: query && { place: placerOf(query, reverse), after: startOf(page) },
       visible: needsValues(page.request)
         ? (stored) => visibleVersions(stored, clock.wallMs(), newest)
         : undefined,
       deadlineMs,
-      partitionOf: (key) => ring.partitionOf(makeRowKey(bucket, key)),
+      partitionOf: (key) =>
+        scope.partition === undefined ? ring.partitionOf(rowKeyIn(membership, bucket, key)) : 0,
     })
     this.#rounds.set(id, { machine, page, heldBytes: page.bytes })
     this.#heldBytes += page.bytes
     this.#run(id, (_, out) => machine.start(out))
   }
 
-  #asked(ring: Ring, r: QuorumChoice): Asked {
-    const zone = this.#deps.coordinator.zoneFor(r)
-    if (zone === undefined) return askedOf(ring.members, ring.owners, ring.n)
-    if (this.#local?.ring !== ring) {
-      const voters = ring.owners.map((owners) => ring.zones.voters(owners, zone))
+  #asked(scope: Scope, r: QuorumChoice): Asked {
+    const { ring, partition, members, owners } = scope
+    const votersOf = this.#votersOf(scope, r)
+    if (votersOf === undefined) return askedOf(scope, members, owners, ring.n)
+    if (!this.#local.has(scope)) {
+      const voters = owners.map(votersOf)
       const all = voters.flat()
-      this.#local = { ring, ...askedOf([...new Set(all)], voters, all.length / voters.length) }
+      // The others may have cut over already.
+      const next = owners.flatMap((_, index) => votersOf(ring.table.lists[partition ?? index] ?? []))
+      this.#local.set(
+        scope,
+        askedOf(scope, [...new Set([...all, ...next])], voters, all.length / voters.length),
+      )
     }
-    return this.#local
+    return this.#local.get(scope)!
+  }
+
+  /** Undefined if all owners count. */
+  #votersOf({ ring }: Scope, r: QuorumChoice): Count['votersOf'] {
+    const zone = this.#deps.coordinator.zoneFor(r)
+    return zone === undefined ? undefined : (owners) => ring.zones.voters(owners, zone)
   }
 
   #question(
     id: number,
     page: Page,
     members: Asked['members'],
-    share: number,
+    { scope, share }: Asked,
   ): ListKeys | ListRange | ListIndex {
-    const { membership, peers } = this.#deps
+    const { membership, peers, wireInUse } = this.#deps
     const { ring, self } = membership
     const { request, rounds } = page
     const [after, values] = [startOf(page) ?? NOTHING, needsValues(request)]
     const { bucket, prefix, start = NOTHING, end = NOTHING, reverse = false, query, conflicts } = request
     // Asking for three standard deviations more than a member's share rarely leaves a page short.
     const wanted = wantedBy(page)
-    const expected = wanted * share
+    // The keys of a page may all be of one group.
+    const expected = placesByGroup(membership, bucket) ? wanted : wanted * share
     const first = conflicts ? wanted : Math.min(wanted, expected + 3 * Math.sqrt(expected) + 1)
     const limit = Math.min(limits.listPageKeys + 1, Math.ceil(first * ROUND_GROWTH ** rounds))
-    const common = { id, ring: ring.digest, bucket, prefix, after, limit }
+    const digest = digestToAsk(ring, wireInUse() >= WIRE_OF_SCANS_IN_MOVES)
+    const common = { id, ring: digest, bucket, prefix, after, limit }
     if (!needsRanges(request) && !query) return { type: 'listKeys', ...common }
     const isThere = (member: string) => members.includes(member) && (member === self || peers.isUp(member))
     const valueBytes = values ? Math.ceil(limits.listValueBytes * share) : 0
-    const skipped = values ? ring.members.filter((member) => !isThere(member)) : []
+    const skipped = values ? scope.members.filter((member) => !isThere(member)) : []
     if (!query) return { type: 'listRange', ...common, start, end, reverse, valueBytes, skipped }
     const bounds = positionBounds(query, { prefix, start, end })
     return { type: 'listIndex', ...common, ...bounds, reverse, valueBytes, skipped, field: query.field }
@@ -349,7 +375,7 @@ export class Listing implements Service {
     if (!values || !isAtomicBucket(bucket))
       return coordinator.get({ bucket, key, r, sloppy: false, deadlineMs }, done)
     // The newest state among differing owners may never be chosen.
-    atomicKeys.read(makeRowKey(bucket, key), deadlineMs, (outcome) => {
+    atomicKeys.read(rowKeyIn(this.#deps.membership, bucket, key), deadlineMs, (outcome) => {
       if (outcome.status === 'error') return done(outcome)
       done({ status: 'ok', object: outcome.result === 'read' ? objectOfRead(outcome.current, 0) : undefined })
     })

@@ -2,11 +2,12 @@
  * Leaves members out of a listing where the others are a majority of every partition: one of three, a whole zone of
  * three, or all processes of one machine. Distant ones are left out first, and the others in turn.
  *
- * All are asked while one may be behind: if it is down, refills or has just come back, or while partitions move.
+ * All are asked while one may be behind: if it is down, refills or has just come back, or while their partitions move.
  */
 import type { ListTask } from '../../protocol/coordinator/list.js'
 import { shortfallOf } from '../../protocol/membership/majorities.js'
 import type { Membership } from '../../protocol/membership/membership.js'
+import { isMoving, type Scope } from '../../protocol/membership/scope.js'
 import { factsOf } from '../../protocol/membership/state.js'
 import type { Peers } from '../peers/peers.js'
 
@@ -22,7 +23,7 @@ type Asked = Pick<ListTask, 'members' | 'voters'>
 
 export class SpareMembers {
   readonly #deps: SpareMembersDeps
-  /** For the voters of a ring: who is asked, by the first member that is left out. */
+  /** For the voters of a scope: who is asked, by the first member that is left out. */
   readonly #known = new WeakMap<Asked['voters'], Map<string, readonly string[]>>()
   #turn = 0
 
@@ -31,14 +32,13 @@ export class SpareMembers {
   }
 
   /** The members that must be asked. */
-  leaveOut({ members, voters }: Asked, nowMs: number): readonly string[] {
+  leaveOut({ scope, members, voters }: Asked & { readonly scope: Scope }, nowMs: number): readonly string[] {
     const { membership, peers, steadyMs, holdsHintsFor } = this.#deps
-    const { ring, self, own, state } = membership
+    const { self, own, state } = membership
     const others = members.filter((member) => member !== self)
     const mayBeBehind = (member: string) =>
       peers.upForMs(member, nowMs) <= steadyMs || holdsHintsFor(member) || factsOf(state, member)?.incomplete
-    if (others.length === 0 || ring.moving.size > 0 || own.incomplete || others.some(mayBeBehind))
-      return members
+    if (others.length === 0 || isMoving(scope) || own.incomplete || others.some(mayBeBehind)) return members
     const near = peers.near(others)
     const choices = near.length < others.length ? others.filter((member) => !near.includes(member)) : near
     const first = choices[this.#turn++ % choices.length]!

@@ -5,7 +5,6 @@
  */
 
 import { limits } from '../../common/limits.js'
-import { makeRowKey } from '../../kernel/index.js'
 import { standIn } from '../../protocol/buckets/site-quorums.js'
 import { ExplainMachine, type ReplicaAnswer } from '../../protocol/coordinator/explain.js'
 import {
@@ -23,6 +22,7 @@ import { replacesFields, withoutDefaults } from '../../protocol/documents/change
 import { encodeOrder } from '../../protocol/documents/order.js'
 import { visibleVersions } from '../../protocol/documents/versions.js'
 import type { Placement } from '../../protocol/effects.js'
+import { rowKeyIn } from '../../protocol/groups/layout.js'
 import { clampQuorum, propertiesOf } from '../../protocol/membership/membership.js'
 import {
   WIRE_OF_DEFAULTS,
@@ -105,7 +105,7 @@ export class Coordinator {
     const set = propertiesOf(membership, request.bucket)
     const r = request.r ?? this.#defaultOf(set?.r)
     const sloppy = request.sloppy ?? set?.sloppy ?? true
-    const rowKey = makeRowKey(request.bucket, request.key)
+    const rowKey = rowKeyIn(membership, request.bucket, request.key)
     this.read({ rowKey, r, zone: this.zoneFor(r), sloppy, deadlineMs, forwarded: false }, (outcome) =>
       done(asVisible(outcome, this.#deps.clock.wallMs(), set?.newest === true)),
     )
@@ -128,7 +128,7 @@ export class Coordinator {
       expiryMs > 0 ? (outcome) => done(outcome.status === 'ok' ? { ...outcome, expiryMs } : outcome) : done
     this.route(
       {
-        rowKey: makeRowKey(request.bucket, request.key),
+        rowKey: rowKeyIn(membership, request.bucket, request.key),
         kind,
         tombstone: kind === 'delete',
         incomplete: false,
@@ -160,7 +160,7 @@ export class Coordinator {
     if (replacesFields(change) && !versions.hasDocumentRemovals) return done(NO_REPLACE)
     if (mustExist && !versions.hasDocumentConditions) return done(NO_CREATE_OPTION)
     const set = propertiesOf(membership, request.bucket)
-    const rowKey = makeRowKey(request.bucket, request.key)
+    const rowKey = rowKeyIn(membership, request.bucket, request.key)
     const order = {
       change,
       operation,

@@ -14,7 +14,10 @@ export interface GapReportsDeps {
 }
 
 interface Subject {
-  report: GapReport | undefined
+  /** The members that watches have wanted to hear since the last question. */
+  readonly wanted: Set<string>
+  /** Makes a report from the last answers of these members. */
+  reportOf: ((members: readonly string[]) => GapReport) | undefined
   wantedMs: number
   /** When to ask again; never while a question is open. */
   dueMs: number
@@ -35,35 +38,47 @@ export class GapReports {
     this.#deps = deps
   }
 
-  /** The latest report on this member. Newer ones are fetched for as long as this is called. */
-  on(member: string): GapReport | undefined {
-    const subject = this.#subjects.get(member) ?? { report: undefined, wantedMs: 0, dueMs: 0 }
+  /** The latest report on this member by those of a scope. Newer ones are fetched for as long as this is called. */
+  on(member: string, among: readonly string[]): GapReport | undefined {
+    const subject = this.#subjects.get(member) ?? {
+      wanted: new Set<string>(),
+      reportOf: undefined,
+      wantedMs: 0,
+      dueMs: 0,
+    }
     subject.wantedMs = this.#deps.clock.monotonicMs()
     this.#subjects.set(member, subject)
-    return subject.report
+    for (const one of among) subject.wanted.add(one)
+    return subject.reportOf?.(among)
   }
 
   tick(nowMs: number): void {
     for (const [member, subject] of this.#subjects) {
       if (nowMs > subject.wantedMs + WANTED_MS) this.#subjects.delete(member)
-      else if (nowMs >= subject.dueMs) this.#ask(member, subject, nowMs)
+      else if (nowMs >= subject.dueMs && subject.wanted.size > 0) this.#ask(member, subject, nowMs)
     }
   }
 
   #ask(member: string, subject: Subject, askedMs: number): void {
     const { membership, reads, lacksHistory } = this.#deps
-    const { members, digest: ring } = membership.ring
+    const { moving, digest: ring } = membership.ring
+    const asked = [...subject.wanted]
+    subject.wanted.clear()
     subject.dueMs = Number.POSITIVE_INFINITY
-    reads.askAboutGap(member, (all) => {
+    reads.askAboutGap(member, asked, (all) => {
       const answers = new Map([...all].filter(([, { status }]) => status === ReplicaStatus.ok))
-      const logs = lacksHistory(member) ? [] : answers.get(member)?.logs
-      const isWhole = members.every((one) => answers.has(one))
+      // No member has a history during a move. It would hardly ever say so, since its ring keeps differing from this one.
+      const logs = lacksHistory(member) || moving.size > 0 ? [] : answers.get(member)?.logs
       subject.dueMs = askedMs + ASK_EVERY_MS
-      subject.report = {
-        askedMs,
-        history: logs && { ring, logs },
-        comparedMs: isWhole ? askedMs - DRIFT * oldestAgeMs(answers.values()) : Number.NEGATIVE_INFINITY,
-        heads: isWhole ? new Map([...answers].map(([one, { head }]) => [one, head])) : undefined,
+      subject.reportOf = (members) => {
+        const theirs = members.flatMap((one) => answers.get(one) ?? [])
+        const isWhole = theirs.length === members.length
+        return {
+          askedMs,
+          history: logs && { ring, logs },
+          comparedMs: isWhole ? askedMs - DRIFT * oldestAgeMs(theirs) : Number.NEGATIVE_INFINITY,
+          heads: isWhole ? new Map(theirs.map(({ head }, at) => [members[at]!, head])) : undefined,
+        }
       }
     })
   }

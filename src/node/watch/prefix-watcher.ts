@@ -275,7 +275,8 @@ export class PrefixWatcher extends Watcher {
     const gaps = this.#gaps
     if (gaps === undefined) return true
     const open = gaps.size
-    if (!gaps.review((member) => this.host.gapReportOn(member), marks, this.host.clock.monotonicMs())) {
+    const reportOn = (member: string) => this.host.gapReportOn(member, this.topic.scope.members)
+    if (!gaps.review(reportOn, marks, this.host.clock.monotonicMs())) {
       this.restart(this.#reasonOfLoss)
       return false
     }

@@ -11,10 +11,12 @@
 
 import { empty } from '../../common/fifo.js'
 import { limits } from '../../common/limits.js'
-import { digestOf, makeRowKey, ROW_FLAGS, rowFlags, rowObject } from '../../kernel/index.js'
+import { digestOf, ROW_FLAGS, rowFlags, rowObject } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
+import { rowKeyIn } from '../../protocol/groups/layout.js'
+import { cutoverReport, mayScan } from '../../protocol/membership/cutovers.js'
 import { sameDigest } from '../../protocol/membership/ring.js'
 import type { KeyOperation } from '../../protocol/replica/key-operation.js'
 import type { KeyCommit } from '../../protocol/replica/key-queues.js'
@@ -33,7 +35,7 @@ import {
   type WatchScan,
   type WatchSubscribe,
 } from '../../wire/messages.js'
-import { WIRE_OF_EXPIRY_REMAINDERS } from '../../wire/versions.js'
+import { WIRE_OF_EXPIRY_REMAINDERS, WIRE_OF_SCANS_IN_MOVES } from '../../wire/versions.js'
 import { PageTime } from '../listing/page-time.js'
 import type { Outbox } from '../peers/outbox.js'
 import { RECORDS } from '../records.js'
@@ -408,7 +410,8 @@ export class Publisher implements Service {
         state: NOTHING,
         ...fields,
       })
-    const isStale = () => !sameDigest(ring, membership.ring.digest)
+    const began = membership.ring
+    const isStale = () => !mayScan(membership.ring, ring, this.#deps.speaks(asker, WIRE_OF_SCANS_IN_MOVES))
     const refuseStale = () => answer({ status: ReplicaStatus.stale, state: membership.encoded })
     if (isStale()) return refuseStale()
     const start = after.length > 0 ? { after } : {}
@@ -420,7 +423,7 @@ export class Publisher implements Service {
         // A page that goes on but shows no key does not tell how far it reaches.
         if (page.failed || (next !== undefined && keys.length === 0))
           return answer({ status: ReplicaStatus.unavailable })
-        const rowKeys = keys.map((key) => makeRowKey(bucket, key))
+        const rowKeys = keys.map((key) => rowKeyIn(membership, bucket, key))
         const rows: WatchRows['rows'][number][] = []
         let [read, bytes, incomplete] = [0, 0, page.damaged]
         readEach(this.#deps, rowKeys, {
@@ -429,9 +432,9 @@ export class Publisher implements Service {
           each: ({ object, known, ...row }, index) => {
             const rowKey = rowKeys[index]!
             if (object !== undefined) rows.push({ rowKey, object })
-            // Only owners count towards a quorum. A bad row that a move has left behind is never recovered.
+            // Only holders count towards a quorum. A bad row that a move has left behind is never recovered.
             if (row.incomplete || !known)
-              incomplete ||= membership.ring.ownersOf(rowKey).includes(membership.self)
+              incomplete ||= membership.ring.holdersOf(rowKey).includes(membership.self)
             read++
             bytes += object?.length ?? 0
             return bytes < Math.min(maxBytes, limits.watchPageBytes)
@@ -446,6 +449,7 @@ export class Publisher implements Service {
               incomplete: incomplete || membership.own.incomplete,
               last,
               rows,
+              state: cutoverReport(membership.self, began, membership.ring),
             })
           },
         })

@@ -5,15 +5,19 @@
  */
 import { Fifo } from '../../common/fifo.js'
 import { limits } from '../../common/limits.js'
-import { checkObject, makeRowKey, splitRowKey } from '../../kernel/index.js'
+import { checkObject, splitRowKey } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import { isAtomicBucket, isAtomicRowKey } from '../../protocol/atomic/key-space.js'
 import { objectOfRead } from '../../protocol/atomic/register.js'
 import { ExplainMachine } from '../../protocol/coordinator/explain.js'
+import type { QuorumChoice } from '../../protocol/coordinator/quorum.js'
 import { type Effect, holdersOf, type Input } from '../../protocol/effects.js'
-import { hasMajorities } from '../../protocol/membership/majorities.js'
+import { rowKeyIn } from '../../protocol/groups/layout.js'
+import { countedOwners, digestToAsk } from '../../protocol/membership/cutovers.js'
+import { shortfallOf } from '../../protocol/membership/majorities.js'
 import type { Membership } from '../../protocol/membership/membership.js'
+import { scanQuorumOf, scopeOf } from '../../protocol/membership/scope.js'
 import { joined } from '../../protocol/watch/changed-keys.js'
 import { nameOfRow } from '../../protocol/watch/ranges.js'
 import {
@@ -25,7 +29,7 @@ import {
   type WatchReplayed,
   type WatchRows,
 } from '../../wire/messages.js'
-import { WIRE_OF_LOG_GAPS, WIRE_OF_WATCHES } from '../../wire/versions.js'
+import { WIRE_OF_LOG_GAPS, WIRE_OF_SCANS_IN_MOVES, WIRE_OF_WATCHES } from '../../wire/versions.js'
 import type { AtomicKeys } from '../atomic/atomic-keys.js'
 import type { Conversations } from '../peers/conversations.js'
 import type { Coordinator } from '../requests/coordinator.js'
@@ -41,6 +45,7 @@ export interface QuorumReadsDeps {
   readonly watchPageBytes: number
   /** True if the member is connected and supports this wire version. */
   speaks(member: string, wire: number): boolean
+  wireInUse(): number
   /** False while the pages that were read wait in too much memory. */
   hasRoom(): boolean
   perform(effect: Effect & { kind: 'send' | 'learn' }): void
@@ -114,10 +119,11 @@ export class QuorumReads implements Service {
   /** The rows after the key `after`; an exact range has one page. `begins` is as for `key`. */
   scan(range: KeyRange, after: Uint8Array, begins: () => boolean, done: (page: Page) => void): void {
     if (!range.exact) return this.#pageJobs.add(begins, (finish) => this.#scan(range, after, finish(done)))
-    const rowKey = makeRowKey(range.bucket, range.prefix)
-    this.key(rowKey, begins, ({ object, isQuorum }) =>
-      done(isQuorum ? { status: 'ok', items: [{ rowKey, object }] } : FAILED),
-    )
+    const rowKey = rowKeyIn(this.#deps.membership, range.bucket, range.prefix)
+    const r = scanQuorumOf(this.#deps.membership, range.bucket)
+    const wasRead = ({ object, isQuorum }: KeyRead) =>
+      done(isQuorum ? { status: 'ok', items: [{ rowKey, object }] } : FAILED)
+    this.#keyJobs.add(begins, (finish) => this.#readKey(rowKey, finish(wasRead), r))
   }
 
   /** The present states of keys that these members have changed after these positions. */
@@ -134,9 +140,13 @@ export class QuorumReads implements Service {
     )
   }
 
-  /** Asks all members about a gap in the log of this one. */
-  askAboutGap(member: string, done: (answers: ReadonlyMap<string, WatchGapAnswer>) => void): void {
-    const { members, digest } = this.#deps.membership.ring
+  /** Asks these members about a gap in the log of this one. */
+  askAboutGap(
+    member: string,
+    members: readonly string[],
+    done: (answers: ReadonlyMap<string, WatchGapAnswer>) => void,
+  ): void {
+    const { digest } = this.#deps.membership.ring
     this.#ask(
       members,
       (id) => ({ type: 'watchGap', id, ring: digest, member }),
@@ -168,12 +178,12 @@ export class QuorumReads implements Service {
    * If the quorum read fails, all holders are asked for what they have. So they are while the partition moves: a
    * write may have reached only the new owners, which reads do not ask yet, and those will not tell of it again.
    */
-  #readKey(rowKey: Uint8Array, done: (read: KeyRead) => void): void {
+  #readKey(rowKey: Uint8Array, done: (read: KeyRead) => void, r: QuorumChoice = 'quorum'): void {
     if (isAtomicRowKey(rowKey)) return this.#readAtomicKey(rowKey, done)
     const { clock, coordinator, conversations, membership } = this.#deps
     const order = {
       rowKey,
-      r: 'quorum',
+      r,
       sloppy: false,
       deadlineMs: this.#deadlineMs,
       forwarded: false,
@@ -224,20 +234,27 @@ export class QuorumReads implements Service {
     })
   }
 
-  /** Merges the rows of all members, up to where the shortest unfinished answer ends. */
+  /** Merges the rows of the scope's members, up to where the shortest unfinished answer ends. */
   #scan(range: KeyRange, after: Uint8Array, done: (page: Page) => void): void {
-    const { ring } = this.#deps.membership
-    const maxBytes = Math.ceil((this.#deps.watchPageBytes * ring.n) / ring.members.length)
+    const { membership, wireInUse } = this.#deps
+    const [scope, r] = [scopeOf(membership, range), scanQuorumOf(membership, range.bucket)]
+    const { ring, members } = scope
+    const digest = digestToAsk(ring, wireInUse() >= WIRE_OF_SCANS_IN_MOVES)
+    const maxBytes = Math.ceil((this.#deps.watchPageBytes * ring.n) / members.length)
     const question = (id: number) =>
-      ({ type: 'watchScan', id, ring: ring.digest, range, after, maxBytes }) as const
-    this.#ask(ring.members, question, (answers) => {
+      ({ type: 'watchScan', id, ring: digest, range, after, maxBytes }) as const
+    this.#ask(members, question, (answers) => {
       const pages = ofType(answers, 'watchRows')
       for (const [from, { status, state }] of pages) {
         if (status === ReplicaStatus.stale)
           this.#deps.perform({ kind: 'learn', conversation: 0, from, state })
         if (status !== ReplicaStatus.ok) pages.delete(from)
       }
-      const hasQuorum = hasMajorities(ring, (member) => pages.get(member)?.incomplete === false)
+      const reports = new Map(
+        [...pages].flatMap(([from, page]) => (page.incomplete ? [] : [[from, page.state]])),
+      )
+      const owners = countedOwners(scope, digest, { r, reports }) ?? scope.owners
+      const hasQuorum = shortfallOf(owners, r, (member) => reports.has(member)) === undefined
       const page = hasQuorum ? mergePages([...pages.values()]) : FAILED
       if (isAtomicBucket(range.bucket)) this.#readEach(page, done)
       else done(page)

@@ -10,13 +10,15 @@
 
 import { empty } from '../../common/fifo.js'
 import { limits } from '../../common/limits.js'
-import { earliestExpiryMs, liveCount, makeRowKey, splitRowKey } from '../../kernel/index.js'
+import { earliestExpiryMs, liveCount, splitRowKey } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import { isAtomicBucket } from '../../protocol/atomic/key-space.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import { visibleVersions } from '../../protocol/documents/versions.js'
+import { rowKeyIn } from '../../protocol/groups/layout.js'
 import { hasMajorities } from '../../protocol/membership/majorities.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
+import { type Scope, scopeOf } from '../../protocol/membership/scope.js'
 import { factsOf, removed } from '../../protocol/membership/state.js'
 import {
   type Basis,
@@ -25,7 +27,7 @@ import {
   ChangedKeys,
   type Source,
 } from '../../protocol/watch/changed-keys.js'
-import { keyCursor, type ReadRules, sameRules } from '../../protocol/watch/cursor.js'
+import { formerMembersOf, keyCursor, type ReadRules, sameRules } from '../../protocol/watch/cursor.js'
 import { awayMark, isSteady, logIdOf } from '../../protocol/watch/log-history.js'
 import { nameOfRow } from '../../protocol/watch/ranges.js'
 import type { ChangeNotice, KeyRange, LogPosition, WatchChanges } from '../../wire/messages.js'
@@ -80,9 +82,11 @@ export class Topic {
   readonly range: KeyRange
   readonly listeners = new Set<TopicListener>()
   readonly feeds = new Map<string, Feed<Topic>>()
+  /** Of a prefix: whom it asks under the present ring. */
+  scope: Scope
   readonly #deps: TopicDeps
   /** Only for a single key. */
-  readonly #rowKey: Uint8Array | undefined
+  #rowKey: Uint8Array | undefined
   /** Notices of atomic keys only say which key to read, and only a round decides that a value has expired. */
   readonly #isAtomic: boolean
   readonly #keys = new ChangedKeys()
@@ -106,8 +110,7 @@ export class Topic {
     this.#deps = deps
     this.range = range
     this.#isAtomic = isAtomicBucket(range.bucket)
-    // Not from Buffer's pool, of which it would keep 8 KiB alive.
-    this.#rowKey = range.exact ? new Uint8Array(makeRowKey(range.bucket, range.prefix)) : undefined
+    this.scope = scopeOf(deps.membership, range)
     this.#pages = new SharedPages({
       clock: deps.clock,
       memory: deps.keptPages,
@@ -131,9 +134,13 @@ export class Topic {
     return this.#rules
   }
 
-  /** The owners of each partition. */
+  /** The owners of each partition in its scope. */
   get owners(): readonly (readonly string[])[] {
-    return this.#deps.membership.ring.owners
+    return this.scope.owners
+  }
+
+  get isInGroup(): boolean {
+    return this.scope.partition !== undefined
   }
 
   /** True while a subscription waits for its turn on this node. */
@@ -159,7 +166,7 @@ export class Topic {
     const isPatient = clock.monotonicMs() < this.#patientUntilMs
     for (const { member } of this.feeds.values())
       if (isPatient && !isLive(member) && isUp(member)) return false
-    if (this.#rowKey === undefined) return hasMajorities(membership.ring, isLive)
+    if (this.#rowKey === undefined) return hasMajorities(this.scope, isLive)
     const owners = membership.ring.ownersOf(this.#rowKey)
     return owners.filter(isLive).length >= quorum(owners.length)
   }
@@ -189,13 +196,23 @@ export class Topic {
   adopted(): void {
     const { membership, feeds } = this.#deps
     const { ring } = membership
-    const wanted = this.#rowKey === undefined ? ring.members : ring.holdersOf(this.#rowKey)
+    const { bucket, prefix, exact } = this.range
+    const wasInGroup = this.isInGroup
+    this.scope = scopeOf(membership, this.range)
+    // The placement of an empty bucket can change. The copy is not from Buffer's pool, of which it would keep 8 KiB alive.
+    const isPlacedAnew = this.#rowKey === undefined || this.isInGroup !== wasInGroup
+    if (exact && isPlacedAnew) {
+      this.#rowKey = new Uint8Array(rowKeyIn(membership, bucket, prefix))
+      this.#keys.clear()
+      this.#recheck()
+    }
+    const wanted = this.#rowKey === undefined ? this.scope.members : ring.holdersOf(this.#rowKey)
     const rules = this.#presentRules()
     const surplus = [...this.feeds.values()].filter(({ member }) => !wanted.includes(member))
     const hasChanged = !sameRules(rules, this.#rules) || surplus.length > 0
     this.#rules = rules
     for (const feed of surplus) {
-      if (feed.state === 'live' && !removed(membership.state).includes(feed.member))
+      if (feed.state === 'live' && !wasInGroup && !removed(membership.state).includes(feed.member))
         for (const listener of this.listeners) listener.left(feed.member)
       feeds.unsubscribe(feed)
       this.feeds.delete(feed.member)
@@ -341,11 +358,11 @@ export class Topic {
 
   #presentRules(): ReadRules {
     const { membership } = this.#deps
-    const { table, members } = membership.ring
+    const { table } = membership.ring
     return {
       copies: table.copies,
       newest: propertiesOf(membership, this.range.bucket)?.newest === true,
-      formerMembers: this.range.exact ? 0 : table.gone.filter((member) => !members.includes(member)).length,
+      formerMembers: this.range.exact ? 0 : formerMembersOf(this.scope),
     }
   }
 

@@ -32,7 +32,7 @@ export interface WatcherHost {
   readonly memory: BacklogMemory
   readonly maxKeys: number
   readonly counts: { changes: number; readonly restarts: Record<RestartReason, number> }
-  gapReportOn(member: string): GapReport | undefined
+  gapReportOn(member: string, among: readonly string[]): GapReport | undefined
   /** Calls `wake` soon, in a later step of the event loop. */
   wakeLater(wake: () => void): void
   /** Ticks the watcher for as long as it `needsTicks`. */

@@ -165,8 +165,8 @@ export class Watches implements Service, WatcherHost {
     this.#topics.delete(topicName(topic.range))
   }
 
-  gapReportOn(member: string): GapReport | undefined {
-    return this.#gapReports.on(member)
+  gapReportOn(member: string, among: readonly string[]): GapReport | undefined {
+    return this.#gapReports.on(member, among)
   }
 
   startTicks(watcher: Watcher): void {
@@ -272,7 +272,7 @@ export class Watches implements Service, WatcherHost {
       : Number.POSITIVE_INFINITY
     if (nowMs < this.#isolatedDueMs) return
     this.#isolatedDueMs = nowMs + ISOLATED_EVERY_MS
-    for (const watcher of this.#watchers) watcher.isolated()
+    for (const watcher of this.#watchers) if (!hasMajorities(watcher.topic.scope, isUp)) watcher.isolated()
   }
 
   #isUp(member: string): boolean {

@@ -7,6 +7,7 @@ import { Adoptions } from '../atomic/adoptions.js'
 import { AtomicKeys } from '../atomic/atomic-keys.js'
 import { Electorates } from '../atomic/electorates.js'
 import { BucketSettings } from '../buckets/bucket-settings.js'
+import { GroupsFirstUse } from '../groups/first-use.js'
 import type { AtomicAvailability } from '../health/atomic-availability.js'
 import { BucketNames } from '../listing/bucket-names.js'
 import { KeyLister } from '../listing/key-lister.js'
@@ -44,7 +45,16 @@ export function wireSettings(base: Base, { membershipService, wireInUse, wireWit
     wireWith,
     wireInUse,
   })
-  return { buckets, tokens }
+  const groups = new GroupsFirstUse({
+    clock,
+    guard,
+    membership,
+    peers,
+    membershipService,
+    wireWith,
+    send: base.send,
+  })
+  return { buckets, tokens, groups }
 }
 
 export function wireAtomic(base: Base, { membershipService, wireInUse, wireWith }: Cluster, later: Later) {
@@ -94,7 +104,7 @@ export function wireListing(base: Base, { wireInUse, wireWith }: Cluster, { atom
   const holdsHintsFor = (owner: string) => replica.hints.count.hintsFor(owner) > 0
   return {
     bucketNames: new BucketNames({ clock, membership, conversations, perform, wireInUse, wireWith }),
-    keyLister: new KeyLister({ clock, guard, replica, membership, reply }),
+    keyLister: new KeyLister({ clock, guard, replica, membership, wireWith, reply }),
     listing: new Listing({
       clock,
       membership,

@@ -139,6 +139,8 @@ function inEventOrder(parts: Omit<NodeParts, 'services' | 'trends'>): Service[] 
     parts.publisher,
     parts.watchReads,
     parts.watches,
+    // After the watches, which must know the placement of the writes that it lets go.
+    parts.groups,
     // Last, so that deferred requests resume after all others have handled the event.
     parts.requests.deferred,
   ]

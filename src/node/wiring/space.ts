@@ -27,6 +27,7 @@ export function wireSpace(
   const builder = new IndexBuilder({
     ...base.ports,
     guard,
+    membership: base.membership,
     replica,
     governor,
     keyIndexHasGaps: () => antiEntropy.treeStore.indexHasGaps,

@@ -13,7 +13,7 @@ import type { Repair } from './repair.js'
 
 export function wireWatches(
   base: Base,
-  { wireWith }: Cluster,
+  { wireInUse, wireWith }: Cluster,
   { atomicKeys }: Atomic,
   { antiEntropy }: Repair,
   { clientOutcomes }: Health,
@@ -45,6 +45,7 @@ export function wireWatches(
     perform,
     reply,
     speaks,
+    wireInUse,
     hasWatches,
   }
   const publisher = new Publisher({ ...deps, changeLogBytes, watchPageKeys, inlineObjectBytes }, started)

@@ -1,5 +1,5 @@
 /**
- * Lists the next live keys of a range, in byte order or its reverse. The keys are spread over all members, so each is
+ * Lists the next live keys of a range, in byte order or its reverse. Each member that may have some is
  * asked for its next keys. They are merged up to the *horizon*, where the shortest unfinished answer ends:
  *
  *     n1   a  b     d  e │ (more)
@@ -60,6 +60,10 @@ export interface ListTask {
   readonly voters: readonly (readonly string[])[]
   /** By partition, if the listing borrows (quorum.ts): the zone's owners, of which half must answer too. */
   readonly halfOf?: ListTask['voters'] | undefined
+  /** Gives other lists for these two if partitions move, from the `state` of each complete page (cutovers.ts). */
+  readonly recount?: (
+    reports: ReadonlyMap<string, Uint8Array>,
+  ) => Pick<ListTask, 'voters' | 'halfOf'> | undefined
   /** Examine `limit` keys, and list those with siblings. Unless all members mark them in their pages, every key is read. */
   readonly conflicts?: { readonly areMarked: boolean } | undefined
   /** Given if values are wanted: what readers see of a stored object. */
@@ -125,7 +129,7 @@ const INDEX_BUILDING: Failure = {
 export class ListMachine {
   readonly id: number
   readonly deadlineMs: number
-  readonly #task: ListTask
+  #task: ListTask
   readonly #pages = new Map<string, KeyPage>()
   /** By member, the place of its page among them. */
   readonly #places = new Map<string, number>()
@@ -211,8 +215,15 @@ export class ListMachine {
   readonly #counts = (member: string): boolean => this.#pages.get(member)?.incomplete === false
 
   #gather(out: ListEffect[]): void {
-    const { members, limit, conflicts, query } = this.#task
-    const failure = members.every(this.#counts) ? undefined : this.#failure()
+    const { members, voters: asked, r, limit, conflicts, query } = this.#task
+    const reports = new Map<string, Uint8Array>()
+    for (const [member, { state }] of this.#pages) if (this.#counts(member)) reports.set(member, state)
+    const recounted = this.#task.recount?.(reports)
+    if (recounted !== undefined) this.#task = { ...this.#task, ...recounted }
+    const failure = recounted === undefined && members.every(this.#counts) ? undefined : this.#failure()
+    // Enough have answered, but not of one list. Gossip will end that.
+    this.#isStale ||=
+      failure !== undefined && shortfallOf(asked, r, this.#counts) === undefined && !!recounted
     if (failure !== undefined) return this.#finish(out, failure)
     const horizon = this.#horizon()
     const taken = query && new Set<string>()

@@ -14,6 +14,7 @@ import { type BucketProperties, bucketProperties, nextRegister } from '../bucket
 import { countSettings, DroppedBuckets } from '../buckets/dropped-buckets.js'
 import { storedRegisters } from '../buckets/site-quorums.js'
 import type { QuorumChoice } from '../coordinator/quorum.js'
+import { knowsGroups, layoutOf, withEarlierRelease } from '../groups/layout.js'
 import {
   applyDelta,
   decodeDelta,
@@ -159,7 +160,9 @@ export class Membership {
     const base = this.latest
     const merged = mergeStates(base, state)
     if (Buffer.compare(encodeState(merged), encodeState(base)) === 0) return false
-    this.#next = merged
+    // In the same write that may replace the last facts of an earlier release.
+    const isUpgraded = knowsGroups(this.#own) && layoutOf(base).hadEarlierRelease
+    this.#next = isUpgraded ? withEarlierRelease(merged) : merged
     this.#persistNext(out)
     return true
   }

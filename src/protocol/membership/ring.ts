@@ -199,6 +199,17 @@ export class Ring {
     return [owners, ...others]
   }
 
+  /** The level of the table that the partition's `owners` come from. It rises with each cutover. */
+  levelOfOwners(partition: number): number {
+    const lists = this.moving.get(partition)
+    return lists?.pending[lists.complete]?.level ?? this.levelOfLastMove(partition)
+  }
+
+  /** The same for its last finished move. */
+  levelOfLastMove(partition: number): number {
+    return this.#moves.current[partition]!.level
+  }
+
   /** The partition of a row key: the top bits of its hash. */
   partitionOf(rowKey: Uint8Array): number {
     return ((rowKey[0]! << 8) | rowKey[1]!) >>> this.#shift

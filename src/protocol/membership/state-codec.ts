@@ -6,6 +6,7 @@ import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 import { FIRST, sameRanges, type VersionRange } from '../../wire/versions.js'
 import { usesAtomicKeys } from '../atomic/floor.js'
 import { decodeBuckets, encodeBuckets } from '../buckets/buckets.js'
+import { usesGroups } from '../groups/layout.js'
 import { decodeChange, encodeChange, isPartitionCount, readId } from './change-codec.js'
 import { decodeMoves, encodeMoves } from './moves-codec.js'
 import type { Change, ClusterState, MemberFacts } from './state.js'
@@ -16,12 +17,13 @@ import { changeOrder, partitionsIn } from './state.js'
  * in the lowest format from 2 on that can hold it, so that equal states have equal bytes.
  *
  * Format 5 has the fields of 4, and marks a cluster that uses atomic keys. Earlier builds would prune their promises,
- * and cannot start on a directory that has it.
+ * and cannot start on a directory that has it. Format 6 does the same for groups, whose rows they would not find.
  */
-const VERSION = 5
+const VERSION = 6
 const WITH_MOVES = 3
 const WITH_SPEAKS = 4
 const WITH_ATOMIC_KEYS = 5
+const WITH_GROUPS = 6
 const TEXT_BYTES = 1024
 const INCARNATION = /^[0-9a-f]{16}$/
 
@@ -58,6 +60,7 @@ function encoded(state: ClusterState): Uint8Array {
 
 function versionOf(state: ClusterState): number {
   const { facts, moves, changes } = state
+  if (usesGroups(state)) return WITH_GROUPS
   if (usesAtomicKeys(state)) return WITH_ATOMIC_KEYS
   if (facts.some(({ speaks }) => speaks !== undefined)) return WITH_SPEAKS
   const isOld = changes.every(

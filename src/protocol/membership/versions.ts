@@ -11,8 +11,15 @@
  *    its minimum. Builds that cannot read v can no longer start there.
  * 2. Rows are written in v once every present member has done so.
  */
-import { FIRST, type SupportedVersions, sameRanges, WIRE_OF_ATOMIC_KEYS } from '../../wire/versions.js'
+import {
+  FIRST,
+  type SupportedVersions,
+  sameRanges,
+  WIRE_OF_ATOMIC_KEYS,
+  WIRE_OF_GROUPS,
+} from '../../wire/versions.js'
 import { usesAtomicKeys } from '../atomic/floor.js'
+import { usesGroups } from '../groups/layout.js'
 import type { ClusterState, MemberFacts } from './state.js'
 import { isAwaited, presentMembers } from './state.js'
 
@@ -32,11 +39,11 @@ export function asFacts(speaks: SupportedVersions, recorded: number): Pick<Membe
   return sameRanges(told, FIRST) ? {} : { speaks: told }
 }
 
-/** The versions for a handshake. A cluster that uses atomic keys admits no build that would prune their promises. */
+/** The versions for a handshake. A cluster that uses groups or atomic keys admits no build without them. */
 export function admittedVersions(state: ClusterState, own: SupportedVersions): SupportedVersions {
   const { min, max } = own.wire
-  if (!usesAtomicKeys(state) || max < WIRE_OF_ATOMIC_KEYS) return own
-  return { ...own, wire: { min: Math.max(min, WIRE_OF_ATOMIC_KEYS), max } }
+  const needed = usesGroups(state) ? WIRE_OF_GROUPS : usesAtomicKeys(state) ? WIRE_OF_ATOMIC_KEYS : min
+  return needed <= min || needed > max ? own : { ...own, wire: { min: needed, max } }
 }
 
 /** Leaves out reserved places, whose nodes negotiate versions when they join. */

@@ -10,6 +10,7 @@
  */
 import { DIGEST_BYTES, digestOf, liveCount } from '../../kernel/index.js'
 import type { LogPosition } from '../../wire/messages.js'
+import type { Scope } from '../membership/scope.js'
 
 const OF_KEY = 1
 const OF_PREFIX = 2
@@ -59,6 +60,18 @@ export interface ReadRules {
   readonly newest: boolean
   /** The members that are gone. One may have joined, deleted keys and left again without any cursor naming it. */
   readonly formerMembers: number
+}
+
+/** The upper half of the three bytes of `formerMembers`, which no count of members reaches. */
+const OF_GROUPS = 2 ** 23
+
+/**
+ * A group loses holders that stay members, and may move away and back while a watch is off. So its number is a hash
+ * of its holders and its last move, and each change of those restarts its watches.
+ */
+export function formerMembersOf({ ring, partition, members }: Scope): number {
+  if (partition === undefined) return ring.table.gone.filter((member) => !members.includes(member)).length
+  return OF_GROUPS + (tagOf(`${ring.levelOfLastMove(partition)} ${members.toSorted()}`) % OF_GROUPS)
 }
 
 export function sameRules(one: ReadRules, other: ReadRules): boolean {

@@ -114,7 +114,7 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
     'watches start as the table says',
     {
       file: 'src/node/watch/topic.js',
-      find: 'hasMajorities(membership.ring, isLive)',
+      find: 'hasMajorities(this.scope, isLive)',
       replace: 'membership.ring.members.every(isLive)',
     },
   ),

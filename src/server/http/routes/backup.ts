@@ -424,7 +424,7 @@ function checkRow({ rowKey, object }: CopiedRow, takesDeletes: boolean): void {
   if (
     key.length === 0 ||
     key.length > limits.keyBytes ||
-    Buffer.compare(makeRowKey(bucket, key), rowKey) !== 0
+    !(makeRowKey(bucket, key).equals(rowKey) || makeRowKey(bucket, key, false).equals(rowKey))
   )
     throw new WireError('a row key is not that of its bucket and key')
   if (takesDeletes && object.length === 0) return

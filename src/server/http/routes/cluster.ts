@@ -592,6 +592,7 @@ export const showCluster = defineRoute({
 const HASH_RULE = {
   algorithm: 'md5',
   input: 'one byte with the length of the bucket, the bucket, the key',
+  groups: 'if the bucket ends in @grouped and the key has a slash, the input ends with its first slash',
   hash: 'the first 8 bytes of the digest as a big-endian number of 64 bits',
   partition: 'hash >> (64 - log2(partitions))',
 } as const

@@ -70,7 +70,14 @@ const EXPLAINED = new NamedSchema(
       preferenceList: listOf(object({ node: TEXT, name: TEXT, owner: FLAG }, { zone: TEXT })),
       replicas: listOf(REPLICA),
     },
-    NAMED_KEY,
+    {
+      ...NAMED_KEY,
+      group: {
+        ...TEXT,
+        description: 'In a grouped bucket: the group of the key. `hash` is then that of the group.',
+      },
+      group64: { ...TEXT, description: 'The group in base64url, if it is no UTF-8.' },
+    },
   ),
 )
 
@@ -124,6 +131,7 @@ function explainedJson(
   return {
     ...bytesMember('bucket', bucket),
     ...bytesMember('key', key),
+    ...(explained.group && bytesMember('group', explained.group)),
     hash: explained.hash.toString(16).padStart(16, '0'),
     partition: explained.partition,
     preferenceList: explained.preferenceList.map(({ nodeId: node, ...rest }) => ({ node, ...rest })),

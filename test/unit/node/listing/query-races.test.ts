@@ -134,7 +134,7 @@ test('a page does not count if its scan began during a refill', (t) => {
   const [ring, none] = [{ high: 1, low: 1 }, Buffer.alloc(0)]
   const membership = {
     own: { incomplete: true },
-    ring: { digest: ring },
+    ring: { digest: ring, moving: new Map() },
     state: { buckets: [] },
     buckets: new Map(),
   }
@@ -143,7 +143,13 @@ test('a page does not count if its scan began during a refill', (t) => {
     done({ keys: [], next: undefined, damaged: false, failed: false })
   }
   const reply = (_: string, page: unknown) => t.like(page, { status: ReplicaStatus.ok, incomplete: true })
-  const deps = { clock: { wallMs: () => 0, monotonicMs: () => 0 }, guard: { scanIndex }, membership, reply }
+  const deps = {
+    clock: { wallMs: () => 0, monotonicMs: () => 0 },
+    guard: { scanIndex },
+    membership,
+    reply,
+    wireWith: () => 0,
+  }
   const { listKeys } = new KeyLister(deps as unknown as KeyListerDeps).handlers
   listKeys!('n1', { type: 'listKeys', id: 1, ring, bucket, prefix: none, after: none, limit: 1 })
 })

@@ -70,7 +70,7 @@ test('an incomplete row keeps a page of a watch from counting only if the member
     const answers: WatchRows[] = []
     const digest = { high: 1, low: 2 }
     const own = { incarnation: '0'.repeat(16), session: '1'.repeat(16), incomplete: false }
-    const ring = { digest, members: [], moving: new Map(), ownersOf: () => [owner] }
+    const ring = { digest, members: [], moving: new Map(), holdersOf: () => [owner] }
     const deps = {
       clock: { monotonicMs: () => 0 },
       guard: world.guard,
@@ -78,6 +78,7 @@ test('an incomplete row keeps a page of a watch from counting only if the member
       membership: { self: 'self', own, ring, state: { facts: [] } },
       changeLogBytes: 1_000,
       watchPageKeys: 10,
+      speaks: () => true,
       reply: (_to: string, answer: WatchRows) => answers.push(answer),
     }
     const publisher = new Publisher(deps as unknown as PublisherDeps, { own, report, hasRows: true } as never)

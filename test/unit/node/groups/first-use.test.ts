@@ -1,0 +1,114 @@
+/** The first use of groups, and the buckets that earlier releases have stored under a grouped name. */
+import test from 'ava'
+import { makeRowKey } from '../../../../src/kernel/index.js'
+import type { Explained, Restored } from '../../../../src/node/administration.js'
+import { SPEAKS, WIRE_OF_GROUPS } from '../../../../src/wire/versions.js'
+import { imposeLimits } from '../../../sim/drawn-limits.js'
+import type { SimHost } from '../../../sim/host.js'
+import { ScriptedCluster } from '../scripted-cluster.js'
+import { keysOf, ScriptedBucket } from './grouped-cluster.js'
+
+const EARLIER = { speaks: { ...SPEAKS, wire: { min: 2, max: WIRE_OF_GROUPS - 1 } } }
+const KEYS = keysOf('ann/')
+
+function formed(options = {}) {
+  const cluster = ScriptedCluster.formed(3, options)
+  const restart = (hosts: readonly SimHost[], options = {}) => {
+    cluster.options = options
+    cluster.kill(hosts)
+    cluster.start(hosts)
+    cluster.wait(3_000)
+  }
+  const [n1, n2, n3] = cluster.hosts as [SimHost, SimHost, SimHost]
+  const [old, fresh] = [new ScriptedBucket(cluster, 'old@grouped'), new ScriptedBucket(cluster)]
+  return { cluster, restart, n1, n2, n3, old, fresh }
+}
+
+test('the first grouped write of a new cluster needs a majority, and bars earlier releases', (t) => {
+  const { cluster, restart, n1, n2, n3, fresh } = formed()
+  cluster.kill([n2, n3])
+  cluster.wait(1_000)
+  t.throws(() => cluster.write(n1, 'put', 'ann/1', 'one', { bucket: fresh.bucket }), {
+    message: /QUORUM_UNMET/,
+  })
+  restart([n2])
+  fresh.write(n1, KEYS)
+  restart([n3], EARLIER)
+  t.regex(cluster.ended[0]!.message, /n3 is too old/)
+  t.deepEqual(fresh.list(n2, 'ann/'), KEYS)
+})
+
+test('a bucket of an earlier release stays whole and writable, and new ones are grouped', (t) => {
+  const { cluster, restart, n1, n2, n3, old, fresh } = formed(EARLIER)
+  old.write(n1, KEYS)
+  restart(cluster.hosts)
+  const watches = [fresh.watch(n2, 'ann/'), fresh.watch(n2, 'ann/1', { exact: true })]
+  cluster.kill([n3])
+  for (const watch of watches) watch.take()
+  old.write(n1, ['ann/2'])
+  t.throws(() => fresh.write(n1, ['ann/1']), { message: /QUORUM_UNMET/ })
+  // Neither has barred a downgrade.
+  restart([n3], EARLIER)
+  t.deepEqual(old.list(n3, 'ann/'), [...KEYS, 'ann/2'])
+  restart([n3])
+  fresh.write(n1, ['ann/1'])
+  for (const watch of watches) t.true(watch.take().includes('ann/1'))
+  for (const host of cluster.hosts) {
+    t.deepEqual([old.explain(host, 'ann/1').group, fresh.explain(host, 'ann/1').group], [undefined, 'ann/'])
+    t.deepEqual(old.list(host, 'ann/', { values: true }), [...KEYS, 'ann/2'])
+  }
+})
+
+test('buckets that either release writes during an upgrade stay ungrouped', (t) => {
+  const { cluster, restart, n1, n3, old, fresh } = formed()
+  const other = new ScriptedBucket(cluster, 'other@grouped')
+  restart([n3], EARLIER)
+  old.write(n3, KEYS)
+  other.write(n1, KEYS)
+  t.deepEqual([old.list(n1), other.list(n3)], [KEYS, KEYS])
+  restart([n3])
+  fresh.write(n3, KEYS)
+  t.deepEqual([old.list(n1, 'ann/'), other.list(n3, 'ann/')], [KEYS, KEYS])
+})
+
+test('an old bucket is found if only a hint has it', (t) => {
+  const { cluster, restart, n1, old, fresh } = formed({ ...EARLIER, n: 1 })
+  const { owners, others } = old.explain(n1, 'ann/1')
+  cluster.kill(owners)
+  cluster.wait(5_000)
+  old.write(others[0]!, ['ann/1'])
+  cluster.filter((message) => 'rowKey' in message && Buffer.from(message.rowKey).includes(old.bucket))
+  restart(cluster.hosts)
+  fresh.write(n1, ['ann/1'])
+  t.deepEqual(old.list(n1), [])
+  cluster.filter()
+  cluster.until('delivered', () => others.every(({ node }) => node!.cluster().pendingHints === 0))
+  t.deepEqual(old.list(n1, 'ann/'), ['ann/1'])
+})
+
+test.serial('no bucket is grouped if the old ones are too many to name', (t) => {
+  t.teardown(imposeLimits({ ungroupedBuckets: 1 }))
+  const { cluster, restart, n1, fresh } = formed(EARLIER)
+  const buckets = [...'abc'].map((name) => new ScriptedBucket(cluster, `${name.repeat(247)}@grouped`))
+  for (const bucket of buckets) bucket.write(n1, ['ann/1'])
+  restart(cluster.hosts)
+  fresh.write(n1, ['ann/1'])
+  t.is(fresh.explain(n1, 'ann/1').group, undefined)
+  for (const bucket of buckets) t.deepEqual(bucket.list(n1), ['ann/1'])
+})
+
+test('a restore groups the rows that an earlier release has backed up', (t) => {
+  const { cluster, n1, n2, fresh } = formed()
+  cluster.write(n1, 'put', 'k')
+  const { replicas } = cluster.ask<Explained>(n1, (node, deadlineMs, done) =>
+    node.explain({ bucket: Buffer.from('b'), key: Buffer.from('k'), deadlineMs }, done),
+  ) as Explained
+  const rows = KEYS.map((key) => makeRowKey(fresh.bucket, Buffer.from(key), false))
+    .sort(Buffer.compare)
+    .map((rowKey) => ({ rowKey, object: replicas[0]!.object! }))
+  const restored = cluster.ask<Restored>(n1, (node, deadlineMs, done) =>
+    node.restore({ member: n2.node!.nodeId, rows, mark: undefined, allowReaped: true, deadlineMs }, done),
+  )
+  t.like(restored, { written: KEYS.length })
+  t.deepEqual(fresh.list(n1, 'ann/'), KEYS)
+})

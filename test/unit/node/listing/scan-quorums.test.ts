@@ -1,0 +1,87 @@
+/** The quorums of listings and of the first state of watches: while partitions move, and by a bucket's R. */
+import test from 'ava'
+import { countedOwners, cutoverReport } from '../../../../src/protocol/membership/cutovers.js'
+import type { Ring } from '../../../../src/protocol/membership/ring.js'
+import type { SimHost } from '../../../sim/host.js'
+import { keysOf, ScriptedBucket } from '../groups/grouped-cluster.js'
+import { ScriptedCluster } from '../scripted-cluster.js'
+
+const KEYS = keysOf('k', 24)
+
+test('pages and watches go on while members have heard of different cutovers', (t) => {
+  const cluster = ScriptedCluster.formed(5, { partitions: 16 }, 4)
+  const [members, joiner] = [cluster.hosts.slice(0, 4), cluster.hosts[4]!]
+  const plain = new ScriptedBucket(cluster, 'b')
+  plain.write(members[0]!, KEYS)
+  const isMoving = ({ node }: SimHost) => (node?.cluster().transfers ?? 0) > 0
+  let [refusals, differing] = [0, 0]
+  cluster.filter((message, _, to, send) => {
+    if ((message.type === 'keyPage' || message.type === 'watchRows') && message.incomplete) refusals++
+    if (!message.type.startsWith('gossip') || !isMoving(to)) return false
+    cluster.timeline.after(150 * cluster.hosts.indexOf(to), 'late gossip', send)
+    return true
+  })
+  cluster.start([joiner])
+  cluster.until('moving', () => cluster.hosts.every(isMoving))
+  for (let turn = 0; members.some(isMoving); turn++) {
+    const host = members[turn % members.length]!
+    if (new Set(members.map(({ node }) => node!.ring().ringDigest)).size > 1) differing++
+    t.deepEqual(plain.list(host), KEYS)
+    const watch = plain.watch(host, '')
+    t.true(watch.take(100).includes('ready'))
+    watch.close()
+  }
+  t.true(differing >= 3, `${differing}`)
+  t.is(refusals, 0)
+})
+
+/** One partition that moves from a b c to d e f, in a view at one of the steps. */
+function view(step: 'copying' | 'cut over' | 'done'): Ring {
+  const owners = [...(step === 'copying' ? 'abc' : 'def')]
+  return {
+    table: { digest: { high: 1, low: 1 }, lists: [[...'def']] },
+    moving: new Map(step === 'done' ? [] : [[0, {}]]),
+    owners: [owners],
+    holders: [step === 'done' ? owners : [...'abcdef']],
+    levelOfOwners: () => (step === 'copying' ? 3 : 4),
+  } as unknown as Ring
+}
+
+test('an owner counts for a moving partition only in a list that has all acknowledged writes', (t) => {
+  const [copying, cutOver, done] = [view('copying'), view('cut over'), view('done')]
+  /** By member: its ring at the start of its scan, and at the end if that differs. */
+  const counted = (ring: Ring, scans: Record<string, [Ring, Ring?]>) => {
+    const reports = new Map(
+      Object.entries(scans).map(([member, [began, ended = began]]) => [
+        member,
+        cutoverReport(member, began, ended),
+      ]),
+    )
+    const scope = { ring, partition: 0, members: ring.holders[0]!, owners: ring.owners }
+    const [owners] = countedOwners(scope, ring.table.digest, { r: 'quorum', reports })!
+    return owners!.filter((owner) => reports.has(owner)).join('')
+  }
+  t.is(counted(copying, { a: [copying], b: [cutOver] }), 'ab')
+  t.is(counted(copying, { a: [cutOver], b: [cutOver] }), '', 'writes may go to the new list alone')
+  t.is(counted(copying, { a: [copying], b: [cutOver, done] }), '', 'b may have dropped rows')
+  t.is(counted(copying, { d: [done], e: [cutOver], f: [copying, done] }), 'de', 'f may have lacked rows')
+  t.is(counted(done, { d: [copying], e: [copying] }), 'de')
+})
+
+test("listings and the first state of a watch wait for a bucket's r if it is above a majority", (t) => {
+  const cluster = ScriptedCluster.formed(3, { steadyMs: 0, exchangeEveryMs: 0 })
+  const [n1, , n3] = cluster.hosts as [SimHost, SimHost, SimHost]
+  const plain = new ScriptedBucket(cluster, 'b')
+  cluster.ask(n1, (node, deadlineMs, done) =>
+    node.setBucket({ bucket: plain.bucket, properties: { r: 'all', w: 'one' }, deadlineMs }, done),
+  )
+  cluster.filter(({ type }) => type === 'replicaWrite')
+  cluster.write(n3, 'put', 'k', 'one')
+  // A majority would leave out each of the others in turn.
+  t.deepEqual([plain.list(n1), plain.list(n1)], [['k'], ['k']])
+  cluster.write(n3, 'put', 'l', 'one')
+  cluster.kill([n3])
+  cluster.wait(1_000)
+  t.deepEqual([plain.list(n1, 'l'), plain.list(n1, 'l', { r: 'quorum' })], ['QUORUM_UNMET', []])
+  for (const exact of [false, true]) t.deepEqual(plain.watch(n1, 'l', { exact }).take(), ['restart'])
+})
