@@ -31,7 +31,7 @@ export interface Feature {
 }
 
 /** The wire versions of the releases before this one (docs/upgrading.md). */
-export const RELEASED_WIRES = [2, 8, 10, 12, 13, 14] as const
+export const RELEASED_WIRES = [2, 8, 10, 12, 13, 14, 15] as const
 
 const OF_CLIENTS = {
   deletes: { effect: ['deletes'], weight: 1.6, draw: (prng) => ({ deletes: prng.pick([0.1, 0.3, 0.6]) }) },
@@ -257,6 +257,7 @@ const OF_OPERATORS = {
     weight: 0.7,
     draw: (prng) => ({ cores: prng.pick([1, 1, 2]) }),
   },
+  compact: { effect: ['log compaction-began'], needs: ['anti-entropy'], wire: 15, weight: 0.7 },
   backups: {
     effect: ['backups taken'],
     draw: (prng) => ({ backups: prng.whole(1, 3), passing: prng.chance(0.7) }),
@@ -278,7 +279,10 @@ const BEYOND_PROMISES = {
   'minority-removal': { effect: [], chance: 0.005 },
 } satisfies Record<string, Feature>
 
-const OF_PRODUCT = { ...OF_CLIENTS, ...OF_NODES, ...OF_OPERATORS, ...BEYOND_PROMISES }
+/** It only times the faults that a seed has anyway (nemesis.ts), so it counts for no pair. */
+const TIMING = { 'mid-step': { effect: [], chance: 0.4, nodes: 2 } } satisfies Record<string, Feature>
+
+const OF_PRODUCT = { ...OF_CLIENTS, ...OF_NODES, ...OF_OPERATORS, ...TIMING, ...BEYOND_PROMISES }
 
 export type Name = keyof typeof OF_PRODUCT | Fault
 

@@ -3,7 +3,7 @@
  * only one host's disk ever loses durable data.
  */
 
-import { decodeBatch } from '../../src/wire/messages.js'
+import { decodeBatch, type MessageType } from '../../src/wire/messages.js'
 import type { Counters } from './counters.js'
 import type { DiskImage } from './disk.js'
 import { DISASTERS, FAULTS, type Fault } from './faults.js'
@@ -26,6 +26,36 @@ const OLD_COPY_MS = 20_000
 /** The cluster must look healthy this many times in a row before an old copy is restored, so that gossip has spread. */
 const QUIET_LOOKS = 12
 const MAX_INTERRUPTED_COPIES = 4
+const MAX_INTERRUPTED_STEPS = 4
+
+/** Messages that are sent halfway through a job of several steps. */
+const STEPS: readonly MessageType[] = [
+  'gcAgree',
+  'gcDrop',
+  'gcDropped',
+  'removalAsk',
+  'joinPrepared',
+  'joinAnswer',
+  'saveAsk',
+  'rangeRows',
+  'segmentRows',
+  'segmentRowsFound',
+  'hintedWrite',
+  'forwardAccept',
+  'adoptionAnswer',
+  'watchReplayed',
+]
+/** The faults that strike one host or link at once. */
+const AIMED: readonly Fault[] = [
+  'kill',
+  'power-cut',
+  'clean-restart',
+  'pause',
+  'reset',
+  'clog',
+  'io-error',
+  'full-disk',
+]
 
 /** A partition begins at two bytes of hash, and a later page at a whole key. */
 function asksForLaterPage(frame: Uint8Array): boolean {
@@ -54,6 +84,8 @@ export class Nemesis {
   #copies = 0
   #bursts = MAX_BURSTS
   #stopped = false
+  /** The hosts that the fault being injected strikes, in place of random ones. */
+  #aim: readonly [SimHost, SimHost] | undefined
 
   /** `spared`: faults of the seed that this nemesis leaves out. `crowd` is given only once there is something to read. */
   constructor(
@@ -96,6 +128,7 @@ export class Nemesis {
     this.#untilMs = this.#world.timeline.nowMs + this.#world.config.spanMs
     this.#strikeLater()
     if (this.#faults.includes('reset') && this.#world.coldKeys.length > 0) this.#interruptCopies()
+    if (this.#world.config.names.has('mid-step')) this.#interruptSteps()
   }
 
   stop(): void {
@@ -211,7 +244,7 @@ export class Nemesis {
   }
 
   #randomHost(): SimHost {
-    return this.#prng.pick(this.#world.hosts)
+    return this.#prng.pick(this.#aim ?? this.#world.hosts)
   }
 
   #lossyHost(): SimHost {
@@ -219,6 +252,7 @@ export class Nemesis {
   }
 
   #pair(): readonly [SimHost, SimHost] {
+    if (this.#aim !== undefined) return this.#aim
     const up = this.#world.up()
     const [left, right] = this.#prng.shuffled(up.length > 1 ? up : this.#world.hosts)
     return [left as SimHost, right ?? (left as SimHost)]
@@ -359,18 +393,54 @@ export class Nemesis {
 
   /** A copy takes milliseconds here and hours on a real node, so a fault at a random time would never meet one. */
   #interruptCopies(): void {
+    const strikes = (frame: Uint8Array) => asksForLaterPage(frame) && !this.#prng.chance(0.5)
+    this.#onFrames(MAX_INTERRUPTED_COPIES, strikes, (ends) => {
+      this.#counters.count('copies interrupted')
+      this.#later(0, () => this.#reset(ends))
+    })
+  }
+
+  /** Each kind of step is struck once at most, or the frequent ones would use up the faults. */
+  #interruptSteps(): void {
+    const faults = this.#faults.filter((fault) => AIMED.includes(fault))
+    if (faults.length === 0) return
+    const steps = new Set(STEPS.filter(() => this.#prng.chance(0.6)))
+    const strikes = (frame: Uint8Array) => {
+      let isStep = false
+      decodeBatch(frame, ({ type }) => {
+        isStep ||= steps.has(type) && this.#prng.chance(0.3) && steps.delete(type)
+      })
+      return isStep
+    }
+    this.#onFrames(MAX_INTERRUPTED_STEPS, strikes, (ends) =>
+      // Before the message arrives, or while it is handled.
+      this.#later(this.#prng.exponential(this.#world.config.linkMs + 1), () => {
+        if (this.#stopped || !ends.every((host) => this.#world.hosts.includes(host))) return
+        this.#counters.count('steps interrupted')
+        this.#aim = ends
+        this.#injectFault(this.#prng.pick(faults))
+        this.#aim = undefined
+      }),
+    )
+  }
+
+  /** Calls `strike` with the sender and receiver of the first `most` frames that `strikes` picks. */
+  #onFrames(
+    most: number,
+    strikes: (frame: Uint8Array) => boolean,
+    strike: (ends: readonly [SimHost, SimHost]) => void,
+  ): void {
     const { fabric, allHosts } = this.#world
     const { onSent } = fabric
-    let left = MAX_INTERRUPTED_COPIES
-    fabric.onSent = (frame, sender, from, to) => {
-      onSent(frame, sender, from, to)
-      if (this.#stopped || left === 0 || !asksForLaterPage(frame) || this.#prng.chance(0.5)) return
-      const asker = allHosts.find(({ process }) => process === sender)
-      const source = this.#world.up().find(({ node }) => node!.cluster().self === to)
-      if (asker === undefined || source === undefined) return
+    let left = most
+    fabric.onSent = (frame, process, from, to) => {
+      onSent(frame, process, from, to)
+      if (this.#stopped || left === 0 || !strikes(frame)) return
+      const sender = allHosts.find((host) => host.process === process)
+      const receiver = this.#world.up().find(({ node }) => node!.cluster().self === to)
+      if (sender === undefined || receiver === undefined) return
       left--
-      this.#counters.count('copies interrupted')
-      this.#later(0, () => this.#reset([asker, source]))
+      strike([sender, receiver])
     }
   }
 

@@ -34,6 +34,7 @@ import { AddressChangeScenario } from './scenarios/address-change.js'
 import { AtomicScenario } from './scenarios/atomic.js'
 import { BackupScenario } from './scenarios/backups.js'
 import { CloneScenario } from './scenarios/clones.js'
+import { CompactionScenario } from './scenarios/compactions.js'
 import { CoresScenario } from './scenarios/cores.js'
 import { DeadNodeScenario } from './scenarios/dead-node.js'
 import { DiskLossScenario } from './scenarios/disk-losses.js'
@@ -307,7 +308,7 @@ export class Simulation {
   #operators() {
     const [world, prng, counters] = [this.#world, this.#prng, this.#counters]
     return [
-      new JoinLeaveScenario(world, prng.split('operator'), counters),
+      new JoinLeaveScenario(world, prng.split('operator'), counters, this.#violations),
       new DeadNodeScenario(world, prng.split('undertaker'), counters),
       new ReweightScenario(world, prng.split('reshaper'), counters),
       this.#tenants,
@@ -315,6 +316,7 @@ export class Simulation {
       new ReplicationFactorScenario(world, prng.split('copier'), counters),
       new AddressChangeScenario(world, prng.split('mover'), counters),
       new CoresScenario(world, prng.split('divider'), counters),
+      new CompactionScenario(world, prng.split('compactor')),
       this.#backupScenario,
     ]
   }
@@ -322,15 +324,17 @@ export class Simulation {
   /** Runs until the condition holds (true), virtual time is up, or something was found wrong. */
   #runUntil(untilMs: number, done: () => boolean = () => false): boolean {
     let held = false
-    let looked = -1
+    const first = this.#timeline.ran
+    let nextLook = first
     this.#timeline.runUntil(untilMs, () => {
       this.#bounds.afterEvent()
       if (this.#timeline.ran > MAX_EVENTS && !this.#violations.any)
         this.#violations.add('A11', `more than ${MAX_EVENTS} events: the cluster talks to itself`)
       if (this.#violations.any) return true
-      // The condition may be costly; a look every few events will do.
-      if (held || this.#timeline.ran - looked < 8) return held
-      looked = this.#timeline.ran
+      const { ran } = this.#timeline
+      if (held || ran < nextLook) return held
+      // A condition may cost as much as a hundred events, so a long wait looks less often.
+      nextLook = ran + Math.min(8 + Math.floor((ran - first) / 32), 128)
       held = done()
       return held
     })

@@ -344,7 +344,7 @@ const NOT_IN_SMALL_SEEDS: readonly Name[] = [
 ]
 
 /** These change how all else runs, so a small seed may have them beside its three. */
-const SETTINGS: readonly Name[] = ['sloppy', 'small-limits']
+const SETTINGS: readonly Name[] = ['sloppy', 'small-limits', 'mid-step']
 
 /**
  * A feature, a fault and one of either, beside the `SETTINGS`. Few events go into a small seed, and its

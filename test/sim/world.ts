@@ -501,6 +501,8 @@ export class World {
     if (line.event === 'storage-buffer-lost' && host !== undefined) this.#memoryLost(host)
     if (line.event === 'rebuild-begun' && host !== undefined) this.copyCheck.refillBegun(host)
     if (line.event === 'rebuild-complete' && host !== undefined) this.copyCheck.refillComplete(host)
+    if (line.event === 'compaction-began' && host !== undefined) this.copyCheck.compactionBegun(host)
+    if (line.event === 'compaction-ended' && host !== undefined) this.copyCheck.compactionComplete(host)
     if (line.event === 'ring-changed' && this.#founded) this.#hasChanged = true
     this.logLines.push(line)
     if (this.logLines.length > 2 * LOG_LINES) this.logLines.splice(0, LOG_LINES)

@@ -27,6 +27,19 @@ const FIRST_PAGES_ONLY = [
 
 export const CLAIM_CANARIES: readonly Canary[] = [
   {
+    name: 'cancel-records-nothing',
+    description: '`leave --cancel` succeeds, and the member goes on leaving.',
+    patches: [
+      {
+        file: 'src/node/membership/changes.js',
+        find: 'acts.set(member.id, cancel)',
+        replace: 'acts.set(member.id, [])',
+      },
+    ],
+    breaks: ['claims'],
+    focus: plus(MOVES, ['cancelled-leaves'], { changes: 1 }),
+  },
+  {
     name: 'cleanup-overruns-partition',
     description:
       "From its second page on, cleanup's scan has no upper bound, and drops rows that the node owns.",

@@ -1,5 +1,5 @@
 /** Bugs of `rotunda compact`. */
-import type { Canary } from './canary.js'
+import { type Canary, CROWD, plus } from './canary.js'
 
 const COMPACTION = 'unit/node/space/compaction'
 
@@ -11,7 +11,8 @@ export const SPACE_CANARIES: readonly Canary[] = [
   {
     name: 'compaction-of-a-stale-replica',
     description: 'A replica that has missed a delete is compacted with the value.',
-    test: { file: COMPACTION, title: 'compaction waits until a replica has the delete that it missed' },
+    breaks: ['claims'],
+    focus: plus(CROWD, ['compact', 'deletes', 'partition-single'], { keys: 4, isSmall: true }),
     patches: without('inStaleRows'),
   },
   {

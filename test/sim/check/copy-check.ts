@@ -4,6 +4,7 @@
  *
  * - A partition is transferred: each new owner has every version that this node has had since before the move.
  * - A refill is complete: the node has every version that a majority of the other owners must have shown it.
+ * - A compaction is complete: the node's rows have no value that a majority of the owners had replaced when it began.
  */
 import type { TransferRecord } from '../../../src/protocol/membership/moves.js'
 import { removed } from '../../../src/protocol/membership/state.js'
@@ -32,6 +33,8 @@ export class CopyCheck {
   readonly #beforeMove = new Map<SimHost, Snapshot>()
   /** For each host that is being refilled, all disks when that began. */
   readonly #beforeRefill = new Map<SimHost, ReadonlyMap<SimHost, Snapshot>>()
+  /** For each host that compacts, all disks and its ring when that began. */
+  readonly #beforeCompaction = new Map<SimHost, { disks: ReadonlyMap<SimHost, Snapshot>; ring: string }>()
   /** What a host's disk lacked when its refill ended. */
   readonly #owed = new Map<SimHost, readonly Version[]>()
   readonly #memberships = new Map<SimHost, Uint8Array>()
@@ -67,7 +70,7 @@ export class CopyCheck {
     // A refill that is begun again keeps what it has copied.
     if ((this.#beforeRefill.get(host)?.get(host)?.atMs ?? Number.NEGATIVE_INFINITY) > host.lostSomethingAtMs)
       return
-    this.#beforeRefill.set(host, new Map(this.#world.allHosts.map((one) => [one, this.#snapshot(one)])))
+    this.#beforeRefill.set(host, this.#snapshots())
   }
 
   refillComplete(host: SimHost): void {
@@ -91,6 +94,37 @@ export class CopyCheck {
       for (const dot of dots) if (this.#lacks(host, row, dot) && isOwed(dot)) owed.push([row, dot])
     }
     if (owed.length > 0) this.#owed.set(host, owed)
+  }
+
+  compactionBegun(host: SimHost): void {
+    this.#beforeCompaction.set(host, { disks: this.#snapshots(), ring: host.node!.ring().ringDigest })
+  }
+
+  compactionComplete(host: SimHost): void {
+    const before = this.#beforeCompaction.get(host)
+    const { owners, members, partitions, ringDigest } = host.node!.ring()
+    if (before?.ring !== ringDigest) return
+    const { rows } = this.#world
+    for (const [row, stored] of this.#snapshot(host).rows) {
+      const names = owners[partitionOfRow(row, partitions)]!.map((index) => members[index]!.name)
+      const hadReplaced = (owner: SimHost, dot: string) => {
+        const { rows: then, atMs } = before.disks.get(owner)!
+        return (
+          !this.#world.hasLostSince(owner, atMs) &&
+          [then.get(row), owner.disk.get(row)].every((bytes) => rows.hasReplaced(row, bytes, dot))
+        )
+      }
+      this.#counters.count('claims checked: compacted rows')
+      for (const { dot, tombstone } of rows.objectIn(row, stored)?.siblings ?? [])
+        if (
+          !tombstone &&
+          2 * this.#hostsNamed(names).filter((one) => hadReplaced(one, dot)).length > names.length
+        )
+          this.#violations.add(
+            'claims',
+            `${host.name} calls its compaction complete, and has an old value of ${rowNameOf(row)!.key}`,
+          )
+    }
   }
 
   /** In the buffered modes, the last rows reach the disk only just before the record that calls the node complete. */
@@ -140,6 +174,10 @@ export class CopyCheck {
   #lacks(host: SimHost, row: string, dot: string): boolean {
     const { rows } = this.#world
     return !rows.has(row, this.#world.durable(host, row), dot) && !rows.wasCollected(row, dot)
+  }
+
+  #snapshots(): Map<SimHost, Snapshot> {
+    return new Map(this.#world.allHosts.map((host) => [host, this.#snapshot(host)]))
   }
 
   #snapshot({ disk }: SimHost): Snapshot {

@@ -47,6 +47,11 @@ export class RowHistory {
     return this.objectIn(engineKey, stored)?.clock.has(dot) === true
   }
 
+  hasReplaced(engineKey: string, stored: Uint8Array | undefined, dot: string): boolean {
+    const object = this.objectIn(engineKey, stored)
+    return object?.clock.has(dot) === true && !object.siblings.some((version) => version.dot === dot)
+  }
+
   /** True if the host has had the version, and has let go of it. */
   wasDroppedBy(host: string, engineKey: string, dot: string): boolean {
     return this.#removalsOf(engineKey, dot).some((removal) => removal.host === host)

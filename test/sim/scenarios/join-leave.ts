@@ -3,6 +3,7 @@
 import type { ErrorCode } from '../../../src/common/errors.js'
 import type { ChangeRequest, ClusterChangeRequest } from '../../../src/node/administration.js'
 import type { MemberView } from '../../../src/node/cluster-view.js'
+import type { Violations } from '../check/violation.js'
 import type { Counters } from '../counters.js'
 import type { SimHost } from '../host.js'
 import { FLOOR_BYTES } from '../node-maker.js'
@@ -71,11 +72,15 @@ export class JoinLeaveScenario {
   readonly #world: World
   readonly #prng: Prng
   readonly #counters: Counters
+  readonly #violations: Violations
+  /** Hosts for which a node may have recorded a leave without saying so. A cancel that missed it does not undo it. */
+  readonly #inDoubt = new Set<SimHost>()
   /** Hosts that were told to leave, whether or not that was recorded. */
   readonly #asked = new Set<SimHost>()
   readonly #scheduler: ScenarioScheduler
 
-  constructor(world: World, prng: Prng, counters: Counters) {
+  constructor(world: World, prng: Prng, counters: Counters, violations: Violations) {
+    this.#violations = violations
     this.#world = world
     this.#prng = prng
     this.#counters = counters
@@ -165,6 +170,7 @@ export class JoinLeaveScenario {
       asked,
       { kind: 'leave', member: host.name, force: world.config.smallDisks },
       (isRecorded, code) => {
+        if (!isRecorded && (code === undefined || code === 'TIMEOUT')) this.#inDoubt.add(host)
         // NOT_FOUND means that it has left already.
         if (!isRecorded && code !== 'NOT_FOUND') return again()
         this.#counters.count('change leave')
@@ -187,9 +193,19 @@ export class JoinLeaveScenario {
     if (asked.node === undefined || asked.state !== 'up' || asked.isStopped) return again()
     this.#scheduler.tell(`${host.name} is to stay, says ${asked.name}`)
     ask(this.#world, asked, { kind: 'leave', member: host.name, cancel: true }, (isRecorded, code) => {
-      if (isRecorded) this.#counters.count('leaves cancelled')
+      if (isRecorded) this.#cancelled(host, asked)
       else if (code === 'BAD_PARAM' || code === 'NOT_FOUND') this.#counters.count('cancels refused')
       else again()
     })
+  }
+
+  #cancelled(host: SimHost, asked: SimHost): void {
+    this.#counters.count('leaves cancelled')
+    const named = asked.node!.cluster().members.filter(({ name }) => name === host.name)
+    if (named.every(({ status }) => status === 'leaving') && !this.#inDoubt.has(host))
+      this.#violations.add(
+        'claims',
+        `${asked.name} has cancelled the leave of ${host.name}, which is still leaving`,
+      )
   }
 }
