@@ -2,10 +2,11 @@
  * An edit, merge or deletion that waits for the user. It belongs to the state of the key that the user saw when it
  * began. If the key changes, the user's input stays, and nothing is written until they have decided what to do.
  */
+import { isJson, withoutSpaces } from '../common/json-scan.js'
 import { timeText } from '../diagnostics/replicas.js'
 import { button, type Child, html } from './dom.js'
 import { type Found, isSame, read, remove, replace, type Version } from './keys.js'
-import { compacted, isJson, readable, reindented, textIn } from './value-text.js'
+import { readable, reindented, textIn } from './value-text.js'
 
 export type Intent = { readonly to: 'keep' | 'edit'; readonly version: Version } | { readonly to: 'delete' }
 
@@ -174,7 +175,7 @@ export class KeyAction {
     if (wasJson && !isJson(typed))
       throw new Error('The value was JSON, and your text is not. Nothing was written.')
     // Single-line JSON is written back as a single line.
-    const written = wasJson && !text.includes('\n') ? compacted(typed) : typed
+    const written = wasJson && !text.includes('\n') ? withoutSpaces(typed) : typed
     return { ...version, value: new TextEncoder().encode(written) }
   }
 }

@@ -1,4 +1,5 @@
 /** Formats values for display without changing them: JSON numbers and names keep their spelling. */
+import { isJson, tokensOf } from '../common/json-scan.js'
 
 /** The amount of text that the browser lays out at once. */
 const TEXT_LETTERS = 4_000
@@ -45,16 +46,13 @@ function hex(value: Uint8Array): string {
   return lines.join('\n')
 }
 
-/** Matches JSON strings, punctuation and other literals. */
-const TOKENS = /"(?:[^"\\]|\\.)*"|[{}[\]:,]|[^\s"{}[\]:,]+/g
-
 /** Puts each JSON member on its own line, changing only whitespace. Undefined for invalid JSON. */
 export function reindented(json: string): string | undefined {
   if (!isJson(json)) return undefined
   let depth = 0
   let [text, before] = ['', '']
   const line = () => `\n${'  '.repeat(depth)}`
-  for (const [token] of json.matchAll(TOKENS)) {
+  for (const token of tokensOf(json)) {
     const isEmpty = /[{[]/.test(before) && before.length === 1 && /^[}\]]$/.test(token)
     if (/^[}\]]$/.test(token)) {
       depth--
@@ -65,18 +63,4 @@ export function reindented(json: string): string | undefined {
     before = token
   }
   return text
-}
-
-/** JSON without any space between its parts. */
-export function compacted(json: string): string {
-  return [...json.matchAll(TOKENS)].join('')
-}
-
-export function isJson(text: string): boolean {
-  try {
-    JSON.parse(text)
-    return true
-  } catch {
-    return false
-  }
 }

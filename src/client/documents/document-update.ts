@@ -1,5 +1,7 @@
 /** The operator `update`, by which a document's `update` writes only the fields that its function has changed. */
+
 import { arrayEdit } from '../../common/array-edit.js'
+import { STRING_OR_NUMBER } from '../../common/json-scan.js'
 import { decoder } from '../../common/msgpack.js'
 import { jsonText } from '../codecs.js'
 import { CodecError } from '../errors.js'
@@ -7,9 +9,6 @@ import { canonicalText } from '../merges.js'
 import { isObject } from './document-change.js'
 
 type Fields = Record<string, unknown>
-
-/** Strings are matched too, so that digits within them are skipped. */
-const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
 
 /**
  * The change that leads from one JSON to the other. Undefined unless both are objects. Throws a CodecError if it would

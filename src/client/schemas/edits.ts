@@ -6,6 +6,7 @@
  *     returned   { name: 'porch', interval: 5000, unit: 'C' }
  *     written    { name: 'porch', interval: 5,    site: 'Bonn' }
  */
+import { STRING_OR_NUMBER } from '../../common/json-scan.js'
 import { decoder, encoder } from '../../common/msgpack.js'
 import { jsonText } from '../codecs.js'
 import { sourcesOf, type View } from './elements.js'
@@ -77,8 +78,6 @@ export function mapDeviations(place: Deviation, settle: (deviation: Deviation) =
   )
 }
 
-/** Strings are matched too, so that digits within them are skipped. */
-const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
 const LONG_NUMBER = /[\d.]{16}/
 
 /** JSON.parse rounds long numbers. This gives those that were not edited their stored digits again. */

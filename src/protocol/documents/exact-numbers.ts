@@ -2,6 +2,7 @@
  * JSON whose numbers are not rounded. Programs in other languages send ids of 64 bits, and `JSON.parse` would take
  * 1234567890123456789 and its neighbours for one number.
  */
+import { STRING_OR_NUMBER } from '../../common/json-scan.js'
 
 /** A number that would come out of a float with other digits. */
 export class ExactNumber {
@@ -26,7 +27,6 @@ export class ExactNumber {
 const MAY_BE_ROUNDED = /\d[\d.]{15}|\d[eE][+-]?\d{3}/
 /** The same in JSON. It looks only where a number can begin, so hashes and ids in texts seldom cause a second pass. */
 const MAY_HOLD_ROUNDED = /(?:^|[:,[])\s*-?\d(?:[\d.]{15}|[\d.]{0,14}[eE][+-]?\d{3})/
-const TEXT_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
 
 /** `JSON.parse`, with an ExactNumber for each number that it would round. Throws SyntaxError. */
 export function parseExact(json: string): unknown {
@@ -34,7 +34,7 @@ export function parseExact(json: string): unknown {
   if (!MAY_HOLD_ROUNDED.test(json)) return rounded
   const exact: ExactNumber[] = []
   // The second parse has each such number's position in `exact`, as a text, where the first has a number.
-  const marked = json.replace(TEXT_OR_NUMBER, (token) =>
+  const marked = json.replace(STRING_OR_NUMBER, (token) =>
     token.startsWith('"') || survives(token) ? token : `"${exact.push(new ExactNumber(token)) - 1}"`,
   )
   if (exact.length === 0) return rounded

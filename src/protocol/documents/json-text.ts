@@ -2,6 +2,7 @@
  * JSON as a document stores it: text with one character for each byte of UTF-8. What was put keeps its spelling, so a
  * change of one field does not round a number of 64 bits in another.
  */
+import { endOfString, endOfValue, withoutSpaces } from '../../common/json-scan.js'
 import { limits } from '../../common/limits.js'
 import { KernelError } from '../../kernel/index.js'
 import { isObject, type Json, tooDeep } from './change.js'
@@ -39,7 +40,7 @@ export function asMember(element: string): string {
 export function elementsOf(array: string): string[] {
   const elements: string[] = []
   for (let at = 1; at < array.length - 1; at++) {
-    const end = endOfValue(array, at, 0)
+    const end = endWithinDepth(array, at, 0)
     elements.push(array.slice(at, end))
     at = end
   }
@@ -81,7 +82,7 @@ export function fieldsOfPut(bytes: Uint8Array): Field {
   const read = (depth: number): Field => {
     if (text[at] !== '{') {
       const start = at
-      at = endOfValue(text, at, depth)
+      at = endWithinDepth(text, at, depth)
       return fieldOf(newCell(CELL.VALUE, dot, 0, text.slice(start, at)))
     }
     if (depth >= limits.documentDepth) throw tooDeep()
@@ -97,38 +98,11 @@ export function fieldsOfPut(bytes: Uint8Array): Field {
   return read(0)
 }
 
-function withoutSpaces(text: string): string {
-  const pieces: string[] = []
-  let from = 0
-  for (let at = 0; at < text.length; at++) {
-    if (text[at] === '"') at = endOfString(text, at) - 1
-    else if (text[at]! <= ' ') {
-      if (from < at) pieces.push(text.slice(from, at))
-      from = at + 1
-    }
-  }
-  return pieces.join('') + text.slice(from)
-}
-
-/** Where the comma or the closing bracket after a value is. `depth` levels lie above the value. */
-function endOfValue(text: string, start: number, depth: number): number {
-  let open = 0
-  for (let at = start; at < text.length; at++) {
-    const char = text[at]
-    if (char === '"') at = endOfString(text, at) - 1
-    else if (char === '[' || char === '{') open++
-    else if (char === ']' || char === '}') open--
-    if (open < 0 || (open === 0 && char === ',')) return at
-    if (depth + open > limits.documentDepth) throw tooDeep()
-  }
-  return text.length
-}
-
-/** The place after the closing quote. */
-function endOfString(text: string, start: number): number {
-  let at = start + 1
-  while (at < text.length && text[at] !== '"') at += text[at] === '\\' ? 2 : 1
-  return at + 1
+/** The end of a value that has `depth` levels above it. */
+function endWithinDepth(text: string, start: number, depth: number): number {
+  const end = endOfValue(text, start, limits.documentDepth - depth)
+  if (end < 0) throw tooDeep()
+  return end
 }
 
 /** Throws KernelError if it is no JSON. */

@@ -1,7 +1,9 @@
 /** The dashboard's formatting must not change a value that is written back. */
+
 import test from 'ava'
 import fc from 'fast-check'
-import { compacted, readable, reindented } from '../../../src/dashboard/value-text.js'
+import { withoutSpaces } from '../../../src/common/json-scan.js'
+import { readable, reindented } from '../../../src/dashboard/value-text.js'
 
 const bytes = (text: string) => new TextEncoder().encode(text)
 
@@ -18,13 +20,13 @@ test('JSON gets a line for each member, and keeps numbers and names as they are'
   "c": []
 }`
   t.is(reindented(json), shown)
-  t.is(compacted(shown), json.replace('[ ]', '[]'))
+  t.is(withoutSpaces(shown), json.replace('[ ]', '[]'))
   t.is(reindented('{"a":'), undefined)
 })
 
 test('any JSON comes back from it as it was', (t) => {
   fc.assert(
-    fc.property(fc.json(), (json) => compacted(reindented(json)!) === JSON.stringify(JSON.parse(json))),
+    fc.property(fc.json(), (json) => withoutSpaces(reindented(json)!) === JSON.stringify(JSON.parse(json))),
   )
   t.is(reindented('"{,"'), '"{,"')
 })

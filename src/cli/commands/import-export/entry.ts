@@ -9,6 +9,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import { asBuffer } from '../../../common/bytes.js'
+import { isJson, partsOf, sourceOf } from '../../../common/json-scan.js'
 import { time } from '../../../config/parsers.js'
 import { plainJson } from '../../../io/plain-json.js'
 import { isObject } from '../../../protocol/documents/change.js'
@@ -86,12 +87,7 @@ function documentIn(value: Uint8Array): string | undefined {
   if (!isUtf8(bytes)) return undefined
   const json = bytes.toString()
   if (!/^[^\s"]/.test(json) || /\s$|[\r\n]/.test(json) || plainJson(json) !== json) return undefined
-  try {
-    JSON.parse(json)
-    return json
-  } catch {
-    return undefined
-  }
+  return isJson(json) ? json : undefined
 }
 
 const ATTRIBUTES = ['contentType', 'contentEncoding', 'meta', 'expiresAt']
@@ -116,7 +112,7 @@ export function entryIn(line: string): Entry {
   const isList = Array.isArray(versions) && versions.length > 0
   if (!isList) throw new InvalidEntry('its versions must be a list that is not empty')
   refuseUnknown(fields, ['key', 'key64', 'versions'])
-  const sources = elementsOf(sourceOf(line, 'versions'))
+  const sources = partsOf(sourceOf(line, 'versions'))
   return {
     key: Buffer.from(key),
     versions: versions.map((version: unknown, index) => {
@@ -181,9 +177,9 @@ function bytesOf(fields: Fields, name: string, name64: string): unknown {
 function versionIn(fields: Fields, source: () => string): Version {
   const given = bytesOf(fields, 'value', 'value64')
   const isBytes = given instanceof Uint8Array
-  const isJson = !isBytes && typeof given !== 'string'
-  const value = isBytes ? given : Buffer.from(isJson ? source() : given)
-  const { contentType = isJson ? JSON_TYPE : undefined, contentEncoding, meta } = fields
+  const isEmbedded = !isBytes && typeof given !== 'string'
+  const value = isBytes ? given : Buffer.from(isEmbedded ? source() : given)
+  const { contentType = isEmbedded ? JSON_TYPE : undefined, contentEncoding, meta } = fields
   for (const [name, text] of Object.entries({ contentType, contentEncoding }))
     if (text !== undefined && typeof text !== 'string') throw new InvalidEntry(`its ${name} is not a string`)
   if (
@@ -200,49 +196,6 @@ function expiryIn({ expiresAt }: Fields): Pick<Version, 'expiresAt'> {
     return { expiresAt: time(typeof expiresAt === 'string' ? expiresAt : JSON.stringify(expiresAt)) }
   } catch (error) {
     throw new InvalidEntry(`its expiresAt ${(error as Error).message}`)
-  }
-}
-
-/** The source text of a member's value, which keeps numbers beyond JavaScript's precision. `object` must be valid JSON. */
-export function sourceOf(object: string, name: string): string {
-  // Of two with the same name the last one counts, as for JSON.parse.
-  return membersOf(object).findLast(([one]) => one === name)![1]
-}
-
-/** The name and the source text of each member. `object` must be valid JSON. */
-export function membersOf(object: string): (readonly [name: string, json: string])[] {
-  return elementsOf(object)
-    .filter((part) => part !== '')
-    .map((part) => {
-      const end = endOfText(part)
-      return [JSON.parse(part.slice(0, end)), part.slice(part.indexOf(':', end) + 1).trim()]
-    })
-}
-
-/** The text of each element of a list, or of each member of an object with its name. */
-function elementsOf(json: string): string[] {
-  const whole = json.trim()
-  const found: string[] = []
-  let depth = 0
-  let start = 1
-  for (let at = 0; at < whole.length; at++) {
-    const char = whole[at]
-    if (char === '"') at = endOfText(whole, at) - 1
-    else if (char === '{' || char === '[') depth++
-    else if (char === '}' || char === ']') depth--
-    if ((char === ',' && depth === 1) || depth === 0) {
-      found.push(whole.slice(start, at).trim())
-      start = at + 1
-    }
-  }
-  return found
-}
-
-/** The index after the closing quote of the string at `start`. */
-function endOfText(json: string, start = json.indexOf('"')): number {
-  for (let at = start + 1; ; at++) {
-    if (json[at] === '\\') at++
-    else if (json[at] === '"') return at + 1
   }
 }
 

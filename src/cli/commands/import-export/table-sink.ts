@@ -1,8 +1,10 @@
 /** An export as CSV or TSV: a row for each key, and a column for each field. The header takes a first pass over all keys. */
+
 import { isUtf8 } from 'node:buffer'
+import { membersOf } from '../../../common/json-scan.js'
 import { limits } from '../../../common/limits.js'
 import { Fault } from '../../../config/errors.js'
-import { type Entry, InvalidEntry, membersOf } from './entry.js'
+import { type Entry, InvalidEntry } from './entry.js'
 import { type Sink, toLines } from './sinks.js'
 
 const ADVICE = 'export to a .ndjson file to get every key'

@@ -1,9 +1,11 @@
 /** The objects of JSON Lines or of a JSON array as records. Numbers keep their digits. */
+
 import { Tokenizer, TokenParser, TokenType } from '@streamparser/json'
+import { sourceOf } from '../../../../common/json-scan.js'
 import { limits } from '../../../../common/limits.js'
 import { Fault } from '../../../../config/errors.js'
 import { isObject } from '../../../../protocol/documents/change.js'
-import { InvalidEntry, objectIn, sourceOf } from '../entry.js'
+import { InvalidEntry, objectIn } from '../entry.js'
 import { linesOf } from '../lines.js'
 import { namesText, type Place, quoted, type SourceRecord } from './record.js'
 
