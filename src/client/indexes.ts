@@ -1,8 +1,12 @@
 /** An index of a bucket: its creation, and queries, which are listings. */
+
 import type { IndexJson } from '../common/cluster-json.js'
+import { isDate } from '../common/realms.js'
 import { badArgument, checkOptions, OPTIONS } from './arguments.js'
 import type { ReadOptions } from './bucket.js'
 import type { Caller, CallOptions } from './client.js'
+import { TimeField } from './date-terms.js'
+import type { Deadline } from './deadline.js'
 import { RotundaError } from './errors.js'
 import {
   CONDITIONS,
@@ -16,7 +20,7 @@ import {
 import { traced } from './tracing.js'
 import type { Fields, Reply } from './transport/target.js'
 
-/** What an index sorts by. A Date stands for the text that JSON makes of it. */
+/** What an index sorts by. A Date stands for the stored form of its time; the query rejects with `CODEC` if it cannot. */
 export type Term = null | boolean | number | string | Date
 
 /** The fields of a type that have terms, as names joined by dots. Below five levels any name is taken. */
@@ -111,7 +115,16 @@ export function openIndex<Value>(caller: Caller, bucket: Listable<Value>, index:
     (options: Condition & PageOptions = {}): Result => {
       const terms = termsOf(options)
       const { equals, from, below, startsWith, ...rest } = options
-      return run(new Listing(caller, { ...bucket, fields: { ...fields, ...terms } }), rest)
+      // Copies, since the caller may change its Dates while the query runs.
+      const dates = Object.entries({ equals, from, below }).flatMap(([name, term]) =>
+        isDate(term) ? [[name, new Date(+term)] as const] : [],
+      )
+      let found: Promise<Fields> | undefined
+      const lateFields =
+        dates[0] &&
+        ((deadline: Deadline) =>
+          (found ??= new TimeField(caller, bucket, fields, rest, deadline).termsOf(dates)))
+      return run(new Listing(caller, { ...bucket, fields: { ...fields, ...terms }, lateFields }), rest)
     }
   return {
     create: (options = {}) =>

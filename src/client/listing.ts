@@ -64,6 +64,8 @@ type Options = PageOptions & { readonly r?: unknown }
 export interface Listable<Value> {
   /** The fields of a request that name it, and those of a query. */
   readonly fields: Fields
+  /** Further fields, which take requests to find. */
+  lateFields?: ((deadline: Deadline) => Promise<Fields>) | undefined
   /** The `r` of a call with these options. Atomic buckets have none. */
   quorumOf?(options: CallOptions): unknown
   get(key: string, options: CallOptions): Read<Value>
@@ -254,6 +256,7 @@ export class Listing<Value> {
     const plain = {
       op: 'list',
       ...this.#bucket.fields,
+      ...(this.#bucket.lateFields && (await this.#bucket.lateFields(deadline))),
       prefix,
       cursor,
       limit: Math.min(wanted, REQUEST_KEYS),

@@ -1,6 +1,8 @@
 /** The promises of docs/indexes.md, on real nodes and over both transports. */
+
 import { gzipSync } from 'node:zlib'
 import test from 'ava'
+import { z } from 'zod'
 import { type Bucket, connect, type Index, type ListError, open } from '../../src/client/node.js'
 import { cluster, cut, db, heal, n1, sides, times } from './cluster.js'
 
@@ -29,6 +31,89 @@ async function indexed(name: string, values: Record<string, unknown>) {
 }
 
 const http = (path: string, init?: RequestInit) => fetch(`${cluster.urls[0]}/v1/${path}`, init)
+
+const timeOn = (day: number) => new Date(`2030-03-0${day}T10:00:00Z`)
+const DAY_2 = { from: new Date('2030-03-02'), below: new Date('2030-03-03') }
+const REFUSED = { code: 'CODEC', message: /^a Date cannot query v: .*--types v:time/ }
+
+test.serial('a Date finds what a schema has stored as text, milliseconds or seconds', async (t) => {
+  const forms = {
+    text: z.coerce.date(),
+    milliseconds: z.number().transform((ms) => new Date(ms)),
+    seconds: z.codec(z.number(), z.date(), {
+      decode: (s) => new Date(s * 1_000),
+      encode: (date) => +date / 1_000,
+    }),
+  }
+  for (const [form, v] of Object.entries(forms))
+    for (const [kind, client] of [
+      ['bucket', overHttp],
+      ['documents', db],
+      ['atomic', db],
+    ] as const) {
+      const bucket = client[kind as 'bucket'](`${form}-${kind}`, { schema: z.object({ v }) })
+      const index = bucket.index('v')
+      await index.create()
+      t.is(await keysOf(index, DAY_2), '')
+      await times(3, (at) => bucket.set(`a/${at + 1}`, { v: timeOn(at + 1) }))
+      for (const query of [DAY_2, { equals: timeOn(2) }, { equals: timeOn(2), prefix: 'a/' }])
+        t.is(await keysOf(index, query), 'a/2', `${form} in ${kind}`)
+      t.is(await index.count({ below: new Date(8.64e15) }), 3)
+    }
+})
+
+test.serial('a Date is refused for times in a form that it would miss', async (t) => {
+  const forms = [
+    '2030-03-02 10:00:00+00',
+    '2030-03-02T11:00:00+01:00',
+    '2030-03-02',
+    timeOn(2).toUTCString(),
+    +timeOn(2),
+    { $date: timeOn(2).toJSON() },
+  ]
+  for (const [at, form] of forms.entries()) {
+    const index = await indexed(`other-times-${at}`, { 'a/2': form })
+    for (const query of [DAY_2, { equals: timeOn(2), prefix: 'a/' }])
+      await t.throwsAsync(index.page(query), REFUSED)
+  }
+})
+
+test.serial('a Date is refused for one imported time among good ones, until that is converted', async (t) => {
+  const index = await indexed('mixed-times', {
+    a: timeOn(1).toJSON(),
+    b: '2030-03-02 10:00:00+00',
+    c: timeOn(3).toJSON(),
+    d: 'never',
+    e: null,
+  })
+  await t.throwsAsync(index.count(DAY_2), REFUSED)
+  await db.bucket('mixed-times').set('b', { v: timeOn(2).toJSON() })
+  t.is(await keysOf(index, DAY_2), 'b')
+})
+
+test.serial('a Date finds other ISO texts in UTC by whole seconds, and not by equals', async (t) => {
+  const index = await indexed('utc-times', {
+    a: '2030-03-02T00:00:00+00:00',
+    b: '2030-03-02T23:59:59Z',
+    c: '2030-03-03T00:00:00+00:00',
+  })
+  t.is(await keysOf(index, DAY_2), 'a b')
+  await t.throwsAsync(index.page({ equals: DAY_2.from }), REFUSED)
+})
+
+test.serial('a Date is refused under a codec that no index reads', async (t) => {
+  const own = {
+    contentType: 'text/plain',
+    encode: ({ v }: { v: Date }) => Buffer.from(v.toJSON()),
+    decode: (bytes: Uint8Array) => ({ v: new Date(Buffer.from(bytes).toString()) }),
+  }
+  for (const codec of ['msgpack', own] as const) {
+    const bucket = db.bucket<{ v: Date }>('coded-times', { codec })
+    await bucket.set('a', { v: timeOn(2) })
+    await bucket.index('v').create()
+    await t.throwsAsync(bucket.index('v').page(DAY_2), REFUSED)
+  }
+})
 
 for (const [name, client] of Object.entries({ WebSocket: db, HTTP: overHttp })) {
   test.serial(
