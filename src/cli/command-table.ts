@@ -186,6 +186,13 @@ export const KEY_COMMANDS: readonly Command[] = [
     operands: [BUCKET, PLACE],
     settings: [
       'keyField',
+      'pad',
+      'columns',
+      'dialect',
+      'null',
+      'nest',
+      'types',
+      'timeZone',
       'numbers',
       'decimal',
       'encoding',
@@ -220,7 +227,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     flagsOnly: ['from', 'at', 'atomic'],
     notes: [
       'FILE, or - for standard output, gets one JSON object a line, as "rotunda import" takes it; it is compressed if its name ends with .gz. Siblings and expiry times are included.',
-      'A FILE that ends with .csv or .tsv gets a table, with a column for the key and for each field. Text that a spreadsheet would run as a formula gets an apostrophe in front.',
+      'A FILE that ends with .csv or .tsv gets a table, with a column for the key and for each field. Text that a spreadsheet would run as a formula gets an apostrophe in front. "rotunda import --key-field key" reads the table back.',
       'DIR, an existing directory or a name that ends with /, gets a file for each key, with only the value. Files of the same names are replaced. Exit code 1 if a key is not a valid file name, or has siblings.',
       'With --from it reads a backup, and needs no cluster. Only then may FILE be left out, for standard output. Many keys are sorted in the temporary directory.',
       'An export is not a backup: it has no deletions or contexts, and is not a snapshot of one moment. "rotunda backup" copies a whole cluster.',

@@ -259,6 +259,31 @@ export function fieldNames(text: string): readonly string[] {
   return names
 }
 
+/** `NAME:VALUE,…`. A name may hold colons. */
+function perField<Value>(
+  example: string,
+  parse: Parser<Value>,
+): Parser<readonly (readonly [name: string, value: Value])[]> {
+  return (text) =>
+    fieldNames(text).map((pair) => {
+      const [, name, value] = /^(.+)[:=](.+)$/.exec(pair) ?? wants(`pairs such as ${example}`, pair)
+      return [name!.trim(), parse(value!.trim())]
+    })
+}
+
+const FIELD_TYPES = ['number', 'boolean', 'time', 'json', 'text'] as const
+export type FieldType = (typeof FIELD_TYPES)[number]
+export const fieldTypes = perField('price:number', oneOf(...FIELD_TYPES))
+export const fieldWidths = perField('id:10', integer(1, 40))
+
+export function timeZone(text: string): string {
+  try {
+    return new Intl.DateTimeFormat('en-US', { timeZone: text }).resolvedOptions().timeZone
+  } catch {
+    return wants('a time zone such as UTC or Europe/Berlin', text)
+  }
+}
+
 export function textEncoding(text: string): string {
   try {
     return new TextDecoder(text).encoding

@@ -143,11 +143,16 @@ test.serial('records of a table work as documents, and come out as CSV without f
   const file = join(directory, 'b.CSV')
   t.is((await run(`export b ${file} --reverse`)).code, 0)
   t.deepEqual(readFileSync(file, 'utf8').split('\r\n'), [
-    "\ufeffkey,id,note,n,'@tags",
+    `\ufeffkey,"id","note","n","'@tags"`,
     'b,b,"x, ""y""",9007199254740993,',
     `a,a,'=1+1,-0.5,"[""new""]"`,
     '',
   ])
+  t.like(await run(`import copy ${file} --key-field key`), { code: 0, stderr: '' })
+  const valueIn = async (bucket: string) => JSON.parse((await run(`get ${bucket} a`)).stdout.toString())
+  t.deepEqual(await valueIn('copy'), await valueIn('b'))
+  t.regex((await run(`export b ${join(directory, 'b.xlsx')}`)).stderr, /writes no \.xlsx files.*\.csv/)
+  t.false(readdirSync(directory).includes('b.xlsx'))
 })
 
 test.serial(

@@ -1,32 +1,7 @@
 /** Files of records as spreadsheets and databases save them: each gives the clean result, or names the line and the cause. */
-import { Readable } from 'node:stream'
 import { gzipSync } from 'node:zlib'
 import test from 'ava'
-import { placeText } from '../../../src/cli/commands/import-export/records/record.js'
-import { type RecordOptions, recordsOf } from '../../../src/cli/commands/import-export/records/records.js'
-
-/** A line for each record, and one for the error that ends the file. Small files arrive byte by byte. */
-async function read(file: string | Buffer, options: Partial<RecordOptions> = {}): Promise<string[]> {
-  const bytes = Buffer.from(file)
-  const size = bytes.length < 1_000 ? 1 : 9_999
-  const parts = Array.from({ length: Math.ceil(bytes.length / size) }, (_, at) =>
-    bytes.subarray(at * size, (at + 1) * size),
-  )
-  const lines: string[] = []
-  try {
-    for await (const one of recordsOf(Readable.from(parts), {
-      keyField: ['id'],
-      numbers: [],
-      name: 'f',
-      note() {},
-      ...options,
-    }))
-      lines.push(one.reason === undefined ? `${one.key} ${one.json}` : `${placeText(one)}: ${one.reason}`)
-  } catch (error) {
-    lines.push((error as Error).message)
-  }
-  return lines
-}
+import { type Flags, read } from './read-records.js'
 
 const RECORDS = [
   '{"id":"007","name":"Käse €","n":1234.5}',
@@ -60,11 +35,9 @@ for (const [form, file] of Object.entries({
 }))
   test(`${form} gives the clean records`, async (t) => t.deepEqual(await read(file), CLEAN))
 
-const gives = test.macro(
-  async (t, file: string | Buffer, wanted: RegExp, options?: Partial<RecordOptions>) => {
-    t.regex((await read(file, options)).join('|'), wanted)
-  },
-)
+const gives = test.macro(async (t, file: string | Buffer, wanted: RegExp, options?: Flags) => {
+  t.regex((await read(file, options)).join('|'), wanted)
+})
 const latin = (text: string) => Buffer.from(text, 'latin1')
 
 test(
@@ -104,7 +77,7 @@ test(
   'id,a\n1,"x\n2,"y"\n3,z',
   /^line 2: .*up to line 3 is stored\|3 /,
 )
-test('a missing key column lists the columns', gives, 'ID;a\n1;2', /"id"; line 1 has "ID", "a"$/)
+test('a missing key column lists the columns', gives, 'nr;a\n1;2', /"id"; line 1 has "nr", "a"\./)
 test('a missing number column is refused', gives, 'id,a\n1,2', /^line 1 of f has no column "n"/, N)
 test('two columns of one name are refused', gives, 'id,a,a\n1,2,3', /^line 1 of f has two columns "a"/)
 test('a key that a spreadsheet has rounded is reported', gives, 'id\n1.23457E+15', /^line 2: a spreadsheet/)

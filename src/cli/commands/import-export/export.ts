@@ -11,16 +11,24 @@ import { warnOfOtherKind } from '../../remote/other-kind.js'
 import { jsonText, LiveLine, oneLine, print, printError } from '../../terminal.js'
 import { type Entry, InvalidEntry, SkippedEntries, type Version } from './entry.js'
 import { isDirectoryMeant, type Sink, toDirectory, toLines } from './sinks.js'
-import { delimiterFor, toColumns, toTable } from './table-sink.js'
+import { type Column, delimiterFor, toColumns, toTable } from './table-sink.js'
 
 /** Per key. Long enough to outlast overload or a brief outage of a node. */
 const TIMEOUT_MS = 30_000
 const EXIT_INTERRUPTED = 130
+/** Endings that promise a format or a compression that export does not write. */
+const OTHER_FORMAT =
+  /\.(xls[xmb]?|ods|numbers|parquet|avro|orc|arrow|feather|bson|sql|sqlite3?|xml|html?|ya?ml|toml|pdf|zip|7z|tar|tgz|zst|xz|bz2)(\.gz)?$/i
 
 export async function exportEntries({ settings, operands }: Invocation): Promise<number> {
   const [bucket, to = '-'] = operands as [string, string?]
   if (settings.from === undefined && operands.length < 2)
     throw new UsageError('export needs FILE|DIR|-; usage: rotunda export BUCKET FILE|DIR|-')
+  const [ending] = OTHER_FORMAT.exec(to) ?? []
+  if (ending && !(await isDirectoryMeant(to)))
+    throw new UsageError(
+      `export writes no ${ending} files: end the name with .csv for a spreadsheet, or .ndjson for an exact copy; add .gz to compress it`,
+    )
   const source = await sourceOf(bucket, settings)
   const begunMs = performance.now()
   const sink = await sinkFor(to, source.entries)
@@ -71,7 +79,7 @@ async function sinkFor(to: string, entries: () => AsyncIterable<PendingEntry>): 
   if (await isDirectoryMeant(to)) return toDirectory(to)
   const delimiter = delimiterFor(to)
   if (delimiter === undefined) return toLines(to)
-  const columns = new Set<string>()
+  const columns = new Set<Column>()
   const reader = new Reader(toColumns(columns))
   const line = new LiveLine(() => `finding the columns: ${reader.keys.toLocaleString('en-US')} keys`)
   try {

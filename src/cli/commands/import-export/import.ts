@@ -15,7 +15,7 @@ import type { Fields, Reply } from '../../../client/transport/target.js'
 import { ConcurrencyLimiter } from '../../../common/concurrency.js'
 import { limits } from '../../../common/limits.js'
 import { Fault, UsageError } from '../../../config/errors.js'
-import type { Invocation, Settings } from '../../../config/settings.js'
+import { type Invocation, type Settings, setting } from '../../../config/settings.js'
 import { bytesText, count, duration } from '../../../diagnostics/amounts.js'
 import { whyUnreadable } from '../../../io/text-file.js'
 import { DOCUMENT_TYPE } from '../../../protocol/documents/origins.js'
@@ -24,6 +24,8 @@ import { connectClient, faultOf } from '../../remote/client.js'
 import { LiveLine, oneLine, printError, printJson, printLine } from '../../terminal.js'
 import { type Entry, entryIn, InvalidEntry, SkippedEntries, type Version } from './entry.js'
 import { linesOf } from './lines.js'
+import { Notes } from './records/notes.js'
+import { RECORD_SETTINGS } from './records/options.js'
 import { placeText } from './records/record.js'
 
 /** Per key. Long enough to outlast overload or a brief outage of a node. */
@@ -100,11 +102,19 @@ function summaryText(bucket: string, { keys, bytes, leftOut }: Writer, seconds: 
   return leftOut.count === 0 ? stored : `${stored}; ${leftOut.count.toLocaleString('en-US')} not stored`
 }
 
+function refuseIdleFlags(settings: Settings): void {
+  const { keyField, numbers, types } = settings
+  const given = RECORD_SETTINGS.find((key) => [settings[key] ?? []].flat().some((value) => value !== false))
+  if (given && keyField.length === 0) throw new UsageError(`--${setting(given).flag} needs --key-field`)
+  const hasType = (wanted: string) => types.some(([, type]) => type === wanted)
+  if (settings.decimal && numbers.length === 0 && !hasType('number'))
+    throw new UsageError('--decimal needs --numbers, or --types NAME:number')
+  if (settings.timeZone && !hasType('time')) throw new UsageError('--time-zone needs --types NAME:time')
+}
+
 async function sourceOf(from: string, settings: Settings): Promise<Source> {
   const hasRecords = settings.keyField.length > 0
-  if (!hasRecords && (settings.numbers.length > 0 || settings.encoding))
-    throw new UsageError('--numbers and --encoding need --key-field')
-  if (settings.decimal && settings.numbers.length === 0) throw new UsageError('--decimal needs --numbers')
+  refuseIdleFlags(settings)
   const itemsOf = hasRecords ? itemsOfRecords : itemsOfLines
   if (from === '-') {
     if (process.stdin.isTTY) process.stderr.write('Type lines of JSON; end them with Ctrl-D.\n')
@@ -135,7 +145,7 @@ async function* itemsOfRecords(
   settings: Settings,
 ): AsyncGenerator<Item> {
   const { recordsOf } = await import('./records/records.js')
-  for await (const record of recordsOf(stream, { ...settings, name, note: printError })) {
+  for await (const record of recordsOf(stream, { ...settings, name, notes: new Notes(printError) })) {
     const place = placeText(record)
     if (record.reason !== undefined) yield { place, reason: record.reason }
     else {

@@ -1,34 +1,169 @@
 /** The objects of JSON Lines or of a JSON array as records. Numbers keep their digits. */
-
-import { Tokenizer, TokenParser, TokenType } from '@streamparser/json'
-import { sourceOf } from '../../../../common/json-scan.js'
+import { endOfValue, membersOf, objectOf, partsOf, sourceOf } from '../../../../common/json-scan.js'
 import { limits } from '../../../../common/limits.js'
-import { Fault } from '../../../../config/errors.js'
+import { Fault, UsageError } from '../../../../config/errors.js'
 import { isObject } from '../../../../protocol/documents/change.js'
-import { InvalidEntry, objectIn } from '../entry.js'
-import { linesOf } from '../lines.js'
-import { namesText, type Place, quoted, type SourceRecord } from './record.js'
+import { entryIn, InvalidEntry, lineOf, objectIn } from '../entry.js'
+import { withoutEscapes } from './dump-rows.js'
+import { lineRecords, streamedRecords, type ToRecord } from './json-texts.js'
+import { keyJoiner } from './keys.js'
+import { nested } from './nest.js'
+import { shellWord } from './notes.js'
+import type { RecordOptions } from './options.js'
+import { namesText, quoted, type SourceRecord } from './record.js'
+import { converterOf } from './types.js'
+import { fromDynamo, fromMongo, isDynamoItem, MONGO_TYPES } from './wrappers.js'
 
-/** A line that is no JSON fails alone. */
-export async function* lineRecords(
-  source: AsyncIterable<Buffer>,
-  name: string,
-  keyFields: readonly string[],
-): AsyncGenerator<SourceRecord> {
-  for await (const { number, text } of linesOf(source, name)) {
-    const json = text!.trim()
-    if (json !== '') yield recordOf({ line: number }, json, keyFields)
+/** Bounds the recursion of conversions. MongoDB allows 100 levels. */
+const MAX_DEPTH = 128
+const EXPORT_ADVICE = 'import an export without --key-field, or give --dialect plain to store each line whole'
+
+/** `sample`: the beginning of `source`. Call `end` after the last record. Throws Fault where the file cannot be read on. */
+export function jsonRecords(source: AsyncIterable<Buffer>, sample: string, options: RecordOptions) {
+  const { name, dialect } = options
+  refuseTableFlags(options)
+  if (dialect === undefined) checkOrigin(sample, options)
+  const isLines = /^\s*\{(.*[^\s[,:])?[ \t\r]*\n\s*\{/.test(sample)
+  const blocks = dialect === 'postgres-text' || dialect === 'mysql' ? withoutEscapes(source, name) : source
+  const objects = new Objects(options)
+  return {
+    records: (isLines ? lineRecords : streamedRecords)(blocks, name, objects.toRecord),
+    end: () => objects.end(),
   }
 }
 
-function recordOf(place: Place, json: string, keyFields: readonly string[]): SourceRecord {
-  if (json[0] !== '{') return { ...place, reason: `${quoted(json)} is not a JSON object` }
+function refuseTableFlags({ name, numbers, dialect, null: nullText }: RecordOptions): void {
+  if (numbers?.length)
+    throw new UsageError(
+      `--numbers is for CSV and TSV, but ${name} is JSON, whose values keep their types; --types converts them`,
+    )
+  if (dialect === 'rotunda') throw new UsageError(`--dialect rotunda is for tables: ${EXPORT_ADVICE}`)
+  const flag = nullText !== undefined ? '--null' : dialect === 'postgres-csv' && `--dialect ${dialect}`
+  if (flag) throw new UsageError(`${flag} is for CSV and TSV, but ${name} is JSON`)
+}
+
+function checkOrigin(sample: string, { name, notes }: RecordOptions): void {
+  const lines = sample.split(/\r?\n/, 100)
+  const whole = lines.length > 1 ? lines.slice(0, -1) : lines
+  if (whole.every(isExportLine)) {
+    const text = `${name} looks like the output of "rotunda export": ${EXPORT_ADVICE}`
+    // An ordinary table of settings has a key and a value too.
+    if (whole.some((line) => /"value":\{|"(contentType|value64|versions)":/.test(line))) throw new Fault(text)
+    notes.say(text)
+  }
+  if (/\\\\[nrt"\\]|, \\n \{/.test(sample) && !sample.replace(/\\\\|, \\n /g, '').includes('\\'))
+    notes.say(
+      `all backslashes in ${name} are doubled; if COPY or mysql wrote it, give --dialect postgres-text or --dialect mysql`,
+    )
+}
+
+function isExportLine(line: string): boolean {
   try {
-    const object = objectIn(json)
-    return { ...place, json, key: keyFields.map((field) => keyPart(object, json, field)).join('/') }
+    return lineOf(entryIn(line)) === line
   } catch (error) {
-    if (!(error instanceof InvalidEntry)) throw error
-    return { ...place, reason: error.message }
+    if (error instanceof InvalidEntry) return false
+    throw error
+  }
+}
+
+type Step = (json: string) => string
+
+class Objects {
+  readonly #options: RecordOptions
+  readonly #keyFields: readonly string[]
+  readonly #joinKey: (parts: string[]) => string
+  /** What the flags do to a record. */
+  readonly #steps: Step[] = []
+  /** By the paths of `--types`. */
+  readonly #converters = new Map<string, Step>()
+  readonly #unmetTypes = new Set<string>()
+  #records = 0
+
+  constructor(options: RecordOptions) {
+    const { dialect, keyField, types = [], decimal } = options
+    this.#options = options
+    this.#keyFields = keyField.map((field) => (dialect === 'mongodb' ? field.replace(/\.\$oid$/, '') : field))
+    this.#joinKey = keyJoiner(options)
+    for (const [name, type] of types) {
+      const convert = converterOf(type, { name, kind: 'field', mark: decimal, prefersPoint: true }, options)
+      const step: Step = (json) => {
+        if (json[0] === '"') return convert(JSON.parse(json)) ?? 'null'
+        if (json === 'null' || type === 'json' || (type === 'number' && /^[-\d]/.test(json))) return json
+        return json[0] === '[' ? `[${partsOf(json).map(step)}]` : convert(json)!
+      }
+      this.#converters.set(name, step)
+      this.#unmetTypes.add(name)
+    }
+    if (dialect === 'mongodb') this.#steps.push(fromMongo)
+    if (dialect === 'dynamodb') this.#steps.push(fromDynamo)
+    if (types.length > 0) this.#steps.push((json) => this.#typed(json, ''))
+    if (options.nest) this.#steps.push((json) => (json[0] === '{' ? nested(membersOf(json)) : json))
+  }
+
+  readonly toRecord: ToRecord = (place, text, parsed): SourceRecord => {
+    if (text[0] !== '{') return { ...place, reason: `${quoted(text)} is not a JSON object` }
+    try {
+      const given = isObject(parsed) ? parsed : objectIn(text)
+      if (this.#records++ === 0 && isDynamoItem(given)) this.#noteWrappers('DynamoDB')
+      if (this.#steps.length > 0 && endOfValue(text, 0, MAX_DEPTH) < 0)
+        throw new InvalidEntry(`it has more than ${MAX_DEPTH} levels`)
+      const json = this.#steps.reduce((json, step) => step(json), text)
+      const object = json === text ? given : objectIn(json)
+      this.#inspect(object, '', 0)
+      return {
+        ...place,
+        json,
+        key: this.#joinKey(this.#keyFields.map((field) => keyPart(object, json, field))),
+      }
+    } catch (error) {
+      if (!(error instanceof InvalidEntry)) throw error
+      return { ...place, reason: error.message }
+    }
+  }
+
+  end(): void {
+    const { notes, name } = this.#options
+    if (this.#records > 0 && this.#unmetTypes.size > 0)
+      notes.say(
+        `--types has converted nothing in ${namesText([...this.#unmetTypes])}: check the names of the fields in ${name}`,
+      )
+  }
+
+  /** `above` is the path of the value, with a dot at its end. A path leads through arrays too. */
+  #typed(json: string, above: string): string {
+    if (json[0] === '[') return `[${partsOf(json).map((element) => this.#typed(element, above))}]`
+    if (json[0] !== '{') return json
+    return objectOf(
+      membersOf(json).map(([name, value]) => {
+        const path = above + name
+        this.#unmetTypes.delete(path)
+        return [name, this.#typed(this.#converters.get(path)?.(value) ?? value, `${path}.`)]
+      }),
+    )
+  }
+
+  /** Notes the fields that queries would not find. */
+  #inspect(value: unknown, path: string, depth: number): void {
+    const { notes } = this.#options
+    if (typeof value === 'string' && !this.#converters.has(path)) notes.checkText(path, value)
+    if (typeof value !== 'object' || value === null || depth > limits.documentDepth) return
+    if (Array.isArray(value)) for (const element of value) this.#inspect(element, path, depth + 1)
+    else
+      for (const name in value) {
+        if (depth === 0) notes.checkName(name)
+        if (name[0] === '$' && MONGO_TYPES.has(name)) this.#noteWrappers('MongoDB')
+        else this.#inspect(value[name as keyof object], path ? `${path}.${name}` : name, depth + 1)
+      }
+  }
+
+  #noteWrappers(database: string): void {
+    const { dialect, notes, name } = this.#options
+    if (dialect === undefined)
+      notes.once(
+        database,
+        () =>
+          `${name} has the type wrappers of ${database}, which stay as they are; --dialect ${database.toLowerCase()} stores the plain values`,
+      )
   }
 }
 
@@ -50,75 +185,13 @@ function whyNoKey(object: Readonly<Record<string, unknown>>, field: string, valu
   if (isObject(value))
     return `is an object; name a field in it, such as ${quoted(`${field}.${Object.keys(value)[0] ?? 'id'}`)}`
   if (value !== undefined) return 'is neither a number nor valid text'
+  const similar = Object.keys(object).find((name) => name.toLowerCase() === field.toLowerCase())
+  if (similar)
+    return `is not among its fields, but ${quoted(similar)} is: give --key-field ${shellWord(similar)}`
   const [list] = Object.entries(object).find(([, one]) => Array.isArray(one) && isObject(one[0])) ?? []
   const advice =
     list && /^\w+$/.test(list)
       ? `. If the records are in "${list}", import the output of jq -c '.${list}[]' FILE`
       : ''
   return `is not among its fields, ${namesText(Object.keys(object))}${advice}`
-}
-
-class ExactTokenizer extends Tokenizer {
-  /** The last number, as it was written. */
-  digits = ''
-
-  protected override parseNumber(digits: string): number {
-    this.digits = digits
-    return 0
-  }
-}
-
-/** For arrays of objects, and for objects that follow each other over several lines. Throws Fault at a syntax error. */
-export async function* streamedRecords(
-  source: AsyncIterable<Buffer>,
-  name: string,
-  keyFields: readonly string[],
-): AsyncGenerator<SourceRecord> {
-  const tokenizer = new ExactTokenizer({ separator: '' })
-  // It only checks the grammar. The text of a record is put together from the tokens.
-  const grammar = new TokenParser({ separator: '', paths: ['$.*'], keepStack: false })
-  grammar.onValue = () => {}
-  const found: SourceRecord[] = []
-  let [line, depth, recordDepth, pendingBytes, json] = [1, 0, 0, 0, '']
-  let place = { line: 0, nth: 0 }
-  tokenizer.onToken = (info) => {
-    grammar.write(info)
-    const { token, value } = info
-    if (depth === 0) recordDepth = token === TokenType.LEFT_BRACKET ? 1 : 0
-    const before = depth
-    if (token === TokenType.LEFT_BRACE || token === TokenType.LEFT_BRACKET) depth++
-    if (token === TokenType.RIGHT_BRACE || token === TokenType.RIGHT_BRACKET) depth--
-    if (Math.min(before, depth) < recordDepth || (depth === recordDepth && token === TokenType.COMMA)) return
-    if (json === '') place = { line, nth: place.line === line ? place.nth + 1 : 1 }
-    json +=
-      token === TokenType.NUMBER
-        ? tokenizer.digits
-        : token === TokenType.STRING
-          ? JSON.stringify(value)
-          : value
-    if (depth > recordDepth) return
-    found.push(recordOf(place, json, keyFields))
-    json = ''
-    pendingBytes = 0
-  }
-  for await (const block of source) {
-    pendingBytes += block.length
-    try {
-      for (let start = 0, end = 0; start < block.length; start = end) {
-        end = block.indexOf(0x0a, start) + 1 || block.length
-        tokenizer.write(block.subarray(start, end))
-        if (block[end - 1] === 0x0a) line++
-      }
-    } catch (error) {
-      yield* found
-      const cause = (error as Error).message.replace(/ (at (chunk )?position|in state) .*/s, '')
-      throw new Fault(`line ${line} of ${name} is not JSON: ${cause}`)
-    }
-    yield* found.splice(0)
-    if (pendingBytes > limits.valueBytesCeiling)
-      throw new Fault(
-        `line ${place.line} of ${name} begins a record larger than any value can be; if it holds the records, import the output of jq -c '.FIELD[]' FILE`,
-      )
-  }
-  if (depth > 0) throw new Fault(`line ${line} of ${name}: the file ends in the middle of its JSON`)
 }

@@ -25,3 +25,26 @@ export function namesText(names: readonly string[]): string {
 export function lineBreaksIn(text: string): number {
   return text.match(/\r\n?|\n/g)?.length ?? 0
 }
+
+export interface Row {
+  readonly line: number
+  readonly cells: readonly string[]
+  /** As it stands in the file. */
+  readonly raw: string
+  /** Each cell as it stands in the file, if the reader knows that. */
+  readonly written?: readonly string[]
+}
+
+/** One way to cut a file into rows. */
+export interface RowReader {
+  readonly delimiter: string
+  readonly hasEscapes: boolean
+  /** The rows at the beginning of the file, or `count` of them. */
+  sampled(count?: number): Row[]
+  /** All rows. Throws Fault where the file cannot be read on. */
+  batches(source: AsyncIterable<Buffer>, name: string): AsyncIterable<readonly Row[]>
+  /** What is wrong with the quotes or escapes of a row. */
+  faultOf(row: Row): string | undefined
+}
+
+export const DUMP_ADVICE = 'for the text dump of a database, give --dialect postgres-text or --dialect mysql'

@@ -1,16 +1,14 @@
 /** `rotunda import --key-field`: the records of a file. Its content tells its format, so a pipe works as a file does. */
+
 import { limits } from '../../../../common/limits.js'
 import { Fault, UsageError } from '../../../../config/errors.js'
 import { begun, plain } from '../lines.js'
 import { inUtf8 } from './encoding.js'
-import { lineRecords, streamedRecords } from './json.js'
+import { jsonRecords } from './json.js'
+import type { RecordOptions } from './options.js'
 import { placeText, quoted, type SourceRecord } from './record.js'
 import { SeenKeys } from './seen-keys.js'
-import { type TableOptions, tableRecords } from './table.js'
-
-export interface RecordOptions extends TableOptions {
-  readonly encoding?: string | undefined
-}
+import { tableRecords } from './table.js'
 
 /** The format, the header and the decimal mark are looked for in this much of the file. */
 const SAMPLE_BYTES = 256 * 1024
@@ -26,7 +24,9 @@ export async function* recordsOf(
   options: RecordOptions,
 ): AsyncGenerator<SourceRecord> {
   const seen = new SeenKeys()
-  for await (const record of await parsed(source, options)) {
+  refuseTwoTypes(options)
+  const { records, end } = await parsed(source, options)
+  for await (const record of records) {
     if (record.reason !== undefined) {
       yield record
       continue
@@ -40,33 +40,46 @@ export async function* recordsOf(
       ? { ...record, reason: `its key ${quoted(record.key)} is also that of ${placeText(first)}` }
       : record
   }
+  end?.()
 }
 
-async function parsed(source: AsyncIterable<Buffer>, options: RecordOptions) {
-  const { name, note, keyField, numbers, encoding } = options
+function refuseTwoTypes({ numbers = [], types = [] }: RecordOptions): void {
+  const given = new Map(numbers.map((name) => [name, 'number']))
+  for (const [name, type] of types) {
+    if ((given.get(name) ?? type) !== type)
+      throw new UsageError(`${quoted(name)} cannot be both ${given.get(name)} and ${type}`)
+    given.set(name, type)
+  }
+}
+
+async function parsed(
+  source: AsyncIterable<Buffer>,
+  options: RecordOptions,
+): Promise<{ records: AsyncIterable<SourceRecord> | []; end?: () => void }> {
+  const { name, notes, columns = [], encoding } = options
   const { first, all } = await begun(await plain(source, name, encoding), SAMPLE_BYTES)
-  if (first.subarray(0, 512).filter((byte) => byte === 0).length > MAX_STRAY_NULS)
+  if (first.indexOf(BOM) !== 0 && first.subarray(0, 512).filter((byte) => byte === 0).length > MAX_STRAY_NULS)
     throw new Fault(`${name} is not a text file: save it as CSV or JSON`)
-  const text = await begun(inUtf8(all, name, note), SAMPLE_BYTES)
+  const text = await begun(inUtf8(all, name, notes.say), SAMPLE_BYTES)
   const start = text.first.subarray(0, BOM.length).equals(BOM) ? BOM.length : 0
   const sample = text.first.toString('utf8', start)
   const blocks = blocksOf(text.all, start)
-  if (sample.trim() === '' && text.first.length < SAMPLE_BYTES) return []
+  if (sample.trim() === '' && text.first.length < SAMPLE_BYTES) return { records: [] }
+  const isJsonName = /\.(nd)?jsonl?(\.gz)?$/i.test(name)
+  if (isJsonName && columns.length > 0)
+    throw new UsageError(`--columns is for CSV and TSV, but ${name} is JSON`)
   // A title or a column may begin with a bracket too.
-  if (!/^\s*(\{|\[\s*([[\]{"/]|-?[\d.]+\s*,|null|$))/.test(sample)) {
-    if (/\.(nd)?jsonl?(\.gz)?$/i.test(name))
+  if (columns.length > 0 || !/^\s*(\{|\[\s*([[\]{"/]|-?[\d.]+\s*,|null|$))/.test(sample)) {
+    if (isJsonName)
       throw new Fault(
         `line 1 of ${name} must begin with [ or {, not ${quoted(sample.trim().split('\n', 1)[0]!)}`,
       )
     // The last line of the sample may end within a number.
     const end =
       text.first.length < SAMPLE_BYTES ? 0 : Math.max(sample.lastIndexOf('\n'), sample.lastIndexOf('\r')) + 1
-    return tableRecords(blocks, sample.slice(0, end || undefined), options)
+    return { records: tableRecords(blocks, sample.slice(0, end || undefined), options) }
   }
-  if (numbers.length > 0)
-    throw new UsageError(`--numbers is for CSV and TSV, but ${name} is JSON, whose values keep their types`)
-  const isLines = /^\s*\{(.*[^\s[,:])?[ \t\r]*\n\s*\{/.test(sample)
-  return (isLines ? lineRecords : streamedRecords)(blocks, name, keyField)
+  return jsonRecords(blocks, sample, options)
 }
 
 async function* blocksOf(source: AsyncIterable<Buffer>, skippedBytes: number): AsyncGenerator<Buffer> {

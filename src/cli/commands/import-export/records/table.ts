@@ -1,220 +1,200 @@
-/**
- * The rows of CSV and TSV as records. The header is the first row that has the columns of the key. That also tells the
- * delimiter, and which lines are a title.
- */
-import { CsvError, type Options, Parser } from 'csv-parse'
-import { parse } from 'csv-parse/sync'
-import { limits } from '../../../../common/limits.js'
-import { Fault } from '../../../../config/errors.js'
+/** The rows of a table as records. */
+import { membersOf } from '../../../../common/json-scan.js'
+import { Fault, UsageError } from '../../../../config/errors.js'
+import type { FieldType } from '../../../../config/parsers.js'
 import { InvalidEntry } from '../entry.js'
-import { type DecimalMark, markOf, numberIn } from './numbers.js'
-import { lineBreaksIn, namesText, quoted, type SourceRecord } from './record.js'
+import { fieldIn, unguarded } from '../exported-table.js'
+import { writtenCells } from './csv-rows.js'
+import { signChecker } from './dialect-signs.js'
+import { keyJoiner } from './keys.js'
+import { folded, isBlank, type Layout, layoutOf, nameIn } from './layout.js'
+import { nested } from './nest.js'
+import { markOf } from './numbers.js'
+import type { RecordOptions } from './options.js'
+import { namesText, quoted, type Row, type SourceRecord } from './record.js'
+import { type Converter, converterOf } from './types.js'
 
-export interface TableOptions {
-  readonly keyField: readonly string[]
-  readonly numbers: readonly string[]
-  readonly decimal?: DecimalMark | undefined
-  /** Of the file, for messages. */
-  readonly name: string
-  /** Tells the user what was guessed. */
-  readonly note: (text: string) => void
-}
-
-const DELIMITERS = [',', ';', '\t', '|']
-const MAX_TITLE_ROWS = 50
-const DIALECT: Options = {
-  record_delimiter: ['\r\n', '\n', '\r'],
-  relax_column_count: true,
-  relax_quotes: true,
-}
-/** How databases write a missing number. */
-const NO_NUMBER = /^(|null|\\N)$/i
 /** What a spreadsheet leaves of a number that it finds too long. */
 const ROUNDED = /^\d([.,]\d+)?E\+\d\d$/
-
-const isBlank = (cell: string): boolean => cell.trim() === ''
-const nameIn = (cell: string): string => cell.trim().normalize()
 
 /** `sample`: the beginning of `source`. Throws Fault if there is no header, or the rest of the file cannot be read. */
 export async function* tableRecords(
   source: AsyncIterable<Buffer>,
   sample: string,
-  options: TableOptions,
+  options: RecordOptions,
 ): AsyncGenerator<SourceRecord> {
-  const { dialect, rows, headerAt } = layoutOf(sample, options)
-  let table: Table | undefined
-  let [line, index] = [1, 0]
-  try {
-    for await (const batch of rowsOf(source, dialect))
-      for (const { record: cells, raw } of batch) {
-        if (index++ === headerAt) {
-          table = new Table(rows.slice(headerAt), line, dialect.delimiter, options)
-          if (!rows.slice(0, headerAt).flat().every(isBlank))
-            options.note(`line ${line} of ${options.name} is the header; the lines above it are left out`)
-        } else if (table?.isData(cells)) yield table.recordOf(cells, raw, line)
-        line += 1 + (raw.includes('"') ? lineBreaksIn(cells.join()) : 0)
-      }
-  } catch (error) {
-    if (!(error instanceof CsvError)) throw error
-    const causes: Record<string, string> = {
-      CSV_QUOTE_NOT_CLOSED: 'a double quote is never closed',
-      CSV_MAX_RECORD_SIZE: 'the row is larger than any value can be, or a double quote is never closed',
-    }
-    throw new Fault(`line ${line} of ${options.name}: ${causes[error.code] ?? error.message}`)
-  }
+  if (options.dialect === 'mongodb' || options.dialect === 'dynamodb')
+    throw new UsageError(`--dialect ${options.dialect} is for JSON, but ${options.name} is a table`)
+  const layout = layoutOf(sample, options)
+  const table = new Table(layout, options)
+  for await (const rows of layout.reader.batches(source, options.name))
+    for (const row of rows) if (table.isData(row)) yield table.recordOf(row)
 }
 
-/** A stream would drop the rows that it holds when it fails, and with them the count of lines. */
-async function* rowsOf(source: AsyncIterable<Buffer>, dialect: Options) {
-  const rows: { record: string[]; raw: string }[] = []
-  const keep = (row: unknown) => void rows.push(row as (typeof rows)[number])
-  const parser = new Parser({
-    ...dialect,
-    raw: true,
-    max_record_size: limits.valueBytesCeiling,
-    on_record: keep,
-  })
-  parser.on('error', () => {})
-  let failure: unknown
-  for await (const block of source) {
-    failure = await new Promise((done) => parser.write(block, done))
-    yield rows.splice(0)
-    if (failure) throw failure
-  }
-  failure = await new Promise((done) => parser.end(done as () => void))
-  yield rows
-  if (failure) throw failure
-}
-
-function layoutOf(sample: string, { keyField, name }: TableOptions) {
-  const rowsIn = (dialect: Options): string[][] =>
-    parse(sample, { ...dialect, skip_records_with_error: true })
-  const hasKey = (cells: string[]) => keyField.every((field) => cells.map(nameIn).includes(field.normalize()))
-  const all = DELIMITERS.flatMap((delimiter) =>
-    [false, true].flatMap((ltrim) => {
-      const dialect = { ...DIALECT, delimiter, ltrim }
-      const rows = ltrim && delimiter === '\t' ? [] : rowsIn({ ...dialect, to: MAX_TITLE_ROWS })
-      return rows.map((cells, at) => ({
-        dialect,
-        cells,
-        at,
-        width: cells.filter((cell) => !isBlank(cell)).length,
-      }))
-    }),
-  )
-  // A header such as `id, name` has a space after each delimiter, and so have its rows.
-  const isSpaced = ({ dialect, cells }: (typeof all)[number]) =>
-    dialect.delimiter !== '\t' &&
-    !dialect.ltrim &&
-    cells.length > 1 &&
-    cells.slice(1).every((cell) => cell.startsWith(' '))
-  const headers = all.filter((row) => hasKey(row.cells) && !isSpaced(row))
-  // A title may be the very name of the key. It has one cell.
-  headers.sort((a, b) => Math.min(b.width, 2) - Math.min(a.width, 2) || a.at - b.at || b.width - a.width)
-  const [header] = headers
-  if (header) return { dialect: header.dialect, rows: rowsIn(header.dialect), headerAt: header.at }
-  const [widest] = all.sort((a, b) => b.width - a.width || a.at - b.at)
-  const seen = widest
-    ? `line ${widest.at + 1} has ${namesText(widest.cells)}`
-    : 'line 1 has a double quote that is never closed'
-  throw new Fault(`${name} has no header with the --key-field ${namesText(keyField)}; ${seen}`)
+interface Column {
+  readonly at: number
+  readonly name: string
+  /** The name as JSON, with its colon. */
+  readonly label: string
+  type: FieldType | undefined
+  convert: Converter | undefined
+  /** What a NULL becomes. `--numbers` leaves it out. */
+  ofNull: 'null' | undefined
 }
 
 class Table {
+  readonly #layout: Layout
+  readonly #options: RecordOptions
   readonly #header: readonly string[]
-  readonly #names: readonly string[]
-  /** Each name as JSON, with its colon. */
-  readonly #labels: readonly string[]
-  readonly #keyColumns: readonly number[]
-  readonly #delimiter: string
-  /** The columns of numbers, each with its decimal mark once that is known. */
-  readonly #marks = new Map<number, DecimalMark | undefined>()
+  readonly #columns: readonly Column[]
+  readonly #keyColumns: readonly Column[]
+  readonly #fields: readonly Column[]
+  readonly #joinKey: (parts: string[]) => string
+  readonly #checkSigns: ((row: Row) => void) | undefined
+  readonly #isExport: boolean
 
-  constructor(
-    [header, ...sample]: readonly string[][],
-    line: number,
-    delimiter: string,
-    options: TableOptions,
-  ) {
-    this.#delimiter = delimiter
-    this.#header = header!.slice(0, header!.findLastIndex((cell) => !isBlank(cell)) + 1).map(nameIn)
-    const names = this.#header.map((name, at) => name || `column ${at + 1}`)
-    const place = `line ${line} of ${options.name}`
+  constructor(layout: Layout, options: RecordOptions) {
+    const { header, dialect, exported } = layout
+    this.#layout = layout
+    this.#options = options
+    this.#isExport = dialect === 'rotunda'
+    const cells = this.#isExport ? header.cells.map(unguarded) : header.cells
+    this.#header = exported
+      ? cells
+      : cells.slice(0, cells.findLastIndex((cell) => !isBlank(cell)) + 1).map(nameIn)
+    const names = exported ? cells : this.#header.map((name, at) => name || `column ${at + 1}`)
     const twice = names.find((name, at) => names.indexOf(name) < at)
-    if (twice !== undefined) throw new Fault(`${place} has two columns ${quoted(twice)}: rename one`)
-    const columnOf = (name: string): number => {
-      if (names.includes(name.normalize())) return names.indexOf(name.normalize())
-      throw new Fault(`${place} has no column ${quoted(name)} for --numbers, only ${namesText(names)}`)
-    }
-    this.#names = names
-    this.#labels = names.map((name) => `${JSON.stringify(name)}:`)
-    this.#keyColumns = options.keyField.map(columnOf)
-    const columns = options.numbers.map(columnOf)
-    const proven = columns.map((at) => sample.map((cells) => markOf(cells[at]?.trim() ?? '')).find(Boolean))
-    const [ofFile, other] = new Set(proven.filter(Boolean))
-    for (const [index, at] of columns.entries())
-      this.#marks.set(at, options.decimal ?? proven[index] ?? (other ? undefined : ofFile))
+    if (twice !== undefined) throw new Fault(`${this.#place} has two columns ${quoted(twice)}: rename one`)
+    this.#columns = names.map((name, at) => ({
+      at,
+      name,
+      label: `${JSON.stringify(name)}:`,
+      type: undefined,
+      convert: undefined,
+      ofNull: 'null',
+    }))
+    this.#keyColumns = options.keyField.map((name) => this.#column(name, '--key-field'))
+    // The export has added the column of keys. It stays a field only if the records get other keys.
+    const hasOwnKeys =
+      this.#isExport && this.#keyColumns.some(({ at, name }) => at === 0 && /^_*key$/.test(name))
+    this.#fields = this.#columns.slice(hasOwnKeys ? 1 : 0)
+    this.#joinKey = keyJoiner({ ...options, dialect })
+    this.#giveTypes()
+    if (!options.nest && !this.#isExport) for (const name of names) options.notes.checkName(name)
+    const texts = this.#columns.filter(({ type = 'text' }) => type === 'text').map(({ at }) => at)
+    this.#checkSigns = dialect === undefined ? signChecker(layout, texts, options) : undefined
+    // Most files that need a flag are refused here, before anything is stored.
+    for (const row of layout.rows) if (this.isData(row)) this.#checkSigns?.(row)
   }
 
-  /** False for an empty row, and for the header again, as in files that were joined. */
-  isData(cells: readonly string[]): boolean {
+  get #place(): string {
+    const { line } = this.#layout.header
+    return line === 0 ? '--columns' : `line ${line} of ${this.#options.name}`
+  }
+
+  #column(wanted: string, flag: string): Column {
+    const exact = this.#columns.find(({ name }) => name === wanted.normalize())
+    if (exact) return exact
+    const [similar, other] = this.#columns.filter(({ name }) => folded(name) === folded(wanted))
+    if (!similar || other)
+      throw new Fault(
+        `${this.#place} has no column ${quoted(wanted)} for ${flag}, only ${namesText(this.#columns.map(({ name }) => name))}`,
+      )
+    this.#options.notes.once(
+      'case',
+      () =>
+        `${flag} ${quoted(wanted)} is the column ${quoted(similar.name)}; fields are named as in the header`,
+    )
+    return similar
+  }
+
+  #giveTypes(): void {
+    const { numbers = [], types = [], decimal } = this.#options
+    const { rows, reader } = this.#layout
+    for (const name of numbers)
+      Object.assign(this.#column(name, '--numbers'), { type: 'number', ofNull: undefined })
+    for (const [name, type] of types) this.#column(name, '--types').type = type
+    const proven = this.#columns.map(({ at, type }) =>
+      type === 'number' ? rows.map(({ cells }) => markOf(cells[at]?.trim() ?? '')).find(Boolean) : undefined,
+    )
+    const [ofFile, other] = new Set(proven.filter(Boolean))
+    const prefersPoint = reader.delimiter === ',' || reader.hasEscapes
+    for (const column of this.#columns) {
+      const { at, name, type } = column
+      const mark = decimal ?? proven[at] ?? (other ? undefined : ofFile)
+      column.convert = type && converterOf(type, { name, kind: 'column', mark, prefersPoint }, this.#options)
+    }
+  }
+
+  /** False for a title, an empty row, and the header, which files that were joined have again. */
+  isData({ line, cells, raw }: Row): boolean {
+    const { header, exported } = this.#layout
+    if (line <= header.line) return false
+    if (exported) return !/^[\r\n]*$/.test(raw) && raw.replace(/^\ufeff/, '') !== header.raw
     const isHeader = cells.length > 1 && this.#header.every((name, at) => nameIn(cells[at] ?? '') === name)
     return !isHeader && !cells.every(isBlank)
   }
 
-  recordOf(cells: readonly string[], raw: string, line: number): SourceRecord {
+  recordOf(row: Row): SourceRecord {
+    const { line, cells } = row
+    const { nullText, reader, exported } = this.#layout
     try {
-      this.#checkShape(cells, raw, line)
-      const key = this.#keyColumns.map((at) => this.#keyPart(cells[at]!.trim(), at)).join('/')
+      this.#checkSigns?.(row)
+      this.#checkShape(row)
+      const written =
+        this.#isExport || reader.hasEscapes || nullText !== undefined ? writtenCells(row) : cells
+      if (exported?.hasValues && written[this.#columns.length - 1] !== '')
+        throw new InvalidEntry(
+          'its value was no JSON object, and a table lacks its content type: export to a .ndjson file, or give --dialect plain to store the row as an object',
+        )
+      const key = this.#joinKey(
+        this.#keyColumns.map((column) => this.#keyPart(column, cells[column.at]!, written[column.at]!)),
+      )
       let fields = ''
-      for (const [at, label] of this.#labels.entries()) {
-        const cell = cells[at]!
-        if (cell === '' && this.#header[at] === '') continue
-        const value = this.#marks.has(at) ? this.#number(cell.trim(), at) : JSON.stringify(cell)
-        if (value !== undefined) fields += `${fields && ','}${label}${value}`
+      for (const column of this.#fields) {
+        const value = this.#value(column, cells[column.at]!, written[column.at]!)
+        if (value !== undefined) fields += `${fields && ','}${column.label}${value}`
       }
-      return { line, key, json: `{${fields}}` }
+      return { line, key, json: this.#options.nest ? nested(membersOf(`{${fields}}`)) : `{${fields}}` }
     } catch (error) {
       if (!(error instanceof InvalidEntry)) throw error
       return { line, reason: error.message }
     }
   }
 
-  #checkShape(cells: readonly string[], raw: string, line: number): void {
-    // The parser keeps the quotes of a cell that is quoted wrongly. TSV often quotes nothing, so there they may be text.
-    const broken = cells.find((cell) => cell[0] === '"' && !raw.includes(`"${cell.replaceAll('"', '""')}"`))
-    if (broken !== undefined && (this.#delimiter !== '\t' || /[\t\r\n]/.test(broken))) {
-      const more = lineBreaksIn(cells.join())
-      throw new InvalidEntry(
-        `a double quote in ${quoted(broken)} is not closed, or not written twice${more > 0 ? `; nothing up to line ${line + more} is stored` : ''}`,
-      )
-    }
-    const { length } = this.#names
+  #checkShape(row: Row): void {
+    const fault = this.#layout.reader.faultOf(row)
+    if (fault !== undefined) throw new InvalidEntry(fault)
+    const [{ cells }, { length }] = [row, this.#columns]
     if (cells.length < length || !cells.slice(length).every(isBlank))
       throw new InvalidEntry(`the header has ${length} columns, but this row has ${cells.length}`)
   }
 
-  #keyPart(cell: string, at: number): string {
-    if (cell === '') throw new InvalidEntry(`it has no key: ${quoted(this.#names[at]!)} is empty`)
-    if (!ROUNDED.test(cell)) return cell
-    throw new InvalidEntry(
-      `a spreadsheet has rounded its key to ${cell}: format the column as text, and save the file again`,
-    )
+  #isNull(written: string): boolean {
+    return written === this.#layout.nullText || (this.#layout.reader.hasEscapes && written === '\\N')
   }
 
-  #number(cell: string, at: number): string | undefined {
-    if (NO_NUMBER.test(cell)) return undefined
-    const mark = this.#marks.get(at) ?? markOf(cell)
-    this.#marks.set(at, mark)
-    const refuse = (why: string): never => {
-      throw new InvalidEntry(`${quoted(cell)} in the column ${quoted(this.#names[at]!)} ${why}`)
+  #value({ at, name, convert, ofNull }: Column, cell: string, written: string): string | undefined {
+    if (this.#isNull(written)) return ofNull
+    if (this.#isExport) {
+      if (written === 'null' && at > 0) return ofNull
+      return convert && written !== ''
+        ? convert(unguarded(cell))
+        : fieldIn(cell, at === 0 || written !== cell)
     }
-    const number =
-      numberIn(cell, mark ?? 'point') ??
-      refuse(`is not a number${markOf(cell) ? ` with a decimal ${mark}` : ''}`)
-    // Where commas separate the cells, a point is a decimal point.
-    if (mark !== undefined || !/[.,]/.test(cell) || (this.#delimiter === ',' && cell.includes('.')))
-      return number
-    return refuse(`may be ${number} or ${numberIn(cell, 'comma')}: give --decimal point or --decimal comma`)
+    if (convert) return convert(cell)
+    if (cell === '' && this.#header[at] === '') return undefined
+    this.#options.notes.checkText(name, cell)
+    return JSON.stringify(cell)
+  }
+
+  #keyPart({ name, type, convert }: Column, cell: string, written: string): string {
+    const text = this.#isNull(written) ? '' : this.#isExport ? unguarded(cell) : cell.trim()
+    const part = type === 'time' ? convert!(text)?.slice(1, -1) : text
+    if (!part) throw new InvalidEntry(`it has no key: ${quoted(name)} is empty`)
+    if (this.#layout.exported || !ROUNDED.test(part)) return part
+    throw new InvalidEntry(
+      `a spreadsheet has rounded its key to ${part}: format the column as text, and save the file again`,
+    )
   }
 }

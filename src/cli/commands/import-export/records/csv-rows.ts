@@ -1,0 +1,83 @@
+/** The rows of CSV and TSV, whose cells may stand in double quotes (RFC 4180). */
+import { CsvError, type Options, Parser } from 'csv-parse'
+import { parse } from 'csv-parse/sync'
+import { limits } from '../../../../common/limits.js'
+import { Fault } from '../../../../config/errors.js'
+import { DUMP_ADVICE, lineBreaksIn, quoted, type Row, type RowReader } from './record.js'
+
+const CAUSES: Readonly<Record<string, string>> = {
+  CSV_QUOTE_NOT_CLOSED: 'a double quote is never closed',
+  CSV_MAX_RECORD_SIZE: 'the row is larger than any value can be, or a double quote is never closed',
+}
+
+const inQuotes = (cell: string): string => `"${cell.replaceAll('"', '""')}"`
+
+/** `ltrim`: spaces after a delimiter are no part of a cell. */
+export function csvReader(sample: string, delimiter: string, ltrim: boolean): RowReader {
+  const advice = delimiter === '\t' || sample.includes('\\"') ? `; ${DUMP_ADVICE}` : ''
+
+  /** A stream would drop the rows that it holds when it fails, and with them the count of lines. */
+  function collector() {
+    const read = { rows: [] as Row[], line: 1 }
+    const options: Options = {
+      delimiter,
+      ltrim,
+      record_delimiter: ['\r\n', '\n', '\r'],
+      relax_column_count: true,
+      relax_quotes: true,
+      raw: true,
+      max_record_size: limits.valueBytesCeiling,
+      on_record(row: unknown) {
+        const { record: cells, raw } = row as { record: string[]; raw: string }
+        read.rows.push({ line: read.line, cells, raw })
+        read.line += 1 + (raw.includes('"') ? lineBreaksIn(cells.join()) : 0)
+        return undefined
+      },
+    }
+    return { read, options }
+  }
+
+  return {
+    delimiter,
+    hasEscapes: false,
+    sampled(to = -1) {
+      const { read, options } = collector()
+      parse(sample, { ...options, to, skip_records_with_error: true })
+      return read.rows
+    },
+    async *batches(source, name) {
+      const { read, options } = collector()
+      const parser = new Parser(options).on('error', () => {})
+      let failure: unknown
+      for await (const block of source) {
+        failure = await new Promise((done) => parser.write(block, done))
+        if (failure) break
+        yield read.rows.splice(0)
+      }
+      failure ||= await new Promise((done) => parser.end(done as () => void))
+      yield read.rows
+      if (failure instanceof CsvError)
+        throw new Fault(`line ${read.line} of ${name}: ${CAUSES[failure.code] ?? failure.message}${advice}`)
+      if (failure) throw failure
+    },
+    faultOf({ cells, raw, line }) {
+      // The parser keeps the quotes of a cell that is quoted wrongly. TSV often quotes nothing, so there they may be text.
+      const broken = cells.find((cell) => cell[0] === '"' && !raw.includes(inQuotes(cell)))
+      if (broken === undefined || (delimiter === '\t' && !/[\t\r\n]/.test(broken))) return undefined
+      const more = lineBreaksIn(cells.join())
+      return `a double quote in ${quoted(broken)} is not closed, or not written twice${more > 0 ? `; nothing up to line ${line + more} is stored` : ''}${advice}`
+    },
+  }
+}
+
+/** The cells with their quotes and escapes. The parser of CSV would tell them only at several times its cost. */
+export function writtenCells({ cells, raw, written }: Row): readonly string[] {
+  if (written || !raw.includes('"')) return written ?? cells
+  let at = 0
+  return cells.map((cell) => {
+    while (raw[at] === ' ' && cell[0] !== ' ') at++
+    const text = raw[at] === '"' && raw.startsWith(inQuotes(cell), at) ? inQuotes(cell) : cell
+    at += text.length + 1
+    return text
+  })
+}

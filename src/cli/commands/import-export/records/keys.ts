@@ -1,0 +1,58 @@
+/** Joins the values of `--key-field` to a key. */
+import { UsageError } from '../../../../config/errors.js'
+import { InvalidEntry } from '../entry.js'
+import { shellWord } from './notes.js'
+import type { RecordOptions } from './options.js'
+import { quoted } from './record.js'
+
+const DIGITS = /^\d+$/
+
+/** The function throws InvalidEntry for a value that `--pad` cannot pad. */
+export function keyJoiner({
+  keyField,
+  pad = [],
+  notes,
+  dialect,
+}: RecordOptions): (parts: string[]) => string {
+  const widths = new Map(pad)
+  for (const field of widths.keys())
+    if (!keyField.includes(field))
+      throw new UsageError(`--pad names ${quoted(field)}, which is no --key-field`)
+  /** The last value of each field; null once one was no number. */
+  const numbers: (string | null)[] = []
+
+  function checkOrder(part: string, at: number): void {
+    const [before, field] = [numbers[at], keyField[at]!]
+    numbers[at] = before !== null && DIGITS.test(part) ? part : null
+    if (!before || !numbers[at] || before.length === part.length) return
+    const [first, second] = [before, part].sort()
+    if (Number(first) <= Number(second)) return
+    numbers[at] = null
+    notes.say(
+      `keys sort as text, so ${first} comes before ${second}; for the order of numbers, give --pad ${shellWord(`${field}:${first!.length < 9 ? 10 : 20}`)}`,
+    )
+  }
+
+  function padded(part: string, at: number): string {
+    const field = keyField[at]!
+    const width = widths.get(field)
+    if (width !== undefined) {
+      if (DIGITS.test(part) && part.length <= width) return part.padStart(width, '0')
+      throw new InvalidEntry(
+        `${quoted(part)} in ${quoted(field)} is not a whole number of up to ${width} digits, as --pad needs`,
+      )
+    }
+    // The fields before the last name a tenant or the like, whose order seldom matters.
+    if (at < keyField.length - 1) {
+      if (part.includes('/'))
+        notes.once(
+          'slash',
+          () =>
+            `${quoted(part)} in ${quoted(field)} has a slash, so a listing or a token for ${quoted(`${part.split('/')[0]}/`)} includes its keys`,
+        )
+    } else if (dialect !== 'rotunda') checkOrder(part, at)
+    return part
+  }
+
+  return (parts) => parts.map(padded).join('/')
+}

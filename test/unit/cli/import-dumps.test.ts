@@ -1,0 +1,181 @@
+/**
+ * The files in dumps/ hold one table, as PostgreSQL 15 and MariaDB 10.11 wrote it in the time zone Europe/Berlin. Each
+ * gives the same records with its flags, and names a flag without them.
+ */
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import test from 'ava'
+import { fieldTypes } from '../../../src/config/parsers.js'
+import { ROOT } from '../../house/repository.js'
+import { type Flags, read, told } from './read-records.js'
+
+const TABLE = [
+  String.raw`0001 {"id":1,"body":"Hello,\nC:\\temp\tis \"full\"\r","done":true,"price":1.234,"at":"2030-03-01T23:30:00.123Z","meta":{"a":["x\ny"]}}`,
+  '0990 {"id":990,"body":null,"done":null,"price":null,"at":null,"meta":null}',
+  String.raw`1000 {"id":1000,"body":"\"Käse\\N","done":false,"price":9007199254740993,"at":"2030-07-02T10:00:00.000Z","meta":[]}`,
+  '1001 {"id":1001,"body":"","done":false,"price":-0.5,"at":"1890-01-01T00:00:00.000Z","meta":1}',
+]
+const types = fieldTypes('id:number,done:boolean,price:number,at:time,meta:json')
+const columns = ['id', 'body', 'done', 'price', 'at', 'meta']
+const timeZone = 'Europe/Berlin'
+
+const DUMPS: [file: string, writtenBy: string, flags: Flags, advice: RegExp][] = [
+  [
+    'postgres.csv',
+    'COPY … CSV HEADER',
+    { dialect: 'postgres-csv' },
+    /--dialect postgres-csv.*--types at:time/,
+  ],
+  ['postgres.tsv', 'COPY … (HEADER)', {}, /text dump.*--types at:time.*--pad id:10/],
+  ['postgres-bare.tsv', 'COPY', { columns }, /--columns/],
+  ['postgres.ndjson', 'row_to_json', {}, /--types at:time/],
+  ['postgres-array.txt', 'json_agg', {}, /--types at:time/],
+  ['postgres-copy-json.txt', 'COPY of row_to_json', { dialect: 'postgres-text' }, /--dialect postgres-text/],
+  ['mariadb-batch.tsv', 'mariadb --batch', { dialect: 'mysql', timeZone }, /--dialect mysql/],
+  ['mariadb-outfile.tsv', 'INTO OUTFILE', { dialect: 'mysql', columns, timeZone }, /--columns/],
+  ['mariadb-outfile.csv', 'INTO OUTFILE … ENCLOSED BY', { dialect: 'mysql', columns, timeZone }, /--columns/],
+]
+
+for (const [file, writtenBy, flags, advice] of DUMPS)
+  test(`the output of ${writtenBy} gives the table, or names the flag for it`, async (t) => {
+    const bytes = readFileSync(join(ROOT, 'test/unit/cli/dumps', file))
+    const records = await read(bytes, { types, pad: [['id', 4]], ...flags })
+    // A DECIMAL of MariaDB has all its places.
+    t.deepEqual(
+      records.map((line) => line.replace('993.000', '993').replace('0.500', '0.5')),
+      TABLE,
+    )
+    t.regex(await told(bytes), advice)
+  })
+
+test('escapes, long rows and the count of lines survive the ends of blocks', async (t) => {
+  const texts = Array.from({ length: 40 }, (_, id) => 'ä\\\n\t'.repeat(id * id * 4))
+  const rows = texts.map((text, id) => `${id}\t${text.replace(/[\\\n\t]/g, '\\$&')}\n`).join('')
+  t.deepEqual(await read(`${rows}\\N\tx`, { dialect: 'mysql', columns: ['id', 'text'] }), [
+    ...texts.map((text, id) => `${id} ${JSON.stringify({ id: `${id}`, text })}`),
+    `line ${rows.split('\n').length}: it has no key: "id" is empty`,
+  ])
+})
+
+const typed = (text: string): Flags => ({ types: fieldTypes(text) })
+const BY_KEY = { keyField: ['key'] }
+const MONGO =
+  '{"_id":{"$oid":"6f"},"at":[{"$date":{"$numberLong":"-1"}},{"$date":"2030-01-02T03:04:05Z"}],"n":{"$numberLong":"9007199254740993"}}'
+const DYNAMO =
+  '{"Item":{"id":{"S":"a"},"m":{"M":{"S":{"L":[{"N":"1.50"},{"NULL":true},{"BOOL":false}]}}},"s":{"NS":["1"]}}}'
+const SAVED_EXPORT = "key,ok,n,zip\r\na,TRUE,5,53111\r\n'+49,,,"
+
+const CASES: [title: string, file: string, wanted: string | RegExp, flags?: Flags][] = [
+  ['a plain table gets no note', 'id\ta\tNo.\n1\tC:\\Users\t2030-01-02T03:04:05.000Z', /^1 [^|]*$/],
+  ['backslashes alone do not make a dump', 'id\ta\n1\tC:\\temp', /--dialect mysql\|1 .*C:\\\\temp/],
+  ['--dialect plain keeps \\N', 'id\ta\n1\t\\N', '1 {"id":"1","a":"\\\\N"}', { dialect: 'plain' }],
+  [
+    'a \\N beyond the sample ends the import',
+    `id\ta\n1\t${'x'.repeat(300_000)}\n2\t\\N`,
+    /\|line 3 .*--dialect plain$/,
+  ],
+  ['quotes that a dump would keep get a note', 'id\ta\n1\t"Hi"', /^line 2 .*quotes, which are removed/],
+  ['a dump may have CRLF and an end marker', 'id\ta\r\n1\t\\N\r\n\\.\r\n', /\|1 {"id":"1","a":null}$/],
+  [
+    'an unknown escape is reported',
+    'id\ta\n1\tC:\\Users',
+    /^line 2: no database writes \\U/,
+    { dialect: 'mysql' },
+  ],
+  ['--null spares quoted cells', 'id,a,b\n1,"NA",NA', '1 {"id":"1","a":"NA","b":null}', { null: 'NA' }],
+  ['--numbers leaves a NULL out', 'id\tn\n1\t\\N', /\|1 {"id":"1"}$/, { numbers: ['n'] }],
+  ['an SQL script is refused', '--\n-- PostgreSQL database dump\n', /^f is an SQL script/],
+  ['the aligned output of psql is refused', ' id | a\n----+---\n  1 | x', /^f is a table drawn.*--csv/],
+  ['the header ID is found, before a cell id', 'ID,lang\n1,id', /column "ID".*\|1 {"ID":"1","lang":"id"}$/],
+  ['a cell ID is no header', '1,WA\n2,ID\n3,OR', /^f has no header.*--columns/],
+  ['the field ID of JSON is suggested', '{"ID":1}', /--key-field ID$/],
+  ['--columns skips a header with its names', 'ID;A\n1;x', '1 {"id":"1","a":"x"}', { columns: ['id', 'a'] }],
+  ['--columns must fit the rows', '1;2;3', /2 names, but line 1 of f has 3/, { columns: ['id', 'a'] }],
+  [
+    '--pad reports what does not fit',
+    'id\n7\n100\n-1',
+    /^07 {"id":"7"}\|line 3: .*\|line 4: /,
+    { pad: [['id', 2]] },
+  ],
+  ['a slash in a tenant gets a note', 't,id\na/b,1', /a token for "a\/"/, { keyField: ['t', 'id'] }],
+  ['a dot in a column gets a note', 'id,a.b\n1,x', /--nest.*"a.b":"x"/],
+  [
+    '--nest makes objects',
+    'a.b,id,a.c,No.\nx,1,2,',
+    '1 {"a":{"b":"x","c":2},"id":"1","No.":""}',
+    { nest: true, ...typed('a.c:number') },
+  ],
+  ['--nest drops no value', '{"id":1,"a.b":1,"a":2}', /^line 1: --nest gives "a" both/, { nest: true }],
+  [
+    'a time without a zone is not guessed',
+    'id,t\n1,2030-01-02 03:04',
+    /^"2030.*--time-zone/,
+    typed('t:time'),
+  ],
+  [
+    'times that are none are reported',
+    'id,t\n1,01/02/2030\n2,2030-02-30\n3,infinity',
+    /^(line \d: [^|]*not a time[^|]*\|?){3}$/,
+    typed('t:time'),
+  ],
+  [
+    '--time-zone knows skipped and repeated hours',
+    'id,t\n1,2030-03-31 02:30\n2,2030-03-31 03:00\n3,2030-10-27 02:30',
+    /twice.*line 2: .*skipped.*T01:00:00.000Z.*T00:30:00.000Z/,
+    { timeZone, ...typed('t:time') },
+  ],
+  [
+    'a cell of another type is reported',
+    'id,b,j\n1,2,1\n2,t,{a}',
+    /^line 2: .*not a boolean.*line 3: .*to_json/,
+    typed('b:boolean,j:json'),
+  ],
+  ['two types for a column are refused', 'id\n1', /cannot be both/, { numbers: ['id'], ...typed('id:time') }],
+  [
+    '--types follows paths in JSON',
+    '{"id":1,"a":[{"t":"2030-01-02"}],"b":0}',
+    '1 {"id":1,"a":[{"t":"2030-01-02T00:00:00.000Z"}],"b":false}',
+    typed('a.t:time,b:boolean'),
+  ],
+  ['--types tells of a field that no record has', '{"id":1}', /converted nothing in "t"/, typed('t:time')],
+  ['wrappers of MongoDB get a note', MONGO, /--dialect mongodb[^|]*\|6f /, { keyField: ['_id.$oid'] }],
+  [
+    '--dialect mongodb removes them',
+    MONGO,
+    '6f {"_id":"6f","at":["1969-12-31T23:59:59.999Z","2030-01-02T03:04:05.000Z"],"n":9007199254740993}',
+    { keyField: ['_id'], dialect: 'mongodb' },
+  ],
+  ['wrappers of DynamoDB get a note', DYNAMO, /--dialect dynamodb/],
+  [
+    '--dialect dynamodb removes them',
+    DYNAMO,
+    'a {"id":"a","m":{"S":[1.50,null,false]},"s":[1]}',
+    { dialect: 'dynamodb' },
+  ],
+  [
+    'the lines of an export are refused',
+    '{"key":"a","value":{"n":1}}\n',
+    /^f looks like.*without --key-field[^|]*$/,
+    BY_KEY,
+  ],
+  [
+    'an export that a spreadsheet has saved is refused whole',
+    SAVED_EXPORT,
+    /^[^{]*apostrophe.*--dialect rotunda[^{]*$/,
+    BY_KEY,
+  ],
+  [
+    '--dialect rotunda reads it',
+    SAVED_EXPORT,
+    'a {"ok":true,"n":5,"zip":"53111"}|+49 {}',
+    { ...BY_KEY, dialect: 'rotunda', ...typed('zip:text') },
+  ],
+  ['another table with a column key stays text', '\ufeffkey,n\r\na,5\r\n', /a {"key":"a","n":"5"}$/, BY_KEY],
+]
+
+for (const [title, file, wanted, flags] of CASES)
+  test(title, async (t) => {
+    const result = await told(file, flags)
+    if (typeof wanted === 'string') t.is(result, wanted)
+    else t.regex(result, wanted)
+  })
