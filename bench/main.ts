@@ -24,6 +24,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
   expiry: ['expiry/main', 'a million values that expire within a minute'],
   ranges: ['ranges', 'pages of a million keys, beside single gets; the list of many buckets'],
   indexes: ['indexes', 'writes, queries and builds of indexes, beside plain writes, pages and gets'],
+  tenants: ['tenants', "rows read for one tenant's screens, with a grouped index and a plain one"],
   watch: ['watch/main', 'what watches cost, and how fast they are'],
   documents: ['documents/cost', 'a change of a document, beside a put of it'],
   bookkeeping: ['documents/size', 'the size of documents after a million changes and a hundred kills'],

@@ -2,20 +2,23 @@
 
 import type { IndexDefinitionJson } from '../common/cluster-json.js'
 import { Fault, UsageError } from '../config/errors.js'
-import { WIRE_OF_INDEXES } from '../wire/versions.js'
+import { WIRE_OF_GROUPED_INDEXES, WIRE_OF_INDEXES } from '../wire/versions.js'
 import type { Members } from './members.js'
 
 /** Undefined if no member that may know some has told them. */
 export async function indexesIn(members: Members): Promise<readonly IndexDefinitionJson[] | undefined> {
   if (!members.isUpgraded || members.all.every(({ speaks }) => (speaks?.wire[1] ?? 1) < WIRE_OF_INDEXES))
     return []
-  // Members take turns. One that was downgraded answers without them.
+  // Members take turns. One that was downgraded answers without them, or without the grouped ones.
+  const isMixed = new Set(members.all.map(({ speaks }) => speaks?.wire[1])).size > 1
+  let plain: IndexDefinitionJson[] | undefined
   for (const _ of members.all) {
     const answer = await members.askAny({ method: 'GET', path: '/v1/cluster/backup/buckets' })
     const { indexes } = members.json<{ indexes?: IndexDefinitionJson[] }>(answer, [])
-    if (indexes !== undefined) return indexes
+    if (indexes !== undefined && (!isMixed || indexes.some(({ grouped }) => grouped))) return indexes
+    plain ??= indexes
   }
-  return undefined
+  return plain
 }
 
 export interface RestoredIndexes {
@@ -35,6 +38,8 @@ export async function restoreIndexes(
   for (const index of saved.filter((one) => !present.has(pathOf(one)))) {
     try {
       if (!members.supportsIndexes) throw new Fault('a member runs a release before 0.5.0')
+      if (index.grouped && members.all.some(({ speaks }) => (speaks?.wire[1] ?? 1) < WIRE_OF_GROUPED_INDEXES))
+        throw new Fault('a member runs a release before 0.6.0')
       if (!isDryRun) await members.askAny({ method: 'PUT', path: pathOf(index) })
       outcome.created.push(index)
     } catch (error) {
@@ -45,7 +50,7 @@ export async function restoreIndexes(
   return outcome
 }
 
-function pathOf({ bucket, bucket64, atomic, field }: IndexDefinitionJson): string {
+function pathOf({ bucket, bucket64, atomic, field, grouped }: IndexDefinitionJson): string {
   const name = bucket64 ?? Buffer.from(bucket).toString('base64url')
-  return `/v1/buckets64/${name}/indexes/${encodeURIComponent(field)}?atomic=${atomic}`
+  return `/v1/buckets64/${name}/indexes/${encodeURIComponent(field)}?atomic=${atomic}${grouped ? '&grouped=true' : ''}`
 }

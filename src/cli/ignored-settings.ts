@@ -32,7 +32,7 @@ export const NARROWED_BY: Readonly<Record<string, readonly SettingKey[]>> = {
   backup: [],
   'atomic replace': [],
   'atomic delete': [],
-  'index drop': ['atomic'],
+  'index drop': ['atomic', 'grouped'],
   'ring split': [],
   'ring copies': [],
   leave: ['cancel'],

@@ -22,18 +22,25 @@ import {
 import type { Caller, CallOptions } from './client.js'
 import type { Deadline } from './deadline.js'
 import { RotundaError, repeatableAs, SiblingsError, type Version } from './errors.js'
-import { FOREIGN_SCOPES, FOREIGN_TO_PLAIN } from './foreign-options.js'
-import { type FieldPath, type Index, type Indexable, openIndex, type TermAt } from './indexes.js'
+import { FOREIGN_SCOPES, FOREIGN_TO_PLAIN, FOREIGN_TO_WATCHES } from './foreign-options.js'
+import {
+  type FieldPath,
+  type Index,
+  type Indexable,
+  type IndexOptions,
+  openIndex,
+  type TermAt,
+} from './indexes.js'
 import type { KeyQueue } from './key-queue.js'
 import type { Base, DocumentChange, Draft, Get, SetValue, Update, Work } from './key-work.js'
 import {
+  type CountOptions,
   keyText,
   type Listable,
   Listing,
   type ListOptions,
   type Page,
   type PageOptions,
-  type RangeOptions,
 } from './listing.js'
 import type { Merge } from './merges.js'
 import { unmarkElements } from './schemas/elements.js'
@@ -183,6 +190,7 @@ export async function asOneCall<Result>(
 
 /** The fields of the op `watch`, without the bucket. */
 export function watchFields(options: WatchOptions<Key>): Fields {
+  refuseForeign('watch', options, FOREIGN_TO_WATCHES)
   checkOptions(options, WATCH_OPTIONS, 'watch')
   const { key, prefix, initial, cursor } = options
   checkOption('prefix', prefix, key === undefined, 'left out with a key')
@@ -427,14 +435,18 @@ export class PlainBucket<Value, Input = never> {
   }
 
   /** The number of live keys in a range. It lists them, so it takes as long as `keys`. */
-  count(options: RangeOptions & ReadOptions = {}): Promise<number> {
+  count(options: CountOptions & ReadOptions = {}): Promise<number> {
     return this.#listing().count(options)
   }
 
   /** The index on a field of the values, such as `address.city`. */
-  index<Of, Path extends FieldPath<Of>>(this: Indexable<Of>, field: Path): Index<Of, TermAt<Of, Path>>
-  index(field: string): unknown {
-    return openIndex(this.#caller, this.#listable(), field)
+  index<Of, Path extends FieldPath<Of>>(
+    this: Indexable<Of>,
+    field: Path,
+    options?: IndexOptions,
+  ): Index<Of, TermAt<Of, Path>>
+  index(field: string, options?: IndexOptions): unknown {
+    return openIndex(this.#caller, this.#listable(), field, options)
   }
 
   #listing(): Listing<Value> {
@@ -482,6 +494,7 @@ export class PlainBucket<Value, Input = never> {
    * where `watch` throws, and with TIMEOUT if no key arrives for `timeoutMs` before that. See also `wait`.
    */
   async mirror(options: MirrorOptions = {}): Promise<Mirror<Value>> {
+    refuseForeign('mirror', options, FOREIGN_TO_WATCHES)
     checkOptions(options, WATCH_OPTIONS, 'mirror')
     const { initial, cursor, ...rest } = options as WatchOptions
     checkOption('initial and cursor', initial ?? cursor, false, 'left out: a mirror takes a key or a prefix')

@@ -54,8 +54,8 @@ export {
   SiblingsError,
   type Version,
 } from './errors.js'
-export type { Condition, FieldPath, Index, Term, TermAt } from './indexes.js'
-export type { ListError, ListOptions, Page, PageOptions, RangeOptions } from './listing.js'
+export type { Condition, FieldPath, Index, IndexOptions, Term, TermAt } from './indexes.js'
+export type { CountOptions, ListError, ListOptions, Page, PageOptions, RangeOptions } from './listing.js'
 export { type Merge, maximum, newest, perField, union } from './merges.js'
 export type { TracedCall } from './platform.js'
 export type { Writable } from './schemas/types.js'

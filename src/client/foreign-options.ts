@@ -73,6 +73,26 @@ export const FOREIGN_TO_PLAIN: readonly ForeignOption[] = [
   [/^sloppy$/, (value) => value === false, 'it is a property of the bucket: PUT /v1/buckets/NAME'],
 ]
 
+export const FOREIGN_TO_WATCHES: readonly ForeignOption[] = [
+  [
+    /^(index|equals|below|query)$/,
+    () => true,
+    'follow a prefix and filter its values, or query with index(field).page',
+  ],
+]
+
+/** For an index, and its `create` and `drop`. */
+export const FOREIGN_TO_INDEXES: readonly ForeignOption[] = [
+  [/^(is)?unique$/, isOn, 'to reserve a value, use create of an atomic key'],
+  [/^(fields?|columns|sort(by|key)?|include)$/, isOn, 'for two fields, store a combined one'],
+  [
+    /^(where|filter|partial.*|collation|case.*|ignorecase|fulltext)$/,
+    isOn,
+    'store a field with just the terms that you need',
+  ],
+  [/^expireafterseconds$/, isOn, 'give each write ttlMs'],
+]
+
 /** For a client or a bucket. Tenants that rely on one of these would overwrite and clear each other's keys. */
 export const FOREIGN_SCOPES: readonly ForeignOption[] = [
   [/^((key)?prefix|namespace)$/, Boolean, 'put it into the name of the bucket, or into each key'],

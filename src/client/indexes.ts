@@ -2,20 +2,22 @@
 
 import type { IndexJson } from '../common/cluster-json.js'
 import { isDate } from '../common/realms.js'
-import { badArgument, checkOptions, OPTIONS } from './arguments.js'
+import { badArgument, checkOption, checkOptions, OPTIONS, refuseForeign } from './arguments.js'
 import type { ReadOptions } from './bucket.js'
 import type { Caller, CallOptions } from './client.js'
 import { TimeField } from './date-terms.js'
 import type { Deadline } from './deadline.js'
+import { isObject } from './documents/document-change.js'
 import { RotundaError } from './errors.js'
+import { FOREIGN_TO_INDEXES, type ForeignOption } from './foreign-options.js'
 import {
   CONDITIONS,
+  type CountOptions,
   type Listable,
   Listing,
   type ListOptions,
   type Page,
   type PageOptions,
-  type RangeOptions,
 } from './listing.js'
 import { traced } from './tracing.js'
 import type { Fields, Reply } from './transport/target.js'
@@ -62,6 +64,14 @@ export interface Condition<Of = Term> {
   readonly startsWith?: (Of extends string | Date ? string : never) | undefined
 }
 
+export interface IndexOptions {
+  /**
+   * Another index than the plain one, which sorts by the keys' groups first. Each query has one group, such as `acme/`, as
+   * its `prefix`, with any condition.
+   */
+  readonly grouped?: boolean | undefined
+}
+
 /** Keys come by term, then by key. Each comes once, at its first term that matches. */
 export interface Index<Value, Of = Term> {
   /**
@@ -80,13 +90,15 @@ export interface Index<Value, Of = Term> {
   /** One page of `entries`, and the cursor of the next. */
   page(options?: Condition<Of> & PageOptions & ReadOptions): Promise<Page<Value>>
   /** The number of keys that match. It lists them, so it takes as long as `keys`. */
-  count(options?: Condition<Of> & RangeOptions & ReadOptions): Promise<number>
+  count(options?: Condition<Of> & CountOptions & ReadOptions): Promise<number>
 }
 
 /** The `this` of a bucket's `index`. Types that came from the bucket's own parameter would make that invariant. */
 export interface Indexable<Value> {
   page(): Promise<Page<Value>>
 }
+
+const MISPLACED: ForeignOption = [/^grouped$/, () => true, 'use index(field, { grouped: true })']
 
 const POLL_MS = { first: 10, longest: 1_000 }
 /** How long `create` waits for the last members once queries work. Until they finish, no other owner may fail. */
@@ -102,11 +114,23 @@ const KNOWN_OPTIONS = new Set([
   'cursor',
 ])
 
-export function openIndex<Value>(caller: Caller, bucket: Listable<Value>, index: string): Index<Value> {
-  if (typeof index !== 'string') throw badArgument('index takes the path of a field, such as "address.city"')
-  const fields = { ...bucket.fields, index }
+export function openIndex<Value>(
+  caller: Caller,
+  bucket: Listable<Value>,
+  index: string,
+  how: IndexOptions = {},
+): Index<Value> {
+  if (typeof index !== 'string' || !isObject(how))
+    throw badArgument(
+      'index takes the path of a field, such as "address.city"; for two fields, store a combined one',
+    )
+  refuseForeign('index', how, [...FOREIGN_TO_INDEXES, [/^(?!grouped$)/, Boolean, 'it takes only grouped']])
+  checkOption('grouped', how.grouped, typeof how.grouped === 'boolean', 'true or false')
+  // Nodes of 0.5.0 refuse the field even if it is false.
+  const fields = { ...bucket.fields, index, ...(how.grouped === true && { grouped: true }) }
   const change = (op: string, options: CallOptions, then?: () => Promise<void>) =>
     traced(caller.platform, { op, bucket: bucket.fields.bucket as string, key: undefined }, async () => {
+      refuseForeign(op, options, [...FOREIGN_TO_INDEXES, MISPLACED])
       await caller.call({ op, ...fields }, true, caller.deadline(options))
       await then?.()
     })
@@ -127,8 +151,7 @@ export function openIndex<Value>(caller: Caller, bucket: Listable<Value>, index:
       return run(new Listing(caller, { ...bucket, fields: { ...fields, ...terms }, lateFields }), rest)
     }
   return {
-    create: (options = {}) =>
-      change('index.create', options, () => untilBuilt(caller, bucket.fields, index, options)),
+    create: (options = {}) => change('index.create', options, () => untilBuilt(caller, fields, options)),
     drop: (options = {}) => change('index.drop', options),
     keys: query((listing, options) => listing.keys(options)),
     entries: query((listing, options) => listing.entries(options)),
@@ -145,6 +168,7 @@ function termsOf(options: Condition): Fields {
     ),
   )
   if (foreign) throw badArgument(`a query has no condition ${foreign}; it takes ${CONDITIONS.join(', ')}`)
+  refuseForeign('a query', options, [MISPLACED])
   checkOptions(options, KNOWN_OPTIONS, 'a query')
   // Keys with one term are in their own order. Others need their positions for the cursor of a ListError.
   const terms: Record<string, unknown> = 'equals' in options ? {} : { positions: true }
@@ -161,8 +185,7 @@ function termsOf(options: Condition): Fields {
 
 async function untilBuilt(
   caller: Caller,
-  bucket: Fields,
-  field: string,
+  { index: field, grouped, ...bucket }: Fields,
   options: CallOptions,
 ): Promise<void> {
   const { platform } = caller
@@ -170,7 +193,7 @@ async function untilBuilt(
   let [seenMs, unusableMs] = [beganMs, beganMs]
   for (let pauseMs = POLL_MS.first; ; pauseMs = Math.min(2 * pauseMs, POLL_MS.longest)) {
     const reply: Reply = await caller.call({ op: 'index.list', ...bucket }, false, caller.deadline(options))
-    const state = (reply.indexes as IndexJson[]).find((one) => one.field === field)
+    const state = (reply.indexes as IndexJson[]).find((one) => one.field === field && one.grouped === grouped)
     const nowMs = platform.monotonicMs()
     const leftMs = beganMs + (options.timeoutMs ?? Number.POSITIVE_INFINITY) - nowMs
     if (state) seenMs = nowMs

@@ -24,6 +24,11 @@ export interface RangeOptions extends CallOptions {
   readonly reverse?: boolean | undefined
 }
 
+export interface CountOptions extends RangeOptions {
+  /** The count stops at this number. */
+  readonly limit?: number | undefined
+}
+
 export interface ListOptions extends RangeOptions {
   /** The maximum number of keys. Default: all, or 100 for a page. */
   readonly limit?: number | undefined
@@ -107,8 +112,8 @@ interface Walk {
   unreadable: number
 }
 
-const COUNT_OPTIONS = new Set([...OPTIONS, 'start', 'end', 'reverse'])
-const LIST_OPTIONS = new Set([...COUNT_OPTIONS, 'limit', 'onError'])
+const COUNT_OPTIONS = new Set([...OPTIONS, 'start', 'end', 'reverse', 'limit'])
+const LIST_OPTIONS = new Set([...COUNT_OPTIONS, 'onError'])
 const PAGE_OPTIONS = new Set([...LIST_OPTIONS, 'cursor'])
 
 export const CONDITIONS = ['equals', 'from', 'below', 'startsWith'] as const
@@ -122,7 +127,7 @@ const PAGE_UNREADABLE = 16
 
 function check(call: string, options: Options, known: Set<string>): void {
   checkOptions(options, known, call)
-  for (const name of ['index', ...CONDITIONS])
+  for (const name of ['index', 'grouped', ...CONDITIONS])
     if ((options as Fields)[name] !== undefined)
       throw badArgument(`${call} has no option ${name}: use index(field).${call}`)
   const { limit, reverse, onError } = options

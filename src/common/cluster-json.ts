@@ -547,24 +547,27 @@ export interface IndexBuildJson {
   readonly problem: string | null
 }
 
-/** It does not name the bucket, because every token may read a member's condition. */
-export interface UnbuiltIndexJson extends IndexBuildJson {
-  /** The same at all members. */
-  readonly id: string
+/** Tells the indexes of one bucket apart. */
+export interface IndexFieldJson {
   readonly field: string
+  /** Only a member's condition has it for a plain index. */
+  readonly grouped?: boolean
 }
 
-export interface IndexDefinitionJson extends BucketNameJson {
-  readonly field: string
+/** It does not name the bucket, because every token may read a member's condition. */
+export interface UnbuiltIndexJson extends IndexBuildJson, IndexFieldJson {
+  /** The same at all members. */
+  readonly id: string
 }
+
+export interface IndexDefinitionJson extends BucketNameJson, IndexFieldJson {}
 
 export interface IndexUsageJson extends IndexDefinitionJson, Pick<IndexJson, 'ready'> {
   /** The entries at all members that have answered, before compression. */
   readonly bytes: number
 }
 
-export interface IndexJson {
-  readonly field: string
+export interface IndexJson extends IndexFieldJson {
   /** All members that are up have built it. */
   readonly ready: boolean
   /** These two are there unless it is ready. Queries work once a majority of every key's owners has built it. */

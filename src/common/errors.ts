@@ -238,7 +238,7 @@ export const REASONS = {
   'documents-need-upgrade': 'A member is too old for documents.',
   'create-needs-upgrade': 'A member is too old for a change with `create=false`.',
   'replace-needs-upgrade': 'A member is too old for the operators `replace`, `replaceAll` and `update`.',
-  'indexes-need-upgrade': 'A member is too old for indexes.',
+  'indexes-need-upgrade': 'A member is too old for indexes, or for grouped ones.',
   'no-index': 'No member that answered has an index on this field.',
   'index-building': 'Too few owners have built the index for a query.',
   'ranges-need-upgrade':

@@ -40,3 +40,8 @@ export const NO_INDEXES = {
   reason: 'indexes-need-upgrade',
   message: 'Indexes work once every member is upgraded to 0.5.0, and one still runs an older build.',
 } as const
+
+export const NO_GROUPED_INDEXES = {
+  ...NO_INDEXES,
+  message: 'Grouped indexes work once every member is upgraded to 0.6.0, and one still runs an older build.',
+} as const

@@ -41,7 +41,7 @@ const INDEX_CHANGE = {
   scope: 'admin',
   writes: true,
   label: 'bucket',
-  parameters: ['atomic', 'timeout'],
+  parameters: ['atomic', 'grouped', 'timeout'],
   fields: ['bucket', 'index'],
 } as const
 
@@ -137,6 +137,7 @@ export const OPERATIONS = {
       'cursor',
       'conflicts',
       'index',
+      'grouped',
       'equals',
       'from',
       'below',
@@ -193,6 +194,7 @@ export const OPERATIONS = {
     ...INDEX_CHANGE,
     method: 'GET',
     path: 'indexes',
+    parameters: ['atomic', 'timeout'],
     scope: 'read',
     writes: false,
     fields: ['bucket'],

@@ -606,6 +606,12 @@ export const SETTINGS = {
     help: 'Query the index on this field.',
     parse: (text: string) => text,
   },
+  grouped: {
+    flag: 'grouped',
+    help: 'The index that sorts by the groups of the keys first.',
+    parse: toggle,
+    fallback: 'false',
+  },
   equals: {
     flag: 'equals',
     shape: 'JSON',

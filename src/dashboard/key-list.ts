@@ -2,12 +2,14 @@
 
 import type { IndexJson } from '../common/cluster-json.js'
 import { bytesText, count } from '../diagnostics/amounts.js'
-import { indexStateText } from '../diagnostics/indexes.js'
+import { fieldLabel, indexStateText } from '../diagnostics/indexes.js'
 import { button, html } from './dom.js'
 import { type Bucket, type Key, type Keys, nameOf, type Range, type Version } from './keys.js'
 import { textIn } from './value-text.js'
 
 const PREVIEW_LETTERS = 120
+/** Marks the option of a grouped index. No field begins with a dot. */
+const GROUPED = '.'
 
 export function rangeForm(
   { bucket, atomic }: Bucket,
@@ -18,7 +20,12 @@ export function rangeForm(
   const submit = (event: SubmitEvent) => {
     event.preventDefault()
     const given = [...new FormData(event.target as HTMLFormElement)].filter(([, value]) => value !== '')
-    chosen(Object.fromEntries(given.map(([name, value]) => [name, fieldValue(name, `${value}`)])))
+    const asked: Range = Object.fromEntries(
+      given.map(([name, value]) => [name, fieldValue(name, `${value}`)]),
+    )
+    chosen(
+      asked.index?.startsWith(GROUPED) ? { ...asked, index: asked.index.slice(1), grouped: true } : asked,
+    )
   }
   const text = (name: keyof Range, words: string) =>
     html(
@@ -43,13 +50,13 @@ export function rangeForm(
       html(
         'div',
         { id: 'query', class: 'row' },
-        indexChoice(indexes, range.index),
+        indexChoice(indexes, range),
         text('equals', 'Equals'),
         text('from', 'From'),
         text('below', 'Below'),
         text('startsWith', 'Starts with'),
         indexes.map(
-          (one) => !one.ready && html('p', { class: 'note' }, `${one.field}: ${indexStateText(one)}`),
+          (one) => !one.ready && html('p', { class: 'note' }, `${fieldLabel(one)}: ${indexStateText(one)}`),
         ),
       ),
     html(
@@ -65,9 +72,16 @@ export function rangeForm(
   )
 }
 
-function indexChoice(indexes: readonly IndexJson[], chosen: string | undefined): Node {
-  const options = indexes.map(({ field }) =>
-    html('option', { value: field, selected: field === chosen }, field),
+function indexChoice(indexes: readonly IndexJson[], chosen: Range): Node {
+  const options = indexes.map((one) =>
+    html(
+      'option',
+      {
+        value: one.grouped ? GROUPED + one.field : one.field,
+        selected: one.field === chosen.index && one.grouped === chosen.grouped,
+      },
+      fieldLabel(one),
+    ),
   )
   return html(
     'label',

@@ -44,6 +44,7 @@ export interface Range {
   readonly reverse?: true
   readonly values?: true
   readonly index?: string
+  readonly grouped?: true
   /** These four are JSON. */
   readonly equals?: string
   readonly from?: string

@@ -1,5 +1,5 @@
 /** Describes the builds of indexes, for `rotunda index`, the doctor, `ok-to-stop` and the dashboard. */
-import type { IndexBuildJson, IndexJson, UnbuiltIndexJson } from '../common/cluster-json.js'
+import type { IndexBuildJson, IndexFieldJson, IndexJson, UnbuiltIndexJson } from '../common/cluster-json.js'
 import { duration } from './amounts.js'
 import type { Check } from './finding.js'
 import { joinNames } from './members.js'
@@ -14,6 +14,10 @@ function progressText(builds: readonly Build[]): string {
   if (problems.length > 0) return [done, ...problems].join(', ')
   const times = builds.map(({ secondsLeft }) => secondsLeft)
   return `${done}, ${times.every((seconds) => seconds !== null) ? `about ${duration(Math.max(...times))} left` : 'time left unknown'}`
+}
+
+export function fieldLabel({ field, grouped }: IndexFieldJson): string {
+  return grouped ? `${field} (grouped)` : field
 }
 
 export function indexStateText({ ready, queriesWork, building = [] }: IndexJson): string {
@@ -34,7 +38,7 @@ export function buildsByIndex(members: readonly SurveyedMember[]): (Build & Unbu
 
 export function unbuiltText(builds: readonly (Build & UnbuiltIndexJson)[]): string {
   const names = joinNames(builds.map(({ member }) => member))
-  return `${names} ${builds.length === 1 ? 'has' : 'have'} not built the index on ${builds[0]!.field}: ${progressText(builds)}`
+  return `${names} ${builds.length === 1 ? 'has' : 'have'} not built the index on ${fieldLabel(builds[0]!)}: ${progressText(builds)}`
 }
 
 export const unbuiltIndexes: Check = ({ members }) =>

@@ -7,6 +7,7 @@ import type {
   UsageJson,
 } from '../common/cluster-json.js'
 import { bytesText } from './amounts.js'
+import { fieldLabel } from './indexes.js'
 import { joinNames } from './members.js'
 
 export function bucketLabel({ bucket, bucket64, atomic }: BucketNameJson): string {
@@ -14,7 +15,7 @@ export function bucketLabel({ bucket, bucket64, atomic }: BucketNameJson): strin
 }
 
 export function indexLabel(index: IndexDefinitionJson): string {
-  return `${index.field} of ${bucketLabel(index)}`
+  return `${fieldLabel(index)} of ${bucketLabel(index)}`
 }
 
 export function sizeText(bytes: number | null): string {

@@ -255,9 +255,12 @@ function bindingOf({
   head.writeUInt16BE(prefix.length, 1)
   head.writeUInt16BE(start.length, 3)
   if (!query) return ['range', Buffer.concat([head, prefix, start, end])]
-  const { field, low, high } = query
+  const { field, low, high, group } = query
   const terms = Buffer.from(`${low.length} ${high.length} ${low}${high}`, 'latin1')
-  return ['query', Buffer.concat([Buffer.from(`${field}\0`), terms, head, prefix, start, end])]
+  return [
+    'query',
+    Buffer.concat([Buffer.from(field + (group ? '\x01' : '\0')), terms, head, prefix, start, end]),
+  ]
 }
 
 /** The key after which the next page begins; undefined for an empty cursor. Throws BAD_PARAM. */

@@ -82,6 +82,7 @@ export interface Arguments {
   list: Paged &
     Required<Pick<ListRequest, 'start' | 'end' | 'reverse' | 'values' | 'limit' | 'conflicts' | 'r'>> & {
       readonly texts: QueryTexts
+      readonly grouped: boolean
       readonly showsPositions: boolean
     }
   clear: Paged & Pick<ClearStep, 'w'>
@@ -247,7 +248,7 @@ const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
 
   list(server, _, given) {
     const { bucket, prefix, start, end, reverse, values, limit, conflicts, r, deadlineMs } = given
-    const query = queryOf(given.texts, given)
+    const query = queryOf(given.texts, given, given.grouped)
     const range = { bucket, prefix, start, end, reverse, query }
     const after = afterCursor(server, range, given.cursor)
     const request = {

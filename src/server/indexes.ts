@@ -1,4 +1,6 @@
 /** The parameters of indexes and queries, for HTTP and WebSocket alike. */
+import { latin1 } from '../common/bytes.js'
+import { groupOfKey } from '../common/groups.js'
 import { limits } from '../common/limits.js'
 import type { ListRequest } from '../node/requests.js'
 import { FIELD_RULE, isValidField } from '../protocol/indexes/definitions.js'
@@ -29,23 +31,29 @@ export function fieldOf(index: string | undefined): string {
 export function queryOf(
   textOf: QueryTexts,
   { prefix, start, end, conflicts }: Pick<ListRequest, 'prefix' | 'start' | 'end' | 'conflicts'>,
+  grouped = false,
 ): IndexQuery | undefined {
   const index = textOf('index')
   const given = CONDITIONS.filter((name) => textOf(name) !== undefined)
   if (index === undefined) {
     if (given.length > 0)
       throw badParameter(`The condition ${given[0]} needs index, the field that it is about`)
+    if (grouped) throw badParameter('The parameter grouped needs index, the field of a grouped index')
     return undefined
   }
   if (given.length > 1 && given.join() !== 'from,below')
     throw badParameter(`A query takes one condition, or from with below, but not ${given.join(' with ')}`)
-  // The cursors of such a query would show the keys and terms of other tenants.
-  if (given[0] !== 'equals' && (prefix.length || start?.length || end?.length))
+  if (grouped && groupOfKey(prefix)?.length !== prefix.length)
     throw badParameter(
-      'In a query, prefix, start and end bound the keys, and need equals; from, below and startsWith bound the terms',
+      'A query of a grouped index needs one group as its prefix, such as acme/, with no other slash and nothing behind it',
+    )
+  // The cursors of such a query would show the keys and terms of other tenants.
+  if (given[0] !== 'equals' && ((prefix.length && !grouped) || start?.length || end?.length))
+    throw badParameter(
+      'In a query, prefix, start and end bound the keys, and need equals; from, below and startsWith bound the terms. A grouped index takes a group as the prefix of any query',
     )
   if (conflicts) throw badParameter('A listing takes index or conflicts, not both')
-  return { field: fieldOf(index), ...termsOf(textOf) }
+  return { field: fieldOf(index), ...termsOf(textOf), ...(grouped && { group: latin1(prefix) }) }
 }
 
 function termsOf(textOf: QueryTexts): TermRange {

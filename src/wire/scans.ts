@@ -84,7 +84,10 @@ export interface ListRange extends Omit<ListKeys, 'type'> {
   /** Ids of the members that are not expected to answer. Others send their values. */
   readonly skipped: readonly string[]
 }
-/** Lists an index. Its bounds, and the keys of its answer, are positions (protocol/indexes/terms.ts). Wire version 15. */
+/**
+ * Lists an index. Its bounds, and the keys of its answer, are positions (protocol/indexes/terms.ts). Wire version 15.
+ * From 16 on, the prefix tells whether the grouped index is meant.
+ */
 export interface ListIndex extends Omit<ListRange, 'type'> {
   readonly type: 'listIndex'
   readonly field: string
@@ -159,8 +162,8 @@ export type ScanMessage =
 
 const NOTHING = new Uint8Array(0)
 
-/** A key after a term, each of whose bytes may be escaped. */
-const POSITION_BYTES = 2 + 2 * limits.indexTermBytes + limits.keyBytes
+/** A key after a term, each of whose bytes may be escaped. A grouped index has one more tag. */
+const POSITION_BYTES = 3 + 2 * limits.indexTermBytes + limits.keyBytes
 const INDEX_STATES = [undefined, 'unknown', 'building'] as const
 
 const position = bytes(POSITION_BYTES)

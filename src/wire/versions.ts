@@ -83,6 +83,9 @@ export const WIRE_OF_SPACE = 15
 /** From this wire version on members keep indexes, and take `brief` in the listings of clients. */
 export const WIRE_OF_INDEXES = 15
 
+/** From this wire version on members keep grouped indexes. */
+export const WIRE_OF_GROUPED_INDEXES = 16
+
 /** From this wire version on a forwarded put can have `replaces`. */
 export const WIRE_OF_REPLACING = 4
 

@@ -18,6 +18,7 @@ test.after.always(async () => {
 
 const STATUS = { bucket: 'orders', atomic: false, field: 'status' }
 const TOTAL = { ...STATUS, field: 'sum/€' }
+const GROUPED = { ...STATUS, grouped: true }
 const ATOMIC = { ...STATUS, atomic: true }
 
 async function run(line: string, ...paths: string[]): Promise<string> {
@@ -55,10 +56,22 @@ test.serial('a restore creates the missing indexes of the buckets that it writes
   t.is(await node.atomic('orders').index('status').count({ timeoutMs: 60_000 }), 1)
 })
 
+test.serial('a grouped index is told from the plain one by commands, usage and a restore', async (t) => {
+  await node.bucket('orders').set('acme/1', { status: 'paid' })
+  t.regex(await run('index create orders status --grouped --wait'), /status \(grouped\) of orders is ready/)
+  t.regex(await run('index list orders'), /^status +ready\nstatus \(grouped\) +ready$/m)
+  t.regex(await run('usage'), /^status \(grouped\) of orders +[1-9]\d \w+ +ready$/m)
+  await run('backup', join(root, 'grouped'))
+  t.regex(await run('index drop orders status --grouped'), /^Dropped/)
+  t.deepEqual(JSON.parse(await run('restore --json', join(root, 'grouped'))).indexes.created, [GROUPED])
+  await node.bucket('orders').index('status', { grouped: true }).count({ prefix: 'acme/', timeoutMs: 60_000 })
+  t.is(await run('list orders --index status --grouped --prefix acme/ --from "a"'), 'acme/1\n')
+})
+
 test.serial('a backup of a data directory has the indexes that are not dropped', async (t) => {
   await node.stop()
   const { indexes } = JSON.parse(await run('backup --json --data', data, join(root, 'copy')))
-  t.deepEqual(indexes, [STATUS, TOTAL, ATOMIC])
+  t.deepEqual(indexes, [STATUS, TOTAL, ATOMIC, GROUPED])
 })
 
 test.serial('the doctor says why a build waits, and the member stays settled', async (t) => {

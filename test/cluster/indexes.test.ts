@@ -6,7 +6,7 @@ import { TestCluster } from './cluster.js'
 import { until } from './until.js'
 
 /** With the longest key, this term makes the longest entry. */
-const [LONG_KEY, LONG_TERM] = ['k'.repeat(1_024), '\0'.repeat(300)]
+const [LONG_KEY, LONG_TERM] = [`${'k'.repeat(1_023)}/`, '\0'.repeat(300)]
 
 for (const setup of ['--cores 2', '--engine lmdb', '--engine log', '--engine memory', '--engine mysql']) {
   const declare = setup.endsWith('mysql') && MYSQLD === undefined ? test.serial.skip : test.serial
@@ -25,7 +25,8 @@ for (const setup of ['--cores 2', '--engine lmdb', '--engine log', '--engine mem
     const bucket = db.bucket<{ v: number | string }>('b')
     const index = bucket.index('v')
     await bucket.setMany(Array.from({ length: 300 }, (_, v) => [`k${v}`, { v }]))
-    await index.create()
+    const grouped = bucket.index('v', { grouped: true })
+    await Promise.all([index.create(), grouped.create()])
     await bucket.set(LONG_KEY, { v: LONG_TERM })
     await bucket.set('k299', { v: -1 })
     if (!setup.endsWith('memory')) {
@@ -35,11 +36,12 @@ for (const setup of ['--cores 2', '--engine lmdb', '--engine log', '--engine mem
     }
     t.deepEqual((await index.page({ from: 0, reverse: true, limit: 1 })).entries, [['k298', { v: 298 }]])
     t.deepEqual([await index.count({ below: 100 }), await index.count({ equals: LONG_TERM })], [101, 1])
-    await index.drop()
+    t.is(await grouped.count({ prefix: LONG_KEY, equals: LONG_TERM }), 1)
+    await Promise.all([index.drop(), grouped.drop()])
     await until('all entries are swept', async () => {
       const metrics = `${(await node.request('GET', '/metrics')).body}`
       const swept = [...metrics.matchAll(/^rotunda_index_entries_swept_total\S* (\d+)/gm)]
-      return swept.reduce((sum, [, count]) => sum + Number(count), 0) === 301
+      return swept.reduce((sum, [, count]) => sum + Number(count), 0) === 302
     })
   })
 }

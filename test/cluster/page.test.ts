@@ -329,9 +329,10 @@ inChromium('the list of keys takes a range or a query, and shows values (needs C
   await press(page, 'List')
   await untilText(page, '.looked-up', /has no keys in this range/)
 
-  for (const [key, status] of Object.entries({ x: 'paid', y: 'open', z: 7 }))
+  for (const [key, status] of Object.entries({ x: 'paid', y: 'open', z: 7, 'acme/1': 'new' }))
     await fetch(`${node.url}/v1/kv/shop/${key}`, { method: 'PUT', body: JSON.stringify({ status }) })
-  await fetch(`${node.url}/v1/buckets/shop/indexes/status`, { method: 'PUT' })
+  for (const grouped of [false, true])
+    await fetch(`${node.url}/v1/buckets/shop/indexes/status?grouped=${grouped}`, { method: 'PUT' })
   await type(page, '#look-up-bucket', 'shop')
   await press(page, 'Look up')
   await untilText(page, '#query', /status/)
@@ -341,5 +342,10 @@ inChromium('the list of keys takes a range or a query, and shows values (needs C
     await press(page, 'List')
     await untilText(page, '.looked-up', shown)
   }
+  await type(page, '#query select', '.status')
+  await type(page, '#query [name=equals]', '')
+  await type(page, '.range [name=prefix]', 'acme/')
+  await press(page, 'List')
+  await untilText(page, '.looked-up', /^acme\/1\s+Ch/)
   t.pass()
 })

@@ -756,34 +756,41 @@ testWith(
   },
 )
 
-testWith(
-  BEFORE_INDEXES,
-  'queries are refused after a downgrade, and find its writes after the next upgrade',
-  async (t) => {
-    const node = (await TestCluster.start(t, { nodes: 1 })).nodes[0]!
-    const [db, overHttp] = [
-      await connect(node.url, { timeoutMs: 30_000 }),
-      await connect(node.url, { transport: 'http' }),
-    ]
-    const older = as(node, BEFORE_INDEXES)
-    t.teardown(() => Promise.all([db.close(), overHttp.close(), older.kill()]))
-    const orders = db.bucket<{ status: string }>('orders')
-    await orders.index('status').create()
-    await orders.set('o', { status: 'open' })
-    await node.stop()
-    older.launch()
-    await older.untilReady()
-    await orders.set('o', { status: 'paid' })
-    const entries = [['o', { status: 'paid' }]]
-    t.deepEqual((await orders.page()).entries, entries)
-    const calls = [db, overHttp]
-      .map((client) => client.bucket('orders').index('status'))
-      .flatMap(({ page, create }) => [page, create])
-    for (const error of await Promise.all(calls.map((call) => t.throwsAsync(call({ timeoutMs: 3_000 })))))
-      t.like(error, { reason: 'indexes-need-upgrade' })
-    await older.stop()
-    node.launch()
-    await node.untilReady()
-    t.deepEqual((await orders.index('status').page({ equals: 'paid' })).entries, entries)
-  },
-)
+for (const [release, grouped] of [
+  [BEFORE_INDEXES, false],
+  [RELEASES.find(({ version }) => version === '0.5.0')!, true],
+] as const)
+  testWith(
+    release,
+    `${grouped ? 'grouped ' : ''}queries are refused after a downgrade, and find its writes after the next upgrade`,
+    async (t) => {
+      const node = (await TestCluster.start(t, { nodes: 1 })).nodes[0]!
+      const [db, overHttp] = [
+        await connect(node.url, { timeoutMs: 30_000 }),
+        await connect(node.url, { transport: 'http' }),
+      ]
+      const older = as(node, release)
+      t.teardown(() => Promise.all([db.close(), overHttp.close(), older.kill()]))
+      const orders = db.bucket<{ status: string }>('orders')
+      await orders.index('status', { grouped }).create()
+      await orders.set('a/o', { status: 'open' })
+      await node.stop()
+      older.launch()
+      await older.untilReady()
+      await orders.set('a/o', { status: 'paid' })
+      const entries = [['a/o', { status: 'paid' }]]
+      t.deepEqual((await orders.page()).entries, entries)
+      const calls = [db, overHttp]
+        .map((client) => client.bucket('orders').index('status', { grouped }))
+        .flatMap(({ page, create }) => [page, create])
+      for (const error of await Promise.all(calls.map((call) => t.throwsAsync(call({ timeoutMs: 3_000 })))))
+        t.like(error, { reason: 'indexes-need-upgrade' })
+      await older.stop()
+      node.launch()
+      await node.untilReady()
+      t.deepEqual(
+        (await orders.index('status', { grouped }).page({ equals: 'paid', prefix: 'a/' })).entries,
+        entries,
+      )
+    },
+  )

@@ -145,6 +145,58 @@ for (const [name, client] of Object.entries({ WebSocket: db, HTTP: overHttp })) 
     },
   )
 
+  test.serial(`${name}: a grouped index answers every condition within one group`, async (t) => {
+    for (const kind of ['bucket', 'documents', 'atomic']) {
+      const bucket = client[kind as 'bucket']<{ v: unknown }>(`groups-${kind}-${name}`)
+      const [index, plain, prefix] = [bucket.index('v', { grouped: true }), bucket.index('v'), 'é/']
+      const values = {
+        'é/': 3,
+        'é/a': [1, 'x/y'],
+        'é/b/c': 1,
+        'é/d': 'x',
+        é: 1,
+        'éa/a': 1,
+        'a/é/': 1,
+        '/a': 1,
+      }
+      for (const [key, v] of Object.entries(values)) await bucket.set(key, { v })
+      await plain.create()
+      t.like(await t.throwsAsync(index.page({ prefix })), { reason: 'no-index' })
+      await index.create()
+      await bucket.set('é/', { v: 2 })
+      const queries = [
+        [{}, 'é/a é/b/c é/ é/d'],
+        [{ from: 2, below: 3 }, 'é/'],
+        [{ startsWith: 'x', reverse: true }, 'é/a é/d'],
+        [{ equals: 1, start: 'é/b' }, 'é/b/c'],
+        [{ equals: 1, start: 'a', end: 'éa' }, 'é/a é/b/c'],
+        [{ equals: 1, start: 'éa' }, ''],
+        [{ equals: 1, end: 'é' }, ''],
+        [{ prefix: '/' }, '/a'],
+      ] as const
+      for (const [query, keys] of queries) t.is(await keysOf(index, { prefix, ...query }), keys)
+      t.deepEqual(
+        [
+          await index.count({ prefix, limit: 3 }),
+          await bucket.count({ limit: 5 }),
+          await bucket.count({ limit: 9 }),
+        ],
+        [3, 5, 8],
+      )
+      const { cursor } = await index.page({ prefix, equals: 1, limit: 1 })
+      t.deepEqual((await index.page({ prefix, equals: 1, cursor })).entries, [['é/b/c', { v: 1 }]])
+      await t.throwsAsync(plain.page({ prefix, equals: 1, cursor }), { message: /cursor/ })
+      for (const wrong of [undefined, 'é', 'é/b', 'é/b/'])
+        await t.throwsAsync(index.page({ prefix: wrong, equals: 1 }), {
+          code: 'BAD_PARAM',
+          message: /one group/,
+        })
+      await index.drop()
+      t.like(await t.throwsAsync(index.page({ prefix })), { reason: 'no-index' })
+      t.is(await plain.count(), 8)
+    }
+  })
+
   test.serial(`${name}: atomic keys have indexes of their own`, async (t) => {
     const seats = client.atomic<{ owner: string }>(`seats-${name}`)
     await seats.create('1a', { owner: 'a+b &é' })
@@ -294,6 +346,7 @@ test.serial(
 
 test.serial('a narrow token queries its own keys only, and changes no index', async (t) => {
   await indexed('tenants', { 'alice/1': 1, 'bob/1': 1 })
+  await db.bucket('tenants').index('v', { grouped: true }).create()
   const { token } = await cluster.narrowToken({
     allow: [{ bucket: 'tenants', prefix: 'alice/', write: true }],
   })
@@ -305,8 +358,30 @@ test.serial('a narrow token queries its own keys only, and changes no index', as
     for (const call of [() => index.page({ equals: 1 }), index.page, index.drop, index.create])
       await t.throwsAsync(call, { code: 'FORBIDDEN' })
     await t.throwsAsync(index.page({ from: 0, prefix: 'alice/' }), { code: 'BAD_PARAM' })
+    const grouped = client.bucket('tenants').index('v', { grouped: true })
+    t.is(await keysOf(grouped, { from: 0, prefix: 'alice/' }), 'alice/1')
+    await t.throwsAsync(grouped.page({ from: 0, prefix: 'bob/' }), { code: 'FORBIDDEN' })
   }
 })
+
+test.serial(
+  'options that an index or a mirror would ignore are refused, with the way that works',
+  async (t) => {
+    const bucket = db.bucket('ignored')
+    const calls = [
+      [() => bucket.index('a').create({ unique: true } as never), /atomic key/],
+      [() => bucket.index('a', { unique: true } as never), /atomic key/],
+      [() => bucket.index('a', 'b' as never), /combined/],
+      [() => bucket.index('a', { group: true } as never), /only grouped/],
+      [() => bucket.index('a').drop({ grouped: true } as never), /index\(field, /],
+      [() => bucket.index('a').page({ grouped: true } as never), /index\(field, /],
+      [() => bucket.mirror({ index: 'a', equals: 1 } as never), /^mirror .* prefix/],
+      [() => db.atomic('ignored').watch({ equals: null } as never), /^watch .* prefix/],
+    ] as const
+    for (const [call, message] of calls)
+      await t.throwsAsync(async () => call(), { name: 'TypeError', message })
+  },
+)
 
 test.serial('the routes list indexes, bound their number, and refuse bad queries', async (t) => {
   await indexed('routes', { k: 'paid' })

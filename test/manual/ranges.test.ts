@@ -104,7 +104,7 @@ test.serial('a call refuses the options of ranges that it lacks', async (t) => {
   const bucket = db.bucket('range')
   const refusal = async (call: () => unknown) => (await rejection((async () => call())())).message
   t.is(await refusal(() => bucket.keys({ cursor: 'x' } as never)), 'keys has no option cursor')
-  t.is(await refusal(() => bucket.count({ limit: 5 } as never)), 'count has no option limit')
+  t.is(await refusal(() => bucket.count({ cursor: 'x' } as never)), 'count has no option cursor')
   t.is(await refusal(() => bucket.page({ offset: 5 } as never)), 'page has no option offset')
   t.is(await refusal(() => bucket.watch({ start: 'a' } as never)), 'watch has no option start')
   t.is(await refusal(() => bucket.mirror({ limit: 5 } as never)), 'mirror has no option limit')

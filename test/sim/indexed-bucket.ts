@@ -60,11 +60,19 @@ export class IndexedBucket {
     this.check = new IndexCheck(deps.violations)
   }
 
-  /** Its name tells its kind. */
+  /** Its name tells its kind. Most keys have a group, and some a second slash. */
   newKey(): string {
-    const key = `${this.#isAtomic ? 'atom' : this.#prng.pick(['plain', 'doc'])}${this.check.states.size}`
+    const key = `${this.#drawKind()}${this.#prng.pick(['', '/', '/', '/x/', 's/'])}${this.check.states.size}`
     this.check.states.set(key, [{ values: [], ackedMs: 0 }])
     return key
+  }
+
+  drawGroup(): string {
+    return this.#drawKind() + this.#prng.pick(['/', '/', 's/'])
+  }
+
+  #drawKind(): string {
+    return this.#isAtomic ? 'atom' : this.#prng.pick(['plain', 'doc'])
   }
 
   write(key: string, done: Done): void {

@@ -1,14 +1,15 @@
 /** `rotunda index create`, `list` and `drop`. A query is `rotunda list --index`. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { backoffMs } from '../../common/backoff.js'
-import type { IndexJson } from '../../common/cluster-json.js'
-import { NO_INDEXES } from '../../common/needs-upgrade.js'
+import type { IndexDefinitionJson, IndexJson } from '../../common/cluster-json.js'
+import { NO_GROUPED_INDEXES, NO_INDEXES } from '../../common/needs-upgrade.js'
+import { lacksParameter } from '../../common/older-answers.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation, Settings } from '../../config/settings.js'
-import { indexStateText } from '../../diagnostics/indexes.js'
+import { fieldLabel, indexStateText } from '../../diagnostics/indexes.js'
 import { bucketLabel, indexLabel } from '../../diagnostics/usage.js'
 import { FIELD_RULE, isValidField } from '../../protocol/indexes/definitions.js'
-import { ask, type HttpResponse, json, refusal } from '../remote/http.js'
+import { ask, errorBody, type HttpResponse, json, refusal } from '../remote/http.js'
 import { base64 } from '../remote/keys.js'
 import { view } from '../remote/member-routes.js'
 import { LiveLine, oneLine, printJson, printLine, table } from '../terminal.js'
@@ -23,7 +24,7 @@ export async function create({ settings, operands }: Invocation): Promise<number
   const [bucket, field] = operands as [string, string]
   await change('PUT', bucket, field, settings)
   if (settings.waitForIndex) await untilReady(bucket, field, settings)
-  const index = { bucket, atomic: settings.atomic, field }
+  const index = definitionOf(bucket, field, settings)
   const state = settings.waitForIndex ? 'is ready' : 'exists. "rotunda index list" shows how far it is built'
   await (settings.json ? printJson(index) : printLine(oneLine(`The index on ${indexLabel(index)} ${state}.`)))
   return 0
@@ -32,9 +33,9 @@ export async function create({ settings, operands }: Invocation): Promise<number
 export async function drop({ settings, operands }: Invocation): Promise<number> {
   const [bucket, field] = operands as [string, string]
   // A drop succeeds for any field, which must not hide a typing error or a forgotten --atomic.
-  const existed = (await indexesOf(bucket, settings)).some((one) => one.field === field)
+  const existed = (await indexesOf(bucket, settings)).some(isIndexOn(field, settings))
   await change('DELETE', bucket, field, settings)
-  const index = { bucket, atomic: settings.atomic, field }
+  const index = definitionOf(bucket, field, settings)
   const sentence = `${existed ? 'Dropped the' : 'There was no'} index on ${indexLabel(index)}.`
   await (settings.json ? printJson({ ...index, existed }) : printLine(oneLine(sentence)))
   return 0
@@ -43,11 +44,19 @@ export async function drop({ settings, operands }: Invocation): Promise<number> 
 export async function list({ settings, operands }: Invocation): Promise<number> {
   const [bucket] = operands as [string]
   const indexes = await indexesOf(bucket, settings)
-  const rows = indexes.map((index) => [index.field, indexStateText(index)])
+  const rows = indexes.map((index) => [fieldLabel(index), indexStateText(index)])
   if (settings.json) await printJson({ indexes })
   else if (rows.length > 0) await printLine(table(['FIELD', 'STATE'], rows))
   else await printLine(oneLine(`${bucketLabel({ bucket, atomic: settings.atomic })} has no index.`))
   return 0
+}
+
+function definitionOf(bucket: string, field: string, { atomic, grouped }: Settings): IndexDefinitionJson {
+  return { bucket, atomic, field, ...(grouped && { grouped }) }
+}
+
+function isIndexOn(field: string, { grouped }: Settings): (index: IndexJson) => boolean {
+  return (index) => index.field === field && !index.grouped === !grouped
 }
 
 async function untilReady(bucket: string, field: string, settings: Settings): Promise<void> {
@@ -59,7 +68,7 @@ async function untilReady(bucket: string, field: string, settings: Settings): Pr
         if (error instanceof Fault && performance.now() - heardMs < PATIENCE_MS.absent) return undefined
         throw error
       })
-      const index = indexes?.find((one) => one.field === field)
+      const index = indexes?.find(isIndexOn(field, settings))
       if (indexes && !index && performance.now() - heardMs >= PATIENCE_MS.unknown)
         throw new Fault(`the index on ${field} was dropped meanwhile`)
       if (index === undefined) continue
@@ -92,11 +101,17 @@ async function request(
   method: 'GET' | 'PUT' | 'DELETE',
   bucket: string,
   rest: string,
-  { url, atomic, timeout: timeoutMs }: Settings,
+  { url, atomic, grouped, timeout: timeoutMs }: Settings,
 ): Promise<HttpResponse> {
   const path = `/v1/buckets64/${base64(bucket)}/indexes${rest}`
-  const query = { atomic: `${atomic}`, timeout: timeoutMs?.toString() }
+  const query = {
+    atomic: `${atomic}`,
+    grouped: grouped && method !== 'GET' ? 'true' : undefined,
+    timeout: timeoutMs?.toString(),
+  }
   const answer = await ask(url, { method, path, query, timeoutMs })
+  if (answer.status === 400 && lacksParameter(errorBody(answer), 'grouped'))
+    throw new Fault(NO_GROUPED_INDEXES.message)
   // `view` throws if the address is that of no node at all.
   if (answer.status === 404 && (await view(url, undefined, timeoutMs)) !== undefined)
     throw new Fault(NO_INDEXES.message)

@@ -4,7 +4,7 @@ import { isUtf8 } from 'node:buffer'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { backoffMs } from '../../common/backoff.js'
 import { limits } from '../../common/limits.js'
-import { NO_INDEXES, NO_RANGES } from '../../common/needs-upgrade.js'
+import { NO_GROUPED_INDEXES, NO_INDEXES, NO_RANGES } from '../../common/needs-upgrade.js'
 import { lacksParameter, lacksRanges } from '../../common/older-answers.js'
 import { Fault, UsageError } from '../../config/errors.js'
 import { type Invocation, setting } from '../../config/settings.js'
@@ -48,6 +48,7 @@ export async function list({ settings, operands: [bucket] }: Invocation): Promis
   if (settings.atomic && settings.conflicts) throw new UsageError('atomic keys have no conflicts')
   const condition = Object.values(CONDITIONS).find((key) => settings[key] !== undefined)
   if (condition && !settings.index) throw new UsageError(`--${setting(condition).flag} needs --index FIELD`)
+  if (settings.grouped && !settings.index) throw new UsageError('--grouped needs --index FIELD')
   if (bucket === undefined) await printAll(bucketListing(settings), bucket, settings)
   else if (settings.values)
     await printAll(entryListing(keyListing(bucket, settings), settings), bucket, settings)
@@ -68,6 +69,7 @@ function keyListing(bucket: string, settings: Settings): Listing<Key> {
     query: {
       // It comes first, so that an older node names it in its refusal.
       index,
+      grouped: settings.grouped ? 'true' : undefined,
       ...termsOf(settings),
       ...{ prefix: bound('prefix'), start: bound('start'), end: bound('end'), r },
       reverse: reverse ? 'true' : undefined,
@@ -161,8 +163,8 @@ async function* pages<Item>(
       const query = { ...listing.query, cursor, limit: `${pageSize(left)}`, timeout: timeout?.toString() }
       const answer = await askWithRetries(url, { method: 'GET', path, query, timeoutMs: timeout, agent })
       if (atomic) refuseOldNode(answer, url)
-      if (answer.status >= 400 && lacksParameter(errorBody(answer), 'index'))
-        throw new Fault(NO_INDEXES.message)
+      if (answer.status >= 400 && lacksParameter(errorBody(answer), 'index', 'grouped'))
+        throw new Fault((listing.query?.grouped ? NO_GROUPED_INDEXES : NO_INDEXES).message)
       if (answer.status >= 400 && lacksRanges(errorBody(answer))) throw new Fault(NO_RANGES.message)
       if (member === 'buckets' && codeOf(answer) === 'NOT_FOUND' && url.pathname === '/')
         throw new Fault(`${url.origin} runs a version that cannot list buckets: upgrade it, or name a BUCKET`)

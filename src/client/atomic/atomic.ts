@@ -22,15 +22,22 @@ import { CODECS } from '../codecs.js'
 import type { Deadline } from '../deadline.js'
 import { RotundaError } from '../errors.js'
 import { FOREIGN_SCOPES } from '../foreign-options.js'
-import { type FieldPath, type Index, type Indexable, openIndex, type TermAt } from '../indexes.js'
 import {
+  type FieldPath,
+  type Index,
+  type Indexable,
+  type IndexOptions,
+  openIndex,
+  type TermAt,
+} from '../indexes.js'
+import {
+  type CountOptions,
   keyText,
   type Listable,
   Listing,
   type ListOptions,
   type Page,
   type PageOptions,
-  type RangeOptions,
 } from '../listing.js'
 import { unmarkElements } from '../schemas/elements.js'
 import type { Writable } from '../schemas/types.js'
@@ -405,7 +412,7 @@ export class AtomicKeys<Value, Input = never> {
   }
 
   /** The number of live keys in a range. It lists them, so it takes as long as `keys`. */
-  count(options: RangeOptions = {}): Promise<number> {
+  count(options: CountOptions = {}): Promise<number> {
     return this.#listing().count(options)
   }
 
@@ -428,9 +435,13 @@ export class AtomicKeys<Value, Input = never> {
   }
 
   /** The index on a field of the values, such as `address.city`. A query is not linearizable. */
-  index<Of, Path extends FieldPath<Of>>(this: Indexable<Of>, field: Path): Index<Of, TermAt<Of, Path>>
-  index(field: string): unknown {
-    return openIndex(this.#caller, this.#listable(), field)
+  index<Of, Path extends FieldPath<Of>>(
+    this: Indexable<Of>,
+    field: Path,
+    options?: IndexOptions,
+  ): Index<Of, TermAt<Of, Path>>
+  index(field: string, options?: IndexOptions): unknown {
+    return openIndex(this.#caller, this.#listable(), field, options)
   }
 
   #listing(): Listing<Value> {

@@ -1,6 +1,6 @@
 /** The interface between calls and transports. A target is a node that a request can be sent to. */
 
-import { NO_INDEXES } from '../../common/needs-upgrade.js'
+import { NO_GROUPED_INDEXES, NO_INDEXES } from '../../common/needs-upgrade.js'
 import { type AnsweredError, lacksOp, lacksParameter } from '../../common/older-answers.js'
 import { isAtomicRequest, operationNamed } from '../../common/operations.js'
 
@@ -71,9 +71,9 @@ export function asUpgradeError<Answer extends Reply | Lost>(fields: Fields, repl
   const error = reply as AnsweredError
   const isUnknown =
     error.code === 'NOT_FOUND' ||
-    (error.code === 'BAD_PARAM' && (lacksOp(error) || lacksParameter(error, 'atomic', 'index')))
+    (error.code === 'BAD_PARAM' && (lacksOp(error) || lacksParameter(error, 'atomic', 'index', 'grouped')))
   if (isUnknown && (fields.index !== undefined || fields.op === 'index.list'))
-    return { ...reply, ...NO_INDEXES }
+    return { ...reply, ...(fields.grouped ? NO_GROUPED_INDEXES : NO_INDEXES) }
   if (!isUnknown || !isAtomicRequest(fields)) return reply
   // A node of 0.2.0 has the atomic key of a lock, which the caller can write itself.
   if (operationNamed(fields.op)?.path === 'lock') return { status: 'unsupported' } as Answer

@@ -99,8 +99,11 @@ export class ChangeWriter extends ChangeQueue {
 
   #documentWrite(rowKey: Uint8Array, placement: Placement, changes: readonly QueuedChange[]): DocumentWrite {
     const { membership, clock, node, documentOperations } = this.#deps
-    const name = splitRowKey(rowKey).bucket
-    const [bucket, paths] = [propertiesOf(membership, name), this.#deps.replica.indexBuilds.pathsOf(name)]
+    const { bucket: name, key } = splitRowKey(rowKey)
+    const [bucket, paths] = [
+      propertiesOf(membership, name),
+      this.#deps.replica.indexBuilds.pathsOf(name, key),
+    ]
     const nowMs = clock.wallMs()
     const wanted = () => changes.filter(({ done }) => done !== undefined).map(({ order }) => order)
     return new DocumentWrite(wanted, {

@@ -1,11 +1,12 @@
 /** Creates and drops indexes, and asks all processes how far they have built them. */
 import type { IndexBuildJson, IndexJson } from '../../common/cluster-json.js'
 import { limits } from '../../common/limits.js'
-import { NO_INDEXES } from '../../common/needs-upgrade.js'
+import { NO_GROUPED_INDEXES, NO_INDEXES } from '../../common/needs-upgrade.js'
 import { keyHash } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import {
   CREATED,
+  CREATED_GROUPED,
   DROPPED,
   definitionOf,
   type IndexDefinition,
@@ -16,7 +17,7 @@ import { hasMajorities } from '../../protocol/membership/majorities.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf, presentMembers } from '../../protocol/membership/state.js'
 import type { IndexReport } from '../../wire/space.js'
-import { WIRE_OF_INDEXES } from '../../wire/versions.js'
+import { WIRE_OF_GROUPED_INDEXES, WIRE_OF_INDEXES } from '../../wire/versions.js'
 import type { IndexChange, IndexesListed, IndexesRequest, Recorded } from '../administration.js'
 import type { Condition } from '../cluster-view.js'
 import type { RegisterService } from '../membership/register-service.js'
@@ -51,48 +52,57 @@ export class ClusterIndexes {
   /** A repeat is recorded too: it must win over a change that this node has not heard of yet. */
   change(change: IndexChange, done: (outcome: Recorded | Failure) => void): void {
     const { register, wireInUse } = this.#deps
-    const { bucket, field, kind, deadlineMs } = change
-    const fields = this.#fieldsOf(bucket)
-    const exists = fields.includes(field)
-    if (wireInUse() < WIRE_OF_INDEXES && (kind === 'create' || !exists))
-      return done({ status: 'error', ...NO_INDEXES })
+    const { bucket, grouped, kind, deadlineMs } = change
+    const defined = this.#definitionsOf(bucket)
+    const exists = defined.map(indexName).includes(indexName(change))
+    const [wire, tooOld, created] = grouped
+      ? [WIRE_OF_GROUPED_INDEXES, NO_GROUPED_INDEXES, CREATED_GROUPED]
+      : [WIRE_OF_INDEXES, NO_INDEXES, CREATED]
+    if (wireInUse() < wire && (kind === 'create' || !exists)) return done({ status: 'error', ...tooOld })
     if (kind === 'create' && !exists) {
-      if (fields.length >= limits.bucketIndexes) return done(tooMany('bucket', limits.bucketIndexes))
+      if (defined.length >= limits.bucketIndexes) return done(tooMany('bucket', limits.bucketIndexes))
       if ((this.definitions?.length ?? 0) >= limits.indexes) return done(tooMany('cluster', limits.indexes))
     }
-    register.set(indexName(change), kind === 'create' ? CREATED : DROPPED, deadlineMs, done)
+    register.set(indexName(change), kind === 'create' ? created : DROPPED, deadlineMs, done)
   }
 
   list({ bucket, deadlineMs }: IndexesRequest, done: (outcome: IndexesListed | Failure) => void): void {
     const { clock, membership, peers, reports } = this.#deps
     if (this.definitions === undefined) return done({ status: 'error', code: 'NOT_READY' })
-    const fields = this.#fieldsOf(bucket)
+    const defined = this.#definitionsOf(bucket)
     const up = presentMembers(membership.state).flatMap(({ id }) =>
       id === membership.self || peers.isUp(id) ? id : [],
     )
-    reports.ask(fields.length > 0 ? up : [], REPORT, (clock.monotonicMs() + deadlineMs) / 2, (answers) =>
-      done({ status: 'ok', indexes: fields.map((field) => this.#stateOf({ bucket, field }, answers)) }),
+    reports.ask(defined.length > 0 ? up : [], REPORT, (clock.monotonicMs() + deadlineMs) / 2, (answers) =>
+      done({ status: 'ok', indexes: defined.map((one) => this.#stateOf(one, answers)) }),
     )
   }
 
   /** `answers` are those of the processes that are up. */
   #stateOf(definition: IndexDefinition, answers: ReadonlyMap<string, Reported>): IndexJson {
     const { state, ring } = this.#deps.membership
-    const { field } = definition
+    const { field, grouped } = definition
+    const named = { field, ...(grouped && { grouped }) }
+    const isOff = grouped && this.#deps.wireInUse() < WIRE_OF_GROUPED_INDEXES
     const isBuilt = (id: string) => reportOn(definition, answers.get(id))?.isBuilt === true
     const building = [...answers]
       .filter(([id]) => !isBuilt(id))
-      .map(([id, answer]) => ({ member: factsOf(state, id)?.name ?? id, ...progressOf(definition, answer) }))
+      .map(([id, answer]) => ({
+        member: factsOf(state, id)?.name ?? id,
+        ...progressOf(definition, isOff ? 'waits for the upgrade of all members' : answer),
+      }))
       .sort((one, other) => (one.member < other.member ? -1 : 1))
-    if (building.length === 0) return { field, ready: true }
+    if (building.length === 0) return { ...named, ready: true }
     const queriesWork = hasMajorities(ring, (id) => isBuilt(id) && !factsOf(state, id)?.incomplete)
-    return { field, ready: false, queriesWork, building }
+    return { ...named, ready: false, queriesWork, building }
   }
 
-  #fieldsOf(bucket: Uint8Array): string[] {
-    return (this.definitions ?? []).flatMap((one) =>
-      Buffer.compare(one.bucket, bucket) === 0 ? one.field : [],
-    )
+  /** By field. A plain index comes before the grouped one, since clients of 0.5.0 take the first for theirs. */
+  #definitionsOf(bucket: Uint8Array): IndexDefinition[] {
+    const order = ({ field, grouped }: IndexDefinition) => (grouped ? `${field}\0` : field)
+    return (this.definitions ?? [])
+      .filter((one) => Buffer.compare(one.bucket, bucket) === 0)
+      .sort((one, other) => (order(one) < order(other) ? -1 : 1))
   }
 }
 
@@ -115,10 +125,17 @@ function progressOf(definition: IndexDefinition, answer: Reported): IndexBuildJs
 export function unbuiltIndexes(reports: readonly IndexReport[]): Condition['unbuiltIndexes'] {
   return reports.flatMap((report) => {
     if (report.isBuilt) return []
-    const { bucket, field } = definitionOf(report.name)
+    const { bucket, field, grouped = false } = definitionOf(report.name)
     const { done, secondsLeft, problem } = buildJson(report)
     const id = keyHash(bucket, Buffer.from(field)).toString(16)
-    return { id, field, done, secondsLeft: secondsLeft ?? undefined, problem: problem ?? undefined }
+    return {
+      id: grouped ? `${id}g` : id,
+      field,
+      grouped,
+      done,
+      secondsLeft: secondsLeft ?? undefined,
+      problem: problem ?? undefined,
+    }
   })
 }
 

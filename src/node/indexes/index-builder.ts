@@ -134,7 +134,8 @@ export class IndexBuilder implements Service {
       const newest = own.pop()
       if (newest?.isBuilt === false) continue
       for (const replaced of own) replaced.isDropped = true
-      if (newest?.isSuspect) this.#deps.log.warn('index-rebuilding', { field: newest.path.join('.') })
+      if (newest?.isSuspect)
+        this.#deps.log.warn('index-rebuilding', { field: newest.path.join('.'), grouped: newest.grouped })
       if (newest === undefined || newest.isSuspect)
         this.#builds.add(latin1(this.#deps.random.bytes(BUILD_ID_BYTES)), name)
     }
@@ -194,7 +195,7 @@ export class IndexBuilder implements Service {
     if (waitsFor === '') Object.assign(job, { waitsFor, dueMs: nowMs, keys: job.keys + keys })
     else Object.assign(job, { waitsFor, dueMs: nowMs + RETRY_MS, sinceMs: nowMs + RETRY_MS, keys: 0 })
     if ('isBuilt' in work && work.isBuilt && !work.isDropped) {
-      log.info('index-built', { field: work.path.join('.'), keys: work.keys })
+      log.info('index-built', { field: work.path.join('.'), grouped: work.grouped, keys: work.keys })
       this.#reconcile()
     }
     this.#step()

@@ -17,7 +17,7 @@ export function withinTermLimit(
   refuse: (failure: Failure) => void,
   write: () => void,
 ): void {
-  const paths = replica.indexBuilds.pathsOf(bucket)
+  const paths = replica.indexBuilds.pathsOf(bucket, key)
   const after = (path: Path) => termsOfValue(value, path)
   if (paths.length === 0 || !hasManyCommas(value) || !excessOfTerms(paths, after, () => [])) return write()
   coordinator.get({ bucket, key, deadlineMs }, (found) => {

@@ -8,7 +8,7 @@ import { senderOf } from '../../protocol/coordinator/list.js'
 import { showsConflict, visibleVersions } from '../../protocol/documents/versions.js'
 import { rowKeyIn } from '../../protocol/groups/layout.js'
 import { indexName } from '../../protocol/indexes/definitions.js'
-import { keyAt } from '../../protocol/indexes/terms.js'
+import { isGroupedPosition, keyAt } from '../../protocol/indexes/terms.js'
 import { cutoverReport, mayScan } from '../../protocol/membership/cutovers.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
 import { type Ring, sameDigest } from '../../protocol/membership/ring.js'
@@ -71,7 +71,10 @@ export class KeyLister implements Service {
   }
 
   #listIndex(asker: string, question: ListIndex): void {
-    const build = this.#deps.replica.indexBuilds.of(indexName(question))
+    const { bucket, field, prefix } = question
+    const build = this.#deps.replica.indexBuilds.of(
+      indexName({ bucket, field, grouped: isGroupedPosition(prefix) }),
+    )
     if (build?.isBuilt) return this.#list(asker, question, build)
     this.#deps.reply(asker, { ...EMPTY_PAGE, id: question.id, index: build ? 'building' : 'unknown' })
   }

@@ -5,7 +5,7 @@
  */
 
 import { limits } from '../../common/limits.js'
-import { NO_INDEXES, NO_RANGES } from '../../common/needs-upgrade.js'
+import { NO_GROUPED_INDEXES, NO_INDEXES, NO_RANGES } from '../../common/needs-upgrade.js'
 import type { Clock } from '../../ports/clock.js'
 import { isAtomicBucket } from '../../protocol/atomic/key-space.js'
 import { objectOfRead } from '../../protocol/atomic/register.js'
@@ -20,13 +20,14 @@ import { visibleVersions } from '../../protocol/documents/versions.js'
 import type { Input, IoEffect } from '../../protocol/effects.js'
 import { placesByGroup, rowKeyIn } from '../../protocol/groups/layout.js'
 import { placerOf, positionBounds } from '../../protocol/indexes/query.js'
-import { isOneTerm, keyAt } from '../../protocol/indexes/terms.js'
+import { isGroupedPosition, isOneTerm, keyAt } from '../../protocol/indexes/terms.js'
 import { type Count, countedOwners, digestToAsk } from '../../protocol/membership/cutovers.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
 import { type Scope, scanQuorumOf, scopeOf } from '../../protocol/membership/scope.js'
 import type { ListIndex, ListKeys, ListRange } from '../../wire/messages.js'
 import {
   WIRE_OF_CONFLICT_MARKS,
+  WIRE_OF_GROUPED_INDEXES,
   WIRE_OF_INDEXES,
   WIRE_OF_RANGES,
   WIRE_OF_SCANS_IN_MOVES,
@@ -139,6 +140,8 @@ export class Listing implements Service {
   begin(request: ListRequest, nowMs: number, done: Page['done']): void {
     const { membership, wireInUse } = this.#deps
     const { n } = membership.ring
+    if (request.query?.group && wireInUse() < WIRE_OF_GROUPED_INDEXES)
+      return done({ status: 'error', ...NO_GROUPED_INDEXES })
     if (request.query && wireInUse() < WIRE_OF_INDEXES) return done({ status: 'error', ...NO_INDEXES })
     if (needsRanges(request) && wireInUse() < WIRE_OF_RANGES) return done({ status: 'error', ...NO_RANGES })
     if (request.r !== undefined && isAtomicBucket(request.bucket)) return done(NO_ATOMIC_R)
@@ -320,7 +323,7 @@ export class Listing implements Service {
   /** A member that has just gone back to an earlier build would hang up on a newer question. */
   #understands({ to, message }: ListEffect & { kind: 'send' }): boolean {
     const { membership, wireWith } = this.#deps
-    const wire = message.type === 'listIndex' ? WIRE_OF_INDEXES : WIRE_OF_RANGES
+    const wire = message.type === 'listIndex' ? wireOfQuery(message) : WIRE_OF_RANGES
     return message.type === 'listKeys' || to === membership.self || wireWith(to) >= wire
   }
 
@@ -385,6 +388,10 @@ export class Listing implements Service {
 /** True if the answers of other members could have avoided it. */
 function lacksOwners({ code, reason }: Failure): boolean {
   return code === 'QUORUM_UNMET' || reason === 'no-index' || reason === 'index-building'
+}
+
+function wireOfQuery({ prefix }: ListIndex): number {
+  return isGroupedPosition(prefix) ? WIRE_OF_GROUPED_INDEXES : WIRE_OF_INDEXES
 }
 
 function needsValues({ values, query }: ListRequest): boolean {

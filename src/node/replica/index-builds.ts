@@ -6,9 +6,11 @@
  * an unknown id are swept. So nothing ever has to be repaired in place.
  */
 import { latin1 } from '../../common/bytes.js'
+import { groupOfKey } from '../../common/groups.js'
 import { rowObject } from '../../kernel/index.js'
 import { definitionOf } from '../../protocol/indexes/definitions.js'
 import { filedTerms, type Path } from '../../protocol/indexes/extract.js'
+import { GROUP } from '../../protocol/indexes/terms.js'
 import type { KeyCommit } from '../../protocol/replica/key-queues.js'
 import { ByteWriter } from '../../wire/bytes.js'
 import { counted, f64, flag, record, text, u53 } from '../../wire/layout.js'
@@ -34,6 +36,7 @@ interface SavedBuild {
 export interface Build extends SavedBuild {
   readonly bucket: Uint8Array
   readonly path: Path
+  readonly grouped: boolean
   /** Commits file it until the record on the disk lacks it, since a start would trust it again. */
   isDropped: boolean
   /** The keys of the builder's step that no commit has filed meanwhile. */
@@ -76,14 +79,15 @@ export class IndexBuilds {
     const resumed = new IndexBuilds()
     resumed.wasUsed = stored !== undefined
     const saved = typeof stored === 'object' ? readVersioned(stored, VERSION, RECORD.read) : undefined
-    if (saved?.boot === boot - 1 && lost === 'nothing') resumed.#set(saved.builds.map(buildOf))
+    if (saved?.boot === boot - 1 && lost === 'nothing')
+      resumed.#set(saved.builds.flatMap((build) => unstamped(build, saved.boot) ?? []).map(buildOf))
     return resumed
   }
 
   record(boot: number): Uint8Array {
     const writer = new ByteWriter(256)
     writer.u8(VERSION)
-    RECORD.write(writer, { boot, builds: this.live })
+    RECORD.write(writer, { boot, builds: this.live.map((build) => stamped(build, boot)) })
     return writer.take()
   }
 
@@ -101,9 +105,11 @@ export class IndexBuilds {
     return this.#all.find((build) => build.name === name && !build.isDropped)
   }
 
-  /** The indexed fields of a bucket. */
-  pathsOf(bucket: Uint8Array): readonly Path[] {
-    return (this.#all.length > 0 && this.#byBucket.get(latin1(bucket))?.paths) || NO_PATHS
+  /** The indexed fields of a key. */
+  pathsOf(bucket: Uint8Array, key: Uint8Array): readonly Path[] {
+    const indexed = this.#all.length > 0 && this.#byBucket.get(latin1(bucket))
+    if (!indexed) return NO_PATHS
+    return groupOfKey(key) ? indexed.paths : indexed.paths.filter((_, at) => !indexed.builds[at]!.grouped)
   }
 
   /** Commits are filed in it from now on. */
@@ -160,13 +166,32 @@ export class IndexBuilds {
 }
 
 /** The entries of a key under these filed terms. */
-export function entriesFor({ id }: Build, key: string, terms = NO_TERMS, except = NO_TERMS): string[] {
+export function entriesFor(
+  { id, grouped }: Build,
+  key: string,
+  terms = NO_TERMS,
+  except = NO_TERMS,
+): string[] {
   const entries: string[] = []
-  for (const term of terms) if (!except.has(term)) entries.push(id + term + key)
+  const restAt = grouped ? key.indexOf('/') + 1 : 0
+  if (grouped && restAt === 0) return entries
+  const [head, rest] = grouped ? [id + GROUP + key.slice(0, restAt), key.slice(restAt)] : [id, key]
+  for (const term of terms) if (!except.has(term)) entries.push(head + term + rest)
   return entries
 }
 
+/** 0.5.0 files nothing in a grouped build, but copies it into its first record. So such a build names its boot itself. */
+function stamped(build: Build, boot: number): SavedBuild {
+  return build.grouped ? { ...build, name: `${build.name}\0${boot}` } : build
+}
+
+function unstamped(build: SavedBuild, boot: number): SavedBuild | undefined {
+  if (!definitionOf(build.name).grouped) return build
+  const stamp = `\0${boot}`
+  return build.name.endsWith(stamp) ? { ...build, name: build.name.slice(0, -stamp.length) } : undefined
+}
+
 function buildOf(saved: SavedBuild): Build {
-  const { bucket, field } = definitionOf(saved.name)
-  return { ...saved, bucket, path: field.split('.'), isDropped: false, untouched: undefined }
+  const { bucket, field, grouped = false } = definitionOf(saved.name)
+  return { ...saved, bucket, grouped, path: field.split('.'), isDropped: false, untouched: undefined }
 }

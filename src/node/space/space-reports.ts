@@ -3,6 +3,7 @@
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'
+import { definitionOf } from '../../protocol/indexes/definitions.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import type { Ring } from '../../protocol/membership/ring.js'
 import { largestBuckets, type Weights } from '../../protocol/replica/bucket-tally.js'
@@ -15,7 +16,7 @@ import {
   type SpaceReport,
   type SpaceRequest,
 } from '../../wire/space.js'
-import { WIRE_OF_SPACE } from '../../wire/versions.js'
+import { WIRE_OF_GROUPED_INDEXES, WIRE_OF_SPACE } from '../../wire/versions.js'
 import type { MemberProxy } from '../peers/member-proxy.js'
 import type { Peers } from '../peers/peers.js'
 import type { BucketCounts } from '../replica/bucket-counts.js'
@@ -32,6 +33,7 @@ export interface SpaceReportsDeps {
   readonly counts: BucketCounts
   readonly memberProxy: Pick<MemberProxy, 'pass'>
   readonly indexBuilder: { readonly reports: SpaceReport['indexes'] }
+  wireInUse(): number
   wireWith(peer: string): number
   comparedAgoMs(peer: string): number
   hasHintsFor(peer: string): boolean
@@ -93,7 +95,10 @@ export class SpaceReports implements Service {
         compaction: compaction.report,
         comparedAgoMs: comparedAgoMs(asker),
         hasHints: hasHintsFor(asker),
-        indexes: this.#deps.indexBuilder.reports,
+        // 0.5.0 would misread the name of a grouped index.
+        indexes: this.#deps.indexBuilder.reports.filter(
+          ({ name }) => !definitionOf(name).grouped || this.#deps.wireInUse() >= WIRE_OF_GROUPED_INDEXES,
+        ),
       })
     })
   }

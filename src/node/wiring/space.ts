@@ -41,6 +41,7 @@ export function wireSpace(
     trees,
     counts,
     memberProxy,
+    wireInUse,
     wireWith,
     hasHintsFor: (peer) => hintReplay.hasHintsFor(peer),
     compaction: () => compaction,

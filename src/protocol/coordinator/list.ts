@@ -116,7 +116,8 @@ const NO_INDEX: Failure = {
   status: 'error',
   code: 'BAD_PARAM',
   reason: 'no-index',
-  message: 'This bucket has no index on this field. Create it first.',
+  message:
+    'This bucket has no index on this field. Create it first. A grouped index and a plain one are not the same.',
 }
 
 const INDEX_BUILDING: Failure = {

@@ -1,6 +1,6 @@
 /**
- * Which indexes exist. A definition is a bucket and a field, and has no name or type that could be redefined. Each is an
- * entry of a gossiped register of their own, so concurrent creations all hold. The last create or drop of one wins.
+ * Which indexes exist. A definition is a bucket, a field and whether it is grouped. It has no name that could be redefined.
+ * Each is an entry of a gossiped register of their own, so concurrent creations all hold. The last create or drop of one wins.
  */
 import { latin1 } from '../../common/bytes.js'
 import type { IndexDefinitionJson } from '../../common/cluster-json.js'
@@ -12,13 +12,17 @@ export interface IndexDefinition {
   /** The stored name. */
   readonly bucket: Uint8Array
   readonly field: string
+  /** It sorts by the keys' groups first. */
+  readonly grouped?: boolean | undefined
 }
 
 export const CREATED = Uint8Array.of(1)
+/** 0.5.0 takes this for a drop, so it keeps and gossips the entry, and builds nothing. */
+export const CREATED_GROUPED = Uint8Array.of(2)
 export const DROPPED = Uint8Array.of(0)
 
 export function isCreated({ value }: Entry): boolean {
-  return value[0] === CREATED[0]
+  return value[0] === CREATED[0] || value[0] === CREATED_GROUPED[0]
 }
 
 export const INDEX_REGISTER = new RegisterFormat({
@@ -29,18 +33,26 @@ export const INDEX_REGISTER = new RegisterFormat({
   isKept: isCreated,
 })
 
+/** Added to the length of the bucket, with which a name begins. */
+const GROUPED = 0x100
+
 /** The name of its entry. */
-export function indexName({ bucket, field }: IndexDefinition): string {
-  return String.fromCharCode(bucket.length) + latin1(bucket) + field
+export function indexName({ bucket, field, grouped }: IndexDefinition): string {
+  return String.fromCharCode(bucket.length + (grouped ? GROUPED : 0)) + latin1(bucket) + field
 }
 
 export function definitionOf(name: string): IndexDefinition {
-  const fieldAt = 1 + name.charCodeAt(0)
-  return { bucket: Buffer.from(name.slice(1, fieldAt), 'latin1'), field: name.slice(fieldAt) }
+  const fieldAt = 1 + (name.charCodeAt(0) % GROUPED)
+  const grouped = name.charCodeAt(0) >= GROUPED
+  return {
+    bucket: Buffer.from(name.slice(1, fieldAt), 'latin1'),
+    field: name.slice(fieldAt),
+    ...(grouped && { grouped }),
+  }
 }
 
-export function definitionJson({ bucket, field }: IndexDefinition): IndexDefinitionJson {
-  return { ...bucketNameJson(bucket), field }
+export function definitionJson({ bucket, field, grouped }: IndexDefinition): IndexDefinitionJson {
+  return { ...bucketNameJson(bucket), field, ...(grouped && { grouped }) }
 }
 
 export const FIELD_RULE = `names joined by dots, such as address.city, with at most ${limits.indexFieldBytes} bytes and no control characters`

@@ -1,9 +1,12 @@
 /** A query as a listing (coordinator/list.ts): which positions the members scan, and where a value is listed. */
+import { latin1 } from '../../common/bytes.js'
 import { shownTerms } from './extract.js'
-import { filedAs, firstMatch, isOneTerm, positionsOf, type TermRange } from './terms.js'
+import { filedAs, firstMatch, GROUP, isOneTerm, positionsOf, type TermRange } from './terms.js'
 
 export interface IndexQuery extends TermRange {
   readonly field: string
+  /** The one group that it reads of a grouped index, in latin1. */
+  readonly group?: string | undefined
 }
 
 /** Empty means no bound. */
@@ -13,12 +16,15 @@ interface Bounds {
   readonly end: Uint8Array
 }
 
-const NOTHING = new Uint8Array(0)
-
 /** The bounds of keys apply only to a query for one term. */
 export function positionBounds(query: IndexQuery, { prefix, start, end }: Bounds): Bounds {
+  const { group = '' } = query
   if (isOneTerm(query)) {
-    const at = (key: Uint8Array) => positionAt(query.low, key)
+    // A bound outside the group lies before or behind all its positions.
+    const at = (key: Uint8Array) =>
+      latin1(key).startsWith(group)
+        ? positionAt(query.low, key, group)
+        : Buffer.from(GROUP + latin1(key), 'latin1')
     return {
       prefix: at(prefix),
       start: start.length > 0 ? at(start) : start,
@@ -26,7 +32,8 @@ export function positionBounds(query: IndexQuery, { prefix, start, end }: Bounds
     }
   }
   const all = positionsOf(query)
-  return { prefix: NOTHING, start: Buffer.from(all.start, 'latin1'), end: Buffer.from(all.end, 'latin1') }
+  const within = (rest: string) => Buffer.from(headOf(group) + rest, 'latin1')
+  return { prefix: within(''), start: within(all.start), end: within(all.end) }
 }
 
 /** Gives the position of a key at the first term of its value that matches; undefined if none does. */
@@ -36,14 +43,19 @@ export function placerOf(query: IndexQuery, reverse: boolean): Placer {
   const path = query.field.split('.')
   return (key, visible) => {
     const term = firstMatch(shownTerms(visible, path), query, reverse)
-    return term === undefined ? undefined : positionAt(term, key)
+    return term === undefined ? undefined : positionAt(term, key, query.group)
   }
 }
 
-function positionAt(term: string, key: Uint8Array): Buffer {
-  const filed = filedAs(term)
-  const position = Buffer.allocUnsafe(filed.length + key.length)
+function headOf(group: string): string {
+  return group && GROUP + group
+}
+
+function positionAt(term: string, key: Uint8Array, group = ''): Buffer {
+  const filed = headOf(group) + filedAs(term)
+  const rest = group ? key.subarray(group.length) : key
+  const position = Buffer.allocUnsafe(filed.length + rest.length)
   for (let at = 0; at < filed.length; at++) position[at] = filed.charCodeAt(at)
-  position.set(key, filed.length)
+  position.set(rest, filed.length)
   return position
 }

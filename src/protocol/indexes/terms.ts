@@ -6,7 +6,12 @@
  * and ends with a zero, so that no key can be taken for a part of it:
  *
  *     "paid"   term  05 p a i d      position  05 p a i d 00 k e y
+ *
+ * In a grouped index the key's group moves before the term. It is not repeated, so the longest entry still fits LMDB:
+ *
+ *     "paid" of a/17                 position  07 a / 05 p a i d 00 1 7
  */
+import { groupOfKey } from '../../common/groups.js'
 import { limits } from '../../common/limits.js'
 
 export type Scalar = null | boolean | number | string
@@ -18,6 +23,8 @@ export interface TermRange {
 }
 
 const [NULL, FALSE, TRUE, NUMBER, TEXT, END] = ['\x01', '\x02', '\x03', '\x04', '\x05', '\x06'] as const
+/** Begins the positions of a grouped index. */
+export const GROUP = '\x07'
 const NUMBER_BYTES = 8
 const NOT_ASCII = /[\u0080-\uffff]/
 const FLOAT = Buffer.alloc(NUMBER_BYTES)
@@ -89,8 +96,14 @@ export function positionsOf({ low, high }: TermRange): { start: string; end: str
   return { start: filedAs(low), end: isCut ? `${filedAs(high).slice(0, -1)}\x01` : filedAs(high) }
 }
 
-/** Not a copy. */
+export function isGroupedPosition(position: Uint8Array): boolean {
+  return position[0] === GROUP.charCodeAt(0)
+}
+
+/** It may share the memory of the position. */
 export function keyAt(position: Uint8Array): Uint8Array {
+  const group = isGroupedPosition(position) && groupOfKey(position.subarray(1))
+  if (group) return Buffer.concat([group, keyAt(position.subarray(1 + group.length))])
   const tag = String.fromCharCode(position[0]!)
   return position.subarray(1 + (tag === TEXT ? position.indexOf(0) : tag === NUMBER ? NUMBER_BYTES : 0))
 }

@@ -297,6 +297,7 @@ function list(call: OpContext): void {
     deadlineMs: startMs + timeoutField(fields),
     conflicts: flagField(fields, 'conflicts', false),
     texts: (name: string) => textField(fields, name),
+    grouped: flagField(fields, 'grouped', false),
     showsPositions: flagField(fields, 'positions', false),
   }
   const isBrief = flagField(fields, 'brief', false) && !isAtomicBucket(bucket)
@@ -325,7 +326,8 @@ function indexedBucket({ fields, startMs }: OpContext) {
 
 function changeIndex(call: OpContext, name: 'index.create' | 'index.drop'): void {
   const field = fieldOf(textField(call.fields, 'index'))
-  ask(call, name, { ...indexedBucket(call), field }, (recorded) => ({ ...recorded }))
+  const grouped = flagField(call.fields, 'grouped', false)
+  ask(call, name, { ...indexedBucket(call), field, grouped }, (recorded) => ({ ...recorded }))
 }
 
 function buckets(call: OpContext): void {
@@ -366,7 +368,10 @@ function audit(
       : undefined,
   )
   const outcome = String(answer.code ?? 'done')
-  const what = fields.op === 'clear' ? { prefix } : { field, atomic: fields.atomic === true }
+  const what =
+    fields.op === 'clear'
+      ? { prefix }
+      : { field, atomic: fields.atomic === true, ...(fields.grouped === true && { grouped: true }) }
   const act = { act: String(fields.op), by: server.access.principalOf(caller), from, bucket, what, outcome }
   server.audit.record(act, Boolean(fields.cursor))
 }

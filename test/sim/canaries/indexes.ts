@@ -160,6 +160,27 @@ export const INDEX_CANARIES: readonly Canary[] = [
     patches: [{ file: BUILDS, find: '!except.has(term)', replace: '!except.has(term) && term.length < 256' }],
   },
   {
+    name: 'group-ends-at-last-slash',
+    description: 'A grouped index files a key with two slashes outside its group.',
+    breaks: ['queries'],
+    focus: querying(['as-shipped']),
+    patches: [{ file: BUILDS, find: "key.indexOf('/')", replace: "key.lastIndexOf('/')" }],
+  },
+  {
+    name: 'grouped-query-leaves-its-group',
+    description: "A query of a grouped index reads on into other tenants' entries.",
+    breaks: ['queries'],
+    focus: querying(['as-shipped']),
+    patches: [
+      {
+        file: 'src/protocol/indexes/query.js',
+        find: "prefix: within(''), start: within(all.start), end: within(all.end)",
+        replace:
+          "prefix: within('').subarray(0, 1), start: within(all.start), end: group ? Buffer.of(8) : within(all.end)",
+      },
+    ],
+  },
+  {
     name: 'long-arrays-are-cut-off',
     description: 'Only the first elements of an array are filed.',
     breaks: ['queries'],

@@ -40,6 +40,8 @@ export interface State {
 
 export interface Query {
   readonly field: Field
+  /** The prefix is then a group. */
+  readonly grouped?: boolean
   readonly equals?: Term
   readonly from?: number | string | undefined
   readonly below?: number | string | undefined
@@ -185,12 +187,16 @@ function placeIn(
   values: readonly Value[],
 ): string | undefined {
   const terms = values.flatMap((value) => termsOf(value, query.field)).filter((term) => matches(query, term))
-  const places = terms.map((term) => sortable(term) + key).sort()
+  const places = terms.map((term) => positionOf(sortable(term), key, query.grouped)).sort()
   const first = places.at(query.reverse ? -1 : 0)
   if (first === undefined || !key.startsWith(query.prefix)) return undefined
   return (!after || isBehind(query, first, after)) && !(next && isBehind(query, first, next))
     ? first
     : undefined
+}
+
+function positionOf(term: string, key: string, grouped = false): string {
+  return grouped ? `\x07${key.replace('/', () => `/${term}`)}` : term + key
 }
 
 function isBehind({ reverse }: Query, one: string, other: string): boolean {
@@ -210,16 +216,20 @@ function sortable(term: Term): string {
  * Where the entries on a disk are not those of its rows under these fields, in words. The product extracts the terms:
  * whether those are the right ones, the pages show.
  */
-export function entryFaults({ name, disk }: SimHost, fields: readonly Field[]): string[] {
+export function entryFaults(
+  { name, disk }: SimHost,
+  fields: readonly Field[],
+  groupedFields: readonly Field[] = [],
+): string[] {
   const surplus = new Map<string, number>()
   const count = (position: string, by: number) => surplus.set(position, (surplus.get(position) ?? 0) + by)
-  const paths = fields.map((field) => field.split('.'))
   for (const engineKey of disk.keys()) {
     if (engineKey[0] === 'e') count(engineKey.slice(ENTRY_HEAD), 1)
     const key = isIndexed(engineKey) ? rowNameOf(engineKey)?.key : undefined
     if (key === undefined) continue
-    for (const terms of filedTerms(readRow(disk.get(engineKey)!).objectBytes, paths))
-      for (const term of terms) count(term + key, -1)
+    const paths = fields.concat(key.includes('/') ? groupedFields : []).map((field) => field.split('.'))
+    for (const [at, terms] of filedTerms(readRow(disk.get(engineKey)!).objectBytes, paths).entries())
+      for (const term of terms) count(positionOf(term, key, at >= fields.length), -1)
   }
   return [...surplus].flatMap(([position, more]) =>
     more === 0

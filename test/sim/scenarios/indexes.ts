@@ -1,6 +1,7 @@
 /**
  * Clients write and query keys with three indexed fields, each page through another node, while an operator creates and
- * drops the indexes. The keys are plain ones and documents, and atomic ones if the seed has any others.
+ * drops the indexes. The keys are plain ones and documents, and atomic ones if the seed has any others. One of the
+ * fields also has a grouped index.
  */
 import type { IndexChange, IndexesListed, Recorded } from '../../../src/node/administration.js'
 import type { Listed } from '../../../src/node/requests.js'
@@ -27,6 +28,7 @@ const AGAIN_MS = 2_000
 interface Index {
   readonly bucket: IndexedBucket
   readonly field: Field
+  readonly grouped: boolean
 }
 
 export class IndexScenario {
@@ -35,6 +37,7 @@ export class IndexScenario {
   readonly #scheduler: ScenarioScheduler
   readonly #buckets: readonly IndexedBucket[]
   readonly #indexes: readonly Index[]
+  readonly #groupedField: Field
   #left = WRITES
   /** The checkers know the state of every key from a read, so nothing is excused. */
   #isSettled = false
@@ -46,7 +49,11 @@ export class IndexScenario {
     this.#buckets = (deps.world.config.atomicClients > 0 ? [false, true] : [false]).map(
       (isAtomic) => new IndexedBucket(deps, prng.split(`atomic ${isAtomic}`), isAtomic),
     )
-    this.#indexes = this.#buckets.flatMap((bucket) => FIELDS.map((field) => ({ bucket, field })))
+    this.#groupedField = prng.pick(FIELDS)
+    this.#indexes = this.#buckets.flatMap((bucket) => [
+      ...FIELDS.map((field) => ({ bucket, field, grouped: false })),
+      { bucket, field: this.#groupedField, grouped: true },
+    ])
   }
 
   get isDone(): boolean {
@@ -72,7 +79,8 @@ export class IndexScenario {
   finish(runUntil: RunUntil): void {
     const { world } = this.#deps
     if (world.config.unbudgeted) return
-    const faults = (fields: readonly Field[]) => world.hosts.flatMap((host) => entryFaults(host, fields))
+    const faults = (fields: readonly Field[], grouped?: readonly Field[]) =>
+      world.hosts.flatMap((host) => entryFaults(host, fields, grouped))
     const keys = this.#buckets.flatMap((bucket) =>
       [...bucket.check.states.keys()].map((key) => ({ bucket, key })),
     )
@@ -86,7 +94,7 @@ export class IndexScenario {
         ({ node }, deadlineMs, answer) => node?.listIndexes({ bucket: bucket.stored, deadlineMs }, answer),
         (list) =>
           list?.status === 'ok' &&
-          list.indexes.filter(({ ready }) => ready).length === FIELDS.length &&
+          list.indexes.filter(({ ready }) => ready).length === FIELDS.length + 1 &&
           done(),
       ),
     )
@@ -97,15 +105,15 @@ export class IndexScenario {
     )
     this.#each(runUntil, 'keys cannot be read', keys, ({ bucket, key }, done) => bucket.settle(key, done))
     this.#isSettled = true
-    this.#each(runUntil, 'queries fail', this.#indexes, ({ bucket, field }, done) =>
+    this.#each(runUntil, 'queries fail', this.#indexes, ({ bucket, field, grouped }, done) =>
       this.#page(
         bucket,
-        { field, prefix: '', reverse: this.#prng.chance(0.5) },
+        { field, grouped, prefix: grouped ? bucket.drawGroup() : '', reverse: this.#prng.chance(0.5) },
         undefined,
         (isWhole) => isWhole && done(),
       ),
     )
-    this.#await(runUntil, () => faults(FIELDS))
+    this.#await(runUntil, () => faults(FIELDS, [this.#groupedField]))
     this.#changeAll(runUntil, 'drop')
     this.#await(runUntil, () => faults([]))
   }
@@ -130,8 +138,12 @@ export class IndexScenario {
 
   #read(): void {
     this.#scheduler.later(this.#pauseMs(QUERIES / READERS), () => {
-      const { bucket, field } = this.#prng.pick(this.#indexes)
-      this.#page(bucket, drawQuery(this.#prng, field), undefined, () => this.#read())
+      const { bucket, field, grouped } = this.#prng.pick(this.#indexes)
+      const query = {
+        ...drawQuery(this.#prng, field),
+        ...(grouped && { grouped, prefix: bucket.drawGroup() }),
+      }
+      this.#page(bucket, query, undefined, () => this.#read())
     })
   }
 
@@ -171,6 +183,8 @@ export class IndexScenario {
         bucket.check.page(page, where)
         if (!this.#isSettled) bucket.check.falsify(page)
         if (!this.#isSettled && shown.length > 0) counters.count('queries with matches')
+        if (!this.#isSettled && shown.length > 0 && query.grouped)
+          counters.count('grouped queries with matches')
         if (next === undefined) done(true)
         else this.#page(bucket, query, next, done)
       },
@@ -187,11 +201,15 @@ export class IndexScenario {
     )
   }
 
-  #change({ bucket, field }: Index, kind: IndexChange['kind'], done: (isRecorded: boolean) => void): void {
+  #change(
+    { bucket, field, grouped }: Index,
+    kind: IndexChange['kind'],
+    done: (isRecorded: boolean) => void,
+  ): void {
     bucket.ask<Recorded>(
-      `${kind} of the index on ${field}`,
+      `${kind} of the ${grouped ? 'grouped' : 'plain'} index on ${field}`,
       ({ node }, deadlineMs, answer) =>
-        node?.changeIndex({ bucket: bucket.stored, field, kind, deadlineMs }, answer),
+        node?.changeIndex({ bucket: bucket.stored, field, grouped, kind, deadlineMs }, answer),
       (outcome) => done(outcome?.status === 'ok'),
     )
   }
@@ -251,7 +269,11 @@ function drawQuery(prng: Prng, field: Field): Query {
 function requestOf(query: Query, after: string | undefined) {
   const prefix = Buffer.from(query.prefix)
   return {
-    query: queryOf((name) => (name === 'index' ? query.field : JSON.stringify(query[name])), { prefix }),
+    query: queryOf(
+      (name) => (name === 'index' ? query.field : JSON.stringify(query[name])),
+      { prefix },
+      query.grouped,
+    ),
     prefix,
     reverse: query.reverse,
     values: true,

@@ -17,10 +17,12 @@ function mixed(...answers: object[]): Members {
 
 test('a backup asks for indexes until a member knows of them', async (t) => {
   t.deepEqual(await indexesIn(mixed({}, { indexes: [INDEX] })), [INDEX])
+  const indexes = [INDEX, { ...INDEX, grouped: true }]
+  t.deepEqual(await indexesIn(mixed({ indexes: [INDEX] }, { indexes })), indexes)
   t.is(await indexesIn(mixed({}, {})), undefined)
 })
 
 test('a restore reports the indexes that an older member keeps it from creating', async (t) => {
   const failed = [{ ...INDEX, reason: 'a member runs a release before 0.5.0' }]
-  t.deepEqual(await restoreIndexes(mixed({ indexes: [] }), [INDEX], false), { created: [], failed })
+  t.deepEqual(await restoreIndexes(mixed({ indexes: [] }, {}), [INDEX], false), { created: [], failed })
 })

@@ -42,6 +42,7 @@ import {
   word,
 } from '../url.js'
 import { HISTORY } from './cluster.js'
+import { GROUPED_FIELD } from './indexes.js'
 import { prefixIn } from './keys.js'
 import { ofBucket } from './space.js'
 
@@ -127,7 +128,9 @@ export const listBucketProperties = defineRoute({
       content: inJson(
         object(
           { buckets: listOf(object({ bucket: TEXT, properties: { type: 'object' } })) },
-          { indexes: listOf(ofBucket({ field: TEXT }), 'Absent until the node has read them.') },
+          {
+            indexes: listOf(ofBucket({ field: TEXT }, GROUPED_FIELD), 'Absent until the node has read them.'),
+          },
         ),
       ),
     },

@@ -37,7 +37,7 @@ import { featuresOf } from '../../values.js'
 import { defineRoute, inJson, MEMBER_HEADER, memberHeader, sendJson } from '../route.js'
 import { AMOUNT, COUNT, FLAG, type Json, listOf, NamedSchema, object, project, TEXT } from '../schema.js'
 import { MEMBER, TIMEOUT } from '../url.js'
-import { BUILD_FIELDS } from './indexes.js'
+import { BUILD_FIELDS, GROUPED_FIELD } from './indexes.js'
 import { PACE_SHOWN } from './pace.js'
 
 function described(schema: Json, description: string): Json {
@@ -286,7 +286,7 @@ const CONDITION = new NamedSchema(
     atomic: ATOMIC_KEYS,
     pace: PACE_SHOWN,
     unbuiltIndexes: listOrNull(
-      object({ id: TEXT, field: TEXT, ...BUILD_FIELDS }),
+      object({ id: TEXT, field: TEXT, ...BUILD_FIELDS }, GROUPED_FIELD),
       'The indexes that it has not built yet. An index has the same id at all members.',
     ),
     lastBackup: {

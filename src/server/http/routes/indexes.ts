@@ -20,6 +20,12 @@ const PARAMETERS = {
   timeout: TIMEOUT,
 }
 
+const GROUPED = word('The index that sorts by the groups of the keys first.', ['true', 'false'], 'false')
+
+export const GROUPED_FIELD = {
+  grouped: { type: 'boolean', description: 'True for a grouped index.' },
+}
+
 const FIELD = {
   name: 'field',
   minBytes: 1,
@@ -41,6 +47,7 @@ const INDEX = new NamedSchema(
   closedObject(
     { field: TEXT, ready: { type: 'boolean', description: 'All members that are up have built it.' } },
     {
+      ...GROUPED_FIELD,
       queriesWork: {
         type: 'boolean',
         description: "Unless ready: a majority of every key's owners has built it.",
@@ -70,15 +77,21 @@ function changeIndex(name: 'index.create' | 'index.drop', summary: string, descr
   return defineRoute({
     summary,
     description,
-    ...ofOperation(name, PARAMETERS),
+    ...ofOperation(name, { ...PARAMETERS, grouped: GROUPED }),
     answers: { [NO_CONTENT]: { description: 'The change is recorded.', headers: WARNING_HEADER } },
     work({ exchange, query, sinceMs }) {
       const { target, audited } = exchange
       const atomic = query.atomic === 'true'
+      const grouped = query.grouped === 'true'
       const fieldAt = target.url.indexOf('/', target.bucketEnd + 1) + 1
       const field = fieldOf(decodePercent(target.url, fieldAt, target.pathEnd, FIELD).toString())
-      if (audited !== undefined) audited.what = { field, atomic }
-      const given = { bucket: storedBucketOf(target, atomic), field, deadlineMs: sinceMs + query.timeout }
+      if (audited !== undefined) audited.what = { field, atomic, ...(grouped && { grouped }) }
+      const given = {
+        bucket: storedBucketOf(target, atomic),
+        field,
+        grouped,
+        deadlineMs: sinceMs + query.timeout,
+      }
       exchange.carryOut(name, given, (recorded) => exchange.send(NO_CONTENT, warningHeader(recorded)))
     },
   })

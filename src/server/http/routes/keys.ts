@@ -106,6 +106,9 @@ export const listKeys = defineRoute({
     ),
     conflicts: flag('Only keys with siblings. A page examines `limit` keys, so most pages are empty.'),
     index: rawText('An indexed field. Lists the keys that have a term in it, by term and then by key.'),
+    grouped: flag(
+      'With index: the grouped index of that field. prefix is then one group, such as acme/, and goes with every condition.',
+    ),
     equals: rawText(
       'With index: only this term, as JSON, such as "paid" or 5. Only this condition goes with prefix, start and end.',
     ),
@@ -136,6 +139,7 @@ export const listKeys = defineRoute({
       values: query.values === 'true',
       conflicts: query.conflicts === 'true',
       texts,
+      grouped: query.grouped === 'true',
       showsPositions: query.positions === 'true',
       cursor,
       limit,

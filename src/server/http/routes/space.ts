@@ -9,6 +9,7 @@ import type { Exchange } from '../exchange.js'
 import { defineRoute, inJson, type Route, sendJson } from '../route.js'
 import { AMOUNT, BASE64URL, COUNT, FLAG, type Json, listOf, NamedSchema, object, TEXT } from '../schema.js'
 import { names, TIMEOUT } from '../url.js'
+import { GROUPED_FIELD } from './indexes.js'
 
 const SHARE = { type: 'number', minimum: 0, maximum: 1 }
 
@@ -33,10 +34,10 @@ const MEMBERS = listOf(
 const COMPACTING = new NamedSchema('Compacting', object({ members: MEMBERS }))
 
 /** The schema of a `BucketNameJson` with further fields. */
-export function ofBucket(fields: Readonly<Record<string, Json>>): Json {
+export function ofBucket(fields: Readonly<Record<string, Json>>, optional = {}): Json {
   return object(
     { bucket: TEXT, atomic: FLAG, ...fields },
-    { bucket64: { ...BASE64URL, description: 'The exact name, if it is not UTF-8.' } },
+    { bucket64: { ...BASE64URL, description: 'The exact name, if it is not UTF-8.' }, ...optional },
   )
 }
 
@@ -48,7 +49,7 @@ const USAGE = new NamedSchema(
       `One copy of the live values of up to ${limits.usageBuckets} buckets, the largest first.`,
     ),
     indexes: listOf(
-      ofBucket({ field: TEXT, bytes: COUNT, ready: FLAG }),
+      ofBucket({ field: TEXT, bytes: COUNT, ready: FLAG }, GROUPED_FIELD),
       'The size of their entries at all members that have answered, before compression.',
     ),
     members: MEMBERS,
