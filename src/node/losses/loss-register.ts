@@ -31,9 +31,9 @@ import { type Change, factsOf } from '../../protocol/membership/state.js'
 import { hostOf, type Table } from '../../protocol/membership/table.js'
 import type { Message } from '../../wire/messages.js'
 import { WIRE_OF_DISK_LOSSES, WIRE_OF_LOSSES, WIRE_OF_UNSYNCED_LOSSES } from '../../wire/versions.js'
-import type { LossAcknowledged, LossAcknowledgement } from '../administration.js'
+import type { LossAcknowledgement } from '../administration.js'
+import { GossipedRecord, type Saved } from '../membership/gossiped-record.js'
 import { listIn, RECORDS } from '../records.js'
-import type { Failure } from '../requests.js'
 import type { MessageHandlers, Service } from '../service.js'
 import type { ReopenReport, StorageGuard } from '../storage/index.js'
 
@@ -51,13 +51,6 @@ interface LossRegisterDeps {
   wireWith(peer: string): number
 }
 
-interface Waiting {
-  /** The request is answered when `#written` reaches this number. */
-  readonly change: number
-  readonly deadlineMs: number
-  readonly done: (outcome: LossAcknowledged | Failure) => void
-}
-
 export class LossRegister implements Service {
   readonly handlers: MessageHandlers
   /** Counts the calls of `foundWithoutQuorum` that named partitions. */
@@ -68,23 +61,22 @@ export class LossRegister implements Service {
   #warnAtMs = 0
   /** The table that was last searched for partitions without a copy. */
   #searched: Table | undefined
-  /** The number of changes made, and of those that are on the disk. */
-  #changes = 0
-  #written = 0
-  /** Nothing is written before the stored records are loaded. */
-  #isLoaded = false
-  #isWriting = false
-  #tellAtMs = 0
-  #turn = 0
-  /**
-   * Peers that have connected since the last periodic send. One that was still joining could not be sent the records
-   * then.
-   */
-  readonly #linked = new Set<string>()
-  #waiting: Waiting[] = []
+  readonly #record: GossipedRecord
 
   constructor(deps: LossRegisterDeps) {
     this.#deps = deps
+    this.#record = new GossipedRecord({
+      guard: deps.guard,
+      peers: deps.peers,
+      gossipEveryMs: TELL_EVERY_MS,
+      gossip: (peers) => this.#tell(peers),
+      encode: () => [
+        { type: 'system', name: RECORDS.losses, value: encodeLosses([...this.#losses.values()]) },
+        ...this.#diskLists.map(
+          ({ name, losses }) => ({ type: 'system', name, value: encodeDiskLosses(losses) }) as const,
+        ),
+      ],
+    })
     this.handlers = {
       lossesKnown: (_, { losses }) => void this.#learn(decodeLosses(losses)),
       diskLossesKnown: (_, { losses }) => void this.#learnOfDisks(decodeDiskLosses(losses)),
@@ -99,9 +91,8 @@ export class LossRegister implements Service {
         guard.readSystem(RECORDS.unsyncedLosses, (unsynced) => {
           this.#learn(listIn(removals, decodeLosses))
           this.#learnOfDisks([disks, unsynced].flatMap((record) => listIn(record, decodeDiskLosses)))
-          this.#isLoaded = true
+          this.#record.loaded()
           this.adopted()
-          this.#write()
         })
       })
     })
@@ -158,15 +149,13 @@ export class LossRegister implements Service {
 
   /** Calls back once all records so far are on the disk. Never, if the node stops first. */
   whenSaved(saved: () => void): void {
-    const done = (outcome: LossAcknowledged | Failure) => outcome.status === 'ok' && saved()
-    this.#waiting.push({ change: this.#changes, deadlineMs: Number.POSITIVE_INFINITY, done })
-    this.#answer()
+    this.#record.whenSaved(Number.POSITIVE_INFINITY, saved)
   }
 
   /** Calls back once the acknowledgement is on this node's disk. Acknowledging twice changes nothing. */
-  acknowledge({ member, deadlineMs }: LossAcknowledgement, done: Waiting['done']): void {
-    if (!this.#isLoaded) return done({ status: 'error', code: 'NOT_READY' })
-    if (this.#waiting.length >= limits.lossAcknowledgements)
+  acknowledge({ member, deadlineMs }: LossAcknowledgement, done: Saved): void {
+    if (!this.#record.isLoaded) return done({ status: 'error', code: 'NOT_READY' })
+    if (this.#record.waiting >= limits.lossAcknowledgements)
       return done({ status: 'error', code: 'OVERLOADED' })
     const named = member.split(',')
     const isMeant = (id: string) => named.includes(id) || named.includes(this.#nameOf(id))
@@ -181,8 +170,7 @@ export class LossRegister implements Service {
     this.#learn(removals.map((loss) => ({ ...loss, acknowledged: true })))
     this.#learnOfDisks(disks.flat().map((loss) => ({ ...loss, acknowledged: true })))
     this.#tell(this.#deps.peers.ids)
-    this.#waiting.push({ change: this.#changes, deadlineMs, done })
-    this.#answer()
+    this.#record.whenSaved(deadlineMs, done)
   }
 
   /**
@@ -192,7 +180,7 @@ export class LossRegister implements Service {
   adopted(): void {
     const { self, state, ring } = this.#deps.membership
     const { table } = ring
-    if (!this.#isLoaded || table === this.#searched) return
+    if (!this.#record.isLoaded || table === this.#searched) return
     this.#searched = table
     for (const [member, lost] of partitionsWithoutCopy(state)) {
       const isOwn =
@@ -203,7 +191,7 @@ export class LossRegister implements Service {
   }
 
   get isSaved(): boolean {
-    return this.#written === this.#changes
+    return this.#record.isSaved
   }
 
   tellAll(peer: string): void {
@@ -211,26 +199,17 @@ export class LossRegister implements Service {
   }
 
   peerUp(peer: string): void {
-    this.#linked.add(peer)
+    this.#record.linked(peer)
     this.#tell([peer])
   }
 
   /** Writes the records again if the storage may have lost them. */
   reopened({ lost }: ReopenReport): void {
-    if (lost !== 'nothing' && this.#losses.size + this.#diskLosses.length > 0) this.#changes++
+    if (lost !== 'nothing' && this.#losses.size + this.#diskLosses.length > 0) this.#record.changed()
   }
 
   tick(nowMs: number): void {
-    const late = this.#waiting.filter(({ deadlineMs }) => deadlineMs <= nowMs)
-    if (late.length > 0) this.#waiting = this.#waiting.filter(({ deadlineMs }) => deadlineMs > nowMs)
-    const message = 'The acknowledgement was not written here in time; it may still be.'
-    for (const { done } of late) done({ status: 'error', code: 'TIMEOUT', message })
-    if (nowMs < this.#tellAtMs) return
-    this.#tellAtMs = nowMs + TELL_EVERY_MS
-    this.#write()
-    const { ids } = this.#deps.peers
-    if (ids.length > 0) this.#tell([...this.#linked.add(ids[this.#turn++ % ids.length]!)])
-    this.#linked.clear()
+    this.#record.tick(nowMs)
   }
 
   #publish(losses: readonly Loss[]): void {
@@ -239,27 +218,26 @@ export class LossRegister implements Service {
 
   /** True if anything was new. A record whose removal is not known yet is dropped: it comes again. */
   #learn(losses: readonly Loss[]): boolean {
-    const before = this.#changes
+    let isNew = false
     for (const heard of losses) {
       const { member, partitions, of, acknowledged } = heard
       const known = this.#losses.get(member)
       const merged = known === undefined ? heard : mergeLoss(known, heard)
       if (merged === known || this.#removalOf(member) === undefined) continue
       this.#losses.set(member, merged)
-      this.#changes++
+      isNew = true
       if (known === undefined && !acknowledged)
         this.#deps.log.error('partitions-lost', { member: this.#nameOf(member), partitions, of })
     }
-    if (this.#changes > before) this.#write()
-    return this.#changes > before
+    if (isNew) this.#record.changed()
+    return isNew
   }
 
   #learnOfDisks(heard: readonly DiskLoss[]): void {
     const before = this.#diskLosses
     this.#diskLosses = mergeDiskLosses(before, heard)
     if (this.#diskLosses === before) return
-    this.#changes++
-    this.#write()
+    this.#record.changed()
     for (const cause of DISK_CAUSES) {
       const open = this.#openOf(cause)
       if (open.every((loss) => before.includes(loss))) continue
@@ -329,32 +307,6 @@ export class LossRegister implements Service {
     const { send, wireWith, peers: members } = this.#deps
     // A node that is still joining is connected, but no member.
     for (const peer of peers) if (members.ids.includes(peer) && wireWith(peer) >= wire) send(peer, message)
-  }
-
-  /** After a fault, a later tick tries again. */
-  #write(): void {
-    if (!this.#isLoaded || this.#isWriting || this.#written === this.#changes) return
-    this.#isWriting = true
-    const changes = this.#changes
-    const records = [
-      { type: 'system', name: RECORDS.losses, value: encodeLosses([...this.#losses.values()]) },
-      ...this.#diskLists.map(
-        ({ name, losses }) => ({ type: 'system', name, value: encodeDiskLosses(losses) }) as const,
-      ),
-    ] as const
-    this.#deps.guard.write(records, (fault) => {
-      this.#isWriting = false
-      if (fault !== undefined) return
-      this.#written = changes
-      this.#answer()
-      this.#write()
-    })
-  }
-
-  #answer(): void {
-    const ready = this.#waiting.filter(({ change }) => change <= this.#written)
-    this.#waiting = this.#waiting.filter(({ change }) => change > this.#written)
-    for (const { done } of ready) done({ status: 'ok' })
   }
 
   #removalOf(id: string): Change | undefined {

@@ -11,11 +11,10 @@ import { CLUSTER_REGISTER, type Register, type RegisterFormat } from '../../prot
 import type { RegisterKnown } from '../../wire/membership.js'
 import type { Message } from '../../wire/messages.js'
 import { WIRE_OF_INDEXES, WIRE_OF_REGISTER } from '../../wire/versions.js'
-import type { Recorded } from '../administration.js'
 import { listIn, RECORDS } from '../records.js'
-import type { Failure } from '../requests.js'
 import type { MessageHandlers, Service } from '../service.js'
 import type { ReopenReport, RowRead, StorageGuard } from '../storage/index.js'
+import { GossipedRecord, type Saved } from './gossiped-record.js'
 
 const TELL_EVERY_MS = 2_000
 
@@ -36,12 +35,6 @@ export const REGISTERS = {
 
 type RegisterKind = (typeof REGISTERS)[keyof typeof REGISTERS]
 
-const NOT_SAVED: Failure = {
-  status: 'error',
-  code: 'TIMEOUT',
-  message: 'The change is in effect, but this node has not written it to its disk in time.',
-}
-
 interface RegisterServiceDeps {
   readonly clock: Pick<Clock, 'wallMs'>
   readonly guard: Pick<StorageGuard, 'write' | 'readSystem'>
@@ -49,13 +42,6 @@ interface RegisterServiceDeps {
   readonly peers: { readonly ids: readonly string[] }
   send(to: string, message: Message): void
   wireWith(peer: string): number
-}
-
-interface Waiting {
-  /** The request is answered when `#written` reaches this number. */
-  readonly change: number
-  readonly deadlineMs: number
-  readonly done: (outcome: Recorded | Failure) => void
 }
 
 export class RegisterService implements Service {
@@ -68,17 +54,7 @@ export class RegisterService implements Service {
   /** The record begins with the cluster's id, so a node that switches clusters brings no entry along. */
   readonly #clusterId: Buffer
   #register: Register = []
-  /** Changes so far, and those that are on the disk. */
-  #changes = 0
-  #written = 0
-  /** Nothing is written before the stored record is loaded. */
-  #isLoaded = false
-  #isWriting = false
-  #tellAtMs = 0
-  #turn = 0
-  /** Peers that have linked since the last turn. One that was still joining could not be told then. */
-  readonly #linked = new Set<string>()
-  #waiting: Waiting[] = []
+  readonly #record: GossipedRecord
 
   constructor(deps: RegisterServiceDeps, kind: RegisterKind = REGISTERS.cluster) {
     this.#kind = kind
@@ -89,6 +65,16 @@ export class RegisterService implements Service {
     }
     this.#deps = deps
     this.#clusterId = Buffer.from(deps.membership.state.birth.clusterId)
+    this.#record = new GossipedRecord({
+      guard: deps.guard,
+      peers: deps.peers,
+      gossipEveryMs: TELL_EVERY_MS,
+      gossip: (peers) => this.#tell(peers),
+      encode: () => {
+        const value = Buffer.concat([this.#clusterId, kind.format.encode(this.#register)])
+        return [{ type: 'system', name: kind.record, value, syncs: true }]
+      },
+    })
   }
 
   /** Reads the stored record. Until then the service only listens. */
@@ -98,8 +84,7 @@ export class RegisterService implements Service {
         this.#register,
         storedRegister(bytes, this.#clusterId, this.#format),
       )
-      this.#isLoaded = true
-      this.#write()
+      this.#record.loaded()
       this.onChange(this.#register)
     })
   }
@@ -110,18 +95,18 @@ export class RegisterService implements Service {
   }
 
   /** Takes effect at once, and is answered when it is on this node's disk. */
-  set(name: string, value: Uint8Array, deadlineMs: number, done: Waiting['done']): void {
-    if (!this.#isLoaded) return done({ status: 'error', code: 'NOT_READY' })
-    if (this.#waiting.length >= limits.registerWrites) return done({ status: 'error', code: 'OVERLOADED' })
+  set(name: string, value: Uint8Array, deadlineMs: number, done: Saved): void {
+    if (!this.#record.isLoaded) return done({ status: 'error', code: 'NOT_READY' })
+    if (this.#record.waiting >= limits.registerWrites) return done({ status: 'error', code: 'OVERLOADED' })
     this.#register = this.#format.withEntry(this.#register, name, value, this.#deps.clock.wallMs())
-    this.#waiting.push({ change: ++this.#changes, deadlineMs, done })
     this.#tell(this.#deps.peers.ids)
-    this.#write()
+    this.#record.changed()
+    this.#record.whenSaved(deadlineMs, done)
     this.onChange(this.#register)
   }
 
   get isSaved(): boolean {
-    return this.#written === this.#changes
+    return this.#record.isSaved
   }
 
   tellAll(peer: string): void {
@@ -129,32 +114,25 @@ export class RegisterService implements Service {
   }
 
   peerUp(peer: string): void {
-    this.#linked.add(peer)
+    this.#record.linked(peer)
     this.#tell([peer])
   }
 
   /** Writes the record again if the storage may have lost it. */
   reopened({ lost }: ReopenReport): void {
-    if (lost !== 'nothing' && this.#register.length > 0) this.#changes++
+    if (lost !== 'nothing' && this.#register.length > 0) this.#record.changed()
   }
 
   tick(nowMs: number): void {
-    if (this.#waiting.length > 0) this.#answer(({ deadlineMs }) => deadlineMs <= nowMs, NOT_SAVED)
-    if (nowMs < this.#tellAtMs) return
-    this.#tellAtMs = nowMs + TELL_EVERY_MS
-    this.#write()
-    const { ids } = this.#deps.peers
-    if (ids.length > 0) this.#tell([...this.#linked.add(ids[this.#turn++ % ids.length]!)])
-    this.#linked.clear()
+    this.#record.tick(nowMs)
   }
 
   #heard(from: string, heard: Register): void {
     const merged = this.#format.merge(this.#register, heard)
     if (merged !== this.#register) {
       this.#register = merged
-      this.#changes++
-      this.#write()
-      if (this.#isLoaded) this.onChange(merged)
+      this.#record.changed()
+      if (this.#record.isLoaded) this.onChange(merged)
     }
     if (this.#format.merge(heard, merged) !== heard) this.#tell([from])
   }
@@ -170,27 +148,6 @@ export class RegisterService implements Service {
     // A node that is still joining is connected, but no member.
     for (const peer of some)
       if (peers.ids.includes(peer) && wireWith(peer) >= this.#kind.wire) send(peer, message)
-  }
-
-  /** After a fault, a later tick tries again. */
-  #write(): void {
-    if (!this.#isLoaded || this.#isWriting || this.isSaved) return
-    this.#isWriting = true
-    const changes = this.#changes
-    const value = Buffer.concat([this.#clusterId, this.#format.encode(this.#register)])
-    this.#deps.guard.write([{ type: 'system', name: this.#kind.record, value, syncs: true }], (fault) => {
-      this.#isWriting = false
-      if (fault !== undefined) return
-      this.#written = changes
-      this.#answer(({ change }) => change <= changes, { status: 'ok' })
-      this.#write()
-    })
-  }
-
-  #answer(isDue: (waiting: Waiting) => boolean, outcome: Recorded | Failure): void {
-    const due = this.#waiting.filter(isDue)
-    this.#waiting = this.#waiting.filter((waiting) => !isDue(waiting))
-    for (const { done } of due) done(outcome)
   }
 }
 

@@ -41,7 +41,8 @@ import {
   WIRE_OF_TOKEN_PROPOSALS,
   WIRE_OF_TOKENS,
 } from '../../wire/versions.js'
-import type { TokenChange, TokenChanged } from '../administration.js'
+import type { TokenChange } from '../administration.js'
+import { GossipedRecord, type Saved } from '../membership/gossiped-record.js'
 import type { Outbox } from '../peers/outbox.js'
 import type { Peers } from '../peers/peers.js'
 import { RECORDS } from '../records.js'
@@ -50,7 +51,6 @@ import type { MessageHandlers, Service } from '../service.js'
 import type { ReopenReport, StorageGuard } from '../storage/index.js'
 
 const COMPARE_EVERY_MS = 1_000
-const WRITE_AGAIN_MS = 500
 
 export interface TokenServiceDeps {
   readonly clock: Clock
@@ -67,14 +67,9 @@ export interface TokenServiceDeps {
   wireInUse(): number
 }
 
-interface Waiting {
-  /** The request is answered when `#written` reaches this number. */
-  readonly change: number
+interface Proposal {
   readonly deadlineMs: number
-  readonly done: (outcome: TokenChanged | Failure) => void
-}
-
-interface Proposal extends Omit<Waiting, 'change'> {
+  readonly done: Saved
   readonly record: TokenRecord
   /** From then on this node decides without the arbiter. */
   readonly aloneAtMs: number
@@ -89,21 +84,20 @@ export class TokenService implements Service {
   /** The records that are not retired. */
   #book = new TokenSet()
   #digest: Uint8Array = digestOf(encodeTokens([]))
-  /** The number of changes made, and of those that are on the disk. */
-  #changes = 0
-  #written = 0
-  /** Writes wait until the stored records are loaded. */
-  #isLoaded = false
-  #isWriting = false
-  #writeAtMs = 0
-  #compareAtMs = 0
-  #turn = 0
-  #waiting: Waiting[] = []
+  readonly #record: GossipedRecord
   readonly #revoked = new RevokedTokens()
   readonly #proposals = new Set<Proposal>()
 
   constructor(deps: TokenServiceDeps) {
     this.#deps = deps
+    this.#record = new GossipedRecord({
+      guard: deps.guard,
+      peers: deps.peers,
+      gossipEveryMs: COMPARE_EVERY_MS,
+      gossip: (peers) => this.#gossip(peers),
+      encode: () => [{ type: 'system', name: RECORDS.tokens, value: encodeTokens(this.#stored) }],
+      notWritten: (reason) => deps.log.warn('tokens-not-written', { reason }),
+    })
     this.handlers = {
       tokensDigest: (from, { digest }) => {
         this.#revoked.shown(from, digest)
@@ -122,12 +116,12 @@ export class TokenService implements Service {
   }
 
   /** Calls back once the change is on this node's disk. */
-  change({ kind, record, deadlineMs }: TokenChange, done: Waiting['done']): void {
-    if (this.#waiting.length + this.#proposals.size >= limits.tokenChanges)
+  change({ kind, record, deadlineMs }: TokenChange, done: Saved): void {
+    if (this.#record.waiting + this.#proposals.size >= limits.tokenChanges)
       return done({ status: 'error', code: 'OVERLOADED' })
     if (kind === 'revoke') {
       this.#publish(revoked(record))
-      return this.#answerWhenWritten(deadlineMs, done)
+      return this.#record.whenSaved(deadlineMs, done)
     }
     if (record.grants.some(({ exact }) => exact) && this.#deps.wireInUse() < WIRE_OF_EXACT_SCOPES)
       return done(refusal('A scope for one bucket (read=BUCKET) works once all members are upgraded'))
@@ -137,7 +131,7 @@ export class TokenService implements Service {
   }
 
   get isSaved(): boolean {
-    return this.#written === this.#changes
+    return this.#record.isSaved
   }
 
   tellAll(peer: string): void {
@@ -154,25 +148,17 @@ export class TokenService implements Service {
 
   /** Writes the tokens again if the storage may have lost them. */
   reopened({ lost }: ReopenReport): void {
-    if (lost === 'nothing' || this.#stored.length === 0) return
-    this.#changes++
-    this.#write()
+    if (lost !== 'nothing' && this.#stored.length > 0) this.#record.changed()
   }
 
   tick(nowMs: number): void {
     this.#advanceProposals(nowMs)
-    if (nowMs >= this.#writeAtMs) this.#write()
-    const late = this.#waiting.filter(({ deadlineMs }) => deadlineMs <= nowMs)
-    if (late.length > 0) {
-      this.#waiting = this.#waiting.filter(({ deadlineMs }) => deadlineMs > nowMs)
-      const message = 'The change was not written here in time; it is still in effect.'
-      for (const { done } of late) done({ status: 'error', code: 'TIMEOUT', message })
-    }
-    const { peers } = this.#deps
-    if (nowMs < this.#compareAtMs) return
-    this.#compareAtMs = nowMs + COMPARE_EVERY_MS
+    this.#record.tick(nowMs)
+  }
+
+  #gossip(peers: readonly string[]): void {
     this.#updateBook()
-    if (peers.ids.length > 0) this.#compare(peers.ids[this.#turn++ % peers.ids.length]!)
+    for (const peer of peers) this.#compare(peer)
     this.#retireRevoked()
   }
 
@@ -199,12 +185,12 @@ export class TokenService implements Service {
   #advanceProposals(nowMs: number): void {
     for (const proposal of this.#proposals) {
       const { record, deadlineMs, done, aloneAtMs } = proposal
-      if (!this.#isLoaded && nowMs < deadlineMs) continue
+      if (!this.#record.isLoaded && nowMs < deadlineMs) continue
       const verdict = this.#judge(record)
       if (verdict === 'new' && nowMs < aloneAtMs && this.#askArbiter(proposal)) continue
       this.#proposals.delete(proposal)
       if (verdict === 'new') this.#publish(record)
-      if (typeof verdict === 'string') this.#answerWhenWritten(deadlineMs, done)
+      if (typeof verdict === 'string') this.#record.whenSaved(deadlineMs, done)
       else done(verdict)
     }
   }
@@ -239,7 +225,7 @@ export class TokenService implements Service {
 
   /** `known`: the same request was carried out before. */
   #judge(record: TokenRecord): 'new' | 'known' | Failure {
-    if (!this.#isLoaded) return { status: 'error', code: 'NOT_READY' }
+    if (!this.#record.isLoaded) return { status: 'error', code: 'NOT_READY' }
     const { records, live } = this.#book
     const known = this.#stored.find(({ hash }) => hash === record.hash)
     if (known?.revoked) return refusal('This token was revoked')
@@ -257,11 +243,6 @@ export class TokenService implements Service {
   #publish(record: TokenRecord): void {
     this.#learn([record])
     this.#tell(this.#deps.peers.ids, [record], false)
-  }
-
-  #answerWhenWritten(deadlineMs: number, done: Waiting['done']): void {
-    this.#waiting.push({ change: this.#changes, deadlineMs, done })
-    this.#answer()
   }
 
   /** A node without tokens stays quiet: nodes that have some start the comparison. */
@@ -298,8 +279,7 @@ export class TokenService implements Service {
     if (merged === this.#stored) return
     this.#stored = pruneRetired(merged, this.#deps.clock.wallMs())
     this.#updateBook()
-    this.#changes++
-    this.#write()
+    this.#record.changed()
   }
 
   /** Retires records by the wall clock, and brings them back if the clock is set back. */
@@ -315,7 +295,6 @@ export class TokenService implements Service {
   }
 
   #resume(value: Uint8Array | 'unreadable' | undefined): void {
-    this.#isLoaded = true
     try {
       if (value === 'unreadable') throw new WireError('the record cannot be read')
       if (value !== undefined) this.#learn(decodeTokens(value))
@@ -325,32 +304,7 @@ export class TokenService implements Service {
         reason: `${error.message}; other members will send them again`,
       })
     }
-    this.#write()
-  }
-
-  #write(): void {
-    if (!this.#isLoaded || this.#isWriting || this.#written === this.#changes) return
-    this.#isWriting = true
-    const changes = this.#changes
-    const value = encodeTokens(this.#stored)
-    this.#deps.guard.write([{ type: 'system', name: RECORDS.tokens, value }], (fault) => {
-      this.#isWriting = false
-      if (fault === undefined) {
-        this.#written = changes
-        this.#answer()
-        this.#write()
-      } else {
-        this.#deps.log.warn('tokens-not-written', { reason: fault.message })
-        this.#writeAtMs = this.#deps.clock.monotonicMs() + WRITE_AGAIN_MS
-      }
-    })
-  }
-
-  #answer(): void {
-    const ready = this.#waiting.filter(({ change }) => change <= this.#written)
-    if (ready.length === 0) return
-    this.#waiting = this.#waiting.filter(({ change }) => change > this.#written)
-    for (const { done } of ready) done({ status: 'ok' })
+    this.#record.loaded()
   }
 }
 
