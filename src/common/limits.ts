@@ -545,7 +545,7 @@ export const limits = {
   clockStepGraceMs: 120_000,
   /** Expired values wait this long for several members, such as a zone. Most cuts between sites are shorter. */
   expiryPatienceMs: 3_600_000,
-  /** Approximate interval of tombstone GC rounds, while there are tombstones. */
+  /** Approximate interval of tombstone GC rounds, while there are tombstones. It grows beyond three members. */
   gcEveryMs: 5_000,
   /** Minimum age of a tombstone before GC. Until then the row still recognises a retried write. */
   gcAfterMs: 15_000,

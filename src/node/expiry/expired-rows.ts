@@ -15,6 +15,7 @@ import { decodeObject, digestOf, earliestExpiryMs } from '../../kernel/index.js'
 import type { Governor } from '../../protocol/background/governor.js'
 import { removalOf } from '../../protocol/hints/expiry.js'
 import { type Membership, resolvesNewest } from '../../protocol/membership/membership.js'
+import { type Cadence, untilNextTurnMs } from '../../protocol/tombstone-gc/cadence.js'
 import { ExpiryClock } from '../../protocol/tombstone-gc/expiry-clock.js'
 import type { GcCandidate } from '../../protocol/tombstone-gc/round.js'
 import { Urgency } from '../../protocol/tombstone-gc/urgency.js'
@@ -30,7 +31,7 @@ export interface ExpiredRowsDeps {
   readonly membership: Membership
   readonly replica: Replica
   readonly governor: Governor
-  /** The pause when nothing is due, or a round has failed. */
+  /** The pause after a round has failed. */
   readonly everyMs: number
   /** See `limits.expiryGraceMs`. */
   readonly expiryGraceMs: number
@@ -56,8 +57,12 @@ export class ExpiredRows {
   #passedMs = 0
   /** The last entry of the proposal under way. */
   #last: ExpiryEntry | undefined
+  /** A turn removes what was due at its start. If it took in later values, it would go on for ever in tiny rounds. */
+  #turn: { readonly pastMs: number; readonly nextMs: number } | undefined
+  readonly #cadence: () => Cadence
 
-  constructor(deps: ExpiredRowsDeps) {
+  constructor(deps: ExpiredRowsDeps, cadence: () => Cadence) {
+    this.#cadence = cadence
     this.#deps = deps
     this.#clock = new ExpiryClock(deps.expiryGraceMs)
   }
@@ -75,11 +80,12 @@ export class ExpiredRows {
     return this.#clock.agreedMs
   }
 
-  /** How long the next entry has been waiting beyond the grace period. */
+  /** How long the next entry has been waiting beyond the grace period and the interval of rounds. */
   get lagMs(): number {
     const { nextExpiryMs } = this.#deps.replica.expiryIndex
     const { pastMs, doubtedBeforeMs } = this.#clock
-    return nextExpiryMs === 0 ? 0 : Math.max(0, pastMs - Math.max(nextExpiryMs, doubtedBeforeMs))
+    const dueMs = Math.max(nextExpiryMs, doubtedBeforeMs) + this.#cadence().intervalMs
+    return nextExpiryMs === 0 ? 0 : Math.max(0, pastMs - dueMs)
   }
 
   /** True if `find` may find something. Call it at every tick. */
@@ -104,40 +110,46 @@ export class ExpiredRows {
     without: readonly string[] | undefined,
     done: (keys: readonly GcCandidate[]) => void,
   ): void {
-    const { replica, membership } = this.#deps
+    const { replica, membership, clock } = this.#deps
     const pastMs = this.pastMs()
-    replica.expiryIndex.read(pastMs, Math.ceil(maxKeys) * membership.ring.n, (due) => {
-      this.spend(1 + due.length / ENTRIES_PER_UNIT)
-      const { doubtedBeforeMs } = this.#clock
-      if (due.length > 0 && due[0]!.expiryMs < doubtedBeforeMs) {
-        replica.expiryIndex.skip(doubtedBeforeMs)
-        return done([])
-      }
-      const mine = this.#choose(due, maxKeys, without ?? [])
-      const keys: GcCandidate[] = []
-      let bytes = 0
-      readEach(
-        this.#deps,
-        mine.map(({ rowKey }) => rowKey),
-        {
-          kind: 'reaping',
-          each: (row, index) => {
-            const key = this.#candidate(mine[index]!, row, pastMs, without !== undefined)
-            if (key === undefined) return true
-            keys.push(key)
-            const { removal } = key
-            if (removal !== undefined) bytes += removal.left.length + removal.versions.length * VERSION_BYTES
-            if (bytes < limits.gcKeyBytes) return true
-            this.#last = mine[index]
-            return false
+    this.#turn ??= { pastMs, nextMs: clock.monotonicMs() + untilNextTurnMs(this.#cadence(), clock.wallMs()) }
+    replica.expiryIndex.read(
+      Math.min(pastMs, this.#turn.pastMs),
+      Math.ceil(maxKeys) * membership.ring.n,
+      (due) => {
+        this.spend(1 + due.length / ENTRIES_PER_UNIT)
+        const { doubtedBeforeMs } = this.#clock
+        if (due.length > 0 && due[0]!.expiryMs < doubtedBeforeMs) {
+          replica.expiryIndex.skip(doubtedBeforeMs)
+          return done([])
+        }
+        const mine = this.#choose(due, maxKeys, without ?? [])
+        const keys: GcCandidate[] = []
+        let bytes = 0
+        readEach(
+          this.#deps,
+          mine.map(({ rowKey }) => rowKey),
+          {
+            kind: 'reaping',
+            each: (row, index) => {
+              const key = this.#candidate(mine[index]!, row, pastMs, without !== undefined)
+              if (key === undefined) return true
+              keys.push(key)
+              const { removal } = key
+              if (removal !== undefined)
+                bytes += removal.left.length + removal.versions.length * VERSION_BYTES
+              if (bytes < limits.gcKeyBytes) return true
+              this.#last = mine[index]
+              return false
+            },
+            done: () => {
+              if (keys.length === 0) this.finished(true)
+              done(keys)
+            },
           },
-          done: () => {
-            if (keys.length === 0) this.finished(true)
-            done(keys)
-          },
-        },
-      )
-    })
+        )
+      },
+    )
   }
 
   /** The round is over. If a member stopped it, the same keys are proposed again after a pause. */
@@ -145,7 +157,7 @@ export class ExpiredRows {
     const last = this.#last
     this.#last = undefined
     if (allAnswered && last !== undefined) this.#deps.replica.expiryIndex.pass(last)
-    else this.pause()
+    else this.pause(allAnswered ? this.#turn?.nextMs : undefined)
   }
 
   /** True if removal lags, and runs faster than the governor would let it. */
@@ -176,9 +188,10 @@ export class ExpiredRows {
   }
 
   /** Backs off when nothing can be removed. */
-  pause(): void {
+  pause(untilMs?: number): void {
     const nowMs = this.#deps.clock.monotonicMs()
-    this.#nextMs = nowMs + this.#deps.everyMs
+    this.#turn = undefined
+    this.#nextMs = untilMs ?? nowMs + this.#deps.everyMs
     this.#rewinds(nowMs)
   }
 

@@ -46,11 +46,20 @@ export interface GcResponderDeps {
   now(): number
   /** The most rows to drop in one commit. */
   batchKeys(): number
+  /** How long a round waits for others to share its flush (protocol/tombstone-gc/cadence.ts). */
+  gatherMs(): number
   /** Values that end at this wall time or before may be removed, by this node's clock. */
   pastMs(): number
   reply(to: string, message: GcMessage): void
   /** Waits until all messages sent so far have arrived at all members but those named. `complete` is false if that is uncertain. */
   flush(without: readonly string[], done: (complete: boolean) => void): void
+}
+
+/** A round whose rows and hints this node has checked. */
+interface Checked {
+  readonly from: string
+  readonly id: number
+  readonly without: readonly string[]
 }
 
 interface Dropping {
@@ -69,6 +78,9 @@ export class GcResponder {
   readonly #deps: GcResponderDeps
   readonly #dropping = new Map<number, { readonly dropping: Dropping; readonly index: number }>()
   #ticket = 0
+  /** The rounds that wait for the next flush. A coordinator runs one at a time. */
+  readonly #gathered: Checked[] = []
+  #gatherUntilMs = 0
 
   constructor(deps: GcResponderDeps) {
     this.#deps = deps
@@ -93,7 +105,24 @@ export class GcResponder {
     for (const { rowKey, onlyReads } of conversations.machines()) gcWatchList.touched(rowKey, onlyReads)
     for (const { rowKey } of keys) if (replica.isBusy(rowKey)) gcWatchList.touched(rowKey)
     for (const { rowKey } of early) gcWatchList.touched(rowKey)
-    reads.after(() => this.#checkRows(keys, () => this.#mark(from, id, () => this.#flush(from, id, without))))
+    reads.after(() => this.#checkRows(keys, () => this.#gather({ from, id, without }, keys.length)))
+  }
+
+  get isGathering(): boolean {
+    return this.#gathered.length > 0
+  }
+
+  tick(nowMs: number): void {
+    if (this.isGathering && nowMs >= this.#gatherUntilMs) this.#mark(this.#gathered.splice(0))
+  }
+
+  /** A large round is worth a flush of its own, and its coordinator may have a backlog. */
+  #gather(round: Checked, keys: number): void {
+    const nowMs = this.#deps.now()
+    if (!this.isGathering) this.#gatherUntilMs = nowMs + this.#deps.gatherMs()
+    if (keys >= limits.gcKeys / 2) this.#gatherUntilMs = nowMs
+    this.#gathered.push(round)
+    this.tick(nowMs)
   }
 
   /** Phase two. The flushes of phase one have brought the GC marks of all members, which are saved first. */
@@ -263,12 +292,17 @@ export class GcResponder {
   }
 
   /**
-   * After this round, an earlier copy of this directory could bring values back (protocol/identity/rollback.ts). Not so
+   * After these rounds, an earlier copy of this directory could bring values back (protocol/identity/rollback.ts). Not so
    * after the removal of expired values, whose dots stay in the clock.
    */
-  #mark(from: string, id: number, done: () => void): void {
-    if (!this.#forgetsDots(from, id)) return done()
-    this.#deps.progress.raiseMark(this.#onceSaved(from, id, done))
+  #mark(rounds: readonly Checked[]): void {
+    const forgetting = rounds.filter(({ from, id }) => this.#forgetsDots(from, id))
+    if (forgetting.length === 0) return this.#flush(rounds)
+    this.#deps.progress.raiseMark((isSaved) => {
+      const failed = isSaved ? [] : forgetting
+      for (const { from, id } of failed) this.#reply(from, id, ReplicaStatus.unavailable, NOTHING)
+      this.#flush(rounds.filter((round) => !failed.includes(round)))
+    })
   }
 
   #forgetsDots(from: string, id: number): boolean {
@@ -280,11 +314,18 @@ export class GcResponder {
     return (isSaved) => (isSaved ? done() : this.#reply(from, id, ReplicaStatus.unavailable, NOTHING))
   }
 
-  #flush(from: string, id: number, without: readonly string[]): void {
+  /** Rounds share a flush if they leave out the same members. */
+  #flush(rounds: readonly Checked[]): void {
+    if (rounds.length === 0) return
+    const { without } = rounds[0]!
+    const alike = rounds.filter((round) => round.without.join() === without.join())
     this.#deps.flush(without, (complete) => {
-      if (complete) this.#answer(from, id)
-      else this.#reply(from, id, ReplicaStatus.unavailable, NOTHING)
+      for (const { from, id } of alike) {
+        if (complete) this.#answer(from, id)
+        else this.#reply(from, id, ReplicaStatus.unavailable, NOTHING)
+      }
     })
+    this.#flush(rounds.filter((round) => !alike.includes(round)))
   }
 
   #answer(from: string, id: number, asked?: Uint8Array): void {

@@ -17,6 +17,7 @@ import type { Effect, Input } from '../../protocol/effects.js'
 import { isOnlyVersionExpired } from '../../protocol/hints/expiry.js'
 import { presentMembers } from '../../protocol/membership/state.js'
 import { mayLeaveOut, Patience, RecentBlockers } from '../../protocol/tombstone-gc/attendance.js'
+import { type Cadence, cadenceOf, untilNextTurnMs } from '../../protocol/tombstone-gc/cadence.js'
 import { GcHistory } from '../../protocol/tombstone-gc/history.js'
 import {
   FlushBarrier,
@@ -51,14 +52,14 @@ const URGENT_ROUND = { batches: 8, share: 1 / 16 }
 const LEFT_OUT_FOR = 12
 
 export interface TombstoneGcDeps
-  extends Omit<GcResponderDeps, 'batchKeys' | 'flush' | 'now' | 'pastMs' | 'history'> {
+  extends Omit<GcResponderDeps, 'batchKeys' | 'gatherMs' | 'flush' | 'now' | 'pastMs' | 'history'> {
   readonly clock: ClusterClock
   readonly random: Random
   readonly log: Log
   readonly peers: { isUp(id: string): boolean }
   readonly governor: Governor
   readonly trees: Pick<Trees, 'stale'>
-  /** The mean interval between rounds; 0 = this node starts none. */
+  /** The mean interval between rounds in a small cluster; 0 = this node starts none. */
   readonly everyMs: number
   /** The least age of a tombstone before it is collected. */
   readonly afterMs: number
@@ -119,6 +120,8 @@ export class TombstoneGc implements Service {
   /** Callers that came during a flush. Their messages may be behind it, so they need the next one. */
   #flushNext: Flushing[] = []
   #nextMs = 0
+  /** When this node last looked for tombstones that are due. */
+  #lookedMs = 0
   /** The highest promise that keeps a row of an atomic key from its round, and when the floor may be raised again. */
   #neededFloor = 0
   #floorAgainMs = 0
@@ -136,7 +139,7 @@ export class TombstoneGc implements Service {
     this.#deps = deps
     this.#history = deps.begun
     const { clock, guard, membership, conversations, replica, reads, reply, progress } = deps
-    this.expiredRows = new ExpiredRows(deps)
+    this.expiredRows = new ExpiredRows(deps, () => this.#cadence)
     this.#blockers = new RecentBlockers(LEFT_OUT_FOR * deps.everyMs)
     this.#patience = new Patience(deps.expiryPatienceMs)
     this.#responder = new GcResponder({
@@ -150,6 +153,7 @@ export class TombstoneGc implements Service {
       isRemembered: deps.isRemembered,
       now: () => clock.monotonicMs(),
       batchKeys: () => this.#sizes.batchKeys,
+      gatherMs: () => this.#cadence.gatherMs,
       pastMs: () => this.expiredRows.agreedMs(),
       history: () => this.#history,
       flush: (without, done) => this.#flushAll({ without, callers: [done] }),
@@ -197,7 +201,12 @@ export class TombstoneGc implements Service {
   }
 
   get isBusy(): boolean {
-    return this.#round !== undefined || this.#flush !== undefined || this.#hasExpired
+    return (
+      this.#round !== undefined ||
+      this.#flush !== undefined ||
+      this.#hasExpired ||
+      this.#responder.isGathering
+    )
   }
 
   owns(id: number): boolean {
@@ -227,9 +236,10 @@ export class TombstoneGc implements Service {
   }
 
   tick(nowMs: number): void {
-    const { replica, everyMs, random, governor, trees } = this.#deps
+    const { replica, everyMs, governor, trees } = this.#deps
     const [round, flush] = [this.#round, this.#flush]
     replica.gcWatchList.tick(nowMs)
+    this.#responder.tick(nowMs)
     if (flush !== undefined) this.#runFlush((out) => flush.tick(nowMs, out))
     if (round !== undefined) this.#run((out) => round.tick(nowMs, out))
     if (everyMs === 0) return
@@ -246,15 +256,35 @@ export class TombstoneGc implements Service {
     if (this.#round !== undefined || this.#readingCandidates) return
     this.#hasExpired = this.expiredRows.isDue(nowMs)
     if (!governor.may('reaping')) return
-    const hasTombstones = nowMs >= this.#nextMs && replica.tombstones.count + replica.tombstones.prunable > 0
+    const isDue = nowMs >= this.#nextMs || (this.#isShortOfRoom && nowMs >= this.#lookedMs + everyMs)
+    const hasTombstones = isDue && replica.tombstones.count + replica.tombstones.prunable > 0
     // Expiry makes tombstones. They go first once their table is half full, because an overflow costs writes to the disk.
     const yields = hasTombstones && (this.#wasExpiry || replica.tombstones.isAboutToOverflow)
     this.#wasExpiry = this.#hasExpired && !yields
     if (this.#wasExpiry) return this.#beginExpiry()
     if (!hasTombstones) return
-    // Jitter keeps members out of step. It is drawn only when there is work.
-    this.#nextMs = nowMs + everyMs * (0.5 + random.below(1024) / 1024)
+    this.#lookedMs = nowMs
+    this.#nextMs = nowMs + this.#pauseMs()
     this.#begin()
+  }
+
+  get #cadence(): Cadence {
+    const { everyMs, membership } = this.#deps
+    return cadenceOf(everyMs, presentMembers(membership.state).length)
+  }
+
+  /** Where rounds share no flush, jitter keeps them out of step. It is drawn only when there is work. */
+  #pauseMs(): number {
+    const { clock, random } = this.#deps
+    const cadence = this.#cadence
+    if (cadence.gatherMs > 0) return untilNextTurnMs(cadence, clock.wallMs())
+    return cadence.intervalMs * (0.5 + random.below(1024) / 1024)
+  }
+
+  /** The table of tombstones is half full, or others wait on the disk. It cannot wait for a stretched interval then. */
+  get #isShortOfRoom(): boolean {
+    const { tombstones } = this.#deps.replica
+    return tombstones.isAboutToOverflow || !tombstones.isComplete
   }
 
   get #roomBytes(): number {
@@ -331,7 +361,10 @@ export class TombstoneGc implements Service {
     const { isUrgent, rateLimit } = this.expiredRows
     const { batches, share } = isUrgent ? URGENT_ROUND : NORMAL_ROUND
     const batchKeys = Math.ceil(Math.max(MIN_KEYS, rateLimit * share))
-    return { batchKeys, roundKeys: Math.min(limits.gcKeys, batches * batchKeys) }
+    // In a large cluster, the messages of a round cost more than its keys.
+    const roundKeys =
+      this.#cadence.gatherMs > 0 ? limits.gcKeys : Math.min(limits.gcKeys, batches * batchKeys)
+    return { batchKeys, roundKeys }
   }
 
   /** Members that are down or rebuilding, and would stop any round. */
@@ -411,7 +444,7 @@ export class TombstoneGc implements Service {
   }
 
   #ended({ collected, stoppedBy }: GcOutcome): void {
-    const { log } = this.#deps
+    const { log, replica } = this.#deps
     const keys = this.#round?.task.keys ?? []
     const pruned = collected.filter((index) => keys[index]?.isLive === true).length
     this.#round = undefined
@@ -422,8 +455,8 @@ export class TombstoneGc implements Service {
     if (stoppedBy.length > 0) this.#reportStopped(stoppedBy)
     else if (collected.length > 0) {
       log.debug('reaped', { keys: collected.length })
-      // There may be more.
-      this.#nextMs = 0
+      // Tombstones that have come of age during the round are too few for another one.
+      if (replica.tombstones.isWalking) this.#nextMs = 0
     }
   }
 

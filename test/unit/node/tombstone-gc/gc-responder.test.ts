@@ -91,6 +91,7 @@ function member() {
     history: () => world.history,
     now: () => 0,
     batchKeys: () => 2,
+    gatherMs: () => 0,
     pastMs: () => 0,
     isRemembered: () => world.isWatched,
     reply: (_: string, message: GcMessage) => said.push(message),

@@ -1,4 +1,5 @@
 /** Which rounds a node begins, whom it blames when they stop, and a member's part in removing expired values. */
+
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import { digestOf, makeRowKey, rowObject } from '../../../../src/kernel/index.js'
@@ -12,6 +13,7 @@ import { TombstoneGc } from '../../../../src/node/tombstone-gc/tombstone-gc.js'
 import { atomicBucket } from '../../../../src/protocol/atomic/key-space.js'
 import { encodeRemoved } from '../../../../src/protocol/atomic/register.js'
 import { removalOf } from '../../../../src/protocol/hints/expiry.js'
+import { cadenceOf } from '../../../../src/protocol/tombstone-gc/cadence.js'
 import { GcHistory } from '../../../../src/protocol/tombstone-gc/history.js'
 import { allKeys, keysIn } from '../../../../src/protocol/tombstone-gc/round.js'
 import { GcWatchList } from '../../../../src/protocol/tombstone-gc/watch-list.js'
@@ -153,10 +155,7 @@ test('TombstoneGc counts its rounds, and names the member that stops one', (t) =
     t.deepEqual([plain.gc.stoppedBy[0]?.reason, expiry.gc.expiryStoppedBy[0]?.reason], [reason, ofExpiry])
     t.deepEqual(plain.gc.counts, { rounds: 1, stopped, collected: gone, pruned: 0, expired: 0 })
     t.deepEqual(expiry.gc.counts, { rounds: 1, stopped, collected: 0, pruned: 0, expired: gone })
-    t.deepEqual(
-      [expiry.node.logged, expiry.asked(), plain.asked()],
-      [[`finished ${!reason}`], 'abc', reason ? '' : 'abc'],
-    )
+    t.deepEqual([expiry.node.logged, expiry.asked(), plain.asked()], [[`finished ${!reason}`], 'abc', ''])
     plain.tombstones.forget(KEY)
     t.deepEqual(plain.gc.stoppedBy, [])
   }
@@ -218,6 +217,7 @@ function removing(keys: GcKey[], hint?: object | string, twist = AS_IS) {
       now: () => 0,
       pastMs: () => 10,
       batchKeys: () => 9,
+      gatherMs: () => 0,
       flush,
     }),
   )
@@ -319,7 +319,7 @@ test('ExpiredRows neither proposes a row that it cannot trust nor drops its entr
     })
     withRow({ object: EXPIRING })(node)
     twist(node)
-    const rows = new ExpiredRows(node.deps({ everyMs: 1, expiryGraceMs: 1 }))
+    const rows = new ExpiredRows(node.deps({ everyMs: 1, expiryGraceMs: 1 }), () => cadenceOf(1, 3))
     const found: number[] = []
     rows.pastMs()
     node.timeline.advance(2_000)
