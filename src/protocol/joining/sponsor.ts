@@ -7,9 +7,9 @@
  * gossiping it.
  *
  * In a cluster with data, no member is asked and no write is held back. The sponsor records the join, and the new node
- * receives its partitions before it serves reads (docs/internals/correctness.md). Others wait for that, except
- * the nodes of a new zone: alone, its first one would receive a copy of everything. Nor do they wait for a move that
- * stands still, since a new node may be what it needs.
+ * receives its partitions before it serves reads (docs/internals/correctness.md). Further nodes join the same move,
+ * because one after the other they would receive rows only to pass them on. They wait for any other move, unless it stands
+ * still: a new node may be what it needs.
  *
  * A known name with an empty directory is a member that lost its disk, provided that no member still reaches the old
  * process. It gets its old identity, continues the boot count, and is marked incomplete until it is rebuilt from the
@@ -34,7 +34,7 @@ import {
   memberWithSameName,
   withReplacement,
 } from '../membership/replacement.js'
-import { sameDigest } from '../membership/ring.js'
+import { type Ring, sameDigest } from '../membership/ring.js'
 import {
   type ClusterState,
   departed,
@@ -48,7 +48,7 @@ import {
   withChangeWithoutTransfer,
   withFacts,
 } from '../membership/state.js'
-import { hostsByProcess } from '../membership/table.js'
+import { hostOf, hostsByProcess } from '../membership/table.js'
 import { asFacts } from '../membership/versions.js'
 import { isBeingAdded } from '../membership/zones.js'
 
@@ -261,11 +261,11 @@ export class Sponsor {
 
   #admit(attempt: JoinAttempt, out: MembershipEffect[]): void {
     const { from, request, present, view } = attempt
-    const { ring, confirmed, own } = this.#membership
+    const { state, ring, confirmed, own } = this.#membership
     // It may have lost part of the membership too. With new members it would become a second cluster.
     if (own.incomplete && !confirmed) return decline(out, from, request, 'later', UNHEARD)
     const isMoving = ring.moving.size > 0
-    if (isMoving && !view.isMoveStalled && !isBeingAdded(this.#membership.state, request.zone))
+    if (isMoving && !view.isMoveStalled && !isGrowing(state, ring) && !isBeingAdded(state, request.zone))
       return decline(out, from, request, 'later', MOVING)
     const needsTransfer = isMoving || !view.empty
     // A new node knows only its sponsor's GC marks, so it would take deleted values from an old copy. A node that
@@ -423,6 +423,15 @@ export class Sponsor {
   #abort({ asked, nodeId }: Round, out: MembershipEffect[]): void {
     for (const to of asked) out.push({ kind: 'tell', to, message: { type: 'joinAbort', id: 0, nodeId } })
   }
+}
+
+/** True if partitions move to other members because of a join. New members may have added their cores since. */
+function isGrowing(state: ClusterState, { moving }: Ring): boolean {
+  if (state.changes.findLast(({ kind }) => kind !== 'cores')?.kind !== 'join') return false
+  return [...moving.values()].some(({ current, pending }) => {
+    const hosts = current.map((id) => hostOf(state, id))
+    return pending.some(({ list }) => list.some((id) => !hosts.includes(hostOf(state, id))))
+  })
 }
 
 const TOO_OLD =
