@@ -390,6 +390,35 @@ for (const [name, Store] of STORES) {
     t.deepEqual(await a.store.ids(), ['laptop', 'numbered', 'other', 's', 'shared', 'tablet'])
   })
 
+  test(`${name}: groupUsers keeps stored sessions, and stores with and without it end each other's`, async (t) => {
+    const { a: plain, bucket } = await opened(Store, db, BY_USER)
+    const grouped = storeOn(Store, db, { ...BY_USER, bucket, groupUsers: true })
+    const user = 'https://id/al'
+    for (const id of ['idle', 'used']) await plain.set(id, sessionOf(user))
+    await grouped.set('new', sessionOf(user))
+    await grouped.touch('used', (await grouped.get('used'))!)
+    t.is(
+      await db.bucket(`${bucket}-users@grouped`).count({ prefix: '"https:\\u002f\\u002fid\\u002fal"/' }),
+      2,
+    )
+    for (const { store } of [plain, grouped])
+      t.deepEqual((await idsOf(store, user)).sort(), ['idle', 'new', 'used'])
+    t.is(await plain.store.destroyAllOf(user, { except: 'idle' }), 2)
+    t.is(await grouped.store.destroyAllOf(user), 1)
+    t.deepEqual(await plain.store.ids(), ['s'])
+  })
+
+  test(`${name}: groupUsers 'only' ends sessions of the ungrouped list without reading it`, async (t) => {
+    const { a: plain, bucket } = await opened(Store, db, BY_USER)
+    const only = storeOn(Store, db, { ...BY_USER, bucket, groupUsers: 'only' })
+    await plain.set('old', sessionOf('al'))
+    await only.set('new', sessionOf('al'))
+    t.deepEqual([await idsOf(only.store, 'al'), await only.store.ids()], [['new'], ['new', 'old', 's']])
+    await only.store.destroyAllOf('al')
+    t.deepEqual(await only.store.ids(), ['s'])
+    t.throws(() => new Store(db, { groupUsers: 'yes' as never }), { message: /groupUsers must be/ })
+  })
+
   test(`${name}: logging out everywhere also ends sessions that were saved without userOf`, async (t) => {
     const { a, b, bucket } = await opened(Store, db, BY_USER)
     const older = storeOn(Store, db, { bucket })

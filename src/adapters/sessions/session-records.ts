@@ -21,7 +21,7 @@ import { type Merge, newest } from '../../client/merges.js'
 import { limits } from '../../common/limits.js'
 import { type Expiring, ExpirySupport, pagesOf, purge } from '../expiring.js'
 import { currentVersions, generationOf, inGeneration, type Lineage } from './session-generations.js'
-import { type Listing, SessionUsers } from './session-users.js'
+import { type GroupUsers, type Listing, SessionUsers } from './session-users.js'
 
 /** What the stores need of a session. */
 export interface SessionData {
@@ -81,6 +81,7 @@ export interface RecordOptions {
   readonly bucket: string
   readonly merge: Merge<Expiring<SessionData>> | undefined
   readonly userOf: ((session: SessionData) => unknown) | undefined
+  readonly groupUsers: GroupUsers
 }
 
 const HOUR_MS = 60 * 60 * 1_000
@@ -155,7 +156,7 @@ export class SessionRecords {
       versions.reduce((best, version) => (endOf(version) > endOf(best) ? version : best)).value
     this.#sessions = db.bucket(bucket, { merge: longestLived })
     this.#logouts = db.bucket<Expiring<true>>(`${bucket}-logouts`, { merge: newest })
-    this.users = new SessionUsers(db, bucket, this.#expiry)
+    this.users = new SessionUsers(db, bucket, this.#expiry, options.groupUsers)
     this.#options = options
   }
 
@@ -201,6 +202,7 @@ export class SessionRecords {
         return await this.destroy(id, ttlMs)
       listing = { user, untilMs, sinceMs: untilMs > 0 ? undefined : unlisted?.savedAt.getTime() }
     }
+    if (listing !== undefined && this.#options.groupUsers) listing = { ...listing, isGrouped: true }
     const record = { value: data, revision, until: expiryMs, listing, lineage }
     const until = expiryMs + graceMsOf(lineage)
     const expiring = { ...record, expires: expiryMs, until, checkedMs: Date.now() }
@@ -289,7 +291,12 @@ export class SessionRecords {
     const user = this.#userOf(data)
     // A store without `userOf` may have extended the session beyond its entry.
     const listedUntil = ({ listing }: SessionRecord) =>
-      listing && listing.user === user && listing.untilMs > Date.now() ? listing.untilMs : 0
+      listing &&
+      listing.user === user &&
+      (listing.isGrouped || !this.#options.groupUsers) &&
+      listing.untilMs > Date.now()
+        ? listing.untilMs
+        : 0
     const savedMs = ({ value: { listing }, writtenAt }: Version<SessionRecord>) =>
       (listing?.user === user ? listing?.sinceMs : undefined) ?? writtenAt.getTime()
     const revisions = records.map(({ revision = 0 }) => revision)

@@ -5,10 +5,17 @@
  * An entry counts only once a listing has shown it. Listings ask a majority of the owners, and no fallbacks, so later ones show it too. A session
  * is *unlisted* until then, as in a partition, or if a store without `userOf` has saved it. To end those too, the key `"user"` says when all were last
  * ended. Each load of an unlisted session reads that key, and each write tries to list the session.
+ *
+ * With `groupUsers`, entries go to a grouped bucket, so that a listing asks only one user's owners. Such a store takes a session
+ * that is listed in the plain bucket for unlisted, which moves it over. Stores with and without the option read both buckets,
+ * because they run side by side while it is rolled out.
  */
 import type { Bucket, Quorum } from '../../client/bucket.js'
 import type { Client } from '../../client/client.js'
+import type { RotundaError } from '../../client/errors.js'
 import { newest } from '../../client/merges.js'
+import { GROUPED_SUFFIX } from '../../common/groups.js'
+import { limits } from '../../common/limits.js'
 import { type Expiring, type ExpirySupport, pagesOf, purge } from '../expiring.js'
 
 /** What a session's record notes about its entry in the bucket of users. */
@@ -18,7 +25,11 @@ export interface Listing {
   readonly untilMs: number
   /** Of an unlisted session that has been written again: the cluster's time of its first write. */
   readonly sinceMs?: number | undefined
+  /** The entry is in the grouped bucket. */
+  readonly isGrouped?: true
 }
+
+export type GroupUsers = boolean | 'only'
 
 /** The key of a user may name a session that was not ended. */
 interface Entry extends Expiring<true> {
@@ -34,8 +45,14 @@ const CONFIRM_MS = 1_000
 const CONFIRM_AGAIN_MS = 5_000
 
 /** The quotes keep one user's keys from beginning like another's. */
-function keyOf(user: string, id?: string): string {
-  return id === undefined ? JSON.stringify(user) : `${JSON.stringify(user)}/${id}`
+function keyOf(user: string): string {
+  return JSON.stringify(user)
+}
+
+/** A bucket of entries. */
+interface List {
+  readonly entries: Bucket<Entry>
+  prefixOf(user: string): string
 }
 
 /** Over HTTP, the time of a write is rounded down to a second. */
@@ -44,23 +61,36 @@ function latestMs(writtenAt: Date): number {
 }
 
 export class SessionUsers {
-  readonly #entries: Bucket<Entry>
+  readonly #notes: Bucket<Entry>
+  /** The list that this store writes, and all that it reads. */
+  readonly #own: List
+  readonly #lists: readonly List[]
   readonly #expiry: ExpirySupport
   #failedMs = Number.NEGATIVE_INFINITY
 
-  constructor(db: Pick<Client, 'bucket'>, bucket: string, expiry: ExpirySupport) {
-    this.#entries = db.bucket<Entry>(`${bucket}-users`, { merge: newest })
+  constructor(db: Pick<Client, 'bucket'>, bucket: string, expiry: ExpirySupport, groupUsers: GroupUsers) {
+    this.#notes = db.bucket<Entry>(`${bucket}-users`, { merge: newest })
+    const plain: List = { entries: this.#notes, prefixOf: (user) => `${keyOf(user)}/` }
+    const name = `${bucket}-users${GROUPED_SUFFIX}`
+    const hasGrouped = groupUsers || new TextEncoder().encode(name).length <= limits.bucketBytes
+    // Users such as `https://…` would all be one group.
+    const prefixOf = (user: string) => `${keyOf(user).replaceAll('/', '\\u002f')}/`
+    const grouped = hasGrouped ? [{ entries: db.bucket<Entry>(name, { merge: newest }), prefixOf }] : []
+    if (groupUsers === 'only') this.#lists = grouped
+    else this.#lists = groupUsers ? [...grouped, plain] : [plain, ...grouped]
+    this.#own = this.#lists[0]!
     this.#expiry = expiry
   }
 
   /** `ttlMs`: what is left of the session's life. Resolves with the listing's `untilMs`. */
   async add(user: string, id: string, ttlMs: number): Promise<number> {
     const untilMs = Date.now() + 2 * ttlMs
-    const key = keyOf(user, id)
-    await this.#expiry.set(this.#entries, key, { value: true }, 2 * ttlMs + HOUR_MS)
+    const { entries, prefixOf } = this.#own
+    const key = prefixOf(user) + id
+    await this.#expiry.set(entries, key, { value: true }, 2 * ttlMs + HOUR_MS)
     if (Math.abs(Date.now() - this.#failedMs) < CONFIRM_AGAIN_MS) return 0
     try {
-      const keys = this.#entries.keys({ prefix: key, limit: 1, r: 'quorum', timeoutMs: CONFIRM_MS })
+      const keys = entries.keys({ prefix: key, limit: 1, r: 'quorum', timeoutMs: CONFIRM_MS })
       for await (const listed of keys) if (listed === key) return untilMs
     } catch {
       this.#failedMs = Date.now()
@@ -68,36 +98,51 @@ export class SessionUsers {
     return 0
   }
 
+  /** An entry in the other list is left to expire. */
   async remove(user: string, id: string): Promise<void> {
-    await this.#entries.delete(keyOf(user, id))
+    await this.#own.entries.delete(this.#own.prefixOf(user) + id)
   }
 
   /** Removes the entry of a session that goes on. If this delete arrives late, it spares the entry of the next login. */
   async release(user: string, id: string): Promise<void> {
-    const read = await this.#entries.get(keyOf(user, id))
-    if (read.found) await this.#entries.delete(keyOf(user, id), { context: read.context })
+    for (const { entries, prefixOf } of this.#lists) {
+      const read = await entries.get(prefixOf(user) + id)
+      if (read.found) await entries.delete(prefixOf(user) + id, { context: read.context })
+    }
   }
 
   /** In pages. Some of these sessions have ended, have another user now, or are not written yet. */
   async *ids(user: string, r?: Quorum): AsyncGenerator<string[]> {
-    const prefix = keyOf(user, '')
-    for await (const keys of pagesOf(this.#entries.keys(r ? { prefix, r } : { prefix })))
-      yield keys.map((key) => key.slice(prefix.length))
+    const seen = new Set<string>()
+    for (const list of this.#lists) {
+      const prefix = list.prefixOf(user)
+      try {
+        for await (const keys of pagesOf(list.entries.keys(r ? { prefix, r } : { prefix }))) {
+          const ids = keys.map((key) => key.slice(prefix.length)).filter((id) => !seen.has(id))
+          for (const id of ids) seen.add(id)
+          yield ids
+        }
+      } catch (error) {
+        // The token of an application that has never used groups may name its buckets one by one.
+        const isOptional = list !== this.#own && list.entries !== this.#notes
+        if (!isOptional || (error as RotundaError)?.code !== 'FORBIDDEN') throw error
+      }
+    }
   }
 
   endUnlisted(user: string, except: string | undefined): Promise<void> {
-    return this.#expiry.set(this.#entries, keyOf(user), { value: true, except }, LONGEST_SESSION_MS)
+    return this.#expiry.set(this.#notes, keyOf(user), { value: true, except }, LONGEST_SESSION_MS)
   }
 
   /** Whether an unlisted session has been ended. `names`: its id and generation. Both times are the cluster's. */
   async hasEnded(user: string, names: readonly string[], savedAt: Date, r?: Quorum): Promise<boolean> {
-    const { versions } = await this.#entries.versions(keyOf(user), r ? { r } : {})
+    const { versions } = await this.#notes.versions(keyOf(user), r ? { r } : {})
     return versions.some(
       ({ value, writtenAt }) => latestMs(writtenAt) >= savedAt.getTime() && !names.includes(value.except!),
     )
   }
 
-  purge(): Promise<number> {
-    return purge(this.#entries)
+  async purge(): Promise<void> {
+    for (const bucket of new Set([this.#notes, this.#own.entries])) await purge(bucket)
   }
 }

@@ -29,6 +29,11 @@ export interface SessionOptions<Data> {
   readonly merge?: Merge<Expiring<Data>>
   /** Names the user of a session, if it has one, for `allOf` and `destroyAllOf`. They use a third bucket, with `-users` appended. */
   readonly userOf?: (session: Data) => User | null | undefined
+  /**
+   * Keeps the lists of `userOf` in a grouped bucket, with `-users@grouped` appended, so that a login costs the same in a cluster of any size.
+   * With `'only'`, `allOf` and `destroyAllOf` skip the ungrouped lists too: set it once no store runs without `groupUsers`. Default: false.
+   */
+  readonly groupUsers?: boolean | 'only'
 }
 
 /** Without `atomic`, two concurrent regenerates of a session end it. */
@@ -158,19 +163,29 @@ export class Sessions<Data extends SessionData> {
 
   constructor(
     db: SessionDatabase,
-    { bucket = 'sessions', ttlMs = DAY_MS, touchAfterMs, merge, userOf }: SessionOptions<Data>,
+    {
+      bucket = 'sessions',
+      ttlMs = DAY_MS,
+      touchAfterMs,
+      merge,
+      userOf,
+      groupUsers = false,
+    }: SessionOptions<Data>,
   ) {
     this.#ttlMs = milliseconds('ttlMs', ttlMs)
     this.#touchAfterMs = touchAfterMs === undefined ? undefined : milliseconds('touchAfterMs', touchAfterMs)
     this.#merge = merge as Merge<Expiring<SessionData>> | undefined
     if (userOf !== undefined && typeof userOf !== 'function')
       throw new TypeError('userOf must be a function, such as (session) => session.userId')
+    if (typeof groupUsers !== 'boolean' && groupUsers !== 'only')
+      throw new TypeError("groupUsers must be true, false or 'only'")
     this.#knowsUsers = userOf !== undefined
     this.#claims = new SessionClaims(db, bucket)
     this.#records = new SessionRecords(db, {
       bucket,
       merge: this.#merge,
       userOf: userOf as (session: SessionData) => unknown,
+      groupUsers,
     })
   }
 
