@@ -110,7 +110,7 @@ groups:
         annotations:
           summary: 'all owners of {{ $value }} partitions went down before they synced: acknowledged writes may be missing'
       - alert: RotundaRepairedWithoutQuorum
-        expr: max by (job, cluster, namespace, release) (rotunda_repairs_without_quorum_total unless rotunda_repairs_without_quorum_total == rotunda_repairs_without_quorum_total offset 1h) > 0
+        expr: max by (job, cluster, namespace, release) (rotunda_majority_loss_partitions) > 0
         labels: { severity: page }
         annotations:
           summary: 'a quorum of the owners of some keys had lost rows: writes that the other owners had missed are gone'

@@ -238,6 +238,9 @@ export interface ConditionJson {
   /** Losses of data that no operator has acknowledged. */
   readonly losses?: readonly LossJson[] | null
   readonly unsyncedLoss?: UnsyncedLossJson | null
+  /** Most owners of these partitions have lost their data, and with it any write that only they had. */
+  readonly majorityLoss?: UnsyncedLossJson | null
+  readonly withoutMajority?: WithoutMajorityJson | null
   /** Null if the cluster does not use atomic keys. */
   readonly atomic?: AtomicKeysJson | null
   /** Null if the cluster has never had a whole backup, and expects none. */
@@ -345,7 +348,12 @@ export interface RestartsJson {
   readonly lastSeconds: number
 }
 
-/** All owners of `partitions` went down with writes that they may not have synced. */
+/** Partitions that lack a majority of their owners now, because `members` are unreachable or being refilled. */
+export interface WithoutMajorityJson extends PartitionShareJson {
+  readonly members: readonly string[]
+}
+
+/** `partitions` have a copy, but it may lack the latest writes. */
 export type UnsyncedLossJson = Required<Omit<LossJson, 'cause'>>
 
 /** `partitions` of `of` were left without any copy, or with the cause `damage` without a whole one. */

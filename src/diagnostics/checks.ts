@@ -15,14 +15,15 @@ import {
   secrets,
 } from './configuration.js'
 import { expiry } from './expiry.js'
-import { type Check, type Finding, URGENCIES } from './finding.js'
+import { type Check, type Finding, foldAlike, URGENCIES } from './finding.js'
 import { clones, splitCluster, unmergedWrites } from './identity.js'
 import { unbuiltIndexes } from './indexes.js'
-import { lostData, unsyncedWrites } from './losses.js'
+import { lostData, lostMajority, unsyncedWrites } from './losses.js'
 import { joinNames } from './members.js'
 import {
   away,
   cutOff,
+  failingListings,
   missingMembers,
   network,
   pendingJoins,
@@ -61,9 +62,9 @@ const CHECKS: Readonly<Record<string, readonly Check[]>> = {
   ],
   restarts: [restartLoops],
   disks: [freeSpace, disk, compaction, lateScrub],
-  requests: [unansweredRequests, floodingCallers, shortages, failingClients],
+  requests: [failingListings, unansweredRequests, floodingCallers, shortages, failingClients],
   'atomic keys': [atomicKeys],
-  'lost data': [lostData, unmergedWrites, unsyncedWrites],
+  'lost data': [lostData, lostMajority, unmergedWrites, unsyncedWrites],
   memory: [memory],
   'processor cores': [processor],
   'open files': [openFiles],
@@ -107,7 +108,7 @@ export function findingsOf(survey: Survey): readonly Finding[] {
   const all = Object.values(CHECKS)
     .flat()
     .flatMap((check) => {
-      const found = check(survey)
+      const found = foldAlike(check(survey))
       if (missing.length === 0 || !STOPPING.has(check)) return found
       return found.map((finding) => ({ ...finding, remedy: `${finding.remedy} (${caution})` }))
     })

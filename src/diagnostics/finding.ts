@@ -1,5 +1,5 @@
 import type { ConditionJson } from '../common/cluster-json.js'
-import { isUp, processesByHost } from './members.js'
+import { isUp, joinNames, processesByHost } from './members.js'
 import type { Report, Survey, SurveyedMember } from './survey.js'
 
 /**
@@ -47,6 +47,25 @@ export function perHost(check: MemberCheck): Check {
       const found = each({ ...survey, members })
       return URGENCIES.flatMap((urgency) => found.filter((one) => one.urgency === urgency)).slice(0, 1)
     })
+}
+
+/** Up to this many alike findings are shown one by one. */
+const MAX_ALIKE = 3
+
+/** Folds findings that differ only in their member and their figures, so that they do not bury the others. */
+export function foldAlike(findings: readonly Finding[]): readonly Finding[] {
+  const shapes = findings.map(({ urgency, members, problem, remedy }, at) => {
+    if (members.length !== 1) return `${at}`
+    const words = problem.split(/[ :,;]+/).filter((word) => word !== members[0] && !/^[\d.]+$/.test(word))
+    return [urgency, remedy, ...words].join(' ')
+  })
+  return findings.flatMap((finding, at) => {
+    const alike = findings.filter((_, other) => shapes[other] === shapes[at])
+    const members = [...new Set(alike.flatMap((one) => one.members))]
+    if (alike.length <= MAX_ALIKE || members.length < alike.length) return finding
+    if (finding !== alike[0]) return []
+    return { ...finding, members, problem: `${finding.problem}; likewise ${joinNames(members.slice(1))}` }
+  })
 }
 
 /** True if every member is up, complete, and reachable by all that reported. */

@@ -1,9 +1,10 @@
 /** Words the loss of partitions: before a removal, after it, and until a loss of any cause is acknowledged. */
-import type { LossForecastJson, LossJson, PartitionShareJson } from '../common/cluster-json.js'
+import type { ConditionJson, LossForecastJson, LossJson, PartitionShareJson } from '../common/cluster-json.js'
 import { count } from './amounts.js'
 import type { Check } from './finding.js'
 import { joinNames } from './members.js'
 import { timeText } from './replicas.js'
+import type { Survey } from './survey.js'
 
 /** Hashing spreads keys evenly, so the share of partitions is the share of keys. */
 export function share(partitions: number, of: number): string {
@@ -75,14 +76,36 @@ export const lostData: Check = ({ members }) =>
     remedy: wayBackText(loss.name, loss.atMs),
   }))
 
-export const unsyncedWrites: Check = ({ members }) =>
-  members
-    .flatMap(({ report }) => report?.condition?.unsyncedLoss ?? [])
+/** The largest report, if any: a member may have heard only in part. */
+export function largestOf<Share extends PartitionShareJson>(
+  { members }: Survey,
+  pick: (condition: ConditionJson) => Share | null | undefined,
+): Share[] {
+  return members
+    .flatMap(({ report }) => (report?.condition && pick(report.condition)) ?? [])
     .sort((one, other) => other.partitions / other.of - one.partitions / one.of)
     .slice(0, 1)
-    .map(({ name, members, partitions, of, atMs }) => ({
-      urgency: 'soon',
+}
+
+export const lostMajority: Check = (survey) => {
+  const hasAtomicKeys = survey.members.some(({ report }) => report?.condition?.atomic != null)
+  const atomic = hasAtomicKeys
+    ? '. An atomic counter may have gone back, and a held lock may be granted again'
+    : ''
+  return largestOf(survey, ({ majorityLoss }) => majorityLoss).map(
+    ({ name, members, partitions, of, atMs }) => ({
+      urgency: 'now',
       members,
-      problem: `Acknowledged writes may be missing: all owners of ${share(partitions, of)} went down without syncing their last writes, as in a power cut. They were back at ${timeText(new Date(atMs).toISOString())}`,
-      remedy: `Have your applications check or repeat the writes and deletes of the last minute before the outage. --durability fsync prevents this. Then: rotunda acknowledge-loss ${name}`,
-    }))
+      problem: `Acknowledged writes may be lost: most owners of ${share(partitions, of)} lost their data before ${timeText(new Date(atMs).toISOString())}, and with it the writes that the others had missed${atomic}`,
+      remedy: `Was another member down or cut off before? Check or repeat the writes since then (docs/recovery.md#losing-most-copies). Then: rotunda acknowledge-loss ${name}`,
+    }),
+  )
+}
+
+export const unsyncedWrites: Check = (survey) =>
+  largestOf(survey, ({ unsyncedLoss }) => unsyncedLoss).map(({ name, members, partitions, of, atMs }) => ({
+    urgency: 'soon',
+    members,
+    problem: `Acknowledged writes may be missing: all owners of ${share(partitions, of)} went down without syncing their last writes, as in a power cut. They were back at ${timeText(new Date(atMs).toISOString())}`,
+    remedy: `Have your applications check or repeat the writes and deletes of the last minute before the outage. --durability fsync prevents this. Then: rotunda acknowledge-loss ${name}`,
+  }))

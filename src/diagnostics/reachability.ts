@@ -4,6 +4,7 @@ import type { MemberJson } from '../common/cluster-json.js'
 import { hostName, isCoreName } from '../common/core-names.js'
 import { duration } from './amounts.js'
 import type { Check, Finding } from './finding.js'
+import { largestOf, share } from './losses.js'
 import { isUp, joinNames, urlOf } from './members.js'
 import { PROBES_ONLY_REMEDY } from './requests.js'
 import { type Survey, type SurveyedMember, supportsMemberProxy } from './survey.js'
@@ -24,6 +25,21 @@ export const unableToServe: Check = (survey) =>
         : 'Check the network between the peer ports (--peer-listen), and start members that do not run',
     }
   })
+
+/** Fallbacks keep single keys working, which hides this. A member that serves nothing at all has its own finding. */
+export const failingListings: Check = (survey) =>
+  largestOf(survey, ({ reasons, withoutMajority }) => (reasons.length === 0 ? withoutMajority : null)).map(
+    ({ members, partitions, of }) => {
+      const names = members.filter((name) => !isCoreName(name) || !members.includes(hostName(name)))
+      return {
+        urgency: 'now',
+        members: names,
+        problem: `Listings, queries, exports and new watches fail: without ${joinNames(names)}, ${share(partitions, of)} lack a majority of their owners. Only calls within a group of another partition work`,
+        remedy:
+          'Bring those members back, or wait until "rotunda status" shows that their copies are restored',
+      }
+    },
+  )
 
 /** Members that no answering member reaches. Worker processes do not count. */
 export function missingMembers(survey: Survey): readonly SurveyedMember[] {

@@ -167,6 +167,7 @@ function healthMeasurements(running: NodeParts, out: Map<Series, number>): void 
   out.set('lost_partitions', lost)
   out.set('damaged_partitions', damaged)
   out.set('unsynced_loss_partitions', losses.unsynced?.partitions ?? 0)
+  out.set('majority_loss_partitions', losses.majority?.partitions ?? 0)
   out.set('repairs_without_quorum_total', losses.repairsWithoutQuorum)
   out.set('atomic_unserved_partitions', running.atomicAvailability.report?.unserved ?? 0)
 }

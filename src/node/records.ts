@@ -32,6 +32,8 @@ export const RECORDS = {
   diskLosses: 'disk-losses',
   /** Those with the cause `unsynced`, which builds before 0.5.0 cannot read. */
   unsyncedLosses: 'unsynced-losses',
+  /** Those with the cause `majority`, which builds before 0.6.0 cannot read. */
+  majorityLosses: 'majority-losses',
   /** How much this replica has of each partition while it is refilled. Earlier builds ignore it. */
   copies: 'copies',
   /** The partitions that have been copied here for a move under way. Earlier builds ignore it. */

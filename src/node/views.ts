@@ -20,7 +20,7 @@ import { runOf } from '../protocol/tombstone-gc/history.js'
 import { clientAddress } from '../wire/client-address.js'
 import type { Explained } from './administration.js'
 import type { ClusterView, Condition, MemberView, RingView } from './cluster-view.js'
-import { reasonsForNoQuorum } from './health/quorum-reach.js'
+import { partitionsWithoutMajority, reasonsForNoQuorum } from './health/quorum-reach.js'
 import { unbuiltIndexes } from './indexes/cluster-indexes.js'
 import type { NodeOptions } from './options.js'
 import { isMeasured } from './rebalance/room.js'
@@ -263,6 +263,8 @@ export function conditionOf(deps: ConditionDeps): Condition {
     restarts: running.restarts.recent,
     losses: running.losses.open,
     unsyncedLoss: running.losses.unsynced,
+    majorityLoss: running.losses.majority,
+    withoutMajority: partitionsWithoutMajority(running.membership, running.peers),
     atomic: running.atomicAvailability.report,
     lastBackup: lastBackupOf(running.membership.state),
     pace: { ...running.pace.inEffect, ...running.governor.moving, transferRate: options.transferRate },

@@ -210,6 +210,9 @@ export const WIRE_OF_REPAIR_REQUESTS = 14
 /** From this wire version on a node can read losses with the cause `unsynced`. */
 export const WIRE_OF_UNSYNCED_LOSSES = 15
 
+/** From this wire version on a node can read losses with the cause `majority`. */
+export const WIRE_OF_MAJORITY_LOSSES = 16
+
 /** From this wire version on members accept narrow tokens. */
 export const WIRE_OF_NARROW_TOKENS = 13
 /** From this version on, members decrypt the watch cursors of narrow tokens. */

@@ -49,7 +49,7 @@ tests:
       - { series: 'rotunda_lost_partitions{instance="a"}', values: 26x20 }
       - { series: 'rotunda_lost_partitions{instance="b"}', values: 26x20 }
       - { series: 'rotunda_damaged_partitions{instance="a"}', values: 3x20 }
-      - { series: 'rotunda_repairs_without_quorum_total{instance="a"}', values: 1x300 }
+      - { series: 'rotunda_majority_loss_partitions{instance="a"}', values: 16x60 0x20 }
       - { series: 'rotunda_atomic_unserved_partitions{instance="a"}', values: 0 77x20 }
       - { series: 'rotunda_atomic_unserved_partitions{instance="b"}', values: 0x21 }
     alert_rule_test:

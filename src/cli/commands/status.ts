@@ -5,7 +5,7 @@ import type { Invocation } from '../../config/settings.js'
 import { count } from '../../diagnostics/amounts.js'
 import { clocks, placement } from '../../diagnostics/configuration.js'
 import { expiry } from '../../diagnostics/expiry.js'
-import { lostData } from '../../diagnostics/losses.js'
+import { lostData, lostMajority } from '../../diagnostics/losses.js'
 import {
   copiesByZone,
   joinNames,
@@ -104,9 +104,14 @@ async function warningLines(url: URL, { condition, move, members }: ClusterJson)
   const isChanging = move != null || members.some(({ status }) => status === 'leaving')
   // The line on the move says it already.
   const stalls = stalledJobs({ ...look, stalls: look.stalls?.filter(({ job }) => job !== 'move') })
-  const problems = [...stalls, ...lostData(look), ...clocks(look), ...expiry(look), ...placement(look)].map(
-    ({ problem }) => problem,
-  )
+  const problems = [
+    ...stalls,
+    ...lostData(look),
+    ...lostMajority(look),
+    ...clocks(look),
+    ...expiry(look),
+    ...placement(look),
+  ].map(({ problem }) => problem)
   return [...(isChanging ? diskLines(look) : []), ...problems]
 }
 

@@ -1,5 +1,6 @@
 /** Tells whether this process reaches enough members for a quorum. A member counts once, however many processes it has. */
 
+import type { WithoutMajorityJson } from '../../common/cluster-json.js'
 import { quorum } from '../../protocol/coordinator/quorum.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf } from '../../protocol/membership/state.js'
@@ -15,6 +16,20 @@ export function reasonsForNoQuorum(membership: Membership, peers: Peers): string
   const site = ring.zones.within(ring.members, ring.zones.of(self))
   const needed = quorum(membersOf(site, membership).size)
   return shortOf(needed, site, membership, peers).length === 0 ? [] : reasons
+}
+
+/** The partitions that lack a majority of reachable, complete owners. One is enough to fail a listing. */
+export function partitionsWithoutMajority(
+  { ring, self, state }: Membership,
+  peers: Peers,
+): WithoutMajorityJson | undefined {
+  const counts = (id: string) => (id === self || peers.isUp(id)) && factsOf(state, id)?.incomplete !== true
+  const missing = state.facts.filter(({ id }) => !counts(id))
+  const isThere = (owner: string) => missing.every(({ id }) => id !== owner)
+  const short = ring.owners.filter((owners) => owners.filter(isThere).length < quorum(owners.length))
+  if (short.length === 0) return undefined
+  const named = missing.filter(({ id }) => short.some((owners) => owners.includes(id)))
+  return { partitions: short.length, of: ring.partitions, members: named.map(({ name }) => name).sort() }
 }
 
 /**

@@ -10,6 +10,7 @@ import type { LossJson, UnsyncedLossJson } from '../../common/cluster-json.js'
 import { limits } from '../../common/limits.js'
 import type { Clock } from '../../ports/clock.js'
 import type { Log } from '../../ports/log.js'
+import { usesAtomicKeys } from '../../protocol/atomic/floor.js'
 import {
   DISK_CAUSES,
   type DiskCause,
@@ -25,40 +26,59 @@ import {
   type Loss,
   mergeLoss,
   partitionsWithoutCopy,
+  partitionsWithRemovedMajority,
 } from '../../protocol/losses/losses.js'
 import type { Membership } from '../../protocol/membership/membership.js'
-import { type Change, factsOf } from '../../protocol/membership/state.js'
+import { type Change, factsOf, movesOf, removedBy } from '../../protocol/membership/state.js'
 import { hostOf, type Table } from '../../protocol/membership/table.js'
 import type { Message } from '../../wire/messages.js'
-import { WIRE_OF_DISK_LOSSES, WIRE_OF_LOSSES, WIRE_OF_UNSYNCED_LOSSES } from '../../wire/versions.js'
+import {
+  WIRE_OF_DISK_LOSSES,
+  WIRE_OF_LOSSES,
+  WIRE_OF_MAJORITY_LOSSES,
+  WIRE_OF_UNSYNCED_LOSSES,
+} from '../../wire/versions.js'
 import type { LossAcknowledgement } from '../administration.js'
 import { GossipedRecord, type Saved } from '../membership/gossiped-record.js'
 import { listIn, RECORDS } from '../records.js'
 import type { MessageHandlers, Service } from '../service.js'
-import type { ReopenReport, StorageGuard } from '../storage/index.js'
+import type { ReopenReport, RowRead, StorageGuard } from '../storage/index.js'
 
 const TELL_EVERY_MS = 2_000
-/** Rows are recovered one by one, and a damaged block has many. */
-const WARN_EVERY_MS = 1_000
+
+/** A build refuses a list with a cause that it does not know, so each later cause has a list of its own. */
+const DISK_LISTS = [
+  { name: RECORDS.diskLosses, wire: WIRE_OF_DISK_LOSSES, causes: ['disks', 'damage'] },
+  { name: RECORDS.unsyncedLosses, wire: WIRE_OF_UNSYNCED_LOSSES, causes: ['unsynced'] },
+  { name: RECORDS.majorityLosses, wire: WIRE_OF_MAJORITY_LOSSES, causes: ['majority'] },
+]
+
+const EVENTS = {
+  disks: 'partitions-lost',
+  damage: 'partitions-damaged',
+  unsynced: 'unsynced-writes-lost',
+  majority: 'repaired-without-quorum',
+} as const
 
 interface LossRegisterDeps {
   readonly clock: Clock
-  readonly log: Pick<Log, 'error' | 'warn'>
+  readonly log: Pick<Log, 'error'>
   readonly guard: Pick<StorageGuard, 'write' | 'readSystem'>
   readonly membership: Pick<Membership, 'self' | 'state' | 'ring'>
   readonly peers: { readonly ids: readonly string[] }
   send(to: string, message: Message): void
   wireWith(peer: string): number
+  /** Makes new versions of atomic keys higher than any that may be lost. */
+  outrunLostVersions(): void
 }
 
 export class LossRegister implements Service {
   readonly handlers: MessageHandlers
-  /** Counts the calls of `foundWithoutQuorum` that named partitions. */
+  /** Counts this node's repairs that have found a loss with the cause `majority`. */
   repairsWithoutQuorum = 0
   readonly #deps: LossRegisterDeps
   readonly #losses = new Map<string, Loss>()
   #diskLosses: readonly DiskLoss[] = []
-  #warnAtMs = 0
   /** The table that was last searched for partitions without a copy. */
   #searched: Table | undefined
   readonly #record: GossipedRecord
@@ -85,17 +105,18 @@ export class LossRegister implements Service {
 
   /** Reads the stored records. Until then the register only listens. */
   load(): void {
-    const { guard } = this.#deps
-    guard.readSystem(RECORDS.losses, (removals) => {
-      guard.readSystem(RECORDS.diskLosses, (disks) => {
-        guard.readSystem(RECORDS.unsyncedLosses, (unsynced) => {
-          this.#learn(listIn(removals, decodeLosses))
-          this.#learnOfDisks([disks, unsynced].flatMap((record) => listIn(record, decodeDiskLosses)))
-          this.#record.loaded()
-          this.adopted()
-        })
-      })
-    })
+    const names = [RECORDS.losses, ...DISK_LISTS.map(({ name }) => name)]
+    const readNext = (records: readonly RowRead[]): void => {
+      const name = names[records.length]
+      if (name !== undefined)
+        return this.#deps.guard.readSystem(name, (record) => readNext([...records, record]))
+      const [removals, ...disks] = records
+      this.#learn(listIn(removals, decodeLosses))
+      this.#learnOfDisks(disks.flatMap((record) => listIn(record, decodeDiskLosses)))
+      this.#record.loaded()
+      this.adopted()
+    }
+    readNext([])
   }
 
   /** The losses that no operator has acknowledged, oldest first. */
@@ -118,10 +139,18 @@ export class LossRegister implements Service {
     return this.#summaryOf(this.#openOf('unsynced'))
   }
 
-  /** Records a loss: no owner had a whole copy of these partitions. */
+  /** It is not among `open` either: usually nothing is missing, and later backups must not count as spoiled. */
+  get majority(): UnsyncedLossJson | undefined {
+    return this.#summaryOf(this.#openOf('majority'))
+  }
+
+  /** Records what a repair has found. Call it before this node counts as complete. */
   found(cause: DiskCause, found: readonly number[]): void {
     const { clock, membership } = this.#deps
     const { self: by, state, ring } = membership
+    if (found.length === 0) return
+    if (cause === 'majority') this.repairsWithoutQuorum++
+    if (cause !== 'unsynced') this.#deps.outrunLostVersions()
     const of = ring.partitions
     const known = partitionsOf(this.#openOf(cause), of)
     const partitions = found.filter((partition) => !known.has(partition))
@@ -132,19 +161,6 @@ export class LossRegister implements Service {
     const atMs = Math.max(0, Math.floor(clock.wallMs()), ...this.#diskLosses.map((loss) => loss.atMs + 1))
     this.#learnOfDisks([{ by, atMs, cause, partitions, of, members, acknowledged: false }])
     this.#tell(this.#deps.peers.ids)
-  }
-
-  /**
-   * This node goes on with a whole copy of these partitions, but a quorum of their owners had lost rows. A write that
-   * the other owners had missed is gone. Usually there is none, and no node can tell, so no loss is recorded.
-   */
-  foundWithoutQuorum(partitions: readonly number[]): void {
-    const { clock, log, membership } = this.#deps
-    if (partitions.length === 0) return
-    this.repairsWithoutQuorum++
-    if (clock.monotonicMs() < this.#warnAtMs) return
-    this.#warnAtMs = clock.monotonicMs() + WARN_EVERY_MS
-    log.warn('repaired-without-quorum', { partitions: partitions.length, of: membership.ring.partitions })
   }
 
   /** Calls back once all records so far are on the disk. Never, if the node stops first. */
@@ -188,6 +204,26 @@ export class LossRegister implements Service {
       if (isOwn)
         this.#publish([{ member, partitions: lost.length, of: table.partitions, acknowledged: false }])
     }
+    if (usesAtomicKeys(state)) this.#recordRemovedMajority()
+  }
+
+  /** The remaining owners record it. The record has the removal's time, so a restart does not undo its acknowledgement. */
+  #recordRemovedMajority(): void {
+    const { self: by, state, ring } = this.#deps.membership
+    const partitions = partitionsWithRemovedMajority(state)
+    const owners = partitions.flatMap((partition) => movesOf(state).current[partition]!.list)
+    if (!owners.includes(by)) return
+    const members = [...new Set(owners.map((id) => hostOf(state, id)))]
+    const { atMs } = state.changes.findLast((change) => members.includes(removedBy(change) ?? ''))!
+    const of = ring.partitions
+    const known = partitionsOf(
+      this.#diskLosses.filter((loss) => loss.atMs === atMs),
+      of,
+    )
+    if (partitions.every((partition) => known.has(partition))) return
+    this.#deps.outrunLostVersions()
+    this.#learnOfDisks([{ by, atMs, cause: 'majority', partitions, of, members, acknowledged: false }])
+    this.#tell(this.#deps.peers.ids)
   }
 
   get isSaved(): boolean {
@@ -242,13 +278,7 @@ export class LossRegister implements Service {
       const open = this.#openOf(cause)
       if (open.every((loss) => before.includes(loss))) continue
       const { members, partitions, of } = this.#summaryOf(open)!
-      const event =
-        cause === 'disks'
-          ? 'partitions-lost'
-          : cause === 'damage'
-            ? 'partitions-damaged'
-            : 'unsynced-writes-lost'
-      this.#deps.log.error(event, { members: members.join(), partitions, of })
+      this.#deps.log.error(EVENTS[cause], { members: members.join(), partitions, of })
     }
   }
 
@@ -286,21 +316,11 @@ export class LossRegister implements Service {
         this.#send(peers, wire, { type: 'diskLossesKnown', id: 0, losses: encodeDiskLosses(losses) })
   }
 
-  /** Two lists, so that earlier builds still read the one that they know. */
   get #diskLists() {
-    const all = this.#diskLosses
-    return [
-      {
-        name: RECORDS.diskLosses,
-        wire: WIRE_OF_DISK_LOSSES,
-        losses: all.filter(({ cause }) => cause !== 'unsynced'),
-      },
-      {
-        name: RECORDS.unsyncedLosses,
-        wire: WIRE_OF_UNSYNCED_LOSSES,
-        losses: all.filter(({ cause }) => cause === 'unsynced'),
-      },
-    ]
+    return DISK_LISTS.map(({ causes, ...list }) => ({
+      ...list,
+      losses: this.#diskLosses.filter(({ cause }) => causes.includes(cause)),
+    }))
   }
 
   #send(peers: readonly string[], wire: number, message: Message): void {

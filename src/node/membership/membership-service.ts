@@ -12,6 +12,7 @@ import type { Log } from '../../ports/log.js'
 import type { Hello, Network } from '../../ports/network.js'
 import type { Random } from '../../ports/random.js'
 import type { Scheduler } from '../../ports/scheduler.js'
+import { withFloor } from '../../protocol/atomic/floor.js'
 import type { BucketProperties } from '../../protocol/buckets/buckets.js'
 import { Sponsor, type SponsorView } from '../../protocol/joining/sponsor.js'
 import type { Membership, MembershipEffect } from '../../protocol/membership/membership.js'
@@ -255,6 +256,13 @@ export class MembershipService implements Service {
     const host = hostOf(state, self)
     const others = presentMembers(state).filter((one) => !isAwaited(one) && hostOf(state, one.id) !== host)
     this.#mayBeOldCopy = others.length > 0 && !others.some(({ id }) => peers.isConnected(id))
+  }
+
+  /** Raises the floor of atomic keys. A lower one changes nothing. */
+  raiseFloor(floor: number): void {
+    const { latest, self } = this.#deps.membership
+    const raised = withFloor(latest, self, floor)
+    if (raised !== latest) this.offer(raised)
   }
 
   #view(): SponsorView {

@@ -47,7 +47,7 @@ interface RebuilderDeps {
   readonly peers: Peers
   readonly receiver: Pick<PageReceiver, 'refillBy' | 'lost'>
   readonly trees: Trees
-  readonly losses: Pick<LossRegister, 'found' | 'foundWithoutQuorum' | 'whenSaved'>
+  readonly losses: Pick<LossRegister, 'found' | 'whenSaved'>
   readonly durability: Durability
   /** True if this node can build hash trees and may compare them. */
   mayCompare(): boolean
@@ -287,7 +287,7 @@ export class Rebuilder implements Service {
     losses.found('disks', withCopy(Copy.none))
     losses.found('damage', withCopy(Copy.part))
     const isShort = (partition: number) => mayMissWrites(ring.owners[partition]!, soundOwners(partition))
-    if (this.#hasLostDurableRows) losses.foundWithoutQuorum(withCopy(Copy.whole).filter(isShort))
+    if (this.#hasLostDurableRows) losses.found('majority', withCopy(Copy.whole).filter(isShort))
     else
       losses.found(
         'unsynced',
@@ -365,7 +365,7 @@ export class Rebuilder implements Service {
     this.rowsRecovered++
     this.#nowhere.delete(latin1(rowKey))
     if (sound === 0) losses.found('damage', partitions)
-    else if (mayMissWrites(owners, sound)) losses.foundWithoutQuorum(partitions)
+    else if (mayMissWrites(owners, sound)) losses.found('majority', partitions)
   }
 
   /**

@@ -71,6 +71,11 @@ export class ClusterClock implements Clock, LeaseClock {
     return this.isChecking ? Math.max(latestMs, storable(this.hostMs())) : latestMs
   }
 
+  /** The latest time that any member shows, even if it is outvoted. */
+  fastestMs(): number {
+    return this.#at(this.wallMs(), this.time.fastestOffsetMs)
+  }
+
   hasEnded(expiryMs: number, writtenMs: number): boolean {
     return expiryMs <= this.#at(this.wallMs(), this.time.leaseOffsetMs(writtenMs))
   }

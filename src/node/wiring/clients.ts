@@ -1,7 +1,6 @@
 /** What clients use besides plain reads and writes: buckets, tokens, atomic keys and listing. */
 
 import { limits } from '../../common/limits.js'
-import { withFloor } from '../../protocol/atomic/floor.js'
 import { presentMembers } from '../../protocol/membership/state.js'
 import { Adoptions } from '../atomic/adoptions.js'
 import { AtomicKeys } from '../atomic/atomic-keys.js'
@@ -62,10 +61,7 @@ export function wireAtomic(base: Base, { membershipService, wireInUse, wireWith 
   const { clock, random } = base.ports
   const { admission, conversations, coordinator, forwards, replica, outbox, reads, reply } = base.requests
   const adoptions = new Adoptions({ clock, membership, wireWith, reply })
-  const raiseFloor = (floor: number) => {
-    const raised = withFloor(membership.latest, membership.self, floor)
-    if (raised !== membership.latest) membershipService.offer(raised)
-  }
+  const raiseFloor = (floor: number) => membershipService.raiseFloor(floor)
   const atomicKeys = new AtomicKeys({
     clock,
     random,

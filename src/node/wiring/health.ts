@@ -1,5 +1,6 @@
 /** What the node observes about itself and its cluster, for the doctor, the alerts and `/health/settled`. */
 
+import { floorAfterLoss, floorOf } from '../../protocol/atomic/floor.js'
 import { speaksOf } from '../../protocol/membership/versions.js'
 import { AtomicAvailability } from '../health/atomic-availability.js'
 import { ClientOutcomes } from '../health/client-outcomes.js'
@@ -19,7 +20,7 @@ import type { Cluster } from './cluster.js'
 
 export type Health = ReturnType<typeof wireHealth>
 
-export function wireHealth(base: Base, { wireWith }: Cluster, { tokens }: Settings) {
+export function wireHealth(base: Base, { membershipService, wireWith }: Cluster, { tokens }: Settings) {
   const { guard, governor, started, membership, peers, send } = base
   const { clock, log } = base.ports
   const { durability } = base.options
@@ -29,7 +30,18 @@ export function wireHealth(base: Base, { wireWith }: Cluster, { tokens }: Settin
   const restarts = new Restarts({ clock, membership, guard })
   const clocks = new ClockComparison({ clock, membership, peers, lacksMembership, wireWith, send })
   const atomicAvailability = new AtomicAvailability({ clock, membership, peers, durability, wireWith, send })
-  const losses = new LossRegister({ clock, log, guard, membership, peers, send, wireWith })
+  const outrunLostVersions = () =>
+    membershipService.raiseFloor(floorAfterLoss(floorOf(membership.state), clock.wallMs(), clock.fastestMs()))
+  const losses = new LossRegister({
+    clock,
+    log,
+    guard,
+    membership,
+    peers,
+    send,
+    wireWith,
+    outrunLostVersions,
+  })
   restarts.recordStart(started.report)
   losses.load()
   const register = new RegisterService({ clock, guard, membership, peers, send, wireWith })

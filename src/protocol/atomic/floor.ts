@@ -5,6 +5,7 @@
  * It is the stamp of a reserved entry among the bucket properties, which older builds carry too. Its two lowest values
  * record that the cluster uses atomic keys at all.
  */
+import { limits } from '../../common/limits.js'
 import { liveCount } from '../../kernel/index.js'
 import { type ClusterState, withBucket } from '../membership/state.js'
 import { atomicBucket } from './key-space.js'
@@ -45,4 +46,19 @@ export function mayForget(state: ClusterState, object: Uint8Array): boolean {
 /** The clock in microseconds. Safety needs no clock: it keeps versions growing after data was lost. */
 export function clockBallot(wallMs: number): number {
   return Math.min(Math.max(0, Math.floor(wallMs)) * 1_000, CLOCK_CAP)
+}
+
+/** Room for a million prepared ballots of one key. */
+const LEAP = 2 ** 30
+
+/**
+ * A floor above the versions that a loss of data may have taken; 0 if the clock is above them anyway. New machines may
+ * have set the cluster's time, `wallMs`, back. So it goes by `fastestMs`, the latest time that any member shows.
+ */
+export function floorAfterLoss(floor: number, wallMs: number, fastestMs: number): number {
+  if (floor < IN_USE) return 0
+  // Versions have counted up from a floor that is ahead of all clocks.
+  if (floor > clockBallot(fastestMs + 2 * limits.clockSkewMs)) return Math.min(floor + LEAP, HIGHEST_RESTORED)
+  const isCovered = fastestMs <= wallMs + limits.clockSkewMs || floor >= clockBallot(fastestMs)
+  return isCovered ? 0 : clockBallot(fastestMs + limits.clockSkewMs)
 }

@@ -1,5 +1,5 @@
 /**
- * Partitions of which every owner has lost rows: by an empty disk, a damaged table or log, or its removal. The owner
+ * Partitions of which all or most owners have lost rows: by an empty disk, a damaged table or log, or its removal. The owner
  * that finds no whole copy when it is refilled makes a record (replica/own-copies.ts).
  *
  * A record never changes, except that it is acknowledged. Several owners may record one partition, so the records of
@@ -11,9 +11,10 @@ import { isPartitionCount, readId } from '../membership/change-codec.js'
 
 /**
  * `disks`: no owner had a copy. `damage`: every copy that was left lacked some rows. `unsynced`: every owner went down
- * with writes that its durability mode had not synced yet. Builds before 0.5.0 refuse a list with that cause.
+ * with writes that its durability mode had not synced yet. `majority`: a whole copy was left, but the owners that lost
+ * theirs could have been the quorum of a write. Usually the others have that write too, but no node can tell.
  */
-export const DISK_CAUSES = ['disks', 'damage', 'unsynced'] as const
+export const DISK_CAUSES = ['disks', 'damage', 'unsynced', 'majority'] as const
 export type DiskCause = (typeof DISK_CAUSES)[number]
 
 export interface DiskLoss {

@@ -6,6 +6,7 @@
  * any order: the larger share stays, and so does an acknowledgement.
  */
 import { asFlag, ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
+import { quorum } from '../coordinator/quorum.js'
 import { isPartitionCount, readId } from '../membership/change-codec.js'
 import { type ClusterState, factsOf, isAwaited, movesOf, removed } from '../membership/state.js'
 import { hostOf } from '../membership/table.js'
@@ -50,6 +51,24 @@ export function partitionsWithoutCopy(state: ClusterState): ReadonlyMap<string, 
     found.get(last)!.push(partition)
   }
   return found
+}
+
+/** The partitions that have a copy left, but whose removed owners could have been the quorum of a write. */
+export function partitionsWithRemovedMajority(state: ClusterState): readonly number[] {
+  const gone = new Set(removed(state))
+  if (gone.size === 0) return []
+  const copies = copiesOf(state)
+  const { current, transfers } = movesOf(state)
+  return current.flatMap(({ list }, partition) => {
+    const hasPassedOn = (id: string) =>
+      transfers.some(
+        ({ by, transferred }) => by === id && transferred.get(partition)?.some((to) => !gone.has(to)),
+      )
+    const lost = list.filter((id) => gone.has(id) && !hasPassedOn(id))
+    return lost.length >= quorum(list.length) && copies[partition]!.some((id) => !gone.has(id))
+      ? partition
+      : []
+  })
 }
 
 export interface LossForecast {

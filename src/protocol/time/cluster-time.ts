@@ -110,6 +110,17 @@ export class ClusterTime {
     return this.#doubt.high
   }
 
+  /** The offset of the clock in view that is furthest ahead, or of the cluster's time before it stepped back. */
+  get fastestOffsetMs(): number {
+    const hosts = [...this.#samples.values()].map(({ host }) => host.high)
+    return Math.max(
+      this.offsetMs,
+      this.#hostOffsetMs,
+      ...hosts,
+      ...this.#eras.map(({ offsetMs }) => offsetMs),
+    )
+  }
+
   /**
    * The offset by which a lease that began at `writtenMs` ends. After a step, leases from before it keep their length
    * for a while, in which their holders renew them.

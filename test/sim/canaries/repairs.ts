@@ -52,6 +52,28 @@ export const REPAIR_CANARIES: readonly Canary[] = [
     focus: LOSSES,
   },
   {
+    name: 'lost-majority-goes-unreported',
+    description:
+      'Two of three owners come back empty and refill from the third, and the cluster says that all is well.',
+    patches: [
+      { file: 'src/node/repair/rebuilder.js', find: '.filter(isShort)', replace: '.filter(() => false)' },
+    ],
+    test: {
+      file: 'unit/protocol/losses/disk-losses',
+      title: 'two of three empty disks are reported as a possible loss, until it is acknowledged',
+    },
+  },
+  {
+    name: 'versions-follow-slow-clocks',
+    description:
+      'New machines set the time back after a loss, and a lock gets a lower fencing token than before.',
+    patches: [{ file: 'src/node/wiring/health.js', find: 'clock.fastestMs()', replace: 'clock.wallMs()' }],
+    test: {
+      file: 'unit/protocol/losses/disk-losses',
+      title: 'versions grow after two of three machines come back empty with their clocks behind',
+    },
+  },
+  {
     name: 'incomplete-is-empty',
     description:
       'An owner that lacks a few rows is taken to have no copy, so partitions are reported lost that are there.',

@@ -105,13 +105,17 @@ export class RepairCheck {
     const { partitions } = world.hosts[0]!.node!.ring()
     const partitionsOf = (keys: readonly string[]) =>
       new Set(keys.map((key) => resting.partitionOf(key, partitions)))
-    const lost = partitionsOf(
-      found.missing.filter((key) => !exists(key) && !resting.onMajority.has(key)),
-    ).size
+    const gone = found.missing.filter((key) => !exists(key))
+    const lost = partitionsOf(gone).size
+    // A report that only warns is not enough for a key that every owner had.
+    const lostByAll = partitionsOf(gone.filter((key) => !resting.onMajority.has(key))).size
     counters.count('partitions with lost keys', lost)
     // A move that leaves unreadable rows behind has an alert of its own, on the node that keeps their bytes.
     const leftBehind = counters.counts.get('log rows-left-behind') ?? 0
-    const silent = () => this.#reports().filter(({ all }) => all + leftBehind < lost)
+    const silent = () =>
+      this.#reports().filter(
+        ({ all, byMajority }) => all + leftBehind < Math.max(lostByAll, lost - byMajority),
+      )
     if (this.#tellsOfLosses() && !this.#within(SPREAD_MS, () => silent().length === 0))
       for (const { name, all } of silent())
         violations.add('losses', `${lost} partitions have lost keys, and ${name} reports ${all}`)
@@ -148,14 +152,21 @@ export class RepairCheck {
   }
 
   /** For each running node, in partitions of the present ring. */
-  #reports(): { name: string; all: number; byDisks: number; byDamage: number }[] {
+  #reports(): { name: string; all: number; byDisks: number; byDamage: number; byMajority: number }[] {
     return this.#deps.world.up().map(({ name, node }) => {
-      const losses = node!.cluster().condition?.losses ?? []
+      const { losses: certain, majorityLoss } = node!.cluster().condition ?? {}
+      const losses = [...(certain ?? []), ...(majorityLoss ? [{ ...majorityLoss, cause: 'majority' }] : [])]
       const by = (...causes: string[]) =>
         losses
           .filter(({ cause }) => causes.includes(cause))
           .reduce((sum, { partitions, of }) => sum + (partitions * node!.ring().partitions) / of, 0)
-      return { name, all: by('removal', 'disks', 'damage'), byDisks: by('disks'), byDamage: by('damage') }
+      return {
+        name,
+        all: by('removal', 'disks', 'damage'),
+        byDisks: by('disks'),
+        byDamage: by('damage'),
+        byMajority: by('majority'),
+      }
     })
   }
 

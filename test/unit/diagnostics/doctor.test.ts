@@ -587,6 +587,30 @@ test('unsynced writes: one finding for all members, with the command that ends i
   t.regex(`${found[0]!.problem} ${found[0]!.remedy}`, /writes may be missing.*acknowledge-loss n1$/)
 })
 
+test('a lost majority: one urgent finding, with the command that ends it', (t) => {
+  const majorityLoss = { id: 'a', name: 'n1', members: ['n1', 'n2'], partitions: 8, of: 8, atMs: 0 }
+  const found = findingsOf(survey(well('n1', { majorityLoss }), well('n2', { majorityLoss })))
+  t.deepEqual(
+    found.map(({ urgency }) => urgency),
+    ['now'],
+  )
+  t.regex(`${found[0]!.problem} ${found[0]!.remedy}`, /writes may be lost.*acknowledge-loss n1$/)
+})
+
+test('ten members with failing listings give two findings: the cause, and the failures', (t) => {
+  const withoutMajority = { partitions: 12, of: 256, members: ['n11', 'n11/2', 'n12'] }
+  const members = Array.from({ length: 10 }, (_, at) => {
+    const causes = [{ code: 'QUORUM_UNMET', requests: 4 + at }]
+    const reads: ClientsJson = { kind: 'read', requests: 40, causes, lastFailedSeconds: 0, servedSince: 0 }
+    return well(`n${at + 1}`, { withoutMajority, clients: [reads] })
+  })
+  const found = findingsOf(survey(members[0]!, ...members.slice(1)))
+  t.is(found.length, 2)
+  t.regex(found[0]!.problem, /^Listings, .* fail: without n11 and n12, 12 of 256 partitions/)
+  t.regex(found[1]!.problem, /^4 of 40 reads at n1 failed .*; likewise n10, n2, .* and n9$/)
+  t.is(found[1]!.members.length, 10)
+})
+
 test('who is let in: each sentence once, with all whom it concerns', (t) => {
   const none = { tls: undefined, requireAuth: false, requireClientCertificate: false }
   const open = exposure({ ...none, listen: { host: '10.0.0.1', port: 1 } })

@@ -143,6 +143,15 @@ const RESTARTS = object<keyof RestartsJson>({
   lastSeconds: COUNT,
 })
 
+const POSSIBLE_LOSS = object<keyof UnsyncedLossJson>({
+  id: described(TEXT, 'The first of `members`.'),
+  name: TEXT,
+  members: listOf(TEXT, 'The names of the owners.'),
+  partitions: COUNT,
+  of: COUNT,
+  atMs: described(COUNT, 'When it was found, in milliseconds since 1970.'),
+})
+
 const LOSS = object<keyof LossJson>({
   id: described(TEXT, 'The first of `members`.'),
   name: TEXT,
@@ -271,17 +280,22 @@ const CONDITION = new NamedSchema(
     restarts: listOrNull(RESTARTS, 'Members that have restarted in the last hour, as far as it has seen.'),
     losses: listOrNull(LOSS, 'Losses of data that have not been acknowledged.'),
     unsyncedLoss: {
-      ...object<keyof UnsyncedLossJson>({
-        id: described(TEXT, 'The first of `members`.'),
-        name: TEXT,
-        members: listOf(TEXT, 'The names of the owners.'),
-        partitions: COUNT,
-        of: COUNT,
-        atMs: described(COUNT, 'When it was found, in milliseconds since 1970.'),
-      }),
+      ...POSSIBLE_LOSS,
       type: ['object', 'null'],
       description:
         'Partitions whose owners all went down with unsynced writes, as in a power cut with durability `os`; null once it is acknowledged.',
+    },
+    majorityLoss: {
+      ...POSSIBLE_LOSS,
+      type: ['object', 'null'],
+      description:
+        'Partitions of which most owners have lost their data, and with it any write that only they had; null once it is acknowledged.',
+    },
+    withoutMajority: {
+      ...object({ partitions: COUNT, of: COUNT, members: listOf(TEXT, 'The names of the missing owners.') }),
+      type: ['object', 'null'],
+      description:
+        'Partitions of which most owners are unreachable or being refilled, so that listings fail.',
     },
     atomic: ATOMIC_KEYS,
     pace: PACE_SHOWN,

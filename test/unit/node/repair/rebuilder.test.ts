@@ -28,7 +28,6 @@ function rebuilding(twist = AS_IS, start = {}, more = {}) {
     receiver: { refillBy: (one?: RefillPlan) => plans.push(one), lost() {} },
     losses: {
       found,
-      foundWithoutQuorum: (all: number[]) => found('no quorum', all),
       whenSaved: (run: () => void) => saving.push(run),
     },
     adoptions: { mayRefillFrom: () => true },
@@ -83,7 +82,7 @@ test('Rebuilder compares trees only if it has something of every partition', (t)
 test('Rebuilder reports what the other owners could not vouch for', (t) => {
   const cases = [
     ['fsync', [], ['complete']],
-    ['fsync', [B], ['no quorum 0,1', 'complete']],
+    ['fsync', [B], ['majority 0,1', 'complete']],
     ['fsync', [B, C], []],
     ['memory', [B], ['complete']],
     ['memory', [B, C], ['unsynced 0,1', 'complete']],

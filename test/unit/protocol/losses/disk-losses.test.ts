@@ -126,6 +126,34 @@ class Cluster {
     return this.#counters.counts.get(`log ${event}`) ?? 0
   }
 
+  /** By member, the partitions that it reports to have lost most of their copies. */
+  get majorityLosses(): (number | undefined)[] {
+    return this.world.up().map(({ node }) => node!.measurements().get('majority_loss_partitions'))
+  }
+
+  acknowledge({ name: member }: SimHost): void {
+    this.ask((node, deadlineMs, done) =>
+      node.acknowledgeLoss({ member, deadlineMs }, ({ status }) => done(status === 'ok' || undefined)),
+    )
+    this.wait(1_000)
+  }
+
+  /** Increments an atomic counter, and returns its version. */
+  increment(): number {
+    const [bucket, key] = [Buffer.from('counters'), Buffer.from('k')]
+    let version = 0
+    this.ask((node, deadlineMs, done) =>
+      node.atomic(
+        { bucket, key, operation: { kind: 'increment', by: 1, ttlMs: 0 }, deadlineMs },
+        (outcome) => {
+          if ('version' in outcome) version = outcome.version
+          done(version > 0 || undefined)
+        },
+      ),
+    )
+    return version
+  }
+
   /** Every member reports these numbers of lost and of damaged partitions. */
   reports(lost: number, damaged = 0): void {
     for (const { name, node } of this.world.hosts) {
@@ -261,22 +289,49 @@ test('in mode os, a power cut of all owners is reported until it is acknowledged
   t.deepEqual(crash([cluster.hosts[0]], true), [0, 0, 0])
   t.deepEqual(crash(cluster.hosts, true), [PARTITIONS, PARTITIONS, PARTITIONS])
   t.deepEqual(crash(cluster.hosts, false), [PARTITIONS, PARTITIONS, PARTITIONS], 'it is stored')
-  cluster.ask((node, deadlineMs, done) =>
-    node.acknowledgeLoss({ member: cluster.hosts[1].name, deadlineMs }, ({ status }) =>
-      done(status === 'ok' || undefined),
-    ),
-  )
-  cluster.wait(1_000)
+  cluster.acknowledge(cluster.hosts[1])
   t.deepEqual(reported(), [0, 0, 0])
 })
 
-test('two of three empty disks are no loss, but a warning', (t) => {
+test('two of three empty disks are reported as a possible loss, until it is acknowledged', (t) => {
   const cluster = new Cluster(t)
   cluster.wipe(cluster.hosts[0], cluster.hosts[1])
   cluster.untilWhole()
   t.deepEqual(cluster.keys.read(10_000), ALL_THERE)
   cluster.reports(0)
   t.true(cluster.logged('repaired-without-quorum') > 0)
+  for (const host of cluster.hosts) host.crash(false)
+  cluster.untilWhole()
+  t.deepEqual(cluster.majorityLosses, [PARTITIONS, PARTITIONS, PARTITIONS])
+  cluster.acknowledge(cluster.hosts[2])
+  t.deepEqual(cluster.majorityLosses, [0, 0, 0])
+})
+
+test('versions grow after two of three machines come back empty with their clocks behind', (t) => {
+  const cluster = new Cluster(t)
+  const [n1, n2, n3] = cluster.hosts
+  n3.crash(false)
+  const before = cluster.increment()
+  cluster.wipe(n1, n2)
+  for (const { clock } of [n1, n2]) clock.jump(-3_600_000)
+  cluster.untilWhole()
+  t.true(cluster.increment() > before)
+})
+
+test('the forced removal of two of five members is reported as a possible loss, and that of one is not', (t) => {
+  const cluster = new Cluster(t, { nodes: 5 })
+  const [, , , n4, n5] = cluster.hosts
+  const shared = cluster.hosts.slice(0, 3).flatMap((third) => cluster.ownedBy(third, n4, n5)).length
+  t.true(shared > 0)
+  for (const host of [n4, n5]) host.crash(false)
+  cluster.change('remove', n4)
+  cluster.wait(3_000)
+  t.deepEqual(cluster.majorityLosses, [0, 0, 0])
+  cluster.change('remove', n5)
+  cluster.wait(3_000)
+  t.deepEqual(cluster.majorityLosses, [shared, shared, shared])
+  cluster.acknowledge(n5)
+  t.deepEqual(cluster.majorityLosses, [0, 0, 0])
 })
 
 const SOME = ['p1', 'p2', 'p3', 'a1', 'a2']

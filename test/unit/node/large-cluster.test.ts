@@ -1,0 +1,60 @@
+/** What must not grow with the number of members: the messages of tombstone GC, and the rows that joins move. */
+import test from 'ava'
+import { ScriptedCluster } from './scripted-cluster.js'
+
+function total({ hosts }: ScriptedCluster, metric: string): number {
+  return hosts.reduce((sum, { node }) => sum + (node?.measurements().get(metric as never) ?? 0), 0)
+}
+
+test('the rounds of nine members share their flushes, for deletes and for expiry', (t) => {
+  const [members, keys, intervalMs] = [9, 120, 15_000]
+  const options = { partitions: 32, gcEveryMs: 5_000, expiryGraceMs: 1_000, exchangeEveryMs: 0 }
+  const cluster = ScriptedCluster.formed(members, options)
+  const n1 = cluster.hosts[0]!
+  let flushes = 0
+  cluster.filter(({ type }) => {
+    if (type === 'gcFlush') flushes++
+    return false
+  })
+  const beganMs = cluster.timeline.nowMs
+  for (let key = 0; key < keys; key++) {
+    cluster.write(n1, 'put', `k${key}`, 'all', key % 2 === 0 ? { expiryMs: n1.clock.wallMs() + 1_000 } : {})
+    if (key % 2 === 1) cluster.write(n1, 'delete', `k${key}`)
+    cluster.wait(250)
+  }
+  cluster.until('collected', () => total(cluster, 'tombstones_reaped_total') === keys)
+  const turns = Math.ceil((cluster.timeline.nowMs - beganMs) / intervalMs)
+  const rounds = total(cluster, 'reaping_rounds_total')
+  const barriers = flushes / (members * (members - 1))
+  t.log({ turns, rounds, barriers })
+  t.true(rounds <= 2 * members * turns)
+  t.true(barriers <= rounds / 3)
+})
+
+test('nodes that start during the move of a join are admitted to that move', (t) => {
+  const keys = 200
+  const cluster = ScriptedCluster.formed(7, { partitions: 32, gcEveryMs: 0 }, 3)
+  const [old, added] = [cluster.hosts.slice(0, 3), cluster.hosts.slice(3)]
+  for (let key = 0; key < keys; key++) cluster.write(old[0]!, 'put', `k${key}`)
+  const held: (() => void)[] = []
+  cluster.filter(({ type }, _from, _to, send) => type === 'rangeRows' && held.push(send) > 0)
+  for (const host of added) {
+    cluster.start([host], old)
+    cluster.wait(500)
+  }
+  t.is(old[0]!.node!.cluster().members.filter(({ status }) => status === 'joining').length, added.length)
+  cluster.filter()
+  for (const send of held) send()
+  cluster.settle()
+  for (let key = 0; key < keys; key++) t.is(cluster.has(added[0]!, `k${key}`), true)
+})
+
+test('a node names the members without which listings fail', (t) => {
+  const cluster = ScriptedCluster.formed(5, { partitions: 32 })
+  const afterKill = (at: number) => {
+    cluster.kill([cluster.hosts[at]!])
+    cluster.wait(5_000)
+    return cluster.hosts[0]!.node!.cluster().condition?.withoutMajority?.members
+  }
+  t.deepEqual([afterKill(3), afterKill(4)], [undefined, ['n4', 'n5']])
+})
