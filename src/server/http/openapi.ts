@@ -5,8 +5,10 @@
 import { ERRORS, type ErrorCode, REASONS } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import type { Permission } from '../access.js'
+import { operationId } from './openapi-ids.js'
+import { typed, typedParameter } from './openapi-types.js'
 import type { Route, RouteAt } from './route.js'
-import { BASE64URL, COUNT, FLAG, type Json, NamedSchema, object, TEXT, TIME } from './schema.js'
+import { BASE64URL, COUNT, FLAG, type Json, NamedSchema, object, type Schema, TEXT, TIME } from './schema.js'
 import { isAtomicPath } from './url.js'
 
 const DESCRIPTION = `A key-value store that takes every write and shows conflicts instead of losing them.
@@ -32,12 +34,12 @@ export function openapiDocument(routes: readonly RouteAt[], version: string): Js
     paths[route.path] = { ...paths[route.path], [route.method.toLowerCase()]: operationOf(route) }
   const schemas: Record<string, Json> = {}
   /** Moves a named schema into the components and returns a reference to it. */
-  const refer = (_key: string, value: unknown): unknown => {
-    if (!(value instanceof NamedSchema)) return value
-    schemas[value.name] ??= plain(value.schema)
+  const refer = (key: string, value: unknown): unknown => {
+    if (!(value instanceof NamedSchema)) return key === 'schema' ? typed(value as Json) : value
+    schemas[value.name] ??= plain(typed(value.schema))
     return { $ref: `#/components/schemas/${value.name}` }
   }
-  const plain = (json: Json): Json => JSON.parse(JSON.stringify(json, refer))
+  const plain = (json: Schema): Json => JSON.parse(JSON.stringify(json, refer))
   const license = { name: 'MIT', identifier: 'MIT' }
   return {
     openapi: '3.1.0',
@@ -56,6 +58,7 @@ function operationOf(route: RouteAt): Json {
     { description: summary, ...answer, ...(hasBody ? { content } : {}) },
   ])
   return {
+    operationId: operationId(method, route.path),
     summary: hasBody ? summary : `${summary}, without the body`,
     description,
     security: securityOf(needs),
@@ -116,10 +119,7 @@ function parametersOf({ path, query, headers = {} }: RouteAt): Json[] {
   return [
     ...[...path.matchAll(/\{(\w+)\}/g)].map(([, name]) => pieceOf(name!, path)),
     ...Object.entries(query?.parameters ?? {}).map(([name, { description, schema, required = false }]) => {
-      // Generated clients send every default, which a request of another kind at the same route would refuse.
-      const { default: given, ...rest } = schema
-      const said = given === undefined ? description : `${description} Default: ${given}.`
-      return { name, in: 'query', required, description: said, schema: rest }
+      return { name, in: 'query', required, ...typedParameter(description, schema) }
     }),
     ...Object.entries(headers).map(([name, header]) => {
       return { name, in: 'header', required: false, ...(header as Json) }
@@ -189,6 +189,9 @@ const OF_WRITES = {
   },
 }
 
+/** No enum: a generated client would throw at a code that is newer than itself. */
+const CODE = { ...TEXT, description: `Later versions may add to these: ${Object.keys(ERRORS).join(', ')}.` }
+
 const REASON = {
   ...TEXT,
   description: `Tells cases of one code apart. Later versions may add to these: ${Object.keys(REASONS).join(', ')}.`,
@@ -199,7 +202,7 @@ const ERROR = new NamedSchema(
   object(
     {
       error: {
-        ...object({ code: { enum: Object.keys(ERRORS) }, message: TEXT }, { reason: REASON, ...OF_WRITES }),
+        ...object({ code: CODE, message: TEXT }, { reason: REASON, ...OF_WRITES }),
         description: 'Numbers that explain the error come with the code, such as needed, got, n, limitBytes.',
         additionalProperties: true,
       },

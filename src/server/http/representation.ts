@@ -305,18 +305,15 @@ export const ANY_BYTES: Json = { 'application/octet-stream': { schema: BYTES }, 
 export const VALUE_RESPONSES: Readonly<Record<number, Json>> = {
   200: {
     description:
-      'One version: its bytes, with the Content-Type and the Rotunda-Meta- headers of its put. With versions=true a list.',
+      'One version: its bytes, with the Content-Type and the Rotunda-Meta- headers of its put. With versions=true a list, as with the status 300.',
     headers: {
       ...LIST_HEADERS,
       'Rotunda-Expires': EXPIRES,
       'Rotunda-Seen': { description: 'Of a document: the `seen` for the operator `update`.', schema: TEXT },
       'Content-Encoding': AS_PUT,
     },
-    content: {
-      ...ANY_BYTES,
-      ...LISTS,
-      'application/json': { schema: { anyOf: [{ description: 'A value that was put as JSON.' }, VERSIONS] } },
-    },
+    // With JSON among the types, generated clients would parse stored values, and fail at some.
+    content: ANY_BYTES,
   },
   300: {
     description: 'Several siblings. The context covers all of them.',

@@ -4,34 +4,25 @@ import { ERRORS, RotundaError } from '../../../common/errors.js'
 import { limits } from '../../../common/limits.js'
 import { Caller } from '../../access.js'
 import type { ServerState } from '../../state.js'
-import { EVENT_STREAM } from '../accept.js'
 import { refuseBody } from '../body-reader.js'
 import { ClusterFeed, type FeedSource, type Viewer } from '../cluster-feed.js'
 import { EventStream } from '../event-stream.js'
 import type { Exchange } from '../exchange.js'
 import type { Route } from '../route.js'
-import { type Json, TEXT } from '../schema.js'
 import type { ClientSocket } from '../types.js'
 import { Query } from '../url.js'
 import { clusterJson, keyRequests, keyRequestsIn, ringJson, showCluster } from './cluster.js'
 
 const NO_PARAMETERS = new Query({})
 
-const EVENTS: Json = {
-  schema: {
-    ...TEXT,
-    description:
-      'With Accept: text/event-stream and no parameters: an event cluster every two seconds and at changes of members, with JSON as its data.',
-  },
-}
+const EVENTS =
+  'With Accept: text/event-stream and no parameters, it sends an event cluster every two seconds and at changes of members, with JSON as its data.'
 
 const feeds = new WeakMap<ServerState, ClusterFeed>()
 
-const shown = showCluster.answers[200]!
-
 export const showOrFollowCluster: Route = {
   ...showCluster,
-  answers: { 200: { ...shown, content: { ...(shown.content as Json), [EVENT_STREAM]: EVENTS } } },
+  description: `${showCluster.description ?? ''}\n\n${EVENTS}`.trim(),
   errors: [...(showCluster.errors ?? []), 'OVERLOADED'],
   answerWithEvents: follow,
 }

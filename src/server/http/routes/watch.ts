@@ -8,7 +8,6 @@ import { Caller } from '../../access.js'
 import { ServedWatch, type WatchQuery } from '../../served-watch.js'
 import type { Answer } from '../../websocket/answers.js'
 import { withBase64 } from '../../websocket/formats.js'
-import { EVENT_STREAM } from '../accept.js'
 import { refuseBody } from '../body-reader.js'
 import { EventStream } from '../event-stream.js'
 import { eventOfJson, oneLineJson } from '../event-text.js'
@@ -26,13 +25,9 @@ const PARAMETERS = {
 const OF_KEY = new Query(PARAMETERS)
 const OF_PREFIX = new Query({ ...PARAMETERS, prefix: rawText('') })
 
-const EVENTS: Json = {
-  schema: {
-    ...TEXT,
-    description:
-      'With Accept: text/event-stream, a watch: the events restart, change, ready, cursor and error, each with JSON as its data. A refusal that may pass, such as NOT_READY, is an error event with this status.',
-  },
-}
+/** It is no content type of the answer: generated clients accept all of those, and their reads would become watches. */
+const EVENTS =
+  'With Accept: text/event-stream, it is a watch: the events restart, change, ready, cursor and error, each with JSON as its data. A refusal that may pass, such as NOT_READY, is then an error event with the status 200.'
 
 /** Text written at a time. The event loop turns between two writes. */
 const WRITE_CHARS = 256 * 1024
@@ -51,17 +46,14 @@ const CUT_OFF: Refusal = {
 
 /** The route, which also serves a watch of what it reads. */
 export function withWatch(route: Route, exact: boolean): Route {
-  const { query, headers, answers } = route
+  const { query, headers, description = '' } = route
   const lastId = { description: 'For a watch: like the parameter cursor, and overrides it.', schema: TEXT }
   return {
     ...route,
     // For the OpenAPI document. Each kind of request refuses the parameters of the other.
     query: new Query({ ...PARAMETERS, ...query?.parameters }),
     headers: { ...headers, 'Last-Event-ID': lastId },
-    answers: {
-      ...answers,
-      200: { ...answers[200], content: { ...(answers[200]?.content as Json), [EVENT_STREAM]: EVENTS } },
-    },
+    description: `${description}\n\n${EVENTS}`.trim(),
     answerWithEvents: (exchange) => watch(exchange, exact),
   }
 }
