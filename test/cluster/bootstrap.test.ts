@@ -3,6 +3,7 @@ import { rmSync } from 'node:fs'
 import { createServer, connect as dial } from 'node:net'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
+import { onPosix } from '../on-posix.js'
 import { TestCluster } from './cluster.js'
 import { freePorts } from './free-ports.js'
 import { http, kv } from './http.js'
@@ -195,7 +196,7 @@ test.serial(
   },
 )
 
-test.serial('two of three that lost their disks and found each other go back to the third', async (t) => {
+onPosix('two of three that lost their disks and found each other go back to the third', async (t) => {
   const cluster = await TestCluster.start(t, { flags: ['--engine', 'memory'] })
   const [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode]
   const before = await view(n3)

@@ -13,6 +13,7 @@ import {
   maximum,
 } from '../../src/client/node.js'
 import { thinkTime } from '../full-run.js'
+import { onPosix } from '../on-posix.js'
 import { TestCluster } from './cluster.js'
 
 const KEYS_OF_WORKER = 5
@@ -86,7 +87,7 @@ async function openedTo(t: ExecutionContext, { nodes }: TestCluster, options?: C
   return db
 }
 
-test.serial('each node is paused and killed in turn under load: no call fails', async (t) => {
+onPosix('each node is paused and killed in turn under load: no call fails', async (t) => {
   const cluster = await TestCluster.start(t)
   const db = await openedTo(t, cluster)
   const all = [
@@ -144,7 +145,7 @@ test.serial('with one node left, calls of a bucket with r and w of one go on', a
   t.true(applications.calls > before + 100)
 })
 
-test.serial('what waited in a paused node is not carried out once its client has gone on', async (t) => {
+onPosix('what waited in a paused node is not carried out once its client has gone on', async (t) => {
   const cluster = await TestCluster.start(t)
   const silences: string[] = []
   const onEvent = (event: ClientEvent): void => {

@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import test, { type ExecutionContext } from 'ava'
 import { type ClientOptions, connect, maximum } from '../../src/client/node.js'
+import { onPosix } from '../on-posix.js'
 import { TestCluster } from './cluster.js'
 import { rotunda } from './run.js'
 import { until } from './until.js'
@@ -37,7 +38,7 @@ function untilAllShow(mirrors: readonly Mirror[], value: number): Promise<void> 
   return until(`all watches show ${value}`, () => mirrors.every(shows))
 }
 
-test.serial(
+onPosix(
   'watches outlast a rolling restart and a crash without a restart, and leave a frozen or killed node',
   async (t) => {
     const cluster = await TestCluster.start(t, { flags: ['--drain', '0'] })

@@ -2,6 +2,7 @@
 import { cpSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
+import { onPosix } from '../on-posix.js'
 import { TestCluster } from './cluster.js'
 import { freePorts } from './free-ports.js'
 import { rotunda } from './run.js'
@@ -39,50 +40,44 @@ const put = async (node: TestNode, key: string) =>
 const get = async (node: TestNode, key: string) => `${(await node.request('GET', `/v1/kv/b/${key}`)).body}`
 const addressOf = ({ setup }: TestNode) => `127.0.0.1:${setup.peerPort}`
 
-test.serial(
-  'snapshots that are started beside their originals end, stay ended, and can be read',
-  async (t) => {
-    const cluster = await TestCluster.start(t)
-    const [n1] = cluster.nodes as Three
-    t.is(await put(n1, 'before'), 204)
-    const copies: TestNode[] = []
-    for (const node of cluster.nodes) {
-      copies.push(await copyOf(t, node))
-      node.signal('SIGCONT')
-    }
-    await cluster.untilWhole()
-    t.is(await put(n1, 'after'), 204)
-    for (const copy of copies) copy.launch('--join', copies.map(addressOf).join())
-    for (const copy of copies) {
-      t.is((await copy.ended()).code, 1)
-      t.regex(
-        copy.lines.join('\n'),
-        /^rotunda: Another process runs as n\d, so this data directory is a copy/m,
-      )
-    }
-    for (const node of cluster.nodes) {
-      t.is(await get(node, 'after'), 'after')
-      t.false(readdirSync(node.setup.directory).some((name) => /^(set-aside|clone)/.test(name)))
-    }
-    t.regex((await run('doctor', '--url', n1.url)).said, /^soon +A second process of n2 was started at 127/m)
-    // A copy ends on the word of one member, perhaps before the other has refused it.
-    let refusals = 0
-    for (const node of cluster.nodes) refusals += await node.metric('clones_refused')
-    t.true(refusals >= 3 && refusals <= 6, `${refusals} refusals`)
+onPosix('snapshots that are started beside their originals end, stay ended, and can be read', async (t) => {
+  const cluster = await TestCluster.start(t)
+  const [n1] = cluster.nodes as Three
+  t.is(await put(n1, 'before'), 204)
+  const copies: TestNode[] = []
+  for (const node of cluster.nodes) {
+    copies.push(await copyOf(t, node))
+    node.signal('SIGCONT')
+  }
+  await cluster.untilWhole()
+  t.is(await put(n1, 'after'), 204)
+  for (const copy of copies) copy.launch('--join', copies.map(addressOf).join())
+  for (const copy of copies) {
+    t.is((await copy.ended()).code, 1)
+    t.regex(copy.lines.join('\n'), /^rotunda: Another process runs as n\d, so this data directory is a copy/m)
+  }
+  for (const node of cluster.nodes) {
+    t.is(await get(node, 'after'), 'after')
+    t.false(readdirSync(node.setup.directory).some((name) => /^(set-aside|clone)/.test(name)))
+  }
+  t.regex((await run('doctor', '--url', n1.url)).said, /^soon +A second process of n2 was started at 127/m)
+  // A copy ends on the word of one member, perhaps before the other has refused it.
+  let refusals = 0
+  for (const node of cluster.nodes) refusals += await node.metric('clones_refused')
+  t.true(refusals >= 3 && refusals <= 6, `${refusals} refusals`)
 
-    const [copy] = copies as Three
-    await n1.stop()
-    copy.launch()
-    t.is((await copy.ended()).code, 1, 'it does not take the place of its stopped original')
-    t.regex(copy.lines.join('\n'), /An earlier start found: Another process runs as n1/)
-    t.regex(
-      (await run('backup', '--data', copy.setup.directory, join(cluster.directory, 'out'))).said,
-      /^1 key,/,
-    )
-  },
-)
+  const [copy] = copies as Three
+  await n1.stop()
+  copy.launch()
+  t.is((await copy.ended()).code, 1, 'it does not take the place of its stopped original')
+  t.regex(copy.lines.join('\n'), /An earlier start found: Another process runs as n1/)
+  t.regex(
+    (await run('backup', '--data', copy.setup.directory, join(cluster.directory, 'out'))).said,
+    /^1 key,/,
+  )
+})
 
-test.serial('a frozen member that a copy has replaced ends when it wakes', async (t) => {
+onPosix('a frozen member that a copy has replaced ends when it wakes', async (t) => {
   const cluster = await TestCluster.start(t)
   const [n1, n2, n3] = cluster.nodes as Three
   const successor = await copyOf(t, n3)

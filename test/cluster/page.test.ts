@@ -2,12 +2,13 @@
 import { join } from 'node:path'
 import test from 'ava'
 import { Browser, browserName, type Page } from '../model/browser.js'
+import { onPosix } from '../on-posix.js'
 import { TestCluster } from './cluster.js'
 import { rotunda } from './run.js'
 import { until } from './until.js'
 
 const CHROMIUM = browserName()
-const inChromium = CHROMIUM === undefined ? test.skip : test.serial
+const inChromium = CHROMIUM === undefined ? test.skip : onPosix
 
 function untilText(page: Page, selector: string, wanted: RegExp, timeoutMs?: number): Promise<void> {
   const text = `document.querySelector(${JSON.stringify(selector)})?.innerText ?? ''`

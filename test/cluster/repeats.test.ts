@@ -1,5 +1,6 @@
 /** Puts that a proxy repeats, and puts that replace all versions, on real nodes. */
 import test from 'ava'
+import { onPosix } from '../on-posix.js'
 import { TestCluster } from './cluster.js'
 import { http, kv, type Reply } from './http.js'
 import { RepeatingProxy } from './repeating-proxy.js'
@@ -77,44 +78,41 @@ test.serial('replace=true one after the other leaves one value, whichever node t
   t.deepEqual(await cli('get', BUCKET, 'e'), [0, 'two', ''])
 })
 
-test.serial(
-  'a copy that one node alone has does not outlive a write that has seen the other one',
-  async (t) => {
-    const cluster = await TestCluster.start(t)
-    const [first, second, third] = cluster.nodes as [TestNode, TestNode, TestNode]
-    const keys = Array.from({ length: 8 }, (_, index) => `k${index}`)
-    const contexts = new Map<string, string>()
-    const write = async (node: TestNode, value: string, timeoutMs = 5_000) =>
-      Promise.all(
-        keys.map(async (key) => {
-          const seen = contexts.get(key)
-          const { status, headers } = await http('PUT', kv(node.url, BUCKET, key, `?timeout=${timeoutMs}`), {
-            body: value,
-            headers: { 'Rotunda-Operation': `${key}-${value}`, ...(seen && { 'Rotunda-Context': seen }) },
-          })
-          if (status === 204) contexts.set(key, String(headers['rotunda-context']))
-          return status
-        }),
-      )
-    t.deepEqual(new Set(await write(second, '1')), new Set([204]))
+onPosix('a copy that one node alone has does not outlive a write that has seen the other one', async (t) => {
+  const cluster = await TestCluster.start(t)
+  const [first, second, third] = cluster.nodes as [TestNode, TestNode, TestNode]
+  const keys = Array.from({ length: 8 }, (_, index) => `k${index}`)
+  const contexts = new Map<string, string>()
+  const write = async (node: TestNode, value: string, timeoutMs = 5_000) =>
+    Promise.all(
+      keys.map(async (key) => {
+        const seen = contexts.get(key)
+        const { status, headers } = await http('PUT', kv(node.url, BUCKET, key, `?timeout=${timeoutMs}`), {
+          body: value,
+          headers: { 'Rotunda-Operation': `${key}-${value}`, ...(seen && { 'Rotunda-Context': seen }) },
+        })
+        if (status === 204) contexts.set(key, String(headers['rotunda-context']))
+        return status
+      }),
+    )
+  t.deepEqual(new Set(await write(second, '1')), new Set([204]))
 
-    // The first node writes while the others are paused, then dies. They never read what it sent.
-    for (const node of [second, third]) node.signal('SIGSTOP')
-    t.deepEqual(new Set(await write(first, '2', 600)), new Set([504]))
-    await Promise.all(cluster.nodes.map((node) => node.kill()))
-    for (const node of [second, third]) node.launch()
-    await Promise.all([second, third].map((node) => node.untilReady()))
-    t.deepEqual(new Set(await write(second, '2')), new Set([204]))
-    t.deepEqual(new Set(await write(third, '3')), new Set([204]))
-    first.launch()
-    // It has the first attempt, and nothing yet of what came after it.
-    await first.untilReady()
-    t.deepEqual(new Set(await write(first, '4')), new Set([204]))
-    await cluster.untilWhole()
-    for (const node of cluster.nodes)
-      for (const key of keys) {
-        const reply = await http('GET', kv(node.url, BUCKET, key, '?versions=true'))
-        t.deepEqual(values(reply), ['4'], `${key} at ${node.setup.name}`)
-      }
-  },
-)
+  // The first node writes while the others are paused, then dies. They never read what it sent.
+  for (const node of [second, third]) node.signal('SIGSTOP')
+  t.deepEqual(new Set(await write(first, '2', 600)), new Set([504]))
+  await Promise.all(cluster.nodes.map((node) => node.kill()))
+  for (const node of [second, third]) node.launch()
+  await Promise.all([second, third].map((node) => node.untilReady()))
+  t.deepEqual(new Set(await write(second, '2')), new Set([204]))
+  t.deepEqual(new Set(await write(third, '3')), new Set([204]))
+  first.launch()
+  // It has the first attempt, and nothing yet of what came after it.
+  await first.untilReady()
+  t.deepEqual(new Set(await write(first, '4')), new Set([204]))
+  await cluster.untilWhole()
+  for (const node of cluster.nodes)
+    for (const key of keys) {
+      const reply = await http('GET', kv(node.url, BUCKET, key, '?versions=true'))
+      t.deepEqual(values(reply), ['4'], `${key} at ${node.setup.name}`)
+    }
+})

@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto'
 import { rmSync } from 'node:fs'
 import test from 'ava'
+import { onPosix } from '../on-posix.js'
 import { TestCluster } from './cluster.js'
 import { rotunda } from './run.js'
 import type { TestNode } from './test-node.js'
@@ -18,7 +19,7 @@ async function asked(node: TestNode, query: string): Promise<number> {
   return (await node.request('GET', `/v1/cluster/ok-to-stop?${query}`)).status
 }
 
-test('no member may go while another is down, draining, or empty in one of its processes', async (t) => {
+onPosix('no member may go while another is down, draining, or empty in one of its processes', async (t) => {
   t.timeout(180_000)
   const flags = ['--transfer-rate', '1MiB', '--partitions', '16']
   const { nodes } = await TestCluster.prepare(t, { flags, byList: true })
@@ -92,7 +93,7 @@ test('a node that restarts is settled once it has the writes that it missed', as
   t.is(found.filter(({ status }) => status === 200).length, keys.length)
 })
 
-test.serial('the steps for a site that is gone for good leave the other site in service', async (t) => {
+onPosix('the steps for a site that is gone for good leave the other site in service', async (t) => {
   t.timeout(180_000)
   const flags = ['--n', '4', '--partitions', '16']
   const { nodes } = await TestCluster.prepare(t, { nodes: 6, flags, byList: true })

@@ -16,6 +16,7 @@ import { cleanEnvironment, LAUNCHER, rotunda } from '../cluster/run.js'
 import { Certificates } from '../model/certificates.js'
 import { bundleClient, ROOT } from '../model/client-bundle.js'
 import { TcpProxy } from '../model/tcp-proxy.js'
+import { onPosix } from '../on-posix.js'
 import { connected, rejection, until } from './client-world.js'
 
 const folder = mkdtempSync(join(tmpdir(), 'rotunda-watch-'))
@@ -265,7 +266,7 @@ test.serial('mirrors leave a cut-off node behind a balancer, and say so meanwhil
 const watchCommand = (args: string[], last: string) =>
   rotunda(['watch', ...args, '--url', node.url], { signalWhen: (out) => out.includes(last) && 'SIGINT' })
 
-test('rotunda watch shows states without control characters, and ends cleanly at Ctrl-C', async (t) => {
+onPosix('rotunda watch shows states without control characters, and ends cleanly at Ctrl-C', async (t) => {
   const bucket = node.bucket<Uint8Array>('shown', { codec: 'bytes' })
   await bucket.set('a\u001b[2J', Buffer.from('one\u009b\ntwo'))
   await bucket.set('b c', Uint8Array.of(0xff, 0))
@@ -284,7 +285,7 @@ test('rotunda watch shows states without control characters, and ends cleanly at
   t.deepEqual([code, stderr], [0, ''])
 })
 
-test('rotunda watch --json prints lines with a cursor, from which --cursor goes on', async (t) => {
+onPosix('rotunda watch --json prints lines with a cursor, from which --cursor goes on', async (t) => {
   const bucket = node.bucket<string>('lines', { codec: 'text' })
   await bucket.setMany(Object.entries({ k: 'milk', k2: 'other' }))
   const { stdout } = await watchCommand(['lines', 'k', '--exact', '--json'], '"ready"')
@@ -302,7 +303,7 @@ test('rotunda watch --json prints lines with a cursor, from which --cursor goes 
   t.like(await watchCommand(['lines', '--exact'], ''), { code: 2 })
 })
 
-test('rotunda watch ends when its reader is gone, and at Ctrl-C while its reader stalls', async (t) => {
+onPosix('rotunda watch ends when its reader is gone, and at Ctrl-C while its reader stalls', async (t) => {
   await node.bucket<string>('piped').setMany([...'abcd'].map((key) => [key, 'x'.repeat(500_000)]))
   for (const ending of ['closed', 'interrupted']) {
     const args = [LAUNCHER, 'watch', 'piped', '--url', node.url]
@@ -319,7 +320,7 @@ test('rotunda watch ends when its reader is gone, and at Ctrl-C while its reader
   }
 })
 
-test('rotunda watch ends with its reader, though no key changes any more', async (t) => {
+onPosix('rotunda watch ends with its reader, though no key changes any more', async (t) => {
   const pipeline = '"$0" "$1" watch quiet --url "$2" | grep -m1 ready'
   const args = ['-c', pipeline, process.execPath, LAUNCHER, node.url]
   const { stdout, stderr } = await promisify(execFile)('sh', args, {

@@ -152,7 +152,7 @@ onPosix('the requests with curl and the commands do what the page says', async (
   t.false((await cluster.atomic('jobs').get('report')).found)
 })
 
-test.serial(
+onPosix(
   'the command line reads, replaces, lists and watches, and tells a failed condition by its exit code',
   async (t) => {
     const run = async (line: string, signalWhen?: (stdout: string) => 'SIGINT' | false) => {

@@ -7,7 +7,7 @@ import { anchorsOf, comments, documents } from './rules/documents.js'
 import { names } from './rules/file-names.js'
 import { fileWrites } from './rules/file-writes.js'
 import { nodeOrder } from './rules/node-order.js'
-import { assertions, leftovers, switchedOff } from './rules/tests-that-test.js'
+import { assertions, leftovers, signals, switchedOff } from './rules/tests-that-test.js'
 import { traces } from './rules/traces.js'
 
 /** Each house rule gets a source that breaks it, to show that the rule can fail. */
@@ -68,6 +68,12 @@ for (const word of ['only', 'skip', 'todo', 'failing']) {
 test('switched off: a choice by platform is fine', (t) => {
   const text = `const onPosix = process.platform === 'win32' ? test.skip : test`
   t.deepEqual(switchedOff([file('test/unit/x.test.ts', text)]), [])
+})
+
+test('signals: a test that would pause a process on Windows is found', (t) => {
+  const body = joined("('x', () => {\n\n  node.signal('SIG", "STOP')\n})\n")
+  const text = `test('y', () => {\n})\nonPosix${body}test.serial${body}`
+  t.like(signals([file('test/cluster/x.test.ts', text)]), [{ line: 7 }, undefined])
 })
 
 test('leftovers: notes to oneself are found', (t) => {

@@ -6,7 +6,7 @@ import { names } from './file-names.js'
 import { fileWrites } from './file-writes.js'
 import { layers } from './layers.js'
 import { nodeOrder } from './node-order.js'
-import { assertions, leftovers, switchedOff } from './tests-that-test.js'
+import { assertions, leftovers, signals, switchedOff } from './tests-that-test.js'
 import { traces } from './traces.js'
 
 /** The rules of the house that Biome lacks (biome.json has the others): from all sources to what is wrong with them. */
@@ -14,6 +14,7 @@ export const RULES: Readonly<Record<string, (sources: readonly Source[]) => Find
   'files are named for what they hold': names,
   'every test file asserts something': assertions,
   'no test is switched off': switchedOff,
+  'tests that send signals leave out Windows': signals,
   'what is left to do is in an issue': leftovers,
   'no source file is dead': (sources) => deadFiles(sources),
   'imports between the folders of src/ run downward': (sources) => layers(sources),

@@ -38,6 +38,21 @@ export function switchedOff(sources: readonly Source[]): Finding[] {
     )
 }
 
+/** A test that every platform runs sends no signal that Windows lacks. */
+export function signals(sources: readonly Source[]): Finding[] {
+  return sources
+    .filter(({ path }) => path.endsWith('.test.ts'))
+    .flatMap(({ path, text }) =>
+      [...text.matchAll(/^( *)test(?:\.serial)?\(.*\n(?:\1 .*\n|\n)*/gm)]
+        .filter(([body]) => /'SIG(STOP|CONT|TERM|INT|HUP|USR\d)'/.test(body))
+        .map(({ index }) => ({
+          path,
+          line: lineAt(text, index),
+          what: 'sends a signal: declare it with onPosix',
+        })),
+    )
+}
+
 /** Unfinished work belongs in an issue, not in a comment. */
 export function leftovers(sources: readonly Source[]): Finding[] {
   const word = new RegExp(
