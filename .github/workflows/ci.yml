@@ -36,14 +36,13 @@ jobs:
         with:
           node-version: ${{ matrix.node }}
           cache: npm
-      - name: Rust
-        run: rustup toolchain install stable --profile minimal && rustup default stable && rustc --version
+      - run: bash .ci/install-rust
       - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: |
             ~/.cargo/registry
             target
-          key: native-${{ matrix.os }}-${{ hashFiles('Cargo.lock') }}
+          key: native-${{ matrix.os }}-${{ hashFiles('Cargo.lock', '.ci/rust-version') }}
       - run: npm ci
       - name: npm start, put and get a value, stop
         run: npm run try
@@ -66,7 +65,7 @@ jobs:
       - uses: actions/setup-node@48b55a011bda9f5d6aeb4c2d9c7362e8dae4041e # v6.4.0
         with:
           node-version: 24
-      - run: rustup toolchain install stable --profile minimal && rustup default stable
+      - run: bash .ci/install-rust
       - run: npm install --global npm@${{ matrix.npm }}
       - name: Install and run it
         run: |
@@ -115,9 +114,9 @@ jobs:
         with:
           path: target/releases
           key: releases-${{ hashFiles('docs/upgrading.md') }}
-      - run: rustup toolchain install stable --profile minimal --component rustfmt,clippy && rustup default stable
+      - run: bash .ci/install-rust
       - run: cargo install cargo-deny@0.19.0 --locked
-      - run: bash .ci/run
+      - run: bash .ci/as-root bash .ci/run
         env:
           FULL: ${{ github.ref_type == 'tag' && '1' || '' }} # a release gets the full run
 
@@ -151,7 +150,7 @@ jobs:
       - name: Build here
         if: ${{ !matrix.image }}
         run: |
-          rustup toolchain install stable --profile minimal && rustup default stable
+          bash .ci/install-rust
           node native/packaging/prebuild.mjs
       # manylinux has no Node, so the runner's own is lent to it; Alpine's image has one and lacks the compilers.
       - name: Build in ${{ matrix.image }}
@@ -160,13 +159,13 @@ jobs:
           node_folder="$(dirname "$(dirname "$(command -v node)")")"
           docker run --rm -v "$PWD:/source" -v "$node_folder:/node:ro" -w /source "${{ matrix.image }}" sh -euc '
             if [ -f /etc/alpine-release ]; then
-              apk add --no-cache build-base curl python3
+              apk add --no-cache build-base curl linux-headers python3
               export RUSTFLAGS="-C target-feature=-crt-static"
               rm -rf node_modules && npm ci --ignore-scripts
             else
               export PATH="/node/bin:/opt/python/cp312-cp312/bin:$PATH"
             fi
-            curl --proto "=https" --tlsv1.2 -sSf https://sh.rustup.rs | sh -s -- -y --profile minimal
+            curl --proto "=https" --tlsv1.2 -sSf https://sh.rustup.rs | sh -s -- -y --profile minimal --default-toolchain "$(cat .ci/rust-version)"
             export PATH="$HOME/.cargo/bin:$PATH"
             npm run make-prebuild
           '
@@ -193,7 +192,7 @@ jobs:
           pattern: prebuild-*
           path: native
           merge-multiple: true
-      - run: rustup toolchain install stable --profile minimal && rustup default stable
+      - run: bash .ci/install-rust
       - run: npm ci
       # npm takes a proof of origin only for a package that names the repository that it was built in.
       - run: npm pkg set repository.type=git "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"

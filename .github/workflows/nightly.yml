@@ -16,24 +16,27 @@ defaults:
 
 jobs:
   slow:
-    name: ${{ matrix.name }}
+    name: ${{ matrix.check.name }}, Node ${{ matrix.node }}
     runs-on: ubuntu-latest
     timeout-minutes: 120
     strategy:
       fail-fast: false
       matrix:
-        include:
+        # The oldest version that is supported, and a current one.
+        node: [20, 24]
+        check:
           - { name: fresh seeds, command: 'npm run sim -- --minutes 100 --processes "$(nproc)"' }
           - { name: properties with a fresh seed, command: 'PROPERTY_SEED=$DAY npm test' }
-          - { name: full run, command: 'cargo install cargo-deny@0.19.0 --locked && FULL=1 bash .ci/run | sed "s/^stale canary/::warning::&/"' }
-          - { name: chaos, command: 'npm run chaos -- --minutes 30 --seed $DAY' }
-          - { name: chaos with fallbacks, command: 'npm run chaos -- --minutes 30 --nodes 5 --seed $DAY' }
-          - { name: histories of atomic keys, command: 'npm run linearizability -- --minutes 20 --nodes 5 --seed $DAY' }
-          - { name: histories with cores, command: 'npm run linearizability -- --minutes 5 --cores 2 --only kill,pause,cut-off,cut-one-way --seed $DAY' }
-          - { name: histories of an upgrade, command: 'npm run linearizability -- --minutes 5 --upgrade --seed $DAY' }
+          - { name: full run, command: 'cargo install cargo-deny@0.19.0 --locked && FULL=1 bash .ci/as-root bash .ci/run | sed "s/^stale canary/::warning::&/"' }
+          - { name: chaos, command: 'bash .ci/as-root npm run chaos -- --minutes 30 --seed $DAY' }
+          - { name: chaos with fallbacks, command: 'bash .ci/as-root npm run chaos -- --minutes 30 --nodes 5 --seed $DAY' }
+          - { name: histories of atomic keys, command: 'bash .ci/as-root npm run linearizability -- --minutes 20 --nodes 5 --seed $DAY' }
+          - { name: histories with cores, command: 'bash .ci/as-root npm run linearizability -- --minutes 5 --cores 2 --only kill,pause,cut-off,cut-one-way --seed $DAY' }
+          - { name: histories of an upgrade, command: 'bash .ci/as-root npm run linearizability -- --minutes 5 --upgrade --seed $DAY' }
           - { name: a million keys through a backup, command: 'npm run backup-round-trip -- --keys 1000000' }
           - { name: test runners and bundlers, command: 'npm run hosts' }
           - { name: frameworks, command: 'npm run frameworks' }
+          - { name: a generated client in Java, command: 'npm run generated-client -- java' }
           - { name: known flaws, command: 'cargo install cargo-deny@0.19.0 --locked && bash .ci/run supply' }
     steps:
       - uses: actions/checkout@de0fac2e4500dabe0009e67214ff5f5447ce83dd # v6.0.2
@@ -42,10 +45,10 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-node@48b55a011bda9f5d6aeb4c2d9c7362e8dae4041e # v6.4.0
         with:
-          node-version: 20
-      - run: rustup toolchain install stable --profile minimal --component rustfmt,clippy && rustup default stable
+          node-version: ${{ matrix.node }}
+      - run: bash .ci/install-rust
       - run: npm ci
-      - name: ${{ matrix.name }}
+      - name: ${{ matrix.check.name }}
         run: |
           export DAY=$(($(date +%s) / 86400))
-          ${{ matrix.command }}
+          ${{ matrix.check.command }}

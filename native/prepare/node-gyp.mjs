@@ -82,7 +82,7 @@ function showProgress(logFile) {
 function complaint(logFile) {
   return (
     'RocksDB could not be compiled. It needs a C++ compiler, make and Python 3 ' +
-    `(Debian: build-essential python3; macOS: xcode-select --install; Windows: Visual Studio Build Tools). All output: ${logFile}`
+    `(Debian: build-essential python3; Alpine: build-base linux-headers python3; macOS: xcode-select --install; Windows: Visual Studio Build Tools). All output: ${logFile}`
   )
 }
 
