@@ -20,7 +20,7 @@ const installed = path.join(folder, 'node_modules', 'rotunda-client')
 const TSC = path.join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc')
 
 const EXPECTED =
-  /^(package\.json|LICENSE|(README|client|stores)\.md|dist\/src\/(client|common|adapters|commonjs)\/[\w/-]+\.(c?js|d\.c?ts))$/
+  /^(package\.json|LICENSE|[A-Z]+\.md|docs\/[\w./-]+\.(md|svg|png)|dist\/src\/(client|common|adapters|commonjs)\/[\w/-]+\.(c?js|d\.c?ts))$/
 /** What ioredis takes on a disk, with its dependencies. Files count in blocks of 4 KiB. */
 const MAX_BYTES = 1_700_000
 
@@ -55,7 +55,8 @@ assert.equal((await store.increment('alice')).totalHits, 1)
 
 const CHECKS = [
   ['it is all that is installed, and nothing in it runs', alone],
-  ['it is smaller than a client of Redis', small],
+  ['its code is smaller than a client of Redis', small],
+  ['its manual keeps the links between its pages', linked],
   ['its types hold in strict programs for browsers and for Node', types],
   ['its clients and stores read and write on a node', uses],
 ]
@@ -82,18 +83,32 @@ async function output(args) {
 function alone() {
   const packages = readdirSync(path.join(folder, 'node_modules')).filter((name) => !name.startsWith('.'))
   if (packages.length > 1) return `with it came ${packages}`
-  const { scripts, dependencies } = JSON.parse(readIfThere(path.join(installed, 'package.json')))
+  const { scripts, dependencies, peerDependencies } = JSON.parse(
+    readIfThere(path.join(installed, 'package.json')),
+  )
   if (scripts !== undefined || dependencies !== undefined) return 'it has scripts or dependencies'
+  const ranged = Object.keys(peerDependencies).filter((name) => peerDependencies[name] !== '*')
+  if (ranged.length > 0) return `npm would refuse it beside other versions of ${ranged}`
   const files = filesUnder('.', installed).map((file) => file.split(path.sep).join('/'))
   const strange = files.filter((file) => !EXPECTED.test(file))
   return strange.length > 0 ? `not expected: ${strange}` : undefined
 }
 
 function small() {
-  const sizes = filesUnder('.', installed).map((file) => statSync(path.join(installed, file)).size)
+  const sizes = filesUnder('dist', installed).map((file) => statSync(path.join(installed, file)).size)
   const bytes = sizes.reduce((sum, size) => sum + Math.ceil(size / 4_096) * 4_096, 0)
   say(`        ${sizes.length} files, ${sizes.reduce((sum, size) => sum + size)} bytes, ${bytes} in blocks`)
   return bytes < MAX_BYTES ? undefined : `it may take ${MAX_BYTES} bytes`
+}
+
+function linked() {
+  const page = (root, name) => readIfThere(path.join(root, 'docs', name))
+  const lost = ['client.md', 'stores.md'].flatMap((name) =>
+    [...page(ROOT, name).matchAll(/\]\(([\w-]+\.md)[^)]*\)/g)]
+      .filter(([link, target]) => !page(installed, name).includes(link) || !page(installed, target))
+      .map(([, target]) => target),
+  )
+  return lost.length > 0 ? `lost: ${lost}` : undefined
 }
 
 async function types() {

@@ -5,16 +5,10 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { ROOT } from '../prepare/run.mjs'
-import { relinked } from './pages.mjs'
+import { stagePages } from './pages.mjs'
 
 /** Entry points and peers of `rotunda` that belong to the database. */
 const OF_DATABASE = ['.', './testing', 'testing', 'lmdb', 'mysql2']
-const PAGES = new Map([
-  ['native/packaging/client-readme.md', 'README.md'],
-  ['docs/client.md', 'client.md'],
-  ['docs/stores.md', 'stores.md'],
-  ['LICENSE', 'LICENSE'],
-])
 
 export function stageClient(folder) {
   const manifest = manifestOf(JSON.parse(read('package.json')))
@@ -25,7 +19,7 @@ export function stageClient(folder) {
   const entries = filesIn(manifest.exports).filter((file) => file.startsWith('dist/'))
   for (const file of reachedFrom([...entries, 'dist/src/commonjs/sandbox.cjs']))
     write(file, read(file).replace(/^\/\/# sourceMappingURL=.*$/m, ''))
-  for (const [from, to] of PAGES) write(to, relinked(read(from), from, PAGES))
+  stagePages(folder, 'native/packaging/client-readme.md', (file) => !file.startsWith('docs/internals/'))
   write('package.json', `${JSON.stringify(manifest, null, 2)}\n`)
 }
 

@@ -32,7 +32,7 @@ const LICENCES = [
  * `anyPlatform` lets npm install the package where it has no binaries.
  */
 export function stage(folder, { prebuilt = path.join(ROOT, 'native'), anyPlatform = false } = {}) {
-  stagePages(folder)
+  stagePages(folder, 'native/packaging/README.md')
   for (const file of AS_IT_IS) copy(file, folder)
   cpSync(path.join(ROOT, 'dist', 'src'), path.join(folder, 'dist', 'src'), {
     recursive: true,

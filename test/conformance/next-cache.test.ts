@@ -336,3 +336,10 @@ test('a page that was not found at the build never misses once it is published, 
   t.deepEqual(await request().get('/product', PAGES), unknown)
   line.isAway = false
 })
+
+test('the handler reports once that Next.js 14 is too old', async (t) => {
+  const { a } = await replicas()
+  const ofNext14 = { kindHint: 'app', tags: [] }
+  for (const key of ['/a', '/b']) await a.request().get(key, ofNext14)
+  t.deepEqual(a.errors, ['Error: The cache handler of Rotunda needs Next.js 15 or later.'])
+})

@@ -35,7 +35,7 @@ type HandlerClass = new (context: HandlerContext) => Handler
 
 const WEEK_MS = 7 * 24 * 3_600_000
 
-/** This is no public API of Next.js, so the peer range admits only major versions that test/frameworks has run. */
+/** This is no public API of Next.js, so the manual names only major versions that test/frameworks has run. */
 async function importFileSystemCache(): Promise<HandlerClass | undefined> {
   if (process.env.NEXT_RUNTIME === 'edge') return undefined
   // biome-ignore-start lint/style/noRestrictedImports: this `server` is a folder of Next.js
@@ -62,6 +62,7 @@ export function createCacheHandler(
   const line = new Line(isLocal ? undefined : open, options.bucket ?? 'next', report)
   const shared: Shared = { entries: new Entries(line), tags: new Tags(line, ttlMs), ttlMs }
   const useCache = new UseCache(shared)
+  let isOldReported = false
   let fileSystemCache: Promise<HandlerClass | undefined> | undefined
 
   // In the context of a render, Next.js takes Date.now() or a random number for dynamic content, and aborts the prerender.
@@ -98,8 +99,16 @@ export function createCacheHandler(
       this.#pages = new Pages(shared, context, this.#files)
     }
 
-    readonly get: Handler['get'] = async (...given) =>
-      (await safely(async () => (isLocal ? await this.#files() : this.#pages)?.get(...given))) ?? null
+    readonly get: Handler['get'] = async (key, context) => {
+      // Next.js 15 has replaced this field by `kind`.
+      if (!isOldReported && 'kindHint' in Object(context)) {
+        isOldReported = true
+        report(new Error('The cache handler of Rotunda needs Next.js 15 or later.'))
+      }
+      return (
+        (await safely(async () => (isLocal ? await this.#files() : this.#pages)?.get(key, context))) ?? null
+      )
+    }
 
     readonly set: Handler['set'] = (...given) =>
       safely(async () => (isLocal ? await this.#files() : this.#pages)?.set(...given))
