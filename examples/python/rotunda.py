@@ -1,53 +1,39 @@
-"""A client of Rotunda for Python: one connection to one node, for any number of threads.
-
-docs/websocket.md describes the protocol. It needs the packages websockets and msgpack.
-"""
+"""A client of Rotunda for any number of threads. It follows the rules of docs/other-languages.md."""
 
 import itertools
+import random
 import threading
+import time
 import uuid
-from concurrent.futures import Future
-from contextlib import ExitStack
+from contextlib import contextmanager, suppress
 from typing import NamedTuple
 
-import msgpack
-from websockets.exceptions import ConnectionClosed
-from websockets.sync.client import connect
+from connection import Connection, RotundaError
 
-GOING_AWAY = 1001
-
-
-class RotundaError(Exception):
-    """What went wrong, by its `code`: those of docs/errors.md, and LOST where the connection broke before the answer.
-
-    `written` of a failed write: "no", or "maybe". Repeated with the same `operation`, at any node, it is still one write.
-    """
-
-    def __init__(self, code, message, written=None):
-        super().__init__(f"{code}: {message}")
-        self.code = code
-        self.written = written
+RETRYABLE = {"LOST", "NOT_READY", "OVERLOADED", "QUORUM_UNMET", "STORAGE_FULL", "TIMEOUT"}
+MAX_ATTEMPT_SECONDS = 60
 
 
 class Read(NamedTuple):
-    """No value, one, or several siblings. A write with `context` replaces them all."""
+    """No value, one, or several siblings. A write with `context` replaces them all.
+
+    A `sloppy` read was answered by fallbacks, and may lack recent writes.
+    """
 
     values: list
     context: str | None
+    sloppy: bool
 
 
 class Rotunda:
-    def __init__(self, url, timeout=5.0):
-        """`url` is a node's, such as ws://127.0.0.1:7400. Every call ends within `timeout` seconds, or a moment later."""
+    def __init__(self, urls, timeout=5.0, token=None):
+        """`urls` are of nodes, such as ws://127.0.0.1:7400. A call is retried for `timeout` seconds."""
+        urls = [urls] if isinstance(urls, str) else list(urls)
+        if not urls:
+            raise ValueError("the URL of at least one node is needed")
+        self._nodes = [Node(url, token) for url in urls]
+        self._preferred = 0
         self._timeout = timeout
-        self._ids = itertools.count()
-        self._waiting = {}
-        address = url.rstrip("/") + "/v1/ws"
-        opening = connect(address, subprotocols=["rotunda.v1"], open_timeout=timeout, max_size=None)
-        self._open = ExitStack()
-        self._socket = self._open.enter_context(opening)
-        self.hello = msgpack.unpackb(self._socket.recv(timeout))
-        threading.Thread(target=self._listen, daemon=True).start()
 
     def __enter__(self):
         return self
@@ -56,19 +42,27 @@ class Rotunda:
         self.close()
 
     def close(self):
-        self._open.close()
+        for node in self._nodes:
+            node.close()
 
     def get(self, bucket, key):
-        answer = self._ask(op="get", bucket=bucket, key=key)
-        return Read([version["value"] for version in answer.get("versions", [])], answer.get("context"))
+        answer = self._call(op="get", bucket=bucket, key=key)
+        values = [version["value"] for version in answer.get("versions", [])]
+        return Read(values, answer.get("context"), answer.get("sloppy", False))
 
     def put(self, bucket, key, value, context=None, replace=False, operation=None):
         """Writes bytes. They replace the versions that `context` covers, or with `replace` all current ones, else none.
 
         Returns the context for the next write.
         """
-        replaced = {"replace": True} if replace else {"context": context}
-        return self._write(operation, op="put", bucket=bucket, key=key, value=value, **replaced)
+        return self._write(operation, op="put", bucket=bucket, key=key, value=value, context=context, replace=replace or None)
+
+    def update(self, bucket, key, change):
+        """Replaces a key's siblings by `change(siblings)`, which must merge them. Returns the new value."""
+        read = self.get(bucket, key)
+        value = change(read.values)
+        self.put(bucket, key, value, context=read.context)
+        return value
 
     def delete(self, bucket, key, context=None, operation=None):
         """Removes what `context` has seen, or without one what is there now."""
@@ -78,52 +72,117 @@ class Rotunda:
         """Live keys in the order of their bytes, fetched page by page."""
         cursor = None
         while True:
-            page = self._ask(op="list", bucket=bucket, prefix=prefix, cursor=cursor)
+            page = self._call(op="list", bucket=bucket, prefix=prefix, cursor=cursor)
             yield from page["keys"]
             cursor = page["cursor"]
             if cursor is None:
                 return
 
-    def _write(self, operation, **request):
-        return self._ask(operation=operation or uuid.uuid4().hex, **request)["context"]
+    @contextmanager
+    def lock(self, bucket, key, ttl=30.0, wait=0.0):
+        """Holds a lock for a `with` block, and renews its lease of `ttl` seconds.
 
-    def _ask(self, **fields):
-        request = {name: value for name, value in fields.items() if value is not None}
-        request |= {"id": next(self._ids), "timeout": int(self._timeout * 1000)}
-        waiting = self._waiting[request["id"]] = Future()
+        Raises LOCK_HELD if it is not free within `wait` seconds, and LOCK_LOST after the block if it was lost meanwhile.
+        """
+        name, lease = {"bucket": bucket, "key": key}, uuid.uuid4().hex
         try:
-            self._socket.send(msgpack.packb(request))
-            # The node enforces the timeout, and its error says more than a local one would.
-            answer = waiting.result(self._timeout + 1)
-        except ConnectionClosed:
-            answer = self._lost()
-        except TimeoutError:
-            answer = {"status": "error", "code": "TIMEOUT", "message": "the node is silent", "written": "maybe"}
+            # The idempotency key becomes the lease.
+            grant = self._call(op="lock.acquire", **name, operation=lease, ttl=ttl, wait=wait)
+            held = Lock(grant["version"], ttl, lambda seconds: self._call(seconds, op="lock.renew", **name, lease=lease))
+            try:
+                yield held
+                held.check()
+            finally:
+                held.end()
         finally:
-            del self._waiting[request["id"]]
-        if answer["status"] == "error":
-            written = answer.get("written") if "operation" in request else None
-            raise RotundaError(answer["code"], answer["message"], written)
-        return answer
+            # Also after a failed acquire, which may have been granted. If this fails too, the lease runs out.
+            with suppress(RotundaError):
+                self._call(op="lock.release", **name, lease=lease)
 
-    def _listen(self):
-        """Gives each answer to the thread that waits for it; they come in any order, several in a frame."""
+    def _write(self, operation, **request):
+        return self._call(operation=operation or uuid.uuid4().hex, **request)["context"]
+
+    def _call(self, timeout=None, wait=0.0, **fields):
+        """Sends the same request to one node after the other, until it succeeds, is refused for good, or time is up."""
+        timeout = timeout or self._timeout
+        request = {name: value for name, value in fields.items() if value is not None}
+        wait_until = time.monotonic() + wait
+        deadline = wait_until + timeout
+        place, written = self._preferred, "no"
+        for attempt in itertools.count():
+            # A silent node must leave time for the others.
+            seconds = max(0.01, min(timeout / min(3, len(self._nodes)), deadline - time.monotonic(), MAX_ATTEMPT_SECONDS))
+            waits = max(0, wait_until - time.monotonic())
+            # The node gives up first, because its error says more than ours.
+            times = {"timeout": int(seconds * 900)} | ({"wait": int(waits * 1000)} if waits else {})
+            try:
+                return self._nodes[place].connection(seconds).ask(request | times, seconds + waits)
+            except RotundaError as error:
+                # A later refusal says nothing about an earlier attempt.
+                written = "maybe" if error.written == "maybe" else written
+                error.operation = request.get("operation")
+                error.written = written if error.operation else None
+                if error.code not in RETRYABLE:
+                    raise
+                place = self._preferred = (place + 1) % len(self._nodes)
+                pause = error.retry_after + random.uniform(0.01, 0.02) * 2 ** min(attempt, 6)
+                if time.monotonic() + pause >= deadline:
+                    raise
+                time.sleep(pause)
+
+
+class Node:
+    """Connects at its first use, and again when the connection is lost."""
+
+    def __init__(self, url, token):
+        self._url, self._token = url, token
+        self._connection = None
+        self._connecting = threading.Lock()
+
+    def connection(self, seconds):
+        deadline = time.monotonic() + seconds
+        if not self._connecting.acquire(timeout=seconds):
+            raise RotundaError("LOST", f"{self._url} cannot be reached", "no")
         try:
-            for frame in self._socket:
-                answers = msgpack.Unpacker(max_buffer_size=0)
-                answers.feed(frame)
-                for answer in answers:
-                    waiting = self._waiting.get(answer["id"])
-                    if waiting is not None:
-                        waiting.set_result(answer)
-        except ConnectionClosed:
-            pass
-        for waiting in list(self._waiting.values()):
-            if not waiting.done():
-                waiting.set_result(self._lost())
+            if self._connection is None or not self._connection.is_open:
+                self._connection = Connection(self._url, self._token, max(0.01, deadline - time.monotonic()))
+            return self._connection
+        finally:
+            self._connecting.release()
 
-    def _lost(self):
-        """A stopping node answers every request it has begun. After any other close, the outcome is unknown."""
-        code = self._socket.close_code
-        written = "no" if code == GOING_AWAY else "maybe"
-        return {"status": "error", "code": "LOST", "message": f"the connection was closed ({code})", "written": written}
+    def close(self):
+        if self._connection is not None:
+            self._connection.close()
+
+
+class Lock:
+    """A held lock. `version` is its fencing token: greater than that of every earlier holder."""
+
+    def __init__(self, version, ttl, renew):
+        self.version = version
+        self._ttl, self._renew = ttl, renew
+        self._ended = threading.Event()
+        # The grant was made at some unknown moment of the wait.
+        self._extend()
+        threading.Thread(target=self._keep, daemon=True).start()
+
+    def check(self):
+        """Raises LOCK_LOST if the lease may have run out. Call it before each step of the work."""
+        if self._ended.is_set() or time.monotonic() >= self._safe_until:
+            raise RotundaError("LOCK_LOST", "the lease may have run out")
+
+    def end(self):
+        self._ended.set()
+
+    def _extend(self):
+        sent = time.monotonic()
+        self._renew(self._ttl / 2)
+        # The lease counts from the request, not from its answer. A tenth is left for clocks that differ.
+        self._safe_until = sent + 0.9 * self._ttl
+        self._renew_at = sent + self._ttl / 3
+
+    def _keep(self):
+        with suppress(RotundaError):
+            while not self._ended.wait(self._renew_at - time.monotonic()):
+                self._extend()
+        self.end()

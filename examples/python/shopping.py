@@ -1,13 +1,13 @@
 """Two people write one list concurrently, and a reader merges the siblings.
 
-python shopping.py ws://127.0.0.1:7400
+python shopping.py ws://127.0.0.1:7400 ws://127.0.0.1:7401
 """
 
 import sys
 
 from rotunda import Rotunda
 
-with Rotunda(sys.argv[1]) as db:
+with Rotunda(sys.argv[1:]) as db:
     db.put("lists", "party", b"bread", replace=True)
     seen = db.get("lists", "party")
 

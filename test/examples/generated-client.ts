@@ -1,48 +1,124 @@
-/** A client that openapi-python-client generates from a node's /openapi.json, with its packages in a folder of this run's own. */
+/**
+ * Generates clients from a node's /openapi.json with the commands of docs/other-languages.md, and runs the programs in
+ * generated/ with them.
+ *
+ *   npm run generated-client -- [go] [java] [python]
+ */
 
 import assert from 'node:assert/strict'
-import { spawn, spawnSync } from 'node:child_process'
-import { once } from 'node:events'
+import { execFile } from 'node:child_process'
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { delimiter, join } from 'node:path'
 import { test } from 'node:test'
+import { promisify } from 'node:util'
 import { startNode } from '../../src/index.js'
 import { ROUTES } from '../../src/server/http/routes/index.js'
+import { IS_FULL } from '../full-run.js'
 import { ROOT } from '../house/repository.js'
 
-const GENERATOR = 'openapi-python-client==0.29.1'
-const TESTS = join(ROOT, 'test', 'examples', 'generated_client_test.py')
+const GO_GENERATOR = 'github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen@v2.9.0'
+const GO_RUNTIME = 'github.com/oapi-codegen/runtime v1.9.1'
+const JAVA_GENERATOR = 'org.openapitools:openapi-generator-cli:7.27.0'
+const PYTHON_GENERATOR = 'openapi-python-client==0.29.1'
+
+const PROGRAMS = join(ROOT, 'test', 'examples', 'generated')
+const PAGE = readFileSync(join(ROOT, 'docs', 'other-languages.md'), 'utf8')
 const PYTHON = process.platform === 'win32' ? 'python' : 'python3'
 
-test('a generated client in Python', { timeout: 300_000 }, async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'rotunda-generated-'))
-  t.after(() => rmSync(folder, { recursive: true, force: true }))
-  const install = ['-m', 'pip', 'install', '--quiet', '--no-compile', '--target', folder, GENERATOR]
-  const installed = spawnSync(PYTHON, install, { encoding: 'utf8' })
-  assert.equal(installed.status, 0, installed.error?.message ?? installed.stderr)
-  const node = await startNode({
-    name: 'a',
-    engine: 'memory',
-    listen: '127.0.0.1:0',
-    peerListen: '127.0.0.1:0',
-  })
-  t.after(() => node.stop())
-  const env = { ...process.env, PYTHONPATH: folder, PYTHONDONTWRITEBYTECODE: '1', ROTUNDA_URL: node.url }
-  const run = async (...args: string[]): Promise<void> => {
-    const child = spawn(PYTHON, args, { cwd: folder, env, stdio: 'inherit' })
-    assert.deepEqual(await once(child, 'close'), [0, null], args.join(' '))
-  }
+/** A new folder with the openapi.json of a new node. */
+interface Project {
+  readonly folder: string
+  readonly url: string
+  run(program: string, ...args: string[]): Promise<unknown>
+}
+
+function block(start: string): string {
+  return PAGE.split(`\`\`\`${start}`)[1]!.split('```')[0]!
+}
+
+function argumentsOf(command: string): string[] {
+  return block(`sh\n${command}`).match(/[^\s'\\]+/g)!
+}
+
+/** Copies a program, which must contain the page's sample. Returns its text. */
+function copyProgram(name: string, folder: string): string {
+  const program = readFileSync(join(PROGRAMS, name), 'utf8')
+  assert.ok(program.replace(/^[\t ]+/gm, '').includes(block(name.split('.')[1]!)), `${name} lacks the sample`)
+  writeFileSync(join(folder, name), program)
+  return program
+}
+
+async function go({ folder, run }: Project): Promise<void> {
+  const calls = copyProgram('uses.go', folder).matchAll(/db\.(\w)(\w+?)With/g)
+  const used = Array.from(calls, ([, first, rest]) => first!.toLowerCase() + rest)
+  // All operations make 100,000 lines.
+  const only = IS_FULL ? [] : [`-include-operation-ids=${used}`]
+  const unoptimised = ['run', '-gcflags=all=-N -l -dwarf=false']
+  writeFileSync(join(folder, 'go.mod'), `module uses\ngo 1.26.0\nrequire ${GO_RUNTIME}\n`)
+  await run('go', ...unoptimised, GO_GENERATOR, ...only, ...argumentsOf('oapi-codegen'))
+  await run('go', ...unoptimised, '-mod=mod', '.')
+}
+
+async function java({ folder, run }: Project): Promise<void> {
+  const maven = (...args: string[]) => run('mvn', '--batch-mode', '--quiet', ...args)
+  copyProgram('Uses.java', folder)
+  await maven('dependency:copy', `-Dartifact=${JAVA_GENERATOR}`, '-DoutputDirectory=.', '-Dmdep.stripVersion')
+  await run('java', '-jar', 'openapi-generator-cli.jar', ...argumentsOf('openapi-generator-cli'))
+  await maven('compile', 'dependency:copy-dependencies')
+  await run('java', '-cp', `target/classes${delimiter}target/dependency/*`, 'Uses.java')
+}
+
+async function python({ folder, url, run }: Project): Promise<void> {
+  await run(PYTHON, '-m', 'pip', 'install', '--quiet', '--no-compile', '--target', folder, PYTHON_GENERATOR)
   // The hooks only format the code.
   writeFileSync(join(folder, 'config.json'), '{"post_hooks":[]}')
-  const options = ['--config', 'config.json', '--meta', 'none', '--output-path', 'generated']
-  await run('-m', 'openapi_python_client', 'generate', '--url', `${node.url}/openapi.json`, ...options)
+  await run(
+    PYTHON,
+    '-m',
+    'openapi_python_client',
+    ...argumentsOf('openapi-python-client'),
+    '--config=config.json',
+  )
   // The generator leaves out what it cannot read, and only warns.
-  const modules = readdirSync(join(folder, 'generated', 'api', 'default'))
+  const modules = readdirSync(join(folder, 'rotunda_client', 'api', 'default'))
   assert.equal(modules.filter((name) => name !== '__init__.py').length, ROUTES.length)
-  await run(TESTS, '--verbose')
+  await run(PYTHON, join(PROGRAMS, 'uses.py'))
+  await run(
+    PYTHON,
+    '-c',
+    `${block('python').replace('http://127.0.0.1:7400', url)}assert answer.content == b"milk"`,
+  )
+}
 
-  const sample = /```python\n(.*?)```/s.exec(readFileSync(join(ROOT, 'docs', 'http.md'), 'utf8'))![1]!
-  const program = sample.replaceAll('rotunda_client', 'generated').replace('http://127.0.0.1:7400', node.url)
-  await run('-c', `${program}assert answer.content == b"milk"`)
-})
+const LANGUAGES = new Map(Object.entries({ go, java, python }))
+
+for (const language of process.argv.length > 2 ? process.argv.slice(2) : ['python', 'go'])
+  test(`a generated client in ${language}`, { timeout: 900_000 }, async (t) => {
+    const use = LANGUAGES.get(language) ?? assert.fail(`the languages are ${[...LANGUAGES.keys()]}`)
+    const folder = mkdtempSync(join(tmpdir(), 'rotunda-generated-'))
+    t.after(() => rmSync(folder, { recursive: true, force: true }))
+    const node = await startNode({
+      name: 'a',
+      engine: 'memory',
+      listen: '127.0.0.1:0',
+      peerListen: '127.0.0.1:0',
+    })
+    t.after(() => node.stop())
+    writeFileSync(join(folder, 'openapi.json'), await (await fetch(`${node.url}/openapi.json`)).text())
+    const env = {
+      ...process.env,
+      ROTUNDA_URL: node.url,
+      PYTHONPATH: folder,
+      PYTHONDONTWRITEBYTECODE: '1',
+      CGO_ENABLED: '0',
+      // The compiler then spends less time on its garbage.
+      GOGC: '800',
+    }
+    const options = { cwd: folder, env, signal: t.signal, maxBuffer: 2 ** 24 }
+    await use({
+      folder,
+      url: node.url,
+      run: (program, ...args) => promisify(execFile)(program, args, options),
+    })
+  })

@@ -21,7 +21,11 @@ const IDS: Readonly<Record<string, Partial<Record<RouteAt['method'], string>>>> 
   [LOCK_PATH]: { GET: 'getLockHolder', POST: 'acquireLock', PUT: 'renewLock', DELETE: 'releaseLock' },
   [EXPLAIN_PATH]: { GET: 'getExplanation' },
   '/v1/buckets': { GET: 'listBuckets' },
-  [PROPERTIES_PATH]: { GET: 'getBucketProperties', PUT: 'putBucketProperties', DELETE: 'resetBucketProperties' },
+  [PROPERTIES_PATH]: {
+    GET: 'getBucketProperties',
+    PUT: 'putBucketProperties',
+    DELETE: 'resetBucketProperties',
+  },
   [CLEAR_PATH]: { POST: 'clearBucket' },
   [INDEXES_PATH]: { GET: 'listIndexes' },
   [INDEX_PATH]: { PUT: 'createIndex', DELETE: 'dropIndex' },

@@ -6,17 +6,22 @@ import { FLAG, type Json, NamedSchema, type Schema, type Schemas, TEXT } from '.
 
 const INT32_MAX = 2 ** 31 - 1
 
-/** A schema for the same values, with types and formats at every depth. Named schemas are left as they are. */
-export function typed(schema: Schema): Schema {
+/**
+ * Adds types and formats at every depth; named schemas are left as they are. Only the objects of requests stay closed,
+ * because a client must outlast an upgrade that adds a field to an answer.
+ */
+export function typed(schema: Schema, isOfRequest = false): Schema {
   if (schema instanceof NamedSchema) return schema
   const result: Record<string, unknown> = { ...withoutNullUnion(withType(schema)) }
+  const inner = (part: Schema) => typed(part, isOfRequest)
+  if (!isOfRequest) result.additionalProperties ||= undefined
   result.format ??= formatOf(result)
   for (const keyword of ['items', 'additionalProperties'])
-    if (typeof result[keyword] === 'object') result[keyword] = typed(result[keyword] as Schema)
+    if (typeof result[keyword] === 'object') result[keyword] = inner(result[keyword] as Schema)
   for (const keyword of ['anyOf', 'oneOf', 'allOf'])
-    result[keyword] = (result[keyword] as Schema[] | undefined)?.map(typed)
+    result[keyword] = (result[keyword] as Schema[] | undefined)?.map(inner)
   result.properties &&= Object.fromEntries(
-    Object.entries(result.properties as Schemas).map(([name, property]) => [name, typed(property)]),
+    Object.entries(result.properties as Schemas).map(([name, property]) => [name, inner(property)]),
   )
   return result
 }
@@ -25,6 +30,8 @@ function withType(schema: Json): Json {
   const values = 'const' in schema ? [schema.const] : (schema.enum as unknown[] | undefined)
   if (values === undefined || schema.type !== undefined) return schema
   const type = typeof values.find((value) => value !== null)
+  // A constant flag becomes an enum in Java, which does not compile.
+  if (type === 'boolean') return { ...FLAG, description: schema.description }
   return { type: values.includes(null) ? [type, 'null'] : type, ...schema }
 }
 

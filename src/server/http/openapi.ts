@@ -33,10 +33,13 @@ export function openapiDocument(routes: readonly RouteAt[], version: string): Js
   for (const route of routes)
     paths[route.path] = { ...paths[route.path], [route.method.toLowerCase()]: operationOf(route) }
   const schemas: Record<string, Json> = {}
+  const ofRequests = routes.flatMap(({ body }) =>
+    Object.values(body?.content ?? {}).map((type) => (type as Json).schema),
+  )
   /** Moves a named schema into the components and returns a reference to it. */
   const refer = (key: string, value: unknown): unknown => {
     if (!(value instanceof NamedSchema)) return key === 'schema' ? typed(value as Json) : value
-    schemas[value.name] ??= plain(typed(value.schema))
+    schemas[value.name] ??= plain(typed(value.schema, ofRequests.includes(value)))
     return { $ref: `#/components/schemas/${value.name}` }
   }
   const plain = (json: Schema): Json => JSON.parse(JSON.stringify(json, refer))

@@ -7,8 +7,16 @@ import { fits, type Json, type NamedSchema } from '../../../src/server/http/sche
 import { TestServer } from '../../model/test-server.js'
 
 interface Operation {
+  readonly operationId: string
   readonly parameters: { readonly name: string; readonly description: string; readonly schema: Json }[]
-  readonly responses: Record<string, { readonly description: string }>
+  readonly responses: Record<
+    string,
+    {
+      readonly description: string
+      readonly headers: Record<string, { schema: Json }>
+      readonly content?: Json
+    }
+  >
 }
 
 interface OpenApi {
@@ -76,4 +84,52 @@ test('parameters have names that can be sent, and no default for a generated cli
     parameters.filter(({ name, schema }) => !/^[\w-]+$/.test(name) || 'default' in schema),
     [],
   )
+})
+
+const OPERATIONS = Object.values(openapi.paths).flatMap((operations) => Object.values(operations))
+const ANSWERS = OPERATIONS.flatMap(({ responses }) => Object.values(responses))
+
+test('operation ids are unique names of functions', (t) => {
+  const ids = OPERATIONS.map(({ operationId }) => operationId)
+  t.deepEqual(
+    ids.filter((id, at) => ids.indexOf(id) !== at || !/^[a-z][A-Za-z\d]+$/.test(id)),
+    [],
+  )
+  for (const id of ['getValue', 'headValue64', 'renewLock', 'postClusterLeave']) t.true(ids.includes(id), id)
+})
+
+test('parameters and headers have one type each, and switches are booleans', (t) => {
+  const all = [
+    ...OPERATIONS.flatMap(({ parameters }) => parameters),
+    ...ANSWERS.flatMap(({ headers }) => Object.values(headers)),
+  ]
+  t.deepEqual(
+    all.filter(({ schema }) => typeof schema.type !== 'string' || /true/.test(`${schema.enum}`)),
+    [],
+  )
+})
+
+test('integers without a small maximum have 64 bits', (t) => {
+  const formats = new Set<unknown>()
+  JSON.stringify(openapi, (_, part: Json | null) => {
+    if ([part?.type].flat().includes('integer') && !(Number(part!.maximum) < 2 ** 31))
+      formats.add(part!.format)
+    return part
+  })
+  t.deepEqual([...formats], ['int64'])
+})
+
+test('no answer lists the event stream, which a generated client would accept in every read', (t) => {
+  t.deepEqual(
+    ANSWERS.filter(({ content = {} }) => 'text/event-stream' in content),
+    [],
+  )
+})
+
+test('answers may gain fields, and requests may not', (t) => {
+  const schemas = {
+    Keys: { type: 'object', additionalProperties: undefined },
+    Change: { additionalProperties: false },
+  }
+  t.like(openapi, { components: { schemas } })
 })

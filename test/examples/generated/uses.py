@@ -8,22 +8,25 @@ import unittest
 from datetime import datetime, timedelta, timezone
 
 import httpx
-from generated import Client
-from generated.api.default import (
-    delete_v1_kv_bucket_key as delete_value,
+from rotunda_client import Client
+from rotunda_client.api.default import (
+    acquire_lock,
+    delete_value,
+    get_bucket_properties,
+    get_cluster,
+    get_cluster_ring,
+    get_explanation,
     get_health_ready,
-    get_v1_buckets,
-    get_v1_buckets_bucket,
-    get_v1_cluster,
-    get_v1_cluster_ring,
-    get_v1_explain_bucket_key as explain,
-    get_v1_kv_bucket as list_keys,
-    get_v1_kv_bucket_key as get_value,
-    patch_v1_kv_bucket_key as touch_value,
-    put_v1_kv_bucket_key as put_value,
+    get_value,
+    list_buckets,
+    list_keys,
+    patch_value,
+    put_value,
+    release_lock,
+    renew_lock,
 )
-from generated.models import Error
-from generated.types import File
+from rotunda_client.models import Error
+from rotunda_client.types import File
 
 URL = os.environ["ROTUNDA_URL"]
 client = Client(URL, raise_on_unexpected_status=True, timeout=httpx.Timeout(60))
@@ -58,6 +61,17 @@ class GeneratedClient(unittest.TestCase):
         self.put("carts", "k", b" ".join(values), rotunda_context=conflict.parsed.context)
         self.assertEqual(self.get("carts", "k").parsed.payload.read(), b"eggs milk")
 
+    def test_switches_and_quorums(self):
+        for value, w in [(b"1", "all"), (b"2", "1")]:
+            self.put("set", "k", value, replace=True, w=w, ttl="none")
+        self.assertEqual(self.get("set", "k").parsed.payload.read(), b"2")
+
+    def test_lock(self):
+        grant = acquire_lock.sync("jobs", "k", client=client, ttl=600)
+        self.assertEqual(acquire_lock.sync("jobs", "k", client=client).error.code, "LOCK_HELD")
+        self.assertEqual(renew_lock.sync("jobs", "k", client=client, lease=grant.lease).version, grant.version)
+        self.assertEqual(release_lock.sync_detailed("jobs", "k", client=client, lease=grant.lease).status_code, 204)
+
     def test_expiry(self):
         def expiry():
             return datetime.fromisoformat(self.get("codes", "k").headers["Rotunda-Expires"])
@@ -65,7 +79,7 @@ class GeneratedClient(unittest.TestCase):
         end = datetime.now(timezone.utc).replace(microsecond=0) + timedelta(hours=1)
         self.put("codes", "k", b"1", expires_at=end)
         self.assertEqual(expiry(), end)
-        touch_value.sync_detailed("codes", "k", client=client, ttl=7200.0)
+        patch_value.sync_detailed("codes", "k", client=client, ttl="7200")
         self.assertGreater(expiry(), end + timedelta(minutes=30))
         self.put("codes", "brief", b"1", ttl=0.05)
         deadline = time.monotonic() + 30
@@ -93,11 +107,11 @@ class GeneratedClient(unittest.TestCase):
         self.put("other", "k", b"1")
         for operation, path in [
             (get_health_ready, []),
-            (get_v1_buckets, []),
-            (get_v1_buckets_bucket, ["other"]),
-            (get_v1_cluster, []),
-            (get_v1_cluster_ring, []),
-            (explain, ["other", "k"]),
+            (list_buckets, []),
+            (get_bucket_properties, ["other"]),
+            (get_cluster, []),
+            (get_cluster_ring, []),
+            (get_explanation, ["other", "k"]),
         ]:
             with self.subTest(operation.__name__):
                 self.assertEqual(operation.sync_detailed(*path, client=client).status_code, 200)
