@@ -37,6 +37,9 @@ const ADVISED = {
   storage_compatibility_mode: 'NONE',
 }
 
+/** Its indexes are mapped, so they stay in the page cache. */
+const SMALL_CACHES = { memtable_offheap_space: '128MiB', disk_access_mode: 'mmap_index_only' }
+
 const OPENED_PACKAGES = [
   ...['io', 'nio', 'net', 'lang', 'lang.reflect', 'util', 'util.concurrent', 'util.concurrent.atomic'].map(
     (name) => `java.base/java.${name}`,
@@ -59,13 +62,18 @@ const JVM_OPTIONS = [
     '-XX:InitiatingHeapOccupancyPercent=70',
   ],
   ...OPENED_PACKAGES.map((name) => `--add-opens=${name}=ALL-UNNAMED`),
+  // The time of a compiler thread that has ended could not be told from the rest.
+  '-XX:-UseDynamicNumberOfCompilerThreads',
   '-Dio.netty.tryReflectionSetAccessible=true',
   '-Dcassandra-foreground=yes',
   '-Dcassandra.skip_wait_for_gossip_to_settle=0',
 ]
 
 /** Resolves when each node serves clients at `port`, and sees all others. */
-export async function startCassandraNodes(count: number): Promise<{ pids: number[]; port: number }> {
+export async function startCassandraNodes(
+  count: number,
+  hasSmallCaches: boolean,
+): Promise<{ pids: number[]; port: number; directory: string }> {
   const java = programOf('java', 'Cassandra needs Java 17')
   const jars = fetchJars()
   const directory = freshDirectory()
@@ -73,7 +81,8 @@ export async function startCassandraNodes(count: number): Promise<{ pids: number
   writeFileSync(join(directory, 'logback.xml'), LOGGING)
   const nodes = Array.from({ length: count }, (_, number) => {
     const own = join(directory, `n${number + 1}`)
-    writeFileSync(`${own}.yaml`, JSON.stringify(settingsOf(number, count, port!, peerPort!), null, 1))
+    const settings = { ...settingsOf(number, count, port!, peerPort!), ...(hasSmallCaches && SMALL_CACHES) }
+    writeFileSync(`${own}.yaml`, JSON.stringify(settings, null, 1))
     const args = [
       ...JVM_OPTIONS,
       `-javaagent:${join(jars, readdirSync(jars).find((name) => name.startsWith('jamm'))!)}`,
@@ -96,7 +105,7 @@ export async function startCassandraNodes(count: number): Promise<{ pids: number
         throw new Error(`a node of Cassandra did not start:\n${log().slice(-2_000)}`)
       await sleep(250)
     }
-  return { pids: nodes.map(({ child }) => child.pid!), port: port! }
+  return { pids: nodes.map(({ child }) => child.pid!), port: port!, directory }
 }
 
 function settingsOf(number: number, count: number, port: number, peerPort: number): object {

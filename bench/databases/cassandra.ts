@@ -40,8 +40,8 @@ const COLUMNS = {
   orders: (fields: Fields) => [fields.status, JSON.stringify(fields)],
 }
 
-export async function startCassandra({ nodes, tables }: Plan): Promise<Database> {
-  const { pids, port } = await startCassandraNodes(nodes)
+export async function startCassandra({ nodes, tables, hasSmallCaches }: Plan): Promise<Database> {
+  const { pids, port, directory } = await startCassandraNodes(nodes, hasSmallCaches)
   const { Client, types } = (await packageOf('cassandra-driver', '4')) as Driver
   const db = new Client({
     contactPoints: ['127.0.0.1'],
@@ -58,6 +58,7 @@ export async function startCassandra({ nodes, tables }: Plan): Promise<Database>
   const select = async (rest: string, ...values: string[]): Promise<Fields[]> =>
     (await db.execute(`select value from bench.${rest}`, values)).rows.map(({ value }) => JSON.parse(value))
   return {
+    directory,
     pids: () => pids,
     write: (table, key, fields) => db.execute(INSERTS[table], [...key, ...COLUMNS[table](fields)]),
     read: async (key) => (await select('records where owner = ? and id = ?', ...key))[0],

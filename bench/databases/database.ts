@@ -15,9 +15,13 @@ export type TableName = 'records' | 'documents' | 'orders'
 export interface Plan {
   readonly nodes: number
   readonly tables: readonly TableName[]
+  /** Each server keeps only about 128 MiB of records in its caches and write buffers. */
+  readonly hasSmallCaches: boolean
 }
 
 export interface Database {
+  /** Holds the files of all its servers. */
+  readonly directory: string
   /** All processes that serve now. */
   pids(): readonly number[]
   /** What its manual advises after a bulk load. */

@@ -1,16 +1,16 @@
 /** Rotunda beside Cassandra and PostgreSQL: the same records, each through its usual Node.js client, in turns within one run. */
-import { setTimeout as sleep } from 'node:timers/promises'
 import * as option from '../harness/options.js'
-import { figure, printRow, printTable, quantiles, ratio, writeJson } from '../harness/report.js'
-import { options } from '../harness/run.js'
-import { cpuTime } from '../measure/cpu.js'
+import { figure, printRow, printTable, ratio, writeJson } from '../harness/report.js'
+import { fail, options, withCleanup } from '../harness/run.js'
 import { inTurns, median } from '../measure/statistics.js'
 import { Missing } from '../peers/system.js'
 import { startCassandra } from './cassandra.js'
 import type { Database, Plan } from './database.js'
+import { Load, type Window } from './load.js'
 import { startPostgres } from './postgres.js'
 import { startRotunda } from './rotunda.js'
-import { Keys, keyOf, OWNER_RECORDS, recordFor, WORKLOADS, type Workload } from './workloads.js'
+import { isSteady } from './steady.js'
+import { OWNER_RECORDS, WORKLOADS, type Workload } from './workloads.js'
 
 type System = readonly [title: string, start: (plan: Plan) => Promise<Database>]
 
@@ -25,8 +25,6 @@ const SYSTEMS: Readonly<Record<string, System>> = {
   'rotunda-7': ['Rotunda on seven nodes', (plan) => startRotunda({ ...plan, nodes: 7 })],
 }
 const NAMES = Object.keys(WORKLOADS) as (keyof typeof WORKLOADS)[]
-/** The third copy is written after the answer, and its cost belongs to the window. */
-const TRAILING_MS = 150
 
 const given = options({
   systems: option.someOf(
@@ -37,102 +35,109 @@ const given = options({
   build: option.build,
   only: option.someOf(NAMES, NAMES, 'workloads'),
   keys: option.whole(40_000, `records in each table, a multiple of ${OWNER_RECORDS}`, 500),
+  diskKeys: option.whole(500_000, 'records of the workload disk', 500),
   nodes: option.whole(3, 'nodes of Rotunda and of Cassandra; PostgreSQL always has three', 3, 16),
   inFlight: option.whole(64, 'requests in flight'),
-  warmup: option.real(10, 'seconds of each workload before it is measured'),
-  jvmWarmup: option.real(60, 'the same for Cassandra, whose code takes longer to compile'),
+  maxWarmup: option.real(300, 'seconds after which a warm-up that is not steady fails the run'),
   seconds: option.seconds(1.5),
-  rounds: option.rounds(6),
+  rounds: option.rounds(10),
   json: option.json,
 })
 if (given.keys % OWNER_RECORDS !== 0) throw new option.UsageError(`--keys: a multiple of ${OWNER_RECORDS}`)
 
-const keys = new Keys(given.keys)
-const tables = [...new Set(given.only.map((name) => WORKLOADS[name].table))]
-
-function inParallel(worker: () => Promise<void>): Promise<unknown> {
-  return Promise.all(Array.from({ length: given.inFlight }, worker))
-}
-
-async function fill(database: Database): Promise<void> {
-  let next = 0
-  await inParallel(async () => {
-    while (next < given.keys) {
-      const key = keyOf(next++)
-      for (const table of tables) await database.write(table, key, recordFor(table))
-    }
-  })
-  await database.afterFill?.()
-}
-
-async function measure(database: Database, workload: Workload, seconds: number) {
-  const latencies: number[] = []
-  const before = database.pids().map((pid) => [pid, cpuTime([pid]).totalUs] as const)
-  const [ownBefore, beganMs] = [process.cpuUsage(), performance.now()]
-  await inParallel(async () => {
-    for (let sinceMs = performance.now(); sinceMs < beganMs + 1_000 * seconds; sinceMs = performance.now()) {
-      await workload.run(database, keys)
-      latencies.push(performance.now() - sinceMs)
-    }
-  })
-  const perSecond = (1_000 * latencies.length) / (performance.now() - beganMs)
-  const { user, system } = process.cpuUsage(ownBefore)
-  await sleep(TRAILING_MS)
-  // A process that has ended meanwhile, such as a vacuum worker, has no time left to read.
-  const usedUs = before.reduce((sum, [pid, us]) => sum + Math.max(0, cpuTime([pid]).totalUs - us), 0)
-  return {
-    perSecond,
-    ...quantiles(latencies),
-    cpuUs: usedUs / latencies.length,
-    clientUs: (user + system) / latencies.length,
-  }
-}
-
 const systems = given.systems.map((name) => SYSTEMS[name]!)
 if (given.build !== undefined)
   systems.push(['the other build', (plan) => startRotunda(plan, { build: given.build })])
-const running: { title: string; database: Database; warmup: number }[] = []
-for (const [title, start] of systems) {
-  try {
-    const database = await start({ nodes: given.nodes, tables })
-    await fill(database)
-    running.push({ title, database, warmup: start === startCassandra ? given.jvmWarmup : given.warmup })
-    console.error(`${title} is filled after ${Math.round(process.uptime())} s`)
-  } catch (error) {
-    if (!(error instanceof Missing)) throw error
-    console.error(`${title} is left out: ${error.message}`)
-  }
+
+interface Running {
+  readonly title: string
+  readonly database: Database
 }
-const [first, ...others] = running.map(({ title }) => title)
-if (first === undefined) throw new option.UsageError('None of these systems is installed.')
 
-type Windows = readonly Awaited<ReturnType<typeof measure>>[]
-const FIGURES = ['perSecond', 'p50', 'p99', 'cpuUs', 'clientUs'] as const
-const seriesOf = (windows: Windows, name: (typeof FIGURES)[number]) => windows.map((window) => window[name])
+async function startAll(plan: Plan, load: Load): Promise<Running[]> {
+  const running: Running[] = []
+  for (const [title, start] of systems) {
+    try {
+      const database = await start(plan)
+      await load.fill(database, plan.tables)
+      running.push({ title, database })
+      console.error(`${title} is filled after ${Math.round(process.uptime())} s`)
+    } catch (error) {
+      if (!(error instanceof Missing)) throw error
+      console.error(`${title} is left out: ${error.message}`)
+    }
+  }
+  if (running.length === 0) throw new option.UsageError('None of these systems is installed.')
+  return running
+}
 
-printTable(
-  `${given.nodes} nodes, ${given.keys} records, ${given.inFlight} requests in flight, medians of ${given.rounds} × ${given.seconds} s.`,
-  ['workload', 'system', 'operations a second', 'p50, ms', 'p99, ms', 'CPU, µs', "the client's CPU, µs"],
-)
-const results: { workload: string; bySystem: Windows[] }[] = []
-for (const workload of given.only.map((name) => WORKLOADS[name])) {
-  // The longest comes first, because an idle node of Rotunda frees memory, and with it optimized code.
-  for (const { database, warmup } of running.toSorted((a, b) => b.warmup - a.warmup))
-    await measure(database, workload, warmup)
+const WARMUP_WINDOW_SECONDS = 2 * given.seconds
+
+async function warmUp({ title, database }: Running, workload: Workload, load: Load): Promise<Window[]> {
+  const windows: Window[] = []
+  while (!isSteady(windows) && windows.length * WARMUP_WINDOW_SECONDS < given.maxWarmup)
+    windows.push(await load.measure(database, workload, WARMUP_WINDOW_SECONDS))
+  if (!isSteady(windows)) fail(`${title} is not steady in "${workload.title}": raise --max-warmup.`)
+  return windows
+}
+
+const COLUMNS: Readonly<Record<keyof Window, string>> = {
+  perSecond: 'operations a second',
+  p50: 'p50, ms',
+  p99: 'p99, ms',
+  cpuUs: 'CPU, µs',
+  compilerUs: 'compiler, µs, not counted',
+  clientUs: "the client's CPU, µs",
+  diskKiB: 'read from disks, KiB',
+}
+const seriesOf = (windows: readonly Window[], name: keyof Window) => windows.map((window) => window[name])
+/** Half of a page: below it, most reads have touched no disk. */
+const LEAST_DISK_KIB = 2
+
+async function compare(running: readonly Running[], workload: Workload, load: Load) {
+  const warmups: Window[][] = []
+  // Rotunda comes last, because an idle node frees memory, and with it optimized code.
+  for (const system of running.toReversed()) warmups.unshift(await warmUp(system, workload, load))
   const runs = running.map(
     ({ database }) =>
       () =>
-        measure(database, workload, given.seconds),
+        load.measure(database, workload, given.seconds),
   )
   const bySystem = await inTurns(given.rounds, runs)
   for (const [place, windows] of bySystem.entries()) {
-    const cells = FIGURES.map((name) => figure([median(seriesOf(windows, name))]))
-    printRow([place === 0 ? workload.title : '', running[place]!.title, ...cells])
+    const { title } = running[place]!
+    const medians = Object.keys(COLUMNS).map((name) => median(seriesOf(windows, name as keyof Window)))
+    const cells = [...medians, warmups[place]!.length * WARMUP_WINDOW_SECONDS].map((value) => figure([value]))
+    printRow([place === 0 ? workload.title : '', title, ...cells])
+    if (workload.isOnDisk && median(seriesOf(windows, 'diskKiB')) < LEAST_DISK_KIB)
+      fail(`${title} has read from memory: raise --disk-keys.`)
   }
-  results.push({ workload: workload.title, bySystem })
-  writeJson(given.json, { options: given, systems: [first, ...others], results })
+  return { workload: workload.title, systems: running.map(({ title }) => title), warmups, bySystem }
 }
 
+const results: Awaited<ReturnType<typeof compare>>[] = []
+for (const hasSmallCaches of [false, true]) {
+  const workloads = given.only
+    .map((name): Workload => WORKLOADS[name])
+    .filter(({ isOnDisk = false }) => isOnDisk === hasSmallCaches)
+  if (workloads.length === 0) continue
+  const records = hasSmallCaches ? given.diskKeys : given.keys
+  const load = new Load(records, given.inFlight)
+  const tables = [...new Set(workloads.map(({ table }) => table))]
+  await withCleanup(async () => {
+    const running = await startAll({ nodes: given.nodes, tables, hasSmallCaches }, load)
+    printTable(
+      `${given.nodes} nodes, ${records} records, ${given.inFlight} requests in flight, medians of ${given.rounds} × ${given.seconds} s.`,
+      ['workload', 'system', ...Object.values(COLUMNS), 'warm-up, s'],
+    )
+    for (const workload of workloads) {
+      results.push(await compare(running, workload, load))
+      writeJson(given.json, { options: given, results })
+    }
+  })
+}
+
+const [first, ...others] = results[0]!.systems
 for (const [name, heading, unit] of [
   ['cpuUs', 'CPU', 'µs'],
   ['p99', 'p99', 'ms'],

@@ -17,9 +17,8 @@ interface Pool {
 
 const INSTALL = "install PostgreSQL's server, and add its folder bin to the PATH"
 const CONNECTIONS = 20
-/** The defaults are for a small machine. With these the data fits the buffers, and the load forces no checkpoint. */
+/** The defaults are for a small machine. With these the load forces no checkpoint. */
 const SETTINGS = `
-shared_buffers = 1GB
 max_wal_size = 8GB
 random_page_cost = 1.1
 synchronous_standby_names = 'ANY 1 (*)'
@@ -27,8 +26,12 @@ listen_addresses = '127.0.0.1'
 unix_socket_directories = ''
 `
 
-export async function startPostgres({ tables }: Plan): Promise<Database> {
-  const { pids, pool } = await startServers()
+export async function startPostgres({ tables, hasSmallCaches }: Plan): Promise<Database> {
+  const directory = freshDirectory()
+  const { pids, pool } = await startServers(
+    directory,
+    `${SETTINGS}shared_buffers = ${hasSmallCaches ? '128MB' : '1GB'}\n`,
+  )
   // Free space in each page lets an update stay there, and leave the indexes alone.
   for (const table of tables)
     await pool.query(
@@ -42,6 +45,7 @@ export async function startPostgres({ tables }: Plan): Promise<Database> {
   const newest = `select value from records where owner = $1 order by id desc limit ${PAGE_RECORDS}`
   const matches = `select value from orders where value->>'status' = $1 order by owner, id limit ${PAGE_RECORDS}`
   return {
+    directory,
     pids: () => processTree(pids),
     afterFill: () => pool.query('vacuum analyze'),
     write: (table, key, fields) => prepared(table, `insert into ${table} ${upsert}`, ...key, fields),
@@ -53,10 +57,9 @@ export async function startPostgres({ tables }: Plan): Promise<Database> {
   }
 }
 
-async function startServers(): Promise<{ pids: number[]; pool: Pool }> {
+async function startServers(cwd: string, settings: string): Promise<{ pids: number[]; pool: Pool }> {
   const server = programOf('postgres', INSTALL)
   const driver = (await packageOf('pg', '8')) as { Pool: new (options: object) => Pool }
-  const cwd = freshDirectory()
   const user = unprivilegedUser()
   if (user !== undefined) chownSync(cwd, user.uid, user.gid)
   const [port, ...standbyPorts] = await freePorts(3)
@@ -65,7 +68,7 @@ async function startServers(): Promise<{ pids: number[]; pool: Pool }> {
   const serve = (own: number) =>
     launch(server, ['-D', `${own}`, '-p', `${own}`], join(cwd, `${own}.log`), { ...user, cwd }).pid!
   tool('initdb', '--auth=trust', '--locale=C', '-D', `${port}`)
-  appendFileSync(join(cwd, `${port}`, 'postgresql.conf'), SETTINGS)
+  appendFileSync(join(cwd, `${port}`, 'postgresql.conf'), settings)
   const pids = [serve(port!)]
   const pool = new driver.Pool({
     host: '127.0.0.1',

@@ -7,8 +7,16 @@ import { atEnd } from '../harness/run.js'
 import { eventually } from '../peers/programs.js'
 import { type Database, type Fields, PAGE_RECORDS, type Plan, TIMEOUT_MS } from './database.js'
 
-export async function startRotunda({ nodes, tables }: Plan, options: ClusterOptions = {}): Promise<Database> {
-  const cluster = await Cluster.start({ ...options, nodes })
+export async function startRotunda(
+  { nodes, tables, hasSmallCaches }: Plan,
+  options: ClusterOptions = {},
+): Promise<Database> {
+  // RocksDB's block cache and write buffer have 64 MiB each.
+  const moreArguments = [
+    ...(options.moreArguments ?? []),
+    ...(hasSmallCaches ? ['--cache-bytes', '4MiB'] : []),
+  ]
+  const cluster = await Cluster.start({ ...options, nodes, moreArguments })
   for (const url of cluster.urls) {
     await eventually(() => request(`${url}/health/settled`))
     for (const bucket of ['records', 'orders'])
@@ -26,6 +34,7 @@ export async function startRotunda({ nodes, tables }: Plan, options: ClusterOpti
   const buckets = { records, documents, orders }
   if (tables.includes('orders')) await orders.index('status').create()
   return {
+    directory: cluster.directory,
     pids: () => cluster.pids,
     write: (table, key, fields) => buckets[table].set(key.join('/'), fields),
     read: async (key) => (await records.get(key.join('/'))).value,

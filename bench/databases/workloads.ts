@@ -61,6 +61,8 @@ export class Keys {
 export interface Workload {
   readonly title: string
   readonly table: TableName
+  /** It has servers of its own with small caches, whose files are dropped from the page cache before each window. */
+  readonly isOnDisk?: boolean
   /** One operation. Rejects if the answer is wrong. */
   run(database: Database, keys: Keys): Promise<unknown>
 }
@@ -69,8 +71,8 @@ function isWhole(fields: Fields | undefined): boolean {
   return FIELD_NAMES.every((name) => fields?.[name]?.length === FIELD_BYTES)
 }
 
-async function read(database: Database, keys: Keys): Promise<void> {
-  ok(isWhole(await database.read(keys.zipfian())), 'a read did not return the whole record')
+async function read(database: Database, key: Key): Promise<void> {
+  ok(isWhole(await database.read(key)), 'a read did not return the whole record')
 }
 
 function checkPage(page: readonly Fields[], status?: string): void {
@@ -100,10 +102,10 @@ export const WORKLOADS = {
     table: 'records',
     run: (database, keys) =>
       Math.random() < 0.5
-        ? read(database, keys)
+        ? read(database, keys.zipfian())
         : database.write('records', keys.zipfian(), recordFor('records')),
   },
-  read: { title: 'read a record', table: 'records', run: read },
+  read: { title: 'read a record', table: 'records', run: (database, keys) => read(database, keys.zipfian()) },
   page: {
     title: `the newest ${PAGE_RECORDS} of a prefix`,
     table: 'records',
@@ -116,5 +118,11 @@ export const WORKLOADS = {
       const status = anyOf(STATUSES)
       checkPage(await database.matches(status), status)
     },
+  },
+  disk: {
+    title: 'read a record, with data beyond memory',
+    table: 'records',
+    isOnDisk: true,
+    run: (database, keys) => read(database, keys.uniform()),
   },
 } as const satisfies Record<string, Workload>

@@ -55,6 +55,13 @@ export function atEnd(cleanup: () => unknown): void {
   cleanups.push(cleanup)
 }
 
+/** Runs `work`, and then the cleanups that it has added. If it fails, they are left to the benchmark's end. */
+export async function withCleanup(work: () => Promise<void>): Promise<void> {
+  const before = cleanups.length
+  await work()
+  while (!isEnding && cleanups.length > before) await cleanups.pop()!()
+}
+
 /** Prints why the run counts as failed, and lets it go on. */
 export function fail(why: string): void {
   console.log(why)

@@ -44,6 +44,19 @@ function usOf(path: string, threads: readonly string[]): number {
   return line === undefined ? 0 : Math.max(TICK_US * ticksOfStat(line), exactNs / 1_000)
 }
 
+/** The part of `cpuTime` that a JVM's compiler threads have used. V8 compiles on the threads of its collector. */
+export function compilerUs(pids: readonly number[]): number {
+  return pids
+    .flatMap(threadsOf)
+    .filter((thread) => /^C[12] CompilerThre/.test(procFile(`${thread}/comm`) ?? ''))
+    .reduce((sum, thread) => sum + schedstatOf(thread).runNs / 1_000, 0)
+}
+
+/** What a process has read from disks, as opposed to the page cache. 0 if it is gone. */
+export function diskReadBytes(pid: number): number {
+  return Number(/^read_bytes: (\d+)/m.exec(procFile(`${pid}/io`) ?? '')?.[1] ?? 0)
+}
+
 /** How often the running threads of these processes were given a processor. */
 export function contextSwitches(pids: readonly number[]): number {
   if (process.platform !== 'linux') return Number.NaN

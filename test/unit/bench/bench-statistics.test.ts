@@ -1,5 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
+import { isSteady } from '../../../bench/databases/steady.js'
 import { countInReport } from '../../../bench/measure/counts.js'
 import { ticksOfStat } from '../../../bench/measure/cpu.js'
 import {
@@ -126,4 +127,13 @@ test('a profile of allocations is shown like one of time', (t) => {
       ['(root)', 0, 177],
     ],
   )
+})
+
+test('isSteady waits for a level cost and an idle compiler', (t) => {
+  const steady = (costs: number[], compilerUs = 1) => isSteady(costs.map((cpuUs) => ({ cpuUs, compilerUs })))
+  const level = [900, 101, 99, 100, 300, 98, 102]
+  t.true(steady(level))
+  t.false(steady(level, 20))
+  t.false(steady([100, 100, 100, 100, 100]))
+  t.false(steady([115, 112, 109, 106, 103, 100]))
 })
