@@ -147,6 +147,8 @@ export class TimeField {
     })
     const { entries } = await listing.page({
       ...this.#options,
+      // These need `equals`.
+      ...(this.#index.grouped === true && { start: undefined, end: undefined }),
       cursor: undefined,
       reverse: false,
       onError() {},

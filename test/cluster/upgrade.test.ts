@@ -6,6 +6,7 @@ import { createInterface } from 'node:readline'
 import { pathToFileURL } from 'node:url'
 import { isDeepStrictEqual } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
+import { z } from 'zod'
 import { connect } from '../../src/client/node.js'
 import { NO_DOCUMENTS } from '../../src/common/needs-upgrade.js'
 import { changeUpgradeError } from '../../src/common/older-answers.js'
@@ -13,9 +14,11 @@ import { VERSION } from '../../src/common/version.js'
 import {
   SPEAKS,
   WIRE_OF_ATOMIC_KEYS,
+  WIRE_OF_DEFAULTS,
   WIRE_OF_DOCUMENT_CONDITIONS,
   WIRE_OF_DOCUMENT_REMOVALS,
   WIRE_OF_DOCUMENTS,
+  WIRE_OF_GROUPED_INDEXES,
   WIRE_OF_INDEXES,
   WIRE_OF_LOCKS,
   WIRE_OF_REGISTER,
@@ -42,6 +45,8 @@ const BEFORE_ATOMIC_KEYS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_ATOMIC
 const BEFORE_DOCUMENTS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_DOCUMENTS)!
 const BEFORE_REPLACE = RELEASES.findLast(({ wire }) => wire < WIRE_OF_DOCUMENT_REMOVALS)!
 const BEFORE_CONDITIONS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_DOCUMENT_CONDITIONS)!
+const BEFORE_DEFAULTS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_DEFAULTS)!
+const BEFORE_GROUPED_INDEXES = RELEASES.findLast(({ wire }) => wire < WIRE_OF_GROUPED_INDEXES)!
 const BEFORE_INDEXES = RELEASES.findLast(({ wire }) => wire < WIRE_OF_INDEXES)!
 const BEFORE_LOCKS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_LOCKS)!
 const BEFORE_PACES = RELEASES.findLast(({ wire }) => wire < WIRE_OF_REGISTER)!
@@ -334,6 +339,26 @@ testWith(
     await mixed.exchange(1, BEFORE_CONDITIONS)
     await mixed.untilInUse(BEFORE_CONDITIONS.wire, 1)
     await use('create-needs-upgrade')
+  },
+)
+
+testWith(
+  BEFORE_DEFAULTS,
+  'an update stores defaults through old and new nodes, and grouped indexes wait',
+  async (t) => {
+    const mixed = new MixedCluster(t, await TestCluster.prepare(t, { nodes: 2, flags: ['--n', '1'] }))
+    mixed.nodes[1] = as(mixed.nodes[1]!, BEFORE_DEFAULTS)
+    await mixed.start()
+    const schema = z.object({ status: z.string().default('open') })
+    for (const { url } of mixed.nodes) {
+      await using db = await connect(url, { direct: false, timeoutMs: 60_000 })
+      for (const key of 'abcdefghijkl') {
+        await db.documents('tickets', { schema }).update(url + key, () => ({}))
+        t.deepEqual((await db.documents('tickets').get(url + key)).value, { status: 'open' })
+      }
+      const { stderr } = await rotunda(['index', 'create', 'tickets', 'status', '--grouped', '--url', url])
+      t.regex(stderr, /upgraded to 0\.6\.0/)
+    }
   },
 )
 
@@ -758,7 +783,7 @@ testWith(
 
 for (const [release, grouped] of [
   [BEFORE_INDEXES, false],
-  [RELEASES.find(({ version }) => version === '0.5.0')!, true],
+  [BEFORE_GROUPED_INDEXES, true],
 ] as const)
   testWith(
     release,

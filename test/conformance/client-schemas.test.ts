@@ -256,6 +256,21 @@ test('defaults that an update stores or appends to lose no concurrent change', a
   }
 })
 
+test('an array that the schema sorts gets computed fields only when an edit changes them', async (t) => {
+  const schema = z
+    .object({ rate: z.number(), lines: z.array(z.object({ id: z.number() })) })
+    .transform(({ rate, lines }) => ({
+      rate,
+      lines: lines.map(({ id }) => ({ id, cost: id * rate })).toReversed(),
+    }))
+  const first = { rate: 1, lines: [{ id: 1 }, { id: 2 }] }
+  const { typed, stored } = await opened('bucket', schema, first)
+  await typed.update('k', (old) => old!)
+  t.deepEqual(await stored(), first)
+  await typed.update('k', (old) => ({ ...old, rate: 3 }))
+  t.deepEqual(await stored(), { rate: 3, lines: first.lines.map(({ id }) => ({ id, cost: 3 * id })) })
+})
+
 test('a field that an edit hides from the schema stays stored', async (t) => {
   const schema = v.union([
     v.object({ by: v.literal('post'), city: v.string() }),

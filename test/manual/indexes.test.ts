@@ -191,6 +191,8 @@ for (const [name, client] of Object.entries({ WebSocket: db, HTTP: overHttp })) 
           code: 'BAD_PARAM',
           message: /one group/,
         })
+      await bucket.set('/a', { v: new Date(0).toJSON() })
+      t.is(await keysOf(index, { prefix: '/', equals: new Date(0), start: '/a' }), '/a')
       await index.drop()
       t.like(await t.throwsAsync(index.page({ prefix })), { reason: 'no-index' })
       t.is(await plain.count(), 8)

@@ -31,8 +31,12 @@ export function mapGaps(place: Place, settle: (gap: Place, path: string) => unkn
     return mapFields([stored, read], (name) => mapGaps(placeOfField(place, name), settle, `${path}.${name}`))
   if (!Array.isArray(stored) || !Array.isArray(read) || stored.length !== read.length || !read.some(isFields))
     return settle(place, path)
-  const returned = Array.isArray(place.returned) ? place.returned : []
-  const sources = viewsOfElements(views, returned)
+  // An array that was left alone has its stored order, and an edited one has the function's.
+  const left = untouched(views, place.returned)?.shown
+  const shown = Array.isArray(left) ? counterparts(left, stored) : undefined
+  const returned = shown ?? (Array.isArray(place.returned) ? place.returned : [])
+  const sources =
+    shown?.map((one, at) => [{ stored: stored[at], shown: one }]) ?? viewsOfElements(views, returned)
   return counterparts(read, stored).map((one, at) =>
     mapGaps(
       { stored: stored[at], read: one, views: sources[at] ?? [], returned: returned[at] },

@@ -5,6 +5,7 @@
  */
 import type { IndexChange, IndexesListed, Recorded } from '../../../src/node/administration.js'
 import type { Listed } from '../../../src/node/requests.js'
+import { isAtomicBucket } from '../../../src/protocol/atomic/key-space.js'
 import { queryOf } from '../../../src/server/indexes.js'
 import type { ClientWorld } from '../caller.js'
 import { entryFaults, FIELDS, type Field, type Query } from '../check/index-check.js'
@@ -156,13 +157,17 @@ export class IndexScenario {
   ): void {
     const { world, counters, violations } = this.#deps
     const [begunMs, limit] = [world.timeline.nowMs, this.#prng.pick([1, 2, 4, 100, 100])]
+    const r =
+      isAtomicBucket(bucket.stored) || this.#prng.chance(0.75)
+        ? undefined
+        : this.#prng.pick(['one', 'all'] as const)
     let begunWallMs = 0
     bucket.noteDeliveries()
     bucket.ask<Listed>(
-      `query ${JSON.stringify({ ...query, after, limit })}`,
+      `query ${JSON.stringify({ ...query, after, limit, r })}`,
       (host, deadlineMs, answer) => {
         begunWallMs = host.timeMs()
-        host.node?.list({ ...requestOf(query, after), bucket: bucket.stored, limit, deadlineMs }, answer)
+        host.node?.list({ ...requestOf(query, after), bucket: bucket.stored, limit, r, deadlineMs }, answer)
       },
       (outcome, host, where) => {
         if (outcome?.status === 'error') counters.count(`query ${outcome.reason ?? outcome.code}`)
@@ -178,10 +183,11 @@ export class IndexScenario {
         if (shown.length > limit) violations.add('queries', `${where} shows ${shown.length} keys`)
         if (next && next === after) violations.add('queries', `${where} ends where it began`)
         const latestWallMs = Math.max(...world.allHosts.map(({ clock }) => clock.latestWallMs))
-        const mayBeOld = this.#isSettled ? undefined : world.whyQuorumsMiss(false, {})
+        const excuse = r === 'one' ? 'small quorums' : world.whyQuorumsMiss(false, {})
+        const mayBeOld = this.#isSettled ? undefined : excuse
         const page = { query, shown, after, next, begunMs, latestWallMs, mayBeOld }
         bucket.check.page(page, where)
-        if (!this.#isSettled) bucket.check.falsify(page)
+        if (!this.#isSettled && r !== 'one') bucket.check.falsify(page)
         if (!this.#isSettled && shown.length > 0) counters.count('queries with matches')
         if (!this.#isSettled && shown.length > 0 && query.grouped)
           counters.count('grouped queries with matches')

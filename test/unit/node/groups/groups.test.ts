@@ -4,6 +4,7 @@ import { groupOfListing, Topology } from '../../../../src/client/transport/topol
 import { groupOfRange } from '../../../../src/common/groups.js'
 import { makeRowKey } from '../../../../src/kernel/index.js'
 import { atomicBucket } from '../../../../src/protocol/atomic/key-space.js'
+import { ALL_TERMS } from '../../../../src/protocol/indexes/terms.js'
 import { partitionOfKey } from '../../../sim/check/final-check.js'
 import type { SimHost } from '../../../sim/host.js'
 import { ScriptedCluster } from '../scripted-cluster.js'
@@ -52,6 +53,31 @@ test('nodes and clients place a key of a grouped bucket by the hash of its group
     }
   t.deepEqual(groupOfListing({ bucket: 'a@grouped', prefix: 'a/1' }), Uint8Array.of(0x61, 0x2f))
   t.is(groupOfListing({ bucket: 'a', prefix: 'a/1' }), undefined)
+})
+
+test('a query of a grouped index asks two owners of its group, and needs no other member', (t) => {
+  const { cluster, orders, owners, others } = filled(6)
+  const [{ bucket }, asker] = [orders, others[0]!]
+  for (const [at, key] of [...ANN, ...BO].entries())
+    cluster.write(asker, 'put', key, 'all', { bucket, kind: 'replace', value: Buffer.from(`{"n":${-at}}`) })
+  cluster.ask(asker, (node, deadlineMs, done) =>
+    node.changeIndex({ bucket, field: 'n', grouped: true, kind: 'create', deadlineMs }, done),
+  )
+  cluster.wait(15_000)
+  const asked: SimHost[] = []
+  cluster.filter(({ type }, _, to) => {
+    if (type === 'listIndex') asked.push(to)
+    return false
+  })
+  const list = () => orders.list(asker, 'ann/', { query: { field: 'n', group: 'ann/', ...ALL_TERMS } })
+  t.deepEqual(list(), ANN.toReversed())
+  t.deepEqual(
+    asked.map((host) => owners.includes(host)),
+    [true, true],
+  )
+  cluster.kill([owners[0]!, ...others.slice(1)])
+  cluster.wait(5_000)
+  t.deepEqual(list(), ANN.toReversed())
 })
 
 test('pages and watches within a group need only a majority of its owners', (t) => {

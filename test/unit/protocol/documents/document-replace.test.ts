@@ -38,6 +38,19 @@ test('replace gives a field exactly its value, stores null, and comes before the
   t.deepEqual(a.json, { address: { city: 'Bonn', floor: null }, items: { eggs: 3 }, kept: 1, note: null })
 })
 
+test('an update alone gives what it wrote, whatever its defaults are', (t) => {
+  const objectOf = (field: fc.Arbitrary<Json>) =>
+    fc.dictionary(fc.constantFrom('a', 'b'), field, { noNullPrototype: true })
+  const leaf = fc.oneof(fc.constantFrom(null, 1, 2, 'x'), fc.array(fc.nat(2), { maxLength: 3 }))
+  const json = objectOf(fc.oneof(leaf, objectOf(leaf)))
+  const holds = (from: JsonObject, to: JsonObject, defaults: JsonObject) => {
+    const { a, joined } = pair({ replaceAll: from })
+    a.change({ update: { from, to, defaults } })
+    assert.deepEqual(joined(), to)
+  }
+  t.notThrows(() => fc.assert(fc.property(json, json, json, holds), RUNS))
+})
+
 for (const isKnown of [true, false])
   test(`the defaults of an update lose to an earlier write that its node ${isKnown ? 'has' : 'lacks'}`, (t) => {
     const { a, b, joined } = pair({ set: { kept: 1 } })
