@@ -10,7 +10,7 @@ export function badArgument(message: string): TypeError {
 
 /** The options of clients, buckets and calls. Programs share one object between them, so each is allowed everywhere. */
 export const OPTIONS = new Set(
-  'timeoutMs signal r w context ttlMs prefix merge codec schema token tls direct zone transport maxPending onEvent'.split(
+  'timeoutMs signal r w context ttlMs prefix merge rerun codec schema token tls direct zone transport maxPending onEvent'.split(
     ' ',
   ),
 )

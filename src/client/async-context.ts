@@ -29,3 +29,15 @@ export function boundOnce<Given extends unknown[], Result>(
     return result
   }
 }
+
+/** Like `boundOnce`, for a function that may be called again once it has ended. */
+export function boundInTurns<Given extends unknown[], Result>(
+  work: (...given: Given) => Promise<Result>,
+): (...given: Given) => Promise<Result> {
+  const run = (...given: Given): Promise<Result> => {
+    next = boundOnce(run)
+    return work(...given)
+  }
+  let next = boundOnce(run)
+  return (...given) => next(...given)
+}

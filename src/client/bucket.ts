@@ -99,6 +99,14 @@ export interface RepeatOptions {
   readonly operation?: string | undefined
 }
 
+export interface RerunOptions {
+  /**
+   * For documents: an `update` is written only if the document is still what it has read. Otherwise its function runs again,
+   * so that must have no side effects. Give it to `db.documents` in every client that writes the bucket.
+   */
+  readonly rerun?: boolean | undefined
+}
+
 export interface TouchOptions extends WriteOptions {
   /** The value lives at least this long from now: from 1 ms to ten years. */
   readonly ttlMs: number
@@ -245,6 +253,7 @@ export class PlainBucket<Value, Input = never> {
   /** What a SiblingsError advises, if not the usual. */
   protected readonly siblingsAdvice: string | undefined
   protected readonly holdsDocuments: boolean = false
+  readonly #rerun: boolean | undefined
 
   static {
     traceMethods<PlainBucket<unknown>>(
@@ -265,6 +274,13 @@ export class PlainBucket<Value, Input = never> {
     this.#name = name
     this.#coder = new ValueCoder(caller, name, options)
     this.#merge = merge
+    this.#rerun = (options as RerunOptions).rerun
+    checkOption('rerun', this.#rerun, typeof this.#rerun === 'boolean', 'true or false')
+  }
+
+  /** The field of the requests that take their turn with the updates of a bucket with `rerun`. Older nodes know no `false`. */
+  protected get ordered(): true | undefined {
+    return (this.holdsDocuments && this.#rerun) || undefined
   }
 
   async get(key: Key, options: ReadOptions = {}): Promise<Read<Value>> {
@@ -321,7 +337,7 @@ export class PlainBucket<Value, Input = never> {
   }
 
   /**
-   * Reads the key, calls `change` once, and writes the result with the context of the read. Without `ttlMs` the value
+   * Reads the key, calls `change` once (but see `rerun`), and writes the result with the context of the read. Without `ttlMs` the value
    * keeps its expiry. If `change` returns `SKIP`, nothing is written.
    *
    * One client runs its updates of a key in order, each on the previous result. There is no lock between clients:
@@ -330,20 +346,23 @@ export class PlainBucket<Value, Input = never> {
   update(
     key: Key,
     change: Updater<Value, Writable<Value, Input>>,
-    options?: ReadOptions & SetOptions & NormalizeOptions,
+    options?: ReadOptions & SetOptions & NormalizeOptions & RerunOptions,
   ): Promise<Updated<Value>>
   update(
     key: Key,
     change: Updater<Value, Writable<Value, Input> | Skip>,
-    options?: ReadOptions & SetOptions & NormalizeOptions,
+    options?: ReadOptions & SetOptions & NormalizeOptions & RerunOptions,
   ): Promise<Updated<Value> | (Skipped<Value> & Marked)>
   async update(
     key: Key,
     change: Updater<Value, unknown>,
-    options: ReadOptions & SetOptions & NormalizeOptions = {},
+    options: ReadOptions & SetOptions & NormalizeOptions & RerunOptions = {},
   ): Promise<Updated<Value> | (Skipped<Value> & Marked)> {
     if (typeof change !== 'function') throw badArgument('update takes a function; set takes a value')
     checkWrite('update', options)
+    const reruns = options.rerun ?? this.#rerun ?? false
+    checkOption('rerun', reruns, typeof reruns === 'boolean', 'true or false')
+    checkOption('rerun', reruns, this.holdsDocuments || !reruns, 'left out: it is for db.documents')
     const deadline = this.#caller.deadline(options)
     const { r, w, ttlMs } = this.withQuorums(options)
     const ttl = ttlField(ttlMs)
@@ -352,10 +371,12 @@ export class PlainBucket<Value, Input = never> {
     let base!: Reply
     const update: Update = {
       kind: 'update',
-      options: `${r} ${w}`,
+      options: `${r} ${w} ${reruns} ${this.ordered}`,
+      reruns,
       read: () => this.#read(key, r, deadline),
       draft: async (reply, before, run) => {
         base = reply
+        skipped = undefined
         const current: Reply = before ? { status: 'value', versions: [before] } : reply
         const { read, encode } = await this.#toEdit(key, current, deadline)
         const returned = await deadline.holds(run(() => change(read.value), deadline.timeoutMs))
@@ -375,7 +396,7 @@ export class PlainBucket<Value, Input = never> {
         }
       },
       holdsDocuments: this.holdsDocuments,
-      write: (draft, builtOn, shared) => this.writeUpdate(key, draft, builtOn, w, shared),
+      write: (draft, builtOn, shared) => this.writeUpdate(key, draft, { reruns, ...builtOn }, w, shared),
     }
     const written = await this.#inTurn(key, update, deadline)
     return markedAs(base, skipped ?? { value, ...written })
@@ -402,7 +423,7 @@ export class PlainBucket<Value, Input = never> {
     checkWrite('delete', options, ['context', 'operation'])
     const deadline = this.#caller.deadline(options)
     const { context, w, operation = this.#caller.operation() } = this.withQuorums(options)
-    const fields = { op: 'delete', bucket: this.#name, key, context, operation, w }
+    const fields = { op: 'delete', bucket: this.#name, key, context, operation, w, ordered: this.ordered }
     checkFields(fields)
     // With a context it replaces nothing else, so it cannot stand for a `set` or another delete.
     const shared = context === undefined ? `${w}` : `${w} ${context}`
@@ -617,8 +638,15 @@ export class PlainBucket<Value, Input = never> {
       const sets = isKnown
         ? { value: bytes, contentType, etag: operation, ttl: given.ttl, expiresAt: undefined }
         : undefined
-      const add = (send: () => Promise<Written>): Promise<Written> =>
-        this.#queueOf(key).add({ kind, options, send, sets }, deadline)
+      const add = (send: () => Promise<Written>): Promise<Written> => {
+        const work = { kind, options, send, sets, valueBytes: 0 }
+        const measure = ({ length }: Uint8Array) => {
+          work.valueBytes = length
+        }
+        if (isPromise(bytes)) bytes.then(measure, () => {})
+        else measure(bytes)
+        return this.#queueOf(key).add(work, deadline)
+      }
       const write = (bytes: Uint8Array): Promise<Written> =>
         named(
           operation,

@@ -27,6 +27,7 @@ export type {
   Read,
   ReadOptions,
   RepeatOptions,
+  RerunOptions,
   SetOptions,
   TouchOptions,
   Updated,
@@ -45,7 +46,7 @@ export type {
 } from './client.js'
 export type { Codec, CodecName, Schema } from './codecs.js'
 export type { Change, Increments, Members, MergePatch } from './documents/document-change.js'
-export type { ChangeOptions, Documents, DocumentsOptions } from './documents/documents.js'
+export type { Changed, ChangeOptions, Documents, DocumentsOptions } from './documents/documents.js'
 export {
   type Attempt,
   type ClientErrorCode,

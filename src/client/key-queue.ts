@@ -2,7 +2,7 @@
  * One client's calls of one key, in the order in which they were made. Sent at once, writes would all become siblings, and the node
  * would refuse them at its sibling cap. So one write is under way at a time, and the calls that gather behind it share the next:
  *
- *   set 1, set 2, delete, set 3   →   put 1, put 3            each replaces the one before, so the last stands for all
+ *   set 1, set 2, set 3, set 4    →   put 1, put 4            each replaces the one before, so the last stands for all
  *   update f, update g, update h  →   get, put f(x), get, put h(g(f(x)))
  *   change +1, change +2, change +3  →  change +1, change +5   combined, where that means the same
  *
@@ -19,12 +19,13 @@
  *
  * Other reads and writes that alternate cost a round trip each. So in a backlog the writes share one, and the reads follow it.
  */
+import { backoffMs } from '../common/backoff.js'
 import { isPromise } from '../common/realms.js'
-import { boundOnce } from './async-context.js'
+import { boundInTurns, boundOnce } from './async-context.js'
 import { type Deadline, onAbort } from './deadline.js'
 import { combine } from './documents/combined-change.js'
 import { addUpToRewrite } from './documents/document-update.js'
-import { RotundaError } from './errors.js'
+import { amended, RotundaError } from './errors.js'
 import {
   type Base,
   type DocumentChange,
@@ -36,7 +37,10 @@ import {
   readsBack,
   type SetValue,
   type SingleRequest,
+  SMALL_VALUE_BYTES,
+  standsFor,
   type Update,
+  valueBytesOf,
   valueSetBy,
   type Work,
 } from './key-work.js'
@@ -59,6 +63,9 @@ interface Job<Own = Work> {
   maxShared?: number
   /** A get may return its value, so it has perhaps taken effect even if it is never sent. */
   isReadBack?: boolean
+  /** Of an update with `rerun`: how often it has run in vain, and `Base.life` of those runs. */
+  staleRuns?: number
+  life?: string | undefined
 }
 
 /** The jobs that go together. All have one kind, except for gets between sets. */
@@ -78,6 +85,9 @@ const BACKLOG_JOBS = 32
 /** A write waits for earlier reads for this share of its time. A read that cannot get its quorum must not fail the write. */
 const READ_WAIT_SHARE = 0.25
 
+/** The longest pause before an update runs again. With a longer one, the client that has just won would keep winning. */
+const MAX_RERUN_PAUSE_MS = 32
+
 /** Refusals that one change of a shared write may cause alone. */
 const REFUSALS: readonly unknown[] = ['WRONG_TYPE', 'TOO_LARGE', 'BAD_PARAM']
 
@@ -90,9 +100,13 @@ function hasLikeTime({ deadline }: Job, leftMs: number): boolean {
 function inCallersContext(update: Update, deadline: Deadline): Update {
   return {
     ...update,
-    draft: boundOnce(update.draft),
+    draft: (update.reruns ? boundInTurns : boundOnce)(update.draft),
     write: (...given) => deadline.inContext(() => update.write(...given)),
   }
+}
+
+function keptChanging({ staleRuns }: Job): string {
+  return `the document kept changing while this update's function ran (runs: ${staleRuns}): other writes come too often, or the function writes its own key`
 }
 
 /** Stays empty. Most queues serve only one read, and need no sets of their own. */
@@ -115,6 +129,11 @@ export class KeyQueue {
   #context: string | undefined
   /** Which changes of a document the last read had seen. */
   #seen: unknown
+  #life: string | undefined
+  /** When the last read of an update began. */
+  #readMs = 0
+  /** The largest value that is known to be accepted. */
+  #takenBytes = SMALL_VALUE_BYTES
   /** Called on each abort while a shared update is being written. */
   #aborted: (() => void) | undefined
 
@@ -248,7 +267,22 @@ export class KeyQueue {
 
   #reject(job: Job, error: unknown): void {
     this.#remove(job)
-    job.reject(error)
+    const isOutOfRuns = job.staleRuns && error instanceof RotundaError && error.code === 'TIMEOUT'
+    job.reject(isOutOfRuns ? amended(error, { message: `${keptChanging(job)}; ${error.message}` }) : error)
+  }
+
+  /** Leaves an update queued for another run. One that would end too late fails now, while it has certainly written nothing. */
+  #rerun(job: Job): void {
+    if (!this.#jobs.has(job)) return
+    job.staleRuns = (job.staleRuns ?? 0) + 1
+    job.life = this.#life
+    if (job.deadline.leftMs > this.#platform.monotonicMs() - this.#readMs + MAX_RERUN_PAUSE_MS)
+      this.#wait(job)
+    else
+      this.#reject(
+        job,
+        new RotundaError({ code: 'TIMEOUT', message: 'nothing was written', isRetryable: true }),
+      )
   }
 
   /** The last of `jobs` was written. */
@@ -339,11 +373,21 @@ export class KeyQueue {
   async #sendLast(batch: Job<SingleRequest>[]): Promise<void> {
     if (this.#context === undefined) batch.length = 1
     for (let last = batch.at(-1); last !== undefined; batch.pop(), last = batch.at(-1)) {
-      if (last.work.kind === 'get' || !this.#begin(last)) continue
+      if (last.work.kind === 'get' || !this.#jobs.has(last)) continue
+      const count =
+        batch.length > 1
+          ? standsFor(
+              batch.map((job) => (this.#jobs.has(job) ? job.work : undefined)),
+              this.#takenBytes,
+            )
+          : 1
+      if (count < batch.length) return this.#sendLast(batch.slice(0, count))
+      this.#begin(last)
       for (let at = 1; at < batch.length; at++)
         if (readsBack(batch[at - 1]!.work, batch[at]!.work)) batch[at - 1]!.isReadBack = true
       try {
         const written = await last.work.send()
+        this.#takenBytes = Math.max(this.#takenBytes, valueBytesOf(last.work))
         this.#readBack(batch, written)
         return this.#resolve(batch, written)
       } catch (error) {
@@ -372,12 +416,24 @@ export class KeyQueue {
     let read: Reply
     try {
       this.#begin(first)
+      if (first.staleRuns)
+        await first.deadline.pause(
+          backoffMs(first.staleRuns, 1, MAX_RERUN_PAUSE_MS) * this.#platform.random(),
+        )
+      this.#readMs = this.#platform.monotonicMs()
       read = await first.work.read()
+      if (first.life && versionsOf(read).length === 0) {
+        const message =
+          'the document was deleted or has expired since this update read it; nothing was written'
+        throw new RotundaError({ code: 'DOCUMENT_CHANGED', message })
+      }
     } catch (error) {
       return this.#reject(first, error)
     }
     this.#context = read.context as string | undefined
     this.#seen = read.seen
+    this.#life = first.life ?? (versionsOf(read)[0] && this.#context)
+    const { life } = first
     const drafts: Drafted[] = []
     const { leftMs } = first.deadline
     const endMs = this.#platform.monotonicMs() + Math.min(GATHER_MS, leftMs / 8)
@@ -385,7 +441,7 @@ export class KeyQueue {
     for (const job of batch) {
       const waitMs = endMs - this.#platform.monotonicMs()
       const mayShare = waitMs > 0 && hasLikeTime(job, leftMs) && bytes <= MAX_DRAFT_BYTES && this.#context
-      if (job !== first && !mayShare) break
+      if (job !== first && !(mayShare && job.life === life)) break
       if (this.#begin(job)) bytes += await this.#draft(job, read, drafts, waitMs)
     }
     await this.#write(drafts)
@@ -399,7 +455,12 @@ export class KeyQueue {
     const timer = this.#writeEarlier && this.#platform.later(waitMs, writeEarlier)
     const run: RunCallback = (callback, timeoutMs) => this.#runCallback(callback, timeoutMs)
     const before = drafts.at(-1)
-    const draft = await job.work.draft(read, before, run).catch((error) => this.#reject(job, error))
+    let hasThrownOnDraft = false
+    const draft = await job.work.draft(read, before, run).catch((error) => {
+      // That draft may never be written. So the function must run on what is stored before its error counts.
+      hasThrownOnDraft = job.work.reruns && before !== undefined && job.deadline.leftMs > 0
+      if (!hasThrownOnDraft) this.#reject(job, error)
+    })
     this.#endCallback?.()
     timer?.cancel()
     if (
@@ -410,7 +471,12 @@ export class KeyQueue {
       addUpToRewrite(before.versions[0]?.value, before.value, draft.value)
     )
       void writeEarlier()
-    if ((await writing) === false) {
+    const hasEarlierFailed = (await writing) === false
+    if (hasThrownOnDraft || (hasEarlierFailed && job.work.reruns)) {
+      this.#rerun(job)
+      return Number.POSITIVE_INFINITY
+    }
+    if (hasEarlierFailed) {
       const message = 'this update built on an earlier one that failed; nothing was sent'
       this.#reject(job, new RotundaError({ code: 'TIMEOUT', message, isRetryable: true }))
     } else if (draft && this.#jobs.has(job))
@@ -431,10 +497,15 @@ export class KeyQueue {
       if (!isBuiltOn && !this.#jobs.has(last.job)) continue
       const jobs = drafts.map(({ job }) => job)
       try {
-        const base = { versions: last.versions, context: this.#context, seen: this.#seen }
+        const life = last.versions[0] && (this.#life ?? this.#context)
+        const base = { versions: last.versions, context: this.#context, seen: this.#seen, life }
         this.#resolve(jobs, await last.job.work.write(last, base, this.#sharedDeadline(jobs)))
         return drafts.length === length
       } catch (error) {
+        if ((error as RotundaError)?.code === 'STALE_READ') {
+          for (const job of jobs) this.#rerun(job)
+          break
+        }
         this.#reject(last.job, error)
         // The drafts before it may be small enough, or round no number.
         if (/^(TOO_LARGE|CODEC)$/.test((error as RotundaError)?.code)) continue

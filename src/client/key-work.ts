@@ -5,7 +5,7 @@
  *   get         get, versions           are sent side by side                                   always
  *   touch       touch                   are sent side by side                                   always
  *   put         put                     are sent side by side                                   there is a backlog
- *   overwrite   set, delete             share a request: the last one stands for all            their options are equal
+ *   overwrite   set, delete             share a request: the last stands for all (`standsFor`)  their options are equal
  *   update      update                  share a read and a write: each builds on the last       their options are equal
  *   change      a document's change     share a request, as far as they combine exactly         their options are equal
  *   alone       a step of an atomic key never share
@@ -48,12 +48,13 @@ export interface Get extends Request<'get'>, Shared {
   reply?: Reply
 }
 
-export type SingleRequest =
-  | Get
-  | Request<'touch'>
-  | Request<'put'>
-  | Request<'alone'>
-  | (Request<'overwrite'> & Shared & { readonly sets?: SetValue | undefined })
+export interface Overwrite extends Request<'overwrite'>, Shared {
+  readonly sets?: SetValue | undefined
+  /** The size of a set's value, 0 until it is encoded. A delete has none. */
+  valueBytes?: number
+}
+
+export type SingleRequest = Get | Request<'touch'> | Request<'put'> | Request<'alone'> | Overwrite
 
 /** The result of an update, not written yet. */
 export interface Draft {
@@ -73,6 +74,10 @@ export interface Base {
   readonly context: string | undefined
   /** Which changes of a document the read had seen. */
   readonly seen?: unknown
+  /** The context of the first read that found a value. It names the life of a document. */
+  readonly life?: string | undefined
+  /** Write only if a read would still return these versions. */
+  readonly reruns?: boolean
 }
 
 /** Calls the program's function of an update, so that the calls which it makes do not wait for it. */
@@ -85,6 +90,8 @@ export interface Update extends Shared {
   draft(read: Reply, before: Draft | undefined, run: RunCallback): Promise<Draft | undefined>
   /** Its bucket holds documents, whose updates share no write that would merge worse than two. */
   readonly holdsDocuments: boolean
+  /** `write` may reject with STALE_READ. It is then read and drafted again. */
+  readonly reruns: boolean
   write(draft: Draft, base: Base, deadline: Deadline): Promise<Written>
 }
 
@@ -116,6 +123,26 @@ export function mayShareTurn(first: Work, next: Work, isBacklog: boolean): boole
     case 'alone':
       return false
   }
+}
+
+/** Every node takes a value of this size. */
+export const SMALL_VALUE_BYTES = 1024
+
+export function valueBytesOf(work: Work | undefined): number {
+  return (work?.kind === 'overwrite' && work.valueBytes) || 0
+}
+
+/**
+ * How many of the first calls of a turn one request can stand for. No set stands for a delete, which ends the life of a
+ * document. Nor does a write stand for a larger one that the node may refuse: it has only taken `takenBytes` so far.
+ * Calls that have ended are undefined.
+ */
+export function standsFor(turn: readonly (Work | undefined)[], takenBytes: number): number {
+  const sizes = turn.map(valueBytesOf)
+  const isDelete = turn.map((work) => work?.kind === 'overwrite' && work.valueBytes === undefined)
+  sizes.length = isDelete.lastIndexOf(true) + 1 || turn.length
+  const largest = Math.max(...sizes)
+  return largest > takenBytes ? sizes.lastIndexOf(largest) + 1 : sizes.length
 }
 
 export function valueSetBy(work: Work): SetValue | undefined {

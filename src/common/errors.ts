@@ -83,6 +83,12 @@ export const ERRORS = {
     mayBeWritten: false,
     sentence: 'The document was changed or deleted since it was read; nothing was written.',
   },
+  STALE_READ: {
+    status: 409,
+    retry: false,
+    mayBeWritten: false,
+    sentence: 'The document no longer has the digest of this update: read it again; nothing was written.',
+  },
   REPEAT_TOO_LATE: {
     status: 409,
     retry: false,
@@ -237,6 +243,8 @@ export const REASONS = {
   'see-doctor': '`rotunda doctor` shows what to do next.',
   'documents-need-upgrade': 'A member is too old for documents.',
   'create-needs-upgrade': 'A member is too old for a change with `create=false`.',
+  'rerun-needs-upgrade':
+    'A member is too old for `rerun`: the parameter `ordered`, and the `digest` of an update.',
   'replace-needs-upgrade': 'A member is too old for the operators `replace`, `replaceAll` and `update`.',
   'indexes-need-upgrade': 'A member is too old for indexes, or for grouped ones.',
   'no-index': 'No member that answered has an index on this field.',

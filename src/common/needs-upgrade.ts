@@ -21,6 +21,13 @@ export const NO_CREATE_OPTION = {
     'A change takes create=false once every member is upgraded, and one still runs an older build; nothing was written.',
 } as const
 
+export const NO_RERUN = {
+  code: 'BAD_PARAM',
+  reason: 'rerun-needs-upgrade',
+  message:
+    'rerun works once every member is upgraded, and one still runs an older build; nothing was written.',
+} as const
+
 export const NO_RANGES = {
   code: 'BAD_PARAM',
   reason: 'ranges-need-upgrade',

@@ -83,7 +83,7 @@ export const OPERATIONS = {
     keys: 'key',
     writes: true,
     label: 'delete',
-    parameters: ['w', 'timeout'],
+    parameters: ['w', 'timeout', 'ordered'],
     fields: ['bucket', 'key', 'context', 'operation'],
   },
   touch: {
@@ -104,7 +104,7 @@ export const OPERATIONS = {
     keys: 'key',
     writes: true,
     label: 'change',
-    parameters: ['w', 'timeout', 'ttl', 'return', 'age', 'create'],
+    parameters: ['w', 'timeout', 'ttl', 'return', 'age', 'create', 'ordered'],
     fields: [
       'bucket',
       'key',

@@ -311,7 +311,8 @@ export function coveredBy(context: Uint8Array, siblings: readonly Sibling[]): Si
   return siblings.filter(({ dot }) => entryContains(entryOf(dot.actor), dot.counter))
 }
 
-function clockIn(context: Uint8Array): ClockEntry[] {
+/** The clock of a context, which may have fingerprints before it. */
+export function clockIn(context: Uint8Array): ClockEntry[] {
   return decodeClock(context.subarray(fingerprintBytes(context)))
 }
 
@@ -375,14 +376,46 @@ export function decodeObject(bytes: Uint8Array): DecodedObject {
   return { clock, siblings }
 }
 
-/** The object with only some of its siblings. Like `visibleObject`, it is for answers and must never be merged. */
+/** The object with only some of its siblings. Their dots stay in its clock, so merging it removes the others for good. */
 export function withSiblings(object: Uint8Array, isKept: (sibling: Sibling) => boolean): Uint8Array {
+  return mapSiblings(object, (sibling, bytes) => (isKept(sibling) ? bytes : undefined))
+}
+
+/** The object with a tombstone in place of each sibling for which there are attributes. It must never be merged. */
+export function withTombstones(
+  object: Uint8Array,
+  attributesFor: (sibling: Sibling) => Uint8Array | undefined,
+): Uint8Array {
+  return mapSiblings(object, (sibling, bytes) => {
+    const attributes = attributesFor(sibling)
+    if (attributes === undefined) return bytes
+    const { actor, counter } = sibling.dot
+    // The last byte is the length of an empty operation.
+    const time = Buffer.alloc(7)
+    time.writeUIntBE(sibling.wallMs, 0, 6)
+    const head = [Uint8Array.of(TOMBSTONE), actor, encodeVarint(counter), time]
+    const tombstone = Buffer.concat([...head, encodeVarint(attributes.length), attributes])
+    return Buffer.concat([encodeVarint(tombstone.length), tombstone])
+  })
+}
+
+/** The object with this clock and no siblings. */
+export function emptyObject(clock: Uint8Array): Uint8Array {
+  return Buffer.concat([Uint8Array.of(OBJECT_VERSION, 0), clock, encodeVarint(0)])
+}
+
+/** `bytes` begin with the sibling's length. Undefined drops it. */
+function mapSiblings(
+  object: Uint8Array,
+  map: (sibling: Sibling, bytes: Uint8Array) => Uint8Array | undefined,
+): Uint8Array {
   const reader = skipHead(new Reader(object, 'bad-object'))
   const head = object.subarray(0, reader.at)
   const kept: Uint8Array[] = []
   for (let left = countOf(reader); left > 0; left--) {
     const from = reader.at
-    if (isKept(readSibling(reader.within(reader.varint())))) kept.push(object.subarray(from, reader.at))
+    const bytes = map(readSibling(reader.within(reader.varint())), object.subarray(from, reader.at))
+    if (bytes !== undefined) kept.push(bytes)
   }
   return Buffer.concat([head, encodeVarint(kept.length), ...kept, object.subarray(reader.at)])
 }

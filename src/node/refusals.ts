@@ -71,6 +71,8 @@ export const NO_EXPIRY: Failure = {
 
 export const NO_DOCUMENTS: Failure = { status: 'error', ...upgrade.NO_DOCUMENTS }
 
+export const NO_RERUN: Failure = { status: 'error', ...upgrade.NO_RERUN }
+
 export const NO_CREATE_OPTION: Failure = { status: 'error', ...upgrade.NO_CREATE_OPTION }
 
 export const NO_REPLACE: Failure = { status: 'error', ...upgrade.NO_REPLACE }

@@ -60,6 +60,8 @@ export interface WriteRequest {
   readonly preferred: string
   /** Makes a put with a context the write of a document's update, which a concurrent delete wins over. */
   readonly update?: { readonly seen: string; readonly maxValueBytes: number } | undefined
+  /** Of a delete or a change: the key's first reachable owner coordinates it, in turn with the document's changes. */
+  readonly isOrdered?: boolean | undefined
   /** Also give the merged object as this coordinator now sees it. */
   readonly returnObject: boolean
 }
@@ -83,7 +85,7 @@ export interface Written {
 export interface DocumentRequest
   extends Pick<
     WriteRequest,
-    'bucket' | 'key' | 'wallMs' | 'operation' | 'w' | 'sloppy' | 'deadlineMs' | 'returnObject'
+    'bucket' | 'key' | 'wallMs' | 'operation' | 'w' | 'sloppy' | 'deadlineMs' | 'returnObject' | 'isOrdered'
   > {
   /** From `checkChange`. */
   readonly change: Change
@@ -96,6 +98,8 @@ export interface DocumentRequest
   readonly ageMs?: number | undefined
   /** The change fails with NOT_FOUND if the document is missing, and a concurrent delete wins over it. */
   readonly mustExist?: boolean | undefined
+  /** Of an update whose read has found a value: the context of that read. It fails with DOCUMENT_CHANGED in another life. */
+  readonly readContext?: Uint8Array | undefined
   /** For `rotunda compact`: also drop the values that no read shows. */
   readonly purges?: boolean | undefined
   /** The limit of a value. It holds for the document with its bookkeeping. */

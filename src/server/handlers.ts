@@ -52,7 +52,14 @@ import {
 } from './locks.js'
 import type { NarrowRequest, Range } from './narrow-token.js'
 import type { ServerState } from './state.js'
-import { expiryOf, latestExpiryMs, versionsOf, type WriteArguments, writeRequest } from './values.js'
+import {
+  contextOf,
+  expiryOf,
+  latestExpiryMs,
+  versionsOf,
+  type WriteArguments,
+  writeRequest,
+} from './values.js'
 
 /** A range of keys, and the cursor of the answer before. An empty cursor is the start. */
 interface Paged {
@@ -179,6 +186,18 @@ function countVersions({ readVersions }: ServerState, object: Uint8Array | undef
   if (shown > 0) readVersions[Math.min(shown, readVersions.length) - 1]!++
 }
 
+/** Takes the context out of an update, since older owners would refuse it there. Throws BAD_CONTEXT. */
+function withOpenContext(
+  server: ServerState,
+  { bucket, key, change }: Arguments['change'],
+): { change: Change; readContext?: Uint8Array | undefined } {
+  if (change.update?.context === undefined) return { change }
+  const { context, ...update } = change.update
+  const { payload } = contextOf(server, bucket, key, context)!
+  // The answer to a write may have an empty context, which names no life.
+  return { change: { ...change, update }, readContext: payload.length > 0 ? payload : undefined }
+}
+
 const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
   get: (server, _, request) => (done) =>
     server.database.get(request, (outcome) => {
@@ -223,15 +242,18 @@ const HANDLERS: { readonly [Name in RequestName]: Handler<Name> } = {
   },
 
   change(server, caller, given) {
-    const { bucket, key, change, operation, ageMs, ttlMs, w, deadlineMs, returnObject = false } = given
+    const { bucket, key, operation, ageMs, ttlMs, w, deadlineMs, returnObject = false } = given
     if (ageMs !== undefined && operation === undefined)
       throw new RotundaError('BAD_PARAM', AGE_WITHOUT_OPERATION)
     if (returnObject && caller !== undefined) server.access.authorize(caller, 'read', bucket, key)
+    const { change, readContext } = withOpenContext(server, given)
     const wallMs = server.clock.wallMs()
     const request = {
       bucket,
       key,
       change,
+      readContext,
+      isOrdered: given.isOrdered,
       operation,
       ageMs,
       mustExist: given.mustExist,

@@ -24,6 +24,7 @@ import { type Shown, showDocuments } from '../protocol/documents/versions.js'
 import {
   WIRE_OF_ATOMIC_KEYS,
   WIRE_OF_DOCUMENT_CONDITIONS,
+  WIRE_OF_DOCUMENT_LIVES,
   WIRE_OF_DOCUMENT_REMOVALS,
   WIRE_OF_DOCUMENTS,
   WIRE_OF_EXPIRY,
@@ -82,6 +83,7 @@ export interface WriteArguments extends Pick<WriteRequest, 'bucket' | 'key' | 'w
   readonly ttlMs?: number | 'none' | undefined
   readonly expiresAtMs?: number | undefined
   readonly returnObject?: boolean
+  readonly isOrdered?: boolean
 }
 
 /** Builds every write that the server gives the database. The outcome of a touch has an object only if the key was live. Throws BAD_PARAM. */
@@ -107,6 +109,7 @@ export function writeRequest(
     deadlineMs: given.deadlineMs,
     preferred: given.context?.hint ?? '',
     returnObject: given.returnObject ?? kind === 'touch',
+    isOrdered: given.isOrdered,
   }
 }
 
@@ -232,6 +235,7 @@ const FEATURES = [
   { name: 'sites', wire: WIRE_OF_SITES },
   { name: 'narrow', wire: WIRE_OF_NARROW_TOKENS },
   { name: 'document-conditions', wire: WIRE_OF_DOCUMENT_CONDITIONS },
+  { name: 'document-rerun', wire: WIRE_OF_DOCUMENT_LIVES },
   { name: 'indexes', wire: WIRE_OF_INDEXES },
   { name: 'groups', wire: WIRE_OF_GROUPS },
 ]

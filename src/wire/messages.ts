@@ -281,6 +281,8 @@ export interface ForwardWrite {
   readonly kind: WriteKind
   /** It has no context. */
   readonly blind: boolean
+  /** Of a delete or a change: it takes its turn at the first owner (from wire version 16 on). */
+  readonly isOrdered?: boolean | undefined
   readonly returnObject: boolean
   /** Only owners count. */
   readonly strict: boolean
@@ -601,6 +603,9 @@ const KIND_FLAGS: Readonly<Record<WriteKind, number>> = {
   change: 128,
 }
 
+/** Only a put can replace, so deletes and changes use that bit for this. */
+const ORDERED = KIND_FLAGS.replace
+
 function kindIn(flags: number, blind: boolean): WriteKind {
   if ((flags & KIND_FLAGS.change) !== 0) return 'change'
   if ((flags & KIND_FLAGS.touch) !== 0) return 'touch'
@@ -615,6 +620,7 @@ function encodeForwardWrite(writer: ByteWriter, message: ForwardWrite): void {
   writer.u8(
     KIND_FLAGS[message.kind] |
       (message.blind ? 2 : 0) |
+      (message.isOrdered ? ORDERED : 0) |
       (message.returnObject ? 4 : 0) |
       (message.strict ? 8 : 0) |
       (expiryMs > 0 ? 32 : 0),
@@ -653,7 +659,8 @@ function decodeForwardWrite(id: number, body: ByteReader): ForwardWrite {
     attributes: bounded(body.bytes(), limits.attributesBytes),
     value: bounded(readRest(body), limits.valueBytesCeiling),
   }
-  return expiryMs === 0 ? write : { ...write, expiryMs }
+  const timed = expiryMs === 0 ? write : { ...write, expiryMs }
+  return flags & ORDERED && (kind === 'delete' || kind === 'change') ? { ...timed, isOrdered: true } : timed
 }
 
 const HAS_EXPIRY = 2

@@ -154,6 +154,9 @@ export const WIRE_OF_DOCUMENT_REMOVALS = 13
 /** From this wire version on a change can have `create: false`, a delete wins over it and over updates, and a replace stays whole. */
 export const WIRE_OF_DOCUMENT_CONDITIONS = 15
 
+/** From this wire version on deletes number the lives of documents, updates have a context and a digest, and writes can be ordered. */
+export const WIRE_OF_DOCUMENT_LIVES = 16
+
 /** From this wire version on an update can have `defaults`. */
 export const WIRE_OF_DEFAULTS = 16
 

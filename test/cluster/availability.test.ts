@@ -63,7 +63,7 @@ const CALLS: Record<string, { bucket?: 'strict' | 'atomic'; calls: Call[] }> = {
       (db, key) => plain(db).touch(key, { ttlMs, w: 'one' }),
     ],
   },
-  'a `change` that only removes fields or elements': {
+  'a `change` that removes fields or elements': {
     calls: [(db, key) => db.documents('plain').change(key, { set: { count: null } })],
   },
   'calls in a bucket with `sloppy: false`': {

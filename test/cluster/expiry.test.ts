@@ -303,6 +303,7 @@ test.serial('while one member runs an older build, nothing with an end is taken'
     'sites',
     'narrow',
     'document-conditions',
+    'document-rerun',
     'indexes',
     'groups',
   ])

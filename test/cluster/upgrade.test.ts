@@ -16,6 +16,7 @@ import {
   WIRE_OF_ATOMIC_KEYS,
   WIRE_OF_DEFAULTS,
   WIRE_OF_DOCUMENT_CONDITIONS,
+  WIRE_OF_DOCUMENT_LIVES,
   WIRE_OF_DOCUMENT_REMOVALS,
   WIRE_OF_DOCUMENTS,
   WIRE_OF_GROUPED_INDEXES,
@@ -47,6 +48,7 @@ const BEFORE_REPLACE = RELEASES.findLast(({ wire }) => wire < WIRE_OF_DOCUMENT_R
 const BEFORE_CONDITIONS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_DOCUMENT_CONDITIONS)!
 const BEFORE_DEFAULTS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_DEFAULTS)!
 const BEFORE_GROUPED_INDEXES = RELEASES.findLast(({ wire }) => wire < WIRE_OF_GROUPED_INDEXES)!
+const BEFORE_LIVES = RELEASES.findLast(({ wire }) => wire < WIRE_OF_DOCUMENT_LIVES)!
 const BEFORE_INDEXES = RELEASES.findLast(({ wire }) => wire < WIRE_OF_INDEXES)!
 const BEFORE_LOCKS = RELEASES.findLast(({ wire }) => wire < WIRE_OF_LOCKS)!
 const BEFORE_PACES = RELEASES.findLast(({ wire }) => wire < WIRE_OF_REGISTER)!
@@ -324,7 +326,7 @@ testWith(
             .change('k', { increment: { beats: 1 } }, { create: false })
             .catch((error) => error)
           t.is(error?.reason, refusal)
-          if (error === undefined) device.beats++
+          if (refusal === undefined) device.beats++
           device.list.push(100 - device.list.length)
           device.desired = { [transport]: url }
           await devices.update('k', (old) => ({ ...old!, list: [...old!.list, device.list.at(-1)!] }))
@@ -361,6 +363,29 @@ testWith(
     }
   },
 )
+
+testWith(BEFORE_LIVES, 'rerun waits for the last node, and updates without it work meanwhile', async (t) => {
+  const mixed = new MixedCluster(t, await TestCluster.prepare(t, { nodes: 2 }))
+  mixed.nodes[1] = as(mixed.nodes[1]!, BEFORE_LIVES)
+  await mixed.start()
+  const use = async (refusal: string | undefined) => {
+    for (const { url } of mixed.nodes)
+      for (const transport of ['websocket', 'http'] as const) {
+        await using db = await connect(url, { transport, direct: false, timeoutMs: 60_000 })
+        const counters = db.documents<{ n: number }>('counters')
+        await counters.delete('k')
+        await counters.set('k', { n: 0 })
+        const count = (rerun: boolean) => counters.update('k', (old) => ({ n: old!.n + 1 }), { rerun })
+        await count(false)
+        t.is((await count(true).catch((error) => error)).reason, refusal)
+        t.deepEqual((await counters.get('k')).value, { n: refusal ? 1 : 2 })
+      }
+  }
+  await use('rerun-needs-upgrade')
+  await mixed.exchange(1)
+  await mixed.untilInUse(WIRE, 1)
+  await use(undefined)
+})
 
 testWith(BEFORE_REPLACE, 'set and update of documents work through old and new nodes', async (t) => {
   const mixed = new MixedCluster(t, await TestCluster.prepare(t, { nodes: 2 }))

@@ -237,9 +237,9 @@ test.serial('an update sends only the fields that its function has changed, also
   const { documents, sent } = await relayed()
   await documents.set('k', { same: [1], inner: { same: {}, n: 1, gone: 1 } })
   await documents.update('k', (old) => Object.assign(old!, { inner: { same: {}, n: 2, empty: {} } }))
-  const { seen, ...fields } = JSON.parse(Buffer.from(sent[1]!.value as Uint8Array).toString()).update
+  const { seen, context, ...fields } = JSON.parse(Buffer.from(sent[1]!.value as Uint8Array).toString()).update
   t.deepEqual(fields, { from: { inner: { n: 1, gone: 1 } }, to: { inner: { n: 2, empty: {} } } })
-  t.is(typeof seen, 'string')
+  t.deepEqual([typeof seen, typeof context], ['string', 'string'])
 })
 
 test.serial('updates that share a write all count once, also behind a slow function', async (t) => {
@@ -454,7 +454,7 @@ async function repeatedAfter(between: number) {
 
 test.serial('a change whose answer is lost is repeated, and counts once after 255 others', async (t) => {
   const { error, sent, n } = await repeatedAfter(limits.documentOperations - 1)
-  t.deepEqual([error, n], [undefined, 1_255])
+  t.deepEqual([error, n], [{}, 1_255])
   t.deepEqual(
     sent.map(({ age }) => typeof age),
     ['undefined', 'number'],
@@ -533,4 +533,54 @@ test.serial('a malformed change is refused before anything is sent', async (t) =
   await t.throwsAsync(documents.change('k', MILK, { ttl: 5 } as never), { message: /ttlMs/ })
   t.throws(() => db.documents('b', { codec: 'text' } as never), { message: /documents are JSON/ })
   t.deepEqual(sent, [])
+})
+
+const STALE: Reply = { status: 'error', code: 'STALE_READ', message: 'stale', written: 'no' }
+
+/** Documents whose reads find `{}` at once, and whose changes get these answers. The last one is repeated. */
+function answering(...answers: Reply[]) {
+  const read = {
+    status: 'value',
+    context: 'c',
+    versions: [{ value: Buffer.from('{}'), contentType: 'application/json' }],
+  }
+  const sent: Fields[] = []
+  const targets = new LocalTargets((fields, answer) => {
+    const reply = fields.op === 'get' ? read : (answers[sent.push(fields) - 1] ?? answers.at(-1)!)
+    queueMicrotask(() => answer(reply))
+  })
+  return { sent, documents: new Client(nodePlatform, targets, { timeoutMs: 60_000 }).documents('b') }
+}
+
+test.serial('an update with rerun that never gets through times out, and names the cause', async (t) => {
+  const error = await rejection(
+    answering(STALE).documents.update('k', () => ({ n: 1 }), { rerun: true, timeoutMs: 1_000 }),
+  )
+  t.is(error.code, 'TIMEOUT')
+  t.regex(error.message, /kept changing.*writes its own key/)
+})
+
+test.serial('an update does not run again while an attempt of it may still be applied', async (t) => {
+  let runs = 0
+  const error = await rejection(
+    answering(LOST, STALE).documents.update('k', () => ({ n: ++runs }), { rerun: true }),
+  )
+  t.deepEqual([error.code, error.isIndeterminate, runs], ['TIMEOUT', true, 1])
+})
+
+test.serial('rerun is refused by an older node and by a plain bucket', async (t) => {
+  const { documents, sent } = answering({ ...STALE, code: 'BAD_PARAM', message: 'Unknown field "ordered".' })
+  t.like(await rejection(documents.update('k', () => ({ n: 1 }), { rerun: true })), {
+    reason: 'rerun-needs-upgrade',
+  })
+  t.is(sent.length, 1)
+  await t.throwsAsync(
+    db.bucket('b').update('k', () => 1, { rerun: true }),
+    { instanceOf: TypeError },
+  )
+})
+
+test.serial('the result of a change is marked as sloppy, and can be passed on as void', async (t) => {
+  const changed = answering({ status: 'written', sloppy: true }).documents.change('k', MILK)
+  t.true((await (changed satisfies Promise<void>)).sloppy)
 })

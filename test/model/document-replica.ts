@@ -23,6 +23,7 @@ import type { Change } from '../../src/protocol/documents/change.js'
 import { conditionalContent } from '../../src/protocol/documents/conditional-put.js'
 import { hashOf } from '../../src/protocol/documents/document.js'
 import { type DocumentRules, DocumentWrite } from '../../src/protocol/documents/document-write.js'
+import { rowForPut } from '../../src/protocol/documents/lives.js'
 import { shareExpiry, withTouchOfPut } from '../../src/protocol/documents/shared-expiry.js'
 import { type Shown, visibleVersions } from '../../src/protocol/documents/versions.js'
 import { ActorSource } from '../../src/protocol/replica/actor-source.js'
@@ -39,6 +40,7 @@ export interface Asked {
   readonly maxValueBytes?: number
   readonly ageMs?: number | undefined
   readonly mustExist?: boolean | undefined
+  readonly readContext?: Uint8Array | undefined
   readonly purges?: boolean | undefined
 }
 
@@ -106,8 +108,7 @@ export class DocumentReplica {
     const out = Buffer.allocUnsafe(mergeBound(this.row, incoming))
     const length = mergeRow(this.row, incoming, false, out)
     if (length <= 0) return
-    this.row = out.subarray(0, length)
-    shareExpiry(this.object)
+    this.row = out.subarray(0, shareExpiry(out, length))
   }
 
   prune(): void {
@@ -184,8 +185,12 @@ export class DocumentReplica {
       operationIsClients: name !== '',
       prunable: { beforeMs: 0, table: NOTHING },
     }
-    const visible = visibleVersions(this.object, this.nowMs++, this.#rules.newest ?? false)
-    const content = conditionalContent({ ...write, ...read, maxValueBytes: limits.valueBytes }, visible)
+    const { newest = false } = this.#rules
+    const visible = this.row.length === 0 ? undefined : visibleVersions(this.object, this.nowMs++, newest)
+    const content = conditionalContent({ ...write, ...read, maxValueBytes: limits.valueBytes }, visible, {
+      hasLives: true,
+      isSloppy: false,
+    })
     if ('status' in content) return content
     this.#apply({ ...write, value: content.value, attributes: content.attributes }, read.context)
     return undefined
@@ -237,6 +242,7 @@ export class DocumentReplica {
   }
 
   #apply(write: Write, context: Uint8Array): void {
+    this.row = rowForPut(this.row, write)
     const out = Buffer.allocUnsafe(applyWriteBound(this.row, context, write))
     const caps = { maxSiblings: limits.siblings, maxBytes: limits.siblingBytes }
     const code = applyWrite(this.row, this.#actors.next, context, write, caps, out)

@@ -19,6 +19,8 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'repeats too late': 'a repeated change was refused, since its document had forgotten the name',
   'documents updated': 'an update wrote what it had made of its read',
   'updates refused': 'an update found its document deleted or expired',
+  'updates of an earlier life refused': 'an update found its document deleted, and another one put',
+  'stale updates refused': 'an update with rerun found its document changed',
   'missing documents not created': 'a change with create: false found no document',
   'document deletes refused': 'the context of a delete had missed a change',
   'idle removals': 'a removal found no document, and created none',

@@ -17,7 +17,7 @@ type Fields = Record<string, unknown>
 export function updateText(
   fromBytes: Uint8Array | undefined,
   toBytes: Uint8Array,
-  read: { readonly seen: unknown; readonly expiresAt: unknown; readonly defaults?: unknown },
+  read: Fields,
   isBrief = false,
 ): string | undefined {
   const stored = fromBytes ? decoder.decode(fromBytes) : '{}'
@@ -29,7 +29,21 @@ export function updateText(
   // Without `seen`, a field that is equal on both sides tells the node that the read had found a value.
   if (read.seen === undefined && fromBytes && !Object.hasOwn(to, first) && Object.keys(from).length === 0)
     for (const side of [from, to]) Object.defineProperty(side, first, { value: null, enumerable: true })
-  const text = jsonText({ update: { from, to, ...read } })
+  return unrounded(jsonText({ update: { from, to, ...read } }), stored, fromBytes)
+}
+
+/** An update with a digest that replaces all versions. The node refuses a value that is no object. Throws as `updateText`. */
+export function wholeUpdateText(
+  versions: readonly { readonly value: Uint8Array }[],
+  toBytes: Uint8Array,
+  read: Fields,
+): string {
+  const text = `{"replaceAll":${decoder.decode(toBytes)},"update":${jsonText({ from: {}, to: {}, ...read })}}`
+  for (const { value } of versions) unrounded(text, decoder.decode(value), value)
+  return text
+}
+
+function unrounded(text: string, stored: string, fromBytes: Uint8Array | undefined): string {
   const long = longIntegersIn(stored).filter((digits) => `${+digits}` !== digits)
   const sent = new Set(long.length > 0 ? text.match(STRING_OR_NUMBER) : [])
   const rounded = long.find((digits) => sent.has(`${+digits}`))

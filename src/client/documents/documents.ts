@@ -1,5 +1,6 @@
 /** The client's API for a bucket of documents: JSON objects that are changed in place. See docs/documents.md. */
 
+import { md5Hex } from '../../common/md5.js'
 import { decoder, encoder } from '../../common/msgpack.js'
 import { changeUpgradeError, lacksParameter, lacksUpdateField } from '../../common/older-answers.js'
 import { checkOption, checkOptions, checkWrite } from '../arguments.js'
@@ -10,18 +11,20 @@ import {
   type Quorum,
   queueIdOf,
   type RepeatOptions,
+  type RerunOptions,
   type SetOptions,
   ttlField,
 } from '../bucket.js'
 import type { Caller } from '../client.js'
-import { jsonText, type Schema } from '../codecs.js'
+import { concatBytes, jsonText, type Schema } from '../codecs.js'
 import type { Deadline } from '../deadline.js'
-import { asIndeterminate, CodecError, RotundaError, repeatableAs } from '../errors.js'
+import { amended, asIndeterminate, CodecError, RotundaError, repeatableAs } from '../errors.js'
 import type { Base, DocumentChange, Draft } from '../key-work.js'
 import { onlyRemoves, withRequiredNulls } from '../schemas/required-nulls.js'
 import { traceMethods } from '../tracing.js'
 import {
   type Fields,
+  type Marked,
   markedAs,
   type Reply,
   versionsOf,
@@ -29,11 +32,12 @@ import {
   writtenIn,
 } from '../transport/target.js'
 import { type Change, checkOperators } from './document-change.js'
-import { updateText } from './document-update.js'
+import { updateText, wholeUpdateText } from './document-update.js'
 import { COMBINED } from './unsettled-changes.js'
 
 /** Documents are JSON, so there is no codec. `merge` is needed only where a `put` may meet other writes. */
-export type DocumentsOptions<Document, Input = unknown> = Omit<BucketOptions<Document, Input>, 'codec'>
+export type DocumentsOptions<Document, Input = unknown> = Omit<BucketOptions<Document, Input>, 'codec'> &
+  RerunOptions
 
 export interface ChangeOptions extends SetOptions, RepeatOptions {
   /** The document expires after this time, or never with `Infinity`. Default: it keeps its expiry, and a new one gets the bucket's. */
@@ -46,6 +50,10 @@ export interface ChangeOptions extends SetOptions, RepeatOptions {
 
 /** As `limits.changeBytes`, which would add all limits to the browser bundle. A test compares the two. */
 export const MAX_CHANGE_BYTES = 1024 * 1024
+
+/** The result of a change. It is also `void`, as which earlier programs pass it on. */
+// biome-ignore lint/suspicious/noConfusingVoidType: see above
+export type Changed = Marked & void
 
 type Key = string | Uint8Array
 
@@ -91,7 +99,7 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     change: Change<Document | Input>,
     options: ChangeOptions & { readonly return: true },
   ): Promise<Present<Document>>
-  change(key: Key, change: Change<Document | Input>, options?: ChangeOptions): Promise<void>
+  change(key: Key, change: Change<Document | Input>, options?: ChangeOptions): Promise<Changed>
   async change(key: Key, change: Change<Document | Input>, options: ChangeOptions = {}): Promise<unknown> {
     checkWrite('change', options, ['operation'])
     const { w, ttlMs, operation, create } = this.withQuorums(options)
@@ -108,7 +116,8 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     const work: DocumentChange = {
       kind: 'change',
       // Other changes in the key's queue may have another schema, or none.
-      options: operation || mayNeedNulls ? undefined : `${w} ${ttlMs} ${how.return} ${create}`,
+      options:
+        operation || mayNeedNulls ? undefined : `${w} ${ttlMs} ${how.return} ${create} ${this.ordered}`,
       text: given,
       send: (text, shared, isCombined) => {
         const name = operation ?? this.#caller.operation() + (isCombined ? COMBINED : '')
@@ -118,7 +127,7 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
       },
     }
     await this.changeInTurn(key, work, deadline)
-    return options.return ? await this.readOf(key, work.reply!, deadline) : undefined
+    return options.return ? await this.readOf(key, work.reply!, deadline) : markedAs(work.reply, {})
   }
 
   protected override async writeSet(
@@ -143,18 +152,24 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     const [read, sibling] = base.versions
     // As `ttl`, the expiry that was read would undo a later touch. In the operator it applies only if the node lacks the document.
     const { expiresAt } = draft.expiry
-    const how = { w, ...(draft.namesExpiry && draft.expiry) }
+    const how = { w, ...(draft.namesExpiry && draft.expiry), ...(base.reruns && { ordered: true }) }
+    const digest = base.reruns ? md5Hex(concatBytes(base.versions.map(({ value }) => value))) : undefined
     let refused: string | undefined
     for (const isBrief of sibling ? [] : [false, true]) {
       const text = updateText(
         read?.value,
         draft.value,
-        { seen: base.seen, expiresAt, defaults: draft.defaults },
+        { seen: base.seen, expiresAt, defaults: draft.defaults, context: base.life, digest },
         isBrief,
       )
       const written = text !== refused && (await this.#tryAsChange(key, text, how, deadline))
       if (written) return written
       refused = text
+    }
+    if (digest) {
+      // A put has no condition.
+      const text = wholeUpdateText(base.versions, draft.value, { context: base.life, digest })
+      return writtenIn(await this.#request(key, text, how, deadline))
     }
     try {
       // With `seen`, a concurrent delete wins over the put.
@@ -180,8 +195,10 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
       return writtenIn(await this.#request(key, text, how, deadline))
     } catch (error) {
       if (!(error instanceof RotundaError)) throw error
-      const { defaults, ...update } = lacksUpdateField(error) ? JSON.parse(text).update : ({} as Fields)
-      if (defaults) return this.#tryAsChange(key, jsonText({ update }), how, deadline)
+      const { defaults, context, ...update } = lacksUpdateField(error)
+        ? JSON.parse(text).update
+        : ({} as Fields)
+      if (defaults ?? context) return this.#tryAsChange(key, jsonText({ update }), how, deadline)
       // A cluster that is too old has also refused an earlier attempt that got no answer.
       if (changeUpgradeError(error) || (error.code === 'TOO_LARGE' && !error.isIndeterminate))
         return undefined
@@ -199,13 +216,26 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     if (value.length > MAX_CHANGE_BYTES) throw tooLarge(value.length)
     const operation = name ?? this.#caller.operation()
     const age = first && Math.max(0, Math.ceil(nowMs - first.sinceMs))
-    const fields = { op: 'change', bucket: this.#name, key, value, contentType: 'application/json' }
+    const fields = {
+      op: 'change',
+      bucket: this.#name,
+      key,
+      value,
+      contentType: 'application/json',
+      ordered: this.ordered,
+    }
     try {
       return await this.#caller.call({ operation, ...fields, ...how, ...(first && { age }) }, true, deadline)
     } catch (error) {
       // An abort does not say whether the change was sent.
       if ((error as RotundaError | undefined)?.isIndeterminate !== false)
         this.#remember(key, text, given, nowMs)
+      // An earlier attempt may be on its way, and another run would then count twice.
+      if (error instanceof RotundaError && error.code === 'STALE_READ' && error.isIndeterminate)
+        throw amended(error, {
+          code: 'TIMEOUT',
+          message: 'an attempt got no answer, and the document has changed since',
+        })
       throw error
     }
   }

@@ -4,6 +4,7 @@
  */
 
 import type { ErrorCode } from '../../common/errors.js'
+import { md5Top32 } from '../../common/md5.js'
 import { encoder } from '../../common/msgpack.js'
 import { isPlainNotFound } from '../../common/older-answers.js'
 import { isAtomicRequest, operationNamed } from '../../common/operations.js'
@@ -11,7 +12,6 @@ import { concatBytes } from '../codecs.js'
 import { answerTimer } from '../deadline.js'
 import { LONG_BODY_BYTES, type Platform, type Timer } from '../platform.js'
 import { DISTANCE_PINGS, HomeZone, inZoneOfKey } from './home-zone.js'
-import { md5Top32 } from './md5.js'
 import { isDenoConnectError, rejectsCacheOption } from './runtime-errors.js'
 import {
   creditFor,

@@ -1,6 +1,6 @@
 /** The interface between calls and transports. A target is a node that a request can be sent to. */
 
-import { NO_GROUPED_INDEXES, NO_INDEXES } from '../../common/needs-upgrade.js'
+import { NO_GROUPED_INDEXES, NO_INDEXES, NO_RERUN } from '../../common/needs-upgrade.js'
 import { type AnsweredError, lacksOp, lacksParameter } from '../../common/older-answers.js'
 import { isAtomicRequest, operationNamed } from '../../common/operations.js'
 
@@ -69,6 +69,7 @@ export function creditFor(change: Reply): number {
 /** A node without atomic keys or indexes knows neither their ops nor their paths. This gives the error that upgraded members give. */
 export function asUpgradeError<Answer extends Reply | Lost>(fields: Fields, reply: Answer): Answer {
   const error = reply as AnsweredError
+  if (error.code === 'BAD_PARAM' && lacksParameter(error, 'ordered')) return { ...reply, ...NO_RERUN }
   const isUnknown =
     error.code === 'NOT_FOUND' ||
     (error.code === 'BAD_PARAM' && (lacksOp(error) || lacksParameter(error, 'atomic', 'index', 'grouped')))

@@ -16,12 +16,20 @@ export interface QueuedChange {
   done: ((outcome: Written | Failure) => void) | undefined
 }
 
+/** An ordered delete has a turn of its own, so that no change comes between its read and its tombstone. */
+interface QueuedDelete extends Omit<QueuedChange, 'order'> {
+  readonly order?: undefined
+  begin(ended: (outcome: Written | Failure) => void): void
+}
+
+type Queued = QueuedChange | QueuedDelete
+
 /** Called when a write ends, with a function that gives the outcome of each of its changes. */
 export type Ended = (outcomeOf: (change: QueuedChange) => Written | Failure) => void
 
 interface DocumentQueue {
-  writing: readonly QueuedChange[]
-  waiting: QueuedChange[]
+  writing: readonly Queued[]
+  waiting: Queued[]
 }
 
 const OVERLOADED: Failure = { status: 'error', code: 'OVERLOADED' }
@@ -49,7 +57,7 @@ export abstract class ChangeQueue {
     return this.#waiting
   }
 
-  take(change: QueuedChange): void {
+  take(change: Queued): void {
     const { rowKey, value } = change.write
     const name = Buffer.from(rowKey.buffer, rowKey.byteOffset, rowKey.length).toString('latin1')
     const queue = this.#queues.get(name) ?? { writing: [], waiting: [] }
@@ -89,14 +97,17 @@ export abstract class ChangeQueue {
       return
     }
     for (const change of changes) this.#count(change, -1)
-    this.begin(changes, (outcomeOf) => {
-      for (const change of changes) answer(change, outcomeOf(change))
+    const ended: Ended = (outcomeOf) => {
+      for (const change of changes) answer(change, outcomeOf(change as QueuedChange))
       this.#dropLate(queue)
       this.#next(name, queue)
-    })
+    }
+    const first = changes[0]!
+    if (first.order === undefined) first.begin((outcome) => ended(() => outcome))
+    else this.begin(changes as QueuedChange[], ended)
   }
 
-  #count({ write }: QueuedChange, sign: 1 | -1): void {
+  #count({ write }: Queued, sign: 1 | -1): void {
     this.#waiting += sign
     this.#waitingBytes += sign * write.value.length
   }
@@ -106,11 +117,12 @@ export abstract class ChangeQueue {
  * How many of the first changes can share a write: they ask for the same quorum, are no larger than one may be, and all
  * or none of them replace the whole document.
  */
-function shareable(waiting: readonly QueuedChange[]): number {
+function shareable(waiting: readonly Queued[]): number {
   let bytes = 0
   const end = waiting.findIndex(({ write, order }, at) => {
-    const first = waiting[0]!.write
-    if (!order.change.replaceAll !== !waiting[0]!.order.change.replaceAll) return true
+    const { write: first, order: firstOrder } = waiting[0]!
+    if (order === undefined || firstOrder === undefined) return at > 0
+    if (!order.change.replaceAll !== !firstOrder.change.replaceAll) return true
     bytes += write.value.length
     const fits = at < limits.changesInWrite && bytes <= limits.changeBytes
     return (
@@ -120,7 +132,7 @@ function shareable(waiting: readonly QueuedChange[]): number {
   return end < 0 ? waiting.length : end
 }
 
-function answer(change: QueuedChange, outcome: Written | Failure): void {
+function answer(change: Queued, outcome: Written | Failure): void {
   const { done } = change
   change.done = undefined
   done?.(outcome)

@@ -12,14 +12,15 @@ interface Keys {
 /** The request has `update` and a context. Fails with DOCUMENT_CHANGED if the read shows a delete. */
 export function putUpdate(
   keys: Keys,
-  versions: { readonly hasDocumentConditions: boolean },
+  versions: { readonly hasDocumentConditions: boolean; readonly hasDocumentLives: boolean },
   { update, ...put }: WriteRequest,
   done: (outcome: Written | Failure) => void,
 ): void {
   const { bucket, key, w, sloppy, deadlineMs } = put
   const context = put.context!
   const write = (found: Found): void => {
-    const content = conditionalContent({ ...put, ...update!, context }, found.object)
+    const facts = { hasLives: versions.hasDocumentLives, isSloppy: found.sloppy === true }
+    const content = conditionalContent({ ...put, ...update!, context }, found.object, facts)
     if ('status' in content) return done(content)
     const { value, attributes } = versions.hasDocumentConditions ? content : put
     keys.write({ ...put, value, attributes }, (outcome) =>

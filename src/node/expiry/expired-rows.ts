@@ -13,6 +13,7 @@
 import { limits } from '../../common/limits.js'
 import { decodeObject, digestOf, earliestExpiryMs } from '../../kernel/index.js'
 import type { Governor } from '../../protocol/background/governor.js'
+import { needsDeleteRecord } from '../../protocol/documents/missed-deletes.js'
 import { removalOf } from '../../protocol/hints/expiry.js'
 import { type Membership, resolvesNewest } from '../../protocol/membership/membership.js'
 import { type Cadence, untilNextTurnMs } from '../../protocol/tombstone-gc/cadence.js'
@@ -132,7 +133,7 @@ export class ExpiredRows {
           {
             kind: 'reaping',
             each: (row, index) => {
-              const key = this.#candidate(mine[index]!, row, pastMs, without !== undefined)
+              const key = this.#candidate(mine[index]!, row, pastMs, without)
               if (key === undefined) return true
               keys.push(key)
               const { removal } = key
@@ -225,7 +226,7 @@ export class ExpiredRows {
     entry: ExpiryEntry,
     { object, known, incomplete }: LocalRow,
     pastMs: number,
-    hasRemoval: boolean,
+    without: readonly string[] | undefined,
   ): GcCandidate | undefined {
     const { replica, membership } = this.#deps
     const { rowKey } = entry
@@ -238,11 +239,13 @@ export class ExpiredRows {
     const { ring, self } = membership
     const owners = ring.holdersOf(rowKey)
     if (!owners.includes(self)) return undefined
+    const { siblings } = decodeObject(object)
+    if (needsDeleteRecord(siblings, pastMs, Boolean(without?.length))) return undefined
     let lastExpiryMs = firstExpiryMs
-    for (const { expiryMs = 0 } of decodeObject(object).siblings)
+    for (const { expiryMs = 0 } of siblings)
       if (expiryMs <= pastMs) lastExpiryMs = Math.max(lastExpiryMs, expiryMs)
     const expiry = { expiryMs: lastExpiryMs, newest: resolvesNewest(membership, rowKey) }
-    const removal = hasRemoval ? removalOf(object, expiry) : undefined
+    const removal = without && removalOf(object, expiry)
     return { rowKey, isLive: true, digest: digestOf(object), owners, expiry, removal }
   }
 }

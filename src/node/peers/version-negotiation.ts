@@ -19,6 +19,7 @@ import {
   highestCommon,
   type SupportedVersions,
   WIRE_OF_DOCUMENT_CONDITIONS,
+  WIRE_OF_DOCUMENT_LIVES,
   WIRE_OF_DOCUMENT_REMOVALS,
   WIRE_OF_DOCUMENTS,
   WIRE_OF_EXPIRY,
@@ -70,6 +71,10 @@ export class VersionNegotiation {
 
   get hasDocumentConditions(): boolean {
     return this.#inUse.wire >= WIRE_OF_DOCUMENT_CONDITIONS
+  }
+
+  get hasDocumentLives(): boolean {
+    return this.#inUse.wire >= WIRE_OF_DOCUMENT_LIVES
   }
 
   get hasSites(): boolean {

@@ -27,6 +27,7 @@ import { clampQuorum, propertiesOf } from '../../protocol/membership/membership.
 import {
   WIRE_OF_DEFAULTS,
   WIRE_OF_DOCUMENT_CONDITIONS,
+  WIRE_OF_DOCUMENT_LIVES,
   WIRE_OF_DOCUMENT_REMOVALS,
   WIRE_OF_DOCUMENTS,
   WIRE_OF_EXPIRY,
@@ -42,6 +43,7 @@ import {
   NO_DOCUMENTS,
   NO_EXPIRY,
   NO_REPLACE,
+  NO_RERUN,
   NO_SITES,
   noSecondZone,
   ONE_COPY,
@@ -147,6 +149,7 @@ export class Coordinator {
         preferred: request.preferred,
         deadlineMs: request.deadlineMs,
         forwarded: false,
+        isOrdered: request.isOrdered,
       },
       request.returnObject ? (outcome) => answer(asVisible(outcome, wallMs, newest)) : answer,
     )
@@ -161,6 +164,7 @@ export class Coordinator {
     if (mustExist && !versions.hasDocumentConditions) return done(NO_CREATE_OPTION)
     const set = propertiesOf(membership, request.bucket)
     const rowKey = rowKeyIn(membership, request.bucket, request.key)
+    const placement = this.placement(rowKey)
     const order = {
       change,
       operation,
@@ -170,6 +174,7 @@ export class Coordinator {
       ageMs,
       mustExist,
       purges: request.purges,
+      readContext: request.readContext && this.#hasLives(placement) ? request.readContext : undefined,
     }
     const w = request.w ?? this.#defaultOf(set?.w) ?? 'quorum'
     const zone = this.zoneFor(w)
@@ -193,9 +198,10 @@ export class Coordinator {
         sloppy: request.sloppy ?? set?.sloppy ?? true,
         returnObject: request.returnObject,
         // Changes that meet at one owner share a write, and leave no versions to join.
-        preferred: withinZone(this.placement(rowKey), nearZone).owners[0] ?? '',
+        preferred: withinZone(placement, nearZone).owners[0] ?? '',
         deadlineMs: request.deadlineMs,
         forwarded: false,
+        isOrdered: request.isOrdered || change.update?.digest !== undefined,
         order,
       },
       (outcome) => done(asVisible(outcome, wallMs, set?.newest === true)),
@@ -224,6 +230,11 @@ export class Coordinator {
     return (
       !this.#deps.node.membershipService.versions.hasSites || !this.forwarder.allSpeak(owners, WIRE_OF_SITES)
     )
+  }
+
+  #hasLives({ owners }: Placement): boolean {
+    const { versions } = this.#deps.node.membershipService
+    return versions.hasDocumentLives && this.forwarder.allSpeak(owners, WIRE_OF_DOCUMENT_LIVES)
   }
 
   read(order: CoordinatedRead, done: ReadDone): void {
@@ -336,6 +347,8 @@ export class Coordinator {
     }
     const placement = this.placement(write.rowKey)
     if (this.#lacksSites(write.w, write, placement)) return done(NO_SITES)
+    const seeksFirstOwner = write.isOrdered && !write.forwarded
+    if (seeksFirstOwner && !this.#hasLives(placement)) return done(NO_RERUN)
     if (write.w === 'zones' && n === 1 && membership.ring.hasZones) return done(ONE_COPY)
     const w = quorumOf(write.w, placement.owners.length)
     if (!placement.owners.includes(membership.self)) {
@@ -346,6 +359,8 @@ export class Coordinator {
     if (unmet !== undefined) return done(unmet)
     if (this.#cannotStoreHere(write))
       this.#forwardWrite(this.forwarder.withOperationId(write), w, placement, done)
+    else if (seeksFirstOwner)
+      this.forwarder.toEarlierOwner(write, placement, done, () => this.#writes.run(write, w, placement, done))
     else this.#writes.run(write, w, placement, done)
   }
 

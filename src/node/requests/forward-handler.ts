@@ -141,6 +141,7 @@ export class ForwardHandler {
       preferred: '',
       deadlineMs: forward.deadlineMs,
       forwarded: true,
+      isOrdered: message.isOrdered,
     }
     this.#deps.coordinator.route(order === undefined ? write : { ...write, order }, (outcome) => {
       forward.ended()

@@ -11,6 +11,7 @@ import {
   type ForwardBody,
   type ForwardedWrite,
   ForwardMachine,
+  isOrdered,
 } from '../../protocol/coordinator/forward.js'
 import { withinZone } from '../../protocol/coordinator/quorum.js'
 import type { CoordinatedWrite } from '../../protocol/coordinator/write-plan.js'
@@ -59,8 +60,18 @@ export class Forwarder {
 
   write(write: CoordinatedWrite, placement: Placement, done: WriteDone, fallback: Fallback): void {
     const context = write.context && this.contextFor(placement.owners, write.context)
-    const body = forwardBody(write, context, forwardedChoice(write.w))
+    const body = forwardBody(write, context)
     this.#forward(body, withinZone(placement, write.zone), write.preferred, write.deadlineMs, done, fallback)
+  }
+
+  /** For an ordered write at an owner. It runs here only if no owner before this one in the preference list begins it. */
+  toEarlierOwner(write: CoordinatedWrite, placement: Placement, done: WriteDone, runHere: () => void): void {
+    const { peers, membership } = this.#deps
+    const all = withinZone(placement, write.zone).owners
+    const owners = all.slice(0, all.indexOf(membership.self))
+    if (!owners.some((owner) => peers.isUp(owner))) return runHere()
+    const body = forwardBody(this.withOperationId(write), write.context)
+    this.#forward(body, { owners }, '', write.deadlineMs, done, runHere)
   }
 
   /** Notes an owner that refused a forwarded write, so that others are tried first. Unasked, it says that it stops. */
@@ -97,7 +108,7 @@ export class Forwarder {
 
   #forward<Body extends ForwardBody>(
     body: Body,
-    placement: Placement,
+    placement: Pick<Placement, 'owners'>,
     preferred: string,
     deadlineMs: number,
     done: (outcome: ForwardAnswer<Body>) => void,
@@ -111,7 +122,7 @@ export class Forwarder {
     const near = peers.near(willing)
     const first = near.includes(preferred) ? preferred : near[id % near.length]
     const order = first === undefined ? [] : [...new Set([first, ...willing, ...up])]
-    const targets = order.map((owner) => ({
+    const targets = (isOrdered(body) ? up : order).map((owner) => ({
       id: owner,
       fresh: peers.isFresh(owner, nowMs),
       lateAfterMs: peers.lateAfterMs(owner),
@@ -121,7 +132,8 @@ export class Forwarder {
       if (outcome.status !== 'unreached') done(outcome)
       else if (fallback === undefined) done(outcome.failure)
       else {
-        this.#deps.counts.coordinatedAsFallback++
+        const { ring, self } = this.#deps.membership
+        if (!ring.ownersOf(body.rowKey).includes(self)) this.#deps.counts.coordinatedAsFallback++
         fallback()
       }
     })
@@ -148,7 +160,7 @@ export function choiceOf(forwarded: number): QuorumChoice | undefined {
   return forwarded < FIRST_WORD ? forwarded : WORDS[forwarded - FIRST_WORD]
 }
 
-function forwardBody(write: CoordinatedWrite, context: Uint8Array | undefined, w: number): ForwardedWrite {
+function forwardBody(write: CoordinatedWrite, context: Uint8Array | undefined): ForwardedWrite {
   const { rowKey, kind, wallMs, expiryMs = 0, operation, attributes, value, returnObject } = write
   const blind = context === undefined
   return {
@@ -160,8 +172,9 @@ function forwardBody(write: CoordinatedWrite, context: Uint8Array | undefined, w
     attributes,
     value,
     rowKey,
-    w,
+    w: forwardedChoice(write.w),
     blind,
+    isOrdered: write.isOrdered,
     returnObject,
     strict: !write.sloppy,
     context: context ?? NOTHING,

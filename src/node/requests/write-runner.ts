@@ -87,23 +87,29 @@ export class WriteRunner {
   }
 
   run(write: CoordinatedWrite, needed: number, placement: Placement, done: WriteDone): void {
-    const { rowKey, w, value, deadlineMs, order } = write
+    const { value, deadlineMs, order } = write
     if (order !== undefined) return this.changes.take({ write, order, done })
+    if (write.isOrdered)
+      return this.changes.take({ write, done, begin: (ended) => this.#beginLate(write, ended) })
     const bytes = value.length
     if (bytes <= limits.largeValueBytes) return this.#begin(write, needed, placement, done)
     this.largeWrites.take({
       bytes,
       deadlineMs,
       begin: (ended) => {
-        // The key may have other owners by now.
-        const now = this.#deps.membership.ring.placementOf(rowKey)
-        this.#begin(write, quorumOf(w, now.owners.length), now, (outcome) => {
+        this.#beginLate(write, (outcome) => {
           ended()
           done(outcome)
         })
       },
       refuse: () => done(OVERLOADED),
     })
+  }
+
+  /** After a wait, the key may have other owners. */
+  #beginLate(write: CoordinatedWrite, done: WriteDone): void {
+    const now = this.#deps.membership.ring.placementOf(write.rowKey)
+    this.#begin(write, quorumOf(write.w, now.owners.length), now, done)
   }
 
   /** `attempt` counts the refusals for expired siblings so far. */

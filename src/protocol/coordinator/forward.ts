@@ -12,6 +12,8 @@
  * An unusually slow owner is hedged before it is suspected. A read also goes to the next owner, and the first answer
  * wins. An offer moves on to the next owner.
  *
+ * An *ordered* write stays with an owner that is only slow or busy: a second coordinator would merge with the first.
+ *
  * If no owner can be reached or can start the request, the outcome is `unreached`. This node may then coordinate as a
  * fallback.
  */
@@ -134,7 +136,7 @@ export class ForwardMachine<Body extends ForwardBody>
   }
 
   get #mayHedge(): boolean {
-    return this.#targets.length > 0 && !this.#isWriteSent
+    return this.#targets.length > 0 && !this.#isWriteSent && !isOrdered(this.#body)
   }
 
   /** An owner has the write and may apply it. */
@@ -200,6 +202,12 @@ export class ForwardMachine<Body extends ForwardBody>
   }
 
   #failed(from: string, failure: RemoteFailure, nowMs: number, out: Effects<Body>): void {
+    if (isOrdered(this.#body)) {
+      const isBusy = failure.code === 'OVERLOADED' || failure.code === 'TIMEOUT'
+      return failure.begun || isBusy
+        ? this.#finish(out, localFailure(failure))
+        : this.#tryNext(from, nowMs, out)
+    }
     // An owner that is busy, or has refused a ticket, still leads its atomic key. A second one's rounds would collide.
     const isLeading =
       this.#body.type === 'forwardAtomic' &&
@@ -222,6 +230,10 @@ const OWNER_LOST =
 const OWNER_SILENT =
   'The write was forwarded to an owner of the key, which has stopped answering. The write may or may not have happened.'
 const NO_OWNER = 'No owner of the key can be reached from here; nothing was written.'
+
+export function isOrdered(body: ForwardBody): boolean {
+  return body.type === 'forwardWrite' && body.isOrdered === true
+}
 
 function isWrite(body: ForwardBody): boolean {
   return body.type === 'forwardAtomic' ? body.operation.kind !== 'get' : body.type === 'forwardWrite'

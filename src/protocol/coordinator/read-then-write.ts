@@ -15,6 +15,7 @@ import {
   touchObject,
   withoutExpired,
 } from '../../kernel/index.js'
+import { hasLife, withNextLife } from '../documents/lives.js'
 import { hasRemains, isDocument } from '../documents/origins.js'
 import { withSharedExpiry } from '../documents/shared-expiry.js'
 import { CHANGED_SINCE_READ, hasUnseenChanges } from '../documents/stale-reads.js'
@@ -181,9 +182,11 @@ export class DeleteMachine extends ReadThenWriteMachine {
     if (!isRetry && context !== undefined && hasUnseenChanges(object, context, write.wallMs, newest))
       return CHANGED_SINCE_READ
     if (!removes || isRetry) return { kind: 'keep', object }
-    const { siblings } = decodeObject(object)
+    const { clock, siblings } = decodeObject(object)
     const removed = context === undefined ? siblings : coveredBy(context, siblings)
-    return this.#tombstone(context ?? readContext(object), removed)
+    const seen = context ?? readContext(object)
+    const endsLife = this.firstRead.deleteWins && removed.some(hasLife)
+    return this.#tombstone(endsLife ? withNextLife(seen, clock, removed) : seen, removed)
   }
 
   #tombstone(context: Uint8Array, removed: readonly Sibling[]): WriteTask {

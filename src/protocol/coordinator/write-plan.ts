@@ -47,6 +47,8 @@ export interface CoordinatedWrite extends WriteFields {
   readonly deadlineMs: number
   /** Another node forwarded it, so it is not forwarded again. */
   readonly forwarded: boolean
+  /** The first reachable owner coordinates it, even if that one is busy or slow. */
+  readonly isOrdered?: boolean | undefined
   /** Set when the write begins, since it may wait in a queue first. */
   prunable: WriteFields['prunable']
   /** Only a change has it. */

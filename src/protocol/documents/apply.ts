@@ -49,7 +49,7 @@ import { withName } from './names.js'
 import { isMadeBy, lostReplaces, withoutLost } from './replaces.js'
 import { type FieldType, latestValue, numberIn, showArray, typeOf } from './show.js'
 import { cutsOf, isCount } from './totals.js'
-import { type ArrayChanges, addedSince, arrayChanges, Seen } from './update.js'
+import { type ArrayChanges, addedSince, arrayChanges, isPartlyRewritten, Seen } from './update.js'
 
 export interface Attempt {
   readonly change: Change
@@ -196,13 +196,17 @@ class Edit {
       return made === undefined && withoutLost(object, this.#lost).fields.isEmpty ? EMPTY_FIELD : object
     }
     if (Array.isArray(before) && Array.isArray(after) && (type === 'array' || type === 'missing')) {
-      const array = this.#updatedArray(
-        field,
-        Array.isArray(read) ? read : undefined,
-        made === undefined ? [] : after,
-        path,
-      )
-      return made === undefined && showArray(array) === '[]' ? this.#replaced(array, undefined, path) : array
+      const from = Array.isArray(read) ? read : undefined
+      return made === undefined
+        ? this.#withoutArray(field, before, path)
+        : this.#updatedArray(field, from, after, path)
+    }
+    // Another write has given the field another type. The elements that were read must not come back.
+    if (Array.isArray(read) && Array.isArray(made)) {
+      const edit = arrayEdit(read.map(memberText), made.map(memberText))
+      if (edit === 'removal') return field
+      if (edit === 'append')
+        return this.#appended(this.#replaced(field, [], path), made.map(textOf), read.length)
     }
     if (typeof before === 'number' && typeof after === 'number' && type === 'number') {
       if (this.#seen?.decides(field)) return this.#recounted(field, made, this.#seen, path)
@@ -226,15 +230,23 @@ class Edit {
     const [from = [], to] = [read?.map(memberText), made.map(memberText)]
     const edit = arrayEdit(read && from, to)
     if (edit === 'append') return this.#appended(field, made.map(textOf), from.length)
-    const since = arrayChanges(from, field, this.#seen)
-    // Emptying a position must not leave the half that another update has changed.
-    if (edit === 'rewrite' || (to.length === 0 && since.removed === undefined))
-      return this.#rewritten(field, made.map(textOf), since, path)
+    if (edit === 'rewrite')
+      return this.#rewritten(field, made.map(textOf), arrayChanges(from, field, this.#seen), path)
+    // Emptying a position must not leave the half that another update has changed. That rewrite stays whole.
+    if (to.length === 0 && isPartlyRewritten(from, field, this.#seen)) return field
     const kept = new Set(to)
     return this.remove(
       field,
       read!.filter((_, at) => !kept.has(from[at]!)),
     )
+  }
+
+  /** Removes the field, but for what was appended since the read. A rewrite goes whole, or half a position could be left. */
+  #withoutArray(field: Field, read: readonly Json[], path: number): Field {
+    const since = arrayChanges(read.map(memberText), field, this.#seen)
+    const isRewritten = read.length > 0 && since.removed === undefined
+    const left = isRewritten ? this.#rewritten(field, [], since, path) : this.remove(field, read)
+    return showArray(left) === '[]' ? this.#replaced(left, undefined, path) : left
   }
 
   /** Appends the elements from the index `start` on, unless another change has appended equal ones since the read. */

@@ -36,7 +36,7 @@ export class ChangeMachine extends ReadThenWriteMachine {
     this.hasRead = true
     this.hasReadSloppily = this.ownersRead < this.firstRead.r
     this.#document.isInformed = this.ownersRead >= quorum(this.#owners)
-    if (this.ownersRead === 0 && object === undefined) this.#document.unread = noOwnerRead(this.#owners)
+    if (this.ownersRead === 0) this.#document.unread = noOwnerRead(this.#owners)
     this.#document.hasOwnWrites = this.write.zone !== undefined && this.ownersRead >= this.firstRead.r
     // The deriver makes the write that is applied.
     const write = {

@@ -19,7 +19,11 @@ export interface Mirror<Leaf> {
 interface Update {
   readonly from: JsonObject
   readonly to: JsonObject
-  readonly seen?: string
+  readonly seen?: string | undefined
+  /** The token of the read's context. The server opens it, and passes it on as the order's `readContext`. */
+  readonly context?: string
+  /** The MD5 of what was read, in hex. The change fails with STALE_READ unless a read would still return that. */
+  readonly digest?: string
   /** The expiry that was read, in ISO 8601. It applies only if the node lacks the document. */
   readonly expiresAt?: string
   /** What the reader has assumed for fields that it did not find. They are stored, and lose to every other write. */
@@ -75,6 +79,27 @@ export function isRemoval({ replaceAll, update, replace, set, increment, remove,
   return hasFields(set) ? onlyRemoves(set!) : hasFields(remove)
 }
 
+/** True if the change names a field or an element to remove, whatever else it does. */
+export function removesAnything({ update, set = {}, remove = {} }: Change): boolean {
+  const hasLeaf = (json: Json, matches: (leaf: Json) => boolean): boolean =>
+    isObject(json) ? Object.values(json).some((inner) => hasLeaf(inner, matches)) : matches(json)
+  return (
+    hasLeaf(set, (leaf) => leaf === null) ||
+    hasLeaf(remove, (members) => (members as readonly Json[]).length > 0) ||
+    (update !== undefined && lacksPartOf(update.from, update.to))
+  )
+}
+
+function lacksPartOf(read: Json, made: Json): boolean {
+  if (isObject(read) && isObject(made))
+    return Object.keys(read).some(
+      (name) => !Object.hasOwn(made, name) || lacksPartOf(read[name]!, made[name]!),
+    )
+  if (!Array.isArray(read) || !Array.isArray(made)) return false
+  const kept = new Set(made.map(stringifyExact))
+  return read.some((element) => !kept.has(stringifyExact(element)))
+}
+
 /** The `expiresAt` of an update in wall milliseconds. Undefined if it is missing or invalid. */
 export function parseExpiry(expiresAt: unknown): number | undefined {
   const timeMs = typeof expiresAt === 'string' ? parseTime(expiresAt) : undefined
@@ -121,12 +146,25 @@ class ChangeCheck {
     })
   }
 
-  update({ from, to, seen = '', expiresAt, defaults = {}, ...others }: JsonObject): void {
+  update({
+    from,
+    to,
+    seen = '',
+    expiresAt,
+    defaults = {},
+    context = '',
+    digest,
+    ...others
+  }: JsonObject): void {
     const isSeen = typeof seen === 'string' && seen.length <= limits.seenChars
     if (!isObject(from) || !isObject(to) || !isObject(defaults) || !isSeen || Object.keys(others).length > 0)
       throw malformed(
-        'update takes the objects from and to, and may take the object defaults and the texts seen and expiresAt',
+        'update takes the objects from and to, and may take the object defaults and the texts seen, expiresAt, context and digest',
       )
+    if (typeof context !== 'string')
+      throw malformed('context of an update must be the text that its read returned')
+    if (digest !== undefined && !(typeof digest === 'string' && /^[\da-f]{32}$/.test(digest)))
+      throw malformed('digest of an update must be an MD5 as 32 hex digits in lower case')
     if (expiresAt !== undefined && parseExpiry(expiresAt) === undefined)
       throw malformed('expiresAt of an update must be a time such as 2031-03-04T08:30:00Z')
     for (const side of [from, to, defaults]) this.mirror('update', side)

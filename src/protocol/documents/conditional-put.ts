@@ -9,11 +9,13 @@
  */
 import { type Failure, RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
-import { coveredBy, decodeObject, type Sibling } from '../../kernel/index.js'
+import { coveredBy, decodeObject, objectClock, type Sibling } from '../../kernel/index.js'
 import { creatorsOf, hasMissedDelete, isConditionalPut, isLive, joinCreators } from './deletes.js'
 import { type Creator, EMPTY_DOCUMENT, hashOf, NEVER_MS } from './document.js'
 import { encodeDocument } from './format.js'
 import { fieldsOfPut, isJsonObject } from './json-text.js'
+import { storedLife } from './lives.js'
+import { mayHaveMissedDelete } from './older-updates.js'
 import { type Content, documentIn, hasRemains, mayBeJsonObject, putOf } from './origins.js'
 import { GONE_SINCE_READ } from './stale-reads.js'
 import { isTouch } from './tombstone.js'
@@ -30,11 +32,21 @@ export interface ConditionalPut extends Content {
   readonly maxValueBytes: number
 }
 
+interface ReadFacts {
+  /** Every member numbers the lives that its deletes end (lives.ts). */
+  readonly hasLives: boolean
+  readonly isSloppy: boolean
+}
+
 /**
  * What to store, given the versions that a read shows now. A value that no document can hold stays as it is. Attempts that
  * find the same versions give the same bytes, by which the kernel recognises copies.
  */
-export function conditionalContent(put: ConditionalPut, visible: Uint8Array | undefined): Content | Failure {
+export function conditionalContent(
+  put: ConditionalPut,
+  visible: Uint8Array | undefined,
+  { hasLives, isSloppy }: ReadFacts,
+): Content | Failure {
   const siblings = visible?.length ? decodeObject(visible).siblings : []
   const live = siblings.filter(({ tombstone }) => !tombstone)
   // A value that has expired brings nothing back.
@@ -50,9 +62,12 @@ export function conditionalContent(put: ConditionalPut, visible: Uint8Array | un
   const read = new Seen(EMPTY_DOCUMENT, put.seen).creators
   const known = joinCreators(siblings.flatMap(creatorsIn))
   const hasNewDelete = siblings.some((one) => hasRemains(one) && !isTouch(one) && !covered.includes(one))
-  // Without `seen`, and with all that was read replaced, a recorded delete cannot be told from one before the read.
-  const mayBeNew = read.length === 0 && !isReadLeft && !attempt && known.some(({ deleted }) => deleted > 0)
-  if (hasNewDelete || mayBeNew || hasMissedDelete(read, known)) return GONE_SINCE_READ
+  const life = hasLives && put.context.length > 0 ? storedLife(objectClock(visible!), put.context) : undefined
+  const isOtherLife = life
+    ? life === 'later' || (life === 'unrelated' && !isSloppy)
+    : mayHaveMissedDelete(read, known)
+  if (hasNewDelete || (isOtherLife && !isReadLeft && !attempt) || hasMissedDelete(read, known))
+    return GONE_SINCE_READ
 
   const inherited = [...siblings.flatMap(inheritedFrom), ...(isReadLeft ? [] : read)]
   inherited.sort((a, b) => Number(isLive(b)) - Number(isLive(a)))

@@ -5,6 +5,7 @@
 
 import { type Failure, RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
+import { md5Hex } from '../../common/md5.js'
 import {
   CODES,
   clockOf,
@@ -13,16 +14,20 @@ import {
   KernelError,
   type Prunable,
   type Sibling,
+  siblingCount,
 } from '../../kernel/index.js'
 import type { DerivedWrite, Deriver } from '../effects.js'
 import { applyChange } from './apply.js'
-import { hasReadDocument, isRemoval, parseExpiry, tooLarge } from './change.js'
+import { type Change, hasReadDocument, isRemoval, parseExpiry, removesAnything, tooLarge } from './change.js'
 import { withCreatorsOfRead } from './deletes.js'
 import { type Document, EMPTY_DOCUMENT, hashOf, markOf, NEVER_MS } from './document.js'
 import { type Encoded, encodeDocument } from './format.js'
 import { purged, versionsToPurge } from './hidden-values.js'
 import { fieldsOfPut, isJsonObject } from './json-text.js'
+import { hasEndedSilently, withNextLife } from './lives.js'
+import { withExpiredAsRemains } from './missed-deletes.js'
 import { hasNameBefore, knowsName, mayHaveForgotten, nameOf, withoutOldNames } from './names.js'
+import { isGoneSinceRead, losesNothing } from './older-updates.js'
 import type { ChangeOrder } from './order.js'
 import {
   documentsAmong,
@@ -33,12 +38,13 @@ import {
   putOf,
 } from './origins.js'
 import { withSharedExpiry } from './shared-expiry.js'
-import { addsNothing, GONE_SINCE_READ, hasExpired, isGoneSinceRead, type Stored } from './stale-reads.js'
+import { showDocument } from './show.js'
+import { GONE_SINCE_READ, refusalForLife, type Stored } from './stale-reads.js'
 import { beginConditional, beginWrite } from './terms.js'
 import { isTouch, withSkips } from './tombstone.js'
 import { withTotals } from './totals.js'
-import { Seen } from './update.js'
-import { documentAttributes, lastExpiryMs, newestOf } from './versions.js'
+import { Seen, seenText } from './update.js'
+import { documentAttributes, lastExpiryMs, newestOf, shownBytes } from './versions.js'
 
 export interface DocumentRules {
   /** The hash of this node's id. As a fallback it has another. */
@@ -87,7 +93,7 @@ export class DocumentWrite implements Deriver {
   isInformed = false
   /** Set it when a `local` write has read a majority of its zone, where this node's earlier ones are. */
   hasOwnWrites = false
-  /** Set it if no owner was read. It is then the refusal of changes that need a document and find none. */
+  /** Set it if no owner was read. It is then the refusal of changes that remove something, or need a document and find none. */
   unread: Failure | undefined
   /** What `derive` has caught and did not expect. */
   bug: unknown
@@ -117,7 +123,9 @@ export class DocumentWrite implements Deriver {
     const { node, nowMs, newest, prunable } = this.#rules
     // A touch that this node has just written is not yet applied to the version of a change that overtook it.
     const { clock, siblings } =
-      object.length === 0 ? { clock: NOTHING, siblings: [] } : decodeObject(withSharedExpiry(object))
+      object.length === 0
+        ? { clock: NOTHING, siblings: [] }
+        : decodeObject(withExpiredAsRemains(withSharedExpiry(object), nowMs))
     const live = liveIn(siblings, nowMs, newest)
     const tombstones = siblings.filter(({ tombstone }) => tombstone)
     // The queue lets `replaceAll` share a write only with others of its kind.
@@ -138,6 +146,7 @@ export class DocumentWrite implements Deriver {
     const isInformed = this.isInformed || (this.hasOwnWrites && siblings.length > 0)
     const exists = isWhole ? showsDocument(live, tombstones) : !base.isNew
     const stored = {
+      object,
       versions: base.versions,
       document: base.document,
       isNew: base.isNew,
@@ -150,7 +159,8 @@ export class DocumentWrite implements Deriver {
     if (applied.some(({ maxValueBytes }) => encoded.value.length > maxValueBytes))
       ({ applied, encoded } = this.#apply(timely, stored, begun, true))
     for (const order of late) this.refusals.set(order, REPEAT_TOO_LATE)
-    this.expiryMs = this.#expiryAfter(applied, base.isNew && applied.length > 0 ? [] : base.versions)
+    const keepsExpiry = !base.isNew || applied.length === 0 || (exists && !applied.some(resetsExpiry))
+    this.expiryMs = this.#expiryAfter(applied, keepsExpiry ? base.versions : [])
     if (applied.length === 0) {
       this.staysUnknown = object.length === 0 && orders.length > 0
       return this.refusals.size < orders.length && object.length > 0 ? CODES.ALREADY : CODES.BAD_WRITE
@@ -161,8 +171,10 @@ export class DocumentWrite implements Deriver {
     if (beside.some(isDocument)) beside.push(...tombstones.filter(hasRemains))
     if (!this.isInformed && !isWhole) beside.push(...firstExpired(siblings, nowMs))
     const replaced = siblings.filter((sibling) => !beside.includes(sibling))
+    const context = beside.length === 0 ? clock : clockOf(replaced.map(({ dot }) => dot))
+    const beginsLife = !exists && object.length > 0 && hasEndedSilently(siblings, nowMs, newest)
     return {
-      context: beside.length === 0 ? clock : clockOf(replaced.map(({ dot }) => dot)),
+      context: beginsLife ? withNextLife(context, clock, siblings) : context,
       write: {
         tombstone: false,
         incomplete: false,
@@ -188,11 +200,13 @@ export class DocumentWrite implements Deriver {
     const applied: ChangeOrder[] = []
     let { document } = begun
     let encoded: Encoded | undefined
+    let digest: string | undefined
+    const digestNow = () => (digest ??= md5Hex(this.#shown(stored, document, applied.length > 0)))
     let conditionalTerm: number | undefined
     const { hasExtensions: stampsMarkers, hasConditions } = this.#rules
     this.refusals.clear()
     for (const order of orders) {
-      const { change, operation, wallMs } = order
+      const { change, operation, wallMs, readContext } = order
       const name = operation.length === 0 ? undefined : nameOf(operation)
       if (name !== undefined && knowsName(document, name)) continue
       if (order.mustExist && !stored.exists && applied.length === 0) {
@@ -200,7 +214,12 @@ export class DocumentWrite implements Deriver {
         continue
       }
       if (order.purges && versionsToPurge([...stored.versions, ...stored.tombstones]).length === 0) continue
-      if (isGoneSinceRead(change, stored)) {
+      const unmet = this.#unmetCondition(order, stored, digestNow)
+      if (unmet !== undefined) {
+        this.refusals.set(order, unmet)
+        continue
+      }
+      if (readContext === undefined && isGoneSinceRead(change, stored)) {
         if (!losesNothing(order, stored.nowMs)) this.refusals.set(order, GONE_SINCE_READ)
         continue
       }
@@ -209,15 +228,23 @@ export class DocumentWrite implements Deriver {
       const mayExtend = order.expiryMs !== undefined && !this.isInformed && !this.hasOwnWrites
       if (isMissing && isRemoval(change) && !mayExtend) continue
       try {
-        const isConditional = hasConditions && (order.mustExist || hasReadDocument(change))
+        const isConditional =
+          hasConditions && (order.mustExist || readContext !== undefined || hasReadDocument(change))
         const next = isConditional ? asConditional(order, document, begun.term, conditionalTerm) : undefined
-        const attempt = { change, name, wallMs, stampsMarkers, hasRoles: hasConditions }
+        const attempt = {
+          change: asReadNow(change, document),
+          name,
+          wallMs,
+          stampsMarkers,
+          hasRoles: hasConditions,
+        }
         const before = next?.document ?? document
         const changed = applyChange(order.purges ? purged(before) : before, next?.term ?? begun.term, attempt)
         const refusal = this.#rules.refusalOf?.(changed, document)
         if (refusal !== undefined) throw new RotundaError(refusal.code, refusal.message, refusal.numbers)
         if (isNearLimit) encoded = this.#encodeWithin(order.maxValueBytes, changed, document)
         document = changed
+        digest = undefined
         conditionalTerm ??= next?.term
         applied.push(order)
       } catch (error) {
@@ -225,6 +252,24 @@ export class DocumentWrite implements Deriver {
       }
     }
     return { applied, encoded: encoded ?? this.#encode(document, SHARED_BUFFER) }
+  }
+
+  #unmetCondition(
+    { change, readContext }: ChangeOrder,
+    stored: Stored,
+    digestNow: () => string,
+  ): Failure | undefined {
+    if (this.unread !== undefined && removesAnything(change)) return this.unread
+    const refusal = readContext && refusalForLife(readContext, change, stored)
+    const digest = change.update?.digest
+    return refusal ?? (digest === undefined || digest === digestNow() ? undefined : STALE_READ)
+  }
+
+  /** What a read would return, if the changes that have led to `document` were written. */
+  #shown({ object, versions, isNew }: Stored & Base, document: Document, isChanged: boolean): Uint8Array {
+    const isAlone = !isNew && siblingCount(object) === 1 && isDocument(versions[0]!)
+    const { nowMs, newest } = this.#rules
+    return isChanged || isAlone ? showDocument(document) : shownBytes(object, nowMs, newest)
   }
 
   #encode(changed: Document, buffer?: Buffer): Encoded {
@@ -256,9 +301,7 @@ export class DocumentWrite implements Deriver {
 
   #expiryAfter(applied: readonly ChangeOrder[], versions: readonly Sibling[]): number {
     const { ttlMs, nowMs } = this.#rules
-    const named = applied.findLast(
-      ({ expiryMs, change }) => expiryMs !== undefined || change.replaceAll,
-    )?.expiryMs
+    const named = applied.findLast((order) => order.expiryMs !== undefined || resetsExpiry(order))?.expiryMs
     if (named !== undefined) return named
     if (versions.length > 0) return lastExpiryMs(versions) ?? 0
     const defaultMs = ttlMs === undefined ? NEVER_MS : nowMs + ttlMs
@@ -281,17 +324,21 @@ function asConditional(
   return term === undefined ? beginConditional(document, ordinary) : { document, term }
 }
 
+/** An update whose digest fits has in effect read all changes, also those that cancel each other out. */
+function asReadNow(change: Change, document: Document): Change {
+  if (change.update?.digest === undefined) return change
+  return { ...change, update: { ...change.update, seen: seenText(document) } }
+}
+
+/** With a digest, `replaceAll` is the write of an update, which keeps the expiry. */
+function resetsExpiry({ change }: ChangeOrder): boolean {
+  return change.replaceAll !== undefined && change.update?.digest === undefined
+}
+
 function showsDocument(live: readonly Sibling[], tombstones: readonly Sibling[]): boolean {
   if (live.some((sibling) => !isDocument(sibling) && mayBeJsonObject(sibling))) return true
   if (!tombstones.some(hasRemains)) return live.some(isDocument)
   return documentsAmong([...live, ...tombstones]).some(({ isDeleted }) => !isDeleted)
-}
-
-/** True if the update of a document that is gone would have left no more, had it come just before that. */
-function losesNothing({ change: { update, ...others }, expiryMs }: ChangeOrder, nowMs: number): boolean {
-  if (expiryMs === undefined && hasExpired(update!.expiresAt, nowMs) && Object.keys(others).length === 0)
-    return true
-  return addsNothing(update!.from, update!.to) && (Object.keys(others).length === 0 || isRemoval(others))
 }
 
 /** True if the last change has replaced everything, or is an update that had read everything. */
@@ -363,6 +410,7 @@ function isTooLate(
   return document.origin !== 0 && !isOlder
 }
 
+const STALE_READ: Failure = { status: 'error', code: 'STALE_READ' }
 const REPEAT_TOO_LATE: Failure = { status: 'error', code: 'REPEAT_TOO_LATE' }
 
 const NO_DOCUMENT: Failure = {

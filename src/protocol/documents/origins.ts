@@ -40,9 +40,16 @@ export function hasRemains(sibling: Sibling): boolean {
 
 /** True if the value begins like a JSON object. It does not parse the rest. */
 export function mayBeJsonObject({ value, attributes }: Content): boolean {
-  // Spaces and a byte-order mark may come first.
-  const first = value.find((byte) => byte > 0x20 && byte < 0x80)
-  return first === 0x7b && decodeAttributes(attributes).contentEncoding === ''
+  return beginsLikeJsonObject(value) && decodeAttributes(attributes).contentEncoding === ''
+}
+
+const BEFORE_JSON = [0x20, 0x0a, 0x0d, 0x09, 0xef, 0xbb, 0xbf]
+
+/** Spaces and a byte-order mark may come first. */
+export function beginsLikeJsonObject(value: Uint8Array): boolean {
+  let at = 0
+  while (BEFORE_JSON.includes(value[at]!)) at++
+  return value[at] === 0x7b
 }
 
 export function putOf({ dot, wallMs, expiryMs = NEVER_MS }: Sibling): Put {

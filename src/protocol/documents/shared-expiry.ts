@@ -1,6 +1,9 @@
 /**
  * Gives the concurrent versions of a document one expiry, the latest. Each version expires by itself, so one that ended
  * early would take its changes out of a document that lives on. All of this is done by touches, so it merges like them.
+ *
+ * A version that has missed a delete is of an earlier life, and extends nothing. If the delete leaves nothing of it, it is
+ * dropped: it would show again when the others have expired.
  */
 import { LAST_TIME_MS } from '../../common/iso-time.js'
 import {
@@ -13,22 +16,29 @@ import {
   type Sibling,
   siblingCount,
   touchObject,
+  withSiblings,
 } from '../../kernel/index.js'
 import { markOf } from './document.js'
+import { missedDeletes } from './missed-deletes.js'
 import { documentIn, documentsAmong, isDocument } from './origins.js'
 import { isTouch } from './tombstone.js'
 
-/** Changes the object in place. */
-export function shareExpiry(object: Uint8Array): void {
+/** Changes the row in the first `length` bytes in place, and returns its new length. */
+export function shareExpiry(buffer: Uint8Array, length: number): number {
+  const object = rowObject(buffer.subarray(0, length))
   const shared = withSharedExpiry(object)
   if (shared !== object) object.set(shared)
+  return length - object.length + shared.length
 }
 
-/** The same bytes if there is nothing to share; else a copy of the same length. */
+/** The same bytes if there is nothing to share; else a copy that is no longer. */
 export function withSharedExpiry(stored: Uint8Array): Uint8Array {
   if (siblingCount(stored) < 2 || earliestExpiryMs(stored) === 0) return stored
   const { siblings } = decodeObject(stored)
   if (!siblings.some(isDocument)) return stored
+  const missed = missedDeletes(siblings)
+  const lost = missed.find(({ isLost }) => isLost)?.old
+  if (lost) return withSharedExpiry(withSiblings(stored, ({ dot }) => markOf(dot) !== markOf(lost.dot)))
   const touches = siblings.filter(isTouch)
   const values = siblings.filter(({ tombstone }) => !tombstone)
   const newestMs = Math.max(...values.map(({ wallMs }) => wallMs))
@@ -41,9 +51,11 @@ export function withSharedExpiry(stored: Uint8Array): Uint8Array {
     (touched, { wallMs, expiryMs }) => touchObject(touched, Math.min(wallMs, newestMs), expiryMs!),
     stored,
   )
+  const informed = values.filter((value) => !missed.some(({ old }) => old === value))
+  const ends = (informed.length > 0 ? informed : values).map(({ expiryMs }) => expiryMs ?? LAST_TIME_MS)
   // A version that had expired before the newest was written stays expired, since the document has started anew.
   // A touch cannot remove an expiry. Readers are shown none, as long as one version has none.
-  return touchObject(object, newestMs, Math.max(...values.map(({ expiryMs }) => expiryMs ?? LAST_TIME_MS)))
+  return touchObject(object, newestMs, Math.max(...ends))
 }
 
 function livingAt(nowMs: number, values: readonly Sibling[]): Sibling[] {

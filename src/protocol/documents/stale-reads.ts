@@ -4,13 +4,20 @@
  */
 import type { Failure } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
-import { coveredBy, decodeObject, liveCount, liveCovered, type Sibling } from '../../kernel/index.js'
-import { type Change, hasReadDocument, isObject, type JsonObject, parseExpiry } from './change.js'
+import {
+  coveredBy,
+  coversContext,
+  decodeObject,
+  liveCount,
+  liveCovered,
+  objectClock,
+  type Sibling,
+} from '../../kernel/index.js'
+import { type Change, parseExpiry } from './change.js'
 import { creatorsOf, hasMissedDelete } from './deletes.js'
-import type { Document } from './document.js'
-import { isEmpty } from './fields.js'
-import { memberText, nameText } from './json-text.js'
-import { documentIn, hasRemains, isDocument } from './origins.js'
+import { type Document, NEVER_MS } from './document.js'
+import { storedLife } from './lives.js'
+import { isDocument } from './origins.js'
 import { Seen } from './update.js'
 import { visibleVersions } from './versions.js'
 
@@ -27,8 +34,17 @@ export const CHANGED_SINCE_READ: Failure = {
     'The document has changes that this context has not seen: read it again, or delete without a context; nothing was written.',
 }
 
+const BEHIND_READ: Failure = {
+  status: 'error',
+  code: 'QUORUM_UNMET',
+  message: 'The nodes that answered do not have the document that this update has read; nothing was written.',
+  begun: false,
+}
+
 /** What the coordinator of a change has found. */
 export interface Stored {
+  /** Empty if the key is unknown. */
+  readonly object: Uint8Array
   readonly document: Document
   /** The key is missing, or all is replaced. */
   readonly isNew: boolean
@@ -40,44 +56,35 @@ export interface Stored {
   readonly nowMs: number
 }
 
-/** True if the document that an update read is known to be deleted or expired. Another may have begun since. */
-export function isGoneSinceRead(change: Change, stored: Stored): boolean {
-  const { update } = change
-  if (update === undefined || !hasReadDocument(change)) return false
-  const { document, isNew, tombstones, isInformed, nowMs } = stored
-  if (!update.seen) return (isNew && isInformed) || isPutGone(update.from, stored)
-  const seen = new Seen(document, update.seen)
-  if (hasMissedDelete(seen.creators, creatorsOf(document))) return true
-  const remains = tombstones.filter(hasRemains).flatMap((tombstone) => documentIn(tombstone) ?? [])
-  if (remains.some((removed) => seen.isPartOf(removed))) return true
-  const { begunMs = Number.POSITIVE_INFINITY } = seen
-  if (!isNew && (document.origin !== 0 || document.begunMs <= begunMs)) return false
-  if (seen.isPartOf(document)) return true
-  // No trace is left. If the document is too young for GC, its first change has not yet reached a majority.
-  return isInformed && (hasExpired(update.expiresAt, nowMs) || nowMs - begunMs > limits.gcAfterMs)
+/** The refusal of an update whose read, with this context, was of another life than the stored one (lives.ts). */
+export function refusalForLife(context: Uint8Array, { update }: Change, stored: Stored): Failure | undefined {
+  const { object, document, exists, isInformed, nowMs } = stored
+  const life = storedLife(object.length === 0 ? object : objectClock(object), context)
+  const seen = new Seen(document, update?.seen ?? '')
+  const creators = creatorsOf(document)
+  // Of two concurrent deletes, the version vector keeps only the higher number.
+  if (life === 'later' || hasMissedDelete(seen.creators, creators)) return GONE_SINCE_READ
+  if (life === 'unrelated' && isInformed)
+    return mayBeCollected(seen.begunMs, stored) ? GONE_SINCE_READ : BEHIND_READ
+  if (exists)
+    return life === 'earlier' && !isInformed && !hasMissedDelete(creators, seen.creators)
+      ? BEHIND_READ
+      : undefined
+  const hasAllRead = life === 'same' && coversContext(object, context) === 1
+  return hasAllRead || (isInformed && hasExpired(update?.expiresAt, nowMs)) ? GONE_SINCE_READ : undefined
 }
 
-/** The read of a put has no `seen`. It counts as gone if a put was deleted, and none of the fields that were read is there. */
-function isPutGone(read: JsonObject, { document: { origin, puts, root }, exists }: Stored): boolean {
-  if (origin !== 0 || !puts.some(({ isDeleted }) => isDeleted)) return false
-  const names = Object.keys(read)
-  return !exists || (names.length > 0 && names.every((name) => isEmpty(root.fields.get(nameText(name)))))
+/**
+ * False if the document that was read must still be on its way here: it is too young for GC, or this one is older. So
+ * clocks decide only whether the update is worth a retry.
+ */
+function mayBeCollected(begunMs = 0, { document, exists, nowMs }: Stored): boolean {
+  const sinceMs = Math.min(document.begunMs, ...document.puts.map(({ wallMs }) => wallMs || NEVER_MS))
+  return nowMs - begunMs > limits.gcAfterMs && !(exists && sinceMs <= begunMs)
 }
 
 export function hasExpired(expiresAt: string | undefined, nowMs: number): boolean {
   return (parseExpiry(expiresAt) ?? Number.POSITIVE_INFINITY) <= nowMs
-}
-
-/** True if `to` has no field, value or member that `from` lacks. */
-export function addsNothing(from: JsonObject, to: JsonObject): boolean {
-  return Object.entries(to).every(([name, made]) => {
-    if (!Object.hasOwn(from, name)) return false
-    const read = from[name]!
-    if (isObject(read) && isObject(made)) return addsNothing(read, made)
-    if (!Array.isArray(read) || !Array.isArray(made)) return memberText(read) === memberText(made)
-    const members = new Set(read.map(memberText))
-    return made.every((member) => members.has(memberText(member)))
-  })
 }
 
 /** True if readers are shown a version of a document that the context does not cover. */

@@ -75,6 +75,11 @@ export class TombstoneWrite implements Deriver {
   }
 }
 
+/** The attributes of a tombstone that removes this version. Throws KernelError for malformed bytes. */
+export function carriedRemains(version: Sibling): Uint8Array {
+  return encodeCarried({ skips: [], remains: encodeRemains(remainsOf([version], false)) })
+}
+
 function remainsOf(siblings: readonly Sibling[], wins: boolean): Document {
   const removed = documentToRemove(siblings)
   const document = withoutOldNames(wins ? withDelete(removed) : removed, limits.documentOperations)

@@ -11,7 +11,7 @@ import { creatorsOf, isConditionalPut } from './deletes.js'
 import { type ChangeDot, type Creator, type Document, HASH_BYTES, termOf } from './document.js'
 import { CELL, type Cell, type Field, ORIGIN } from './fields.js'
 import { asMember, elementsOf } from './json-text.js'
-import { numberIn, showArray } from './show.js'
+import { latestValue, numberIn, showArray } from './show.js'
 import { isCount, sumOf } from './totals.js'
 
 /** What other changes have done to an array since an update read it. */
@@ -38,6 +38,16 @@ export function arrayChanges(from: readonly string[], field: Field, seen: Seen |
     return { appended, removed: undefined }
   for (const member of left) read.delete(member)
   return { appended, removed: read }
+}
+
+/** True if a rewrite since the read has kept some of the members in `from`, and replaced others. */
+export function isPartlyRewritten(from: readonly string[], field: Field, seen: Seen | undefined): boolean {
+  const array = latestValue(field)
+  if (array === undefined || seen?.has(array) || arrayChanges(from, field, seen).removed !== undefined)
+    return false
+  const [read, members] = [new Set(from), new Set(elementsOf(showArray(field)).map(asMember))]
+  const kept = [...read].filter((member) => members.has(member)).length
+  return kept > 0 && kept < Math.min(read.size, members.size)
 }
 
 /**

@@ -19,6 +19,7 @@ import {
   withSiblings,
 } from '../../kernel/index.js'
 import { markOf } from './document.js'
+import { withExpiredAsRemains } from './missed-deletes.js'
 import {
   type Content,
   DOCUMENT_ATTRIBUTES,
@@ -99,14 +100,27 @@ function shown(versions: Versions): readonly Shown[] {
   }
 }
 
-/** True if a reader is shown several values. Versions of one document are no conflict. */
-export function showsConflict(object: Uint8Array): boolean {
-  if (!hasConflict(object)) return false
+/** The values without their copies, and the tombstones that have remains. */
+function shownSiblings(object: Uint8Array): { live: Sibling[]; remains: Sibling[] } {
   const { siblings } = decodeObject(object)
   const visibilities = new Uint8Array(siblings.length)
   siblingVisibilities(object, visibilities)
   const live = siblings.filter(({ tombstone }, at) => !tombstone && visibilities[at] === VISIBILITY.SHOWN)
-  const documents = documentsAmong([...live, ...siblings.filter(hasRemains)])
+  return { live, remains: siblings.filter(hasRemains) }
+}
+
+/** The values that a read of a stored object returns, one after the other. */
+export function shownBytes(stored: Uint8Array, nowMs: number, newest: boolean): Uint8Array {
+  if (stored.length === 0) return stored
+  const { live, remains } = shownSiblings(visibleVersions(stored, nowMs, newest))
+  return Buffer.concat(showDocuments(live, remains).map(({ value }) => value))
+}
+
+/** True if a reader is shown several values. Versions of one document are no conflict. */
+export function showsConflict(object: Uint8Array): boolean {
+  if (!hasConflict(object)) return false
+  const { live, remains } = shownSiblings(object)
+  const documents = documentsAmong([...live, ...remains])
   return documents.reduce((count, versions) => count - versions.siblings.length + 1, live.length) > 1
 }
 
@@ -116,7 +130,7 @@ export function showsConflict(object: Uint8Array): boolean {
  */
 export function visibleVersions(stored: Uint8Array, nowMs: number, newest: boolean): Uint8Array {
   if (siblingCount(stored) < 2) return visibleObject(stored, nowMs, newest)
-  const object = withSharedExpiry(stored)
+  const object = withExpiredAsRemains(withSharedExpiry(stored), nowMs)
   const visible = visibleObject(object, nowMs, newest)
   const chosen = decodeObject(visible).siblings.find(isDocument)
   if (chosen === undefined) return visible

@@ -21,6 +21,7 @@ import {
   withoutExpired,
 } from '../../kernel/index.js'
 import type { Expiry } from '../../wire/messages.js'
+import { rowForPut } from '../documents/lives.js'
 import { shareExpiry, withTouchOfPut } from '../documents/shared-expiry.js'
 import { isDeleted } from '../documents/versions.js'
 import type { ActorSource } from './actor-source.js'
@@ -227,10 +228,10 @@ export class KeyQueues extends QueuesByKey<KeyQueue, KeyOperation, KeyEffect> {
   }
 
   #write(queue: KeyQueue, operation: KeyWrite, out: KeyEffect[]): void {
-    const row = queue.row ?? NOTHING
-    const planned = writeFor(operation, row, this.#actors.next)
+    const planned = writeFor(operation, queue.row ?? NOTHING, this.#actors.next)
     if (typeof planned === 'number') return this.#notWritten(queue, operation, planned, out)
     const { write, context } = planned
+    const row = rowForPut(queue.row ?? NOTHING, write)
     const buffer = this.#memory.take(queue.rowKey, applyWriteBound(row, context, write))
     const fields = queue.unreadable ? { ...write, incomplete: true } : write
     const code = applyWrite(row, this.#actors.next, context, fields, SIBLING_LIMITS, buffer)
@@ -265,8 +266,7 @@ export class KeyQueues extends QueuesByKey<KeyQueue, KeyOperation, KeyEffect> {
     const incoming = withTouchOfPut(row, object ?? operation.object)
     const buffer = this.#memory.take(queue.rowKey, mergeBound(row, incoming))
     const length = mergeRow(row, incoming, queue.unreadable, buffer)
-    const made = this.#memory.fit(queue.rowKey, buffer, Math.max(0, length))
-    if (length > 0) shareExpiry(rowObject(made))
+    const made = this.#memory.fit(queue.rowKey, buffer, length > 0 ? shareExpiry(buffer, length) : 0)
     if (length < 0) this.finish(operation, 'refused', out)
     else if (length > 0) this.#replaceRow(queue, completed(made, operation), operation, out)
     else if (operation.completes === true && (rowFlags(row) & INCOMPLETE) !== 0) {

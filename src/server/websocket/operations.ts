@@ -235,6 +235,7 @@ function remove(call: OpContext): void {
     context: contextOf(server, bucket, key, textField(fields, 'context')),
     operation: operationField(fields),
     deadlineMs: startMs + timeoutField(fields),
+    isOrdered: flagField(fields, 'ordered', false),
   }
   ask(call, 'delete', given, (written) => writtenAnswer(server, bucket, key, written))
 }
@@ -274,6 +275,7 @@ function change(call: OpContext): void {
     operation: operationField(fields),
     deadlineMs: startMs + timeoutField(fields),
     ageMs: ageField(fields),
+    isOrdered: flagField(fields, 'ordered', false),
     mustExist: !flagField(fields, 'create', true),
     returnObject: returnField(fields),
     change: changeField(fields),

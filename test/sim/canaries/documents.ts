@@ -109,6 +109,61 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     DELETES,
     { file: at('deletes'), find: '?? 0) > creator.deleted', replace: '?? 0) > 0' },
   ),
+  canary(
+    'delete-ends-no-life',
+    'A put wipes out all traces of a delete, so an update lands in the next document.',
+    APART,
+    { file: 'src/protocol/coordinator/read-then-write.js', find: 'removed.some(hasLife)', replace: 'false' },
+  ),
+  canary('rerun-ignores-digest', 'An update with rerun is merged into a document that has changed.', APART, {
+    file: at('document-write'),
+    find: 'digest === digestNow()',
+    replace: 'true',
+  }),
+  {
+    name: 'rerun-at-any-owner',
+    description: 'Each owner coordinates the updates with rerun that it gets, so they merge.',
+    patches: [
+      {
+        file: 'src/node/requests/coordinator.js',
+        find: 'else if (seeksFirstOwner)',
+        replace: 'else if (false)',
+      },
+    ],
+    test: {
+      file: 'unit/node/documents/document-routing',
+      title: 'of updates with one digest through all nodes, one is written',
+    },
+  },
+  {
+    name: 'expiry-ends-no-life',
+    description: 'A put after an expiry goes on in the same life.',
+    patches: [{ file: at('lives'), find: '!hasEndedSilently(siblings, put.wallMs)', replace: 'true' }],
+    test: {
+      file: 'unit/protocol/documents/document-lives',
+      title: 'an update is refused in every later life, however both began',
+    },
+  },
+  {
+    name: 'expiry-forgets-delete',
+    description: 'An expired document is removed with its record of a delete while a member is down.',
+    patches: [
+      { file: 'src/node/expiry/expired-rows.js', find: 'Boolean(without?.length)', replace: 'false' },
+    ],
+    test: {
+      file: 'unit/node/documents/document-routing',
+      title: 'a deleted document stays gone if the next one expires while an owner is down',
+    },
+  },
+  {
+    name: 'removal-at-fallback',
+    description: 'A removal succeeds without effect at a fallback that holds one increment.',
+    patches: [{ file: at('document-write'), find: 'removesAnything(change)', replace: 'false' }],
+    test: {
+      file: 'unit/node/documents/document-routing',
+      title: 'a change that removes anything is refused while no owner can be read',
+    },
+  },
   canary('replaces-mix', 'Two concurrent replaces of an object are merged field by field.', APART, {
     file: at('show'),
     find: 'withoutLost(object)',

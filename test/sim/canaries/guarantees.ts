@@ -76,7 +76,7 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
     'deletes without a context and touches work as the table says',
     { file: 'src/protocol/coordinator/read-then-write.js', find: 'this.ownersRead === 0', replace: 'false' },
   ),
-  'a `change` that only removes fields or elements': unavailable(
+  'a `change` that removes fields or elements': unavailable(
     'removal-trusts-fallbacks',
     'The removal of a field succeeds because fallbacks know nothing of the document.',
     'removals work as the table says',

@@ -206,8 +206,8 @@ export const PROTOCOL_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: `${COORDINATOR}/read-then-write.js`,
-        find: '#tombstone(context ?? readContext(object), removed)',
-        replace: '#tombstone(new Uint8Array(0), removed)',
+        find: 'seen = context ?? readContext(object)',
+        replace: 'seen = new Uint8Array(0)',
       },
     ],
   },

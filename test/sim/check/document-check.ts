@@ -27,6 +27,7 @@ export interface Shown {
   readonly expiryMs?: number
   /** No field either: for the operator `update`. */
   readonly seen?: string
+  readonly context?: Uint8Array
 }
 
 /** Two positions often share their first half. */

@@ -23,6 +23,7 @@ import type { SimHost } from '../host.js'
 import { readObject, readRow } from '../object-reader.js'
 import type { Prng } from '../prng.js'
 import { losesData } from '../swarm.js'
+import { LifeStories } from './document-lives.js'
 
 const BUCKET = Buffer.from(DOCUMENTS)
 const NOTHING = new Uint8Array(0)
@@ -112,6 +113,8 @@ export class DocumentScenario {
   start(): void {
     const { config } = this.#deps.world
     for (let client = 0; client < config.documentClients; client++) this.#goOn()
+    if (!config.mixed)
+      new LifeStories(this.#deps, this.#prng.split('lives'), this.#ask.bind(this), () => this.isDone).next()
   }
 
   stop(): void {
@@ -323,6 +326,8 @@ export class DocumentScenario {
     const fields = {
       ...quorum,
       change: operatorsOf(change),
+      // Released clients send no context.
+      readContext: change.id % 4 === 0 ? undefined : change.read?.context,
       mustExist: change.isConditional && change.read === undefined,
       operation,
       returnObject: true,
@@ -512,13 +517,13 @@ export class DocumentScenario {
 
   /** What the server would answer, checked. */
   #shown(document: DocumentCheck, { object }: Found, where: string): Shown {
-    const { live } = versionsOf(object)
+    const { live, context } = versionsOf(object)
     if (live.length > 1)
       this.#deps.violations.add('documents', `${where} shows ${live.length} values of ${document.key}`)
     const [{ value, seen, expiryMs = Number.POSITIVE_INFINITY } = {}] = live
     const shown: Shown = {
       log: [],
-      ...(value && { ...JSON.parse(Buffer.from(value).toString()), expiryMs, seen }),
+      ...(value && { ...JSON.parse(Buffer.from(value).toString()), expiryMs, seen, context }),
     }
     document.needsExpiry = expiryMs === Number.POSITIVE_INFINITY
     if (object !== undefined && readObject(object).siblings.length > 1)

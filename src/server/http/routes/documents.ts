@@ -13,6 +13,7 @@ import { AGE, bucketOf, keyOf, Query, TIMEOUT, TTL, word } from '../url.js'
 import {
   answerBody,
   answerWritten,
+  ORDERED,
   operationOf,
   refuseAllConditions,
   refuseIdempotencyKey,
@@ -30,6 +31,7 @@ const CHANGE = ofOperation('change', {
   },
   return: word('For a change. body: answer with the document as GET shows it.', ['body']),
   age: AGE,
+  ordered: ORDERED,
   create: word(
     'For a change. false: change only a document that exists, and else answer 404. A concurrent delete wins over such a change.',
     ['true', 'false'],
@@ -52,7 +54,7 @@ const CHANGE_SCHEMA = new NamedSchema(
         'The whole document. It replaces any value and its siblings, and has the expiry that a put would have.',
       ),
       update: operator(
-        'Has the objects `from`, the document as it was read, and `to`; `seen` and `expiresAt` are the Rotunda-Seen and Rotunda-Expires of that read. The object `defaults` has what the reader assumed for missing fields: they are stored unless another write sets them. It writes only what differs, and keeps the changes since the read. Appends to an array and removals from it merge; of two other edits of an array, one stays. A concurrent delete wins over it. If the document was deleted since, it stays missing, and an update that would add or change a field fails with DOCUMENT_CHANGED.',
+        'Has the objects `from`, the document as it was read, and `to`; `context`, `seen` and `expiresAt` are the Rotunda-Context, Rotunda-Seen and Rotunda-Expires of that read, if it found a value. The object `defaults` has what the reader assumed for missing fields: they are stored unless another write sets them. It writes only what differs, and keeps the changes since the read. Appends to an array and removals from it merge; of two other edits of an array, one stays. A concurrent delete wins over it. If the document of `context` was deleted or has expired since, it fails with DOCUMENT_CHANGED. With `digest`, the MD5 in hex of the body that was read (of no bytes for a missing key), it fails with STALE_READ if the document has changed.',
       ),
       replace: operator(
         'Each of these fields of the document becomes exactly its value, null included. Of two concurrent replaces of a field, the later one stays whole.',
@@ -96,7 +98,9 @@ const changeDocument: Route = {
     'STORAGE_FULL',
     'TOO_MANY_SIBLINGS',
     'WRONG_TYPE',
+    'BAD_CONTEXT',
     'DOCUMENT_CHANGED',
+    'STALE_READ',
     'REPEAT_TOO_LATE',
   ],
   answer: change,
@@ -133,7 +137,7 @@ function change(exchange: Exchange): void {
   const { server, request, target } = exchange
   const bucket = bucketOf(target)
   const key = keyOf(target)
-  const { w, timeout, ttl, return: returned, age, create } = CHANGE_QUERY.read(target)
+  const { w, timeout, ttl, return: returned, age, create, ordered } = CHANGE_QUERY.read(target)
   const returnObject = returned === 'body'
   refuseAllConditions(exchange, 'a change')
   refuseAttributes(exchange)
@@ -149,6 +153,7 @@ function change(exchange: Exchange): void {
       change: parse(body),
       operation,
       ageMs: age,
+      isOrdered: ordered === 'true',
       mustExist: create === 'false',
       ttlMs: ttl,
       w,

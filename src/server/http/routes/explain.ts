@@ -2,6 +2,7 @@
 import { type ClockEntry, DEFAULT_CONTENT_TYPE, decodeClock } from '../../../kernel/index.js'
 import type { Explained, ReplicaExplanation } from '../../../node/administration.js'
 import { decodeRegister } from '../../../protocol/atomic/register.js'
+import { isOfWriter } from '../../../protocol/documents/lives.js'
 import { attributesOf, expiresAt, type Version, versionsOf } from '../../values.js'
 import { bytesMember, NAMED_KEY } from '../representation.js'
 import { asText } from '../request.js'
@@ -115,7 +116,7 @@ function replicaJson(replica: ReplicaExplanation, isAtomic: boolean): unknown {
   return project(REPLICA, {
     ...replica,
     node: replica.nodeId,
-    clock: decodeClock(clock).map(clockEntryJson),
+    clock: decodeClock(clock).filter(isOfWriter).map(clockEntryJson),
     versions: all.map(siblingJson),
     tombstones: tombstones.map(siblingJson),
     ...(isAtomic && replica.object !== undefined && { atomic: registerJson(replica.object) }),

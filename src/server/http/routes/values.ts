@@ -391,7 +391,12 @@ function touch(exchange: Exchange): void {
   })
 }
 
-const DELETE = ofOperation('delete', { w: W, timeout: TIMEOUT })
+export const ORDERED = word(
+  "For a change or a delete of a document. true: the key's first owner applies it, in turn with updates that have a digest.",
+  ['true', 'false'],
+)
+
+const DELETE = ofOperation('delete', { w: W, timeout: TIMEOUT, ordered: ORDERED })
 const DELETE_QUERY = new Query(DELETE.query)
 
 export const deleteValue: Route = {
@@ -412,13 +417,14 @@ function removeValue(exchange: Exchange): void {
   const { server, target } = exchange
   const bucket = bucketOf(target)
   const key = keyOf(target)
-  const { w, timeout } = DELETE_QUERY.read(target)
+  const { w, timeout, ordered } = DELETE_QUERY.read(target)
   const deadlineMs = exchange.startMs + timeout
   refuseWriteConditions(exchange)
   refuseBody(exchange)
   const context = contextOf(server, bucket, key, exchange.request.fields['rotunda-context'])
   const operation = operationOf(exchange)
-  exchange.carryOut('delete', { bucket, key, context, operation, w, deadlineMs }, (written) =>
+  const isOrdered = ordered === 'true'
+  exchange.carryOut('delete', { bucket, key, context, operation, w, deadlineMs, isOrdered }, (written) =>
     answerWritten(exchange, bucket, key, written),
   )
 }

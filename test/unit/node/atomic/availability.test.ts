@@ -210,7 +210,7 @@ row(
   (outage, host) => [...outage.withoutContext(host, 'delete'), ...outage.withoutContext(host, 'touch')],
 )
 
-row('removals work as the table says', 'a `change` that only removes fields or elements', (outage, host) =>
+row('removals work as the table says', 'a `change` that removes fields or elements', (outage, host) =>
   [{ set: { a: null } }, { remove: { tags: ['a'] } }].map((change) =>
     cellOf(outage.change(host, outage.key(), change)),
   ),

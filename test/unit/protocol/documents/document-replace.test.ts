@@ -267,7 +267,7 @@ const ARRAY_RACES: readonly (readonly [List, List, List, List, List?])[] = [
   ],
   [undefined, [48, 11], [52, 13], [52, 13]],
   [[50, 7], [], [50, 13], [50, 13]],
-  [[50, 7], [50, 13], [], [], [50, 13]],
+  [[50, 7], [50, 13], [], [50, 13]],
   [[line(1)], [line(2)], [line(3)], [line(3)]],
   [[line(1)], [line(1), 'x'], [line(3)], [line(3), 'x']],
   [[line(1)], [line(3)], [line(1), 'x'], [line(3), 'x']],

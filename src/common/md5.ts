@@ -1,4 +1,4 @@
-/** MD5 (RFC 1321) of short texts, to find a key's partition: browsers have none. Not for anything that has to be secret. */
+/** MD5 (RFC 1321) for a key's partition and a document's digest: browsers have none. Not for anything that has to be secret. */
 
 const SHIFTS = Uint8Array.of(7, 12, 17, 22, 5, 9, 14, 20, 4, 11, 16, 23, 6, 10, 15, 21)
 const SINES = Int32Array.from(
@@ -45,11 +45,23 @@ function mixBlock(state: Int32Array, words: Int32Array, block: number): void {
   state[3]! += d
 }
 
-/** The first 32 bits of the digest, as a number: its first byte is the highest. */
-export function md5Top32(bytes: Uint8Array): number {
+function stateAfter(bytes: Uint8Array): Int32Array {
   const words = padded(bytes)
   const state = START.slice()
   for (let block = 0; block < words.length; block += 16) mixBlock(state, words, block)
-  const first = state[0]!
+  return state
+}
+
+/** The first 32 bits of the digest, as a number: its first byte is the highest. */
+export function md5Top32(bytes: Uint8Array): number {
+  const first = stateAfter(bytes)[0]!
   return ((first << 24) | ((first & 0xff00) << 8) | ((first >>> 8) & 0xff00) | (first >>> 24)) >>> 0
+}
+
+const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'))
+
+export function md5Hex(bytes: Uint8Array): string {
+  let hex = ''
+  for (const word of stateAfter(bytes)) for (let bit = 0; bit < 32; bit += 8) hex += HEX[(word >> bit) & 0xff]
+  return hex
 }
