@@ -27,6 +27,7 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
   tenants: ['tenants', "rows read for one tenant's screens, with a grouped index and a plain one"],
   watch: ['watch/main', 'what watches cost, and how fast they are'],
   documents: ['documents/cost', 'a change of a document, beside a put of it'],
+  rerun: ['documents/rerun', 'an update of a document with rerun, beside one without'],
   bookkeeping: ['documents/size', 'the size of documents after a million changes and a hundred kills'],
   start: ['start', 'the time to the first put, and the cost of idle nodes'],
   'full-node': ['full-node/main', 'the same for one node with millions of keys'],
