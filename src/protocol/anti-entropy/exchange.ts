@@ -143,6 +143,9 @@ export class Exchange {
   #storing = 0
   #expects: MessageType | undefined
   #untilMs = 0
+  /** When the last page of keys was compared, and the time that has gone into pages within one range. */
+  #listedMs = 0
+  #withinRangesMs = 0
   #ended = false
   #differing = 0
   readonly #skipped: number[] = []
@@ -287,7 +290,7 @@ export class Exchange {
   /** Picks the next step. Later stages go first. */
   #next(nowMs: number, out: ExchangeEffect[]): void {
     if (this.#unsent !== undefined) this.#withhold(this.#toPush.splice(0))
-    if (nowMs >= this.task.deadlineMs) this.#end('late', out)
+    if (nowMs >= this.task.deadlineMs + this.#withinRangesMs) this.#end('late', out)
     else if (this.#toPush.length > 0) this.#push(nowMs, out)
     else if (this.#toPull.length > 0) this.#askRows(nowMs, out)
     else if (this.#round !== undefined) this.#askKeys(this.#round, nowMs, out)
@@ -364,6 +367,11 @@ export class Exchange {
     if (failed) return this.#end('storage', out)
     // Both lists are whole up to where the shorter one ends.
     const end = earlierEnd(next, theirs.next)
+    // The trees cannot tell where in a large group an exchange has stopped. If it ran out of time there, each later one
+    // would begin the group again, and none would reach its end.
+    if (end.length > 0 && end[0] === round.from[0] && end[1] === round.from[1])
+      this.#withinRangesMs += nowMs - this.#listedMs
+    this.#listedMs = nowMs
     const { wants, gives } = differences(rows, theirs.keys, end)
     if (theirs.keys.some(isUnreadable)) this.#doubtful = true
     if (this.task.chunk === HAND_OVER && rows.some(({ object }) => object === undefined))

@@ -1,6 +1,6 @@
 /**
- * A chained hash table of key queues, for rows and for hints. It uses the hash at the start of each row key. It is
- * not a Map, because queues come and go with every write (conversations.ts explains the cost).
+ * A chained hash table of key queues, for rows and for hints. It is not a Map, because queues come and go with every
+ * write (conversations.ts explains the cost).
  */
 
 export interface KeyQueueEntry<Self> {
@@ -68,6 +68,9 @@ function isSame(one: Uint8Array, other: Uint8Array): boolean {
   return true
 }
 
-function bucketOf(rowKey: Uint8Array): number {
-  return ((rowKey[0]! << 8) | rowKey[1]!) & (BUCKETS - 1)
+/** The hash at the start of a row key will not do: all keys of a group have the same. */
+export function bucketOf(rowKey: Uint8Array): number {
+  let hash = 0
+  for (let i = 0; i < rowKey.length; i++) hash = Math.imul(hash ^ rowKey[i]!, 0x01000193)
+  return (hash ^ (hash >>> 15)) & (BUCKETS - 1)
 }

@@ -1,17 +1,16 @@
 import test from 'ava'
 import { makeRowKey } from '../../../../src/kernel/index.js'
-import { KeyQueueTable } from '../../../../src/protocol/replica/key-queue-table.js'
+import { bucketOf, KeyQueueTable } from '../../../../src/protocol/replica/key-queue-table.js'
 import { KeyQueue } from '../../../../src/protocol/replica/key-queues.js'
 import { QueueOfKey } from '../../../../src/protocol/replica/queues-by-key.js'
 
-/** Keys whose row keys fall into one bucket of 4096: they differ from their twelfth bit of hash on, or not in the hash at all. */
+/** Keys whose row keys fall into one bucket of 4096. */
 function keysOfOneBucket(count: number): Uint8Array[] {
   const found: Uint8Array[] = []
   const first = makeRowKey(Buffer.from('b'), Buffer.from('0'))
-  const bucket = (key: Uint8Array) => ((key[0]! << 8) | key[1]!) & 4095
   for (let i = 0; found.length < count; i++) {
     const key = makeRowKey(Buffer.from('b'), Buffer.from(String(i)))
-    if (bucket(key) === bucket(first)) found.push(key)
+    if (bucketOf(key) === bucketOf(first)) found.push(key)
   }
   return found
 }
@@ -52,11 +51,15 @@ test('a queue is not found by a longer key, or by one that differs in any byte',
   const table = new KeyQueueTable<QueueOfKey<never>>()
   const queue = new QueueOfKey<never>(Uint8Array.of(0, 0, 0))
   table.add(queue)
-  for (const bytes of [
-    [0, 0, 0, 0],
-    [16, 0, 0],
-    [0, 0, 1],
-  ])
-    t.is(table.get(Uint8Array.from(bytes)), undefined)
+  const pairs = Array.from({ length: 0xffff }, (_, at) => [(at + 1) >> 8, (at + 1) & 255])
+  for (const zeros of [[0, 0, 0], [0], []]) {
+    const keys = pairs.map((pair) => Uint8Array.from(zeros.length > 0 ? [...zeros, ...pair] : [...pair, 0]))
+    t.is(table.get(keys.find((key) => bucketOf(key) === bucketOf(queue.rowKey))!), undefined)
+  }
   t.deepEqual(table.all(), [queue])
+})
+
+test('the keys of one group spread over the table', (t) => {
+  const rowKeyOf = (at: number) => makeRowKey(Buffer.from('b@grouped'), Buffer.from(`ann/${at}/order`))
+  t.true(new Set(Array.from({ length: 1_000 }, (_, at) => bucketOf(rowKeyOf(at)))).size > 800)
 })
