@@ -247,6 +247,23 @@ export interface ConditionJson {
   readonly lastBackup?: LastBackupJson | null
   readonly pace?: PaceJson | null
   readonly unbuiltIndexes?: readonly UnbuiltIndexJson[] | null
+  readonly groups?: GroupsJson | null
+}
+
+/** A name is left out unless the caller may read its bucket. */
+export interface GroupsJson {
+  readonly large: readonly LargeGroupJson[]
+  /** The buckets with keys here that are not grouped despite their names. An empty name stands for all buckets. */
+  readonly ungrouped: readonly { readonly name?: BucketNameJson }[]
+}
+
+export interface LargeGroupJson {
+  /** The same at all of its owners. */
+  readonly id: number
+  /** With the deleted ones that tombstone GC has not removed yet. */
+  readonly keys: number
+  readonly bytes: number
+  readonly name?: BucketNameJson & { readonly group: string }
 }
 
 /** `gentle`: moving data is background work like any other. `urgent`: it does not yield to clients. */

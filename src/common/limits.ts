@@ -660,6 +660,12 @@ export const limits = {
   registerWrites: 64,
   /** Buckets of earlier releases with a grouped name that the membership names. With more, no bucket is grouped. */
   ungroupedBuckets: 256,
+  /** The doctor names a group with more rows or bytes: anti-entropy reads all of it to repair one key (docs/keys.md). */
+  groupKeys: 100_000,
+  groupBytes: 256 * MiB,
+  /** The large groups that a process reports, and the unusually large partitions of which it tells its peers. */
+  largeGroups: 16,
+  largePartitions: 256,
   /** The longest time for which a pace can be set. One without a time lasts. */
   paceSeconds: 30 * 86_400,
   /** Records of losses by disks that are kept for each cause. An incident makes one for each owner at most. */

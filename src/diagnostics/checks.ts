@@ -16,6 +16,7 @@ import {
 } from './configuration.js'
 import { expiry } from './expiry.js'
 import { type Check, type Finding, foldAlike, URGENCIES } from './finding.js'
+import { largeGroups, ungroupedBuckets } from './groups.js'
 import { clones, splitCluster, unmergedWrites } from './identity.js'
 import { unbuiltIndexes } from './indexes.js'
 import { lostData, lostMajority, unsyncedWrites } from './losses.js'
@@ -77,6 +78,7 @@ const CHECKS: Readonly<Record<string, readonly Check[]>> = {
   builds: [builds],
   'moves and refills': [stalledJobs],
   indexes: [unbuiltIndexes],
+  groups: [largeGroups, ungroupedBuckets],
   'hinted handoff': [hints],
   'anti-entropy': [antiEntropy],
   'tombstone GC': [tombstoneGc],

@@ -74,6 +74,17 @@ export function merklePack(tree: number, first: number, count: number, out: Uint
   )
 }
 
+/** The rows and bytes of each range of 16 bits that has rows, from what merklePack wrote. `range` counts within the tree. */
+export function* packedRanges(packed: Buffer): Generator<{ range: number; rows: number; bytes: number }> {
+  const count = packed.length === 0 ? 0 : packed.readUInt32LE(0)
+  for (let at = 4; at < 4 + 18 * count; at += 18)
+    yield {
+      range: packed.readUInt16LE(at),
+      rows: packed.readUIntLE(at + 2, 6),
+      bytes: packed.readUIntLE(at + 10, 6),
+    }
+}
+
 /** Adds what was packed from the segment `first` on. Throws `bad-tree` for bytes that merklePack does not write. */
 export function merkleUnpack(tree: number, first: number, packed: Uint8Array): void {
   outcome(binding.merkleUnpack(handle(tree), whole32('first', first), packed))

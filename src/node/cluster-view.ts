@@ -4,6 +4,7 @@ import type {
   ClusterJson,
   ConditionJson,
   GcHistoryJson,
+  GroupsJson,
   MemberJson,
   MoveJson,
 } from '../common/cluster-json.js'
@@ -21,13 +22,14 @@ export interface MemberView extends ViewOf<Omit<MemberJson, 'replacedBy' | 'refi
 
 /** Members send this to each other as JSON, so its field names are part of the wire format. */
 export interface ClusterView
-  extends ViewOf<Omit<ClusterJson, 'q' | 'members' | 'reapHistory' | 'features' | 'requests'>> {
+  extends ViewOf<Omit<ClusterJson, 'q' | 'members' | 'reapHistory' | 'features' | 'requests' | 'condition'>> {
+  readonly condition: Condition | undefined
   readonly partitions: number
   readonly members: readonly MemberView[]
   readonly reapHistory: GcHistoryJson | undefined
 }
 
-export type Condition = ViewOf<ConditionJson>
+export type Condition = ViewOf<Omit<ConditionJson, 'groups'>> & { readonly groups?: GroupsJson | undefined }
 
 export type MoveView = ViewOf<MoveJson>
 

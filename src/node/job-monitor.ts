@@ -17,6 +17,7 @@ import { WIRE_OF_JOB_REPORTS } from '../wire/versions.js'
 import type { AntiEntropy, Requester } from './anti-entropy/anti-entropy.js'
 import type { MoveView } from './cluster-view.js'
 import type { Peers } from './peers/peers.js'
+import type { PartitionSizes } from './rebalance/partition-sizes.js'
 import type { Rebalancer } from './rebalance/rebalancer.js'
 import type { Demand, Room } from './rebalance/room.js'
 import type { Rebuilder } from './repair/rebuilder.js'
@@ -46,6 +47,7 @@ export interface JobMonitorDeps {
   readonly membership: Membership
   readonly peers: Peers
   readonly room: Room
+  readonly partitionSizes: Pick<PartitionSizes, 'large'>
   readonly transfers: Rebalancer
   readonly pageReceiver: PageReceiver
   readonly antiEntropy: AntiEntropy
@@ -102,8 +104,10 @@ export class JobMonitor implements Service {
 
   demandsOf(after: ClusterState): Demand[] {
     const { room, membership } = this.#deps
-    return room.demandsOf(after, (id) =>
-      id === membership.self ? room.bytes : this.#heard.get(id)?.roomBytes,
+    return room.demandsOf(
+      after,
+      (id) => (id === membership.self ? room.bytes : this.#heard.get(id)?.roomBytes),
+      this.#deps.partitionSizes.large,
     )
   }
 

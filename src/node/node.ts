@@ -519,6 +519,7 @@ export class RotundaNode implements Database {
       running.parts.antiEntropy.treeStore.trees,
       running.parts.peers,
       (after) => running.parts.jobs.demandsOf(after),
+      running.parts.partitionSizes.large,
     )
   }
 

@@ -1,9 +1,13 @@
 /** Builds the reports of a running node: cluster, ring, key placement, health and condition. */
 
+import type { GroupsJson } from '../common/cluster-json.js'
+import { isGroupedBucket } from '../common/groups.js'
 import { limits } from '../common/limits.js'
+import { bucketNameJson } from '../protocol/atomic/key-space.js'
 import { lastBackupOf } from '../protocol/backups/last-backup.js'
 import type { ReplicaAnswer } from '../protocol/coordinator/explain.js'
 import { quorum } from '../protocol/coordinator/quorum.js'
+import { EVERY_BUCKET, isMarked, layoutOf } from '../protocol/groups/layout.js'
 import type { Membership } from '../protocol/membership/membership.js'
 import { digestText } from '../protocol/membership/ring.js'
 import {
@@ -119,6 +123,17 @@ function memberView(
       successor === undefined ? undefined : (factsOf(membership.state, successor)?.name ?? successor),
     speaks: speaksOf(facts),
   }
+}
+
+/** One that has been emptied needs no attention. */
+function ungroupedBuckets({ membership, started, ports }: NodeParts): GroupsJson['ungrouped'] {
+  const layout = layoutOf(membership.state)
+  if (layout.ungrouped.size === 0) return []
+  if (layout.ungrouped.has(EVERY_BUCKET)) return [{ name: { bucket: '', atomic: false } }]
+  return started.bucketCounts.tally
+    .buckets(ports.clock.wallMs())
+    .flatMap(({ name }) => (isGroupedBucket(name) ? [Buffer.from(name, 'latin1')] : []))
+    .flatMap((bucket) => (isMarked(layout, bucket) ? { name: bucketNameJson(bucket) } : []))
 }
 
 export function ringView({ state, ring }: Membership): RingView {
@@ -268,6 +283,7 @@ export function conditionOf(deps: ConditionDeps): Condition {
     atomic: running.atomicAvailability.report,
     lastBackup: lastBackupOf(running.membership.state),
     pace: { ...running.pace.inEffect, ...running.governor.moving, transferRate: options.transferRate },
+    groups: { large: running.largeGroups.found, ungrouped: ungroupedBuckets(running) },
     unbuiltIndexes: unbuiltIndexes(running.indexBuilder.reports),
   }
 }

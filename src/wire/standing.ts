@@ -49,7 +49,23 @@ export interface JobReport {
   readonly stalls: readonly Stall[]
 }
 
-export type StandingMessage = Standing | RefillProgressMessage | JobReport
+export interface PartitionSize {
+  readonly partition: number
+  readonly rows: number
+  /** Of the objects. */
+  readonly bytes: number
+}
+
+/** The sender's partitions that groups have made much larger than its others. Wire version 16. */
+export interface LargePartitions {
+  readonly type: 'largePartitions'
+  readonly id: number
+  /** The Q by which they are numbered. */
+  readonly partitions: number
+  readonly sizes: readonly PartitionSize[]
+}
+
+export type StandingMessage = LargePartitions | Standing | RefillProgressMessage | JobReport
 
 const share: Field<number> = {
   write: f64.write,
@@ -71,6 +87,10 @@ const secondsLeft: Field<number | undefined> = {
 export const STANDING_CODEC = familyCodec<StandingMessage>({
   standing: { hasHints: flag, reason: text(0xffff) },
   refillProgress: { done: share, bytesPerSecond: u53, isCopying: flag, secondsLeft },
+  largePartitions: {
+    partitions: u53,
+    sizes: repeated(record<PartitionSize>({ partition: u53, rows: u53, bytes: u53 })),
+  },
   jobReport: {
     roomBytes: u53,
     stalls: repeated(

@@ -277,6 +277,14 @@ export const message = fc.oneof(
   of('saveDone', {}),
   of('progressKnown', { record: bytes(200) }),
   of('lossesKnown', { losses: bytes(200) }),
+  of('largePartitions', {
+    partitions: fc.nat(),
+    sizes: fc.array(
+      fc
+        .tuple(fc.nat(), fc.nat(), fc.maxSafeNat())
+        .map(([partition, rows, bytes]) => ({ partition, rows, bytes })),
+    ),
+  }),
   of('groupsAsk', { state: bytes(200) }),
   of('groupsAnswer', { stage: fc.nat(3), state: bytes(200) }),
   of('registerKnown', { register: bytes(200) }),

@@ -115,6 +115,12 @@ export const DRAWN: Choices = { ...STEPS, ...CAPACITIES }
 
 /** By the reason. */
 export const NOT_DRAWN: Readonly<Record<string, readonly (keyof Limits)[]>> = {
+  'it only decides what operators are told about large groups': [
+    'groupBytes',
+    'groupKeys',
+    'largeGroups',
+    'largePartitions',
+  ],
   'it is an option of a node, which swarm.ts or node-maker.ts draws': [
     'changeLogBytes',
     'documentOperations',

@@ -27,6 +27,7 @@ import { crowdedZones } from '../health/placement-warnings.js'
 import { amountOf, amountRefusal, lossOfRemoval, namesIn, resolveMember } from '../membership/changes.js'
 import type { Peers } from '../peers/peers.js'
 import type { Failure } from '../requests.js'
+import type { LargeSizes } from './partition-sizes.js'
 import { type Demand, shortageText } from './room.js'
 
 type Connected = Pick<Peers, 'isConnected'>
@@ -37,6 +38,7 @@ export function plan(
   trees: Trees,
   peers: Connected,
   demandsOf: (after: ClusterState) => readonly Demand[],
+  large?: LargeSizes,
 ): Planned | Failure {
   const { state, ring, self } = membership
   const requests =
@@ -64,7 +66,7 @@ export function plan(
     requests.flatMap((one) => newcomerOf(one) ?? []).map((name) => [idOfNewcomer(name), name]),
   )
   const nameOf = (id: string) => factsOf(state, id)?.name ?? newcomers.get(id) ?? id
-  const sizes = sizesOf(trees, (partition) => ring.holders[partition]!.includes(self))
+  const sizes = sizesOf(trees, (partition) => ring.holders[partition]!.includes(self), large)
   const { after } = preview
   if (after.members.length === 0) return refused('The last member cannot leave or be removed')
   const losing = gone.length === 0 ? 0 : partitionsLosingMajority(membership, gone)
@@ -146,17 +148,19 @@ export interface Sizes {
   of(scale: number): (partition: number) => number | undefined
 }
 
-/** Partition sizes in bytes, from the ready trees of the partitions that this node holds. */
-export function sizesOf(trees: Trees, isHeld: (partition: number) => boolean): Sizes {
+/** Partition sizes in bytes, from the ready trees of the partitions that this node holds, and those that are `large`. */
+export function sizesOf(trees: Trees, isHeld: (partition: number) => boolean, large?: LargeSizes): Sizes {
   const known = new Map<number, number>()
   for (let partition = 0; partition < trees.shape.partitions; partition++)
     if (isHeld(partition) && trees.isReady(partition)) known.set(partition, trees.bytesOf(partition))
-  const total = [...known.values()].reduce((sum, bytes) => sum + bytes, 0)
-  const mean = known.size === 0 ? undefined : total / known.size
+  const usual = [...known].flatMap(([partition, bytes]) => (large?.has(partition) ? [] : bytes))
+  const total = usual.reduce((sum, bytes) => sum + bytes, 0)
+  const mean = known.size === 0 ? undefined : total / Math.max(1, usual.length)
   return {
     known: known.size,
     of: (scale) => (partition) => {
-      const bytes = known.get(Math.floor(partition * scale)) ?? mean
+      const parent = Math.floor(partition * scale)
+      const bytes = known.get(parent) ?? large?.get(parent)?.bytes ?? mean
       return bytes === undefined ? undefined : bytes * scale
     },
   }

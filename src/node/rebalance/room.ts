@@ -11,10 +11,12 @@ import { bytesText } from '../../common/bytes-text.js'
 import { limits } from '../../common/limits.js'
 import type { Space } from '../../ports/disk.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'
+import { usesGroups } from '../../protocol/groups/layout.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { type ClusterState, factsOf } from '../../protocol/membership/state.js'
 import { hostOf, type Table, tableOf } from '../../protocol/membership/table.js'
 import type { StorageGuard } from '../storage/index.js'
+import type { LargeSizes } from './partition-sizes.js'
 
 const KEPT_SHARE = 1 / 8
 const KEPT_FLOORS = 8
@@ -45,7 +47,7 @@ export interface Demand {
   readonly fits: boolean
 }
 
-/** Trees that `measure` looks at. Hashing spreads the rows evenly. */
+/** Trees that `measure` looks at. Hashing spreads the rows evenly, unless they are in groups. */
 const SAMPLED = 256
 
 export class Room {
@@ -91,7 +93,7 @@ export class Room {
   measure(): void {
     const { partitions } = this.#deps.trees.shape
     // Odd, because a member deals its partitions out to its processes in turn.
-    const step = Math.floor(partitions / SAMPLED) | 1
+    const step = usesGroups(this.#deps.membership.state) ? 1 : Math.floor(partitions / SAMPLED) | 1
     let bytes = 0
     for (let partition = 0; partition < partitions; partition += step) bytes += step * this.#sizeOf(partition)
     this.#heldBytes = bytes
@@ -104,10 +106,14 @@ export class Room {
    * For each member of the state after a change. What it gives away makes room for what it receives. A change that asks
    * no more of it than the move under way always fits.
    */
-  demandsOf(after: ClusterState, roomOf: (process: string) => number | undefined): Demand[] {
+  demandsOf(
+    after: ClusterState,
+    roomOf: (process: string) => number | undefined,
+    large: LargeSizes = new Map(),
+  ): Demand[] {
     const { ring } = this.#deps.membership
     const table = tableOf(after.birth, after.changes)
-    const sizes = this.#sizes()
+    const sizes = this.#sizes(large)
     const [planned, underWay] = [this.#flows(table, sizes), this.#flows(ring.table, sizes)]
     return table.hosts.map((id) => {
       const { receives = 0, grows = 0 } = planned.get(id) ?? {}
@@ -139,8 +145,8 @@ export class Room {
     return flows
   }
 
-  /** By partition, with the mean for those that this node does not own. Undefined if it knows none. */
-  #sizes(): number[] | undefined {
+  /** By partition, with the mean for those of others that are not `large`. Undefined if it knows none. */
+  #sizes(large: LargeSizes): number[] | undefined {
     const { membership, trees } = this.#deps
     const { ring, self } = membership
     const sizes = ring.owners.map((owners, partition) =>
@@ -148,9 +154,14 @@ export class Room {
         ? Math.round(this.#sizeOf(partition) * this.#compression)
         : undefined,
     )
-    const known = sizes.filter((bytes) => bytes !== undefined)
-    const mean = Math.round(known.reduce((sum, bytes) => sum + bytes, 0) / known.length)
-    return known.length === 0 ? undefined : sizes.map((bytes) => bytes ?? mean)
+    if (sizes.every((bytes) => bytes === undefined)) return undefined
+    const usual = sizes.flatMap((bytes, partition) => (large.has(partition) ? [] : (bytes ?? [])))
+    const mean = usual.reduce((sum, bytes) => sum + bytes, 0) / Math.max(1, usual.length)
+    return sizes.map((bytes, partition) => {
+      const told = large.get(partition)
+      // This node's compression says nothing about the values of another's group.
+      return bytes ?? Math.round(told === undefined ? mean : told.bytes + ROW_BYTES * told.rows)
+    })
   }
 
   #sizeOf(partition: number): number {

@@ -7,6 +7,7 @@ import { AtomicKeys } from '../atomic/atomic-keys.js'
 import { Electorates } from '../atomic/electorates.js'
 import { BucketSettings } from '../buckets/bucket-settings.js'
 import { GroupsFirstUse } from '../groups/first-use.js'
+import { LargeGroups } from '../groups/large-groups.js'
 import type { AtomicAvailability } from '../health/atomic-availability.js'
 import { BucketNames } from '../listing/bucket-names.js'
 import { KeyLister } from '../listing/key-lister.js'
@@ -53,7 +54,8 @@ export function wireSettings(base: Base, { membershipService, wireInUse, wireWit
     wireWith,
     send: base.send,
   })
-  return { buckets, tokens, groups }
+  const largeGroups = new LargeGroups({ guard, membership, trees: base.started.trees })
+  return { buckets, tokens, groups, largeGroups }
 }
 
 export function wireAtomic(base: Base, { membershipService, wireInUse, wireWith }: Cluster, later: Later) {

@@ -130,6 +130,7 @@ function inEventOrder(parts: Omit<NodeParts, 'services' | 'trends'>): Service[] 
     // After transfers, because it runs the comparisons that they plan.
     parts.antiEntropy,
     parts.jobs,
+    parts.partitionSizes,
     parts.tombstoneGc,
     parts.expiryBacklog,
     parts.settling,
@@ -141,6 +142,7 @@ function inEventOrder(parts: Omit<NodeParts, 'services' | 'trends'>): Service[] 
     parts.watches,
     // After the watches, which must know the placement of the writes that it lets go.
     parts.groups,
+    parts.largeGroups,
     // Last, so that deferred requests resume after all others have handled the event.
     parts.requests.deferred,
   ]

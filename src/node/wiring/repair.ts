@@ -4,6 +4,7 @@ import { limits } from '../../common/limits.js'
 import { AntiEntropy, exchangeSettings } from '../anti-entropy/anti-entropy.js'
 import { HintReplay } from '../hints/hint-replay.js'
 import { JobMonitor, type JobMonitorDeps } from '../job-monitor.js'
+import { PartitionSizes } from '../rebalance/partition-sizes.js'
 import { Rebalancer } from '../rebalance/rebalancer.js'
 import { Room } from '../rebalance/room.js'
 import { Rebuilder } from '../repair/rebuilder.js'
@@ -144,16 +145,26 @@ export function wireRepair(
     started,
   )
   const working = { pageReceiver, antiEntropy, rebuilder }
-  const { jobs, refillProgress } = wireProgress(base, { ...working, wireWith, room, transfers })
-  return { ...working, jobs, tableRepair, scrub, refillProgress, pageSender }
+  const { jobs, refillProgress, partitionSizes } = wireProgress(base, {
+    ...working,
+    wireWith,
+    room,
+    transfers,
+  })
+  return { ...working, jobs, partitionSizes, tableRepair, scrub, refillProgress, pageSender }
 }
 
-function wireProgress(base: Base, parts: Omit<JobMonitorDeps, keyof Base | 'log'>) {
+function wireProgress(base: Base, parts: Omit<JobMonitorDeps, keyof Base | 'log' | 'partitionSizes'>) {
   const { guard, membership, peers, send } = base
   const { clock, log } = base.ports
   const shared = { membership, peers, send, ...parts }
-  const jobs = new JobMonitor({ ...shared, log, guard })
+  const partitionSizes = new PartitionSizes({ ...shared, trees: base.started.trees })
+  const jobs = new JobMonitor({ ...shared, partitionSizes, log, guard })
   const bytesPulled = () => parts.antiEntropy.counts.bytesPulled
   const isStalled = () => jobs.own.some(({ job }) => job === 'refill')
-  return { jobs, refillProgress: new RefillProgress({ ...shared, clock, bytesPulled, isStalled }) }
+  return {
+    jobs,
+    partitionSizes,
+    refillProgress: new RefillProgress({ ...shared, clock, bytesPulled, isStalled }),
+  }
 }

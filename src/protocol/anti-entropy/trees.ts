@@ -44,6 +44,7 @@ import {
   merkleSegment,
   merkleSplit,
   merkleUnpack,
+  packedRanges,
 } from '../../kernel/index.js'
 
 const READY = 0
@@ -249,6 +250,19 @@ export class Trees {
     this.flush()
     const tree = this.#handles.get(partition)
     return tree === undefined ? 0 : merkleBytes(tree)
+  }
+
+  /** The rows and bytes of each range of a partition that has rows. `range` counts over the whole ring. */
+  rangesOf(partition: number): { range: number; rows: number; bytes: number }[] {
+    this.flush()
+    const tree = this.#handles.get(partition)
+    if (tree === undefined) return []
+    const segments = 2 ** this.shape.segmentBits
+    const count = Math.min(segments, PAGE_SEGMENTS)
+    const buffer = Buffer.allocUnsafe(merklePackBound(count))
+    return numbers(0, segments / count)
+      .flatMap((page) => [...packedRanges(buffer.subarray(0, merklePack(tree, page * count, count, buffer)))])
+      .map((held) => ({ ...held, range: partition * this.shape.rangesPerPartition + held.range }))
   }
 
   /** The next page to scan, if a tree needs building. Call `scanned` before asking again. */

@@ -10,7 +10,7 @@ export const NODE_ORDER: readonly string[] = [
   ['backups/', 'indexes/', 'space/', 'anti-entropy/', 'hints/', 'listing/', 'watch/', 'atomic/', 'trends.ts'],
   ['requests/', 'documents/'],
   ['rebalance/', 'health/', 'tombstone-gc/', 'expiry/', 'repair/', 'losses/', 'streaming/'],
-  ['identity/', 'membership/', 'joining/', 'buckets/', 'tokens/', 'time/'],
+  ['identity/', 'membership/', 'joining/', 'buckets/', 'groups/', 'tokens/', 'time/'],
   ['startup.ts', 'replica/', 'peers/'],
   ['database.ts', 'administration.ts', 'view-codec.ts', 'cluster-view.ts', 'refusals.ts', 'requests.ts'],
   ['options.ts', 'metrics.ts', 'records.ts', 'service.ts', 'storage/'],

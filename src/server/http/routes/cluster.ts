@@ -6,10 +6,12 @@
 import type {
   AtomicBlocker,
   AtomicKeysJson,
+  BucketNameJson,
   ClientsJson,
   ClusterJson,
   ConditionJson,
   ExpiryJson,
+  GroupsJson,
   KeyRequestsJson,
   LastBackupJson,
   LossJson,
@@ -39,6 +41,7 @@ import { AMOUNT, COUNT, FLAG, type Json, listOf, NamedSchema, object, project, T
 import { MEMBER, TIMEOUT } from '../url.js'
 import { BUILD_FIELDS, GROUPED_FIELD } from './indexes.js'
 import { PACE_SHOWN } from './pace.js'
+import { mayListBucket } from './space.js'
 
 function described(schema: Json, description: string): Json {
   return { ...schema, description }
@@ -299,6 +302,23 @@ const CONDITION = new NamedSchema(
     },
     atomic: ATOMIC_KEYS,
     pace: PACE_SHOWN,
+    groups: {
+      ...object<keyof GroupsJson>({
+        large: listOf(
+          object(
+            { id: COUNT, keys: COUNT, bytes: COUNT },
+            { name: object({ bucket: TEXT, atomic: FLAG, group: TEXT }, { bucket64: TEXT }) },
+          ),
+          'Its groups beyond the advised size. A group has the same id at all members.',
+        ),
+        ungrouped: listOf(
+          object({}, { name: object({ bucket: TEXT, atomic: FLAG }, { bucket64: TEXT }) }),
+          'Its buckets that are not grouped despite their names. An empty name stands for all buckets.',
+        ),
+      }),
+      type: ['object', 'null'],
+      description: 'A name is left out unless the caller may read its bucket.',
+    },
     unbuiltIndexes: listOrNull(
       object({ id: TEXT, field: TEXT, ...BUILD_FIELDS }, GROUPED_FIELD),
       'The indexes that it has not built yet. An index has the same id at all members.',
@@ -563,7 +583,20 @@ const CLUSTER = new NamedSchema(
   }),
 )
 
-export function clusterJson(view: ClusterView, requests: KeyRequestsJson | null): ClusterJson {
+type MayName = (name: BucketNameJson) => boolean
+
+/** The scope `status` alone shows no names of buckets or keys. */
+function groupsJson({ large, ungrouped }: GroupsJson, mayName: MayName): GroupsJson {
+  const shown = <Item extends GroupsJson['ungrouped'][number]>({ name, ...rest }: Item) =>
+    ({ ...rest, ...(name && (name.bucket === '' || mayName(name)) && { name }) }) as Item
+  return { large: large.map(shown), ungrouped: ungrouped.map(shown) }
+}
+
+export function clusterJson(
+  view: ClusterView,
+  requests: KeyRequestsJson | null,
+  mayName: MayName = () => false,
+): ClusterJson {
   const { partitions: q, move, condition } = view
   const members = view.members.map(({ speaks: { wire, storage }, ...member }) => {
     return { ...member, speaks: { wire: [wire.min, wire.max], storage: [storage.min, storage.max] } }
@@ -574,7 +607,9 @@ export function clusterJson(view: ClusterView, requests: KeyRequestsJson | null)
     features: featuresOf(view),
     move: move && project(MOVE, move),
     members,
-    condition: condition && project(CONDITION, condition),
+    condition:
+      condition &&
+      project(CONDITION, { ...condition, groups: condition.groups && groupsJson(condition.groups, mayName) }),
     requests,
   }) as ClusterJson
 }
@@ -590,7 +625,7 @@ export const showCluster = defineRoute({
   work({ exchange, query: { member, timeout }, sinceMs }) {
     const { database } = exchange.server
     const show = (view: ClusterView, requests: KeyRequestsJson | null) =>
-      sendJson(exchange, clusterJson(view, requests), memberHeader(exchange, member))
+      sendJson(exchange, clusterJson(view, requests, mayListBucket(exchange)), memberHeader(exchange, member))
     if (member === undefined || member === database.nodeId)
       show(database.cluster(), keyRequests(exchange.server))
     else

@@ -1,12 +1,13 @@
 /** The first use of groups, and the buckets that earlier releases have stored under a grouped name. */
 import test from 'ava'
+import { ungroupedBuckets } from '../../../../src/diagnostics/groups.js'
 import { makeRowKey } from '../../../../src/kernel/index.js'
 import type { Explained, Restored } from '../../../../src/node/administration.js'
 import { SPEAKS, WIRE_OF_GROUPS } from '../../../../src/wire/versions.js'
 import { imposeLimits } from '../../../sim/drawn-limits.js'
 import type { SimHost } from '../../../sim/host.js'
 import { ScriptedCluster } from '../scripted-cluster.js'
-import { keysOf, ScriptedBucket } from './grouped-cluster.js'
+import { keysOf, problemsOf, ScriptedBucket } from './grouped-cluster.js'
 
 const EARLIER = { speaks: { ...SPEAKS, wire: { min: 2, max: WIRE_OF_GROUPS - 1 } } }
 const KEYS = keysOf('ann/')
@@ -57,6 +58,10 @@ test('a bucket of an earlier release stays whole and writable, and new ones are 
     t.deepEqual([old.explain(host, 'ann/1').group, fresh.explain(host, 'ann/1').group], [undefined, 'ann/'])
     t.deepEqual(old.list(host, 'ann/', { values: true }), [...KEYS, 'ann/2'])
   }
+  t.regex(problemsOf(cluster, ungroupedBuckets).join(), /^Groups are off for the bucket "old@grouped", first/)
+  old.write(n1, [...KEYS, 'ann/2'], 'delete')
+  cluster.wait(1_000)
+  t.deepEqual(problemsOf(cluster, ungroupedBuckets), [])
 })
 
 test('buckets that either release writes during an upgrade stay ungrouped', (t) => {
@@ -94,6 +99,7 @@ test.serial('no bucket is grouped if the old ones are too many to name', (t) => 
   restart(cluster.hosts)
   fresh.write(n1, ['ann/1'])
   t.is(fresh.explain(n1, 'ann/1').group, undefined)
+  t.regex(problemsOf(cluster, ungroupedBuckets, false).join(), /too many buckets/)
   for (const bucket of buckets) t.deepEqual(bucket.list(n1), ['ann/1'])
 })
 

@@ -1,7 +1,11 @@
 /** Requests for the keys of one bucket in a scripted cluster. */
+
+import type { Check } from '../../../../src/diagnostics/finding.js'
+import type { Survey } from '../../../../src/diagnostics/survey.js'
 import { liveCount } from '../../../../src/kernel/index.js'
 import type { Changed, ChangeRequest, Explained } from '../../../../src/node/administration.js'
 import type { Listed, ListRequest, Watch, WatchRequest } from '../../../../src/node/requests.js'
+import { clusterJson } from '../../../../src/server/http/routes/cluster.js'
 import type { SimHost } from '../../../sim/host.js'
 import type { ScriptedCluster } from '../scripted-cluster.js'
 
@@ -18,6 +22,15 @@ export function change(
     node.change({ ...request, deadlineMs }, done),
   )
   if (outcome.status === 'error') throw new Error(outcome.message)
+}
+
+/** What a check of the doctor finds, with a token that may or may not read the buckets. */
+export function problemsOf({ hosts }: ScriptedCluster, check: Check, mayRead = true): string[] {
+  const members = hosts.map(({ name, node }) => ({
+    name,
+    report: clusterJson(node!.cluster(), null, () => mayRead),
+  }))
+  return check({ members } as unknown as Survey).map(({ problem }) => problem)
 }
 
 export class ScriptedBucket {
