@@ -22,6 +22,11 @@ import type { World } from './world.js'
 
 export const BUCKET = 'b'
 
+/** The name of a bucket that is grouped in the seeds with groups. */
+export function bucketIn({ groups }: World['config'], name: string): string {
+  return groups ? `${name}@grouped` : name
+}
+
 export interface ClientWorld {
   readonly world: World
   readonly ledger: Ledger

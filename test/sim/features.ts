@@ -23,6 +23,7 @@ export interface Feature {
     | 'odd-quorums'
     | 'expiry'
     | 'join-leave'
+    | 'watches'
   )[]
   /** The smallest cluster, N and wire version that it makes sense in. */
   readonly nodes?: number
@@ -81,6 +82,13 @@ const OF_CLIENTS = {
       resolveChanges: prng.pick([0, 0, 0, 0, 1, 2]),
       atomicWatchers: prng.whole(1, 2),
     }),
+  },
+  groups: {
+    effect: ['pages of a group listed'],
+    needs: ['watches'],
+    wire: 10,
+    weight: 0.7,
+    draw: () => ({ groups: true }),
   },
   atomic: {
     effect: ['atomic written', 'atomic counted'],

@@ -3,7 +3,7 @@
  * checked.
  */
 
-import { Caller, type ClientWorld } from './caller.js'
+import { bucketIn, Caller, type ClientWorld } from './caller.js'
 import { engineKeyOf, FinalCheck, type FinalRow } from './check/final-check.js'
 import { INDEXED } from './check/index-check.js'
 import { partitionOfRow } from './check/row-book.js'
@@ -91,7 +91,7 @@ export class FinalPhase {
       () => atomic?.readAgain(this.#runUntil) ?? true,
       () => watches?.finish(this.#runUntil) ?? true,
       () => this.#deps.world.config.sites === 0 || this.#awaitBucket(SITES),
-      () => !this.#deps.world.config.indexes || this.#awaitBucket(INDEXED),
+      () => !this.#deps.world.config.indexes || this.#awaitBucket(bucketIn(this.#deps.world.config, INDEXED)),
       () => this.#treesAreRight(),
       () => this.#agree(),
       () => this.#list(),

@@ -8,7 +8,7 @@ import type { AtomicDone, Failure, Found, Written } from '../../src/node/request
 import { atomicBucket } from '../../src/protocol/atomic/key-space.js'
 import type { Change } from '../../src/protocol/documents/change.js'
 import { versionsOf } from '../../src/server/values.js'
-import { Caller, type ClientWorld } from './caller.js'
+import { bucketIn, Caller, type ClientWorld } from './caller.js'
 import { ATOMIC_BUCKET } from './check/atomic-check.js'
 import { INDEXED, IndexCheck, type State, shortened, type Term, type Value } from './check/index-check.js'
 import { ANY } from './check/linearizability.js'
@@ -55,7 +55,8 @@ export class IndexedBucket {
     this.#prng = prng
     this.#isAtomic = isAtomic
     this.#caller = new Caller(deps, prng.split('ways'))
-    this.#name = Buffer.from(isAtomic ? `${ATOMIC_BUCKET} ${INDEXED}` : INDEXED)
+    const name = bucketIn(deps.world.config, INDEXED)
+    this.#name = Buffer.from(isAtomic ? `${ATOMIC_BUCKET} ${name}` : name)
     this.stored = isAtomic ? atomicBucket(this.#name) : this.#name
     this.check = new IndexCheck(deps.violations)
   }
@@ -107,9 +108,16 @@ export class IndexedBucket {
     for (const [key, states] of this.check.states) {
       const state = states.at(-1)!
       if (state.mayBeMissed !== 'sloppy' || key.startsWith('doc')) continue
-      const hint = fallbackKey(latin1(makeRowKey(this.stored, Buffer.from(key))))
+      const hints = [false, true].map((byGroup) =>
+        fallbackKey(latin1(makeRowKey(this.stored, Buffer.from(key), byGroup))),
+      )
       const sentMs = state.ackedMs - 2 * TIMEOUT_MS
-      if (world.allHosts.some((host) => host.disk.get(hint) || world.hasLostSince(host, sentMs))) continue
+      if (
+        world.allHosts.some(
+          (host) => hints.some((hint) => host.disk.get(hint)) || world.hasLostSince(host, sentMs),
+        )
+      )
+        continue
       Object.assign(state, { mayBeMissed: undefined, ackedMs: world.timeline.nowMs })
       counters.count('indexed hints delivered')
     }

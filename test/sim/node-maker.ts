@@ -30,8 +30,11 @@ export function makeNode(config: Config, onOldRelease: () => void, isUpgraded = 
     expiryGraceMs: EXPIRY_GRACE_MS,
     seedsAfterMs: SEEDS_AFTER_MS,
   }
+  let starts = 0
   return (ports, identity, join, place) => {
-    const isOld = config.mixed && builds.chance(0.4) && !isUpgraded()
+    // The first use of groups bars earlier releases, so such seeds only upgrade.
+    const mayBeOld = !config.groups || starts++ < config.nodes
+    const isOld = config.mixed && builds.chance(0.4) && !isUpgraded() && mayBeOld
     if (isOld) onOldRelease()
     return new RotundaNode(ports, {
       ...identity,

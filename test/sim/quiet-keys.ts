@@ -3,13 +3,13 @@
  * here most writes are the last of their key.
  */
 import type { Written } from '../../src/node/requests.js'
-import { Caller, type ClientWorld } from './caller.js'
+import { bucketIn, Caller, type ClientWorld } from './caller.js'
 import type { WriteHistory } from './check/watch-check.js'
 import type { SimHost } from './host.js'
 import type { ReadSibling } from './object-reader.js'
 import type { Prng } from './prng.js'
 
-/** Only the checker of watches judges this bucket. */
+/** Only the checkers of watches and of groups judge this bucket. */
 const QUIET = 'quiet'
 
 export function isQuiet(engineKey: string): boolean {
@@ -27,7 +27,9 @@ interface Write {
 }
 
 export class QuietKeys implements WriteHistory {
-  readonly bucket = QUIET
+  readonly bucket: string
+  /** What the keys begin with. */
+  readonly #stems: readonly string[]
   readonly #deps: ClientWorld
   readonly #prng: Prng
   readonly #caller: Caller
@@ -36,6 +38,8 @@ export class QuietKeys implements WriteHistory {
   constructor(deps: ClientWorld, prng: Prng) {
     this.#deps = deps
     this.#prng = prng
+    this.bucket = bucketIn(deps.world.config, QUIET)
+    this.#stems = deps.world.config.groups ? ['a/', 'a/', 'b/', 'b/1/', 'c/', 'a'] : ['a', 'a', 'b']
     this.#caller = new Caller(deps, prng.split('ways'))
   }
 
@@ -61,7 +65,7 @@ export class QuietKeys implements WriteHistory {
     if (host.state !== 'up') return
     for (let left = prng.pick([1, 1, 1, 2, 6]); left > 0; left--) {
       const isOld = this.begun > 0 && prng.chance(0.45)
-      const key = isOld ? prng.pick(this.#writes).key : `${prng.pick(['a', 'a', 'b'])}${prng.below(150)}`
+      const key = isOld ? prng.pick(this.#writes).key : `${prng.pick(this.#stems)}${prng.below(150)}`
       if (prng.chance(0.05)) this.#flicker(host, key, 4)
       else this.#write(host, key, isOld && prng.chance(0.6))
     }
@@ -77,7 +81,7 @@ export class QuietKeys implements WriteHistory {
     const { world, counters } = this.#deps
     const { process, node, clock, state } = this.#prng.pick(world.hosts)
     if (state !== 'up') return
-    const bucket = Buffer.from(QUIET)
+    const bucket = Buffer.from(this.bucket)
     process?.enter('bucket', () => {
       const properties = { newest: node?.bucket(bucket)?.newest !== true }
       world.timeline.trace.act(world.timeline.nowMs, `${QUIET} is to have ${JSON.stringify(properties)}`)
@@ -98,7 +102,7 @@ export class QuietKeys implements WriteHistory {
     this.#writes.push(write)
     const sloppy = prng.chance(config.sloppiness)
     const fields = {
-      bucket: Buffer.from(QUIET),
+      bucket: Buffer.from(this.bucket),
       key: Buffer.from(key),
       context: undefined,
       kind: tombstone ? ('delete' as const) : prng.chance(0.5) ? ('replace' as const) : ('put' as const),

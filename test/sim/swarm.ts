@@ -173,6 +173,8 @@ export interface Config {
   readonly sharesKeys: boolean
   /** A client pages through ranges of the plain keys. */
   readonly lists: boolean
+  /** The buckets of quiet keys and of indexes are grouped. */
+  readonly groups: boolean
   /** Extra clients write and query keys with indexes, which are created and dropped meanwhile. */
   readonly indexes: boolean
   /** Clients of documents, and their requests in all. They use `keys`, `thinkMs`, `retries` and `deletes`. */
@@ -261,6 +263,7 @@ const NO_FEATURES = {
   removesMinority: false,
   sharesKeys: false,
   lists: false,
+  groups: false,
   indexes: false,
   sites: 0,
   sitesApartMs: 0,

@@ -11,6 +11,7 @@ import type { Canary } from './canary.js'
 import { CLAIM_CANARIES } from './claims.js'
 import { DOCUMENT_CANARIES } from './documents.js'
 import { EXPIRY_CANARIES } from './expiry.js'
+import { GROUP_CANARIES } from './groups.js'
 import { CANARIES_OF_ROWS } from './guarantees.js'
 import { HINT_CANARIES } from './hints.js'
 import { HISTORY_CANARIES } from './histories.js'
@@ -52,6 +53,7 @@ export const CANARIES: readonly Canary[] = [
   ...ATOMIC_CANARIES,
   ...DOCUMENT_CANARIES,
   ...LISTING_CANARIES,
+  ...GROUP_CANARIES,
   ...INDEX_CANARIES,
   ...TENANT_CANARIES,
   ...SITE_CANARIES,

@@ -143,10 +143,18 @@ export class Holdings {
     const { node } = hosts[0]!
     const ring = node?.ring()
     const isNewest = node?.bucket(Buffer.from(bucket))?.newest === true
-    for (const engineKey of new Set(hosts.flatMap(({ disk }) => disk.keys()))) {
+    const engineKeys = [...new Set(hosts.flatMap(({ disk }) => disk.keys()))]
+    // An earlier release may have kept the bucket from being grouped, but then all of it.
+    const byGroup =
+      bucket.endsWith('@grouped') &&
+      !(config.mixed && engineKeys.every((engineKey) => isPlacedByKey(engineKey, bucket)))
+    for (const engineKey of engineKeys) {
       const name = rowNameOf(engineKey)
       if (name?.bucket !== bucket) continue
-      const owners = ring?.owners[partitionOfKey(bucket, name.key, ring.partitions)] ?? []
+      const hashed = byGroup ? name.key.replace(/\/.*/s, '/') : name.key
+      if (rangeOf(engineKey) !== partitionOfKey(bucket, hashed, RANGES))
+        this.unsettled.push(`${name.key} (misplaced)`)
+      const owners = ring?.owners[partitionOfKey(bucket, hashed, ring.partitions)] ?? []
       const rows = hosts
         .filter((host) => owners.some((index) => ring?.members[index]?.name === host.name))
         .filter(({ disk }) => !disk.damaged.has(engineKey))
@@ -192,6 +200,18 @@ export class Holdings {
       ) && held.every((value) => isAmong(shown, value) || endOf(value) <= this.#latestWallMs)
     )
   }
+}
+
+const RANGES = 65_536
+
+function rangeOf(engineKey: string): number {
+  return engineKey.charCodeAt(1) * 256 + engineKey.charCodeAt(2)
+}
+
+/** Also true of all that is no row of this bucket. */
+function isPlacedByKey(engineKey: string, bucket: string): boolean {
+  const name = rowNameOf(engineKey)
+  return name?.bucket !== bucket || rangeOf(engineKey) === partitionOfKey(bucket, name.key, RANGES)
 }
 
 export function isInRange({ prefix, exact }: Range, key: string): boolean {

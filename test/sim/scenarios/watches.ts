@@ -10,6 +10,7 @@ import { idInValue, valueBytesOf } from '../ledger.js'
 import type { Prng } from '../prng.js'
 import { QuietKeys } from '../quiet-keys.js'
 import { type Habits, type Place, Watcher } from '../watcher.js'
+import { GROUP_PREFIXES, listGroups } from './groups.js'
 import { ScenarioScheduler } from './scheduler.js'
 
 const QUIET_WRITES = 90
@@ -38,12 +39,14 @@ export class WatchScenario {
     this.#prng = prng
     this.#scheduler = new ScenarioScheduler(deps.world.timeline, 'watchers')
     this.#quiet = new QuietKeys(deps, prng.split('quiet keys'))
-    const ranges = (history: WriteHistory, prefixes: string[], keys: string[]) => [
+    const ranges = (history: WriteHistory, prefixes: readonly string[], keys: string[]) => [
       ...prefixes.map((prefix) => ({ history, prefix, exact: false })),
       ...keys.map((prefix) => ({ history, prefix, exact: true })),
     ]
     this.#ranges = [
-      ...ranges(this.#quiet, ['', '', '', 'a', 'a1', 'b'], ['a1']),
+      ...(deps.world.config.groups
+        ? ranges(this.#quiet, GROUP_PREFIXES, ['a/1'])
+        : ranges(this.#quiet, ['', '', '', 'a', 'a1', 'b'], ['a1'])),
       ...ranges(ledgerHistory(deps), [''], ['k0', 'k1']),
       ...expiring.flatMap((history) =>
         ranges(history, ['', '', 's1'], history.bucket === SHARED ? ['m1'] : ['s1', 's2']),
@@ -63,6 +66,8 @@ export class WatchScenario {
     for (let count = 0; count < resolveChanges; count++)
       this.#scheduler.later(prng.exponential(5_000), () => this.#quiet.changeResolve())
     this.#write((prng.pick([0.5, 2, 2]) * spanMs) / QUIET_WRITES)
+    if (this.#deps.world.config.groups)
+      listGroups(this.#deps, prng.split('groups'), this.#quiet, this.#scheduler)
   }
 
   stop(): void {
