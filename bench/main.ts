@@ -23,6 +23,11 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
   absence: ['expiry/absence', 'what expired keys leave on the disks while a member is away'],
   expiry: ['expiry/main', 'a million values that expire within a minute'],
   ranges: ['ranges', 'pages of a million keys, beside single gets; the list of many buckets'],
+  'group-size': ['groups/size', 'what anti-entropy costs in one large and busy group'],
+  'group-pages': [
+    'groups/pages',
+    'disk reads and CPU of a page beyond the memory, grouped or not, also after a kill',
+  ],
   indexes: ['indexes', 'writes, queries and builds of indexes, beside plain writes, pages and gets'],
   tenants: ['tenants', "rows read for one tenant's screens, with a grouped index and a plain one"],
   watch: ['watch/main', 'what watches cost, and how fast they are'],

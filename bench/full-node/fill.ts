@@ -17,12 +17,14 @@ const BUCKET = Buffer.from(FILLED_BUCKET)
 const COMMIT = 1
 const INCARNATION = '0123456789abcdef'
 
-interface Filling {
+export interface Filling {
   readonly name: FilledEngine
   readonly keys: number
   readonly valueBytes: number
   /** Picks a replica's keys by the first 16 bits of their hashes. Values are then not random, as replicas must agree. */
   readonly holds?: (hash: number) => boolean
+  /** Default: `filledKey` in FILLED_BUCKET. The keys must sort like their numbers. */
+  readonly rowKeyOf?: ((key: number) => Uint8Array) | undefined
 }
 
 /**
@@ -30,7 +32,10 @@ interface Filling {
  * stored something before, and must rebuild its hash trees afterwards. Rows are written in key order, so RocksDB has
  * nothing to compact.
  */
-export async function fillBelow(database: string, { name, keys, valueBytes, holds }: Filling): Promise<void> {
+export async function fillBelow(
+  database: string,
+  { name, keys, valueBytes, holds, rowKeyOf = filledRowKey }: Filling,
+): Promise<void> {
   const engine = new ENGINES[name](database)
   await toPromise((done) => engine.open(done))
   await write(engine, [
@@ -38,7 +43,7 @@ export async function fillBelow(database: string, { name, keys, valueBytes, hold
     { type: 'del', key: systemKey('usage') },
   ])
   const template = makeRow(INCARNATION, 'v'.repeat(valueBytes))
-  const inOrder = inOrderOfRows(keys, holds)
+  const inOrder = inOrderOfRows(keys, holds, rowKeyOf)
   const values = Buffer.alloc(ROWS_AT_ONCE * valueBytes)
   for (let from = 0; from < inOrder.length; from += ROWS_AT_ONCE) {
     if (holds === undefined) randomFillSync(values)
@@ -61,7 +66,7 @@ export async function fillBelow(database: string, { name, keys, valueBytes, hold
 }
 
 /** Rows are sorted by the first two bytes of the key's hash, then by key. */
-function inOrderOfRows(keys: number, holds: Filling['holds']): Uint32Array {
+function inOrderOfRows(keys: number, holds: Filling['holds'], rowKeyOf: typeof filledRowKey): Uint32Array {
   const hashed = Float64Array.from(
     { length: keys },
     (_, key) => Buffer.from(rowKeyOf(key)).readUInt16BE() * 2 ** 32 + key,
@@ -74,7 +79,7 @@ export function filledKey(key: number): string {
   return `key-${String(key).padStart(10, '0')}`
 }
 
-function rowKeyOf(key: number): Uint8Array {
+function filledRowKey(key: number): Uint8Array {
   return makeRowKey(BUCKET, Buffer.from(filledKey(key)))
 }
 
