@@ -18,6 +18,11 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
   background: ['background/main', 'what handoff, repair and rebalancing cost the clients'],
   moving: ['moving/main', 'how fast a refill, a join, a leave and hints move rows, beside a plain copy'],
   overload: ['overload/main', 'more clients than the nodes can serve'],
+  callers: [
+    'callers/main',
+    'a well-behaved client beside five faulty ones, and whether rotunda top names them',
+  ],
+  top: ['callers/cost', 'what rotunda top adds to a get, and its memory with a million subjects'],
   slow: ['slow/main', 'a thousand slow clients beside normal ones'],
   soak: ['soak/main', 'an hour of load and restarts: errors, and memory that grows'],
   absence: ['expiry/absence', 'what expired keys leave on the disks while a member is away'],

@@ -667,6 +667,19 @@ const TABLE: readonly Command[] = [
     load: async () => (await import('./commands/pace.js')).pace,
   },
   {
+    name: 'top',
+    synonyms: ['activity', 'slowlog', 'hotkeys', 'clients'],
+    summary: 'Show the heaviest callers and keys, and the slowest requests.',
+    operands: [],
+    settings: ['json', 'url', 'timeout', 'config'],
+    notes: [
+      'The figures are estimates for about the last minute of the whole cluster. Connections and watches are those that are open now. It needs the scope admin.',
+      'A caller is a token, a subject of its narrow tokens, a certificate, or else an address. ROWS are keys that were read, written, listed or sent to watches. --json has more lines.',
+    ],
+    examples: ['rotunda top'],
+    load: async () => (await import('./commands/top.js')).top,
+  },
+  {
     name: 'usage',
     synonyms: ['du', 'df', 'space', 'size'],
     summary: 'Show how much space each bucket, index and member takes.',

@@ -231,6 +231,7 @@ export interface ConditionJson {
   readonly floods?: readonly FloodJson[] | null
   /** What this process had no room for in the last minute. */
   readonly shortages?: readonly ShortageJson[] | null
+  readonly hotSpot?: HotSpotJson | null
   /** Members that answer this node's probes, but few of its requests. */
   readonly unanswered?: readonly UnansweredJson[] | null
   /** Members that have restarted in the last hour, as far as this node has seen. */
@@ -518,6 +519,33 @@ export interface BucketNameJson {
   /** The exact name. Present only if it is not UTF-8. */
   readonly bucket64?: string
   readonly atomic: boolean
+}
+
+/** The program that embeds a node has none of these. */
+export interface CallerNameJson {
+  readonly token?: string | undefined
+  readonly tokenId?: string | undefined
+  readonly subject?: string | undefined
+  readonly certificate?: string | undefined
+  /** If most of its requests and connections come from one address, that one. Otherwise any of them. */
+  readonly address?: string | undefined
+}
+
+export interface KeyNameJson extends BucketNameJson {
+  readonly key: string
+  /** The exact key. Present only if it is not UTF-8. */
+  readonly key64?: string
+}
+
+/** A busy process at which one caller or one key makes most of the load. */
+export interface HotSpotJson {
+  readonly member: string
+  /** Each share is present if it is over half. */
+  readonly callerPercent?: number | undefined
+  readonly keyPercent?: number | undefined
+  /** The status, which every token may read, leaves out the subject and the key. */
+  readonly caller?: CallerNameJson | undefined
+  readonly key?: KeyNameJson | undefined
 }
 
 /** One copy of a bucket's live values. */

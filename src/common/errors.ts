@@ -232,6 +232,7 @@ export type ErrorCode = keyof typeof ERRORS
 /** The cases that programs must tell apart within one code, as the field `reason` names them. */
 export const REASONS = {
   'no-route': 'The path is no route of Rotunda, as opposed to a missing key.',
+  'no-such-token': 'No token has the name or id that was to be revoked.',
   'no-certificate': 'The node requires a client certificate, and got none.',
   'certificate-refused': "The client's certificate is invalid, or has no scopes.",
   'connection-lost':

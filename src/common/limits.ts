@@ -222,6 +222,11 @@ export const limits = {
   /** A refused caller with this many requests under way is named as flooding. A node keeps the latest few. */
   floodRequests: 32,
   floodsNamed: 8,
+  /** `rotunda top` keeps this many callers and keys for each figure, and slow requests. Each summing may miss 1/33 of a total. */
+  activityRanks: 32,
+  /** A table is cut back to those when it has this many rows: over twice the ranks of all figures, so that cuts are rare. */
+  activityRows: 512,
+  slowRequestMs: 100,
   /**
    * While requests are held back, new connections wait unread about this long, which must not fail a health check.
    * Then `acceptsPerPoll` are read at a time.

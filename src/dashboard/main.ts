@@ -1,6 +1,7 @@
 /** The operators' dashboard. It listens to one node and renders the panels. */
 
 import { duration } from '../diagnostics/amounts.js'
+import { ActivityPanel } from './activity-panel.js'
 import { token } from './api.js'
 import { backgroundPanel } from './background-panel.js'
 import { BucketsPanel } from './buckets-panel.js'
@@ -32,6 +33,7 @@ let [pointed, pressed]: [string | undefined, string | undefined] = [undefined, u
 /** Created once the node has answered, so users without a token see nothing. */
 let keysPanel: KeysPanel | undefined
 let bucketsPanel: BucketsPanel | undefined
+let activityPanel: ActivityPanel | undefined
 let spacePanel: SpacePanel | undefined
 
 function point(id: string | undefined): void {
@@ -103,6 +105,7 @@ function content(state: State): Child[] {
       keysPanel = undefined
       bucketsPanel = undefined
       spacePanel = undefined
+      activityPanel = undefined
       return [loginPanel(state.refused, () => stream.open())]
     case 'silent':
       return [
@@ -132,6 +135,7 @@ function overview(seen: Snapshot): Child[] {
     seen.findings.some(({ urgency }) => urgency === 'now'),
     seen.cluster.features?.includes('atomic') === true,
   )
+  activityPanel ??= new ActivityPanel(() => draw(known.state))
   spacePanel ??= new SpacePanel(() => draw(known.state))
   keysPanel.consider(seen.isLost ? undefined : seen.cluster)
   const hosts = groupByHost(seen.cluster, seen.ring)
@@ -151,6 +155,7 @@ function overview(seen: Snapshot): Child[] {
       html('h2', {}, `Requests at ${selfOf(seen)}`),
       html('div', { class: 'charts' }, chartsPanel(seen.traffic)),
     ),
+    html('section', { id: 'activity', class: 'card' }, activityPanel.panel()),
     html(
       'section',
       { id: 'upkeep', class: 'card' },

@@ -1,5 +1,6 @@
 /** All checks of `rotunda doctor` and the dashboard. Findings of equal urgency appear in the order of this table. */
 
+import { hotSpots } from './activity.js'
 import { atomicKeys } from './atomic-keys.js'
 import { antiEntropy, hints, tombstoneGc } from './background.js'
 import { overdueBackup } from './backups.js'
@@ -63,7 +64,7 @@ const CHECKS: Readonly<Record<string, readonly Check[]>> = {
   ],
   restarts: [restartLoops],
   disks: [freeSpace, disk, compaction, lateScrub],
-  requests: [failingListings, unansweredRequests, floodingCallers, shortages, failingClients],
+  requests: [failingListings, unansweredRequests, floodingCallers, shortages, hotSpots, failingClients],
   'atomic keys': [atomicKeys],
   'lost data': [lostData, lostMajority, unmergedWrites, unsyncedWrites],
   memory: [memory],

@@ -21,7 +21,7 @@ const CAUSES: Readonly<Record<string, { readonly words: string; readonly remedy:
   TIMEOUT: {
     words: 'timed out',
     remedy:
-      'Look for a slow disk, or a link that drops large packets; "rotunda explain BUCKET KEY" times each replica',
+      'Look for a heavy caller with "rotunda top", a slow disk, or a link that drops large packets; "rotunda explain BUCKET KEY" times each replica',
   },
   STORAGE_FULL: {
     words: 'refused for full disks',

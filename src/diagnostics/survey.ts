@@ -5,6 +5,7 @@
 import type {
   ConditionJson,
   GcBlocker,
+  HotSpotJson,
   MemberJson,
   RefusedNode,
   StallJson,
@@ -42,6 +43,8 @@ export interface Survey {
   readonly members: readonly SurveyedMember[]
   /** Absent if the asked node runs an older build. */
   readonly stalls?: readonly StallJson[] | undefined
+  /** With the subjects and keys that the members' reports leave out. Only an admin gets them. */
+  readonly hotSpots?: readonly HotSpotJson[] | undefined
 }
 
 /** A member's response, timed by the local wall clock. */

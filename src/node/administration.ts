@@ -22,6 +22,7 @@ import type { TokenRecord, TokenSet } from '../protocol/tokens/tokens.js'
 import type { HistoryMark } from '../protocol/tombstone-gc/history.js'
 import type { CopiedRow } from '../wire/backup-rows.js'
 import type { BucketAmount, SpaceRequest } from '../wire/space.js'
+import type { Activity, ActivitySource } from './activity/cluster-activity.js'
 import type { ClusterView, Health, RingView } from './cluster-view.js'
 import type { Series } from './metrics.js'
 
@@ -332,6 +333,10 @@ export interface Administration {
   view(request: ViewRequest, done: (outcome: Viewed | Failure) => void): void
   /** Gives up the unreadable rows of a process that has the only copy of its keys. */
   repair(request: RepairRequest, done: (outcome: Repaired | Failure) => void): void
+  /** The server gives its record of this process's clients. */
+  reportActivityOf(source: ActivitySource): void
+  /** Asks all members what their clients do. */
+  activity(deadlineMs: number, done: (outcome: Activity | Failure) => void): void
   /** Asks all members what takes their space. */
   usage(request: UsageRequest, done: (outcome: Usage | Failure) => void): void
   /** Begins, cancels or shows the rewrite of members' databases. */

@@ -5,6 +5,7 @@ import type {
   ConditionJson,
   GcHistoryJson,
   GroupsJson,
+  HotSpotJson,
   MemberJson,
   MoveJson,
 } from '../common/cluster-json.js'
@@ -12,7 +13,9 @@ import type { RefillEstimate } from '../wire/standing.js'
 import type { SupportedVersions } from '../wire/versions.js'
 
 /** A JSON type as this build produces it: every field is present, and undefined takes the place of null. */
-type ViewOf<Json> = Json extends null ? undefined : { readonly [Name in keyof Json]-?: ViewOf<Json[Name]> }
+type ViewOf<Json> = Json extends null
+  ? undefined
+  : { readonly [Name in keyof Json]-?: Name extends 'hotSpot' ? HotSpotJson | undefined : ViewOf<Json[Name]> }
 
 export interface MemberView extends ViewOf<Omit<MemberJson, 'replacedBy' | 'refill' | 'speaks'>> {
   readonly refill?: RefillEstimate | undefined

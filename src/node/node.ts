@@ -17,6 +17,7 @@ import { largestBuckets } from '../protocol/replica/bucket-tally.js'
 import { TokenSet } from '../protocol/tokens/tokens.js'
 import type { BucketAmount } from '../wire/space.js'
 import { announced, SPEAKS, WIRE_OF_WATCHES } from '../wire/versions.js'
+import type { Activity, ActivitySource } from './activity/cluster-activity.js'
 import type {
   BackupRecord,
   BucketRequest,
@@ -138,6 +139,7 @@ export class RotundaNode implements Database {
   readonly #options: NodeOptions
   readonly #guard: StorageGuard
   #running: RunningNode | undefined
+  #activitySource: ActivitySource | undefined
   #joiner: Joiner | undefined
   /** This node's handshake; used as it is until the node has a cluster. */
   #hello: Hello
@@ -429,6 +431,17 @@ export class RotundaNode implements Database {
     else running.parts.backups.repair(request, done)
   }
 
+  reportActivityOf(source: ActivitySource): void {
+    this.#activitySource = source
+  }
+
+  activity(deadlineMs: number, done: (outcome: Activity | Failure) => void): void {
+    const running = this.#serving()
+    if (running === undefined) return done(this.#notReady)
+    running.enter()
+    running.parts.activity.survey(deadlineMs, done)
+  }
+
   usage(request: UsageRequest, done: (outcome: Usage | Failure) => void): void {
     const running = this.#serving()
     if (running === undefined) return done(this.#notReady)
@@ -683,9 +696,16 @@ export class RotundaNode implements Database {
     const coresChanged = (names: readonly string[]) => this.onCores(names)
     const unready = () => this.#unready()
     const view = () => clusterView(running.parts, () => this.#condition(running))
+    const activitySource = () => this.#activitySource
     const founders = this.#joiner?.founders ?? 1
     const inputs = { ports: this.#ports, guard: this.#guard, started, options: this.#options, founders }
-    const running: RunningNode = new RunningNode(inputs, { fatal, coresChanged, unready, view })
+    const running: RunningNode = new RunningNode(inputs, {
+      fatal,
+      coresChanged,
+      unready,
+      view,
+      activitySource,
+    })
     const { id: nodeId, boot, incarnation } = started.own
     const { births: _, ...hello } = this.#hello
     this.#hello = { ...hello, nodeId, boot, incarnation, clusterId: started.state.birth.clusterId }

@@ -71,6 +71,8 @@ export interface Written {
   /** Covers this write and all that the given context covered. While another value is live, it covers no further value. */
   readonly context: Uint8Array
   readonly object: Uint8Array | undefined
+  /** The stored size of a document that this node has changed. */
+  readonly documentBytes?: number
   /** The expiry that the put or its bucket set, if any. */
   readonly expiryMs?: number
   readonly fastest: string

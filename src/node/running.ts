@@ -10,7 +10,10 @@ import { type NodeParts, wireNode } from './wiring/parts.js'
 const BUSY_TICK_MS = 25
 const IDLE_TICK_MS = 250
 
-export type RunningListener = Pick<NodeHooks, 'fatal' | 'coresChanged' | 'unready' | 'view'>
+export type RunningListener = Pick<
+  NodeHooks,
+  'fatal' | 'coresChanged' | 'unready' | 'view' | 'activitySource'
+>
 
 export class RunningNode {
   readonly parts: Readonly<NodeParts>
@@ -24,6 +27,7 @@ export class RunningNode {
     const hooks: NodeHooks = {
       ...listener,
       enter: () => this.enter(),
+      busyPercent: () => this.parts.trends.busyNow.percent ?? 0,
       lacksMembership: () => this.lacksMembership,
       confirmed: () => this.#confirmed(),
       reclaim: (boot) => this.#reclaim(boot),

@@ -15,6 +15,7 @@ interface Watched {
 export class Trends {
   readonly freeSpace = new FreeSpaceTrend()
   readonly busy = new BusyTrend()
+  readonly busyNow = new BusyTrend(SAMPLE_MS)
   readonly #running: Watched
   #nowMs = Number.NEGATIVE_INFINITY
   #up = -1
@@ -43,7 +44,7 @@ export class Trends {
     if (nowMs - this.#nowMs < SAMPLE_MS) return
     this.#nowMs = nowMs
     this.freeSpace.sample(nowMs, freeBytes)
-    if (busyMs !== undefined) this.busy.sample(nowMs, busyMs())
+    if (busyMs !== undefined) for (const trend of [this.busy, this.busyNow]) trend.sample(nowMs, busyMs())
     const { peers, requests, tombstoneGc } = this.#running
     const up = peers.ids.length - peers.suspected
     const { hints, replayed } = requests.replica.hints.count
@@ -71,18 +72,23 @@ const SAMPLES = 10
 
 /** Utilisation of the main thread. All client work runs on it, and it can use only one core. */
 export class BusyTrend {
+  readonly #everyMs: number
   /** The thread's total busy time at each sample, oldest first. */
   #samples: (readonly [nowMs: number, busyMs: number])[] = []
 
-  /** Keeps at most one sample a minute. */
+  constructor(everyMs = EVERY_MS) {
+    this.#everyMs = everyMs
+  }
+
+  /** Keeps at most one sample for each interval. */
   sample(nowMs: number, busyMs: number): void {
     const last = this.#samples.at(-1)
-    if (last !== undefined && nowMs < last[0] + EVERY_MS) return
+    if (last !== undefined && nowMs < last[0] + this.#everyMs) return
     this.#samples.push([nowMs, busyMs])
     if (this.#samples.length > SAMPLES + 1) this.#samples.shift()
   }
 
-  /** Over the last ten minutes; undefined until they have passed. */
+  /** Over the last ten intervals; undefined until they have passed. */
   get percent(): number | undefined {
     if (this.#samples.length <= SAMPLES) return undefined
     const [[fromMs, before], [toMs, after]] = [this.#samples[0]!, this.#samples.at(-1)!]

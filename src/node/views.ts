@@ -269,6 +269,7 @@ export function conditionOf(deps: ConditionDeps): Condition {
     means: ports.host?.resources(),
     busyPercent: trends.busy.percent,
     clients: running.clientOutcomes.failing,
+    hotSpot: running.activity.publicHotSpot,
     floods: running.clientOutcomes.floods,
     shortages: running.clientOutcomes.shortages.map((one) => ({
       ...one,

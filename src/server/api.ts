@@ -79,6 +79,7 @@ function bind(
 
 export function createApi(options: ApiOptions): Api {
   const server = new ServerState(options)
+  server.database.reportActivityOf(server.activity)
   const app = newServer(server)
   const routes: { method: string; path: string }[] = []
   app.addHook('onRoute', ({ method, url }) => {

@@ -32,6 +32,7 @@ const shared = new WeakMap<WatchEvent, Answer>()
 export class ServedWatch implements PermitHolder {
   readonly keys: Keys
   readonly #server: ServerState
+  readonly #holder: Holder
   readonly #permit: Permit
   readonly #range: KeyRange
   readonly #watch: Watch
@@ -63,6 +64,7 @@ export class ServedWatch implements PermitHolder {
     }
     this.#share = server.watchShares.take(...ids)
     this.#server = server
+    this.#holder = holder
     this.#range = range
     this.#watch = watch
     this.#wake = wake
@@ -93,6 +95,7 @@ export class ServedWatch implements PermitHolder {
       case 'restart':
         return { status: 'restart', cursor: START_AGAIN }
       case 'change':
+        this.#server.activity.streamed(this.#holder, 1, event.object?.length ?? 0)
         return this.#change(event)
       case 'ready':
       case 'cursor':

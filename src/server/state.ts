@@ -15,6 +15,7 @@ import type { SocketHandoff } from '../ports/network.js'
 import type { Random } from '../ports/random.js'
 import { WIRE_OF_ENCRYPTED_CURSORS } from '../wire/versions.js'
 import { Access, type Caller, Hosts } from './access.js'
+import { ActivityRecorder } from './activity.js'
 import { Connections } from './connections.js'
 import { CursorCipher } from './cursor-cipher.js'
 import { FairShares, type Holder, type Share } from './fair-shares.js'
@@ -120,6 +121,7 @@ export class ServerState {
   readonly bounds: ServerLimits
   readonly connections: Connections
   readonly unfinishedFrames: UnfinishedFrames
+  readonly activity: ActivityRecorder
   readonly valueBytes: number
   readonly version: string
   readonly nodeName: string
@@ -186,6 +188,7 @@ export class ServerState {
     this.certificate = options.certificate
     this.version = options.version
     this.nodeName = options.nodeName
+    this.activity = new ActivityRecorder(this)
     this.sharing = options.sharing
     this.allowedOrigins = options.allowedOrigins ?? []
     this.#allowedHosts = options.allowedHosts

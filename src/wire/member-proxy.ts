@@ -21,6 +21,8 @@ export type MemberRequest =
   | { readonly kind: 'repair' }
   /** Its use of disk space, from wire version 15 on. */
   | ({ readonly kind: 'space' } & SpaceRequest)
+  /** What its clients do, from wire version 16 on. */
+  | { readonly kind: 'activity' }
   /** A page of its rows, for a backup. */
   | {
       readonly kind: 'rows' | 'digests' | 'kept'
@@ -63,7 +65,7 @@ export interface ProxyAck {
 export type ProxyMessage = ProxyRequest | ProxyAnswer | ProxyAck
 
 /** The order is the wire's: append only. */
-const KINDS = ['view', 'rows', 'digests', 'kept', 'restore', 'repair', 'space'] as const
+const KINDS = ['view', 'rows', 'digests', 'kept', 'restore', 'repair', 'space', 'activity'] as const
 const HISTORY_BYTES = 16
 
 /** A bound may be one byte longer than a row key, to name the successor of the longest key. */
@@ -82,11 +84,11 @@ const request: Field<MemberRequest> = {
     writer.u8(KINDS.indexOf(asked.kind))
     if (asked.kind === 'restore') restore.write(writer, asked)
     else if (asked.kind === 'space') SPACE_REQUEST.write(writer, asked)
-    else if (asked.kind !== 'view' && asked.kind !== 'repair') range.write(writer, asked)
+    else if ('from' in asked) range.write(writer, asked)
   },
   read(body) {
     const kind = readChoice(body, KINDS)
-    if (kind === 'view' || kind === 'repair') return { kind }
+    if (kind === 'view' || kind === 'repair' || kind === 'activity') return { kind }
     if (kind === 'restore') return { kind, ...restore.read(body) }
     if (kind === 'space') return { kind, ...SPACE_REQUEST.read(body) }
     const { from, to } = range.read(body)

@@ -209,6 +209,8 @@ export const WIRE_OF_LIST_DEADLINES = 16
 
 /** From this wire version on a proxied request can ask for the repair of damaged tables. */
 export const WIRE_OF_REPAIR_REQUESTS = 14
+/** Pairwise. From this wire version on a proxied request can ask what a member's clients do. */
+export const WIRE_OF_ACTIVITY = 16
 
 /** From this wire version on a node can read losses with the cause `unsynced`. */
 export const WIRE_OF_UNSYNCED_LOSSES = 15

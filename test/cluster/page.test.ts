@@ -92,6 +92,8 @@ inChromium(
     await press(page, 'Show')
     await untilText(page, '.members', /n1/)
 
+    await untilText(page, '#activity', /token root from 127\.0\.0\.1.*\s2\s+\d+ B\s+carts\s+<img src=x>/s)
+
     await untilText(page, '#buckets', /Search (again|the rest)/)
     await press(page, 'Search')
     await untilText(page, '#verdict', /1 key has siblings/)

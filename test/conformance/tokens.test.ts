@@ -69,6 +69,7 @@ const ROUTES_NEED: Readonly<Record<string, Permission>> = {
   'POST /v1/cluster/repair': 'admin',
   'POST /v1/cluster/acknowledge-loss': 'admin',
   'POST /v1/cluster/pace': 'admin',
+  'GET /v1/cluster/activity': 'admin',
   'GET /v1/cluster/usage': 'status',
   'GET /v1/cluster/compact': 'status',
   'POST /v1/cluster/compact': 'admin',

@@ -29,6 +29,7 @@ import {
   splitRowKey,
   type Write,
 } from '../../src/kernel/index.js'
+import { type Activity, type ActivitySource, activityOf } from '../../src/node/activity/cluster-activity.js'
 import type {
   BucketRequest,
   BucketSet,
@@ -352,6 +353,16 @@ export class MemoryDatabase implements Database {
 
   acknowledgeLoss(_request: unknown, done: Done<{ readonly status: 'ok' }>): void {
     setImmediate(() => done({ status: 'ok' }))
+  }
+
+  #activitySource: ActivitySource | undefined
+
+  reportActivityOf(source: ActivitySource): void {
+    this.#activitySource = source
+  }
+
+  activity(_deadlineMs: number, done: Done<Activity>): void {
+    setImmediate(() => done(activityOf([{ ...this.#activitySource!.lastMinute(), hotSpot: undefined }], [])))
   }
 
   usage(_request: UsageRequest, done: Done<Usage>): void {

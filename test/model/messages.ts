@@ -359,7 +359,7 @@ export const message = fc.oneof(
   of('proxyRequest', {
     leftMs: u32,
     request: fc.oneof(
-      record({ kind: fc.constant('view' as const) }),
+      record({ kind: fc.constantFrom('view' as const, 'activity' as const) }),
       record({
         kind: fc.constant('space' as const),
         wants: fc.constantFrom('report' as const, 'compaction' as const, 'cancellation' as const),

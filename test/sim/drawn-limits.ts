@@ -211,6 +211,8 @@ export const NOT_DRAWN: Readonly<Record<string, readonly (keyof Limits)[]>> = {
     'diskLosses',
     'exchangeAges',
     'floodsNamed',
+    'activityRanks',
+    'activityRows',
     'peerPieceBytes',
     'refusedNodes',
     'restartsCounted',

@@ -6,7 +6,7 @@ import { Fault, UsageError } from '../../config/errors.js'
 import type { Invocation } from '../../config/settings.js'
 import { joinNames } from '../../diagnostics/members.js'
 import { compactionNotes, sizeText } from '../../diagnostics/usage.js'
-import { askAboutSpace } from '../remote/space.js'
+import { askAboutSpace } from '../remote/newer-routes.js'
 import { LiveLine, printError, printJson, printLine } from '../terminal.js'
 
 type Members = readonly MemberUsageJson[]

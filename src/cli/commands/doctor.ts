@@ -3,20 +3,30 @@ import { duration } from '../../diagnostics/amounts.js'
 import { CHECK_TOPICS, findingsOf, notJoinedFinding } from '../../diagnostics/checks.js'
 import { type Finding, URGENCIES } from '../../diagnostics/finding.js'
 import { joinNames, processesByHost } from '../../diagnostics/members.js'
+import type { Survey } from '../../diagnostics/survey.js'
 import { scrubAgeSeconds } from '../../diagnostics/tables.js'
-import { surveyCluster } from '../remote/member-routes.js'
+import { ignoreFault, surveyCluster } from '../remote/member-routes.js'
+import { askAboutActivity } from '../remote/newer-routes.js'
 import { oneLine, printJson, printLine } from '../terminal.js'
 
 /** `rotunda doctor`: reports current and upcoming problems with their remedies. Exit code 0 if there are none. */
 export async function doctor({ settings }: Invocation): Promise<number> {
   const survey = await surveyCluster(settings.url, settings.timeout)
-  const findings = typeof survey === 'string' ? [notJoinedFinding(survey)] : findingsOf(survey)
+  const findings =
+    typeof survey === 'string' ? [notJoinedFinding(survey)] : findingsOf(await withNames(survey, settings))
   const members = typeof survey === 'string' ? [] : processesByHost(survey.members).map(([{ name }]) => name)
   const scrubAge = typeof survey === 'string' ? null : scrubAgeSeconds(survey)
   if (settings.json) await printJson({ members, lookedAt: CHECK_TOPICS, findings })
   else if (findings.length === 0) await printLine(allIsWell(members, scrubAge))
   else await printLine(findings.map(lines).join('\n'))
   return findings.length === 0 ? 0 : 1
+}
+
+/** Adds the subjects and keys behind busy members, if the token may see them. */
+async function withNames(survey: Survey, { url, timeout }: Invocation['settings']): Promise<Survey> {
+  if (!survey.members.some(({ report }) => report?.condition?.hotSpot)) return survey
+  const activity = await askAboutActivity(url, timeout).catch(ignoreFault)
+  return { ...survey, hotSpots: activity?.hotSpots }
 }
 
 const WIDEST = Math.max(...URGENCIES.map(({ length }) => length)) + 2

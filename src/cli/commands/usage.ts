@@ -2,7 +2,7 @@
 import type { UsageJson } from '../../common/cluster-json.js'
 import type { Invocation } from '../../config/settings.js'
 import { bucketLabel, indexLabel, sizeText, usageNotes } from '../../diagnostics/usage.js'
-import { askAboutSpace } from '../remote/space.js'
+import { askAboutSpace } from '../remote/newer-routes.js'
 import { oneLine, printJson, printLine, table, wrapped } from '../terminal.js'
 
 export async function usage({ settings }: Invocation): Promise<number> {

@@ -179,6 +179,7 @@ const ADVICE: Partial<Record<ErrorCode, string>> = {
 const ADVICE_BY_REASON: Partial<Record<ErrorReason, string | undefined>> = {
   'see-doctor': undefined,
   'index-building': undefined,
+  'no-such-token': 'list the tokens with "rotunda token list"',
   'no-index': 'see "rotunda index create --help"',
   'certificate-refused': undefined,
   'no-certificate': 'send one with --cert FILE and --key FILE',

@@ -177,7 +177,11 @@ export class Backups implements Service, Pick<Database, 'copy' | 'restore' | 'vi
   }
 
   /** Answers a request that another member proxied. */
-  answer(request: Exclude<MemberRequest, { kind: 'space' }>, deadlineMs: number, done: Done<Answered>): void {
+  answer(
+    request: Exclude<MemberRequest, { kind: 'space' | 'activity' }>,
+    deadlineMs: number,
+    done: Done<Answered>,
+  ): void {
     if (request.kind === 'view') return done({ status: 'ok', body: encodeView(this.#view) })
     if (this.#deps.lacksMembership() || this.#deps.membership.isOut) return done(NO_MEMBER)
     this.#busyUntilMs = this.#deps.clock.monotonicMs() + BUSY_MS

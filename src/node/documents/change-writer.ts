@@ -153,6 +153,11 @@ function writtenFor(
     if (refusal !== undefined || write.returnObject) return refusal ?? written
     // The client of a `set` or an `update` takes its value for the document. Its context must not cover more than that.
     const hasValue = (order.change.replaceAll ?? order.change.update) !== undefined
-    return { ...written, context: hasValue && order !== fullyKnownTo ? NOTHING : context, object: undefined }
+    return {
+      documentBytes: object.length,
+      ...written,
+      context: hasValue && order !== fullyKnownTo ? NOTHING : context,
+      object: undefined,
+    }
   }
 }

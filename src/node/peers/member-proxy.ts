@@ -267,6 +267,6 @@ function notPassedOn(why: string): Failure {
 }
 
 function taskOf({ kind }: MemberRequest): BackgroundTask | undefined {
-  if (kind === 'view' || kind === 'repair' || kind === 'space') return undefined
+  if (kind === 'view' || kind === 'repair' || kind === 'space' || kind === 'activity') return undefined
   return kind === 'restore' ? 'restore' : 'backup'
 }

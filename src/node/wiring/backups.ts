@@ -1,6 +1,7 @@
-/** The proxy that passes an operator's request on to another member, and its users: backup, restore and disk space. */
+/** The proxy that passes an operator's request on to another member, and its users: backup, restore, disk space and activity. */
 
 import { encodeSpaceReport } from '../../wire/space.js'
+import { ClusterActivity } from '../activity/cluster-activity.js'
 import { Backups } from '../backups/backups.js'
 import { MemberProxy } from '../peers/member-proxy.js'
 import type { Base } from './base.js'
@@ -33,12 +34,14 @@ export function wireBackups(
     perform,
     post,
     wireWith,
-    answer: (request, deadlineMs, done) =>
-      request.kind === 'space'
-        ? space.spaceReports.answer(request, (report) =>
-            done({ status: 'ok', body: encodeSpaceReport(report) }),
-          )
-        : backups.answer(request, deadlineMs, done),
+    answer: (request, deadlineMs, done) => {
+      if (request.kind === 'activity') done({ status: 'ok', body: activity.encodeOwn() })
+      else if (request.kind === 'space')
+        space.spaceReports.answer(request, (report) =>
+          done({ status: 'ok', body: encodeSpaceReport(report) }),
+        )
+      else backups.answer(request, deadlineMs, done)
+    },
   })
   const backups = new Backups({
     clock,
@@ -57,5 +60,7 @@ export function wireBackups(
     lacksMembership,
   })
   const space = wireSpace(base, cluster, repair, memberProxy)
-  return { memberProxy, backups, ...space }
+  const { activitySource: source, busyPercent } = base.hooks
+  const activity = new ClusterActivity({ membership, peers, memberProxy, wireWith, source, busyPercent })
+  return { memberProxy, backups, activity, ...space }
 }

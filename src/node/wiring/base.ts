@@ -4,6 +4,7 @@ import { limits } from '../../common/limits.js'
 import { Governor } from '../../protocol/background/governor.js'
 import { Membership } from '../../protocol/membership/membership.js'
 import type { Message } from '../../wire/messages.js'
+import type { ActivitySource } from '../activity/cluster-activity.js'
 import type { ClusterView } from '../cluster-view.js'
 import { PlacementWarnings } from '../health/placement-warnings.js'
 import { ReplicaAnswers } from '../health/replica-answers.js'
@@ -28,6 +29,9 @@ export interface NodeHooks {
   /** Why the node is not ready, or is about to stop. */
   unready(): readonly string[]
   view(): ClusterView
+  activitySource(): ActivitySource | undefined
+  /** The load of the main thread in the last seconds. */
+  busyPercent(): number
   /** Call at the start of each outside event. Detects process pauses and returns the time. */
   enter(): number
   lacksMembership(): boolean

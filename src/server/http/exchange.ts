@@ -17,6 +17,7 @@ import {
 import type { RequestName } from '../../common/operations.js'
 import { clearTimeout, setTimeout } from '../../common/real-timers.js'
 import type { Caller } from '../access.js'
+import type { Given } from '../activity.js'
 import type { Share } from '../fair-shares.js'
 import { type Arguments, handle, isSloppy, type Results } from '../handlers.js'
 import type { Operation } from '../request-metrics.js'
@@ -96,6 +97,9 @@ export class Exchange implements PipelinedRequest, SocketExchange {
   variesByAccept = false
   /** Its route has server-sent events, and the request asks for them. */
   wantsEvents = false
+  /** What its handler got and returned. Cleared with the answer, since a socket keeps its latest exchange. */
+  given: Given | undefined = undefined
+  result: object | undefined = undefined
   #slot: Share | undefined
   /** Set once the request has begun. */
   #pipeline: Pipeline | undefined
@@ -117,6 +121,10 @@ export class Exchange implements PipelinedRequest, SocketExchange {
 
   get isWatch(): boolean {
     return this.wantsEvents && this.target.bucketAt > 0
+  }
+
+  get from(): string | undefined {
+    return this.request.socket.remoteAddress
   }
 
   /** Runs `work` in pipeline order. Answers OVERLOADED if too many requests are waiting. */
@@ -164,6 +172,7 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     given: Arguments[Name],
     then: (result: Results[Name]) => void,
   ): void {
+    this.given = given as Given
     this.ask(handle(name, this.server, this.caller, given), then)
   }
 
@@ -177,6 +186,7 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     start((outcome) => {
       server.inProgress--
       this.release()
+      this.result = outcome
       this.#isSloppy = isSloppy(outcome)
       try {
         if (outcome.status === 'error') this.fail(outcome.code, outcome)
@@ -260,7 +270,8 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     audited?.ended(request, this.target, outcome)
     if (this.answered) return
     // Also if the client has given up: one with a short timeout of its own would never count as failed.
-    server.noteOutcome(this.operation, outcome === 'done' ? undefined : outcome)
+    const nowMs = server.clock.monotonicMs()
+    this.#noteOutcome(outcome === 'done' ? undefined : outcome, nowMs)
     if (response.destroyed) return
     if (server.closing && this.#isLatest) response.shouldKeepAlive = false
     if (body !== undefined) {
@@ -272,7 +283,7 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     response.writeHead(status, this.#withCommonHeaders(headers))
     this.answered = true
     this.#pipeline?.answered(this.isRead)
-    this.answeredMs = server.clock.monotonicMs()
+    this.answeredMs = nowMs
     const counted = outcome === 'done' ? status : ERRORS[outcome].status
     server.measurements.record(this.operation, counted, this.answeredMs - this.startMs)
     const content = request.method === 'HEAD' ? undefined : body
@@ -281,6 +292,13 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     else if (content === undefined || typeof content === 'string') response.end(content)
     else if (content.length > ONE_WRITE_BYTES) response.end(content)
     else response.end(latin1(content), 'latin1')
+  }
+
+  #noteOutcome(error: ErrorCode | undefined, nowMs: number): void {
+    this.server.noteOutcome(this.operation, error)
+    this.server.activity.answered(this, error, nowMs)
+    this.given = undefined
+    this.result = undefined
   }
 
   #withCommonHeaders(headers: HeaderList): HeaderList {
@@ -321,7 +339,7 @@ export class Exchange implements PipelinedRequest, SocketExchange {
     this.audited = undefined
     this.answered = true
     this.answeredMs = server.clock.monotonicMs()
-    server.noteOutcome(this.operation, failure)
+    this.#noteOutcome(failure, this.answeredMs)
     server.measurements.record(
       this.operation,
       failure ? ERRORS[failure].status : 200,

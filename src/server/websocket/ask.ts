@@ -2,6 +2,7 @@
 import { RotundaError } from '../../common/errors.js'
 import type { RequestName } from '../../common/operations.js'
 import type { Caller } from '../access.js'
+import type { AnsweredRequest, Given } from '../activity.js'
 import { type Arguments, handle, isSloppy, type Results } from '../handlers.js'
 import type { ServerState } from '../state.js'
 import { type Answer, errorAnswer, thrown } from './answers.js'
@@ -23,6 +24,7 @@ export interface OpContext {
   readonly fields: Fields
   readonly startMs: number
   readonly link: Link
+  readonly served: AnsweredRequest
   /** Called once, possibly before the request's function returns. */
   readonly answer: (answer: Answer) => void
 }
@@ -32,13 +34,14 @@ export interface OpContext {
  * that `waits` gives its slot back at once, or a crowd of waiters would keep the holder of their lock out.
  */
 export function ask<Name extends RequestName>(
-  { server, caller, fields, link, answer }: OpContext,
+  { server, caller, fields, link, served, answer }: OpContext,
   name: Name,
   given: Arguments[Name],
   then: (result: Results[Name]) => Answer,
   waits = false,
 ): void {
   const start = handle(name, server, server.access.isOpenTo(caller.certificate) ? undefined : caller, given)
+  served.given = given as Given
   const slot = server.admit(caller, link.from)
   if (slot === undefined) {
     const retryAfterSeconds = server.database.retryAfterSeconds()
@@ -51,6 +54,7 @@ export function ask<Name extends RequestName>(
       server.release(slot)
       server.inProgress--
     }
+    served.result = outcome
     let encoded: Answer
     try {
       encoded = outcome.status === 'error' ? errorAnswer(fields.op, outcome) : then(outcome)

@@ -10,6 +10,7 @@ import { isBytes } from '../../common/realms.js'
 import type { Caller } from '../access.js'
 import { NO_ROOM, type Upgraded } from '../connections.js'
 import type { ClientSocket } from '../http/types.js'
+import { requestOf } from '../activity.js'
 import type { ServerState } from '../state.js'
 import { type Answer, errorAnswer, valueBytesOf } from './answers.js'
 import type { Link } from './ask.js'
@@ -337,6 +338,8 @@ export class ClientConnection implements Upgraded {
   }
 
   #refuse(id: number | null, request: unknown, error: Parameters<typeof errorAnswer>[1]): void {
+    const nowMs = this.#server.clock.monotonicMs()
+    this.#server.activity.answered(requestOf(this.#caller, this.#link.from, nowMs), error.code, nowMs)
     this.#add({ id, ...errorAnswer(opOf(request), error) })
     this.#checkUnread()
   }

@@ -19,6 +19,7 @@ import type { Written } from '../../node/requests.js'
 import { isAtomicBucket } from '../../protocol/atomic/key-space.js'
 import { atomicValueOf } from '../../protocol/atomic/register.js'
 import type { Caller, Permission } from '../access.js'
+import { requestOf } from '../activity.js'
 import { valueFields } from '../atomic.js'
 import { auditedName } from '../http/audit.js'
 import { fieldOf } from '../indexes.js'
@@ -136,14 +137,16 @@ export function perform(
   link: Link,
 ): void {
   const startMs = server.clock.monotonicMs()
-  let operation: Operation = 'other'
+  const served = requestOf(caller, link.from, startMs)
   let isAudited = false
   const isNarrow = caller.narrow !== undefined
   const answerOnce = (given: Answer): void => {
     const error = given.status === 'error' ? (given.code as ErrorCode) : undefined
     const status = error === undefined ? 200 : ERRORS[error].status
-    server.noteOutcome(operation, error)
-    server.socketMetrics.record(operation, status, server.clock.monotonicMs() - startMs)
+    const nowMs = server.clock.monotonicMs()
+    server.noteOutcome(served.operation, error)
+    server.activity.answered(served, error, nowMs)
+    server.socketMetrics.record(served.operation, status, nowMs - startMs)
     // A user's clear of its own keys is no administrative act, and browsers must not fill the audit log.
     if (isAudited && !isNarrow) audit(server, caller, link.from, fields, given)
     answer(given)
@@ -151,11 +154,11 @@ export function perform(
   try {
     const op = opOf(fields)
     // The dashboard searches for conflicts when it opens. That must not show as slow reads in its own charts.
-    operation = op.operation === 'list' && fields.conflicts === true ? 'explain' : op.operation
-    isAudited = operation === 'clear' || op.needs === 'admin'
+    served.operation = op.operation === 'list' && fields.conflicts === true ? 'explain' : op.operation
+    isAudited = op.operation === 'clear' || op.needs === 'admin'
     refuseUnknown(fields, op.fields)
     if (!server.access.isOpenTo(caller.certificate)) authorizeOp(server, caller, op, fields)
-    op.run({ server, caller, fields, startMs, link, answer: answerOnce })
+    op.run({ server, caller, fields, startMs, link, served, answer: answerOnce })
   } catch (error) {
     answerOnce(thrown(server, fields.op, error))
   }

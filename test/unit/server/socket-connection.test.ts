@@ -66,6 +66,7 @@ function watchServer() {
     watchShares: new FairShares(),
     unfinishedFrames: new UnfinishedFrames(0),
     watchAccess: new WatchAccess(access, watchSlices),
+    activity: { answered() {}, streamed() {} },
     socketMetrics: new RequestMetrics(),
     responseBytes: 0,
     bounds: limits,

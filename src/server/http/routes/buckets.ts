@@ -286,6 +286,7 @@ class FullClear {
 
   start(): void {
     const exchange = this.#exchange
+    exchange.given = this.#range
     const counting = setInterval(() => this.#count(), limits.clearProgressMs)
     const run = withCallback<undefined>(exchange.server, 'clear', () => this.#steps())
     run((failure) => {
@@ -306,6 +307,7 @@ class FullClear {
       const step = await clearStep(server, { ...this.#range, after, deadlineMs })
       if (step.status === 'ok') {
         this.#deleted += step.deleted
+        server.activity.streamed(this.#exchange, step.deleted, 0)
         if (step.next === undefined) return undefined
         after = step.next
         failures = 0

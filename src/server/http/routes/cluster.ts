@@ -39,6 +39,7 @@ import { featuresOf } from '../../values.js'
 import { defineRoute, inJson, MEMBER_HEADER, memberHeader, sendJson } from '../route.js'
 import { AMOUNT, COUNT, FLAG, type Json, listOf, NamedSchema, object, project, TEXT } from '../schema.js'
 import { MEMBER, TIMEOUT } from '../url.js'
+import { HOT_SPOT } from './activity.js'
 import { BUILD_FIELDS, GROUPED_FIELD } from './indexes.js'
 import { PACE_SHOWN } from './pace.js'
 import { mayListBucket } from './space.js'
@@ -265,6 +266,11 @@ const CONDITION = new NamedSchema(
       CLIENTS,
       'The kinds of requests for keys of which some failed here in the last minute.',
     ),
+    hotSpot: {
+      description:
+        'Set while it is busy, and one caller or key makes most of the load. Only /v1/cluster/activity names a subject or key.',
+      oneOf: [{ type: 'null' }, HOT_SPOT],
+    },
     floods: listOrNull(
       object({ caller: TEXT, refused: COUNT, underWay: COUNT, lastRefusedSeconds: COUNT }),
       'Callers that were refused here in the last minute while they had the most requests under way.',

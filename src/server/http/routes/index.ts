@@ -26,6 +26,7 @@ import {
   VALUE_PATH,
   VALUE64_PATH,
 } from '../url.js'
+import { showActivity } from './activity.js'
 import { deleteAtomic, getAtomic, incrementAtomic, putAtomic } from './atomic.js'
 import { listBucketProperties, overwriteKeys, readBackupPage, recordBackup, restoreRows } from './backup.js'
 import { clearBucket, dropBucket, listBuckets, putBucket, showBucket } from './buckets.js'
@@ -151,6 +152,7 @@ const BY_PATH: Readonly<Record<string, readonly Route[]>> = {
   '/v1/cluster/repair': [repair],
   '/v1/cluster/acknowledge-loss': [acknowledgeLoss],
   '/v1/cluster/pace': [setPace],
+  '/v1/cluster/activity': [showActivity],
   '/v1/cluster/usage': [showUsage],
   '/v1/cluster/compact': COMPACTION_ROUTES,
   '/v1/cluster/backup': [readBackupPage],

@@ -82,6 +82,7 @@ export const acquireLock = defineRoute({
     if (waitMs === 0) return exchange.carryOut('lock.acquire', given, (outcome) => answer(exchange, outcome))
     // A waiter takes no in-flight slot, or a crowd of them would keep the holder out.
     exchange.release()
+    exchange.given = given
     const start = handle('lock.acquire', exchange.server, exchange.caller, given)
     start((outcome) =>
       exchange.attempt(() =>

@@ -99,16 +99,19 @@ function versionsFamily({ readVersions }: ServerState): MetricFamily {
   }
 }
 
+/** The text format has no escape for these, and a terminal would obey them. It has one for the line feed. */
+const UNPRINTABLE = /(?!\n)[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu
+
 function bucketFamilies({ database }: ServerState): MetricFamily[] {
   const buckets = database.ownBuckets().map(bucketJson)
   const family = (of: 'keys' | 'bytes', help: string): MetricFamily => ({
     name: `${PREFIX}bucket_${of}`,
     help,
     type: 'gauge',
-    values: buckets.map(({ bucket, bucket64, atomic, [of]: value }) => ({
-      labels: { bucket, ...(bucket64 && { bucket64 }), atomic: `${atomic}` },
-      value,
-    })),
+    values: buckets.map(({ bucket, bucket64, atomic, [of]: value }) => {
+      if (bucket.search(UNPRINTABLE) >= 0) bucket64 ??= Buffer.from(bucket).toString('base64url')
+      return { labels: { bucket, ...(bucket64 && { bucket64 }), atomic: `${atomic}` }, value }
+    }),
   })
   return [
     family('keys', 'Keys with a live value on this replica, for its largest buckets'),
@@ -249,7 +252,10 @@ async function metricsText(exchange: Exchange): Promise<{ text: string; contentT
     const metric = { name: family.name, get: () => ({ ...family, values }) }
     registry.registerMetric(metric as unknown as Parameters<typeof registry.registerMetric>[0])
   }
-  return { text: await registry.metrics(), contentType: registry.contentType }
+  return {
+    text: (await registry.metrics()).replace(UNPRINTABLE, '\ufffd'),
+    contentType: registry.contentType,
+  }
 }
 
 export const showMetrics = defineRoute({

@@ -1,0 +1,29 @@
+/** The answer of `GET /v1/cluster/activity`: who uses the cluster, and on which keys. */
+import type { CallerNameJson, HotSpotJson, KeyNameJson } from './cluster-json.js'
+
+export const CALLER_FIGURES = ['requests', 'rows', 'bytes', 'refused', 'connections', 'watches'] as const
+export const KEY_FIGURES = ['requests', 'bytes'] as const
+
+export type CallerFigure = (typeof CALLER_FIGURES)[number]
+export type CallerJson = CallerNameJson & Record<CallerFigure, number>
+
+export type HotKeyJson = KeyNameJson & Record<(typeof KEY_FIGURES)[number], number>
+
+export interface SlowRequestJson extends CallerNameJson, Partial<KeyNameJson> {
+  /** When it began. */
+  readonly at: string
+  readonly ms: number
+  readonly operation: string
+  readonly member: string
+  readonly error?: string | undefined
+}
+
+export interface ActivityJson {
+  /** The row of a token leaves out those of its subjects that have a row of their own. */
+  readonly callers: readonly CallerJson[]
+  readonly keys: readonly HotKeyJson[]
+  readonly slow: readonly SlowRequestJson[]
+  readonly hotSpots: readonly HotSpotJson[]
+  /** A sentence for each process whose clients are left out. */
+  readonly problems: readonly string[]
+}

@@ -1,0 +1,116 @@
+/** Who uses the cluster: the tables that `rotunda top` and the dashboard share, and the doctor's check. */
+import { type ActivityJson, CALLER_FIGURES, KEY_FIGURES } from '../common/activity-json.js'
+import type { CallerNameJson, HotSpotJson, KeyNameJson } from '../common/cluster-json.js'
+import { hostName } from '../common/core-names.js'
+import { bytesText } from './amounts.js'
+import type { Check } from './finding.js'
+import { joinNames } from './members.js'
+import { bucketLabel } from './usage.js'
+
+const FIRST_ROWS = 10
+/** Well below the tenth that is promised, since figures are estimates. */
+const NOTABLE_SHARE = 0.05
+
+export interface ActivityTable {
+  readonly title: string
+  readonly head: readonly string[]
+  /** The number of columns with figures. They come first, so that a long name does not push them out of sight. */
+  readonly figures: number
+  readonly rows: readonly (readonly string[])[]
+}
+
+/** Only those that have rows. */
+export function activityTables({ callers, keys, slow }: ActivityJson): ActivityTable[] {
+  const tables = [
+    {
+      title: 'Heaviest callers',
+      head: ['Requests', 'Rows', 'Bytes', 'Refused', 'Connections', 'Watches', 'Caller'],
+      figures: CALLER_FIGURES.length,
+      rows: notableRows(callers, CALLER_FIGURES, (one) => [callerLabel(one)]),
+    },
+    {
+      title: 'Heaviest keys',
+      head: ['Requests', 'Bytes', 'Bucket', 'Key'],
+      figures: KEY_FIGURES.length,
+      rows: notableRows(keys, KEY_FIGURES, (one) => [bucketLabel(one), keyLabel(one)]),
+    },
+    {
+      title: 'Slowest requests',
+      head: ['Took', 'At (UTC)', 'Member', 'Operation', 'Bucket', 'Caller', 'Key'],
+      figures: 1,
+      rows: slow
+        .slice(0, FIRST_ROWS)
+        .map((one) => [
+          `${one.ms} ms`,
+          one.at.slice(11, 19),
+          one.member,
+          one.error === undefined ? one.operation : `${one.operation} (${one.error})`,
+          bucketLabel({ bucket: '', atomic: false, ...one }),
+          callerLabel(one),
+          keyLabel(one),
+        ]),
+    },
+  ]
+  return tables.filter(({ rows }) => rows.length > 0)
+}
+
+export function activityNotes({ callers, problems }: ActivityJson): string[] {
+  const isIdle = callers.every(({ requests }) => requests === 0)
+  return [...(isIdle ? ['No requests for data were counted in the last minute.'] : []), ...problems]
+}
+
+/** The first rows, and later ones with a large share of any figure. */
+function notableRows<Figure extends string, Row extends Record<Figure, number>>(
+  rows: readonly Row[],
+  figures: readonly Figure[],
+  namesOf: (row: Row) => string[],
+): string[][] {
+  const totals = figures.map((figure) => rows.reduce((sum, row) => sum + row[figure], 0))
+  const isLarge = (row: Row) => figures.some((figure, at) => row[figure] > NOTABLE_SHARE * totals[at]!)
+  return rows
+    .filter((row, rank) => rank < FIRST_ROWS || isLarge(row))
+    .map((row) => [
+      ...figures.map((figure) => (figure === 'bytes' ? bytesText(row[figure]) : `${row[figure]}`)),
+      ...namesOf(row),
+    ])
+}
+
+function callerLabel({ token, subject, certificate, address }: CallerNameJson): string {
+  const from = address === undefined ? '' : ` from ${address}`
+  if (subject !== undefined) return `subject ${JSON.stringify(subject)} of token ${token}${from}`
+  if (token !== undefined) return `token ${token}${from}`
+  if (certificate !== undefined) return `certificate ${JSON.stringify(certificate)}${from}`
+  return address === undefined ? 'the program that runs the node' : `address ${address}`
+}
+
+function keyLabel({ key = '', key64 }: Partial<KeyNameJson>): string {
+  return key64 === undefined ? key : `base64url:${key64}`
+}
+
+/** One finding for each caller or key that dominates busy members. */
+export const hotSpots: Check = ({ members, hotSpots: named = [] }) => {
+  const spots = members.flatMap(
+    ({ name, report }) => named.find(({ member }) => member === name) ?? report?.condition?.hotSpot ?? [],
+  )
+  return [...new Set(spots.map(causeOf))].map((cause) => {
+    const own = spots.filter((spot) => causeOf(spot) === cause)
+    const names = [...new Set(own.map(({ member }) => hostName(member)))]
+    const percent = Math.min(
+      ...own.flatMap(({ callerPercent = 100, keyPercent = 100 }) => [callerPercent, keyPercent]),
+    )
+    return {
+      urgency: 'soon',
+      members: names,
+      problem: `${joinNames(names)} ${names.length === 1 ? 'is' : 'are'} busy: ${percent} % of the clients' load ${cause}`,
+      remedy:
+        'See "rotunda top". If this load is not meant, stop it: docs/troubleshooting.md#the-cluster-is-slow',
+    }
+  })
+}
+
+function causeOf({ caller, key, keyPercent }: HotSpotJson): string {
+  const target = key ? `the key ${JSON.stringify(keyLabel(key))} of ${bucketLabel(key)}` : 'one key'
+  return [caller && `is by ${callerLabel(caller)}`, keyPercent && `goes to ${target}`]
+    .filter(Boolean)
+    .join(' and ')
+}
