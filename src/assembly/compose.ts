@@ -111,6 +111,7 @@ export async function composeNode(
   const api = createApi({
     database: node,
     clock: node.clock,
+    busyMs: systemHost.busyMs,
     random: systemRandom,
     log,
     audit,

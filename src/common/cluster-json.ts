@@ -540,6 +540,8 @@ export interface KeyNameJson extends BucketNameJson {
 /** A busy process at which one caller or one key makes most of the load. */
 export interface HotSpotJson {
   readonly member: string
+  /** Above 0 while it slows a runaway loop down: the pause of each request. */
+  readonly pauseMs?: number
   /** Each share is present if it is over half. */
   readonly callerPercent?: number | undefined
   readonly keyPercent?: number | undefined

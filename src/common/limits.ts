@@ -227,6 +227,9 @@ export const limits = {
   /** A table is cut back to those when it has this many rows: over twice the ranks of all figures, so that cuts are rare. */
   activityRows: 512,
   slowRequestMs: 100,
+  /** The longest pause for a runaway loop: below the time after which clients ask a second node. Users may wait for a hot key. */
+  loopPauseMs: 200,
+  hotKeyPauseMs: 40,
   /**
    * While requests are held back, new connections wait unread about this long, which must not fail a health check.
    * Then `acceptsPerPoll` are read at a time.

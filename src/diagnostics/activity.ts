@@ -98,10 +98,12 @@ export const hotSpots: Check = ({ members, hotSpots: named = [] }) => {
     const percent = Math.min(
       ...own.flatMap(({ callerPercent = 100, keyPercent = 100 }) => [callerPercent, keyPercent]),
     )
+    const pauseMs = Math.max(...own.map((spot) => spot.pauseMs ?? 0))
+    const slowed = pauseMs > 0 ? `, and is delayed by up to ${pauseMs} ms in favour of other callers` : ''
     return {
       urgency: 'soon',
       members: names,
-      problem: `${joinNames(names)} ${names.length === 1 ? 'is' : 'are'} busy: ${percent} % of the clients' load ${cause}`,
+      problem: `${joinNames(names)} ${names.length === 1 ? 'is' : 'are'} busy: ${percent} % of the clients' load ${cause}${slowed}`,
       remedy:
         'See "rotunda top". If this load is not meant, stop it: docs/troubleshooting.md#the-cluster-is-slow',
     }

@@ -11,12 +11,14 @@ import type { CallerNameJson, HotSpotJson, KeyNameJson } from '../common/cluster
 import type { ErrorCode } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import type { ActivitySource } from '../node/activity/cluster-activity.js'
+import { loadOf } from '../node/activity/heavy-hitters.js'
 import { type ActivitySummary, ActivityTally, dominantIn } from '../node/activity/tally.js'
 import type { Clock } from '../ports/clock.js'
 import { bucketNameJson } from '../protocol/atomic/key-space.js'
 import type { Access, Caller } from './access.js'
 import type { Holder } from './fair-shares.js'
 import type { Operation } from './request-metrics.js'
+import type { Asked, Throttle } from './throttle.js'
 
 const PERIOD_MS = 10_000
 const KEPT_MS = 60_000
@@ -34,10 +36,7 @@ const QUIET_MS = 1_000
 /** The status asks for the hot spot with every new connection. */
 const HOT_SPOT_MS = 1_000
 
-/** The arguments of handlers that matter here. */
-export interface Given {
-  readonly bucket?: Uint8Array | undefined
-  readonly key?: Uint8Array | undefined
+export interface Given extends Asked {
   readonly value?: Uint8Array | undefined
 }
 
@@ -70,6 +69,7 @@ interface RecorderDeps {
   readonly clock: Clock
   readonly nodeName: string
   readonly access: Pick<Access, 'principalOf'>
+  readonly throttle: Pick<Throttle, 'answered' | 'pauseMs'>
   readonly connections: { holders(): Iterable<Holder & { readonly watches: number }> }
 }
 
@@ -107,6 +107,7 @@ export class ActivityRecorder implements ActivitySource {
     const rows = given.key === undefined ? rowsOf(result) : 1
     const bytes = (given.value?.length ?? 0) + bytesOf(result)
     const weight = this.#weightOf(rows, bytes)
+    this.#deps.throttle.answered(request, weight && weight * loadOf({ requests: 1, rows, bytes }), nowMs)
     if (weight === 0) return
     const row = this.#rowOf(request, weight, rows * weight, bytes * weight)
     if (isRefused) row.refused = weight
@@ -141,11 +142,16 @@ export class ActivityRecorder implements ActivitySource {
   #findHotSpot(busyPercent: number): HotSpotJson | undefined {
     const before = this.#endedWithin(PERIOD_MS)
     const total = (of: keyof Period) => before.reduce((sum, period) => sum + period[of], this.#period[of])
-    if (busyPercent < BUSY_PERCENT && total('slowRequests') <= SLOW_SHARE * total('requests'))
+    const { pauseMs } = this.#deps.throttle
+    if (
+      pauseMs === 0 &&
+      busyPercent < BUSY_PERCENT &&
+      total('slowRequests') <= SLOW_SHARE * total('requests')
+    )
       return undefined
     const recent = new ActivityTally([...before, this.#tally.summary()]).summary()
     const dominant = recent.load < NOTABLE_LOAD ? undefined : dominantIn(recent)
-    return dominant && { member: this.#deps.nodeName, ...dominant }
+    return dominant && { member: this.#deps.nodeName, ...dominant, pauseMs }
   }
 
   #endedWithin(ms: number): (Period & ActivitySummary)[] {

@@ -4,7 +4,7 @@
  */
 
 import { isUtf8 } from 'node:buffer'
-import { RotundaError, writtenOf } from '../common/errors.js'
+import { writtenOf } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import type { BucketsFound, Failure, Listed, ListRequest, QuorumChoice, Written } from '../node/requests.js'
 import { afterPrefix, successor } from '../node/storage/format.js'
@@ -33,14 +33,7 @@ export function withCallback<Outcome>(
   operation: string,
   work: () => Promise<Outcome | Failure>,
 ): Start<Outcome> {
-  return (done) =>
-    void work().then(done, (error: unknown) => {
-      if (error instanceof RotundaError)
-        return done({ status: 'error', code: error.code, message: error.message })
-      const reason = error instanceof Error ? (error.stack ?? error.message) : String(error)
-      server.log.error('request-failed', { requestId: server.requestId(), operation, reason })
-      done({ status: 'error', code: 'INTERNAL' })
-    })
+  return (done) => void work().then(done, (error: unknown) => done(server.failureOf(operation, error)))
 }
 
 /**

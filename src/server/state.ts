@@ -4,7 +4,7 @@ import type { X509Certificate } from 'node:crypto'
 import type { Socket } from 'node:net'
 import type { SecureContextOptions } from 'node:tls'
 import type { ShortageJson } from '../common/cluster-json.js'
-import type { ErrorCode, RotundaError } from '../common/errors.js'
+import { type ErrorCode, type Failure, RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import { setTimeout } from '../common/real-timers.js'
 import type { Database } from '../node/database.js'
@@ -27,6 +27,7 @@ import {
   RequestMetrics,
 } from './request-metrics.js'
 import { TokenSealer } from './sealed-token.js'
+import { Throttle } from './throttle.js'
 import { WatchAccess } from './watch-access.js'
 import { WatchSlices } from './watch-slices.js'
 import { UnfinishedFrames } from './websocket/unfinished-frames.js'
@@ -96,6 +97,8 @@ export interface ServerOptions {
   readonly sharing?: PortSharing | undefined
   /** The largest value. Default `limits.valueBytes`. */
   readonly valueBytes?: number
+  /** The total time that the main thread has been busy. Without it no caller is slowed down. */
+  readonly busyMs?: () => number
   readonly bounds?: Partial<ServerLimits>
 }
 
@@ -121,6 +124,7 @@ export class ServerState {
   readonly bounds: ServerLimits
   readonly connections: Connections
   readonly unfinishedFrames: UnfinishedFrames
+  readonly throttle: Throttle
   readonly activity: ActivityRecorder
   readonly valueBytes: number
   readonly version: string
@@ -188,6 +192,11 @@ export class ServerState {
     this.certificate = options.certificate
     this.version = options.version
     this.nodeName = options.nodeName
+    this.throttle = new Throttle({
+      clock,
+      busyMs: options.busyMs ?? (() => 0),
+      failureOf: (operation, error) => this.failureOf(operation, error),
+    })
     this.activity = new ActivityRecorder(this)
     this.sharing = options.sharing
     this.allowedOrigins = options.allowedOrigins ?? []
@@ -290,6 +299,14 @@ export class ServerState {
   /** Adds the listen address to the allowed hosts. */
   listensOn(host: string): void {
     this.hosts = new Hosts([host, ...this.#allowedHosts])
+  }
+
+  /** An exception as an outcome. One that is no RotundaError is a bug, and is logged. */
+  failureOf(operation: string, error: unknown): Failure {
+    if (error instanceof RotundaError) return { status: 'error', code: error.code, message: error.message }
+    const reason = error instanceof Error ? (error.stack ?? error.message) : String(error)
+    this.log.error('request-failed', { requestId: this.requestId(), operation, reason })
+    return { status: 'error', code: 'INTERNAL' }
   }
 
   /** A new id that links an error response to the log. Successful requests get none. */

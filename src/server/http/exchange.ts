@@ -183,7 +183,7 @@ export class Exchange implements PipelinedRequest, SocketExchange {
   ): void {
     const { server } = this
     server.inProgress++
-    start((outcome) => {
+    server.throttle.begin<Outcome>(this, start, (outcome) => {
       server.inProgress--
       this.release()
       this.result = outcome

@@ -17,6 +17,7 @@ function recording(nodeName = 'n1') {
     nodeName,
     clock: { monotonicMs: () => time.nowMs, wallMs: () => time.nowMs },
     access: { principalOf: ({ hash, narrow }) => ({ token: hash!, id: hash!, subject: narrow!.subject }) },
+    throttle: { answered() {}, pauseMs: 0 },
     connections: { holders: () => [] },
   })
   const get = (token: string, key: string, { subject = '', bytes = 10, ms = 0, from = '10.0.0.1' } = {}) => {

@@ -19,7 +19,13 @@ const EXACT_KEY = { bucket64: EXACT, key64: EXACT }
 
 export const HOT_SPOT = object(
   { member: TEXT },
-  { caller: object({}, CALLER), callerPercent: COUNT, key: object(KEY, EXACT_KEY), keyPercent: COUNT },
+  {
+    caller: object({}, CALLER),
+    callerPercent: COUNT,
+    key: object(KEY, EXACT_KEY),
+    keyPercent: COUNT,
+    pauseMs: COUNT,
+  },
 )
 
 const ACTIVITY = new NamedSchema(
