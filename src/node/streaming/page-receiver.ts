@@ -27,6 +27,8 @@ import type { ReopenReport, StorageGuard } from '../storage/index.js'
 
 /** About the time to merge a page. One more lane covers this much of a round trip. */
 const PAGE_MS = 12
+/** A new member copies nothing until no node has joined for this long. Each further one takes part of its share. */
+const MORE_JOINS_MS = 1_000
 
 interface PageReceiverDeps {
   readonly clock: Clock
@@ -60,6 +62,9 @@ export class PageReceiver implements Service {
   #refill: RefillPlan | undefined
   #plan: CopyPlan
   #savedArrivals = 0
+  /** The number of membership changes at the last look, and when copying may begin after them. */
+  #changes = 0
+  #copyAtMs = 0
 
   /** `arrived`: the record of `Arrivals`, from before the start. */
   constructor(deps: PageReceiverDeps, arrived: Uint8Array | undefined) {
@@ -122,7 +127,11 @@ export class PageReceiver implements Service {
   }
 
   adopted(): void {
-    const { ring } = this.#deps.membership
+    const { ring, state, self } = this.#deps.membership
+    const hasJoined = state.changes.length > this.#changes && state.changes.at(-1)!.kind === 'join'
+    if (hasJoined && !ring.owners.some((owners) => owners.includes(self)))
+      this.#copyAtMs = this.#deps.clock.monotonicMs() + MORE_JOINS_MS
+    this.#changes = state.changes.length
     this.#arrivals.place(ring)
     this.#copier.follow(this.#plan, ring)
   }
@@ -152,6 +161,7 @@ export class PageReceiver implements Service {
   #advance(nowMs: number): void {
     const { governor, guard, peersAtOnce } = this.#deps
     if (this.#copier.isIdle) this.#refill?.idle()
+    if (nowMs < this.#copyAtMs) return
     if (!this.isBusy || this.isPaused || guard.state !== 'open' || !governor.mayPage(nowMs)) return
     const page = governor.pageSize
     const out: CopierEffect[] = []

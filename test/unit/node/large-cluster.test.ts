@@ -31,21 +31,19 @@ test('the rounds of nine members share their flushes, for deletes and for expiry
   t.true(barriers <= rounds / 3)
 })
 
-test('nodes that start during the move of a join are admitted to that move', (t) => {
+test('nodes that start together join one move, and are sent only the rows that they keep', (t) => {
   const keys = 200
   const cluster = ScriptedCluster.formed(7, { partitions: 32, gcEveryMs: 0 }, 3)
   const [old, added] = [cluster.hosts.slice(0, 3), cluster.hosts.slice(3)]
   for (let key = 0; key < keys; key++) cluster.write(old[0]!, 'put', `k${key}`)
-  const held: (() => void)[] = []
-  cluster.filter(({ type }, _from, _to, send) => type === 'rangeRows' && held.push(send) > 0)
   for (const host of added) {
     cluster.start([host], old)
     cluster.wait(500)
   }
   t.is(old[0]!.node!.cluster().members.filter(({ status }) => status === 'joining').length, added.length)
-  cluster.filter()
-  for (const send of held) send()
   cluster.settle()
+  const kept = (3 * keys * added.length) / cluster.hosts.length
+  t.true(total(cluster, 'transfer_rows_sent_total') < 1.15 * kept)
   for (let key = 0; key < keys; key++) t.is(cluster.has(added[0]!, `k${key}`), true)
 })
 

@@ -130,6 +130,8 @@ function receiving(twist = AS_IS, arrived?: Uint8Array) {
   twist(node)
   const room = { bytes: 1 }
   const receiver = new PageReceiver(node.deps({ room, peersAtOnce: 2 }), arrived)
+  // A new member first waits for further joins.
+  node.timeline.advance(1_000)
   node.tick(receiver)
   const answer = (status: ReplicaStatus = ReplicaStatus.ok) => {
     const { id, to } = node.messages.shift()!
