@@ -171,6 +171,12 @@ const CASES: [title: string, file: string, wanted: string | RegExp, flags?: Flag
     { ...BY_KEY, dialect: 'rotunda', ...typed('zip:text') },
   ],
   ['another table with a column key stays text', '\ufeffkey,n\r\na,5\r\n', /a {"key":"a","n":"5"}$/, BY_KEY],
+  ['a table that quotes all cells is no export', '"key"\r\n"a"', 'a {"key":"a"}', BY_KEY],
+  [
+    'an export under other keys gets a note',
+    '\ufeffkey,"id"\r\n7,1',
+    /--key-field key\|1 {"key":"7","id":1}$/,
+  ],
 ]
 
 for (const [title, file, wanted, flags] of CASES)

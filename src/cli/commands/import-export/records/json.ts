@@ -131,6 +131,7 @@ class Objects {
 
   /** `above` is the path of the value, with a dot at its end. A path leads through arrays too. */
   #typed(json: string, above: string): string {
+    if (!this.#options.types!.some(([path]) => path.startsWith(above))) return json
     if (json[0] === '[') return `[${partsOf(json).map((element) => this.#typed(element, above))}]`
     if (json[0] !== '{') return json
     return objectOf(

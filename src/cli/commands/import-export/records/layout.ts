@@ -34,7 +34,7 @@ export const nameIn = (cell: string): string => cell.trim().normalize()
 export const folded = (cell: string): string => nameIn(cell).toLowerCase()
 
 /** Throws Fault if the file is no table with the key's columns. */
-export function layoutOf(sample: string, options: RecordOptions): Layout {
+export function layoutOf(sample: string, hasBom: boolean, options: RecordOptions): Layout {
   const { name, notes, columns = [] } = options
   if (/^(.*\r?\n)?-- (PostgreSQL database|MySQL|MariaDB) dump/.test(sample))
     throw new Fault(`${name} is an SQL script: write each table as CSV or text, with \\copy or mysql --batch`)
@@ -60,10 +60,9 @@ export function layoutOf(sample: string, options: RecordOptions): Layout {
     reader.delimiter === '\t'
   )
     notes.say(`the double quotes around the cells of ${name} are removed; --dialect postgres-text keeps them`)
-  const exported =
-    (given ?? 'rotunda') === 'rotunda'
-      ? exportedColumns(header.cells, header.raw, reader.delimiter)
-      : undefined
+  const exported = (given ? given === 'rotunda' : hasBom)
+    ? exportedColumns(header.cells, header.raw, reader.delimiter)
+    : undefined
   // `mysql --batch` writes a header and NULL. `INTO OUTFILE` writes \N.
   const isBatch = given === 'mysql' && header.line > 0 && !NULL_CELL.test(sample)
   const usualNull = isBatch ? 'NULL' : given === 'postgres-csv' ? '' : undefined
@@ -90,6 +89,8 @@ function looksLikeDump(sample: string): boolean {
 
 /** MySQL encloses all cells of a column, or none. A header may have been added to its CSV by hand. */
 function isEnclosed(sample: string, delimiter: string): boolean {
+  // All texts of the sample may be NULL.
+  if (!sample.includes('"')) return delimiter !== '\t'
   const all = dumpReader(sample, delimiter, true)
     .sampled()
     .filter(({ raw }) => !isBlank(raw))

@@ -77,7 +77,7 @@ async function parsed(
     // The last line of the sample may end within a number.
     const end =
       text.first.length < SAMPLE_BYTES ? 0 : Math.max(sample.lastIndexOf('\n'), sample.lastIndexOf('\r')) + 1
-    return { records: tableRecords(blocks, sample.slice(0, end || undefined), options) }
+    return { records: tableRecords(blocks, sample.slice(0, end || undefined), start > 0, options) }
   }
   return jsonRecords(blocks, sample, options)
 }

@@ -21,11 +21,12 @@ const ROUNDED = /^\d([.,]\d+)?E\+\d\d$/
 export async function* tableRecords(
   source: AsyncIterable<Buffer>,
   sample: string,
+  hasBom: boolean,
   options: RecordOptions,
 ): AsyncGenerator<SourceRecord> {
   if (options.dialect === 'mongodb' || options.dialect === 'dynamodb')
     throw new UsageError(`--dialect ${options.dialect} is for JSON, but ${options.name} is a table`)
-  const layout = layoutOf(sample, options)
+  const layout = layoutOf(sample, hasBom, options)
   const table = new Table(layout, options)
   for await (const rows of layout.reader.batches(source, options.name))
     for (const row of rows) if (table.isData(row)) yield table.recordOf(row)
@@ -78,6 +79,10 @@ class Table {
     const hasOwnKeys =
       this.#isExport && this.#keyColumns.some(({ at, name }) => at === 0 && /^_*key$/.test(name))
     this.#fields = this.#columns.slice(hasOwnKeys ? 1 : 0)
+    if (exported && !hasOwnKeys)
+      options.notes.say(
+        `the exported keys become the field ${quoted(names[0]!)}; to get keys and fields back as they were, give --key-field ${names[0]}`,
+      )
     this.#joinKey = keyJoiner({ ...options, dialect })
     this.#giveTypes()
     if (!options.nest && !this.#isExport) for (const name of names) options.notes.checkName(name)
