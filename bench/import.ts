@@ -1,19 +1,21 @@
 /** `rotunda import` of a file of records, beside `setMany` of the same records. Each gets new nodes. */
+import { LAUNCHER } from '../test/cluster/run.js'
 import { createWriteStream } from 'node:fs'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { connect } from '../src/client/node.js'
-import { measured } from './backup/command.js'
+import { measuredWith } from './backup/command.js'
 import { Cluster } from './harness/cluster.js'
 import * as option from './harness/options.js'
 import { figure, printRow, printTable } from './harness/report.js'
 import { freshDirectory, options } from './harness/run.js'
 
 const FORMATS = ['csv', 'array', 'lines'] as const
-const { records, nodes, only } = options({
+const { records, nodes, only, beside } = options({
   nodes: option.whole(3, 'nodes'),
   records: option.whole(1_000_000, 'records', 1_000),
   only: option.someOf(FORMATS, FORMATS, 'formats'),
+  beside: option.text(undefined, 'a built checkout of another release, whose command imports each file too'),
 })
 
 function recordAt(at: number) {
@@ -39,18 +41,35 @@ await db.bucket('b').setMany(entries())
 const setManySeconds = (performance.now() - beganMs) / 1_000
 await db.close()
 await first.stop()
-printTable(`${records} records of five fields`, ['', 'seconds', 'records/s', '× setMany', 'command, MiB'])
-printRow(['setMany', figure([setManySeconds]), figure([records / setManySeconds]), '1', ''])
+printTable(`${records} records of five fields`, [
+  '',
+  'seconds',
+  'records/s',
+  '× setMany',
+  'command, MiB',
+  'command, µs/record',
+])
+printRow(['setMany', figure([setManySeconds]), figure([records / setManySeconds]), '1', '', ''])
 
 const file = join(freshDirectory(), 'records')
 for (const format of only) {
   await pipeline(textOf(format), createWriteStream(file))
-  const cluster = await Cluster.start({ nodes })
   const flags = ['--key-field', 'id', ...(format === 'csv' ? ['--numbers', 'balance'] : [])]
-  const { seconds, peakMiB } = await measured('import', 'b', file, ...flags, '--url', cluster.urls[0]!)
-  await cluster.stop()
-  printRow([
-    format,
-    ...[seconds, records / seconds, setManySeconds / seconds, peakMiB].map((value) => figure([value])),
-  ])
+  for (const launcher of beside ? [LAUNCHER, join(beside, 'native/rotunda.cjs')] : [LAUNCHER]) {
+    const cluster = await Cluster.start({ nodes })
+    const { seconds, peakMiB, cpuMicros } = await measuredWith(launcher, [
+      'import',
+      'b',
+      file,
+      ...flags,
+      '--url',
+      cluster.urls[0]!,
+    ])
+    await cluster.stop()
+    const figures = [seconds, records / seconds, setManySeconds / seconds, peakMiB, cpuMicros / records]
+    printRow([
+      launcher === LAUNCHER ? format : `${format}, other release`,
+      ...figures.map((value) => figure([value])),
+    ])
+  }
 }

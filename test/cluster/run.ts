@@ -20,6 +20,8 @@ export interface Ended {
 }
 
 export interface RunWish {
+  /** That of another release. */
+  readonly launcher?: string
   readonly env?: Readonly<Record<string, string>>
   readonly input?: string | Uint8Array
   /** Called with all standard output so far. Returns a signal to send, once. */
@@ -38,7 +40,7 @@ export function cleanEnvironment(extra: Readonly<Record<string, string>> = {}): 
 }
 
 export function rotunda(args: readonly string[], wish: RunWish = {}): Promise<Ended> {
-  const child = spawn(process.execPath, [quickLauncher(LAUNCHER, wish.env), ...args], {
+  const child = spawn(process.execPath, [quickLauncher(wish.launcher ?? LAUNCHER, wish.env), ...args], {
     env: cleanEnvironment(wish.env),
     timeout: wish.timeoutMs ?? 60_000,
     killSignal: 'SIGKILL',
