@@ -12,42 +12,54 @@ const CAUSES: Readonly<Record<string, string>> = {
 
 const inQuotes = (cell: string): string => `"${cell.replaceAll('"', '""')}"`
 
+class Rows {
+  readonly rows: Row[] = []
+  /** Where the next row begins. */
+  line = 1
+
+  add(parsed: unknown): void {
+    const { record: cells, raw } = parsed as { record: string[]; raw: string }
+    this.rows.push({ line: this.line, cells, raw })
+    this.line += 1 + (raw.includes('"') ? lineBreaksIn(cells.join()) : 0)
+  }
+}
+
+/** A stream would drop the rows that it holds when it fails. The option `on_record` would nearly double the parser's cost. */
+class KeepingParser extends Parser {
+  readonly kept = new Rows()
+
+  override push(parsed: unknown): boolean {
+    if (parsed === null) return super.push(null)
+    this.kept.add(parsed)
+    return true
+  }
+}
+
 /** `ltrim`: spaces after a delimiter are no part of a cell. */
 export function csvReader(sample: string, delimiter: string, ltrim: boolean): RowReader {
   const advice = delimiter === '\t' || sample.includes('\\"') ? `; ${DUMP_ADVICE}` : ''
-
-  /** A stream would drop the rows that it holds when it fails, and with them the count of lines. */
-  function collector() {
-    const read = { rows: [] as Row[], line: 1 }
-    const options: Options = {
-      delimiter,
-      ltrim,
-      record_delimiter: ['\r\n', '\n', '\r'],
-      relax_column_count: true,
-      relax_quotes: true,
-      raw: true,
-      max_record_size: limits.valueBytesCeiling,
-      on_record(row: unknown) {
-        const { record: cells, raw } = row as { record: string[]; raw: string }
-        read.rows.push({ line: read.line, cells, raw })
-        read.line += 1 + (raw.includes('"') ? lineBreaksIn(cells.join()) : 0)
-        return undefined
-      },
-    }
-    return { read, options }
+  const options: Options = {
+    delimiter,
+    ltrim,
+    record_delimiter: ['\r\n', '\n', '\r'],
+    relax_column_count: true,
+    relax_quotes: true,
+    raw: true,
+    max_record_size: limits.valueBytesCeiling,
   }
 
   return {
     delimiter,
     hasEscapes: false,
     sampled(to = -1) {
-      const { read, options } = collector()
-      parse(sample, { ...options, to, skip_records_with_error: true })
+      const read = new Rows()
+      for (const row of parse(sample, { ...options, to, skip_records_with_error: true })) read.add(row)
       return read.rows
     },
     async *batches(source, name) {
-      const { read, options } = collector()
-      const parser = new Parser(options).on('error', () => {})
+      const parser = new KeepingParser(options)
+      const read = parser.kept
+      parser.on('error', () => {})
       let failure: unknown
       for await (const block of source) {
         failure = await new Promise((done) => parser.write(block, done))

@@ -111,7 +111,8 @@ class Objects {
       const object = json === text ? given : objectIn(json)
       this.#inspect(object, '', 0)
       return {
-        ...place,
+        line: place.line,
+        nth: place.nth ?? 1,
         json,
         key: this.#joinKey(this.#keyFields.map((field) => keyPart(object, json, field))),
       }
