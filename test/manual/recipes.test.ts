@@ -3,15 +3,17 @@
  * rival runs, so no race depends on timing. Each scenario must also find the fault of a naive version.
  * test/cluster/recipes.test.ts kills nodes and processes.
  */
+import { rotunda } from '../cluster/run.js'
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import test from 'ava'
-import { type Database, open } from '../../src/client/node.js'
+import { type Database, open, type Page } from '../../src/client/node.js'
 import { until } from '../cluster/until.js'
-import { db, n1, n3, times } from './cluster.js'
+import { cluster, db, n1, n3, times } from './cluster.js'
 import {
   type Around,
   all,
+  blocks,
   CODE,
   emailFaults,
   gate,
@@ -423,3 +425,48 @@ test.serial('a search index catches up after its feeder dies in any call of the 
   await diesIn('remove')
   t.is(await reaches('a2'), generation)
 })
+
+const TICKETS = `tenant,id,status,urgent,due,open_due
+acme,990,open,t,2030-03-03 00:30:00+01,2030-03-03 00:30:00+01
+acme,1000,closed,f,2030-03-02 10:00:00+01,
+acme,1001,open,f,,
+acme,7,open,f,2030-03-03 10:00:00+01,2030-03-03 10:00:00+01
+acme2,8,open,f,2030-03-02 10:00:00+01,2030-03-02 10:00:00+01
+`
+
+test.serial(
+  'many tenants: a page lists the imported and saved tickets of its tenant, and no others',
+  async (t) => {
+    const script = blocks('sh')
+      .find((code) => code.includes('tickets.csv'))!
+      .replaceAll('\\\n', '')
+    for (const [, command] of script.matchAll(/^rotunda (.*)/gm)) {
+      const args = [...command!.replace('tickets.csv', '-').split(/ +/), '--url', cluster.urls[0]!]
+      t.like(await rotunda(args, { input: TICKETS }), { code: 0, stderr: '' })
+    }
+    const [server, other] = [load(n1), load(n3)]
+    const { token } = await server.tenantToken({ name: 'ann', tenant: 'acme' })
+    const browser = open(cluster.urls, { token, timeoutMs: 60_000 })
+    t.teardown(() => browser.close())
+    const screens = load(browser).screensOf('acme')
+    const ids = async (page: Promise<Page<{ id: string }>>) =>
+      (await page).entries.map(([, { id }]) => id).join()
+    const now = new Date('2030-04-01')
+    t.is(await ids(screens.newest()), '1001,1000,990,7')
+    t.is(await ids(screens.dueBetween(new Date('2030-03-02'), new Date('2030-03-03'))), '1000,990')
+    t.is(await ids(screens.overdue(now)), '990,7')
+
+    const due = '2030-01-01T00:00:00.000Z'
+    await Promise.all([
+      server.saveTicket('acme', 1001, { status: 'closed' }),
+      other.saveTicket('acme', 1001, { due }),
+    ])
+    await server.saveTicket('acme', 1002, { due })
+    t.is(await ids(screens.overdue(now)), '1002,990,7')
+    t.is(await screens.overdueBadge(now), 3)
+
+    await t.throwsAsync(load(browser).screensOf('acme2').overdue(now), { code: 'FORBIDDEN' })
+    await t.throwsAsync(load(browser).saveTicket('acme', 7, { due }), { code: 'FORBIDDEN' })
+    await t.throwsAsync(server.saveTicket('acme/x', 1, {}), { message: /slash/ })
+  },
+)

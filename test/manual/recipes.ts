@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { compileFunction } from 'node:vm'
-import { type Database, SKIP } from '../../src/client/node.js'
+import { type Database, type Page, SKIP } from '../../src/client/node.js'
 import { ROOT } from '../house/repository.js'
 
 /** The tests in test/hosts run the recipes from this heading on. */
@@ -46,6 +46,14 @@ export interface Recipes {
   removeDevicesOf(customer: string): Promise<void>
   openList(key: string): List
   keepInSync(list: List, show: (items: Item[], error: unknown) => void): Promise<never>
+  saveTicket(tenant: string, id: number, changes: object): Promise<void>
+  tenantToken(user: { name: string; tenant: string }): Promise<{ token: string }>
+  screensOf(tenant: string): {
+    newest(): Promise<Page<{ id: string }>>
+    dueBetween(from: Date, below: Date): Promise<Page<{ id: string }>>
+    overdue(now: Date): Promise<Page<{ id: string }>>
+    overdueBadge(now: Date): Promise<number>
+  }
   addressOf(customer: unknown): unknown
   setAddress(id: string, address: object): Promise<void>
   backfill(): Promise<number>
