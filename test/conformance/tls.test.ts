@@ -115,7 +115,11 @@ test('one that never ends is closed in time, and so is silence', async (t) => {
     inTheClear(server, hello),
   ])
   t.true(performance.now() - startMs >= 290)
-  t.is(await statusAt(server, '/health/live'), 200)
+  // No request can show that their places are free: on a busy machine its own handshake would take over 300 ms.
+  const metric = (name: string) =>
+    server.api.metrics().find((one) => one.name === `rotunda_${name}`)?.values[0]?.value
+  await until('their places are free', () => metric('http_connections') === 0)
+  t.is(metric('tls_handshakes_failed_total'), 3)
 })
 
 test('handshakes that do not end give way to clients when all places are taken', async (t) => {
