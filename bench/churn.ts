@@ -20,8 +20,8 @@ const { rounds, clients, nodes, rest, snapshots } = options({
   rest: option.whole(25, 'seconds before each measurement, in which tombstones are collected', 0),
   snapshots: option.text(undefined, 'a folder that gets a heap snapshot of each measurement'),
 })
-/** What a client of the last rounds may leave behind. Bounded tables remember dropped buckets and indexes. */
-const MOST_BYTES = 4_096
+/** What a client of the last rounds may leave behind. Bounded tables still fill, and so does what V8 keeps beside its code. */
+const MOST_BYTES = 16_384
 const [firstInspectorPort] = await freePorts(1)
 const cluster = await Cluster.start({
   nodes,

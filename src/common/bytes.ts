@@ -8,6 +8,13 @@ export function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
 }
 
+/** A copy to keep for long. `Buffer.from` cuts small ones from a pool, of which each would keep 64 KiB alive. */
+export function keptCopy(bytes: Uint8Array): Buffer {
+  const copy = Buffer.allocUnsafeSlow(bytes.length)
+  copy.set(bytes)
+  return copy
+}
+
 /** One character for each byte. It serves as the key of a Map, and is written out as the same bytes. */
 export function latin1(bytes: Uint8Array): string {
   return asBuffer(bytes).toString('latin1')

@@ -1,4 +1,5 @@
 /** Locks, for HTTP and WebSocket alike: the handlers of their operations. */
+import { keptCopy } from '../common/bytes.js'
 import { type Failure, RotundaError } from '../common/errors.js'
 import { limits } from '../common/limits.js'
 import { DEFAULT_LEASE_MS, isGrantedTo, isLease, type LockValue, lockIn } from '../common/lock-value.js'
@@ -82,14 +83,13 @@ export function lockAcquire(
     // A wait can be longer than the life of its token.
     let refusal: Pick<Failure, 'code' | 'message'> | undefined
     const holder = {
-      keys: Buffer.from(key),
+      keys: keptCopy(key),
       refused({ code, message }: RotundaError) {
         refusal = { code, message }
         end()
       },
     }
-    const permit =
-      caller && waitMs > 0 && server.watchAccess.add(holder, caller, Buffer.from(bucket), 'write')
+    const permit = caller && waitMs > 0 && server.watchAccess.add(holder, caller, keptCopy(bucket), 'write')
     const end = server.database.locks.acquire(
       { bucket, key, lease, label, ttlMs, waitMs, timeoutMs },
       (outcome) => {

@@ -1,4 +1,5 @@
 /** Watches, for WebSocket and server-sent events alike: access, cursors as text, and events as answers. */
+import { keptCopy } from '../common/bytes.js'
 import { type Failure, RotundaError } from '../common/errors.js'
 import type { Watch, WatchEvent } from '../node/requests.js'
 import { atomicBucketName, isAtomicBucket } from '../protocol/atomic/key-space.js'
@@ -45,7 +46,7 @@ export class ServedWatch implements PermitHolder {
     const { caller } = holder
     const { initial } = query
     const range = keptRange(query)
-    const name = isAtomicBucket(range.bucket) ? Buffer.from(atomicBucketName(range.bucket)) : range.bucket
+    const name = isAtomicBucket(range.bucket) ? keptCopy(atomicBucketName(range.bucket)) : range.bucket
     this.keys = range.exact ? range.prefix : range
     if (caller.narrow !== undefined) server.access.authorize(caller, 'read', name, this.keys)
     const opened = query.cursor && server.tokens.open('watch', range.bucket, range.prefix, query.cursor)

@@ -2,6 +2,7 @@
  * The changes that one watcher has not taken yet. New states of a key replace each other while they wait. The client
  * takes all that wait as one batch, so a cursor that was made at that moment is true at the batch's end.
  */
+import { keptCopy } from '../../common/bytes.js'
 import { limits } from '../../common/limits.js'
 
 /** A state to show. All watchers of the topic get the same one. */
@@ -29,6 +30,12 @@ const CHANGE_BYTES = 256
 
 export function sizeOf({ key, object }: Change): number {
   return CHANGE_BYTES + 2 * key.length + (object?.length ?? 0)
+}
+
+/** For a change that may wait long. As views of larger buffers, its bytes would keep far more alive than `sizeOf` says. */
+export function detach(change: Change): void {
+  const own = (bytes: Uint8Array) => (bytes.buffer.byteLength > 2 * bytes.length ? keptCopy(bytes) : bytes)
+  Object.assign(change, { key: own(change.key), object: change.object && own(change.object) })
 }
 
 export class Backlog {

@@ -336,7 +336,10 @@ export class Publisher implements Service {
   #subscribe(from: string, { id, range }: WatchSubscribe): void {
     const peer = this.#subscribers.get(from) ?? { id: from, subscriptions: new Map(), queuedBytes: 0 }
     if (peer.subscriptions.has(id)) return
-    if (peer.subscriptions.size >= limits.watches * (1 + limits.watchReserve) || this.fullness >= 1) {
+    if (
+      peer.subscriptions.size >= Math.floor(limits.watches * (1 + limits.watchReserve)) ||
+      this.fullness >= 1
+    ) {
       this.onRefused?.()
       return this.#deps.reply(from, { type: 'watchDropped', id })
     }

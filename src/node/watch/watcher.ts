@@ -19,7 +19,7 @@ import type { GapReport } from '../../protocol/watch/gaps.js'
 import type { LogPosition } from '../../wire/messages.js'
 import type { Failure, Watch, WatchEvent, WatchRequest } from '../requests.js'
 import type { Change } from './backlog.js'
-import { Backlog, type BacklogMemory } from './backlog.js'
+import { Backlog, type BacklogMemory, detach } from './backlog.js'
 import type { Page } from './quorum-reads.js'
 import type { Topic, TopicListener } from './topic.js'
 
@@ -66,6 +66,9 @@ export type GoodPage = Page<Change> & { readonly status: 'ok' }
 
 /** A watch that is not ready, and gets no further for this long, ends. Its client may find a better node. */
 const PATIENCE_MS = limits.defaultTimeoutMs
+/** A client is slow if this many changes wait for it, or if it has taken none for this long. */
+const SLOW_CHANGES = 256
+const SLOW_MS = 1_000
 const NO_QUORUM: Failure = { status: 'error', code: 'QUORUM_UNMET', message: TOO_FEW_TO_READ }
 const NO_ROOM: Failure = {
   status: 'error',
@@ -178,6 +181,7 @@ export abstract class Watcher implements Watch, TopicListener {
   changed(change: Change, basis: Basis): void {
     // A state that the watch does not take must not overtake a page, or the key would be in neither.
     if (this.#phase === 'restarting' || !this.takesStates) return
+    if (this.#isReadSlowly) detach(change)
     const page = this.#page
     if (page.name === 'reading') page.overtaken.add(change.name)
     this.show(change, basis)
@@ -199,6 +203,11 @@ export abstract class Watcher implements Watch, TopicListener {
   left(_member: string): void {}
 
   adopted(): void {}
+
+  get #isReadSlowly(): boolean {
+    if (this.#isAsleep) return false
+    return this.backlog.waiting >= SLOW_CHANGES || this.host.tickedMs - this.unreadSinceMs >= SLOW_MS
+  }
 
   protected get isReady(): boolean {
     return this.#phase === 'ready'

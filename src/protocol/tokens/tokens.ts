@@ -8,6 +8,7 @@
  * - A day after its end a record is *retired*: it is not listed or gossiped, and its name is free. It stays on the
  *   disk, because the clock may be wrong.
  */
+import { keptCopy } from '../../common/bytes.js'
 import { limits } from '../../common/limits.js'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 
@@ -236,7 +237,7 @@ export function covers({ prefix, exact }: Grant, bucket: Uint8Array | undefined)
   if (bucket === undefined) return false
   let bytes = prefixes.get(prefix)
   if (bytes === undefined) {
-    bytes = Buffer.from(prefix)
+    bytes = keptCopy(Buffer.from(prefix))
     if (prefixes.size >= limits.tokens) prefixes.clear()
     prefixes.set(prefix, bytes)
   }

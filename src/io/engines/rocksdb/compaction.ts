@@ -10,6 +10,7 @@
  *     slices     [--- large: left --][-small-][-small-][- large -]
  */
 
+import { keptCopy } from '../../../common/bytes.js'
 import { clearTimeout, performance, setTimeout } from '../../../common/real-timers.js'
 
 export interface CompactionDeps {
@@ -80,7 +81,7 @@ export class RocksdbCompaction {
   deleted(key: Buffer): void {
     this.#sinceRun++
     if (Math.random() * this.#oneOf < 1) {
-      this.#sample.push(Buffer.from(key))
+      this.#sample.push(keptCopy(key))
       if (this.#sample.length > this.#bounds.sample) this.#thin()
     }
     if (this.#sinceRun >= this.#bounds.deletions) void this.#compact()

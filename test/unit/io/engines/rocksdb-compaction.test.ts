@@ -43,6 +43,15 @@ test('a range where many rows went is compacted in one call', async (t) => {
   t.deepEqual(compacted, [[3000, 3099]])
 })
 
+test('sampled keys keep no slab of the Buffer pool alive', async (t) => {
+  const kept: number[] = []
+  const compact = async (from: Buffer) => void kept.push(from.buffer.byteLength)
+  const made = new RocksdbCompaction({ size: async () => 1, cost: async () => 1, compact }, BOUNDS)
+  for (let key = 3000; key < 3100; key++) made.deleted(Buffer.from(String(key)))
+  await until('it compacts', () => kept.length > 0)
+  t.deepEqual(kept, [4])
+})
+
 test('where much else lies between them it is left, until more of them went', async (t) => {
   let bytes = 1_000
   const { remove, compacted } = compaction({ size: (from) => (from < 5000 ? bytes : 1) })

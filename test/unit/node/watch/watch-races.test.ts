@@ -89,8 +89,11 @@ function world(watchQueueKeys: number = limits.watchQueueKeys) {
   const write = (key: string, bytes = FIRST) => {
     for (const member of MEMBERS) tell(member, { rowKey: rowOf(key), kind: 'object', bytes })
   }
+  const refuse = (member: string) =>
+    watches.replyHandlers.watchDropped!(member, { type: 'watchDropped', id: subscriptions.get(member)!.id })
   return {
     watches,
+    refuse,
     watch,
     cursor,
     begin,
@@ -432,11 +435,34 @@ test('thousands of waiting watches take turns at the ticks, and all end if no me
   t.is(sizes.at(-1), 1)
 })
 
+test('a watch whose members have no room for it ends with OVERLOADED', (t) => {
+  const { watch, begin, refuse, pass } = world()
+  watch.close()
+  const refused = begin(false)
+  t.is(refused.next(), undefined)
+  for (const member of MEMBERS) refuse(member)
+  for (let second = 0; second < 7; second++) pass(1_000)
+  t.like(refused.next(), { failure: { code: 'OVERLOADED' } })
+})
+
+test('changes that wait for a stalled client keep no larger buffer alive', (t) => {
+  const { watch, write, pass } = world()
+  pass(2_000)
+  write('a')
+  t.like(watch.next(), {
+    key: { buffer: { byteLength: 1 } },
+    object: { buffer: { byteLength: FIRST.length } },
+  })
+})
+
 test('many watches subscribe in slices, and those of long keys are refused by their memory', (t) => {
   const { watches, asked, timers } = world()
-  const begin = (number: number) => {
+  const begin = (number: number, headroom = 1) => {
     const prefix = Buffer.from(String(number).padEnd(limits.keyBytes, '.'))
-    return watches.begin({ bucket, prefix, exact: true, initial: true, cursor: undefined }, () => {})
+    return watches.begin(
+      { bucket, headroom, prefix, exact: true, initial: true, cursor: undefined },
+      () => {},
+    )
   }
   const first = begin(0) as Watch
   while (begin(watches.size).status === 'ok');
@@ -450,6 +476,9 @@ test('many watches subscribe in slices, and those of long keys are refused by th
   t.deepEqual([slice < 1_000, asked.subscriptions], [true, 2 * slice])
   first.close()
   t.is(begin(-1).status, 'ok')
+  const full = watches.size
+  while (begin(watches.size, 2).status === 'ok');
+  t.is(Math.round(full / (watches.size - full)), 8, 'light callers have an eighth more')
 })
 
 test.serial('a watch replays the changes that were dropped for too many open keys, or for memory', (t) => {
