@@ -187,6 +187,12 @@ export declare function pruneRow(row: Uint8Array, out: Buffer): number
 /** Writes the context that covers the whole object into `out`. */
 export declare function readContext(object: Uint8Array, out: Buffer): number
 
+/**
+ * Makes the C library return large blocks to the system as soon as they are freed. glibc begins that way, but raises
+ * its thresholds to the largest block seen. Each thread's arena then keeps megabytes that `malloc_trim` cannot reach.
+ */
+export declare function releaseLargeBlocks(): void
+
 /** Returns freed memory from the C library to the system. Runs in its own thread, since it may take a while. */
 export declare function releaseMemory(): void
 

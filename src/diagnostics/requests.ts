@@ -130,7 +130,7 @@ const SHORTAGES = {
   connections: {
     words: 'connections',
     remedy:
-      'Look for a program that makes clients and never closes them, or raise the limit: docs/operations.md#connections',
+      'Look for a program that makes clients and never closes them, or raise the limit: docs/load.md#connections',
   },
   watches: { words: 'watches', remedy: WATCH_REMEDY },
   subscriptions: { words: 'watches of the keys that it stores', remedy: WATCH_REMEDY },

@@ -20,6 +20,11 @@ export function releaseMemory(): void {
   binding.releaseMemory()
 }
 
+/** From now on, blocks of 128 KiB and more go back to the system when they are freed. Costs CPU time. Only with glibc. */
+export function releaseLargeBlocks(): void {
+  binding.releaseLargeBlocks()
+}
+
 /** Exits after `ms`, even if the main thread is blocked on a full pipe. */
 export function endProcessWithin(code: number, ms: number): void {
   binding.endProcessWithin(code, ms)

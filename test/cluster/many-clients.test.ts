@@ -38,7 +38,7 @@ onPosix('with 256 files and 400 idle clients, writes go on and the storage stays
   t.teardown(() => {
     for (const socket of sockets) socket.destroy()
   })
-  t.true(sockets.filter(({ destroyed }) => !destroyed).length <= clients)
+  await until('the excess is closed', () => sockets.filter(({ destroyed }) => !destroyed).length <= clients)
   // Each new connection evicts an idle one.
   for (let number = 0; number < 20; number++) {
     const isWritten = async () => {
@@ -48,7 +48,8 @@ onPosix('with 256 files and 400 idle clients, writes go on and the storage stays
     await until(`write ${number} is taken`, isWritten)
   }
   await until('refused clients are told of', () => logged(node, 'clients-refused') !== undefined)
-  t.true((await node.metric('http_connections_refused_total')) >= CLIENTS - clients)
+  const gaveWay = await node.metric('http_connections_gave_way_total')
+  t.true(gaveWay + (await node.metric('http_connections_refused_total')) >= CLIENTS - clients)
   t.is(await node.metric('storage_fences_total'), 0)
   t.is(await node.metric('storage_open'), 1)
 })

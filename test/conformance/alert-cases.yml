@@ -179,6 +179,17 @@ tests:
             exp_annotations: { summary: 'the certificate of a expires in 0.2 days' }
           - exp_labels: { severity: ticket, instance: old }
             exp_annotations: { summary: 'the certificate of old expires in 13 days' }
+  - name: watches are refused
+    interval: 1m
+    input_series:
+      - { series: 'rotunda_watch_refusals_total{instance="a",of="watches"}', values: 0x5 40x10 }
+    alert_rule_test:
+      - { eval_time: 5m, alertname: RotundaWatchesRefused }
+      - eval_time: 7m
+        alertname: RotundaWatchesRefused
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: a, of: watches }
+            exp_annotations: { summary: 'a has no room for more watches' }
   - name: memory above the budget
     interval: 1m
     input_series:

@@ -169,6 +169,17 @@ test('return() and close() end a loop that waits, also for a retry', async (t) =
   t.is((await rejection(bucket.watch().next())).code, 'CLOSED')
 })
 
+test('a new watch throws OVERLOADED after its timeout; one that was ready and a mirror go on trying', async (t) => {
+  const refusals = Array.from({ length: 3 }, () => [mark('restart', '0'), error('OVERLOADED')])
+  const served = [change('a'), mark('ready', '1')]
+  const bucketOf = (...answers: (typeof served)[]) => played(t, answers, { timeoutMs: 1 }).bucket
+  await t.throwsAsync(take(bucketOf(...refusals, served).watch(), 5), { code: 'OVERLOADED' })
+  const running = bucketOf([mark('ready', '1'), error('OVERLOADED')], ...refusals, served).watch()
+  t.is((await take(running, 6)).at(-1), 'ready 1')
+  const mirror = await bucketOf(...refusals, served).mirror({ wait: false })
+  await until(() => mirror.isComplete)
+})
+
 test('options that would watch more than was meant are refused', (t) => {
   const { bucket } = played(t, [])
   t.throws(() => bucket.watch('a' as never), { code: 'BAD_PARAM' })

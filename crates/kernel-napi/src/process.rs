@@ -21,6 +21,17 @@ pub fn release_memory() {
     }
 }
 
+/// Makes the C library return large blocks to the system as soon as they are freed. glibc begins that way, but raises
+/// its thresholds to the largest block seen. Each thread's arena then keeps megabytes that `malloc_trim` cannot reach.
+#[napi(catch_unwind)]
+pub fn release_large_blocks() {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    for threshold in [libc::M_MMAP_THRESHOLD, libc::M_TRIM_THRESHOLD] {
+        // SAFETY: it takes no pointer, and sets a number that only steers later allocations.
+        unsafe { libc::mallopt(threshold, 128 * 1024) };
+    }
+}
+
 /// The limit of open files, sockets included; 0 if unknown.
 #[napi(catch_unwind)]
 pub fn open_files_limit() -> f64 {

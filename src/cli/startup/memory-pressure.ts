@@ -6,7 +6,7 @@
  * that stays after both is in use, and the next attempt waits until more has been added.
  */
 import { processMemory, usedMemoryBytes } from '../../io/resources.js'
-import { releaseMemory } from '../../kernel/index.js'
+import { releaseLargeBlocks, releaseMemory } from '../../kernel/index.js'
 import type { MemoryPorts } from './idle-memory.js'
 
 /** Shares of the limit: where it begins, and the growth that is worth another attempt. */
@@ -16,6 +16,8 @@ const GROWTH = 0.04
 const BYTES_PER_MS = 500_000
 const LEAST_POLL_MS = 10
 const MOST_POLL_MS = 10_000
+/** What libc's arenas keep once they have held large values, some 50 MiB, is too much for a process below this. */
+const SMALL_BYTES = 500_000_000
 
 interface MemoryPressurePorts extends MemoryPorts {
   usedBytes(): number
@@ -57,8 +59,13 @@ export class MemoryPressure {
 
 /** Only for a process that runs nothing but the node, as one of `processes` on its host. */
 export function releaseMemoryWhenTight(processes: number, collect: () => void): void {
-  const ports = { usedBytes: usedMemoryBytes, collect, release: releaseMemory }
-  const pressure = new MemoryPressure(ports, processMemory(processes).totalBytes)
+  const { totalBytes } = processMemory(processes)
+  if (totalBytes < SMALL_BYTES) releaseLargeBlocks()
+  const release = (): void => {
+    releaseLargeBlocks()
+    releaseMemory()
+  }
+  const pressure = new MemoryPressure({ usedBytes: usedMemoryBytes, collect, release }, totalBytes)
   const look = () => void setTimeout(look, Math.ceil(pressure.look())).unref()
   look()
 }

@@ -187,6 +187,22 @@ test('the failures of a member are summed over its processes, by cause', (t) => 
   t.regex(found[0]!.remedy, /^Make room/)
 })
 
+test('a shortage of connections or watches names the caller that holds most', (t) => {
+  const heaviest = { caller: 'token leaky at 10.0.0.7', holds: 530 }
+  const shortages = [
+    { of: 'watches', refused: 9, closed: 0, lastSeconds: 0, heaviest: null },
+    { of: 'connections', refused: 0, closed: 70, lastSeconds: 1, heaviest },
+  ] as const
+  t.like(findingsOf(survey(well('n1', { shortages }), well('n2'), well('n3'))), [
+    { urgency: 'now', problem: 'n1 has no room for more watches: 9 refused' },
+    {
+      urgency: 'soon',
+      problem:
+        'n1 has no room for more connections: 70 closed for new ones; token leaky at 10.0.0.7 holds 530',
+    },
+  ])
+})
+
 test('a caller that floods is named once, with its members', (t) => {
   const flood = (caller: string, refused: number, lastRefusedSeconds: number) => {
     return { caller, refused, underWay: refused / 10, lastRefusedSeconds }
