@@ -82,6 +82,8 @@ function recordUs(hasSubjects: boolean, apartUs: number): number {
 }
 
 function heapBytes(): number {
+  // One collection leaves what only weak references hold.
+  collectGarbage()
   collectGarbage()
   return process.memoryUsage().heapUsed
 }
@@ -104,9 +106,15 @@ for (const hasSubjects of [false, true]) {
 printTable('Memory, with values so large that every request is counted', ['subjects in a minute', 'KB'])
 const large = { object: Buffer.alloc(100_000) }
 const recorders: ActivityRecorder[] = []
-for (const count of [Math.floor(subjects / 100), subjects]) {
-  const beforeBytes = heapBytes()
+
+function fill(count: number): void {
   recorders.unshift(newRecorder())
   for (let at = 0; at < count; at++, nowMs += 60_000 / count) record(recorders[0]!, userOf(at, true), large)
-  printRow([figure([count]), figure([(heapBytes() - beforeBytes) / 1_000])])
+}
+
+for (const count of [Math.floor(subjects / 100), subjects]) {
+  fill(count)
+  const heldBytes = heapBytes()
+  recorders.length = 0
+  printRow([figure([count]), figure([(heldBytes - heapBytes()) / 1_000])])
 }

@@ -27,3 +27,14 @@ export interface ActivityJson {
   /** A sentence for each process whose clients are left out. */
   readonly problems: readonly string[]
 }
+
+/** What members send each other. Each list has the heaviest first. */
+export interface ActivitySummary {
+  /** A token with all its subjects, so that it shows even if none of them does. */
+  readonly callers: readonly CallerJson[]
+  readonly subjects: readonly CallerJson[]
+  readonly keys: readonly HotKeyJson[]
+  readonly slow: readonly SlowRequestJson[]
+  /** Of all callers, listed or not. */
+  readonly load: number
+}

@@ -6,7 +6,7 @@ import { ApiError, ask } from './api.js'
 import { type Child, columnHead, html } from './dom.js'
 
 /** Each request goes to all members. */
-const REFRESH_MS = 5_000
+const REFRESH_MS = 10_000
 
 export class ActivityPanel {
   readonly #changed: () => void

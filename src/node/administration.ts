@@ -3,7 +3,9 @@
  * requests.ts, failures are values and `done` is called once.
  */
 
+import type { ActivityJson, ActivitySummary } from '../common/activity-json.js'
 import type {
+  HotSpotJson,
   IndexJson,
   LossForecastJson,
   Pace,
@@ -22,7 +24,6 @@ import type { TokenRecord, TokenSet } from '../protocol/tokens/tokens.js'
 import type { HistoryMark } from '../protocol/tombstone-gc/history.js'
 import type { CopiedRow } from '../wire/backup-rows.js'
 import type { BucketAmount, SpaceRequest } from '../wire/space.js'
-import type { Activity, ActivitySource } from './activity/cluster-activity.js'
 import type { ClusterView, Health, RingView } from './cluster-view.js'
 import type { Series } from './metrics.js'
 
@@ -367,3 +368,12 @@ export interface Administration {
   unsettled(isForReadiness?: boolean): readonly string[]
   measurements(): Measurements
 }
+
+/** Only the server knows the callers of this process. */
+export interface ActivitySource {
+  lastMinute(): ActivitySummary
+  /** `busyPercent` is that of the main thread in the last seconds. */
+  hotSpot(busyPercent: number): HotSpotJson | undefined
+}
+
+export type Activity = ActivityJson & { readonly status: 'ok' }

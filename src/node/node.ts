@@ -17,8 +17,9 @@ import { largestBuckets } from '../protocol/replica/bucket-tally.js'
 import { TokenSet } from '../protocol/tokens/tokens.js'
 import type { BucketAmount } from '../wire/space.js'
 import { announced, SPEAKS, WIRE_OF_WATCHES } from '../wire/versions.js'
-import type { Activity, ActivitySource } from './activity/cluster-activity.js'
 import type {
+  Activity,
+  ActivitySource,
   BackupRecord,
   BucketRequest,
   BucketSet,

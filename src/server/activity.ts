@@ -5,14 +5,14 @@
  * Time is cut into periods. The first requests of a period are all counted. After them small requests are sampled, so
  * that most cost only a few comparisons. Large ones are always counted.
  */
-import type { CallerJson } from '../common/activity-json.js'
+import type { ActivitySummary, CallerJson } from '../common/activity-json.js'
 import { asBuffer, isUtf8 } from '../common/bytes.js'
 import type { CallerNameJson, HotSpotJson, KeyNameJson } from '../common/cluster-json.js'
 import type { ErrorCode } from '../common/errors.js'
 import { limits } from '../common/limits.js'
-import type { ActivitySource } from '../node/activity/cluster-activity.js'
 import { loadOf } from '../node/activity/heavy-hitters.js'
-import { type ActivitySummary, ActivityTally, dominantIn } from '../node/activity/tally.js'
+import { ActivityTally, dominantIn } from '../node/activity/tally.js'
+import type { ActivitySource } from '../node/administration.js'
 import type { Clock } from '../ports/clock.js'
 import { bucketNameJson } from '../protocol/atomic/key-space.js'
 import type { Access, Caller } from './access.js'

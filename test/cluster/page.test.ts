@@ -233,9 +233,9 @@ inChromium('keys change on screen without polling, and an edit survives that (ne
   sent.length = 0
   await tick()
   await tick()
-  // The panel of disk space asks every 15 s, whatever the key browser shows.
+  // The panels of disk space and of callers ask at intervals, whatever the key browser shows.
   t.deepEqual(
-    sent.filter((what) => !/ping|\/v1\/cluster\/usage/.test(what)),
+    sent.filter((what) => !/ping|\/v1\/cluster\/(usage|activity)/.test(what)),
     [],
   )
 })

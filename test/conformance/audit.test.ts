@@ -34,6 +34,8 @@ function changesCluster(method: string, path: string): boolean {
   if (/^\/(v1\/kv|v1\/atomic|v1\/locks|health)/.test(path)) return false
   // It stores nothing, and runs at every page load.
   if (path === '/v1/tokens/narrow') return false
+  // It shows keys and subjects.
+  if (path === '/v1/cluster/activity') return true
   const isChange = !['GET', 'HEAD', 'OPTIONS'].includes(method)
   return isChange || path.startsWith('/v1/cluster/backup') || path === '/v1/tokens'
 }

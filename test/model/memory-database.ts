@@ -29,8 +29,10 @@ import {
   splitRowKey,
   type Write,
 } from '../../src/kernel/index.js'
-import { type Activity, type ActivitySource, activityOf } from '../../src/node/activity/cluster-activity.js'
+import { activityOf } from '../../src/node/activity/cluster-activity.js'
 import type {
+  Activity,
+  ActivitySource,
   BucketRequest,
   BucketSet,
   BucketView,

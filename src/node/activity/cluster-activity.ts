@@ -1,21 +1,13 @@
 /** Asks every process of the cluster what its clients do, and adds it up. */
-import type { ActivityJson } from '../../common/activity-json.js'
+import type { ActivitySummary } from '../../common/activity-json.js'
 import type { HotSpotJson } from '../../common/cluster-json.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { presentMembers } from '../../protocol/membership/state.js'
 import { WIRE_OF_ACTIVITY } from '../../wire/versions.js'
+import type { Activity, ActivitySource } from '../administration.js'
 import type { MemberProxy } from '../peers/member-proxy.js'
 import type { Peers } from '../peers/peers.js'
-import { type ActivitySummary, ActivityTally, callerRows } from './tally.js'
-
-/** Only the server knows the callers of this process. */
-export interface ActivitySource {
-  lastMinute(): ActivitySummary
-  /** `busyPercent` is that of the main thread in the last seconds. */
-  hotSpot(busyPercent: number): HotSpotJson | undefined
-}
-
-export type Activity = ActivityJson & { readonly status: 'ok' }
+import { ActivityTally, callerRows } from './tally.js'
 
 interface ClusterActivityDeps {
   readonly membership: Pick<Membership, 'self' | 'state'>

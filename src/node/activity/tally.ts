@@ -1,5 +1,6 @@
 /** What clients have done in some period at some processes. Tallies add up, over time and over the cluster alike. */
 import {
+  type ActivitySummary,
   CALLER_FIGURES,
   type CallerJson,
   type HotKeyJson,
@@ -8,17 +9,6 @@ import {
 import type { HotSpotJson } from '../../common/cluster-json.js'
 import { limits } from '../../common/limits.js'
 import { byLoad, heavyCallers, heavyKeys, loadOf } from './heavy-hitters.js'
-
-/** Members send it to each other as JSON. Each list has the heaviest first. */
-export interface ActivitySummary {
-  /** A token with all its subjects, so that it shows even if none of them does. */
-  readonly callers: readonly CallerJson[]
-  readonly subjects: readonly CallerJson[]
-  readonly keys: readonly HotKeyJson[]
-  readonly slow: readonly SlowRequestJson[]
-  /** Of all callers, listed or not. */
-  readonly load: number
-}
 
 export class ActivityTally {
   readonly keys = heavyKeys()

@@ -13,10 +13,10 @@ import { shortfallOf } from '../../protocol/membership/majorities.js'
 import type { Ring } from '../../protocol/membership/ring.js'
 import type { KeyState } from '../../wire/messages.js'
 import { WIRE_OF_BUCKET_NAMES, WIRE_OF_RANGES } from '../../wire/versions.js'
+import { timed } from '../replica/page-time.js'
 import type { BucketNamesRequest, BucketsFound, Failure } from '../requests.js'
 import type { PeerUnavailable, Service } from '../service.js'
 import type { ListingDeps } from './listing.js'
-import { timed } from './page-time.js'
 
 export type BucketNamesDeps = Pick<
   ListingDeps,

@@ -24,10 +24,10 @@ import {
 } from '../../wire/messages.js'
 import { WIRE_OF_SCANS_IN_MOVES } from '../../wire/versions.js'
 import type { Build } from '../replica/index-builds.js'
+import { PageTime } from '../replica/page-time.js'
 import { type LocalRow, type Replica, readEach, readEachNow } from '../replica/replica.js'
 import type { MessageHandlers, Service } from '../service.js'
 import type { FirstKey, IndexPage, StorageGuard } from '../storage/index.js'
-import { PageTime } from './page-time.js'
 
 export interface KeyListerDeps {
   readonly clock: Clock

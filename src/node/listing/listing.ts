@@ -37,10 +37,10 @@ import type { AtomicKeys } from '../atomic/atomic-keys.js'
 import { type Conversations, staleRingPauseMs } from '../peers/conversations.js'
 import { valueBytesOf } from '../peers/outbox.js'
 import { NO_SITES, OVERLOADED, outOfRange } from '../refusals.js'
+import { timed } from '../replica/page-time.js'
 import type { Coordinator } from '../requests/coordinator.js'
 import type { Failure, Listed, ListRequest, QuorumChoice } from '../requests.js'
 import type { PeerUnavailable, Service } from '../service.js'
-import { timed } from './page-time.js'
 import type { SpareMembers } from './spare-members.js'
 
 export interface ListingDeps {

@@ -36,9 +36,9 @@ import {
   type WatchSubscribe,
 } from '../../wire/messages.js'
 import { WIRE_OF_EXPIRY_REMAINDERS, WIRE_OF_SCANS_IN_MOVES } from '../../wire/versions.js'
-import { PageTime } from '../listing/page-time.js'
 import type { Outbox } from '../peers/outbox.js'
 import { RECORDS } from '../records.js'
+import { PageTime } from '../replica/page-time.js'
 import { type Replica, readEach } from '../replica/replica.js'
 import type { MessageHandlers, PeerUnavailable, Service } from '../service.js'
 import type { Started } from '../startup.js'

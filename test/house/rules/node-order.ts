@@ -8,7 +8,7 @@ import { type Finding, lineAt, type Source } from '../repository.js'
 export const NODE_ORDER: readonly string[] = [
   ['node.ts', 'running.ts', 'views.ts', 'collect-metrics.ts', 'wiring/', 'job-monitor.ts'],
   ['backups/', 'indexes/', 'space/', 'anti-entropy/', 'hints/', 'listing/', 'watch/', 'atomic/', 'trends.ts'],
-  ['requests/', 'documents/'],
+  ['requests/', 'documents/', 'activity/'],
   ['rebalance/', 'health/', 'tombstone-gc/', 'expiry/', 'repair/', 'losses/', 'streaming/'],
   ['identity/', 'membership/', 'joining/', 'buckets/', 'groups/', 'tokens/', 'time/'],
   ['startup.ts', 'replica/', 'peers/'],
