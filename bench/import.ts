@@ -1,9 +1,10 @@
 /** `rotunda import` of a file of records, beside `setMany` of the same records. Each gets new nodes. */
-import { LAUNCHER } from '../test/cluster/run.js'
+
 import { createWriteStream } from 'node:fs'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { connect } from '../src/client/node.js'
+import { LAUNCHER } from '../test/cluster/run.js'
 import { measuredWith } from './backup/command.js'
 import { Cluster } from './harness/cluster.js'
 import * as option from './harness/options.js'

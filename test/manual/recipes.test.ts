@@ -3,11 +3,12 @@
  * rival runs, so no race depends on timing. Each scenario must also find the fault of a naive version.
  * test/cluster/recipes.test.ts kills nodes and processes.
  */
-import { rotunda } from '../cluster/run.js'
+
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import test from 'ava'
 import { type Database, open, type Page } from '../../src/client/node.js'
+import { rotunda } from '../cluster/run.js'
 import { until } from '../cluster/until.js'
 import { cluster, db, n1, n3, times } from './cluster.js'
 import {

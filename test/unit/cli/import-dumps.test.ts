@@ -177,6 +177,7 @@ const CASES: [title: string, file: string, wanted: string | RegExp, flags?: Flag
     '\ufeffkey,"id"\r\n7,1',
     /--key-field key\|1 {"key":"7","id":1}$/,
   ],
+  ['an exported \\N stays text', '\ufeffkey\t"a"\r\nk\t\\N\r\n', 'k {"a":"\\\\N"}', BY_KEY],
 ]
 
 for (const [title, file, wanted, flags] of CASES)

@@ -88,7 +88,8 @@ class Objects {
       const convert = converterOf(type, { name, kind: 'field', mark: decimal, prefersPoint: true }, options)
       const step: Step = (json) => {
         if (json[0] === '"') return convert(JSON.parse(json)) ?? 'null'
-        if (json === 'null' || type === 'json' || (type === 'number' && /^[-\d]/.test(json))) return json
+        if (type === 'json') return convert(json)!
+        if (json === 'null' || (type === 'number' && /^[-\d]/.test(json))) return json
         return json[0] === '[' ? `[${partsOf(json).map(step)}]` : convert(json)!
       }
       this.#converters.set(name, step)

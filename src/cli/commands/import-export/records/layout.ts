@@ -40,7 +40,9 @@ export function layoutOf(sample: string, hasBom: boolean, options: RecordOptions
     throw new Fault(`${name} is an SQL script: write each table as CSV or text, with \\copy or mysql --batch`)
   if (/^(.*\|.*\r?\n-+\+|\+-)[-+]+\r?\n/.test(sample))
     throw new Fault(`${name} is a table drawn for a terminal: write it with psql --csv or mysql --batch`)
-  const isDump = options.dialect === undefined && options.null === undefined && looksLikeDump(sample)
+  // An export has a byte-order mark, and no database writes one.
+  const isDump =
+    !hasBom && options.dialect === undefined && options.null === undefined && looksLikeDump(sample)
   if (isDump)
     notes.say(
       `${name} is read as the text dump of a database: \\N is null, and \\n a line break; --dialect plain keeps backslashes`,
