@@ -133,7 +133,9 @@ export class Forwarder {
       else if (fallback === undefined) done(outcome.failure)
       else {
         const { ring, self } = this.#deps.membership
-        if (!ring.ownersOf(body.rowKey).includes(self)) this.#deps.counts.coordinatedAsFallback++
+        // An owner that takes over an ordered write is no fallback.
+        if (!isOrdered(body) || !ring.ownersOf(body.rowKey).includes(self))
+          this.#deps.counts.coordinatedAsFallback++
         fallback()
       }
     })
