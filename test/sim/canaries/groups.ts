@@ -66,9 +66,9 @@ export const GROUP_CANARIES: readonly Canary[] = [
   ),
   tested(
     'groups-forget-earlier-release',
-    'After an upgrade, the keys of an old bucket are looked for by their group.',
+    'After an upgrade, groups begin although a member has not looked for old buckets.',
     FIRST_USE,
-    'a bucket of an earlier release stays whole and writable, and new ones are grouped',
+    'the first grouped write of an upgraded cluster needs every member, since any may have old rows',
     { file: 'src/protocol/membership/membership.js', find: 'withEarlierRelease(merged)', replace: 'merged' },
   ),
   tested(

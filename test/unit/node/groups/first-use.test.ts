@@ -64,6 +64,13 @@ test('a bucket of an earlier release stays whole and writable, and new ones are 
   t.deepEqual(problemsOf(cluster, ungroupedBuckets), [])
 })
 
+test('the first grouped write of an upgraded cluster needs every member, since any may have old rows', (t) => {
+  const { cluster, restart, n1, n3, fresh } = formed(EARLIER)
+  restart(cluster.hosts)
+  cluster.kill([n3])
+  t.throws(() => fresh.write(n1, ['ann/1']), { message: /QUORUM_UNMET/ })
+})
+
 test('buckets that either release writes during an upgrade stay ungrouped', (t) => {
   const { cluster, restart, n1, n3, old, fresh } = formed()
   const other = new ScriptedBucket(cluster, 'other@grouped')
