@@ -57,6 +57,8 @@ const BENCHMARKS: Readonly<Record<string, readonly [script: string, measures: st
   space: ['space', 'the cost of rotunda usage, the space that comes back, and the room for rotunda compact'],
   engines: ['engines/main', 'the storage engines, without a node'],
   sizes: ['sizes/main', 'a put in one large cluster and in several small ones'],
+  'scale-out': ['scale-out/cost', 'CPU and frames of each kind of call, on 12 members beside 3'],
+  capacity: ['scale-out/throughput', 'calls a second on 3 to 12 nodes, each with a fixed CPU quota'],
   'two-sites': ['two-sites', 'local quorums in two sites: latencies, and bytes over the link'],
   scale: ['scale/main', 'gossip and failure detection by cluster size; rewrites docs/internals/scale.md'],
   membership: ['membership/main', 'a change of membership in a large cluster'],

@@ -16,7 +16,7 @@ const NODES = 3
 export const ROTUNDA = entry('../../../native/rotunda.cjs')
 const READY_MS = 30_000
 /** Extra time for each node, because they join one at a time. */
-const READY_MS_EACH = 5_000
+const READY_MS_EACH = 10_000
 const POLL_MS = 25
 
 export interface ClusterOptions {
@@ -76,7 +76,8 @@ export class Cluster {
   /** Starts the nodes; resolves when each says that it is ready and counts all of them as members. */
   static async start(options: ClusterOptions = {}): Promise<Cluster> {
     const cluster = await Cluster.spawn(options)
-    await Promise.all(cluster.#nodes.map((node) => untilReady(node, cluster)))
+    // Polling all nodes at once would slow the start of a large cluster.
+    for (const node of cluster.#nodes.toReversed()) await untilReady(node, cluster)
     return cluster
   }
 
