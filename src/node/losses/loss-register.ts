@@ -39,7 +39,7 @@ import {
   WIRE_OF_UNSYNCED_LOSSES,
 } from '../../wire/versions.js'
 import type { LossAcknowledgement } from '../administration.js'
-import { GossipedRecord, type Saved } from '../membership/gossiped-record.js'
+import { GossipedRecord, type Saved } from '../peers/gossiped-record.js'
 import { listIn, RECORDS } from '../records.js'
 import type { MessageHandlers, Service } from '../service.js'
 import type { ReopenReport, RowRead, StorageGuard } from '../storage/index.js'

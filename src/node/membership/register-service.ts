@@ -11,10 +11,10 @@ import { CLUSTER_REGISTER, type Register, type RegisterFormat } from '../../prot
 import type { RegisterKnown } from '../../wire/membership.js'
 import type { Message } from '../../wire/messages.js'
 import { WIRE_OF_INDEXES, WIRE_OF_REGISTER } from '../../wire/versions.js'
+import { GossipedRecord, type Saved } from '../peers/gossiped-record.js'
 import { listIn, RECORDS } from '../records.js'
 import type { MessageHandlers, Service } from '../service.js'
 import type { ReopenReport, RowRead, StorageGuard } from '../storage/index.js'
-import { GossipedRecord, type Saved } from './gossiped-record.js'
 
 const TELL_EVERY_MS = 2_000
 

@@ -42,7 +42,7 @@ import {
   WIRE_OF_TOKENS,
 } from '../../wire/versions.js'
 import type { TokenChange } from '../administration.js'
-import { GossipedRecord, type Saved } from '../membership/gossiped-record.js'
+import { GossipedRecord, type Saved } from '../peers/gossiped-record.js'
 import type { Outbox } from '../peers/outbox.js'
 import type { Peers } from '../peers/peers.js'
 import { RECORDS } from '../records.js'
