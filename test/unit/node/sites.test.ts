@@ -381,7 +381,7 @@ test('the words of a bucket are stored as quorums that 0.2.0 knows, and end with
 })
 
 test('a local write crosses the link once, and reaches every owner although the relay cannot pass it on', (t) => {
-  const cluster = ScriptedCluster.inSites('aabb', 20, { n: 4, exchangeEveryMs: 0 })
+  const cluster = ScriptedCluster.inSites('aabb', 20, { n: 4, exchangeEveryMs: 0, gcEveryMs: 0 })
   const [host] = cluster.hosts as [SimHost]
   const isWhole = () =>
     new Set(cluster.hosts.map(({ node }) => (node as RotundaNode).treeRoots().join())).size === 1
