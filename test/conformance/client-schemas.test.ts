@@ -271,6 +271,18 @@ test('an array that the schema sorts gets computed fields only when an edit chan
   t.deepEqual(await stored(), { rate: 3, lines: first.lines.map(({ id }) => ({ id, cost: 3 * id })) })
 })
 
+test('with rerun, a computed field follows concurrent edits of its two parts', async (t) => {
+  const { name, stored } = await opened('documents', TICKET, { due: 'may', wait: 5, lines: [] })
+  const value = new TextEncoder().encode('{"set":{"status":"closed","queue":"closed/may"}}')
+  let other: Promise<unknown> | undefined
+  await db.documents(name, { schema: TICKET, rerun: true }).update('k', async (old) => {
+    other ??= db.call({ op: 'change', bucket: name, key: 'k', value }, true, db.deadline({}))
+    await other
+    return { ...old!, due: 'june' }
+  })
+  t.like(await stored(), { status: 'closed', queue: 'closed/june' })
+})
+
 test('a field that an edit hides from the schema stays stored', async (t) => {
   const schema = v.union([
     v.object({ by: v.literal('post'), city: v.string() }),
