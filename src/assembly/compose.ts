@@ -53,7 +53,7 @@ const AUDIT_FLUSH_MS = 1_000
 /** Fits this process's limits to its memory, and warns if that is too little. */
 function budgetMemory(config: NodeConfig, processes: number, log: Log) {
   const memory = processMemory(processes)
-  fitLimits(memory)
+  fitLimits(memory, config.tls !== undefined)
   const shares = memoryShares(memory)
   const cacheBytes =
     config.cacheBytes === undefined
@@ -135,7 +135,7 @@ export async function composeNode(
     valueBytes: config.valueBytes,
     bounds: {
       keepAliveMs: config.keepAliveMs,
-      clientConnections: Math.min(files.clients, shares.connections),
+      clientConnections: Math.min(files.clients, shares.connections(config.tls !== undefined)),
     },
   })
   return {

@@ -18,7 +18,7 @@ export interface ProcessMemory {
 export interface MemoryShares {
   /** The default size of the row cache, which fills with use. */
   cacheBytes(engine: EngineName): number
-  readonly connections: number
+  connections(hasTls: boolean): number
   /** Keys of tombstones, in V8's heap. */
   readonly tombstoneBytes: number
   /** Each of RocksDB's two write buffers, and its block cache. */
@@ -66,7 +66,7 @@ const HELD_BY_CLIENTS = {
 } satisfies Partial<Record<keyof typeof limits, number>>
 const ROOMY_BYTES = 6 * FULL_BYTES
 
-/** A process takes one connection for this much of its memory. */
+/** A process takes one connection for this much of its memory. TLS doubles what one costs. */
 const BYTES_PER_CONNECTION = 128 * 1024
 const LEAST_CONNECTIONS = 512
 
@@ -93,12 +93,16 @@ export function processMemory(processes = 1): ProcessMemory {
 export function memoryShares({ totalBytes, heapBytes }: ProcessMemory): MemoryShares {
   const eighth = Math.floor(totalBytes / 8)
   const cacheBytes = totalBytes < FULL_BYTES ? shrunk(FULL_BYTES / 8, 4 * MiB, totalBytes) : eighth
-  const connections = Math.floor((totalBytes - FIXED_BYTES) / BYTES_PER_CONNECTION)
+  const connections = (totalBytes - FIXED_BYTES) / BYTES_PER_CONNECTION
   return {
     cacheBytes: (engine) =>
       engine === 'memory' ? Math.min(limits.storageCacheOfMemoryBytes, cacheBytes) : cacheBytes,
     engineBufferBytes: shrunk(limits.writeBufferBytes.most, limits.writeBufferBytes.least, totalBytes),
-    connections: Math.min(limits.clientConnections, Math.max(LEAST_CONNECTIONS, connections)),
+    connections: (hasTls) =>
+      Math.min(
+        limits.clientConnections,
+        Math.max(LEAST_CONNECTIONS, Math.floor(connections / (hasTls ? 2 : 1))),
+      ),
     tombstoneBytes: Math.min(shrunk(limits.tombstoneBytes, 4 * MiB, totalBytes), Math.floor(heapBytes / 8)),
   }
 }
@@ -115,7 +119,7 @@ function shrunk(
 }
 
 /** Fits `limits` to the memory. They belong to the process, as its memory does. Call it before a node is made. */
-export function fitLimits(memory: ProcessMemory): void {
+export function fitLimits(memory: ProcessMemory, hasTls = false): void {
   const { totalBytes } = memory
   const sizes = (least: Record<string, number>, fullFromBytes: number) =>
     Object.entries(least).map(([name, leastMiB]) => [
@@ -129,7 +133,7 @@ export function fitLimits(memory: ProcessMemory): void {
   ])
   Object.assign(limits, Object.fromEntries(fitted), {
     heldRowBytes: Object.fromEntries(held),
-    lockWaiters: Math.min(FULL_LIMITS.lockWaiters, Math.floor(memoryShares(memory).connections / 2)),
+    lockWaiters: Math.min(FULL_LIMITS.lockWaiters, Math.floor(memoryShares(memory).connections(hasTls) / 2)),
   })
 }
 

@@ -30,6 +30,13 @@ test('buffers, queues and budgets shrink with little memory', (t) => {
   )
 })
 
+test('a small process takes fewer connections, and half as many with TLS', (t) => {
+  const connections = (hasTls: boolean) =>
+    [64, 256, 1024, 8192].map((mib) => memoryShares(having(mib * MiB)).connections(hasTls))
+  t.deepEqual(connections(false), [512, 1_024, 7_168, 10_000])
+  t.deepEqual(connections(true), [512, 512, 3_584, 10_000])
+})
+
 test('memoryShortage names too little memory, and a row cache that leaves too little', (t) => {
   t.regex(memoryShortage(having(128 * MiB), 0)!, /has 128 MiB .* needs 256 MiB/)
   t.regex(memoryShortage(having(256 * MiB), 128 * MiB)!, /--cache-bytes takes 128 MiB of the 256 MiB/)
