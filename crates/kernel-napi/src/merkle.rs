@@ -85,7 +85,7 @@ pub fn merkle_split(handle: u32, bits: u32, mut out: BufferSlice) -> i32 {
     length_or_code(FOREST.with_borrow_mut(|forest| {
         let children = forest.split(handle, bits)?;
         let target = out.get_mut(..children.len() * 8).ok_or(Fault::OutTooSmall)?;
-        for (place, (number, child)) in target.chunks_exact_mut(8).zip(&children) {
+        for (place, (number, child)) in target.as_chunks_mut::<8>().0.iter_mut().zip(&children) {
             place[..4].copy_from_slice(&number.to_le_bytes());
             place[4..].copy_from_slice(&child.to_le_bytes());
         }
@@ -115,7 +115,9 @@ pub fn merkle_differ(handle: u32, level: u32, first: u32, theirs: &[u8], mut out
     length_or_code(found.and_then(|found| {
         let target = out.get_mut(..found * 4).ok_or(Fault::OutTooSmall)?;
         target
-            .chunks_exact_mut(4)
+            .as_chunks_mut::<4>()
+            .0
+            .iter_mut()
             .zip(&numbers)
             .for_each(|(place, number)| place.copy_from_slice(&number.to_le_bytes()));
         Ok(found)

@@ -58,7 +58,7 @@ pub fn open(keys: &[u8], buffer: &mut [u8], start: usize, text_bytes: usize) -> 
     let mac_at = start + length.checked_sub(DIGEST_BYTES)?;
     let id_at = start + VERSION_BYTES;
     let id = buffer.get(id_at..mac_at)?.get(..KEY_ID_BYTES)?;
-    let named = keys.chunks_exact(TOKEN_KEY_BYTES).find(|key| &key[..KEY_ID_BYTES] == id)?;
+    let named = keys.as_chunks::<TOKEN_KEY_BYTES>().0.iter().find(|key| &key[..KEY_ID_BYTES] == id)?;
     let key = named[KEY_ID_BYTES..].try_into().ok()?;
     let (sealed, rest) = buffer.split_at(mac_at);
     digest::mac_matches(key, sealed, rest.get(..DIGEST_BYTES)?).then_some(mac_at)

@@ -150,7 +150,8 @@ fn whoever_meets_first_they_end_alike() {
         let left = Object::decode(&replicas[0]).expect("an object");
         let latest = left.siblings.iter().any(|sibling| sibling.wall_ms == 8);
         assert!(latest, "seed {seed}: nobody had seen the latest");
-        let is_copy = |a: &[u8]| left.siblings.iter().any(|b| b.seen().chunks_exact(8).any(|seen| seen == a));
+        let is_copy =
+            |a: &[u8]| left.siblings.iter().any(|b| b.seen().as_chunks::<8>().0.iter().any(|seen| seen == a));
         assert!(!left.siblings.iter().any(|a| is_copy(a.fingerprint())), "seed {seed}");
     }
 }

@@ -261,7 +261,7 @@ impl Tree {
     ) -> Result<usize, Fault> {
         let nodes = self.level(level, first, count)?;
         let target = out.get_mut(..nodes.len() * NODE_BYTES).ok_or(Fault::OutTooSmall)?;
-        for (place, node) in target.chunks_exact_mut(NODE_BYTES).zip(nodes.iter()) {
+        for (place, node) in target.as_chunks_mut::<NODE_BYTES>().0.iter_mut().zip(nodes.iter()) {
             place.copy_from_slice(&node.to_be_bytes());
         }
         Ok(target.len())

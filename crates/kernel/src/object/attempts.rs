@@ -47,7 +47,7 @@ pub struct Prunable<'a> {
 }
 
 fn each(fingerprints: &[u8]) -> impl Iterator<Item = &[u8]> {
-    fingerprints.chunks_exact(FINGERPRINT_BYTES)
+    fingerprints.as_chunks::<FINGERPRINT_BYTES>().0.iter().map(|one| one.as_slice())
 }
 
 fn holds(fingerprints: &[u8], one: &[u8]) -> bool {

@@ -211,7 +211,7 @@ fn is_known(write: &Write<'_>, siblings: &[Sibling<'_>], operations: &[u8]) -> b
     }
     let replaced = || {
         let hash = operation_hash(write.operation);
-        operations.chunks_exact(OPERATION_HASH_BYTES).any(|known| known == hash)
+        operations.as_chunks::<OPERATION_HASH_BYTES>().0.contains(&hash)
     };
     siblings.iter().any(|s| s.operation == write.operation) || (write.operation_is_clients && replaced())
 }
@@ -262,8 +262,8 @@ pub(super) fn remember_replaced<'x, 'a: 'x>(
         operations.extend_from_slice(&hash);
     }
     let fresh = operations.len();
-    for hash in known.chunks_exact(OPERATION_HASH_BYTES) {
-        let again = operations[..fresh].chunks_exact(OPERATION_HASH_BYTES).any(|new| new == hash);
+    for hash in known.as_chunks::<OPERATION_HASH_BYTES>().0 {
+        let again = operations[..fresh].as_chunks::<OPERATION_HASH_BYTES>().0.contains(hash);
         if !again && operations.len() < MAX_OPERATIONS * OPERATION_HASH_BYTES {
             operations.extend_from_slice(hash);
         }
