@@ -40,8 +40,11 @@ const UNTYPED = `declare module 'rate-limiter-flexible/lib/RateLimiterStoreAbstr
 
 /** Its programs take arguments and input, so test/hosts/tutorial.test.ts runs them. */
 const TUTORIAL = 'docs/tutorial.md'
-/** Each of these has one sample in Python: test/hosts/atomic-manual.test.ts and test/examples/generated-client.ts run them. */
-const PAGES_WITH_PYTHON = ['docs/atomic.md', 'docs/http.md']
+/** test/hosts/atomic-manual.test.ts and test/examples/generated-client.ts run these samples. */
+const IN_OTHER_LANGUAGES = [
+  ['docs/atomic.md', 'python'],
+  ...['go', 'java', 'python'].map((language) => ['docs/other-languages.md', language]),
+]
 /** The languages of commands, output and configuration. */
 const NO_PROGRAMS = ['sh', 'console', 'text', 'json', 'yaml', 'nginx', 'haproxy']
 
@@ -90,10 +93,7 @@ test('no page has a program that is not taken for a sample', () => {
     assert.equal(languages.filter((one) => one === 'js' || one === 'ts').length, samplesOf(page).length, page)
     return languages.filter((one) => !['js', 'ts', ...NO_PROGRAMS].includes(one)).map((one) => [page, one])
   })
-  assert.deepEqual(
-    others,
-    PAGES_WITH_PYTHON.map((page) => [page, 'python']),
-  )
+  assert.deepEqual(others, IN_OTHER_LANGUAGES)
 })
 
 test('each frame fits exactly one sample', () => {
