@@ -399,7 +399,7 @@ for (const [field, most, code, of] of lengths) {
 
 test('who takes nothing of its answers is cut off after a minute, whatever it goes on saying', async (t) => {
   let laterMs = 0
-  const clock = { monotonicMs: () => performance.now() + laterMs, wallMs: () => Date.now() }
+  const clock = { monotonicMs: () => laterMs, wallMs: () => Date.now() }
   const { server, client } = await opened(t, BINARY_PROTOCOL, { clock })
   await client.ask({ op: 'put', bucket: 'b', key: 'k', value: Buffer.alloc(limits.valueBytes, 1) })
   client.socket.pause()
