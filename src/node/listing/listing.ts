@@ -23,7 +23,7 @@ import { placerOf, positionBounds } from '../../protocol/indexes/query.js'
 import { isGroupedPosition, isOneTerm, keyAt } from '../../protocol/indexes/terms.js'
 import { type Count, countedOwners, digestToAsk } from '../../protocol/membership/cutovers.js'
 import { type Membership, propertiesOf } from '../../protocol/membership/membership.js'
-import { type Scope, scanQuorumOf, scopeOf } from '../../protocol/membership/scope.js'
+import { isMoving, type Scope, scanQuorumOf, scopeOf } from '../../protocol/membership/scope.js'
 import type { ListIndex, ListKeys, ListRange } from '../../wire/messages.js'
 import {
   WIRE_OF_CONFLICT_MARKS,
@@ -84,6 +84,8 @@ interface Round {
   readonly page: Page
   /** The values that have arrived for its page. */
   heldBytes: number
+  /** From then on it waits only for a quorum. */
+  readonly patientUntilMs: number
 }
 
 /** The members that a listing asks. At `local` these are the zone's, and all owners of the partitions that it lacks. */
@@ -100,6 +102,8 @@ function askedOf(scope: Scope, members: Asked['members'], voters: Asked['voters'
 const NOTHING = new Uint8Array(0)
 /** Each further round asks for this many times as many keys. */
 const ROUND_GROWTH = 4
+/** While partitions move, all members are asked, and those that copy rows can be far slower than the others. */
+const STRAGGLER_MS = 200
 
 const NO_ATOMIC_R: Failure = {
   status: 'error',
@@ -189,6 +193,8 @@ export class Listing implements Service {
         this.#beginRound(page)
       }
     }
+    for (const [id, { patientUntilMs }] of [...this.#rounds])
+      if (nowMs >= patientUntilMs) this.#run(id, (machine, out) => machine.leaveStragglers(out))
     for (const [id, { machine, page }] of [...this.#rounds])
       if (nowMs >= machine.deadlineMs) this.#run(id, (_, out) => machine.expire(out))
       else if (nowMs >= (page.halfTimeMs + machine.deadlineMs) / 2)
@@ -233,7 +239,11 @@ export class Listing implements Service {
       partitionOf: (key) =>
         scope.partition === undefined ? ring.partitionOf(rowKeyIn(membership, bucket, key)) : 0,
     })
-    this.#rounds.set(id, { machine, page, heldBytes: page.bytes })
+    // The values of a straggler are read by key, which only a short page can afford.
+    const isShort = !needsValues(page.request) || page.request.limit <= limits.listPageKeysDefault
+    const mayLeave = isMoving(scope) && isShort && !conflicts && !page.request.precedesWrites
+    const patientUntilMs = mayLeave ? clock.monotonicMs() + STRAGGLER_MS : Number.POSITIVE_INFINITY
+    this.#rounds.set(id, { machine, page, heldBytes: page.bytes, patientUntilMs })
     this.#heldBytes += page.bytes
     this.#run(id, (_, out) => machine.start(out))
   }

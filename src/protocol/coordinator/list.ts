@@ -169,6 +169,14 @@ export class ListMachine {
     if (this.#awaited.size === 0) this.#gather(out)
   }
 
+  /** Goes on without the members that have not answered yet, if the others are enough. */
+  leaveStragglers(out: ListEffect[]): void {
+    if (this.#closed || this.#awaited.size === 0) return
+    if (this.#shortfall(this.#counts, { ...this.#task, ...this.#recount() }) !== undefined) return
+    this.#awaited.clear()
+    this.#gather(out)
+  }
+
   keyRead(
     key: Uint8Array,
     outcome: { readonly status: 'ok'; readonly object: Uint8Array | undefined } | Failure,
@@ -215,11 +223,15 @@ export class ListMachine {
 
   readonly #counts = (member: string): boolean => this.#pages.get(member)?.incomplete === false
 
-  #gather(out: ListEffect[]): void {
-    const { members, voters: asked, r, limit, conflicts, query } = this.#task
+  #recount(): Pick<ListTask, 'voters' | 'halfOf'> | undefined {
     const reports = new Map<string, Uint8Array>()
     for (const [member, { state }] of this.#pages) if (this.#counts(member)) reports.set(member, state)
-    const recounted = this.#task.recount?.(reports)
+    return this.#task.recount?.(reports)
+  }
+
+  #gather(out: ListEffect[]): void {
+    const { members, voters: asked, r, limit, conflicts, query } = this.#task
+    const recounted = this.#recount()
     if (recounted !== undefined) this.#task = { ...this.#task, ...recounted }
     const failure = recounted === undefined && members.every(this.#counts) ? undefined : this.#failure()
     // Enough have answered, but not of one list. Gossip will end that.
@@ -254,8 +266,8 @@ export class ListMachine {
     return { status: 'error', code: 'QUORUM_UNMET', message: TOO_FEW_TO_READ, numbers }
   }
 
-  #shortfall(counts: (member: string) => boolean): Shortfall | undefined {
-    const { voters, r, halfOf = [] } = this.#task
+  #shortfall(counts: (member: string) => boolean, task = this.#task): Shortfall | undefined {
+    const { voters, r, halfOf = [] } = task
     const short = halfOf.filter((owners) => !isHalf(owners.filter(counts).length, owners.length))
     return shortfallOf(short, r, counts) ?? shortfallOf(voters, r, counts)
   }

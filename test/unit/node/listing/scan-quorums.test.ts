@@ -35,6 +35,20 @@ test('pages and watches go on while members have heard of different cutovers', (
   t.is(refusals, 0)
 })
 
+test('a page does not wait for a joining node that is slow to answer', (t) => {
+  const cluster = ScriptedCluster.formed(4, {}, 3)
+  const [n1, , , joiner] = cluster.hosts as [SimHost, SimHost, SimHost, SimHost]
+  const plain = new ScriptedBucket(cluster, 'b')
+  plain.write(n1, KEYS)
+  cluster.filter(({ type }, from) => from === joiner && (type === 'keyPage' || type === 'treeRootsFound'))
+  cluster.start([joiner])
+  cluster.until('moving', () => n1.node!.cluster().transfers > 0)
+  cluster.wait(1_000)
+  const beganMs = cluster.timeline.nowMs
+  t.deepEqual(plain.list(n1, '', { values: true }), KEYS)
+  t.true(cluster.timeline.nowMs - beganMs < 600)
+})
+
 /** One partition that moves from a b c to d e f, in a view at one of the steps. */
 function view(step: 'copying' | 'cut over' | 'done'): Ring {
   const owners = [...(step === 'copying' ? 'abc' : 'def')]
