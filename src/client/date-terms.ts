@@ -14,8 +14,8 @@ import { type Listable, Listing, type PageOptions } from './listing.js'
 import type { Fields, RawVersion } from './transport/target.js'
 import { ValueCoder } from './value-coder.js'
 
-/** The text of `toISOString`, another ISO text in UTC, or a number that counts this many milliseconds. */
-type Form = 'iso' | 'utc' | number
+/** The text of `toISOString`, another ISO text in UTC, that with a space for the T, or a number with this unit in ms. */
+type Form = 'iso' | 'utc' | 'sql' | number
 
 type Dates = readonly (readonly [condition: string, date: Date])[]
 
@@ -24,7 +24,7 @@ type Probe = readonly [conditions: Fields | undefined, options?: PageOptions]
 
 /** It may go on, as a combined field does. */
 const ISO = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z/
-const UTC = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|\+00:?(00)?)$/
+const UTC = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?(Z|\+00:?(00)?)$/
 const UNITS_MS = [1, 1_000]
 /** The texts that begin with a digit. */
 const DIGITS = { from: '0', below: ':' }
@@ -66,17 +66,23 @@ export class TimeField {
   async termsOf(dates: Dates): Promise<Fields> {
     const forms = await this.#forms(dates)
     const unitMs = forms.find((form) => typeof form === 'number')
-    if (unitMs && forms.some((form) => form !== unitMs)) this.#refuse('it holds times in several forms')
+    const isSql = forms.includes('sql')
+    // The client may have written times with a T among the imported ones. They sort wrongly on the day of a bound.
+    if (isSql && dates[0]![0] !== 'equals')
+      forms.push(
+        ...(await this.#found(dates.map(([, date]) => [{ startsWith: date.toJSON().slice(0, 11) }]))),
+      )
+    if ((unitMs || isSql) && new Set(forms).size > 1) this.#refuse('it holds times in several forms')
     return jsonTerms(
       dates.map(([condition, date]) => {
         if (unitMs) return [condition, +date / unitMs]
         // After the year 9999 it begins with a plus, which sorts before all digits.
         const text = date.toJSON()
         if (text[0] === '+' && condition !== 'equals') return [condition, DIGITS.below]
-        if (!forms.includes('utc')) return [condition, text]
+        if (!isSql && !forms.includes('utc')) return [condition, text]
         if (condition === 'equals' || +date % 1_000)
           this.#refuse('its texts can only be found by a range of whole seconds')
-        return [condition, text.slice(0, 19)]
+        return [condition, text.slice(0, 19).replace('T', isSql ? ' ' : 'T')]
       }),
     )
   }
@@ -177,7 +183,7 @@ export class TimeField {
       if (!/\d/.test(text)) return []
       const form =
         typeof term === 'string'
-          ? (ISO.test(term) && 'iso') || (UTC.test(term) && 'utc')
+          ? (ISO.test(term) && 'iso') || (UTC.test(term) && (term[10] === 'T' ? 'utc' : 'sql'))
           : typeof term === 'number' &&
             UNITS_MS.find((unitMs) => shown.some((one) => isDate(one) && Math.abs(+one - term * unitMs) < 2))
       return form || this.#refuse(`the key ${key} has ${text.slice(0, 50)} there`)

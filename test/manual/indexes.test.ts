@@ -64,7 +64,8 @@ test.serial('a Date finds what a schema has stored as text, milliseconds or seco
 
 test.serial('a Date is refused for times in a form that it would miss', async (t) => {
   const forms = [
-    '2030-03-02 10:00:00+00',
+    '2030-03-02 10:00:00',
+    '2030-03-02 11:00:00+01',
     '2030-03-02T11:00:00+01:00',
     '2030-03-02',
     timeOn(2).toUTCString(),
@@ -99,6 +100,17 @@ test.serial('a Date finds other ISO texts in UTC by whole seconds, and not by eq
   })
   t.is(await keysOf(index, DAY_2), 'a b')
   await t.throwsAsync(index.page({ equals: DAY_2.from }), REFUSED)
+})
+
+test.serial('a Date finds the UTC times of SQL, until an ISO text stands among them', async (t) => {
+  const index = await indexed('sql-times', {
+    a: '2030-03-01 23:59:59.5+00',
+    b: '2030-03-02 00:00:00+00',
+    c: '2030-03-03 00:00:00+00',
+  })
+  t.is(await keysOf(index, DAY_2), 'b')
+  await db.bucket('sql-times').set('d', { v: timeOn(2).toJSON() })
+  await t.throwsAsync(index.page(DAY_2), REFUSED)
 })
 
 test.serial('a Date is refused under a codec that no index reads', async (t) => {
