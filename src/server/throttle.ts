@@ -7,6 +7,7 @@
  *
  * The requests of the loop wait for a pause, and then begin together and in order. The pause follows the load of the
  * main thread, and has a bound. So nothing fails for it, and traffic that does not wait for answers keeps its rate.
+ * Long pages begin one for each pause, because a few of them together keep the node busy until the next one.
  */
 import { compareShort } from '../common/bytes.js'
 import type { Failure } from '../common/errors.js'
@@ -23,8 +24,12 @@ const EASED = 0.25
 /** A loop makes this share of the recent load, and at first at least this much, in small requests. */
 const LOOP_SHARE = 0.75
 const LOOP_LOAD = 100
+/** The pause itself lowers that share, which must not end it. */
+const SLOWED_SHARE = 0.25
 /** Other callers count from about this many requests a second. A monitor sends fewer. */
 const OTHER_REQUESTS = 2
+/** A request waits for about this share of its time at most. */
+const WAIT_SHARE = 0.25
 
 /** Atomic keys and locks are left out: many wait for one of them by design. */
 const PLAIN = new Set<Operation>(['get', 'put', 'delete', 'touch', 'change', 'list'])
@@ -74,7 +79,7 @@ export class Throttle {
   #loopLoad = 0
   #otherRequests = 0
   /** Each holds an in-flight slot, which bounds their number. */
-  readonly #waiting: (() => void)[] = []
+  readonly #waiting: { readonly latestMs: number; begin(): void }[] = []
   #timer: NodeJS.Timeout | undefined
 
   constructor(deps: ThrottleDeps) {
@@ -102,28 +107,43 @@ export class Throttle {
     if (this.pauseMs === 0 || !isOf(this.#suspect, request)) return start(done)
     const { clock } = this.#deps
     const deadlineMs = request.given!.deadlineMs!
-    if (this.#waiting.length === 0) this.#timer = setTimeout(() => this.#release(), this.pauseMs)
-    this.#waiting.push(() => {
+    if (this.#waiting.length === 0) this.#pause()
+    const begin = () => {
       try {
         if (clock.monotonicMs() < deadlineMs) start(done)
         else done(TOO_LATE)
       } catch (error) {
         done(this.#deps.failureOf(request.operation, error))
       }
-    })
-    if (deadlineMs - clock.monotonicMs() < 4 * this.pauseMs) this.#release()
+    }
+    const nowMs = clock.monotonicMs()
+    const mostMs = WAIT_SHARE * (deadlineMs - nowMs)
+    this.#waiting.push({ latestMs: nowMs + mostMs, begin })
+    if (mostMs < this.pauseMs) this.#release()
   }
 
-  #release(): void {
+  #pause(): void {
+    this.#timer = setTimeout(() => {
+      const isPages = this.pauseMs > 0 && this.#suspect?.subject === '' && this.#suspect.key === undefined
+      if (!isPages) return this.#release()
+      const nextMs = this.#deps.clock.monotonicMs() + this.pauseMs
+      this.#release(Math.max(1, 1 + this.#waiting.findLastIndex(({ latestMs }) => latestMs < nextMs)))
+    }, this.pauseMs)
+  }
+
+  #release(count = this.#waiting.length): void {
     clearTimeout(this.#timer)
-    for (const begin of this.#waiting.splice(0)) begin()
+    const released = this.#waiting.splice(0, count)
+    if (this.#waiting.length > 0) this.#pause()
+    for (const { begin } of released) begin()
   }
 
   #adjust(nowMs: number): void {
     const busyMs = this.#deps.busyMs()
     const busy = (busyMs - this.#busyMs) / (nowMs - this.#sinceMs)
     const decay = 0.5 ** ((nowMs - this.#sinceMs) / INTERVAL_MS)
-    const harms = this.#loopLoad > LOOP_SHARE * this.#load && this.#otherRequests >= OTHER_REQUESTS
+    const share = this.pauseMs > 0 ? SLOWED_SHARE : LOOP_SHARE
+    const harms = this.#loopLoad > share * this.#load && this.#otherRequests >= OTHER_REQUESTS
     const mostMs = this.#suspect?.key === undefined ? limits.loopPauseMs : limits.hotKeyPauseMs
     if (this.pauseMs > 0) {
       const factor = harms ? Math.min(2, Math.max(0.75, busy / EASED)) : decay

@@ -82,3 +82,15 @@ test('a delayed request does not begin after its deadline, and one that throws i
   time.nowMs = HOT.given.deadlineMs
   t.like(await late, { code: 'TIMEOUT', begun: false })
 })
+
+test('long pages begin one for each pause, until they have waited for a quarter of their time', async (t) => {
+  const page = request('list', 500)
+  const { throttle, time } = played(() => page)
+  let begun = 0
+  const pages = [1, 2, 3].map(() => new Promise((end) => throttle.begin(page, (done) => done(++begun), end)))
+  await pages[0]
+  t.is(begun, 1)
+  time.nowMs += page.given.deadlineMs / 4
+  await pages[1]
+  t.is(begun, 3)
+})
