@@ -149,6 +149,8 @@ test('the retry of a delete with a context succeeds beside a concurrent change',
 
 test('through any node, only the last of the sets that share a write gets a context that covers it', (t) => {
   const cluster = ScriptedCluster.formed(4)
+  // Until latencies are measured, the first owner may look distant, and forwarded sets go to several owners.
+  cluster.wait(5_000)
   for (const { node, clock, name } of cluster.hosts) {
     const outcomes: (Written | Failure)[] = []
     const changes = [{ set: { n: null } }, ...[1, 2, 3].map((n) => ({ replaceAll: { n } }))]
