@@ -229,7 +229,8 @@ inChromium('keys change on screen without polling, and an edit survives that (ne
     const before = await page.run(time)
     await until('the node pushes its state', async () => (await page.run(time)) !== before)
   }
-  await tick()
+  // After two quick changes the page pauses, and then reads the key once more.
+  for (let ticks = 0; ticks < 3; ticks++) await tick()
   sent.length = 0
   await tick()
   await tick()
@@ -333,7 +334,10 @@ inChromium('the list of keys takes a range or a query, and shows values (needs C
   await untilText(page, '.looked-up', /has no keys in this range/)
 
   for (const [key, status] of Object.entries({ x: 'paid', y: 'open', z: 7, 'acme/1': 'new' }))
-    await fetch(`${node.url}/v1/kv/shop/${key}`, { method: 'PUT', body: JSON.stringify({ status }) })
+    await fetch(`${node.url}/v1/kv/shop/${encodeURIComponent(key)}`, {
+      method: 'PUT',
+      body: JSON.stringify({ status }),
+    })
   for (const grouped of [false, true])
     await fetch(`${node.url}/v1/buckets/shop/indexes/status?grouped=${grouped}`, { method: 'PUT' })
   await type(page, '#look-up-bucket', 'shop')
