@@ -50,7 +50,8 @@ test('mysql: is there a server?', (t) => {
 
 if (MYSQLD !== undefined)
   engineSuite('mysql', async () => {
-    server ??= MysqlServer.start()
+    // The tests of other engines can hold up this process in the middle of a handshake.
+    server ??= MysqlServer.start(['--connect-timeout=120'])
     const { socket } = await server
     const place = { address: { socketPath: socket }, user: 'root', password: '', database: 'rotunda' }
     return { engine: new MysqlEngine({ server: place, table: `t${tables++}`, durable: true }) }

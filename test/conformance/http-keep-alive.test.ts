@@ -198,7 +198,8 @@ test('a body is taken in whatever pieces it comes', async (t) => {
   t.deepEqual(statusesIn(both.received), ['204', '404', '200'])
 })
 
-test('a head whose body never comes is refused, or forgotten with its connection', async (t) => {
+// Serial, because the other tests can hold up the event loop for longer than its timeout.
+test.serial('a head whose body never comes is refused, or forgotten with its connection', async (t) => {
   const server = await TestServer.during(t, {
     bounds: { requestTimeoutMs: 300, headTimeoutMs: 300, requestTimeoutCheckMs: 50 },
   })
