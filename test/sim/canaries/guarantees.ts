@@ -80,7 +80,7 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
     'removal-trusts-fallbacks',
     'The removal of a field succeeds because fallbacks know nothing of the document.',
     'removals work as the table says',
-    { file: 'src/node/documents/change-writer.js', find: 'document.unread ??', replace: '' },
+    { file: 'src/protocol/documents/change-machine.js', find: 'this.ownersRead === 0', replace: 'false' },
   ),
   'calls in a bucket with `sloppy: false`': unavailable(
     'strict-bucket-is-sloppy',
