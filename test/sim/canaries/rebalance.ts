@@ -257,9 +257,9 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/node/requests/forwarder.js',
-        find: 'forwardedChoice(write.w)',
+        find: 'const body = forwardBody(write, context);',
         replace:
-          'forwardedChoice(write.w) || Math.floor(Math.min(...[placement.owners, ...(placement.others ?? [])].map(({ length }) => length)) / 2) + 1',
+          'const body = forwardBody(write, context); body.w ||= Math.floor(Math.min(...[placement.owners, ...(placement.others ?? [])].map(({ length }) => length)) / 2) + 1;',
       },
     ],
   },
