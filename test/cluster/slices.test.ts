@@ -33,6 +33,8 @@ const governor = new Governor(0, { least: 1e9, most: 1e9, windowMs: 500, longest
 
 /** The CPU time of this thread. */
 function cpuMs(): number {
+  // Linux updates the figure at each tick, which may be 4 ms apart, and when a thread asks for its usage.
+  process.cpuUsage()
   return Number(readFileSync(CPU_TIME, 'latin1').split(' ')[0]) / 1e6
 }
 
