@@ -23,12 +23,33 @@ export function sealRowKey(rowKey: Uint8Array): number {
  * A node calls `rowKeyIn`, which knows the buckets that are not grouped despite their names.
  */
 export function makeRowKey(bucket: Uint8Array, key: Uint8Array, byGroup = isGroupedBucket(bucket)): Buffer {
+  const rowKey = unsealedRowKey(bucket, key)
+  const group = byGroup ? groupOfKey(key) : undefined
+  sealRowKey(group === undefined ? rowKey : rowKey.subarray(0, KEY_HEAD_BYTES + bucket.length + group.length))
+  return rowKey
+}
+
+/** `makeRowKey` of each key. A run of keys of one group is hashed once. */
+export function makeRowKeys(bucket: Uint8Array, keys: readonly Uint8Array[], byGroup: boolean): Buffer[] {
+  let group: Uint8Array | undefined
+  let sealed: Buffer
+  return keys.map((key) => {
+    if (!group?.every((byte, at) => key[at] === byte)) {
+      group = byGroup ? groupOfKey(key) : undefined
+      sealed = makeRowKey(bucket, key, byGroup)
+      return sealed
+    }
+    const rowKey = unsealedRowKey(bucket, key)
+    rowKey.writeUInt16BE(sealed.readUInt16BE())
+    return rowKey
+  })
+}
+
+function unsealedRowKey(bucket: Uint8Array, key: Uint8Array): Buffer {
   const rowKey = Buffer.allocUnsafe(KEY_HEAD_BYTES + bucket.length + key.length)
   rowKey[2] = wholeNumber('bucket length', bucket.length, 0, MAX_BUCKET_BYTES)
   rowKey.set(bucket, KEY_HEAD_BYTES)
   rowKey.set(key, KEY_HEAD_BYTES + bucket.length)
-  const group = byGroup ? groupOfKey(key) : undefined
-  sealRowKey(group === undefined ? rowKey : rowKey.subarray(0, KEY_HEAD_BYTES + bucket.length + group.length))
   return rowKey
 }
 

@@ -2,11 +2,11 @@
 
 import { latin1 } from '../../common/bytes.js'
 import { limits } from '../../common/limits.js'
-import { DIGEST_BYTES, liveCount, objectDigest, versionDigest } from '../../kernel/index.js'
+import { DIGEST_BYTES, liveCount, makeRowKeys, objectDigest, versionDigest } from '../../kernel/index.js'
 import type { Clock } from '../../ports/clock.js'
 import { senderOf } from '../../protocol/coordinator/list.js'
 import { showsConflict, visibleVersions } from '../../protocol/documents/versions.js'
-import { rowKeyIn } from '../../protocol/groups/layout.js'
+import { placesByGroup, rowKeyIn } from '../../protocol/groups/layout.js'
 import { indexName } from '../../protocol/indexes/definitions.js'
 import { isGroupedPosition, keyAt } from '../../protocol/indexes/terms.js'
 import { cutoverReport, mayScan } from '../../protocol/membership/cutovers.js'
@@ -123,8 +123,10 @@ export class KeyLister implements Service {
     { ring: began, time }: Scan,
   ): void {
     const { membership, reply } = this.#deps
-    const rowKeys = page.keys.map((key) =>
-      rowKeyIn(this.#deps.membership, bucket, isQuery ? keyAt(key) : key),
+    const rowKeys = makeRowKeys(
+      bucket,
+      isQuery ? page.keys.map(keyAt) : page.keys,
+      placesByGroup(membership, bucket),
     )
     const met = isQuery ? new Set<string>() : undefined
     const stateOf = this.#statesIn(bucket, valueBytes > 0)

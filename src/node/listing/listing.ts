@@ -118,7 +118,7 @@ function needsRanges({ start, end, reverse, values }: ListRequest): boolean {
 
 export class Listing implements Service {
   readonly #deps: ListingDeps
-  readonly #rounds = new Map<number, Round>()
+  #rounds = new Map<number, Round>()
   /** The sum of their `heldBytes`. */
   #heldBytes = 0
   /** Pages whose round failed because members had different rings. They are retried after a pause. */
@@ -182,6 +182,8 @@ export class Listing implements Service {
   }
 
   tick(nowMs: number): void {
+    // An old Map keeps deleted rounds alive, with all their values (see `ConversationTable`). That took a tenth of a page.
+    if (this.#rounds.size > 0) this.#rounds = new Map(this.#rounds)
     const again = this.#again
     this.#again = []
     for (const page of again) {

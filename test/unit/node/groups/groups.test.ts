@@ -2,7 +2,7 @@
 import test from 'ava'
 import { groupOfListing, Topology } from '../../../../src/client/transport/topology.js'
 import { groupOfRange } from '../../../../src/common/groups.js'
-import { makeRowKey } from '../../../../src/kernel/index.js'
+import { makeRowKey, makeRowKeys } from '../../../../src/kernel/index.js'
 import { atomicBucket } from '../../../../src/protocol/atomic/key-space.js'
 import { ALL_TERMS } from '../../../../src/protocol/indexes/terms.js'
 import { partitionOfKey } from '../../../sim/check/final-check.js'
@@ -53,6 +53,18 @@ test('nodes and clients place a key of a grouped bucket by the hash of its group
     }
   t.deepEqual(groupOfListing({ bucket: 'a@grouped', prefix: 'a/1' }), Uint8Array.of(0x61, 0x2f))
   t.is(groupOfListing({ bucket: 'a', prefix: 'a/1' }), undefined)
+})
+
+test('the row keys of a page are those of its single keys', (t) => {
+  const bucket = Buffer.from('a@grouped')
+  const keys = ['a', 'a/', 'a/1', 'a/b/2', 'a', 'ab/1', 'ab/2', '/', '/1', 'a/3'].map((key) =>
+    Buffer.from(key),
+  )
+  for (const byGroup of [true, false])
+    t.deepEqual(
+      makeRowKeys(bucket, keys, byGroup),
+      keys.map((key) => makeRowKey(bucket, key, byGroup)),
+    )
 })
 
 test('a query of a grouped index asks two owners of its group, and needs no other member', (t) => {
