@@ -7,6 +7,9 @@ import { atEnd } from '../harness/run.js'
 import { eventually } from '../peers/programs.js'
 import { type Database, type Fields, PAGE_RECORDS, type Plan, TIMEOUT_MS } from './database.js'
 
+/** A prefix is one group, as it is one partition in Cassandra. */
+const RECORDS = 'records@grouped'
+
 export async function startRotunda(
   { nodes, tables, hasSmallCaches }: Plan,
   options: ClusterOptions = {},
@@ -19,7 +22,7 @@ export async function startRotunda(
   const cluster = await Cluster.start({ ...options, nodes, moreArguments })
   for (const url of cluster.urls) {
     await eventually(() => request(`${url}/health/settled`))
-    for (const bucket of ['records', 'orders'])
+    for (const bucket of [RECORDS, 'orders'])
       await request(`${url}/v1/buckets/${bucket}`, { method: 'PUT', body: '{"resolve":"newest"}' })
   }
   const { connect }: typeof ownClient =
@@ -28,7 +31,7 @@ export async function startRotunda(
       : await import(pathToFileURL(resolve(options.build, 'dist/src/client/node.js')).href)
   const db = await connect(cluster.urls, { timeoutMs: TIMEOUT_MS })
   atEnd(() => db.close())
-  const records = db.bucket<Fields>('records')
+  const records = db.bucket<Fields>(RECORDS)
   const documents = db.documents<Fields>('documents')
   const orders = db.bucket<Fields>('orders')
   const buckets = { records, documents, orders }

@@ -66,6 +66,20 @@ test.serial('sites that are cut off go on with local, and have siblings afterwar
   await t.throwsAsync(startTestCluster({ sites: { east: 0 } }), { instanceOf: TypeError })
 })
 
+test.serial('a site that is cut off lists its own keys of a group, and all of them afterwards', async (t) => {
+  const sites = [cluster.site('east'), cluster.site('west')] as const
+  const keysIn = async (site: (typeof sites)[number]) =>
+    (await site.bucket('o@grouped').page({ prefix: 'ann/', ...LOCAL })).entries.map(([key]) => key)
+  await sites[0].bucket('o@grouped').set('ann/both', 1, { ...LOCAL, w: 'all' })
+  sites[1].cut()
+  for (const site of sites) {
+    await site.bucket('o@grouped').set(`ann/${site.zone}`, 1, LOCAL)
+    t.deepEqual(await keysIn(site), ['ann/both', `ann/${site.zone}`])
+  }
+  await cluster.heal()
+  for (const site of sites) t.deepEqual(await keysIn(site), ['ann/both', 'ann/east', 'ann/west'])
+})
+
 /** Writes from a client of the west, which is cut off. Returns how many calls went east, and what failed meanwhile. */
 async function burst(t: ExecutionContext, name: string) {
   const east = cluster.site('east')
