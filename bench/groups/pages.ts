@@ -25,6 +25,11 @@ const { keys, memory, pages, buckets } = options({
   pages: option.whole(500, 'pages in each measurement'),
   buckets: option.listOf(option.text('', 'names of buckets'), ['orders', 'orders@grouped']),
 })
+const LOOK_MS = 5_000
+/** More than the daily scrub reads between two looks. */
+const DAILY_SCRUB_BYTES = 8e6
+
+const scrubbedBytes = async (cluster: Cluster) => (await metricsOf(cluster))('scrub_bytes_total')
 const userOf = (key: number) => `u${String(Math.floor(key / 50)).padStart(8, '0')}/`
 const prefixes = [underMemoryLimit(memory * 2 ** 20)]
 
@@ -32,6 +37,7 @@ printTable(`Pages of 20 among ${keys.toLocaleString('en')} keys, in ${memory} Mi
   'bucket',
   'when',
   'kB read',
+  'of these by the scrub',
   'CPU ms',
   'until',
 ])
@@ -63,15 +69,20 @@ for (const name of buckets) {
   await cluster.startNode(0)
   const tableBytes = tables().reduce((sum, table) => sum + statSync(table).size, 0)
   await phase('after a clean stop', async () => {
-    while ((await metricsOf(cluster))('scrub_bytes_total') < 0.97 * tableBytes) await sleep(2_000)
-    await sleep(10_000)
+    // Tables hold more than the blocks that are counted, so the end shows only in the rate.
+    for (let before = 0, now = 0; now < 0.9 * tableBytes || now - before > DAILY_SCRUB_BYTES; ) {
+      await sleep(LOOK_MS)
+      before = now
+      now = await scrubbedBytes(cluster)
+    }
   })
   await phase('later')
   await cluster.stop()
 }
 
 /** For each page, with the background work beside it. */
-async function measure({ urls, pids }: Cluster, name: string): Promise<string[]> {
+async function measure(cluster: Cluster, name: string): Promise<string[]> {
+  const { urls, pids } = cluster
   const db = await connect(urls, { timeoutMs: 60_000 })
   const bucket = db.bucket(name, { codec: 'bytes' })
   const readBytes = () =>
@@ -79,7 +90,7 @@ async function measure({ urls, pids }: Cluster, name: string): Promise<string[]>
       (sum, pid) => sum + Number(/^read_bytes: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))![1]),
       0,
     )
-  const [bytes, us] = [readBytes(), cpuTime(pids).totalUs]
+  const [scrubbed, bytes, us] = [await scrubbedBytes(cluster), readBytes(), cpuTime(pids).totalUs]
   await forEachConcurrently([...Array(pages).keys()], 32, async () => {
     const { entries } = await bucket.page({
       prefix: userOf(Math.random() * (keys - 50)),
@@ -90,6 +101,7 @@ async function measure({ urls, pids }: Cluster, name: string): Promise<string[]>
   })
   const cells = [
     ((readBytes() - bytes) / pages / 1e3).toFixed(0),
+    (((await scrubbedBytes(cluster)) - scrubbed) / pages / 1e3).toFixed(0),
     ((cpuTime(pids).totalUs - us) / pages / 1e3).toFixed(1),
   ]
   await db.close()

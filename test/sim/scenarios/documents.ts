@@ -142,7 +142,9 @@ export class DocumentScenario {
     return this.#documents.every((document) => {
       const { key } = document
       const agree = () => new Set(this.#objectsOf(key)).size <= 1
-      const read = (done: (isOk: boolean) => void) => this.#read(document, 'all', done)
+      // A damaged row that no replica can restore stays unreadable, and its owner cannot answer.
+      const isLost = () => this.#objectsOf(key).length === 0 && this.#isDamaged(key)
+      const read = (done: (isOk: boolean) => void) => this.#read(document, isLost() ? 'quorum' : 'all', done)
       if (!until(`the replicas of ${key} still differ`, agree) || !insist('a read', read)) return false
       // Through a fallback that still suspects the owners, a sloppy delete would find nothing to remove.
       if (!insist('a delete', (done) => this.#delete(document, { w: 'all', sloppy: false }, done)))
@@ -160,6 +162,11 @@ export class DocumentScenario {
         insist('a read', (done) => this.#read(anew, 'all', done))
       )
     })
+  }
+
+  #isDamaged(key: string): boolean {
+    const isOwn = (name: string) => isDocumentRow(name) && rowNameOf(name)?.key === key
+    return this.#deps.world.hosts.some(({ disk }) => [...disk.damaged.keys()].some(isOwn))
   }
 
   #objectsOf(key: string): string[] {
