@@ -52,7 +52,7 @@ export type TermAt<Value, Path extends string> = unknown extends Value
 
 type Bound<Of> = Of extends string ? string : Of extends number ? number : Of extends Date ? Date : never
 
-/** At most one condition, or `from` with `below`. `prefix`, `start` and `end` bound the keys, and need `equals`. */
+/** At most one condition, or `from` with `below`. `prefix`, `start` and `end` bound the keys, and need `equals`, except for the `prefix` of a grouped index. */
 export interface Condition<Of = Term> {
   /** Only this term. */
   readonly equals?: Of

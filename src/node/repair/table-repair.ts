@@ -37,8 +37,11 @@ import type { ReopenReport, StorageGuard, WriteOperation } from '../storage/inde
 
 /** The interval between checks that the other owners are up. */
 const CHECK_MS = 1_000
-/** The pause before the next repair. It doubles each time. */
-const BACKOFF_MS = 60_000
+/**
+ * The pause before the next repair. It doubles each time, so that a dying disk is not refilled without end. It begins
+ * short, because with N = 2 all listings fail meanwhile, and begins anew once the disk has been sound for a while.
+ */
+const BACKOFF_MS = 5_000
 const MAX_BACKOFF_MS = 3_600_000
 /** The shortest interval between checks of all tables after reads have found damage. */
 const SEARCH_MS = 60_000
@@ -139,6 +142,7 @@ export class TableRepair implements Service {
     if (!canRepair || guard.state !== 'open') return
     if (tablesDamaged === 0) {
       this.#waits = false
+      if (nowMs >= this.#nextMs + MAX_BACKOFF_MS) this.#repairs = 0
       const isDue = !this.#hasSearched || rowsDamaged > this.#rowsDamaged
       if (isDue && nowMs >= this.#searchMs) this.#search(nowMs, rowsDamaged)
       return

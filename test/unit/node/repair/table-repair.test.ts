@@ -59,11 +59,23 @@ test('TableRepair goes ahead for a refill that it holds up, but not for a later 
 test('TableRepair pauses ever longer, and does not repeat a failed repair', (t) => {
   const { node, repairsAfter } = damaged()
   t.true(repairsAfter(0))
-  for (const pauseMs of [60_000, 120_000]) {
+  for (const pauseMs of [5_000, 10_000]) {
     node.guard.stats.tablesRepaired++
     t.deepEqual([repairsAfter(pauseMs - 1), repairsAfter(1)], [false, true])
   }
   t.false(repairsAfter(1e7))
+})
+
+test('TableRepair pauses briefly again after hours without damage', (t) => {
+  const { node, repairsAfter } = damaged()
+  const { stats } = node.guard
+  t.true(repairsAfter(0))
+  Object.assign(stats, { tablesDamaged: 0, tablesRepaired: 1 })
+  t.false(repairsAfter(7_200_000))
+  stats.tablesDamaged = 1
+  t.true(repairsAfter(0))
+  stats.tablesRepaired++
+  t.true(repairsAfter(5_000))
 })
 
 test('TableRepair searches after the start, and after new damage once a minute', (t) => {
