@@ -90,14 +90,15 @@ export async function clearStep(server: ServerState, step: ClearStep): Promise<C
   const { bucket, prefix, after, deadlineMs } = step
   // Like the read that each delete begins with.
   const { database } = server
-  const isLocal = (step.w ?? database.bucket(bucket)?.w) === 'local'
-  const r = isLocal && database.cluster().versions.wire >= WIRE_OF_SITES ? 'local' : 'quorum'
+  const properties = database.bucket(bucket)
+  const isLocal = (step.w ?? properties?.w) === 'local' && database.cluster().versions.wire >= WIRE_OF_SITES
   const listing = {
     bucket,
     prefix,
     after,
     limit: limits.clearStepKeys,
-    r,
+    // Without one, the listing takes a majority, or the bucket's R if that is more.
+    r: isLocal ? 'local' : properties?.r === 'local' ? 'quorum' : undefined,
     deadlineMs,
     precedesWrites: true,
   } as const

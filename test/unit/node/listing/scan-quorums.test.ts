@@ -1,7 +1,9 @@
 /** The quorums of listings and of the first state of watches: while partitions move, and by a bucket's R. */
 import test from 'ava'
+import type { ListRequest } from '../../../../src/node/requests.js'
 import { countedOwners, cutoverReport } from '../../../../src/protocol/membership/cutovers.js'
 import type { Ring } from '../../../../src/protocol/membership/ring.js'
+import { clearStep } from '../../../../src/server/buckets.js'
 import type { SimHost } from '../../../sim/host.js'
 import { keysOf, ScriptedBucket } from '../groups/grouped-cluster.js'
 import { ScriptedCluster } from '../scripted-cluster.js'
@@ -82,7 +84,7 @@ test('an owner counts for a moving partition only in a list that has all acknowl
   t.is(counted(done, { d: [copying], e: [copying] }), 'de')
 })
 
-test("listings and the first state of a watch wait for a bucket's r if it is above a majority", (t) => {
+test("listings, clear and the first state of a watch wait for a bucket's r above a majority", async (t) => {
   const cluster = ScriptedCluster.formed(3, { steadyMs: 0, exchangeEveryMs: 0 })
   const [n1, , n3] = cluster.hosts as [SimHost, SimHost, SimHost]
   const plain = new ScriptedBucket(cluster, 'b')
@@ -98,4 +100,17 @@ test("listings and the first state of a watch wait for a bucket's r if it is abo
   cluster.wait(1_000)
   t.deepEqual([plain.list(n1, 'l'), plain.list(n1, 'l', { r: 'quorum' })], ['QUORUM_UNMET', []])
   for (const exact of [false, true]) t.deepEqual(plain.watch(n1, 'l', { exact }).take(), ['restart'])
+  const database = {
+    bucket: (name: Uint8Array) => n1.node!.bucket(name),
+    list: (request: ListRequest, done: (outcome: unknown) => void) =>
+      done(cluster.ask(n1, (node, deadlineMs, ended) => node.list({ ...request, deadlineMs }, ended))),
+  }
+  const step = {
+    bucket: plain.bucket,
+    prefix: Buffer.from('l'),
+    after: undefined,
+    w: undefined,
+    deadlineMs: 0,
+  }
+  t.like(await clearStep({ database } as never, step), { code: 'QUORUM_UNMET' })
 })
