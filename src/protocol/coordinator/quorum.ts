@@ -87,7 +87,8 @@ const NONE: readonly never[] = []
  * consists of owners, so it overlaps every other such quorum.
  *
  * A moving partition has several owner lists, and a write needs a quorum in each (docs/internals/correctness.md). A node counts
- * in every list that it belongs to. A fallback counts where its owner would.
+ * in every list that it belongs to. A fallback counts where its owner would. With `sloppy`, the owners that reads ask
+ * stand in for another list that is out of reach. Otherwise new nodes that die together would stop a healthy cluster.
  */
 export class QuorumTally {
   #needed: number
@@ -249,14 +250,14 @@ export class QuorumTally {
     const { got } = this
     if (this.#spanning.length > 0 && !this.#spansZones(false)) return false
     if (this.#others.length > 0)
-      return this.#lists.every((list) => this.#isEnough(list) || this.#borrows(list, false))
+      return this.#required.every((list) => this.#isEnough(list) || this.#borrows(list, false))
     if (got >= this.#needed || this.#fallbacks === undefined || !this.#sloppy) return got >= this.#needed
     return got + this.open < this.#needed && got + this.#fallbacks.counted >= this.#needed
   }
 
   /** Of a quorum that is `enough`: true if the owners alone would not be. */
   get restsOnFallbacks(): boolean {
-    if (this.#fallbacks === undefined) return false
+    if (this.#fallbacks === undefined && this.#others.length === 0) return false
     const isOfTwoZones = (owners: readonly string[]) =>
       this.#sites!.zones.span(owners.filter((owner) => this.hasCounted(owner)))
     return (
@@ -272,7 +273,7 @@ export class QuorumTally {
   /** The number of nodes that count or still may. */
   get reachable(): number {
     if (this.#others.length > 0)
-      return this.#lists.reduce(
+      return this.#required.reduce(
         (least, list) =>
           Math.min(
             least,
@@ -316,6 +317,13 @@ export class QuorumTally {
 
   get #lists(): readonly Asked[] {
     return [{ owners: this.#owners, needed: this.#needed, whole: this.#whole }, ...this.#others]
+  }
+
+  /** The lists for which no others stand in. The first one can only do so with a quorum that is as large. */
+  get #required(): readonly Asked[] {
+    if (!this.#sloppy) return this.#lists
+    const isInReach = (list: Asked) => this.#reachableOf(list) >= list.needed || this.#borrows(list, true)
+    return this.#lists.filter((list, at) => at === 0 || list.needed > this.#needed || isInReach(list))
   }
 
   #gotOf(owners: readonly string[]): number {

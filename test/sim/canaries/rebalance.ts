@@ -183,7 +183,7 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/protocol/coordinator/quorum.js',
-        find: 'return this.#lists.every((list) => this.#isEnough(list) || this.#borrows(list, false));',
+        find: 'return this.#required.every((list) => this.#isEnough(list) || this.#borrows(list, false));',
         replace: 'return this.#counted.length >= this.#needed;',
       },
     ],

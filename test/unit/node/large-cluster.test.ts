@@ -47,6 +47,25 @@ test('nodes that start together join one move, and are sent only the rows that t
   for (let key = 0; key < keys; key++) t.is(cluster.has(added[0]!, `k${key}`), true)
 })
 
+test('sloppy writes go on while new nodes are dead, and reach them when they return', (t) => {
+  const keys = Array.from({ length: 24 }, (_, key) => `k${key}`)
+  const cluster = ScriptedCluster.formed(6, { partitions: 32, exchangeEveryMs: 0 }, 3)
+  const [old, added] = [cluster.hosts.slice(0, 3), cluster.hosts.slice(3)]
+  const writeAll = (kind: 'put' | 'delete', sloppy: boolean) => {
+    for (const key of keys) cluster.write(old[0]!, kind, key, 'quorum', { sloppy })
+  }
+  writeAll('put', false)
+  cluster.start(added, old)
+  cluster.wait(900)
+  cluster.kill(added)
+  cluster.wait(5_000)
+  t.throws(() => writeAll('put', false), { message: /QUORUM_UNMET/ })
+  writeAll('delete', true)
+  cluster.start(added, old)
+  cluster.settle()
+  for (const key of keys) t.is(cluster.has(added[0]!, key, 'one'), false)
+})
+
 test('a node names the members without which listings fail', (t) => {
   const cluster = ScriptedCluster.formed(5, { partitions: 32 })
   const afterKill = (at: number) => {

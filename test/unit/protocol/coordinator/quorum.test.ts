@@ -185,3 +185,19 @@ test('a far fallback of a near owner makes no second zone, and without zones the
   tally.requireTwoZones(plain)
   t.true(tally.enough)
 })
+
+test('a sloppy quorum does without a pending list only if that is out of reach, and needs no more copies', (t) => {
+  const verdictOf = (sloppy: boolean, pending: string, failed: string) => {
+    const tally = new QuorumTally([...'abc'], 2, sloppy)
+    tally.requireAlsoIn([[...pending]], 'quorum')
+    for (const node of 'ab') tally.count(node)
+    for (const node of failed) tally.fail(node)
+    if (tally.enough) return tally.restsOnFallbacks ? 'marked' : 'unmarked'
+    return tally.hopeless ? 'fails' : 'waits'
+  }
+  t.is(verdictOf(true, 'abd', 'd'), 'unmarked')
+  t.is(verdictOf(true, 'ade', 'd'), 'waits')
+  t.is(verdictOf(true, 'ade', 'de'), 'marked')
+  t.is(verdictOf(false, 'ade', 'de'), 'fails')
+  t.is(verdictOf(true, 'abdef', 'def'), 'fails')
+})
