@@ -37,7 +37,7 @@ printTable(`Pages of 20 among ${keys.toLocaleString('en')} keys, in ${memory} Mi
   'bucket',
   'when',
   'kB read',
-  'of these by the scrub',
+  'kB scrubbed',
   'CPU ms',
   'until',
 ])

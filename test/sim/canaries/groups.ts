@@ -108,7 +108,7 @@ export const GROUP_CANARIES: readonly Canary[] = [
     'scan-ignores-r-of-bucket',
     'A listing misses a write with w=one, although its bucket has r=all.',
     QUORUMS,
-    "listings and the first state of a watch wait for a bucket's r if it is above a majority",
+    "listings, clear and the first state of a watch wait for a bucket's r above a majority",
     { file: SCOPE, find: 'quorumOf(r, n) > quorum(n)', replace: 'false' },
   ),
 ]
