@@ -196,7 +196,8 @@ export class TombstoneGc implements Service {
     return [all, absent].find((members) => {
       const ids = members.map(({ member }) => member)
       if (ids.includes(membership.self)) return false
-      return mayLeaveOut(membership.state, ids) || this.#patience.mayLeaveOut(membership.ring, ids)
+      const { state, ring } = membership
+      return mayLeaveOut(state, ring, ids) || this.#patience.mayLeaveOut(ring, ids)
     })
   }
 

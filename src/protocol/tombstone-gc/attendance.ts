@@ -3,6 +3,7 @@
  *
  * The round asks for one thing: a touch that the owners' rows lack. A touch that a quorum acknowledged is on two
  * members, in rows or hints. So one member may be left out, with all its processes, and the others still find it.
+ * That does not hold with N = 1, where a quorum is one member.
  *
  * Several members, such as a zone, may be left out while every partition has a majority of its owners. If they are only
  * cut off, they can acknowledge a touch among themselves, and that is lost. So they are waited for first.
@@ -16,8 +17,13 @@ import { hostOf } from '../membership/table.js'
 const MIN_HOSTS = 3
 
 /** True if a round is safe without these processes. */
-export function mayLeaveOut(state: ClusterState, ids: readonly string[]): boolean {
+export function mayLeaveOut(
+  state: ClusterState,
+  ring: Pick<Ring, 'owners'>,
+  ids: readonly string[],
+): boolean {
   if (ids.length === 0) return true
+  if (ring.owners.some((owners) => owners.length === 1)) return false
   const hostsOf = (processes: readonly string[]) => new Set(processes.map((id) => hostOf(state, id))).size
   return hostsOf(ids) === 1 && hostsOf(presentMembers(state).map(({ id }) => id)) >= MIN_HOSTS
 }

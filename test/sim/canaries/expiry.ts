@@ -98,6 +98,17 @@ export const EXPIRY_CANARIES: readonly Canary[] = [
     ABSENCE,
   ),
   {
+    name: 'expiry-leaves-out-the-only-copy',
+    description: 'With N = 1, expired values are removed without the member that holds a touch as a hint.',
+    test: {
+      file: 'unit/node/listing/listing-cluster',
+      title: 'with one copy, expired values wait for a member that may hold the only touch',
+    },
+    patches: [
+      { file: 'src/protocol/tombstone-gc/attendance.js', find: 'owners.length === 1', replace: 'false' },
+    ],
+  },
+  {
     name: 'expiry-leaves-out-two',
     description: 'Expired values are removed without two members, which may be all that hold a touch.',
     test: {

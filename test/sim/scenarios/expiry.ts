@@ -100,8 +100,9 @@ export class ExpiryScenario {
     world.heal(this.#prng)
     // Values wait while partitions move or a second member is away, and neither may end without the absent one.
     const isOnlyOneAway = () => others.every((host) => isSettled(host, world.hosts.length))
+    const mayLeaveOut = others.length >= 2 && world.replicationFactors.least > 1
     const isJudged =
-      world.collectsSoon && others.length >= 2 && runUntil(world.timeline.nowMs + SETTLE_MS, isOnlyOneAway)
+      world.collectsSoon && mayLeaveOut && runUntil(world.timeline.nowMs + SETTLE_MS, isOnlyOneAway)
     if (!isJudged) {
       absence.end()
       return !this.#deps.violations.any

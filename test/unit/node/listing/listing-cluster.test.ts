@@ -244,8 +244,8 @@ function valuesOn({ disk }: SimHost): number {
   return disk.keys().filter((name) => Buffer.from(disk.get(name)!).includes('expiring')).length
 }
 
-function expiringWithout(zones: string, away: (cluster: ScriptedCluster) => SimHost[]) {
-  const cluster = ScriptedCluster.inSites(zones, 1, { expiryGraceMs: 400, expiryPatienceMs: 20_000 })
+function expiringWithout(zones: string, away: (cluster: ScriptedCluster) => SimHost[], n = 3) {
+  const cluster = ScriptedCluster.inSites(zones, 1, { n, expiryGraceMs: 400, expiryPatienceMs: 20_000 })
   const [n1] = cluster.hosts as [SimHost]
   const expiryMs = n1.timeMs() + 3_000
   for (const key of KEYS) write(cluster, n1, key, { value: Buffer.from('expiring'), expiryMs, w: 'all' })
@@ -273,6 +273,16 @@ test('expired values stay while a partition has no majority', (t) => {
   cluster.wait(30_000)
   t.true(before > 0)
   t.is(valuesOn(n1), before)
+})
+
+test('with one copy, expired values wait for a member that may hold the only touch', (t) => {
+  const { cluster, n1 } = expiringWithout('abc', (all) => all.site('c'), 1)
+  const before = valuesOn(n1)
+  cluster.wait(30_000)
+  t.true(before > 0)
+  t.is(valuesOn(n1), before)
+  cluster.start(cluster.site('c'))
+  cluster.until('removed', () => valuesOn(n1) === 0)
 })
 
 test('expiry waits for each member separately, and for less time if the disk fills', (t) => {
