@@ -186,6 +186,11 @@ export const REBALANCE_CANARIES: readonly Canary[] = [
         find: 'return this.#required.every((list) => this.#isEnough(list) || this.#borrows(list, false));',
         replace: 'return this.#counted.length >= this.#needed;',
       },
+      {
+        file: 'src/protocol/coordinator/quorum.js',
+        find: 'this.#fallbacks === undefined && this.#others.length === 0',
+        replace: 'this.#fallbacks === undefined',
+      },
     ],
   },
   {

@@ -33,7 +33,7 @@ const INCREMENT = { kind: 'increment', by: 1, ttlMs: 0 } as const
 const KEYS = 16
 
 /** Sends a put for each key at once. The array fills with `ok` or the code of each failure. */
-function beginPuts(host: SimHost): string[] {
+function beginPuts(host: SimHost, sloppy = true): string[] {
   const outcomes: string[] = []
   const done = (outcome: Written | Failure) => outcomes.push(outcome.status === 'ok' ? 'ok' : outcome.code)
   const put = { kind: 'put', bucket: BUCKET, value: BUCKET, attributes: NO_ATTRIBUTES, wallMs: 1 } as const
@@ -41,7 +41,7 @@ function beginPuts(host: SimHost): string[] {
   host.process!.enter('puts', () => {
     const deadlineMs = host.clock.monotonicMs() + 5_000
     for (let at = 0; at < KEYS; at++)
-      host.node!.write({ ...put, ...plain, key: Buffer.from(`k${at}`), deadlineMs }, done)
+      host.node!.write({ ...put, ...plain, key: Buffer.from(`k${at}`), sloppy, deadlineMs }, done)
   })
   return outcomes
 }
@@ -62,20 +62,22 @@ test('atomic writes wait for the new processes too', (t) => {
   for (let at = 0; at < KEYS; at++) t.like(increment(cluster, n1, `k${at}`), { status: 'ok' })
 })
 
-test('writes fail before their deadline if the processes do not start, and at once after a minute', (t) => {
+test('strict writes fail before their deadline if the processes do not start, and at once after a minute', (t) => {
   const { cluster, n1 } = awaitingCores()
   const codes = ['k0', 'k1', 'k2']
     .map((key) => increment(cluster, n1, key))
     .map((one) => 'code' in one && one.code)
   t.deepEqual(codes, [false, false, 'QUORUM_UNMET'])
-  const answersWithin = (ms: number) => {
-    const outcomes = beginPuts(n1)
+  const answersWithin = (ms: number, sloppy = false) => {
+    const outcomes = beginPuts(n1, sloppy)
     cluster.wait(ms)
     t.is(outcomes.length, KEYS)
     return [...new Set(outcomes)].sort()
   }
   t.deepEqual(answersWithin(4_500), ['QUORUM_UNMET', 'ok'])
+  t.deepEqual(answersWithin(4_500, true), ['ok'])
   cluster.wait(60_000)
+  t.deepEqual(answersWithin(200, true), ['ok'])
   t.deepEqual(answersWithin(200), ['QUORUM_UNMET', 'ok'])
 })
 
