@@ -35,7 +35,7 @@ const given = options({
   build: option.build,
   only: option.someOf(NAMES, NAMES, 'workloads'),
   keys: option.whole(40_000, `records in each table, a multiple of ${OWNER_RECORDS}`, 500),
-  diskKeys: option.whole(500_000, 'records of the workload disk', 500),
+  diskKeys: option.whole(250_000, 'records of the workload disk', 500),
   nodes: option.whole(3, 'nodes of Rotunda and of Cassandra; PostgreSQL always has three', 3, 16),
   inFlight: option.whole(64, 'requests in flight'),
   maxWarmup: option.real(300, 'seconds after which a warm-up that is not steady fails the run'),
