@@ -15,6 +15,8 @@ const NOTHING = new Uint8Array(0)
 const PAGE_ENTRIES = 512
 /** The pause after a pass is as long as the pass, and at least this. Entries of other nodes may stay for long. */
 const REST_MS = 1_000
+/** A page counts for at most this. A pass also waits for room in the table, as long as a member is away. */
+const PAGE_MS = 250
 
 export class TombstoneIndex {
   readonly #guard: StorageGuard
@@ -22,7 +24,7 @@ export class TombstoneIndex {
   /** Changes that are not submitted yet, by key. True adds an entry. */
   readonly #changes = new Map<string, boolean>()
   /** The pass under way. */
-  #pass: { readonly from: Uint8Array; readonly sinceMs: number } | undefined
+  #pass: { readonly from: Uint8Array; readonly sinceMs: number; readonly pages: number } | undefined
   #needsPass: boolean
   #restUntilMs = 0
 
@@ -77,7 +79,7 @@ export class TombstoneIndex {
   /** Reads the next keys of the pass, as many as one `guard.read` takes. Undefined if that fails. */
   read(nowMs: number, done: (page: IndexPage | undefined) => void): void {
     if (this.#pass === undefined) this.#needsPass = false
-    this.#pass ??= { from: NOTHING, sinceMs: nowMs }
+    this.#pass ??= { from: NOTHING, sinceMs: nowMs, pages: 1 }
     const maxRows = Math.min(PAGE_ENTRIES, this.#guard.rowsAtOnce)
     const range = { from: this.#pass.from, maxRows, keysOnly: true }
     this.#guard.scanRecords('tombstone', range, ({ records, next, failed }) =>
@@ -87,11 +89,12 @@ export class TombstoneIndex {
 
   /** Moves on behind a page, and removes the entries in `taken`. The others are left to the next pass. */
   passed({ rowKeys, next }: IndexPage, taken: readonly Uint8Array[], nowMs: number): void {
-    const { sinceMs } = this.#pass!
+    const { sinceMs, pages } = this.#pass!
     for (const rowKey of taken) this.#changes.set(latin1(rowKey), false)
     this.#needsPass ||= taken.length < rowKeys.length
-    this.#pass = next && { from: next, sinceMs }
-    if (next === undefined) this.#restUntilMs = nowMs + Math.max(REST_MS, nowMs - sinceMs)
+    this.#pass = next && { from: next, sinceMs, pages: pages + 1 }
+    const workedMs = Math.min(nowMs - sinceMs, pages * PAGE_MS)
+    if (next === undefined) this.#restUntilMs = nowMs + Math.max(REST_MS, workedMs)
     this.flush()
   }
 }

@@ -165,6 +165,15 @@ export const TOMBSTONE_GC_CANARIES: readonly Canary[] = [
     ],
   },
   {
+    name: 'tombstone-index-rests-after-waiting',
+    description: 'After an absence of a member, tombstones wait in the index for as long again.',
+    test: {
+      file: 'unit/node/replica/indexes',
+      title: 'TombstoneIndex rests for as long as a pass has worked, not as long as it has waited',
+    },
+    patches: [{ file: 'src/node/replica/tombstone-index.js', find: 'pages * PAGE_MS', replace: 'Infinity' }],
+  },
+  {
     name: 'sheds-and-counts-on',
     description:
       'A replica that has pruned the entry of its own actor begins to count again from one, under the same actor.',

@@ -93,6 +93,19 @@ test('TombstoneIndex writes in bounded batches, and passes again over entries th
   t.deepEqual([node.written().length, node.written().length, node.logged], [keys.length - 1, 1, ['done']])
 })
 
+test('TombstoneIndex rests for as long as a pass has worked, not as long as it has waited', (t) => {
+  for (const [endMs, restMs] of [
+    [1_500, 1_500],
+    [86_400_000, 2_500],
+  ] as const) {
+    const index = new TombstoneIndex(new FakeNode().guard as never, true, () => {})
+    index.read(0, () => {})
+    for (let page = 1; page < 10; page++) index.passed({ rowKeys: [KEY], next: KEY }, [], page)
+    index.passed({ rowKeys: [], next: undefined }, [], endMs)
+    t.deepEqual([index.isDue(endMs + restMs - 1), index.isDue(endMs + restMs)], [false, true])
+  }
+})
+
 test('what a clean stop has saved counts only for the very next start', (t) => {
   const counts = new BucketCounts()
   counts.committed(KEY, undefined, LIVE)
