@@ -27,7 +27,6 @@ export const EXCUSES = {
   'delete wins': 'A delete wins over a concurrent `update`',
   'condition at an old release': 'The last three rules need every member to run 0.5.0',
   "site's only copy": "a site's only copy",
-  'sloppy write': '**A write that is marked sloppy** may go unseen',
   'changed during the query': '**A key whose term changes during a query**',
   'concurrent increments': '**After concurrent increments of the indexed field**',
 } as const

@@ -144,7 +144,7 @@ export class IndexCheck {
   #whyUncertain(page: QueryPage, key: string): Excuse | undefined {
     const [certain, later] = this.#since(page, key)
     if (page.mayBeOld) return page.mayBeOld
-    if (later?.mayBeMissed) return later.mayBeMissed === 'sloppy' ? 'sloppy write' : later.mayBeMissed
+    if (later?.mayBeMissed) return later.mayBeMissed
     if (later) return Number.isFinite(later.ackedMs) ? 'changed during the query' : 'not acknowledged'
     return certain?.values.some((value) => mayBeOver(page, value)) ? 'expired' : undefined
   }
