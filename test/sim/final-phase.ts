@@ -4,9 +4,9 @@
  */
 
 import { bucketIn, Caller, type ClientWorld } from './caller.js'
+import { isOwner, readable } from './check/copies.js'
 import { engineKeyOf, FinalCheck, type FinalRow } from './check/final-check.js'
 import { INDEXED } from './check/index-check.js'
-import { partitionOfRow } from './check/row-book.js'
 import { SITES } from './check/site-check.js'
 import { treeFault } from './check/tree-check.js'
 import { Holdings } from './check/watch-check.js'
@@ -286,7 +286,7 @@ export class FinalPhase {
     if (world.hosts.some(({ disk }) => disk.damaged.size > 0)) return this.#awaitAntiEntropy()
     const left = (): string[] =>
       world.hosts.flatMap((host) => {
-        const rows = keys.filter((key) => rowOn(host, key) !== undefined)
+        const rows = keys.filter((key) => readable(host, engineKeyOf(key)) !== undefined)
         // Those of atomic keys rest for minutes by default.
         const counted = world.collectsSoon ? (host.node?.measurements().get('tombstones') ?? 0) : 0
         return rows.length + counted > 0 ? [`${host.name}: ${rows.join(' ')} (it counts ${counted})`] : []
@@ -484,12 +484,10 @@ export class FinalPhase {
     const { world } = this.#deps
     const ring = world.hosts[0]?.node?.ring()
     if (ring === undefined) return []
-    const partition = partitionOfRow(engineKeyOf(key), ring.partitions)
-    const owners = new Set((ring.owners[partition] ?? []).map((index) => ring.members[index]?.name))
     return world.hosts.map((host) => ({
       node: host.name,
-      row: rowOn(host, key),
-      owner: owners.has(host.name),
+      row: readable(host, engineKeyOf(key)),
+      owner: isOwner(host, ring, engineKeyOf(key)),
     }))
   }
 
@@ -503,17 +501,11 @@ function hasNoDamage(host: SimHost): boolean {
   return ![...host.disk.damaged.keys()].some((name) => name.startsWith('d'))
 }
 
-function hasUnownedRows({ node, disk, name }: SimHost): boolean {
-  if (node === undefined) return false
-  const { owners, members, partitions } = node.ring()
-  const isOwned = (row: string) =>
-    owners[partitionOfRow(row, partitions)]?.some((at) => members[at]!.name === name)
-  return disk.keys().some((key) => key.startsWith('d') && !isOwned(key))
-}
-
-function rowOn(host: SimHost, key: string): Uint8Array | undefined {
-  const name = engineKeyOf(key)
-  return host.disk.damaged.has(name) ? undefined : host.disk.get(name)
+function hasUnownedRows(host: SimHost): boolean {
+  const ring = host.node?.ring()
+  return (
+    ring !== undefined && host.disk.keys().some((key) => key.startsWith('d') && !isOwner(host, ring, key))
+  )
 }
 
 function sumOf(counts: Iterable<number>): number {

@@ -114,7 +114,7 @@ export class IndexedBucket {
       const sentMs = state.ackedMs - 2 * TIMEOUT_MS
       if (
         world.allHosts.some(
-          (host) => hints.some((hint) => host.disk.get(hint)) || world.hasLostSince(host, sentMs),
+          (host) => hints.some((hint) => host.disk.get(hint)) || world.copies.hasLostSince(host, sentMs),
         )
       )
         continue

@@ -2,7 +2,9 @@
  * Keys that are written once and then left alone. Hot keys hide a lost or unreadable row, since their next write
  * replaces it.
  */
+
 import type { Failure } from '../../src/node/requests.js'
+import { readable } from './check/copies.js'
 import { partitionOfRow, rowNameOf } from './check/row-book.js'
 import type { RunUntil } from './final-phase.js'
 import type { SimHost, SimulatedNode } from './host.js'
@@ -106,8 +108,8 @@ export class RestingKeys {
   }
 
   /** True if the host's disk has the key's value, and can read it. */
-  isOn({ disk }: SimHost, key: string): boolean {
-    const row = disk.damaged.has(this.rowOf(key)) ? undefined : disk.get(this.rowOf(key))
+  isOn(host: SimHost, key: string): boolean {
+    const row = readable(host, this.rowOf(key))
     return row !== undefined && Buffer.from(row).includes(contentOf(key))
   }
 

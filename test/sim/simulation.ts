@@ -21,7 +21,6 @@ import { RowBook } from './check/row-book.js'
 import { type Violation, Violations, WITHOUT_BUDGET } from './check/violation.js'
 import { Client } from './client.js'
 import { Counters } from './counters.js'
-import { fallbackKey, readFallback } from './fallback-reader.js'
 import { DISASTERS, type Fault } from './faults.js'
 import { FinalPhase } from './final-phase.js'
 import { Ledger } from './ledger.js'
@@ -116,7 +115,7 @@ export class Simulation {
     this.#world = new World(config, this.#timeline, world, make, book, this.#violations, this.#counters)
     const durableCopies = config.durability === 'buffered' && config.nodes > 1 ? 1 : 0
     const replicas = {
-      durableRows: (key: string) => this.#durableRows(key),
+      credits: (key: string, sinceMs: number) => this.#world.copies.credits(engineKeyOf(key), sinceMs),
       promised: (w: number) => this.#world.replicationFactors.promised(w),
       ...(this.#world.isBuffered ? { durableCopies } : {}),
     }
@@ -341,15 +340,6 @@ export class Simulation {
     return held || (!this.#violations.any && done())
   }
 
-  #durableRows(key: string) {
-    const name = engineKeyOf(key)
-    return this.#world.allHosts.map((host) => {
-      const durable = (engineKey: string) => host.disk.get(engineKey) && this.#world.durable(host, engineKey)
-      const kept = keptRow(durable(fallbackKey(name.slice(1))))
-      return { node: host.name, row: durable(name), kept, lostSomethingAt: host.lostSomethingAtMs }
-    })
-  }
-
   #verdict(): Verdict {
     const { trace, ran, nowMs } = this.#timeline
     this.#world.measure()
@@ -376,11 +366,6 @@ export class Simulation {
       transcript: trace.transcript(),
     }
   }
-}
-
-function keptRow(record: Uint8Array | undefined): Uint8Array | undefined {
-  const row = record === undefined ? undefined : readFallback(record).row
-  return row === undefined || row.length === 0 ? undefined : row
 }
 
 function describe(config: Config): string {

@@ -5,18 +5,19 @@ import type { Found } from '../../src/node/requests.js'
 import { BUCKET } from './caller.js'
 import { AckCheck } from './check/ack-check.js'
 import { isAtomic } from './check/atomic-check.js'
+import { Copies, hasEverLost } from './check/copies.js'
 import { CopyCheck } from './check/copy-check.js'
 import { isDocumentRow } from './check/document-check.js'
 import type { Excuse } from './check/excuses.js'
 import { isExpiring } from './check/expiry-check.js'
-import { HintCheck, type HintDisk } from './check/hint-check.js'
+import { HintCheck } from './check/hint-check.js'
 import { isIndexed } from './check/index-check.js'
-import { partitionOfRow, type RowBook, rowNameOf } from './check/row-book.js'
+import { type RowBook, rowNameOf } from './check/row-book.js'
 import { RowHistory } from './check/row-history.js'
 import { isShared } from './check/shared-key-check.js'
 import { isOfSites } from './check/site-check.js'
 import { TimeCheck } from './check/time-check.js'
-import { type GcDisk, ownersRead, TombstoneGcCheck } from './check/tombstone-gc-check.js'
+import { TombstoneGcCheck } from './check/tombstone-gc-check.js'
 import type { Violations } from './check/violation.js'
 import { drawColdKeys } from './cold-keys.js'
 import type { Counters } from './counters.js'
@@ -30,7 +31,7 @@ import type { Prng } from './prng.js'
 import { isQuiet } from './quiet-keys.js'
 import { Removals } from './removals.js'
 import { ReplicationFactors } from './replication-factors.js'
-import { type Config, losesData } from './swarm.js'
+import type { Config } from './swarm.js'
 import type { Timeline } from './timeline.js'
 
 /** The last lines of all nodes' logs, for the transcript of a failing seed. */
@@ -70,6 +71,7 @@ export class World {
   readonly logLines: LogLine[] = []
   readonly coldKeys: readonly string[]
   readonly rows: RowHistory
+  readonly copies = new Copies(this)
   readonly copyCheck: CopyCheck
   readonly gcCheck: TombstoneGcCheck
   readonly time: TimeCheck
@@ -99,8 +101,6 @@ export class World {
   readonly #counters: Counters
   readonly #acks: AckCheck
   readonly #prng: Prng
-  /** Hosts that have lost rows which they had acknowledged from memory, and when they last did. */
-  readonly #forgetful = new Map<SimHost, number>()
   readonly #failedStarts = new Map<string, number>()
   #wrongHost: SimHost | undefined
   #founded = false
@@ -127,18 +127,13 @@ export class World {
     this.#prng = prng.split('clocks')
     this.removals = new Removals(timeline, this.isBuffered)
     this.time = new TimeCheck(this, violations)
-    this.gcCheck = new TombstoneGcCheck(
-      book,
-      violations,
-      () => this.allHosts.map((host) => this.#gcDisk(host)),
-      () => timeline.nowMs,
-    )
+    this.#acks = new AckCheck(this, violations, counters)
+    this.gcCheck = new TombstoneGcCheck(this, book, violations, this.#acks)
     book.onPruned = (node, engineKey, key, gone) => this.gcCheck.pruned(node, engineKey, key, gone)
     this.fabric = new Fabric(timeline, prng.split('network'), fabricSizes(config))
     this.coldKeys = drawColdKeys(prng.split('cold keys'), BUCKET, config.coldKeys)
     this.rows = new RowHistory(book)
     this.copyCheck = new CopyCheck(this, violations, counters)
-    this.#acks = new AckCheck(this, violations, counters)
     this.fabric.onSent = (frame, sender, from, to) => this.#acks.sent(frame, sender, from, to)
     this.fabric.onRepeated = (frame, sender, from, to) => this.#acks.repeated(frame, sender, from, to)
     const watcher = this.#watcher(book)
@@ -284,20 +279,9 @@ export class World {
     return complaints.join('; ')
   }
 
-  /** What the host's disk keeps of this key in the durability mode in force, whatever happens to its power. */
-  durable(host: SimHost, engineKey: string): Uint8Array | undefined {
-    return this.config.durability === 'os' ? host.disk.get(engineKey) : host.disk.durable(engineKey)
-  }
-
   /** The ring is no longer the one that the cluster formed with. */
   get hasChanged(): boolean {
     return this.#hasChanged
-  }
-
-  /** True if the host has lost something that it had acknowledged since then, or is taken for dead. */
-  hasLostSince(host: SimHost, sinceMs: number): boolean {
-    const lostMs = Math.max(host.lostSomethingAtMs, this.#forgetful.get(host) ?? Number.NEGATIVE_INFINITY)
-    return lostMs >= sinceMs || host.mayShowOldCopy || this.deadHosts.hasDied(host)
   }
 
   /** The largest, where there are several. */
@@ -354,7 +338,8 @@ export class World {
   /** Why the quorum behind this answer may have no owner in common with another one. */
   whyQuorumsMiss(wasSloppyAllowed: boolean, answer: Pick<Found, 'sloppy'>): Excuse | undefined {
     return (
-      this.whySloppy(wasSloppyAllowed, answer) ?? (this.#forgetful.size > 1 ? 'lost from memory' : undefined)
+      this.whySloppy(wasSloppyAllowed, answer) ??
+      (this.copies.mayMissWrite() ? 'lost from memory' : undefined)
     )
   }
 
@@ -367,15 +352,6 @@ export class World {
   /** Rows are acknowledged from memory. */
   get isBuffered(): boolean {
     return this.config.durability === 'buffered' || this.config.durability === 'memory'
-  }
-
-  /**
-   * True if a write that a quorum has acknowledged may be lost by now, as docs/guarantees.md allows: two hosts have lost
-   * what they held, and neither had to have it on a sound disk.
-   */
-  get mayHaveLostWrites(): boolean {
-    const isOnOneDisk = this.config.durability === 'buffered' && !losesData(this.config)
-    return this.#forgetful.size > 1 && !isOnOneDisk
   }
 
   /** Restarts all nodes with this release. */
@@ -423,17 +399,7 @@ export class World {
   }
 
   #watcher(book: RowBook): HostWatcher {
-    const disks = (): HintDisk[] => this.allHosts.map((host) => this.#hintDisk(host))
-    const hints = new HintCheck(
-      book,
-      this.#violations,
-      disks,
-      this.replicationFactors.least,
-      () => this.timeline.nowMs,
-    )
-    hints.isOver = (engineKey, { dot, expiryMs }) =>
-      this.allHosts.some(({ clock }) => expiryMs !== undefined && expiryMs <= clock.latestWallMs) ||
-      this.rows.wasCollected(engineKey, dot)
+    const hints = new HintCheck(this, book, this.#violations)
     return {
       log: (line) => this.#log(line),
       ended: (host, failure) => this.#ended(host, failure),
@@ -446,45 +412,13 @@ export class World {
   }
 
   #memoryLost(host: SimHost): void {
-    if (this.isBuffered && this.#founded) this.#forgetful.set(host, this.timeline.nowMs)
+    if (this.isBuffered && this.#founded) this.copies.forgot(host)
     this.onMemoryLost(host)
   }
 
   #dataLost(host: SimHost): void {
-    if (this.isBuffered && this.#founded) this.#forgetful.set(host, this.timeline.nowMs)
+    if (this.isBuffered && this.#founded) this.copies.forgot(host)
     this.onDataLost(host)
-  }
-
-  #gcDisk(host: SimHost): GcDisk {
-    const { name, disk, lostSomethingAtMs } = host
-    const hasLost = lostSomethingAtMs > Number.NEGATIVE_INFINITY
-    return {
-      name,
-      copies: (engineKey) => Math.min(this.n, ownersAt(host, engineKey) ?? this.replicationFactors.least),
-      fullOwners: (engineKey) =>
-        this.allHosts
-          .filter((other) => this.#acks.wasFullFor(host, other) && isOwnerAt(host, other, engineKey))
-          .map((other) => other.name),
-      runningOwners: (engineKey) =>
-        this.allHosts
-          .filter((other) => other.state === 'up' && isOwnerAt(host, other, engineKey))
-          .map((other) => other.name),
-      mayBeBehind: () => hasLost && !isRefilled(host),
-      goneSinceMs: this.deadHosts.goneSinceMs(host),
-      lostRows: (engineKey) =>
-        disk.damaged.has(engineKey) || (hasLost && this.#hasChanged) ? this.rows.everOn(name, engineKey) : [],
-      get: (engineKey) => (disk.damaged.has(engineKey) ? undefined : disk.get(engineKey)),
-    }
-  }
-
-  #hintDisk(host: SimHost): HintDisk {
-    return {
-      name: host.name,
-      nodeId: host.node?.cluster().self,
-      lostSomethingAtMs: host.lostSomethingAtMs,
-      durable: (engineKey) => this.durable(host, engineKey),
-      everStored: (engineKey) => this.rows.everOn(host.name, engineKey),
-    }
   }
 
   #log(line: LogLine): void {
@@ -524,8 +458,7 @@ export class World {
     }
     this.timeline.trace.act(this.timeline.nowMs, `${host.name} gave up (${failure.kind}): ${failure.message}`)
     if (this.onEnded !== undefined) return this.onEnded(host, failure)
-    const isSound = host.lostSomethingAtMs === Number.NEGATIVE_INFINITY
-    if (failure.kind === 'clone' || (failure.kind === 'superseded' && isSound))
+    if (failure.kind === 'clone' || (failure.kind === 'superseded' && !hasEverLost(host)))
       return this.#violations.add('identity', `${host.name} gave way: ${failure.message}`)
     const mayBeRemoved = host === this.lossyHost || this.config.removesMinority
     if (failure.kind === 'removed' && mayBeRemoved) return this.markRemoved(host)
@@ -565,27 +498,11 @@ function hasNoIdentity(disk: SimDisk): boolean {
   return !isKnown && !disk.keys().some((key) => key.startsWith('d'))
 }
 
-/** True if the node runs, and neither it nor a peer takes its directory for incomplete or old. */
-function isRefilled({ state, node, mayShowOldCopy }: SimHost): boolean {
-  const own = state === 'up' ? node?.cluster().members.find(({ liveness }) => liveness === 'self') : undefined
-  return own !== undefined && !own.incomplete && !mayShowOldCopy
-}
-
-function ownersAt({ node }: SimHost, engineKey: string): number | undefined {
-  return node === undefined ? undefined : ownersRead(node.ring(), engineKey)
-}
-
-function isOwnerAt({ node }: SimHost, { name }: SimHost, engineKey: string): boolean {
-  if (node === undefined) return false
-  const { owners, members, partitions } = node.ring()
-  return owners[partitionOfRow(engineKey, partitions)]?.some((at) => members[at]!.name === name) === true
-}
-
 function watchDisk(host: SimHost, book: RowBook, hints: HintCheck, world: World): DiskWatcher {
   const { gcCheck, rows } = world
   return {
     written: (changes, before) => {
-      hints.written(host.name, changes, before)
+      hints.written(host, changes, before)
       for (const { value } of changes) if (value !== undefined) world.removals.written(value)
       // One batch may drop a row and write the next one of the same key.
       const within = new Map<string, Uint8Array | undefined>()
@@ -593,6 +510,7 @@ function watchDisk(host: SimHost, book: RowBook, hints: HintCheck, world: World)
         const row = within.has(change.key) ? within.get(change.key) : before[index]
         within.set(change.key, change.value)
         rows.written(host.name, change.key, row, change.value)
+        if (change.key === 'sidentity' && change.value) world.copies.identitySaved(host, change.value)
         if (change.key === 'smembership' && change.value) world.copyCheck.membershipSaved(host, change.value)
         const name = rowNameOf(change.key)
         const isJudgedByReads = [isQuiet, isShared, isIndexed, isOfSites, isDocumentRow].some((is) =>
@@ -600,9 +518,7 @@ function watchDisk(host: SimHost, book: RowBook, hints: HintCheck, world: World)
         )
         if (isJudgedByReads || isExpiring(change.key) || isAtomic(change.key)) {
           if (name !== undefined && row !== undefined && change.value === undefined)
-            gcCheck.droppedUnlisted(host.name, change.key, name.key, row, (dot) =>
-              rows.wasCollected(change.key, dot),
-            )
+            gcCheck.droppedUnlisted(host, change.key, name.key, row)
           if (isJudgedByReads) continue
           if (isExpiring(change.key)) world.onExpiringRow(host, change.key, row, change.value)
           else world.onAtomicRow(host, change.key, row, change.value)
@@ -611,9 +527,9 @@ function watchDisk(host: SimHost, book: RowBook, hints: HintCheck, world: World)
         book.written(host.name, change.key, row, change.value)
         if (name === undefined) continue
         if (row === undefined && change.value !== undefined)
-          gcCheck.appeared(host.name, host.ups, change.key, name.key, change.value)
+          gcCheck.appeared(host, change.key, name.key, change.value)
         else if (row !== undefined && change.value === undefined)
-          gcCheck.dropped(host.name, host.ups, change.key, name.key, row)
+          gcCheck.dropped(host, change.key, name.key, row)
       }
     },
   }

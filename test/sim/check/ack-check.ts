@@ -120,16 +120,14 @@ export class AckCheck {
   }
 
   #isStored(host: SimHost, { message, sentMs }: Request): boolean {
-    const { rows } = this.#world
+    const { rows, copies } = this.#world
     const rowKey = textOf(message.rowKey)
     const engineKey = message.type === 'hintedWrite' ? fallbackKey(rowKey) : `d${rowKey}`
-    const stored = this.#world.durable(host, engineKey)
+    const credited = copies.credited(host, engineKey, sentMs)
     const isThere = (dot: string) =>
-      rows.has(engineKey, stored, dot) ||
+      credited.some((stored) => rows.has(engineKey, stored, dot)) ||
       rows.wasDroppedBy(host.name, engineKey, dot) ||
-      rows.wasCollected(`d${rowKey}`, dot) ||
-      (host.lostSomethingAtMs >= sentMs &&
-        rows.everOn(host.name, engineKey).some((row) => rows.has(engineKey, row, dot)))
+      rows.wasCollected(`d${rowKey}`, dot)
     return dotsIn(message).every(isThere)
   }
 }

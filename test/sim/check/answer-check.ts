@@ -2,22 +2,18 @@
  * Checks each answer when it is given: which versions a read must and must not return, and which copies an
  * acknowledgement needs.
  */
+
 import type { Knowledge, Ledger, WriteEntry } from '../ledger.js'
 import type { ReadObject } from '../object-reader.js'
+import type { Credit } from './copies.js'
 import { HistoryCheck, isAccountedFor, type ShownRead } from './history-check.js'
 import type { RowBook } from './row-book.js'
 import type { Violations } from './violation.js'
 
 /** The checker's view of the nodes' disks. */
 export interface Replicas {
-  /** Copies of the key's row, one for each node, that survive in the durability mode in force. */
-  durableRows(key: string): readonly {
-    readonly node: string
-    readonly row: Uint8Array | undefined
-    /** The row that the node holds as a fallback. */
-    readonly kept: Uint8Array | undefined
-    readonly lostSomethingAt: number
-  }[]
+  /** What each node counts for, in an answer to a request that began then. */
+  credits(key: string, sinceMs: number): readonly Credit[]
   /** Where rows are acknowledged from memory: how many of the W copies must be on disks all the same. */
   readonly durableCopies?: number
   /** The number of nodes behind an acknowledgement at this `w`. Default: `w`. */
@@ -91,10 +87,10 @@ export class AnswerCheck {
         this.#violations.add('A6', `put ${entry.id} of ${entry.key} was acknowledged and is nowhere`)
       return
     }
-    const copies = this.#replicas.durableRows(entry.key)
+    const copies = this.#replicas.credits(entry.key, begunAtMs)
     // The one durable copy of a buffered write may be a hint, while its W owners hold it in memory.
     const hintsCount = isSloppy || (entry.sloppy && this.#replicas.durableCopies !== undefined)
-    const holders = this.#holders(entry, copies, begunAtMs, hintsCount)
+    const holders = this.#holders(entry, copies, hintsCount)
     if (holders.length >= needed || this.#book.wasCollected(entry.key, entry.id)) return
     const held = holders.length === 0 ? 'nobody' : holders.join(', ')
     this.#violations.add(
@@ -106,8 +102,8 @@ export class AnswerCheck {
   /** True if a disk other than that of `frail` holds the write or a successor, or the write was collected. */
   isKept(entry: WriteEntry, frail: string | undefined): boolean {
     if (this.#book.wasCollected(entry.key, entry.id)) return true
-    const copies = this.#replicas.durableRows(entry.key)
-    return this.#holders(entry, copies, Number.POSITIVE_INFINITY, true).some((node) => node !== frail)
+    const copies = this.#replicas.credits(entry.key, Number.POSITIVE_INFINITY)
+    return this.#holders(entry, copies, true).some((node) => node !== frail)
   }
 
   /**
@@ -141,28 +137,20 @@ export class AnswerCheck {
       )
   }
 
-  /** Nodes that hold the write, or something that has seen it, durably; those that lost something meanwhile are believed to have. */
-  #holders(
-    entry: WriteEntry,
-    copies: ReturnType<Replicas['durableRows']>,
-    sinceMs: number,
-    sloppy: boolean,
-  ): string[] {
-    const holders: string[] = []
-    for (const { node, row, kept, lostSomethingAt } of copies) {
-      const holds = this.#has(entry, row) || (sloppy && this.#has(entry, kept))
-      if (holds || lostSomethingAt >= sinceMs) holders.push(node)
-    }
-    return holders
+  /** Nodes that count for the write, or for something that has seen it. */
+  #holders(entry: WriteEntry, copies: readonly Credit[], hintsCount: boolean): string[] {
+    const has = (row: Uint8Array) => this.#has(entry, row)
+    return copies
+      .filter(({ rows, hinted }) => rows.some(has) || (hintsCount && hinted.some(has)))
+      .map(({ node }) => node)
   }
 
   /** Nodes that certainly hold the write in rows of their own, as owners do. */
   #rows(entry: WriteEntry): number {
-    return this.#replicas.durableRows(entry.key).filter(({ row }) => this.#has(entry, row)).length
+    return this.#holders(entry, this.#replicas.credits(entry.key, Number.POSITIVE_INFINITY), false).length
   }
 
-  #has(entry: WriteEntry, row: Uint8Array | undefined): boolean {
-    if (row === undefined) return false
+  #has(entry: WriteEntry, row: Uint8Array): boolean {
     const object = this.#book.parse(row).object
     if ([...this.#book.dotsOf(entry.id)].some((dot) => object.clock.has(dot))) return true
     return entry.kind === 'delete' && this.#isGone(entry, object)
@@ -186,10 +174,10 @@ export class AnswerCheck {
   /** Checks that the result of a read would survive a crash, unless rows are served from memory. */
   #mustBeDurable(key: string, seen: readonly WriteEntry[], sinceMs: number, where: string): void {
     if (this.#replicas.durableCopies !== undefined || seen.length === 0) return
-    const copies = this.#replicas.durableRows(key)
+    const copies = this.#replicas.credits(key, sinceMs)
     for (const entry of seen) {
       const isCollected = entry.kind === 'delete' && this.#book.wasCollected(key, entry.id)
-      if (!isCollected && this.#holders(entry, copies, sinceMs, true).length === 0)
+      if (!isCollected && this.#holders(entry, copies, true).length === 0)
         this.#violations.add(
           'A6',
           `${where} of ${key} shows ${entry.kind} ${entry.id}, which nobody held durably`,

@@ -6,17 +6,14 @@
  * - A refill is complete: the node has every version that a majority of the other owners must have shown it.
  * - A compaction is complete: the node's rows have no value that a majority of the owners had replaced when it began.
  */
+
 import type { TransferRecord } from '../../../src/protocol/membership/moves.js'
-import { removed } from '../../../src/protocol/membership/state.js'
-import { decodeState } from '../../../src/protocol/membership/state-codec.js'
 import type { Counters } from '../counters.js'
 import type { SimHost } from '../host.js'
 import type { World } from '../world.js'
+import { isOwner, membershipIn, ownersIn } from './copies.js'
 import { partitionOfRow, rowNameOf } from './row-book.js'
 import type { Violations } from './violation.js'
-
-/** Seal and commit number. */
-export const RECORD_HEAD_BYTES = 13
 
 type Version = readonly [row: string, dot: string]
 
@@ -37,7 +34,6 @@ export class CopyCheck {
   readonly #beforeCompaction = new Map<SimHost, { disks: ReadonlyMap<SimHost, Snapshot>; ring: string }>()
   /** What a host's disk lacked when its refill ended. */
   readonly #owed = new Map<SimHost, readonly Version[]>()
-  readonly #memberships = new Map<SimHost, Uint8Array>()
   readonly #checked = new Set<string>()
 
   constructor(world: World, violations: Violations, counters: Counters) {
@@ -48,19 +44,20 @@ export class CopyCheck {
 
   /** A node saves a membership before it adopts it, or tells of it. */
   membershipSaved(host: SimHost, record: Uint8Array): void {
-    this.#memberships.set(host, record)
     if (host.state !== 'up') return void this.#owed.delete(host)
     const { self, transfers } = host.node!.cluster()
-    const state = () => decodeState(record.subarray(RECORD_HEAD_BYTES))
-    if (this.#owed.has(host) && state().facts.some(({ id, incomplete }) => id === self && !incomplete))
+    if (
+      this.#owed.has(host) &&
+      membershipIn(record).facts.some(({ id, incomplete }) => id === self && !incomplete)
+    )
       this.#completionSaved(host)
     if (transfers === 0) return void this.#beforeMove.set(host, this.#snapshot(host))
-    const { moves, facts } = state()
+    const { moves, facts } = membershipIn(record)
     for (const own of moves?.transfers.filter(({ by }) => by === self) ?? [])
       for (const [partition, list] of this.#unchecked(own, moves!.current.length)) {
         const isNew = (id: string) => id !== self && !moves!.current[partition]!.list.includes(id)
-        const names = facts.filter(({ id }) => list.includes(id) && isNew(id)).map(({ name }) => name)
-        for (const owner of this.#hostsNamed(names))
+        const members = facts.filter(({ id }) => list.includes(id) && isNew(id))
+        for (const owner of this.#world.copies.hostsOf(members))
           this.#transferred(host, owner, (row) => partitionOfRow(row, moves!.current.length) === partition)
       }
   }
@@ -77,17 +74,12 @@ export class CopyCheck {
     const before = this.#beforeRefill.get(host)
     this.#beforeRefill.delete(host)
     if (before === undefined || host.lostSomethingAtMs > before.get(host)!.atMs) return
-    const { owners, members, partitions } = host.node!.ring()
-    const { self } = host.node!.cluster()
-    const gone = this.#removedAt(host)
+    const ring = host.node!.ring()
     const owed: Version[] = []
     for (const row of new Set([...before.values()].flatMap(({ rows }) => [...rows.keys()]))) {
-      const list = owners[partitionOfRow(row, partitions)]?.map((index) => members[index]!) ?? []
-      // A removed member of the same name may still be in the list.
-      if (!list.some(({ id }) => id === self)) continue
-      // A removed owner shows nothing, whatever its disk holds.
-      const names = list.filter(({ id }) => !gone.includes(id)).map(({ name }) => name)
-      const others = this.#hostsNamed(names).filter((other) => other !== host)
+      if (!isOwner(host, ring, row)) continue
+      const list = ownersIn(ring, row)
+      const others = this.#world.copies.sources(host, ring, row).filter((other) => other !== host)
       const dots = others.flatMap((other) => this.#keptSince(before.get(other)!, other, row))
       const isOwed = (dot: string) => 2 * dots.filter((one) => one === dot).length >= list.length - 1
       this.#counters.count('claims checked: refilled rows')
@@ -102,15 +94,15 @@ export class CopyCheck {
 
   compactionComplete(host: SimHost): void {
     const before = this.#beforeCompaction.get(host)
-    const { owners, members, partitions, ringDigest } = host.node!.ring()
-    if (before?.ring !== ringDigest) return
+    const ring = host.node!.ring()
+    if (before?.ring !== ring.ringDigest) return
     const { rows } = this.#world
     for (const [row, stored] of this.#snapshot(host).rows) {
-      const names = owners[partitionOfRow(row, partitions)]!.map((index) => members[index]!.name)
+      const sources = this.#world.copies.sources(host, ring, row)
       const hadReplaced = (owner: SimHost, dot: string) => {
         const { rows: then, atMs } = before.disks.get(owner)!
         return (
-          !this.#world.hasLostSince(owner, atMs) &&
+          !this.#world.copies.hasLostSince(owner, atMs) &&
           [then.get(row), owner.disk.get(row)].every((bytes) => rows.hasReplaced(row, bytes, dot))
         )
       }
@@ -118,7 +110,7 @@ export class CopyCheck {
       for (const { dot, tombstone } of rows.objectIn(row, stored)?.siblings ?? [])
         if (
           !tombstone &&
-          2 * this.#hostsNamed(names).filter((one) => hadReplaced(one, dot)).length > names.length
+          2 * sources.filter((one) => hadReplaced(one, dot)).length > ownersIn(ring, row).length
         )
           this.#violations.add(
             'claims',
@@ -138,11 +130,6 @@ export class CopyCheck {
     this.#owed.delete(host)
   }
 
-  #removedAt(host: SimHost): readonly string[] {
-    const record = this.#memberships.get(host)
-    return record === undefined ? [] : removed(decodeState(record.subarray(RECORD_HEAD_BYTES)))
-  }
-
   #unchecked({ by, table, transferred }: TransferRecord, partitions: number) {
     return [...transferred].filter(([partition]) => {
       const name = `${by} ${table} ${partition}/${partitions}`
@@ -152,7 +139,7 @@ export class CopyCheck {
 
   #transferred(host: SimHost, owner: SimHost, isInPartition: (row: string) => boolean): void {
     const before = this.#beforeMove.get(host)
-    if (before === undefined || this.#world.hasLostSince(owner, before.atMs)) return
+    if (before === undefined || this.#world.copies.hasLostSince(owner, before.atMs)) return
     for (const row of [...before.rows.keys()].filter(isInPartition)) {
       this.#counters.count('claims checked: transferred rows')
       if (this.#keptSince(before, host, row).some((dot) => this.#lacks(owner, row, dot)))
@@ -166,14 +153,14 @@ export class CopyCheck {
   /** The dots of the versions in the snapshot that the host could give to others all the time since. */
   #keptSince({ rows: then, atMs }: Snapshot, host: SimHost, row: string): string[] {
     const { rows } = this.#world
-    if (this.#world.hasLostSince(host, atMs)) return []
+    if (this.#world.copies.hasLostSince(host, atMs)) return []
     const dots = rows.objectIn(row, then.get(row))?.siblings.map(({ dot }) => dot) ?? []
     return dots.filter((dot) => rows.has(row, host.disk.get(row), dot))
   }
 
   #lacks(host: SimHost, row: string, dot: string): boolean {
     const { rows } = this.#world
-    return !rows.has(row, this.#world.durable(host, row), dot) && !rows.wasCollected(row, dot)
+    return !rows.has(row, this.#world.copies.durable(host, row), dot) && !rows.wasCollected(row, dot)
   }
 
   #snapshots(): Map<SimHost, Snapshot> {
@@ -183,9 +170,5 @@ export class CopyCheck {
   #snapshot({ disk }: SimHost): Snapshot {
     const rows = [...disk.image().rows].filter(([key]) => key[0] === 'd' && !disk.damaged.has(key))
     return { atMs: this.#world.timeline.nowMs, rows: new Map(rows) }
-  }
-
-  #hostsNamed(names: readonly string[]): SimHost[] {
-    return this.#world.allHosts.filter(({ name }) => names.includes(name))
   }
 }

@@ -8,10 +8,12 @@
  *
  * A round may leave a member out, so one clock may be behind, and a touch has to arrive within the grace period.
  */
-import { fallbackKey, readFallback } from '../fallback-reader.js'
+
+import { fallbackKey } from '../fallback-reader.js'
 import type { SimHost } from '../host.js'
 import { type ReadObject, type ReadSibling, readObject, readRow } from '../object-reader.js'
 import type { World } from '../world.js'
+import { hintedRow, readable } from './copies.js'
 import type { Excuse } from './excuses.js'
 import { rowNameOf } from './row-book.js'
 import type { Violations } from './violation.js'
@@ -36,6 +38,8 @@ export interface Value {
   promisedMs: number
   /** A fallback counted for its put or a touch, which therefore promises nothing. */
   isSloppy: boolean
+  /** In virtual time. */
+  readonly begunMs: number
   /** Acknowledged ones, each with the time after which the value had to end for it to count (`promisesFrom`). */
   readonly touches: { readonly expiryMs: number; readonly clockMs: number; readonly sentMs: number }[]
   mayBeReplaced: boolean
@@ -98,6 +102,7 @@ export class ExpiryCheck {
       expiryMs,
       promisedMs: 0,
       isSloppy: false,
+      begunMs: this.#world.timeline.nowMs,
       touches: [],
       mayBeReplaced,
       isReplaced: false,
@@ -130,7 +135,8 @@ export class ExpiryCheck {
         if (promisedMs <= wallMs)
           return isSloppy ? 'sloppy' : promisedMs === 0 ? 'not acknowledged' : 'expired'
         if (value.hasExpired) return 'expired'
-        return mayBeOld ?? (value.mayBeReplaced ? 'replaced without a context' : undefined)
+        const excuse = this.#world.copies.excuseFor(value.begunMs, mayBeOld)
+        return excuse ?? (value.mayBeReplaced ? 'replaced without a context' : undefined)
       }
       const judge = (ends: ReadonlyMap<Value, number>) => {
         for (const [value, { promisedMs, isReplaced }] of before) {
@@ -197,9 +203,8 @@ export class ExpiryCheck {
     return rows.flatMap(({ host, engineKey, row: { object } }) => {
       const { key } = rowNameOf(engineKey)!
       const hints = hosts.flatMap(({ name, disk }) => {
-        const record = disk.get(fallbackKey(engineKey.slice(1)))
-        const row = record && readFallback(record).row
-        return row === undefined || row.length === 0 ? [] : [{ name, object: readRow(row).object }]
+        const row = hintedRow(disk.get(fallbackKey(engineKey.slice(1))))
+        return row === undefined ? [] : [{ name, object: readRow(row).object }]
       })
       const ends = this.#valuesOf(object)
       const isAhead = (hinted: ReadObject) =>
@@ -227,7 +232,7 @@ export class ExpiryCheck {
       host.disk
         .keys()
         .filter((engineKey) => isExpiring(engineKey) && rowNameOf(engineKey) !== undefined)
-        .filter((engineKey) => !host.disk.damaged.has(engineKey))
+        .filter((engineKey) => readable(host, engineKey) !== undefined)
         .map((engineKey) => ({ host, engineKey, row: readRow(host.disk.get(engineKey)!) })),
     )
   }
@@ -239,15 +244,8 @@ export class ExpiryCheck {
       this.#broken(`${host.name} removed ${value.name}, which has not ended on ${behind.name}`)
     // A clock that was set back can touch what all clocks had seen ended. That promises nothing.
     const later = value.touches.filter((touch) => touch.expiryMs > expiryMs && touch.clockMs < expiryMs)
-    if (later.some(({ sentMs }) => this.#whyLost(sentMs) === undefined))
+    if (later.some(({ sentMs }) => !this.#world.copies.mayHaveLostWrite(sentMs)))
       this.#broken(`${host.name} removed ${value.name} without an acknowledged touch`)
-  }
-
-  /** Like any write, a touch that was acknowledged from memory can go with two nodes. */
-  #whyLost(sentMs: number): Excuse | undefined {
-    const world = this.#world
-    const losers = world.allHosts.filter((host) => world.hasLostSince(host, sentMs))
-    return world.mayHaveLostWrites && losers.length > 1 ? 'lost from memory' : undefined
   }
 
   #noteGone(engineKey: string, key: string): void {

@@ -3,11 +3,13 @@
  * disk collects a value of a backup, every history must report that, whatever has happened to its member: a restore
  * may go through any of them. Collected values must not reappear on any disk.
  */
+
 import type { Backup, BackupRow } from '../backup.js'
 import { HISTORY_KEY, type ReadHistory, readHistory } from '../history-reader.js'
 import type { SimHost } from '../host.js'
 import { hasSeen, type ReadClock, type ReadObject, UnreadableBytes } from '../object-reader.js'
 import type { World } from '../world.js'
+import { readable } from './copies.js'
 import type { RowBook } from './row-book.js'
 import type { Violations } from './violation.js'
 
@@ -70,8 +72,8 @@ export class GcHistoryCheck {
   isAccountedFor(key: string, { rowKey, live }: BackupRow, sinceMs: number): boolean {
     if ((this.#gone.get(key) ?? []).some(({ timeMs }) => timeMs >= sinceMs)) return true
     const engineKey = `d${Buffer.from(rowKey).toString('latin1')}`
-    return this.#world.hosts.some(({ disk }) => {
-      const row = disk.damaged.has(engineKey) ? undefined : disk.get(engineKey)
+    return this.#world.hosts.some((host) => {
+      const row = readable(host, engineKey)
       if (row === undefined) return false
       const { object } = this.#book.parse(row)
       return live.every((value) => hasSeen(object, value))
@@ -142,11 +144,9 @@ export class GcHistoryCheck {
   /** The history on the host's disk, if that is the one the node uses. */
   #historyOf(host: SimHost): ReadHistory | undefined {
     const world = this.#world
-    const { node, disk } = host
-    if (host.state !== 'up' || host.mayShowOldCopy || world.deadHosts.goneSinceMs(host) !== undefined)
-      return undefined
-    const own = node?.cluster().reapHistory
-    const record = disk.damaged.has(HISTORY_KEY) ? undefined : world.durable(host, HISTORY_KEY)
+    if (host.state !== 'up' || !world.copies.isCurrent(host)) return undefined
+    const own = host.node?.cluster().reapHistory
+    const record = readable(host, HISTORY_KEY) && world.copies.durable(host, HISTORY_KEY)
     if (own === undefined || record === undefined) return undefined
     try {
       const history = readHistory(record)

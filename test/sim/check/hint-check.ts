@@ -4,8 +4,11 @@
  */
 
 import { fallbackKey, hintOf, readFallback } from '../fallback-reader.js'
+import type { SimHost } from '../host.js'
 import type { ReadObject, ReadSibling } from '../object-reader.js'
 import { isQuiet } from '../quiet-keys.js'
+import type { World } from '../world.js'
+import { hasEverLost } from './copies.js'
 import { isExpiring } from './expiry-check.js'
 import { isIndexed } from './index-check.js'
 import { type RowBook, rowNameOf } from './row-book.js'
@@ -15,16 +18,6 @@ import type { Violations } from './violation.js'
 
 /** A disk that lost data within this time may have acknowledged the write before. */
 const FORGIVEN_MS = 30_000
-
-export interface HintDisk {
-  readonly name: string
-  /** Hex; undefined while no node runs there that knows its id. */
-  readonly nodeId: string | undefined
-  readonly lostSomethingAtMs: number
-  /** What survives in the durability mode in force. */
-  durable(engineKey: string): Uint8Array | undefined
-  everStored(engineKey: string): readonly Uint8Array[]
-}
 
 export interface HintChange {
   readonly key: string
@@ -38,32 +31,20 @@ function isUnlisted(rowKey: string): boolean {
 export class HintCheck {
   readonly #book: RowBook
   readonly #violations: Violations
-  readonly #disks: () => readonly HintDisk[]
-  readonly #nowMs: () => number
-  /** Ids outlive the processes that told them. */
-  readonly #names = new Map<string, string>()
+  readonly #world: World
 
-  readonly #n: number
-  /** True if no owner needs this version any more. Only for buckets whose writes the ledger does not know. */
-  isOver: (engineKey: string, version: ReadSibling) => boolean = () => false
-
-  /** `n`: copies of each key. */
-  constructor(
-    book: RowBook,
-    violations: Violations,
-    disks: () => readonly HintDisk[],
-    n: number,
-    nowMs: () => number,
-  ) {
-    this.#n = n
+  constructor(world: World, book: RowBook, violations: Violations) {
+    this.#world = world
     this.#book = book
     this.#violations = violations
-    this.#disks = disks
-    this.#nowMs = nowMs
   }
 
   /** A batch became visible on the disk of `holder`. */
-  written(holder: string, changes: readonly HintChange[], before: readonly (Uint8Array | undefined)[]): void {
+  written(
+    holder: SimHost,
+    changes: readonly HintChange[],
+    before: readonly (Uint8Array | undefined)[],
+  ): void {
     changes.forEach(({ key, value }, index) => {
       const hint = value === undefined && before[index] !== undefined ? hintOf(key) : undefined
       if (hint === undefined) return
@@ -74,48 +55,46 @@ export class HintCheck {
   }
 
   /** A damaged record that was rewritten for other targets holds nothing for this one. */
-  #kept(holder: string, target: string, record: Uint8Array | undefined): ReadObject | undefined {
+  #kept(holder: SimHost, target: string, record: Uint8Array | undefined): ReadObject | undefined {
     if (record === undefined) return undefined
     const { row, targets } = readFallback(record)
-    if (row.length === 0 || (this.#hasLost(holder) && !targets.includes(target))) return undefined
+    if (row.length === 0 || (hasEverLost(holder) && !targets.includes(target))) return undefined
     return this.#book.parse(row).object
   }
 
-  #hasLost(holder: string): boolean {
-    const disk = this.#disks().find(({ name }) => name === holder)
-    return disk !== undefined && disk.lostSomethingAtMs > Number.NEGATIVE_INFINITY
-  }
-
-  #holds(disk: HintDisk, rowKey: string, kept: ReadObject): boolean {
-    const lost = this.#nowMs() - disk.lostSomethingAtMs < FORGIVEN_MS ? disk.everStored(`d${rowKey}`) : []
-    return [disk.durable(`d${rowKey}`), ...lost].some((row) => this.#covers(row, rowKey, kept))
+  /** True if no owner needs this version any more. Only for buckets whose writes the ledger does not know. */
+  #isOver(engineKey: string, { dot, expiryMs }: ReadSibling): boolean {
+    const { allHosts, rows } = this.#world
+    const hasExpired = expiryMs !== undefined && allHosts.some(({ clock }) => expiryMs <= clock.latestWallMs)
+    return hasExpired || rows.wasCollected(engineKey, dot)
   }
 
   #covers(row: Uint8Array | undefined, rowKey: string, kept: ReadObject): boolean {
     const clock = row && this.#book.parse(row).object.clock
     if (!isUnlisted(rowKey)) return clock?.covers(kept.clock) === true
-    return kept.siblings.every((version) => clock?.has(version.dot) || this.isOver(`d${rowKey}`, version))
+    return kept.siblings.every((version) => clock?.has(version.dot) || this.#isOver(`d${rowKey}`, version))
   }
 
   #mustBeThere(
-    holder: string,
+    holder: SimHost,
     { target, rowKey }: { readonly target: string; readonly rowKey: string },
     kept: ReadObject,
   ): void {
-    const disks = this.#disks()
-    for (const { nodeId, name } of disks)
-      if (nodeId !== undefined && nodeId !== '') this.#names.set(nodeId, name)
-    const disk = disks.find(({ name }) => name === this.#names.get(target))
-    if (disk === undefined) return
-    const holders = disks.filter((one) => this.#holds(one, rowKey, kept))
+    const { copies, timeline, replicationFactors } = this.#world
+    const home = copies.homeOf(target)
+    const sinceMs = timeline.nowMs - FORGIVEN_MS
+    const covers = (row?: Uint8Array) => this.#covers(row, rowKey, kept)
+    if (home === undefined || copies.credited(home, `d${rowKey}`, sinceMs).some(covers)) return
+    // A hint whose versions are all over needs no row.
+    if (covers(undefined)) return
     // If the target no longer owns the key, all present owners must have it instead.
-    if (holders.includes(disk) || holders.length >= this.#n) return
+    if (copies.holders(holder, `d${rowKey}`, sinceMs, covers).length >= replicationFactors.least) return
     // The key may have been collected everywhere since.
     const key = rowNameOf(`d${rowKey}`)?.key
     if (key !== undefined && this.#book.allWasCollected(key, kept.clock)) return
     this.#violations.add(
       isUnlisted(rowKey) ? 'claims' : 'A8',
-      `${holder} gave up its hint of ${key} for ${disk.name}, which does not hold durably what was kept for it`,
+      `${holder.name} gave up its hint of ${key} for ${home.name}, which does not hold durably what was kept for it`,
     )
   }
 }

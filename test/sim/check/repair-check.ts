@@ -10,6 +10,7 @@ import { insist, type Request } from '../resting-keys.js'
 import type { DiskLossScenario } from '../scenarios/disk-losses.js'
 import { losesData } from '../swarm.js'
 import { ATOMIC_BUCKET, isAtomic } from './atomic-check.js'
+import { readable } from './copies.js'
 import { rowNameOf } from './row-book.js'
 
 /** A second repair of a table waits a minute, and a third two. */
@@ -74,9 +75,9 @@ export class RepairCheck {
   #checkRows(): void {
     const { world, violations } = this.#deps
     const reads = new Map<string, Request<true>>()
-    for (const { disk } of world.hosts)
-      for (const row of disk.keys()) {
-        const name = disk.damaged.has(row) ? undefined : rowNameOf(row)
+    for (const host of world.hosts)
+      for (const row of host.disk.keys()) {
+        const name = readable(host, row) && rowNameOf(row)
         if (name !== undefined && !name.bucket.includes('at-rest')) reads.set(row, readOf(row, name))
       }
     const read = insist(world, this.#runUntil, READ_MS, reads)
@@ -135,7 +136,8 @@ export class RepairCheck {
     // An old release that is being refilled does not say what it has. To an emptied node that is no copy.
     const mayWarn = (world.config.mixed && losesData(world.config)) || world.hasLostJoin
     // An unreadable row may have been the one disk of a write that the other owners lost from memory. No node can tell.
-    const mayLackRow = world.mayHaveLostWrites && this.#deps.counters.counts.has('log storage-row-unreadable')
+    const mayLackRow =
+      world.copies.mayHaveLostWrite() && this.#deps.counters.counts.has('log storage-row-unreadable')
     for (const { name, byDisks, byDamage } of this.#reports())
       if ((byDisks > 0 && !mayWarn) || (byDamage > 0 && world.config.clones === 'none' && !mayLackRow))
         violations.add(

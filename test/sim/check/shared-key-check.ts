@@ -6,6 +6,7 @@
  *   nothing is lost        an acknowledged write is shown, unless something may have removed it or it may have expired
  *   nothing comes back     a write that an acknowledged removal had to see is not shown, unless a change raced that removal
  */
+import type { Copies } from './copies.js'
 import type { Excuse } from './excuses.js'
 import type { Violations } from './violation.js'
 
@@ -58,8 +59,10 @@ export class SharedKeyCheck {
   readonly key: string
   readonly writes: SharedWrite[] = []
   readonly #violations: Violations
+  readonly #copies: Copies
 
-  constructor(key: string, violations: Violations) {
+  constructor(key: string, violations: Violations, copies: Copies) {
+    this.#copies = copies
     this.key = key
     this.#violations = violations
   }
@@ -115,7 +118,14 @@ export class SharedKeyCheck {
   }
 
   #whyMayLack(write: SharedWrite, read: SharedRead): Excuse | undefined {
-    return whyMayMiss(read, write) ?? this.#whyGone(write, read)
+    if (write.ackedMs >= read.begunMs) return 'not acknowledged'
+    // A change builds on earlier writes, and may be lost with them.
+    const sinceMs = write.kind === 'change' ? 0 : write.begunMs
+    return (
+      this.#copies.excuseFor(sinceMs, read.mayBeOld) ??
+      this.#copies.excuseFor(sinceMs, read.isFinal ? undefined : write.mayBeMissed) ??
+      this.#whyGone(write, read)
+    )
   }
 
   /** Why the write, or a put that had seen it, may have been removed. */
@@ -149,11 +159,6 @@ export class SharedKeyCheck {
       ? undefined
       : 'change beside a delete'
   }
-}
-
-function whyMayMiss({ begunMs, mayBeOld, isFinal }: SharedRead, write: SharedWrite): Excuse | undefined {
-  if (write.ackedMs >= begunMs) return 'not acknowledged'
-  return mayBeOld ?? (isFinal ? undefined : write.mayBeMissed)
 }
 
 /** A change keeps the expiry of what it changes, and may give its own to all of the document. */

@@ -1,8 +1,8 @@
 /** Where the copies of a write with `w=zones` are. */
+
 import type { RingView } from '../../../src/node/cluster-view.js'
-import { fallbackKey } from '../fallback-reader.js'
-import type { SimHost } from '../host.js'
 import type { World } from '../world.js'
+import { ownersIn } from './copies.js'
 
 export const SITES = 'sites~'
 
@@ -15,20 +15,19 @@ export function siteOf(name: string, sites: number): string {
   return sites === 0 ? '' : 'abc'[(Number.parseInt(name.slice(1), 10) - 1) % sites]!
 }
 
-/** The zones whose disks have the key, in a row or a hint. It must have been written only once. */
-export function zonesHolding(world: World, rowKey: Uint8Array): Set<string> {
-  const name = Buffer.from(rowKey).toString('latin1')
-  const holds = (host: SimHost) =>
-    [`d${name}`, fallbackKey(name)].some((key) => world.durable(host, key) !== undefined)
-  return new Set(world.allHosts.filter(holds).map((host) => siteOf(host.name, world.config.sites)))
+/** The zones that count for the key, by a row or a hint. It must have been written only once, after `sinceMs`. */
+export function zonesHolding({ copies, config }: World, rowKey: Uint8Array, sinceMs: number): string[] {
+  return copies
+    .credits(engineKeyOfRow(rowKey), sinceMs)
+    .filter(({ rows, hinted }) => rows.length + hinted.length > 0)
+    .map(({ node }) => siteOf(node, config.sites))
 }
 
 /** The zone of each owner of the key. */
-export function ownerZones(
-  { owners, members, partitions }: RingView,
-  rowKey: Uint8Array,
-  sites: number,
-): string[] {
-  const list = owners[Math.floor(((rowKey[0]! * 256 + rowKey[1]!) * partitions) / 65_536)] ?? []
-  return list.map((at) => siteOf(members[at]!.name, sites))
+export function ownerZones(ring: RingView, rowKey: Uint8Array, sites: number): string[] {
+  return ownersIn(ring, engineKeyOfRow(rowKey)).map(({ name }) => siteOf(name, sites))
+}
+
+function engineKeyOfRow(rowKey: Uint8Array): string {
+  return `d${Buffer.from(rowKey).toString('latin1')}`
 }

@@ -3,43 +3,19 @@
  * stopped nodes count too. A value in flight is caught when it reappears. Pruned version-vector entries are checked
  * the same way.
  */
-import type { RingView } from '../../../src/node/cluster-view.js'
+
 import { isDeleted } from '../../../src/protocol/documents/versions.js'
-import { fallbackKey, readFallback } from '../fallback-reader.js'
+import { fallbackKey } from '../fallback-reader.js'
+import type { SimHost } from '../host.js'
 import type { ReadClock, ReadObject, ReadSibling } from '../object-reader.js'
-import { partitionOfRow, type RowBook } from './row-book.js'
+import type { World } from '../world.js'
+import type { AckCheck } from './ack-check.js'
+import { hintedRow, isOwner, ownersIn, readable } from './copies.js'
+import type { RowBook } from './row-book.js'
 import type { Violations } from './violation.js'
-
-export interface GcDisk {
-  readonly name: string
-  /** The number of owners of this key in the node's ring: below N if there are fewer members. */
-  copies(engineKey: string): number
-  /** The disk has lost durable data and is not refilled yet, so it may hold anything. */
-  mayBeBehind(): boolean
-  /** The owners of this key that have refused a row of this node for lack of space. A move does not wait for them. */
-  fullOwners(engineKey: string): readonly string[]
-  /** By its own ring. A machine that was taken for dead may be among them. */
-  runningOwners?(engineKey: string): readonly string[]
-  /** When its host died permanently. The contents no longer count. */
-  readonly goneSinceMs: number | undefined
-  /** The rows of this key that it may have acknowledged before its disk lost them. */
-  lostRows(engineKey: string): readonly Uint8Array[]
-  /** The present value, durable or not. Undefined if it is damaged. */
-  get(engineKey: string): Uint8Array | undefined
-}
-
-/**
- * The number of owners in the list that serves reads, at most N. A larger N does not count until its list is complete:
- * rows dropped now were released under the smaller one.
- */
-export function ownersRead({ n, owners, partitions }: RingView, engineKey: string): number {
-  return Math.min(n, owners[partitionOfRow(engineKey, partitions)]?.length ?? n)
-}
 
 /** A replica must not accept a state that it collected for this long, unless it has restarted. */
 const NOT_BACK_MS = 20_000
-/** A host may have acknowledged a row this long before it died. */
-const SAID_MS = 10_000
 
 interface CollectedRow {
   readonly bytes: Uint8Array
@@ -50,8 +26,8 @@ interface CollectedRow {
 export class TombstoneGcCheck {
   readonly #book: RowBook
   readonly #violations: Violations
-  readonly #disks: () => readonly GcDisk[]
-  readonly #nowMs: () => number
+  readonly #world: World
+  readonly #acks: AckCheck
   /** The row that each node collected last, by node and database key. */
   readonly #collectedRows = new Map<string, CollectedRow>()
   collected = 0
@@ -63,20 +39,20 @@ export class TombstoneGcCheck {
   /** A restore may bring a tombstone back, which is then collected again. */
   isBackedUp: (key: string, object: Uint8Array) => boolean = () => false
 
-  constructor(book: RowBook, violations: Violations, disks: () => readonly GcDisk[], nowMs: () => number) {
+  constructor(world: World, book: RowBook, violations: Violations, acks: AckCheck) {
     this.#book = book
     this.#violations = violations
-    this.#disks = disks
-    this.#nowMs = nowMs
+    this.#world = world
+    this.#acks = acks
   }
 
-  /** A row became visible on the disk of `holder` where there was none. `life`: of its process. */
-  appeared(holder: string, life: number, engineKey: string, key: string, row: Uint8Array): void {
+  /** A row became visible on the host's disk where there was none. */
+  appeared({ name: holder, ups: life }: SimHost, engineKey: string, key: string, row: Uint8Array): void {
     const collectedRow = this.#collectedRows.get(`${holder} ${engineKey}`)
     if (
       collectedRow === undefined ||
       collectedRow.life !== life ||
-      this.#nowMs() - collectedRow.timeMs > NOT_BACK_MS
+      this.#world.timeline.nowMs - collectedRow.timeMs > NOT_BACK_MS
     )
       return
     const { objectBytes } = this.#book.parse(row)
@@ -84,14 +60,19 @@ export class TombstoneGcCheck {
       this.#violations.add('reaping', `${holder} took back the tombstone of ${key} that it had let go of`)
   }
 
-  /** A batch without a row for this key became visible on the disk of `holder`, where there was one. */
-  dropped(holder: string, life: number, engineKey: string, key: string, before: Uint8Array): void {
+  /** A batch without a row for this key became visible on the host's disk, where there was one. */
+  dropped(host: SimHost, engineKey: string, key: string, before: Uint8Array): void {
+    const { name: holder, ups: life } = host
     const { object, objectBytes } = this.#book.parse(before)
-    if (this.#isElsewhere(holder, engineKey, object)) {
+    if (this.#isElsewhere(host, engineKey, object)) {
       this.passedOn += 1
       return
     }
-    this.#collectedRows.set(`${holder} ${engineKey}`, { bytes: objectBytes, life, timeMs: this.#nowMs() })
+    this.#collectedRows.set(`${holder} ${engineKey}`, {
+      bytes: objectBytes,
+      life,
+      timeMs: this.#world.timeline.nowMs,
+    })
     this.collected += 1
     const live = object.siblings.find((sibling) => !sibling.tombstone)
     if (live !== undefined)
@@ -105,23 +86,17 @@ export class TombstoneGcCheck {
    * As `dropped`, in a bucket whose writes the ledger does not know. A value that expires may stay on a member that is
    * down, since no read shows it.
    */
-  droppedUnlisted(
-    holder: string,
-    engineKey: string,
-    key: string,
-    before: Uint8Array,
-    isCollected: (dot: string) => boolean,
-  ): void {
+  droppedUnlisted(host: SimHost, engineKey: string, key: string, before: Uint8Array): void {
     const { object, objectBytes } = this.#book.parse(before)
     const broken = (why: string) =>
-      this.#violations.add('claims', `${holder} dropped its row of ${key}, ${why}`)
+      this.#violations.add('claims', `${host.name} dropped its row of ${key}, ${why}`)
     if (!isDeleted(objectBytes)) {
-      const siblings = object.siblings.filter(({ dot }) => !isCollected(dot))
-      if (siblings.length > 0 && !this.#isElsewhere(holder, engineKey, { ...object, siblings }))
+      const siblings = object.siblings.filter(({ dot }) => !this.#world.rows.wasCollected(engineKey, dot))
+      if (siblings.length > 0 && !this.#isElsewhere(host, engineKey, { ...object, siblings }))
         broken('whose values some owner lacks')
       return
     }
-    if (this.#isElsewhere(holder, engineKey, object)) return
+    if (this.#isElsewhere(host, engineKey, object)) return
     const isCovered = ({ dot, tombstone, expiryMs }: ReadSibling) =>
       !tombstone &&
       expiryMs === undefined &&
@@ -132,21 +107,20 @@ export class TombstoneGcCheck {
   }
 
   /** True if as many other disks as there are owners cover the row, or one does and the rest were full: it was dropped after a transfer. */
-  #isElsewhere(holder: string, engineKey: string, { siblings }: ReadObject): boolean {
-    const own = this.#disks().find(({ name }) => name === holder)!
-    const copies = own.copies(engineKey)
-    const hasAll = (row: Uint8Array | undefined) =>
-      row !== undefined && siblings.every(({ dot }) => this.#book.parse(row).object.clock.has(dot))
-    const holders = this.#disks().filter((disk) => {
-      if (disk.name === holder) return false
-      const isLongGone = this.#nowMs() - (disk.goneSinceMs ?? this.#nowMs()) > SAID_MS
-      if (isLongGone && !own.runningOwners?.(engineKey).includes(disk.name)) return false
-      return hasAll(disk.get(engineKey)) || disk.lostRows(engineKey).some(hasAll)
-    })
-    return (
-      holders.length >= Math.min(1, copies) &&
-      new Set([...holders.map(({ name }) => name), ...own.fullOwners(engineKey)]).size >= copies
+  #isElsewhere(host: SimHost, engineKey: string, { siblings }: ReadObject): boolean {
+    const { copies, allHosts, hasChanged, n, replicationFactors } = this.#world
+    const ring = host.node?.ring()
+    // A larger N does not count until its list is complete: rows dropped now were released under the smaller one.
+    const needed = ring ? Math.min(n, ring.n, ownersIn(ring, engineKey).length) : replicationFactors.least
+    const hasAll = (row: Uint8Array) =>
+      siblings.every(({ dot }) => this.#book.parse(row).object.clock.has(dot))
+    // An owner may have acknowledged the row at any time of a move. Without a move, none was asked to.
+    const sinceMs = hasChanged ? 0 : Number.POSITIVE_INFINITY
+    const holders = copies.holders(host, engineKey, sinceMs, hasAll).filter((other) => other !== host)
+    const full = allHosts.filter(
+      (other) => this.#acks.wasFullFor(host, other) && isOwner(other, ring, engineKey),
     )
+    return holders.length >= Math.min(1, needed) && new Set([...holders, ...full]).size >= needed
   }
 
   /** These dots were pruned from the version vector of `holder`'s row. */
@@ -163,14 +137,12 @@ export class TombstoneGcCheck {
 
   /** The rows and hints of a key on the disks that count, each with its place in words. */
   *#copiesOf(engineKey: string): Generator<[string, ReadObject]> {
-    for (const disk of this.#disks()) {
-      if (disk.goneSinceMs !== undefined || disk.mayBeBehind()) continue
-      const row = disk.get(engineKey)
-      if (row !== undefined) yield [disk.name, this.#book.parse(row).object]
-      const record = disk.get(fallbackKey(engineKey.slice(1)))
-      const kept = record === undefined ? undefined : readFallback(record).row
-      if (kept !== undefined && kept.length > 0)
-        yield [`what ${disk.name} keeps`, this.#book.parse(kept).object]
+    const hintKey = fallbackKey(engineKey.slice(1))
+    for (const host of this.#world.allHosts) {
+      const [row, kept] = [readable(host, engineKey), hintedRow(readable(host, hintKey))]
+      if ((row ?? kept) === undefined || !this.#world.copies.isTrusted(host)) continue
+      if (row !== undefined) yield [host.name, this.#book.parse(row).object]
+      if (kept !== undefined) yield [`what ${host.name} keeps`, this.#book.parse(kept).object]
     }
   }
 

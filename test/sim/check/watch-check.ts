@@ -5,9 +5,11 @@
  *   nothing is made up         no value that nobody wrote, no key outside the range
  *   nothing is missed          after the faults a watcher's picture is what a read would show
  */
+
 import type { WatchEvent } from '../../../src/node/requests.js'
 import { type ReadSibling, readObject, readRow } from '../object-reader.js'
 import type { World } from '../world.js'
+import { isOwner } from './copies.js'
 import { partitionOfKey } from './final-check.js'
 import { rowNameOf } from './row-book.js'
 import type { Violations } from './violation.js'
@@ -154,9 +156,8 @@ export class Holdings {
       const hashed = byGroup ? name.key.replace(/\/.*/s, '/') : name.key
       if (rangeOf(engineKey) !== partitionOfKey(bucket, hashed, RANGES))
         this.unsettled.push(`${name.key} (misplaced)`)
-      const owners = ring?.owners[partitionOfKey(bucket, hashed, ring.partitions)] ?? []
       const rows = hosts
-        .filter((host) => owners.some((index) => ring?.members[index]?.name === host.name))
+        .filter((host) => isOwner(host, ring, engineKey))
         .filter(({ disk }) => !disk.damaged.has(engineKey))
         .map(({ disk }) => disk.get(engineKey))
         .map((row) => row && readRow(row))

@@ -2,10 +2,9 @@
  * Several disks lose data at once or in quick turns: more than W copies can make up for. It runs in the seeds that have
  * no fault budget, on keys that rest, and check/repair-check.ts judges.
  */
-import { movesOf } from '../../../src/protocol/membership/state.js'
-import { decodeState } from '../../../src/protocol/membership/state-codec.js'
+
 import type { ClientWorld } from '../caller.js'
-import { RECORD_HEAD_BYTES } from '../check/copy-check.js'
+import { isKnownCopy, isRefilled } from '../check/copies.js'
 import type { RunUntil } from '../final-phase.js'
 import type { SimHost } from '../host.js'
 import { spoilTable } from '../lost-files.js'
@@ -28,8 +27,6 @@ export class DiskLossScenario {
   readonly #prng: Prng
   readonly #scheduler: ScenarioScheduler
   readonly #emptied = new Set<SimHost>()
-  /** By the record of a membership. */
-  readonly #entrusted = new WeakMap<Uint8Array, readonly (readonly string[])[]>()
   #lookedMs = Number.NEGATIVE_INFINITY
   #left = 0
   /** Undefined if the keys could not be written. */
@@ -102,37 +99,14 @@ export class DiskLossScenario {
     const { timeline, allHosts, deadHosts } = this.#world
     for (const host of allHosts) {
       if (this.#world.isNewcomer(host)) this.#emptied.add(host)
-      else if (this.#emptied.has(host) && host.state === 'up' && isSettled(host)) this.#emptied.delete(host)
+      else if (this.#emptied.has(host) && isRefilled(host) && host.node!.cluster().transfers === 0)
+        this.#emptied.delete(host)
     }
     const sound = allHosts.filter((host) => !this.#emptied.has(host) && !deadHosts.hasDied(host))
     if (sound.length < allHosts.length || allHosts.some((host) => host.lostSomethingAtMs >= this.#lookedMs))
       for (const key of this.resting.keys)
-        if (!sound.some((host) => this.#hasCopy(host, key))) this.endangered.add(key)
+        if (!sound.some((host) => isKnownCopy(host, this.resting.rowOf(key)))) this.endangered.add(key)
     this.#lookedMs = timeline.nowMs
     timeline.after(LOOK_MS, 'disk losses', () => this.#look())
   }
-
-  /** Rows on a future owner before the transfer, or on a former one, may be any part of their partition. */
-  #hasCopy({ name, disk }: SimHost, key: string): boolean {
-    const record = disk.get('smembership')
-    if (record === undefined || disk.get(this.resting.rowOf(key)) === undefined) return false
-    const names = this.#entrusted.get(record) ?? entrustedIn(record)
-    this.#entrusted.set(record, names)
-    return names[this.resting.partitionOf(key, names.length)]!.includes(name)
-  }
-}
-
-/** By partition, the names of its owners and of those that it was transferred to. */
-function entrustedIn(record: Uint8Array): string[][] {
-  const state = decodeState(record.subarray(RECORD_HEAD_BYTES))
-  const { current, transfers } = movesOf(state)
-  return current.map(({ list }, partition) => {
-    const ids = [...list, ...transfers.flatMap(({ transferred }) => transferred.get(partition) ?? [])]
-    return state.facts.filter(({ id }) => ids.includes(id)).map(({ name }) => name)
-  })
-}
-
-function isSettled({ node }: SimHost): boolean {
-  const { self, members, transfers } = node!.cluster()
-  return transfers === 0 && members.some(({ id, incomplete }) => id === self && !incomplete)
 }

@@ -1,4 +1,5 @@
 /** Clients that change documents through any node: they count, add, remove, set, replace, update, repeat and touch, and now and then delete or replace all. */
+
 import { ERRORS, writtenOf } from '../../../src/common/errors.js'
 import { limits } from '../../../src/common/limits.js'
 import type { Failure, Found, Written } from '../../../src/node/requests.js'
@@ -6,6 +7,7 @@ import type { Change } from '../../../src/protocol/documents/change.js'
 import { versionsOf } from '../../../src/server/values.js'
 import { WIRE_OF_DOCUMENT_CONDITIONS, WIRE_OF_DOCUMENT_REMOVALS } from '../../../src/wire/versions.js'
 import { Caller, type ClientWorld } from '../caller.js'
+import { readable } from '../check/copies.js'
 import {
   DOCUMENTS,
   DocumentCheck,
@@ -170,10 +172,10 @@ export class DocumentScenario {
   }
 
   #objectsOf(key: string): string[] {
-    return this.#deps.world.hosts.flatMap(({ disk }) => {
-      const name = disk.keys().find((other) => isDocumentRow(other) && rowNameOf(other)?.key === key)
-      if (name === undefined || disk.damaged.has(name)) return []
-      return [Buffer.from(readRow(disk.get(name)!).objectBytes).toString('latin1')]
+    return this.#deps.world.hosts.flatMap((host) => {
+      const name = host.disk.keys().find((other) => isDocumentRow(other) && rowNameOf(other)?.key === key)
+      const row = name === undefined ? undefined : readable(host, name)
+      return row === undefined ? [] : [Buffer.from(readRow(row).objectBytes).toString('latin1')]
     })
   }
 
@@ -422,7 +424,12 @@ export class DocumentScenario {
         if (outcome?.status !== 'ok') return done(false)
         const shown = this.#shown(document, outcome, what)
         const mayBeOld = world.whyQuorumsMiss(sloppy, outcome)
-        const read = { log: shown.log, begunMs, mayBeOld, isFinal: r === 'all' && !world.mayHaveLostWrites }
+        const read = {
+          log: shown.log,
+          begunMs,
+          mayBeOld,
+          isFinal: r === 'all' && !world.copies.mayHaveLostWrite(),
+        }
         document.isFresh(read, what)
         if (r === 'quorum') document.falsify(read)
         if (mayBeOld === undefined) document.keepsTouches(shown, begunMs, this.#latestClockMs(), what)

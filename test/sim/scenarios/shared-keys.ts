@@ -118,7 +118,7 @@ export class SharedKeyScenario {
     this.#scheduler.later(pauseMs, () => {
       if (this.#left-- <= 0) return
       if (this.#keys.length === 0 || prng.chance(1 / REQUESTS_OF_A_KEY))
-        this.#keys.push(new SharedKeyCheck(`m${this.#keys.length}`, violations))
+        this.#keys.push(new SharedKeyCheck(`m${this.#keys.length}`, violations, world.copies))
       const key = prng.pick(this.#keys.slice(prng.pick([-1, -1, -2, -8])))
       const act = prng.pick(ACTS)
       const next = () => this.#goOn()

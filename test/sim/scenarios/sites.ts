@@ -86,7 +86,7 @@ export class SiteScenario {
   /** A zone's only copy goes with its disk, and a member that changes its zone takes its copies along. */
   #mayHaveLost(zone: string, sinceMs: number): boolean {
     const { world } = this.#deps
-    const hasLost = (host: SimHost) => this.#zoneOf(host) === zone && world.hasLostSince(host, sinceMs)
+    const hasLost = (host: SimHost) => this.#zoneOf(host) === zone && world.copies.hasLostSince(host, sinceMs)
     return world.hasOtherZones || world.allHosts.some(hasLost)
   }
 
@@ -116,11 +116,10 @@ export class SiteScenario {
 
   #mustSurvive(key: string, lost: readonly string[]): void {
     const { world, violations, counters } = this.#deps
-    if (world.isBuffered) return
-    const holding = [...zonesHolding(world, makeRowKey(BUCKET, Buffer.from(key)))]
+    if (world.isBuffered || world.hasOtherZones) return
+    const holding = zonesHolding(world, makeRowKey(BUCKET, Buffer.from(key)), this.#spread.get(key)!)
     counters.count('zones writes checked')
-    const lossy = this.#zones.filter((zone) => this.#mayHaveLost(zone, this.#spread.get(key)!))
-    const fatal = lost.find((zone) => [...holding, ...lossy].every((other) => other === zone))
+    const fatal = lost.find((zone) => holding.every((other) => other === zone))
     if (fatal !== undefined)
       violations.add('sites', `${key} was written with w=zones, and no disk outside ${fatal} has it`)
   }

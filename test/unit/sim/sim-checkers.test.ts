@@ -22,11 +22,8 @@ class Scene {
   readonly check: AnswerCheck
 
   constructor() {
-    const everywhere = {
-      durableRows: () =>
-        ['n1', 'n2'].map((node) => ({ node, row: undefined, kept: undefined, lostSomethingAt: 1 })),
-    }
-    this.check = new AnswerCheck(this.ledger, this.book, this.violations, everywhere, 3)
+    const inMemory = { credits: () => [], durableCopies: 0 }
+    this.check = new AnswerCheck(this.ledger, this.book, this.violations, inMemory, 3)
   }
 
   begin(kind: 'put' | 'delete', seen: Knowledge = KNOWS_NOTHING, replacesAll = false): WriteEntry {
@@ -179,7 +176,7 @@ test('a write that was refused and is there is caught', (t) => {
 
 test('an acknowledgement without the copies that it promises is caught', (t) => {
   const nowhere = {
-    durableRows: () => [{ node: 'n1', row: undefined, kept: undefined, lostSomethingAt: -1 }],
+    credits: () => [{ node: 'n1', rows: [], hinted: [] }],
   }
   const scene = new Scene()
   const check = new AnswerCheck(scene.ledger, scene.book, scene.violations, nowhere, 3)

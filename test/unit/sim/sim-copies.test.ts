@@ -1,0 +1,142 @@
+import test from 'ava'
+import { isKnownCopy, isOwner, ownersIn, readable } from '../../sim/check/copies.js'
+import { engineKeyOf } from '../../sim/check/final-check.js'
+import { RowBook } from '../../sim/check/row-book.js'
+import { Violations } from '../../sim/check/violation.js'
+import { Counters } from '../../sim/counters.js'
+import type { SimHost } from '../../sim/host.js'
+import { Ledger } from '../../sim/ledger.js'
+import { makeNode } from '../../sim/node-maker.js'
+import { Prng } from '../../sim/prng.js'
+import { ask } from '../../sim/scenarios/join-leave.js'
+import { type Config, configure } from '../../sim/swarm.js'
+import { Timeline } from '../../sim/timeline.js'
+import { Trace } from '../../sim/trace.js'
+import { World } from '../../sim/world.js'
+
+const KEY = engineKeyOf('k')
+/** The model does not look into rows. */
+const ROW = Uint8Array.of(1)
+
+/** Four running nodes: `a`, `b` and `c` own the key, and `other` does not. */
+function cluster(durability: Config['durability'] = 'fsync') {
+  const config = configure(1, { only: [], nodes: 4, n: 3, durability })
+  const prng = new Prng('copies')
+  const timeline = new Timeline(prng.split('timeline'), new Trace(false))
+  const violations = new Violations(() => 0)
+  const make = makeNode(
+    config,
+    () => {},
+    () => false,
+  )
+  const book = new RowBook(new Ledger(), violations)
+  const world = new World(config, timeline, prng, make, book, violations, new Counters())
+  const wait = (ms: number, done = () => false) => timeline.runUntil(timeline.nowMs + ms, done)
+  for (const host of world.hosts) world.start(host)
+  wait(60_000, () => world.isWhole())
+  world.formed()
+  const { copies, hosts } = world
+  const ring = hosts[0]!.node!.ring()
+  const [a, b, c] = copies.hostsOf(ownersIn(ring, KEY)) as [SimHost, SimHost, SimHost]
+  const other = hosts.find((host) => !isOwner(host, ring, KEY))!
+  const store = ({ name, disk }: SimHost, isSynced = true) => {
+    disk.write([{ key: KEY, value: ROW }])
+    if (isSynced) disk.sync()
+    world.rows.written(name, KEY, undefined, ROW)
+  }
+  const wipe = (host: SimHost) => {
+    host.crash(false)
+    world.setAside(host)
+  }
+  const holders = (sinceMs = 0) => namesOf(copies.holders(c, KEY, sinceMs, () => true))
+  return { world, timeline, copies, ring, a, b, c, other, wait, store, wipe, holders }
+}
+
+function namesOf(hosts: readonly SimHost[]): string[] {
+  return hosts.map(({ name }) => name).sort()
+}
+
+test('an unsynced row is a copy only in mode os', (t) => {
+  for (const mode of ['fsync', 'os'] as const) {
+    const { a, store, holders } = cluster(mode)
+    store(a, false)
+    t.is(readable(a, KEY), ROW)
+    t.deepEqual(holders(), mode === 'os' ? [a.name] : [])
+  }
+})
+
+test('a damaged row is credited, but not readable', (t) => {
+  const { a, store, holders } = cluster()
+  store(a)
+  a.disk.damaged.set(KEY, 'flip')
+  t.is(readable(a, KEY), undefined)
+  t.deepEqual(holders(), [a.name])
+})
+
+test('a wiped disk counts only for what it had, and only in requests from before the loss', (t) => {
+  const { timeline, a, b, store, wipe, holders } = cluster()
+  store(a)
+  for (const host of [a, b]) wipe(host)
+  t.deepEqual(holders(timeline.nowMs), [a.name])
+  t.deepEqual(holders(timeline.nowMs + 1), [])
+})
+
+test('a wiped host is trusted again after its refill, and a crashed one stays trusted', (t) => {
+  const { world, copies, a, b, wipe, wait } = cluster()
+  wipe(a)
+  t.false(copies.isTrusted(a))
+  wait(60_000, () => world.isWhole())
+  b.crash(true)
+  t.true(copies.isTrusted(a) && copies.isTrusted(b))
+  t.true(copies.hasLostSince(a, 0))
+  t.false(copies.hasLostSince(b, 0))
+})
+
+test('a host that is taken for dead soon stops being a holder, unless it runs as an owner', (t) => {
+  const { world, a, b, other, store, wait, holders } = cluster()
+  a.crash(false)
+  for (const host of [a, b, other]) world.deadHosts.dies(host)
+  store(a)
+  t.deepEqual(holders(), [a.name])
+  wait(11_000)
+  for (const host of [b, other]) store(host)
+  t.deepEqual(holders(), [b.name])
+})
+
+test('a host does not own what its namesake does', (t) => {
+  const { copies, ring, a } = cluster()
+  const earlier = { ...ring, members: ring.members.map((member) => ({ ...member, id: 'earlier' })) }
+  t.true(isOwner(a, ring, KEY))
+  t.false(isOwner(a, earlier, KEY))
+  t.is(copies.homeOf(a.node!.cluster().self)?.name, a.name)
+})
+
+test('an owner that is down is a source until it is removed', (t) => {
+  const { world, copies, ring, a, b, c, wait } = cluster()
+  a.crash(false)
+  wait(5_000)
+  t.deepEqual(namesOf(copies.sources(c, ring, KEY)), namesOf([a, b, c]))
+  ask(world, c, { kind: 'remove', member: a.name }, () => {})
+  wait(2_000)
+  t.deepEqual(namesOf(copies.sources(c, ring, KEY)), namesOf([b, c]))
+})
+
+test('a row on a host that was not given its partition is no known copy', (t) => {
+  const { a, b, other, store } = cluster()
+  for (const host of [a, other]) store(host)
+  t.deepEqual(namesOf([a, b, other].filter((host) => isKnownCopy(host, KEY))), [a.name])
+})
+
+test('two crashes excuse only earlier writes from memory, and lose them only in mode memory', (t) => {
+  for (const mode of ['fsync', 'buffered', 'memory'] as const) {
+    const { copies, timeline, a, b, wait } = cluster(mode)
+    a.crash(false)
+    t.false(copies.mayMissWrite())
+    wait(500)
+    b.crash(false)
+    t.is(copies.excuseFor(0, 'lost from memory') !== undefined, mode !== 'fsync')
+    t.is(copies.mayHaveLostWrite(), mode === 'memory')
+    t.is(copies.excuseFor(timeline.nowMs, 'lost from memory'), undefined)
+    t.is(copies.excuseFor(timeline.nowMs, 'sloppy'), 'sloppy')
+  }
+})
