@@ -25,6 +25,7 @@ import {
 } from '../../protocol/anti-entropy/schedule.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'
 import type { Governor } from '../../protocol/background/governor.js'
+import { nextInTurn } from '../../protocol/background/next-in-turn.js'
 import type { Effect } from '../../protocol/effects.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { sameDigest } from '../../protocol/membership/ring.js'
@@ -50,6 +51,8 @@ import { SegmentLister } from './segment-lister.js'
 
 /** The buffer size kept for measuring encoded messages. */
 const KEPT_BYTES = 64 * 1024
+/** Cleanup and scheduled exchanges yield this long for each turn. A stalled move would otherwise stop them. */
+const YIELDS_MS = 5_000
 
 export interface AntiEntropyDeps {
   readonly clock: Clock
@@ -131,8 +134,10 @@ export class AntiEntropy implements Service {
   /** The partitions shared with each other owner in the current ring. */
   #shared: ReadonlyMap<string, readonly number[]> = new Map()
   #holding: Digest64
-  /** When the last scheduled exchange with each peer started. */
-  readonly #dueMs = new Map<string, number>()
+  /** By peer and chunk: when the last scheduled exchange started, or the first began to wait. */
+  readonly #startedMs = new Map<string, number[]>()
+  /** What exchanges are begun for, the most urgent first. The schedule has no requester. */
+  readonly #jobs: readonly { readonly requester: Requester | undefined; dueMs: number }[]
   /** By peer: why the last exchange of a move or a refill achieved nothing. */
   readonly #obstacles = new WeakMap<Requester, Map<string, Obstacle>>()
   /** By peer: a longer timeout, after one has passed. A large row on a slow link would otherwise never arrive. */
@@ -159,6 +164,8 @@ export class AntiEntropy implements Service {
     })
     this.#chance = () => random.below(1024) / 1024
     this.#schedule = new Schedule(deps.everyMs)
+    const dueMs = clock.monotonicMs()
+    this.#jobs = [deps.partitionTransfer, deps.handOver, undefined].map((requester) => ({ requester, dueMs }))
     this.#lister = new SegmentLister(guard, trees, governor)
     this.syncTimes = new SyncTimes(clock)
     this.#holding = membership.ring.holdersDigest
@@ -279,7 +286,7 @@ export class AntiEntropy implements Service {
     this.#shared = sharedPartitions(ring.holders, self)
     this.syncTimes.begin(this.#shared)
     this.#answerMs.clear()
-    for (const peer of this.#dueMs.keys()) if (!this.#shared.has(peer)) this.#dueMs.delete(peer)
+    for (const peer of this.#startedMs.keys()) if (!this.#shared.has(peer)) this.#startedMs.delete(peer)
     this.#schedule.plan(self, this.#shared, clock.monotonicMs(), this.#chance)
   }
 
@@ -317,7 +324,7 @@ export class AntiEntropy implements Service {
       deadlineMs,
     }
     const exchange = new Exchange(task, trees)
-    if (requester === undefined) this.#dueMs.set(peer, nowMs)
+    if (requester === undefined) this.#startsWith(peer)[number] = nowMs
     this.#running.set(id, {
       exchange,
       chunk,
@@ -329,21 +336,32 @@ export class AntiEntropy implements Service {
     this.#run(exchange, (out) => exchange.start(nowMs, out))
   }
 
-  /** Refills go first, then partition transfers and cleanup, then scheduled exchanges. */
+  /** A refill takes every turn, since the other jobs need a complete replica. */
   #next(nowMs: number): { chunk: Chunk | undefined; requester: Requester | undefined } {
-    const { everyMs, partitionTransfer, handOver } = this.#deps
-    const requester = this.#deps.refill() ?? partitionTransfer
-    const isUsable = (peer: string) =>
-      requester === partitionTransfer || this.#deps.adoptions.mayRefillFrom(peer)
-    const chunk = requester.next(nowMs, (peer) => this.#mayAsk(peer) && isUsable(peer))
-    if (chunk !== undefined || requester !== partitionTransfer) return { chunk, requester }
-    const unowned = handOver.next(nowMs, (peer) => this.#mayAsk(peer))
-    if (unowned !== undefined) return { chunk: unowned, requester: handOver }
+    const refill = this.#deps.refill()
+    if (refill !== undefined) {
+      const isUsable = (peer: string) => this.#mayAsk(peer) && this.#deps.adoptions.mayRefillFrom(peer)
+      return { chunk: refill.next(nowMs, isUsable), requester: refill }
+    }
+    for (;;) {
+      const job = nextInTurn(this.#jobs, nowMs, () => true, YIELDS_MS)
+      if (job === undefined) return { chunk: undefined, requester: undefined }
+      // A job without work has had its turn too.
+      job.dueMs = nowMs + 1
+      const { requester } = job
+      const chunk = requester
+        ? requester.next(nowMs, (peer) => this.#mayAsk(peer))
+        : this.#nextScheduled(nowMs)
+      if (chunk !== undefined) return { chunk, requester }
+    }
+  }
+
+  #nextScheduled(nowMs: number): Chunk | undefined {
     const isDue = (due: Chunk) =>
       this.#isFree(due.peer) &&
       !this.#waitsForHints(due.peer, due.chunk) &&
       !this.#waitsForTransfer(due, nowMs)
-    return { chunk: everyMs > 0 ? this.#schedule.due(nowMs, isDue) : undefined, requester: undefined }
+    return this.#deps.everyMs > 0 ? this.#schedule.due(nowMs, isDue) : undefined
   }
 
   #reschedule(chunk: Chunk, outcome: ExchangeOutcome, requester: Requester | undefined): void {
@@ -389,16 +407,21 @@ export class AntiEntropy implements Service {
    * An exchange waits while either side is still to receive one of its partitions: the transfer sends the same rows.
    * The wait is bounded, since a move may take hours or stall, and other differences need repair meanwhile.
    */
-  #waitsForTransfer({ peer, partitions }: Chunk, nowMs: number): boolean {
+  #waitsForTransfer({ peer, chunk, partitions }: Chunk, nowMs: number): boolean {
     const { ring, self } = this.#deps.membership
     const isInTransfer = (partition: number): boolean => {
       const current = ring.moving.get(partition)?.current
       return current !== undefined && !(current.includes(self) && current.includes(peer))
     }
     if (ring.moving.size === 0 || !partitions.some(isInTransfer)) return false
-    const sinceMs = this.#dueMs.get(peer) ?? nowMs
-    this.#dueMs.set(peer, sinceMs)
-    return nowMs - sinceMs < limits.exchangeWaitsMs
+    const startedMs = this.#startsWith(peer)
+    startedMs[chunk] ??= nowMs
+    return nowMs - startedMs[chunk] < limits.exchangeWaitsMs
+  }
+
+  #startsWith(peer: string): number[] {
+    if (!this.#startedMs.has(peer)) this.#startedMs.set(peer, [])
+    return this.#startedMs.get(peer)!
   }
 
   #mayAsk(peer: string): boolean {

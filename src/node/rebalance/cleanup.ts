@@ -130,7 +130,7 @@ export class Cleanup {
     )
   }
 
-  /** Unreadable rows stay. A page that fails is read again after a delay. */
+  /** Unreadable rows stay. A page that fails is read again after a delay, and after the other partitions. */
   #clean(unowned: Unowned, page: ScanPage): void {
     const { clock, governor } = this.#deps
     const isProved = this.handOver.isProved(unowned)
@@ -142,8 +142,10 @@ export class Cleanup {
       if (--open > 0) return
       if (isProved) pageEnded()
       this.#cleaning = undefined
-      if (hasFailed) this.#pageAtMs = clock.monotonicMs() + RETRY_MS
-      else this.#passed(unowned, page)
+      if (hasFailed) {
+        this.#pageAtMs = clock.monotonicMs() + RETRY_MS
+        unowned.dueMs = this.#pageAtMs
+      } else this.#passed(unowned, page)
       this.tick()
     }
     // Waiting for other nodes is no work of this one.

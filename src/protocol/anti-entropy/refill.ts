@@ -8,6 +8,7 @@
  * read one. Doubtful exchanges count only once all other owners have had one, so that the refill ends even if all are
  * doubtful. A removed member counts as a doubtful exchange, because its partitions move only after the refill.
  */
+import { nextInTurn } from '../background/next-in-turn.js'
 import { quorum } from '../coordinator/quorum.js'
 import type { ExchangeOutcome } from './exchange.js'
 import { type Chunk, chunkOf, chunksOf, comparedOf, isWhole } from './schedule.js'
@@ -15,8 +16,6 @@ import { type Chunk, chunkOf, chunksOf, comparedOf, isWhole } from './schedule.j
 /** Delays before a failed or a doubtful chunk is retried. */
 const RETRY_MS = 500
 const DOUBTFUL_MS = 2_000
-/** A chunk keeps its place in the queue until it has failed so often. */
-const MAX_FAILURES = 4
 
 interface Lists {
   readonly owners: readonly (readonly string[])[]
@@ -102,9 +101,7 @@ export class TreeRefill {
 
   /** The next chunk to exchange with a free peer. It counts as running until `ended`. */
   next(nowMs: number, isFree: (peer: string) => boolean): Chunk | undefined {
-    const chunk = this.#chunks.find(
-      (one) => one.dueMs <= nowMs && !this.#running.has(one) && isFree(one.peer),
-    )
+    const chunk = nextInTurn(this.#chunks, nowMs, (one) => !this.#running.has(one) && isFree(one.peer))
     if (chunk !== undefined) this.#running.add(chunk)
     return chunk
   }
@@ -113,15 +110,9 @@ export class TreeRefill {
     this.#running.delete(chunk)
     const whole = isWhole(outcome)
     chunk.dueMs = nowMs + (whole ? DOUBTFUL_MS : RETRY_MS)
-    if (whole || ++chunk.failures >= MAX_FAILURES) this.#putLast(chunk)
     if (!whole) return
     for (const partition of comparedOf(chunk, outcome)) this.#heard(partition, chunk.peer, !outcome.doubtful)
     this.#chunks = this.#chunks.filter((one) => this.#isUseful(one))
-  }
-
-  /** Only a few exchanges begin per second. Chunks that are due again and again would take every turn. */
-  #putLast(chunk: Chunk): void {
-    if (this.#chunks.includes(chunk)) this.#chunks = [...this.#chunks.filter((one) => one !== chunk), chunk]
   }
 
   #heard(partition: number, peer: string, isSound: boolean): void {

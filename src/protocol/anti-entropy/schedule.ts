@@ -7,6 +7,7 @@
  */
 import { backoffMs } from '../../common/backoff.js'
 import { limits } from '../../common/limits.js'
+import { nextInTurn } from '../background/next-in-turn.js'
 import type { ExchangeOutcome } from './exchange.js'
 
 /** The delay when differences are likely: the peer has returned, or an exchange ran out of time. */
@@ -86,12 +87,7 @@ export class Schedule {
 
   /** The most overdue chunk that `isFree` accepts. */
   due(nowMs: number, isFree: (chunk: Chunk) => boolean): Chunk | undefined {
-    let found: Chunk | undefined
-    for (const chunk of this.#chunks) {
-      const sooner = chunk.dueMs <= nowMs && (found === undefined || chunk.dueMs < found.dueMs)
-      if (sooner && isFree(chunk)) found = chunk
-    }
-    return found
+    return nextInTurn(this.#chunks, nowMs, isFree)
   }
 
   ended(chunk: Chunk, outcome: ExchangeOutcome, nowMs: number, chance: () => number): void {

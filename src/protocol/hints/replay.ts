@@ -157,8 +157,9 @@ interface Queue {
   scanning: boolean
   inFlight: number
   bytes: number
-  /** Passes in a row in which the target did not accept a hint. */
+  /** Failures since the last hint that did not fail. */
   failures: number
+  /** True during the pause after a failure. */
   failing: boolean
   /** Unreadable hints in this pass, and passes in a row that had any. */
   stuck: number
@@ -169,8 +170,9 @@ interface Queue {
 
 /**
  * Decides when to replay which hints. Each reachable target gets its hints in key order, a bounded number at a time, so that a
- * returning node is not flooded. A failure causes exponential backoff with jitter, and then a new pass from the start.
- * Replayed hints are deleted, so no position needs to survive a failure or a restart.
+ * returning node is not flooded. A failure causes exponential backoff with jitter. Then the pass goes on, and the next
+ * one retries the hint: it may fail for a reason of its own, such as its size or one of its new owners. Replayed hints
+ * are deleted, so no position needs to survive a restart.
  *
  * Small hints go in batches even at a low rate limit. A batch costs one read and one sync here, and one frame and one
  * sync at the target. Single hints would each cost that much.
@@ -186,8 +188,8 @@ export class ReplayScheduler {
 
   /** True while hints are being scanned or replayed. */
   get active(): boolean {
-    for (const { scanning, inFlight, hints } of this.#queues.values())
-      if (scanning || inFlight > 0 || hints.length > 0) return true
+    for (const { scanning, inFlight, hints, failing } of this.#queues.values())
+      if (scanning || inFlight > 0 || (hints.length > 0 && !failing)) return true
     return false
   }
 
@@ -266,9 +268,6 @@ export class ReplayScheduler {
 
   /** Replays that fail together count as one failure. */
   #failed(queue: Queue, nowMs: number, chance: number): void {
-    queue.hints = []
-    queue.next = undefined
-    queue.stuck = 0
     if (queue.failing) return
     queue.failing = true
     const pauseMs = backoffMs(queue.failures++, MIN_BACKOFF_MS, MAX_BACKOFF_MS)
@@ -313,16 +312,17 @@ export class ReplayScheduler {
 
   #advance(queue: Queue, nowMs: number, out: ReplayEffect[]): void {
     const { hints, inFlight, scanning, next, target } = queue
+    if (queue.failing && (inFlight > 0 || nowMs < queue.pausedUntilMs)) return
+    queue.failing = false
     if (hints.length > 0) this.#replay(queue, out)
     else if (inFlight === 0 && !scanning && (next !== undefined || nowMs >= queue.pausedUntilMs)) {
       queue.scanning = true
-      queue.failing = false
       out.push({ kind: 'scan', target, from: next })
     }
   }
 
   #replay(queue: Queue, out: ReplayEffect[]): void {
-    for (;;) {
+    while (!queue.failing) {
       const { count, bytes } = nextBatch(queue)
       if (count === 0 || !this.#mayReplay(count, bytes)) return
       queue.inFlight += count

@@ -13,6 +13,7 @@
 import { limits } from '../../common/limits.js'
 import { type ExchangeOutcome, HAND_OVER } from '../anti-entropy/exchange.js'
 import { type Chunk, isWhole } from '../anti-entropy/schedule.js'
+import { nextInTurn } from '../background/next-in-turn.js'
 import { sameNodes } from '../membership/moves.js'
 
 const RETRY_MS = 500
@@ -32,6 +33,8 @@ export interface Unowned {
   isByRows: boolean
   /** Where cleanup goes on. It does not search from the start, which would pass over every dropped row again. */
   cursor: Uint8Array | undefined
+  /** Its place in the queue of cleanup: 0, or the end of the pause after its last failed page. */
+  dueMs: number
 }
 
 interface Comparison extends Chunk {
@@ -41,7 +44,8 @@ interface Comparison extends Chunk {
 
 export class HandOver {
   readonly #entries = new Map<number, Unowned>()
-  readonly #retryAtMs = new Map<string, number>()
+  /** By peer. */
+  readonly #dueMs = new Map<string, number>()
   readonly #failures = new Map<string, number>()
   /** Partitions per exchange. An exchange that ran out of time would find the same differences again, so it is halved. */
   #atOnce: number = limits.exchangePlaces
@@ -60,6 +64,7 @@ export class HandOver {
       full: new Set(),
       isByRows: false,
       cursor: undefined,
+      dueMs: 0,
     }
     entry.isByRows ||= !canCompare
     this.#entries.set(partition, entry)
@@ -99,27 +104,29 @@ export class HandOver {
     return this.#entries.get(entry.partition) === entry
   }
 
-  /** A partition that waits for no comparison. Proved ones come first, since they need no other node. */
+  /** A partition that waits for no comparison. Proved ones need no other node, so they come first unless they fail. */
   nextToClean(): Unowned | undefined {
-    let byRows: Unowned | undefined
-    for (const entry of this.#entries.values()) {
-      if (this.isProved(entry)) return entry
-      if (entry.isByRows) byRows ??= entry
-    }
-    return byRows
+    const first = (isReady: (entry: Unowned) => boolean) =>
+      nextInTurn(this.#entries.values(), Number.POSITIVE_INFINITY, isReady)
+    const [proved, byRows] = [first((entry) => this.isProved(entry)), first(({ isByRows }) => isByRows)]
+    return proved === undefined || (byRows !== undefined && byRows.dueMs < proved.dueMs) ? byRows : proved
   }
 
   /** The next partitions to compare with a free peer. Report the result to `ended`. */
   next(nowMs: number, isFree: (peer: string) => boolean): Chunk | undefined {
-    const isDue = (peer: string) => nowMs >= (this.#retryAtMs.get(peer) ?? 0) && isFree(peer)
-    const entries: Unowned[] = []
-    let peer: string | undefined
-    for (const entry of this.#entries.values()) {
-      const open = entry.isByRows ? [] : openHolders(entry)
-      peer ??= open.find(isDue)
-      if (peer !== undefined && open.includes(peer) && entries.push(entry) >= this.#atOnce) break
-    }
+    if (!this.isWaiting) return undefined
+    const open = [...this.#entries.values()].filter(({ isByRows }) => !isByRows)
+    const peers = [...new Set(open.flatMap(openHolders))].map((id) => ({
+      id,
+      dueMs: this.#dueMs.get(id) ?? 0,
+    }))
+    const peer = nextInTurn(peers, nowMs, ({ id }) => isFree(id))?.id
     if (peer === undefined) return undefined
+    // Partitions for which the peer had no room go last. It may have all rows of the others.
+    const entries = open
+      .filter((entry) => openHolders(entry).includes(peer))
+      .sort((one, other) => Number(one.full.has(peer)) - Number(other.full.has(peer)))
+      .slice(0, this.#atOnce)
     const partitions = entries.map(({ partition }) => partition)
     const comparison: Comparison = { peer, chunk: HAND_OVER, partitions, entries, dueMs: nowMs, failures: 0 }
     return comparison
@@ -132,8 +139,8 @@ export class HandOver {
     this.#failures.set(peer, failures)
     if (result === 'late') this.#atOnce = Math.ceil(entries.length / 2)
     const isHopeless = result === 'late' ? entries.length === 1 : failures >= MAX_FAILURES
-    if (!isWhole(outcome)) this.#retryAtMs.set(peer, nowMs + RETRY_MS)
-    else if (unsent !== undefined) this.#retryAtMs.set(peer, nowMs + FULL_MS)
+    const delayMs = !isWhole(outcome) ? RETRY_MS : unsent === undefined ? 0 : FULL_MS
+    this.#dueMs.set(peer, nowMs + delayMs)
     for (const entry of entries) {
       if (isWhole(outcome) ? doubtful : isHopeless) entry.isByRows = true
       else if (unsent?.has(entry.partition)) entry.full.add(peer)

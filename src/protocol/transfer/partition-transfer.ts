@@ -23,6 +23,7 @@ import {
   isWhole,
   sharedPartitions,
 } from '../anti-entropy/schedule.js'
+import { nextInTurn } from '../background/next-in-turn.js'
 import { nextTransferStep, type TransferRecord } from '../membership/moves.js'
 import type { Ring } from '../membership/ring.js'
 import { mayMoveWithout } from './full-owners.js'
@@ -135,18 +136,17 @@ export class PartitionTransfer {
   /** The next chunk to compare with a free peer. Report the result to `ended`. */
   next(nowMs: number, isFree: (peer: string) => boolean): Chunk | undefined {
     if (!this.#drained || this.#entries.size === 0) return undefined
-    const due: Comparison[] = []
+    const chunks: Comparison[] = []
     for (const [peer, shared] of this.#shared) {
       if (!isFree(peer)) continue
       for (let chunk = 0; chunk < chunksOf(shared); chunk++) {
         const partitions = chunkOf(shared, chunk)
         const dueMs = Math.max(this.#retryAtMs.get(`${peer} ${chunk}`) ?? 0, this.#begunMs ?? nowMs)
-        if (dueMs > nowMs || partitions.every((partition) => !this.#isOpen(partition, peer))) continue
-        due.push({ peer, chunk, partitions, dueMs, failures: 0, epoch: this.#epoch })
+        chunks.push({ peer, chunk, partitions, dueMs, failures: 0, epoch: this.#epoch })
       }
     }
-    const overdue = due.filter(({ dueMs }) => nowMs - dueMs > OVERDUE_MS)
-    const next = overdue.sort((one, other) => one.dueMs - other.dueMs)[0] ?? due[0]
+    const isOpen = ({ peer, partitions }: Chunk) => partitions.some((one) => this.#isOpen(one, peer))
+    const next = nextInTurn(chunks, nowMs, isOpen, OVERDUE_MS)
     if (next === undefined) return undefined
     this.#begunMs ??= nowMs
     this.#running.add(next)

@@ -1,4 +1,4 @@
-/** Bugs that seeds have found in the product, each in one seed of hundreds or thousands. A test plays each directly. */
+/** Bugs that the product had, and that show in one seed of hundreds at most. A test plays each directly. */
 import type { Canary, Patch } from './canary.js'
 
 function canary(name: string, description: string, [file, title]: [string, string], patch: Patch): Canary {
@@ -202,7 +202,74 @@ export const RARE_CANARIES: readonly Canary[] = [
     'refill-repeats-first-chunks',
     'Owners that refill from each other compare their first chunks for ever, and never reach the others.',
     ['protocol/anti-entropy/refill', 'chunks that are asked for again keep no others from their turn'],
-    { file: 'src/protocol/anti-entropy/refill.js', find: 'this.#putLast(chunk);', replace: ';' },
+    {
+      file: 'src/protocol/anti-entropy/refill.js',
+      find: 'isFree(one.peer))',
+      replace: 'isFree(one.peer), Infinity)',
+    },
+  ),
+  canary(
+    'transfer-takes-every-turn',
+    'A transfer that keeps failing stops cleanup and anti-entropy with healthy peers.',
+    [
+      'node/anti-entropy/anti-entropy',
+      'a transfer that keeps failing leaves turns to cleanup and to scheduled exchanges',
+    ],
+    { file: 'src/node/anti-entropy/anti-entropy.js', find: 'true, YIELDS_MS)', replace: 'true, Infinity)' },
+  ),
+  canary(
+    'chunk-waits-for-stalled-move',
+    'Each exchange with a peer makes its other chunks wait for a move anew.',
+    [
+      'node/anti-entropy/anti-entropy',
+      'a chunk with a stalled move gets its exchange although other chunks of that peer have theirs',
+    ],
+    {
+      file: 'src/node/anti-entropy/anti-entropy.js',
+      find: 'this.#startsWith(peer)[number] = nowMs',
+      replace: 'this.#startsWith(peer).fill(nowMs)',
+    },
+  ),
+  canary(
+    'hand-over-repeats-first-holders',
+    'Two holders that keep failing take every comparison of a former owner.',
+    ['protocol/transfer/hand-over', 'holders that keep failing leave turns to the others'],
+    { file: 'src/protocol/transfer/hand-over.js', find: 'isFree(id))', replace: 'isFree(id), Infinity)' },
+  ),
+  canary(
+    'hand-over-repeats-first-partitions',
+    'Full holders are only asked about the partitions that they have no room for.',
+    [
+      'protocol/transfer/hand-over',
+      'partitions that full holders cannot take leave turns to those that they have',
+    ],
+    {
+      file: 'src/protocol/transfer/hand-over.js',
+      find: 'Number(one.full.has(peer)) - Number(other.full.has(peer))',
+      replace: '0',
+    },
+  ),
+  canary(
+    'cleanup-repeats-first-partition',
+    'A partition whose rows cannot be sent stops the cleanup of the others.',
+    [
+      'node/rebalance/cleanup',
+      'a partition whose page keeps failing leaves turns to the others, and is tried again',
+    ],
+    { file: 'src/node/rebalance/cleanup.js', find: 'unowned.dueMs = this.#pageAtMs;', replace: '' },
+  ),
+  canary(
+    'replay-repeats-first-hints',
+    'Hint replay starts over after each failure, and never gets past a hint that keeps failing.',
+    [
+      'protocol/hints/hint-replay',
+      'a hint that keeps failing leaves turns to those behind it, and is tried again',
+    ],
+    {
+      file: 'src/protocol/hints/replay.js',
+      find: 'queue.failing = true;',
+      replace: 'queue.failing = true; queue.hints = []; queue.next = undefined;',
+    },
   ),
   canary(
     'refill-counts-after-one-copy',

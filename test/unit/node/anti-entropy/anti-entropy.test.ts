@@ -16,7 +16,7 @@ import {
 } from '../../../../src/protocol/anti-entropy/exchange.js'
 import { TreeRefill } from '../../../../src/protocol/anti-entropy/refill.js'
 import { sharedPartitions } from '../../../../src/protocol/anti-entropy/schedule.js'
-import { digestOfRoots, RING_BITS, RingShape } from '../../../../src/protocol/anti-entropy/trees.js'
+import { digestOfRoots, RING_BITS, RingShape, Trees } from '../../../../src/protocol/anti-entropy/trees.js'
 import type { PendingSend } from '../../../../src/protocol/background/byte-rate.js'
 import { HandOver } from '../../../../src/protocol/transfer/hand-over.js'
 import { PartitionTransfer } from '../../../../src/protocol/transfer/partition-transfer.js'
@@ -32,6 +32,7 @@ import {
   B,
   C,
   D,
+  E,
   FakeNode,
   FENCED,
   having,
@@ -397,4 +398,38 @@ test('a list of keys must ascend from its cursor on, and its segments may come i
   const { node, ask } = exchanging()
   ask('keys', { segments: [32, 16] })
   t.like(node.scanned(), { from: Uint8Array.of(0, 1), to: Uint8Array.of(0, 3) })
+})
+
+test('a transfer that keeps failing leaves turns to cleanup and to scheduled exchanges', (t) => {
+  const [partitionTransfer, handOver] = [new PartitionTransfer(A, () => 1), new HandOver()]
+  const { node, service, answer } = exchanging(
+    ({ ring }) => [ring.setOwners([A], [A, B]), ring.move([D, E])],
+    { partitionTransfer, handOver },
+  )
+  partitionTransfer.plan(node.ring as never, [])
+  partitionTransfer.drained()
+  handOver.add(1, [C], true)
+  let asked = ''
+  while (node.nowMs < 20_000) {
+    node.tick(service, limits.exchangeGapMs)
+    const { to } = node.messages[0]!
+    asked += to[0]
+    answer(to === B ? ReplicaStatus.same : ReplicaStatus.unavailable)
+  }
+  t.regex(asked, /^(de){5,}d?cb[de]{10,}c/)
+})
+
+test('a chunk with a stalled move gets its exchange although other chunks of that peer have theirs', (t) => {
+  const { node, service, answer } = exchanging((node) => {
+    const partitions = 2 * limits.exchangePartitions
+    node.ring.setOwners([A])
+    node.ring.move([A, B])
+    Object.assign(node.ring, { partitions, holders: Array(partitions).fill([A, B]) })
+    Object.assign(node, { trees: new Trees(partitions, true) })
+  })
+  while (node.nowMs < limits.exchangeWaitsMs + 30_000) {
+    node.tick(service, 1_000)
+    if (node.messages.length > 0) answer(ReplicaStatus.same)
+  }
+  t.true(service.syncTimes.ageSeconds(B, 0) <= 30)
 })

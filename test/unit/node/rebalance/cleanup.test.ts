@@ -10,7 +10,8 @@ import { Trees } from '../../../../src/protocol/anti-entropy/trees.js'
 import { Governor } from '../../../../src/protocol/background/governor.js'
 import type { StateMachine } from '../../../../src/protocol/effects.js'
 import { ActorSource } from '../../../../src/protocol/replica/actor-source.js'
-import { objectOf } from '../../../model/objects.js'
+import { objectOf, putRow } from '../../../model/objects.js'
+import { B, C, FakeNode, keyIn } from '../fake-node.js'
 import { Disk } from '../storage/scripted-engine.js'
 import { nameOf, rowKeyOf, World } from '../storage/storage-world.js'
 
@@ -247,4 +248,20 @@ test('a page of rows to send is no larger than a piece of the throttle', (t) => 
   }
   node.compare(1, { doubtful: true })
   node.ticks()
+})
+
+test('a partition whose page keeps failing leaves turns to the others, and is tried again', (t) => {
+  const node = new FakeNode()
+  const row = putRow(new Uint8Array(0), 'x', { value: 'v' })
+  node.ring.setOwners([B], [C])
+  for (const partition of [0, 1]) node.trees.committed(keyIn(partition), undefined, row)
+  const cleanup = new Cleanup(node.deps({ isConnected: () => true, wireWith: () => 13 }))
+  const tried = Array.from({ length: 4 }, () => {
+    node.tick(cleanup, 1_000)
+    const partition = node.ring.partitionOf(node.scans[0]!.range.from)
+    node.scanned({ rows: [{ rowKey: keyIn(partition), row }] })
+    node.begun.pop()!.done('failed')
+    return partition
+  })
+  t.deepEqual(tried, [0, 1, 0, 1])
 })

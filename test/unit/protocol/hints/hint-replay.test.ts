@@ -108,7 +108,7 @@ test('one larger than the bound goes alone', (t) => {
   t.deepEqual(kinds(page(handoff, hints(2, 2 ** 30), undefined, 0)), ['replay'])
 })
 
-test('after a failure the target rests, longer each time, and then all is gone through from the start', (t) => {
+test('after a failure the target rests, longer each time', (t) => {
   const handoff = new ReplayScheduler()
   const rests: number[] = []
   let now = 0
@@ -154,4 +154,31 @@ test('what cannot be read keeps nobody else waiting, and is not asked for all th
     ended(handoff, other!, 'done', now)
   }
   t.true(scans.length < 12, scans.join(' '))
+})
+
+test('a hint that keeps failing leaves turns to those behind it, and is tried again', (t) => {
+  const handoff = new ReplayScheduler()
+  const all = hints(4, 3 * 1024 * 1024)
+  const tried: number[] = []
+  for (let nowMs = 0; tried.length < 5; nowMs += 10) {
+    const effects = tick(handoff, nowMs)
+    for (const effect of effects) {
+      if (effect.kind === 'replay') {
+        tried.push(all.indexOf(effect.hint))
+        effects.push(...ended(handoff, effect.hint, effect.hint === all[0] ? 'failed' : 'done', nowMs))
+      } else if (effect.from === undefined)
+        effects.push(...page(handoff, all.slice(0, 2), all[2]!.rowKey, nowMs))
+      else effects.push(...page(handoff, all.slice(2), undefined, nowMs))
+    }
+  }
+  t.deepEqual(tried, [0, 1, 2, 3, 0])
+})
+
+test('no hint is sent during the pause after a failure, even if another one succeeds', (t) => {
+  const handoff = new ReplayScheduler()
+  const all = hints(3, 2 * 1024 * 1024)
+  tick(handoff, 0)
+  page(handoff, all, Uint8Array.of(9), 0)
+  ended(handoff, all[0]!, 'failed', 0)
+  t.deepEqual([ended(handoff, all[1]!, 'done', 1), tick(handoff, 100), handoff.active], [[], [], false])
 })

@@ -1,5 +1,6 @@
 /** When a former owner may drop a partition, and when it sends the rows themselves. */
 import test from 'ava'
+import { limits } from '../../../../src/common/limits.js'
 import type { ExchangeOutcome } from '../../../../src/protocol/anti-entropy/exchange.js'
 import { HandOver } from '../../../../src/protocol/transfer/hand-over.js'
 
@@ -93,7 +94,7 @@ test('a full holder is passed over only if another holder has the rows', (t) => 
   handOver.add(1, ['c'], true)
   for (const peer of ['a', 'b']) compare(peer, { unsent: new Set([0]) })
   t.deepEqual([decision(), handOver.awaited], ['wait', ['a', 'b', 'c']])
-  t.deepEqual(handOver.next(3_000, () => true)?.partitions, [0])
+  t.deepEqual(handOver.next(3_000, (peer) => peer !== 'c')?.partitions, [0])
   compare('a')
   t.deepEqual(
     [decision(), handOver.waitsFor('b', 0), handOver.waitsFor('c', 1), handOver.waitsFor('c', 2)],
@@ -109,4 +110,22 @@ test('a comparison that runs out of time is halved', (t) => {
   t.deepEqual([decision(), handOver.next(2_000, () => true)?.partitions], ['wait', [0]])
   compare('a', { result: 'late' })
   t.is(decision(), 'send rows')
+})
+
+test('holders that keep failing leave turns to the others', (t) => {
+  const { handOver, decision } = handingOver()
+  handOver.add(1, ['c'], true)
+  for (let nowMs = 0; nowMs < 2_000; nowMs += limits.exchangeGapMs) {
+    const chunk = handOver.next(nowMs, () => true)!
+    handOver.ended(chunk, chunk.peer === 'c' ? SAME : { ...SAME, result: 'lost' }, nowMs)
+  }
+  t.is(decision(), 'drop')
+})
+
+test('partitions that full holders cannot take leave turns to those that they have', (t) => {
+  const { handOver, compare } = handingOver()
+  const unsent = new Set(Array(limits.exchangePlaces).keys())
+  for (const partition of [...unsent, unsent.size]) handOver.add(partition, ['a', 'b'], true)
+  for (const peer of 'abab') compare(peer, { unsent })
+  t.is(handOver.nextToClean()?.partition, unsent.size)
 })
