@@ -156,6 +156,8 @@ export class RotundaNode implements Database {
   #mistake: string | undefined
   /** The id of the cluster that this node is switching to. */
   #knownIn: string | undefined
+  /** The id of the cluster that it has given up for that one. Its last members may still call. */
+  #givenUp: string | undefined
   readonly #foreignCluster: ForeignClusterCheck
   #startDone: (failure?: StartFailure) => void = () => {}
 
@@ -801,6 +803,7 @@ export class RotundaNode implements Database {
   #sought(caller: Hello, name: string): void {
     const { clusterId } = this.#hello
     if (name !== this.#options.name || caller.clusterId === '' || caller.clusterId === clusterId) return
+    if (caller.clusterId === this.#givenUp) return
     if (this.#running === undefined) return this.#joiner?.sought(caller)
     if (this.#started!.isStandalone || this.#mistake !== undefined) return
     const mistake = this.#foreignCluster.reasonToAbandon(caller, this.#running.parts.membership)
@@ -836,6 +839,7 @@ export class RotundaNode implements Database {
   #switchCluster({ peerAddress, clusterId }: Hello, running: RunningNode): void {
     const { network } = this.#ports
     this.#knownIn = clusterId
+    this.#givenUp = this.#hello.clusterId
     running.leave()
     this.#running = undefined
     this.#mistake = undefined

@@ -209,6 +209,12 @@ export const RARE_CANARIES: readonly Canary[] = [
     },
   ),
   canary(
+    'stray-switches-back',
+    'A node returns to the cluster that it founded by mistake, when a last member of that one calls.',
+    ['node/cluster-races', 'a node does not switch back to the cluster that it has given up'],
+    { file: 'src/node/node.js', find: 'caller.clusterId === this.#givenUp', replace: 'false' },
+  ),
+  canary(
     'transfer-takes-every-turn',
     'A transfer that keeps failing stops cleanup and anti-entropy with healthy peers.',
     [

@@ -343,3 +343,23 @@ test('a resumed watch shows the second expiry of a key although its node has res
   }
   t.deepEqual(shownAfterSecondExpiry(restart), [[]])
 })
+
+test('a node does not switch back to the cluster that it has given up', (t) => {
+  const cluster = ScriptedCluster.formed(3)
+  const [n1, n2, n3] = cluster.hosts as Three
+  const { clusterId } = n3.node!
+  cluster.kill(cluster.hosts)
+  for (const { disk } of [n1, n2]) disk.wipe()
+  cluster.start([n1, n2], [n1, n2])
+  cluster.settle([n1, n2])
+  cluster.cut([n2], [n1, n3])
+  cluster.start([n3])
+  cluster.until('switched', () => n1.node!.clusterId === clusterId)
+  // By this clock the second cluster is too old to give up, so n2 keeps calling.
+  cluster.kill([n2])
+  n2.clock.jump(2 * limits.youngClusterMs)
+  cluster.start([n2], [n1, n2])
+  cluster.cut([n2], [n1], false)
+  cluster.timeline.runUntil(cluster.timeline.nowMs + 20_000, () => n1.node!.clusterId !== clusterId)
+  t.is(n1.node!.clusterId, clusterId)
+})
