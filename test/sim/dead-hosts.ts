@@ -78,9 +78,9 @@ export class DeadHosts {
     return isGone ? (this.#sinceMs.get(host) ?? 0) : undefined
   }
 
-  /** A member that was removed while it lives, and may not have heard of it, answers clients. */
+  /** A member that was removed while it was cut off or down, and may not have heard of it, answers clients. */
   get hasLiveRemovedNode(): boolean {
-    return [...this.#mistaken].some((host) => host.state !== 'off')
+    return [...this.#mistaken, ...this.#removed].some((host) => host.state !== 'off')
   }
 
   /** True if the host was replaced or removed, and has not run since to learn that. */

@@ -38,7 +38,8 @@ export class FinalDeletes {
       seen.map((entry) => entry.id),
       (id) => ledger.find(id),
     )
-    const w = Math.floor(world.n / 2) + 1
+    // An overloaded owner gets no hint. Only anti-entropy would bring it the delete.
+    const w = world.config.exchangeEveryMs === 0 ? world.n : Math.floor(world.n / 2) + 1
     const entry = ledger.begin(
       key,
       { kind: 'delete', replacesAll: false, w, valueBytes: 0, sloppy: false },

@@ -4,7 +4,7 @@
  */
 
 import { bucketIn, Caller, type ClientWorld } from './caller.js'
-import { isOwner, readable } from './check/copies.js'
+import { hasUnownedRows, isOwner, readable } from './check/copies.js'
 import { engineKeyOf, FinalCheck, type FinalRow } from './check/final-check.js'
 import { INDEXED } from './check/index-check.js'
 import { SITES } from './check/site-check.js'
@@ -499,13 +499,6 @@ export class FinalPhase {
 /** No row of it has gone bad without being noticed. */
 function hasNoDamage(host: SimHost): boolean {
   return ![...host.disk.damaged.keys()].some((name) => name.startsWith('d'))
-}
-
-function hasUnownedRows(host: SimHost): boolean {
-  const ring = host.node?.ring()
-  return (
-    ring !== undefined && host.disk.keys().some((key) => key.startsWith('d') && !isOwner(host, ring, key))
-  )
 }
 
 function sumOf(counts: Iterable<number>): number {

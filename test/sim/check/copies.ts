@@ -229,3 +229,11 @@ function cached<Value>(read: (record: Uint8Array) => Value): (record: Uint8Array
     return values.get(record)!
   }
 }
+
+/** True until cleanup has ended a move on this host. */
+export function hasUnownedRows(host: SimHost): boolean {
+  const ring = host.node?.ring()
+  return (
+    ring !== undefined && host.disk.keys().some((key) => key.startsWith('d') && !isOwner(host, ring, key))
+  )
+}

@@ -14,7 +14,7 @@ import { hintedRow, isOwner, ownersIn, readable } from './copies.js'
 import type { RowBook } from './row-book.js'
 import type { Violations } from './violation.js'
 
-/** A replica must not accept a state that it collected for this long, unless it has restarted. */
+/** A replica must not accept a state that it collected for this long by its own clock, unless it has restarted. */
 const NOT_BACK_MS = 20_000
 
 interface CollectedRow {
@@ -47,12 +47,17 @@ export class TombstoneGcCheck {
   }
 
   /** A row became visible on the host's disk where there was none. */
-  appeared({ name: holder, ups: life }: SimHost, engineKey: string, key: string, row: Uint8Array): void {
+  appeared(
+    { name: holder, ups: life, clock }: SimHost,
+    engineKey: string,
+    key: string,
+    row: Uint8Array,
+  ): void {
     const collectedRow = this.#collectedRows.get(`${holder} ${engineKey}`)
     if (
       collectedRow === undefined ||
       collectedRow.life !== life ||
-      this.#world.timeline.nowMs - collectedRow.timeMs > NOT_BACK_MS
+      clock.monotonicMs() - collectedRow.timeMs > NOT_BACK_MS
     )
       return
     const { objectBytes } = this.#book.parse(row)
@@ -71,7 +76,7 @@ export class TombstoneGcCheck {
     this.#collectedRows.set(`${holder} ${engineKey}`, {
       bytes: objectBytes,
       life,
-      timeMs: this.#world.timeline.nowMs,
+      timeMs: host.clock.monotonicMs(),
     })
     this.collected += 1
     const live = object.siblings.find((sibling) => !sibling.tombstone)
