@@ -100,7 +100,11 @@ export class ReadQueue {
     const asked: RowRequest = { rowKeys, rows, left: 0, isDamaged: false, done, isWanted }
     for (let slot = 0; slot < rowKeys.length; slot++) {
       const held = this.#deps.buffer?.get(rowKeys[slot]!)
-      if (held === 'dropped') continue
+      if (held === 'dropped') {
+        // Callers use `map` and `every`, which would skip a hole.
+        rows[slot] = undefined
+        continue
+      }
       const cached = held ?? this.#deps.cache.get(rowKeys[slot]!)
       asked.rows[slot] = cached
       if (cached === undefined) this.#miss({ asked, slot, alone: false })

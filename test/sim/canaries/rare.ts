@@ -209,6 +209,12 @@ export const RARE_CANARIES: readonly Canary[] = [
     },
   ),
   canary(
+    'dropped-row-leaves-a-hole',
+    'A row whose drop is still in memory is not counted as read, so a listing shows a later key twice.',
+    ['node/storage/guard-buffered', 'a dropped row leaves no hole among the rows of a read'],
+    { file: 'src/node/storage/read-queue.js', find: 'rows[slot] = undefined;', replace: '' },
+  ),
+  canary(
     'stray-switches-back',
     'A node returns to the cluster that it founded by mistake, when a last member of that one calls.',
     ['node/cluster-races', 'a node does not switch back to the cluster that it has given up'],

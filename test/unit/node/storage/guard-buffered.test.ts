@@ -127,6 +127,17 @@ test('a dropped row reads as missing while it is still on disk', (t) => {
   t.true(world.guard.isDurable(rowKeyOf('a')))
 })
 
+test('a dropped row leaves no hole among the rows of a read', (t) => {
+  const world = opened()
+  for (const key of 'abc') world.put(key, '1')
+  world.timeline.advance(limits.bufferMs)
+  world.write(dropOf('b'))
+  world.timeline.run()
+  const read = world.read('a', 'b', 'c')
+  world.timeline.run()
+  t.deepEqual(read.value.map(Boolean), [true, false, true])
+})
+
 test('a newer row of a key hides the older one that is being written', (t) => {
   const world = opened()
   world.put('a', 'older')
