@@ -85,6 +85,8 @@ export class World {
     () => {}
   /** The same for atomic keys. */
   onAtomicRow: World['onExpiringRow'] = () => {}
+  /** The host for which `replace` may have reserved a place, until it starts. */
+  awaitedHost: SimHost | undefined
   /** A member that is not started, however long that takes. */
   keptOff: SimHost | undefined
   /** The member that stays away, or restarts all the time, for most of the run. */
@@ -289,9 +291,9 @@ export class World {
     return this.replicationFactors.most
   }
 
-  /** The number of hosts that are members, were, or are joining. */
+  /** The number of hosts that are members, were, or are joining. A reserved place is a member before its host starts. */
   get everMembers(): number {
-    return this.allHosts.length - this.reserve.length
+    return this.allHosts.length - this.reserve.filter((host) => host !== this.awaitedHost).length
   }
 
   /** Adds up what the nodes have counted in all their lives. */

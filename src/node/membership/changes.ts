@@ -175,8 +175,8 @@ export class MembershipChanges {
     const { state, self } = membership
     const isBusy = this.#isBusy()
     if (isBusy !== undefined) return done(isBusy)
-    if (presentMembers(state).some(({ name, id }) => name === by || id === by))
-      return done(refused(nameTakenText(by)))
+    const taken = presentMembers(state).find(({ name, id }) => name === by || id === by)
+    if (taken !== undefined) return done(refused(nameTakenText(state, taken.id, request)))
     const old = findReplaceable(membership, member, (id) => peers.isConnected(id))
     if ('verdict' in old) return done(old.verdict === 'later' ? STILL_MOVING : refused(old.reason))
     if (force !== true) return this.#beginVote({ request, members: [old.id], at: 0, done })
@@ -412,7 +412,10 @@ function commandOf({ kind, member, by }: ChangeRequest): string {
   return kind === 'replace' ? `replace ${member} ${by}` : `remove ${member}`
 }
 
-function nameTakenText(by: string): string {
+/** The command may be a repeat, after its first answer was lost. */
+function nameTakenText(state: ClusterState, takenBy: string, { member, by }: ChangeRequest): string {
+  if (state.facts.some(({ id, name }) => [id, name].includes(member) && successorOf(state, id) === takenBy))
+    return `${by} has the place of ${member} already; nothing was changed. Start ${by} if it does not run yet.`
   return `A member named ${by} already exists and owns partitions: the replacement must be a machine that has not joined yet.`
 }
 

@@ -24,8 +24,6 @@ export class DeadNodeScenario {
   readonly #counters: Counters
   readonly #scheduler: ScenarioScheduler
   #newcomer: SimHost | undefined
-  /** A place may be kept for it. */
-  #isAwaited = false
 
   constructor(world: World, prng: Prng, counters: Counters) {
     this.#world = world
@@ -47,7 +45,7 @@ export class DeadNodeScenario {
   /** Revives a host that was not removed yet, and starts a replacement for which a place may be reserved. */
   stop(): void {
     this.#scheduler.stop()
-    if (this.#isAwaited) this.#letIn()
+    if (this.#world.awaitedHost !== undefined) this.#letIn()
     this.#world.deadHosts.over()
     this.#world.places.clear()
   }
@@ -102,7 +100,7 @@ export class DeadNodeScenario {
     const [world, newcomer] = [this.#world, this.#newcomer!]
     const how = place === undefined ? '' : ` in the place of ${place}`
     this.#scheduler.tell(`${newcomer.name} is to join${how}`)
-    this.#isAwaited = false
+    world.awaitedHost = undefined
     world.enlist(newcomer)
     if (place !== undefined) world.places.set(newcomer, place)
     world.start(newcomer)
@@ -119,13 +117,14 @@ export class DeadNodeScenario {
     const members = asked.node.cluster().members.filter(isHostPresent)
     // A joining node may not be a member yet, and enough must remain for N.
     if (way === 'remove' && members.length <= world.n) return again()
-    if (way === 'waits') this.#isAwaited = true
+    if (way === 'waits') world.awaitedHost = this.#newcomer
     const member = host.name
     const change: Omit<ChangeRequest, 'deadlineMs'> =
       way === 'remove' ? { kind: 'remove', member } : { kind: 'replace', member, by: this.#newcomer!.name }
     ask(world, asked, { ...change, force }, (isRecorded, code) => {
       if (!isRecorded) again(force || code === 'QUORUM_UNMET')
-      else if (this.#isAwaited) this.#scheduler.later(this.#prng.between(1, 3_000), () => this.#letIn())
+      else if (world.awaitedHost !== undefined)
+        this.#scheduler.later(this.#prng.between(1, 3_000), () => this.#letIn())
     })
   }
 

@@ -116,6 +116,19 @@ test('the last member admits a node whose place was reserved by force', (t) => {
   t.is(n4.node!.clusterId, n1.node!.clusterId)
 })
 
+test('a replace that is repeated says that the place is reserved already', (t) => {
+  const cluster = ScriptedCluster.formed(3)
+  cluster.kill(cluster.hosts.slice(1, 2))
+  cluster.wait(5_000)
+  const replace = (member: string, by: string) =>
+    cluster.ask<{ message?: string }>(cluster.hosts[0]!, (node, deadlineMs, done) =>
+      node.change({ kind: 'replace', member, by, force: true, deadlineMs }, done as never),
+    ).message
+  t.is(replace('n2', 'n9'), undefined)
+  t.regex(replace('n2', 'n9')!, /^n9 has the place of n2 already/)
+  t.regex(replace('n3', 'n9')!, /^A member named n9 already exists/)
+})
+
 test('the last member admits those that have lost their disks, and then a new node', (t) => {
   const { cluster, n1, n2, n3, n4 } = joiningThroughOldCopy()
   for (const { disk } of [n2, n3]) disk.wipe()
