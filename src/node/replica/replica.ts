@@ -5,7 +5,7 @@
 
 import { empty } from '../../common/fifo.js'
 import { limits } from '../../common/limits.js'
-import { joinObjects, ROW_FLAGS, rowFlags, rowObject } from '../../kernel/index.js'
+import { joinObjects, liveCount, ROW_FLAGS, rowFlags, rowObject } from '../../kernel/index.js'
 import type { Log } from '../../ports/log.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import type { Trees } from '../../protocol/anti-entropy/trees.js'
@@ -85,7 +85,7 @@ export class Replica {
   readonly expiryIndex: ExpiryIndex
   readonly bucketCounts: BucketCounts
   readonly indexBuilds: IndexBuilds
-  /** Called, after the trees are updated, when a row was or may have been written. */
+  /** Called, after the trees are updated, when a row was or may have been written with new values. */
   onWritten: (rowKey: Uint8Array) => void = () => {}
   /** Called with the commits that reads can see now, before they are acknowledged. */
   onCommitted: (commits: readonly KeyCommit[]) => void = () => {}
@@ -296,7 +296,7 @@ export class Replica {
         this.bucketCounts.doubt()
       }
     if (fault === undefined || fault.indeterminate)
-      for (const commit of commits) if (commit.type === 'row') this.onWritten(commit.rowKey)
+      for (const commit of commits) if (mayAddValues(commit)) this.onWritten(commit.rowKey)
     for (const { expiryMs, expiryBeforeMs } of commits)
       if (expiryMs > 0) this.expiryIndex.added(expiryMs, expiryBeforeMs === 0)
     if (fault === undefined) this.onCommitted(commits)
@@ -359,6 +359,13 @@ export function needsDisk(operation: KeyOperation): boolean {
 /** True if the row is unreadable, or was written over an unreadable one. */
 export function lacksVersions({ row }: ScannedRow): boolean {
   return row === 'unreadable' || (rowFlags(row) & ROW_FLAGS.INCOMPLETE) !== 0
+}
+
+/** Expiry must not make cleanup prove a partition anew: in a bucket of sessions it would never get to the end. */
+function mayAddValues({ type, operations }: KeyCommit): boolean {
+  const adds = (one: KeyOperation) =>
+    one.kind !== 'drop' || (one.left !== undefined && liveCount(one.left) > 0)
+  return type === 'row' && operations.some(adds)
 }
 
 function mayWait({ operations }: KeyCommit): boolean {

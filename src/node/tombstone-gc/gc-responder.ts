@@ -5,6 +5,7 @@
 
 import { limits } from '../../common/limits.js'
 import { digestOf, rowObject } from '../../kernel/index.js'
+import type { Trees } from '../../protocol/anti-entropy/trees.js'
 import { mayForget } from '../../protocol/atomic/floor.js'
 import { isAtomicRowKey } from '../../protocol/atomic/key-space.js'
 import { hintAgrees } from '../../protocol/hints/expiry.js'
@@ -36,6 +37,7 @@ export interface GcResponderDeps {
   readonly membership: Membership
   readonly conversations: Conversations
   readonly replica: Replica
+  readonly trees: Pick<Trees, 'isEmpty' | 'shape'>
   readonly progress: Pick<ProgressBook, 'raiseMark' | 'saveMarks' | 'tell'>
   /** Rows that were read and not yet sent. */
   readonly reads: InFlightTracker
@@ -220,18 +222,22 @@ export class GcResponder {
 
   #submit(dropping: Dropping, index: number, { rowKey, digest, expiry, removal }: GcKey): void {
     const { replica } = this.#deps
-    // Only a hint that is as it was when it agreed. The drop of the row would count as a change, so this comes first.
-    if (expiry && removal && replica.hints.count.hints > 0 && this.#isUntouched(dropping, index)) {
+    const isElsewhere = removal !== undefined && !this.#owns(rowKey)
+    const hasHints = removal !== undefined && replica.hints.count.hints > 0
+    // Other copies go only if they are as they were when they agreed. Each drop counts as a change, so this comes first.
+    const isUntouched = (isElsewhere || hasHints) && this.#isUntouched(dropping, index)
+    if (expiry && hasHints && isUntouched) {
       const ticket = this.#ticketFor(dropping, index)
       replica.hints.submit(rowKey, { kind: 'expire', ticket, expiry, left: removal.left })
     }
-    if (removal !== undefined && !this.#owns(rowKey)) return
+    if (isElsewhere && !(isUntouched && this.#mayHold(rowKey))) return
     const mayWait = dropping.asked.length > dropping.batchKeys
     replica.submit(rowKey, {
       kind: 'drop',
       digest,
       ticket: this.#ticketFor(dropping, index),
       expiry,
+      left: isElsewhere && removal.left.length > 0 ? removal.left : undefined,
       mayWait,
     })
   }
@@ -255,16 +261,32 @@ export class GcResponder {
     return ring.holdersOf(rowKey).includes(self)
   }
 
+  /** False if the hash tree shows that this node has no row of the key's partition. */
+  #mayHold(rowKey: Uint8Array): boolean {
+    const { trees } = this.#deps
+    return !trees.isEmpty(trees.shape.partitionOf(rowKey))
+  }
+
+  /**
+   * In a large cluster, most members have no row of a key. For expired values the tree is proof enough. A delete asks the
+   * disk: a row that the tree has missed would bring the value back.
+   */
+  #mustRead({ rowKey, expiry, skipsHistory }: GcKey): boolean {
+    if (expiry === undefined && !skipsHistory) return true
+    return this.#mayHold(rowKey) || !this.#deps.replica.isDurable(rowKey)
+  }
+
   #checkRows(keys: readonly GcKey[], done: () => void): void {
     const { replica } = this.#deps
     const { gcWatchList } = replica
+    const read = keys.filter((key) => this.#mustRead(key))
     readEach(
       this.#deps,
-      keys.map(({ rowKey }) => rowKey),
+      read.map(({ rowKey }) => rowKey),
       {
         kind: 'reaping',
         each: (row, index) => {
-          const key = keys[index]!
+          const key = read[index]!
           const matches = replica.isDurable(key.rowKey) && isAgreed(row, key, this.#owns(key.rowKey))
           if (!matches || this.#keepsPromise(key, row)) gcWatchList.touched(key.rowKey)
         },
@@ -359,9 +381,12 @@ function isHintAgreed(record: FallbackRead, key: GcKey): boolean {
   return record.row.length === 0 || hintAgrees(rowObject(record.row), key)
 }
 
-/** True if this node has no row, or is an owner with exactly the proposed object, be it a tombstone or a live value. */
-function isAgreed({ object, known, incomplete }: LocalRow, { digest }: GcKey, isOwner: boolean): boolean {
+/**
+ * True if this node has no row, or is an owner with exactly the proposed object, be it a tombstone or a live value. A
+ * former owner's row is judged like a hint: both may wait long for an owner that is down.
+ */
+function isAgreed({ object, known, incomplete }: LocalRow, key: GcKey, isOwner: boolean): boolean {
   if (!known || incomplete) return false
   if (object === undefined) return true
-  return isOwner && Buffer.compare(digestOf(object), digest) === 0
+  return isOwner ? Buffer.compare(digestOf(object), key.digest) === 0 : hintAgrees(object, key)
 }

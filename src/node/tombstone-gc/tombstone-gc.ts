@@ -58,7 +58,7 @@ export interface TombstoneGcDeps
   readonly log: Log
   readonly peers: { isUp(id: string): boolean }
   readonly governor: Governor
-  readonly trees: Pick<Trees, 'stale'>
+  readonly trees: Pick<Trees, 'stale' | 'isEmpty' | 'shape'>
   /** The mean interval between rounds in a small cluster; 0 = this node starts none. */
   readonly everyMs: number
   /** The least age of a tombstone before it is collected. */
@@ -147,6 +147,7 @@ export class TombstoneGc implements Service {
       membership,
       conversations,
       replica,
+      trees: deps.trees,
       reads,
       reply,
       progress,

@@ -245,6 +245,11 @@ export class Trees {
     return tree === undefined ? 0 : merkleRows(tree)
   }
 
+  /** True if the tree is whole, and has no row. */
+  isEmpty(partition: number): boolean {
+    return this.isReady(partition) && !this.leavesOutRows(partition) && this.rowsOf(partition) === 0
+  }
+
   /** Bytes of the objects of these rows. */
   bytesOf(partition: number): number {
     this.flush()

@@ -59,6 +59,8 @@ export interface KeyDrop {
   readonly isElsewhere?: boolean
   /** Drop only these expired values. Their dots stay in the version vector. */
   readonly expiry?: Expiry | undefined
+  /** With `expiry`, on a former owner: what the owners keep. It is merged into the row, which may be older than the digest. */
+  readonly left?: Uint8Array | undefined
   /** Its commit may wait a moment for a client's, and share that sync. `Replica` handles this. */
   readonly mayWait?: boolean
 }

@@ -20,7 +20,6 @@ import {
   setIncomplete,
   withoutExpired,
 } from '../../kernel/index.js'
-import type { Expiry } from '../../wire/messages.js'
 import { rowForPut } from '../documents/lives.js'
 import { shareExpiry, withTouchOfPut } from '../documents/shared-expiry.js'
 import { isDeleted } from '../documents/versions.js'
@@ -287,19 +286,22 @@ export class KeyQueues extends QueuesByKey<KeyQueue, KeyOperation, KeyEffect> {
       else this.unchanged(queue, operation, out)
       return
     }
-    objectDigest(rowObject(queue.row), this.#digest)
+    if (operation.left !== undefined) return this.#expire(queue, operation, operation.left, out)
+    const object = rowObject(queue.row)
+    objectDigest(object, this.#digest)
     if (Buffer.compare(this.#digest, operation.digest) === 0) {
-      if (operation.expiry !== undefined) return this.#expire(queue, operation, operation.expiry, out)
-      if (operation.isElsewhere !== true && !isDeleted(rowObject(queue.row)))
+      const { expiry } = operation
+      if (expiry !== undefined)
+        return this.#expire(queue, operation, withoutExpired(object, expiry.expiryMs, expiry.newest), out)
+      if (operation.isElsewhere !== true && !isDeleted(object))
         return this.#prune(queue, queue.row, operation, out)
       queue.dropsRow = true
       this.#replaceRow(queue, undefined, operation, out)
     } else this.finish(operation, 'refused', out)
   }
 
-  #expire(queue: KeyQueue, operation: KeyDrop, { expiryMs, newest }: Expiry, out: KeyEffect[]): void {
+  #expire(queue: KeyQueue, operation: KeyDrop, left: Uint8Array, out: KeyEffect[]): void {
     const row = queue.row!
-    const left = withoutExpired(rowObject(row), expiryMs, newest)
     const buffer = this.#memory.take(queue.rowKey, mergeBound(row, left))
     const length = mergeRow(row, left, false, buffer)
     const made = this.#memory.fit(queue.rowKey, buffer, Math.max(0, length))

@@ -136,6 +136,21 @@ export const EXPIRY_CANARIES: readonly Canary[] = [
     ABSENCE,
   ),
   {
+    name: 'expiry-waits-for-cleanup',
+    description: 'Expired values stay on all disks while a former owner waits for a dead owner.',
+    test: {
+      file: 'unit/node/tombstone-gc/former-owners',
+      title: 'expired values leave all disks while cleanup waits for a dead owner',
+    },
+    patches: [
+      {
+        file: 'src/node/tombstone-gc/gc-responder.js',
+        find: '=== 0 : hintAgrees(object, key)',
+        replace: '=== 0 : false',
+      },
+    ],
+  },
+  {
     name: 'older-outlives-newest',
     description: 'Expiry removes the newest value of a cache and leaves the one hidden behind it.',
     test: {

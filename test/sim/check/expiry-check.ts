@@ -13,7 +13,7 @@ import { fallbackKey } from '../fallback-reader.js'
 import type { SimHost } from '../host.js'
 import { type ReadObject, type ReadSibling, readObject, readRow } from '../object-reader.js'
 import type { World } from '../world.js'
-import { hintedRow, readable } from './copies.js'
+import { hintedRow, isOwner, readable } from './copies.js'
 import type { Excuse } from './excuses.js'
 import { rowNameOf } from './row-book.js'
 import type { Violations } from './violation.js'
@@ -195,11 +195,14 @@ export class ExpiryCheck {
   }
 
   /**
-   * Values that had ended at `wallMs` and are in a row of these hosts or, for these sessions, in a hint. A key is
-   * excused if a hint has a write or touch that the row lacks: only the member that is away could take it.
+   * Values that had ended at `wallMs` and are in a row of these owners or, for these sessions, in a hint. A key is
+   * excused if a hint has a write or touch that the row lacks: only the member that is away could take it. A former
+   * owner may keep a value that was touched or replaced since, as it keeps any other until its cleanup.
    */
   expiredOn(hosts: readonly SimHost[], wallMs: number, sessions: readonly Session[]): string[] {
-    const rows = this.#rows().filter(({ host }) => hosts.includes(host))
+    const rows = this.#rows().filter(
+      ({ host, engineKey }) => hosts.includes(host) && isOwner(host, host.node?.ring(), engineKey),
+    )
     return rows.flatMap(({ host, engineKey, row: { object } }) => {
       const { key } = rowNameOf(engineKey)!
       const hints = hosts.flatMap(({ name, disk }) => {

@@ -2,7 +2,6 @@
 
 import type { Found, WriteRequest, Written } from '../../../src/node/requests.js'
 import { Caller, type ClientWorld } from '../caller.js'
-import { hasUnownedRows } from '../check/copies.js'
 import { CACHE, ExpiryCheck, SESSIONS, Session, type Value } from '../check/expiry-check.js'
 import type { WriteHistory } from '../check/watch-check.js'
 import type { RunUntil } from '../final-phase.js'
@@ -101,8 +100,7 @@ export class ExpiryScenario {
     world.fabric.calm()
     world.heal(this.#prng)
     // Values wait while partitions move or a second member is away, and neither may end without the absent one.
-    const isOnlyOneAway = () =>
-      others.every((host) => isSettled(host, world.hosts.length) && !hasUnownedRows(host))
+    const isOnlyOneAway = () => others.every((host) => isSettled(host, world.hosts.length))
     const mayLeaveOut = others.length >= 2 && world.replicationFactors.least > 1
     const isJudged =
       world.collectsSoon && mayLeaveOut && runUntil(world.timeline.nowMs + SETTLE_MS, isOnlyOneAway)

@@ -2,6 +2,7 @@
 
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
+import { digestOf } from '../../../../src/kernel/index.js'
 import { Cleanup, type CleanupDeps } from '../../../../src/node/rebalance/cleanup.js'
 import { Replica } from '../../../../src/node/replica/replica.js'
 import { UnseenRanges } from '../../../../src/node/replica/tombstones.js'
@@ -9,7 +10,9 @@ import { NOT_BEGUN } from '../../../../src/protocol/anti-entropy/exchange.js'
 import { Trees } from '../../../../src/protocol/anti-entropy/trees.js'
 import { Governor } from '../../../../src/protocol/background/governor.js'
 import type { StateMachine } from '../../../../src/protocol/effects.js'
+import { removalOf } from '../../../../src/protocol/hints/expiry.js'
 import { ActorSource } from '../../../../src/protocol/replica/actor-source.js'
+import { WIRE_OF_PARTITION_READS } from '../../../../src/wire/versions.js'
 import { objectOf, putRow } from '../../../model/objects.js'
 import { B, C, FakeNode, keyIn } from '../fake-node.js'
 import { Disk } from '../storage/scripted-engine.js'
@@ -84,8 +87,8 @@ class Node {
   }
 
   /** A row arrives from an owner or a coordinator. */
-  merge(actor = 'x'): void {
-    const object = objectOf(actor, { value: 'of k' })
+  merge(actor = 'x', more = {}): void {
+    const object = objectOf(actor, { value: 'of k', ...more })
     const merge = { kind: 'merge', conversation: 0, peer: '', messageId: 0, object, completes: true } as const
     this.replica.submit(rowKeyOf(KEY), merge)
   }
@@ -264,4 +267,22 @@ test('a partition whose page keeps failing leaves turns to the others, and is tr
     return partition
   })
   t.deepEqual(tried, [0, 1, 0, 1])
+})
+
+test('the removal of an expired value keeps the proof of its partition, unless it brings another value', (t) => {
+  const expiry = { expiryMs: 10, newest: false }
+  const expired = objectOf('x', { value: 'of k', expiryMs: 5 })
+  const comparedAfter = (left: Uint8Array) => {
+    const node = new Node()
+    node.wire = WIRE_OF_PARTITION_READS
+    node.merge('x', { expiryMs: 5 })
+    node.ticks()
+    node.compare(2)
+    node.replica.submit(rowKeyOf(KEY), { kind: 'drop', digest: digestOf(expired), ticket: 0, expiry, left })
+    node.commit()
+    node.ticks()
+    return node.compare().length
+  }
+  t.is(comparedAfter(removalOf(expired, expiry).left), 1)
+  t.is(comparedAfter(objectOf('y', { value: 'another' })), 3)
 })

@@ -7,6 +7,7 @@ import type { LocalRow } from '../../../../src/node/replica/replica.js'
 import { Slices } from '../../../../src/node/slices.js'
 import { StorageFault, type WriteOperation } from '../../../../src/node/storage/index.js'
 import { GcResponder, type GcResponderDeps } from '../../../../src/node/tombstone-gc/gc-responder.js'
+import { Trees } from '../../../../src/protocol/anti-entropy/trees.js'
 import { GcHistory } from '../../../../src/protocol/tombstone-gc/history.js'
 import { keysIn } from '../../../../src/protocol/tombstone-gc/round.js'
 import { GcWatchList } from '../../../../src/protocol/tombstone-gc/watch-list.js'
@@ -84,6 +85,7 @@ function member() {
         dropped.push({ rowKey, ticket, mayWait }),
     },
     reads,
+    trees: new Trees(2, false),
     progress: {
       raiseMark: (done: Saved) => world.raiseMark(done),
       saveMarks: (done: Saved) => world.saveMarks(done),

@@ -242,11 +242,17 @@ test('GcResponder agrees to remove a value only by its own clock, and if its hin
   t.is(removing([EXPIRED], undefined, UNCONFIRMED).verdict, 'unavailable ')
 })
 
-test('GcResponder removes an expired value from an unchanged hint, and from a row that it owns', (t) => {
+test('GcResponder removes an expired value from its own row, and from other copies that are unchanged', (t) => {
+  const FORMER_OWNER: Twist = (node) => {
+    NO_OWNER(node)
+    node.trees.committed(KEY, undefined, putRow(NOTHING, 'x', { value: 'v' }))
+  }
   for (const [twist, isTouched, kinds] of [
     [AS_IS, false, 'expire,drop'],
     [AS_IS, true, 'drop'],
     [NO_OWNER, false, 'expire'],
+    [FORMER_OWNER, false, 'expire,drop'],
+    [FORMER_OWNER, true, ''],
     [FENCED, false, ''],
   ] as const) {
     const { node, responder, gcWatchList } = removing([EXPIRED], { row: NOTHING })
@@ -256,9 +262,28 @@ test('GcResponder removes an expired value from an unchanged hint, and from a ro
     node.timeline.run()
     t.deepEqual(
       [node.submitted.map(({ kind }) => kind).join(), node.status],
-      [kinds, kinds ? 'ok' : 'unavailable'],
+      [kinds, twist === FENCED ? 'unavailable' : 'ok'],
     )
   }
+})
+
+test('GcResponder reads the row of an expired value unless its tree is whole and empty', (t) => {
+  const touched = putRow(NOTHING, 'x', { value: 'v', expiryMs: 50 })
+  const verdictOf = (ofTree: Twist) =>
+    removing([EXPIRED], undefined, (node) => {
+      NO_OWNER(node)
+      node.row = { ...node.row, object: rowObject(touched) }
+      ofTree(node)
+    }).verdict
+  t.is(verdictOf(AS_IS), 'ok 0')
+  t.is(
+    verdictOf(({ trees }) => trees.committed(KEY, undefined, touched)),
+    'ok ',
+  )
+  t.is(
+    verdictOf(({ trees }) => trees.invalidateAll()),
+    'ok ',
+  )
 })
 
 test('TombstoneGc raises the floor to the promise of a deleted atomic key before it proposes it', (t) => {
