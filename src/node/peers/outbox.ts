@@ -102,6 +102,11 @@ export class Outbox {
     return this.#queues.has(peer)
   }
 
+  /** True if a data frame leaves for this peer at the end of the turn. */
+  hasFrameFor(peer: string): boolean {
+    return this.#bundles.data.get(peer)?.waiting === true
+  }
+
   post(peer: string, channel: Channel, message: Message, conversation = 0): void {
     const bytes = valueBytesOf(message)
     if (bytes > LARGEST_BYTES) this.#postInParts(peer, message, conversation, bytes)

@@ -63,6 +63,7 @@ export interface CoordinatorDeps extends ForwarderDeps, WriteRunnerDeps {
   readonly counts: Pick<Counts, 'coordinatedAsFallback' | 'readsSkipping' | 'writesSparing' | 'writesHurried'>
   /** See ReadReplicaSelectorDeps. */
   readonly steadyMs: number
+  hasFrameFor(peer: string): boolean
   readonly replica: Replica
   /** Services that are created after the coordinator. */
   readonly node: WriteRunnerDeps['node'] & { readonly startupMembers: StartupMembers }
@@ -88,6 +89,7 @@ export class Coordinator {
       steadyMs,
       counts,
       holdsHintsFor,
+      hasFrameFor: deps.hasFrameFor,
     })
     this.#writes = new WriteRunner(deps, this.#replicaSelector)
     this.forwarder = new Forwarder(deps)

@@ -24,6 +24,8 @@ export interface ReadReplicaSelectorDeps {
   /** Counts reads that skipped an owner. */
   readonly counts: { readsSkipping: number }
   holdsHintsFor(owner: string): boolean
+  /** True if a frame leaves for this owner at the end of the turn. */
+  hasFrameFor(owner: string): boolean
 }
 
 export class ReadReplicaSelector {
@@ -64,12 +66,17 @@ export class ReadReplicaSelector {
     counts.readsSkipping++
     const near = peers.near(steady)
     const far = near.length === steady.length ? NO_NODES : steady.filter((owner) => !near.includes(owner))
-    return [...behind, ...far, ...rotated(near, id)].slice(0, skippable)
+    return [...behind, ...far, ...this.#inTurn(near, id)].slice(0, skippable)
   }
-}
 
-/** Rotates the near owners, so that reads skip them in turn. Distant ones are skipped before them. */
-function rotated(nodes: readonly string[], by: number): string[] {
-  const from = by % nodes.length
-  return [...nodes.slice(from), ...nodes.slice(0, from)]
+  /**
+   * Reads skip the near owners in turn, but last those that get a frame anyway. A frame costs more than a read in it, and
+   * in a large cluster few reads would share one by chance.
+   */
+  #inTurn(owners: readonly string[], id: number): string[] {
+    const { hasFrameFor } = this.#deps
+    const from = id % owners.length
+    const rotated = [...owners.slice(from), ...owners.slice(0, from)]
+    return [...rotated.filter((owner) => !hasFrameFor(owner)), ...rotated.filter(hasFrameFor)]
+  }
 }

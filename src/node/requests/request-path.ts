@@ -185,6 +185,7 @@ export class RequestPath {
       node,
       reply,
       steadyMs,
+      hasFrameFor: (peer) => this.outbox.hasFrameFor(peer),
       durability: options.durability,
       documentOperations: options.documentOperations ?? limits.documentOperations,
     })

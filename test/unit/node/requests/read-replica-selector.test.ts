@@ -9,17 +9,19 @@ interface World {
   readonly up?: Record<string, number>
   readonly far?: string
   readonly hintsFor?: string
+  readonly frameFor?: string
   readonly self?: string
 }
 
-function setUp({ up = {}, far = '', hintsFor, self = 'a' }: World = {}) {
+function setUp({ up = {}, far = '', hintsFor, frameFor = '', self = 'a' }: World = {}) {
   const counts = { readsSkipping: 0 }
   const near = (ids: readonly string[]) => ids.filter((id) => id !== far)
   const peers = { upForMs: (id: string) => up[id] ?? 60_000, near }
   const holdsHintsFor = (id: string) => id === hintsFor
+  const hasFrameFor = (id: string) => frameFor.includes(id)
   return {
     counts,
-    selector: new ReadReplicaSelector({ peers, self, steadyMs: 10_000, counts, holdsHintsFor }),
+    selector: new ReadReplicaSelector({ peers, self, steadyMs: 10_000, counts, holdsHintsFor, hasFrameFor }),
   }
 }
 
@@ -34,6 +36,14 @@ test('a read skips the owners beyond R, and they take turns', (t) => {
 test('a distant owner is skipped before others', (t) => {
   const { selector: made } = setUp({ far: 'b' })
   t.deepEqual([made.of(1, PLACEMENT, 2, 0), made.of(2, PLACEMENT, 2, 0)], [['b'], ['b']])
+})
+
+test('a read asks an owner that gets a frame anyway, unless that is distant or may be behind', (t) => {
+  const skipped = (world: World) => [1, 2].flatMap((id) => setUp(world).selector.of(id, PLACEMENT, 2, 0)).join('')
+  t.is(skipped({ frameFor: 'b' }), 'cc')
+  t.is(skipped({ frameFor: 'bc' }), 'cb')
+  t.is(skipped({ frameFor: 'b', far: 'b' }), 'bb')
+  t.is(skipped({ frameFor: 'b', hintsFor: 'b' }), 'bb')
 })
 
 test('an owner that may be behind is skipped first', (t) => {
