@@ -288,8 +288,9 @@ export class FinalPhase {
       world.hosts.flatMap((host) => {
         const rows = keys.filter((key) => readable(host, engineKeyOf(key)) !== undefined)
         // Those of atomic keys rest for minutes by default.
-        const counted = world.collectsSoon ? (host.node?.measurements().get('tombstones') ?? 0) : 0
-        return rows.length + counted > 0 ? [`${host.name}: ${rows.join(' ')} (it counts ${counted})`] : []
+        const isCounted = world.collectsSoon && rows.length === 0
+        const counted = isCounted ? (host.node?.measurements().get('tombstones') ?? 0) : 0
+        return rows.length + counted > 0 ? [`${host.name}: ${rows.join(' ') || `it counts ${counted}`}`] : []
       })
     if (this.#within(GC_MS, () => left().length === 0)) return true
     if (!violations.any)

@@ -1,7 +1,7 @@
 /** The encoding of the membership state, for gossip and the disk. Equal states have equal bytes and digests. */
 
 import { limits } from '../../common/limits.js'
-import { objectDigest } from '../../kernel/index.js'
+import { digestOf } from '../../kernel/index.js'
 import { ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 import { FIRST, sameRanges, type VersionRange } from '../../wire/versions.js'
 import { usesAtomicKeys } from '../atomic/floor.js'
@@ -150,7 +150,5 @@ function flag(reader: ByteReader): boolean {
 
 /** The 16-byte digest of the whole state that gossip compares. */
 export function stateDigest(state: ClusterState): Uint8Array {
-  const digest = new Uint8Array(16)
-  objectDigest(encodeState(state), digest)
-  return digest
+  return digestOf(encodeState(state))
 }

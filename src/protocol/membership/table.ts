@@ -189,11 +189,13 @@ function digestOf(birth: Birth, changes: readonly Change[]): Digest64 {
   return digest64(writer.take())
 }
 
+/** A new buffer for each native call would cost more than the digest. */
+const LAST_DIGEST = Buffer.alloc(16)
+
 /** The first 64 bits of the digest of these bytes. */
 export function digest64(bytes: Uint8Array): Digest64 {
-  const digest = Buffer.alloc(16)
-  objectDigest(bytes, digest)
-  return { high: digest.readUInt32BE(0), low: digest.readUInt32BE(4) }
+  objectDigest(bytes, LAST_DIGEST)
+  return { high: LAST_DIGEST.readUInt32BE(0), low: LAST_DIGEST.readUInt32BE(4) }
 }
 
 /** 16 hex digits. */

@@ -23,6 +23,7 @@ import { partitionOfRow } from './row-book.js'
 
 /** Seal and commit number, before each of a node's own records. */
 const RECORD_HEAD_BYTES = 13
+const RECENT_RECORDS = 16
 /** A node may still act on an acknowledgement this long after its sender died. */
 const LAST_WORD_MS = 10_000
 
@@ -222,10 +223,18 @@ function isMember({ name, disk }: SimHost, member: Member): boolean {
   return record === undefined || identityIn(record).nodeId === member.id
 }
 
+/** Members save the same state one after another, so recent records are also found by their bytes. */
 function cached<Value>(read: (record: Uint8Array) => Value): (record: Uint8Array) => Value {
   const values = new WeakMap<Uint8Array, Value>()
+  const recent: Uint8Array[] = []
+  const isAlike = (one: Uint8Array, other: Uint8Array) =>
+    one.length === other.length &&
+    Buffer.compare(one.subarray(RECORD_HEAD_BYTES), other.subarray(RECORD_HEAD_BYTES)) === 0
   return (record) => {
-    if (!values.has(record)) values.set(record, read(record))
+    if (values.has(record)) return values.get(record)!
+    const twin = recent.findLast((other) => isAlike(record, other))
+    values.set(record, twin === undefined ? read(record) : values.get(twin)!)
+    if (twin === undefined && recent.push(record) > RECENT_RECORDS) recent.shift()
     return values.get(record)!
   }
 }

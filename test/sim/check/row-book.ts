@@ -38,6 +38,8 @@ export function partitionOfRow(engineKey: string, partitions: number): number {
 
 export class RowBook {
   readonly #ledger: Ledger
+  /** Each put's value, made once: a large one is compared thousands of times. */
+  readonly #putValues = new Map<WriteEntry, Uint8Array>()
   readonly #violations: Violations
   readonly #values = new Map<string, { readonly key: string; readonly sibling: ReadSibling }>()
   readonly #dots = new Map<number, Set<string>>()
@@ -172,9 +174,9 @@ export class RowBook {
 
   #isIntact(entry: WriteEntry, sibling: ReadSibling): boolean {
     if (sibling.tombstone) return entry.kind === 'delete' && sibling.value.length === 0
-    return (
-      entry.kind === 'put' && Buffer.compare(valueBytesOf(entry.id, entry.valueBytes), sibling.value) === 0
-    )
+    if (entry.kind !== 'put') return false
+    if (!this.#putValues.has(entry)) this.#putValues.set(entry, valueBytesOf(entry.id, entry.valueBytes))
+    return Buffer.compare(this.#putValues.get(entry)!, sibling.value) === 0
   }
 
   #read(node: string, name: RowName, bytes: Uint8Array): ReadRow | undefined {
