@@ -4,6 +4,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
 import { startNode } from '../../src/index.js'
+import { makeRowKey } from '../../src/kernel/index.js'
+import { makeBackup } from '../model/made-backup.js'
+import { objectOf } from '../model/objects.js'
 import { rotunda } from './run.js'
 import { until } from './until.js'
 
@@ -66,6 +69,23 @@ test.serial('a grouped index is told from the plain one by commands, usage and a
   t.deepEqual(JSON.parse(await run('restore --json', join(root, 'grouped'))).indexes.created, [GROUPED])
   await node.bucket('orders').index('status', { grouped: true }).count({ prefix: 'acme/', timeoutMs: 60_000 })
   t.is(await run('list orders --index status --grouped --prefix acme/ --from "a"'), 'acme/1\n')
+})
+
+test.serial('a restore counts the keys of a bucket that was not grouped yet in the backup', async (t) => {
+  const rows = ['a/1', 'a/2', 'b/1', 'c'].map((key) => ({
+    rowKey: makeRowKey(Buffer.from('old@grouped'), Buffer.from(key), false),
+    object: objectOf('a', { value: key }),
+  }))
+  const made = mkdtempSync(join(root, 'made-'))
+  await makeBackup(
+    made,
+    Array.from({ length: 256 }, (_, range) => rows.filter(({ rowKey }) => rowKey[0] === range)),
+  )
+  const restored = async () => JSON.parse(await run('restore --json', made))
+  t.like(await restored(), { keys: 4, written: 4, returned: 4 })
+  await node.bucket('old@grouped').delete('a/2')
+  t.like(await restored(), { keys: 4, written: 0, returned: 0, same: 3, deleted: 1 })
+  t.is(await run('list old@grouped --prefix a/'), 'a/1\n')
 })
 
 test.serial('a backup of a data directory has the indexes that are not dropped', async (t) => {

@@ -18,6 +18,7 @@ import type { Members } from '../members.js'
 import type { Output, Progress } from '../output.js'
 import { inFullPages, type Page, type Pages } from '../sorted-rows.js'
 import { BATCH_MS, MergeTarget, type RestoreTarget } from './merge-target.js'
+import { MisplacedRows } from './misplaced-rows.js'
 import { OverwriteTarget } from './overwrite-target.js'
 import { RestoreProgress } from './restore-progress.js'
 import { Examples, Tally } from './tally.js'
@@ -53,6 +54,7 @@ export class Restore {
   readonly #tally = new Tally(new Examples())
   readonly #damaged: DamagedFile[] = []
   readonly #isChosen: (row: CopiedRow) => boolean
+  readonly #misplaced: MisplacedRows
   #floor: Promise<void> | undefined
   /** A salvage has read layers below a damaged one. */
   #hasOlderRows = false
@@ -62,6 +64,7 @@ export class Restore {
     this.#members = members
     this.#settings = settings
     this.#output = output
+    this.#misplaced = new MisplacedRows(members)
     const { bucket, prefix } = settings
     const tests =
       bucket === undefined ? [() => true] : [false, true].map((is) => rowsOfBucket(bucket, prefix, is))
@@ -113,6 +116,7 @@ export class Restore {
         else tally.addAll({ ...earlier, keys: 0, written: 0, known: 0 })
         bar.step()
       })
+      await forEachConcurrently(this.#misplaced.sorted(), CONCURRENCY, (rows) => target.restore(rows, tally))
       if (prune && this.#damaged.length > 0)
         warnings.push('nothing was pruned, because the backup is damaged')
       else if (prune) {
@@ -129,7 +133,7 @@ export class Restore {
         warnings.push('keys whose later changes are in a damaged file may be as in an earlier point')
     } finally {
       bar.stop()
-      await progress.flush()
+      await Promise.all([progress.flush(), this.#misplaced.close()])
     }
     // Indexes come last, so that queries show no part of the rows, and the limit of terms refuses no old value.
     const indexes = await restoreIndexes(members, this.#savedIndexes(), dryRun)
@@ -203,14 +207,18 @@ export class Restore {
     this.#hasOlderRows ||= firstLayer < lastDamaged
     const pages = this.#backup.rows(range, salvage, firstLayer)
     const tally = new Tally(this.#tally.examples)
+    let setAside = 0
     for await (const rows of inFullPages(this.#chosen(pages, tally, bar))) {
       if (rows.some(({ rowKey }) => isAtomicRowKey(rowKey))) await this.#raiseFloor()
-      await target.restore(rows, tally)
+      // A rewrite goes by keys alone.
+      const placed = isRewrite(this.#settings) ? rows : await this.#misplaced.setAside(rows)
+      setAside += rows.length - placed.length
+      if (placed.length > 0) await target.restore(placed, tally)
     }
     this.#tally.addAll(tally.counts)
     // A later run must come back for what was left out, and report it again.
     const { unsupported = 0, failed = 0 } = tally.counts
-    if (!isDamaged && unsupported + failed === 0) progress.done(range, tally.counts)
+    if (!isDamaged && unsupported + failed + setAside === 0) progress.done(range, tally.counts)
   }
 
   async *#chosen(pages: Pages, tally: Tally, bar: Progress): AsyncGenerator<Page> {
