@@ -674,6 +674,8 @@ export const limits = {
   /** The large groups that a process reports, and the unusually large partitions of which it tells its peers. */
   largeGroups: 16,
   largePartitions: 256,
+  /** A scan that asks all members waits this long for those beyond its quorum. One that copies rows can be far slower. */
+  stragglerMs: 200,
   /** The longest time for which a pace can be set. One without a time lasts. */
   paceSeconds: 30 * 86_400,
   /** Records of losses by disks that are kept for each cause. An incident makes one for each owner at most. */

@@ -102,8 +102,6 @@ function askedOf(scope: Scope, members: Asked['members'], voters: Asked['voters'
 const NOTHING = new Uint8Array(0)
 /** Each further round asks for this many times as many keys. */
 const ROUND_GROWTH = 4
-/** While partitions move, all members are asked, and those that copy rows can be far slower than the others. */
-const STRAGGLER_MS = 200
 
 const NO_ATOMIC_R: Failure = {
   status: 'error',
@@ -244,7 +242,7 @@ export class Listing implements Service {
     // The values of a straggler are read by key, which only a short page can afford.
     const isShort = !needsValues(page.request) || page.request.limit <= limits.listPageKeysDefault
     const mayLeave = isMoving(scope) && isShort && !conflicts && !page.request.precedesWrites
-    const patientUntilMs = mayLeave ? clock.monotonicMs() + STRAGGLER_MS : Number.POSITIVE_INFINITY
+    const patientUntilMs = mayLeave ? clock.monotonicMs() + limits.stragglerMs : Number.POSITIVE_INFINITY
     this.#rounds.set(id, { machine, page, heldBytes: page.bytes, patientUntilMs })
     this.#heldBytes += page.bytes
     this.#run(id, (_, out) => machine.start(out))

@@ -46,6 +46,7 @@ export interface QuorumReadsDeps {
   /** True if the member is connected and supports this wire version. */
   speaks(member: string, wire: number): boolean
   wireInUse(): number
+  readonly peers: { isUp(peer: string): boolean }
   /** False while the pages that were read wait in too much memory. */
   hasRoom(): boolean
   perform(effect: Effect & { kind: 'send' | 'learn' }): void
@@ -90,6 +91,9 @@ interface Question {
   readonly answers: Map<string, Message>
   readonly deadlineMs: number
   readonly done: (answers: ReadonlyMap<string, Message>) => void
+  /** Then it waits for the other members only until `patientUntilMs`, and not for suspected ones. */
+  readonly isEnough: ((answers: ReadonlyMap<string, Message>) => boolean) | undefined
+  readonly patientUntilMs: number
 }
 
 const FAILED: Page = { status: 'failed' }
@@ -151,7 +155,7 @@ export class QuorumReads implements Service {
       members,
       (id) => ({ type: 'watchGap', id, ring: digest, member }),
       (answers) => done(ofType(answers, 'watchGapAnswer')),
-      WIRE_OF_LOG_GAPS,
+      { wire: WIRE_OF_LOG_GAPS },
     )
   }
 
@@ -170,8 +174,9 @@ export class QuorumReads implements Service {
 
   tick(nowMs: number): void {
     this.#pageJobs.schedule()
-    for (const [id, { awaited, deadlineMs }] of [...this.#questions])
+    for (const [id, { awaited, deadlineMs, patientUntilMs }] of [...this.#questions])
       if (nowMs >= deadlineMs) for (const member of [...awaited]) this.#heard(id, member, undefined)
+      else if (nowMs >= patientUntilMs) this.#review(id)
   }
 
   /**
@@ -243,22 +248,25 @@ export class QuorumReads implements Service {
     const maxBytes = Math.ceil((this.#deps.watchPageBytes * ring.n) / members.length)
     const question = (id: number) =>
       ({ type: 'watchScan', id, ring: digest, range, after, maxBytes }) as const
-    this.#ask(members, question, (answers) => {
+    const isEnough = (answers: ReadonlyMap<string, Message>) => {
+      const reports = new Map<string, Uint8Array>()
+      for (const [from, { status, incomplete, state }] of ofType(answers, 'watchRows'))
+        if (status === ReplicaStatus.ok && !incomplete) reports.set(from, state)
+      const owners = countedOwners(scope, digest, { r, reports }) ?? scope.owners
+      return shortfallOf(owners, r, (member) => reports.has(member)) === undefined
+    }
+    const answered: Question['done'] = (answers) => {
       const pages = ofType(answers, 'watchRows')
       for (const [from, { status, state }] of pages) {
         if (status === ReplicaStatus.stale)
           this.#deps.perform({ kind: 'learn', conversation: 0, from, state })
         if (status !== ReplicaStatus.ok) pages.delete(from)
       }
-      const reports = new Map(
-        [...pages].flatMap(([from, page]) => (page.incomplete ? [] : [[from, page.state]])),
-      )
-      const owners = countedOwners(scope, digest, { r, reports }) ?? scope.owners
-      const hasQuorum = shortfallOf(owners, r, (member) => reports.has(member)) === undefined
-      const page = hasQuorum ? mergePages([...pages.values()]) : FAILED
+      const page = isEnough(answers) ? mergePages([...pages.values()]) : FAILED
       if (isAtomicBucket(range.bucket)) this.#readEach(page, done)
       else done(page)
-    })
+    }
+    this.#ask(members, question, answered, { isEnough })
   }
 
   /** Reads the keys in the order of their changes until the page is full. A log is covered up to its first unread key. */
@@ -298,20 +306,22 @@ export class QuorumReads implements Service {
     return this.#deps.clock.monotonicMs() + limits.defaultTimeoutMs
   }
 
-  /** Calls `done` when each member has answered or cannot be expected to. */
+  /** Calls `done` when each member has answered or cannot be expected to, or if the answers are enough and the rest is slow. */
   #ask(
     members: readonly string[],
     make: (id: number, member: string) => Message,
     done: Question['done'],
-    wire = WIRE_OF_WATCHES,
+    { wire = WIRE_OF_WATCHES, isEnough }: { wire?: number; isEnough?: Question['isEnough'] } = {},
   ): void {
-    const { conversations, speaks, perform } = this.#deps
+    const { clock, conversations, speaks, perform } = this.#deps
     const id = conversations.nextId()
     this.#questions.set(id, {
       awaited: new Set(members),
       answers: new Map(),
       deadlineMs: this.#deadlineMs,
       done,
+      isEnough,
+      patientUntilMs: clock.monotonicMs() + limits.stragglerMs,
     })
     for (const to of members) {
       if (speaks(to, wire)) perform({ kind: 'send', conversation: id, to, message: make(id, to) })
@@ -323,7 +333,17 @@ export class QuorumReads implements Service {
     const question = this.#questions.get(id)
     if (!question?.awaited.delete(member)) return
     if (answer !== undefined) question.answers.set(member, answer)
-    if (question.awaited.size > 0) return
+    this.#review(id)
+  }
+
+  #review(id: number): void {
+    const question = this.#questions.get(id)
+    if (question === undefined) return
+    const { clock, membership, peers } = this.#deps
+    const { awaited, answers, isEnough, patientUntilMs } = question
+    const isWorthWaiting = (member: string) =>
+      clock.monotonicMs() < patientUntilMs && (member === membership.self || peers.isUp(member))
+    if (awaited.size > 0 && ([...awaited].some(isWorthWaiting) || !isEnough?.(answers))) return
     this.#questions.delete(id)
     question.done(question.answers)
   }

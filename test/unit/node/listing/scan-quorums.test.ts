@@ -51,6 +51,28 @@ test('a page does not wait for a joining node that is slow to answer', (t) => {
   t.true(cluster.timeline.nowMs - beganMs < 600)
 })
 
+test("a watch's first state waits briefly for a slow member, and not at all for a suspected one", (t) => {
+  const cluster = ScriptedCluster.formed(3)
+  const [n1, n2, n3] = cluster.hosts as [SimHost, SimHost, SimHost]
+  const plain = new ScriptedBucket(cluster, 'b')
+  plain.write(n1, KEYS)
+  const whole = ['restart', ...KEYS, 'ready']
+  const firstState = (withinMs: number) => {
+    const watch = plain.watch(n1, '')
+    const events = watch.take(withinMs)
+    watch.close()
+    return events
+  }
+  cluster.wait(2_000)
+  cluster.filter(({ type }, from) => from === n3 && type === 'watchRows')
+  t.deepEqual(firstState(500), whole)
+  cluster.filter(({ type }, from) => from !== n1 && type === 'watchRows')
+  t.deepEqual(firstState(2_000), ['restart'], 'one owner is no quorum')
+  cluster.filter((_, from) => from === n2)
+  cluster.wait(3_000)
+  t.deepEqual(firstState(100), whole)
+})
+
 /** One partition that moves from a b c to d e f, in a view at one of the steps. */
 function view(step: 'copying' | 'cut over' | 'done'): Ring {
   const owners = [...(step === 'copying' ? 'abc' : 'def')]
