@@ -1,9 +1,11 @@
 /** Describes the jobs that stand still, for `rotunda status`, the doctor and the dashboard. */
 
 import type { StallJson } from '../common/cluster-json.js'
-import { isCoreName } from '../common/core-names.js'
+import { hostName, isCoreName } from '../common/core-names.js'
 import { stallCauses } from '../common/stall-causes.js'
 import type { Check } from './finding.js'
+import { joinNames } from './members.js'
+import { missingMembers } from './reachability.js'
 import type { Survey } from './survey.js'
 
 const REMEDIES: Readonly<Record<StallJson['reason'], string>> = {
@@ -24,9 +26,10 @@ export const stalledJobs: Check = (survey) => {
     urgency: 'soon',
     members: [...new Set(stalls.map(({ waitsFor }) => waitsFor))],
     problem: `${title} stands still: ${stallCauses(stalls)}`,
-    remedy: [...new Set(stalls.map(({ reason }) => REMEDIES[reason])), ...wayBack(stalls[0]!, survey)].join(
-      '. ',
-    ),
+    remedy: [
+      ...new Set(stalls.map(({ reason }) => REMEDIES[reason])),
+      ...(stalls[0]!.job === 'move' ? [...wayBack(survey), ...wayWithout(survey)] : []),
+    ].join('. '),
   }))
 }
 
@@ -35,8 +38,21 @@ function titleOf({ job, of }: StallJson): string {
   return job === 'refill' ? `The refill of ${of}` : `The removal of the rows that ${of} has given away`
 }
 
-function wayBack({ job }: StallJson, { members }: Survey): string[] {
+function wayBack({ members }: Survey): string[] {
   const leaving = members.filter(({ status, name }) => status === 'leaving' && !isCoreName(name))
-  if (job !== 'move' || leaving.length === 0) return []
+  if (leaving.length === 0) return []
   return [`Or take the leave back: rotunda leave ${leaving.map(({ name }) => name).join()} --cancel`]
+}
+
+/** A write needs a majority of a key's future owners too, so two missing nodes can stop it before they own anything. */
+function wayWithout(survey: Survey): string[] {
+  const names = missingMembers(survey).map(({ name }) => name)
+  if (names.length < 2) return []
+  const processes = survey.members.filter(({ name }) => names.includes(hostName(name)))
+  if (processes.some(({ status }) => status !== 'joining'))
+    return ['If their machines are gone for good: docs/recovery.md#losing-two-machines-at-once']
+  return [
+    `Until then, atomic keys and strict writes fail for the partitions that move to several of ${joinNames(names)}`,
+    `They own nothing yet. If their machines are gone for good, this loses no data: rotunda remove ${names.join()} --force`,
+  ]
 }

@@ -33,6 +33,7 @@ import {
   openFiles,
   processor,
 } from '../../../src/diagnostics/resources.js'
+import { stalledJobs } from '../../../src/diagnostics/stalls.js'
 import type { Report, Survey, SurveyedMember } from '../../../src/diagnostics/survey.js'
 import { scrubAgeSeconds } from '../../../src/diagnostics/tables.js'
 import { anchorsOf } from '../../house/rules/documents.js'
@@ -93,6 +94,23 @@ const problems = (found: readonly { readonly problem: string }[]) => found.map((
 
 test('where all is well nothing is found', (t) => {
   t.deepEqual(findingsOf(survey(well('n1'), well('n2'), well('n3'))), [])
+})
+
+test('a move that waits for dead new nodes names their removal only while they own nothing', (t) => {
+  const remedyOf = (status: MemberJson['status']) => {
+    const dead = [
+      member('n4', { status: 'joining', liveness: 'down' }),
+      member('n5', { status, liveness: 'down' }),
+    ]
+    const n1 = well('n1', {}, { misses: dead })
+    const stalls = dead.map(
+      ({ name }) => ({ job: 'move', waitsFor: name, reason: 'unreachable', of: null }) as const,
+    )
+    return stalledJobs({ ...survey(n1, ...dead.map((one) => ({ ...one, report: undefined }))), stalls })[0]!
+      .remedy
+  }
+  t.regex(remedyOf('joining'), /strict writes fail.*loses no data: rotunda remove n4,n5 --force$/)
+  t.regex(remedyOf('member'), /ports\. If their machines are gone for good: docs\/recovery/)
 })
 
 test('each unbuilt index is reported once, with its members and why they wait', (t) => {

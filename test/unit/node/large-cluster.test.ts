@@ -1,5 +1,6 @@
 /** What must not grow with the number of members: the messages of tombstone GC, and the rows that joins move. */
 import test from 'ava'
+import { change, keysOf } from './groups/grouped-cluster.js'
 import { ScriptedCluster } from './scripted-cluster.js'
 
 function total({ hosts }: ScriptedCluster, metric: string): number {
@@ -64,6 +65,25 @@ test('sloppy writes go on while new nodes are dead, and reach them when they ret
   cluster.start(added, old)
   cluster.settle()
   for (const key of keys) t.is(cluster.has(added[0]!, key, 'one'), false)
+})
+
+test('strict writes go on at once when dead new nodes are removed, and nothing is lost', (t) => {
+  const keys = keysOf('k', 24)
+  const cluster = ScriptedCluster.formed(5, { partitions: 32, exchangeEveryMs: 0 }, 3)
+  const [old, added] = [cluster.hosts.slice(0, 3), cluster.hosts.slice(3)]
+  const writeAll = (prefix: string) => {
+    for (const key of keys) cluster.write(old[0]!, 'put', prefix + key, 'quorum', { sloppy: false })
+  }
+  writeAll('')
+  cluster.start(added, old)
+  cluster.wait(900)
+  cluster.kill(added)
+  cluster.wait(5_000)
+  t.throws(() => writeAll('new '), { message: /QUORUM_UNMET/ })
+  change(cluster, old[0]!, { kind: 'remove', member: 'n4,n5', force: true })
+  writeAll('new ')
+  cluster.settle(old)
+  for (const key of keys) t.is(cluster.has(old[1]!, key) && cluster.has(old[1]!, `new ${key}`), true)
 })
 
 test('a node names the members without which listings fail', (t) => {
