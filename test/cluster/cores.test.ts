@@ -6,6 +6,7 @@ import test, { type ExecutionContext } from 'ava'
 import { connect } from '../../src/client/node.js'
 import { Certificates } from '../model/certificates.js'
 import { TestCluster } from './cluster.js'
+import { useGroups } from './groups.js'
 import { http, kv } from './http.js'
 import { Load, putMany, readsBack, untilRebalanced } from './load.js'
 import { rotunda } from './run.js'
@@ -100,6 +101,7 @@ async function useDirectly(t: ExecutionContext, node: TestNode, ca?: string): Pr
     return (await served(node, 'rotunda_websocket_requests_total{operation="put"')).join() === '1,2,3'
   })
   for (let key = 0; key < 30; key++) t.is((await bucket.get(`k${key}`)).value, key)
+  await useGroups(t, db)
   await db.close()
 }
 

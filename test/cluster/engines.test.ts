@@ -2,10 +2,12 @@
 import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
+import { connect } from '../../src/client/node.js'
 import { Certificates } from '../model/certificates.js'
 import { MYSQLD, MysqlServer } from '../mysql-server.js'
 import { TestCluster } from './cluster.js'
 import { freePorts } from './free-ports.js'
+import { useGroups } from './groups.js'
 import { http, kv } from './http.js'
 import { Load, putMany, readsBack, untilRebalanced } from './load.js'
 import { rotunda } from './run.js'
@@ -129,6 +131,8 @@ onServer(
     node.launch(...tls)
     await node.untilReady()
     t.is((await http('GET', kv(node.url, 'b', 'k'))).body.toString(), 'v')
+    const db = await connect(node.url)
+    await useGroups(t, db).finally(() => db.close())
     t.notRegex(node.lines.join('\n'), /a secret/)
     t.true(((await server.run('SELECT COUNT(*) FROM rotunda.n1')) as [[number]])[0][0] > 1)
   },
