@@ -108,7 +108,7 @@ groups:
         expr: max by (job, cluster, namespace, release) (rotunda_unsynced_loss_partitions) > 0
         labels: { severity: ticket }
         annotations:
-          summary: 'all owners of {{ $value }} partitions went down before they synced: acknowledged writes may be missing'
+          summary: 'owners of {{ $value }} partitions went down before they synced: acknowledged writes may be missing'
       - alert: RotundaRepairedWithoutQuorum
         expr: max by (job, cluster, namespace, release) (rotunda_majority_loss_partitions) > 0
         labels: { severity: page }

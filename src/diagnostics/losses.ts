@@ -106,6 +106,6 @@ export const unsyncedWrites: Check = (survey) =>
   largestOf(survey, ({ unsyncedLoss }) => unsyncedLoss).map(({ name, members, partitions, of, atMs }) => ({
     urgency: 'soon',
     members,
-    problem: `Acknowledged writes may be missing: all owners of ${share(partitions, of)} went down without syncing their last writes, as in a power cut. They were back at ${timeText(new Date(atMs).toISOString())}`,
+    problem: `Acknowledged writes may be missing: owners of ${share(partitions, of)} went down before their last writes were on a disk that is left, as in a power cut. They were back at ${timeText(new Date(atMs).toISOString())}`,
     remedy: `Have your applications check or repeat the writes and deletes of the last minute before the outage. --durability fsync prevents this. Then: rotunda acknowledge-loss ${name}`,
   }))

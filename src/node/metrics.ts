@@ -148,7 +148,7 @@ export const METRICS = {
   lost_partitions:
     'Partitions that removals or empty disks left without any copy, until the loss is acknowledged',
   unsynced_loss_partitions:
-    'Partitions whose owners all went down with unsynced writes, until the loss is acknowledged',
+    'Partitions whose owners went down with unsynced writes, until the loss is acknowledged',
   majority_loss_partitions:
     'Partitions of which most owners have lost their data, until the possible loss of writes is acknowledged',
   damaged_partitions: 'Partitions of which every copy had lost some rows, until the loss is acknowledged',

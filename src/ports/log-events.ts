@@ -111,7 +111,7 @@ export const LOG_EVENTS = {
   uncaught: 'an unexpected error: the process ends',
   unsafe: 'something here is open to others',
   'unsynced-writes-lost':
-    'all owners of some partitions went down before they synced: their last writes may be missing',
+    'owners of some partitions went down before they synced: their last writes may be missing',
   'versions-in-use': 'all members now use these versions',
   'waiting-to-join': 'this node is not a member of a cluster yet',
 } as const

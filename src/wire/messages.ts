@@ -158,7 +158,13 @@ const CODECS: readonly Codec[] = [
       neverVotes: 140,
     },
   ),
-  family(STANDING_CODEC, { standing: 170, refillProgress: 171, jobReport: 210, largePartitions: 228 }),
+  family(STANDING_CODEC, {
+    standing: 170,
+    refillProgress: 171,
+    jobReport: 210,
+    largePartitions: 228,
+    onlyCrashed: 229,
+  }),
   family(PART_CODEC, { messagePart: 211 }),
   family(TIME_CODEC, { timeAsk: 190, timeAnswer: 191 }),
 ].flat()

@@ -29,6 +29,14 @@ interface RefillProgressMessage extends RefillEstimate {
   readonly isCopying: boolean
 }
 
+/** Sent on a new connection by a node that is refilled after a crash, and taken back if it loses more. Wire version 16. */
+interface OnlyCrashed {
+  readonly type: 'onlyCrashed'
+  readonly id: number
+  /** The sender still has all that it had synced. */
+  readonly isSo: boolean
+}
+
 export interface Obstacle {
   /** The id of the process that holds a job up. */
   readonly member: string
@@ -65,7 +73,7 @@ export interface LargePartitions {
   readonly sizes: readonly PartitionSize[]
 }
 
-export type StandingMessage = LargePartitions | Standing | RefillProgressMessage | JobReport
+export type StandingMessage = LargePartitions | Standing | RefillProgressMessage | OnlyCrashed | JobReport
 
 const share: Field<number> = {
   write: f64.write,
@@ -87,6 +95,7 @@ const secondsLeft: Field<number | undefined> = {
 export const STANDING_CODEC = familyCodec<StandingMessage>({
   standing: { hasHints: flag, reason: text(0xffff) },
   refillProgress: { done: share, bytesPerSecond: u53, isCopying: flag, secondsLeft },
+  onlyCrashed: { isSo: flag },
   largePartitions: {
     partitions: u53,
     sizes: repeated(record<PartitionSize>({ partition: u53, rows: u53, bytes: u53 })),

@@ -215,7 +215,7 @@ export const WIRE_OF_ACTIVITY = 16
 /** From this wire version on a node can read losses with the cause `unsynced`. */
 export const WIRE_OF_UNSYNCED_LOSSES = 15
 
-/** From this wire version on a node can read losses with the cause `majority`. */
+/** From this wire version on a node can read losses with the cause `majority`, and message 229. */
 export const WIRE_OF_MAJORITY_LOSSES = 16
 
 /** From this wire version on members accept narrow tokens. */

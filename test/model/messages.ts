@@ -277,6 +277,7 @@ export const message = fc.oneof(
   of('saveDone', {}),
   of('progressKnown', { record: bytes(200) }),
   of('lossesKnown', { losses: bytes(200) }),
+  of('onlyCrashed', { isSo: fc.boolean() }),
   of('largePartitions', {
     partitions: fc.nat(),
     sizes: fc.array(

@@ -150,7 +150,8 @@ export class LossRegister implements Service {
     const { self: by, state, ring } = membership
     if (found.length === 0) return
     if (cause === 'majority') this.repairsWithoutQuorum++
-    if (cause !== 'unsynced') this.#deps.outrunLostVersions()
+    // Also for `unsynced`: a log that has lost synced writes looks like a crash in those modes.
+    this.#deps.outrunLostVersions()
     const of = ring.partitions
     const known = partitionsOf(this.#openOf(cause), of)
     const partitions = found.filter((partition) => !known.has(partition))

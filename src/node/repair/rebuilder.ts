@@ -19,12 +19,14 @@ import { type ClusterState, factsOf, removed } from '../../protocol/membership/s
 import { OwnCopies } from '../../protocol/replica/own-copies.js'
 import { BY_TREES, decodeCovered, encodeCovered, isByTrees, Rebuild } from '../../protocol/replica/rebuild.js'
 import { RecoverRowMachine } from '../../protocol/replica/recover-row.js'
+import type { Message } from '../../wire/messages.js'
 import { Copy } from '../../wire/scans.js'
+import { WIRE_OF_MAJORITY_LOSSES } from '../../wire/versions.js'
 import type { LossRegister } from '../losses/loss-register.js'
 import type { Conversations } from '../peers/conversations.js'
 import type { Peers } from '../peers/peers.js'
 import { RECORDS } from '../records.js'
-import type { Service } from '../service.js'
+import type { MessageHandlers, Service } from '../service.js'
 import type { Started } from '../startup.js'
 import type { Durability, Lost, ReopenReport, StorageGuard } from '../storage/index.js'
 import type { PageReceiver } from '../streaming/page-receiver.js'
@@ -55,10 +57,18 @@ interface RebuilderDeps {
   readonly adoptions: { mayRefillFrom(peer: string): boolean }
   /** Gives this node's facts a new revision. */
   revise(): void
+  send(to: string, message: Message): void
+  wireWith(peer: string): number
 }
 
 export class Rebuilder implements Service {
   readonly task = 'rebuild'
+  readonly handlers: MessageHandlers = {
+    onlyCrashed: (from, { isSo }) => {
+      if (isSo && this.#deps.membership.own.incomplete) this.#onlyCrashed.add(from)
+      else this.#onlyCrashed.delete(from)
+    },
+  }
   /** Counts unreadable or incomplete rows that were recovered. */
   rowsRecovered = 0
   /** What this replica has of each partition. It only matters while the replica is incomplete. */
@@ -78,6 +88,8 @@ export class Rebuilder implements Service {
   #byTrees: boolean
   /** False if all that was lost is what a crash may take in this durability mode. */
   #hasLostDurableRows: boolean
+  /** The members, this one included, that are known to be refilled only because a crash took their unsynced writes. */
+  readonly #onlyCrashed = new Set<string>()
   #savedCopies = -1
   #savedCovered = 0
   /** Counts the refills that were begun. */
@@ -94,6 +106,9 @@ export class Rebuilder implements Service {
     this.#hasLostDurableRows = !this.copies.areWhole
     this.#byTrees = isByTrees(progress) && this.copies.hasAll
     if (report.lost !== 'nothing') this.#lost(report.lost, false)
+    // Of a refill that a restart has interrupted, the cause is not known.
+    if (own.incomplete && !this.#hasLostDurableRows && factsOf(state, own.id)?.incomplete === false)
+      this.#onlyCrashed.add(own.id)
     if (own.incomplete) this.#saveCopies()
     else if (report.lost !== 'nothing' && !freshlyJoined) this.#lostAlone()
     // A node that has forgotten its peers must learn the membership first.
@@ -118,12 +133,25 @@ export class Rebuilder implements Service {
     return this.#suspects.size
   }
 
+  peerUp(peer: string): void {
+    this.#onlyCrashed.delete(peer)
+    if (this.#onlyCrashed.has(this.#deps.membership.self)) this.#tellOfCrash(peer, true)
+  }
+
+  #tellOfCrash(peer: string, isSo: boolean): void {
+    const { send, wireWith } = this.#deps
+    if (wireWith(peer) >= WIRE_OF_MAJORITY_LOSSES) send(peer, { type: 'onlyCrashed', id: 0, isSo })
+  }
+
   /** Starts a rebuild if rows were lost and there are other members. */
   reopened({ lost, mended }: Pick<ReopenReport, 'lost' | 'mended'>): void {
     if (lost === 'nothing') return
-    this.#deps.receiver.lost(lost)
+    const { receiver, membership, peers } = this.#deps
+    if (this.#onlyCrashed.delete(membership.self))
+      for (const peer of peers.ids) this.#tellOfCrash(peer, false)
+    receiver.lost(lost)
     this.#lost(lost, mended > 0)
-    if (this.#deps.membership.ring.members.length < 2) this.#lostAlone()
+    if (membership.ring.members.length < 2) this.#lostAlone()
     else this.#begin(undefined)
   }
 
@@ -139,7 +167,7 @@ export class Rebuilder implements Service {
   /** A sole member cannot be refilled, so it reports its loss at once. */
   #lostAlone(): void {
     const { guard, losses } = this.#deps
-    this.#report(() => 0)
+    this.#report(undefined)
     losses.whenSaved(() => {
       if (this.#deps.membership.ring.members.length < 2) guard.lossRecorded()
     })
@@ -275,11 +303,12 @@ export class Rebuilder implements Service {
   }
 
   /** Reports the partitions that the refill could not make whole. They then count as whole. */
-  #report(soundOwners: (partition: number) => number): void {
+  #report(refill: Rebuild | TreeRefill | undefined): void {
     const { membership, losses } = this.#deps
     const { ring, self } = membership
     const { copies } = this
     copies.resize(ring.partitions)
+    const soundOwners = (partition: number) => refill?.soundOwners(partition) ?? 0
     const all = [...ring.owners.keys()]
     const mine = all.filter((partition) => this.#sourcesOf(partition).includes(self))
     const withCopy = (copy: Copy) =>
@@ -287,8 +316,20 @@ export class Rebuilder implements Service {
     losses.found('disks', withCopy(Copy.none))
     losses.found('damage', withCopy(Copy.part))
     const isShort = (partition: number) => mayMissWrites(ring.owners[partition]!, soundOwners(partition))
-    if (this.#hasLostDurableRows) losses.found('majority', withCopy(Copy.whole).filter(isShort))
-    else
+    if (this.#hasLostDurableRows) {
+      // An owner that has only crashed keeps its votes. It lacks at most the writes of a moment, whose disk was this one.
+      const keepsSynced = (one: number) => {
+        const owners = ring.owners[one]!
+        const isKept = (owner: string) => this.#onlyCrashed.has(owner) || refill?.isSound(one, owner)
+        return !mayMissWrites(owners, owners.filter(isKept).length)
+      }
+      const short = withCopy(Copy.whole).filter(isShort)
+      losses.found(
+        'majority',
+        short.filter((one) => !keepsSynced(one)),
+      )
+      losses.found('unsynced', short.filter(keepsSynced))
+    } else
       losses.found(
         'unsynced',
         withCopy(Copy.whole).filter((one) => soundOwners(one) === 0 && this.#acknowledgesUnsynced(one)),
@@ -306,8 +347,7 @@ export class Rebuilder implements Service {
   }
 
   #complete(): void {
-    const refill = (this.#rebuild ?? this.#refill)!
-    this.#report((partition) => refill.soundOwners(partition))
+    this.#report(this.#rebuild ?? this.#refill)
     this.#copyBy(undefined)
     this.#refill = undefined
     // After a crash, a node that is complete would not find the loss again.
@@ -315,6 +355,7 @@ export class Rebuilder implements Service {
     this.#deps.losses.whenSaved(() => {
       if (begun !== this.#begun) return
       this.#byTrees = false
+      this.#onlyCrashed.clear()
       this.#saveCopies()
       this.#saveProgress(undefined)
       this.#deps.log.info('rebuild-complete')

@@ -141,6 +141,8 @@ export function wireRepair(
       durability: options.durability,
       adoptions,
       revise: () => membershipService.describeSelf({}),
+      send: base.send,
+      wireWith,
     },
     started,
   )

@@ -91,7 +91,11 @@ export class TreeRefill {
 
   /** The number of other owners of a partition that were exchanged with and lacked nothing. */
   soundOwners(partition: number): number {
-    return this.#owners[partition]!.filter((owner) => this.#sound[partition]!.has(owner)).length
+    return this.#owners[partition]!.filter((owner) => this.isSound(partition, owner)).length
+  }
+
+  isSound(partition: number, owner: string): boolean {
+    return this.#sound[partition]!.has(owner)
   }
 
   /** The peers that may still have something that this node needs. */

@@ -10,9 +10,10 @@ import { asFlag, ByteReader, ByteWriter, WireError } from '../../wire/bytes.js'
 import { isPartitionCount, readId } from '../membership/change-codec.js'
 
 /**
- * `disks`: no owner had a copy. `damage`: every copy that was left lacked some rows. `unsynced`: every owner went down
- * with writes that its durability mode had not synced yet. `majority`: a whole copy was left, but the owners that lost
- * theirs could have been the quorum of a write. Usually the others have that write too, but no node can tell.
+ * `disks`: no owner had a copy. `damage`: every copy that was left lacked some rows. `unsynced`: owners went down
+ * with writes that their durability mode had not synced yet: all of them, or a quorum together with one that lost its
+ * disk. `majority`: a whole copy was left, but the owners that lost theirs could have been the quorum of a write. Usually
+ * the others have that write too, but no node can tell.
  */
 export const DISK_CAUSES = ['disks', 'damage', 'unsynced', 'majority'] as const
 export type DiskCause = (typeof DISK_CAUSES)[number]

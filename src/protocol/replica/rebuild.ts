@@ -73,8 +73,12 @@ export class Rebuild implements CopyPlan {
   /** The number of other owners of a partition that were copied from and lacked nothing. */
   soundOwners(partition: number): number {
     const others = this.#otherOwners(partition)
-    const sound = others.filter((owner) => this.#heard.get(partition)?.sound.has(owner)).length
+    const sound = others.filter((owner) => this.isSound(partition, owner)).length
     return partition < this.#covered ? Math.max(sound, quorum(others.length)) : sound
+  }
+
+  isSound(partition: number, owner: string): boolean {
+    return this.#heard.get(partition)?.sound.has(owner) === true
   }
 
   wantedFrom(partition: number): readonly string[] {

@@ -64,6 +64,22 @@ export const REPAIR_CANARIES: readonly Canary[] = [
     },
   },
   {
+    name: 'interrupted-refill-counts-as-crash',
+    description:
+      'An emptied owner restarts after its copy and says that it has only crashed, so two empty disks are no lost majority.',
+    patches: [
+      {
+        file: 'src/node/repair/rebuilder.js',
+        find: ' && factsOf(state, own.id)?.incomplete === false)',
+        replace: ')',
+      },
+    ],
+    test: {
+      file: 'unit/protocol/losses/disk-losses',
+      title: 'with buffered, a crash beside an empty disk is no lost majority, and a second empty disk is',
+    },
+  },
+  {
     name: 'versions-follow-slow-clocks',
     description:
       'New machines set the time back after a loss, and a lock gets a lower fencing token than before.',

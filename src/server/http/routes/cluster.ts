@@ -292,7 +292,7 @@ const CONDITION = new NamedSchema(
       ...POSSIBLE_LOSS,
       type: ['object', 'null'],
       description:
-        'Partitions whose owners all went down with unsynced writes, as in a power cut with durability `os`; null once it is acknowledged.',
+        'Partitions whose owners went down with unsynced writes, as in a power cut with durability `os`; null once it is acknowledged.',
     },
     majorityLoss: {
       ...POSSIBLE_LOSS,

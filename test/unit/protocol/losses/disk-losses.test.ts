@@ -307,6 +307,39 @@ test('two of three empty disks are reported as a possible loss, until it is ackn
   t.deepEqual(cluster.majorityLosses, [0, 0, 0])
 })
 
+test('with buffered, a crash beside an empty disk is no lost majority, and a second empty disk is', (t) => {
+  const cluster = new Cluster(t, { durability: 'buffered' })
+  const [n1, n2] = cluster.hosts
+  // Otherwise n2 may be complete first, and n1 has nothing to report.
+  const holdUpN2 = () =>
+    filterMessages(
+      cluster.world.fabric,
+      ({ type }, _, to) => type === 'treeRootsFound' && to === n2.identity.peerAddress,
+    )
+  const reported = () => {
+    cluster.until('n1 is complete', () => n1.node?.measurements().get('rebuilding') === 0)
+    filterMessages(cluster.world.fabric, undefined)
+    cluster.untilWhole()
+    const metrics = n1.node!.measurements()
+    return [metrics.get('majority_loss_partitions'), metrics.get('unsynced_loss_partitions')]
+  }
+  holdUpN2()
+  cluster.wipe(n1)
+  n2.crash(false)
+  for (const host of [n1, n2]) cluster.world.start(host)
+  t.deepEqual(reported(), [0, PARTITIONS])
+  cluster.acknowledge(n1)
+
+  holdUpN2()
+  cluster.wipe(n2)
+  cluster.world.start(n2)
+  cluster.wait(5_000)
+  cluster.wipe(n1)
+  n2.crash(false)
+  for (const host of [n1, n2]) cluster.world.start(host)
+  t.deepEqual(reported(), [PARTITIONS, 0])
+})
+
 test('versions grow after two of three machines come back empty with their clocks behind', (t) => {
   const cluster = new Cluster(t)
   const [n1, n2, n3] = cluster.hosts
