@@ -112,7 +112,7 @@ export class Client {
     const sloppy = this.#isSloppy()
     const begunAtMs = this.#deps.world.timeline.nowMs
     const asked = { begunAt: ledger.step(), begunAtMs, r }
-    const wasOutdated = this.#deps.world.whyOutdated(r)
+    const wasOutdated = this.#deps.world.whyOutdated(r, host)
     counters.count('reads')
     const timeoutMs = this.#prng.pick([20, 300, 1_000, 5_000])
     this.#caller.get(

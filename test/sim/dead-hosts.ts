@@ -78,9 +78,9 @@ export class DeadHosts {
     return isGone ? (this.#sinceMs.get(host) ?? 0) : undefined
   }
 
-  /** A member that was removed while it was cut off or down, and may not have heard of it, answers clients. */
-  get hasLiveRemovedNode(): boolean {
-    return [...this.#mistaken, ...this.#removed].some((host) => host.state !== 'off')
+  /** Members that were removed while they were cut off or down, and run. They may not have heard of it. */
+  get liveRemoved(): SimHost[] {
+    return [...this.#mistaken, ...this.#removed].filter((host) => host.state !== 'off')
   }
 
   /** True if the host was replaced or removed, and has not run since to learn that. */

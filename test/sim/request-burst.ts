@@ -29,7 +29,7 @@ export class RequestBurst {
       begunAt: ledger.step(),
       begunAtMs: world.timeline.nowMs,
       r,
-      mayBeOld: world.whyOutdated(r),
+      mayBeOld: undefined,
     }
     counters.count('reads of a crowd')
     const what = { r, sloppy: false }

@@ -307,13 +307,16 @@ export class World {
   }
 
   /**
-   * Why a read at `r` that begins now may be old: it is below a quorum, and a node runs on an old copy of its directory or
-   * does not know of its removal.
+   * Why a read at `r` that begins now may be old: it is below a quorum, and a node runs on an old copy of its directory, or
+   * runs after its removal, of which the asked node does not know.
    */
-  whyOutdated(r: number): Excuse | undefined {
+  whyOutdated(r: number, asked: SimHost): Excuse | undefined {
     if (2 * r > this.n) return undefined
     const hasOldCopy = this.allHosts.some((host) => host.state !== 'off' && host.mayShowOldCopy)
-    return hasOldCopy || this.deadHosts.hasLiveRemovedNode ? 'outdated node' : undefined
+    const mayAnswer = (removed: SimHost) =>
+      removed === asked ||
+      asked.node?.cluster().members.some(({ name, status }) => name === removed.name && status !== 'removed')
+    return hasOldCopy || this.deadHosts.liveRemoved.some(mayAnswer) ? 'outdated node' : undefined
   }
 
   get #hasFallbacks(): boolean {

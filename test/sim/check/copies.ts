@@ -134,14 +134,22 @@ export class Copies {
 
   /** True if the host has lost something that it had acknowledged since then, or is taken for dead. */
   hasLostSince(host: SimHost, sinceMs: number): boolean {
+    return this.#hasForgottenSince(host, sinceMs) || this.#cluster.deadHosts.hasDied(host)
+  }
+
+  #hasForgottenSince(host: SimHost, sinceMs: number): boolean {
     const lostMs = Math.max(host.lostSomethingAtMs, this.#forgotAtMs.get(host) ?? Number.NEGATIVE_INFINITY)
-    return lostMs >= sinceMs || host.mayShowOldCopy || this.#cluster.deadHosts.hasDied(host)
+    return lostMs >= sinceMs || host.mayShowOldCopy
   }
 
   /** True if a quorum read may miss a write that began then: it was acknowledged from memory, and two hosts lost theirs. */
   mayMissWrite(begunMs = 0): boolean {
     if (this.#forgotAtMs.size < 2) return false
-    return this.#cluster.allHosts.filter((host) => this.hasLostSince(host, begunMs)).length > 1
+    const { allHosts, deadHosts } = this.#cluster
+    // A host that was dead before the write began has acknowledged nothing of it.
+    const runsRemoved = (host: SimHost) =>
+      host.state !== 'off' && (deadHosts.isBeingRemoved(host) || deadHosts.goneSinceMs(host) !== undefined)
+    return allHosts.filter((host) => this.#hasForgottenSince(host, begunMs) || runsRemoved(host)).length > 1
   }
 
   /** True if such a write may be gone for good, since no sound disk had to have it. */

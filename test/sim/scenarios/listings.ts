@@ -86,7 +86,7 @@ export class ListingScenario {
       begunAt: ledger.step(),
       begunAtMs: world.timeline.nowMs,
       r,
-      mayBeOld: world.whyOutdated(r),
+      mayBeOld: undefined,
     }
     const limit = this.#prng.pick([1, 2, 3, 100])
     this.#caller.list(host, requestOf(range, after, limit), {

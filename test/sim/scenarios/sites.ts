@@ -206,7 +206,7 @@ export class SiteScenario {
     const { violations, counters, world } = this.#deps
     const sloppy = this.#prng.chance(world.config.sloppiness)
     const request = { bucket: BUCKET, key: Buffer.from(key), r: 'local', sloppy } as const
-    const wasOutdated = world.whyOutdated(1)
+    const wasOutdated = world.whyOutdated(1, host)
     this.#ask<Found>(
       host,
       `local read of ${key}`,
