@@ -123,7 +123,8 @@ if (idleMs < 1_000)
   throw new Error('Values have expired during the deletes. Measure these two rows in separate runs.')
 const idle = await measure(() => sleep(idleMs, 0))
 if (hasExpiry) {
-  const turns = 2 + Math.ceil((limits.gcAfterMs + SLACK_MS) / intervalMs)
+  // The values expire over one interval, the last ones may just miss a turn of removal, and then one of tombstone GC.
+  const turns = 3 + Math.ceil((limits.gcAfterMs + SLACK_MS) / intervalMs)
   results.set('expiry', await measure((shop) => sleep(turns * intervalMs + 2 * SLACK_MS, goingIn(shop))))
 }
 
