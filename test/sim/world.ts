@@ -93,7 +93,7 @@ export class World {
   absentHost: SimHost | undefined
   /** With N=1, a node was admitted and died before it had saved that. It came back as a member that has lost its disk. */
   hasLostJoin = false
-  /** A member was asked to change its zone. */
+  /** A member was asked to change its zone, or has taken a place in another. */
   hasOtherZones = false
   /** No further start runs an earlier release. */
   isUpgraded = false

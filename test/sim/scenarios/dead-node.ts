@@ -4,6 +4,7 @@
  * others, and mistaken for dead: it serves clients until it learns of its removal.
  */
 import type { ChangeRequest } from '../../../src/node/administration.js'
+import { siteOf } from '../check/site-check.js'
 import type { Counters } from '../counters.js'
 import { DISASTERS } from '../faults.js'
 import type { SimHost } from '../host.js'
@@ -117,7 +118,7 @@ export class DeadNodeScenario {
     const members = asked.node.cluster().members.filter(isHostPresent)
     // A joining node may not be a member yet, and enough must remain for N.
     if (way === 'remove' && members.length <= world.n) return again()
-    if (way === 'waits') world.awaitedHost = this.#newcomer
+    if (way === 'waits') this.#awaitNewcomer(host)
     const member = host.name
     const change: Omit<ChangeRequest, 'deadlineMs'> =
       way === 'remove' ? { kind: 'remove', member } : { kind: 'replace', member, by: this.#newcomer!.name }
@@ -126,6 +127,14 @@ export class DeadNodeScenario {
       else if (world.awaitedHost !== undefined)
         this.#scheduler.later(this.#prng.between(1, 3_000), () => this.#letIn())
     })
+  }
+
+  /** A reserved place keeps its zone, so a newcomer of another site counts for one in which it does not stand. */
+  #awaitNewcomer({ name }: SimHost): void {
+    const world = this.#world
+    const { sites } = world.config
+    world.awaitedHost = this.#newcomer
+    world.hasOtherZones ||= siteOf(name, sites) !== siteOf(this.#newcomer!.name, sites)
   }
 
   #look(host: SimHost): void {
