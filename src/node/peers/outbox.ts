@@ -464,7 +464,10 @@ const BEYOND_ANY_FRAME: Failure = {
     'The siblings of this key are together too large to be passed on; ask one of its owners, and merge them.',
 }
 
-/** For a take or the step of a lock, which has written. The forwarder asks the key, as after any lost answer. */
+/**
+ * For a write whose answer has a value, as after any lost answer. Success without the value would say that the key is
+ * missing: to a touch, that its session has ended.
+ */
 const RESULT_NOT_SENT: Failure = {
   status: 'error',
   code: 'TIMEOUT',
@@ -532,9 +535,7 @@ function withoutValues(message: Message, why: 'overloaded' | 'unavailable'): Mes
         outcome: remoteFailure(why === 'overloaded' ? OVERLOADED : BEYOND_ANY_FRAME, false),
       }
     case 'forwardWriteDone':
-      return message.outcome.status === 'ok'
-        ? { ...message, outcome: { ...message.outcome, known: false, object: NOTHING } }
-        : message
+      return { ...message, outcome: remoteFailure(RESULT_NOT_SENT, true) }
     case 'rangeRows':
       return { ...message, status, incomplete, next: NOTHING, rows: [] }
     case 'watchRows':

@@ -224,11 +224,31 @@ test('a request is answered even if its object is too large for any frame', (t) 
   outbox.flush()
   const [read, wrote] = world.frames[1]!.messages
   t.like(read, { type: 'forwardReadDone', id: 3, outcome: { status: 'error', begun: false } })
-  t.like(
-    wrote,
-    { type: 'forwardWriteDone', id: 4, outcome: { status: 'ok', known: false } },
-    'it was written, which counts',
-  )
+  t.like(wrote, { type: 'forwardWriteDone', id: 4, outcome: { code: 'TIMEOUT', begun: true } })
+})
+
+test('the answer to a write never says that its key is missing because the link is congested', (t) => {
+  const { post, crowd, world, outbox } = scene()
+  const answer = (id: number, bytes: number) => {
+    const object = Buffer.alloc(bytes)
+    const outcome = {
+      status: 'ok',
+      known: bytes > 0,
+      object,
+      fastest: 'n',
+      context: Buffer.from('c'),
+    } as const
+    post({ type: 'forwardWriteDone', id, outcome })
+  }
+  crowd()
+  for (let bytes = 0; bytes < limits.answerBytesWaiting; bytes += 1024 * 1024) answer(1, 1024 * 1024)
+  answer(2, 1_000)
+  answer(3, 0)
+  outbox.flush()
+  t.like(world.frames.at(-1)!.messages, [
+    { id: 2, outcome: { status: 'error', code: 'TIMEOUT', begun: true } },
+    { id: 3, outcome: { status: 'ok' } },
+  ])
 })
 
 test('large answers are built one at a time, when the connection drains', (t) => {
