@@ -139,6 +139,11 @@ export class Tombstones {
     if (this.count > 0) this.addedBytes += bytesWithoutValue(rowKey, row)
   }
 
+  /** False once a commit has replaced or removed this entry. A read that began before that is out of date. */
+  has(tombstone: Tombstone): boolean {
+    return this.#found.get(latin1(tombstone.rowKey)) === tombstone
+  }
+
   /** Removes a row that a read has shown to be no candidate. */
   forget(rowKey: Uint8Array): void {
     this.#forget(latin1(rowKey))

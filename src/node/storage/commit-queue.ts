@@ -32,9 +32,9 @@ import type { GuardStats, Lost, StorageFault, Turn, WriteOperation } from './typ
 export interface QueuedWrite {
   readonly operations: readonly WriteOperation[]
   readonly bytes: number
-  /** The write was acknowledged from memory when it arrived. */
-  readonly isBuffered: boolean
-  readonly done: (fault: StorageFault | undefined) => void
+  /** The write was acknowledged from memory. The write buffer may do that while it waits here. */
+  isBuffered: boolean
+  done: (fault: StorageFault | undefined) => void
 }
 
 /** The batch that is being written, or that failed. */
@@ -164,10 +164,12 @@ export class CommitQueue {
     done: QueuedWrite['done'],
     isBuffered = false,
     mayWait = isBuffered,
-  ): void {
-    this.#push({ operations, bytes: bytesOf(operations), isBuffered, done })
+  ): QueuedWrite {
+    const write = { operations, bytes: bytesOf(operations), isBuffered, done }
+    this.#push(write)
     if (mayWait && this.#deps.stats.queuedBytes < limits.bufferBatchBytes) this.#pause()
     else this.flushSoon()
+    return write
   }
 
   /** Queues writes again that `halt` or a failure returned. Call it before adding others. */

@@ -65,13 +65,11 @@ import {
   type Turn,
   type WriteOperation,
 } from './types.js'
-import { WriteBuffer } from './write-buffer.js'
+import { ALREADY_ACKNOWLEDGED, WriteBuffer } from './write-buffer.js'
 
 const READ_AGAIN_MS = 100
 /** The size of the range cache, as a share of the row cache. */
 const RANGE_CACHE_SHARE = 1 / 16
-
-const ALREADY_ACKNOWLEDGED = () => {}
 
 export class StorageGuard {
   readonly stats: GuardStats = newStats()
@@ -354,8 +352,10 @@ export class StorageGuard {
     const refusal = admitted ? this.#writeGate() : this.#refusal(operations.some(holdsData))
     countRefusal(this.stats, refusal)
     if (refusal !== undefined) this.#turn.after(() => done(fault(refusal)))
-    else if (this.#buffer?.take(operations) !== true) this.#commits.add(operations, done, false, mayWait)
-    else {
+    else if (this.#buffer?.take(operations) !== true) {
+      const write = this.#commits.add(operations, done, false, mayWait)
+      this.#buffer?.passed(write)
+    } else {
       this.#commits.add(operations, ALREADY_ACKNOWLEDGED, true)
       this.#turn.after(() => done(undefined))
     }
@@ -465,6 +465,8 @@ export class StorageGuard {
       for (const operation of write.operations) this.#applyToCache(operation)
       this.#buffer?.committed(write)
     }
+    if (this.#buffer?.hasOverflow)
+      this.#turn.after(() => this.#state === 'open' && this.#buffer?.takeOverflow())
     stats.bytesWritten += bytes
     stats.cacheBytes = this.#cache.bytes
     this.#freeSpace.wrote(bytes)

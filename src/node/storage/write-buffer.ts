@@ -4,6 +4,8 @@ import type { QueuedWrite } from './commit-queue.js'
 import { bytesOf } from './format.js'
 import type { GuardStats, WriteOperation } from './types.js'
 
+export const ALREADY_ACKNOWLEDGED = (): void => {}
+
 /**
  * Holds rows that were acknowledged from memory and are not on disk yet (durability `buffered`; paper 6.1). They are
  * the newest rows of their keys, so every read looks here first. They pass through the commit queue in order like
@@ -13,7 +15,8 @@ import type { GuardStats, WriteOperation } from './types.js'
  *       write b ──▶ acknowledged
  *
  * Rows of a failed batch stay, and are retried after the reopen. Only the end of the process loses them. The buffer is
- * bounded: a write that does not fit is acknowledged once it is on disk.
+ * bounded: a write that does not fit is acknowledged once it does, or is on disk. Later writes wait behind it. A row
+ * builds on the one before it, so they must be reported in order, and fail if that one fails.
  */
 export class WriteBuffer {
   readonly #stats: GuardStats
@@ -21,6 +24,8 @@ export class WriteBuffer {
   readonly #rows = new Map<string, Uint8Array | undefined>()
   /** Writes to retry, in order: those of failed batches and those queued behind them. */
   #kept: QueuedWrite[] = []
+  /** Writes of rows that wait for room or for the disk, oldest first. */
+  readonly #overflow = new Set<QueuedWrite>()
   #writes = 0
 
   constructor(stats: GuardStats) {
@@ -33,8 +38,32 @@ export class WriteBuffer {
 
   /** Buffers a write so that it can be acknowledged at once. Returns false if it must wait for the disk. */
   take(operations: readonly WriteOperation[]): boolean {
+    return !this.hasOverflow && this.#takeIfFits(operations)
+  }
+
+  get hasOverflow(): boolean {
+    return this.#overflow.size > 0
+  }
+
+  /** Notes a write that `take` has refused. */
+  passed(write: QueuedWrite): void {
+    if (write.operations.length > 0 && write.operations.every(isOfRow)) this.#overflow.add(write)
+  }
+
+  /** Buffers the waiting writes that fit now, and acknowledges them. Otherwise a steady load would never let it catch up. */
+  takeOverflow(): void {
+    for (const write of this.#overflow) {
+      if (!this.#takeIfFits(write.operations)) return
+      const { done } = write
+      Object.assign(write, { isBuffered: true, done: ALREADY_ACKNOWLEDGED })
+      this.#overflow.delete(write)
+      done(undefined)
+    }
+  }
+
+  #takeIfFits(operations: readonly WriteOperation[]): boolean {
     const isFull = this.#writes >= limits.bufferWrites || this.#stats.bufferedBytes >= limits.bufferBytes
-    if (isFull || !operations.every(({ type }) => type === 'row' || type === 'drop')) return false
+    if (isFull || !operations.every(isOfRow)) return false
     for (const operation of operations) {
       const { text, row } = leftBy(operation)!
       this.#rows.set(text, row)
@@ -59,8 +88,9 @@ export class WriteBuffer {
   }
 
   /** Removes the rows of a durable write. Newer rows stay. */
-  committed({ operations, isBuffered }: QueuedWrite): void {
-    if (!isBuffered) return
+  committed(write: QueuedWrite): void {
+    const { operations, isBuffered } = write
+    if (!isBuffered) return void this.#overflow.delete(write)
     for (const operation of operations) {
       const left = leftBy(operation)
       if (left !== undefined && this.#rows.get(left.text) === left.row) this.#rows.delete(left.text)
@@ -73,6 +103,7 @@ export class WriteBuffer {
    * the caller must fail.
    */
   keep(failed: readonly QueuedWrite[], first: boolean): readonly QueuedWrite[] {
+    for (const write of failed) this.#overflow.delete(write)
     const held = failed.filter(({ isBuffered }) => isBuffered)
     if (first) this.#kept.unshift(...held)
     else this.#kept.push(...held)
@@ -125,6 +156,10 @@ export class WriteBuffer {
     this.#stats.bufferedBytes -= bytesOf(operations)
     this.#stats.bufferedRows = this.#rows.size
   }
+}
+
+function isOfRow({ type }: WriteOperation): boolean {
+  return type === 'row' || type === 'drop'
 }
 
 /** The key and row that an operation leaves (no row for a drop). Undefined if it touches no row. */

@@ -381,6 +381,7 @@ export class TombstoneGc implements Service {
 
   #candidate(tombstone: Tombstone, { object, known, incomplete }: LocalRow): GcCandidate[] {
     const { replica, membership } = this.#deps
+    if (!replica.tombstones.has(tombstone)) return []
     if (object !== undefined && isAtomicRowKey(tombstone.rowKey) && !mayForget(membership.state, object)) {
       if (liveCount(object) > 0) replica.tombstones.forget(tombstone.rowKey)
       else this.#neededFloor = Math.max(this.#neededFloor, promiseIn(object))

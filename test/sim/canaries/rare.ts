@@ -16,6 +16,42 @@ export const RARE_CANARIES: readonly Canary[] = [
     { file: 'src/node/storage/scan-queue.js', find: 'if (healed.length > 0)', replace: 'if (false)' },
   ),
   canary(
+    'late-read-forgets-tombstone',
+    'A key that is written and deleted while tombstone GC reads it keeps its tombstone until a restart.',
+    [
+      'node/tombstone-gc/gc-rounds',
+      'TombstoneGc keeps a tombstone that is written while an older row is being read',
+    ],
+    {
+      file: 'src/node/tombstone-gc/tombstone-gc.js',
+      find: 'if (!replica.tombstones.has(tombstone))',
+      replace: 'if (false)',
+    },
+  ),
+  canary(
+    'buffered-write-overtakes',
+    'A buffered row overtakes the older one of its key that found the buffer full.',
+    [
+      'node/storage/guard-buffered',
+      'a write does not overtake one that found the buffer full, and the buffer catches up',
+    ],
+    { file: 'src/node/storage/write-buffer.js', find: '!this.hasOverflow && ', replace: '' },
+  ),
+  canary(
+    'congested-answer-says-missing',
+    'On a congested link, the answer to a touch, a change or return=body says that the key is missing.',
+    [
+      'node/peers/outbox',
+      'the answer to a write never says that its key is missing because the link is congested',
+    ],
+    {
+      file: 'src/node/peers/outbox.js',
+      find: "case 'forwardWriteDone':\n            return { ...message, outcome: remoteFailure(RESULT_NOT_SENT, true) };",
+      replace:
+        "case 'forwardWriteDone':\n            return { ...message, outcome: { ...message.outcome, known: false, object: NOTHING } };",
+    },
+  ),
+  canary(
     'actors-begin-again',
     'A node that was fenced before its peers confirmed it counts its actors from the start.',
     [

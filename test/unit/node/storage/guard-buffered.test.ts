@@ -180,6 +180,50 @@ test('beyond the bound an acknowledgement waits for the disk; nothing is refused
   t.is(world.guard.stats.bufferedBytes, 0)
 })
 
+/** The buffer is full, a batch of it is held, and a drop of `k` waits behind. `came` has the outcomes for `k`. */
+function overflowing(afterBatch = () => {}) {
+  const world = opened()
+  world.engine.holdBatches = true
+  world.guard.write([{ type: 'system', name: 'x', value: Buffer.from('x') }], afterBatch)
+  const large = 'x'.repeat(1 << 20)
+  for (let at = 0; at < limits.bufferBytes >> 20; at++) world.put(`${at}`, large)
+  const came: string[] = []
+  const put = (name: string) =>
+    world.guard.write([{ type: 'drop', rowKey: rowKeyOf('k') }], (fault) => came.push(fault?.kind ?? name))
+  put('first')
+  world.timeline.run()
+  const commitOne = () => {
+    world.engine.release()
+    world.timeline.run()
+  }
+  return { world, came, put, commitOne }
+}
+
+test('a write does not overtake one that found the buffer full, and the buffer catches up', (t) => {
+  const { world, came, commitOne } = overflowing(() => world.put('k', 'newer'))
+  t.deepEqual(came, [])
+  commitOne()
+  t.deepEqual([came, valueAt(world, 'k')], [['first'], 'newer'])
+  t.false(world.guard.isDurable(rowKeyOf('k')), 'they did not wait for the disk')
+  for (let batch = 0; batch < 40; batch++) commitOne()
+  t.deepEqual([came, valueAt(world, 'k')], [['first'], 'newer'])
+  t.like(world.guard.stats, { bufferedRows: 0, bufferedBytes: 0 })
+})
+
+test('a write that found the buffer full fails with a fence, and holds up no later one', (t) => {
+  const { world, came, put, commitOne } = overflowing()
+  world.engine.failBatches.push({ kind: 'io', keeps: 'nothing' })
+  world.engine.holdBatches = false
+  world.engine.release()
+  for (let batch = 0; batch < 40; batch++) commitOne()
+  world.timeline.advance(5_000)
+  t.deepEqual(came, ['fenced'])
+  world.engine.holdBatches = true
+  put('later')
+  world.timeline.run()
+  t.is(came[1], 'later')
+})
+
 test('a buffer with many bytes is flushed before its timer', (t) => {
   const world = opened()
   const half = 'x'.repeat(limits.bufferBatchBytes / 2)

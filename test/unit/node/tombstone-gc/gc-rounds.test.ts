@@ -139,6 +139,15 @@ test('TombstoneGc keeps a candidate that it cannot judge, and forgets one that i
   }
 })
 
+test('TombstoneGc keeps a tombstone that is written while an older row is being read', (t) => {
+  const { node, asked, tombstones } = collecting(false)
+  node.replica.readMany = (_, done) => {
+    tombstones.committed(KEY, putRow(NOTHING, 'y', { tombstone: true }))
+    done([{ ...node.row, object: EXPIRING }])
+  }
+  t.deepEqual([asked(), tombstones.count], ['', 1])
+})
+
 test('TombstoneGc counts its rounds, and names the member that stops one', (t) => {
   const cases = [
     [ReplicaStatus.ok, undefined, undefined],
