@@ -63,14 +63,18 @@ export class HintCheck {
   }
 
   /** True if no owner needs this version any more. Only for buckets whose writes the ledger does not know. */
-  #isOver(engineKey: string, { dot, expiryMs }: ReadSibling): boolean {
-    const { allHosts, rows } = this.#world
-    const hasExpired = expiryMs !== undefined && allHosts.some(({ clock }) => expiryMs <= clock.latestWallMs)
-    return hasExpired || rows.wasCollected(engineKey, dot)
+  #isOver(engineKey: string, version: ReadSibling): boolean {
+    return this.#hasExpired(version) || this.#world.rows.wasCollected(engineKey, version.dot)
+  }
+
+  #hasExpired({ expiryMs }: ReadSibling): boolean {
+    return expiryMs !== undefined && this.#world.allHosts.some(({ clock }) => expiryMs <= clock.latestWallMs)
   }
 
   #covers(row: Uint8Array | undefined, rowKey: string, kept: ReadObject): boolean {
     const clock = row && this.#book.parse(row).object.clock
+    // Expiry takes the hint of a key's only version along, also that of a document.
+    if (kept.siblings.length === 1 && this.#hasExpired(kept.siblings[0]!)) return true
     if (!isUnlisted(rowKey)) return clock?.covers(kept.clock) === true
     return kept.siblings.every((version) => clock?.has(version.dot) || this.#isOver(`d${rowKey}`, version))
   }
