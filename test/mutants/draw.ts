@@ -3,31 +3,11 @@
  * a switch, so one warm process can play them in turn. The checkout may change meanwhile.
  */
 import { execFileSync } from 'node:child_process'
-import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { transformSync } from 'esbuild'
 import { Prng } from '../sim/prng.js'
-
-/** The folders that are mutated, below src/. */
-export const FOLDERS = [
-  'protocol/coordinator',
-  'node/requests',
-  'protocol/transfer',
-  'node/rebalance',
-  'node/streaming',
-  'protocol/anti-entropy',
-  'node/anti-entropy',
-  'node/repair',
-  'protocol/hints',
-  'node/hints',
-  'protocol/tombstone-gc',
-  'node/tombstone-gc',
-  'protocol/replica',
-  'node/replica',
-  'protocol/atomic',
-  'node/atomic',
-]
 
 /** It brings all of Babel along, so it is installed only for this command. Version 10 needs Node 22. */
 const INSTRUMENTER = {
@@ -48,6 +28,9 @@ const MUTATORS = [
   'UnaryOperator',
   'UpdateOperator',
 ]
+
+/** As in native/prepare/bundle.mjs. */
+const NODE_LOADERS = { 'index.js': './embedded/start-node.js', 'testing/index.js': './nodes.js' }
 
 export interface Mutant {
   readonly id: string
@@ -75,12 +58,13 @@ interface Source {
 }
 
 /** In random order, so that the first ones are a fair sample too. */
-export async function drawMutants(draw: number, count: number, copy: string): Promise<Mutant[]> {
-  const sources = FOLDERS.flatMap((folder) =>
-    readdirSync(`src/${folder}`).map((file) => `src/${folder}/${file}`),
-  )
-    .filter((name) => name.endsWith('.ts'))
-    .map((name): Source => ({ name, content: readFileSync(name, 'utf8'), mutate: true }))
+export async function drawMutants(
+  names: readonly string[],
+  draw: number,
+  count: number,
+  copy: string,
+): Promise<Mutant[]> {
+  const sources = names.map((name): Source => ({ name, content: readFileSync(name, 'utf8'), mutate: true }))
   // Excluded mutants are listed but not built, which is much quicker.
   const all = (await instrument(sources, MUTATORS)).mutants.filter(({ mutatorName }) =>
     MUTATORS.includes(mutatorName),
@@ -106,17 +90,29 @@ export async function drawMutants(draw: number, count: number, copy: string): Pr
 }
 
 function copyBuild(copy: string, instrumented: readonly Source[]): void {
-  for (const path of ['dist', 'docs', 'native', 'test', 'package.json'])
+  for (const path of ['dist', 'docs', 'native', 'src', 'test', 'package.json'])
     cpSync(path, `${copy}/${path}`, { recursive: true })
   for (const { name, content } of instrumented) {
-    // Stryker's own switch has one mutant on at a time, and its counters are not needed.
+    // Stryker's own switch has one mutant on at a time, and its counters are not needed. Processes that tests start have no switch.
     const switched = content
-      .replace(/stryMutAct_\w+\("/g, 'isMutantOn("')
+      .replace(/stryMutAct_\w+\("/g, 'globalThis.isMutantOn?.("')
       .replace(/stryCov_\w+\("[^)]*\)/g, '0')
     writeFileSync(`${copy}/dist/${name.replace(/ts$/, 'js')}`, transformSync(switched, { loader: 'ts' }).code)
   }
+  // Nodes would start from the bundle, which has no mutants.
+  for (const [file, loader] of Object.entries(NODE_LOADERS)) {
+    const source = readFileSync(`dist/src/${file}`, 'utf8')
+    writeFileSync(
+      `${copy}/dist/src/${file}`,
+      source.replace(/import\('[./]+bundle\/.*?'\)/, `import('${loader}')`),
+    )
+  }
   const ava = `${copy}/node_modules/ava`
   mkdirSync(ava, { recursive: true })
+  for (const name of readdirSync('node_modules').filter(
+    (name) => !existsSync(`${copy}/node_modules/${name}`),
+  ))
+    symlinkSync(resolve('node_modules', name), `${copy}/node_modules/${name}`)
   writeFileSync(`${ava}/package.json`, JSON.stringify({ type: 'module', exports: './index.js' }))
   writeFileSync(`${ava}/index.js`, "export { ava as default } from '../../dist/test/mutants/ava.js'")
 }

@@ -23,10 +23,11 @@ export async function search(play: Play, odds: ReadonlyMap<string, number>): Pro
   for (;;) {
     const outcome = await play(group)
     if (outcome.failure === undefined) return { caught, passed: outcome.reached }
-    const { reached, failure } = await shortestFailing(play, outcome, odds)
+    const { reached } = await shortestFailing(play, outcome, odds)
     const suspect = reached.at(-1)
     if (suspect === undefined) return { caught: new Map(), passed: [], ownFailure: outcome.failure }
-    const alone = reached.length === 1 ? failure : (await play([suspect])).failure
+    // Also if it was alone before: a test with real timers may fail by chance.
+    const alone = (await play([suspect])).failure
     if (alone !== undefined) caught.set(suspect, alone)
     group = group.filter((id) => id !== suspect)
   }
