@@ -320,6 +320,23 @@ test('with a node of 0.2.0, a lock is tried, labelled, renewed and released', as
   t.true((await next).version > lock.version)
 })
 
+test('with a node of 0.2.0, a waiter that gives up names the holder, and leaves the queue', async (t) => {
+  const clock = manualClock()
+  const { keys, direct } = await behind(
+    t,
+    old((_, pass) => pass()),
+    clock,
+  )
+  const held = await direct.lock('job', { label: 'cron' })
+  let isOver = false
+  const late = rejection(keys.lock('job', { timeoutMs: 1_000 })).finally(() => (isOver = true))
+  await clock.passUntil(() => isOver)
+  t.like(await late, { code: 'TIMEOUT', cause: { code: 'LOCK_HELD', message: 'it is held by cron' } })
+  await clock.passUntil(() => clock.monotonicMs() > 2_000)
+  await held.release()
+  t.is(await direct.holder('job'), undefined)
+})
+
 test('a grant whose answer was lost is found by its repeat', async (t) => {
   const { keys, direct, sent } = await behind(t, losing('lock.acquire'))
   const lock = await keys.lock('job')

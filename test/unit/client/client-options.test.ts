@@ -1,0 +1,112 @@
+/** Options of the wrong type are refused before anything is sent, and valid ones reach the requests. */
+import test, { type ExecutionContext } from 'ava'
+import { Client } from '../../../src/client/client.js'
+import { nodePlatform } from '../../../src/client/node-platform.js'
+import { openOn } from '../../../src/client/open.js'
+import type { Fields } from '../../../src/client/transport/target.js'
+import { LocalTargets } from '../../../src/embedded/local-targets.js'
+import { playedPlatform } from './played-sockets.js'
+
+/** Its node has no keys, and takes every write. */
+function recording(t: ExecutionContext, options = {}) {
+  const sent: Fields[] = []
+  const node = new LocalTargets((fields, answer) => {
+    sent.push(fields)
+    answer({ status: fields.op === 'get' ? 'missing' : 'written', context: 'c' })
+  })
+  const db = new Client(nodePlatform, node, options)
+  t.teardown(() => db.close())
+  return { db, sent }
+}
+
+const naming = (option: string) => ({ instanceOf: TypeError, message: new RegExp(`^${option} `) })
+
+test('a client takes valid options, and names each invalid one', (t) => {
+  const open = (options: object) => openOn(playedPlatform().platform, true, 'a:1', options)
+  const quorums = [
+    [1, 3, 'quorum', 'local'],
+    [0, -1, 1.5, '2', 'most', true],
+  ]
+  const cases: Record<string, unknown[][]> = {
+    zone: [['east'], ['', 1, ['east']]],
+    r: quorums,
+    w: quorums,
+    token: [
+      ['t', () => 't'],
+      [1, {}],
+    ],
+    transport: [
+      ['http', 'websocket'],
+      ['https', 'ws', 1],
+    ],
+    ttlMs: [[], [1_000]],
+    maxPending: [
+      [1, Number.POSITIVE_INFINITY],
+      [0, -1, Number.NaN, 'many'],
+    ],
+    onEvent: [[() => {}], ['log', {}]],
+  }
+  for (const [name, [valid, invalid]] of Object.entries(cases)) {
+    for (const value of [undefined, ...valid!])
+      t.notThrows(() => open({ [name]: value }), `${name}: ${value}`)
+    for (const value of invalid!) t.throws(() => open({ [name]: value }), naming(name), `${name}: ${value}`)
+  }
+})
+
+test('buckets and calls name an invalid option, and send nothing', async (t) => {
+  const { db, sent } = recording(t)
+  const [bucket, documents, atomic] = [db.bucket('b'), db.documents('d'), db.atomic('a')]
+  const cases: [(options: never) => unknown, Record<string, unknown[]>][] = [
+    [(options) => db.bucket('b', options), { merge: ['newest'], ttlMs: [1], schema: [{}, () => {}] }],
+    [(options) => db.documents('d', options), { rerun: [1, 'yes'], codec: ['text'] }],
+    [(options) => db.atomic('a', options), { ttlMs: [1] }],
+    [(options) => bucket.get('k', options), { signal: [{}, new AbortController()] }],
+    [(options) => bucket.update('k', () => 1, options), { rerun: [true] }],
+    [(options) => documents.update('k', () => ({}), options), { rerun: [1] }],
+    [(options) => bucket.page(options), { limit: [0, -1, 1.5, '2'], reverse: [1], onError: ['skip'] }],
+    [(options) => bucket.getMany(['k'], options), { onError: ['skip'] }],
+    [(options) => bucket.set('k', 1, options), { operation: ['', 1, 'a b', 'x'.repeat(65)] }],
+    [(options) => bucket.mirror(options), { key: [Buffer.from('k')] }],
+    [
+      (options) => atomic.lock('k', options),
+      { ttlMs: [99, Number.POSITIVE_INFINITY, '100'], label: [1, 'é'.repeat(129)] },
+    ],
+  ]
+  for (const [call, invalid] of cases)
+    for (const [name, values] of Object.entries(invalid))
+      for (const value of values)
+        await t.throwsAsync(async () => call({ [name]: value } as never), naming(name), `${call} ${name}`)
+  t.deepEqual(sent, [])
+})
+
+test('every write of a bucket with rerun asks to be ordered, and none of another', async (t) => {
+  for (const rerun of [true, false, undefined]) {
+    const { db, sent } = recording(t)
+    const documents = db.documents<{ n: number }>('d', rerun === undefined ? {} : { rerun })
+    await documents.change('k', { increment: { n: 1 } })
+    await documents.set('k', { n: 1 })
+    await documents.update('k', () => ({ n: 2 }))
+    await documents.delete('k')
+    t.deepEqual(
+      sent.filter(({ op }) => op !== 'get').map(({ ordered }) => ordered),
+      Array(4).fill(rerun || undefined),
+    )
+  }
+})
+
+test('the quorum of a call comes before that of its bucket, and that before the client’s', async (t) => {
+  const quorums = (count: number | undefined) => (count === undefined ? {} : { r: count, w: count })
+  for (const [ofClient, ofBucket, ofCall] of [[1], [1, 2], [1, 2, 3], [undefined, undefined, 3], []]) {
+    const { db, sent } = recording(t, quorums(ofClient))
+    const [documents, options] = [db.documents<{ n: number }>('d', quorums(ofBucket)), quorums(ofCall)]
+    await documents.get('a', options)
+    await documents.getMany(['b'], options)
+    await documents.versions('c', options)
+    await documents.put('d', { n: 1 }, { context: null, ...options })
+    await documents.change('e', { increment: { n: 1 } }, options)
+    await documents.update('f', () => ({ n: 1 }), options)
+    await documents.touch('g', { ttlMs: 1_000, ...options })
+    await documents.delete('h', options)
+    for (const { op, r, w } of sent) t.is(op === 'get' ? r : w, ofCall ?? ofBucket ?? ofClient, `${op}`)
+  }
+})
