@@ -28,8 +28,12 @@ class Queue extends ChangeQueue {
       } as unknown as QueuedChange)
   }
 
+  finishOne(): void {
+    this.#open.shift()!(() => WRITTEN)
+  }
+
   finish(): void {
-    while (this.#open.length > 0) this.#open.shift()!(() => WRITTEN)
+    while (this.#open.length > 0) this.finishOne()
   }
 }
 
@@ -71,4 +75,50 @@ test('changes that replace the whole document share a write only with each other
   queue.send(1)
   queue.finish()
   t.deepEqual(queue.sizes, [1, 2, 2, 1])
+})
+
+test('each change of a shared write is answered once, at its own deadline, and may then be written', (t) => {
+  const { queue, time } = queueWithClock()
+  queue.send(1)
+  for (const deadlineMs of [100, 200, 300]) queue.send(1, { deadlineMs })
+  queue.finishOne()
+  const answers = [99, 100, 199, 200, 300].map((nowMs) => {
+    time.nowMs = nowMs
+    queue.tick()
+    return queue.outcomes.length - 1
+  })
+  t.deepEqual(answers, [0, 1, 1, 2, 2], 'the last one gets the outcome of the write')
+  queue.finish()
+  const timedOut = { status: 'error', code: 'TIMEOUT' }
+  t.deepEqual(queue.outcomes, [WRITTEN, timedOut, timedOut, WRITTEN])
+})
+
+test('a change whose deadline has passed when its turn comes is not written, and later ones are', (t) => {
+  const { queue, time } = queueWithClock()
+  queue.send(2)
+  queue.send(2, { deadlineMs: 101 })
+  time.nowMs = 100
+  queue.finish()
+  t.like(queue.outcomes, [WRITTEN, { code: 'TIMEOUT', begun: false }, WRITTEN, WRITTEN])
+  t.deepEqual([queue.sizes, queue.waiting], [[1, 2], 0])
+})
+
+test('the bytes of waiting changes are bounded across documents, and an idle document always takes one', (t) => {
+  const { queue } = queueWithClock()
+  const value = { length: limits.largeWriteBytesWaiting / 2 }
+  const other = Buffer.from('other')
+  for (const round of [1, 2]) {
+    queue.send(3, { value })
+    queue.send(2, { rowKey: other })
+    t.like(queue.outcomes, [{ code: 'OVERLOADED' }], `round ${round}`)
+    queue.finish()
+    t.is(queue.outcomes.splice(0).filter(({ status }) => status === 'ok').length, 4)
+  }
+})
+
+test('changes for another zone, or with another rule for fallbacks, get a write of their own', (t) => {
+  const { queue } = queueWithClock()
+  for (const fields of [{}, { zone: 'east' }, { zone: 'east', sloppy: false }]) queue.send(2, fields)
+  queue.finish()
+  t.deepEqual(queue.sizes, [1, 1, 2, 2])
 })
