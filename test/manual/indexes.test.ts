@@ -92,6 +92,15 @@ test.serial('a Date is refused for one imported time among good ones, until that
   t.is(await keysOf(index, DAY_2), 'b')
 })
 
+test.serial('a Date finds the form of times that only keys in the middle of a bucket have', async (t) => {
+  const others = Object.fromEntries([...'abcdefuvwxyz'].map((key) => [key, null]))
+  const sql = await indexed('rare-sql-times', { ...others, m: '2030-03-02 10:00:00+00' })
+  t.is(await keysOf(sql, DAY_2), 'm')
+  const numbers = await indexed('rare-number-times', { ...others, m: +timeOn(2) })
+  for (const query of [DAY_2, { equals: timeOn(2), start: 'a' }])
+    await t.throwsAsync(numbers.page(query), REFUSED)
+})
+
 test.serial('a Date finds other ISO texts in UTC by whole seconds, and not by equals', async (t) => {
   const index = await indexed('utc-times', {
     a: '2030-03-02T00:00:00+00:00',

@@ -90,7 +90,7 @@ export async function drawMutants(
 }
 
 function copyBuild(copy: string, instrumented: readonly Source[]): void {
-  for (const path of ['dist', 'docs', 'native', 'src', 'test', 'package.json'])
+  for (const path of ['dist', 'docs', 'examples', 'native', 'src', 'test', 'package.json'])
     cpSync(path, `${copy}/${path}`, { recursive: true })
   for (const { name, content } of instrumented) {
     // Stryker's own switch has one mutant on at a time, and its counters are not needed. Processes that tests start have no switch.

@@ -110,3 +110,32 @@ test('the quorum of a call comes before that of its bucket, and that before the 
     for (const { op, r, w } of sent) t.is(op === 'get' ? r : w, ofCall ?? ofBucket ?? ofClient, `${op}`)
   }
 })
+
+test('every write has an idempotency key of its own, and its retry has the same', async (t) => {
+  for (const kind of ['bucket', 'documents'] as const) {
+    const sent: unknown[] = []
+    const node = new LocalTargets(({ op, operation }, answer) => {
+      if (op === 'get') return answer({ status: 'missing', context: 'c' })
+      const isFirst = sent.push(operation) % 2 === 1
+      answer(
+        isFirst
+          ? { status: 'lost', reason: 'reset', mayHaveBegun: true }
+          : { status: 'written', context: 'c' },
+      )
+    })
+    const db = new Client({ ...nodePlatform, random: () => 0 }, node, {})
+    t.teardown(() => db.close())
+    const bucket = db[kind as 'documents']<{ n: number }>('b')
+    await bucket.set('a', { n: 1 })
+    await bucket.put('b', { n: 1 }, { context: null })
+    await bucket.update('c', () => ({ n: 1 }))
+    await bucket.delete('d')
+    if (kind === 'documents') await bucket.change('e', { increment: { n: 1 } })
+    const names = [...new Set(sent)].filter((name) => typeof name === 'string')
+    t.deepEqual(
+      sent,
+      names.flatMap((name) => [name, name]),
+      kind,
+    )
+  }
+})

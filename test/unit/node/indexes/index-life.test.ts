@@ -139,12 +139,13 @@ test('a table repair that loses entries of intact rows leads to a new build', (t
 })
 
 test('a damaged entry does not count, and its build is replaced', (t) => {
-  const { n3, matches, create, isExact } = orders()
+  const { cluster, n3, matches, create, isExact } = orders()
   create()
   n3.disk.damaged.set(entriesOn(n3)[0]!, 'flip')
   t.deepEqual([matches('open', 'all'), matches('open')], ['QUORUM_UNMET', 12])
   isExact(t)
   t.is(matches('open', 'all'), 12)
+  t.deepEqual(cluster.logged('index-rebuilding'), ['n3'])
 })
 
 test('the entries of a damaged row go away after it was written over', (t) => {

@@ -37,6 +37,20 @@ test('pages and watches go on while members have heard of different cutovers', (
   t.is(refusals, 0)
 })
 
+test('during a move a node answers its own listings, so one other owner is enough', (t) => {
+  const cluster = ScriptedCluster.formed(4, {}, 3)
+  const [n1, n2, , joiner] = cluster.hosts as [SimHost, SimHost, SimHost, SimHost]
+  const plain = new ScriptedBucket(cluster, 'b')
+  plain.write(n1, KEYS)
+  cluster.filter(
+    ({ type }, from) => (from === joiner && type === 'treeRootsFound') || (from === n2 && type === 'keyPage'),
+  )
+  cluster.start([joiner])
+  cluster.until('moving', () => n1.node!.cluster().transfers > 0)
+  cluster.wait(1_000)
+  t.deepEqual(plain.list(n1), KEYS)
+})
+
 test('a page does not wait for a joining node that is slow to answer', (t) => {
   const cluster = ScriptedCluster.formed(4, {}, 3)
   const [n1, , , joiner] = cluster.hosts as [SimHost, SimHost, SimHost, SimHost]

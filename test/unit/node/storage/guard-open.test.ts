@@ -321,3 +321,18 @@ function killAfter(disk: Disk, steps: number): void {
 function commitIn(record: Uint8Array | undefined): number {
   return record === undefined ? 0 : Number(Buffer.from(record).readBigUInt64LE(5))
 }
+
+test('a directory is shared from the first peer on, through any stops and kills, and never before', (t) => {
+  for (const isClean of [true, false]) {
+    let world = new World()
+    const shared = [0, 1, 2, 3, 4, 5].map((start) => {
+      world = new World(world.disk)
+      const report = world.open()
+      if (start === 2) world.guard.sharedWithOthers()
+      world.timeline.advance(250)
+      if (isClean) world.close()
+      return report.shared
+    })
+    t.deepEqual(shared, [false, false, false, true, true, true])
+  }
+})

@@ -230,3 +230,13 @@ test('hundreds of thousands of rows are found again, each by its key', (t) => {
   for (let i = 0; i < rows; i++) if (String(cache.get(keyOf(`row ${i}`))) !== `value ${i}`) wrong++
   t.is(wrong, 0)
 })
+
+test('the reported bytes are at least those of the cached rows, small or large', (t) => {
+  const cache = new RowCache(100_000)
+  const keys = Array.from({ length: 40 }, (_, at) => keyOf(`k${at}`))
+  for (const [at, key] of keys.entries()) {
+    cache.set(key, new Uint8Array([6_000, 3_000, 100, 900][at % 4]!))
+    const heldBytes = keys.reduce((sum, one) => sum + (cache.get(one)?.length ?? 0), 0)
+    t.true(heldBytes <= cache.bytes && cache.bytes <= 100_000, `${heldBytes} of ${cache.bytes}`)
+  }
+})

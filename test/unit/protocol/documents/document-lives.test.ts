@@ -148,3 +148,20 @@ test('an append or a removal touches only its own elements after the list was re
     t.deepEqual(one.json, { list: left })
   }
 })
+
+test('an update that names its life is judged by that alone, however old or expired its read seems', (t) => {
+  for (const [name, write] of WRITES)
+    for (const [next, again] of WRITES) {
+      const one = new DocumentReplica('a')
+      one.put(JSON.stringify(BEN))
+      one.delete()
+      write(one, ANNA)
+      const { change, readContext } = updateOf(one, CARD)
+      one.nowMs += 2 * limits.gcAfterMs
+      one.put('{}')
+      again(one, BEN)
+      const update = { ...change.update!, expiresAt: new Date(START_MS).toISOString() }
+      t.deepEqual(one.write([{ change: { update }, readContext }]), [undefined], `${name}, ${next}`)
+      t.like(one.json, CARD, `${name}, ${next}`)
+    }
+})
