@@ -180,3 +180,15 @@ test('ConvertedReads keeps the latest thousand keys and about 4 MiB, and knows a
     t.true(reads.find('other', first)?.isItself)
   }
 })
+
+test('a place where a read has another shape than is stored is one gap, and one deviation', (t) => {
+  const shapes = [undefined, null, 1, [{ a: 1 }], { a: 1 }]
+  for (const stored of shapes)
+    for (const read of shapes.filter((other) => other !== stored)) {
+      t.deepEqual(gapPaths({ stored: { v: stored }, read: { v: read }, views: [] }), ['.v'])
+      t.is(
+        mapDeviations({ path: [], views: [], returned: stored, read }, () => 'settled'),
+        'settled',
+      )
+    }
+})

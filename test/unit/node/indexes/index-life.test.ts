@@ -205,3 +205,19 @@ test('a page asks two of three steady members, and the third if one of them fail
   n2.pause()
   t.deepEqual([matches('open'), matches('open')], [12, 12])
 })
+
+test('a page asks the third member if one of the two has not heard of the index', (t) => {
+  const { cluster, n3, matches, change } = orders(12, { steadyMs: 100 })
+  cluster.filter(({ type }, _, to) => type === 'indexesKnown' && to === n3)
+  change('create')
+  cluster.wait(2_000)
+  t.deepEqual([matches('open'), matches('open'), matches('open', 'all')], [12, 12, 'index-building'])
+})
+
+test('a page does not deny an index that only the member which it left out has heard of', (t) => {
+  const { cluster, n2, matches, change } = orders(12, { steadyMs: 100 })
+  cluster.filter(({ type }) => type === 'indexesKnown')
+  change('create')
+  cluster.wait(2_000)
+  for (let turn = 0; turn < 2; turn++) t.is(matches('open', 'quorum', n2), 'index-building')
+})

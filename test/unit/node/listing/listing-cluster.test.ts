@@ -1,5 +1,6 @@
 /** Listings, the list of buckets, watches and the removal of expired values in scripted clusters, with members away. */
 import test from 'ava'
+import { limits } from '../../../../src/common/limits.js'
 import { NO_RANGES } from '../../../../src/common/needs-upgrade.js'
 import { decodeObject } from '../../../../src/kernel/index.js'
 import type {
@@ -314,4 +315,36 @@ test('moving data yields to clients that read short pages, but not to an export'
   }
   t.is(shareAfter(1_000), 1)
   t.is(shareAfter(20), 0.5)
+})
+
+test('a page behind many deleted keys ends after a few rounds or half of its time', (t) => {
+  const cluster = ScriptedCluster.formed(3, { gcEveryMs: 0 })
+  const n1 = filled(cluster)
+  for (const key of KEYS.slice(0, -1)) cluster.write(n1, 'delete', key)
+  const { listPageKeys, listPageRounds } = limits
+  Object.assign(limits, { listPageKeys: 2 })
+  try {
+    for (const [delayMs, expected] of [
+      [0, listPageRounds],
+      [900, 3],
+    ] as const) {
+      let rounds = 0
+      cluster.filter(({ type }, _, to, send) => {
+        if (type !== 'listKeys') return false
+        if (to === cluster.hosts[1]) rounds++
+        cluster.timeline.after(delayMs, 'slow page', send)
+        return true
+      })
+      const page = cluster.ask<Listed>(n1, (node, deadlineMs, done) =>
+        node.list(
+          { bucket: BUCKET, prefix: NOTHING, after: undefined, limit: 1, r: 'all', deadlineMs },
+          done,
+        ),
+      )
+      t.like(page, { status: 'ok', keys: [] })
+      t.is(rounds, expected)
+    }
+  } finally {
+    Object.assign(limits, { listPageKeys })
+  }
 })

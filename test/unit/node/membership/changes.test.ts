@@ -312,3 +312,11 @@ test('only a present member gives up a place that is reserved for its name', (t)
   for (const gone of [6, 99])
     t.is(staleReservation(withChange(member, act(member, 'remove', gone)), idOf(6)), undefined)
 })
+
+test('a member that is leaving takes no further change, also while its move stands still', (t) => {
+  for (const kind of ['leave', 'weight', 'zone'] as const) {
+    const { world, ask } = node(MOVING)
+    world.blockers = ['n5']
+    t.regex(ask({ kind, member: 'n5' }), /n5 is leaving already/)
+  }
+})

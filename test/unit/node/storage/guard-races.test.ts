@@ -1,11 +1,11 @@
 /** Reads, scans and stops that meet a batch in flight, a failure or damage. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
-import { rowObject } from '../../../../src/kernel/index.js'
+import { makeRowKey, rowObject } from '../../../../src/kernel/index.js'
 import { DatabaseSize } from '../../../../src/node/storage/database-size.js'
 import type { IndexPage, IndexRange } from '../../../../src/node/storage/index.js'
 import { type Engine, EngineError } from '../../../../src/ports/engine.js'
-import { bytesOf, Timeline } from './scripted-engine.js'
+import { bytesOf, Timeline, textOf } from './scripted-engine.js'
 import { Answer, rowKeyOf, World } from './storage-world.js'
 
 function opened(options: ConstructorParameters<typeof World>[1] = {}): World {
@@ -203,4 +203,35 @@ test('DatabaseSize measures once at a time, and gives the last size if the disk 
   measure()
   asked[2]!(new EngineError('io', 'size'), 0)
   t.deepEqual([answers, asked.length], [[7, 7, 7, 7, 8], 3])
+})
+
+test('a list of buckets fails or is whole, wherever an index row is damaged', (t) => {
+  const buckets = [...'abcd']
+  const rows = buckets.flatMap((bucket) => [`${bucket}1`, `${bucket}2`])
+  for (const damaged of rows) {
+    const world = opened()
+    for (const [bucket, key] of rows) {
+      const rowKey = makeRowKey(bytesOf(bucket!), bytesOf(key!))
+      world.write({ type: 'row', rowKey, row: world.row('v'), isNew: true })
+    }
+    world.timeline.run()
+    damage(world, `i\u0001${damaged}`)
+    // The key that a scan shows for a damaged row may be wrong too.
+    const scan = world.engine.scan.bind(world.engine)
+    const isDamaged = ({ key }: { key: Uint8Array }) => textOf(key).endsWith(damaged)
+    world.engine.scan = (range, done) =>
+      scan(range, (error, result) => {
+        const shown = result.rows.map((row, at) => {
+          const before = result.rows[at - 1]
+          return before && isDamaged(row) ? { ...row, key: Uint8Array.of(...before.key, 0) } : row
+        })
+        done(error, { ...result, rows: shown })
+      })
+    const found: string[] = []
+    world.guard.scanBuckets({ from: bytesOf(''), to: bytesOf('z'), limit: 10 }, (firsts) =>
+      found.push(firsts?.map(({ bucket, key }) => textOf(bucket) + textOf(key)).join() ?? 'failed'),
+    )
+    world.timeline.run()
+    t.deepEqual(found, [damaged.endsWith('1') ? 'failed' : 'a1,b1,c1,d1'], damaged)
+  }
 })

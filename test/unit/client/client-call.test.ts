@@ -1,0 +1,168 @@
+/** The attempts of one call, on targets that the test answers in virtual time. */
+import test from 'ava'
+import { Call, type Outcome } from '../../../src/client/call.js'
+import { Client } from '../../../src/client/client.js'
+import type { Fields, Lost, Reply, Target } from '../../../src/client/transport/target.js'
+import { HedgeBudget } from '../../../src/client/hedge-budget.js'
+import { playedPlatform } from './played-sockets.js'
+
+const LOST: Lost = { status: 'lost', reason: 'reset', mayHaveBegun: true }
+const error = (code: string, more: Fields = {}): Reply => ({
+  status: 'error',
+  code,
+  message: code,
+  written: 'no',
+  ...more,
+})
+
+/** A call with a timeout of five seconds. Each letter is a target. */
+function started(fields: Fields, addresses = 'ab', more: Partial<Target> = {}) {
+  const { time, platform } = playedPlatform()
+  const tries: {
+    to: string
+    atMs: number
+    fields: Fields
+    answer(reply: Reply | Lost): void
+    arriving?: (() => void) | undefined
+    isForgotten?: true
+  }[] = []
+  const probes: string[] = []
+  const all = [...addresses].map(
+    (address): Target => ({
+      ...{ address, lastHeardMs: 0, watch: undefined as never, ...more },
+      probe: () => probes.push(address),
+      ask(fields, answer, arriving) {
+        const at = tries.push({ to: address, atMs: time.nowMs, fields, answer, arriving }) - 1
+        return () => Object.assign(tries[at]!, { isForgotten: true })
+      },
+    }),
+  )
+  const targets = {
+    choose: ({ tried }: { tried: readonly Target[] }) => all.find((one) => !tried.includes(one)) ?? all[0],
+    wait: () => () => {},
+    connectErrors: [],
+  }
+  const deadline = new Client(platform, targets as never, {}).deadline({ timeoutMs: 5_000 })
+  const outcomes: Outcome[] = []
+  const isWrite = fields.op !== 'get'
+  const request = {
+    fields,
+    isWrite,
+    deadline,
+    token: undefined,
+    callWindow: undefined,
+    hedges: new HedgeBudget(),
+  }
+  new Call(platform, targets, request, (outcome) => outcomes.push(outcome)).start()
+  const answer = (reply: Reply | Lost) => tries.at(-1)!.answer(reply)
+  return { time, tries, probes, outcomes, answer, asked: () => tries.map(({ to }) => to).join('') }
+}
+
+test('a late read goes to one more node, the first answer wins, and the other attempt is withdrawn', (t) => {
+  const { time, tries, probes, outcomes, answer, asked } = started({ op: 'get' }, 'abc')
+  time.advance(249)
+  t.deepEqual([asked(), probes], ['a', []])
+  time.advance(1)
+  t.deepEqual([asked(), probes], ['ab', ['a']])
+  time.advance(3_000)
+  answer({ status: 'value' })
+  t.deepEqual([asked(), outcomes, tries[0]!.isForgotten], ['ab', [{ reply: { status: 'value' } }], true])
+})
+
+test('a read is not hedged while its answer arrives, and is once that stops', (t) => {
+  const { time, tries, asked } = started({ op: 'get' })
+  for (let piece = 0; piece < 5; piece++) {
+    tries[0]!.arriving!()
+    time.advance(400)
+  }
+  t.is(asked(), 'a')
+  time.advance(350)
+  t.is(asked(), 'ab')
+})
+
+test('a read takes a second connection to its only node after a fifth of its time, if that has a pool', (t) => {
+  for (const hasPool of [true, false]) {
+    const { time, tries } = started({ op: 'get' }, 'a', { hasPool })
+    time.advance(4_000)
+    t.deepEqual(
+      tries.map(({ atMs }) => atMs),
+      hasPool ? [0, 1_000] : [0],
+    )
+  }
+})
+
+test('a write is never hedged, and is in doubt if its node has not answered by the deadline', (t) => {
+  const { time, tries, outcomes, asked } = started({ op: 'put', operation: 'o' })
+  time.advance(4_999)
+  t.deepEqual([asked(), outcomes, tries[0]!.fields.timeout], ['a', [], 2_250])
+  time.advance(1)
+  t.like(outcomes, [
+    {
+      failure: {
+        code: 'TIMEOUT',
+        isIndeterminate: true,
+        isRetryable: true,
+        attempts: [{ address: 'a', ms: 5_000 }],
+      },
+    },
+  ])
+})
+
+test('a write is in doubt once any attempt may have been written, whatever the last one says', (t) => {
+  for (const [first, isIndeterminate] of [
+    [LOST, true],
+    [{ ...LOST, mayHaveBegun: false }, false],
+    [error('TIMEOUT', { written: 'maybe' }), true],
+    [error('OVERLOADED'), false],
+  ] as const) {
+    const { outcomes, answer } = started({ op: 'put', operation: 'o' })
+    answer(first)
+    answer(error('TOO_LARGE', { id: 1, limitBytes: 9 }))
+    t.like(outcomes, [
+      {
+        failure: {
+          code: 'TOO_LARGE',
+          isIndeterminate,
+          isRetryable: false,
+          numbers: { id: undefined, limitBytes: 9 },
+        },
+      },
+    ])
+  }
+})
+
+test('the repeat of a change tells its age since the first attempt that may have been written', (t) => {
+  const { time, tries, answer } = started({ op: 'change', operation: 'o' }, 'abcd')
+  for (const reply of [error('OVERLOADED'), LOST, LOST]) {
+    time.advance(20)
+    answer(reply)
+  }
+  t.deepEqual(
+    tries.map(({ fields }) => fields.age),
+    [undefined, undefined, 20, 40],
+  )
+})
+
+test('a call pauses after each round of failures, as long as a node asks, and not beyond its deadline', (t) => {
+  const { time, outcomes, answer, asked } = started({ op: 'get' })
+  const failRound = (retryAfterSeconds: number) => {
+    for (const _ of 'ab') answer(error('NOT_READY', { retryAfterSeconds }))
+  }
+  failRound(2)
+  time.advance(999)
+  t.is(asked(), 'ab')
+  while (asked() === 'ab' && time.nowMs < 3_000) time.advance(10)
+  t.is(asked(), 'aba')
+  failRound(10)
+  t.like(outcomes, [{ failure: { code: 'NOT_READY', isRetryable: true, isIndeterminate: false } }])
+})
+
+test('an increment goes to a quiet node only after a ping, and is not repeated once it may have counted', (t) => {
+  const { tries, outcomes, answer } = started({ op: 'atomic.increment' }, 'abc', { lastHeardMs: -100 })
+  for (const reply of [LOST, { status: 'pong' }, LOST]) answer(reply)
+  t.deepEqual(
+    tries.map(({ to, fields }) => `${to} ${fields.op}`),
+    ['a ping', 'b ping', 'b atomic.increment'],
+  )
+  t.like(outcomes, [{ failure: { code: 'UNREACHABLE', isIndeterminate: true, isRetryable: false } }])
+})
