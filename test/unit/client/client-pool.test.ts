@@ -4,6 +4,7 @@ import type { ClientEvent } from '../../../src/client/client.js'
 import type { Connection } from '../../../src/client/transport/connection.js'
 import { ConnectionPool, type PoolOptions } from '../../../src/client/transport/connection-pool.js'
 import type { Fields, Target } from '../../../src/client/transport/target.js'
+import { TokenSource } from '../../../src/client/transport/token-source.js'
 import { playedPlatform } from './played-sockets.js'
 
 const GET = { op: 'get', bucket: 'b', key: 'k' }
@@ -307,4 +308,15 @@ test('a closed pool dials nothing, and gives a node a second to close its socket
     sockets.map(({ ends }) => ends.join()),
     ['close', 'close,terminate'],
   )
+})
+
+test('refused requests share one call of the token function, unless they were sent after it began', (t) => {
+  let calls = 0
+  const { time, pool } = dialling('a', { token: new TokenSource(() => `token ${++calls}`) })
+  time.advance(10)
+  const counts = [1, 9, 10].map((sentMs) => {
+    void pool.renewToken(sentMs)
+    return calls
+  })
+  t.deepEqual(counts, [1, 1, 2])
 })

@@ -320,3 +320,13 @@ test('a member that is leaving takes no further change, also while its move stan
     t.regex(ask({ kind, member: 'n5' }), /n5 is leaving already/)
   }
 })
+
+test('a name of two members that are both up or both down must be told apart by an id', (t) => {
+  const twins = withFacts(FIVE, { ...factsOf(FIVE, idOf(5))!, name: 'n4', revision: 1 })
+  for (const up of [
+    [2, 3],
+    [2, 3, 4, 5],
+  ])
+    for (const kind of ['leave', 'remove', 'replace'] as const)
+      t.regex(node(twins, up).ask({ kind, member: 'n4', by: 'n9', force: true }), /2 members are named n4/)
+})

@@ -9,8 +9,8 @@ import { WIRE_OF_REGISTER } from '../../../../src/wire/versions.js'
 import { World } from '../storage/storage-world.js'
 
 /** Its peers are a, b and one of an older release. It has not read its record yet. */
-function node(disk?: World['disk'], clusterId = 'one') {
-  const world = new World(disk)
+function node(disk?: World['disk'], clusterId = 'one', durability: 'fsync' | 'os' = 'fsync') {
+  const world = new World(disk, { durability })
   world.open()
   const sent: [to: string, message: Message][] = []
   const service = new RegisterService({
@@ -141,4 +141,12 @@ test('a register is saved again if the storage reopens with a loss', (t) => {
     [isSavedAfter('nothing'), isSavedAfter('tail'), isSavedAfter('everything')],
     [true, false, false],
   )
+})
+
+test('a register is synced also where rows are not', (t) => {
+  const { world, load, set, run } = node(undefined, 'one', 'os')
+  load()
+  set('x')
+  run()
+  t.regex(world.engine.calls.at(-1)!, /^batch \d+ sync$/)
 })

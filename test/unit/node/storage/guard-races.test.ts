@@ -3,7 +3,8 @@ import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import { makeRowKey, rowObject } from '../../../../src/kernel/index.js'
 import { DatabaseSize } from '../../../../src/node/storage/database-size.js'
-import type { IndexPage, IndexRange } from '../../../../src/node/storage/index.js'
+import { bytesOf as bytesOfOperations } from '../../../../src/node/storage/format.js'
+import type { IndexPage, IndexRange, WriteOperation } from '../../../../src/node/storage/index.js'
 import { type Engine, EngineError } from '../../../../src/ports/engine.js'
 import { bytesOf, Timeline, textOf } from './scripted-engine.js'
 import { Answer, rowKeyOf, World } from './storage-world.js'
@@ -233,5 +234,30 @@ test('a list of buckets fails or is whole, wherever an index row is damaged', (t
     )
     world.timeline.run()
     t.deepEqual(found, [damaged.endsWith('1') ? 'failed' : 'a1,b1,c1,d1'], damaged)
+  }
+})
+
+test('every kind of write counts with its contents against the bounds of the queue', (t) => {
+  const [rowKey, value] = [rowKeyOf('k'), new Uint8Array(1_000)]
+  const entries = { added: ['x'.repeat(500)], removed: ['y'.repeat(500)] }
+  const operations: WriteOperation[] = [
+    { type: 'row', rowKey, row: value, isNew: true },
+    { type: 'drop', rowKey, entries },
+    { type: 'entries', entries },
+    { type: 'record', space: 'expiry', key: rowKey, value },
+    { type: 'system', name: 'n', value },
+  ]
+  for (const operation of operations)
+    t.is(Math.floor(bytesOfOperations([operation]) / 1_000), 1, operation.type)
+})
+
+test('a start logs a loss of rows, and only that', (t) => {
+  for (const isLost of [false, true]) {
+    const first = World.opened()
+    first.close()
+    if (isLost) first.disk.rows.clear()
+    const world = new World(first.disk)
+    world.open()
+    t.is(world.events.includes('log storage-lost-rows'), isLost)
   }
 })

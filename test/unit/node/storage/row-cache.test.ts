@@ -240,3 +240,13 @@ test('the reported bytes are at least those of the cached rows, small or large',
     t.true(heldBytes <= cache.bytes && cache.bytes <= 100_000, `${heldBytes} of ${cache.bytes}`)
   }
 })
+
+test('a cleared cache has no row of any size left, and its whole budget again', (t) => {
+  const cache = new RowCache(100_000)
+  for (const bytes of [10, 3_000, 12_000]) {
+    cache.set(keyOf('k'), new Uint8Array(bytes))
+    t.is(cache.get(keyOf('k'))?.length, bytes)
+    cache.clear()
+    t.deepEqual([cache.get(keyOf('k')), cache.bytes], [undefined, 0])
+  }
+})
