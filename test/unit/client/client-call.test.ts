@@ -2,8 +2,8 @@
 import test from 'ava'
 import { Call, type Outcome } from '../../../src/client/call.js'
 import { Client } from '../../../src/client/client.js'
-import type { Fields, Lost, Reply, Target } from '../../../src/client/transport/target.js'
 import { HedgeBudget } from '../../../src/client/hedge-budget.js'
+import type { Fields, Lost, Reply, Target } from '../../../src/client/transport/target.js'
 import { playedPlatform } from './played-sockets.js'
 
 const LOST: Lost = { status: 'lost', reason: 'reset', mayHaveBegun: true }
