@@ -139,12 +139,13 @@ test('a table repair that loses entries of intact rows leads to a new build', (t
 })
 
 test('a damaged entry does not count, and its build is replaced', (t) => {
-  const { n3, matches, create, isExact } = orders()
+  const { cluster, n3, matches, create, isExact } = orders()
   create()
   n3.disk.damaged.set(entriesOn(n3)[0]!, 'flip')
   t.deepEqual([matches('open', 'all'), matches('open')], ['QUORUM_UNMET', 12])
   isExact(t)
   t.is(matches('open', 'all'), 12)
+  t.deepEqual(cluster.logged('index-rebuilding'), ['n3'])
 })
 
 test('the entries of a damaged row go away after it was written over', (t) => {
@@ -203,4 +204,20 @@ test('a page asks two of three steady members, and the third if one of them fail
   t.deepEqual([matches('open'), matches('open'), asked.sort()], [12, 12, ['n2', 'n3']])
   n2.pause()
   t.deepEqual([matches('open'), matches('open')], [12, 12])
+})
+
+test('a page asks the third member if one of the two has not heard of the index', (t) => {
+  const { cluster, n3, matches, change } = orders(12, { steadyMs: 100 })
+  cluster.filter(({ type }, _, to) => type === 'indexesKnown' && to === n3)
+  change('create')
+  cluster.wait(2_000)
+  t.deepEqual([matches('open'), matches('open'), matches('open', 'all')], [12, 12, 'index-building'])
+})
+
+test('a page does not deny an index that only the member which it left out has heard of', (t) => {
+  const { cluster, n2, matches, change } = orders(12, { steadyMs: 100 })
+  cluster.filter(({ type }) => type === 'indexesKnown')
+  change('create')
+  cluster.wait(2_000)
+  for (let turn = 0; turn < 2; turn++) t.is(matches('open', 'quorum', n2), 'index-building')
 })
