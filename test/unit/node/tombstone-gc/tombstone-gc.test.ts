@@ -61,6 +61,7 @@ function coordinator() {
         nowMs: 0,
         tick: (_: number, isAllowed: () => boolean) => scans.push(isAllowed()),
         due: ({ maxKeys }: { maxKeys: number }) => graves.slice(0, maxKeys),
+        has: () => true,
         forget: () => {},
       },
       readMany: (keys: readonly Uint8Array[], done: (rows: unknown[]) => void) =>
