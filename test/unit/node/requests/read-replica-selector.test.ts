@@ -39,7 +39,8 @@ test('a distant owner is skipped before others', (t) => {
 })
 
 test('a read asks an owner that gets a frame anyway, unless that is distant or may be behind', (t) => {
-  const skipped = (world: World) => [1, 2].flatMap((id) => setUp(world).selector.of(id, PLACEMENT, 2, 0)).join('')
+  const skipped = (world: World) =>
+    [1, 2].flatMap((id) => setUp(world).selector.of(id, PLACEMENT, 2, 0)).join('')
   t.is(skipped({ frameFor: 'b' }), 'cc')
   t.is(skipped({ frameFor: 'bc' }), 'cb')
   t.is(skipped({ frameFor: 'b', far: 'b' }), 'bb')
