@@ -74,7 +74,9 @@ export class HintCheck {
   #covers(row: Uint8Array | undefined, rowKey: string, kept: ReadObject): boolean {
     const clock = row && this.#book.parse(row).object.clock
     // Expiry takes the hint of a key's only version along, also that of a document.
-    if (kept.siblings.length === 1 && this.#hasExpired(kept.siblings[0]!)) return true
+    const { actors } = kept.clock
+    const isWrittenOnce = actors.length === 1 && kept.clock.highest(actors[0]!) === 1
+    if (isWrittenOnce && kept.siblings.some((version) => this.#hasExpired(version))) return true
     if (!isUnlisted(rowKey)) return clock?.covers(kept.clock) === true
     return kept.siblings.every((version) => clock?.has(version.dot) || this.#isOver(`d${rowKey}`, version))
   }
