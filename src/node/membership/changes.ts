@@ -367,8 +367,10 @@ export class MembershipChanges {
     if (isBusy !== undefined) return isBusy
     if (kind === 'remove') {
       const isHere = (core: string) => core === self || peers.isConnected(core)
+      // After a vote, `member` is an id.
+      const { name } = factsOf(state, id)!
       if (ring.table.cores.of(id).some(isHere))
-        return refused(`${member} is alive: let it leave, which transfers its partitions to others.`)
+        return refused(`${name} is alive: let it leave, which transfers its partitions to others.`)
       return ring.table.hosts.length === 1 ? refused(LAST) : undefined
     }
     const unconfirmed = this.#unconfirmed()

@@ -45,7 +45,7 @@ export function findReplaceable(
   if (others.length > 0) return refused(ambiguousNameText(nameOrId, [old, ...others]))
   if (hostOf(state, old.id) !== old.id)
     return refused(`${nameOrId} is a process of a member, which can only be replaced as a whole.`)
-  if (ring.table.cores.of(old.id).some((core) => core === self || isUp(core))) return refused(alive(nameOrId))
+  if (ring.table.cores.of(old.id).some((core) => core === self || isUp(core))) return refused(alive(old.name))
   if (departed(state).has(old.id))
     return refused(`${nameOrId} is leaving, and others own what it owned: remove it if it is dead.`)
   if (ring.moving.size > 0 && !holdsMovingPartition(ring, old.id)) return { verdict: 'later', reason: MOVING }

@@ -377,7 +377,7 @@ test('a member that another one reaches, or that comes back during the vote, is 
   t.is(noticedLate.end(), 'removed')
   there.push(N3)
   back.answer('ready')
-  t.regex(back.end(), /is alive/)
+  t.regex(back.end(), /n3 is alive/)
 })
 
 test('a node that starts with --replace waits for a majority', (t) => {

@@ -260,7 +260,7 @@ test('a member that comes back during the vote is not removed, nor are those nam
   world.up = [2, 3, 4]
   vote()
   save()
-  t.regex(said(), /^BAD_PARAM: .* is alive/)
+  t.regex(said(), /^BAD_PARAM: n4 is alive/)
   t.deepEqual(removed(membership.state), [])
 })
 
