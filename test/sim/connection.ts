@@ -43,6 +43,10 @@ export class Connection {
     return this.#broken
   }
 
+  get hasDropped(): boolean {
+    return [...this.#pipes.values()].some((pipe) => pipe.hasDropped)
+  }
+
   endOf(network: SimNetwork): End {
     return this.dialler.network === network ? this.dialler : this.acceptor
   }

@@ -127,6 +127,12 @@ export class Fabric {
     for (const link of this.#links.values()) link.linkProfile = this.#calmProfile
   }
 
+  /** Breaks the connections on which a frame has vanished. TCP loses none without that. */
+  resetLossy(): void {
+    for (const connection of [...this.#connections])
+      if (connection.hasDropped) this.#break(connection, 'a frame was lost')
+  }
+
   /** These two very processes have a sound connection, or one of them is just being told of it. */
   isConnected(left: SimNetwork, right: SimNetwork): boolean {
     return this.#between(left.address, right.address).some(

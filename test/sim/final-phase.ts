@@ -70,7 +70,7 @@ export class FinalPhase {
     documents: DocumentScenario | undefined,
     shared: SharedKeyScenario | undefined,
   ): void {
-    this.#heal(watches === undefined)
+    this.#heal(watches !== undefined)
     const steps = [
       () => watches === undefined || this.#checkWatchers(watches),
       () => this.#awaitHealthy(),
@@ -99,12 +99,14 @@ export class FinalPhase {
     if (steps.every((step) => step() && !this.#deps.violations.any)) this.#judge()
   }
 
-  #heal(restartsDamaged: boolean): void {
+  #heal(hasWatches: boolean): void {
     const { world } = this.#deps
     world.timeline.trace.act(world.timeline.nowMs, 'all faults end')
     world.fabric.calm()
     world.faultsAreOver()
-    if (restartsDamaged) this.#killDamaged()
+    // A subscription lives as long as its connection, and nothing follows its last message to show that it was lost.
+    if (hasWatches) world.fabric.resetLossy()
+    else this.#killDamaged()
     world.heal(this.#prng)
   }
 

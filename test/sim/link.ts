@@ -4,7 +4,10 @@ import type { Prng } from './prng.js'
 export interface LinkProfile {
   readonly minMs: number
   readonly meanMs: number
-  /** Above TCP's promises: single frames vanish, come twice, overtake each other. The protocol must bear even that. */
+  /**
+   * Above TCP's promises: single frames vanish, come twice, overtake each other. The protocol must bear even
+   * that, but a watch need not notice a last frame that vanished.
+   */
   readonly dropChance: number
   readonly repeatChance: number
   readonly overtakeChance: number

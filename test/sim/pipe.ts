@@ -26,6 +26,8 @@ interface Flight {
 const PIECE_BYTES = 65_524
 
 export class Pipe {
+  /** A frame has vanished while the connection stayed up. */
+  hasDropped = false
   readonly #timeline: Timeline
   readonly #link: Link
   readonly #label: string
@@ -63,8 +65,14 @@ export class Pipe {
 
   /** With `inOrder` everything sent before has arrived when the frame arrives. True if it will arrive twice. */
   send(frame: Uint8Array, inOrder: boolean): boolean {
-    if (this.#closed) this.#unreadBytes += frame.length
-    if (this.#closed || this.#link.drops()) return false
+    if (this.#closed) {
+      this.#unreadBytes += frame.length
+      return false
+    }
+    if (this.#link.drops()) {
+      this.hasDropped = true
+      return false
+    }
     const overtakes = this.#link.overtakes()
     const ordered = !overtakes && (inOrder || frame.length <= PIECE_BYTES)
     this.#begin(frame, ordered, inOrder && !overtakes, overtakes ? 0 : this.#sent)

@@ -92,12 +92,7 @@ export class WatchScenario {
     if (!this.#awaitPictures(runUntil, SLEEPERS)) return false
     for (const watcher of this.#watchers) watcher.stop()
     runUntil(world.timeline.nowMs + LEAVE_MS, () => false)
-    // The harsh network loses single messages, also a cancellation. A real connection breaks instead.
-    const held = [
-      'watches',
-      'watch_queued_bytes',
-      ...(world.config.faults.has('harsh-network') ? [] : ['watch_subscriptions']),
-    ]
+    const held = ['watches', 'watch_queued_bytes', 'watch_subscriptions']
     for (const { name, node } of world.hosts)
       for (const [metric, count] of node?.measurements() ?? [])
         if (count !== 0 && held.includes(metric))
