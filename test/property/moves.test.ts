@@ -170,18 +170,38 @@ test('bytes that name a list twice, or members out of order, mean what they mean
     for (const number of [left.length, ...left]) writer.u16(number)
     return writer.take()
   }
-  const spelt = (moves: Moves) => {
-    const writer = new ByteWriter()
-    encodeMoves(writer, moves)
-    return writer.take()
-  }
   const read = (bytes: Buffer) => decodeMoves(new ByteReader(bytes), 2)
   const good = written(1, [0, 1])
   for (const odd of [written(2, [0, 1]), written(1, [1, 0]), written(2, [1, 0, 0])]) {
     const moves = read(odd)
-    t.deepEqual(spelt(mergeMoves(moves, moves)), good)
-    t.deepEqual(spelt(mergeMoves(read(good), moves)), good)
+    t.deepEqual(bytesOf(mergeMoves(moves, moves)), good)
+    t.deepEqual(bytesOf(mergeMoves(read(good), moves)), good)
   }
+})
+
+const IDS = ['01', '02', '03', '04'].map((byte) => byte.repeat(16))
+
+function bytesOf(moves: Moves): Buffer {
+  const writer = new ByteWriter()
+  encodeMoves(writer, moves)
+  return Buffer.from(writer.take())
+}
+
+test('the bytes of moves do not depend on which moves were encoded before', (t) => {
+  const subsets = Array.from({ length: 16 }, (_, bits) => IDS.filter((_, at) => bits & (1 << at)))
+  for (const before of subsets)
+    for (const left of subsets) {
+      const current = [{ level: 1, list: IDS.slice(0, 2) }]
+      bytesOf({ current, transfers: [], left: before })
+      const moves = { current, transfers: [], left }
+      t.deepEqual(bytesOf(moves), bytesOf(structuredClone(moves)))
+    }
+})
+
+test('moves that name a member twice are refused', (t) => {
+  const bytes = bytesOf({ current: [{ level: 1, list: [IDS[0]!] }], transfers: [], left: [IDS[1]!] })
+  bytes.write(IDS[0]!, bytes.indexOf(IDS[1]!, 0, 'hex'), 'hex')
+  t.throws(() => decodeMoves(new ByteReader(bytes), 1), { instanceOf: WireError })
 })
 
 test('damaged bytes of a state give a state or a WireError', (t) => {

@@ -90,3 +90,19 @@ test.serial('members of earlier releases are not told the time that is left', (t
   old.ask<Listed>(old.hosts[0]!, (node, deadlineMs, done) => node.list({ ...RANGE, deadlineMs }, done))
   t.deepEqual(told, [undefined])
 })
+
+test.serial('a listing that the members refuse for its ring asks again after growing pauses', (t) => {
+  const world = ScriptedCluster.formed(3)
+  const [asker, other] = world.hosts as [SimHost, SimHost]
+  let rounds = 0
+  world.filter((message, _, to, send) => {
+    if (message.type !== 'listKeys') return false
+    if (to === other) rounds++
+    Object.assign(message, { ring: { high: 1, low: 1 } })
+    send()
+    return true
+  })
+  const page = world.ask<Listed>(asker, (node, deadlineMs, done) => node.list({ ...RANGE, deadlineMs }, done))
+  t.like(page, { code: 'TIMEOUT' })
+  t.true(rounds > 5 && rounds < 25, `${rounds} rounds`)
+})

@@ -191,6 +191,8 @@ test('concurrent changes: counts add up, the later value stays, an add beats a r
   t.deepEqual(joined(), { n: 13, note: 'later', a: 1, b: 1, tags: ['kept'], list: ['y'] })
   t.is(a.versions.length, 2)
   t.false(showsConflict(a.object))
+  a.addTombstone(new Uint8Array(0))
+  t.false(showsConflict(a.object))
 })
 
 const WRITES_OF_EACH_TYPE: readonly (readonly [Change, unknown])[] = [

@@ -165,3 +165,11 @@ test('an update that names its life is judged by that alone, however old or expi
       t.like(one.json, CARD, `${name}, ${next}`)
     }
 })
+
+test('a replaceAll resets the expiry, also if it shares its write with that of an update', (t) => {
+  const one = new DocumentReplica('a')
+  one.write([{ change: { replaceAll: ANNA }, expiryMs: START_MS + 500 }])
+  const update = { from: {}, to: {}, digest: md5(one.texts[0]!) }
+  const refusals = one.write([{ change: { replaceAll: CARD, update } }, { change: { replaceAll: BEN } }])
+  t.deepEqual([refusals, one.json, one.shown[0]!.expiryMs], [[undefined, undefined], BEN, undefined])
+})

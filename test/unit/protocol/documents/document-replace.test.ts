@@ -228,6 +228,20 @@ test('one replace stays if the two attempts of another come before and after it'
   t.deepEqual(a.json, { ...(a.texts[0]!.includes('above') ? THRESHOLD : INTERVAL), n: 2 })
 })
 
+test('a replaceAll on a slow clock wins over all that had lost to the one that it replaces', (t) => {
+  for (const name of 'cdefghij') {
+    const { a, b } = pair({})
+    const slow = new DocumentReplica(name)
+    a.nowMs = b.nowMs
+    a.change({ replaceAll: { ofA: 1 } })
+    b.change({ replaceAll: { ofB: 1 } })
+    slow.merge(a.object)
+    slow.change({ replaceAll: THRESHOLD })
+    exchange(a, b, slow)
+    t.deepEqual(a.json, THRESHOLD, name)
+  }
+})
+
 type List = readonly Json[] | undefined
 
 /** Reads the array `list`, and returns the change that writes the update. */

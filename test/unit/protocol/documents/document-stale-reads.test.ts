@@ -297,6 +297,16 @@ test('conditional changes add one writer for each node, whatever deletes and res
   )
 })
 
+test('conditional changes that share a write are settled only by the next one', (t) => {
+  const { a } = user()
+  const unsettled = () =>
+    decodeDocument(a.versions[0]!.value).terms.map(({ seen, settled }) => seen - settled)
+  for (const count of [3, 2]) {
+    a.write(Array.from({ length: count }, () => HEARTBEAT))
+    t.is(Math.max(...unsettled()), count)
+  }
+})
+
 test('a conditional write that its node lost in a crash counts once when it turns up', (t) => {
   const { a, b } = user()
   a.write([HEARTBEAT])
