@@ -105,7 +105,7 @@ for (const kind of KINDS) {
       ] as const
       for (const [field, edit] of edits) {
         const { code, message } = await rejection(typed.update('k', (device) => ({ ...device, ...edit })))
-        t.true(code === 'CODEC' && message.includes(field), message)
+        t.true(code === 'CODEC' && message.includes(field) && !message.includes('seenAt'), message)
       }
       t.deepEqual(await stored(), STORED)
     })

@@ -123,7 +123,7 @@ export class DocumentReplica {
   /** One write. Returns the refusal of each change, if any. */
   write(
     asked: readonly Asked[],
-    more: Partial<DocumentRules> & { isInformed?: boolean } = {},
+    more: Partial<DocumentRules> & { isInformed?: boolean; hasOwnWrites?: boolean } = {},
   ): (Failure | undefined)[] {
     const rules = {
       node: this.#node,
@@ -149,6 +149,7 @@ export class DocumentReplica {
     )
     const deriver = new DocumentWrite(() => orders, rules)
     deriver.isInformed = more.isInformed ?? true
+    deriver.hasOwnWrites = more.hasOwnWrites ?? false
     const planned = writeFor(
       { write: { ...this.#fields(), deriver }, context: NOTHING },
       this.row,

@@ -6,6 +6,7 @@ import {
   decodeWatermark,
   encodeMark,
   encodeWatermark,
+  sealRecord,
   type Watermark,
 } from '../../../../src/node/storage/format.js'
 import { assessDirectory } from '../../../../src/node/storage/opening.js'
@@ -89,6 +90,7 @@ test('marks and watermarks survive encoding, and any flipped bit is detected', (
   const name = Buffer.from('scommit')
   t.deepEqual(decodeMark(name, encodeMark(crc32c(name), mark)), mark)
   t.is(decodeMark(Buffer.from('scommis'), encodeMark(crc32c(name), mark)), 'damaged')
+  for (const bytes of [0, 100]) t.is(decodeMark(name, sealRecord(name, Buffer.alloc(bytes))), 'damaged')
   for (const lost of ['nothing', 'tail', 'everything'] as const) {
     for (const shared of [false, true]) {
       const written = { ...watermark, lost, shared, creating: shared }

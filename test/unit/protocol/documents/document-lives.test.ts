@@ -99,6 +99,27 @@ test('an update is to be retried where the life that it read has not arrived', (
   t.like(b.write([updateOf(a, CARD)], CUT_OFF), unmet)
 })
 
+test('a zone that has not heard of a key does not take it for collected', (t) => {
+  const update = updateOf(holding(BEN)[0], CARD)
+  const far = new DocumentReplica('c')
+  far.nowMs += 2 * limits.gcAfterMs
+  t.like(far.write([update]), [GONE])
+  t.deepEqual(far.write([update], { ...CUT_OFF, hasOwnWrites: true }), [undefined])
+})
+
+test('a change builds on a put, and not on a later version that has lost to a delete', (t) => {
+  const [a, b] = holding(ANNA)
+  a.delete()
+  const c = new DocumentReplica('c')
+  c.put(JSON.stringify(BEN))
+  b.nowMs += 1_000
+  b.write([{ change: { set: { seenAt: 1 } }, mustExist: true }], CUT_OFF)
+  exchange(a, b, c)
+  t.deepEqual(a.json, BEN)
+  a.change({ set: CARD })
+  t.deepEqual(a.json, { ...BEN, ...CARD })
+})
+
 test('a digest is compared with the JSON, also within one write', (t) => {
   const [one] = holding({ n: 5 })
   const [first, second] = [updateOf(one, { n: 6 }, true), updateOf(one, { n: 7 }, true)]

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import test from 'ava'
 import fc from 'fast-check'
+import { updateText } from '../../../../src/client/documents/document-update.js'
 import {
   type Change,
   checkChange,
@@ -49,6 +50,31 @@ test('an update alone gives what it wrote, whatever its defaults are', (t) => {
     assert.deepEqual(joined(), to)
   }
   t.notThrows(() => fc.assert(fc.property(json, json, json, holds), RUNS))
+})
+
+test('the brief text of an update gives what its client wrote', (t) => {
+  const leaf = fc.oneof(fc.constantFrom(null, 1, '', 'x', 'y'), fc.array(fc.nat(3), { maxLength: 4 }))
+  const objectOf = (field: fc.Arbitrary<Json>) => fc.record({ a: field, b: field }, { noNullPrototype: true })
+  const json = objectOf(fc.oneof(leaf, objectOf(leaf)))
+  const holds = (from: JsonObject, to: JsonObject) => {
+    const { a } = pair({ replaceAll: from })
+    const [before, after] = [from, to].map((one) => Buffer.from(JSON.stringify(one)))
+    a.change(JSON.parse(updateText(before, after!, { seen: a.read.seen }, true)!))
+    assert.deepEqual(a.json, to)
+  }
+  const examples: [JsonObject, JsonObject][] = [[{ a: 'x' }, { a: '' }]]
+  t.notThrows(() => fc.assert(fc.property(json, json, holds), { ...RUNS, examples }))
+})
+
+test('an update that gives a counter another type writes that value, also after unread increments', (t) => {
+  for (const made of ['many', '7', true, null])
+    for (const namesRead of [true, false]) {
+      const { a } = pair({ increment: { n: 5 } })
+      const read = namesRead ? { seen: a.read.seen } : {}
+      a.change({ increment: { n: 2 } })
+      a.change({ update: { from: { n: 5 }, to: { n: made }, ...read } })
+      t.deepEqual(a.json, { n: made })
+    }
 })
 
 for (const isKnown of [true, false])
