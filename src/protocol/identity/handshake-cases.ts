@@ -100,6 +100,8 @@ const cannotBeDialled: Test = (p) => p.hasMoved && p.knownAddress === 'failed'
 const isUnverified: Test = (p) => !p.isDialled && p.knowsUnrecordedStart && p.here.hadCompany
 /** A real new member knows this node, and is heard of by gossip. */
 const mayBeOfCopies: Test = (p) => p.saysUnknown || p.here.copiesCall
+/** A majority has agreed to each join. So this shows a second cluster even to a node that has no majority yet. */
+const hasMajorityWithoutThis: Test = (p) => p.isEstablished && p.saysUnknown
 const callsFromNewAddress: Test = (p) => p.isMember && !p.isDialled && p.hasMoved
 const mayRunAtKnownAddress: Test = (p) => callsFromNewAddress(p) && p.knownAddress === 'untried'
 const callsFromElsewhere: Test = (p) => !p.isDialled && !p.isAtSavedAddress
@@ -144,6 +146,7 @@ export const HANDSHAKE_CASES = [
   // It may belong to a cluster of copies. If it does not, gossip will say so.
   ['an unknown node that may belong to copies', (p) => !p.isMember && mayBeOfCopies(p), 'refuse'],
   ['a member of a cluster of copies', (p) => callsFromNewAddress(p) && p.hasOtherMajority, 'refuse'],
+  ['a member of copies that are older than this node', (p) => callsFromNewAddress(p) && hasMajorityWithoutThis(p), 'refuse'],
   ['a member that calls from a new address', (p) => mayRunAtKnownAddress(p) && !p.hasWaited, 'refuse', 'note-caller'],
   ['a member at a new address that has waited', mayRunAtKnownAddress, 'go on', 'note-caller'],
 

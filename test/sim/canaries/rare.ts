@@ -582,4 +582,17 @@ export const RARE_CANARIES: readonly Canary[] = [
     ],
     { file: 'src/node/documents/change-writer.js', find: ' as a fallback`', replace: '`' },
   ),
+  canary(
+    'new-member-links-with-staging',
+    'A member without a majority links with a staging cluster that is older than it, and passes its gossip on.',
+    [
+      'node/identity/second-cluster',
+      'a new member without a majority links with no staging cluster, also while the real members are down',
+    ],
+    {
+      file: 'src/protocol/identity/handshake-cases.js',
+      find: 'p.isEstablished && p.saysUnknown',
+      replace: 'false',
+    },
+  ),
 ]

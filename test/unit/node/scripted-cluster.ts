@@ -42,7 +42,7 @@ export class ScriptedCluster {
   readonly #lines: LogLine[] = []
   readonly #timeline: Timeline
   readonly #fabric: Fabric
-  readonly #makeHost: (name: string) => SimHost
+  readonly #makeHost: (name: string, machine?: string) => SimHost
 
   /** The hosts are n1, n2 and so on. None runs yet. */
   constructor(size: number, options: Partial<NodeOptions> = {}) {
@@ -68,10 +68,10 @@ export class ScriptedCluster {
       dataLost: () => {},
       disk: () => ({ written: () => {} }),
     }
-    this.#makeHost = (name) => {
-      const where = name.replace('/', '-core')
+    this.#makeHost = (name, machine = name) => {
+      const where = machine.replace('/', '-core')
       const identity = { name, address: `${where}:7400`, peerAddress: `${where}:7500` }
-      return new SimHost(identity, this.#fabric, prng.split(name), watcher, (ports, current, join) => {
+      return new SimHost(identity, this.#fabric, prng.split(machine), watcher, (ports, current, join) => {
         const zone = this.zones.get(name) ?? ''
         return new RotundaNode(ports, { ...current, ...DEFAULTS, zone, join, ...this.options })
       })
@@ -110,6 +110,13 @@ export class ScriptedCluster {
   /** A further process of a member. It is not among `hosts`, and does not run yet. */
   makeCore({ name }: SimHost, number: number): SimHost {
     return this.#makeHost(`${name}/${number}`)
+  }
+
+  /** A machine at another address, with a snapshot of this one's disk. It is not among `hosts`, and does not run yet. */
+  makeCopy({ name, disk }: SimHost): SimHost {
+    const copy = this.#makeHost(name, `copy-of-${name}`)
+    copy.disk.restore(disk.snapshot())
+    return copy
   }
 
   site(zone: string): SimHost[] {

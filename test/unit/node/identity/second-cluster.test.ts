@@ -114,6 +114,26 @@ test('clusters with one id whose members do not know each other both report it',
   t.deepEqual(reporting([n2, n3]), ['n2', 'n3'])
 })
 
+test('a new member without a majority links with no staging cluster, also while the real members are down', (t) => {
+  const cluster = ScriptedCluster.formed(4, {}, 3)
+  const [originals, newcomer] = [cluster.hosts.slice(0, 3), cluster.hosts[3]!]
+  const copies = originals.map((original) => cluster.makeCopy(original))
+  cluster.cut(copies, cluster.hosts)
+  cluster.start(copies, [...copies, newcomer])
+  cluster.start([newcomer], originals)
+  cluster.settle()
+  cluster.settle(copies)
+  cluster.kill([...cluster.hosts, copies[2]!])
+  cluster.start([newcomer], originals)
+  cluster.cut(copies, cluster.hosts, false)
+  cluster.wait(30_000)
+  const addresses = newcomer.node!.cluster().members.map(({ peerAddress }) => peerAddress)
+  t.deepEqual(addresses.sort(), ['n1:7500', 'n2:7500', 'n3:7500', 'n4:7500'])
+  cluster.start(originals)
+  cluster.settle()
+  t.deepEqual([cluster.setAside, cluster.ended], [[], []])
+})
+
 test('a founder in mode os remembers its first member after a power cut', (t) => {
   const cluster = ScriptedCluster.formed(2, { durability: 'os' })
   const founder = cluster.hosts[0]!

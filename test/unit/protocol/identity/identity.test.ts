@@ -224,6 +224,10 @@ const EXAMPLES: Record<HandshakeCaseName, Example> = {
     },
     hello: helloOf(2, { ...MOVED, boot: 2 }),
   },
+  'a member of copies that are older than this node': {
+    before: (n1) => n1.guard.unreachable(idOf(2)),
+    hello: helloOf(2, { ...MOVED, boot: 2 }, { boot: 0, session: '0'.repeat(16) }),
+  },
   'a member that calls from a new address': { hello: helloOf(2, MOVED) },
   'a member at a new address that has waited': {
     before: (n1) => {
