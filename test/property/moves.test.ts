@@ -3,6 +3,7 @@
  * alike in any order.
  */
 import test from 'ava'
+import { limits } from '../../src/common/limits.js'
 import {
   listsOf,
   type Moves,
@@ -202,6 +203,23 @@ test('moves that name a member twice are refused', (t) => {
   const bytes = bytesOf({ current: [{ level: 1, list: [IDS[0]!] }], transfers: [], left: [IDS[1]!] })
   bytes.write(IDS[0]!, bytes.indexOf(IDS[1]!, 0, 'hex'), 'hex')
   t.throws(() => decodeMoves(new ByteReader(bytes), 1), { instanceOf: WireError })
+})
+
+/** Decodes moves that were encoded so long ago that their dictionary must have left the cache. */
+function decodedLater(current: Moves['current']): Moves['current'] {
+  const bytes = bytesOf({ current, transfers: [], left: [] })
+  for (let level = 2; level < 100; level++)
+    bytesOf({ current: [{ level, list: IDS }], transfers: [], left: [] })
+  return decodeMoves(new ByteReader(bytes), 1).current
+}
+
+test('a partition of decoded moves has from one owner to the highest N', (t) => {
+  const ownedBy = (length: number) => [
+    { level: 1, list: Array.from({ length }, (_, at) => at.toString(16).padStart(32, '0')) },
+  ]
+  for (const current of [1, limits.replicas].map(ownedBy)) t.deepEqual(decodedLater(current), current)
+  for (const current of [0, limits.replicas + 1].map(ownedBy))
+    t.throws(() => decodedLater(current), { instanceOf: WireError })
 })
 
 test('damaged bytes of a state give a state or a WireError', (t) => {

@@ -6,7 +6,7 @@ import type { IndexesListed, Recorded } from '../../../../src/node/administratio
 import type { NodeOptions } from '../../../../src/node/options.js'
 import type { Listed, ListRequest } from '../../../../src/node/requests.js'
 import { equalTo } from '../../../../src/protocol/indexes/terms.js'
-import { SPEAKS } from '../../../../src/wire/versions.js'
+import { SPEAKS, WIRE_OF_INDEXES } from '../../../../src/wire/versions.js'
 import type { SimHost } from '../../../sim/host.js'
 import { BUCKET, ScriptedCluster } from '../scripted-cluster.js'
 
@@ -128,6 +128,13 @@ test('an index is built anew after an older release has written rows', (t) => {
   t.is(matches('paid', 'all'), 1)
 })
 
+test('beside a member of an older release, an index can be dropped and not created', (t) => {
+  const { n3, change, create, restart } = orders()
+  create()
+  restart(n3, { speaks: { ...SPEAKS, wire: { ...SPEAKS.wire, max: WIRE_OF_INDEXES - 1 } } })
+  t.deepEqual([change('drop').status, change('create').status], ['ok', 'error'])
+})
+
 test('a table repair that loses entries of intact rows leads to a new build', (t) => {
   const { cluster, n3, matches, create, isExact } = orders()
   create()
@@ -162,8 +169,11 @@ test('a build waits at a row that it cannot read, and says so', (t) => {
   change('create')
   cluster.wait(2_000)
   t.like(state().building, [{ member: 'n3', problem: 'waits for the repair of a damaged row' }])
+  const unbuilt = () => n3.node!.cluster().condition!.unbuiltIndexes
+  t.like(unbuilt(), [{ field: 'status', grouped: false, problem: 'waits for the repair of a damaged row' }])
   n3.disk.failingReads.clear()
   isExact(t)
+  t.deepEqual(unbuilt(), [])
 })
 
 test('a full disk pauses a build, and still takes a drop', (t) => {

@@ -224,6 +224,14 @@ test('a bucket is known to be live only if its owners agree on its first key', (
   )
 })
 
+test('a bucket is known to be live also if its members begin with different keys', (t) => {
+  const cluster = ScriptedCluster.formed(5, { n: 2, gcEveryMs: 0 })
+  const n1 = filled(cluster)
+  for (const host of cluster.hosts) t.deepEqual(buckets(cluster, host), ['b'])
+  cluster.write(n1, 'delete', KEYS[0]!)
+  for (const host of cluster.hosts) t.deepEqual(buckets(cluster, host), ['b?'])
+})
+
 test('with a member of the last release, prefixes are listed and ranges are refused', (t) => {
   const cluster = new ScriptedCluster(3)
   const [n1, n2, n3] = cluster.hosts as [SimHost, SimHost, SimHost]

@@ -180,6 +180,23 @@ test('beyond the bound an acknowledgement waits for the disk; nothing is refused
   t.is(world.guard.stats.bufferedBytes, 0)
 })
 
+test('the bound on the number of writes counts only those that are not on the disk yet', (t) => {
+  const world = opened()
+  for (const round of [1, 2]) {
+    world.engine.holdBatches = true
+    const writes = Array.from({ length: limits.bufferWrites + 1 }, (_, at) => world.put(`k${at}`, `${round}`))
+    world.timeline.run()
+    t.is(
+      writes.findIndex(({ came }) => !came),
+      limits.bufferWrites,
+    )
+    world.engine.holdBatches = false
+    world.engine.release()
+    world.timeline.advance(1_000)
+    t.is(world.guard.stats.bufferedBytes, 0)
+  }
+})
+
 /** The buffer is full, a batch of it is held, and a drop of `k` waits behind. `came` has the outcomes for `k`. */
 function overflowing(afterBatch = () => {}) {
   const world = opened()

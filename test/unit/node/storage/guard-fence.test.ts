@@ -1,4 +1,5 @@
 import test from 'ava'
+import { findBatch } from '../../../../src/node/storage/opening.js'
 import type { BatchFailure } from './scripted-engine.js'
 import { nameOf, rowKeyOf, World } from './storage-world.js'
 
@@ -51,6 +52,14 @@ test('the reopen reports whether the failed batch is on disk wholly, partly or n
   const partly = left('half')
   t.is(partly.report.failedBatch, 'partly')
   t.is(partly.report.lost, 'tail')
+})
+
+test('a failed batch whose rows cannot be read may be there in part', (t) => {
+  const engine = {
+    getMany: (_: unknown, done: (error: object, rows: []) => void) => done({ kind: 'io' }, []),
+  }
+  const writes = [{ operations: [{ type: 'row', rowKey: rowKeyOf('k') }] }]
+  findBatch(engine as never, { commit: 7, writes } as never, undefined, (found) => t.is(found, 'partly'))
 })
 
 test('a mark of an earlier attempt to reopen says nothing of the failed batch', (t) => {

@@ -265,3 +265,15 @@ test('a removal holds although its total began between two increments', (t) => {
   ]
   t.notThrows(() => play(steps, 1))
 })
+
+test('a join keeps the origin that one of its sides has', (t) => {
+  const [ofPut, blind] = [new DocumentReplica('a'), new DocumentReplica('b')]
+  ofPut.put('{"n":5}')
+  for (const one of [ofPut, blind]) one.change({ increment: { n: 1 } })
+  const [a, b] = [ofPut, blind].map(({ versions }) => decodeDocument(versions[0]!.value)) as [
+    Document,
+    Document,
+  ]
+  t.deepEqual([a.origin !== 0, b.origin], [true, 0])
+  t.deepEqual([join(a, b).origin, join(b, a).origin], [a.origin, a.origin])
+})

@@ -234,6 +234,14 @@ test('a later life of this node is noticed in news, too; and one that knows none
   t.true(again.confirmed)
 })
 
+test('a peer that does not know this node confirms nothing', (t) => {
+  const node = new Membership(clusterOf(3), factsOf(3, 2))
+  node.learn(idOf(1), encodeState(clusterOf(2)), true, [])
+  t.false(node.confirmed)
+  node.learn(idOf(1), encodeState(withFacts(clusterOf(3), factsOf(1, 2))), true, [])
+  t.true(node.confirmed)
+})
+
 test('a node that has left waits until a member that stays knows it', (t) => {
   const afterLeaving = (...numbers: number[]) =>
     withMoves(clusterOf(3), { ...movesOf(clusterOf(3)), left: numbers.map(idOf) })
