@@ -313,9 +313,8 @@ export class Hints {
         const record = decoded(value)
         return typeof record === 'object' ? hintWrites(key, record) : []
       })
-      this.#marked = from !== START || records.length > 0 || next !== undefined
-      if (next === undefined)
-        operations.push({ type: 'system', name: RECORDS.hints, value: this.#marked ? MARK : undefined })
+      // Also without any record: hints may have lost theirs.
+      if (next === undefined) operations.push({ type: 'system', name: RECORDS.hints, value: MARK })
       guard.write(operations, (fault) => {
         if (generation !== this.#generation) return
         if (fault === undefined && next !== undefined) return this.#fillGaps(next, generation)
@@ -348,6 +347,10 @@ export class Hints {
     this.#loading = false
     const { hints, bytes } = this.count
     if (hints > 0) this.#deps.log.info('hints-found', { hints, bytes })
+    // The mark may have been among what was lost.
+    if (hints > 0 && !this.#marked)
+      this.#deps.guard.write([{ type: 'system', name: RECORDS.hints, value: MARK }], () => {})
+    else if (hints === 0 && this.#marked && !this.#hasGaps && this.isIdle) this.#unmark()
   }
 }
 

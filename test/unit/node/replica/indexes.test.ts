@@ -209,7 +209,7 @@ function loadingHints(mark: RecordRead, lost = 'nothing') {
   return { node, hints }
 }
 
-test('Hints writes lost hints again from their records, and keeps the mark if there is any', (t) => {
+test('Hints writes lost hints again from their records', (t) => {
   const records = [{ key: KEY, value: encodeFallback({ number: 1, targets: [B], row: LIVE }) }]
   for (const mark of [HINTS_HAVE_GAPS, 'damaged', 'unreadable'] as const)
     for (const pages of [
@@ -229,6 +229,21 @@ test('Hints writes lost hints again from their records, and keeps the mark if th
   const { node } = loadingHints(HINTS_HAVE_GAPS)
   node.scanned({ failed: true })
   t.deepEqual([node.writes, node.scans.length], [[], 1])
+})
+
+test('Hints leaves the mark exactly if it has found a hint, also one without its record', (t) => {
+  const marksAfter = (mark: RecordRead, records: { key: Uint8Array; value: 'unreadable' }[]) => {
+    const { node } = loadingHints(mark, 'tail')
+    const marks: unknown[] = []
+    for (const page of mark === HINTS_HAVE_GAPS ? [{}, { records }] : [{ records }]) {
+      node.scanned(page)
+      if (node.writes.length > 0) marks.push(...node.written().map((one) => 'value' in one && one.value?.[0]))
+    }
+    return marks
+  }
+  const found = [{ key: hintKey(B, KEY), value: 'unreadable' as const }]
+  t.deepEqual([marksAfter(HINTS_HAVE_GAPS, found), marksAfter(undefined, found)], [[1], [1]])
+  t.deepEqual([marksAfter(HINTS_HAVE_GAPS, []), marksAfter(undefined, [])], [[1, undefined], []])
 })
 
 test('Hints counts every page once, after a failed scan and after a reopen', (t) => {
