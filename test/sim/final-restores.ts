@@ -7,6 +7,8 @@ import type { Prng } from './prng.js'
 import { countRows, isMember, restore } from './scenarios/backups.js'
 
 const AGAIN_MS = 300
+/** A drop is on the disk before its commit ends. Until then the node reads the tombstone, and knows the row by it. */
+const COMMIT_MS = 100
 
 export class FinalRestores {
   readonly #deps: ClientWorld
@@ -57,7 +59,8 @@ export class FinalRestores {
       if (outcome?.status !== 'ok' || outcome.failed > 0) return again()
       this.#unsettled.delete(row)
       countRows(counters, outcome)
-      const isCovered = histories.isAccountedFor(row.key, row, askedMs) || this.#isCoveredInMemory(row)
+      const sinceMs = outcome.known > 0 ? askedMs - COMMIT_MS : askedMs
+      const isCovered = histories.isAccountedFor(row.key, row, sinceMs) || this.#isCoveredInMemory(row)
       // A value of it has gone, and nothing covers it any more.
       if (isCounted && outcome.held === 0 && !isCovered)
         violations.add(

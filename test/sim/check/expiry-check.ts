@@ -165,7 +165,12 @@ export class ExpiryCheck {
       if (this.#gone.has(value)) this.#violations.add('A3', `${value.name} is back on ${host.name}`)
     for (const [value, expiryMs] of this.#valuesOf(older)) {
       if ((kept.get(value) ?? NEVER) < expiryMs) this.#broken(`${host.name} has shortened ${value.name}`)
-      if (!kept.has(value) && !value.mayBeReplaced && !value.hasExpired) this.#expired(host, value, expiryMs)
+      if (kept.has(value) || value.mayBeReplaced || value.hasExpired) continue
+      // A former owner gets no touches. It removes its copy when the value has ended on the owners.
+      const missed = isOwner(host, host.node?.ring(), engineKey) ? [] : value.touches
+      const touched = (endMs: number, touch: Value['touches'][number]) =>
+        touch.clockMs < endMs ? Math.max(endMs, touch.expiryMs) : endMs
+      this.#expired(host, value, missed.reduce(touched, expiryMs))
     }
     const isUncovered = older?.clock.covers(newer.clock) && kept.size > 0 && latestMs(newer) < latestMs(older)
     if (name.bucket === CACHE && isUncovered)
