@@ -3,6 +3,7 @@ import { latin1 } from '../../common/bytes.js'
 import { limits } from '../../common/limits.js'
 import { type LayoutSource, rowKeyIn } from '../../protocol/groups/layout.js'
 import { filedTerms } from '../../protocol/indexes/extract.js'
+import type { Membership } from '../../protocol/membership/membership.js'
 import { BUILD_ID_BYTES, type Build, entriesFor } from '../replica/index-builds.js'
 import { type Replica, readEach } from '../replica/replica.js'
 import { afterPrefix, entryBytes } from '../storage/format.js'
@@ -10,8 +11,8 @@ import type { IndexPage, StorageGuard } from '../storage/index.js'
 
 export interface StepDeps {
   readonly guard: StorageGuard
-  readonly membership: LayoutSource
-  readonly replica: Pick<Replica, 'readMany' | 'indexBuilds'>
+  readonly membership: LayoutSource & Pick<Membership, 'ring' | 'self'>
+  readonly replica: Pick<Replica, 'readMany' | 'readOwn' | 'indexBuilds'>
 }
 
 /** `waitsFor` ends the sentence "n1 waits for …". It is empty if the next step can follow. */
@@ -51,7 +52,7 @@ export function buildStep(deps: StepDeps, build: Build, maxRows: number, done: S
 
 /** `fences`: their number when the step began. After another, a commit that it relies on may have failed. */
 function fileRows(deps: StepDeps, build: Build, page: IndexPage & { fences: number }, done: StepDone): void {
-  const { guard } = deps
+  const { guard, membership, replica } = deps
   const filed: { key: string; entries: string[] }[] = []
   let [rowBytes, bytes, waitsFor] = [0, 0, '']
   const write = (): void => {
@@ -68,26 +69,35 @@ function fileRows(deps: StepDeps, build: Build, page: IndexPage & { fences: numb
       done(filed.length, waitsFor)
     })
   }
-  readEach(
-    deps,
-    page.keys.map((key) => rowKeyIn(deps.membership, build.bucket, key)),
-    {
-      kind: 'rebuild',
-      each: ({ object, known, incomplete }, at) => {
-        if (!known || incomplete) {
-          waitsFor = WAITS.row
-          return false
-        }
-        const key = latin1(page.keys[at]!)
-        const entries = entriesFor(build, key, object && filedTerms(object, [build.path])[0])
-        filed.push({ key, entries })
-        rowBytes += object?.length ?? 0
-        bytes += entryBytes(entries)
-        return rowBytes + bytes < limits.indexStepBytes
-      },
-      done: write,
+  const rowKeys = page.keys.map((key) => rowKeyIn(membership, build.bucket, key))
+  // A damaged row that a move has left behind is never repaired. If its partition returns, the repair files it.
+  const passLeftBehind = (): void => {
+    const rowKey = rowKeys[filed.length]!
+    if (waitsFor === '' || membership.ring.holdersOf(rowKey).includes(membership.self)) return write()
+    replica.readOwn(rowKey, ({ isDamaged }) => {
+      if (isDamaged) {
+        filed.push({ key: latin1(page.keys[filed.length]!), entries: [] })
+        waitsFor = ''
+      }
+      write()
+    })
+  }
+  readEach(deps, rowKeys, {
+    kind: 'rebuild',
+    each: ({ object, known, incomplete }, at) => {
+      if (!known || incomplete) {
+        waitsFor = WAITS.row
+        return false
+      }
+      const key = latin1(page.keys[at]!)
+      const entries = entriesFor(build, key, object && filedTerms(object, [build.path])[0])
+      filed.push({ key, entries })
+      rowBytes += object?.length ?? 0
+      bytes += entryBytes(entries)
+      return rowBytes + bytes < limits.indexStepBytes
     },
-  )
+    done: passLeftBehind,
+  })
 }
 
 export interface Sweep {

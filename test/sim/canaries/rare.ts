@@ -595,4 +595,19 @@ export const RARE_CANARIES: readonly Canary[] = [
       replace: 'false',
     },
   ),
+  canary(
+    'build-waits-for-left-behind-row',
+    'An index build waits for ever at a damaged row that its node no longer owns.',
+    ['node/indexes/index-life', 'a build passes over a damaged row that a move has left behind'],
+    { file: 'src/node/indexes/index-steps.js', find: 'done: passLeftBehind', replace: 'done: write' },
+  ),
+  canary(
+    'hints-lose-their-mark',
+    'After a loss, hints are on the disk without the mark that makes the next start look for them.',
+    [
+      'node/replica/indexes',
+      'Hints leaves the mark exactly if it has found a hint, also one without its record',
+    ],
+    { file: 'src/node/replica/hints.js', find: 'hints > 0 && !this.#marked', replace: 'false' },
+  ),
 ]

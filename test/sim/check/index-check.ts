@@ -8,6 +8,7 @@
 import { filedTerms } from '../../../src/protocol/indexes/extract.js'
 import type { SimHost } from '../host.js'
 import { readRow } from '../object-reader.js'
+import { isOwner } from './copies.js'
 import type { Excuse } from './excuses.js'
 import { rowNameOf } from './row-book.js'
 import type { Violations } from './violation.js'
@@ -217,22 +218,30 @@ function sortable(term: Term): string {
  * whether those are the right ones, the pages show.
  */
 export function entryFaults(
-  { name, disk }: SimHost,
+  host: SimHost,
   fields: readonly Field[],
   groupedFields: readonly Field[] = [],
 ): string[] {
+  const { name, disk, node } = host
   const surplus = new Map<string, number>()
+  const optional = new Set<string>()
   const count = (position: string, by: number) => surplus.set(position, (surplus.get(position) ?? 0) + by)
   for (const engineKey of disk.keys()) {
     if (engineKey[0] === 'e') count(engineKey.slice(ENTRY_HEAD), 1)
     const key = isIndexed(engineKey) ? rowNameOf(engineKey)?.key : undefined
     if (key === undefined) continue
     const paths = fields.concat(key.includes('/') ? groupedFields : []).map((field) => field.split('.'))
+    // No build can read a damaged row that a move has left behind.
+    const isLeftBehind = disk.damaged.has(engineKey) && !isOwner(host, node?.ring(), engineKey)
     for (const [at, terms] of filedTerms(readRow(disk.get(engineKey)!).objectBytes, paths).entries())
-      for (const term of terms) count(positionOf(term, key, at >= fields.length), -1)
+      for (const term of terms) {
+        const position = positionOf(term, key, at >= fields.length)
+        count(position, -1)
+        if (isLeftBehind) optional.add(position)
+      }
   }
   return [...surplus].flatMap(([position, more]) =>
-    more === 0
+    more === 0 || (more < 0 && optional.has(position))
       ? []
       : `${name} ${more > 0 ? 'has a stray' : 'lacks the'} entry ${shortened(JSON.stringify(position))}`,
   )

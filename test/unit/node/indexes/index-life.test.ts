@@ -7,6 +7,7 @@ import type { NodeOptions } from '../../../../src/node/options.js'
 import type { Listed, ListRequest } from '../../../../src/node/requests.js'
 import { equalTo } from '../../../../src/protocol/indexes/terms.js'
 import { SPEAKS, WIRE_OF_INDEXES } from '../../../../src/wire/versions.js'
+import { isOwner } from '../../../sim/check/copies.js'
 import type { SimHost } from '../../../sim/host.js'
 import { BUCKET, ScriptedCluster } from '../scripted-cluster.js'
 
@@ -174,6 +175,19 @@ test('a build waits at a row that it cannot read, and says so', (t) => {
   n3.disk.failingReads.clear()
   isExact(t)
   t.deepEqual(unbuilt(), [])
+})
+
+test('a build passes over a damaged row that a move has left behind', (t) => {
+  const { cluster, n1, n3, n4, matches, create } = orders(24)
+  const rows = n3.disk.keys().filter((key) => key.startsWith('d'))
+  cluster.start([n4])
+  const isMoved = (key: string) => !isOwner(n3, n1.node!.ring(), key) && n3.disk.get(key) !== undefined
+  cluster.timeline.runUntil(cluster.timeline.nowMs + 60_000, () => rows.some(isMoved))
+  const left = rows.find(isMoved)!
+  n3.disk.damaged.set(left, 'checksum')
+  cluster.settle()
+  create()
+  t.deepEqual([matches('open', 'all'), n3.disk.damaged.has(left)], [24, true])
 })
 
 test('a full disk pauses a build, and still takes a drop', (t) => {
