@@ -101,14 +101,15 @@ export class Dial {
       this.#refuse(answer, 'wrong-node', 'another node answers there', () => {
         if (isSought) this.#dialler.sink.stranger?.(answer)
       })
-    else if (acceptor.fabric.isConnected(acceptor, this.#dialler)) this.#refuse(answer, 'duplicate', '')
     else this.#admit(acceptor, hello)
   }
 
+  /** Both nodes are asked even if they are connected already, as in the real handshake. */
   #admit(acceptor: SimNetwork, hello: Hello): void {
     const isAdmitted = acceptor.sink.admits?.(hello, false) ?? true
     const answer = asReadBy(this.#dialler, acceptor.hello(hello.nodeId, hello))
-    if (isAdmitted) this.#accept(acceptor, answer, hello)
+    if (isAdmitted && !acceptor.fabric.isConnected(acceptor, this.#dialler))
+      this.#accept(acceptor, answer, hello)
     else this.#refuse(answer, 'duplicate', '', () => this.#dialler.sink.admits?.(answer, true))
   }
 
