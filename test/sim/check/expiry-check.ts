@@ -182,7 +182,13 @@ export class ExpiryCheck {
     const objects = new Map<string, Set<string>>()
     for (const { engineKey, row } of this.#rows())
       objects.set(engineKey, (objects.get(engineKey) ?? new Set<string>()).add(row.objectBytes.join()))
-    return [...objects].flatMap(([engineKey, { size }]) => (size > 1 ? [rowNameOf(engineKey)!.key] : []))
+    const isLacking = (engineKey: string) =>
+      this.#world.hosts.some(
+        (host) => host.disk.get(engineKey) === undefined && isOwner(host, host.node?.ring(), engineKey),
+      )
+    return [...objects].flatMap(([engineKey, { size }]) =>
+      size > 1 || isLacking(engineKey) ? [rowNameOf(engineKey)!.key] : [],
+    )
   }
 
   /** What is on the disks beside values without an end. */
