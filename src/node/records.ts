@@ -20,6 +20,8 @@ export const RECORDS = {
   gcHistoryBuckets: 'reaped-buckets',
   /** Whether a separate cluster was intended although another knows this node as a member. Earlier builds ignore it. */
   standalone: 'apart',
+  /** Set once the node has found its membership back at a time when it was alone. Earlier builds ignore it. */
+  forgotOthers: 'forgot-members',
   /** API tokens. Earlier builds ignore it. */
   tokens: 'tokens',
   /** The end of the change log, for watches. Written at a clean stop. Earlier builds ignore it. */

@@ -43,6 +43,7 @@ const DEFAULT_PARTITIONS = 256
 
 /** Remembers `newCluster`, so that later starts do not need it. */
 const STANDALONE: WriteOperation = { type: 'system', name: RECORDS.standalone, value: encodeStandalone('') }
+const FORGOT_OTHERS: WriteOperation = { type: 'system', name: RECORDS.forgotOthers, value: Uint8Array.of(1) }
 
 /** Everything that a running node starts from. */
 export interface Started {
@@ -177,6 +178,7 @@ export class Startup {
       RECORDS.changeLog,
       RECORDS.logHistory,
       RECORDS.progress,
+      RECORDS.forgotOthers,
     ]
     if (this.#remembersStarts) names.push(RECORDS.starts)
     const next = (): void => {
@@ -352,11 +354,15 @@ export class Startup {
     const before = state.facts.find(({ id }) => id === identity.nodeId)
     const alone = state.facts.length === 1
     // The node only seems alone because it lost the membership. The other members know it and will connect.
-    const forgotOthers = alone && report.lost !== 'nothing' && report.shared
-    const lost = report.lost !== 'nothing' && (!alone || forgotOthers)
+    const hadForgotten = this.#records.get(RECORDS.forgotOthers) !== undefined
+    const forgotOthers = alone && (hadForgotten || (report.lost !== 'nothing' && report.shared))
+    const lost = forgotOthers || (report.lost !== 'nothing' && !alone)
     const own = this.#facts(identity, report, session, before?.incomplete === true || lost)
     const history = this.#history ?? new GcHistory(this.#hex(8), false, report.boot)
-    if (lost) this.#ports.log.warn('rebuilding', { reason: `the directory lost ${report.lost}` })
+    if (lost)
+      this.#ports.log.warn('rebuilding', {
+        reason: `the directory lost ${forgotOthers ? 'its members' : report.lost}`,
+      })
     const { partitions } = tableOf(state.birth, state.changes)
     const starts = [...decodeStarts(this.#records.get(RECORDS.starts)), own].slice(-limits.startsRemembered)
     const hasIndexes = this.#speaks.wire.max >= WIRE_OF_INDEXES
@@ -365,6 +371,8 @@ export class Startup {
       // After the trees are loaded, which are valid only if nothing was written since they were saved.
       if (this.#remembersStarts)
         this.#guard.write([{ type: 'system', name: RECORDS.starts, value: encodeStarts(starts) }], () => {})
+      // Otherwise only the side file knows of the others, and a failing disk may lose that next.
+      if (forgotOthers) this.#guard.write([FORGOT_OTHERS], () => {})
       this.#listener.started({
         report,
         state,

@@ -610,4 +610,13 @@ export const RARE_CANARIES: readonly Canary[] = [
     ],
     { file: 'src/node/replica/hints.js', find: 'hints > 0 && !this.#marked', replace: 'false' },
   ),
+  canary(
+    'only-side-file-knows-of-others',
+    'A member that has lost its membership, and then its side file, serves as a cluster of one.',
+    [
+      'node/identity/second-cluster',
+      'a member that has lost its membership, and then its side file, does not serve alone',
+    ],
+    { file: 'src/node/startup.js', find: 'hadForgotten ||', replace: '' },
+  ),
 ]

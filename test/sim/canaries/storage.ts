@@ -86,7 +86,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/node/startup.js',
-        find: "const lost = report.lost !== 'nothing' && (!alone || forgotOthers);",
+        find: "const lost = forgotOthers || (report.lost !== 'nothing' && !alone);",
         replace: 'const lost = false;',
       },
     ],
@@ -190,7 +190,7 @@ export const STORAGE_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: 'src/node/startup.js',
-        find: "const forgotOthers = alone && report.lost !== 'nothing' && report.shared;",
+        find: "const forgotOthers = alone && (hadForgotten || (report.lost !== 'nothing' && report.shared));",
         replace: 'const forgotOthers = false;',
       },
     ],

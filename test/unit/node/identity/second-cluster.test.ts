@@ -97,6 +97,27 @@ test('a member that has lost its membership admits no new node before it has hea
   cluster.settle()
 })
 
+test('a member that has lost its membership, and then its side file, does not serve alone', (t) => {
+  const cluster = ScriptedCluster.formed(2, {}, 1)
+  const [founder, other] = cluster.hosts as Five
+  cluster.start([other], [founder])
+  cluster.settle()
+  cluster.wait(1_000)
+  cluster.kill(cluster.hosts)
+  const knowsOther = () => Buffer.from(founder.disk.get('smembership')!).includes(other.identity.peerAddress)
+  const oneBatch = { chance: () => false, whole: () => 1 } as unknown as Prng
+  while (knowsOther()) founder.disk.loseTail(oneBatch, Number.POSITIVE_INFINITY)
+  for (const start of [1, 2, 3]) {
+    cluster.kill(start > 1 ? [founder] : [])
+    if (start === 2) founder.disk.slots = [undefined, undefined]
+    cluster.start([founder], [founder])
+    cluster.wait(5_000)
+    t.is(cluster.has(founder, 'k', 'quorum'), 'NOT_READY', `start ${start}`)
+  }
+  cluster.start([other])
+  cluster.settle()
+})
+
 test('clusters with one id whose members do not know each other both report it', (t) => {
   const cluster = ScriptedCluster.formed(3, {}, 1)
   const [n1, n2, n3] = cluster.hosts as Five
