@@ -5,7 +5,8 @@
  * target has it durably, since it may be the last copy of an acknowledged write. Any failure leaves the hint in place,
  * and replaying it twice is harmless.
  *
- * If the target no longer owns the key, the object goes to all present owners, and all must acknowledge it.
+ * If the target no longer owns the key, the object goes to all present owners, and all must acknowledge it. If the
+ * target is about to be replaced, its successors get the object too: the target may have sent them its rows already.
  */
 
 import { backoffMs, jittered } from '../../common/backoff.js'
@@ -31,6 +32,8 @@ export class HintReplayMachine implements StateMachine<ReplayOutcome> {
   #releasing: 'replayed' | 'gone' | undefined
   /** Nodes that have not acknowledged yet. */
   readonly #missing = new Set<string>()
+  /** Those of them whose failure does not keep the hint. The comparison before a cleanup makes up for it. */
+  #optional: readonly string[] = []
 
   constructor(id: number, rowKey: Uint8Array, target: string, placement: Placement, deadlineMs: number) {
     this.id = id
@@ -60,7 +63,9 @@ export class HintReplayMachine implements StateMachine<ReplayOutcome> {
       case 'unsent':
       case 'lost':
       case 'suspected':
-        if (this.#missing.has(input.to) && this.#releasing === undefined) this.#finish('failed', out)
+        if (!this.#missing.has(input.to) || this.#releasing !== undefined) return
+        if (this.#optional.includes(input.to)) this.#heard(input.to, out)
+        else this.#finish('failed', out)
         return
       case 'committed':
         if (this.#releasing !== undefined)
@@ -103,8 +108,10 @@ export class HintReplayMachine implements StateMachine<ReplayOutcome> {
       durable: true,
     } as const
     const owners = holdersOf(this.#placement)
+    const isHolder = owners.includes(this.#target)
     this.#missing.clear()
-    for (const to of owners.includes(this.#target) ? [this.#target] : owners) {
+    this.#optional = isHolder ? successorsOf(this.#target, this.#placement) : []
+    for (const to of isHolder ? [this.#target, ...this.#optional] : owners) {
       this.#missing.add(to)
       out.push({ kind: 'send', conversation: this.id, to, message })
     }
@@ -112,11 +119,14 @@ export class HintReplayMachine implements StateMachine<ReplayOutcome> {
 
   #answer(from: string, status: ReplicaStatus, state: Uint8Array, out: Effects): void {
     if (this.#kept === undefined || this.#releasing !== undefined) return
-    if (status === ReplicaStatus.ok) {
-      this.#missing.delete(from)
-      if (this.#missing.size === 0) this.#release('replayed', out)
-    } else if (status === ReplicaStatus.stale) out.push({ kind: 'learn', conversation: this.id, from, state })
+    if (status === ReplicaStatus.ok || this.#optional.includes(from)) this.#heard(from, out)
+    else if (status === ReplicaStatus.stale) out.push({ kind: 'learn', conversation: this.id, from, state })
     else this.#finish('failed', out)
+  }
+
+  #heard(from: string, out: Effects): void {
+    this.#missing.delete(from)
+    if (this.#missing.size === 0) this.#release('replayed', out)
   }
 
   #release(after: 'replayed' | 'gone', out: Effects): void {
@@ -129,6 +139,13 @@ export class HintReplayMachine implements StateMachine<ReplayOutcome> {
   #finish(outcome: ReplayOutcome, out: Effects): void {
     out.push({ kind: 'done', conversation: this.id, outcome }, { kind: 'close', conversation: this.id })
   }
+}
+
+/** The holders of a moving partition that share no list of owners with the target. */
+function successorsOf(target: string, placement: Placement): readonly string[] {
+  if (placement.others === undefined) return []
+  const beside = [placement.owners, ...placement.others].filter((list) => list.includes(target)).flat()
+  return holdersOf(placement).filter((holder) => !beside.includes(holder))
 }
 
 const MIN_BACKOFF_MS = 250

@@ -619,4 +619,13 @@ export const RARE_CANARIES: readonly Canary[] = [
     ],
     { file: 'src/node/startup.js', find: 'hadForgotten ||', replace: '' },
   ),
+  canary(
+    'hint-misses-the-successor',
+    'A hint reaches only an owner that has transferred its rows already, so reads after the cutover miss the write.',
+    [
+      'protocol/coordinator/coordinator',
+      'hint replay: during a move it also goes to the successor of its target, which need not take it',
+    ],
+    { file: 'src/protocol/hints/replay.js', find: 'placement.others === undefined', replace: 'true' },
+  ),
 ]

@@ -888,3 +888,23 @@ test('read: a skipped owner is due after the given time', (t) => {
   after(machine, row(VALUE))
   t.is(machine.lateMs, 7)
 })
+
+test('hint replay: during a move it also goes to the successor of its target, which need not take it', (t) => {
+  const moving = { ...PLACEMENT, others: [['a', 'b', 'd']], holders: ['a', 'b', 'c', 'd'] }
+  const replaying = (target: string) => {
+    const machine = new HintReplayMachine(1, KEY, target, moving, 100)
+    begin(machine)
+    const object = objectOf('x', { value: 'v' })
+    return { machine, to: sent(step(machine, { kind: 'hint', found: 'held', object, number: 1 })) }
+  }
+  const releases = (effects: readonly Effect<unknown>[]) => effects.some(({ kind }) => kind === 'release')
+  t.deepEqual(replaying('a').to, ['a:replicaWrite'])
+  for (const last of [stored('d'), stored('d', ReplicaStatus.full), { kind: 'unsent', to: 'd' } as const]) {
+    const { machine, to } = replaying('c')
+    t.deepEqual(to, ['c:replicaWrite', 'd:replicaWrite'])
+    t.deepEqual([releases(step(machine, stored('c'))), releases(step(machine, last))], [false, true])
+  }
+  const { machine } = replaying('c')
+  t.false(releases(step(machine, stored('d'))))
+  t.is(outcome(step(machine, stored('c', ReplicaStatus.full))), 'failed')
+})
