@@ -237,8 +237,11 @@ export class ExpiryCheck {
 
   /** The members that every round so far had to ask. */
   #voters(): SimHost[] {
-    const { hosts, leaving } = this.#world
-    return this.#founders.filter((one) => hosts.includes(one) && !leaving.has(one))
+    const { hosts, leaving, deadHosts } = this.#world
+    const { liveRemoved } = deadHosts
+    return this.#founders.filter(
+      (one) => hosts.includes(one) && !leaving.has(one) && !liveRemoved.includes(one),
+    )
   }
 
   #rows() {
