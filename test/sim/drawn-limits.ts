@@ -251,8 +251,11 @@ export function drawLimits(prng: Prng): Partial<Limits> {
     ...some(CAPACITIES, prng.pick([0, 0.1, 0.3])),
   ])
   const all = { ...limits, ...drawn }
+  const reads = Math.min(all.replicaReads, all.storageQueueReads)
   return {
     ...drawn,
+    // A watch's page fails with any of its reads, so these alone must not overload a replica.
+    ...(all.bulkConcurrency > reads && { bulkConcurrency: reads / 2 }),
     ...(all.replayBatch > all.replays && { replayBatch: all.replays }),
     // A copied page is stored only if all its rows can be looked up at once.
     ...(all.storageScanRows > all.storageQueueReads && { storageScanRows: all.storageQueueReads / 3 }),
