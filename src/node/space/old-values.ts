@@ -59,6 +59,7 @@ const NO_ROOM: Obstacle = {
   waitsFor: 'disk space to rewrite documents that were changed concurrently',
   lasts: true,
 }
+const NO_ROOM_FOR_HINTS: Obstacle = { waitsFor: 'room to bring its hints up to date', lasts: true }
 const UNREADABLE: Obstacle = { waitsFor: 'its database to be readable' }
 
 export class OldValues {
@@ -207,6 +208,8 @@ export class OldValues {
         const written = (fault: unknown) => done(fault ? { waitsFor: 'its disk to take writes' } : undefined)
         const refusal = guard.refusal(false, () => object.length <= hinted.length)
         if (refusal !== undefined) return written(refusal)
+        const growth = object.length - hinted.length
+        if (growth > 0 && replica.hints.refusal(growth, false) === 'full') return done(NO_ROOM_FOR_HINTS)
         const unasked = { conversation: 0, peer: '', messageId: 0, targets: [] }
         replica.hints.submit(rowKey, { kind: 'keep', ...unasked, object, done: written })
       })

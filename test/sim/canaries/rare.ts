@@ -628,4 +628,10 @@ export const RARE_CANARIES: readonly Canary[] = [
     ],
     { file: 'src/protocol/hints/replay.js', find: 'placement.others === undefined', replace: 'true' },
   ),
+  canary(
+    'compaction-overfills-hints',
+    'Compaction merges the present values into all hints, whatever their capacity is.',
+    ['node/space/compaction', 'compaction lets no hints grow beyond their capacity, and says so'],
+    { file: 'src/node/space/old-values.js', find: 'growth > 0', replace: 'false' },
+  ),
 ]

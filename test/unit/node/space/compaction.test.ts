@@ -73,6 +73,19 @@ test('compaction takes deleted values out of hints, and names the member that is
   t.deepEqual([compact(cluster), holders(cluster.hosts)], [['n4 is down'], []])
 })
 
+test('compaction lets no hints grow beyond their capacity, and says so', (t) => {
+  const hintBytes = 10_000
+  const cluster = ScriptedCluster.formed(4, { hintBytes })
+  const keys = Array.from({ length: 20 }, (_, at) => `a/${at}`)
+  cluster.kill(cluster.hosts.slice(3))
+  cluster.wait(10_000)
+  for (const key of keys) write(cluster, key, SECRET)
+  for (const key of keys) write(cluster, key, 'x'.repeat(2 * hintBytes))
+  t.regex(compact(cluster).join(), /room to bring its hints up to date/)
+  for (const { node } of cluster.hosts.slice(0, 3))
+    t.true(node!.measurements().get('hints_bytes')! <= hintBytes)
+})
+
 /** The first change, two concurrent ones, and what they leave. Undefined is a delete. */
 const RACES: readonly (readonly [Change, Change, Change | undefined, string])[] = [
   [{ set: { a: SECRET } }, { increment: { n: 1 } }, { set: { a: null } }, '{"n":1}'],
