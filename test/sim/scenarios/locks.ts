@@ -1,4 +1,5 @@
 /** Workers that take turns at one lock through any node. They hang up, lose answers, repeat requests and die. */
+import { limits } from '../../../src/common/limits.js'
 import { isGrantedTo, lockIn } from '../../../src/common/lock-value.js'
 import type { Database } from '../../../src/node/database.js'
 import type { AtomicDone, Failure, LockSeen } from '../../../src/node/requests.js'
@@ -64,8 +65,10 @@ export class LockScenario {
       })
     }
     ask()
-    if (!runUntil(world.timeline.nowMs + SERVE_MS, () => isServed) && !violations.any)
-      violations.add('A5', `${SERVE_MS} ms after the cluster was whole, the lock is still not granted`)
+    // After many steps of the time, a node cannot tell between which a lease began, and lets it last to the end of the grace.
+    const patienceMs = SERVE_MS + (world.config.faults.has('clock-jump') ? limits.clockStepGraceMs : 0)
+    if (!runUntil(world.timeline.nowMs + patienceMs, () => isServed) && !violations.any)
+      violations.add('A5', `${patienceMs} ms after the cluster was whole, the lock is still not granted`)
     return isServed
   }
 
