@@ -161,9 +161,10 @@ export class JoinLeaveScenario {
     const asked = this.#prng.pick(world.hosts)
     const again = (): void => this.#scheduler.later(AGAIN_MS, () => this.#leave(host))
     if (asked.node === undefined || asked.state !== 'up' || asked.isStopped) return again()
-    // A joining node may not be a member yet, and enough must remain for N.
+    // A joining node may not be a member yet, the asked node may not know of a removal, and enough must remain for N.
+    const removed = world.deadHosts.liveRemoved.map(({ name }) => name)
     const members = asked.node.cluster().members.filter(isHostPresent)
-    if (members.length <= world.n) return again()
+    if (members.filter(({ name }) => !removed.includes(name)).length <= world.n) return again()
     this.#scheduler.tell(`${host.name} is to leave, says ${asked.name}`)
     ask(
       world,
