@@ -208,8 +208,9 @@ test('owners that are emptied in turn lose the partitions that the first had not
   cluster.until('n1 has one page', () => pages > 1)
   cluster.wait(1_000)
   const copied = cluster.keys.keys.filter((key) => cluster.keys.isOn(n1, key))
-  // The page has reached the end of its run of partitions.
-  const whole = 1 + Math.max(...copied.map((key) => cluster.keys.partitionOf(key, PARTITIONS)))
+  // The page has reached the end of its run of partitions, which is that of any lane.
+  const partitions = copied.map((key) => cluster.keys.partitionOf(key, PARTITIONS))
+  const whole = 1 + Math.max(...partitions) - Math.min(...partitions)
   // What it has copied is remembered through a restart.
   n1.crash(false)
   cluster.wipe(n2, n3)
@@ -316,6 +317,13 @@ test('with buffered, a crash beside an empty disk is no lost majority, and a sec
       cluster.world.fabric,
       ({ type }, _, to) => type === 'treeRootsFound' && to === n2.identity.peerAddress,
     )
+  // n2 is to be the dialler. The simulator loses an acceptor's first frames if they overtake its handshake.
+  const startInTurn = () => {
+    cluster.world.start(n1)
+    cluster.until('n1 has joined', () => n1.node?.measurements().get('rebuilding') === 1)
+    cluster.wait(500)
+    cluster.world.start(n2)
+  }
   const reported = () => {
     cluster.until('n1 is complete', () => n1.node?.measurements().get('rebuilding') === 0)
     filterMessages(cluster.world.fabric, undefined)
@@ -326,7 +334,7 @@ test('with buffered, a crash beside an empty disk is no lost majority, and a sec
   holdUpN2()
   cluster.wipe(n1)
   n2.crash(false)
-  for (const host of [n1, n2]) cluster.world.start(host)
+  startInTurn()
   t.deepEqual(reported(), [0, PARTITIONS])
   cluster.acknowledge(n1)
 
@@ -336,7 +344,7 @@ test('with buffered, a crash beside an empty disk is no lost majority, and a sec
   cluster.wait(5_000)
   cluster.wipe(n1)
   n2.crash(false)
-  for (const host of [n1, n2]) cluster.world.start(host)
+  startInTurn()
   t.deepEqual(reported(), [PARTITIONS, 0])
 })
 
