@@ -20,7 +20,7 @@ export const RECORDS = {
   gcHistoryBuckets: 'reaped-buckets',
   /** Whether a separate cluster was intended although another knows this node as a member. Earlier builds ignore it. */
   standalone: 'apart',
-  /** Set once the node has found its membership back at a time when it was alone. Earlier builds ignore it. */
+  /** Set once data loss has left a membership that lists only this node. Earlier builds ignore it. */
   forgotOthers: 'forgot-members',
   /** API tokens. Earlier builds ignore it. */
   tokens: 'tokens',

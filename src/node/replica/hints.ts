@@ -46,7 +46,7 @@ const LOAD_RETRY_MS = 500
 const START = new Uint8Array(0)
 /** What the two records of a hint take on the disk beside the row key, which each has, and the row. */
 const OVERHEAD_BYTES = 64
-const MARK = Uint8Array.of(1)
+const SET_MARK: WriteOperation = { type: 'system', name: RECORDS.hints, value: Uint8Array.of(1) }
 /** The mark while a damaged table is removed: fallback records may lose the hints that point to them. */
 export const HINTS_HAVE_GAPS = Uint8Array.of(2)
 
@@ -219,7 +219,7 @@ export class Hints {
       ...hintWrites(rowKey, record),
       ...gone.map((target) => hintWrite(target, rowKey, undefined)),
     )
-    if (!this.#marked) operations.push({ type: 'system', name: RECORDS.hints, value: MARK })
+    if (!this.#marked) operations.push(SET_MARK)
     this.#marked = true
     this.#deps.guard.write(operations, (fault) => this.#committed(commit, fault), true)
   }
@@ -313,8 +313,8 @@ export class Hints {
         const record = decoded(value)
         return typeof record === 'object' ? hintWrites(key, record) : []
       })
-      // Also without any record: hints may have lost theirs.
-      if (next === undefined) operations.push({ type: 'system', name: RECORDS.hints, value: MARK })
+      // The mark stays even without a fallback record, since a hint may have outlived its record.
+      if (next === undefined) operations.push(SET_MARK)
       guard.write(operations, (fault) => {
         if (generation !== this.#generation) return
         if (fault === undefined && next !== undefined) return this.#fillGaps(next, generation)
@@ -348,8 +348,7 @@ export class Hints {
     const { hints, bytes } = this.count
     if (hints > 0) this.#deps.log.info('hints-found', { hints, bytes })
     // The mark may have been among what was lost.
-    if (hints > 0 && !this.#marked)
-      this.#deps.guard.write([{ type: 'system', name: RECORDS.hints, value: MARK }], () => {})
+    if (hints > 0 && !this.#marked) this.#deps.guard.write([SET_MARK], () => {})
     else if (hints === 0 && this.#marked && !this.#hasGaps && this.isIdle) this.#unmark()
   }
 }
