@@ -13,6 +13,7 @@ import {
   type HintEffect,
   type HintOperation,
   HintQueues,
+  type HintWrite,
 } from '../../protocol/hints/hint-queues.js'
 import {
   decodeFallback,
@@ -77,6 +78,8 @@ export class Hints {
   readonly #effects: HintEffect[] = []
   /** The bytes of hints that were accepted and are not committed yet. They take capacity too. */
   readonly #accepted = { reservedBytes: 0 }
+  /** The part of those that each write has needed beyond its value. */
+  readonly #grown = new Map<HintOperation, number>()
   /** True until the hints on disk are counted. Meanwhile new hints are refused and the filter is bypassed. */
   #loading = true
   #isRetired = false
@@ -91,7 +94,7 @@ export class Hints {
   constructor(deps: HintsDeps, actors: ActorSource, listener: HintsListener) {
     this.#deps = deps
     this.#listener = listener
-    this.#queues = new HintQueues(actors)
+    this.#queues = new HintQueues(actors, (operation, bytes) => this.#reserve(operation, bytes))
     this.#begin(deps.lost)
   }
 
@@ -208,6 +211,20 @@ export class Hints {
     for (const commit of this.#queues.flush()) this.#write(commit)
   }
 
+  #reserve(operation: HintWrite, bytes: number): LocalFault | undefined {
+    if (bytes <= 0) return undefined
+    const fault = this.refusal(bytes, false)
+    if (fault !== undefined) return fault
+    this.#grown.set(operation, bytes)
+    this.#accepted.reservedBytes += bytes
+    return undefined
+  }
+
+  #release(operation: HintOperation): void {
+    this.#accepted.reservedBytes -= this.#grown.get(operation) ?? 0
+    this.#grown.delete(operation)
+  }
+
   #write(commit: HintCommit): void {
     const { rowKey, before, record, gone } = commit
     const isKept = record.targets.length > 0
@@ -266,6 +283,7 @@ export class Hints {
       const effect = this.#effects[i]!
       releaseBytes(this.#deps.guard, effect)
       releaseBytes(this.#accepted, effect)
+      if (effect.kind === 'committed') this.#release(effect.operation)
       if (effect.kind === 'read-record') this.#readRecord(effect)
       else this.#listener.hintEffect(effect)
     }

@@ -552,9 +552,10 @@ export class RequestPath {
   #storeHint(effect: Effect & { kind: 'write' | 'merge' }, targets: readonly string[]): void {
     const { conversation, rowKey } = effect
     const object = effect.kind === 'merge' ? effect.object : effect.write.value
+    const baseBytes = effect.kind === 'write' ? (effect.base?.length ?? 0) : 0
     const isSpare = conversation === 0
     const fault = targets.every(isNodeId)
-      ? this.replica.hints.refusal(rowKey.length + object.length, isSpare)
+      ? this.replica.hints.refusal(rowKey.length + object.length + baseBytes, isSpare)
       : 'unavailable'
     if (fault !== undefined) this.#route(conversation, { kind: 'committed', fault })
     else if (effect.kind === 'write') {

@@ -25,7 +25,7 @@ import {
   withoutExpired,
 } from '../../kernel/index.js'
 import type { Expiry } from '../../wire/tombstone-gc.js'
-import type { WriteFields } from '../effects.js'
+import type { LocalFault, WriteFields } from '../effects.js'
 import type { ActorSource } from '../replica/actor-source.js'
 import { writeFor } from '../replica/derived-write.js'
 import { type Committed, QueueOfKey, QueuesByKey } from '../replica/queues-by-key.js'
@@ -96,6 +96,9 @@ export type HintEffect =
     }
   | Committed<HintOperation>
 
+/** Reserves capacity for the bytes that a write adds to its row beyond its value, or says why it cannot. */
+export type Reserve = (operation: HintWrite, bytes: number) => LocalFault | undefined
+
 const NOTHING = new Uint8Array(0)
 const EMPTY: FallbackRecord = { number: 0, targets: [], row: NOTHING }
 const SIBLING_LIMITS = { maxSiblings: limits.siblings, maxBytes: limits.siblingBytes } as const
@@ -112,11 +115,13 @@ export class HintQueue extends QueueOfKey<HintOperation> {
 
 export class HintQueues extends QueuesByKey<HintQueue, HintOperation, HintEffect> {
   #actors: ActorSource
+  readonly #reserve: Reserve
   /** The highest record number seen for any key. */
   #number = 0
 
-  constructor(actors: ActorSource) {
+  constructor(actors: ActorSource, reserve: Reserve) {
     super()
+    this.#reserve = reserve
     this.#actors = actors
   }
 
@@ -209,6 +214,9 @@ export class HintQueues extends QueuesByKey<HintQueue, HintOperation, HintEffect
     const bytes = Buffer.allocUnsafe(applyWriteBound(row, context, write))
     const code = applyWrite(row, this.#actors.next, context, write, SIBLING_LIMITS, bytes)
     if (code > 0) {
+      // The size of a changed document is known only now.
+      const fault = this.#reserve(operation, code - row.length - operation.write.value.length)
+      if (fault !== undefined) return this.finish(operation, fault, out)
       const made = Buffer.from(bytes.subarray(0, code))
       const actor = rowActor(made)
       this.#actors.used(actor)

@@ -48,6 +48,21 @@ export const HINT_CANARIES: readonly Canary[] = [
     patches: [{ file: HINTS, find: ' + this.#accepted.reservedBytes', replace: '' }],
   },
   {
+    name: 'changed-document-takes-no-room',
+    description: 'A fallback that changes a document stores the result, whatever its capacity for hints is.',
+    test: {
+      file: 'unit/node/replica/hints',
+      title: 'a write that is derived from its row counts towards the cap with the size of its result',
+    },
+    patches: [
+      {
+        file: HINTS,
+        find: 'bytes <= 0)\n            return undefined',
+        replace: 'true)\n            return undefined',
+      },
+    ],
+  },
+  {
     name: 'hint-dropped-before-its-acknowledgement',
     description:
       'A hint is removed when it has been sent, not when its target has answered that it holds it.',

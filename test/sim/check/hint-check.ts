@@ -14,7 +14,6 @@ import type { ReadObject, ReadSibling } from '../object-reader.js'
 import { isQuiet } from '../quiet-keys.js'
 import type { World } from '../world.js'
 import { hasEverLost, hintedRow, isRefilled, readable, ringOn } from './copies.js'
-import { isDocumentRow } from './document-check.js'
 import { isExpiring } from './expiry-check.js'
 import { isIndexed } from './index-check.js'
 import { partitionOfRow, type RowBook, rowNameOf } from './row-book.js'
@@ -72,7 +71,7 @@ export class HintCheck {
     const isRemoved = (rowKey: string) =>
       changes.some(({ key, value }) => value === undefined && hintOf(key)?.rowKey === rowKey)
     changes.forEach(({ key, value }, index) => {
-      if (rowKeyOfFallback(key) !== undefined) this.#mustFit(holder, key, before[index], value)
+      if (rowKeyOfFallback(key) !== undefined) this.#mustFit(holder, before[index], value)
       const hint = hintOf(key)
       if (hint === undefined) return
       const name = `${holder.name} ${this.#world.copies.homeOf(hint.target)?.name} ${hint.rowKey}`
@@ -136,31 +135,22 @@ export class HintCheck {
   }
 
   /** Only a record that grows is judged: a start may find more than fits, once damage is mended. */
-  #mustFit({ name, disk }: SimHost, engineKey: string, before?: Uint8Array, after?: Uint8Array): void {
+  #mustFit({ name, disk }: SimHost, before?: Uint8Array, after?: Uint8Array): void {
     const { hintBytes } = this.#world.config
-    if (disk.usedBytes <= hintBytes || this.#bytesOf(engineKey, after) <= this.#bytesOf(engineKey, before))
-      return
+    if (disk.usedBytes <= hintBytes || this.#bytesOf(after) <= this.#bytesOf(before)) return
     // A node finds its hints by their entries. It cannot count what it cannot read.
     const entries = disk.keys().filter((key) => key[0] === 'h' && !disk.damaged.has(key))
     const records = new Set(entries.map((key) => fallbackKey(hintOf(key)!.rowKey)))
     let bytes = 0
-    for (const key of records) if (!disk.damaged.has(key)) bytes += this.#bytesOf(key, disk.get(key))
+    for (const key of records) if (!disk.damaged.has(key)) bytes += this.#bytesOf(disk.get(key))
     if (2 * bytes > hintBytes) this.#counters.count('hints beyond half of their capacity')
     if (bytes > hintBytes)
       this.#violations.add('A11', `${name} keeps ${bytes} bytes in hints, and may keep ${hintBytes}`)
   }
 
-  /**
-   * The bytes that a node had to find room for. A fallback that coordinates a write knows only the size of the value
-   * beforehand, and not even that if it derives the value from a document.
-   */
-  #bytesOf(engineKey: string, record: Uint8Array | undefined): number {
+  #bytesOf(record: Uint8Array | undefined): number {
     const row = hintedRow(record)
-    if (row === undefined) return 0
-    const { actor, object, objectBytes } = this.#book.parse(row)
-    if (actor === '') return objectBytes.length
-    const mayDerive = [isDocumentRow, isShared, isIndexed].some((is) => is(engineKey))
-    return mayDerive ? 0 : object.siblings.reduce((sum, { value }) => sum + value.length, 0)
+    return row === undefined ? 0 : this.#book.parse(row).objectBytes.length
   }
 
   /** A damaged record that was rewritten for other targets holds nothing for this one. */

@@ -7,6 +7,7 @@ import type { RecordRead } from '../../../../src/node/storage/index.js'
 import type { HintEffect } from '../../../../src/protocol/hints/hint-queues.js'
 import { ActorSource } from '../../../../src/protocol/replica/actor-source.js'
 import { objectOf, valuesOf } from '../../../model/objects.js'
+import { FIELDS } from '../../protocol/state-machines.js'
 import { type Disk, textOf } from '../storage/scripted-engine.js'
 import { rowKeyOf, World } from '../storage/storage-world.js'
 
@@ -171,6 +172,19 @@ test('hints that are not committed yet count towards the cap', (t) => {
   const object = objectOf('one', { value: 'x'.repeat(600) })
   hints.submit(KEY, { kind: 'keep', conversation: 1, peer: '', messageId: 0, object, targets: [A] })
   t.is(hints.refusal(object.length, false), 'full')
+})
+
+test('a write that is derived from its row counts towards the cap with the size of its result', (t) => {
+  const scene = new Scene(undefined, 1_000)
+  const context = new Uint8Array(0)
+  const derived = { write: { ...FIELDS, value: Buffer.alloc(600) }, context }
+  const write = { ...FIELDS, value: context, deriver: { derive: () => derived } }
+  for (const key of ['one', 'two'])
+    scene.hints.submit(rowKeyOf(key), { kind: 'write', conversation: 1, write, context, targets: [A] })
+  scene.run()
+  t.deepEqual(scene.committed, ['full', 'ok'])
+  t.deepEqual([scene.hints.count.hints, scene.hints.count.refused], [1, 1])
+  t.is(scene.hints.refusal(1_000 - scene.hints.count.bytes, false), undefined, 'nothing stays reserved')
 })
 
 test('hints are refused above the cap, spare hints above half of it, and none is dropped', (t) => {

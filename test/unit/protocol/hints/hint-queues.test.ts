@@ -14,7 +14,7 @@ const A = 'a'.repeat(32)
 const B = 'b'.repeat(32)
 
 class Scene {
-  readonly queues = new HintQueues(new ActorSource('11'.repeat(8), 1))
+  readonly queues = new HintQueues(new ActorSource('11'.repeat(8), 1), () => undefined)
   readonly out: HintEffect[] = []
   record: FallbackRecord | undefined | 'unreadable'
 
