@@ -4,6 +4,7 @@ import { limits } from '../../common/limits.js'
 import { type LayoutSource, rowKeyIn } from '../../protocol/groups/layout.js'
 import { filedTerms } from '../../protocol/indexes/extract.js'
 import type { Membership } from '../../protocol/membership/membership.js'
+import type { Rebuilder } from '../repair/rebuilder.js'
 import { BUILD_ID_BYTES, type Build, entriesFor } from '../replica/index-builds.js'
 import { type Replica, readEach } from '../replica/replica.js'
 import { afterPrefix, entryBytes } from '../storage/format.js'
@@ -13,6 +14,7 @@ export interface StepDeps {
   readonly guard: StorageGuard
   readonly membership: LayoutSource & Pick<Membership, 'ring' | 'self'>
   readonly replica: Pick<Replica, 'readMany' | 'readOwn' | 'indexBuilds'>
+  readonly rebuilder: Pick<Rebuilder, 'isMissingElsewhere'>
 }
 
 /** `waitsFor` ends the sentence "n1 waits for …". It is empty if the next step can follow. */
@@ -52,7 +54,7 @@ export function buildStep(deps: StepDeps, build: Build, maxRows: number, done: S
 
 /** `fences`: their number when the step began. After another, a commit that it relies on may have failed. */
 function fileRows(deps: StepDeps, build: Build, page: IndexPage & { fences: number }, done: StepDone): void {
-  const { guard, membership, replica } = deps
+  const { guard, membership, replica, rebuilder } = deps
   const filed: { key: string; entries: string[] }[] = []
   let [rowBytes, bytes, waitsFor] = [0, 0, '']
   const write = (): void => {
@@ -70,10 +72,13 @@ function fileRows(deps: StepDeps, build: Build, page: IndexPage & { fences: numb
     })
   }
   const rowKeys = page.keys.map((key) => rowKeyIn(membership, build.bucket, key))
-  // A damaged row that a move has left behind is never repaired. If its partition returns, the repair files it.
-  const passLeftBehind = (): void => {
+  // A damaged row is never repaired if a move has left it behind, or no other owner has its key. A commit that ever
+  // replaces it files its terms.
+  const awaitsRepair = (rowKey: Uint8Array) =>
+    membership.ring.holdersOf(rowKey).includes(membership.self) && !rebuilder.isMissingElsewhere(rowKey)
+  const passLostRow = (): void => {
     const rowKey = rowKeys[filed.length]!
-    if (waitsFor === '' || membership.ring.holdersOf(rowKey).includes(membership.self)) return write()
+    if (waitsFor === '' || awaitsRepair(rowKey)) return write()
     replica.readOwn(rowKey, ({ isDamaged }) => {
       if (isDamaged) {
         filed.push({ key: latin1(page.keys[filed.length]!), entries: [] })
@@ -96,7 +101,7 @@ function fileRows(deps: StepDeps, build: Build, page: IndexPage & { fences: numb
       bytes += entryBytes(entries)
       return rowBytes + bytes < limits.indexStepBytes
     },
-    done: passLeftBehind,
+    done: passLostRow,
   })
 }
 

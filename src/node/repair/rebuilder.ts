@@ -79,8 +79,8 @@ export class Rebuilder implements Service {
   readonly #deps: RebuilderDeps
   /** `revision`: this node's, when the row was first found damaged. */
   readonly #suspects = new Map<string, { readonly rowKey: Uint8Array; readonly revision: number }>()
-  /** Unreadable rows that no peer has. */
-  readonly #nowhere = new Set<string>()
+  /** Unreadable rows that no peer has. True if a majority of the other owners has lost nothing, and lacks the key. */
+  readonly #nowhere = new Map<string, boolean>()
   #knewAtomicKeys: boolean
   #recovering = 0
   #rowsAgainMs = 0
@@ -246,6 +246,11 @@ export class Rebuilder implements Service {
     if (!this.#nowhere.has(latin1(rowKey))) this.suspect(rowKey)
   }
 
+  /** True if the key of this unreadable row is missing on the other owners, so that no repair will come. */
+  isMissingElsewhere(rowKey: Uint8Array): boolean {
+    return this.#nowhere.get(latin1(rowKey)) === true
+  }
+
   /** Queues a row for recovery that is unreadable or was written over an unreadable one. */
   suspect(rowKey: Uint8Array): void {
     const { ring, self, own } = this.#deps.membership
@@ -396,7 +401,7 @@ export class Rebuilder implements Service {
           return
         }
         if (outcome === 'recovered') this.#recovered(rowKey, placement.owners, machine.soundOwners)
-        else this.#giveUp(name, rowKey)
+        else this.#giveUp(name, rowKey, machine.soundOwners >= quorum(placement.owners.length - 1))
         this.#suspects.delete(name)
         this.#rowsAgainMs = 0
       })
@@ -429,9 +434,9 @@ export class Rebuilder implements Service {
    * No peer has this unreadable row, but the hash tree may still include it, which makes comparisons unsound. The
    * rebuilt tree leaves it out and notes it as unreadable.
    */
-  #giveUp(name: string, rowKey: Uint8Array): void {
+  #giveUp(name: string, rowKey: Uint8Array, isMissing: boolean): void {
     if (this.#nowhere.size >= SUSPECT_ROWS) this.#nowhere.clear()
-    this.#nowhere.add(name)
+    this.#nowhere.set(name, isMissing)
     this.#deps.trees.invalidate(rowKey)
   }
 }

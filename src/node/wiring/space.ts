@@ -14,7 +14,7 @@ import type { Handoff, Repair } from './repair.js'
 export function wireSpace(
   base: Base,
   { wireWith, wireInUse }: Cluster,
-  { antiEntropy, hintReplay, transfers, indexRegister: register }: Repair & Handoff & Health,
+  { antiEntropy, rebuilder, hintReplay, transfers, indexRegister: register }: Repair & Handoff & Health,
   memberProxy: MemberProxy,
 ) {
   const { guard, membership, peers, governor } = base
@@ -29,6 +29,7 @@ export function wireSpace(
     guard,
     membership: base.membership,
     replica,
+    rebuilder,
     governor,
     keyIndexHasGaps: () => antiEntropy.treeStore.indexHasGaps,
     keysByBucket: () =>

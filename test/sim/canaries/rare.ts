@@ -599,7 +599,17 @@ export const RARE_CANARIES: readonly Canary[] = [
     'build-waits-for-left-behind-row',
     'An index build waits for ever at a damaged row that its node no longer owns.',
     ['node/indexes/index-life', 'a build passes over a damaged row that a move has left behind'],
-    { file: 'src/node/indexes/index-steps.js', find: 'done: passLeftBehind', replace: 'done: write' },
+    { file: 'src/node/indexes/index-steps.js', find: 'done: passLostRow', replace: 'done: write' },
+  ),
+  canary(
+    'build-waits-for-row-of-missing-key',
+    'An index build waits for ever at a damaged row whose key no other owner has.',
+    ['node/indexes/index-life', 'a build passes over a damaged row whose key no other owner has'],
+    {
+      file: 'src/node/indexes/index-steps.js',
+      find: ' && !rebuilder.isMissingElsewhere(rowKey)',
+      replace: '',
+    },
   ),
   canary(
     'hints-lose-their-mark',

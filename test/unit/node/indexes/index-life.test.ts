@@ -190,6 +190,29 @@ test('a build passes over a damaged row that a move has left behind', (t) => {
   t.deepEqual([matches('open', 'all'), n3.disk.damaged.has(left)], [24, true])
 })
 
+test('a build passes over a damaged row whose key no other owner has', (t) => {
+  const { cluster, n1, n2, n3, set, matches, create, isExact } = orders(12, { hintBytes: 0 })
+  cluster.cut([n3], [n1, n2])
+  cluster.write(n3, 'put', 'lone', 1)
+  cluster.wait(10_000)
+  n3.disk.damaged.set(rowOf('lone'), 'checksum')
+  cluster.cut([n3], [n1, n2], false)
+  cluster.wait(10_000)
+  create()
+  t.deepEqual([matches('open', 'all'), n3.disk.damaged.has(rowOf('lone'))], [12, true])
+  set('lone', 'paid', 'quorum')
+  isExact(t)
+  t.is(matches('paid', 'one', n3), 1)
+})
+
+test('a build waits for a damaged row that the other owners cannot read either', (t) => {
+  const { cluster, n1, n2, n3, change, state } = orders()
+  for (const { disk } of [n1, n2, n3]) disk.damaged.set(rowOf('k1'), 'checksum')
+  change('create')
+  cluster.wait(30_000)
+  t.false(state().queriesWork)
+})
+
 test('a full disk pauses a build, and still takes a drop', (t) => {
   const { cluster, n2, n3, change, state, matches, isExact } = orders(12, { minFreeBytes: 1_000_000 })
   const resize = (sizeBytes: number) => {
