@@ -86,7 +86,7 @@ function linesOf(
   settings: Settings,
 ): string[] {
   const { keys, differ, removed, same, deleted, newer, expired, notCompared, undated, spared } = totals
-  const { dryRun: isDryRun, noRevive } = settings
+  const { dryRun: isDryRun, noRevive, into } = settings
   const fate = noRevive
     ? 'These stay deleted'
     : `These ${isDryRun ? 'would come' : 'came'} back, even if deleted before --written-after; --no-revive leaves them deleted`
@@ -105,6 +105,11 @@ function linesOf(
   return [
     `${keysOf(keys)} read, ${restored}${unless0(same, 'known already')}`,
     `${keysOf(differ)} ${reads}; ${stay}${unless0(notCompared, 'could not be compared')}`,
+    ...(into === undefined || isDryRun
+      ? []
+      : [
+          `The copy has added ${keysOf(totals.returned)} to ${into}, and changed ${count(totals.changed)} there`,
+        ]),
     ...(undated === 0 ? [] : [`The time of deletion is unknown for ${keysOf(undated)}. ${fate}`]),
     ...(spared === 0 ? [] : [`Not pruned, because written after the restore began: ${keysOf(spared)}`]),
     ...(isDryRun ? examples : []),
