@@ -9,7 +9,8 @@ import { Cluster } from '../harness/cluster.js'
 import * as option from '../harness/options.js'
 import { options } from '../harness/run.js'
 import { Growth } from './growth.js'
-import { Worker } from './worker.js'
+import { createIndexes, Shop } from './shop.js'
+import { PlainWorker } from './worker.js'
 
 /** The default cache may take an eighth of the host's memory, and would grow for hours. */
 const CACHE = '128MiB'
@@ -21,7 +22,12 @@ const FILL_AT_ONCE = 16
 const given = options({
   minutes: option.real(60, 'how long', 0.01, 30_000),
   restartEvery: option.real(120, 'seconds between restarts of a node', 0.1, 100_000),
-  workers: option.whole(16, 'clients; each comes and goes', 1, 100_000),
+  workers: option.whole(
+    16,
+    'clients; each comes and goes, and every second one uses groups, indexes and rerun',
+    1,
+    100_000,
+  ),
 })
 
 /** The second and the third node in turn, until it is over. */
@@ -45,6 +51,7 @@ async function fill(urls: readonly string[]): Promise<void> {
     const keys = Array.from({ length: FILL_AT_ONCE }, (_, index) => `k${number + index}`)
     await Promise.all(keys.map((key) => bucket.set(key, value)))
   }
+  await createIndexes(db)
   await db.close()
 }
 
@@ -52,7 +59,9 @@ async function soak(cluster: Cluster, durationMs: number, restartMs: number): Pr
   const over = new AbortController()
   const { urls } = cluster
   await fill(urls)
-  const workers = Array.from({ length: given.workers }, (_, number) => new Worker(number, urls))
+  const workers = Array.from({ length: given.workers }, (_, number) =>
+    number % 2 === 0 ? new PlainWorker(number, urls) : new Shop(number, urls),
+  )
   const growth = new Growth(cluster.pidsOf(0)[0]!, urls[0]!)
   const watching = growth.watch(durationMs, over.signal)
   const restarting = restart(cluster, restartMs, over.signal)

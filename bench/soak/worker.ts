@@ -1,8 +1,7 @@
 /** One application: writes, reads, deletes and lists keys of its own, through one client after the other, and knows what must be there. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { connect } from '../../src/client/node.js'
-
-type Client = Awaited<ReturnType<typeof connect>>
+import { isDeepStrictEqual } from 'node:util'
+import { type Client, connect } from '../../src/client/node.js'
 
 const KEYS = 200
 const THINK_MS = 5
@@ -10,20 +9,28 @@ const THINK_MS = 5
 const CALLS_OF_A_CLIENT = 2_000
 const MOST_FAULTS = 10
 
-export class Worker {
+export abstract class Worker<Value> {
   calls = 0
   readonly faults: string[] = []
-  readonly #bucket: string
-  readonly #urls: readonly string[]
-  readonly #transport: 'websocket' | 'http'
+  protected readonly number: number
   /** As acknowledged last; undefined: deleted. */
-  readonly #there = new Map<string, number | undefined>()
+  protected readonly there = new Map<string, Value | undefined>()
+  /** Keys whose last write has failed. */
+  readonly #inDoubt = new Set<string>()
+  readonly #urls: readonly string[]
 
   constructor(number: number, urls: readonly string[]) {
-    this.#bucket = `soak-${number}`
+    this.number = number
     this.#urls = urls
-    this.#transport = number % 4 === 3 ? 'http' : 'websocket'
   }
+
+  protected abstract drawKey(): string
+  /** Resolves with the value that it has written. */
+  protected abstract write(db: Client, key: string): Promise<Value>
+  protected abstract remove(db: Client, key: string): Promise<void>
+  protected abstract read(db: Client, key: string): Promise<Value | undefined>
+  /** Lists its keys, and passes them to `expectKeys`. */
+  protected abstract list(db: Client): Promise<void>
 
   async work(over: AbortSignal): Promise<void> {
     while (!over.aborted) {
@@ -39,50 +46,84 @@ export class Worker {
   /** Checks that exactly the acknowledged values are stored. */
   async check(): Promise<void> {
     const db = await this.#connect()
-    for (const key of this.#there.keys()) await this.#read(db, key)
-    const listed: unknown[] = []
-    for await (const key of db.bucket(this.#bucket).keys()) listed.push(key)
-    const live = [...this.#there].filter(([, value]) => value !== undefined).map(([key]) => key)
-    if (listed.sort().join() !== live.sort().join())
-      this.#fault(`${this.#bucket}: ${listed.length} keys are listed, and ${live.length} are there`)
+    for (const key of this.there.keys()) await this.#expectValue(db, key)
+    await this.list(db)
     await db.close()
   }
 
+  protected async expectKeys(
+    what: string,
+    keys: AsyncIterable<string>,
+    matches: (value: Value) => boolean,
+  ): Promise<void> {
+    const listed: string[] = []
+    for await (const key of keys) if (!this.#inDoubt.has(key)) listed.push(key)
+    const live = [...this.there].flatMap(([key, value]) => (value !== undefined && matches(value) ? key : []))
+    if (listed.sort().join() !== live.sort().join())
+      this.fault(`${what}: ${listed.length} keys are listed, and ${live.length} are there`)
+  }
+
+  protected fault(sentence: string): void {
+    const time = new Date().toISOString()
+    if (this.faults.length < MOST_FAULTS) this.faults.push(`${time} worker ${this.number}: ${sentence}`)
+  }
+
   #connect(): Promise<Client> {
-    return connect([...this.#urls], { transport: this.#transport, timeoutMs: 10_000 })
+    const transport = this.number % 8 === 2 || this.number % 8 === 3 ? 'http' : 'websocket'
+    return connect([...this.#urls], { transport, timeoutMs: 10_000 })
   }
 
   async #try(db: Client): Promise<void> {
-    const key = `k${Math.floor(Math.random() * KEYS)}`
+    const key = this.drawKey()
     const dice = Math.random()
     try {
-      if (dice < 0.4) await this.#write(db, key)
-      else if (dice < 0.45) {
-        await db.bucket(this.#bucket).delete(key)
-        this.#there.set(key, undefined)
-      } else if (dice < 0.46) for await (const _ of db.bucket(this.#bucket).keys());
-      else await this.#read(db, key)
+      if (dice < 0.4) await this.#change(key, () => this.write(db, key))
+      else if (dice < 0.45) await this.#change(key, async () => void (await this.remove(db, key)))
+      else if (dice < 0.46) await this.list(db)
+      else await this.#expectValue(db, key)
       this.calls++
     } catch (error) {
-      this.#fault(`${this.#bucket}/${key}: ${(error as Error).message}`)
-      // The key's value is unknown until the next write.
-      this.#there.delete(key)
+      this.fault(`${key}: ${(error as Error).message}`)
     }
   }
 
-  async #write(db: Client, key: string): Promise<void> {
+  async #change(key: string, send: () => Promise<Value | undefined>): Promise<void> {
+    this.there.delete(key)
+    this.#inDoubt.add(key)
+    this.there.set(key, await send())
+    this.#inDoubt.delete(key)
+  }
+
+  async #expectValue(db: Client, key: string): Promise<void> {
+    const [value, known] = [await this.read(db, key), this.there.get(key)]
+    if (!this.#inDoubt.has(key) && !isDeepStrictEqual(value, known))
+      this.fault(`${key} is ${JSON.stringify(value)}, and ${JSON.stringify(known)} was acknowledged`)
+  }
+}
+
+/** Keeps numbers in a plain bucket of its own. */
+export class PlainWorker extends Worker<number> {
+  readonly #bucket = `soak-${this.number}`
+
+  protected override drawKey(): string {
+    return `k${Math.floor(Math.random() * KEYS)}`
+  }
+
+  protected override async write(db: Client, key: string): Promise<number> {
     const value = Math.random()
     await db.bucket<number>(this.#bucket).set(key, value)
-    this.#there.set(key, value)
+    return value
   }
 
-  async #read(db: Client, key: string): Promise<void> {
-    const { value } = await db.bucket<number>(this.#bucket).get(key)
-    if (this.#there.has(key) && value !== this.#there.get(key))
-      this.#fault(`${this.#bucket}/${key} is ${value}, and ${this.#there.get(key)} was acknowledged`)
+  protected override async remove(db: Client, key: string): Promise<void> {
+    await db.bucket(this.#bucket).delete(key)
   }
 
-  #fault(sentence: string): void {
-    if (this.faults.length < MOST_FAULTS) this.faults.push(sentence)
+  protected override async read(db: Client, key: string): Promise<number | undefined> {
+    return (await db.bucket<number>(this.#bucket).get(key)).value
+  }
+
+  protected override list(db: Client): Promise<void> {
+    return this.expectKeys(this.#bucket, db.bucket(this.#bucket).keys(), () => true)
   }
 }
