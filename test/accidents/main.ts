@@ -24,7 +24,7 @@ const { values, positionals } = parseArgs({
 const draw = Number(values.draw ?? (values.triples === undefined ? 1 : Math.floor(Date.now() / 1_000)))
 const untilMs = performance.now() + 60_000 * Number(values.triples ?? Number.POSITIVE_INFINITY)
 if (Number.isNaN(draw + untilMs)) throw new Error('--draw and --triples take a number')
-const drawn = values.triples === undefined ? pairs(draw, IS_FULL ? ROLES.length : 2) : triples(draw)
+const drawn = values.triples === undefined ? pairs(draw, IS_FULL ? ROLES.length : 1) : triples(draw)
 
 let [played, failed] = [0, 0]
 for (const plan of positionals.length > 0 ? positionals.map(parsePlan) : drawn) {

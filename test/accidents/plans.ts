@@ -41,18 +41,18 @@ function drawRun(prng: Prng): string {
   return prng.pick(prng.chance(0.25) ? CRASHES : WHOLE_RUNS)
 }
 
-/** Every ordered pair of accidents. A pair of grave ones is played in `graveRoles` roles. `draw` picks the roles and runs. */
+/**
+ * Every ordered pair of accidents, in a drawn role. A pair of grave ones is played in `graveRoles` drawn roles, and by
+ * a node that nothing but its own directory tells of other members. `draw` picks the roles and runs.
+ */
 export function* pairs(draw: number, graveRoles: number): Generator<Plan> {
   for (const first of Object.keys(ACCIDENTS))
     for (const second of Object.keys(ACCIDENTS)) {
       const accidents = [first, second]
       const prng = new Prng(`${draw} ${accidents}`)
       const isGrave = accidents.every((one) => GRAVE_ACCIDENTS.includes(one))
-      const roles = prng.shuffled(ROLES)
-      // Only a founder has a past without other members.
-      const founder = roles.findIndex((role) => role.startsWith('founder'))
-      if (isGrave) roles.unshift(...roles.splice(founder, 1))
-      for (const role of roles.slice(0, isGrave ? graveRoles : 1))
+      if (isGrave) yield { role: 'founder-without-join', accidents, runs: ['alone'] }
+      for (const role of prng.shuffled(ROLES).slice(0, isGrave ? graveRoles : 1))
         yield { role, accidents, runs: [drawRun(prng)] }
     }
 }

@@ -23,7 +23,7 @@ for (const [title, plan] of Object.entries(HISTORIES))
   test(title, (t) => t.deepEqual(play(parsePlan(plan)), []))
 
 test('the pairs of accidents cover every stored record, role and run', (t) => {
-  const plans = [...pairs(1, 2)]
+  const plans = [...pairs(1, 1)]
   const names = Object.values(OWN_RECORDS).flatMap(({ name, read }) => (read === 'never' ? [] : name))
   t.true(names.every((name) => name in ACCIDENTS))
   t.is(new Set(plans.map(({ accidents }) => accidents.join())).size, Object.keys(ACCIDENTS).length ** 2)
