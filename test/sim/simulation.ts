@@ -205,7 +205,8 @@ export class Simulation {
     if (!this.#violations.any) this.#bounds.atRest()
     if (!this.#violations.any) this.#indexes?.finish((untilMs, done) => this.#runUntil(untilMs, done))
     checkDistinctHosts(this.#world.hosts, this.#violations)
-    if (!this.#violations.any) this.#clones?.finish((untilMs, done) => this.#runUntil(untilMs, done))
+    if (!this.#violations.any && !chain)
+      this.#clones?.finish((untilMs, done) => this.#runUntil(untilMs, done))
     if (!this.#violations.any && this.#config.names.has('lost-founders'))
       loseFounders(this.#deps, this.#prng.split('founders'), (untilMs, done) => this.#runUntil(untilMs, done))
     return this.#verdict()
@@ -313,10 +314,14 @@ export class Simulation {
     const scenarios = [this.#sessions, this.#watches, this.#atomic, this.#documents, this.#indexes]
     const lasting = [...scenarios, this.#backupScenario].filter((scenario) => scenario !== undefined)
     this.#timeline.trace.act(this.#timeline.nowMs, describePlan(plan))
+    const clones = this.#clones
+    clones?.start()
+    if (clones !== undefined) runUntil(this.#timeline.nowMs + SAFETY_MS, () => clones.haveMet)
     this.#sessions?.prepare(runUntil)
     for (const scenario of lasting) scenario.start()
     new Chain(this.#deps, plan, this.#prng.split('chain'), this.#operators(), runUntil).play()
     for (const scenario of lasting) scenario.stop()
+    clones?.stop()
     return !this.#violations.any
   }
 

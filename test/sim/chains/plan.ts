@@ -92,11 +92,15 @@ export function drawPlan(seed: number): Plan {
     ['buffered', Number(isBuffered)],
     [prng.pick(kinds), 0.3],
   ]
+  // A staging cluster calls all through the chain. A joiner is the member that it can mislead most easily.
+  const hasStaging = new Prng(`staging ${seed}`).chance(role === 'joiner' ? 0.3 : 0.04)
   return {
     nodes,
     n,
     victim: { founder: 0, member: prng.whole(1, 2), joiner: nodes, leaver: prng.below(3) }[role],
-    features: chances.flatMap(([name, chance]) => (prng.chance(chance) ? name : [])),
+    features: chances
+      .flatMap(([name, chance]) => (prng.chance(chance) ? name : []))
+      .concat(hasStaging ? 'clones' : []),
     reads: prng.pick([0, 2, 4]),
     staysDown: prng.chance(0.3),
     steps,
@@ -169,6 +173,7 @@ export function clusterOf(seed: number, plan: Plan): ConfigOverrides {
     ...has('atomic', { roundFaults: 0, troubledPhases: 0 }),
     ...has('documents', { documentClients: 2, documentRequests: 30 }),
     ...has('watches', { watchers: 2 }),
+    ...has('clones', { clones: 'staging' }),
   }
 }
 

@@ -33,6 +33,8 @@ export class CloneScenario {
   isDone = false
   /** Faults and the operator's acts must wait while this is set. */
   needsCalm = true
+  /** The way between staging and production is open. */
+  haveMet = false
 
   constructor(deps: ClientWorld, prng: Prng, make: NodeMaker) {
     this.#deps = deps
@@ -85,13 +87,13 @@ export class CloneScenario {
     look()
   }
 
-  /** Faults go on in production. The copies meet it through their seeds, which they dial when a member is missing. */
+  /** Faults go on in production. The copies meet it through their seeds, which they dial when a member is missing. Those also name hosts that join later. */
   #startStaging(): void {
     const { world, counters } = this.#deps
     const originals = [...world.hosts]
     this.#clone(originals, 'without a way to the originals')
     this.#cut(this.#clones, world.allHosts, true)
-    for (const clone of this.#clones) this.#boot(clone, originals)
+    for (const clone of this.#clones) this.#boot(clone, [...originals, ...world.reserve])
     this.needsCalm = false
     const open = (): void => {
       if (!this.#clones.every(({ node }) => node?.health().ready)) return this.#scheduler.later(LOOK_MS, open)
@@ -106,11 +108,24 @@ export class CloneScenario {
       counters.count('staging clusters that met production')
       this.#prng.pick(this.#clones).crash(false)
       this.#cut(this.#clones, world.allHosts, false)
+      this.haveMet = true
+      this.#keepApart()
       this.#scheduler.later(STAND_OFF_MS, () => {
         this.isDone = true
       })
     }
     open()
+  }
+
+  /** A link would pass gossip between the two clusters. */
+  #keepApart(): void {
+    const isCopy = (address: string) => this.#clones.some(({ identity }) => identity.peerAddress === address)
+    for (const { name, node, state } of this.#deps.world.hosts) {
+      const members = state === 'up' ? node!.cluster().members : []
+      const copy = members.find(({ peerAddress, liveness }) => liveness === 'up' && isCopy(peerAddress))
+      if (copy !== undefined) this.#violated(`${name} is linked with the staging copy of ${copy.name}`)
+    }
+    this.#scheduler.later(LOOK_MS, () => this.#keepApart())
   }
 
   /** The checkers report this value if it ever shows in production. */
