@@ -10,8 +10,10 @@ import type { Change } from '../../src/protocol/documents/change.js'
 import { versionsOf } from '../../src/server/values.js'
 import { bucketIn, Caller, type ClientWorld } from './caller.js'
 import { ATOMIC_BUCKET } from './check/atomic-check.js'
+import { readable } from './check/copies.js'
 import { INDEXED, IndexCheck, type State, shortened, type Term, type Value } from './check/index-check.js'
 import { ANY } from './check/linearizability.js'
+import { engineKeyIn, spreadOf } from './check/spread.js'
 import { fallbackKey } from './fallback-reader.js'
 import type { SimHost } from './host.js'
 import type { Prng } from './prng.js'
@@ -106,6 +108,7 @@ export class IndexedBucket {
   noteDeliveries(): void {
     const { world, counters } = this.#deps
     for (const [key, states] of this.check.states) {
+      for (const { spread } of states) spread?.look()
       const state = states.at(-1)!
       if (state.mayBeMissed !== 'sloppy' || key.startsWith('doc')) continue
       const hints = [false, true].map((byGroup) =>
@@ -129,6 +132,7 @@ export class IndexedBucket {
       this.check.states.set(key, [{ values, ackedMs: 0 }])
       done()
     }
+    if (this.#isUnreadable(key)) return settled([])
     if (!this.#isAtomic) return this.#get(key, (found) => found && settled(valuesIn(found.object)))
     const request = { bucket: this.#name, key: Buffer.from(key), operation: { kind: 'get' } } as const
     this.ask<AtomicDone>(
@@ -139,6 +143,14 @@ export class IndexedBucket {
           settled(outcome.current ? [parsed({ value: outcome.current.value })] : [])
       },
     )
+  }
+
+  /** A damaged row stays unreadable if no other node has its key (docs/storage.md). With two owners, reads then fail. */
+  #isUnreadable(key: string): boolean {
+    const { hosts, n } = this.#deps.world
+    const engineKey = engineKeyIn({ bucket: this.stored, key: Buffer.from(key) })
+    const isDamaged = hosts.some(({ disk }) => disk.damaged.has(engineKey))
+    return n < 3 && isDamaged && !hosts.some((host) => readable(host, engineKey))
   }
 
   /** Through any node. The outcome is undefined if no answer came. */
@@ -244,7 +256,7 @@ export class IndexedBucket {
     const open = [withOne, withBoth]
     let left = open.length
     const ended = (outcome: Written | Failure | undefined) => {
-      if (outcome?.status === 'ok') this.#acknowledge(open.shift()!, outcome)
+      if (outcome?.status === 'ok') this.#acknowledge(key, open.shift()!, outcome)
       withBoth.mayBeMissed ??= withOne.mayBeMissed
       if (--left === 0) done(open.length === 0 && !withBoth.mayBeMissed)
     }
@@ -284,15 +296,17 @@ export class IndexedBucket {
       (outcome) => {
         const isRefused = outcome?.status === 'error' && writtenOf(outcome) === 'no'
         if (isRefused) states.pop()
-        if (outcome?.status === 'ok') this.#acknowledge(state, 'result' in outcome ? {} : outcome)
+        if (outcome?.status === 'ok') this.#acknowledge(key, state, outcome)
         done(isRefused || (outcome?.status === 'ok' && state.mayBeMissed !== 'sloppy'))
       },
     )
   }
 
-  #acknowledge(state: State, answer: Pick<Written, 'sloppy'>): void {
+  #acknowledge(key: string, state: State, answer: Written | AtomicDone): void {
     const { world } = this.#deps
     state.ackedMs = world.timeline.nowMs
-    state.mayBeMissed = world.whySloppy(!world.config.mixed, answer)
+    if (!('result' in answer))
+      state.spread = spreadOf(world, { bucket: this.#name, key: Buffer.from(key) }, answer)
+    state.mayBeMissed = world.whySloppy(!world.config.mixed, 'result' in answer ? {} : answer)
   }
 }

@@ -4,6 +4,7 @@
  */
 import type { Written } from '../../src/node/requests.js'
 import { bucketIn, Caller, type ClientWorld } from './caller.js'
+import { type Spread, spreadOf } from './check/spread.js'
 import type { WriteHistory } from './check/watch-check.js'
 import type { SimHost } from './host.js'
 import type { ReadSibling } from './object-reader.js'
@@ -23,7 +24,9 @@ interface Write {
   readonly key: string
   /** Undefined in a delete. */
   readonly value: Buffer | undefined
+  /** A strict quorum has synced it. */
   isSafe: boolean
+  spread?: Spread | undefined
 }
 
 export class QuietKeys implements WriteHistory {
@@ -55,7 +58,8 @@ export class QuietKeys implements WriteHistory {
 
   liveKeys(): string[] {
     const deleted = new Set(this.#writes.filter(({ value }) => value === undefined).map(({ key }) => key))
-    return this.#writes.filter(({ key, isSafe }) => isSafe && !deleted.has(key)).map(({ key }) => key)
+    const isOwed = ({ isSafe, spread }: Write) => isSafe || spread?.isEverywhere() === true
+    return this.#writes.filter((write) => !deleted.has(write.key) && isOwed(write)).map(({ key }) => key)
   }
 
   /** Writes one key, or several at the same moment, which then share commits. */
@@ -98,7 +102,7 @@ export class QuietKeys implements WriteHistory {
     const value = tombstone
       ? undefined
       : Buffer.from(`${name}|`.padEnd(prng.pick([8, 8, 8, 300, 6_000]), '.'))
-    const write = { key, value, isSafe: false }
+    const write: Write = { key, value, isSafe: false }
     this.#writes.push(write)
     const sloppy = prng.chance(config.sloppiness)
     const fields = {
@@ -120,9 +124,11 @@ export class QuietKeys implements WriteHistory {
         host,
         what,
         timeoutMs: TIMEOUT_MS,
-        answered: ({ status }) => {
+        answered: (outcome) => {
+          const { status } = outcome
           timeline.trace.detail(timeline.nowMs, () => `${what}: ${status}`)
           write.isSafe = status === 'ok' && !sloppy && config.durability === 'fsync'
+          if (status === 'ok') write.spread = spreadOf(this.#deps.world, fields, outcome)
           then()
         },
         silence: () => {},

@@ -335,6 +335,11 @@ export class World {
     return hasOldCopy || this.deadHosts.liveRemoved.some(mayAnswer) ? 'outdated node' : undefined
   }
 
+  /** As `whyOutdated`, for a listing at `r=one`, which may ask any node. */
+  get mayHaveOutdatedNode(): boolean {
+    return this.deadHosts.liveRemoved.length > 0 || this.allHosts.some(({ mayShowOldCopy }) => mayShowOldCopy)
+  }
+
   get #hasFallbacks(): boolean {
     return this.everMembers > Math.min(this.replicationFactors.least, this.config.nodes)
   }

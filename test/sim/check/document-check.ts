@@ -75,6 +75,8 @@ export interface Removal {
   /** Of a `set`. It has removed nothing from a document that lacks it. */
   readonly change: SentChange | undefined
   mayBeMissed: Excuse | undefined
+  /** Once it is acknowledged. */
+  spread?: Spread | undefined
   ackedMs: number
   /** It removes no change that begins later. */
   endedMs: number
@@ -143,7 +145,7 @@ export class DocumentCheck {
 
   /** Call before any request that reads the document. */
   readBegins(): void {
-    for (const { spread } of this.changes) spread?.look()
+    for (const { spread } of [...this.changes, ...this.#sentRemovals]) spread?.look()
   }
 
   /** A delete or a `set` begins. The caller fills in its outcome. */
@@ -282,9 +284,10 @@ export class DocumentCheck {
    */
   #mayHaveExpired(change: SentChange, { latestClockMs }: DocumentRead): boolean {
     if (!this.kind.isShortLived) return false
-    if (change.isConditional || change.attempts > 1 || change.answerExpiryMs <= latestClockMs) return true
-    const mayFollow = ({ ackedMs, attempts }: SentChange) => ackedMs >= change.begunMs || attempts > 1
-    return this.changes.some((other) => other.askedExpiryMs <= latestClockMs && mayFollow(other))
+    if (change.answerExpiryMs <= latestClockMs) return true
+    const goesWith = ({ ackedMs, attempts }: SentChange) =>
+      change.isConditional || change.attempts > 1 || ackedMs >= change.begunMs || attempts > 1
+    return this.changes.some((other) => other.askedExpiryMs <= latestClockMs && goesWith(other))
   }
 
   /** True if a conditional change has built on an ordinary one that a delete has certainly seen. */
@@ -349,7 +352,8 @@ export class DocumentCheck {
     if (!this.kind.isUpgraded) return 'delete at an old release'
     if (this.#mayHaveExpired(change, read)) return 'expired'
     if (change.attempts > 1) return 'repeated change'
-    return read.mayBeOld ?? whyMissed(change, removal.begunMs) ?? removal.mayBeMissed
+    const { begunMs, mayBeMissed, spread } = removal
+    return whyMayMiss(spread, read, mayBeMissed) ?? whyMissed(change, begunMs, mayBeMissed)
   }
 
   #isSum(count: number | undefined, ids: readonly number[], where: string, what: string): void {

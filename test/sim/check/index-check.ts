@@ -8,9 +8,10 @@
 import { filedTerms } from '../../../src/protocol/indexes/extract.js'
 import type { SimHost } from '../host.js'
 import { readRow } from '../object-reader.js'
-import { type Copies, isOwner } from './copies.js'
+import type { Copies } from './copies.js'
 import type { Excuse } from './excuses.js'
 import { rowNameOf } from './row-book.js'
+import { type Spread, whyMayMiss } from './spread.js'
 import type { Violations } from './violation.js'
 
 export const INDEXED = 'indexed~'
@@ -35,6 +36,8 @@ export interface State {
   ackedMs: number
   /** Why quorum reads may miss it even so. */
   mayBeMissed?: Excuse | undefined
+  /** Of the write that led to it, once that is acknowledged. */
+  spread?: Spread | undefined
   /** After two increments that were sent together: the state with one of them. */
   readonly halfway?: State
 }
@@ -63,6 +66,8 @@ export interface QueryPage {
   readonly latestWallMs: number
   /** Why it may lack any write. */
   readonly mayBeOld: Excuse | undefined
+  /** It may rest on one owner of each key. */
+  readonly isBelowMajority: boolean
 }
 
 const TERM_BYTES = 256
@@ -134,9 +139,13 @@ export class IndexCheck {
     )
   }
 
-  /** Each state builds on those before it, so crashes count from the key's first write. */
-  #whyOld({ mayBeOld }: QueryPage, key: string): Excuse | undefined {
-    return this.#copies.excuseFor(this.#createdMs.get(key) ?? 0, mayBeOld)
+  /** Each state builds on those before it, so crashes count from the key's first write, and one owner needs them all. */
+  #whyOld({ begunMs, mayBeOld, isBelowMajority }: QueryPage, key: string): Excuse | undefined {
+    const excuse = this.#copies.excuseFor(this.#createdMs.get(key) ?? 0, mayBeOld)
+    if (excuse !== undefined || !isBelowMajority) return excuse
+    const read = { begunMs, mayBeOld: undefined, isBelowMajority }
+    const mayBeMissed = ({ spread }: State) => whyMayMiss(spread, read, 'small quorums')
+    return this.states.get(key)?.slice(1).some(mayBeMissed) ? 'small quorums' : undefined
   }
 
   #since({ begunMs }: QueryPage, key: string): State[] {
@@ -161,7 +170,8 @@ export class IndexCheck {
 
   #whyUncertain(page: QueryPage, key: string): Excuse | undefined {
     const [certain, later] = this.#since(page, key)
-    if (this.#whyOld(page, key)) return page.mayBeOld
+    const whyOld = this.#whyOld(page, key)
+    if (whyOld) return whyOld
     if (later?.mayBeMissed) return later.mayBeMissed
     if (later) return Number.isFinite(later.ackedMs) ? 'changed during the query' : 'not acknowledged'
     return certain?.values.some((value) => mayBeOver(page, value)) ? 'expired' : undefined
@@ -239,7 +249,7 @@ export function entryFaults(
   fields: readonly Field[],
   groupedFields: readonly Field[] = [],
 ): string[] {
-  const { name, disk, node } = host
+  const { name, disk } = host
   const surplus = new Map<string, number>()
   const optional = new Set<string>()
   const count = (position: string, by: number) => surplus.set(position, (surplus.get(position) ?? 0) + by)
@@ -248,13 +258,13 @@ export function entryFaults(
     const key = isIndexed(engineKey) ? rowNameOf(engineKey)?.key : undefined
     if (key === undefined) continue
     const paths = fields.concat(key.includes('/') ? groupedFields : []).map((field) => field.split('.'))
-    // No build can read a damaged row that a move has left behind.
-    const isLeftBehind = disk.damaged.has(engineKey) && !isOwner(host, node?.ring(), engineKey)
+    // A row that is still damaged was left behind by a move, or no other owner has its key. No build can read it.
+    const isUnreadable = disk.damaged.has(engineKey)
     for (const [at, terms] of filedTerms(readRow(disk.get(engineKey)!).objectBytes, paths).entries())
       for (const term of terms) {
         const position = positionOf(term, key, at >= fields.length)
         count(position, -1)
-        if (isLeftBehind) optional.add(position)
+        if (isUnreadable) optional.add(position)
       }
   }
   return [...surplus].flatMap(([position, more]) =>

@@ -161,13 +161,14 @@ export class SharedKeyCheck {
   #whyMayShow(write: SharedWrite, removal: SharedWrite, read: SharedRead): Excuse | undefined {
     // A put removes what its context has seen. The others remove what they have read, and no hint makes up for that.
     const isPut = removal.kind === 'put'
-    const ofRemoval = isPut ? whyMissed(removal, read.begunMs) : removal.mayBeMissed
-    const excuse = read.mayBeOld ?? ofRemoval ?? whyMissed(write, removal.begunMs)
+    const whyUnseen = (other: SharedWrite) =>
+      whyMissed(other, removal.begunMs, isPut ? undefined : removal.mayBeMissed)
+    const excuse = whyMissed(removal, read.begunMs, read.mayBeOld) ?? whyUnseen(write)
     if (excuse !== undefined) return excuse
     const isApart = (change: SharedWrite) =>
       change.begunMs > removal.ackedMs
         ? !change.mayBeMissed && !whyMissed(removal, change.begunMs)
-        : !isPut && change.ackedMs < removal.begunMs && !whyMissed(change, removal.begunMs)
+        : !isPut && change.ackedMs < removal.begunMs && !whyUnseen(change)
     return this.#sent.every((other) => other.kind !== 'change' || isApart(other))
       ? undefined
       : 'change beside a delete'
@@ -175,8 +176,12 @@ export class SharedKeyCheck {
 }
 
 /** Why a read of a majority that began then may miss the write. */
-function whyMissed({ spread, mayBeMissed }: SharedWrite, begunMs: number): Excuse | undefined {
-  return whyMayMiss(spread, { begunMs, mayBeOld: undefined }, mayBeMissed)
+function whyMissed(
+  { spread, mayBeMissed }: SharedWrite,
+  begunMs: number,
+  mayBeOld?: Excuse,
+): Excuse | undefined {
+  return whyMayMiss(spread, { begunMs, mayBeOld }, mayBeMissed)
 }
 
 /** A change keeps the expiry of what it changes, and may give its own to all of the document. */

@@ -72,6 +72,12 @@ export class Spread {
     else if (this.#deliveredMs === NEVER && this.#isDelivered(lists)) this.#deliveredMs = timeline.nowMs
   }
 
+  /** True if a read of a majority that begins now owes the write, whatever has crashed. */
+  isEverywhere(): boolean {
+    this.look()
+    return this.#everywhereMs < NEVER
+  }
+
   /** What is left of the excuses of the read and of the write. */
   whyMayMiss(read: SpreadRead, ofWrite: Excuse | undefined): Excuse | undefined {
     const { begunMs, mayBeOld, isBelowMajority } = read

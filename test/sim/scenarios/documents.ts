@@ -369,7 +369,7 @@ export class DocumentScenario {
         if (outcome?.status === 'error' && outcome.code === 'REPEAT_TOO_LATE')
           counters.count('repeats too late')
         if (outcome?.status === 'error') this.#checkRefusal(document, change, quorum, outcome)
-        if (removal !== undefined) this.#settle(removal, quorum, outcome)
+        if (removal !== undefined) this.#settle(document, removal, quorum, outcome)
         if (outcome?.status !== 'ok') return done(false)
         counters.count('changes acknowledged')
         if (change.read !== undefined) counters.count('documents updated')
@@ -410,12 +410,18 @@ export class DocumentScenario {
     return w === 1 ? 'small quorums' : excuse
   }
 
-  #settle(removal: Removal, quorum: Quorum, outcome: Written | Failure | undefined): void {
+  #settle(
+    document: DocumentCheck,
+    removal: Removal,
+    quorum: Quorum,
+    outcome: Written | Failure | undefined,
+  ): void {
     if (outcome?.status === 'error') removal.isRefused = writtenOf(outcome) === 'no'
     if (outcome?.status !== 'ok') return
     removal.ackedMs = this.#deps.world.timeline.nowMs
     removal.endedMs = Math.min(removal.endedMs, removal.ackedMs)
     removal.mayBeMissed = this.#whyMayMiss(quorum, outcome, removal.begunMs)
+    removal.spread = spreadOf(this.#deps.world, nameOf(document), outcome)
   }
 
   #read(
@@ -485,7 +491,7 @@ export class DocumentScenario {
         answered(outcome, timeoutMs)
         if (outcome?.status === 'error' && outcome.code === 'DOCUMENT_CHANGED')
           this.#deps.counters.count('document deletes refused')
-        this.#settle(removal, quorum, outcome)
+        this.#settle(document, removal, quorum, outcome)
         done(outcome?.status === 'ok')
       },
     )

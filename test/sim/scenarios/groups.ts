@@ -39,9 +39,7 @@ export function listGroups(
       const shown = keys.map(textOf)
       const isCovered = (key: string) =>
         next === undefined || (range.reverse ? key >= textOf(next) : key <= textOf(next))
-      const owed = world.whyQuorumsMiss(false, {})
-        ? []
-        : history.liveKeys().filter((key) => liveBefore.has(key))
+      const owed = history.liveKeys().filter((key) => liveBefore.has(key))
       const expected = inRange(new Set([...shown, ...owed]), range).filter(isCovered)
       if (shown.join() !== expected.join())
         violations.add('listing', `${what} shows [${shown}], not [${expected}]`)

@@ -163,6 +163,8 @@ export class IndexScenario {
         : this.#prng.pick(['one', 'all'] as const)
     let begunWallMs = 0
     bucket.noteDeliveries()
+    const isBelowMajority = r === 'one' && !this.#isSettled
+    const outdated = isBelowMajority && world.mayHaveOutdatedNode ? 'outdated node' : undefined
     bucket.ask<Listed>(
       `query ${JSON.stringify({ ...query, after, limit, r })}`,
       (host, deadlineMs, answer) => {
@@ -183,9 +185,9 @@ export class IndexScenario {
         if (shown.length > limit) violations.add('queries', `${where} shows ${shown.length} keys`)
         if (next && next === after) violations.add('queries', `${where} ends where it began`)
         const latestWallMs = Math.max(...world.allHosts.map(({ clock }) => clock.latestWallMs))
-        const excuse = r === 'one' ? 'small quorums' : world.whyQuorumsMiss(false, {})
+        const excuse = outdated ?? world.whyQuorumsMiss(false, {})
         const mayBeOld = this.#isSettled ? undefined : excuse
-        const page = { query, shown, after, next, begunMs, latestWallMs, mayBeOld }
+        const page = { query, shown, after, next, begunMs, latestWallMs, mayBeOld, isBelowMajority }
         bucket.check.page(page, where)
         if (!this.#isSettled && r !== 'one') bucket.check.falsify(page)
         if (!this.#isSettled && shown.length > 0) counters.count('queries with matches')
