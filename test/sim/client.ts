@@ -413,8 +413,8 @@ export class Client {
   }
 
   #valueBytes(): number {
-    const { largeValues } = this.#deps.world.config
+    const { largeValues, mediumValues } = this.#deps.world.config
     if (largeValues && this.#prng.chance(0.15)) return this.#prng.whole(LARGE_BYTES, 3 * LARGE_BYTES)
-    return this.#prng.chance(0.1) ? this.#prng.whole(200, 3_000) : this.#prng.whole(8, 60)
+    return this.#prng.chance(mediumValues) ? this.#prng.whole(200, 3_000) : this.#prng.whole(8, 60)
   }
 }

@@ -68,6 +68,8 @@ export interface Config {
   readonly weakWrites: boolean
   readonly deletes: number
   readonly largeValues: boolean
+  /** The share of the other values that have 200 to 3,000 bytes instead of a few. */
+  readonly mediumValues: number
   readonly thinkMs: number
   readonly linkMs: number
   readonly dataWindowBytes: number
@@ -220,6 +222,7 @@ const NO_FEATURES = {
   weakWrites: false,
   deletes: 0,
   largeValues: false,
+  mediumValues: 0.1,
   congestedBytes: limits.peerCongestedBytes,
   retries: 0,
   insists: 0,

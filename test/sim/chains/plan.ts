@@ -91,16 +91,16 @@ export function drawPlan(seed: number): Plan {
     ['sloppy', has('next-victim') ? 0 : hasBacklog ? 1 : 0.7],
     ['buffered', Number(isBuffered)],
     [prng.pick(kinds), 0.3],
+    // An index build reads every row, so it meets each damaged one.
+    ['indexes', has('row') ? 0.5 : 0],
+    // A staging cluster calls all through the chain. A joiner is the member that it can mislead most easily.
+    ['clones', role === 'joiner' ? 0.2 : 0.03],
   ]
-  // A staging cluster calls all through the chain. A joiner is the member that it can mislead most easily.
-  const hasStaging = new Prng(`staging ${seed}`).chance(role === 'joiner' ? 0.3 : 0.04)
   return {
     nodes,
     n,
     victim: { founder: 0, member: prng.whole(1, 2), joiner: nodes, leaver: prng.below(3) }[role],
-    features: chances
-      .flatMap(([name, chance]) => (prng.chance(chance) ? name : []))
-      .concat(hasStaging ? 'clones' : []),
+    features: [...new Set(chances.flatMap(([name, chance]) => (prng.chance(chance) ? name : [])))],
     reads: prng.pick([0, 2, 4]),
     staysDown: prng.chance(0.3),
     steps,
@@ -168,6 +168,7 @@ export function clusterOf(seed: number, plan: Plan): ConfigOverrides {
     partitions: prng.pick([1, 8, 8]),
     exchangeEveryMs: prng.pick([2_000, 5_000]),
     hintBytes: prng.pick([600, 600, 3_000, 20_000]),
+    mediumValues: prng.pick([0.1, 0.5]),
     ...has('tombstone-gc', { gcEveryMs: prng.pick([400, 1_500]) }),
     ...has('atomic', { atomicClients: 2, atomicRequests: 50, atomicThinkMs: 200 }),
     ...has('atomic', { roundFaults: 0, troubledPhases: 0 }),
