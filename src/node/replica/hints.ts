@@ -85,8 +85,6 @@ export class Hints {
   #isRetired = false
   #draining = false
   #generation = 0
-  /** A damaged record does not tell which hints it had, so they may still be counted after they are gone. */
-  #mayCountTooMany = false
   /** True if the system record `hints` is set. A start without it skips the scan for hints. */
   #marked = false
   #hasGaps = false
@@ -197,7 +195,7 @@ export class Hints {
     const range = { from: from ?? start, maxRows: PAGE_ROWS, ...(to === undefined ? {} : { to }) }
     this.#deps.guard.scanRecords('hint', range, (page) => {
       const hasNone = from === undefined && !page.failed && page.records.length === 0
-      if (hasNone && this.#mayCountTooMany && this.count.hintsFor(target) > 0) this.#recount()
+      if (hasNone && this.count.foundNone(target)) this.#recount()
       done(
         entries(page).map(({ rowKey, bytes }) => ({ rowKey, bytes })),
         page.next,
@@ -255,15 +253,13 @@ export class Hints {
    * Updates the counters. A running load may or may not have seen this commit, so it starts over. That terminates,
    * because no new hints are accepted meanwhile.
    */
-  #counted({ rowKey, before, record, gone }: HintCommit): void {
+  #counted({ rowKey, before, record }: HintCommit): void {
     if (this.#loading) return this.#recount()
     this.count.replace(rowKey, before, record)
-    this.#mayCountTooMany ||= gone.some((target) => !before.targets.includes(target))
   }
 
   #recount(): void {
     this.#loading = true
-    this.#mayCountTooMany = false
     this.#generation++
     this.count.clear()
     this.#loadAll(this.#generation)
@@ -302,7 +298,6 @@ export class Hints {
   /** The contents of a damaged record are lost here. Repair spreads them from other nodes. */
   #reportDamaged(): void {
     this.count.damaged++
-    this.#mayCountTooMany = true
     this.#deps.log.error('hint-damaged', { total: this.count.damaged })
   }
 
@@ -404,6 +399,8 @@ function decoded(bytes: RecordRead): FallbackRead {
 interface Held {
   hints: number
   bytes: number
+  /** A scan has found none of them, and the count has not changed since. */
+  isDoubted: boolean
 }
 
 /** Counts durable hints per target. It is loaded from the disk once, then updated with every commit. */
@@ -426,6 +423,17 @@ class HintCount {
     return this.#targets.get(target)?.hints ?? 0
   }
 
+  /**
+   * Notes that a scan has found no hint for the target. True if the count is wrong: a record that is damaged or lost
+   * does not tell which hints it had. One scan proves nothing, since a commit may have passed it.
+   */
+  foundNone(target: string): boolean {
+    const held = this.#targets.get(target)
+    if (held === undefined || held.isDoubted) return held !== undefined
+    held.isDoubted = true
+    return false
+  }
+
   mayHold(rowKey: Uint8Array): boolean {
     return this.#hashPrefixes.size > 0 && this.#hashPrefixes.has(hashPrefixOf(rowKey))
   }
@@ -440,7 +448,8 @@ class HintCount {
     const bytes = recordBytes + 2 * rowKey.length + OVERHEAD_BYTES
     this.hints += by
     this.bytes += by * bytes
-    const held = this.#targets.get(target) ?? { hints: 0, bytes: 0 }
+    const held = this.#targets.get(target) ?? { hints: 0, bytes: 0, isDoubted: false }
+    held.isDoubted = false
     held.hints += by
     held.bytes += by * bytes
     if (held.hints <= 0) this.#targets.delete(target)

@@ -172,8 +172,8 @@ export const RARE_CANARIES: readonly Canary[] = [
   canary(
     'damaged-hint-stays-counted',
     'A hint whose record was damaged stays in the count, so its node can never leave.',
-    ['node/replica/hints', 'a hint whose record was damaged is no longer counted once it is gone'],
-    { file: 'src/node/replica/hints.js', find: 'hasNone && this.#mayCountTooMany', replace: 'false' },
+    ['node/replica/hints', 'a hint whose record was damaged or lost is no longer counted once it is gone'],
+    { file: 'src/node/replica/hints.js', find: 'hasNone && this.count.foundNone(target)', replace: 'false' },
   ),
   canary(
     'exchange-takes-old-answer',

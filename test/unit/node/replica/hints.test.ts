@@ -215,14 +215,27 @@ test('the hint of a damaged record is dropped at its replay, and the key can get
   t.deepEqual(scene.hintsOf(B), [textOf(KEY)])
 })
 
-test('a hint whose record was damaged is no longer counted once it is gone', (t) => {
+test('a hint whose record was damaged or lost is no longer counted once it is gone', (t) => {
+  for (const fate of ['damaged', 'lost'])
+    for (const writtenAgain of [[], [A], [B], [A, B]]) {
+      const scene = new Scene()
+      scene.keep('one', A)
+      const [{ rows }, name] = [scene.world.disk, `f${textOf(KEY)}`]
+      if (fate === 'lost') rows.delete(name)
+      else rows.set(name, rows.get(name)!.toReversed())
+      if (writtenAgain.length > 0) scene.keep('two', ...writtenAgain)
+      for (const target of [A, B]) scene.release(target)
+      t.deepEqual([scene.hintsOf(A), scene.hintsOf(A)], [[], []])
+      t.deepEqual([scene.hints.isEmpty, scene.hints.count.bytes], [true, 0], `${fate}, ${writtenAgain}`)
+    }
+})
+
+test('a scan that a commit passes does not make the node count its hints again', (t) => {
   const scene = new Scene()
   scene.keep('one', A)
-  const name = `f${textOf(KEY)}`
-  scene.world.disk.rows.set(name, scene.world.disk.rows.get(name)!.toReversed())
-  scene.release(A)
-  t.deepEqual(scene.hintsOf(A), [])
-  t.true(scene.hints.isEmpty)
+  t.false(scene.hints.count.foundNone(A))
+  scene.keep('two', A)
+  t.false(scene.hints.count.foundNone(A))
 })
 
 test('the storage guard shows a record once its batch is committed, and never reports an unreadable one as missing', (t) => {
