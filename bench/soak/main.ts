@@ -73,8 +73,11 @@ async function soak(cluster: Cluster, durationMs: number, restartMs: number): Pr
   await Promise.all(workers.map((worker) => worker.check()))
 
   const calls = workers.reduce((sum, worker) => sum + worker.calls, 0)
+  const inDoubt = workers.reduce((sum, one) => sum + (one instanceof Shop ? one.numbersInDoubt : 0), 0)
   const faults = [...workers.flatMap((worker) => worker.faults), ...growth.faults()]
+  if (inDoubt > restarts * workers.length) faults.push('more updates are in doubt than restarts can explain')
   console.log(`${durationMs / 60_000} min, ${restarts} restarts, ${calls} calls`)
+  console.log(`updates of the shared document that ended in doubt: ${inDoubt}`)
   for (const line of growth.lines()) console.log(line)
   for (const fault of faults.slice(0, 20)) console.log(`✘ ${fault}`)
   console.log(faults.length === 0 ? 'nothing failed, is missing or grows' : `${faults.length} faults`)

@@ -2,7 +2,7 @@
  * A worker that keeps the orders of one tenant: documents in a grouped bucket, with a grouped and a plain index. All
  * shops draw order numbers from one document with `rerun`.
  */
-import type { Client } from '../../src/client/node.js'
+import { type Client, RotundaError } from '../../src/client/node.js'
 import { Worker } from './worker.js'
 
 interface Order {
@@ -29,6 +29,8 @@ export async function createIndexes(db: Client): Promise<void> {
 }
 
 export class Shop extends Worker<Order> {
+  /** Updates of the order number that a restart has left in doubt. */
+  numbersInDoubt = 0
   readonly #group = `tenant-${this.number}/`
 
   protected override drawKey(): string {
@@ -36,7 +38,7 @@ export class Shop extends Worker<Order> {
   }
 
   protected override async write(db: Client, key: string): Promise<Order> {
-    const order = { status: drawStatus(), number: await this.#nextNumber(db) }
+    const order = { status: drawStatus(), number: await this.#drawNumber(db) }
     await ordersIn(db).update(key, () => order)
     return order
   }
@@ -57,6 +59,20 @@ export class Shop extends Worker<Order> {
     const number = this.there.get(this.drawKey())?.number ?? 0
     const byNumber = orders.index('number').keys({ prefix, equals: number })
     await this.expectKeys(`${prefix} number ${number}`, byNumber, (order) => order.number === number)
+  }
+
+  /**
+   * If an attempt gets no answer and another shop's update comes in between, the client cannot run it again: the
+   * attempt may still arrive. A gap in the numbers does no harm, so the shop draws once more.
+   */
+  async #drawNumber(db: Client): Promise<number> {
+    try {
+      return await this.#nextNumber(db)
+    } catch (error) {
+      if (!(error instanceof RotundaError && error.message.includes('has changed since'))) throw error
+      this.numbersInDoubt++
+      return this.#nextNumber(db)
+    }
   }
 
   async #nextNumber(db: Client): Promise<number> {
