@@ -155,6 +155,11 @@ export class Peers {
     return willing.length === 0 ? ids : willing
   }
 
+  /** True if the peer has said that it refuses all forwarded writes until it is gone. */
+  isStopping(id: string): boolean {
+    return this.#connected.get(id)?.unwillingMs === Number.POSITIVE_INFINITY
+  }
+
   isWilling(id: string, nowMs: number): boolean {
     const { unwillingMs = Number.NEGATIVE_INFINITY } = this.#connected.get(id) ?? {}
     return nowMs - unwillingMs > UNWILLING_MS

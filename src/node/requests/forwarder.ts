@@ -124,7 +124,9 @@ export class Forwarder {
     const turn = body.type === 'forwardWrite' && body.kind === 'change' ? 0 : id % near.length
     const first = near.includes(preferred) ? preferred : near[turn]
     const order = first === undefined ? [] : [...new Set([first, ...willing, ...up])]
-    const targets = (isOrdered(body) ? up : order).map((owner) => ({
+    // An owner that stops could close its connection on an ordered write, and leave it in doubt.
+    const owners = isOrdered(body) ? up.filter((owner) => !peers.isStopping(owner)) : order
+    const targets = owners.map((owner) => ({
       id: owner,
       fresh: peers.isFresh(owner, nowMs),
       lateAfterMs: peers.lateAfterMs(owner),

@@ -612,6 +612,12 @@ export const RARE_CANARIES: readonly Canary[] = [
     },
   ),
   canary(
+    'ordered-write-meets-a-stop',
+    'Updates with rerun go on to a first owner that stops, and end in doubt when it closes its connections.',
+    ['node/documents/document-routing', 'no write is forwarded to a first owner that has said that it stops'],
+    { file: 'src/node/requests/forwarder.js', find: '!peers.isStopping(owner)', replace: 'true' },
+  ),
+  canary(
     'hints-lose-their-mark',
     'After a loss, hints are on the disk without the mark that makes the next start look for them.',
     [

@@ -92,6 +92,23 @@ test('only ordered changes wait for a silent first owner, and the next one takes
   t.deepEqual(outcomes.sort(), ['STALE_READ', 'ok'])
 })
 
+test('no write is forwarded to a first owner that has said that it stops', (t) => {
+  const { cluster, send, first, second, third, others } = world(4)
+  const forwardedTo = new Set<SimHost>()
+  cluster.filter(({ type }, _, to) => {
+    if (type === 'forwardWrite' || type === 'forwardOffer') forwardedTo.add(to)
+    return false
+  })
+  first.stop(() => {})
+  cluster.wait(20)
+  const senders = [second, third, ...others]
+  const updates = senders.map((host) => send(host, PLUS_ONE))
+  t.deepEqual(updates.map((outcome) => outcome()).sort(), ['STALE_READ', 'STALE_READ', 'ok'])
+  for (const isOrdered of [false, true])
+    for (const host of senders) t.is(send(host, VISIT, { isOrdered })(), 'ok')
+  t.false(forwardedTo.has(first))
+})
+
 test('an ordered delete waits for the changes before it', (t) => {
   const { cluster, send, read, first } = world(3)
   const outcomes = [send(first, VISIT), send(first, VISIT)]
