@@ -31,13 +31,17 @@ const given = options({
 })
 
 /** The second and the third node in turn, until it is over. */
-async function restart(cluster: Cluster, everyMs: number, over: AbortSignal): Promise<number> {
+async function restart(cluster: Cluster, everyMs: number, over: AbortSignal) {
+  let kills = 0
   for (let count = 0; ; count++) {
     await sleep(everyMs, undefined, { signal: over }).catch(() => {})
-    if (over.aborted) return count
+    if (over.aborted) return { restarts: count, kills }
     const number = 1 + (count % 2)
     if (count % 4 < 2) await cluster.stopNode(number)
-    else await cluster.killNode(number)
+    else {
+      await cluster.killNode(number)
+      kills++
+    }
     await cluster.startNode(number)
   }
 }
@@ -69,13 +73,13 @@ async function soak(cluster: Cluster, durationMs: number, restartMs: number): Pr
   await sleep(durationMs)
   over.abort()
   await Promise.all([...working, watching])
-  const restarts = await restarting
+  const { restarts, kills } = await restarting
   await Promise.all(workers.map((worker) => worker.check()))
 
   const calls = workers.reduce((sum, worker) => sum + worker.calls, 0)
   const inDoubt = workers.reduce((sum, one) => sum + (one instanceof Shop ? one.numbersInDoubt : 0), 0)
   const faults = [...workers.flatMap((worker) => worker.faults), ...growth.faults()]
-  if (inDoubt > restarts * workers.length) faults.push('more updates are in doubt than restarts can explain')
+  if (inDoubt > kills * workers.length) faults.push('more updates are in doubt than kills can explain')
   console.log(`${durationMs / 60_000} min, ${restarts} restarts, ${calls} calls`)
   console.log(`updates of the shared document that ended in doubt: ${inDoubt}`)
   for (const line of growth.lines()) console.log(line)

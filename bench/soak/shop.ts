@@ -29,7 +29,7 @@ export async function createIndexes(db: Client): Promise<void> {
 }
 
 export class Shop extends Worker<Order> {
-  /** Updates of the order number that a restart has left in doubt. */
+  /** Updates of the order number that a kill has left in doubt. */
   numbersInDoubt = 0
   readonly #group = `tenant-${this.number}/`
 
