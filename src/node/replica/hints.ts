@@ -78,7 +78,7 @@ export class Hints {
   readonly #effects: HintEffect[] = []
   /** The bytes of hints that were accepted and are not committed yet. They take capacity too. */
   readonly #accepted = { reservedBytes: 0 }
-  /** The part of those that each write has needed beyond its value. */
+  /** For each write among them: the growth of its row, less the size of its value. */
   readonly #grown = new Map<HintOperation, number>()
   /** True until the hints on disk are counted. Meanwhile new hints are refused and the filter is bypassed. */
   #loading = true
@@ -210,7 +210,6 @@ export class Hints {
   }
 
   #reserve(operation: HintWrite, bytes: number): LocalFault | undefined {
-    if (bytes <= 0) return undefined
     const fault = this.refusal(bytes, false)
     if (fault !== undefined) return fault
     this.#grown.set(operation, bytes)

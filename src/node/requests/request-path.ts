@@ -552,10 +552,11 @@ export class RequestPath {
   #storeHint(effect: Effect & { kind: 'write' | 'merge' }, targets: readonly string[]): void {
     const { conversation, rowKey } = effect
     const object = effect.kind === 'merge' ? effect.object : effect.write.value
-    const baseBytes = effect.kind === 'write' ? (effect.base?.length ?? 0) : 0
+    // A write mostly replaces its base. If both stay, the key's queue finds that out.
+    const bytes = Math.max(object.length, effect.kind === 'write' ? (effect.base?.length ?? 0) : 0)
     const isSpare = conversation === 0
     const fault = targets.every(isNodeId)
-      ? this.replica.hints.refusal(rowKey.length + object.length + baseBytes, isSpare)
+      ? this.replica.hints.refusal(rowKey.length + bytes, isSpare)
       : 'unavailable'
     if (fault !== undefined) this.#route(conversation, { kind: 'committed', fault })
     else if (effect.kind === 'write') {

@@ -96,7 +96,7 @@ export type HintEffect =
     }
   | Committed<HintOperation>
 
-/** Reserves capacity for the bytes that a write adds to its row beyond its value, or says why it cannot. */
+/** Reserves capacity for what a write adds to its row, or says why it cannot. `bytes` is that less the size of its value. */
 export type Reserve = (operation: HintWrite, bytes: number) => LocalFault | undefined
 
 const NOTHING = new Uint8Array(0)

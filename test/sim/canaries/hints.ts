@@ -57,8 +57,8 @@ export const HINT_CANARIES: readonly Canary[] = [
     patches: [
       {
         file: HINTS,
-        find: 'bytes <= 0)\n            return undefined',
-        replace: 'true)\n            return undefined',
+        find: 'this.#reserve(operation, bytes)',
+        replace: 'undefined',
       },
     ],
   },
