@@ -284,7 +284,10 @@ export class ScanQueue {
     this.#deps.slices.each('scan', result.rows.length, verify, () => this.#show(range, result, rows, done))
   }
 
-  /** Holds back rows of the batch in flight until it commits. If it fails they are unreadable. */
+  /**
+   * Holds back rows of the batch in flight until it commits. If it fails, so does the page: shown as unreadable, its rows
+   * would be taken for damaged ones, and left out of a refill.
+   */
   #show(
     range: Bounds,
     result: ScanResult,
@@ -292,12 +295,13 @@ export class ScanQueue {
     done: (page: ScanPage) => void,
   ): void {
     const { commits } = this.#deps
+    const isDurable = ({ row }: ScannedRow) => row === 'unreadable' || rowCommit(row) <= commits.lastCommit
     const show = () => {
-      const shown = rows.map((row) => this.#durable(row))
-      const hasUnreadable = shown.some(({ row }) => row === 'unreadable')
-      done({ rows: shown, ...pageEnd(range, result, hasUnreadable) })
+      if (!rows.every(isDurable)) return done({ rows: [], ...FAILED })
+      const hasUnreadable = rows.some(({ row }) => row === 'unreadable')
+      done({ rows, ...pageEnd(range, result, hasUnreadable) })
     }
-    if (commits.inFlight && rows.some((row) => this.#durable(row) !== row)) commits.afterBatch(show)
+    if (commits.inFlight && !rows.every(isDurable)) commits.afterBatch(show)
     else show()
   }
 
@@ -308,12 +312,6 @@ export class ScanQueue {
     }
     if ((rowFlags(row) & ROW_FLAGS.INCOMPLETE) !== 0) this.#deps.damage.incompleteRow(rowKey)
     return { rowKey, row }
-  }
-
-  #durable(scanned: ScannedRow): ScannedRow {
-    const { rowKey, row } = scanned
-    if (row === 'unreadable' || rowCommit(row) <= this.#deps.commits.lastCommit) return scanned
-    return { rowKey, row: 'unreadable' }
   }
 }
 

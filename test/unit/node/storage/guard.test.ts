@@ -47,8 +47,7 @@ test('a row of a batch that fails is never shown, however early the engine showe
   t.is(write.value?.kind, 'failed')
   t.true(write.value?.indeterminate)
   t.deepEqual(read.value, ['unreadable'])
-  t.is(page().rows[0]?.row, 'unreadable')
-  t.true(page().damaged)
+  t.deepEqual([page().rows, page().failed], [[], true], 'an unreadable row would count as damaged')
 })
 
 test('all writes of a turn form one batch with one sync, and later writes form the next', (t) => {
