@@ -149,14 +149,16 @@ export class FinalPhase {
 
   #awaitHealthy(): boolean {
     const { world, violations } = this.#deps
-    if (this.#within(UNAIDED_MS, () => world.isWhole())) return true
+    // A change that waits for a full disk may be recorded after the faults.
+    const isWhole = () => world.changesAsked === 0 && world.isWhole()
+    if (this.#within(UNAIDED_MS, isWhole)) return true
     if (!violations.any) removeNamesakes(world)
     this.#switchOffForgotten()
     this.#redirectStranded()
-    if (this.#within(UNAIDED_MS, () => world.isWhole())) return true
+    if (this.#within(UNAIDED_MS, isWhole)) return true
     // A machine may only now have taken one of the places that have its name.
     if (!violations.any) removeNamesakes(world)
-    if (this.#within(WHOLE_MS - 2 * UNAIDED_MS, () => world.isWhole())) return true
+    if (this.#within(WHOLE_MS - 2 * UNAIDED_MS, isWhole)) return true
     if (!violations.any)
       violations.add('A4', `${WHOLE_MS} ms after all faults ended ${world.whyNotHealthy()}`)
     return false

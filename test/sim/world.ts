@@ -105,6 +105,8 @@ export class World {
   hasOtherZones = false
   /** No further start runs an earlier release. */
   isUpgraded = false
+  /** The operator's changes of the cluster that await their answers. */
+  changesAsked = 0
   /** Replaces the operator, who would start the node again. */
   onEnded: ((host: SimHost, failure: StartFailure) => void) | undefined
   readonly #violations: Violations

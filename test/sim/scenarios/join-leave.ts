@@ -33,9 +33,12 @@ export function ask(
   const of = 'member' in change ? ` of ${change.member}` : ''
   let isOver = false
   const end: typeof done = (...outcome) => {
-    if (!isOver) done(...outcome)
+    if (isOver) return
     isOver = true
+    world.changesAsked--
+    done(...outcome)
   }
+  world.changesAsked++
   host.process?.enter(change.kind, () => {
     const request = { ...change, deadlineMs: host.clock.monotonicMs() + PATIENCE_MS }
     host.node?.change(request, (outcome) => {
