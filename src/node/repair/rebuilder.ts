@@ -366,6 +366,8 @@ export class Rebuilder implements Service {
       this.#onlyCrashed.clear()
       this.#saveCopies()
       this.#saveProgress(undefined)
+      // A short refill may end without any change of the membership, which otherwise does this.
+      this.#deps.guard.lossRecorded()
       this.#deps.log.info('rebuild-complete')
       this.#deps.completed()
     })

@@ -618,6 +618,23 @@ export const RARE_CANARIES: readonly Canary[] = [
     { file: 'src/node/requests/forwarder.js', find: '!peers.isStopping(owner)', replace: 'true' },
   ),
   canary(
+    'failed-batch-counts-as-damage',
+    'A scan shows the rows of a failed batch as unreadable, so a refill leaves them out and reports a loss.',
+    ['node/storage/guard', 'a row of a batch that fails is never shown, however early the engine showed it'],
+    {
+      file: 'src/node/storage/scan-queue.js',
+      find: 'done({ rows: [], ...FAILED });\n            const',
+      replace:
+        "done({ rows: rows.map(({ rowKey }) => ({ rowKey, row: 'unreadable' })), ...pageEnd(range, result, true) });\n            const",
+    },
+  ),
+  canary(
+    'refill-leaves-its-loss-unrecorded',
+    'A node whose short refill has ended takes its data for lost again at its next start.',
+    ['node/repair/refill-pages', 'a node that has been refilled still counts after its next start'],
+    { file: 'src/node/repair/rebuilder.js', find: 'this.#deps.guard.lossRecorded();', replace: '' },
+  ),
+  canary(
     'hints-lose-their-mark',
     'After a loss, hints are on the disk without the mark that makes the next start look for them.',
     [

@@ -82,12 +82,12 @@ test('Rebuilder compares trees only if it has something of every partition', (t)
 
 test('Rebuilder reports what the other owners could not vouch for', (t) => {
   const cases = [
-    ['fsync', [], ['complete']],
-    ['fsync', [B], ['majority 0,1', 'complete']],
+    ['fsync', [], ['recorded', 'complete']],
+    ['fsync', [B], ['majority 0,1', 'recorded', 'complete']],
     ['fsync', [B, C], []],
-    ['memory', [B], ['complete']],
-    ['memory', [B, C], ['unsynced 0,1', 'complete']],
-    ['buffered', [B, C], ['complete']],
+    ['memory', [B], ['recorded', 'complete']],
+    ['memory', [B, C], ['unsynced 0,1', 'recorded', 'complete']],
+    ['buffered', [B, C], ['recorded', 'complete']],
   ] as const
   for (const [durability, doubted, expected] of cases) {
     const { compare, saved, way } = rebuilding(INCOMPLETE, LOST_TAIL, { durability })

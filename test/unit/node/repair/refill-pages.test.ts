@@ -1,5 +1,6 @@
 import test from 'ava'
 import { ReplicaStatus } from '../../../../src/wire/messages.js'
+import type { SimHost } from '../../../sim/host.js'
 import { ScriptedCluster } from '../scripted-cluster.js'
 
 const PARTITIONS = 8
@@ -97,4 +98,24 @@ test('a refilled node does not count while it has heard only one of two other ow
   cluster.settle()
   cluster.kill([away])
   t.true(cluster.has(wiped, 'key', 2))
+})
+
+test('a node that has been refilled still counts after its next start', (t) => {
+  for (const loss of ['database', 'directory', 'side file']) {
+    const cluster = ScriptedCluster.formed(3, { n: 2, partitions: PARTITIONS })
+    const [host] = cluster.hosts as [SimHost]
+    cluster.write(host, 'put', 'key', 2)
+    cluster.wait(3_000)
+    cluster.kill([host])
+    if (loss === 'database') host.disk.loseDatabase()
+    else if (loss === 'directory') host.disk.wipe()
+    else host.disk.slots = [undefined, undefined]
+    cluster.start([host])
+    cluster.settle()
+    cluster.wait(1_000)
+    cluster.kill(cluster.hosts)
+    cluster.start([host])
+    cluster.wait(1_000)
+    t.notRegex(host.node!.unsettled().join(), /refill/, loss)
+  }
 })
