@@ -159,6 +159,8 @@ export class MembershipService implements Service {
     this.#connect()
     if (membership.hasLeft) this.#beginLeaving()
     if (membership.ring.members.length > 1) guard.sharedWithOthers()
+    // The answer to a join may hold this node's facts as they are, and then no further state is adopted.
+    if (freshlyJoined) this.#noteSavedLoss()
     if (freshlyJoined || this.#isAlone) this.#run((out) => membership.confirm(out))
   }
 
@@ -362,9 +364,7 @@ export class MembershipService implements Service {
     const { membership, log, guard } = this.#deps
     this.#connect()
     this.versions.adopted()
-    const own = membership.state.facts.find(({ id }) => id === membership.self)
-    // The loss is now saved in this node's facts, so the guard can stop reporting it.
-    if (own?.incomplete === true) guard.lossRecorded()
+    this.#noteSavedLoss()
     if (removed(membership.state).includes(membership.self)) {
       // A cancel that comes too late ends in a removal.
       if (membership.hasLeft) this.#deps.fatal({ kind: 'left', message: LEFT })
@@ -378,6 +378,13 @@ export class MembershipService implements Service {
     this.#run((out) => this.#sponsor.adopted(out))
     this.#deps.adopted(ringChanged)
     this.changes.adopted()
+  }
+
+  /** Once a loss is saved in this node's facts, the guard stops reporting it. A later start then resumes the refill. */
+  #noteSavedLoss(): void {
+    const { membership, guard } = this.#deps
+    const own = membership.state.facts.find(({ id }) => id === membership.self)
+    if (own?.incomplete === true) guard.lossRecorded()
   }
 
   /** This node has left. It must not exit before a peer knows, or the others would wait for it for ever. */

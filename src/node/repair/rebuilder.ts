@@ -366,7 +366,7 @@ export class Rebuilder implements Service {
       this.#onlyCrashed.clear()
       this.#saveCopies()
       this.#saveProgress(undefined)
-      // A short refill may end without any change of the membership, which otherwise does this.
+      // A short refill may end before its node's facts were ever saved as incomplete.
       this.#deps.guard.lossRecorded()
       this.#deps.log.info('rebuild-complete')
       this.#deps.completed()

@@ -1,8 +1,19 @@
 /** Bugs that the product had, and that show in one seed of hundreds at most. A test plays each directly. */
 import type { Canary, Patch } from './canary.js'
 
-function canary(name: string, description: string, [file, title]: [string, string], patch: Patch): Canary {
-  return { name, description, test: { file: `unit/${file}`, title }, patches: [patch] }
+function canary(
+  name: string,
+  description: string,
+  [file, title]: [string, string],
+  ...patches: Patch[]
+): Canary {
+  return { name, description, test: { file: `unit/${file}`, title }, patches }
+}
+
+const JOIN_RECORDS_NO_LOSS = {
+  file: 'src/node/membership/membership-service.js',
+  find: 'if (freshlyJoined)\n            this.#noteSavedLoss();',
+  replace: '',
 }
 
 export const RARE_CANARIES: readonly Canary[] = [
@@ -633,6 +644,13 @@ export const RARE_CANARIES: readonly Canary[] = [
     'A node whose short refill has ended takes its data for lost again at its next start.',
     ['node/repair/refill-pages', 'a node that has been refilled still counts after its next start'],
     { file: 'src/node/repair/rebuilder.js', find: 'this.#deps.guard.lossRecorded();', replace: '' },
+    JOIN_RECORDS_NO_LOSS,
+  ),
+  canary(
+    'refill-begins-anew',
+    'A node that has lost its database fetches all rows again after each restart during its refill.',
+    ['node/repair/refill-pages', 'a refill that is interrupted does not fetch its finished partitions again'],
+    JOIN_RECORDS_NO_LOSS,
   ),
   canary(
     'hints-lose-their-mark',

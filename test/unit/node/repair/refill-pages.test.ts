@@ -4,6 +4,13 @@ import type { SimHost } from '../../../sim/host.js'
 import { ScriptedCluster } from '../scripted-cluster.js'
 
 const PARTITIONS = 8
+const LOSSES: Record<string, (host: SimHost) => void> = {
+  database: ({ disk }) => disk.loseDatabase(),
+  directory: ({ disk }) => disk.wipe(),
+  'side file': ({ disk }) => {
+    disk.slots = [undefined, undefined]
+  },
+}
 
 test('a refill passes over the partitions that its node does not hold', (t) => {
   const cluster = ScriptedCluster.formed(4, { n: 2, partitions: PARTITIONS, transferRate: 1_024_000 })
@@ -53,31 +60,33 @@ test('a refill gets each row once', (t) => {
 })
 
 test('a refill that is interrupted does not fetch its finished partitions again', (t) => {
-  const cluster = ScriptedCluster.formed(3, { n: 3, partitions: PARTITIONS, transferRate: 80_000 })
-  const [first, wiped] = [cluster.hosts[0]!, cluster.hosts[2]!]
-  const keys = Array.from({ length: 200 }, (_, number) => `${number}`.padEnd(1_000, '.'))
-  for (const key of keys) cluster.write(first, 'put', key)
-  cluster.settle()
-  let [rows, most] = [0, 0.75 * keys.length]
-  cluster.filter((message) => {
-    if (message.type !== 'rangeRows') return false
-    if (rows >= most) return true
-    rows += message.rows.length
-    return false
-  })
-  cluster.kill([wiped])
-  wiped.disk.wipe()
-  cluster.start([wiped])
-  cluster.until('most rows have arrived', () => rows >= most)
-  cluster.wait(3_000)
-  t.true(rows < keys.length)
-  most = Number.POSITIVE_INFINITY
-  cluster.kill([wiped])
-  cluster.start([wiped])
-  cluster.settle()
+  for (const loss of ['database', 'directory']) {
+    const cluster = ScriptedCluster.formed(3, { n: 3, partitions: PARTITIONS, transferRate: 80_000 })
+    const [first, wiped] = [cluster.hosts[0]!, cluster.hosts[2]!]
+    const keys = Array.from({ length: 200 }, (_, number) => `${number}`.padEnd(1_000, '.'))
+    for (const key of keys) cluster.write(first, 'put', key)
+    cluster.settle()
+    let [rows, most] = [0, 0.75 * keys.length]
+    cluster.filter((message) => {
+      if (message.type !== 'rangeRows') return false
+      if (rows >= most) return true
+      rows += message.rows.length
+      return false
+    })
+    cluster.kill([wiped])
+    LOSSES[loss]!(wiped)
+    cluster.start([wiped])
+    cluster.until('most rows have arrived', () => rows >= most)
+    cluster.wait(3_000)
+    t.true(rows < keys.length)
+    most = Number.POSITIVE_INFINITY
+    cluster.kill([wiped])
+    cluster.start([wiped])
+    cluster.settle()
 
-  t.true(rows < 1.3 * keys.length, `${rows} rows were sent`)
-  t.true(keys.every((key) => cluster.has(wiped, key) === true))
+    t.true(rows < 1.3 * keys.length, `${rows} rows were sent after the loss of the ${loss}`)
+    t.true(keys.every((key) => cluster.has(wiped, key) === true))
+  }
 })
 
 test('a refilled node does not count while it has heard only one of two other owners', (t) => {
@@ -101,15 +110,13 @@ test('a refilled node does not count while it has heard only one of two other ow
 })
 
 test('a node that has been refilled still counts after its next start', (t) => {
-  for (const loss of ['database', 'directory', 'side file']) {
+  for (const [loss, lose] of Object.entries(LOSSES)) {
     const cluster = ScriptedCluster.formed(3, { n: 2, partitions: PARTITIONS })
     const [host] = cluster.hosts as [SimHost]
     cluster.write(host, 'put', 'key', 2)
     cluster.wait(3_000)
     cluster.kill([host])
-    if (loss === 'database') host.disk.loseDatabase()
-    else if (loss === 'directory') host.disk.wipe()
-    else host.disk.slots = [undefined, undefined]
+    lose(host)
     cluster.start([host])
     cluster.settle()
     cluster.wait(1_000)
