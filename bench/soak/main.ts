@@ -32,15 +32,16 @@ const given = options({
 
 /** The second and the third node in turn, until it is over. */
 async function restart(cluster: Cluster, everyMs: number, over: AbortSignal) {
-  let kills = 0
+  const kills: { readonly fromMs: number; readonly toMs: number }[] = []
   for (let count = 0; ; count++) {
     await sleep(everyMs, undefined, { signal: over }).catch(() => {})
     if (over.aborted) return { restarts: count, kills }
     const number = 1 + (count % 2)
     if (count % 4 < 2) await cluster.stopNode(number)
     else {
+      const fromMs = Date.now()
       await cluster.killNode(number)
-      kills++
+      kills.push({ fromMs, toMs: Date.now() })
     }
     await cluster.startNode(number)
   }
@@ -77,11 +78,15 @@ async function soak(cluster: Cluster, durationMs: number, restartMs: number): Pr
   await Promise.all(workers.map((worker) => worker.check()))
 
   const calls = workers.reduce((sum, worker) => sum + worker.calls, 0)
-  const inDoubt = workers.reduce((sum, one) => sum + (one instanceof Shop ? one.numbersInDoubt : 0), 0)
+  const doubts = workers.flatMap((worker) => (worker instanceof Shop ? worker.doubts : []))
   const faults = [...workers.flatMap((worker) => worker.faults), ...growth.faults()]
-  if (inDoubt > kills * workers.length) faults.push('more updates are in doubt than kills can explain')
-  console.log(`${durationMs / 60_000} min, ${restarts} restarts, ${calls} calls`)
-  console.log(`updates of the shared document that ended in doubt: ${inDoubt}`)
+  for (const { fromMs, toMs } of doubts)
+    if (!kills.some((kill) => kill.fromMs <= toMs && fromMs <= kill.toMs))
+      faults.push(
+        `${new Date(fromMs).toISOString()} an update ended in doubt, and no node was killed meanwhile`,
+      )
+  console.log(`${durationMs / 60_000} min, ${restarts} restarts (${kills.length} by a kill), ${calls} calls`)
+  console.log(`updates of the shared document that ended in doubt: ${doubts.length}`)
   for (const line of growth.lines()) console.log(line)
   for (const fault of faults.slice(0, 20)) console.log(`✘ ${fault}`)
   console.log(faults.length === 0 ? 'nothing failed, is missing or grows' : `${faults.length} faults`)

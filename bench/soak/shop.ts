@@ -29,8 +29,8 @@ export async function createIndexes(db: Client): Promise<void> {
 }
 
 export class Shop extends Worker<Order> {
-  /** Updates of the order number that a kill has left in doubt. */
-  numbersInDoubt = 0
+  /** When the updates of the order number ran that ended in doubt. Only a kill may cause that. */
+  readonly doubts: { readonly fromMs: number; readonly toMs: number }[] = []
   readonly #group = `tenant-${this.number}/`
 
   protected override drawKey(): string {
@@ -66,11 +66,12 @@ export class Shop extends Worker<Order> {
    * attempt may still arrive. A gap in the numbers does no harm, so the shop draws once more.
    */
   async #drawNumber(db: Client): Promise<number> {
+    const fromMs = Date.now()
     try {
       return await this.#nextNumber(db)
     } catch (error) {
-      if (!(error instanceof RotundaError && error.message.includes('has changed since'))) throw error
-      this.numbersInDoubt++
+      if (!isOvertaken(error)) throw error
+      this.doubts.push({ fromMs, toMs: Date.now() })
       return this.#nextNumber(db)
     }
   }
@@ -87,6 +88,11 @@ export class Shop extends Worker<Order> {
     if (orderedNumbers.size > REMEMBERED_NUMBERS) orderedNumbers.delete(oldest!)
     return value.last
   }
+}
+
+function isOvertaken(error: unknown): boolean {
+  if (!(error instanceof RotundaError && error.isIndeterminate)) return false
+  return error.code === 'STALE_READ' || isOvertaken(error.cause)
 }
 
 function drawStatus(): string {
