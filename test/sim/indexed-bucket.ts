@@ -10,7 +10,7 @@ import type { Change } from '../../src/protocol/documents/change.js'
 import { versionsOf } from '../../src/server/values.js'
 import { bucketIn, Caller, type ClientWorld } from './caller.js'
 import { ATOMIC_BUCKET } from './check/atomic-check.js'
-import { readable } from './check/copies.js'
+import { isBeyondRepair } from './check/copies.js'
 import { INDEXED, IndexCheck, type State, shortened, type Term, type Value } from './check/index-check.js'
 import { ANY } from './check/linearizability.js'
 import { engineKeyIn, spreadOf } from './check/spread.js'
@@ -145,12 +145,10 @@ export class IndexedBucket {
     )
   }
 
-  /** A damaged row stays unreadable if no other node has its key (docs/storage.md). With two owners, reads then fail. */
+  /** With two owners, a quorum needs the one whose row is damaged. */
   #isUnreadable(key: string): boolean {
     const { hosts, n } = this.#deps.world
-    const engineKey = engineKeyIn({ bucket: this.stored, key: Buffer.from(key) })
-    const isDamaged = hosts.some(({ disk }) => disk.damaged.has(engineKey))
-    return n < 3 && isDamaged && !hosts.some((host) => readable(host, engineKey))
+    return n < 3 && isBeyondRepair(hosts, engineKeyIn({ bucket: this.stored, key: Buffer.from(key) }))
   }
 
   /** Through any node. The outcome is undefined if no answer came. */

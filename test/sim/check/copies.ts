@@ -225,6 +225,13 @@ export function readable({ disk }: SimHost, engineKey: string): Uint8Array | und
   return disk.damaged.has(engineKey) ? undefined : disk.get(engineKey)
 }
 
+/** True if the row is damaged on some host and readable on none. It stays so until its key is written again. */
+export function isBeyondRepair(hosts: readonly SimHost[], engineKey: string): boolean {
+  return (
+    hosts.some(({ disk }) => disk.damaged.has(engineKey)) && !hosts.some((host) => readable(host, engineKey))
+  )
+}
+
 /** The row within the record of a fallback. */
 export function hintedRow(record: Uint8Array | undefined): Uint8Array | undefined {
   const row = record && readFallback(record).row

@@ -8,7 +8,7 @@
 import { filedTerms } from '../../../src/protocol/indexes/extract.js'
 import type { SimHost } from '../host.js'
 import { readRow } from '../object-reader.js'
-import type { Copies } from './copies.js'
+import { type Copies, isBeyondRepair, isOwner } from './copies.js'
 import type { Excuse } from './excuses.js'
 import { rowNameOf } from './row-book.js'
 import { type Spread, whyMayMiss } from './spread.js'
@@ -242,12 +242,13 @@ function sortable(term: Term): string {
 
 /**
  * Where the entries on a disk are not those of its rows under these fields, in words. The product extracts the terms:
- * whether those are the right ones, the pages show.
+ * whether those are the right ones, the pages show. Given all `hosts`, it asks for no entries of rows that no build can read.
  */
 export function entryFaults(
   host: SimHost,
   fields: readonly Field[],
   groupedFields: readonly Field[] = [],
+  hosts?: readonly SimHost[],
 ): string[] {
   const { name, disk } = host
   const surplus = new Map<string, number>()
@@ -258,8 +259,11 @@ export function entryFaults(
     const key = isIndexed(engineKey) ? rowNameOf(engineKey)?.key : undefined
     if (key === undefined) continue
     const paths = fields.concat(key.includes('/') ? groupedFields : []).map((field) => field.split('.'))
-    // A row that is still damaged was left behind by a move, or no other owner has its key. No build can read it.
-    const isUnreadable = disk.damaged.has(engineKey)
+    // No repair comes for a damaged row that a move has left behind, or whose key no other node has.
+    const isUnreadable =
+      hosts !== undefined &&
+      disk.damaged.has(engineKey) &&
+      (!isOwner(host, host.node?.ring(), engineKey) || isBeyondRepair(hosts, engineKey))
     for (const [at, terms] of filedTerms(readRow(disk.get(engineKey)!).objectBytes, paths).entries())
       for (const term of terms) {
         const position = positionOf(term, key, at >= fields.length)

@@ -7,7 +7,7 @@ import type { Change } from '../../../src/protocol/documents/change.js'
 import { versionsOf } from '../../../src/server/values.js'
 import { WIRE_OF_DOCUMENT_CONDITIONS, WIRE_OF_DOCUMENT_REMOVALS } from '../../../src/wire/versions.js'
 import { Caller, type ClientWorld } from '../caller.js'
-import { readable } from '../check/copies.js'
+import { isBeyondRepair, readable } from '../check/copies.js'
 import {
   DOCUMENTS,
   DocumentCheck,
@@ -146,8 +146,8 @@ export class DocumentScenario {
       const { key } = document
       const agree = () => new Set(this.#objectsOf(key)).size <= 1
       // A damaged row that no replica can restore stays unreadable, and its owner cannot answer.
-      const isLost = () => this.#objectsOf(key).length === 0 && this.#isDamaged(key)
-      const read = (done: (isOk: boolean) => void) => this.#read(document, isLost() ? 'quorum' : 'all', done)
+      const read = (done: (isOk: boolean) => void) =>
+        this.#read(document, this.#isLost(key) ? 'quorum' : 'all', done)
       if (!until(`the replicas of ${key} still differ`, agree) || !insist('a read', read)) return false
       // Through a fallback that still suspects the owners, a sloppy delete would find nothing to remove.
       if (!insist('a delete', (done) => this.#delete(document, { w: 'all', sloppy: false }, done)))
@@ -167,9 +167,11 @@ export class DocumentScenario {
     })
   }
 
-  #isDamaged(key: string): boolean {
+  #isLost(key: string): boolean {
+    const { hosts } = this.#deps.world
     const isOwn = (name: string) => isDocumentRow(name) && rowNameOf(name)?.key === key
-    return this.#deps.world.hosts.some(({ disk }) => [...disk.damaged.keys()].some(isOwn))
+    const damaged = hosts.flatMap(({ disk }) => [...disk.damaged.keys()]).filter(isOwn)
+    return damaged.some((name) => isBeyondRepair(hosts, name))
   }
 
   #objectsOf(key: string): string[] {

@@ -81,7 +81,7 @@ export class IndexScenario {
     const { world } = this.#deps
     if (world.config.unbudgeted) return
     const faults = (fields: readonly Field[], grouped?: readonly Field[]) =>
-      world.hosts.flatMap((host) => entryFaults(host, fields, grouped))
+      world.hosts.flatMap((host) => entryFaults(host, fields, grouped, world.hosts))
     const keys = this.#buckets.flatMap((bucket) =>
       [...bucket.check.states.keys()].map((key) => ({ bucket, key })),
     )
