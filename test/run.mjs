@@ -38,8 +38,10 @@ const QUICK = [
  */
 const BUSY =
   /^(browser|buffered|cores|engines|hung-disk|kubernetes|many-clients|memory|mysql-servers|page|paused|real-files|slices|storage-.*|tls|transfer-rate|web-pages)\./
+/** More starve each other on a slow host, until nodes suspect their peers and calls time out. */
+const WAITING_AT_ONCE = 4
 /** Clients of the full run never pause (test/full-run.ts), so fewer files fill two cores. */
-const [WAITING_AT_ONCE, OTHERS_AT_ONCE] = isFull ? [4, 2] : [5, 3]
+const OTHERS_AT_ONCE = isFull ? 2 : 3
 
 /** These are long, and late in the alphabet. Begun last, they would run alone while a core is idle. */
 const BEGUN_FIRST = /\/(upgrade|watch-protocol|simulation)\.test\.js$/

@@ -276,7 +276,10 @@ test.serial(
     )
     succeeds(t, await command('restore', made, node))
     await http('PUT', kv(node.url, 'copy', 'many'), { body: 'to be replaced' })
-    succeeds(t, await command('restore', made, node, '--bucket', BUCKET, '--into', 'copy', '--overwrite'))
+    const copy = () => command('restore', made, node, '--bucket', BUCKET, '--into', 'copy', '--overwrite')
+    const copied = await copy()
+    // On a busy machine the huge row can hold a node up until the other suspects it. The command says to run it again.
+    succeeds(t, copied.stderr.includes('QUORUM_UNMET') ? await copy() : copied)
     succeeds(t, await command('backup', taken, node))
     const content = await contentOf(taken)
     for (const { rowKey, object } of rows) t.true(content.get(rowKey.toString('latin1'))?.equals(object))

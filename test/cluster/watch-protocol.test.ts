@@ -414,12 +414,14 @@ test.serial('one large value for many stalled streams leaves room for requests',
   for (const socket of stalled)
     socket.write('GET /v1/kv/o/k HTTP/1.1\r\nHost: localhost\r\nAccept: text/event-stream\r\n\r\n')
   await until('all have begun', async () => (await metric(node, 'watches')) === stalled.length)
-  // Filling the sockets takes seconds on a busy machine, and all nodes share this process.
-  for (const letter of 'wxyz')
-    await bucket('o').put('k', letter.repeat(1_000_000), { context: null, timeoutMs: 60_000 })
-  const told = await watch(t, { bucket: 'o', key: 'other' })
+  const fill = async () => {
+    for (const letter of 'wxyz')
+      await bucket('o').put('k', letter.repeat(1_000_000), { context: null, timeoutMs: 60_000 })
+  }
   const heldMiB = async () => (await metric(node, 'http_response_bytes_in_flight')) / 2 ** 20
-  await until('the sockets are full', async () => (await heldMiB()) > 128)
+  // Side by side: on a busy machine the puts take so long that the node has ended the stalled streams by then.
+  await Promise.all([fill(), until('the sockets are full', async () => (await heldMiB()) > 128, 120_000)])
+  const told = await watch(t, { bucket: 'o', key: 'other' })
   await turns(500)
   t.true((await heldMiB()) < 210)
   t.like(await told.socket.ask({ id: 8, op: 'get', bucket: 'o', key: 'k' }), { status: 'siblings' })

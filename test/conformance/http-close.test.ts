@@ -57,6 +57,8 @@ test('what comes after that moment is refused with its reason', async (t) => {
   await untilWaiting(server)
   const closed = server.close()
   await new Promise((resolve) => setTimeout(resolve, limits.closeDrainMs + 50))
+  // The server first reads what has arrived. On a busy machine its timer and this one fire in the same turn.
+  await untilRead()
   busy.write(GET)
   await untilRead()
   server.database.resume()

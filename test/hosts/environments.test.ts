@@ -54,7 +54,8 @@ test('calls are answered under fake timers, with the Uint8Array of another realm
   t.deepEqual(await runNode(folder, '--no-warnings', 'app.mjs'), { ending: 0, output: 'answered\n' })
 })
 
-test('values of another realm are stored and merged like our own', async (t) => {
+// This and the next are serial. The cluster shares its thread with all tests, and compiling or staging holds it for seconds.
+test.serial('values of another realm are stored and merged like our own', async (t) => {
   const foreign = runInNewContext('({ at: new Date(5), map: new Map([[1, new Set([2])]]) })')
   const own = { map: new Map([[1, new Set([2])]]), at: new Date(5) }
   const bucket = cluster.bucket('realms', { codec: 'msgpack' })
@@ -63,24 +64,26 @@ test('values of another realm are stored and merged like our own', async (t) => 
   t.is(union([[foreign], [own]]).length, 1)
 })
 
-test('a sandbox that loads only CommonJS, like that of Jest, gets values of its own realm', async (t) => {
-  const parsingContext = createContext({ process, URL })
-  const requireFrom =
-    (parent: string) =>
-    (name: string): unknown => {
-      if (isBuiltin(name)) return process.getBuiltinModule(name)
-      const file = createRequire(parent).resolve(name)
-      const module = { exports: {}, require: requireFrom(file) }
-      const load = compileFunction(
-        readFileSync(file, 'utf8'),
-        ['module', 'exports', 'require', '__filename'],
-        { parsingContext },
-      )
-      load(module, module.exports, module.require, file)
-      return module.exports
-    }
-  parsingContext.require = requireFrom(import.meta.filename)
-  const program = `(async () => {
+test.serial(
+  'a sandbox that loads only CommonJS, like that of Jest, gets values of its own realm',
+  async (t) => {
+    const parsingContext = createContext({ process, URL })
+    const requireFrom =
+      (parent: string) =>
+      (name: string): unknown => {
+        if (isBuiltin(name)) return process.getBuiltinModule(name)
+        const file = createRequire(parent).resolve(name)
+        const module = { exports: {}, require: requireFrom(file) }
+        const load = compileFunction(
+          readFileSync(file, 'utf8'),
+          ['module', 'exports', 'require', '__filename'],
+          { parsingContext },
+        )
+        load(module, module.exports, module.require, file)
+        return module.exports
+      }
+    parsingContext.require = requireFrom(import.meta.filename)
+    const program = `(async () => {
     const node = await require('rotunda').startNode({ name: 'a', engine: 'memory', listen: '127.0.0.1:0', peerListen: '127.0.0.1:0' })
     const db = await require('rotunda/client').connect(node.url)
     await db.bucket('b').set('k', [1])
@@ -89,8 +92,9 @@ test('a sandbox that loads only CommonJS, like that of Jest, gets values of its 
     await node.stop()
     return reads.every(({ value }) => value instanceof Array)
   })()`
-  t.true(await runInContext(program, parsingContext))
-})
+    t.true(await runInContext(program, parsingContext))
+  },
+)
 
 test('a CommonJS file finds the types with node16', async (t) => {
   const folder = application(t, { 'app.cts': TYPED_PROGRAM })
