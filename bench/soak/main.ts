@@ -18,6 +18,8 @@ const CACHE = '128MiB'
 const FILL_VALUES = 6_400
 const FILL_VALUE_BYTES = 64 * 1024
 const FILL_AT_ONCE = 16
+/** An update that a kill leaves in doubt ends this soon after it, well before its deadline. */
+const DOUBT_MS = 5_000
 
 const given = options({
   minutes: option.real(60, 'how long', 0.01, 30_000),
@@ -81,10 +83,8 @@ async function soak(cluster: Cluster, durationMs: number, restartMs: number): Pr
   const doubts = workers.flatMap((worker) => (worker instanceof Shop ? worker.doubts : []))
   const faults = [...workers.flatMap((worker) => worker.faults), ...growth.faults()]
   for (const { fromMs, toMs } of doubts)
-    if (!kills.some((kill) => kill.fromMs <= toMs && fromMs <= kill.toMs))
-      faults.push(
-        `${new Date(fromMs).toISOString()} an update ended in doubt, and no node was killed meanwhile`,
-      )
+    if (!kills.some((kill) => kill.fromMs <= toMs && fromMs <= kill.toMs && toMs <= kill.toMs + DOUBT_MS))
+      faults.push(`${new Date(fromMs).toISOString()} an update ended in doubt, and no kill explains it`)
   console.log(`${durationMs / 60_000} min, ${restarts} restarts (${kills.length} by a kill), ${calls} calls`)
   console.log(`updates of the shared document that ended in doubt: ${doubts.length}`)
   for (const line of growth.lines()) console.log(line)

@@ -70,7 +70,7 @@ export class Shop extends Worker<Order> {
     try {
       return await this.#nextNumber(db)
     } catch (error) {
-      if (!isOvertaken(error)) throw error
+      if (!(error instanceof RotundaError && error.isIndeterminate)) throw error
       this.doubts.push({ fromMs, toMs: Date.now() })
       return this.#nextNumber(db)
     }
@@ -88,11 +88,6 @@ export class Shop extends Worker<Order> {
     if (orderedNumbers.size > REMEMBERED_NUMBERS) orderedNumbers.delete(oldest!)
     return value.last
   }
-}
-
-function isOvertaken(error: unknown): boolean {
-  if (!(error instanceof RotundaError && error.isIndeterminate)) return false
-  return error.code === 'STALE_READ' || isOvertaken(error.cause)
 }
 
 function drawStatus(): string {
