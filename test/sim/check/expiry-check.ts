@@ -32,6 +32,15 @@ export function isExpiring(engineKey: string): boolean {
   return engineKey.includes(SESSIONS) || engineKey.includes(CACHE)
 }
 
+interface Touch {
+  readonly expiryMs: number
+  /** The value had to end after this time for the touch to count (`promisesFrom`). */
+  readonly clockMs: number
+  readonly sentMs: number
+  /** It was sloppy while N was 1. */
+  readonly isOnOneFallback: boolean
+}
+
 export interface Value {
   readonly name: string
   readonly expiryMs: number
@@ -45,8 +54,8 @@ export interface Value {
   spread?: Spread | undefined
   /** In virtual time. */
   readonly begunMs: number
-  /** Acknowledged ones, each with the time after which the value had to end for it to count (`promisesFrom`). */
-  readonly touches: { readonly expiryMs: number; readonly clockMs: number; readonly sentMs: number }[]
+  /** Acknowledged ones. */
+  readonly touches: Touch[]
   mayBeReplaced: boolean
   isReplaced: boolean
   /** A disk has removed it as expired. */
@@ -178,7 +187,7 @@ export class ExpiryCheck {
       if (kept.has(value) || value.mayBeReplaced || value.hasExpired) continue
       // A former owner gets no touches. It removes its copy when the value has ended on the owners.
       const missed = isOwner(host, host.node?.ring(), engineKey) ? [] : value.touches
-      const touched = (endMs: number, touch: Value['touches'][number]) =>
+      const touched = (endMs: number, touch: Touch) =>
         touch.clockMs < endMs ? Math.max(endMs, touch.expiryMs) : endMs
       this.#expired(host, value, missed.reduce(touched, expiryMs))
     }
@@ -271,7 +280,11 @@ export class ExpiryCheck {
       this.#broken(`${host.name} removed ${value.name}, which has not ended on ${behind.name}`)
     // A clock that was set back can touch what all clocks had seen ended. That promises nothing.
     const later = value.touches.filter((touch) => touch.expiryMs > expiryMs && touch.clockMs < expiryMs)
-    if (later.some(({ sentMs }) => !this.#world.copies.mayHaveLostWrite(sentMs)))
+    // With a higher N, a round may leave out the one member that has such a touch.
+    const mayLeaveOut = (host.node?.ring().n ?? 1) > 1
+    const mayBeLost = ({ sentMs, isOnOneFallback }: Touch) =>
+      (isOnOneFallback && mayLeaveOut) || this.#world.copies.mayHaveLostWrite(sentMs)
+    if (!later.every(mayBeLost))
       this.#broken(`${host.name} removed ${value.name} without an acknowledged touch`)
   }
 

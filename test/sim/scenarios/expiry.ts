@@ -245,6 +245,7 @@ export class ExpiryScenario {
     const expiryMs = host.timeMs() + this.#prng.pick(TTLS_MS)
     const judge = this.#check.reading(session)
     const sentMs = world.timeline.nowMs
+    const hasOneOwner = host.node?.ring().n === 1
     session.touchEnds.add(expiryMs)
     this.#write(turn, { kind: 'touch', expiryMs, returnObject: true }, (written, wallMs) => {
       for (const [value, shownExpiryMs] of judge(
@@ -255,7 +256,13 @@ export class ExpiryScenario {
         counters.count('touches acknowledged')
         if (shownExpiryMs < expiryMs)
           violations.add('expiry', `a touch has not raised the end of ${value.name}`)
-        value.touches.push({ expiryMs: shownExpiryMs, clockMs: this.#check.promisesFrom(), sentMs })
+        const isOnOneFallback = hasOneOwner && written.sloppy === true
+        value.touches.push({
+          expiryMs: shownExpiryMs,
+          clockMs: this.#check.promisesFrom(),
+          sentMs,
+          isOnOneFallback,
+        })
         this.#promise(turn, written, value, shownExpiryMs)
       }
     })
