@@ -708,7 +708,7 @@ export class RotundaNode implements Database {
   #listen(done: () => void): void {
     const { network } = this.#ports
     if (this.#networkUp) {
-      for (const peer of this.#strangers) network.drop(peer, 'joined under another name')
+      for (const peer of this.#strangers) network.drop(peer, 'this node has joined, and connects again')
       this.#strangers.clear()
       done()
       return

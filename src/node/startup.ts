@@ -323,6 +323,8 @@ export class Startup {
       this.#ports.log.warn('rebuilding', {
         reason: `the directory lost ${forgotOthers ? 'its members' : report.lost}`,
       })
+    else if (freshlyJoined && before?.incomplete === true)
+      this.#ports.log.warn('rebuilding', { reason: 'this member has come back with an empty directory' })
     const { partitions } = tableOf(state.birth, state.changes)
     const earlier = this.#remembersStarts ? decodeStarts(this.#records.get(RECORDS.starts)) : []
     const starts = [...earlier, own].slice(-limits.startsRemembered)

@@ -143,6 +143,8 @@ test.serial('siblings, documents, expiries and atomic keys come back with a memb
   t.true(name.value === 'alice' && name.version! > version!)
 
   await db.bucket('copy').set('lasting', 'its own')
+  const { said } = await run('restore', backups, '--bucket', 'b', '--into', 'copy', '--dry-run')
+  t.regex(said, /^The copy would add 4 keys to copy, and change 0 there$/m)
   t.like(await restore('--bucket', 'b', '--into', 'copy'), {
     returned: 4,
     newer: 1,

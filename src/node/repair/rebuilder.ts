@@ -114,7 +114,8 @@ export class Rebuilder implements Service {
     if (own.incomplete) this.#saveCopies()
     else if (report.lost !== 'nothing' && !freshlyJoined) this.#lostAlone()
     // A node that has forgotten its peers must learn the membership first.
-    if (own.incomplete && !forgotOthers) this.#begin(progress)
+    const wasUnderWay = report.lost === 'nothing' && !freshlyJoined
+    if (own.incomplete && !forgotOthers) this.#begin(progress, wasUnderWay)
   }
 
   get isBusy(): boolean {
@@ -184,7 +185,7 @@ export class Rebuilder implements Service {
     if (own.incomplete && (ringChanged || (isFirstUse && this.isBusy))) this.#begin(undefined)
   }
 
-  #begin(progress: Uint8Array | undefined): void {
+  #begin(progress: Uint8Array | undefined, resumed = false): void {
     const { membership, log, mayCompare } = this.#deps
     const { ring, self } = membership
     const gone = removed(membership.state)
@@ -193,7 +194,6 @@ export class Rebuilder implements Service {
     const { copies } = this
     copies.resize(ring.partitions)
     this.#saveCopies()
-    const resumed = progress !== undefined
     this.#begun++
     this.#refill = undefined
     if (this.#byTrees && mayCompare()) this.#compareTrees()
@@ -203,7 +203,7 @@ export class Rebuilder implements Service {
       this.#savedCovered = decodeCovered(progress)
       this.#copyBy(new Rebuild(task, this.#savedCovered))
       // The progress of an earlier refill says nothing about what has been lost since.
-      if (!resumed) this.#saveProgress(undefined)
+      if (progress === undefined) this.#saveProgress(undefined)
     }
     const by = this.#refill === undefined ? 'scans' : 'trees'
     log.info('rebuild-begun', { partitions: mine.length, by, resumed })

@@ -185,7 +185,11 @@ export class ScriptedCluster {
 
   /** The names of the hosts that have logged this event, sorted. */
   logged(event: string): string[] {
-    return [...new Set(this.#lines.filter((line) => line.event === event).map(({ node }) => node))].sort()
+    return [...new Set(this.linesOf(event).map(({ node }) => node))].sort()
+  }
+
+  linesOf(event: string): LogLine[] {
+    return this.#lines.filter((line) => line.event === event)
   }
 
   ask<Outcome>(

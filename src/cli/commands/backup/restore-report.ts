@@ -101,14 +101,15 @@ function linesOf(
       ? []
       : `${count(amount)} ${meaning}: ${[...some, ...(amount > some.length ? ['…'] : [])].join(', ')}`
   })
+  const [added, changed] = isDryRun ? ['would add', 'change'] : ['has added', 'changed']
   const buckets = [...properties.set.slice(0, 20), ...(properties.set.length > 20 ? ['…'] : [])].join(', ')
   return [
     `${keysOf(keys)} read, ${restored}${unless0(same, 'known already')}`,
     `${keysOf(differ)} ${reads}; ${stay}${unless0(notCompared, 'could not be compared')}`,
-    ...(into === undefined || isDryRun
+    ...(into === undefined
       ? []
       : [
-          `The copy has added ${keysOf(totals.returned)} to ${into}, and changed ${count(totals.changed)} there`,
+          `The copy ${added} ${keysOf(totals.returned)} to ${into}, and ${changed} ${count(totals.changed)} there`,
         ]),
     ...(undated === 0 ? [] : [`The time of deletion is unknown for ${keysOf(undated)}. ${fate}`]),
     ...(spared === 0 ? [] : [`Not pruned, because written after the restore began: ${keysOf(spared)}`]),

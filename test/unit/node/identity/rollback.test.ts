@@ -233,7 +233,7 @@ test('a member that was away during a refill causes no second one', (t) => {
   cluster.kill([n1])
   cluster.start([n1, n2])
   cluster.settle()
-  t.deepEqual(cluster.logged('rebuilding'), [])
+  t.is(cluster.linesOf('rebuilding').length, 1, 'only the start with an empty directory')
 })
 
 test('a used one-time token stays used', (t) => {

@@ -84,6 +84,11 @@ test('a refill that is interrupted does not fetch its finished partitions again'
     cluster.start([wiped])
     cluster.settle()
 
+    t.is(cluster.linesOf('rebuilding').length, 1, 'only the first start warns of a loss')
+    t.deepEqual(
+      cluster.linesOf('rebuild-begun').map(({ fields }) => fields?.resumed),
+      [false, true],
+    )
     t.true(rows < 1.3 * keys.length, `${rows} rows were sent after the loss of the ${loss}`)
     t.true(keys.every((key) => cluster.has(wiped, key) === true))
   }
