@@ -134,6 +134,12 @@ export class SimEngine implements Engine {
     })
   }
 
+  /** True while a batch with this key has not ended, as when it waits for its sync. */
+  isWriting(key: string): boolean {
+    for (const { changes } of this.#pending) if (changes.some((change) => change.key === key)) return true
+    return false
+  }
+
   /** The process died. Its unfinished writes may have been applied, in order. */
   abandon(): void {
     this.#abandoned = true

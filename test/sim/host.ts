@@ -145,6 +145,10 @@ export class SimHost {
     return this.#running?.node
   }
 
+  get engine(): Pick<SimEngine, 'isWriting'> | undefined {
+    return this.#running?.engine
+  }
+
   /** Virtual time at which this disk last lost something durable. Set it for each loss. */
   get lostSomethingAtMs(): number {
     return this.#lostSomethingAtMs

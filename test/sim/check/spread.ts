@@ -18,7 +18,7 @@ import type { Excuse } from './excuses.js'
 const NEVER = Number.POSITIVE_INFINITY
 const UNTIL_DELIVERED: readonly (Excuse | undefined)[] = ['sloppy', 'unmarked by an old release']
 
-type Cluster = Pick<World, 'allHosts' | 'copies' | 'rows' | 'timeline'>
+type Cluster = Pick<World, 'allHosts' | 'config' | 'copies' | 'rows' | 'timeline'>
 
 /** True if a row with this object has the write, or needs none. */
 export type HasWrite = (object: ReadObject | undefined) => boolean
@@ -94,6 +94,8 @@ export class Spread {
     const { copies, rows } = this.#cluster
     const host = copies.hostOf(nodeId)
     if (host === undefined || host.disk.damaged.has(this.#engineKey)) return false
+    // A node shows a row once its batch has ended. In the mode `os`, the row counts as durable before that.
+    if (host.engine?.isWriting(this.#engineKey) && this.#cluster.config.durability === 'os') return false
     return this.#hasWrite(rows.objectIn(this.#engineKey, copies.durable(host, this.#engineKey)))
   }
 
