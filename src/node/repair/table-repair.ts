@@ -88,7 +88,7 @@ export class TableRepair implements Service {
   #hasSearched = false
   #rowsDamaged: number
   #waits = false
-  /** `tablesRepaired` before the last attempt, if there was one. */
+  /** `tablesRepaired` before the last attempt, unless that failed for a cause that may pass. */
   #repairedBefore: number | undefined
   /** The members whose present refill this node has refused because of its damage. */
   readonly #refused = new Set<string>()
@@ -121,8 +121,11 @@ export class TableRepair implements Service {
     this.#repair(clock.monotonicMs())
   }
 
-  reopened({ mended: tables }: ReopenReport): void {
-    this.#answer(tables > 0 ? { status: 'ok', tables } : BEYOND_REPAIR)
+  reopened({ mended: tables, notMendedYet }: ReopenReport): void {
+    if (notMendedYet === undefined) return this.#answer(tables > 0 ? { status: 'ok', tables } : BEYOND_REPAIR)
+    this.#repairedBefore = undefined
+    const message = `The repair has stopped (${notMendedYet}). Remove that cause, and repair again.`
+    this.#answer({ status: 'error', code: 'NOT_READY', message })
   }
 
   #answer(outcome: Repaired | Failure): void {
@@ -146,7 +149,7 @@ export class TableRepair implements Service {
       return
     }
     const holdsUpRefill = [...this.#refused].some((peer) => !isCopying(peer))
-    // A failed repair is tried again only for a refill, because every attempt marks this node as having lost rows.
+    // Damage beyond repair is tried again only for a refill, because every attempt marks this node as having lost rows.
     const isHopeless = this.#repairedBefore === guard.stats.tablesRepaired && !holdsUpRefill
     if (isHopeless || nowMs < this.#nextMs) return
     this.#nextMs = nowMs + CHECK_MS
@@ -194,11 +197,11 @@ export class TableRepair implements Service {
     const storage = speaksOf(own).storage.min
     const identity = encodeIdentity({ nodeId: self, name: own.name, bootBase, storage })
     guard.write(writesBeforeRepair({ identity, membership: encoded }), (fault) => {
-      if (fault === undefined) {
+      if (fault === undefined && guard.state === 'open') {
         this.#repairedBefore = guard.stats.tablesRepaired
         guard.repair()
       } else {
-        log.warn('mending-put-off', { reason: fault.message })
+        log.warn('mending-put-off', { reason: fault?.message ?? 'the storage is fenced' })
         this.#answer(BUSY)
       }
     })

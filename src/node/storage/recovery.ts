@@ -58,6 +58,7 @@ const FIRST_PAUSE_MS = 100
 const LONGEST_PAUSE_MS = 30_000
 /** The backoff resets after this long without a fence. */
 const CALM_MS = 60_000
+const NOT_REPAIRED = { mended: 0 }
 
 export class Recovery {
   readonly #deps: RecoveryDeps
@@ -68,7 +69,7 @@ export class Recovery {
   #attempts = 0
   /** A table repair is pending. */
   #repairs = false
-  #repaired = 0
+  #repaired: Pick<ReopenReport, 'mended' | 'notMendedYet'> = NOT_REPAIRED
   #incarnation = ''
   /** The worst loss found by any attempt since the fence. Each open may destroy the evidence. */
   #lost: Lost = 'nothing'
@@ -89,7 +90,7 @@ export class Recovery {
     this.#active = true
     this.#fencedAtMs = now
     this.#repairs = reason === TABLE_REPAIR
-    this.#repaired = 0
+    this.#repaired = NOT_REPAIRED
     this.#lost = this.#repairs ? 'tail' : 'nothing'
     this.#incarnation = newIncarnation(this.#deps.random)
     if (now - this.#reopenedMs > CALM_MS) this.#attempts = 0
@@ -145,9 +146,12 @@ export class Recovery {
     this.#repairs = false
     this.#deps.engine.repair((error, mended) => {
       if (error === undefined) {
-        this.#repaired = mended.tables.length
+        this.#repaired = { mended: mended.tables.length }
         this.#deps.log.warn('storage-mended', { ...mended })
-      } else this.#deps.log.error('storage-not-mended', { reason: error.message })
+      } else {
+        if (error.kind !== 'corrupt') this.#repaired = { mended: 0, notMendedYet: error.message }
+        this.#deps.log.error('storage-not-mended', { reason: error.message })
+      }
       this.#open()
     })
   }
@@ -185,7 +189,7 @@ export class Recovery {
       if (error !== undefined) this.#retry(error)
       else if (!this.#isStopped()) {
         this.#finish(
-          { boot, incarnation, lost: worse(lost, this.#lost), failedBatch, mended: this.#repaired },
+          { boot, incarnation, lost: worse(lost, this.#lost), failedBatch, ...this.#repaired },
           commit,
         )
       }

@@ -85,6 +85,8 @@ export interface ReopenReport {
   readonly failedBatch: 'none' | 'whole' | 'absent' | 'partly'
   /** The number of damaged tables removed. The name is a field of the log event `storage-reopened`. */
   readonly mended: number
+  /** Why a table repair has failed, if the cause may pass, as a full disk does. */
+  readonly notMendedYet?: string
   readonly fencedMs: number
 }
 

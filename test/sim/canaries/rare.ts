@@ -647,6 +647,12 @@ export const RARE_CANARIES: readonly Canary[] = [
     JOIN_RECORDS_NO_LOSS,
   ),
   canary(
+    'full-disk-ends-table-repair',
+    'A table repair that has met a full disk is never tried again, so its node can neither list nor leave.',
+    ['node/repair/table-repair', 'TableRepair repeats a repair that a full disk has stopped'],
+    { file: 'src/node/storage/recovery.js', find: "error.kind !== 'corrupt'", replace: 'false' },
+  ),
+  canary(
     'refill-begins-anew',
     'A node that has lost its database fetches all rows again after each restart during its refill.',
     ['node/repair/refill-pages', 'a refill that is interrupted does not fetch its finished partitions again'],

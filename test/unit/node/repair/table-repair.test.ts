@@ -3,7 +3,10 @@ import test from 'ava'
 import { decodeIdentity } from '../../../../src/node/records.js'
 import { TableRepair } from '../../../../src/node/repair/table-repair.js'
 import type { ReopenReport } from '../../../../src/node/storage/index.js'
+import { SimEngine } from '../../../sim/engine.js'
+import type { SimHost } from '../../../sim/host.js'
 import { A, AS_IS, B, C, FakeNode, FENCED, INCOMPLETE, type Twist } from '../fake-node.js'
+import { ScriptedCluster } from '../scripted-cluster.js'
 
 function damaged(twist = AS_IS, more = {}) {
   const node = new FakeNode()
@@ -66,6 +69,28 @@ test('TableRepair pauses ever longer, and does not repeat a failed repair', (t) 
   t.false(repairsAfter(1e7))
 })
 
+test('TableRepair repeats a repair that a full disk has stopped', (t) => {
+  const cluster = ScriptedCluster.formed(3)
+  const [first, , frail] = cluster.hosts as [SimHost, SimHost, SimHost]
+  cluster.write(first, 'put', 'key', 3)
+  const { repair } = SimEngine.prototype
+  // The disk fills up just as the repair begins.
+  Object.assign(frail.engine!, {
+    repair(this: SimEngine, done: Parameters<typeof repair>[0]) {
+      frail.disk.full = cluster.logged('storage-not-mended').length === 0
+      repair.call(this, done)
+    },
+  })
+  frail.disk.damageTable(frail.disk.keys().filter((key) => key[0] === 'd'))
+  cluster.until('the repair has failed', () => {
+    cluster.has(frail, 'key')
+    return cluster.logged('storage-not-mended').length > 0
+  })
+  frail.disk.full = false
+  cluster.wait(20_000)
+  t.deepEqual([frail.node!.unsettled(), cluster.has(frail, 'key')], [[], true])
+})
+
 test('TableRepair pauses briefly again after hours without damage', (t) => {
   const { node, repairsAfter } = damaged()
   const { stats } = node.guard
@@ -122,6 +147,8 @@ test('TableRepair saves the identity first, and tells an operator how the repair
     repair.reopened({ mended } as ReopenReport)
   }
   ask()
+  repair.reopened({ mended: 0, notMendedYet: 'no space left on device' } as ReopenReport)
+  ask()
   node.tick(repair, 100)
-  t.deepEqual(answers, ['NOT_READY', 'NOT_READY', 2, 'STORAGE_DAMAGED', 'TIMEOUT'])
+  t.deepEqual(answers, ['NOT_READY', 'NOT_READY', 2, 'STORAGE_DAMAGED', 'NOT_READY', 'TIMEOUT'])
 })
