@@ -75,6 +75,7 @@ export class FinalPhase {
       () => watches === undefined || this.#checkWatchers(watches),
       () => this.#awaitHealthy(),
       () => this.#awaitIdle(),
+      () => this.#countMembers(),
       () => this.#serve(),
       () => this.#awaitHintReplay(),
       () => shared?.finish(this.#runUntil) ?? true,
@@ -106,6 +107,17 @@ export class FinalPhase {
     world.faultsAreOver()
     if (!hasWatches) this.#killDamaged()
     world.heal(this.#prng)
+  }
+
+  #countMembers(): boolean {
+    const { world } = this.#deps
+    world.replicationFactors.endsWith(this.#members())
+    return true
+  }
+
+  #members(): number {
+    const { world } = this.#deps
+    return world.hosts.filter((host) => world.isMainProcess(host)).length
   }
 
   /** They restart with a cold cache, so that damage under cached rows is noticed. */
@@ -423,7 +435,9 @@ export class FinalPhase {
     if (mayBeVoid && world.copiesRecorded.every(({ by }) => world.deadHosts.hasDied(by)))
       wanted.push(world.config.n)
     const lists = world.hosts[0]?.node?.ring().owners ?? []
-    const isWanted = wanted.some((n) => lists.every((owners) => owners.length === n))
+    const isWanted = wanted.some((n) =>
+      lists.every((owners) => owners.length === Math.min(n, this.#members())),
+    )
     if (!isWanted)
       violations.add('A4', `keys have ${lists[0]?.length} owners, and N was to be ${wanted.join(' or ')}`)
     return isWanted

@@ -7,7 +7,7 @@ import type { QuorumChoice } from '../../src/node/requests.js'
 
 export class ReplicationFactors {
   /** Each N that a seed has, without repetition. */
-  readonly #all: readonly number[]
+  #all: readonly number[]
   readonly most: number
   readonly least: number
 
@@ -15,6 +15,11 @@ export class ReplicationFactors {
     this.#all = [...new Set(all)]
     this.most = Math.max(...all)
     this.least = Math.min(...all)
+  }
+
+  /** The cluster may end with fewer members than N, as after a leave beside a removal. Each then owns every key. */
+  endsWith(members: number): void {
+    if (members < this.most) this.#all = [...new Set([...this.#all, members])]
   }
 
   /** As it was drawn, or the number of the name that is nearest below it. */

@@ -60,8 +60,6 @@ export class World {
   readonly allHosts: readonly SimHost[]
   /** Hosts that are known to be leaving. */
   readonly leaving = new Set<SimHost>()
-  /** Hosts that were told to leave, whether or not that was recorded. */
-  readonly toldToLeave = new Set<SimHost>()
   readonly deadHosts: DeadHosts
   /** The member that each replacement asks to replace. */
   readonly places = new Map<SimHost, string>()

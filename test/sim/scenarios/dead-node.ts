@@ -87,8 +87,7 @@ export class DeadNodeScenario {
   #removeMember(host: SimHost): void {
     const world = this.#world
     const staying = world.hosts.filter(
-      (one) =>
-        one !== host && world.isMainProcess(one) && !world.leaving.has(one) && !world.toldToLeave.has(one),
+      (one) => one !== host && world.isMainProcess(one) && !world.leaving.has(one),
     )
     this.#newcomer = world.reserve.at(-1)
     const ways: Way[] = [

@@ -78,6 +78,8 @@ export class JoinLeaveScenario {
   readonly #violations: Violations
   /** Hosts for which a node may have recorded a leave without saying so. A cancel that missed it does not undo it. */
   readonly #inDoubt = new Set<SimHost>()
+  /** Hosts that were told to leave, whether or not that was recorded. */
+  readonly #asked = new Set<SimHost>()
   readonly #scheduler: ScenarioScheduler
 
   constructor(world: World, prng: Prng, counters: Counters, violations: Violations) {
@@ -137,7 +139,7 @@ export class JoinLeaveScenario {
       world.isMainProcess(host) &&
       !world.cores.has(host) &&
       !world.leaving.has(host) &&
-      !world.toldToLeave.has(host) &&
+      !this.#asked.has(host) &&
       !world.deadHosts.isBeingRemoved(host)
     return world.hosts.filter(isStaying)
   }
@@ -147,8 +149,7 @@ export class JoinLeaveScenario {
     const staying = this.staying()
     const newcomer = world.reserve.at(0)
     const mayLeave = staying.length > world.n
-    const joins =
-      world.config.cancels && world.toldToLeave.size === 0 ? 0 : world.config.smallDisks ? 0.2 : 0.5
+    const joins = world.config.cancels && this.#asked.size === 0 ? 0 : world.config.smallDisks ? 0.2 : 0.5
     if (newcomer !== undefined && (!mayLeave || this.#prng.chance(joins))) this.join(newcomer)
     else if (mayLeave) this.leave(this.#prng.pick(staying))
   }
@@ -163,7 +164,7 @@ export class JoinLeaveScenario {
   /** Asked of any node, until one has recorded it. */
   leave(host: SimHost): void {
     const world = this.#world
-    world.toldToLeave.add(host)
+    this.#asked.add(host)
     if (this.#scheduler.isOver || world.leaving.has(host) || !world.hosts.includes(host)) return
     if (world.deadHosts.isBeingRemoved(host)) return
     const asked = this.#prng.pick(world.hosts)
