@@ -145,10 +145,13 @@ export class IndexedBucket {
     )
   }
 
-  /** With two owners, a quorum needs the one whose row is damaged. */
+  /** A sole owner keeps a damaged row, as does one of two if the key is atomic. Every quorum needs that owner. */
   #isUnreadable(key: string): boolean {
     const { hosts, n } = this.#deps.world
-    return n < 3 && isBeyondRepair(hosts, engineKeyIn({ bucket: this.stored, key: Buffer.from(key) }))
+    return (
+      n < (this.#isAtomic ? 3 : 2) &&
+      isBeyondRepair(hosts, engineKeyIn({ bucket: this.stored, key: Buffer.from(key) }))
+    )
   }
 
   /** Through any node. The outcome is undefined if no answer came. */

@@ -26,6 +26,7 @@ import type { LossRegister } from '../losses/loss-register.js'
 import type { Conversations } from '../peers/conversations.js'
 import type { Peers } from '../peers/peers.js'
 import { RECORDS } from '../records.js'
+import type { Replica } from '../replica/replica.js'
 import type { MessageHandlers, Service } from '../service.js'
 import type { Started } from '../startup.js'
 import type { Durability, Lost, ReopenReport, StorageGuard } from '../storage/index.js'
@@ -36,6 +37,7 @@ const ROW_DEADLINE_MS = 5000
 const ROW_RETRY_MS = 5000
 const REGISTER_RETRY_MS = 500
 const ROWS_AT_ONCE = 16
+const NO_DIGEST = new Uint8Array(0)
 /** The most keys queued for recovery. Other rows stay marked on disk and are noticed at their next read. */
 const SUSPECT_ROWS = 100_000
 
@@ -48,6 +50,7 @@ interface RebuilderDeps {
   readonly coordinator: { placement(rowKey: Uint8Array): Placement }
   readonly peers: Peers
   readonly receiver: Pick<PageReceiver, 'refillBy' | 'lost'>
+  readonly replica: Pick<Replica, 'submit'>
   readonly trees: Trees
   readonly losses: Pick<LossRegister, 'found' | 'whenSaved'>
   readonly durability: Durability
@@ -179,7 +182,9 @@ export class Rebuilder implements Service {
 
   /** Restarts the rebuild if the owners have changed, or if it began without the care that atomic keys need. */
   adopted(ringChanged: boolean): void {
-    const { state, own } = this.#deps.membership
+    const { state, own, ring } = this.#deps.membership
+    // Rows that were kept for a move, or under a higher N, may have to go now.
+    if (ringChanged && ring.n === 2 && ring.moving.size === 0) this.#nowhere.clear()
     const isFirstUse = !this.#knewAtomicKeys && usesAtomicKeys(state)
     this.#knewAtomicKeys ||= isFirstUse
     if (own.incomplete && (ringChanged || (isFirstUse && this.isBusy))) this.#begin(undefined)
@@ -440,6 +445,23 @@ export class Rebuilder implements Service {
     if (this.#nowhere.size >= SUSPECT_ROWS) this.#nowhere.clear()
     this.#nowhere.set(name, isMissing)
     this.#deps.trees.invalidate(rowKey)
+    const { ring } = this.#deps.membership
+    const isInEveryQuorum = ring.ownersOf(rowKey).length === 2 && !ring.moving.has(ring.partitionOf(rowKey))
+    if (isMissing && isInEveryQuorum && !isAtomicRowKey(rowKey)) this.#drop(name, rowKey)
+  }
+
+  /**
+   * Of two owners, every quorum needs both. So this row would fail all listings, queries and watches of its range for
+   * ever. The other owner has every write that a quorum has acknowledged, unless a loss was reported. With more owners
+   * the row stays, since quorums do without it and it may become readable again.
+   */
+  #drop(name: string, rowKey: Uint8Array): void {
+    const { replica, log, membership } = this.#deps
+    const done = (fault: unknown): void => {
+      this.#nowhere.delete(name)
+      if (fault === undefined) log.warn('row-given-up', { partition: membership.ring.partitionOf(rowKey) })
+    }
+    replica.submit(rowKey, { kind: 'drop', digest: NO_DIGEST, ticket: 0, ifDamaged: true, done })
   }
 }
 

@@ -87,13 +87,8 @@ export function wireRepair(
   const canRepair = engine.repair !== undefined
   const isCopying = (member: string): boolean => refillProgress.isCopying(member)
   const tableRepair = new TableRepair({ clock, log, guard, membership, peers, canRepair, isCopying })
-  const scrub = new Scrub({
-    clock,
-    log,
-    guard,
-    governor,
-    periodMs: options.scrubPeriodMs ?? limits.scrubPeriodMs,
-  })
+  const periodMs = options.scrubPeriodMs ?? limits.scrubPeriodMs
+  const scrub = new Scrub({ clock, log, guard, governor, periodMs })
   const scanFailed = (peer: string) => tableRepair.holdsUp(peer)
   const copiesFrom = (partition: number) => rebuilder.copies.from(partition)
   const { room, pageSender, pageReceiver } = wirePages(base, { wireWith, copiesFrom, scanFailed })
@@ -134,6 +129,7 @@ export function wireRepair(
       coordinator,
       peers,
       receiver: pageReceiver,
+      replica,
       trees,
       awaitsMembers: () => base.hooks.phase() === 'lost',
       mayCompare: () => antiEntropy.mayCompare,

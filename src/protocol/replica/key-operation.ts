@@ -57,6 +57,8 @@ export interface KeyDrop {
   readonly done?: KeyMerge['done']
   /** This node does not own the key and all owners have this state, so live values are dropped too. */
   readonly isElsewhere?: boolean
+  /** Drop the row only if it is damaged, whatever its digest. No other owner has the key. */
+  readonly ifDamaged?: boolean
   /** Drop only these expired values. Their dots stay in the version vector. */
   readonly expiry?: Expiry | undefined
   /** With `expiry`, on a former owner: what the owners keep. It is merged into the row, which may be older than the digest. */

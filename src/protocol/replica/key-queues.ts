@@ -281,6 +281,7 @@ export class KeyQueues extends QueuesByKey<KeyQueue, KeyOperation, KeyEffect> {
 
   /** Refuses the drop if the row has changed since the members agreed on it. */
   #drop(queue: KeyQueue, operation: KeyDrop, out: KeyEffect[]): void {
+    if (operation.ifDamaged === true) return this.#dropDamaged(queue, operation, out)
     if (queue.row === undefined) {
       if (queue.unreadable) this.finish(operation, 'refused', out)
       else this.unchanged(queue, operation, out)
@@ -298,6 +299,13 @@ export class KeyQueues extends QueuesByKey<KeyQueue, KeyOperation, KeyEffect> {
       queue.dropsRow = true
       this.#replaceRow(queue, undefined, operation, out)
     } else this.finish(operation, 'refused', out)
+  }
+
+  #dropDamaged(queue: KeyQueue, operation: KeyDrop, out: KeyEffect[]): void {
+    if (!queue.unreadable) return this.finish(operation, 'refused', out)
+    queue.unreadable = false
+    queue.dropsRow = true
+    this.#replaceRow(queue, undefined, operation, out)
   }
 
   #expire(queue: KeyQueue, operation: KeyDrop, left: Uint8Array, out: KeyEffect[]): void {

@@ -653,6 +653,15 @@ export const RARE_CANARIES: readonly Canary[] = [
     { file: 'src/node/storage/recovery.js', find: "error.kind !== 'corrupt'", replace: 'false' },
   ),
   canary(
+    'one-of-two-owners-keeps-a-damaged-row',
+    'With two owners, a damaged row whose key the other lacks fails listings, queries and watches for ever.',
+    [
+      'node/indexes/index-life',
+      'of two owners, one gives up a damaged row whose key the other lacks, and no other row',
+    ],
+    { file: 'src/node/repair/rebuilder.js', find: 'isMissing && isInEveryQuorum', replace: 'false' },
+  ),
+  canary(
     'refill-begins-anew',
     'A node that has lost its database fetches all rows again after each restart during its refill.',
     ['node/repair/refill-pages', 'a refill that is interrupted does not fetch its finished partitions again'],

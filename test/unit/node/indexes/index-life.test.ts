@@ -205,6 +205,38 @@ test('a build passes over a damaged row whose key no other owner has', (t) => {
   t.is(matches('paid', 'one', n3), 1)
 })
 
+test('of two owners, one gives up a damaged row whose key the other lacks, and no other row', (t) => {
+  for (const isLoweredLater of [false, true]) {
+    const { cluster, n1, n2, n3, matches, create, isExact } = orders(12, { hintBytes: 0, partitions: 1 })
+    const lower = () => {
+      cluster.ask(n1, (node, deadlineMs, done) =>
+        node.change({ kind: 'copies', copies: 2, deadlineMs }, done),
+      )
+      cluster.settle([n1, n2, n3])
+    }
+    create()
+    if (!isLoweredLater) lower()
+    const { members, owners } = n1.node!.ring()
+    const frail = [n1, n2, n3].find(({ name }) => name === members[owners[0]![0]!]!.name)!
+    const others = [n1, n2, n3].filter((host) => host !== frail)
+    cluster.cut([frail], others)
+    cluster.write(frail, 'put', 'lone', 1, { value: Buffer.from('{"status":"open"}') })
+    cluster.wait(10_000)
+    for (const key of ['lone', 'k1']) frail.disk.damaged.set(rowOf(key), 'checksum')
+    cluster.cut([frail], others, false)
+    cluster.wait(10_000)
+    matches('open')
+    cluster.wait(10_000)
+    t.is(frail.disk.damaged.has(rowOf('lone')), isLoweredLater)
+    if (isLoweredLater) lower()
+    cluster.has(frail, 'lone', 'one')
+    cluster.wait(10_000)
+    t.deepEqual([matches('open'), cluster.has(n1, 'lone'), cluster.has(frail, 'k1')], [12, false, true])
+    t.is(cluster.linesOf('row-given-up').length, 1)
+    isExact(t)
+  }
+})
+
 test('a build waits for a damaged row that the other owners cannot read either', (t) => {
   const { cluster, n1, n2, n3, change, state } = orders()
   for (const { disk } of [n1, n2, n3]) disk.damaged.set(rowOf('k1'), 'checksum')
