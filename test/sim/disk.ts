@@ -60,6 +60,8 @@ const LOG_BATCHES = 48
 
 export class SimDisk {
   slots: [Uint8Array | undefined, Uint8Array | undefined] = [undefined, undefined]
+  /** A real node sees this by the time of the file and the host's uptime. */
+  slotsPredatePowerCut = false
   /** Writes fail with `full`. */
   full = false
   /** What it can hold. A node refuses rows long before its writes fail, so this only sets the free space. */
@@ -185,6 +187,7 @@ export class SimDisk {
 
   /** The host loses power: a prefix of the unsynced batches survives. Returns the number of lost batches. */
   cutPower(prng: Prng): number {
+    this.slotsPredatePowerCut = true
     const good = this.#unsynced.filter((batch) => batch.fate === 'good')
     const kept = prng.chance(0.5) ? 0 : prng.whole(0, good.length)
     for (const batch of good.slice(0, kept)) this.#harden(batch)

@@ -16,6 +16,7 @@ export class SimSideFile implements SideFile {
   readonly #prng: Prng
   #writing: { slot: 0 | 1; bytes: Uint8Array } | undefined
   #abandoned = false
+  predatesHostStart = false
 
   constructor(process: SimProcess, disk: SimDisk, prng: Prng) {
     this.#process = process
@@ -24,6 +25,7 @@ export class SimSideFile implements SideFile {
   }
 
   read(done: Completion<readonly [Uint8Array | undefined, Uint8Array | undefined]>): void {
+    this.predatesHostStart = this.#disk.slotsPredatePowerCut
     this.#later('side read', () => done(undefined, [copy(this.#disk.slots[0]), copy(this.#disk.slots[1])]))
   }
 
@@ -36,7 +38,10 @@ export class SimSideFile implements SideFile {
     this.#later('side write', () => {
       this.#writing = undefined
       const failure = this.#fault()
-      if (failure === undefined) this.#disk.slots[slot] = writing.bytes
+      if (failure === undefined) {
+        this.#disk.slots[slot] = writing.bytes
+        this.#disk.slotsPredatePowerCut = false
+      }
       done(failure)
     })
   }

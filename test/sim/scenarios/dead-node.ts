@@ -61,9 +61,10 @@ export class DeadNodeScenario {
   #die(): void {
     const world = this.#world
     const host = world.lossyHost
-    const lost = host.crash(this.#prng.chance(0.5))
+    const isPowerCut = this.#prng.chance(0.5)
+    host.crash(isPowerCut)
     // In this durability mode a power cut may rightly lose acknowledged writes.
-    if (lost > 0 && world.config.durability === 'os') host.lostSomethingAtMs = world.timeline.nowMs
+    if (isPowerCut && world.config.durability === 'os') host.lostSomethingAtMs = world.timeline.nowMs
     world.onDataLost(host)
     world.deadHosts.dies(host)
     this.#counters.count('machine dead for ever')
