@@ -45,10 +45,16 @@ export abstract class Worker<Value> {
 
   /** Checks that exactly the acknowledged values are stored. */
   async check(): Promise<void> {
-    const db = await this.#connect()
-    for (const key of this.there.keys()) await this.#expectValue(db, key)
-    await this.list(db)
-    await db.close()
+    let db: Client | undefined
+    try {
+      db = await this.#connect()
+      for (const key of this.there.keys()) await this.#expectValue(db, key)
+      await this.list(db)
+    } catch (error) {
+      // The report of the whole run must still be printed.
+      this.fault(`the last check: ${(error as Error).message}`)
+    }
+    await db?.close()
   }
 
   protected async expectKeys(
