@@ -31,8 +31,10 @@ try {
   await Promise.all(watches.map((watch) => watch.next()))
   await fetch('/kill', { method: 'POST' })
   const numbers = Array.from({ length: 200 }, (_, index) => 'k' + index)
-  await Promise.all(numbers.map((key) => db.bucket('numbers').set(key, key)))
-  const read = await db.bucket('numbers').getMany(numbers)
+  // The browser, the nodes and other tests share the cores.
+  const patiently = { timeoutMs: 60000 }
+  await Promise.all(numbers.map((key) => db.bucket('numbers').set(key, key, patiently)))
+  const read = await db.bucket('numbers').getMany(numbers, patiently)
   const keys = []
   for await (const key of db.bucket('numbers').keys()) keys.push(key)
   const { value } = await carts.get('alice')

@@ -186,8 +186,8 @@ export class TestNode {
     return (await this.request('GET', path).catch(() => undefined))?.status === 200
   }
 
-  /** Throws at once where the process ends instead. */
-  untilReady(timeoutMs?: number): Promise<void> {
+  /** Throws at once where the process ends instead. On a busy machine, a patched build loads for half a minute. */
+  untilReady(timeoutMs = 90_000): Promise<void> {
     return this.#until('ready', timeoutMs)
   }
 

@@ -200,7 +200,7 @@ test.serial(
   'a cursor goes on at any node, also past a collected tombstone; a useless one restarts',
   async (t) => {
     const values = bucket('b')
-    for (const key of ['same', 'changed', 'deleted']) await values.set(key, '1')
+    for (const key of ['same', 'changed', 'deleted']) await values.set(key, '1', { w: 'all' })
     const first = await watch(t, { bucket: 'b', initial: false })
     await first.until('ready')
     t.deepEqual(first.story, ['ready'])
@@ -229,7 +229,11 @@ test.serial(
       await one.until('ready')
       t.deepEqual(one.story.slice(0, 2), ['restart', 'changed=2'])
     }
-    await values.setMany(numbered(300).map((key) => [key.repeat(50), '1']))
+    // The log of an owner that lags would still reach back to the cursor.
+    await values.setMany(
+      numbered(300).map((key) => [key.repeat(50), '1']),
+      { w: 'all' },
+    )
     const late = await watch(t, { bucket: 'b', cursor })
     await late.until('ready')
     t.deepEqual([late.story[0], late.story.length], ['restart', 304])
