@@ -82,9 +82,14 @@ async function soak(cluster: Cluster, durationMs: number, restartMs: number): Pr
   const calls = workers.reduce((sum, worker) => sum + worker.calls, 0)
   const doubts = workers.flatMap((worker) => (worker instanceof Shop ? worker.doubts : []))
   const faults = [...workers.flatMap((worker) => worker.faults), ...growth.faults()]
-  for (const { fromMs, toMs } of doubts)
-    if (!kills.some((kill) => kill.fromMs <= toMs && fromMs <= kill.toMs && toMs <= kill.toMs + DOUBT_MS))
-      faults.push(`${new Date(fromMs).toISOString()} an update ended in doubt, and no kill explains it`)
+  for (const { fromMs, toMs, message } of doubts) {
+    const kill = kills.findLast((one) => one.fromMs <= toMs)
+    if (kill !== undefined && fromMs <= kill.toMs && toMs <= kill.toMs + DOUBT_MS) continue
+    const when = kill === undefined ? 'before any kill' : `${toMs - kill.toMs} ms after the last kill`
+    faults.push(
+      `${new Date(toMs).toISOString()} an update of ${toMs - fromMs} ms ended in doubt, ${when}: ${message}`,
+    )
+  }
   console.log(`${durationMs / 60_000} min, ${restarts} restarts (${kills.length} by a kill), ${calls} calls`)
   console.log(`updates of the shared document that ended in doubt: ${doubts.length}`)
   for (const line of growth.lines()) console.log(line)

@@ -30,7 +30,7 @@ export async function createIndexes(db: Client): Promise<void> {
 
 export class Shop extends Worker<Order> {
   /** When the updates of the order number ran that ended in doubt. Only a kill may cause that. */
-  readonly doubts: { readonly fromMs: number; readonly toMs: number }[] = []
+  readonly doubts: { readonly fromMs: number; readonly toMs: number; readonly message: string }[] = []
   readonly #group = `tenant-${this.number}/`
 
   protected override drawKey(): string {
@@ -71,7 +71,7 @@ export class Shop extends Worker<Order> {
       return await this.#nextNumber(db)
     } catch (error) {
       if (!(error instanceof RotundaError && error.isIndeterminate)) throw error
-      this.doubts.push({ fromMs, toMs: Date.now() })
+      this.doubts.push({ fromMs, toMs: Date.now(), message: error.message })
       return this.#nextNumber(db)
     }
   }
