@@ -71,7 +71,8 @@ export class Shop extends Worker<Order> {
       return await this.#nextNumber(db)
     } catch (error) {
       if (!(error instanceof RotundaError && error.isIndeterminate)) throw error
-      this.doubts.push({ fromMs, toMs: Date.now(), message: error.message })
+      const attempts = error.attempts.map(({ address, reason, ms }) => `${address} after ${ms} ms: ${reason}`)
+      this.doubts.push({ fromMs, toMs: Date.now(), message: [error.message, ...attempts].join('\n  ') })
       return this.#nextNumber(db)
     }
   }

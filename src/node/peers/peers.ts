@@ -30,7 +30,7 @@ interface Peer {
   /** When it connected, or last recovered from suspicion. */
   upSinceMs: number
   lastHeardMs: number
-  /** Set after a local pause or the peer's silence: its messages may be stale until a new round trip ends. */
+  /** Set after a local pause, the peer's silence or the notice of a stop: its messages may be older until a new round trip ends. */
   owesRoundTrip: boolean
   /** When it last refused a forwarded write. */
   unwillingMs?: number
@@ -236,7 +236,7 @@ export class Peers {
 }
 
 /**
- * Ping ids. `roundTrip` follows a local pause or a peer's silence and is ordered with other messages. `probe` belongs
+ * Ping ids. `roundTrip` ends `Peer.owesRoundTrip`, and is ordered with other messages. `probe` belongs
  * to the failure detector. The ids above it are challenges, which prove that a process runs while a clone calls.
  */
 export const PING = { roundTrip: 1, probe: 2 } as const

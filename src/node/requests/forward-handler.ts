@@ -11,7 +11,7 @@ import type { CoordinatedWrite } from '../../protocol/coordinator/write-plan.js'
 import { decodeOrder } from '../../protocol/documents/order.js'
 import type { ForwardRead, ForwardWrite, Message } from '../../wire/messages.js'
 import { WIRE_OF_SLOPPY_ANSWERS, WIRE_OF_STALE_READS } from '../../wire/versions.js'
-import type { Peers } from '../peers/peers.js'
+import { type Peers, PING } from '../peers/peers.js'
 import { isBegun, OVERLOADED } from '../refusals.js'
 import type { Failure, Found } from '../requests.js'
 import type { Admission } from './admission.js'
@@ -33,8 +33,8 @@ interface TakenForward {
 }
 
 /**
- * A stopping node waits this long after the last forwarded write that it refused, by which time the sender has stopped
- * forwarding. The total wait is capped, because a sender that knows no other owner keeps trying.
+ * A peer that knows of a stop still tries this node when other owners refuse. So a stopping node also waits this long
+ * after the last write that it refused. The total wait is capped, because such a sender may keep trying.
  */
 const QUIET_MS = 100
 const LONGEST_QUIET_MS = 500
@@ -61,6 +61,7 @@ export class ForwardHandler {
   #forwarded = 0
   /** When this node began to refuse forwarded writes, and when it last refused one. Undefined while it accepts them. */
   #refusingForwards: { readonly sinceMs: number; lastMs: number } | undefined
+  #hasSentLastPing = false
 
   constructor(deps: ForwardHandlerDeps) {
     this.#deps = deps
@@ -69,23 +70,46 @@ export class ForwardHandler {
   /**
    * Called when the node stops. A write forwarded now could be cut off with an unknown outcome, so it should go to
    * another owner. Peers are told in advance: if they learned it only from a refusal, they might send that write into
-   * a closed connection.
+   * a closed connection. A ping follows, whose answer arrives behind all that the peer sent before it knew.
    */
   refuseWrites(): void {
     const { clock, peers, reply } = this.#deps
     const nowMs = clock.monotonicMs()
     this.#refusingForwards = { sinceMs: nowMs, lastMs: nowMs }
-    for (const peer of peers.ids)
-      reply(peer, { type: 'forwardWriteDone', id: NO_CONVERSATION, outcome: remoteFailure(STOPPING, false) })
+    for (const peer of peers.ids) reply(peer, stopRefusal(NO_CONVERSATION))
+    this.#pingPeers()
   }
 
-  /** True once peers have stopped forwarding writes, or the wait for that is over. */
-  get writesHaveStopped(): boolean {
+  /** A stopping node refuses an offer, because the write would come after the ping's answer. */
+  offered(from: string, id: number): void {
+    const isStopping = this.#refusingForwards !== undefined
+    this.#deps.reply(from, isStopping ? stopRefusal(id) : { type: 'forwardAccept', id })
+  }
+
+  /**
+   * Poll this while a stopping node has nothing else to do. True once the peers that are up have stopped forwarding
+   * writes, and have the answers. A second ping shows the latter: the close of the control socket could overtake them.
+   */
+  drain(): boolean {
     const { peers, clock } = this.#deps
     if (this.#refusingForwards === undefined || peers.ids.length === 0) return true
+    if (peers.ids.some((peer) => peers.isUp(peer) && peers.owesRoundTrip(peer))) return false
+    if (this.#hasSentLastPing) return true
     const { sinceMs, lastMs } = this.#refusingForwards
     const nowMs = clock.monotonicMs()
-    return nowMs - lastMs > QUIET_MS || nowMs - sinceMs > LONGEST_QUIET_MS
+    if (nowMs - lastMs > QUIET_MS || nowMs - sinceMs > LONGEST_QUIET_MS) {
+      this.#hasSentLastPing = true
+      this.#pingPeers()
+    }
+    return false
+  }
+
+  #pingPeers(): void {
+    const { peers, reply } = this.#deps
+    for (const peer of peers.ids) {
+      peers.requireRoundTrip(peer)
+      reply(peer, { type: 'ping', id: PING.roundTrip })
+    }
   }
 
   read(from: string, { id, leftMs, r, strict, rowKey }: ForwardRead): void {
@@ -221,4 +245,8 @@ export class ForwardHandler {
     const { clock, peers } = this.#deps
     return clock.monotonicMs() + Math.min(leftMs, limits.maxTimeoutMs) - peers.oneWayMs(from)
   }
+}
+
+function stopRefusal(id: number): Message {
+  return { type: 'forwardWriteDone', id, outcome: remoteFailure(STOPPING, false) }
 }

@@ -412,7 +412,7 @@ export class RequestPath {
     if (type === 'ping') {
       outbox.post(from, channel, { type: 'pong', id })
       wake()
-    } else if (type === 'forwardOffer') reply(from, { type: 'forwardAccept', id })
+    } else if (type === 'forwardOffer') this.forwards.offered(from, id)
     else if (type === 'gcFlush') reply(from, { type: 'gcFlushed', id })
     else return false
     return true

@@ -629,6 +629,24 @@ export const RARE_CANARIES: readonly Canary[] = [
     { file: 'src/node/requests/forwarder.js', find: '!peers.isStopping(owner)', replace: 'true' },
   ),
   canary(
+    'stop-outruns-its-notice',
+    'A stopping owner closes its connections before a far peer has heard of the stop, whose writes end in doubt.',
+    [
+      'node/requests/clean-stop',
+      'a clean stop leaves no forwarded write in doubt, however far its sender is',
+    ],
+    { file: 'src/node/requests/forward-handler.js', find: 'peers.requireRoundTrip(peer);', replace: '' },
+  ),
+  canary(
+    'stopping-owner-accepts-an-offer',
+    'A stopping owner accepts the offer of a write, and is gone when the write arrives.',
+    [
+      'node/requests/clean-stop',
+      'a clean stop leaves no forwarded write in doubt, however far its sender is',
+    ],
+    { file: 'src/node/requests/forward-handler.js', find: 'isStopping ? stopRefusal(id) : ', replace: '' },
+  ),
+  canary(
     'failed-batch-counts-as-damage',
     'A scan shows the rows of a failed batch as unreadable, so a refill leaves them out and reports a loss.',
     ['node/storage/guard', 'a row of a batch that fails is never shown, however early the engine showed it'],

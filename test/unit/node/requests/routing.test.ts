@@ -308,17 +308,17 @@ test('ForwardHandler remembers a bounded number of writes', (t) => {
   t.deepEqual([handler.takeForward(B, 1, 1), handler.takeForward(B, 0, 1)], [undefined, OVERLOADED])
 })
 
-test('ForwardHandler delays a stop while writes still come, for half a second at most', (t) => {
+test('ForwardHandler delays a stop while writes still come, for about half a second at most', (t) => {
   for (const [keepsComing, expectedMs] of [
-    [false, 150],
-    [true, 550],
+    [false, 200],
+    [true, 600],
   ] as const) {
     const { node, handler } = routing()
     node.timeline.advance(1_000)
-    t.true(handler.writesHaveStopped)
+    t.true(handler.drain())
     handler.refuseWrites()
     t.like(node.messages[1], { to: C, id: 0, outcome: { code: 'NOT_READY', begun: false } })
-    for (; !handler.writesHaveStopped && node.nowMs < 2_000; node.timeline.advance(50))
+    for (; !handler.drain() && node.nowMs < 2_000; node.timeline.advance(50))
       if (keepsComing) t.like(handler.takeForward(B, node.nowMs, 1), { code: 'NOT_READY' })
     t.is(node.nowMs - 1_000, expectedMs)
   }

@@ -1,0 +1,76 @@
+/** A clean stop of an owner, beside writes that other nodes forward to it. */
+import test from 'ava'
+import { limits } from '../../../../src/common/limits.js'
+import type { Failure, Written } from '../../../../src/node/requests.js'
+import { partitionOfKey } from '../../../sim/check/final-check.js'
+import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../scripted-cluster.js'
+
+const KEY = 'k'
+const WRITE = { bucket: BUCKET, key: Buffer.from(KEY), operation: undefined, returnObject: false }
+const PUT = { kind: 'put', value: Buffer.from('v'), attributes: NO_ATTRIBUTES, context: undefined } as const
+const CHANGE = { change: { increment: { visits: 1 } }, maxValueBytes: limits.valueBytes, isOrdered: true }
+
+/** `owner` is the key's first owner, and `sender` is no owner. */
+function world(oneWayMs: number) {
+  const cluster = ScriptedCluster.inSites('abcd', oneWayMs, { partitions: 8 })
+  const { owners, members, partitions } = cluster.hosts[0]!.node!.ring()
+  const partition = partitionOfKey(Buffer.from(BUCKET).toString('latin1'), KEY, partitions)
+  const listed = owners[partition]!.map((index) => members[index]!)
+  const owner = cluster.hosts.find(({ name }) => name === listed[0]!.name)!
+  const sender = cluster.hosts.find((host) => listed.every(({ name }) => name !== host.name))!
+  /** Returns a function that waits for the outcome. */
+  const send = (kind: 'put' | 'change') => {
+    let outcome: string | undefined
+    const done = (answer: Written | Failure) => {
+      outcome = answer.status === 'ok' ? 'ok' : `${answer.code}: ${answer.message}`
+    }
+    const write = { ...WRITE, wallMs: sender.timeMs(), deadlineMs: sender.clock.monotonicMs() + 5_000 }
+    sender.process!.enter('request', () => {
+      if (kind === 'put') sender.node!.write({ ...write, ...PUT, preferred: listed[0]!.id }, done)
+      else sender.node!.changeDocument({ ...write, ...CHANGE }, done)
+    })
+    return () => {
+      cluster.until('answered', () => outcome !== undefined)
+      return outcome
+    }
+  }
+  const stop = () => owner.stop(() => {})
+  const stopped = (withinMs?: number) => cluster.until('stopped', () => owner.state === 'off', withinMs)
+  return { cluster, owner, sender, send, stop, stopped }
+}
+
+test('a clean stop leaves no forwarded write in doubt, however far its sender is', (t) => {
+  for (const oneWayMs of [1, 80, 300])
+    for (const kind of ['put', 'change'] as const) {
+      const { cluster, owner, send, stop, stopped } = world(oneWayMs)
+      for (const isOffered of [false, true])
+        for (const share of [0, 0.5, 0.9, 1.5]) {
+          // A write is offered first to a peer that has been silent for a second.
+          cluster.filter((_, from) => isOffered && from === owner)
+          cluster.wait(isOffered ? 1_050 : 0)
+          cluster.filter()
+          stop()
+          cluster.wait(share * oneWayMs)
+          t.is(send(kind)(), 'ok', JSON.stringify({ oneWayMs, kind, isOffered, share }))
+          stopped()
+          cluster.start([owner])
+          cluster.settle()
+        }
+    }
+})
+
+test('a clean stop waits for a peer that stalls, and not for one that hangs', (t) => {
+  const stalling = world(1)
+  stalling.sender.pause()
+  const outcome = stalling.send('change')
+  stalling.stop()
+  stalling.cluster.wait(600)
+  stalling.sender.resume()
+  t.is(outcome(), 'ok')
+  stalling.stopped(300)
+
+  const hanging = world(1)
+  hanging.sender.pause()
+  hanging.stop()
+  hanging.stopped(3_000)
+})
