@@ -81,7 +81,8 @@ async function perform(command: Command, args: readonly string[]): Promise<numbe
   if (command.settings.includes('tokenFile'))
     (await import('./cli/remote/credentials.js')).useToken(tokenFile)
   const run = await command.load()
-  const asksNode = command.settings.includes('cluster') && invocation.settings.urls.length > 1
+  const readsFiles = invocation.given.has('data') || invocation.given.has('from')
+  const asksNode = command.settings.includes('cluster') && invocation.settings.urls.length > 1 && !readsFiles
   const code = await run(asksNode ? await withChosenNode(invocation) : invocation)
   syncOutput()
   return code

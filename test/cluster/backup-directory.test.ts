@@ -7,6 +7,7 @@ import type { Manifest } from '../../src/backup/files/manifest.js'
 import { COMMANDS } from '../../src/cli/command-table.js'
 import { resolve } from '../../src/cli/resolve.js'
 import { startNode } from '../../src/index.js'
+import { startTestCluster } from '../../src/testing/index.js'
 import { rotunda } from './run.js'
 
 const root = mkdtempSync(join(tmpdir(), 'rotunda-directory-'))
@@ -32,8 +33,8 @@ async function fill(data: string, engine: 'rocksdb' | 'lmdb' | 'log', first: num
   await node.stop()
 }
 
-async function backup(data: string) {
-  const { code, stdout, stderr } = await rotunda(['backup', '--json', '--data', data, `${data}.out`])
+async function backup(data: string, env = {}) {
+  const { code, stdout, stderr } = await rotunda(['backup', '--json', '--data', data, `${data}.out`], { env })
   return { code, stderr, rows: stdout.length === 0 ? 0 : (JSON.parse(`${stdout}`) as Manifest).rows }
 }
 
@@ -74,4 +75,14 @@ test("a node's environment and configuration file do not turn a backup into one 
     resolve(command, ['out', '--config', 'c', '--url', 'http://127.0.0.1:1'], from).settings.data,
     undefined,
   )
+})
+
+test('commands that read only files do not warn of a cluster that is down', async (t) => {
+  await using stopped = await startTestCluster({ sites: { home: 2 } })
+  for (const name of ['n1', 'n2'] as const) await stopped.stop(name)
+  const [data, env] = [join(root, 'offline'), { ROTUNDA_URL: stopped.urls.join() }]
+  await fill(data, 'log', 0, 2)
+  t.deepEqual(await backup(data, env), { code: 0, stderr: '', rows: 2 })
+  const { code, stderr } = await rotunda(['export', 'b', '--from', `${data}.out`], { env })
+  t.deepEqual([code, stderr.includes('warning')], [0, false])
 })
