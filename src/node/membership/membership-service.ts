@@ -20,6 +20,7 @@ import { turnoutOf } from '../../protocol/membership/removal-vote.js'
 import { removalMessage } from '../../protocol/membership/replacement.js'
 import {
   type ClusterState,
+  factsOf,
   isAwaited,
   isSoleMember,
   type MemberFacts,
@@ -383,8 +384,7 @@ export class MembershipService implements Service {
   /** Once a loss is saved in this node's facts, the guard stops reporting it. A later start then resumes the refill. */
   #noteSavedLoss(): void {
     const { membership, guard } = this.#deps
-    const own = membership.state.facts.find(({ id }) => id === membership.self)
-    if (own?.incomplete === true) guard.lossRecorded()
+    if (factsOf(membership.state, membership.self)?.incomplete === true) guard.lossRecorded()
   }
 
   /** This node has left. It must not exit before a peer knows, or the others would wait for it for ever. */

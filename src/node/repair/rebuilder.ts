@@ -116,8 +116,8 @@ export class Rebuilder implements Service {
       this.#onlyCrashed.add(own.id)
     if (own.incomplete) this.#saveCopies()
     else if (report.lost !== 'nothing' && !freshlyJoined) this.#lostAlone()
-    // A node that has forgotten its peers must learn the membership first.
     const wasUnderWay = report.lost === 'nothing' && !freshlyJoined
+    // A node that has forgotten its peers must learn the membership first.
     if (own.incomplete && !forgotOthers) this.#begin(progress, wasUnderWay)
   }
 
@@ -180,14 +180,17 @@ export class Rebuilder implements Service {
     })
   }
 
-  /** Restarts the rebuild if the owners have changed, or if it began without the care that atomic keys need. */
+  /**
+   * Plans the rebuild anew if the owners have changed, or if it began without the care that atomic keys need. Whole
+   * partitions are kept. What a majority has confirmed is not: it may be no majority of the new owners.
+   */
   adopted(ringChanged: boolean): void {
     const { state, own, ring } = this.#deps.membership
     // Rows that were kept for a move, or under a higher N, may have to go now.
     if (ringChanged && ring.n === 2 && ring.moving.size === 0) this.#nowhere.clear()
     const isFirstUse = !this.#knewAtomicKeys && usesAtomicKeys(state)
     this.#knewAtomicKeys ||= isFirstUse
-    if (own.incomplete && (ringChanged || (isFirstUse && this.isBusy))) this.#begin(undefined)
+    if (own.incomplete && (ringChanged || (isFirstUse && this.isBusy))) this.#begin(undefined, this.isBusy)
   }
 
   #begin(progress: Uint8Array | undefined, resumed = false): void {

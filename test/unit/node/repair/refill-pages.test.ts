@@ -60,15 +60,20 @@ test('a refill gets each row once', (t) => {
 })
 
 test('a refill that is interrupted does not fetch its finished partitions again', (t) => {
-  for (const loss of ['database', 'directory']) {
-    const cluster = ScriptedCluster.formed(3, { n: 3, partitions: PARTITIONS, transferRate: 80_000 })
+  for (const [loss, interruption] of [
+    ['database', 'crash'],
+    ['directory', 'crash'],
+    ['directory', 'join'],
+  ] as const) {
+    const cluster = ScriptedCluster.formed(4, { n: 3, partitions: PARTITIONS, transferRate: 80_000 }, 3)
     const [first, wiped] = [cluster.hosts[0]!, cluster.hosts[2]!]
     const keys = Array.from({ length: 200 }, (_, number) => `${number}`.padEnd(1_000, '.'))
     for (const key of keys) cluster.write(first, 'put', key)
-    cluster.settle()
+    const members = cluster.hosts.slice(0, 3)
+    cluster.settle(members)
     let [rows, most] = [0, 0.75 * keys.length]
-    cluster.filter((message) => {
-      if (message.type !== 'rangeRows') return false
+    cluster.filter((message, _, to) => {
+      if (message.type !== 'rangeRows' || to !== wiped) return false
       if (rows >= most) return true
       rows += message.rows.length
       return false
@@ -79,17 +84,20 @@ test('a refill that is interrupted does not fetch its finished partitions again'
     cluster.until('most rows have arrived', () => rows >= most)
     cluster.wait(3_000)
     t.true(rows < keys.length)
+    if (interruption === 'crash') cluster.kill([wiped])
+    else members.push(cluster.hosts[3]!)
+    cluster.start(members.slice(-1))
+    cluster.until('planned anew', () => cluster.linesOf('rebuild-begun').length > 1)
     most = Number.POSITIVE_INFINITY
-    cluster.kill([wiped])
-    cluster.start([wiped])
-    cluster.settle()
+    cluster.settle(members)
 
     t.is(cluster.linesOf('rebuilding').length, 1, 'only the first start warns of a loss')
-    t.deepEqual(
-      cluster.linesOf('rebuild-begun').map(({ fields }) => fields?.resumed),
-      [false, true],
+    const [atFirst, ...later] = cluster.linesOf('rebuild-begun').map(({ fields }) => fields?.resumed)
+    t.deepEqual([atFirst, ...new Set(later)], [false, true])
+    t.true(
+      rows < 1.3 * keys.length,
+      `${rows} rows were sent after the loss of the ${loss} and a ${interruption}`,
     )
-    t.true(rows < 1.3 * keys.length, `${rows} rows were sent after the loss of the ${loss}`)
     t.true(keys.every((key) => cluster.has(wiped, key) === true))
   }
 })
