@@ -121,10 +121,10 @@ export class TableRepair implements Service {
     this.#repair(clock.monotonicMs())
   }
 
-  reopened({ mended: tables, notMendedYet }: ReopenReport): void {
-    if (notMendedYet === undefined) return this.#answer(tables > 0 ? { status: 'ok', tables } : BEYOND_REPAIR)
+  reopened({ mended: tables, repairError }: ReopenReport): void {
+    if (repairError === undefined) return this.#answer(tables > 0 ? { status: 'ok', tables } : BEYOND_REPAIR)
     this.#repairedBefore = undefined
-    const message = `The repair has stopped (${notMendedYet}). Remove that cause, and repair again.`
+    const message = `The repair has stopped (${repairError}). Remove that cause, and repair again.`
     this.#answer({ status: 'error', code: 'NOT_READY', message })
   }
 

@@ -69,7 +69,7 @@ export class Recovery {
   #attempts = 0
   /** A table repair is pending. */
   #repairs = false
-  #repaired: Pick<ReopenReport, 'mended' | 'notMendedYet'> = NOT_REPAIRED
+  #repaired: Pick<ReopenReport, 'mended' | 'repairError'> = NOT_REPAIRED
   #incarnation = ''
   /** The worst loss found by any attempt since the fence. Each open may destroy the evidence. */
   #lost: Lost = 'nothing'
@@ -149,7 +149,7 @@ export class Recovery {
         this.#repaired = { mended: mended.tables.length }
         this.#deps.log.warn('storage-mended', { ...mended })
       } else {
-        if (error.kind !== 'corrupt') this.#repaired = { mended: 0, notMendedYet: error.message }
+        if (error.kind !== 'corrupt') this.#repaired = { mended: 0, repairError: error.message }
         this.#deps.log.error('storage-not-mended', { reason: error.message })
       }
       this.#open()

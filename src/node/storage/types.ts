@@ -86,7 +86,7 @@ export interface ReopenReport {
   /** The number of damaged tables removed. The name is a field of the log event `storage-reopened`. */
   readonly mended: number
   /** Why a table repair has failed, if the cause may pass, as a full disk does. */
-  readonly notMendedYet?: string
+  readonly repairError?: string
   readonly fencedMs: number
 }
 

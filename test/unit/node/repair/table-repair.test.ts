@@ -147,7 +147,7 @@ test('TableRepair saves the identity first, and tells an operator how the repair
     repair.reopened({ mended } as ReopenReport)
   }
   ask()
-  repair.reopened({ mended: 0, notMendedYet: 'no space left on device' } as ReopenReport)
+  repair.reopened({ mended: 0, repairError: 'no space left on device' } as ReopenReport)
   ask()
   node.tick(repair, 100)
   t.deepEqual(answers, ['NOT_READY', 'NOT_READY', 2, 'STORAGE_DAMAGED', 'NOT_READY', 'TIMEOUT'])
