@@ -20,7 +20,7 @@ const [isSlow, isTimed, isOnlyRust, isNoRust, wantsLinked] = FLAGS.map((flag) =>
 const isFull = process.env.FULL === '1'
 const given = process.argv.slice(2).filter((argument) => !FLAGS.includes(argument))
 
-/** Beginnings of paths below test/. Together they must stay under five minutes on two cores. */
+/** Beginnings of paths below test/. They are the README's tests, so together they may take only a few minutes. */
 const QUICK = [
   'unit/',
   'property/',
