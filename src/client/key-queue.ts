@@ -107,8 +107,12 @@ function inCallersContext(update: Update, deadline: Deadline): Update {
   }
 }
 
-function keptChanging({ staleRuns }: Job): string {
-  return `the document kept changing while this update's function ran (runs: ${staleRuns}): other writes come too often, or the function writes its own key`
+function keptChanging({ staleRuns, deadline }: Job, lastRunMs: number): string {
+  const cause =
+    lastRunMs > deadline.timeoutMs / 3
+      ? `the last run took ${Math.round(lastRunMs)} ms, so a node or the function is slow`
+      : 'other writes come too often, or the function writes its own key'
+  return `the document kept changing while this update's function ran (runs: ${staleRuns}): ${cause}`
 }
 
 /** Each caller gets an error of its own, for its stack. */
@@ -275,7 +279,9 @@ export class KeyQueue {
   #reject(job: Job, error: unknown): void {
     this.#remove(job)
     const isOutOfRuns = job.staleRuns && error instanceof RotundaError && error.code === 'TIMEOUT'
-    job.reject(isOutOfRuns ? amended(error, { message: `${keptChanging(job)}; ${error.message}` }) : error)
+    if (!isOutOfRuns) return job.reject(error)
+    const cause = keptChanging(job, this.#platform.monotonicMs() - this.#readMs)
+    job.reject(amended(error, { message: `${cause}; ${error.message}` }))
   }
 
   /** Leaves an update queued for another run. One that would end too late fails now, while it has certainly written nothing. */

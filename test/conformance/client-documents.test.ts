@@ -554,10 +554,18 @@ function answering(...answers: Reply[]) {
 
 test.serial('an update with rerun that never gets through times out, and names the cause', async (t) => {
   const error = await rejection(
-    answering(STALE).documents.update('k', () => ({ n: 1 }), { rerun: true, timeoutMs: 1_000 }),
+    answering(STALE).documents.update('k', () => ({ n: 1 }), { rerun: true, timeoutMs: 3_000 }),
   )
   t.is(error.code, 'TIMEOUT')
   t.regex(error.message, /kept changing.*writes its own key/)
+})
+
+test.serial('an update with rerun whose time went to one slow run does not blame other writes', async (t) => {
+  const slowly = () => sleep(1_600, { n: 1 })
+  const error = await rejection(
+    answering(STALE).documents.update('k', slowly, { rerun: true, timeoutMs: 3_000 }),
+  )
+  t.regex(error.message, /the last run took \d+ ms, so a node or the function is slow; nothing was written/)
 })
 
 test.serial('an update does not run again while an attempt of it may still be applied', async (t) => {
