@@ -31,6 +31,12 @@ export function layoutOf({ copies }: World): string | undefined {
   return new Set(layouts).size === 1 ? layouts[0] : undefined
 }
 
+/** True if changes of zones have put all members into one. `w=zones` is then a normal quorum. */
+export function isOneZone({ hasOtherZones, copies }: World): boolean {
+  if (!hasOtherZones) return false
+  return new Set(copies.rings().flatMap(({ members, zones }) => members.map((id) => zones.of(id)))).size === 1
+}
+
 /** The zones that count for the key, by a row or a hint. It must have been written only once, after `sinceMs`. */
 export function zonesHolding(world: World, engineKey: string, sinceMs: number): string[] {
   return world.copies

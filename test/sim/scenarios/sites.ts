@@ -9,7 +9,7 @@ import type { Failure, Found, Written } from '../../../src/node/requests.js'
 import { versionsOf } from '../../../src/server/values.js'
 import { Caller, type ClientWorld } from '../caller.js'
 import type { Excuse } from '../check/excuses.js'
-import { layoutOf, ownersOf, SITES, siteOf, zoneOf, zonesHolding } from '../check/site-check.js'
+import { isOneZone, layoutOf, ownersOf, SITES, siteOf, zoneOf, zonesHolding } from '../check/site-check.js'
 import { engineKeyIn, type Spread, spreadOf, whyMayMiss } from '../check/spread.js'
 import type { SimHost } from '../host.js'
 import type { Prng } from '../prng.js'
@@ -132,7 +132,7 @@ export class SiteScenario {
   #mustSurvive(key: string, lost: readonly string[]): void {
     const { world, violations, counters } = this.#deps
     const beginning = this.#inZones.get(key)!
-    if (world.isBuffered || this.#mayHaveOtherZones(beginning)) return
+    if (world.isBuffered || this.#mayHaveOtherZones(beginning) || isOneZone(world)) return
     const holding = zonesHolding(world, engineKeyOf(key), beginning.begunMs)
     counters.count('zones writes checked')
     const fatal = lost.find((zone) => holding.every((other) => other === zone))
