@@ -16,7 +16,7 @@ const CAUSES: Readonly<Record<string, { readonly words: string; readonly remedy:
   QUORUM_UNMET: {
     words: 'refused for lack of a quorum',
     remedy:
-      'Bring back the members that are down or cannot write; "rotunda explain BUCKET KEY" asks each replica',
+      'If members are still down or cannot write, bring them back; "rotunda explain BUCKET KEY" asks each replica',
   },
   TIMEOUT: {
     words: 'timed out',
