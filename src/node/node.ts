@@ -227,7 +227,7 @@ export class RotundaNode implements Database {
     const untilMs = this.#ports.clock.monotonicMs() + DRAIN_MS
     const drain = (): void => {
       const running = this.#running
-      const idle = running === undefined || (running.isIdle && running.parts.requests.forwards.drain())
+      const idle = running === undefined || (running.isIdle && running.parts.requests.forwards.pollStop())
       if (!idle && this.#ports.clock.monotonicMs() < untilMs)
         this.#ports.scheduler.after(DRAIN_STEP_MS, drain)
       else this.#close(done)

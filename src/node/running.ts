@@ -150,6 +150,7 @@ export class RunningNode implements Standing {
   peerUp(peer: string, hello: Hello): void {
     this.parts.peers.connected(hello, this.enter())
     this.parts.services.peerUp(peer, hello)
+    this.parts.requests.forwards.announceStop(peer)
   }
 
   peerDown(peer: string): void {

@@ -30,8 +30,11 @@ interface Peer {
   /** When it connected, or last recovered from suspicion. */
   upSinceMs: number
   lastHeardMs: number
-  /** Set after a local pause, the peer's silence or the notice of a stop: its messages may be older until a new round trip ends. */
-  owesRoundTrip: boolean
+  /**
+   * Unanswered pings. One follows each local pause, silence of the peer and notice of a stop. Until the last is
+   * answered, the peer's messages may be older than that event.
+   */
+  owedRoundTrips: number
   /** When it last refused a forwarded write. */
   unwillingMs?: number
   /** The highest challenge that it has answered. */
@@ -53,7 +56,7 @@ export class Peers {
       detector,
       upSinceMs: nowMs,
       lastHeardMs: nowMs,
-      owesRoundTrip: false,
+      owedRoundTrips: 0,
     })
     this.#listed = undefined
   }
@@ -211,16 +214,16 @@ export class Peers {
 
   requireRoundTrip(id: string): void {
     const peer = this.#connected.get(id)
-    if (peer !== undefined) peer.owesRoundTrip = true
+    if (peer !== undefined) peer.owedRoundTrips++
   }
 
   madeRoundTrip(id: string): void {
     const peer = this.#connected.get(id)
-    if (peer !== undefined) peer.owesRoundTrip = false
+    if (peer !== undefined && peer.owedRoundTrips > 0) peer.owedRoundTrips--
   }
 
   owesRoundTrip(id: string): boolean {
-    return this.#connected.get(id)?.owesRoundTrip === true
+    return (this.#connected.get(id)?.owedRoundTrips ?? 0) > 0
   }
 
   /** All connected nodes, including those without a cluster. */
@@ -236,7 +239,7 @@ export class Peers {
 }
 
 /**
- * Ping ids. `roundTrip` ends `Peer.owesRoundTrip`, and is ordered with other messages. `probe` belongs
+ * Ping ids. `roundTrip` counts for `Peer.owedRoundTrips`, and is ordered with other messages. `probe` belongs
  * to the failure detector. The ids above it are challenges, which prove that a process runs while a clone calls.
  */
 export const PING = { roundTrip: 1, probe: 2 } as const
@@ -297,10 +300,10 @@ export class PeerMonitor implements Service {
     peers.watch((peer, detector) => {
       if (detector.check(nowMs)) {
         counts.suspicions++
-        log.warn('peer-suspected', { peer })
+        log.warn('peer-suspected', { peer, name: peers.helloOf(peer)?.name })
         this.#deps.suspected(peer)
         // If the peer recovers, its old messages may arrive first.
-        this.#requireRoundTrip(peer)
+        this.requireRoundTrip(peer)
       }
       if (!detector.probeDue(nowMs)) return
       detector.probed(nowMs, idleMs, this.#jitter())
@@ -315,7 +318,8 @@ export class PeerMonitor implements Service {
   }
 
   answered(peer: string, nowMs: number): void {
-    if (this.#deps.peers.answered(peer, nowMs)) this.#deps.log.info('peer-answers-again', { peer })
+    const { peers, log } = this.#deps
+    if (peers.answered(peer, nowMs)) log.info('peer-answers-again', { peer, name: peers.helloOf(peer)?.name })
   }
 
   /** Only the ordered ping proves that all earlier messages have arrived. */
@@ -329,11 +333,11 @@ export class PeerMonitor implements Service {
     const { counts, log, peers } = this.#deps
     counts.pauses++
     log.warn('stood-still', { forMs: Math.round(forMs) })
-    for (const peer of peers.ids) this.#requireRoundTrip(peer)
+    for (const peer of peers.ids) this.requireRoundTrip(peer)
   }
 
   /** Refuses the peer's forwarded writes until a round trip proves that they are recent. */
-  #requireRoundTrip(peer: string): void {
+  requireRoundTrip(peer: string): void {
     this.#deps.peers.requireRoundTrip(peer)
     this.#deps.reply(peer, { type: 'ping', id: PING.roundTrip })
   }

@@ -11,7 +11,7 @@ import type { CoordinatedWrite } from '../../protocol/coordinator/write-plan.js'
 import { decodeOrder } from '../../protocol/documents/order.js'
 import type { ForwardRead, ForwardWrite, Message } from '../../wire/messages.js'
 import { WIRE_OF_SLOPPY_ANSWERS, WIRE_OF_STALE_READS } from '../../wire/versions.js'
-import { type Peers, PING } from '../peers/peers.js'
+import type { Peers } from '../peers/peers.js'
 import { isBegun, OVERLOADED } from '../refusals.js'
 import type { Failure, Found } from '../requests.js'
 import type { Admission } from './admission.js'
@@ -23,6 +23,8 @@ export interface ForwardHandlerDeps {
   readonly admission: Admission
   readonly coordinator: Coordinator
   reply(to: string, message: Message): void
+  /** Pings the peer, which `owesRoundTrip` until it has answered. */
+  requireRoundTrip(peer: string): void
 }
 
 interface TakenForward {
@@ -73,11 +75,19 @@ export class ForwardHandler {
    * a closed connection. A ping follows, whose answer arrives behind all that the peer sent before it knew.
    */
   refuseWrites(): void {
-    const { clock, peers, reply } = this.#deps
+    const { clock, peers } = this.#deps
     const nowMs = clock.monotonicMs()
     this.#refusingForwards = { sinceMs: nowMs, lastMs: nowMs }
-    for (const peer of peers.ids) reply(peer, stopRefusal(NO_CONVERSATION))
-    this.#pingPeers()
+    for (const peer of peers.ids) this.announceStop(peer)
+  }
+
+  /** Tells a member that this node is stopping, if it is. Call it for each new connection. */
+  announceStop(peer: string): void {
+    const { peers, reply, requireRoundTrip } = this.#deps
+    if (this.#refusingForwards === undefined || peers.isStranger(peer)) return
+    this.#hasSentLastPing = false
+    reply(peer, stopRefusal(NO_CONVERSATION))
+    requireRoundTrip(peer)
   }
 
   /** A stopping node refuses an offer, because the write would come after the ping's answer. */
@@ -90,8 +100,8 @@ export class ForwardHandler {
    * Poll this while a stopping node has nothing else to do. True once the peers that are up have stopped forwarding
    * writes, and have the answers. A second ping shows the latter: the close of the control socket could overtake them.
    */
-  drain(): boolean {
-    const { peers, clock } = this.#deps
+  pollStop(): boolean {
+    const { peers, clock, requireRoundTrip } = this.#deps
     if (this.#refusingForwards === undefined || peers.ids.length === 0) return true
     if (peers.ids.some((peer) => peers.isUp(peer) && peers.owesRoundTrip(peer))) return false
     if (this.#hasSentLastPing) return true
@@ -99,17 +109,9 @@ export class ForwardHandler {
     const nowMs = clock.monotonicMs()
     if (nowMs - lastMs > QUIET_MS || nowMs - sinceMs > LONGEST_QUIET_MS) {
       this.#hasSentLastPing = true
-      this.#pingPeers()
+      for (const peer of peers.ids) requireRoundTrip(peer)
     }
     return false
-  }
-
-  #pingPeers(): void {
-    const { peers, reply } = this.#deps
-    for (const peer of peers.ids) {
-      peers.requireRoundTrip(peer)
-      reply(peer, { type: 'ping', id: PING.roundTrip })
-    }
   }
 
   read(from: string, { id, leftMs, r, strict, rowKey }: ForwardRead): void {

@@ -34,7 +34,7 @@ import type { NodeOptions, NodePorts } from '../options.js'
 import { Conversations } from '../peers/conversations.js'
 import { PartJoiner } from '../peers/large-messages.js'
 import { Outbox } from '../peers/outbox.js'
-import type { Peers } from '../peers/peers.js'
+import type { PeerMonitor, Peers } from '../peers/peers.js'
 import type { Rebuilder } from '../repair/rebuilder.js'
 import type { TakenLeaves } from '../replica/leaves.js'
 import type { PrunableFingerprints } from '../replica/prunable-fingerprints.js'
@@ -54,6 +54,7 @@ import { StartingCores } from './starting-cores.js'
 export interface NodeServices {
   readonly membership: Membership
   readonly peers: Peers
+  readonly peerMonitor: PeerMonitor
   readonly counts: Counts
   readonly governor: Governor
   readonly startupMembers: StartupMembers
@@ -198,7 +199,14 @@ export class RequestPath {
       durability: options.durability,
       documentOperations: options.documentOperations ?? limits.documentOperations,
     })
-    this.forwards = new ForwardHandler({ clock, peers, admission, coordinator: this.coordinator, reply })
+    this.forwards = new ForwardHandler({
+      clock,
+      peers,
+      admission,
+      coordinator: this.coordinator,
+      reply,
+      requireRoundTrip: (peer) => node.peerMonitor.requireRoundTrip(peer),
+    })
   }
 
   #newReplica(

@@ -40,6 +40,7 @@ export function wireNode(inputs: Inputs): Readonly<NodeParts> {
   // biome-ignore format: one row a part
   const later = {
     ...shared,
+    get peerMonitor(): Cluster['peerMonitor'] { return cluster.peerMonitor },
     get membershipService(): Cluster['membershipService'] { return cluster.membershipService },
     get identity(): Identity['identity'] { return identity.identity },
     get progress(): Identity['progress'] { return identity.progress },

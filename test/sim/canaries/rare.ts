@@ -134,7 +134,7 @@ export const RARE_CANARIES: readonly Canary[] = [
     ],
     {
       file: 'src/node/peers/peers.js',
-      find: '                this.#requireRoundTrip(peer);',
+      find: '                this.requireRoundTrip(peer);',
       replace: '',
     },
   ),
@@ -635,7 +635,23 @@ export const RARE_CANARIES: readonly Canary[] = [
       'node/requests/clean-stop',
       'a clean stop leaves no forwarded write in doubt, however far its sender is',
     ],
-    { file: 'src/node/requests/forward-handler.js', find: 'peers.requireRoundTrip(peer);', replace: '' },
+    {
+      file: 'src/node/requests/forward-handler.js',
+      find: 'peers.isUp(peer) && peers.owesRoundTrip(peer)',
+      replace: 'false',
+    },
+  ),
+  canary(
+    'earlier-pong-counts',
+    'The answer to an earlier ping ends the wait for a later one, so a stop closes before its peer knows of it.',
+    ['node/requests/clean-stop', 'a clean stop does not take the answer to an earlier ping for its own'],
+    { file: 'src/node/peers/peers.js', find: 'peer.owedRoundTrips++', replace: 'peer.owedRoundTrips = 1' },
+  ),
+  canary(
+    'stop-skips-new-peers',
+    'A peer that connects during a stop is not told of it, and forwards writes until the connection closes.',
+    ['node/requests/clean-stop', 'a clean stop is announced to a peer that connects meanwhile'],
+    { file: 'src/node/running.js', find: 'this.parts.requests.forwards.announceStop(peer);', replace: '' },
   ),
   canary(
     'stopping-owner-accepts-an-offer',

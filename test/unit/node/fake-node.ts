@@ -197,7 +197,7 @@ export class FakeNode {
     isFresh: () => true,
     isWilling: (_: string) => true,
     owesRoundTrip: () => false,
-    requireRoundTrip() {},
+    isStranger: () => false,
     near: (ids: string[]) => ids,
     willing: (ids: string[]) => ids,
     upForMs: () => 0,

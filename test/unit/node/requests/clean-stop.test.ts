@@ -1,6 +1,7 @@
 /** A clean stop of an owner, beside writes that other nodes forward to it. */
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
+import { PING } from '../../../../src/node/peers/peers.js'
 import type { Failure, Written } from '../../../../src/node/requests.js'
 import { partitionOfKey } from '../../../sim/check/final-check.js'
 import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../scripted-cluster.js'
@@ -73,4 +74,42 @@ test('a clean stop waits for a peer that stalls, and not for one that hangs', (t
   hanging.sender.pause()
   hanging.stop()
   hanging.stopped(3_000)
+})
+
+test('a clean stop is announced to a peer that connects meanwhile', (t) => {
+  const { cluster, owner, sender, stop, stopped } = world(1)
+  const told = new Set()
+  cluster.kill([sender])
+  cluster.wait(100)
+  cluster.filter(({ type }, from, to) => {
+    if (from === owner && type === 'forwardWriteDone') told.add(to)
+    return false
+  })
+  // The stop waits for this one.
+  cluster.hosts.find((host) => host !== owner && host !== sender)!.pause()
+  stop()
+  cluster.start([sender])
+  stopped()
+  t.true(told.has(sender))
+})
+
+test('a clean stop does not take the answer to an earlier ping for its own', (t) => {
+  const { cluster, owner, sender, stop, stopped } = world(1)
+  const pongs: (() => void)[] = []
+  cluster.filter(({ type, id }, from, to, send) => {
+    const isHeld = from === sender && to === owner && type === 'pong' && id === PING.roundTrip
+    if (isHeld) pongs.push(send)
+    return isHeld
+  })
+  owner.pause()
+  cluster.wait(1_100)
+  owner.resume()
+  cluster.wait(100)
+  stop()
+  for (const ping of ['after the pause', 'after the notice', 'before the close']) {
+    cluster.wait(400)
+    t.not(owner.state, 'off', `the ping ${ping} is unanswered`)
+    pongs.shift()!()
+  }
+  stopped(400)
 })

@@ -76,7 +76,7 @@ function routing(twist = AS_IS, lacking = {}) {
   const way = () =>
     (answers.at(-1) as Failure | undefined)?.code ?? node.begun.at(-1)?.machine.constructor.name
   const forwarded = () => (begin(node.begun.at(-1)!.machine)[0] as { message: Message }).message
-  const handler = new ForwardHandler(node.deps({ coordinator }))
+  const handler = new ForwardHandler(node.deps({ coordinator, requireRoundTrip() {} }))
   return { node, services, coordinator, handler, answers, done, put, way, forwarded }
 }
 
@@ -315,10 +315,10 @@ test('ForwardHandler delays a stop while writes still come, for about half a sec
   ] as const) {
     const { node, handler } = routing()
     node.timeline.advance(1_000)
-    t.true(handler.drain())
+    t.true(handler.pollStop())
     handler.refuseWrites()
     t.like(node.messages[1], { to: C, id: 0, outcome: { code: 'NOT_READY', begun: false } })
-    for (; !handler.drain() && node.nowMs < 2_000; node.timeline.advance(50))
+    for (; !handler.pollStop() && node.nowMs < 2_000; node.timeline.advance(50))
       if (keepsComing) t.like(handler.takeForward(B, node.nowMs, 1), { code: 'NOT_READY' })
     t.is(node.nowMs - 1_000, expectedMs)
   }
