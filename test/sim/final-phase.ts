@@ -380,9 +380,8 @@ export class FinalPhase {
     const wasHandingOver = world.hosts.some(hasUnownedRows)
     const ring = this.#rings()
     const before = this.#measured('exchange_keys_repaired_total')
-    const rows = () =>
-      sumOf(world.hosts.map(({ disk }) => disk.keys().filter((key) => key[0] === 'd').length))
-    const rowsBefore = rows()
+    const reaped = () => sumOf([...this.#measured('tombstones_reaped_total').values()])
+    const reapedBefore = reaped()
     this.#within(QUIET_MS, () => false)
     // A change that was asked for in the last moment was recorded only now: rows have gone to other owners.
     if (this.#rings() !== ring && !violations.any) return this.#treesAreRight()
@@ -390,7 +389,7 @@ export class FinalPhase {
     const haveRepaired = [...after].some(([host, count]) => count !== before.get(host))
     if (haveRepaired && wasHandingOver && !world.hosts.some(hasUnownedRows)) return this.#treesAreRight()
     // Tombstone GC reaches the owners one after the other, so they differ for a moment.
-    if (haveRepaired && rows() < rowsBefore && !violations.any) return this.#treesAreRight()
+    if (haveRepaired && reaped() > reapedBefore && !violations.any) return this.#treesAreRight()
     if (haveRepaired && !violations.any)
       violations.add('A14', 'an exchange sent rows, though all replicas were alike')
     return !violations.any
