@@ -447,8 +447,7 @@ export class Nemesis {
   #jump(host: SimHost): void {
     const byMs = this.#prng.pick([-3_600_000, -60_000, -500, 500, 60_000, 3_600_000])
     this.#act(`${host.name}'s wall clock jumps by ${byMs} ms`)
-    host.clock.jump(byMs)
-    this.#world.time.note()
+    this.#world.jumpClock(host, byMs)
   }
 
   /** One member's clock jumps several times. It may be right again in between, or stay wrong. */

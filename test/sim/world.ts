@@ -186,18 +186,32 @@ export class World {
   setClocks(aheadMs: number, apartMs = 0): void {
     const clocks = this.allHosts.map(({ clock }) => clock)
     const wallMs = Math.max(...clocks.map((clock) => clock.latestWallMs)) + aheadMs
-    for (const clock of clocks) {
+    const shares = new Map(this.allHosts.map((host) => [host, this.#prng.pick([0, 0.5, 1])]))
+    for (const host of this.allHosts) {
+      const { clock } = host
       clock.setWrong(0)
-      clock.jump(wallMs + this.#prng.pick([0, 0.5, 1]) * apartMs - clock.wallMs())
+      clock.jump(wallMs + shares.get(this.#processesWith(host)[0]!)! * apartMs - clock.wallMs())
     }
     this.time.note()
+  }
+
+  /** Moves the wall clock of this process's machine. */
+  jumpClock(host: SimHost, byMs: number): void {
+    for (const { clock } of this.#processesWith(host)) clock.jump(byMs)
+    this.time.note()
+  }
+
+  /** All processes of its machine, the main one first. They share a wall clock, and the cluster's time relies on that. */
+  #processesWith(host: SimHost): SimHost[] {
+    const machines = [...this.cores].map(([main, others]) => [main, ...others])
+    return machines.find((processes) => processes.includes(host)) ?? [host]
   }
 
   /** Sets the clock of one member, in all its processes, this far from the right time. Always the same member's. */
   setWrongClock(prng: Prng, byMs: number): SimHost {
     this.#wrongHost ??= prng.pick(this.hosts.filter(({ name }) => !name.includes('/')))
     const host = this.#wrongHost
-    for (const { clock } of [host, ...(this.cores.get(host) ?? [])]) clock.setWrong(byMs)
+    for (const { clock } of this.#processesWith(host)) clock.setWrong(byMs)
     this.time.note()
     return host
   }
@@ -403,7 +417,8 @@ export class World {
   /** Everything that is wrong with wires, disks, clocks and processes ends. */
   heal(prng: Prng): void {
     this.fabric.healAll()
-    for (const host of this.hosts) {
+    // A copy, because a host that resumes may end its leave at once.
+    for (const host of [...this.hosts]) {
       host.disk.full = false
       host.disk.sizeBytes = Number.POSITIVE_INFINITY
       host.disk.ioErrors = 0
