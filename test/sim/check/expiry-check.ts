@@ -39,6 +39,8 @@ interface Touch {
   readonly sentMs: number
   /** It was sloppy while N was 1. */
   readonly isOnOneFallback: boolean
+  /** The hosts that had stored it when it was acknowledged. */
+  readonly holders: readonly SimHost[]
 }
 
 export interface Value {
@@ -254,6 +256,15 @@ export class ExpiryCheck {
     })
   }
 
+  /** The hosts that have the value with this expiry or a later one, in a row or a hint. */
+  holdersOf(engineKey: string, value: Value, expiryMs: number): SimHost[] {
+    return this.#world.allHosts.filter(({ disk }) =>
+      [disk.get(engineKey), hintedRow(disk.get(fallbackKey(engineKey.slice(1))))].some(
+        (row) => row !== undefined && (this.#valuesOf(readRow(row).object).get(value) ?? 0) >= expiryMs,
+      ),
+    )
+  }
+
   /** The members that every round so far had to ask. */
   #voters(): SimHost[] {
     const { hosts, leaving, deadHosts } = this.#world
@@ -280,10 +291,16 @@ export class ExpiryCheck {
       this.#broken(`${host.name} removed ${value.name}, which has not ended on ${behind.name}`)
     // A clock that was set back can touch what all clocks had seen ended. That promises nothing.
     const later = value.touches.filter((touch) => touch.expiryMs > expiryMs && touch.clockMs < expiryMs)
-    // With a higher N, a round may leave out the one member that has such a touch.
+    // With N above 1, a round may leave out the only member that has a touch.
     const mayLeaveOut = (host.node?.ring().n ?? 1) > 1
-    const mayBeLost = ({ sentMs, isOnOneFallback }: Touch) =>
-      (isOnOneFallback && mayLeaveOut) || this.#world.copies.mayHaveLostWrite(sentMs)
+    const { copies } = this.#world
+    const mayBeLost = ({ sentMs, isOnOneFallback, holders }: Touch) => {
+      const left = holders.filter(
+        (holder) => copies.isCurrent(holder) && !copies.hasLostSince(holder, sentMs),
+      )
+      const isLeftOnOneOther = holders.length > 1 && left.length === 1 && left[0] !== host
+      return ((isOnOneFallback || isLeftOnOneOther) && mayLeaveOut) || copies.mayHaveLostWrite(sentMs)
+    }
     if (!later.every(mayBeLost))
       this.#broken(`${host.name} removed ${value.name} without an acknowledged touch`)
   }

@@ -163,8 +163,7 @@ export class ExpiryScenario {
         const host = prng.pick(world.hosts)
         if (world.config.faults.has('clock-jump') && prng.chance(0.005)) {
           counters.count('clocks set back')
-          host.clock.jump(-prng.pick([100, 2_000, 10_000]))
-          world.time.note()
+          world.jumpClock(host, -prng.pick([100, 2_000, 10_000]))
         }
         const isNew = this.#sessions.length === 0 || prng.chance(0.07)
         if (isNew)
@@ -262,6 +261,7 @@ export class ExpiryScenario {
           clockMs: this.#check.promisesFrom(),
           sentMs,
           isOnOneFallback,
+          holders: this.#check.holdersOf(engineKeyIn(namesOf(session)), value, shownExpiryMs),
         })
         this.#promise(turn, written, value, shownExpiryMs)
       }
