@@ -345,7 +345,7 @@ export function siblingVisibilities(object: Uint8Array, out: Uint8Array): number
 
 /**
  * Counts the clock entries whose actor has no sibling left, or returns CODES.BAD_OBJECT. Such entries only serve to
- * recognise an old sibling that comes back.
+ * recognise an old sibling that comes back. The entry of a document's life does not count.
  */
 export function unusedEntries(object: Uint8Array): number {
   return outcome(binding.unusedEntries(object))

@@ -32,7 +32,7 @@ import { NEVER_MS } from './document.js'
 import { beginsLikeJsonObject, hasRemains, isDocument } from './origins.js'
 import { newestOf } from './versions.js'
 
-/** Like those of atomic keys, it ends in a count that no node reaches. */
+/** Like those of atomic keys, it ends in a count that no node reaches. Pruning keeps it (crates/kernel/src/object/prune.rs). */
 const LIVES_ACTOR = Buffer.from('lifetime\xff\xff\xff\xff\xff\xff', 'latin1')
 const NOTHING = new Uint8Array(0)
 
@@ -64,7 +64,7 @@ export function storedLife(clock: Uint8Array, context: Uint8Array): StoredLife {
 
 /**
  * Adds the life after that of `clock` to a context. Its number is the time of the last write that has `ended`. So two
- * nodes that end one life agree on the next, and numbers still rise after pruning has dropped the entry.
+ * nodes that end one life agree on the next, and numbers still rise after an earlier release has pruned the entry.
  */
 export function withNextLife(context: Uint8Array, clock: Uint8Array, ended: readonly Sibling[]): Uint8Array {
   const contiguous = Math.max(lifeIn(clockIn(clock)) + 1, ...ended.map(({ wallMs }) => wallMs))

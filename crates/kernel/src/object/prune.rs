@@ -1,7 +1,7 @@
 //! Version-vector pruning: removes the clock entries of actors that have no sibling left.
 //!
 //! ```text
-//!   prune(clock, siblings) = ({ d ∈ clock : some sibling's dot is of d's actor }, siblings)
+//!   prune(clock, siblings) = ({ d ∈ clock : d's actor has a sibling, or is LIVES }, siblings)
 //! ```
 //!
 //! An actor is never used again once its node has taken a newer one, so a key that outlives a hundred restarts has a
@@ -17,14 +17,18 @@ use crate::fault::Fault;
 use crate::object::Sibling;
 use smallvec::SmallVec;
 
-/// Whether a sibling's dot is of this actor. Siblings are sorted by dot, and so by actor.
+/// Its counter numbers the lives of a document (src/protocol/documents/lives.ts). It never has a sibling, but without it
+/// an update that read a deleted document would be applied to the next one.
+const LIVES: &Actor = b"lifetime\xff\xff\xff\xff\xff\xff";
+
+/// Whether this actor's entry is still needed. Siblings are sorted by dot, and so by actor.
 fn is_held(siblings: &[Sibling<'_>], actor: &Actor) -> bool {
     let at = siblings.partition_point(|sibling| sibling.dot.actor < actor);
-    siblings.get(at).is_some_and(|sibling| sibling.dot.actor == actor)
+    actor == LIVES || siblings.get(at).is_some_and(|sibling| sibling.dot.actor == actor)
 }
 
 impl<'a> Object<'a> {
-    /// The clock entries of actors that still have a sibling.
+    /// The clock entries that pruning keeps.
     pub(crate) fn held_clock(&self) -> Clock<'a> {
         self.clock.only(|actor| is_held(&self.siblings, actor))
     }
@@ -37,7 +41,7 @@ impl<'a> Object<'a> {
     }
 }
 
-/// Counts the clock entries whose actor has no sibling left.
+/// Counts the clock entries that pruning would remove.
 pub fn unused_entries(object: &[u8]) -> Result<usize, Fault> {
     let object = Object::decode(object)?;
     Ok(object.clock.entries().iter().filter(|entry| !is_held(&object.siblings, entry.actor)).count())

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto'
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import { md5Hex } from '../../../../src/common/md5.js'
-import { withoutExpired } from '../../../../src/kernel/index.js'
+import { unusedEntries, withoutExpired } from '../../../../src/kernel/index.js'
 import type { JsonObject } from '../../../../src/protocol/documents/change.js'
 import { type Asked, DocumentReplica, exchange, START_MS } from '../../../model/document-replica.js'
 
@@ -76,6 +76,24 @@ test('no write ends a life, nor does the end of the one before', (t) => {
         write(one, { name: 'Anne' })
         one.write([update])
         t.deepEqual(one.json, { name: 'Anne', ...CARD }, `${ending}, ${first}, ${next}`)
+      }
+})
+
+test('version-vector pruning keeps lives apart', (t) => {
+  for (const [ending, end] of ENDS)
+    for (const [first, begin] of WRITES)
+      for (const [next, again] of WRITES) {
+        const [one, story] = [new DocumentReplica('a'), `${first}, ${ending}, ${next}`]
+        begin(one, ANNA)
+        const [late, read] = [updateOf(one, CARD), one.read]
+        end(one)
+        again(one, BEN)
+        const timely = updateOf(one, { age: 7 })
+        one.prune()
+        t.is(unusedEntries(one.object), 0, story)
+        t.like([...one.write([late]), one.putUpdate(CARD, read)], [GONE, GONE], story)
+        one.write([timely])
+        t.deepEqual(one.json, { ...BEN, age: 7 }, story)
       }
 })
 
