@@ -349,13 +349,31 @@ export class Hints {
         })
         return
       }
-      for (const { target, rowKey, holdsRow, bytes } of entries(page)) {
-        this.count.add(target, rowKey, holdsRow, bytes, 1)
-        this.#deps.guard.largest.saw(bytes)
+      const damaged: Entry[] = []
+      for (const entry of entries(page)) {
+        if (entry.bytes === 0) damaged.push(entry)
+        else this.#countEntry(entry)
       }
-      if (page.next !== undefined) this.#load(page.next, generation)
-      else this.#loaded()
+      this.#countDamaged(damaged, generation, () => {
+        if (page.next !== undefined) this.#load(page.next, generation)
+        else this.#loaded()
+      })
     })
+  }
+
+  /** Takes their sizes from their records, because the delivery of a hint subtracts that much. */
+  #countDamaged([entry, ...rest]: readonly Entry[], generation: number, done: () => void): void {
+    if (entry === undefined) return done()
+    this.read(entry.rowKey, (record) => {
+      if (generation !== this.#generation) return
+      this.#countEntry(typeof record === 'object' ? { ...entry, ...summaryOf(record) } : entry)
+      this.#countDamaged(rest, generation, done)
+    })
+  }
+
+  #countEntry({ target, rowKey, holdsRow, bytes }: Entry): void {
+    this.count.add(target, rowKey, holdsRow, bytes, 1)
+    this.#deps.guard.largest.saw(bytes)
   }
 
   #loaded(): void {
@@ -368,9 +386,15 @@ export class Hints {
   }
 }
 
+type Entry = HintRef & { readonly target: string; readonly holdsRow: boolean }
+
+function summaryOf(record: FallbackRecord): Pick<Entry, 'holdsRow' | 'bytes'> {
+  return { holdsRow: record.row.length > 0, bytes: fallbackBytes(record) }
+}
+
 /** One hint for each target of the record. */
 function hintWrites(rowKey: Uint8Array, record: FallbackRecord): WriteOperation[] {
-  const entry = encodeHint({ holdsRow: record.row.length > 0, bytes: fallbackBytes(record) })
+  const entry = encodeHint(summaryOf(record))
   return record.targets.map((target) => hintWrite(target, rowKey, entry))
 }
 
@@ -378,10 +402,8 @@ function hintWrite(target: string, rowKey: Uint8Array, value: Uint8Array | undef
   return { type: 'record', space: 'hint', key: hintKey(target, rowKey), value }
 }
 
-/** The hints on a page whose keys can be parsed. One with a damaged value still counts. */
-function entries(
-  page: RecordPage,
-): readonly (HintRef & { readonly target: string; readonly holdsRow: boolean })[] {
+/** The hints on a page whose keys can be parsed. One with a damaged value has 0 bytes. */
+function entries(page: RecordPage): readonly Entry[] {
   return page.records.flatMap(({ key, value }) => {
     const named = unlessMalformed(() => splitHintKey(key))
     if (named === undefined) return []

@@ -642,6 +642,15 @@ export const RARE_CANARIES: readonly Canary[] = [
     },
   ),
   canary(
+    'damaged-hint-has-no-size',
+    'A damaged hint counts as empty at a start and in full at its delivery, so the node exceeds its capacity for hints.',
+    [
+      'node/replica/hints',
+      'the count of hints returns to zero, whichever of their entries were damaged before a start',
+    ],
+    { file: 'src/node/replica/hints.js', find: 'entry.bytes === 0', replace: 'false' },
+  ),
+  canary(
     'earlier-pong-counts',
     'The answer to an earlier ping ends the wait for a later one, so a stop closes before its peer knows of it.',
     ['node/requests/clean-stop', 'a clean stop does not take the answer to an earlier ping for its own'],

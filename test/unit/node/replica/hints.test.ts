@@ -230,6 +230,25 @@ test('a hint whose record was damaged or lost is no longer counted once it is go
     }
 })
 
+test('the count of hints returns to zero, whichever of their entries were damaged before a start', (t) => {
+  for (let damaged = 1; damaged < 8; damaged++) {
+    const first = new Scene()
+    first.keep('one', A, B)
+    first.world.close()
+    const { disk } = first.world
+    // The record, and the hints for A and B.
+    const names = [...disk.rows.keys()].filter((name) => name.endsWith(textOf(KEY))).sort()
+    t.is(names.length, 3)
+    for (const [at, name] of names.entries())
+      if (damaged & (1 << at)) disk.rows.set(name, disk.rows.get(name)!.toReversed())
+    const scene = new Scene(disk)
+    if (scene.read() !== 'damaged') t.is(scene.hints.count.bytes, first.hints.count.bytes)
+    for (const target of [A, B]) scene.release(target)
+    t.deepEqual([scene.hintsOf(A), scene.hintsOf(A)], [[], []])
+    t.deepEqual([scene.hints.isEmpty, scene.hints.count.bytes], [true, 0], `damaged: ${damaged}`)
+  }
+})
+
 test('a scan that a commit passes does not make the node count its hints again', (t) => {
   const scene = new Scene()
   scene.keep('one', A)
