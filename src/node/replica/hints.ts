@@ -13,7 +13,6 @@ import {
   type HintEffect,
   type HintOperation,
   HintQueues,
-  type HintWrite,
 } from '../../protocol/hints/hint-queues.js'
 import {
   decodeFallback,
@@ -78,7 +77,7 @@ export class Hints {
   readonly #effects: HintEffect[] = []
   /** The bytes of hints that were accepted and are not committed yet. They take capacity too. */
   readonly #accepted = { reservedBytes: 0 }
-  /** For each write among them: the growth of its row, less the size of its value. */
+  /** For each write or expiry among them: the growth of its row, less the size of a write's value. */
   readonly #grown = new Map<HintOperation, number>()
   /** True until the hints on disk are counted. Meanwhile new hints are refused and the filter is bypassed. */
   #loading = true
@@ -209,7 +208,7 @@ export class Hints {
     for (const commit of this.#queues.flush()) this.#write(commit)
   }
 
-  #reserve(operation: HintWrite, bytes: number): LocalFault | undefined {
+  #reserve(operation: HintOperation, bytes: number): LocalFault | undefined {
     const fault = this.refusal(bytes, false)
     if (fault !== undefined) return fault
     this.#grown.set(operation, bytes)

@@ -18,6 +18,7 @@ import {
   applyWrite,
   applyWriteBound,
   CODES,
+  liveCount,
   mergeBound,
   mergeRow,
   rowActor,
@@ -96,8 +97,8 @@ export type HintEffect =
     }
   | Committed<HintOperation>
 
-/** Reserves capacity for what a write adds to its row, or says why it cannot. `bytes` is that less the size of its value. */
-export type Reserve = (operation: HintWrite, bytes: number) => LocalFault | undefined
+/** Reserves capacity for what an operation adds to its row, or says why it cannot. `bytes` leaves out a write's value. */
+export type Reserve = (operation: HintOperation, bytes: number) => LocalFault | undefined
 
 const NOTHING = new Uint8Array(0)
 const EMPTY: FallbackRecord = { number: 0, targets: [], row: NOTHING }
@@ -268,8 +269,12 @@ export class HintQueues extends QueuesByKey<HintQueue, HintOperation, HintEffect
     const object = left.length > 0 ? left : withoutExpired(rowObject(row), expiry.expiryMs, expiry.newest)
     const bytes = Buffer.allocUnsafe(mergeBound(row, object))
     const length = mergeRow(row, object, false, bytes)
-    if (length > 0) this.#change(queue, Buffer.from(bytes.subarray(0, length)), [], operation)
-    else this.unchanged(queue, operation, out)
+    if (length <= 0) return this.unchanged(queue, operation, out)
+    // The owners may keep values that the hint lacks. Without room for those, it stays as it is until its replay.
+    const takesValues = length > row.length && liveCount(object) > 0
+    const fault = takesValues ? this.#reserve(operation, length - row.length) : undefined
+    if (fault !== undefined) return this.finish(operation, fault, out)
+    this.#change(queue, Buffer.from(bytes.subarray(0, length)), [], operation)
   }
 
   /** Also removes a hint whose target the record does not list. */

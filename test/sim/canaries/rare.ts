@@ -651,6 +651,15 @@ export const RARE_CANARIES: readonly Canary[] = [
     { file: 'src/node/replica/hints.js', find: 'entry.bytes === 0', replace: 'false' },
   ),
   canary(
+    'expiry-overfills-hints',
+    'The removal of an expired value copies its siblings into a hint, beyond the capacity for hints.',
+    [
+      'node/replica/hints',
+      'an expiry adds the values that the owners keep only to a hint that has room for them',
+    ],
+    { file: 'src/protocol/hints/hint-queues.js', find: 'length > row.length &&', replace: 'false &&' },
+  ),
+  canary(
     'earlier-pong-counts',
     'The answer to an earlier ping ends the wait for a later one, so a stop closes before its peer knows of it.',
     ['node/requests/clean-stop', 'a clean stop does not take the answer to an earlier ping for its own'],

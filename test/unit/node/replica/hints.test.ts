@@ -4,7 +4,9 @@ import test from 'ava'
 import { rowObject } from '../../../../src/kernel/index.js'
 import { type FallbackRead, Hints } from '../../../../src/node/replica/hints.js'
 import type { RecordRead } from '../../../../src/node/storage/index.js'
+import { removalOf } from '../../../../src/protocol/hints/expiry.js'
 import type { HintEffect } from '../../../../src/protocol/hints/hint-queues.js'
+import type { FallbackRecord } from '../../../../src/protocol/hints/record.js'
 import { ActorSource } from '../../../../src/protocol/replica/actor-source.js'
 import { objectOf, valuesOf } from '../../../model/objects.js'
 import { FIELDS } from '../../protocol/state-machines.js'
@@ -185,6 +187,26 @@ test('a write that is derived from its row counts towards the cap with the size 
   t.deepEqual(scene.committed, ['full', 'ok'])
   t.deepEqual([scene.hints.count.hints, scene.hints.count.refused], [1, 1])
   t.is(scene.hints.refusal(1_000 - scene.hints.count.bytes, false), undefined, 'nothing stays reserved')
+})
+
+test('an expiry adds the values that the owners keep only to a hint that has room for them', (t) => {
+  const [ending, kept] = [{ value: 'ending', expiryMs: 5 }, { value: 'x'.repeat(1_000) }]
+  const expiry = { expiryMs: 5, newest: false }
+  const { left } = removalOf(objectOf('one', ending, kept), expiry)
+  for (const [hintBytes, { value }] of [
+    [1_000, ending],
+    [2_000, kept],
+  ] as const) {
+    const scene = new Scene(undefined, hintBytes)
+    const object = objectOf('one', ending)
+    scene.hints.submit(KEY, { kind: 'keep', conversation: 1, peer: '', messageId: 0, object, targets: [A] })
+    scene.run()
+    scene.hints.submit(KEY, { kind: 'expire', ticket: 1, expiry, left })
+    scene.run()
+    t.deepEqual(valuesOf(rowObject((scene.read() as FallbackRecord).row)), [value])
+    t.true(scene.hints.isIdle)
+    t.is(scene.hints.refusal(hintBytes - scene.hints.count.bytes, false), undefined, 'nothing stays reserved')
+  }
 })
 
 test('hints are refused above the cap, spare hints above half of it, and none is dropped', (t) => {
