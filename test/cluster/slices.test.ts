@@ -88,7 +88,12 @@ async function buildTrees(guard: StorageGuard, trees: Trees): Promise<void> {
     bucketCounts: new BucketCounts(),
     expiryIndex: { repair() {} },
     ...{ clock: systemClock, log, guard, trees, governor },
-    tombstones: { observeScan: quiet, save: (done) => done(), record: () => new Uint8Array(0) },
+    tombstones: {
+      observeScan: quiet,
+      forgetAll: quiet,
+      save: (done) => done(),
+      record: () => new Uint8Array(0),
+    },
     indexHasGaps: false,
   })
   while (trees.stale > 0) {

@@ -117,7 +117,7 @@ export interface TreeStoreDeps {
   readonly trees: Trees
   readonly governor: Governor
   /** Observes the rebuild scan, and saves its state with the trees. */
-  readonly tombstones: Pick<Tombstones, 'observeScan' | 'save' | 'record'>
+  readonly tombstones: Pick<Tombstones, 'observeScan' | 'forgetAll' | 'save' | 'record'>
   readonly expiryIndex: Pick<ExpiryIndex, 'repair'>
   /** Is saved with the trees too. If it lacks rows when the trees are ready, the scan goes on for it alone. */
   readonly bucketCounts: BucketCounts
@@ -195,6 +195,7 @@ export class TreeStore {
     if (index) this.#indexHasGaps = true
     this.#failures = 0
     this.#deps.bucketCounts.recount()
+    this.#deps.tombstones.forgetAll()
     guard.slices.run('trees', () => trees.invalidateAll())
   }
 

@@ -660,6 +660,12 @@ export const RARE_CANARIES: readonly Canary[] = [
     { file: 'src/protocol/hints/hint-queues.js', find: 'length > row.length &&', replace: 'false &&' },
   ),
   canary(
+    'lost-tombstone-stays-counted',
+    'A tombstone that a table repair has removed is counted until the next start.',
+    ['node/replica/tombstones', 'after a loss of rows, only the tombstones that are left are counted'],
+    { file: 'src/node/replica/tree-store.js', find: 'this.#deps.tombstones.forgetAll();', replace: '' },
+  ),
+  canary(
     'earlier-pong-counts',
     'The answer to an earlier ping ends the wait for a later one, so a stop closes before its peer knows of it.',
     ['node/requests/clean-stop', 'a clean stop does not take the answer to an earlier ping for its own'],

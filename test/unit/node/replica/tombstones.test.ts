@@ -76,6 +76,13 @@ class Node {
     this.tombstones.committed(rowKey, undefined)
   }
 
+  /** The row goes without a commit, as in a table repair. */
+  lose(key: string): void {
+    this.world.write({ type: 'drop', rowKey: rowKeyOf(key) })
+    this.world.timeline.run()
+    this.#treeStore.lost(false)
+  }
+
   buildTrees(): void {
     this.#treeStore.tick(this.world.timeline.nowMs)
     this.world.timeline.run()
@@ -337,6 +344,14 @@ test('what a write has left that was said to have failed is found while its tree
   t.deepEqual(node.known, ['key 12'])
   node.buildTrees()
   t.deepEqual(node.known, ['key 12', 'key 30'])
+})
+
+test('after a loss of rows, only the tombstones that are left are counted', (t) => {
+  const node = new Node(diskWith('key 12', 'key 30'))
+  node.search()
+  node.lose('key 12')
+  node.buildTrees()
+  t.deepEqual([node.tombstones.count, node.known], [1, ['key 30']])
 })
 
 test('a page shows nothing of a tree that was doubted while it was read', (t) => {

@@ -47,6 +47,7 @@ class Node {
     const { guard } = this.world
     const tombstones = {
       save: (done: () => void) => done(),
+      forgetAll() {},
       observeScan: () => {},
       record: () => new Uint8Array(0),
     }
