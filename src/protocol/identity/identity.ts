@@ -112,6 +112,8 @@ export class IdentityGuard {
   readonly #apart = new Set<string>()
   /** Members whose known address has failed since their last link. */
   readonly #unreachable = new Set<string>()
+  /** By member: the last start that was linked. The link may have ended before gossip told of that start. */
+  readonly #linkedStarts = new Map<string, string>()
   /** Sessions of this member whose place this process has taken. */
   readonly #displaced = new Set<string>()
   readonly #refuted = new Set<string>()
@@ -181,6 +183,7 @@ export class IdentityGuard {
       hasOtherMajority:
         hello.isEstablished === true &&
         facts?.session !== session &&
+        this.#linkedStarts.get(id) !== startName(hello) &&
         this.#isEstablished &&
         this.#hasWholeMajority(),
       isSecondProcess: isKnownClone || this.#holderInsteadOf(hello) !== undefined,
@@ -337,6 +340,7 @@ export class IdentityGuard {
 
   linked(hello: Hello): void {
     this.#unreachable.delete(hello.nodeId)
+    if (factsOf(this.#membership.latest, hello.nodeId)) this.#linkedStarts.set(hello.nodeId, startName(hello))
     if (hello.view?.claim === 'removed') return
     this.#objections.delete(hello.nodeId)
     this.#apart.delete(hello.nodeId)

@@ -666,6 +666,19 @@ export const RARE_CANARIES: readonly Canary[] = [
     { file: 'src/node/replica/tree-store.js', find: 'this.#deps.tombstones.forgetAll();', replace: '' },
   ),
   canary(
+    'admitted-start-is-forgotten',
+    'A member at a new address is refused for good as a copy, because its first links ended before any gossip.',
+    [
+      'protocol/identity/identity',
+      'a member at a new address is admitted again if its link ended before any gossip',
+    ],
+    {
+      file: 'src/protocol/identity/identity.js',
+      find: 'this.#linkedStarts.get(id) !== startName(hello)',
+      replace: 'true',
+    },
+  ),
+  canary(
     'earlier-pong-counts',
     'The answer to an earlier ping ends the wait for a later one, so a stop closes before its peer knows of it.',
     ['node/requests/clean-stop', 'a clean stop does not take the answer to an earlier ping for its own'],

@@ -471,3 +471,13 @@ test('a joining node goes by its list, and a restart of a listed node does not d
   t.is(seen.meant, undefined)
   t.regex(seen.conflict!, /cluster c+ \(n2 at n2:2\) and cluster d+ \(n4 at n4:2\)/)
 })
+
+test('a member at a new address is admitted again if its link ended before any gossip', (t) => {
+  const n1 = restarted()
+  n1.link(helloOf(3))
+  n1.after(HEAR_MS)
+  n1.guard.linked(helloOf(2, { ...MOVED, boot: 2 }))
+  n1.guard.unreachable(idOf(2))
+  t.true(n1.admits(helloOf(2, { ...MOVED, boot: 2 }), false))
+  t.false(n1.admits(helloOf(2, { ...MOVED, boot: 3 }), false), 'another start has its majority elsewhere')
+})
