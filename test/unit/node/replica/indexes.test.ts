@@ -201,6 +201,7 @@ function loadingHints(mark: RecordRead, lost = 'nothing') {
   const node = new FakeNode()
   Object.assign(node.guard, {
     readSystemOnce: (_: string, done: (value: RecordRead) => void) => done(mark),
+    readRecord: (_: string, __: Uint8Array, done: (value: RecordRead) => void) => done(undefined),
     largest: { saw() {} },
   })
   const hints = new Hints(node.deps({ lost }), new ActorSource('00'.repeat(8), 1), {
@@ -267,7 +268,7 @@ test('Hints counts every page once, after a failed scan and after a reopen', (t)
 function building(indexHasGaps = false) {
   const node = new FakeNode()
   const parts = {
-    tombstones: { observeScan() {} },
+    tombstones: { observeScan() {}, forgetAll() {} },
     expiryIndex: { repair() {} },
     bucketCounts: new BucketCounts(),
   }
