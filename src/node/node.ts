@@ -227,7 +227,10 @@ export class RotundaNode implements Database {
     const untilMs = this.#ports.clock.monotonicMs() + DRAIN_MS
     const drain = (): void => {
       const running = this.#running
-      const idle = running === undefined || (running.isIdle && running.parts.requests.forwards.pollStop())
+      // A node that has ended, as after a leave, reads no frames. It would wait in vain for the answers to its pings.
+      const hasEnded = this.#life.phase === 'ended'
+      const idle =
+        running === undefined || (running.isIdle && (hasEnded || running.parts.requests.forwards.pollStop()))
       if (!idle && this.#ports.clock.monotonicMs() < untilMs)
         this.#ports.scheduler.after(DRAIN_STEP_MS, drain)
       else this.#close(done)

@@ -679,6 +679,12 @@ export const RARE_CANARIES: readonly Canary[] = [
     },
   ),
   canary(
+    'ended-node-awaits-pings',
+    'A node that has left keeps its connections open for five seconds, and its peers suspect it.',
+    ['node/requests/clean-stop', 'a node that has left stops without waiting for pings'],
+    { file: 'src/node/node.js', find: '(hasEnded || running', replace: '(running' },
+  ),
+  canary(
     'earlier-pong-counts',
     'The answer to an earlier ping ends the wait for a later one, so a stop closes before its peer knows of it.',
     ['node/requests/clean-stop', 'a clean stop does not take the answer to an earlier ping for its own'],

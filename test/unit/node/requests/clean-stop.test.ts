@@ -113,3 +113,19 @@ test('a clean stop does not take the answer to an earlier ping for its own', (t)
   }
   stopped(400)
 })
+
+test('a node that has left stops without waiting for pings', (t) => {
+  const { cluster, owner, sender, stop, stopped } = world(1)
+  let ending: string | undefined
+  // The simulated host would end at once. A real process stops its node first.
+  owner.node!.onFatal = ({ kind }) => {
+    ending = kind
+  }
+  cluster.ask(sender, (node, deadlineMs, done) =>
+    node.change({ kind: 'leave', member: owner.name, force: false, deadlineMs }, done),
+  )
+  cluster.until('left', () => ending !== undefined)
+  t.is(ending, 'left')
+  stop()
+  stopped(300)
+})
