@@ -1,62 +1,83 @@
 /**
  * Background work on a real RocksDB with many rows: building trees, listing and reading rows for exchanges, finding
- * tombstones. No slice may block the node for long. The test measures the thread's CPU time, which Linux reports in
- * nanoseconds, because wall time includes other processes.
+ * tombstones. No slice may block the node for long. The test counts the rows and bytes that each slice handles.
+ * How long they take depends on the host: `npm run bench -- background` measures that.
  */
 
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
 import { makeRow, type StoredRow } from '../../bench/anti-entropy/replica.js'
 import { limits } from '../../src/common/limits.js'
 import { eventLoopScheduler, systemClock } from '../../src/io/clock.js'
-import { digestOf } from '../../src/kernel/index.js'
 import { SegmentLister } from '../../src/node/anti-entropy/segment-lister.js'
 import { BucketCounts } from '../../src/node/replica/bucket-counts.js'
 import { Replica, readEach } from '../../src/node/replica/replica.js'
 import { UnseenRanges } from '../../src/node/replica/tombstones.js'
 import { TreeStore } from '../../src/node/replica/tree-store.js'
-import type { StorageGuard } from '../../src/node/storage/index.js'
+import type { ScannedRow, StorageGuard } from '../../src/node/storage/index.js'
 import { RING_BITS, Trees } from '../../src/protocol/anti-entropy/trees.js'
 import { Governor } from '../../src/protocol/background/governor.js'
 import { ActorSource } from '../../src/protocol/replica/actor-source.js'
 import { StorageNode } from './storage-node.js'
 
-const CPU_TIME = `/proc/self/task/${process.pid}/schedstat`
-const BOUND_MS = 5
+const MiB = 1024 * 1024
+/** Either is a few milliseconds of work. They are not taken from `limits`, so raising those fails the test. */
+const MOST = { rows: 1_024, bytes: 5 * MiB }
 const PARTITIONS = 256
 const quiet = () => {}
 const log = { debug: quiet, info: quiet, warn: quiet, error: quiet }
 /** No rate limit. */
 const governor = new Governor(0, { least: 1e9, most: 1e9, windowMs: 500, longestMs: 5_000 })
 
-/** The CPU time of this thread. */
-function cpuMs(): number {
-  // Linux updates the figure at each tick, which may be 4 ms apart, and when a thread asks for its usage.
-  process.cpuUsage()
-  return Number(readFileSync(CPU_TIME, 'latin1').split(' ')[0]) / 1e6
+interface Slice {
+  readonly kind: string
+  /** The size of each row that it has handled. */
+  readonly sizes: Map<unknown, number>
 }
 
-/** Records each slice's CPU time, by kind. Nested slices count towards the outer one. */
-function watch(guard: StorageGuard): Map<string, number[]> {
-  const used = new Map<string, number[]>()
-  const run = guard.slices.run.bind(guard.slices)
-  let isWithin = false
-  guard.slices.run = (kind, slice) => {
-    if (isWithin) return slice()
-    isWithin = true
-    const began = cpuMs()
-    try {
-      return run(kind, slice)
-    } finally {
-      isWithin = false
-      const found = used.get(kind) ?? []
-      found.push(cpuMs() - began)
-      used.set(kind, found)
+/** Records the rows that each slice handles. Nested slices count towards the outer one. */
+class SliceWatch {
+  readonly slices: Slice[] = []
+  rowsOutsideSlices = 0
+  #current: Slice | undefined
+
+  constructor(guard: StorageGuard) {
+    const { slices } = guard
+    const [run, each, scan] = [slices.run.bind(slices), slices.each.bind(slices), guard.scan.bind(guard)]
+    slices.run = (kind, slice) => {
+      if (this.#current !== undefined) return slice()
+      this.#current = { kind, sizes: new Map() }
+      this.slices.push(this.#current)
+      try {
+        return run(kind, slice)
+      } finally {
+        this.#current = undefined
+      }
     }
+    // These slices end by the clock, so their bytes need no bound.
+    slices.each = (kind, count, item, done) => {
+      const counted = (index: number) => {
+        this.handles(index, 0)
+        item(index)
+      }
+      each(kind, count, counted, done)
+    }
+    const watched = ({ rowKey, row }: ScannedRow) => {
+      const get = () => {
+        this.handles(rowKey, row.length)
+        return row
+      }
+      return Object.defineProperty({ rowKey, row }, 'row', { get })
+    }
+    guard.scan = (range, done) => scan(range, (page) => done({ ...page, rows: page.rows.map(watched) }))
   }
-  return used
+
+  handles(row: unknown, bytes: number): void {
+    if (this.#current === undefined) this.rowsOutsideSlices++
+    else this.#current.sizes.set(row, bytes)
+  }
 }
 
 async function fill(guard: StorageGuard, rows: Iterator<StoredRow>): Promise<void> {
@@ -103,8 +124,8 @@ async function buildTrees(guard: StorageGuard, trees: Trees): Promise<void> {
   }
 }
 
-/** All rows, as for an exchange in which everything differs: listed with their digests. */
-async function listAll(guard: StorageGuard, trees: Trees): Promise<Uint8Array[]> {
+/** The rows of every sixteenth segment, as for an exchange in which those differ. */
+async function listAll(guard: StorageGuard, trees: Trees, watch: SliceWatch): Promise<Uint8Array[]> {
   const lister = new SegmentLister(guard, trees, governor)
   const found: Uint8Array[] = []
   const segments = Array.from({ length: limits.exchangeSegments }, (_, index) => index)
@@ -115,7 +136,7 @@ async function listAll(guard: StorageGuard, trees: Trees): Promise<Uint8Array[]>
       const { rows: listed, next } = await new Promise<Parameters<Parameters<SegmentLister['list']>[1]>[0]>(
         (resolve) =>
           lister.list(wish, (answer) => {
-            for (const { object } of answer.rows) if (object !== undefined) digestOf(object)
+            for (const { rowKey, object } of answer.rows) watch.handles(rowKey, object?.length ?? 0)
             resolve(answer)
           }),
       )
@@ -138,14 +159,20 @@ async function findTombstones({ tombstones }: Replica): Promise<void> {
   }
 }
 
-async function readAll(guard: StorageGuard, replica: Replica, keys: readonly Uint8Array[]): Promise<number> {
+async function readAll(
+  guard: StorageGuard,
+  replica: Replica,
+  keys: readonly Uint8Array[],
+  watch: SliceWatch,
+): Promise<number> {
   let read = 0
   for (let from = 0; from < keys.length; from += limits.exchangeRows)
     await new Promise<void>((resolve) =>
       readEach({ guard, replica }, keys.slice(from, from + limits.exchangeRows), {
         kind: 'exchange',
         each: ({ object }) => {
-          if (object !== undefined) read += digestOf(object).length > 0 ? 1 : 0
+          watch.handles(object, object?.length ?? 0)
+          if (object !== undefined) read++
           return true
         },
         done: resolve,
@@ -154,18 +181,11 @@ async function readAll(guard: StorageGuard, replica: Replica, keys: readonly Uin
   return read
 }
 
-function percentile(values: readonly number[], share: number): number {
-  const sorted = values.toSorted((left, right) => left - right)
-  return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))]!
-}
-
-const inTime = existsSync(CPU_TIME) ? test.serial : test.serial.skip
-
 for (const { count, valueBytes } of [
-  { count: 200_000, valueBytes: 100 },
-  { count: 150, valueBytes: 1024 * 1024 },
+  { count: 50_000, valueBytes: 100 },
+  { count: 150, valueBytes: MiB },
 ])
-  inTime(`no slice takes long over ${count} rows of ${valueBytes} bytes`, async (t) => {
+  test.serial(`slices stay small over ${count} rows of ${valueBytes} bytes`, async (t) => {
     t.timeout(240_000, 'many rows')
     const directory = mkdtempSync(join(tmpdir(), 'rotunda-slices-'))
     t.teardown(() => rmSync(directory, { recursive: true, force: true }))
@@ -173,7 +193,7 @@ for (const { count, valueBytes } of [
     await node.open()
     const { guard } = node
     await fill(guard, rows(count, valueBytes))
-    const used = watch(guard)
+    const watch = new SliceWatch(guard)
     const trees = new Trees(PARTITIONS, false)
     await buildTrees(guard, trees)
     t.is(
@@ -182,14 +202,22 @@ for (const { count, valueBytes } of [
     )
     const replica = replicaOver(guard, trees)
     await findTombstones(replica)
-    const keys = await listAll(guard, trees)
+    const keys = await listAll(guard, trees, watch)
     t.true(keys.length > count / 32, `${keys.length} keys listed`)
-    t.is(await readAll(guard, replica, keys), keys.length)
+    t.is(await readAll(guard, replica, keys, watch), keys.length)
     for (const kind of ['scan', 'trees', 'exchange', 'reaping']) {
-      const took = used.get(kind)!
-      const [p99, longest] = [percentile(took, 0.99), Math.max(...took)]
-      t.log(`${kind}: ${took.length} slices, p99 ${p99.toFixed(2)} ms, longest ${longest.toFixed(2)} ms`)
-      t.true(p99 < BOUND_MS, `${kind}: p99 ${p99} ms`)
+      const slices = watch.slices
+        .filter((slice) => slice.kind === kind)
+        .map(({ sizes }) => [...sizes.values()])
+      const mostRows = Math.max(...slices.map((sizes) => sizes.length))
+      const mostBytes = Math.max(...slices.map((sizes) => sizes.reduce((a, b) => a + b, 0)))
+      t.true(
+        slices.flat().length >= (kind === 'exchange' ? 2 * keys.length : count),
+        `${kind}: all rows are counted`,
+      )
+      t.true(mostRows <= MOST.rows, `${kind}: ${mostRows} rows in a slice`)
+      t.true(mostBytes <= MOST.bytes, `${kind}: ${mostBytes} bytes in a slice`)
     }
+    t.is(watch.rowsOutsideSlices, 0)
     await node.close()
   })
