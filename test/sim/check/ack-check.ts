@@ -19,10 +19,10 @@ import type { World } from '../world.js'
 import { dotOfBallot } from './atomic-check.js'
 import { rowNameOf } from './row-book.js'
 import type { Violations } from './violation.js'
+import { eachWatched } from './watched-messages.js'
 
-/** The numbers of these requests and their answers on the wire. Decoding the others would only cost time. */
+/** The numbers of these requests and their answers on the wire. */
 const WATCHED = new Set([1, 2, 17, 130, 131])
-const HEAD_BYTES = 9
 
 interface Request {
   readonly message: ReplicaWrite | HintedWrite | AtomicAsk
@@ -50,11 +50,7 @@ export class AckCheck {
 
   /** `from`, `to`: node ids. */
   sent(frame: Buffer, sender: SimProcess, from: string, to: string): void {
-    for (let at = 0, end = 0; at < frame.length; at = end) {
-      end = at + HEAD_BYTES + frame.readUInt32LE(at + HEAD_BYTES - 4)
-      if (WATCHED.has(frame[at]!))
-        decodeBatch(frame.subarray(at, end), (message) => this.#take(message, sender, from, to))
-    }
+    eachWatched(frame, WATCHED, (message) => this.#take(message, sender, from, to))
   }
 
   /** Each copy of a request is answered. A copy of an answer is no new claim. */

@@ -73,15 +73,15 @@ export class AnswerCheck {
   }
 
   #spreadOf(entry: WriteEntry): Spread | undefined {
+    if (this.#spreads.has(entry)) return this.#spreads.get(entry)
     const { key, id } = entry
+    const deleted = entry.kind === 'delete' && entry.context?.length ? readClock(entry.context) : undefined
     // The dot of a delete can arrive first, in the context of a put that has replaced only the tombstone.
-    const awaitsDelete = ({ siblings }: ReadObject) =>
-      entry.kind === 'delete' &&
-      siblings.some(({ dot }) => entry.context?.length && readClock(entry.context).has(dot))
+    const awaitsDelete = ({ siblings }: ReadObject) => siblings.some(({ dot }) => deleted?.has(dot))
     const hasWrite: HasWrite = (object) =>
       [...this.#book.dotsOf(id)].every((dot) => object?.clock.has(dot) && !awaitsDelete(object)) ||
       this.#book.wasCollected(key, id)
-    if (!this.#spreads.has(entry)) this.#spreads.set(entry, this.#replicas.follow?.(key, hasWrite))
+    this.#spreads.set(entry, this.#replicas.follow?.(key, hasWrite))
     return this.#spreads.get(entry)
   }
 

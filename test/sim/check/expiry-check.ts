@@ -9,6 +9,7 @@
  * A round may leave a member out, so one clock may be behind, and a touch has to arrive within the grace period.
  */
 
+import type { RemovalAsk } from '../../../src/wire/tombstone-gc.js'
 import { fallbackKey } from '../fallback-reader.js'
 import type { SimHost } from '../host.js'
 import { type ReadObject, type ReadSibling, readObject, readRow } from '../object-reader.js'
@@ -18,6 +19,7 @@ import type { Excuse } from './excuses.js'
 import { rowNameOf } from './row-book.js'
 import { type Spread, whyMayMiss } from './spread.js'
 import type { Violations } from './violation.js'
+import { eachWatched } from './watched-messages.js'
 
 /** These buckets are judged here and by no other checker. The second has `resolve: newest`. */
 export const SESSIONS = 'sessions'
@@ -25,6 +27,9 @@ export const CACHE = 'cache'
 
 /** Shorter than a touch may take: rounds with all members must be safe without it. */
 export const EXPIRY_GRACE_MS = 400
+
+/** Its number on the wire. */
+const REMOVAL_ASK = new Set([100])
 
 const NEVER = Number.POSITIVE_INFINITY
 
@@ -89,11 +94,18 @@ export class ExpiryCheck {
   readonly #founders: readonly SimHost[]
   /** Values that no disk holds any more after their end. */
   readonly #gone = new Set<Value>()
+  /** By engine key: the hosts that a round for its expired values has left out. */
+  readonly #leftOut = new Map<string, Set<SimHost>>()
 
   constructor(world: World, violations: Violations) {
     this.#world = world
     this.#violations = violations
     this.#founders = [...world.hosts]
+    const { onSent } = world.fabric
+    world.fabric.onSent = (frame, ...ends) => {
+      onSent(frame, ...ends)
+      eachWatched(frame, REMOVAL_ASK, (ask) => this.#noteRound(ask as RemovalAsk))
+    }
   }
 
   /** The number of values that a disk has removed as expired. */
@@ -191,7 +203,7 @@ export class ExpiryCheck {
       const missed = isOwner(host, host.node?.ring(), engineKey) ? [] : value.touches
       const touched = (endMs: number, touch: Touch) =>
         touch.clockMs < endMs ? Math.max(endMs, touch.expiryMs) : endMs
-      this.#expired(host, value, missed.reduce(touched, expiryMs))
+      this.#expired(host, engineKey, value, missed.reduce(touched, expiryMs))
     }
     const isUncovered = older?.clock.covers(newer.clock) && kept.size > 0 && latestMs(newer) < latestMs(older)
     if (name.bucket === CACHE && isUncovered)
@@ -284,7 +296,15 @@ export class ExpiryCheck {
     )
   }
 
-  #expired(host: SimHost, value: Value, expiryMs: number): void {
+  #noteRound({ keys, without }: RemovalAsk): void {
+    for (const host of without.flatMap((id) => this.#world.copies.homeOf(id) ?? []))
+      for (const { rowKey } of keys) {
+        const engineKey = `d${Buffer.from(rowKey).toString('latin1')}`
+        this.#leftOut.set(engineKey, (this.#leftOut.get(engineKey) ?? new Set<SimHost>()).add(host))
+      }
+  }
+
+  #expired(host: SimHost, engineKey: string, value: Value, expiryMs: number): void {
     value.hasExpired = true
     const behind = this.#voters().filter(({ clock }) => clock.latestWallMs < expiryMs)[1]
     if (behind !== undefined)
@@ -292,14 +312,18 @@ export class ExpiryCheck {
     // A clock that was set back can touch what all clocks had seen ended. That promises nothing.
     const later = value.touches.filter((touch) => touch.expiryMs > expiryMs && touch.clockMs < expiryMs)
     // With N above 1, a round may leave out the only member that has a touch.
-    const mayLeaveOut = (host.node?.ring().n ?? 1) > 1
+    const leftOut = (host.node?.ring().n ?? 1) > 1 ? this.#leftOut.get(engineKey) : undefined
     const { copies } = this.#world
-    const mayBeLost = ({ sentMs, isOnOneFallback, holders }: Touch) => {
+    const mayBeLost = ({ sentMs, expiryMs, isOnOneFallback, holders }: Touch) => {
       const left = holders.filter(
         (holder) => copies.isCurrent(holder) && !copies.hasLostSince(holder, sentMs),
       )
       const isLeftOnOneOther = holders.length > 1 && left.length === 1 && left[0] !== host
-      return ((isOnOneFallback || isLeftOnOneOther) && mayLeaveOut) || copies.mayHaveLostWrite(sentMs)
+      // A hint may have taken the touch to another host since.
+      const wasLeftOut = [...left, ...this.holdersOf(engineKey, value, expiryMs)].some((one) =>
+        leftOut?.has(one),
+      )
+      return ((isOnOneFallback || isLeftOnOneOther) && wasLeftOut) || copies.mayHaveLostWrite(sentMs)
     }
     if (!later.every(mayBeLost))
       this.#broken(`${host.name} removed ${value.name} without an acknowledged touch`)

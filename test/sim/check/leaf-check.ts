@@ -15,22 +15,16 @@ import {
   rowFlags,
   rowObject,
 } from '../../../src/kernel/index.js'
-import {
-  decodeBatch,
-  type ListKeys,
-  type ListRange,
-  type Message,
-  type ReplicaRead,
-} from '../../../src/wire/messages.js'
+import type { ListKeys, ListRange, Message, ReplicaRead } from '../../../src/wire/messages.js'
 import type { Counters } from '../counters.js'
 import type { SimHost } from '../host.js'
 import type { SimProcess } from '../process.js'
 import type { World } from '../world.js'
 import type { Violations } from './violation.js'
+import { eachWatched } from './watched-messages.js'
 
 /** The numbers of these questions and their answers on the wire. */
 const WATCHED = new Set([3, 4, 11, 12, 205])
-const HEAD_BYTES = 9
 const NOTHING = new Uint8Array(0)
 
 type Question = ReplicaRead | ListKeys | ListRange
@@ -71,11 +65,7 @@ export class LeafCheck {
 
   /** `from`, `to`: node ids. */
   sent(frame: Buffer, sender: SimProcess, from: string, to: string): void {
-    for (let at = 0, end = 0; at < frame.length; at = end) {
-      end = at + HEAD_BYTES + frame.readUInt32LE(at + HEAD_BYTES - 4)
-      if (WATCHED.has(frame[at]!))
-        decodeBatch(Buffer.from(frame.subarray(at, end)), (message) => this.#take(message, sender, from, to))
-    }
+    eachWatched(frame, WATCHED, (message) => this.#take(message, sender, from, to))
   }
 
   #take(message: Message, sender: SimProcess, from: string, to: string): void {
