@@ -352,11 +352,21 @@ export class RequestPath {
   receiveFrame(peer: string, bytes: Uint8Array, channel: Channel): boolean {
     try {
       this.#answered = false
-      decodeBatch(bytes, (message) => this.#dispatch(peer, message, channel))
+      decodeBatch(bytes, (message) => this.#receive(peer, message, channel))
       return this.#answered
     } catch (error) {
       this.#badFrame(peer, error)
       return false
+    }
+  }
+
+  /** A bug fails only its own message: the frame may also hold other requests, or a ping that is never repeated. */
+  #receive(from: string, message: Message, channel: Channel): void {
+    try {
+      this.#dispatch(from, message, channel)
+    } catch (error) {
+      if (isMalformed(error)) throw error
+      this.#reportBug(error)
     }
   }
 
@@ -691,7 +701,7 @@ export class RequestPath {
   }
 
   #badFrame(peer: string, error: unknown): void {
-    if (!(error instanceof WireError) && !(error instanceof KernelError)) return this.#reportBug(error)
+    if (!isMalformed(error)) return this.#reportBug(error)
     const { log, network } = this.#ports
     this.#node.counts.badFrames++
     log.warn('bad-frame', { peer, reason: error.message })
@@ -703,4 +713,8 @@ export class RequestPath {
     this.#node.counts.bugs++
     log.error('bug', { error: error instanceof Error ? (error.stack ?? error.message) : String(error) })
   }
+}
+
+function isMalformed(error: unknown): error is WireError | KernelError {
+  return error instanceof WireError || error instanceof KernelError
 }

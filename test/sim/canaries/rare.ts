@@ -685,6 +685,12 @@ export const RARE_CANARIES: readonly Canary[] = [
     { file: 'src/node/node.js', find: '(hasEnded || running', replace: '(running' },
   ),
   canary(
+    'bug-aborts-its-frame',
+    'A bug in one message loses the later ones of its frame, while the connection stays open.',
+    ['node/requests/request-path', 'a bug in one message spares the others of its frame'],
+    { file: 'src/node/requests/request-path.js', find: 'if (isMalformed(error))', replace: 'if (true)' },
+  ),
+  canary(
     'earlier-pong-counts',
     'The answer to an earlier ping ends the wait for a later one, so a stop closes before its peer knows of it.',
     ['node/requests/clean-stop', 'a clean stop does not take the answer to an earlier ping for its own'],

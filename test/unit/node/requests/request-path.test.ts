@@ -4,6 +4,7 @@ import { limits } from '../../../../src/common/limits.js'
 import type { Explained } from '../../../../src/node/administration.js'
 import type { Series } from '../../../../src/node/metrics.js'
 import type { NodeOptions } from '../../../../src/node/options.js'
+import { ReplicaHandler } from '../../../../src/node/requests/replica-handler.js'
 import { ReplicaStatus } from '../../../../src/wire/bytes.js'
 import type { SimHost } from '../../../sim/host.js'
 import { KEY } from '../../protocol/state-machines.js'
@@ -55,6 +56,35 @@ test('a malformed membership in an answer counts as a bad frame, and not as a bu
     ),
     [1, 1, 0],
   )
+})
+
+test('a bug in one message spares the others of its frame', (t) => {
+  const keys = ['a', 'b', 'c']
+  const { read } = ReplicaHandler.prototype
+  for (const faulty of keys) {
+    const cluster = ScriptedCluster.formed(2, { n: 2 })
+    const answered: string[] = []
+    ReplicaHandler.prototype.read = function (from, message) {
+      if (textOf(message.rowKey).endsWith(faulty)) throw new TypeError('planted')
+      read.call(this, from, message)
+    }
+    try {
+      cluster.ask(cluster.hosts[0]!, (node, deadlineMs, done) => {
+        for (const key of keys)
+          node.get({ bucket: BUCKET, key: Buffer.from(key), r: 'all', deadlineMs }, (outcome) => {
+            if (outcome.status === 'ok') answered.push(key)
+            if (key === faulty) done(outcome)
+          })
+      })
+    } finally {
+      ReplicaHandler.prototype.read = read
+    }
+    t.deepEqual(
+      answered,
+      keys.filter((key) => key !== faulty),
+    )
+    t.is(sumOf(cluster, 'bugs_total'), 1)
+  }
 })
 
 test('a hint stays while its record or its row cannot be read', (t) => {
