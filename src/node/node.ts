@@ -842,7 +842,7 @@ export class RotundaNode implements Database {
     if (this.#life.phase === 'ended') return
     this.#on('end')
     this.#running?.stop()
-    this.#ports.log.error('must-stop', { reason: failure.message })
+    this.#ports.log[failure.kind === 'left' ? 'info' : 'error']('must-stop', { reason: failure.message })
     this.onFatal(failure)
   }
 

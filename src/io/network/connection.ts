@@ -125,7 +125,8 @@ export class Connection {
     const { channel } = this.#options
     if (this.#stalledTicks >= stalledTicks)
       this.socket.destroy('stalled', `stalled: ${channel} takes nothing`)
-    else if (this.#silentTicks >= silentTicks) this.socket.destroy('silent', `silent: nothing on ${channel}`)
+    else if (this.#silentTicks >= silentTicks)
+      this.socket.destroy('silent', `silent: nothing arrives on the ${channel} connection`)
     else if (this.#silentTicks > 0 && this.#silentTicks % pingTicks === 0) this.socket.ping()
     // The peer's own ping waits behind its backlog. On a slow link it would give up before we could answer.
     else if (this.#silentTicks === 0 && this.#quietTicks >= pingTicks) this.socket.ping()

@@ -485,8 +485,8 @@ class HintCount {
   }
 
   #count(rowKey: Uint8Array, record: FallbackRecord, by: 1 | -1): void {
-    const bytes = fallbackBytes(record)
-    for (const target of record.targets) this.add(target, rowKey, record.row.length > 0, bytes, by)
+    const { holdsRow, bytes } = summaryOf(record)
+    for (const target of record.targets) this.add(target, rowKey, holdsRow, bytes, by)
   }
 
   #countPrefix(prefix: number, by: 1 | -1): void {

@@ -126,6 +126,7 @@ test('a node that has left stops without waiting for pings', (t) => {
   )
   cluster.until('left', () => ending !== undefined)
   t.is(ending, 'left')
+  t.like(cluster.linesOf('must-stop'), [{ level: 'info' }])
   stop()
   stopped(300)
 })
