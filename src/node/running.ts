@@ -194,7 +194,7 @@ export class RunningNode implements Standing {
     const { incarnation, lost } = report
     const { replica } = this.parts.requests
     replica.renew(new ActorSource(incarnation, report.boot))
-    replica.hints.reopened(lost)
+    replica.hints.reopened(lost, report.mended > 0)
     // First, because a rebuild compares trees if they can be built.
     if (lost !== 'nothing') this.parts.antiEntropy.treeStore.lost(report.mended > 0)
     this.parts.services.reopened(report)

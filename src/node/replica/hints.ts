@@ -108,8 +108,9 @@ export class Hints {
     this.#queues.renew(actors)
   }
 
-  /** Recounts the hints after storage was reopened. */
-  reopened(lost: Lost): void {
+  /** Recounts the hints after storage was reopened. A table repair may have removed some, and the mark that says so. */
+  reopened(lost: Lost, wasRepaired = false): void {
+    this.#hasGaps ||= wasRepaired
     this.#generation++
     this.#loading = true
     this.#marked = false
@@ -306,8 +307,8 @@ export class Hints {
       if (generation !== this.#generation) return
       const mark = takenFor(OWN_RECORDS.hints, read === 'damaged' ? 'unreadable' : read)
       this.#marked = mark !== undefined
-      this.#hasGaps = mark?.[0] === HINTS_HAVE_GAPS[0]
-      if (this.#marked || lost !== 'nothing') this.#loadAll(generation)
+      this.#hasGaps ||= mark?.[0] === HINTS_HAVE_GAPS[0]
+      if (this.#marked || this.#hasGaps || lost !== 'nothing') this.#loadAll(generation)
       else this.#loaded()
     })
   }
@@ -333,6 +334,7 @@ export class Hints {
         if (generation !== this.#generation) return
         if (fault === undefined && next !== undefined) return this.#fillGaps(next, generation)
         this.#hasGaps = false
+        this.#marked ||= fault === undefined
         this.#load(START, generation)
       })
     })

@@ -691,6 +691,15 @@ export const RARE_CANARIES: readonly Canary[] = [
     { file: 'src/node/requests/request-path.js', find: 'if (isMalformed(error))', replace: 'if (true)' },
   ),
   canary(
+    'repair-trusts-the-mark-of-hints',
+    'If a table repair removes hints and their mark, the writes that they point to are never delivered.',
+    [
+      'node/replica/indexes',
+      'Hints writes lost hints again after a table repair, whatever became of the mark',
+    ],
+    { file: 'src/node/replica/hints.js', find: 'this.#hasGaps ||= wasRepaired;', replace: '' },
+  ),
+  canary(
     'earlier-pong-counts',
     'The answer to an earlier ping ends the wait for a later one, so a stop closes before its peer knows of it.',
     ['node/requests/clean-stop', 'a clean stop does not take the answer to an earlier ping for its own'],

@@ -2,7 +2,7 @@
 import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import { makeRowKey, readContext, rowObject } from '../../../../src/kernel/index.js'
-import { HINTS_HAVE_GAPS, INDEX_HAS_GAPS } from '../../../../src/node/records.js'
+import { HINTS_HAVE_GAPS, INDEX_HAS_GAPS, SET } from '../../../../src/node/records.js'
 import { BucketCounts } from '../../../../src/node/replica/bucket-counts.js'
 import { type ExpiryEntry, ExpiryIndex } from '../../../../src/node/replica/expiry-index.js'
 import { Hints } from '../../../../src/node/replica/hints.js'
@@ -231,6 +231,20 @@ test('Hints writes lost hints again from their records', (t) => {
   const { node } = loadingHints(HINTS_HAVE_GAPS)
   node.scanned({ failed: true })
   t.deepEqual([node.writes, node.scans.length], [[], 1])
+})
+
+test('Hints writes lost hints again after a table repair, whatever became of the mark', (t) => {
+  const records = [{ key: KEY, value: encodeFallback({ number: 1, targets: [B], row: LIVE }) }]
+  for (const mark of [undefined, SET, HINTS_HAVE_GAPS, 'damaged'] as const)
+    for (const isFencedAgain of [false, true]) {
+      const { node, hints } = loadingHints(mark)
+      hints.reopened('tail', true)
+      if (isFencedAgain) hints.reopened('nothing')
+      while (node.scans.length > 1) node.scanned()
+      node.scanned({ records })
+      t.is(node.writes.length, 1)
+      t.like(node.written(), [{ key: hintKey(B, KEY) }, { name: 'hints', value: SET }])
+    }
 })
 
 test('Hints leaves the mark exactly if it has found a hint, also one without its record', (t) => {
