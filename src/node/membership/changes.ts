@@ -290,11 +290,16 @@ export class MembershipChanges {
     this.#deps.offer(state)
   }
 
-  /** Answers the changes that the newly adopted state contains. */
-  adopted(): void {
+  /** Undoes the harm of concurrent changes. Call it for each adopted state, and for the one that a node joins with. */
+  correct(): void {
     this.#renewVoidJoin()
     this.#dropStaleReservation()
     this.#removeLeaver()
+  }
+
+  /** Answers the changes that the newly adopted state contains. */
+  adopted(): void {
+    this.correct()
     const waiting = this.#waiting
     if (waiting.length === 0) return
     this.#waiting = []

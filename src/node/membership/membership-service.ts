@@ -163,6 +163,7 @@ export class MembershipService implements Service {
     // The answer to a join may hold this node's facts as they are, and then no further state is adopted.
     if (freshlyJoined) this.#noteSavedLoss()
     if (freshlyJoined || this.#isAlone) this.#run((out) => membership.confirm(out))
+    if (freshlyJoined) this.changes.correct()
   }
 
   get #isAlone(): boolean {

@@ -700,6 +700,12 @@ export const RARE_CANARIES: readonly Canary[] = [
     { file: 'src/node/replica/hints.js', find: 'this.#hasGaps ||= wasRepaired;', replace: '' },
   ),
   canary(
+    'joiner-trusts-its-first-state',
+    'A node whose join is void from its start counts as a member, and owns nothing.',
+    ['node/joining/void-join', 'a node renews a join that is already void when it is let in'],
+    { file: 'src/node/membership/membership-service.js', find: 'this.changes.correct();', replace: ';' },
+  ),
+  canary(
     'earlier-pong-counts',
     'The answer to an earlier ping ends the wait for a later one, so a stop closes before its peer knows of it.',
     ['node/requests/clean-stop', 'a clean stop does not take the answer to an earlier ping for its own'],
