@@ -34,7 +34,7 @@ export const failingListings: Check = (survey) =>
       return {
         urgency: 'now',
         members: names,
-        problem: `Listings, queries, exports and new watches fail: without ${joinNames(names)}, ${share(partitions, of)} lack a majority of their owners. Only calls within a group of another partition work`,
+        problem: `Listings, queries, exports and new watches fail: without ${joinNames(names)}, ${share(partitions, of)} lack a majority of their owners. Those within one group still work, if its partition has a majority`,
         remedy:
           'Bring those members back, or wait until "rotunda status" shows that their copies are restored',
       }

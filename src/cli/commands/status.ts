@@ -143,7 +143,7 @@ function statusText(
   const pace = cluster.condition?.pace
   const work = [
     copiesByZone(members, ring),
-    pendingHints > 0 && `${count(pendingHints, 'hint')} waiting`,
+    pendingHints > 0 && `${count(pendingHints, 'hint')} waiting on ${asked?.name ?? 'this node'}`,
     ...hosts.flatMap(refillLines),
     ...(cluster.move == null ? [] : moveLines(cluster.move, arrived)),
     pace != null && pace.pace !== 'normal' && `Data moves at the pace ${paceText(pace)}`,

@@ -125,7 +125,7 @@ export function unreachable(url: URL, error: unknown): string {
     case 'ECONNREFUSED':
       return url.port === ''
         ? `nothing listens at ${origin}, and --url names no port: the default port of a node is 7400`
-        : `nothing listens at ${origin}: start a cluster with "rotunda dev", or name a node with --url or ROTUNDA_URL`
+        : `nothing listens at ${origin}: start that node (for development: "rotunda dev"), or name another with --url or ROTUNDA_URL`
     case 'ENOTFOUND':
     case 'EAI_AGAIN':
       return `the host ${hostname} is not known here: check --url or ROTUNDA_URL`

@@ -71,7 +71,10 @@ test('status: one hint and one tombstone are no plural', async (t) => {
   }
   const cluster = { ...pages['/v1/cluster'], ...waits, versions: { wire: 2, storage: 1 }, refused: [] }
   const lines = await statusOf(t, { ...pages, '/v1/cluster': cluster })
-  t.deepEqual(lines.slice(1, 3), ['1 hint waiting', '1 tombstone; tombstone GC waits for n2 (unreachable)'])
+  t.deepEqual(lines.slice(1, 3), [
+    '1 hint waiting on n1',
+    '1 tombstone; tombstone GC waits for n2 (unreachable)',
+  ])
 })
 
 test('status: a move of which no partition has arrived shows bytes and the time left', async (t) => {
