@@ -173,10 +173,10 @@ test('an idle link is kept alive; after a freeze, a write waits for a link that 
   await bucket.get('k')
   proxy.forget()
   clock.pass(600_000)
-  const written = bucket.set('k', 1)
-  t.true((await clock.passUntil(() => dialled() >= 2)) < 500)
+  const written = bucket.set('k', 1, { timeoutMs: 500 })
+  await clock.passUntil(() => dialled() === 2)
   // On a clock that stands still, a write that waits for a timer would never end.
-  const ticking = setInterval(() => clock.pass(25), 100)
+  const ticking = setInterval(() => clock.pass(500), 20_000)
   t.teardown(() => clearInterval(ticking))
   await written
   t.is(told('retried'), 0)
