@@ -157,6 +157,11 @@ export class ScriptedCluster {
     return this.#timeline
   }
 
+  /** For faults of single links. */
+  get fabric(): Fabric {
+    return this.#fabric
+  }
+
   wait(ms: number): void {
     this.#timeline.runUntil(this.#timeline.nowMs + ms)
   }
