@@ -1,5 +1,6 @@
 /** The `rotunda` command: finds what to do, does it, and turns every way it can end into an exit code and at most one line. */
 import { COMMANDS, type Command } from './cli/command-table.js'
+import { prepareForHangup } from './cli/hangup.js'
 import { print, printError, syncOutput } from './cli/terminal.js'
 import { systemErrorText, UsageError } from './config/errors.js'
 import { nearest } from './config/nearest.js'
@@ -119,6 +120,7 @@ function report(error: unknown): number {
   return FAULT
 }
 
+prepareForHangup()
 // Writers get errors from their callbacks (see print). An unhandled event would end the process.
 process.stdout.on('error', () => {})
 process.stderr.on('error', () => {})

@@ -372,7 +372,7 @@ export const ATOMIC_COMMANDS: readonly Command[] = [
     settings: ['noWait', 'lockTimeout', 'lease', 'label', 'key64', 'url', 'config'],
     notes: [
       'The command gets the fencing token in ROTUNDA_LOCK_VERSION. It runs in a process group of its own, without a controlling terminal, and signals are passed on to that group. It inherits all open file descriptors.',
-      'Under nohup, or wherever no standard stream is a terminal, a hangup ends neither the command nor the wait for the lock. In a service, SIGHUP is passed on to a command that handles it.',
+      'Under nohup, or wherever no output goes to a terminal, a hangup ends neither the command nor the wait for the lock. In a service, SIGHUP is passed on to a command that handles it.',
       'If the lock is lost, the group gets SIGTERM, and SIGKILL before the lease expires. The same happens if this process is killed. Processes that outlive the command, such as a filter of its log, get 10 s to finish under the lock.',
       'On Windows a job object holds the processes, and they are ended at once, without a signal. The command may be a .cmd or .bat file, such as npm.',
       "The exit code is the command's, and never 0 if the lock was lost. If it was not run: 75, another holds the lock; 69, the cluster cannot serve it; 1, the token is refused; 126 or 127, it cannot be started.",

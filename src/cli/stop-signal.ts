@@ -1,37 +1,12 @@
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
-import { isatty } from 'node:tty'
-
-/** Signals that ask this process to stop: SIGTERM, Ctrl-C, and a terminal that was closed. */
-const SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const
-
-/**
- * True if SIGHUP means that this process has lost its terminal. Ask before that happens. Node forgets that `nohup` has
- * told it to ignore the signal, but `nohup` also leaves no standard stream on the terminal.
- */
-export function isOnTerminal(): boolean {
-  return process.platform === 'win32' || [0, 1, 2].some(isatty)
-}
+import { ENDS_AT_HANGUP } from './hangup.js'
 
 /** Under npm one Ctrl-C arrives twice, from the terminal and from npm. A real second press comes later than this. */
 const SAME_PRESS_MS = 300
 
-/** Calls `stop` at the first signal, `atOnce` at every later one. */
+/** Calls `stop` at the first signal, and `atOnce` at every later SIGTERM or Ctrl-C. */
 export function onStopSignals(stop: (signal: NodeJS.Signals) => void, atOnce: () => void): void {
-  listen(SIGNALS, stop, atOnce)
-}
-
-/** The same for nodes. Without a terminal, SIGHUP comes from log rotation or a reload hook, and they serve on. */
-export function onNodeStopSignals(stop: () => void, atOnce: () => void): void {
-  process.on('SIGHUP', () => {})
-  listen(isOnTerminal() ? SIGNALS : SIGNALS.filter((signal) => signal !== 'SIGHUP'), stop, atOnce)
-}
-
-function listen(
-  signals: readonly NodeJS.Signals[],
-  stop: (signal: NodeJS.Signals) => void,
-  atOnce: () => void,
-): void {
   let first: NodeJS.Signals | undefined
   let firstAtMs = 0
   const heard = (signal: NodeJS.Signals) => {
@@ -41,7 +16,9 @@ function listen(
       stop(signal)
     } else if (signal !== first || performance.now() - firstAtMs > SAME_PRESS_MS) atOnce()
   }
-  for (const signal of signals) process.on(signal, heard)
+  process.on('SIGTERM', heard).on('SIGINT', heard)
+  // One closed terminal may send it twice, from the shell and from the kernel.
+  if (ENDS_AT_HANGUP) process.on('SIGHUP', (signal) => first === undefined && heard(signal))
 }
 
 /** Calls `stop` when the process that started this one is gone: its end of our standard input is then closed. */
@@ -52,10 +29,13 @@ export function onParentGone(stop: () => void): void {
 }
 
 const LOOK_EVERY_MS = 500
+/** A shell that ends within this many looks after a hangup has died of it. */
+const HANGUP_LOOKS = 6
 
 /**
  * In an npm script, calls `stop` when npm exits. npm signals only the intermediate shell, which dies without passing
  * it on. If the shell ends while npm runs, this process was backgrounded on purpose: `"pretest": "rotunda dev & …"`.
+ * A hangup kills both, even under `nohup`, and is no request to stop.
  */
 export function onNpmGone(stop: () => void): void {
   if (process.env.npm_lifecycle_event === undefined || process.platform === 'win32') return
@@ -63,10 +43,17 @@ export function onNpmGone(stop: () => void): void {
   const npm = parentOf(shell)
   // The first process of a container ends together with all others.
   if (npm === undefined || npm <= 1) return
+  let looksSinceHangup = HANGUP_LOOKS
+  process.on('SIGHUP', () => {
+    looksSinceHangup = 0
+  })
+  const followsHangup = () => looksSinceHangup < HANGUP_LOOKS
   const timer = setInterval(() => {
-    if (process.ppid === shell || isAlive(npm)) return
+    looksSinceHangup += 1
+    if (process.ppid === shell || (isAlive(npm) && !followsHangup())) return
     clearInterval(timer)
-    stop()
+    // Timers run before the listeners of signals, so a hangup may still be waiting.
+    setImmediate(() => followsHangup() || stop())
   }, LOOK_EVERY_MS)
   timer.unref()
 }

@@ -22,7 +22,7 @@ import { jsonOrUndefined } from '../../io/plain-json.js'
 import { readableLine } from '../../io/readable-line.js'
 import { ensureSecret } from '../../io/secret.js'
 import { ask } from '../remote/http.js'
-import { onNodeStopSignals, onNpmGone, onParentGone } from '../stop-signal.js'
+import { onNpmGone, onParentGone, onStopSignals } from '../stop-signal.js'
 
 /** How long to wait at exit for a stalled reader of the output. */
 const LOG_FLUSH_MS = 1_000
@@ -54,7 +54,7 @@ async function runCluster(invocation: Invocation, root: string): Promise<number>
     env: { [environmentVariable(setting('mysqlUrl'))]: settings.mysqlUrl },
     level: settings.logLevel ?? 'warn',
   })
-  onNodeStopSignals(
+  onStopSignals(
     () => stopped.give(),
     () => {
       supervisor.kill()

@@ -8,11 +8,11 @@ import { DEFAULT_LEASE_MS } from '../../common/lock-value.js'
 import { Fault } from '../../config/errors.js'
 import { type Invocation, LOCK_VERSION_VARIABLE } from '../../config/settings.js'
 import { shownKey } from '../../io/plain-json.js'
+import { ENDS_AT_HANGUP } from '../hangup.js'
 import { inheritedDescriptors } from '../inherited-descriptors.js'
 import { ProcessGroup } from '../process-group.js'
 import { connectClient, faultOf } from '../remote/client.js'
 import { checked64 } from '../remote/keys.js'
-import { isOnTerminal } from '../stop-signal.js'
 import { printError } from '../terminal.js'
 
 /** EX_TEMPFAIL and EX_UNAVAILABLE of sysexits.h. */
@@ -79,7 +79,7 @@ export async function lock(invocation: Invocation): Promise<number> {
  * a service, the signal asks a command that handles it to reload.
  */
 function hangupRule(): (group: ProcessGroup | undefined) => boolean {
-  if (isOnTerminal()) return () => true
+  if (ENDS_AT_HANGUP) return () => true
   try {
     closeSync(openSync('/dev/tty', 'r'))
     return () => false

@@ -7,7 +7,7 @@ import { exposure, type NodeConfig, nodeConfig, secretOf } from '../../config/no
 import type { Invocation } from '../../config/settings.js'
 import { checkAuditLog } from '../../io/audit-log.js'
 import { checkCertificate } from '../../io/certificate.js'
-import { onNodeStopSignals, onNpmGone, onParentGone } from '../stop-signal.js'
+import { onNpmGone, onParentGone, onStopSignals } from '../stop-signal.js'
 
 /** How long to wait at exit for the log's reader. */
 const LOG_FLUSH_MS = 1_000
@@ -124,7 +124,7 @@ function configOf(invocation: Invocation): NodeConfig {
 /** A second stop signal calls `forceExit`. */
 function untilStopRequested(stopWithParent: boolean, forceExit: () => never): Promise<'asked'> {
   return new Promise((resolve) => {
-    onNodeStopSignals(() => resolve('asked'), forceExit)
+    onStopSignals(() => resolve('asked'), forceExit)
     if (stopWithParent) onParentGone(() => resolve('asked'))
     onNpmGone(() => resolve('asked'))
   })
