@@ -1,9 +1,10 @@
 /** Plays the canaries: each with its test or its recorded seed, and with other seeds only if that one is stale. */
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
-import { CANARIES, canaryNamed, type SeedCanary, type TestCanary } from './canaries/index.js'
+import { CANARIES, type Canary, canaryNamed, type SeedCanary, type TestCanary } from './canaries/index.js'
+import { canariesAt, newOrEdited, oneForEachPromise } from './canary-choice.js'
 import type { Search } from './canary-search.js'
-import { digestOf, hasTurn, lastCatches, recordCatch } from './canary-seeds.js'
+import { recordSeed, seedOf } from './canary-seeds.js'
 import { failsItsTest, withPassingTests } from './canary-test-run.js'
 import type { SearchJob } from './canary-worker.js'
 import { inWords } from './cli-replay.js'
@@ -16,8 +17,8 @@ const SLOW_SEEDS = 40
 
 export interface CanaryOptions {
   readonly only: readonly string[] | undefined
-  /** Leaves out the canaries whose digest is the recorded one, unless it is their turn today. */
-  readonly changed: boolean
+  /** Plays only one canary for each promise, and those that are new or edited since this commit. */
+  readonly since?: string
   /** Records nothing. */
   readonly check: boolean
   readonly processes: number
@@ -30,11 +31,10 @@ interface Outcome {
 }
 
 /** The exit code: 1 if a canary got away, or a seed failed without one. A stale seed is no failure. */
-export async function playCanaries({ only, changed, check, processes }: CanaryOptions): Promise<number> {
+export async function playCanaries({ only, since, check, processes }: CanaryOptions): Promise<number> {
   const named = only?.map(canaryNamed) ?? CANARIES
-  const last = lastCatches()
-  const affected = named.filter((canary) => last[canary.name]?.digest !== digestOf(canary))
-  const due = named.filter((canary) => !changed || affected.includes(canary) || hasTurn(canary, Date.now()))
+  const chosen = since === undefined ? CANARIES : await chosenSince(since)
+  const due = named.filter((canary) => chosen.includes(canary))
   const passing = await withPassingTests(due.filter((canary) => canary.test !== undefined))
   const waiting = due.values()
   const outcomes: Outcome[] = []
@@ -44,7 +44,7 @@ export async function playCanaries({ only, changed, check, processes }: CanaryOp
       outcomes.push(
         await (canary.test === undefined
           ? playSeeds(canary, worker, check)
-          : playTest(canary, passing.includes(canary), check)),
+          : playTest(canary, passing.includes(canary))),
       )
     worker.end()
   }
@@ -53,12 +53,20 @@ export async function playCanaries({ only, changed, check, processes }: CanaryOp
   console.log(
     `${due.length} of ${named.length} canaries played, ${count('stale')} stale, ${count('got away')} got away`,
   )
-  if (check && (changed ? affected.length : 0) + count('stale') > 0)
-    console.log(`To record their seeds: npm run sim -- --canaries${changed ? ' --changed' : ''}`)
+  if (check && count('stale') > 0)
+    console.log(`To record their seeds: npm run sim -- --canaries${since ? ` --since ${since}` : ''}`)
   return count('got away') === 0 && !outcomes.some(({ isUnsound }) => isUnsound) ? 0 : 1
 }
 
-async function playTest(canary: TestCanary, passesWithout: boolean, check: boolean): Promise<Outcome> {
+async function chosenSince(commit: string): Promise<Canary[]> {
+  const earlier = await canariesAt(commit).catch((error: Error) => {
+    console.log(`not run: new and edited canaries, for those of ${commit} cannot be loaded\n${error.message}`)
+    return CANARIES
+  })
+  return [...oneForEachPromise(), ...newOrEdited(earlier)]
+}
+
+async function playTest(canary: TestCanary, passesWithout: boolean): Promise<Outcome> {
   const { name, test } = canary
   if (!(passesWithout && (await failsItsTest(canary)))) {
     const why = passesWithout ? 'does not fail with it' : 'does not pass without it'
@@ -66,18 +74,17 @@ async function playTest(canary: TestCanary, passesWithout: boolean, check: boole
     return { verdict: 'got away', isUnsound: false }
   }
   console.log(`${name}: ${test.file}`)
-  if (!check) recordCatch(canary, undefined)
   return { verdict: 'caught', isUnsound: false }
 }
 
 async function playSeeds(canary: SeedCanary, worker: Worker, check: boolean): Promise<Outcome> {
   const { name } = canary
-  const recorded = lastCatches()[name]?.seed
+  const recorded = seedOf(name)
   const all = Array.from({ length: MOST_SEEDS }, (_, index) => index + 1)
   const startedMs = performance.now()
   const { seed, played, unsound, stray } = await worker.search({
     name,
-    seeds: [...new Set([recorded ?? 1, ...all])],
+    seeds: [...new Set([recorded, ...all])],
   })
   const took = `${played} played in ${((performance.now() - startedMs) / 1000).toFixed(1)} s`
   for (const one of unsound) {
@@ -91,7 +98,7 @@ async function playSeeds(canary: SeedCanary, worker: Worker, check: boolean): Pr
   }
   const advice = played > SLOW_SEEDS ? '; its focus should be narrower' : ''
   console.log(`${seed === recorded ? '' : 'stale canary '}${name}: seed ${seed} (${took}${advice})`)
-  if (!check) recordCatch(canary, seed)
+  if (!check) recordSeed(name, seed)
   return { verdict: seed === recorded ? 'caught' : 'stale', isUnsound }
 }
 

@@ -22,7 +22,7 @@ import { type ConfigOverrides, configure } from './swarm.js'
 const USAGE = `Usage: npm run sim -- --seed N [--small | --chain [--shrink]] [--full] [--twice] [--canary NAME]
        npm run sim -- --seeds COUNT [--from N] [--small | --chain] [--pairs] [--shares] [--canary NAME] [--processes N]
        npm run sim -- --minutes N [--small | --chain] [--processes N]
-       npm run sim -- --canaries [--changed] [--check] [--only NAME,NAME] [--processes N]
+       npm run sim -- --canaries [--since COMMIT] [--check] [--only NAME,NAME] [--processes N]
   --pairs     adds directed seeds until each pair of features and faults has taken effect together, or fails
   --shares    prints how many falsified answers the checkers catch, and fails if a share has fallen
   --small     small seeds: three features and faults, and no final phase
@@ -31,7 +31,7 @@ const USAGE = `Usage: npm run sim -- --seed N [--small | --chain [--shrink]] [--
   --like N    small seeds with the cluster of seed N, and three of its features and faults: narrows a failing seed down
   --minutes   seeds from a random one on, for this long; by default a third of the time each goes to small seeds, chains and ordinary seeds
   --canaries  plays each canary's test or recorded seed; where a seed is stale, finds and records another
-  --changed   only canaries whose patched files, test or checkers have changed, and today's seventh of the others
+  --since     only one canary for each promise, and those that are new or edited since this commit
   --check     records nothing
   --canary    plants this known bug, and plays seeds with its focus
   --full      the transcript with every read, write and log line
@@ -57,7 +57,7 @@ const OPTIONS = {
   twice: { type: 'boolean', default: false },
   canary: { type: 'string' },
   canaries: { type: 'boolean', default: false },
-  changed: { type: 'boolean', default: false },
+  since: { type: 'string' },
   check: { type: 'boolean', default: false },
   only: { type: 'string' },
   processes: { type: 'string', default: '2' },

@@ -3,9 +3,9 @@ import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { transform } from 'esbuild'
 import { BUILDS } from '../../cluster/builds.js'
-import { CANARIES, canaryNamed } from '../../sim/canaries/index.js'
+import { CANARIES } from '../../sim/canaries/index.js'
+import { newOrEdited, oneForEachPromise } from '../../sim/canary-choice.js'
 import { patched } from '../../sim/canary-hooks.js'
-import { digestOf, hasTurn } from '../../sim/canary-seeds.js'
 import { INVARIANTS } from '../../sim/check/violation.js'
 
 const builds = Object.entries(BUILDS).map(([name, patches]) => ({ name: `build ${name}`, patches }))
@@ -34,8 +34,10 @@ test('the tests that canaries name exist', (t) => {
   }
 })
 
-test('every invariant has a canary', (t) => {
-  const broken = new Set(CANARIES.flatMap((canary) => (canary.test === undefined ? canary.breaks : [])))
+test('every invariant has a canary that each change plays', (t) => {
+  const broken = new Set(
+    oneForEachPromise().flatMap((canary) => (canary.test === undefined ? canary.breaks : [])),
+  )
   t.deepEqual(
     Object.keys(INVARIANTS).filter((invariant) => !broken.has(invariant as never)),
     [],
@@ -46,26 +48,8 @@ test('names of canaries are unique', (t) => {
   t.is(new Set(CANARIES.map((canary) => canary.name)).size, CANARIES.length)
 })
 
-test('the digest of a canary changes with a patched file or with what must catch it, and with no other file', (t) => {
-  const files = [
-    'src/node/storage/commit-queue.ts',
-    'test/sim/check/answer-check.ts',
-    'src/node/replica/replica.ts',
-    'test/unit/node/replica/replica-faults.test.ts',
-    'test/sim/canaries/watch.ts',
-    'test/sim/swarm.ts',
-    'test/sim/check/document-check.ts',
-    'src/main.ts',
-  ]
-  const covered = (name: string) => {
-    const digestWith = (changed = '') => digestOf(canaryNamed(name), (path) => String(path === changed))
-    return files.filter((file) => digestWith(file) !== digestWith())
-  }
-  t.deepEqual(covered('acks-before-sync'), files.slice(0, 2))
-  t.deepEqual(covered('actors-begin-again'), files.slice(2, 4))
-})
-
-test('every canary has its turn once a week', (t) => {
-  const week = Array.from({ length: 7 }, (_, day) => Date.UTC(2027, 0, day))
-  for (const canary of CANARIES) t.is(week.filter((nowMs) => hasTurn(canary, nowMs)).length, 1, canary.name)
+test('a canary counts as edited if it is new or has other patches, but not for its description', (t) => {
+  const [added, repatched, reworded, ...others] = CANARIES
+  const earlier = [{ ...repatched!, patches: [] }, { ...reworded!, description: 'other words' }, ...others]
+  t.deepEqual(newOrEdited(earlier), [added, repatched])
 })
