@@ -25,18 +25,6 @@ process.env.UV_THREADPOOL_SIZE ??= String(POOL_THREADS)
 /** A node allocates many small, short-lived buffers. Larger slabs save a measured 5% of a put's CPU time. */
 Buffer.poolSize = 64 * 1024
 
-/** By then a node has loaded its modules, and a short command has ended. */
-const LOADED_MS = 3_000
-
-/**
- * V8 starts a full GC when heap plus buffer memory has grown by a threshold. With a node's small heap the default is 8
- * MiB: once a second under load, for garbage that is nearly all in buffers. This raises it to five times the heap,
- * which costs about 60 MiB at most.
- *
- * It waits, because V8 rejects code caches that were made with other flags. Node would compile its own modules anew.
- */
-setTimeout(() => require('node:v8').setFlagsFromString('--heap-growing-percent=400'), LOADED_MS).unref()
-
 const main = path.join(__dirname, '..', 'dist', 'src', 'bundle', 'main.js')
 if (fs.existsSync(main)) {
   import('../dist/src/bundle/main.js')

@@ -121,6 +121,7 @@ function report(error: unknown): number {
 }
 
 prepareForHangup()
+if (process.argv[2] === 'start') (await import('./cli/startup/relaunch.js')).relaunchWithV8Flags()
 // Writers get errors from their callbacks (see print). An unhandled event would end the process.
 process.stdout.on('error', () => {})
 process.stderr.on('error', () => {})

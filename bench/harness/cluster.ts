@@ -5,6 +5,7 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
+import { V8_FLAGS } from '../../src/io/v8-flags.js'
 import { freePorts } from '../../test/cluster/free-ports.js'
 import { processTree } from '../measure/cpu.js'
 import { freshDirectory, hasEnded, launch, stop } from './run.js'
@@ -263,7 +264,7 @@ function commandOf(
         ...(options.zones ? ['--zone', options.zones[number]!] : []),
       ]
       const program = options.build ? resolve(options.build, 'native/rotunda.cjs') : ROTUNDA
-      return [program, 'start', ...name, ...rest, ...more]
+      return [...V8_FLAGS, program, 'start', ...name, ...rest, ...more]
     }
     default: {
       const never: never = options.system

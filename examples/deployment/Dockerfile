@@ -5,7 +5,7 @@
 FROM rust:1-slim-bookworm AS rust
 
 # This image has the C++ compiler, make and Python that RocksDB needs on arm64.
-FROM node:22-bookworm AS build
+FROM node:24-bookworm AS build
 COPY --from=rust /usr/local/cargo /usr/local/cargo
 COPY --from=rust /usr/local/rustup /usr/local/rustup
 ENV CARGO_HOME=/usr/local/cargo RUSTUP_HOME=/usr/local/rustup PATH=/usr/local/cargo/bin:$PATH
@@ -15,7 +15,7 @@ RUN npm ci --no-audit
 COPY . .
 RUN npm run pack
 
-FROM node:22-bookworm-slim
+FROM node:24-bookworm-slim
 COPY --from=build /source/dist/package/rotunda-*.tgz /tmp/
 RUN npm install --global --no-audit --no-fund /tmp/rotunda-*.tgz \
  && rm -rf /tmp/rotunda-*.tgz /root/.npm \
@@ -27,5 +27,6 @@ ENV ROTUNDA_DATA=/data ROTUNDA_LISTEN=0.0.0.0:7400 ROTUNDA_PEER_LISTEN=0.0.0.0:7
 # A node that speaks TLS answers this, too: with a 400.
 HEALTHCHECK --interval=10s --timeout=3s --start-period=60s --retries=6 \
   CMD ["node", "-e", "fetch('http://127.0.0.1:7400/health/live').then((answer) => process.exit(answer.status < 500 ? 0 : 1), () => process.exit(1))"]
-ENTRYPOINT ["rotunda"]
+# The flags keep a node fast: docs/platforms.md#nodejs
+ENTRYPOINT ["node", "--no-memory-reducer", "--heap-growing-percent=400", "--expose-gc", "/usr/local/bin/rotunda"]
 CMD ["start", "--require-auth"]

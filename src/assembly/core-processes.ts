@@ -19,6 +19,7 @@ import { writeDurablyNow } from '../io/durable-file.js'
 import { syncDirectoryNow } from '../io/files.js'
 import { usableCores } from '../io/resources.js'
 import { HandoffChannel, type HandoffMessage } from '../io/socket-handoff.js'
+import { execArgvWithV8Flags } from '../io/v8-flags.js'
 import type { Unmerged } from '../node/options.js'
 import type { Log } from '../ports/log.js'
 import type { SocketHandoff } from '../ports/network.js'
@@ -194,6 +195,7 @@ export class CoreProcesses {
     // Ctrl-C must reach only the primary, which stops the workers.
     const child = fork(LAUNCHER, ['core', name], {
       detached: process.platform !== 'win32',
+      execArgv: execArgvWithV8Flags(),
       serialization: 'advanced',
     })
     const handoff = new HandoffChannel(child)

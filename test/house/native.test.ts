@@ -1,5 +1,14 @@
 import { spawnSync } from 'node:child_process'
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
 import test from 'ava'
@@ -234,19 +243,16 @@ onProc('the command sizes the thread pool before Node uses it, and leaves an ope
   t.is(ownThreads - askedThreads, ownSize - 2)
 })
 
-/** V8 accepts a code cache only under the tag that it was made with, and its flags are part of that. */
-const WATCH_FLAGS = `import { cachedDataVersionTag } from 'node:v8'
-import { setTimeout as sleep } from 'node:timers/promises'
-const atLoad = cachedDataVersionTag()
-while (cachedDataVersionTag() === atLoad && performance.now() < 60_000) await sleep(50)
-console.log(cachedDataVersionTag() === atLoad ? 'no flag was set' : atLoad)
-`
-
-test('the command loads its code with the default V8 flags, and sets its own later without a word', (t) => {
-  const folder = emptyCheckout()
-  mkdirSync(path.join(folder, 'dist', 'src', 'bundle'), { recursive: true })
-  writeFileSync(path.join(folder, 'dist', 'src', 'bundle', 'main.js'), WATCH_FLAGS)
-  t.deepEqual(node(folder, ['native/rotunda.cjs']), node(folder, ['-p', 'v8.cachedDataVersionTag()']))
+test('the command and the sources change no flag of a running V8, except to reach gc', (t) => {
+  const sources = readdirSync(path.join(ROOT, 'src'), { recursive: true, encoding: 'utf8' })
+  const files = [
+    'native/rotunda.cjs',
+    ...sources.filter((file) => file.endsWith('.ts')).map((file) => `src/${file}`),
+  ]
+  const flags = files.flatMap(
+    (file) => readFileSync(path.join(ROOT, file), 'utf8').match(/(?<=setFlagsFromString\()[^)]*/g) ?? [],
+  )
+  t.deepEqual(flags, ["'--expose-gc'", "'--no-expose-gc'"])
 })
 
 test('the command is what package.json says, and can be run', (t) => {

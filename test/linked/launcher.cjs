@@ -16,8 +16,8 @@ const script = new Script(fs.readFileSync(filename, 'latin1'), {
 
 if (process.env.WRITE_CODE_CACHE === '1')
   process.on('exit', () => {
-    // V8 rejects a cache that was made with other flags, and native/rotunda.cjs has changed this one.
-    require('node:v8').setFlagsFromString('--heap-growing-percent=0')
+    // V8 rejects a cache that was made with other flags, and releases up to 0.7.0 change this one as they run.
+    if (process.execArgv.length === 0) require('node:v8').setFlagsFromString('--heap-growing-percent=0')
     fs.writeFileSync(cache, script.createCachedData())
   })
 

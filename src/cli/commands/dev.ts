@@ -21,6 +21,7 @@ import { Output } from '../../io/output.js'
 import { jsonOrUndefined } from '../../io/plain-json.js'
 import { readableLine } from '../../io/readable-line.js'
 import { ensureSecret } from '../../io/secret.js'
+import { V8_FLAGS } from '../../io/v8-flags.js'
 import { ask } from '../remote/http.js'
 import { onNpmGone, onParentGone, onStopSignals } from '../stop-signal.js'
 
@@ -431,7 +432,7 @@ class NodeProcess {
 
   /** Starts `rotunda start` with these flags and variables. It stops when our end of its standard input closes, also when we are killed. */
   constructor(flags: readonly string[], env: NodeJS.ProcessEnv, listener: ProcessListener) {
-    this.#child = spawn(process.execPath, [LAUNCHER, 'start', ...flags, '--stop-with-parent'], {
+    this.#child = spawn(process.execPath, [...V8_FLAGS, LAUNCHER, 'start', ...flags, '--stop-with-parent'], {
       stdio: ['pipe', 'pipe', 'pipe'],
       env: { ...childEnvironment(process.env), ...env },
       // Ctrl-C in the terminal is for us; we stop the nodes.

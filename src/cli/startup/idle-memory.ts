@@ -2,14 +2,13 @@
  * Returns memory to the system after a long rest. Otherwise V8 keeps its peak young generation (32 MiB), and
  * libc keeps what each thread has freed (tens of MiB after scans).
  *
- * A collection between two requests discards their optimized code (memory-reducer.ts). So a node that only pauses, or
+ * A collection between two requests discards their optimized code (io/v8-flags.ts). So a node that only pauses, or
  * serves a few requests, gives back just libc's memory, once after a heavy load. Near a memory limit, memory-pressure.ts
  * collects without waiting.
  */
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { releaseMemory } from '../../kernel/index.js'
-import { holdMemoryReducer, REDUCING_GC } from './memory-reducer.js'
 
 const POLL_MS = 10_000
 /** Shares of a core since the last poll. An idle node uses about half a per cent. */
@@ -20,6 +19,12 @@ const HEAVY_SHARE = 0.25
 const WORKED_MS = 2_000
 /** How long after a load, or after the last collection, the next one is due. */
 const REST_MS = 600_000
+
+/** The arguments with which `gc` also shrinks the heap. On Node 20, any argument makes it a minor collection. */
+const REDUCING_GC =
+  Number.parseInt(process.versions.v8, 10) < 12
+    ? []
+    : [{ type: 'major', execution: 'sync', flavor: 'last-resort' }]
 
 export interface MemoryPorts {
   /** Collects V8's garbage. */
@@ -49,11 +54,6 @@ export class IdleMemory {
     this.#ports = ports
     this.#lookedMs = ports.usedMs()
     this.#restedMs = this.#lookedMs
-  }
-
-  /** True if it has done little since its start or its last collection. It has no optimized code to lose then. */
-  get isResting(): boolean {
-    return this.#ports.usedMs() - this.#restedMs < WORKED_MS
   }
 
   /** Call every `POLL_MS`. Collects at an idle poll after a rest, and releases at the next, when V8 has freed its pages. */
@@ -92,7 +92,6 @@ export class IdleMemory {
 export function releaseMemoryWhenIdle(gc: Collector): void {
   const memory = new IdleMemory({ usedMs, collect: () => gc(...REDUCING_GC), release: releaseMemory })
   setInterval(() => memory.look(), POLL_MS).unref()
-  holdMemoryReducer(usedMs, () => memory.isResting)
 }
 
 function usedMs(): number {
@@ -103,8 +102,9 @@ function usedMs(): number {
 /** V8's `gc`. Without options it makes one full collection. */
 type Collector = (...options: readonly object[]) => void
 
-/** V8 exposes `gc` only to contexts created while this flag is set. */
+/** A process without V8_FLAGS needs it too. This flag is safe to change: it only adds `gc` to new contexts. */
 export function collector(): Collector {
+  if (globalThis.gc !== undefined) return globalThis.gc as Collector
   setFlagsFromString('--expose-gc')
   const collect = runInNewContext('gc') as Collector
   setFlagsFromString('--no-expose-gc')

@@ -3,7 +3,6 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import test from 'ava'
 import { collector, IdleMemory } from '../../../src/cli/startup/idle-memory.js'
 import { MemoryPressure } from '../../../src/cli/startup/memory-pressure.js'
-import { ReducerHold } from '../../../src/cli/startup/memory-reducer.js'
 
 /** Polls ten seconds apart. `workedMs` is the CPU time used before each poll. */
 function looks(...workedMs: number[]): string[] {
@@ -58,30 +57,6 @@ test('a node that serves a few requests is never collected, and gives back once 
 
 test('what little an idle node does adds up to one more collection in ten minutes', (t) => {
   t.deepEqual(acts(300, ...idle(90)), ['1 collect', '2 release', '61 collect', '62 release'])
-})
-
-test('a process rests from its start or a collection until it has worked', (t) => {
-  let usedMs = 500
-  const memory = new IdleMemory({ usedMs: () => usedMs, collect() {}, release() {} })
-  const rests = [memory.isResting]
-  usedMs += 5_000
-  rests.push(memory.isResting)
-  for (let poll = 0; poll <= 60; poll++) memory.look()
-  t.deepEqual([...rests, memory.isResting], [true, false, true])
-})
-
-test("V8's memory reducer is held from the first quiet second until the load is steady again", (t) => {
-  const hold = new ReducerHold()
-  const held = (polls: number, share: number) =>
-    Array.from({ length: polls }, () => hold.look(share, 30e6, false)).filter(Boolean).length
-  t.deepEqual([held(20, 0.9), held(60, 0.01), held(3, 0.9), held(5, 0.01), held(20, 0.9)], [0, 60, 3, 5, 9])
-})
-
-test("V8's memory reducer is free in a process that rests, or has a large heap", (t) => {
-  t.deepEqual(
-    [new ReducerHold().look(0, 30e6, true), new ReducerHold().look(0, 500e6, false)],
-    [false, false],
-  )
 })
 
 test('the collector of this V8 can be had, and takes what nobody holds', async (t) => {
