@@ -40,18 +40,23 @@ export async function buildRelease(release: Release): Promise<void> {
 /** The folder gets its name last, so an interrupted run leaves nothing that looks complete. */
 async function checkOut({ ref }: Release, checkout: string): Promise<void> {
   const partial = `${checkout}.partial`
-  fs.rmSync(partial, { recursive: true, force: true })
-  fs.mkdirSync(partial, { recursive: true })
-  // With an index of its own, the repository stays as it is.
-  const env = { GIT_INDEX_FILE: join(partial, '.index') }
-  await run('git', ['read-tree', ref], ROOT, env)
-  await run('git', ['checkout-index', '--all', `--prefix=${partial}/`], ROOT, env)
-  fs.rmSync(env.GIT_INDEX_FILE)
+  await extract(ref, partial)
   // Each binary has a stamp of its sources. The release's script rebuilds one whose stamp is not its own.
   for (const part of ['kernel', 'rocksdb']) copy(join('native', part, 'build', 'Release'), partial)
   copyCompiledCrates(partial)
   compileOnlyProduct(partial)
   fs.renameSync(partial, checkout)
+}
+
+/** Replaces the folder with the files of a commit. */
+export async function extract(ref: string, folder: string): Promise<void> {
+  fs.rmSync(folder, { recursive: true, force: true })
+  fs.mkdirSync(folder, { recursive: true })
+  // With an index of its own, the repository stays as it is.
+  const env = { GIT_INDEX_FILE: join(folder, '.index') }
+  await run('git', ['read-tree', ref], ROOT, env)
+  await run('git', ['checkout-index', '--all', `--prefix=${folder}/`], ROOT, env)
+  fs.rmSync(env.GIT_INDEX_FILE)
 }
 
 /** Its types were checked when it was released, and its tests do not run here. The JavaScript stays the same. */
