@@ -4,6 +4,7 @@ import { chmodSync, mkdirSync, rmSync, statfsSync, statSync, truncateSync } from
 import { join } from 'node:path'
 import test from 'ava'
 import { inFullRun } from '../full-run.js'
+import { needing } from '../needing.js'
 import { TestCluster } from './cluster.js'
 import { http, kv } from './http.js'
 import { BUCKET, fileOf, keysOf, putAll, recorded, wrong } from './stored.js'
@@ -13,12 +14,7 @@ import { until } from './until.js'
 const MiB = 1024 * 1024
 const DISK_MIB = 96
 
-const onSmallDisk = canMount() ? test.serial : test.skip
-
-test('what this machine can provoke', (t) => {
-  t.log(canMount() ? 'small disks: run' : 'small disks: not run, mounting is not allowed here')
-  t.pass()
-})
+const onSmallDisk = needing('the right to mount', canMount(), test.serial)
 
 for (const engine of ['rocksdb', ...inFullRun('lmdb', 'log')])
   onSmallDisk(

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { LogEngine } from '../../src/io/engines/log.js'
+import { needing } from '../needing.js'
 import { canMount, fill, makeRoom, smallDisk } from './small-disk.js'
 import { killChildren, StorageChild, writtenValue } from './storage-child.js'
 import { rowText, StorageNode, type StorageSettings } from './storage-node.js'
@@ -14,16 +15,10 @@ const VALUE_BYTES = 20_000
 const LMDB = { engine: 'lmdb' } as const
 const ENGINES = [LMDB, { engine: 'log' }] as const
 
-const onSmallDisk = canMount() ? test : test.skip
-const underTracer = canTrace() ? test : test.skip
+const onSmallDisk = needing('the right to mount', canMount())
+const underTracer = needing('strace', canTrace())
 
 test.after.always(killChildren)
-
-test('what this machine can provoke', (t) => {
-  t.log(canMount() ? 'small disks: run' : 'small disks: not run, mounting is not allowed here')
-  t.log(canTrace() ? 'failing syncs: run' : 'failing syncs: not run, strace is not here or not allowed')
-  t.pass()
-})
 
 for (const settings of ENGINES) {
   const { engine } = settings

@@ -7,6 +7,7 @@ import { existsSync, mkdtempSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
+import { needing } from '../needing.js'
 import { canMount, fill, makeRoom, smallDisk } from './small-disk.js'
 import { killChildren, StorageChild, writtenValue } from './storage-child.js'
 import { rowText, StorageNode } from './storage-node.js'
@@ -16,16 +17,10 @@ const MiB = 1024 * 1024
 const DISK_MIB = 40
 const VALUE_BYTES = 20_000
 
-const onSmallDisk = canMount() ? test : test.skip
-const underTracer = canTrace() ? test : test.skip
+const onSmallDisk = needing('the right to mount', canMount())
+const underTracer = needing('strace', canTrace())
 
 test.after.always(killChildren)
-
-test('what this machine can provoke', (t) => {
-  t.log(canMount() ? 'small disks: run' : 'small disks: not run, mounting is not allowed here')
-  t.log(canTrace() ? 'failing syncs: run' : 'failing syncs: not run, strace is not here or not allowed')
-  t.pass()
-})
 
 onSmallDisk(
   'the disk fills up: fenced, read, reopened when there is room; nothing acknowledged is lost by a kill',

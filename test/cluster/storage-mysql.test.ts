@@ -10,13 +10,14 @@ import { MysqlEngine } from '../../src/io/engines/mysql.js'
 import { MysqlSession } from '../../src/io/engines/mysql-session.js'
 import { setTableAside } from '../../src/io/engines/mysql-table.js'
 import { MYSQLD, MysqlServer } from '../mysql-server.js'
+import { needing } from '../needing.js'
 import { killChildren, StorageChild, writtenValue } from './storage-child.js'
 import { rowText, StorageNode } from './storage-node.js'
 import { until } from './until.js'
 
 const VALUE_BYTES = 2_000
 
-const onServer = MYSQLD === undefined ? test.skip : test.serial
+const onServer = needing('MySQL or MariaDB', MYSQLD !== undefined, test.serial)
 
 let server: MysqlServer
 
@@ -27,11 +28,6 @@ test.before(async () => {
 test.after.always(async () => {
   await killChildren()
   await server?.remove()
-})
-
-test('what this machine can provoke', (t) => {
-  t.log(MYSQLD ?? 'not run: no MySQL or MariaDB server is installed')
-  t.pass()
 })
 
 onServer('calls while closing and after the close are refused, and the process lives', async (t) => {

@@ -3,6 +3,8 @@ import { spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { mkdirSync, statfsSync } from 'node:fs'
 import test, { type ExecutionContext } from 'ava'
+import { inFullRun } from '../full-run.js'
+import { needing } from '../needing.js'
 import { TestCluster } from './cluster.js'
 import { canMount, fill } from './small-disk.js'
 import type { TestNode } from './test-node.js'
@@ -14,14 +16,9 @@ const MIN_FREE_BYTES = 16 * MiB
 const VALUE = randomBytes(250_000)
 const WRITERS = 8
 
-const onSmallDisk = canMount() ? test.serial : test.skip
+const onSmallDisk = needing('the right to mount', canMount(), test.serial)
 
-test('what this machine can provoke', (t) => {
-  t.log(canMount() ? 'small disks: run' : 'small disks: not run, mounting is not allowed here')
-  t.pass()
-})
-
-for (const engine of ['rocksdb', 'log', 'lmdb'])
+for (const engine of ['rocksdb', ...inFullRun('log', 'lmdb')])
   onSmallDisk(
     `a fast writer stops at the floor, and deleting a fifth frees the disk (${engine})`,
     async (t) => {

@@ -13,6 +13,7 @@ import {
 import { join } from 'node:path'
 import test from 'ava'
 import { inFullRun } from '../full-run.js'
+import { needing } from '../needing.js'
 import { TestCluster } from './cluster.js'
 import { http, kv } from './http.js'
 import { rotunda } from './run.js'
@@ -21,12 +22,7 @@ import type { TestNode } from './test-node.js'
 import { canTrace, Tracer } from './tracer.js'
 import { until } from './until.js'
 
-const underTracer = canTrace() ? test.serial : test.skip
-
-test('what this machine can provoke', (t) => {
-  t.log(canTrace() ? 'failing syncs: run' : 'failing syncs: not run, strace is not here or not allowed')
-  t.pass()
-})
+const underTracer = needing('strace', canTrace(), test.serial)
 
 test.serial('half a log: the node says what it lost, and gets just that by comparing trees', async (t) => {
   const cluster = await TestCluster.start(t, { flags: ['--engine', 'rocksdb'] })

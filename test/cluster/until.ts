@@ -1,5 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 
+/** A timeout that outlasts the deadline of a test file. Code that wrongly waits for it fails, and no test needs a stopwatch. */
+export const NEVER_MS = 2 * 3_600_000
+
 /** The most that one check counts towards the timeout, so that a paused host does not use it up. */
 const LOOK_MS = 15_000
 /** The same for the lateness of a timer. */

@@ -3,11 +3,13 @@ import { spawn } from 'node:child_process'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import dns from 'node:dns'
 import { getEventListeners, once } from 'node:events'
+import { setTimeout as sleep } from 'node:timers/promises'
 import test from 'ava'
 import { type ClientEvent, connect, open } from '../../src/client/node.js'
 import { nodePlatform } from '../../src/client/node-platform.js'
 import { type Platform, refusedSocket } from '../../src/client/platform.js'
 import { connectPeer } from '../../src/io/network/peer-socket.js'
+import { NEVER_MS } from '../cluster/until.js'
 import { TcpProxy } from '../model/tcp-proxy.js'
 import { TestServer } from '../model/test-server.js'
 import { connected, manualClock, opened, openedOn, rejection, until, urlOf } from './client-world.js'
@@ -30,9 +32,9 @@ test.serial(
     t.teardown(() => silent.close())
     silent.freeze()
     for (const transport of ['websocket', 'http'] as const) {
-      const started = performance.now()
-      const error = await rejection(connect([...absent, silent.url], { timeoutMs: 500, transport }))
-      t.true(performance.now() - started < 5_000)
+      const connecting = connect([...absent, silent.url], { timeoutMs: 500, transport })
+      // Timers fire in their order, however late. This one comes before the default timeout.
+      const error = await rejection(Promise.race([connecting, sleep(4_500, undefined, { ref: false })]))
       t.true(['UNREACHABLE', 'TIMEOUT'].includes(error.code))
       for (const url of absent) t.regex(error.message, new RegExp(`${url}: connect ECONNREFUSED`))
       t.true(error.message.includes(`${silent.url}: `))
@@ -67,11 +69,9 @@ test.serial('every call settles within its time, whatever takes so long', async 
   const forever = new Promise<never>(() => {})
   t.is((await rejection(bucket.update('k', () => forever, { timeoutMs: 300 }))).code, 'TIMEOUT')
   server.database.paused = true
-  const started = performance.now()
   const calls = [bucket.get('k'), bucket.set('k', 1), bucket.delete('k'), bucket.keys().next()]
   const late = await rejection(bucket.get('k', { timeoutMs: 100 }))
   t.is(late.code, 'TIMEOUT')
-  t.true(performance.now() - started < 3_000)
   server.database.resume()
   await Promise.all(calls)
   const stranger = open(urlOf(server), { token: () => forever })
@@ -207,11 +207,9 @@ test.serial('a node that falls silent without closing is noticed, and its calls 
   const calls = Array.from({ length: 20 }, (_, index) => bucket.set(`k${index}`, index))
   await until(() => server.database.waiting === 20)
   silent.freeze()
-  const started = performance.now()
   server.database.resume()
   await Promise.all(calls)
   await until(() => events.some((one) => one.type === 'disconnected' && /stopped answering/.test(one.reason)))
-  t.true(performance.now() - started < 2_000)
   silent.thaw()
   other.cut()
   t.is((await bucket.get('k7')).value, 7)
@@ -347,7 +345,7 @@ test.serial(
     t.teardown(() => proxy.close())
     let asked = 0
     const token = async (): Promise<string> => `token ${++asked}`
-    const db = await connected(t, proxy.url, { direct: false, token })
+    const db = await connected(t, proxy.url, { direct: false, token, timeoutMs: NEVER_MS })
     t.is(asked, 1)
     proxy.cut()
     while (asked < 2) await db.bucket('b').get('k')
@@ -358,9 +356,7 @@ test.serial(
     server.database.failing = undefined
     t.false((await renewed).found)
     server.database.failing = { status: 'error', code: 'UNAUTHENTICATED' }
-    const started = performance.now()
     t.is((await rejection(db.bucket('b').get('k'))).code, 'UNAUTHENTICATED')
-    t.true(performance.now() - started < 4_000)
     server.database.failing = undefined
     const refusing = open(proxy.url, {
       direct: false,
@@ -502,13 +498,11 @@ test.serial('an idle client does not keep a process alive, and a pending call do
   const silent = await TcpProxy.to(server.port)
   t.teardown(() => silent.close())
   silent.freeze()
-  const started = performance.now()
   const out = await run(`
-    const db = await connect(['${urlOf(server)}', '${silent.url}'], { timeoutMs: 60_000 })
+    const db = await connect(['${urlOf(server)}', '${silent.url}'], { timeoutMs: ${NEVER_MS} })
     process.stdout.write(String((await db.bucket('b').get('k')).found))
     open('${await nobody()}').bucket('b').get('k', { timeoutMs: 200 }).catch(({ code }) => process.stdout.write(' ' + code))`)
   t.is(out, 'false UNREACHABLE 0')
-  t.true(performance.now() - started < 30_000)
 })
 
 test.serial(

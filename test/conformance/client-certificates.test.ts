@@ -9,7 +9,7 @@ import { RenewedCertificate } from '../../src/io/certificate.js'
 import { type TokenRecord, TokenSet } from '../../src/protocol/tokens/tokens.js'
 import { hashOf } from '../../src/server/access.js'
 import type { ApiOptions } from '../../src/server/api.js'
-import { until } from '../cluster/until.js'
+import { NEVER_MS, until } from '../cluster/until.js'
 import { Certificates, type Pair } from '../model/certificates.js'
 import { MemoryDatabase } from '../model/memory-database.js'
 import { TestServer } from '../model/test-server.js'
@@ -99,13 +99,16 @@ test.serial('the client library, by WebSocket and by HTTP', async (t) => {
     await bucket.delete('k')
     t.true(asked > 0)
     for (const [shown, message] of REFUSED) {
-      const startMs = performance.now()
-      const refused = await connectClient(url, { tls: tlsOf(shown), transport, direct: false })
+      const refused = await connectClient(url, {
+        tls: tlsOf(shown),
+        transport,
+        direct: false,
+        timeoutMs: NEVER_MS,
+      })
       t.teardown(() => refused.close())
       const error = await t.throwsAsync<Error & { code: string }>(refused.bucket('b').get('k'))
       t.is(error.code, 'UNAUTHENTICATED')
       t.regex(error.message, new RegExp(message.source.slice(1)))
-      t.true(performance.now() - startMs < 4_000, 'not only at the deadline')
     }
   }
 })

@@ -96,7 +96,9 @@ export function manualClock() {
   /** In small steps until `done`. Resolves with the time that it took. */
   const passUntil = async (done: () => boolean): Promise<number> => {
     const startMs = nowMs
+    const untilMs = performance.now() + 60_000
     while (!done()) {
+      if (performance.now() > untilMs) throw new Error(`not within a minute: ${done}`)
       pass(25)
       await new Promise(setImmediate)
     }

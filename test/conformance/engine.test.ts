@@ -43,12 +43,8 @@ let tables = 0
 
 test.after.always(async () => (await server)?.remove())
 
-test('mysql: is there a server?', (t) => {
-  t.log(MYSQLD === undefined ? 'not run: no MySQL or MariaDB server is installed' : MYSQLD)
-  t.pass()
-})
-
-if (MYSQLD !== undefined)
+if (MYSQLD === undefined) test.skip('mysql: the engine suite (needs MySQL or MariaDB)', () => {})
+else
   engineSuite('mysql', async () => {
     // The tests of other engines can hold up this process in the middle of a handshake.
     server ??= MysqlServer.start(['--connect-timeout=120'])

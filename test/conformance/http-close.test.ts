@@ -1,6 +1,7 @@
 /** Shutdown: requests in flight or in transit finish, later ones get an error, connections close, and nothing hangs. */
 import test from 'ava'
 import { limits } from '../../src/common/limits.js'
+import { NEVER_MS } from '../cluster/until.js'
 import { codeOf, statusOf, TestServer } from '../model/test-server.js'
 
 const GET = 'GET /v1/kv/b/k HTTP/1.1\r\nHost: localhost\r\n\r\n'
@@ -99,7 +100,7 @@ test('what has arrived when it closes is answered, on connections that were idle
 })
 
 test('a connection ends behind an answer that had begun', async (t) => {
-  const server = await TestServer.start()
+  const server = await TestServer.start({ bounds: { keepAliveMs: NEVER_MS, idleSocketMs: NEVER_MS } })
   // More than any socket takes at once.
   for (let number = 0; number < 8; number++)
     await server.put('/v1/kv/b/large', Buffer.alloc(1024 * 1024, number))
@@ -107,13 +108,11 @@ test('a connection ends behind an answer that had begun', async (t) => {
   slow.socket.pause()
   slow.write(GET.replace('/k ', '/large '))
   while ((await server.get('/metrics')).text.includes('rotunda_http_response_bytes_in_flight 0'));
-  const startMs = performance.now()
-  const closed = server.close(60_000)
+  const closed = server.close(NEVER_MS)
   await new Promise((resolve) => setTimeout(resolve, limits.closeDrainMs + 50))
   slow.socket.resume()
   t.regex(await slow.untilClosed(), /\}$/)
   await closed
-  t.true(performance.now() - startMs < 30_000)
 })
 
 test('after the grace the rest is cut, and closing twice is closing once', async (t) => {

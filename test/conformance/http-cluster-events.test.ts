@@ -54,7 +54,9 @@ async function nth(viewer: RawConnection, index: number): Promise<ClusterEventJs
 test('viewers share rounds, get only new views, and cost nothing once they are gone', async (t) => {
   const database = new WithPeers()
   database.silent.add('p4')
-  const server = await TestServer.during(t, {}, database)
+  let nowMs = 0
+  const clock = { monotonicMs: () => nowMs, wallMs: Date.now }
+  const server = await TestServer.during(t, { clock }, database)
   const one = await view(server)
   const first = await nth(one, 0)
   t.deepEqual(Object.keys(first.views), ['p0', 'p1', 'p2', 'p3'])
@@ -63,6 +65,7 @@ test('viewers share rounds, get only new views, and cost nothing once they are g
 
   const other = await view(server)
   t.deepEqual(await nth(other, 0), first)
+  nowMs += 2_000
   const second = await nth(other, 1)
   t.is(second.ring, undefined)
   t.is(Object.keys(second.views).length, 2)
@@ -70,8 +73,7 @@ test('viewers share rounds, get only new views, and cost nothing once they are g
 
   database.down.add('p0')
   const third = await nth(one, 2)
-  t.is(third.views.p0, null)
-  t.true(third.atMs - second.atMs < 1_800, 'a change does not wait for the next round')
+  t.is(third.views.p0, null, 'a change does not wait for the next round')
 
   for (const viewer of [one, other]) viewer.destroy()
   await until('the node no longer looks at the cluster', async () => {

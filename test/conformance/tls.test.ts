@@ -10,7 +10,7 @@ import { WebSocket } from 'ws'
 import { connect as connectClient } from '../../src/client/node.js'
 import { RenewedCertificate } from '../../src/io/certificate.js'
 import type { ApiOptions } from '../../src/server/api.js'
-import { until } from '../cluster/until.js'
+import { NEVER_MS, until } from '../cluster/until.js'
 import { Certificates } from '../model/certificates.js'
 import { codeOf, RawConnection, statusOf, TestServer } from '../model/test-server.js'
 
@@ -147,14 +147,13 @@ test('a client that says no more still gets its answer', async (t) => {
 })
 
 test('a server that closes does not wait for handshakes', async (t) => {
-  const server = await serverWith(t)
+  const server = await serverWith(t, { bounds: { headTimeoutMs: NEVER_MS, requestTimeoutMs: NEVER_MS } })
   const stuck = [await RawConnection.open(server.port), await RawConnection.open(server.port)]
   stuck[1]!.write((await clientHello()).subarray(0, 100))
   const idle = await secured(server)
   idle.on('error', () => {})
-  await server.close(60_000)
-  await Promise.all(stuck.map((one) => one.untilClosed()))
-  t.pass()
+  await server.close(NEVER_MS)
+  t.deepEqual(await Promise.all(stuck.map((one) => one.untilClosed())), ['', ''])
 })
 
 test('no client is served by a version of TLS that is broken', async (t) => {

@@ -4,6 +4,7 @@ import { resultJson, resultText } from '../../../src/cli/commands/bench/bench.js
 import { Load, type Workload } from '../../../src/cli/commands/bench/load.js'
 import type { Client } from '../../../src/client/client.js'
 import { RotundaError } from '../../../src/client/errors.js'
+import { NEVER_MS } from '../../cluster/until.js'
 
 type Answer = (op: unknown, index: number) => Promise<unknown> | undefined
 
@@ -46,14 +47,14 @@ test('what is due and never sent is counted', async (t) => {
 })
 
 test('failures are counted by their codes, and no latencies', async (t) => {
-  const client = clientThat(async (op) => {
+  const client = clientThat(async (op, index) => {
     await sleep(1)
+    if (index === 99) load.stop()
     if (op === 'put') throw new RotundaError({ code: 'OVERLOADED', message: 'busy' })
   })
-  const load = new Load(client, WISH)
-  setTimeout(() => load.stop(), 100)
+  const load: Load = new Load(client, { ...WISH, seconds: NEVER_MS / 1000 })
   await load.run()
-  t.true(load.seconds < 0.3)
+  t.true(load.reads.total + load.failures <= 100, 'no call begins after the stop')
   t.deepEqual([...load.failed.keys()], ['OVERLOADED'])
   t.is(load.writes.total, 0)
   t.true(load.reads.total > 0)

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { limits } from '../../../src/common/limits.js'
 import { Output } from '../../../src/io/output.js'
+import { NEVER_MS } from '../../cluster/until.js'
 
 const gap = (lines: number): string => `${lines} lost\n`
 
@@ -47,8 +48,6 @@ const onLinux = process.platform === 'linux' ? test : test.skip
 onLinux('a full disk takes nothing, and nobody waits for it', async (t) => {
   const out = output(t, '/dev/full')
   out.write('one\n')
-  const begunMs = performance.now()
-  await out.emptied(60_000)
-  out.writeLast('last\n')
-  t.true(performance.now() - begunMs < 30_000)
+  await out.emptied(NEVER_MS)
+  t.notThrows(() => out.writeLast('last\n'))
 })

@@ -37,7 +37,8 @@ test('the monotonic clock goes forward; the wall clock is the date', (t) => {
     t.true(now >= last)
     last = now
   }
-  t.true(Math.abs(systemClock.wallMs() - Date.now()) < 1_000)
+  const [beforeMs, wallMs, afterMs] = [Date.now(), systemClock.wallMs(), Date.now()]
+  t.true(beforeMs <= wallMs && wallMs <= afterMs)
 })
 
 test('afterTurn runs once, after the promises and callbacks of this turn', async (t) => {

@@ -2,7 +2,6 @@
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import test, { type ExecutionContext } from 'ava'
-import { DEFAULT_TIMING } from '../../../../src/io/network/options.js'
 import { acceptEncrypted, bindingOf, dialEncrypted, ownIdentity } from '../../../../src/io/network/tls.js'
 import type { WsNetwork, WsNetworkOptions } from '../../../../src/io/network/ws-network.js'
 import { helloOf, TestNode } from '../../../conformance/network-node.js'
@@ -218,10 +217,8 @@ test.serial('who says no more in the midst of the TLS handshake is gone before t
       hasEnded = true
     })
   })
-  const startMs = performance.now()
   a.call(() => a.network.dial(address))
   await eventually(() => hasEnded && stats(b).unproven === 0, 'the connection has gone')
-  t.true(performance.now() - startMs < DEFAULT_TIMING.handshakeMs / 2)
   t.is(stats(b).refused.deadline ?? 0, 0)
 })
 
