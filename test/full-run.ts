@@ -3,6 +3,16 @@ import { setTimeout as sleep } from 'node:timers/promises'
 
 export const IS_FULL = process.env.FULL === '1'
 
+/** A size that is smaller in the run for each change. */
+export function sized<Size>(usual: Size, full: Size): Size {
+  return IS_FULL ? full : usual
+}
+
+/** How many random cases to try: `full` in the full run, and otherwise a fifth. */
+export function cases(full: number): number {
+  return sized(Math.ceil(full / 5), full)
+}
+
 /** Further variants of a test, which only the full run has. */
 export function inFullRun<const Variant>(...variants: Variant[]): Variant[] {
   return IS_FULL ? variants : []

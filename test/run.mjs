@@ -13,6 +13,7 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { YOUNG } from '../dist/test/sim/pool.js'
+import { VARIANTS } from '../dist/test/variants.js'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const FLAGS = ['--slow', '--times', '--only-rust', '--no-rust', '--linked']
@@ -31,6 +32,8 @@ const QUICK = [
   'cluster/causality.',
   'cluster/expiry.',
 ]
+/** These run with the slow tests, since the README asks for neither openssl nor git. */
+const NEED_TOOLS = ['unit/io/certificate.', 'unit/check/']
 
 /**
  * Files in cluster/ wait for about half of their time, so more of them run side by side than of the others. These do
@@ -50,11 +53,16 @@ function mostlyWaits(file) {
   return file.startsWith('dist/test/cluster/') && !BUSY.test(path.basename(file))
 }
 
+function isQuick(file) {
+  const isIn = (starts) => starts.some((start) => file.startsWith(start))
+  return isIn(QUICK) && !isIn(NEED_TOOLS)
+}
+
 function testFiles() {
   return readdirSync(path.join(root, 'dist', 'test'), { recursive: true })
     .map((file) => file.replaceAll(path.sep, '/'))
     .filter((file) => file.endsWith('.test.js') && !file.startsWith('units/'))
-    .filter((file) => QUICK.some((start) => file.startsWith(start)) !== isSlow)
+    .filter((file) => isQuick(file) !== isSlow)
     .map((file) => `dist/test/${file}`)
 }
 
@@ -130,12 +138,19 @@ function runs() {
     return [[`--node-arguments=${YOUNG.join(' ')}`, ...joined(files.filter(mayShareProcess)), ...single]]
   }
   files.sort((a, b) => BEGUN_FIRST.test(b) - BEGUN_FIRST.test(a))
+  const leftOut = isFull
+    ? []
+    : Object.values(VARIANTS)
+        .flat()
+        .map((title) => `--match=!${title}*`)
   return [
-    [`--concurrency=${WAITING_AT_ONCE}`, ...files.filter(mostlyWaits)],
-    [`--concurrency=${OTHERS_AT_ONCE}`, ...files.filter((file) => !mostlyWaits(file))],
+    [`--concurrency=${WAITING_AT_ONCE}`, ...leftOut, ...files.filter(mostlyWaits)],
+    [`--concurrency=${OTHERS_AT_ONCE}`, ...leftOut, ...files.filter((file) => !mostlyWaits(file))],
   ]
 }
 
+// Many times what the longest file takes, so that a loaded host does not reach it.
+process.env.TEST_DEADLINE_SECONDS ??= String(60 * (isFull ? 60 : 20))
 // Link-time optimisation of each test program takes minutes, and saves seconds.
 process.env.CARGO_PROFILE_RELEASE_LTO ??= 'false'
 

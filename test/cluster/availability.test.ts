@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { type Client, connect, type RotundaError } from '../../src/client/node.js'
+import { inFullRun } from '../full-run.js'
 import { TestCluster } from './cluster.js'
 import type { TestNode } from './test-node.js'
 import { until } from './until.js'
@@ -128,7 +129,7 @@ test('every row of the table has its calls here', (t) => {
   )
 })
 
-for (const size of [3, 5])
+for (const size of [3, ...inFullRun(5)])
   test.serial(
     `on ${size} nodes, calls work as the table says while owners of their keys are down`,
     async (t) => {

@@ -1,6 +1,7 @@
 /** Indexes on real processes with every engine, and with several cores. */
 import test from 'ava'
 import { connect } from '../../src/client/node.js'
+import { inFullRun } from '../full-run.js'
 import { MYSQLD, MysqlServer } from '../mysql-server.js'
 import { TestCluster } from './cluster.js'
 import { until } from './until.js'
@@ -8,7 +9,11 @@ import { until } from './until.js'
 /** With the longest key, this term makes the longest entry. */
 const [LONG_KEY, LONG_TERM] = [`${'k'.repeat(1_023)}/`, '\0'.repeat(300)]
 
-for (const setup of ['--cores 2', '--engine lmdb', '--engine log', '--engine memory', '--engine mysql']) {
+for (const setup of [
+  '--cores 2',
+  '--engine lmdb',
+  ...inFullRun('--engine log', '--engine memory', '--engine mysql'),
+]) {
   const declare = setup.endsWith('mysql') && MYSQLD === undefined ? test.serial.skip : test.serial
   declare(`with ${setup}, an index is built, queried, kept and dropped`, async (t) => {
     const flags = setup.split(' ')

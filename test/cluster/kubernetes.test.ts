@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
-import { isInHistory, notRun, RELEASES, type Release, ROOT } from '../releases/table.js'
+import { isInHistory, MIXED, notRun, type Release, ROOT } from '../releases/table.js'
 import { ControlPlane, type Manifest, missingProgram, WAIT_MS } from './control-plane.js'
 
 const CHART = 'examples/deployment/helm'
@@ -84,7 +84,7 @@ onKubernetes(
   },
 )
 
-for (const release of RELEASES.slice(0, -1).filter(({ version }) => version !== '0.1.0'))
+for (const release of MIXED.filter(({ version }) => version !== '0.1.0'))
   onKubernetes(
     `upgrades from the chart of ${release.version} keep four replicas`,
     async (t) => {

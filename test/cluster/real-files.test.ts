@@ -8,12 +8,13 @@ import { Agent } from 'node:http'
 import { extname, join, relative, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
+import { sized } from '../full-run.js'
 import { TestCluster } from './cluster.js'
 import { http, kv } from './http.js'
 import { until } from './until.js'
 
 const PACKAGES = fileURLToPath(new URL('../../../node_modules', import.meta.url))
-const FILES = 3_000
+const FILES = sized(900, 3_000)
 const CONNECTIONS = 32
 const LARGEST_BYTES = 1024 * 1024
 const MOST_TRIES = 50
@@ -68,11 +69,11 @@ async function inParallel<T>(
   await Promise.all(lanes)
 }
 
-test.serial('thousands of real files survive a node that is killed while they are stored', async (t) => {
-  t.timeout(300_000, 'three thousand files on three nodes')
+test.serial('real files survive a node that is killed while they are stored', async (t) => {
+  t.timeout(300_000, 'many files on three nodes')
   const cluster = await TestCluster.start(t)
   const files = chooseFiles()
-  t.true(files.length >= 2_000, `${files.length} files`)
+  t.true(files.length >= (2 * FILES) / 3, `${files.length} files`)
   const agent = new Agent({ keepAlive: true, maxSockets: CONNECTIONS })
   t.teardown(() => agent.destroy())
   const acknowledged = new Set<RealFile>()

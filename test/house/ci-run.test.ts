@@ -8,14 +8,14 @@ import { ROOT } from './repository.js'
 
 const onLinux = process.platform === 'linux' ? test : test.skip
 
-/** The exit code and the last line of a run whose part `start` prints `says`, and exits with `code`. */
-function verdict(t: ExecutionContext, strict: boolean, says: string, code = 0) {
+/** The exit code and the last line of a run whose part `start` prints `says`, and then runs `end`. */
+function verdict(t: ExecutionContext, strict: boolean, says: string, end = 'exit 0', more = {}) {
   const folder = mkdtempSync(path.join(tmpdir(), 'rotunda-ci-'))
   t.teardown(() => rmSync(folder, { recursive: true, force: true }))
   cpSync(path.join(ROOT, '.ci'), path.join(folder, '.ci'), { recursive: true })
-  const npm = `#!/bin/sh\n[ "$3" = try ] || exit 0\nprintf '%s\\n' "$SAYS"\nexit ${code}\n`
+  const npm = `#!/bin/sh\n[ "$3" = try ] || exit 0\nprintf '%s\\n' "$SAYS"\n${end}\n`
   writeFileSync(path.join(folder, 'npm'), npm, { mode: 0o755 })
-  const env = { PATH: `${folder}:/usr/bin:/bin`, SAYS: says, STRICT: strict ? '1' : '' }
+  const env = { PATH: `${folder}:/usr/bin:/bin`, SAYS: says, STRICT: strict ? '1' : '', ...more }
   const { status, stdout } = spawnSync('bash', ['.ci/run', 'start'], { cwd: folder, env, encoding: 'utf8' })
   return [status, stdout.trim().split(', ').at(-1)]
 }
@@ -29,10 +29,14 @@ for (const [what, says, code] of [
   ['a fault that the chaos suite leaves out', 'faults not run: power-cut (no loop device)', 0],
 ] as const) {
   onLinux(`${what} fails only a strict run`, (t) => {
-    t.deepEqual(verdict(t, false, says, code), [0, '0 failed'])
-    t.deepEqual(verdict(t, true, says, code), [1, '1 failed'])
+    t.deepEqual(verdict(t, false, says, `exit ${code}`), [0, '0 failed'])
+    t.deepEqual(verdict(t, true, says, `exit ${code}`), [1, '1 failed'])
   })
 }
+
+onLinux('a part that hangs is killed with its children, and fails', (t) => {
+  t.deepEqual(verdict(t, false, '', 'sleep 3600; exit 0', { PART_SECONDS: '5' }), [1, '1 failed'])
+})
 
 onLinux('a strict run passes if only tests for Windows are left out', (t) => {
   const says =

@@ -4,6 +4,7 @@ import test from 'ava'
 import { CANARIES_OF_ROWS } from '../sim/canaries/guarantees.js'
 import { EXCUSES, IN_UPGRADE_NOTES } from '../sim/check/excuses.js'
 import { INVARIANTS, type Invariant } from '../sim/check/violation.js'
+import { VARIANTS } from '../variants.js'
 
 interface Guarantee {
   /** The wording on the page. */
@@ -303,6 +304,18 @@ test('the guarantees stand in the page, and what tests them is there', (t) => {
       for (const title of titles) t.true(source.includes(title), `test/${file} has no test "${title}"`)
     }
   }
+})
+
+test('each variant of the full run exists, and none is the test of a guarantee', (t) => {
+  const needed = GUARANTEES.flatMap(({ tests }) => Object.values(tests).flat())
+  for (const [file, starts] of Object.entries(VARIANTS))
+    for (const start of starts) {
+      t.true(read(`test/${file}.test.ts`).includes(`'${start}`), `${file} has no test "${start}"`)
+      t.false(
+        needed.some((title) => title.startsWith(start)),
+        start,
+      )
+    }
 })
 
 test('the page names every excuse of the checkers', (t) => {

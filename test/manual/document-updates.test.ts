@@ -5,6 +5,7 @@ import test from 'ava'
 import { connect, type RotundaError, SKIP } from '../../src/client/node.js'
 import { limits } from '../../src/common/limits.js'
 import { rejection } from '../conformance/client-world.js'
+import { cases } from '../full-run.js'
 import {
   brokenRule,
   type Call,
@@ -17,7 +18,7 @@ import {
 import { Prng } from '../sim/prng.js'
 import { cluster, cut, db, HOUR_MS, heal, hoursLeft, n1, n3, sides, times } from './cluster.js'
 
-const STORIES = Number(process.env.STORIES ?? 120)
+const STORIES = Number(process.env.STORIES ?? cases(120))
 const SEED = Number(process.env.PROPERTY_SEED ?? 1)
 const CLIENTS = [db, n1, n3]
 const schemaOf = (read: (ticket: Ticket) => Ticket) =>

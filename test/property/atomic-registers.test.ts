@@ -21,10 +21,11 @@ import {
   type RegisterState,
 } from '../../src/protocol/atomic/register.js'
 import { encodeResult } from '../../src/wire/atomic.js'
+import { cases } from '../full-run.js'
 import { bytes } from '../model/messages.js'
 import { objectOf } from '../model/objects.js'
 
-const RUNS = { numRuns: 500 }
+const RUNS = { numRuns: cases(500) }
 const ballot = fc.oneof(fc.integer({ min: 1, max: 6 }), fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }))
 const u48 = fc.integer({ min: 0, max: 2 ** 48 - 1 })
 const plain = { noNullPrototype: true }

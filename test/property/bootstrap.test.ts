@@ -1,9 +1,10 @@
 /** Under any faults during a bootstrap, there is never a second cluster, and all nodes join in the end. */
 import test from 'ava'
+import { cases } from '../full-run.js'
 import { BootstrapModel } from '../model/bootstrap.js'
 import { Prng } from '../sim/prng.js'
 
-const HISTORIES = 150
+const HISTORIES = cases(150)
 const STEPS = 1200
 const CALM_STEPS = 4000
 

@@ -8,6 +8,7 @@ import { checkChange } from '../../src/protocol/documents/change.js'
 import { EMPTY_DOCUMENT } from '../../src/protocol/documents/document.js'
 import { showDocument } from '../../src/protocol/documents/show.js'
 import { beginWrite } from '../../src/protocol/documents/terms.js'
+import { cases } from '../full-run.js'
 
 /** Few names, so that changes meet. */
 const names = fc.constantFrom('a', 'a', 'a', '__proto__')
@@ -58,7 +59,7 @@ test('a combined change equals its parts applied in order, and hides no refusal 
       const inOrder = after([start, ...parts.slice(0, count)])
       return !inOrder.isRefused && inOrder.json === together.json
     }),
-    { numRuns: 10_000 },
+    { numRuns: cases(10_000) },
   )
   t.true(compared > 1_000, `${compared} were compared`)
 })

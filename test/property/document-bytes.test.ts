@@ -12,6 +12,7 @@ import {
 } from '../../src/protocol/documents/fields.js'
 import { decodeDocument, encodeDocument } from '../../src/protocol/documents/format.js'
 import { NAME_BYTES } from '../../src/protocol/documents/names.js'
+import { cases } from '../full-run.js'
 
 /** Some begin with others, and one needs two bytes for its length. */
 const NAMES = ['', 'a', 'aa', 'aab', 'ab', 'b', 'z'.repeat(130)]
@@ -162,5 +163,5 @@ test('all records of a document survive its encoding', (t) => {
       given,
     )
   })
-  fc.assert(property, { numRuns: 60 })
+  fc.assert(property, { numRuns: cases(60) })
 })

@@ -4,10 +4,11 @@ import test from 'ava'
 import fc from 'fast-check'
 import type { Change } from '../../src/protocol/documents/change.js'
 import { isDeleted } from '../../src/protocol/documents/versions.js'
+import { cases } from '../full-run.js'
 import { DocumentReplica, START_MS } from '../model/document-replica.js'
 import { type Edit, NaiveDocument } from '../model/naive-document.js'
 
-const RUNS = Number(process.env.DOCUMENT_RUNS ?? 100)
+const RUNS = Number(process.env.DOCUMENT_RUNS ?? cases(100))
 const HOUR_MS = 3_600_000
 const NEVER = Number.POSITIVE_INFINITY
 

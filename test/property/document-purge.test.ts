@@ -4,6 +4,7 @@ import fc from 'fast-check'
 import { decodeObject } from '../../src/kernel/index.js'
 import type { Change, JsonObject } from '../../src/protocol/documents/change.js'
 import { versionsToPurge } from '../../src/protocol/documents/hidden-values.js'
+import { cases } from '../full-run.js'
 import { DocumentReplica, exchange } from '../model/document-replica.js'
 
 const TEXTS = ['first', 'second', 'third', 'fourth']
@@ -36,5 +37,5 @@ test('a purge changes no JSON, and leaves no text that it lacks', (t) => {
     const left = TEXTS.filter((one) => Buffer.from(b.row).includes(one) && !json.includes(one))
     assert.deepEqual([b.texts, left, versionsToPurge(decodeObject(b.object).siblings)], [[json], [], []])
   })
-  t.notThrows(() => fc.assert(property, { numRuns: 300 }))
+  t.notThrows(() => fc.assert(property, { numRuns: cases(300) }))
 })

@@ -11,6 +11,7 @@ import {
 } from '../../src/protocol/documents/deletes.js'
 import { type Document, EMPTY_DOCUMENT } from '../../src/protocol/documents/document.js'
 import { joinDocuments } from '../../src/protocol/documents/join.js'
+import { cases } from '../full-run.js'
 
 const [id, small, flag] = [fc.integer({ min: 1, max: 2 }), fc.nat(3), fc.boolean()]
 const byId = <Entry extends { id: number }>(entry: fc.Arbitrary<Entry>) =>
@@ -69,7 +70,7 @@ test('a join has each put, writer, term and creator of both sides once, as far a
         }
       }
     }),
-    { numRuns: 60 },
+    { numRuns: cases(60) },
   )
 })
 
@@ -79,7 +80,7 @@ test('a join has each cut of both sides once', (t) => {
     fc.property(documents, documents, (a, b) => {
       t.deepEqual(texts(joinDocuments(a, b)).sort(), [...new Set([...texts(a), ...texts(b)])].sort())
     }),
-    { numRuns: 60 },
+    { numRuns: cases(60) },
   )
 })
 
@@ -101,7 +102,7 @@ test('a delete leaves no writer or put live, and only a version from before it h
       const laterLife = after.map(({ id, written }) => ({ id, written: written + 1, deleted: written + 1 }))
       t.false(hasMissedDelete(after, laterLife), 'it counts on no write that the later delete took')
     }),
-    { numRuns: 60 },
+    { numRuns: cases(60) },
   )
 })
 

@@ -21,10 +21,11 @@ import {
   withoutExpired,
 } from '../../src/kernel/index.js'
 import { ExpiryClock } from '../../src/protocol/tombstone-gc/expiry-clock.js'
+import { cases } from '../full-run.js'
 import { objectOf, putRow, valuesOf } from '../model/objects.js'
 
 const NOTHING = new Uint8Array(0)
-const RUNS = { numRuns: 300 }
+const RUNS = { numRuns: cases(300) }
 const time = fc.integer({ min: 1, max: 20 }).map((step) => step * 200)
 const objects = fc
   .array(fc.record({ wallMs: time, expiryMs: fc.oneof(time, time, fc.constant(0)), name: fc.nat(64) }), {

@@ -2,6 +2,7 @@ import test from 'ava'
 import fc from 'fast-check'
 import { SendQueue } from '../../src/io/network/connection.js'
 import { FrameError, PIECE_BYTES, PIECE_CONTENT_BYTES, Reassembly, sealPiece } from '../../src/wire/frame.js'
+import { cases } from '../full-run.js'
 import { crc32c } from '../unit/io/engines/crc32c.js'
 
 const LIMITS = { frameBytes: 8 * PIECE_BYTES, partialFrames: 3, partialBytes: 12 * PIECE_BYTES }
@@ -70,7 +71,7 @@ test('what goes through outbox and reassembly arrives whole, once, in pieces of 
     if (arrived.length !== frames.length || queue.bytes !== 0 || largestPiece > PIECE_BYTES) return false
     return arrived.every((frame) => content(frame.readUInt32LE(0), frame.length).equals(frame))
   })
-  t.notThrows(() => fc.assert(property, { numRuns: 100 }))
+  t.notThrows(() => fc.assert(property, { numRuns: cases(100) }))
 })
 
 test('only a large frame is ever overtaken, and never by one that was sent in order', (t) => {
@@ -83,7 +84,7 @@ test('only a large frame is ever overtaken, and never by one that was sent in or
         .every((overtaken) => frames[overtaken]!.bytes > PIECE_CONTENT_BYTES && !frames[number]!.inOrder),
     )
   })
-  t.notThrows(() => fc.assert(property, { numRuns: 100 }))
+  t.notThrows(() => fc.assert(property, { numRuns: cases(100) }))
 })
 
 test('a small frame waits for a bounded number of pieces, however much of large ones was sent before it', (t) => {
@@ -126,7 +127,7 @@ test('any bytes give a frame or a typed error, and hold no more memory than they
       return allocated === 0 && reassembly.unfinished === 0
     },
   )
-  t.notThrows(() => fc.assert(property, { numRuns: 2000 }))
+  t.notThrows(() => fc.assert(property, { numRuns: cases(2000) }))
 })
 
 test('one flipped bit anywhere in a piece is noticed', (t) => {
@@ -141,5 +142,5 @@ test('one flipped bit anywhere in a piece is noticed', (t) => {
       return error instanceof FrameError
     }
   })
-  t.notThrows(() => fc.assert(property, { numRuns: 1000 }))
+  t.notThrows(() => fc.assert(property, { numRuns: cases(1000) }))
 })

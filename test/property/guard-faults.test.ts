@@ -10,6 +10,7 @@
 import test from 'ava'
 import fc from 'fast-check'
 import type { RowRead, StorageFault } from '../../src/node/storage/index.js'
+import { cases } from '../full-run.js'
 import { Disk } from '../unit/node/storage/scripted-engine.js'
 import { type Answer, nameOf, rowKeyOf, World } from '../unit/node/storage/storage-world.js'
 
@@ -59,7 +60,7 @@ test('an acknowledged row survives every history of faults', (t) => {
         history.end()
         return true
       }),
-      { numRuns: 1000 },
+      { numRuns: cases(1000) },
     )
   })
 })

@@ -21,9 +21,10 @@ import {
   startingWith,
   termOf,
 } from '../../src/protocol/indexes/terms.js'
+import { cases } from '../full-run.js'
 import { DocumentReplica, exchange, START_MS } from '../model/document-replica.js'
 
-const RUNS = { seed: 1, numRuns: 500 }
+const RUNS = { seed: 1, numRuns: cases(500) }
 const unit = fc.constantFrom('\0', '\x01', '\x02', 'a', 'é', '\uffff', '😀')
 const text = fc
   .tuple(fc.constantFrom(0, 254), fc.string({ unit, maxLength: 4 }))
@@ -76,7 +77,7 @@ test('a condition holds exactly the texts that match, and its scan reaches each 
         if (matches) t.true(start <= filedAs(term) + name && filedAs(term) + name < end)
       }
     }),
-    { ...RUNS, numRuns: 3_000 },
+    { ...RUNS, numRuns: cases(3_000) },
   )
 })
 
@@ -161,7 +162,7 @@ for (const counts of [false, true])
           }
           return true
         }),
-        { ...RUNS, numRuns: 800 },
+        { ...RUNS, numRuns: cases(800) },
       )
       t.pass()
     },
@@ -193,7 +194,7 @@ test('no bytes under the type of documents make the extraction throw', (t) => {
       t.true(filedTerms(replica.object, paths)[0]!.has(filedAs(termOf('text'))))
       for (const path of paths) shownTerms(replica.object, path)
     }),
-    { ...RUNS, numRuns: 800 },
+    { ...RUNS, numRuns: cases(800) },
   )
 })
 

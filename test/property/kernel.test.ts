@@ -30,9 +30,10 @@ import {
   siblingCount,
   splitRowKey,
 } from '../../src/kernel/index.js'
+import { cases } from '../full-run.js'
 import { written } from '../model/golden.js'
 
-const RUNS = { numRuns: 10_000 }
+const RUNS = { numRuns: cases(10_000) }
 const NONE = new Uint8Array(0)
 const LIMITS = { maxSiblings: 1_000, maxBytes: 1e9 }
 const ACTORS = [1, 2, 3].map((n) => Buffer.alloc(14, n))
@@ -185,7 +186,7 @@ test('the key hash is the head of MD5, as every standard library has it', (t) =>
         keyHash(bucket, key) === digest.readBigUInt64BE() && rowKey.readUInt16BE() === digest.readUInt16BE()
       )
     }),
-    { numRuns: 2_000 },
+    { numRuns: cases(2_000) },
   )
   t.pass()
 })
@@ -207,6 +208,6 @@ test('attributes go round trip', (t) => {
         t.deepEqual(encodeAttributes(turned), encodeAttributes({ ...turned, meta: given }))
       },
     ),
-    { numRuns: 2_000 },
+    { numRuns: cases(2_000) },
   )
 })

@@ -22,11 +22,12 @@ import {
 } from '../../src/protocol/membership/state.js'
 import { decodeState, encodeState } from '../../src/protocol/membership/state-codec.js'
 import { ByteReader, ByteWriter, WireError } from '../../src/wire/bytes.js'
+import { cases } from '../full-run.js'
 import { type Chance, MovingCluster } from '../model/moving-cluster.js'
 import { plainLists, plainMerge } from '../model/plain-moves.js'
 import { Prng } from '../sim/prng.js'
 
-const HISTORIES = 150
+const HISTORIES = cases(150)
 const STEPS = 250
 
 function chanceOf(seed: number): Chance {
@@ -49,7 +50,7 @@ test('with any number of concurrent joins, leaves, splits and changes of N no ac
     counts.acknowledged += cluster.acknowledged
     counts.reads += cluster.reads
   }
-  t.true(counts.acknowledged > 400 && counts.reads > 200, JSON.stringify(counts))
+  t.true(counts.acknowledged > cases(400) && counts.reads > cases(200), JSON.stringify(counts))
 })
 
 test('nor where one of them dies for ever and is removed or replaced meanwhile', (t) => {
@@ -69,7 +70,7 @@ test('nor where one of them dies for ever and is removed or replaced meanwhile',
     if (cluster.oneDied) counts.deaths++
   }
   const { acknowledged, reads, deaths } = counts
-  t.true(acknowledged > 200 && reads > 150 && deaths > 70, JSON.stringify(counts))
+  t.true(acknowledged > cases(200) && reads > cases(150) && deaths > cases(70), JSON.stringify(counts))
 })
 
 test('states merge alike in any order, any number of times, and go through bytes and back', (t) => {

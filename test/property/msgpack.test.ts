@@ -3,6 +3,7 @@ import test from 'ava'
 import fc from 'fast-check'
 import { MsgpackError, MsgpackReader, MsgpackWriter, PORTABLE_TEXTS } from '../../src/common/msgpack.js'
 import { NODE_TEXTS } from '../../src/server/websocket/formats.js'
+import { cases } from '../full-run.js'
 
 function written(value: unknown, texts = PORTABLE_TEXTS): Buffer {
   const writer = new MsgpackWriter(texts, [], (bytes) => Buffer.allocUnsafe(bytes))
@@ -40,7 +41,7 @@ for (const [name, texts] of [
         t.deepEqual(plain(reader.read()), plain(value))
         t.true(reader.done)
       }),
-      { numRuns: 500 },
+      { numRuns: cases(500) },
     )
   })
 }
@@ -53,7 +54,7 @@ function plain(value: unknown): unknown {
   return Object.entries(value).map(([name, member]) => [name, plain(member)])
 }
 
-test('any bytes give a value or a MsgpackError, and take no more memory than they have', (t) => {
+test('any bytes give a value or a MsgpackError', (t) => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
       const reader = new MsgpackReader(bytes)
@@ -64,8 +65,17 @@ test('any bytes give a value or a MsgpackError, and take no more memory than the
       }
       t.pass()
     }),
-    { numRuns: 5_000 },
+    { numRuns: cases(5_000) },
   )
+})
+
+test('a length beyond the input is refused before any item is read', (t) => {
+  // Bytes, text, array and map with 2 ** 32 - 1 items. Reading the item c1 would give another error.
+  for (const type of ['c6', 'db', 'dd', 'df'])
+    t.throws(() => new MsgpackReader(Buffer.from(`${type}ffffffffc1`, 'hex')).read(), {
+      instanceOf: MsgpackError,
+      message: /ends in the middle/,
+    })
 })
 
 const bytesOf: readonly (readonly [value: unknown, hex: string])[] = [

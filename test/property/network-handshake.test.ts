@@ -9,6 +9,7 @@ import {
 import type { Hello } from '../../src/ports/network.js'
 import { encodeBegin, encodeChallenge, seal } from '../../src/wire/handshake.js'
 import { helloOf } from '../conformance/network-node.js'
+import { cases } from '../full-run.js'
 
 const keyring = new Keyring([Buffer.from('one secret for all of these')])
 const nonce = Buffer.alloc(32, 5)
@@ -69,7 +70,7 @@ test('any bytes at any step give a message or a typed error', (t) => {
     ]
     return steps.every(typed)
   })
-  t.notThrows(() => fc.assert(property, { numRuns: 1000 }))
+  t.notThrows(() => fc.assert(property, { numRuns: cases(1000) }))
 })
 
 test('a proof whose MAC is right and whose content is not gives a typed error', (t) => {
@@ -82,7 +83,7 @@ test('a proof whose MAC is right and whose content is not gives a typed error', 
     const answer = seal(signed, keyring.sign('acceptor', [begin, challenge, said, signed]))
     return typed(() => acceptor().proven(proof)) && typed(() => proofOfDialler.answered(answer))
   })
-  t.notThrows(() => fc.assert(property, { numRuns: 1000 }))
+  t.notThrows(() => fc.assert(property, { numRuns: cases(1000) }))
 })
 
 test('what a node says of itself arrives as it said it', (t) => {
@@ -96,5 +97,5 @@ test('what a node says of itself arrives as it said it', (t) => {
     t.deepEqual(proof, said)
     t.deepEqual(answer, { verdict: 'welcome', hello: theirs })
   })
-  t.notThrows(() => fc.assert(property, { numRuns: 300 }))
+  t.notThrows(() => fc.assert(property, { numRuns: cases(300) }))
 })

@@ -6,6 +6,7 @@
 import test from 'ava'
 import fc from 'fast-check'
 import { mayAccept, mayProve } from '../../src/io/network/link.js'
+import { cases } from '../full-run.js'
 
 type Word = 'begin' | 'challenge' | 'proof' | 'welcome' | 'refused' | 'closed'
 
@@ -192,7 +193,7 @@ test('whatever happened before, both nodes come to hold the same link and keep i
       return heal(pair, choices)
     },
   )
-  t.notThrows(() => fc.assert(property, { numRuns: 20_000 }))
+  t.notThrows(() => fc.assert(property, { numRuns: cases(20_000) }))
 })
 
 test('a node that lost its link without a word gets it back by its first dial', (t) => {

@@ -2,6 +2,7 @@
 import test from 'ava'
 import fc from 'fast-check'
 import { nextInTurn } from '../../src/protocol/background/next-in-turn.js'
+import { cases } from '../full-run.js'
 
 const item = fc.record({
   dueMs: fc.nat(5_000),
@@ -25,5 +26,5 @@ test('no item goes twice while another is overdue, and until then they go in ord
     }
     return true
   })
-  t.notThrows(() => fc.assert(property, { numRuns: 300 }))
+  t.notThrows(() => fc.assert(property, { numRuns: cases(300) }))
 })

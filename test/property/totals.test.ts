@@ -10,6 +10,7 @@ import { joinDocuments } from '../../src/protocol/documents/join.js'
 import { showDocument } from '../../src/protocol/documents/show.js'
 import { beginWrite } from '../../src/protocol/documents/terms.js'
 import { withTotals } from '../../src/protocol/documents/totals.js'
+import { cases } from '../full-run.js'
 import { NaiveDocument } from '../model/naive-document.js'
 
 /** One node's version of a document, which sums up its increments only when it is told to. */
@@ -93,5 +94,5 @@ test('whenever any node makes totals, a counter is the sum of the increments tha
       assert.deepEqual(version.json, model.json ?? {})
     }
   })
-  t.notThrows(() => fc.assert(property, { numRuns: Number(process.env.DOCUMENT_RUNS ?? 200) }))
+  t.notThrows(() => fc.assert(property, { numRuns: Number(process.env.DOCUMENT_RUNS ?? cases(200)) }))
 })

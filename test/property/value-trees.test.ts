@@ -10,6 +10,7 @@ import {
   restored,
   snapshotOf,
 } from '../../src/client/schemas/trees.js'
+import { cases } from '../full-run.js'
 
 /** No two are equal, though JSON or String would confuse many. */
 const different = (): unknown[] => [
@@ -91,7 +92,7 @@ for (const [name, elementAt] of Object.entries({
         undefined,
       ])
     })
-    fc.assert(property, { numRuns: 40 })
+    fc.assert(property, { numRuns: cases(40) })
   })
 
 test('origins pairs equal elements in their order, and equally alike ones by their distance', (t) => {

@@ -33,8 +33,8 @@ export const RELEASES: readonly Release[] = Array.from(
 export const FIRST = RELEASES[0]!
 export const PREVIOUS = RELEASES.at(-2)!
 
-/** Those that upgrade tests mix with this build: the latest two, or all in the full run. */
-export const MIXED = RELEASES.slice(IS_FULL ? 0 : -3, -1)
+/** Those that upgrade tests mix with this build: the previous one, or all in the full run. */
+export const MIXED = RELEASES.slice(IS_FULL ? 0 : -2, -1)
 
 /** A file as it was released. Undefined if the history lacks the release, as in a shallow clone, or git is missing. */
 export function releasedFile({ ref }: Release, file: string): string | undefined {

@@ -7,9 +7,10 @@ import { spawnSync } from 'node:child_process'
 import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
+import { inFullRun } from '../../dist/test/full-run.js'
 
 const ROOT = path.join(import.meta.dirname, '..', '..')
-const SUITES = ['', '-atomic', '-atomic-faults', '-documents', '-expiry', '-mirror', '-watch']
+const SUITES = ['', '-watch', ...inFullRun('-atomic', '-atomic-faults', '-documents', '-expiry', '-mirror')]
 /** These start a program as Node would be started, or a node with TLS in the test's own process. */
 const NEED_NODE = ['*keeps a process alive*', 'rotunda watch *', '*over TLS*']
 

@@ -30,7 +30,8 @@ function results(canaries: readonly TestCanary[], planted?: string): Promise<str
   ava.push('--timeout=10m')
   const titles = canaries.map(({ test }) => `--match=${test.title}`)
   const files = new Set(canaries.map(({ test }) => `dist/test/${test.file}.test.js`))
-  const options = { cwd: ROOT, env: { ...process.env, [CANARY_VARIABLE]: planted } }
+  // A rare bug may need all the cases of its test.
+  const options = { cwd: ROOT, env: { ...process.env, FULL: '1', [CANARY_VARIABLE]: planted } }
   return new Promise((resolve) => {
     execFile(process.execPath, [...ava, ...titles, ...files], options, (_error, stdout) =>
       resolve(stdout.split('\n')),

@@ -4,6 +4,7 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { setFlagsFromString } from 'node:v8'
 import test from 'ava'
+import { inFullRun } from '../full-run.js'
 import { canaryNamed, type SeedCanary, type TestCanary } from './canaries/index.js'
 import { simulatorWith } from './canary-loader.js'
 import { search } from './canary-search.js'
@@ -60,7 +61,7 @@ test('without faults, the checkers of documents and shared keys catch most lies'
 })
 
 test('the same seed gives the same trace, another one another', (t) => {
-  const seeds = [3, 11, 21]
+  const seeds = [3, 11, ...inFullRun(21)]
   const hashes = seeds.map((seed) => runSeed(seed).traceHash)
   t.deepEqual(
     seeds.map((seed) => runSeed(seed, {}, true).traceHash),

@@ -15,6 +15,7 @@ import { TERMINAL } from '../../../src/cli/commands/backup/progress-bar.js'
 import { joinObjects } from '../../../src/kernel/index.js'
 import { rotunda } from '../../cluster/run.js'
 import { canMount, fill, smallDisk } from '../../cluster/small-disk.js'
+import { cases } from '../../full-run.js'
 import { FakeMembers, type Rows } from '../../model/fake-members.js'
 import { objectOf } from '../../model/objects.js'
 
@@ -376,7 +377,7 @@ test('the sorter gives all rows in order, over any number of files', async (t) =
     const wanted = all.toSorted().map((key) => `${key} of ${key}`)
     t.deepEqual(found, isReversed ? wanted.reverse() : wanted)
   })
-  await fc.assert(property, { numRuns: 20 })
+  await fc.assert(property, { numRuns: cases(20) })
 })
 
 const onSmallDisk = canMount() ? test.serial : test.skip

@@ -11,6 +11,7 @@ import {
 } from '../../../bench/measure/profile.js'
 import { median, ratioOfMedians, spread } from '../../../bench/measure/statistics.js'
 import { Histogram } from '../../../src/cli/commands/bench/histogram.js'
+import { cases } from '../../full-run.js'
 
 const latencies = fc.array(fc.oneof(fc.nat(300), fc.nat(100_000), fc.nat(0x7fffffff)), { minLength: 1 })
 
@@ -27,7 +28,7 @@ test('a quantile is never below the exact one and less than 1 % above it', (t) =
     const found = histogramOf(values).quantile(fraction)
     return found >= exact && found <= exact * (1 + 1 / 128)
   })
-  t.notThrows(() => fc.assert(law, { numRuns: 2000 }))
+  t.notThrows(() => fc.assert(law, { numRuns: cases(2000) }))
 })
 
 test('histograms added together are the histogram of all samples', (t) => {
@@ -41,7 +42,7 @@ test('histograms added together are the histogram of all samples', (t) => {
       [0, 0.5, 0.99, 1].every((fraction) => sum.quantile(fraction) === both.quantile(fraction))
     )
   })
-  t.notThrows(() => fc.assert(law, { numRuns: 500 }))
+  t.notThrows(() => fc.assert(law, { numRuns: cases(500) }))
 })
 
 test('a histogram takes what is out of range as the nearest that it can keep, and forgets when cleared', (t) => {

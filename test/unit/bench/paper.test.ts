@@ -34,6 +34,7 @@ import {
   withTable,
 } from '../../../bench/paper/pictures.js'
 import { randomTokens, seeded, tokensOverPartitions } from '../../../bench/paper/strategies.js'
+import { cases } from '../../full-run.js'
 
 const FOLDER = new URL('../../../../docs/internals/paper/', import.meta.url)
 const PAGE = readFileSync(new URL('README.md', FOLDER), 'utf8')
@@ -119,7 +120,7 @@ test('no load is lost on the way from keys to nodes', (t) => {
     const loads = nodeLoads(made, arcLoads(made.ends, before), RING.nodes)
     return loads.reduce((sum, load) => sum + load, 0) === RING.copies * keys
   })
-  t.notThrows(() => fc.assert(law, { numRuns: 25 }))
+  t.notThrows(() => fc.assert(law, { numRuns: cases(25) }))
 })
 
 test('the day is quietest at four in the morning, at an eighth of its peak', (t) => {

@@ -25,6 +25,7 @@ import {
   path,
 } from '../../../src/config/parsers.js'
 import { environmentVariable, setting, settingKeys } from '../../../src/config/settings.js'
+import { cases } from '../../full-run.js'
 import { commandsPage, settingsPage } from './settings-pages.js'
 
 const command = (name: string) => COMMANDS.find((each) => each.name === name)!
@@ -680,7 +681,7 @@ test('whatever the words are, they are understood or refused in one line', (t) =
         if (!(error instanceof UsageError)) throw error
       }
     }),
-    { numRuns: 3_000 },
+    { numRuns: cases(3_000) },
   )
   t.pass()
 })

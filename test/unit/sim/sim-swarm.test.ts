@@ -19,6 +19,19 @@ test('the seeds of CI draw each pair of features and faults several times', (t) 
   t.deepEqual(pairs.below(3), [])
 })
 
+test('the seeds of each change draw every feature and fault', (t) => {
+  const script = readFileSync(new URL('../../../../.ci/run', import.meta.url), 'utf8')
+  const drawn = (variable: string, isSmall: boolean) => {
+    const count = Number(new RegExp(`^${variable}=.*sized (\\d+)`, 'm').exec(script)![1])
+    return [...seedsFrom(1, count)].flatMap((seed) => [...configure(seed, { isSmall }).names])
+  }
+  const names = new Set([...drawn('SIM_SEEDS', false), ...drawn('SMALL_SEEDS', true)])
+  t.deepEqual(
+    NAMES.filter((name) => !names.has(name)),
+    [],
+  )
+})
+
 test('each limit that a node reads is drawn in drawn-limits.ts, or has a reason there', (t) => {
   const code = readdirSync('src', { recursive: true, encoding: 'utf8' })
     .filter((path) => /^(node|protocol|wire)\b.*\.ts$/.test(path))

@@ -2,6 +2,7 @@
 import test from 'ava'
 import fc from 'fast-check'
 import { RowArena, SortedOffsets } from '../../../../src/io/engines/memory.js'
+import { cases } from '../../../full-run.js'
 
 const KiB = 1024
 const MiB = 1024 * KiB
@@ -62,7 +63,7 @@ test('rows in order, whatever is put in, replaced and taken out', (t) => {
       const expected = [...model].filter(([key]) => key >= `k${start}`).sort(([a], [b]) => (a < b ? -1 : 1))
       return JSON.stringify(rows.from(`k${start}`)) === JSON.stringify(expected)
     }),
-    { numRuns: 40 },
+    { numRuns: cases(40) },
   )
   t.pass()
 })

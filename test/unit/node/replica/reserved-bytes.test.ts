@@ -8,6 +8,7 @@ import { Replica, type ReplicaListener } from '../../../../src/node/replica/repl
 import { UnseenRanges } from '../../../../src/node/replica/tombstones.js'
 import { Trees } from '../../../../src/protocol/anti-entropy/trees.js'
 import { ActorSource } from '../../../../src/protocol/replica/actor-source.js'
+import { cases } from '../../../full-run.js'
 import { objectOf } from '../../../model/objects.js'
 import { nameOf, rowKeyOf, World } from '../storage/storage-world.js'
 
@@ -205,7 +206,7 @@ test('no bytes stay reserved once idle, whatever failed on the way', (t) => {
     }
     return replica.isIdle && world.guard.reservedBytes === 0
   })
-  t.notThrows(() => fc.assert(history, { numRuns: 300 }))
+  t.notThrows(() => fc.assert(history, { numRuns: cases(300) }))
   // The run has covered the cases that matter.
   const met = ['write undefined', 'write unavailable', 'merge undefined', 'keep undefined', 'drop refused']
   for (const end of [...met, `applied ${CODES.ALREADY}`, `applied ${CODES.BAD_CONTEXT}`])

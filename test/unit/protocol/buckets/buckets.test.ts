@@ -13,6 +13,7 @@ import { Membership, type MembershipEffect } from '../../../../src/protocol/memb
 import { type ClusterState, mergeStates, movesOf } from '../../../../src/protocol/membership/state.js'
 import { decodeState, encodeState } from '../../../../src/protocol/membership/state-codec.js'
 import { WireError } from '../../../../src/wire/bytes.js'
+import { cases } from '../../../full-run.js'
 
 const ids = ['1', '2', '3'].map((digit) => digit.repeat(32))
 const quorumChoice = fc.option(
@@ -72,7 +73,7 @@ test('merging bucket settings is commutative, associative and idempotent', (t) =
         ])
           if (Buffer.compare(encodeState(stateWith(other)), merged) !== 0) throw new Error('they differ')
       }),
-      { numRuns: 2000 },
+      { numRuns: cases(2000) },
     )
   })
 })
@@ -94,7 +95,7 @@ test('a state with bucket settings survives encoding, and other bytes do not dec
           if (!(error instanceof WireError)) throw error
         }
       }),
-      { numRuns: 5000 },
+      { numRuns: cases(5000) },
     )
   })
 })

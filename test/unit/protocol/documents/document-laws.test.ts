@@ -9,9 +9,10 @@ import { decodeDocument, encodeDocument } from '../../../../src/protocol/documen
 import { joinDocuments as join } from '../../../../src/protocol/documents/join.js'
 import { withoutRepeats } from '../../../../src/protocol/documents/names.js'
 import { showDocument } from '../../../../src/protocol/documents/show.js'
+import { cases } from '../../../full-run.js'
 import { DocumentReplica, exchange, START_MS } from '../../../model/document-replica.js'
 
-const RUNS = { numRuns: Number(process.env.DOCUMENT_RUNS ?? 60) }
+const RUNS = { numRuns: Number(process.env.DOCUMENT_RUNS ?? cases(60)) }
 
 const replica = fc.nat(2)
 const name = fc.constantFrom('a', 'b')

@@ -11,9 +11,10 @@ import {
 } from '../../../../src/protocol/documents/change.js'
 import { parseExact, stringifyExact } from '../../../../src/protocol/documents/exact-numbers.js'
 import { decodeOrder, encodeOrder } from '../../../../src/protocol/documents/order.js'
+import { cases } from '../../../full-run.js'
 import { DocumentReplica, exchange, START_MS } from '../../../model/document-replica.js'
 
-const RUNS = { numRuns: Number(process.env.DOCUMENT_RUNS ?? 60) }
+const RUNS = { numRuns: Number(process.env.DOCUMENT_RUNS ?? cases(60)) }
 
 function pair(first: Change, rules = {}) {
   const [a, b] = [new DocumentReplica('a', rules), new DocumentReplica('b', rules)]

@@ -27,6 +27,7 @@ import {
 import { decodeState, encodeState } from '../../../../src/protocol/membership/state-codec.js'
 import { WireError } from '../../../../src/wire/bytes.js'
 import type { Message } from '../../../../src/wire/messages.js'
+import { cases } from '../../../full-run.js'
 
 const idOf = (number: number) => number.toString(16).padStart(32, '0')
 
@@ -133,7 +134,7 @@ test('two copies that went apart end as one merges whole states, in summaries an
       )
     },
   )
-  t.notThrows(() => fc.assert(property, { numRuns: 300 }))
+  t.notThrows(() => fc.assert(property, { numRuns: cases(300) }))
 })
 
 test('a member that lost its directory and recorded a change once more, at the same stamp, keeps nobody apart', (t) => {
