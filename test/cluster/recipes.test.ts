@@ -10,9 +10,11 @@ import { connect, type Database, RotundaError } from '../../src/client/node.js'
 import { startTestCluster } from '../../src/testing/index.js'
 import {
   type Around,
+  accountFaults,
   all,
   blocks,
   CODE,
+  claimFaults,
   emailFaults,
   load,
   type Order,
@@ -67,6 +69,13 @@ async function serve(db: Database, server: number, { runs, errors }: Work): Prom
     list.add(note)
     return Promise.all([
       untilDone('the address is set', () => recipes.setEmail(`user${server}`, ADDRESSES[round % 4]!)),
+      untilDone('the fields are set', () =>
+        recipes.setUnique(`user${server}`, { email: id, handle: `${(round + server) % 4}` }),
+      ),
+      untilDone('the shared move ends', () => recipes.move(id, { user0: -3, user1: 3 })),
+      untilDone('the own move ends', () =>
+        recipes.move(note, { [`user${server}`]: -4, [`user${(server + 1) % 3}`]: 4 }),
+      ),
       untilDone('the order is saved', () => recipes.saveOrder(`${round % 2}`, change)),
       untilDone('orders are listed', () => all(recipes.ordersWithStatus(STATUSES[server]!))),
       work(`night ${id}`, (run) => recipes.runNightly('report', id, run)),
@@ -96,7 +105,11 @@ test.serial('all recipes hold on three servers at once, while a node is killed',
   const db = clients[0]!
   await load(db).createIndexes()
   for (const id of ['0', '1']) await load(db).addOrder(id, { status: 'new' })
-  for (const server of clients.keys()) await db.atomic('users').create(`user${server}`, {})
+  for (const id of ['user0', 'user1', 'user2']) {
+    for (const bucket of ['users', 'profiles']) await db.atomic(bucket).create(id, {})
+    await load(db).openAccount(id)
+    t.true(await load(db).move(id, { [id]: 10 }))
+  }
 
   let calls = 0
   const around: Around = (call) => {
@@ -110,6 +123,7 @@ test.serial('all recipes hold on three servers at once, while a node is killed',
 
   const notes = ROUNDS.flatMap((round) => [0, 1, 2].map((server) => `${server}.${round}`)).sort()
   t.deepEqual(await emailFaults(db, ADDRESSES), [])
+  t.deepEqual([...(await claimFaults(db)), ...(await accountFaults(db))], [])
   t.deepEqual(await orderFaults(db, STATUSES), [])
   const orders = await all(db.atomic<Order>('orders').entries())
   t.deepEqual(orders.flatMap(([, order]) => order.notes).sort(), notes)

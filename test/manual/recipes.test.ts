@@ -13,9 +13,11 @@ import { until } from '../cluster/until.js'
 import { cluster, db, n1, n3, times } from './cluster.js'
 import {
   type Around,
+  accountFaults,
   all,
   blocks,
   CODE,
+  claimFaults,
   emailFaults,
   gate,
   type Item,
@@ -119,6 +121,75 @@ test.serial(
     t.deepEqual(await faultsOf({ ...race, slow }), [])
   },
 )
+
+const WANTED = { email: 'e', handle: 'h' }
+const newFields = (rival: Race['rival']): Race => ({
+  async prepare({ setUnique }, store) {
+    for (const id of ['ada', 'bob', 'cy']) await store.atomic('profiles').create(id, {})
+    // This leaves a claim that is no longer used.
+    for (const handle of ['h', 'other']) await setUnique('cy', { handle })
+  },
+  slow: ({ setUnique }) => setUnique('ada', WANTED),
+  rival,
+  async faults(store) {
+    const { value } = await store.atomic<object>('profiles').get('ada')
+    return Object.keys(value!).length === 1 ? ['ada has half of her change'] : claimFaults(store)
+  },
+})
+
+test.serial(
+  'unique fields: an interrupted change blocks no value, and gets all of them or none',
+  async (t) => {
+    const race = newFields(async ({ setUnique }) =>
+      t.is(await setUnique('bob', { email: 'b', handle: 'h' }), undefined),
+    )
+    t.deepEqual(await faultsOf(race), [])
+    t.regex(`${await faultsOf(race, naive(/if \(other\?\.found && .*/g, ''))}`, /ada has handle\/h without/)
+  },
+)
+
+test.serial('unique fields: a profile that takes its old value back keeps it', async (t) => {
+  const race = newFields(({ setUnique }) => setUnique('cy', { handle: 'h' }))
+  t.deepEqual(await faultsOf(race), [])
+  const code = naive('if (claim.written) continue', 'if (claim.written || claim.value === id) continue')
+  t.regex(`${await faultsOf(race, code)}`, /cy has handle\/h without/)
+})
+
+const moving = (amounts: Record<string, number>, rival: Race['rival']): Race => ({
+  async prepare({ openAccount, move }) {
+    await Promise.all(['a', 'b'].map(openAccount))
+    await move('delivery', { a: 10 })
+  },
+  slow: ({ move }) => move('m', amounts),
+  rival,
+  faults: (store) => accountFaults(store, true),
+})
+
+test.serial('moves: a transfer that is repeated meanwhile counts once', async (t) => {
+  const race = moving({ a: -4, b: 4 }, async ({ move }) => t.true(await move('m', { a: -4, b: 4 })))
+  t.deepEqual(await faultsOf(race), [])
+  t.regex(
+    `${await faultsOf(race, naive(" || (await moves.get(id)).value.state !== 'open'", ''))}`,
+    /a has 2 of 6/,
+  )
+})
+
+test.serial('moves: two of them never spend the same amount', async (t) => {
+  const race = moving({ a: -7, b: 7 }, ({ move }) => move('rival', { a: -7 }))
+  t.deepEqual(await faultsOf(race), [])
+  t.regex(
+    `${await faultsOf(race, naive('replace(name, held, { version })', 'set(name, held).then(() => ({ written: true }))'))}`,
+    /a has 3 of -4/,
+  )
+})
+
+test.serial('moves: another process gives back the stock that a refused order holds', async (t) => {
+  const race = moving({ a: -2, b: -1 }, async ({ finishHeldMoves }, store) => {
+    await finishHeldMoves()
+    t.deepEqual((await store.atomic('accounts').get('a')).value, { free: 10, holds: [] })
+  })
+  t.deepEqual(await faultsOf({ ...race, slow: async (recipes) => t.false(await race.slow(recipes)) }), [])
+})
 
 const moveTo = (status: string) => (recipes: Recipes) =>
   recipes.saveOrder('7', (order) => ({ ...order, status }))

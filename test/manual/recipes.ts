@@ -29,6 +29,13 @@ export interface Recipes {
   findByEmail(email: string): Promise<{ id: string } | undefined>
   setEmail(id: string, email: string): Promise<boolean>
   freeIfUnused(email: string): Promise<string | undefined>
+  repairEmails(): Promise<string[]>
+  setUnique(id: string, fields: Record<string, string>): Promise<string | undefined>
+  repairClaims(field: string): Promise<string[]>
+  openAccount(name: string): Promise<void>
+  move(id: string, amounts: Record<string, number>): Promise<boolean>
+  finishHeldMoves(): Promise<void>
+  repairAccounts(): Promise<string[]>
   createIndexes(): Promise<void>
   addOrder(id: string, order: Order): Promise<void>
   saveOrder(id: string, change: (order: Order) => Order): Promise<boolean>
@@ -168,4 +175,30 @@ export async function orderFaults(db: Database, statuses: readonly string[], cod
       faults.push(`${status} has [${stored}], and lists [${listed}]`)
   }
   return faults
+}
+
+/** The values of profiles that their claims do not protect, while nobody writes. */
+export async function claimFaults(db: Database): Promise<string[]> {
+  const claims = new Map(await all(db.atomic('claims').entries()))
+  return (await all(db.atomic<object>('profiles').entries())).flatMap(([id, profile]) =>
+    Object.entries(profile)
+      .map((pair) => pair.join('/'))
+      .filter((key) => claims.get(key) !== id)
+      .map((key) => `${id} has ${key} without its claim`),
+  )
+}
+
+/** The accounts that are not the sum of their moves, while nobody writes. A hold has taken its amount, and given none yet. */
+export async function accountFaults(db: Database, mayHold = false): Promise<string[]> {
+  const moves = await all(db.atomic<{ amounts: Record<string, number>; state: string }>('moves').entries())
+  const accounts = await all(db.atomic<{ free: number; holds: string[] }>('accounts').entries())
+  return accounts.flatMap(([name, { free, holds }]) => {
+    let sum = 0
+    for (const [id, { amounts, state }] of moves)
+      if (holds.includes(id)) sum += Math.min(amounts[name]!, 0)
+      else if (state === 'done') sum += amounts[name] ?? 0
+    return free === sum && free >= 0 && (mayHold || holds.length === 0)
+      ? []
+      : `${name} has ${free} of ${sum}, and holds [${holds}]`
+  })
 }
