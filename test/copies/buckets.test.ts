@@ -1,17 +1,20 @@
 /**
  * A copy of a bucket reads as its original, or the command says what differs. Each seed makes a random bucket, copies it
- * in each way, and runs the commands that the output names. The seeds of a group share a cluster and a backup.
+ * in one way, and runs the commands that the output names. The target may hold other keys, or an earlier copy. The seeds
+ * of a group share a cluster and its backups.
  */
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
+import { RANGES } from '../../src/backup/files/range-file.js'
+import { entryIn, fieldsOf, lineOf } from '../../src/cli/commands/import-export/entry.js'
 import { connect } from '../../src/client/node.js'
 import { startNodes } from '../../src/testing/nodes.js'
 import { Prng } from '../sim/prng.js'
-import { cacheBackups } from './cached-backups.js'
+import { cacheBackups, interruptedAt } from './cached-backups.js'
 import { run } from './command.js'
 import {
   type KeyView,
@@ -24,16 +27,31 @@ import {
 } from './random-bucket.js'
 import { failureOf, GROUP_TIMEOUT_MS, seedGroups } from './seeds.js'
 
+/** A way to copy, and what has happened to its target before. Seeds take them in turn. */
+const STORIES = [
+  ['table or files'],
+  ['overwrite'],
+  ['import', 'older export'],
+  ...(['import', 'into'] as const).flatMap((way) =>
+    (['nothing', 'other keys', 'rehearsal', 'same copy', 'interrupted copy'] as const).map(
+      (past) => [way, past] as const,
+    ),
+  ),
+] as const
+
 class Seed {
   readonly number: number
   readonly bucket: RandomBucket
   readonly #world: World
   readonly #folder: string
   readonly #random: Prng
+  readonly #story: (typeof STORIES)[number]
+  #target = ''
   #original!: Awaited<ReturnType<Seed['look']>>
 
   constructor(number: number, world: World, folder: string) {
     this.number = number
+    this.#story = STORIES[number % STORIES.length]!
     this.#world = world
     this.#folder = folder
     this.#random = new Prng(`copies/${number}`)
@@ -61,28 +79,45 @@ class Seed {
     return { plain, atomic, ...(await settingsOf(world, name)) }
   }
 
-  async copyInEachWay(): Promise<void> {
-    const { name } = this.bucket
+  /** Runs before the backup. */
+  async prepareTarget(): Promise<void> {
+    const [world, random, [way, past]] = [this.#world, this.#random, this.#story]
+    if (past === undefined) return
+    this.#target = this.#nameFor(way)
+    if (random.chance(0.5)) await setProperties(world, this.#target, randomProperties(random))
+    if (past === 'other keys') {
+      const other = new RandomBucket(this.#target, random.split('other'), this.bucket.codec)
+      await other.write(world)
+      if ((await world.db.atomic(this.bucket.name).count()) > 0) await other.writeAtomic(world)
+    }
+    if (past !== 'rehearsal') return
+    // A second backup would cost more than all seeds of an ordinary run.
+    await this.#must('export', this.bucket.name, this.#file)
+    await this.#must('import', this.#target, this.#file)
+    await this.bucket.moveOn(world)
+  }
+
+  get #file(): string {
+    return join(this.#folder, `${this.number}.ndjson`)
+  }
+
+  async copy(): Promise<void> {
+    const [{ name }, [way]] = [this.bucket, this.#story]
     const backup = join(this.#folder, 'backup')
+    const restore = ['restore', backup, '--bucket', name]
     this.#original = await this.look(name)
-    await this.#exported(this.#random.chance(0.7) ? [] : ['--from', backup])
-    await this.#flattened(this.#random.pick(['table.csv', 'table.tsv', 'files/']))
-    const into = await this.#target('into')
-    await this.#restored(into, ['restore', backup, '--bucket', name, '--into', into])
+    if (way === 'import') return this.#exported(this.#random.chance(0.7) ? [] : ['--from', backup])
+    if (way === 'into') return this.#restored(this.#target, [...restore, '--into', this.#target])
+    if (way === 'table or files')
+      return this.#flattened(this.#random.pick(['table.csv', 'table.tsv', 'files/']))
     await this.#spoil()
-    await this.#restored(name, ['restore', backup, '--bucket', name, '--overwrite', '--prune'])
+    await this.#restored(name, [...restore, '--overwrite', '--prune'])
   }
 
   async #must(...args: string[]): Promise<string> {
     const { code, said } = await run(this.#world.url, ...args)
     assert.equal(code, 0, `${args.join(' ')}: ${said}`)
     return said
-  }
-
-  async #target(way: string): Promise<string> {
-    const name = this.#nameFor(way)
-    if (this.#random.chance(0.5)) await setProperties(this.#world, name, randomProperties(this.#random))
-    return name
   }
 
   async #spoil(): Promise<void> {
@@ -94,19 +129,73 @@ class Seed {
   }
 
   async #exported(from: string[]): Promise<void> {
-    const [file, target] = [join(this.#folder, `${this.number}.ndjson`), await this.#target('imported')]
-    const said = await this.#must('export', this.bucket.name, file, ...from)
-    let all = said + (await this.#must('import', target, file))
-    if (said.includes('add --atomic')) {
-      all += await this.#must('export', this.bucket.name, `${file}.gz`, '--atomic', ...from)
-      all += await this.#must('import', target, `${file}.gz`, '--atomic')
+    const [file, target, [, past]] = [this.#file, this.#target, this.#story]
+    let said = await this.#must('export', this.bucket.name, file, ...from)
+    if (past === 'same copy') await this.#must('import', target, file)
+    if (past === 'older export') await this.#importAsOlder()
+    if (past === 'interrupted copy') {
+      const bytes = readFileSync(file)
+      writeFileSync(`${file}.part`, bytes.subarray(0, this.#random.below(bytes.length)))
+      await run(this.#world.url, 'import', target, `${file}.part`)
     }
-    await this.#judge('export and import', target, all, () => this.#must('import', target, file))
+    said += await this.#imported(file, 'plain')
+    if (said.includes('add --atomic')) {
+      said += await this.#must('export', this.bucket.name, `${file}.gz`, '--atomic', ...from)
+      said += await this.#imported(`${file}.gz`, 'atomic')
+    }
+    await this.#judge('export and import', target, said, () => this.#must('import', target, file))
+  }
+
+  /** The import must count the keys that the file lacks. */
+  async #imported(file: string, kind: 'plain' | 'atomic'): Promise<string> {
+    const args = ['import', this.#target, file, ...(kind === 'atomic' ? ['--atomic'] : [])]
+    const said = await this.#must(...args)
+    const [, told = 0, command] = /keeps at least (\d+) key.*again: rotunda (.*)/.exec(said) ?? []
+    const copy = await viewOf(this.#world, this.#target, this.bucket.codec, kind === 'atomic')
+    assert.equal(+told, copy.size - this.#original[kind].size, `other keys are miscounted\n${said}`)
+    if (command === undefined) return said
+    await this.#must(...wordsOf(command))
+    return this.#must(...args)
+  }
+
+  /** Releases before 0.7.0 sorted siblings as text, and did not say that a value never expires. */
+  async #importAsOlder(): Promise<void> {
+    const lines = readFileSync(this.#file, 'utf8')
+      .trimEnd()
+      .split('\n')
+      .map(entryIn)
+      .map(({ key, versions }) => {
+        const older = versions.map((one) => ({ ...one, expiresAt: one.expiresAt ?? undefined }))
+        return lineOf({ key, versions: older.sort((a, b) => (fieldsOf(a) < fieldsOf(b) ? -1 : 1)) })
+      })
+    writeFileSync(`${this.#file}.old`, lines.join('\n'))
+    const said = await this.#must('import', this.#target, `${this.#file}.old`)
+    const copy = await viewOf(this.#world, this.#target, this.bucket.codec)
+    for (const [key, { versions, newest }] of this.#original.plain) {
+      const read = copy.get(key)!
+      if (read.versions.length < versions.length) assert.match(said, /resolve: newest/)
+      else if (!isDeepStrictEqual(read.versions, versions)) assert.match(said, /got the ttlSeconds/)
+      else if (!isDeepStrictEqual(read.newest, newest)) assert.match(said, /exports before 0.7.0/)
+    }
   }
 
   async #restored(target: string, args: string[]): Promise<void> {
+    const [, past] = this.#story
+    if (past === 'same copy') await this.#must(...args)
+    if (past === 'interrupted copy')
+      assert.equal(
+        (await interruptedAt(this.#random.below(RANGES), () => run(this.#world.url, ...args))).code,
+        1,
+      )
     let said = await this.#must(...args)
-    if (said.includes('--atomic')) said += await this.#must(...args, '--atomic')
+    if (said.includes('--atomic')) said = await this.#must(...args, '--atomic')
+    const [, told, command] = /still differs from the backup in (\d+) key.*run: rotunda (.*)/.exec(said) ?? []
+    if (command !== undefined) {
+      assert.ok(past === 'rehearsal' || past === 'other keys', `an equal copy is said to differ\n${said}`)
+      const mended = await this.#must(...wordsOf(command))
+      assert.match(mended, new RegExp(`^${told} keys? reads? differently`, 'm'), said + mended)
+      assert.doesNotMatch(mended, /still differs/)
+    }
     const again = [...args.filter((arg) => arg !== '--overwrite'), '--overwrite']
     await this.#judge(`restore ${args[4]}`, target, said, () => this.#must(...again))
   }
@@ -184,6 +273,11 @@ class Seed {
   }
 }
 
+/** As a shell splits a command. */
+function wordsOf(command: string): string[] {
+  return command.match(/('[^']*'|\\'|[^ '])+/g)!.map((word) => word.replace(/'([^']*)'|\\(')/g, '$1$2'))
+}
+
 const DEFAULTS = { r: 'quorum', w: 'quorum', sloppy: true, resolve: 'siblings', ttlSeconds: null }
 
 function shown(value: unknown): string {
@@ -216,9 +310,10 @@ async function play(t: ExecutionContext, numbers: number[], size: 1 | 3): Promis
       await Promise.all(seeds.flatMap(({ bucket }) => [bucket.writeAlone(world), bucket.writeAlone(alone)]))
       await nodes.heal()
     }
+    for (const seed of seeds) await seed.prepareTarget()
     t.like(await run(world.url, 'backup', join(folder, 'backup')), { code: 0 })
     const failures: string[] = []
-    for (const seed of seeds) failures.push(...(await failureOf(seed.number, () => seed.copyInEachWay())))
+    for (const seed of seeds) failures.push(...(await failureOf(seed.number, () => seed.copy())))
     return failures
   } finally {
     uncache()
@@ -228,7 +323,7 @@ async function play(t: ExecutionContext, numbers: number[], size: 1 | 3): Promis
   }
 }
 
-for (const group of seedGroups(15, 50))
+for (const group of seedGroups(STORIES.length, 250))
   test.serial(
     `copies of random buckets read as their originals, seeds ${group[0]} to ${group.at(-1)}`,
     async (t) => {

@@ -1,6 +1,7 @@
 /** Each restore reads all 256 files of a backup several times, which would be most of a seed's cost. Here only the first does. */
 
 import { StoredBackup } from '../../src/backup/files/stored-backup.js'
+import { Fault } from '../../src/config/errors.js'
 import type { Untyped } from './untyped.js'
 
 /** Returns the function that undoes it. The files must not change until then. */
@@ -21,4 +22,19 @@ export function cacheBackups(): () => void {
     })
   }
   return () => void Object.assign(prototype, { check, rows })
+}
+
+/** Makes the restore within `work` fail when it comes to this range. */
+export async function interruptedAt<Result>(range: number, work: () => Promise<Result>): Promise<Result> {
+  const { prototype } = StoredBackup
+  const { rows } = prototype
+  prototype.rows = function (...given) {
+    if (given[0] >= range) throw new Fault('the test has interrupted it')
+    return rows.apply(this, given)
+  }
+  try {
+    return await work()
+  } finally {
+    prototype.rows = rows
+  }
 }

@@ -74,10 +74,10 @@ export class RandomBucket {
   readonly #random: Prng
   readonly #keys: (string | Buffer)[]
 
-  constructor(name: string, random: Prng) {
+  constructor(name: string, random: Prng, codec?: CodecName) {
     this.name = name
     this.#random = random
-    this.codec = random.pick(['json', 'json', 'json', 'msgpack', 'text', 'bytes'])
+    this.codec = codec ?? random.pick(['json', 'json', 'json', 'msgpack', 'text', 'bytes'])
     this.#keys = random.shuffled([...KEYS, ...BINARY_KEYS]).slice(0, random.whole(2, 6))
   }
 
@@ -102,6 +102,14 @@ export class RandomBucket {
       ttl: 'none',
       w: 'all',
     })
+  }
+
+  /** Erases one key and replaces another, as an application does between two copies. */
+  async moveOn(world: World): Promise<void> {
+    const [erased, replaced] = this.#random.shuffled(this.#keys).map((key) => ({ bucket: this.name, key }))
+    const { context } = await call(world, { op: 'get', ...erased })
+    await call(world, { op: 'delete', ...erased, context, w: 'all' })
+    await call(world, { op: 'put', ...replaced, ...this.#version(), replace: true, w: 'all' })
   }
 
   /** For each side of a network partition. */

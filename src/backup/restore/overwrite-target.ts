@@ -136,11 +136,24 @@ export class OverwriteTarget implements RestoreTarget {
     return `${reasons.join(', and ')}: a bad write that is only there will return as a sibling. Run this again when "rotunda status" shows all members up and no hints`
   }
 
-  /**
-   * Lists the bucket, and compares that with the backup's keys in the same order. It spares keys that were written
-   * since `beforeMs`. Throws DamageFault before it deletes.
-   */
+  /** Spares keys that were written since `beforeMs`. Throws DamageFault before it deletes. */
   async prune(isAtomic: boolean, beforeMs: number, tally: Tally): Promise<void> {
+    const afterMs = this.sparesOlderKeys ? this.#begunMs : undefined
+    await forEachConcurrently(this.lacking(isAtomic), PRUNES_AT_ONCE, async (rows) => {
+      if (this.#members.supportsRecovery) await this.#send(rows, tally, { afterMs, beforeMs })
+      else await this.#send(await this.#writtenBefore(rows, beforeMs, tally), tally, { afterMs })
+    })
+  }
+
+  /** `kinds`: true for atomic keys, and false for plain ones. */
+  async hasKeys(kinds: readonly boolean[]): Promise<boolean> {
+    for (const isAtomic of kinds)
+      for await (const rows of this.#listedBeyond(isAtomic)) if (rows.length > 0) return true
+    return false
+  }
+
+  /** The keys of the bucket that the backup lacks. Both are read in the same order. */
+  async *lacking(isAtomic: boolean): AsyncGenerator<Page> {
     const { bucket, prefix } = this.#settings
     const isMeant = rowsOfBucket(bucket!, prefix, isAtomic)
     const sorter = new RowSorter()
@@ -150,12 +163,7 @@ export class OverwriteTarget implements RestoreTarget {
           const rows = page.filter((row) => isMeant(row) && this.#hadValue(row))
           await sorter.add(rows.map(({ rowKey }) => ({ rowKey: splitRowKey(rowKey).key, object: NOTHING })))
         }
-      const afterMs = this.sparesOlderKeys ? this.#begunMs : undefined
-      const lacking = this.#lacking(isAtomic, new RowCursor(sorter.sorted()))
-      await forEachConcurrently(lacking, PRUNES_AT_ONCE, async (rows) => {
-        if (this.#members.supportsRecovery) await this.#send(rows, tally, { afterMs, beforeMs })
-        else await this.#send(await this.#writtenBefore(rows, beforeMs, tally), tally, { afterMs })
-      })
+      yield* this.#listedBeyond(isAtomic, new RowCursor(sorter.sorted()))
     } finally {
       await sorter.close()
     }
@@ -166,7 +174,7 @@ export class OverwriteTarget implements RestoreTarget {
     return shownIn(this.#asShown(row).object, this.#begunMs, false).length > 0
   }
 
-  async *#lacking(isAtomic: boolean, saved: RowCursor): AsyncGenerator<Page> {
+  async *#listedBeyond(isAtomic: boolean, saved?: RowCursor): AsyncGenerator<Page> {
     const { bucket, into = bucket!, prefix } = this.#settings
     const stored = isAtomic ? atomicBucket(Buffer.from(into)) : Buffer.from(into)
     const path = `/v1/${isAtomic ? 'atomic' : 'kv'}64/${Buffer.from(into).toString('base64url')}`
@@ -181,8 +189,9 @@ export class OverwriteTarget implements RestoreTarget {
       const rows: CopiedRow[] = []
       for (const listed of page.keys) {
         const key = typeof listed === 'string' ? Buffer.from(listed) : Buffer.from(listed.key64, 'base64url')
-        while ((saved.row ?? (await saved.fill())) && key.compare(saved.row!.rowKey) > 0) saved.advance()
-        if (saved.row === undefined || !key.equals(saved.row.rowKey))
+        while (saved && (saved.row ?? (await saved.fill())) && key.compare(saved.row!.rowKey) > 0)
+          saved.advance()
+        if (saved?.row === undefined || !key.equals(saved.row.rowKey))
           // Nodes of all releases take this hash, and go by the key alone.
           rows.push({ rowKey: makeRowKey(stored, key, false), object: NOTHING })
       }

@@ -33,6 +33,8 @@ export interface RestoreOutcome {
   readonly tally: Tally
   /** Ranges that an earlier run had done. */
   readonly skipped: number
+  /** Keys that the bucket of --into keeps, although the backup lacks them. */
+  readonly extraKeys: number
   /** A member could tell what may have been deleted since. */
   readonly canTell: boolean
   readonly damaged: readonly DamagedFile[]
@@ -74,7 +76,7 @@ export class Restore {
   /** `begunMs`: when the command began, by the cluster's time. */
   async run(begunMs: number): Promise<RestoreOutcome> {
     const [backup, members, settings, tally] = [this.#backup, this.#members, this.#settings, this.#tally]
-    const { bucket, overwrite, prune, restoreAtomic, dryRun, writtenAfter } = settings
+    const { bucket, overwrite, prune, restoreAtomic, dryRun } = settings
     // Properties come first: they decide how the restored keys read.
     const saved = this.#savedBuckets()
     const present = await propertiesIn(members)
@@ -85,31 +87,27 @@ export class Restore {
       : undefined
     const target =
       rewrite ?? (await MergeTarget.find({ members, manifest: backup.manifest, settings, buckets }))
-    const warnings = [(overwrite && (await rewrite?.hiddenWrites())) || []].flat()
-    const { ended } = backup.manifest
-    if (writtenAfter !== undefined && ended !== null && ended > writtenAfter)
-      warnings.push(
-        `the backup ended at ${ended}, after --written-after: bad writes that it holds are not taken back`,
-      )
-    if (writtenAfter !== undefined && !members.supportsRecovery)
-      warnings.push(
-        'a member runs a release before 0.4.0, so keys whose time of deletion is unknown come back without being counted apart',
-      )
+    const warnings = [(overwrite && (await rewrite?.hiddenWrites())) || [], ...this.#timeWarnings()].flat()
     if (bucket === undefined) await this.#raiseFloor()
+    const kinds = restoreAtomic && members.supportsAtomicKeys ? [false, true] : [false]
+    // The backup of one member's directory does not tell which keys the original lacks.
+    const isCopy = settings.into !== undefined && !prune && backup.manifest.directory === undefined
+    const mayHaveExtra = isCopy && (await rewrite!.hasKeys(kinds))
+    let extraKeys = 0
     const progress = await this.#progress(begunMs)
     const done = progress.earlier
-    const then = overwrite ? ', and are checked again at the end' : ''
+    const then = rewrite ? ', and are checked again at the end' : ''
     if (done.size > 0)
       this.#output.warn(`continuing where it stopped: ${done.size} of ${RANGES} ranges are done${then}`)
-    // The bad writes may have gone on after the interrupted run, so an overwrite skips nothing.
-    const skipped = overwrite ? 0 : done.size
+    // The bucket may have changed since the interrupted run, so a rewrite skips nothing.
+    const skipped = rewrite ? 0 : done.size
     const ranges = [...Array(RANGES).keys()].sort(
       (one, other) => Number(done.has(one)) - Number(done.has(other)),
     )
     const bar = this.#output.progress(dryRun ? 'Dry run' : 'Restore', RANGES + Number(prune), LOG_EVERY_MS)
     try {
       await forEachConcurrently(ranges, CONCURRENCY, async (range) => {
-        const earlier = overwrite ? undefined : done.get(range)
+        const earlier = rewrite ? undefined : done.get(range)
         // `keys` and `written` tell the work of this run.
         if (earlier === undefined) await this.#range(range, target, progress, bar)
         else tally.addAll({ ...earlier, keys: 0, written: 0, known: 0 })
@@ -119,8 +117,7 @@ export class Restore {
       if (prune && this.#damaged.length > 0)
         warnings.push('nothing was pruned, because the backup is damaged')
       else if (prune) {
-        for (const isAtomic of restoreAtomic ? [false, true] : [false])
-          await rewrite?.prune(isAtomic, progress.begunMs, tally)
+        for (const isAtomic of kinds) await rewrite?.prune(isAtomic, progress.begunMs, tally)
         const { absent } = backup.manifest
         const lacks = absent.length > 0 ? `only ${absent.join(', ')} held` : 'was lost'
         if (rewrite?.sparesOlderKeys)
@@ -128,6 +125,9 @@ export class Restore {
             `the backup lacks what ${lacks}, so keys that are older than the backup were not pruned`,
           )
       }
+      if (mayHaveExtra && this.#damaged.length === 0)
+        for (const isAtomic of kinds)
+          for await (const rows of rewrite!.lacking(isAtomic)) extraKeys += rows.length
       if (rewrite) warnings.push(...(await rewrite.differences(buckets)))
       if (this.#hasOlderRows)
         warnings.push('keys whose later changes are in a damaged file may be as in an earlier point')
@@ -142,12 +142,22 @@ export class Restore {
       backup,
       tally,
       skipped,
+      extraKeys,
       canTell: target.canTell,
       damaged: this.#damaged,
       properties,
       indexes,
       warnings,
     }
+  }
+
+  *#timeWarnings(): Generator<string> {
+    const [{ writtenAfter }, { ended }] = [this.#settings, this.#backup.manifest]
+    if (writtenAfter === undefined) return
+    if (ended !== null && ended > writtenAfter)
+      yield `the backup ended at ${ended}, after --written-after: bad writes that it holds are not taken back`
+    if (!this.#members.supportsRecovery)
+      yield 'a member runs a release before 0.4.0, so keys whose time of deletion is unknown come back without being counted apart'
   }
 
   #savedBuckets(): readonly SavedBucket[] {

@@ -1,6 +1,6 @@
 /** What belongs to a bucket but not to its keys: properties, indexes and tokens. A copy names what it does not carry. */
 import type { IndexDefinitionJson } from '../../common/cluster-json.js'
-import type { Settings } from '../../config/settings.js'
+import type { Invocation, Settings } from '../../config/settings.js'
 import { indexLabel } from '../../diagnostics/usage.js'
 import type { SavedBucket } from '../../protocol/backups/bucket-list.js'
 import { covers, parseScope } from '../../protocol/tokens/tokens.js'
@@ -85,4 +85,19 @@ export async function tokenNotes(
     const reach = copy === undefined ? 'may not reach a copy under another name' : `does not reach ${copy}`
     return `the token ${token.name} ${reach}; make one that does: ${command([...lost].map((scope) => `${scope}=${name}`).join())}`
   })
+}
+
+/** A command for the user to run on the same cluster. Flags without a value are left out. */
+export function commandText(
+  words: readonly string[],
+  flags: Record<string, string | boolean | null | undefined>,
+  { settings: { cluster, url, tokenFile }, given }: Invocation,
+): string {
+  const address = given.has('url') && url.origin + url.pathname.replace(/\/$/, '')
+  const place =
+    cluster === undefined ? { '--url': address, '--token-file': tokenFile } : { '--cluster': cluster }
+  const rest = Object.entries<(typeof flags)[string]>({ ...flags, ...place }).flatMap(([flag, value]) =>
+    value === true ? flag : value ? [flag, value] : [],
+  )
+  return `rotunda ${[...words, ...rest].map(shellWord).join(' ')}`
 }

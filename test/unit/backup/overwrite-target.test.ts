@@ -52,7 +52,15 @@ async function overwritten(keys: readonly string[], reason: string) {
   for (const { rowKey } of rows) rowKey.fill(0, 0, 2)
   const tally = new Tally(new Examples())
   await new OverwriteTarget(members, BACKUP, SETTINGS, printError).restore(rows, tally)
-  const outcome = { backup: BACKUP, tally, skipped: 0, canTell: true, damaged: [], warnings: [] }
+  const outcome = {
+    backup: BACKUP,
+    tally,
+    skipped: 0,
+    extraKeys: 0,
+    canTell: true,
+    damaged: [],
+    warnings: [],
+  }
   const properties = { set: [], failed: [] }
   const indexes = { created: [], failed: [] }
   return {

@@ -1,12 +1,13 @@
 /** Prints the outcome of a restore: what clients will see, what was left out, and what to run next. */
 
-import { damageText, lossWarnings } from '../../../backup/files/stored-backup.js'
+import { damageText, lossWarnings, type StoredBackup } from '../../../backup/files/stored-backup.js'
 import type { RestoreOutcome } from '../../../backup/restore/restore.js'
 import { COUNTS, type Counts } from '../../../backup/restore/tally.js'
 import type { Invocation, Settings } from '../../../config/settings.js'
 import { indexLabel } from '../../../diagnostics/usage.js'
 import type { RestoreEffect } from '../../../server/restore-effects.js'
-import { oneLine, printError, printJson, printLine, shellWord } from '../../terminal.js'
+import { commandText } from '../../remote/bucket-setup.js'
+import { oneLine, printError, printJson, printLine } from '../../terminal.js'
 import { count, keysOf } from './progress-bar.js'
 
 type Totals = Required<Counts> & { readonly differ: number }
@@ -16,7 +17,7 @@ export async function report(outcome: RestoreOutcome, invocation: Invocation): P
   const { backup, tally, skipped, canTell, properties, indexes } = outcome
   const { json, dryRun, salvage, overwrite, into, at } = invocation.settings
   const afterLoss = lossWarnings(backup)
-  const warnings = [...outcome.warnings, ...afterLoss]
+  const warnings = [...outcome.warnings, ...afterLoss, ...staleCopyNotes(outcome, invocation)]
   const counts = Object.fromEntries(COUNTS.map((name) => [name, tally.counts[name] ?? 0])) as Required<Counts>
   const totals = { ...counts, differ: counts.returned + counts.changed + counts.removed }
   const damaged = outcome.damaged.map(({ isOurs, ...file }) => ({ ...file, restored: salvage && isOurs }))
@@ -134,39 +135,41 @@ function heldText(held: number, canTell: boolean): string {
   return `${keys} ${why}. Nothing of them was written; --allow-reaped restores them too`
 }
 
-/** The commands that would bring back what a merge has left deleted or newer. They name the same point and cluster. */
-function suggestOverwrite(
-  { backup, tally }: RestoreOutcome,
-  totals: Totals,
-  { settings, given }: Invocation,
-): void {
-  const { bucket, prefix, cluster, url, tokenFile } = settings
+/** The commands that would bring back what a merge has left deleted or newer. */
+function suggestOverwrite({ backup, tally }: RestoreOutcome, totals: Totals, invocation: Invocation): void {
+  const { bucket } = invocation.settings
   const buckets = new Map(tally.examples.deletedIn)
   if (buckets.size === 0 && (totals.deleted > 0 || (bucket !== undefined && totals.newer > 0)))
     buckets.set(bucket ?? 'BUCKET', false)
-  const { ended, series } = backup.manifest
-  const flags = {
-    '--prefix': prefix,
-    '--at': series && ended,
-    ...(cluster === undefined
-      ? {
-          '--url': given.has('url') && url.origin + url.pathname.replace(/\/$/, ''),
-          '--token-file': tokenFile,
-        }
-      : { '--cluster': cluster }),
-  }
-  const rest = Object.entries(flags).flatMap(([flag, value]) => (value ? [flag, value] : []))
   for (const [name, isAtomic] of buckets) {
-    const words = [
-      backup.directory,
-      '--bucket',
-      name,
-      '--overwrite',
-      ...(isAtomic ? ['--atomic'] : []),
-      ...rest,
-    ]
+    const flags = { '--bucket': name, '--overwrite': true, '--atomic': isAtomic }
     printError(
-      `to undo the deletes and writes since the backup: rotunda restore ${words.map(shellWord).join(' ')}`,
+      `to undo the deletes and writes since the backup: ${restoreCommand(backup, flags, invocation)}`,
     )
   }
+}
+
+function staleCopyNotes({ backup, tally, extraKeys }: RestoreOutcome, invocation: Invocation): string[] {
+  const { bucket, into, restoreAtomic, dryRun } = invocation.settings
+  const stale = (tally.counts.newer ?? 0) + extraKeys
+  if (into === undefined || stale === 0) return []
+  const how = {
+    '--overwrite': true,
+    '--prune': extraKeys + (tally.counts.spared ?? 0) > 0,
+    '--atomic': restoreAtomic,
+  }
+  const command = restoreCommand(backup, { '--bucket': bucket, '--into': into, ...how }, invocation)
+  return [
+    `${into} was not empty, and ${dryRun ? 'would still differ' : 'still differs'} from the backup in ${keysOf(stale)}; to make them equal, run: ${command}`,
+  ]
+}
+
+/** It names the same point, prefix and cluster. */
+function restoreCommand(
+  { directory, manifest }: StoredBackup,
+  flags: object,
+  invocation: Invocation,
+): string {
+  const same = { '--prefix': invocation.settings.prefix, '--at': manifest.series && manifest.ended }
+  return commandText(['restore', directory], { ...flags, ...same }, invocation)
 }

@@ -20,7 +20,7 @@ import { bytesText, count, duration } from '../../../diagnostics/amounts.js'
 import { whyUnreadable } from '../../../io/text-file.js'
 import { DOCUMENT_TYPE } from '../../../protocol/documents/origins.js'
 import { splitDocument } from '../../../protocol/documents/split.js'
-import { type Properties, propertiesCommand, propertiesOf } from '../../remote/bucket-setup.js'
+import { commandText, type Properties, propertiesCommand, propertiesOf } from '../../remote/bucket-setup.js'
 import { connectClient, faultOf } from '../../remote/client.js'
 import { LiveLine, oneLine, printError, printJson, printLine, shellWord } from '../../terminal.js'
 import { type Entry, entryIn, InvalidEntry, SkippedEntries, type Version } from './entry.js'
@@ -33,6 +33,9 @@ import { isOfOlderExport, keepsOrder } from './siblings.js'
 
 /** Per key. Long enough to outlast overload or a brief outage of a node. */
 const TIMEOUT_MS = 30_000
+/** A small import must not wait for the count of a large bucket, nor long for one of its pages. */
+const MAX_OTHER_KEYS = 1_000
+const COUNT_MS = 5_000
 const EXIT_INTERRUPTED = 130
 
 const RECORDS_ADVICE = 'for CSV, TSV or JSON records, name the field that holds the key: --key-field NAME'
@@ -47,7 +50,8 @@ interface Source {
   readonly share: () => number | undefined
 }
 
-export async function importEntries({ settings, operands }: Invocation): Promise<number> {
+export async function importEntries(invocation: Invocation): Promise<number> {
+  const { settings, operands } = invocation
   const [bucket, from] = operands as [string, string]
   const source = await sourceOf(from, settings)
   const client = await connectClient(settings.urls, { timeoutMs: TIMEOUT_MS })
@@ -64,8 +68,13 @@ export async function importEntries({ settings, operands }: Invocation): Promise
     process.exit(EXIT_INTERRUPTED)
   }
   process.once('SIGINT', stopped)
+  let othersNote: string | undefined
   try {
+    const mayHaveOthers =
+      source.hasLines && (await otherKeysNote(client, bucket, 0, invocation)) !== undefined
     await writer.store(settings.prefix || settings.under ? placed(source.items, settings) : source.items)
+    if (mayHaveOthers && writer.leftOut.count === 0)
+      othersNote = await otherKeysNote(client, bucket, writer.keys - writer.expired, invocation)
   } catch (error) {
     line.end()
     // After an error of the cluster, the list would only repeat that error.
@@ -90,11 +99,30 @@ export async function importEntries({ settings, operands }: Invocation): Promise
   if (writer.expired > 0)
     printError(`${count(writer.expired, 'key')} had expired already, and will not be shown`)
   for (const note of copyNotes(bucket, writer, properties ?? {}, settings.url)) printError(note)
+  if (othersNote) printError(othersNote)
   if (keys + leftOut.count === 0) printError(`${from} has no entries${settings.prefix ? PREFIX_ADVICE : ''}`)
   const summary = { bucket, stored: keys, bytes, notStored: leftOut.count, reasons: leftOut.told }
   if (settings.json) await printJson({ ...summary, seconds: Number(seconds().toFixed(3)) })
   else await printLine(summaryText(bucket, writer, seconds()))
   return leftOut.count === 0 ? 0 : 1
+}
+
+/** Undefined unless the bucket may have more keys than the `stored` ones. A token that may only write is told nothing. */
+async function otherKeysNote(client: Client, bucket: string, stored: number, invocation: Invocation) {
+  const { atomic, under = '', prefix: chosen = '' } = invocation.settings
+  const [keys, prefix] = [atomic ? client.atomic(bucket) : client.bucket(bucket), under + chosen]
+  const clear = commandText(['clear', bucket], { '--prefix': prefix, '--atomic': atomic }, invocation)
+  try {
+    const others =
+      (await keys.count({ prefix, limit: stored + MAX_OTHER_KEYS, timeoutMs: COUNT_MS })) - stored
+    if (others <= 0) return undefined
+    return `${bucket} keeps at least ${count(others, 'key')} that the file lacks; if it should be an exact copy, run this, and import again: ${clear}`
+  } catch (error) {
+    if (!(error instanceof RotundaError)) throw error
+    return error.code === 'FORBIDDEN'
+      ? undefined
+      : `${bucket} may keep keys that the file lacks: ${error.message}`
+  }
 }
 
 /** How the bucket reads otherwise than the one that was exported. */
