@@ -255,7 +255,9 @@ export function memberName(text: string): string {
 export function fieldNames(text: string): readonly string[] {
   const names = text.split(',').map((name) => name.trim())
   if (names.includes(''))
-    throw new UsageError(`wants names with commas between them, not ${JSON.stringify(text)}`)
+    throw new UsageError(
+      `wants names with commas between them, not ${JSON.stringify(text)}; a first column without a name is "column 1"`,
+    )
   return names
 }
 
@@ -271,7 +273,8 @@ function perField<Value>(
     })
 }
 
-const FIELD_TYPES = [
+/** An import advises the first that fits. */
+export const FIELD_TYPES = [
   ...(['number', 'boolean', 'time', 'json', 'text', 'unix-seconds', 'unix-ms'] as const),
   ...(['number[]', 'boolean[]', 'time[]', 'json[]', 'text[]'] as const),
 ] as const
@@ -283,37 +286,32 @@ function refuseSeveralMeanings(text: string, alternatives: string): never {
   throw new UsageError(`${JSON.stringify(text)} has several meanings: give ${alternatives}`)
 }
 
-/** Intl would choose one zone for each, such as Bangladesh for BST. Databases take some for a fixed offset. */
-const ZONE_ABBREVIATIONS: Readonly<Record<string, string>> = {
+/** Intl takes each for a zone that few people mean by it, such as Bangladesh for BST and Cairo for ART. */
+const MISREAD_ZONES: Readonly<Record<string, string>> = {
+  ACT: 'America/Rio_Branco, Australia/Sydney or Australia/Darwin',
+  ART: 'America/Buenos_Aires or Africa/Cairo',
   AST: 'America/Halifax, America/Puerto_Rico or Asia/Riyadh',
   BST: 'Europe/London or Asia/Dhaka',
-  CET: 'Europe/Berlin for summer time too, or +01:00',
-  CST: 'America/Chicago, Asia/Shanghai or -06:00',
-  EET: 'Europe/Athens for summer time too, or +02:00',
-  EST: 'America/New_York for summer time too, or -05:00',
-  IST: 'Asia/Kolkata, Europe/Dublin or Asia/Jerusalem',
-  MST: 'America/Denver for summer time too, or -07:00',
-  PST: 'America/Los_Angeles, Asia/Manila or -08:00',
-  WET: 'Europe/Lisbon for summer time too, or UTC',
+  ECT: 'America/Guayaquil or Europe/Paris',
+  NST: 'America/St_Johns or Pacific/Auckland',
+  SST: 'Pacific/Pago_Pago, Asia/Singapore or Pacific/Guadalcanal',
 }
 
 /** A name of the tz database, or an offset as `+01:00`. */
 export function timeZone(text: string): string {
   const [, prefix, sign, hours, minutes = '00'] =
-    /^((?:Etc\/)?(?:GMT|UTC))?([-+])(1[0-4]|0?\d)(?::?([0-5]\d))?$/i.exec(text) ?? []
+    /^(GMT|UTC)?([-+])(1[0-4]|0?\d)(?::?([0-5]\d))?$/i.exec(text) ?? []
   if (hours !== undefined) {
     const offset = `${hours.padStart(2, '0')}:${minutes}`
     if (prefix === undefined || offset === '00:00') return `${sign}${offset}`
     // In POSIX, PostgreSQL and the tz database, GMT+1 is west of Greenwich.
     refuseSeveralMeanings(text, `+${offset} for east of Greenwich, or -${offset} for west`)
   }
-  if (/^(?!GMT|UCT)[A-Z]{2,3}T$/i.test(text))
-    refuseSeveralMeanings(
-      text,
-      ZONE_ABBREVIATIONS[text.toUpperCase()] ?? 'a place such as Europe/Berlin, or an offset such as +02:00',
-    )
+  const places = MISREAD_ZONES[text.toUpperCase()]
+  if (places !== undefined) refuseSeveralMeanings(text, places)
   try {
-    return new Intl.DateTimeFormat('en-US', { timeZone: text }).resolvedOptions().timeZone
+    new Intl.DateTimeFormat('en-US', { timeZone: text })
+    return text
   } catch {
     return wants('a time zone such as UTC or Europe/Berlin, or an offset such as +02:00', text)
   }
@@ -345,17 +343,6 @@ export function textEncoding(text: string): string {
   } catch {
     throw new UsageError(`wants an encoding such as windows-1250 or shift_jis, not ${JSON.stringify(text)}`)
   }
-}
-
-/** The text of `--null`. No cell without quotes has a quote at both ends. */
-export function nullText(text: string): string {
-  if (/^(["']).*\1$/.test(text))
-    throw new UsageError(
-      `wants the text without quotes of its own, such as --null=${text.slice(1, -1)}, not ${text}`,
-    )
-  if (/.,./.test(text))
-    throw new UsageError(`takes one text, and no list: give one of ${text.split(',').join(' or ')}`)
-  return text
 }
 
 export function toggle(text: string): boolean {

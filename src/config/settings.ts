@@ -28,7 +28,6 @@ import {
   metaPair,
   mysqlUrl,
   nodeUrls,
-  nullText,
   oneOf,
   type Parser,
   paceSeconds,
@@ -701,7 +700,7 @@ export const SETTINGS = {
     flag: 'null',
     shape: 'TEXT',
     help: 'Store cells with this text and no quotes as null.',
-    parse: nullText,
+    parse: (text: string) => text,
   },
   nest: {
     flag: 'nest',

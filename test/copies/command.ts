@@ -13,9 +13,13 @@ export interface Ended {
 // Each export from a backup adds a listener for the exit.
 process.setMaxListeners(0)
 
-export async function run(url: string, ...args: string[]): Promise<Ended> {
+export function invocationOf(args: readonly string[]) {
   const command = COMMANDS.find(({ name }) => name === args[0] || name === `${args[0]} ${args[1]}`)!
-  const rest = [...args.slice(command.name.split(' ').length), '--url', url]
+  const rest = args.slice(command.name.split(' ').length)
+  return { command, invocation: resolve(command, rest, { env: {}, readBytes: noFile }) }
+}
+
+export async function run(url: string, ...args: string[]): Promise<Ended> {
   const [out, error] = [process.stdout.write, process.stderr.write]
   let said = ''
   const keep = (text: unknown, done?: unknown) => {
@@ -25,7 +29,7 @@ export async function run(url: string, ...args: string[]): Promise<Ended> {
   }
   process.stdout.write = process.stderr.write = keep
   try {
-    const invocation = resolve(command, rest, { env: {}, readBytes: noFile })
+    const { command, invocation } = invocationOf(args.includes('--url') ? args : [...args, '--url', url])
     const code = await (await command.load())(invocation)
     return { code, said, isComplete: true }
   } catch (thrown) {

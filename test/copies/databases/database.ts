@@ -1,4 +1,4 @@
-/** What the test needs of a real database, and what its three kinds share. */
+/** What the test needs of a real database, and what its kinds share. */
 
 import { type ChildProcess, execFile } from 'node:child_process'
 import { once } from 'node:events'
@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { delimiter, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { promisify } from 'node:util'
+import { inspect, promisify } from 'node:util'
 import type { Prng } from '../../sim/prng.js'
 import type { Untyped } from '../untyped.js'
 
@@ -39,8 +39,8 @@ export interface Column {
 
 /** What the user has changed about the dump, on the advice of the import. */
 export interface Changes {
-  /** Binary columns to select with HEX(). */
-  readonly hex: Set<string>
+  /** True: select binary columns with HEX(). */
+  hex: boolean
   /** True: dump in the form that the advice names. */
   otherForm: boolean
 }
@@ -51,6 +51,12 @@ export interface Dump {
   readonly dialect: string | undefined
   /** What the options of the dump call for. */
   readonly flags: readonly string[]
+  /** A text that this form writes exactly as it writes NULL. No reader can tell them apart. */
+  readonly nullText?: string | undefined
+  /** What the file holds, if that is not the table. */
+  readonly rows?: Table['rows'] | undefined
+  /** The column of ids, if it has lost its name. */
+  readonly idColumn?: string | undefined
   /** Advice of this kind leads to another form. */
   readonly leftFor?: RegExp
 }
@@ -63,8 +69,8 @@ export interface Table {
 }
 
 export interface Database {
-  /** Replaces the table before. */
-  fill(random: Prng): Promise<Table>
+  /** Replaces the table before. A clean one has only values of everyday tables, and a column `word`. */
+  fill(random: Prng, isClean: boolean): Promise<Table>
   stop(): Promise<void>
 }
 
@@ -127,10 +133,10 @@ export function randomJson(random: Prng): string {
     : JSON.stringify(value, null, random.pick([0, 0, 0, 1]))
 }
 
-export function randomKeys(random: Prng): { tenant: string; id: number }[] {
+export function randomKeys(random: Prng, isClean: boolean): { tenant: string; id: number }[] {
   const first = random.pick([1, 95])
   return Array.from({ length: random.pick([1, 2, 3, 6, 12]) }, (_, at) => ({
-    tenant: random.pick(random.chance(0.05) ? RARE_TENANTS : TENANTS),
+    tenant: random.pick(isClean ? ['acme', 'globex'] : random.chance(0.05) ? RARE_TENANTS : TENANTS),
     id: first + at,
   }))
 }
@@ -142,13 +148,40 @@ export type Kind<Value> = readonly [
   values: readonly Value[] | ((random: Prng) => Value),
 ]
 
+const EVERYDAY_TEXTS = [
+  'Tea',
+  'Ann Lee',
+  'Köln',
+  '',
+  '',
+  'Lee, Ann',
+  "O'Hara",
+  '27" screen',
+  'the "best" one',
+  'Elm 1, Apt 2\n53111 Bonn, DE',
+]
+/** Numbers and times that JavaScript has no exact form for, bytes, and texts that spell another type. */
+const ODD = /NaN|nfinity|BC|\d{16}|e[-+]?400|:\d\d\.\d{4}|-00|9999-|12345-|Buffer|\\|^'"|^'12'$/i
+
+function everyday<Value>(random: Prng, type: string, next: () => Value): Value | null {
+  if (/^(text|varchar.*)$/.test(type)) return random.pick(EVERYDAY_TEXTS) as Value
+  return Array.from({ length: 5 }, next).find((value) => !ODD.test(inspect(value))) ?? null
+}
+
 /** Columns of random kinds, each with a value or null for each row. */
-export function randomColumns<Value>(random: Prng, kinds: readonly Kind<Value>[], rows: number) {
-  return Array.from({ length: random.whole(1, 7) }, (_, at) => {
+export function randomColumns<Value>(
+  random: Prng,
+  kinds: readonly Kind<Value>[],
+  rows: number,
+  isClean: boolean,
+) {
+  const columns = Array.from({ length: random.whole(1, 7) }, (_, at) => {
     const [type, types, values] = random.pick(kinds)
     const nulls = random.pick([0, 0, 0.3])
     const next = () => (typeof values === 'function' ? values(random) : random.pick(values))
-    const cells = Array.from({ length: rows }, () => (random.chance(nulls) ? null : next()))
+    const cells = Array.from({ length: rows }, () =>
+      random.chance(nulls) ? null : isClean ? everyday(random, type, next) : next(),
+    )
     // The rows after this one lie beyond the part of the file that the import looks at first.
     if (type === 'text' && rows > 3 && random.chance(0.05)) cells[2] = 'long '.repeat(54_000) as Value
     return {
@@ -158,6 +191,10 @@ export function randomColumns<Value>(random: Prng, kinds: readonly Kind<Value>[]
       cells,
     }
   })
+  const cells = Array.from({ length: rows }, (_, at) => `word${at}x` as Value)
+  if (isClean)
+    columns.splice(random.whole(0, columns.length), 0, { name: 'word', type: 'text', types: ['text'], cells })
+  return columns
 }
 
 export const KEY_COLUMNS: readonly Column[] = [
@@ -193,4 +230,19 @@ export async function end(server: ChildProcess, signal: NodeJS.Signals): Promise
   if (server.exitCode !== null || server.signalCode !== null) return
   server.kill(signal)
   await once(server, 'exit')
+}
+
+/** For a source that keeps each value as it is given. Its times are in UTC. */
+export function rowsOf(
+  keys: readonly object[],
+  columns: readonly { name: string; type: string; cells: Untyped[] }[],
+) {
+  const held = (type: string, cell: Untyped) => {
+    if (cell !== null && type === 'datetime') return new Time(new Date(`${cell}Z`), cell)
+    return cell !== null && type === 'bigint' ? new Digits(cell) : cell
+  }
+  return keys.map((key, at) => ({
+    ...key,
+    ...Object.fromEntries(columns.map(({ name, type, cells }) => [name, held(type, cells[at])])),
+  }))
 }

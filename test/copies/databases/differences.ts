@@ -53,6 +53,12 @@ export function differences(
   )
 }
 
+/** True for a number, also within an array, that only text keeps whole. */
+export function isLongNumber(held: unknown): boolean {
+  if (Array.isArray(held)) return held.some(isLongNumber)
+  return held instanceof Digits && exact(`${Number(held.text)}`) !== exact(held.text)
+}
+
 /** One spelling for each number. */
 function exact(text: string): string {
   const [, sign, whole, fraction = '', exponent = 0] =

@@ -79,9 +79,9 @@ export async function startMariadb(): Promise<shared.Database> {
     ...{ supportBigNumbers: true, bigNumberStrings: true, jsonStrings: true },
   })
 
-  async function fill(random: Prng): Promise<shared.Table> {
-    const keys = shared.randomKeys(random)
-    const columns = shared.randomColumns(random, KINDS, keys.length)
+  async function fill(random: Prng, isClean: boolean): Promise<shared.Table> {
+    const keys = shared.randomKeys(random, isClean)
+    const columns = shared.randomColumns(random, KINDS, keys.length, isClean)
     const definitions = columns.map(
       ({ name, type }) => `\`${name}\` ${type === 'text' ? 'mediumtext' : type}`,
     )
@@ -100,9 +100,7 @@ export async function startMariadb(): Promise<shared.Database> {
     async function dump({ hex, otherForm }: shared.Changes): Promise<shared.Dump> {
       const form = otherForm ? CSV : chosen
       const cell = (name: string) =>
-        binary.includes(name) && (hex.has(name) || hex.has('COLUMN'))
-          ? `hex(\`${name}\`) as \`${name}\``
-          : `\`${name}\``
+        binary.includes(name) && hex ? `hex(\`${name}\`) as \`${name}\`` : `\`${name}\``
       const query = `select ${all.map(({ name }) => cell(name))} from t`
       const flags = form.length === 1 ? [] : ['--columns', `${all.map(({ name }) => name)}`]
       const about = { form: `${query} ${form}`, dialect: 'mysql', flags, leftFor: /INTO OUTFILE .*ENCLOSED/ }
@@ -117,13 +115,21 @@ export async function startMariadb(): Promise<shared.Database> {
         ]
         return {
           ...about,
+          nullText: 'NULL',
           bytes: await shared.outputOf(CLIENT!, [...address, ...form, '-e', query, 'rotunda']),
         }
       }
       const file = join(server.directory, 'dump')
       rmSync(file, { force: true })
       await connection.query(`${query} into outfile '${file}' ${form}`)
-      return { ...about, bytes: readFileSync(file) }
+      // If each row ends in CR, the file is that of a table without them, with CRLF.
+      const last = all.at(-1)!.name
+      const readsAsCrLf =
+        !/enclosed|lines/.test(form) && rows.every((row: Untyped) => row[last]?.endsWith?.('\r'))
+      const cut = readsAsCrLf
+        ? rows.map((row: Untyped) => ({ ...row, [last]: row[last].slice(0, -1) }))
+        : undefined
+      return { ...about, bytes: readFileSync(file), rows: cut }
     }
     return { columns: all, rows, dump }
   }

@@ -71,16 +71,18 @@ export async function startMongodb(): Promise<shared.Database> {
   )
   const [collection, kinds] = [client.db().collection('t'), kindsOf(BSON)]
 
-  async function fill(random: Prng): Promise<shared.Table> {
-    const keys = shared.randomKeys(random)
+  async function fill(random: Prng, isClean: boolean): Promise<shared.Table> {
+    const keys = shared.randomKeys(random, isClean)
     const documents: Untyped[] = keys.map((key) => ({ _id: new BSON.ObjectId(random.bytes(12)), ...key }))
-    const columns = shared.randomColumns(random, kinds, keys.length).map(({ name, types, cells }) => {
-      const shape = random.pick(['plain', 'plain', 'array', 'objects'] as const)
-      for (const [at, cell] of cells.entries())
-        if (random.chance(0.9))
-          documents[at][name] = { plain: cell, array: [cell], objects: [{ in: cell }] }[shape]
-      return { name: shape === 'objects' ? `${name}.in` : name, types }
-    })
+    const columns = shared
+      .randomColumns(random, kinds, keys.length, isClean)
+      .map(({ name, types, cells }) => {
+        const shape = random.pick(['plain', 'plain', 'array', 'objects'] as const)
+        for (const [at, cell] of cells.entries())
+          if (random.chance(0.9))
+            documents[at][name] = { plain: cell, array: [cell], objects: [{ in: cell }] }[shape]
+        return { name: shape === 'objects' ? `${name}.in` : name, types }
+      })
     await collection.deleteMany({})
     await collection.insertMany(documents)
     const read = await collection.find({}, { promoteLongs: false, bsonRegExp: true }).toArray()

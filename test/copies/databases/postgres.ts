@@ -135,9 +135,9 @@ export async function startPostgres(): Promise<shared.Database> {
   })
   await client.query("create type mood as enum ('sad', 'so so')")
 
-  async function fill(random: Prng): Promise<shared.Table> {
-    const keys = shared.randomKeys(random)
-    const columns = shared.randomColumns(random, KINDS, keys.length)
+  async function fill(random: Prng, isClean: boolean): Promise<shared.Table> {
+    const keys = shared.randomKeys(random, isClean)
+    const columns = shared.randomColumns(random, KINDS, keys.length, isClean)
     const definitions = columns.map(({ name, type }) => `"${name}" ${type}`)
     await client.query(`drop table if exists t; create table t (tenant text, id integer, ${definitions})`)
     const values = keys.map(({ tenant, id }, at) => [tenant, id, ...columns.map(({ cells }) => cells[at])])
@@ -166,8 +166,8 @@ export async function startPostgres(): Promise<shared.Database> {
       const address = ['-X', '-h', host, '-p', '5432', '-U', 'test', 'postgres']
       const bytes = await shared.outputOf(program('psql'), [...address, ...args], { env })
       const flags = [...more, ...(isBare ? ['--columns', `${all.map(({ name }) => name)}`] : [])]
-      const leftFor = args[0] === '--csv' ? /psql --csv.*\\copy/ : isJson ? /to_jsonb/ : undefined
-      return { form: `psql ${args.join(' ')}`, bytes, dialect, flags, ...(leftFor && { leftFor }) }
+      const nullText = args[0] === '--csv' ? '' : undefined
+      return { form: `psql ${args.join(' ')}`, bytes, dialect, flags, nullText, leftFor: /to_jsonb/ }
     }
     return { columns: all, rows, dump }
   }

@@ -1,4 +1,4 @@
-/** What people type for the flags of `rotunda import`. A value with several meanings is refused, with the alternatives. */
+/** What people type for the flags of `rotunda import`. A value with several meanings is refused, or gets a note. */
 import test from 'ava'
 import { COMMANDS } from '../../../src/cli/command-table.js'
 import { resolve } from '../../../src/cli/resolve.js'
@@ -11,15 +11,16 @@ const zone = (name: string) => `--types t:time --time-zone=${name}`
 
 const CASES: [flags: string, file: string | Buffer, wanted: RegExp][] = [
   [zone('BST'), SUMMER, /several meanings: give Europe\/London or Asia\/Dhaka$/],
-  [zone('ist'), SUMMER, /several meanings.*Asia\/Kolkata, Europe\/Dublin/],
-  [zone('CET'), SUMMER, /several meanings.*Europe\/Berlin.*\+01:00$/],
-  [zone('EST'), SUMMER, /several meanings.*America\/New_York.*-05:00$/],
-  ...['CEST', 'PDT', 'SST', 'AET'].map((name): (typeof CASES)[0] => [
-    zone(name),
-    SUMMER,
-    /several meanings.*offset/,
-  ]),
-  ...['Etc/GMT+1', 'UTC+1', 'GMT-01:00'].map((name): (typeof CASES)[0] => [
+  [zone('SST'), SUMMER, /several meanings.*Asia\/Singapore/],
+  [zone('ist'), SUMMER, /^--time-zone ist is read as \+05:30.*T06:30:00.000Z"}$/],
+  [zone('CST'), SUMMER, /read as -06:00 in January and -05:00 in July.*T17:00:00.000Z"}$/],
+  [zone('EST'), SUMMER, /-05:00 in July.*America\/New_York.*T17:00:00.000Z"}$/],
+  [zone('Etc/GMT+1'), SUMMER, /read as -01:00.*T13:00:00.000Z"}$/],
+  [zone('JST'), SUMMER, /^1 .*T03:00:00.000Z"}$/],
+  [zone('CET'), SUMMER, /^1 .*T10:00:00.000Z"}$/],
+  [zone('HST'), SUMMER, /^1 .*T22:00:00.000Z"}$/],
+  [zone('CEST'), SUMMER, /wants a time zone.*offset/],
+  ...['UTC+1', 'GMT-01:00'].map((name): (typeof CASES)[0] => [
     zone(name),
     SUMMER,
     /several meanings: give \+01:00 for east.*-01:00 for west$/,
@@ -37,14 +38,18 @@ const CASES: [flags: string, file: string | Buffer, wanted: RegExp][] = [
   ['--encoding cyrillic', 'id\n1', /several meanings.*windows-1251/],
   ['--encoding unicode', 'id\n1', /no byte-order mark: give --encoding utf-16le, utf-16be or utf-8$/],
   ['--encoding utf-16', Buffer.from('\ufeffid\nä', 'utf16le').swap16(), /^ä /],
+  ['--encoding utf-16', Buffer.from('id\nä', 'utf16le'), /^ä /],
+  ['--encoding utf-16', Buffer.from('id\nä', 'utf16le').swap16(), /^ä /],
   ['--encoding utf-16le', Buffer.from('id\nä', 'utf16le'), /^ä /],
   ['--encoding ascii', Buffer.from('id\n\xe4', 'latin1'), /is not valid.*another --encoding$/],
   ['--encoding latin1', Buffer.from('id\n\xe4', 'latin1'), /^ä /],
   ['--null N', 'id,a,b\n1,N,\\N', /give --null '\\N' with its quotes/],
   ['--null \\\\N', 'id,a\n1,\\N', /give --null '\\N' with its quotes/],
   ['--null N', 'id,a\n1,N', /^1 {"id":"1","a":null}$/],
-  ['--null NULL,NA', 'id\n1', /no list: give one of NULL or NA$/],
-  ['--null ""', 'id\n1', /without quotes of its own, such as --null=,/],
+  ['--null NULL,NA', 'id,a\n1,NA', /takes one text.*give --null=NA$/],
+  ['--null ""', 'id,a\n1,', /takes one text.*give --null=''$/],
+  ['--null "NA"', 'id,a\n1,"NA"', /^1 {"id":"1","a":null}$/],
+  ['--null=-9,9', 'id;a\n1;-9,9', /^1 {"id":"1","a":null}$/],
   ['--dialect postgres', 'id\n1', /one of postgres-csv, postgres-text/],
   ['--dialect csv', 'id\n1', /one of postgres-csv.*plain/],
   ['--types t:date', 'id\n1', /one of number, boolean, time/],

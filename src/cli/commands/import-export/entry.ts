@@ -124,7 +124,7 @@ const VALUES = ['value', 'value64']
 const OF_VERSION = [...VALUES, ...ATTRIBUTES]
 const OF_ENTRY = ['key', 'key64', 'versions', ...OF_VERSION]
 
-type Fields = Readonly<Record<string, unknown>>
+export type Fields = Readonly<Record<string, unknown>>
 
 /** Throws InvalidEntry. */
 export function entryIn(line: string): Entry {

@@ -66,7 +66,7 @@ export async function plain(
   name: string,
   encoding?: string,
 ): Promise<AsyncIterable<Buffer>> {
-  const { first, all } = await begun(source)
+  const { first, all } = await begun(source, encoding === 'utf-16' ? 1_024 : FIRST_BYTES)
   const begins = (hex: string) => first.toString('hex').startsWith(hex)
   if (begins('1f8b')) return plain(unpacked(all, name), name, encoding)
   if (/\.(xlsx?|ods|numbers)$/i.test(name) && (begins('504b') || begins('d0cf')))
@@ -79,6 +79,8 @@ export async function plain(
   if (begins('fffe0000') || begins('0000feff')) throw new Fault(`${name} is in UTF-32: save it as UTF-8`)
   if (begins('fffe')) return recoded(all, 'utf-16le', name)
   if (begins('feff')) return recoded(all, 'utf-16be', name)
+  if (encoding === 'utf-16' && first.includes(0))
+    return recoded(all, begins('00') ? 'utf-16be' : 'utf-16le', name, 'is not valid UTF-16')
   if (encoding === 'utf-16' && !begins('efbbbf'))
     throw new Fault(`${name} has no byte-order mark: give --encoding utf-16le, utf-16be or utf-8`)
   if (encoding !== undefined && !begins('efbbbf'))

@@ -1,110 +1,124 @@
-/** Watches all cells of a table, and names at its end the columns that may differ from those of the database. */
-import type { FieldType } from '../../../../config/parsers.js'
-import { shellWord } from '../../../terminal.js'
+/** Looks at the cells that any dialect has produced, and names at the end the columns that look misread. */
+import { unknownEscapeIn } from './dump-rows.js'
 import { WESTERN_TOPIC } from './encoding.js'
-import type { Layout } from './layout.js'
-import { LikelyType } from './likely-types.js'
+import { hasBareText, type Layout } from './layout.js'
 import type { RecordOptions } from './options.js'
-import { ENCLOSED_ADVICE, quoted } from './record.js'
+import { DUMP_ADVICE, ENCLOSED_ADVICE, type Row } from './record.js'
 
-interface Column {
-  readonly at: number
-  readonly name: string
-  readonly type: FieldType | undefined
-}
+type Sign = 'CR' | 'rows' | 'lost quotes' | 'escapes' | 'not ASCII' | 'ObjectId' | 'NULL' | '\\N' | '' | '""'
+
+const LOST_QUOTES = 'lose their double quotes'
 
 export class ColumnNotes {
   readonly #layout: Layout
   readonly #options: RecordOptions
-  readonly #columns: readonly Column[]
-  /** By the place of the column. */
-  readonly #likely: (LikelyType | undefined)[] = []
-  /** The columns with a null, an empty cell without quotes, the word NULL as text, and characters beyond ASCII. */
-  readonly #nulls = new Set<Column>()
-  readonly #empty = new Set<Column>()
-  readonly #nullWords = new Set<Column>()
-  readonly #notAscii = new Set<Column>()
-  /** The file has shown that it tells null from any text. */
-  #marksNulls = false
+  readonly #names: readonly string[]
+  /** The first line with each sign, by the place of its column. */
+  readonly #signs = new Map<Sign, number[]>()
+  /** By column, the greatest need for quotes among the cells that have kept theirs, and among those without. */
+  readonly #needs = { quoted: [] as number[], bare: [] as number[] }
+  #hasUnknownEscape = false
 
-  constructor(layout: Layout, columns: readonly Column[], keys: readonly Column[], options: RecordOptions) {
+  constructor(layout: Layout, names: readonly string[], options: RecordOptions) {
     this.#layout = layout
     this.#options = options
-    this.#columns = columns
-    // The ids of a spreadsheet are best left as text.
-    for (const column of columns)
-      if (column.type === undefined && (layout.isOfDatabase || !keys.includes(column)))
-        this.#likely[column.at] = new LikelyType()
+    this.#names = names
   }
 
-  addNull(column: Column, written: string): void {
-    this.#nulls.add(column)
-    this.#marksNulls ||= written === '\\N'
+  /** `written`: the cell with its quotes and escapes. A cell that is no text has passed the check of its type. */
+  add(row: Row, at: number, written: string, isText: boolean): void {
+    const [{ reader, dialect }, cell] = [this.#layout, row.cells[at]!]
+    if (written === '' || written === '""' || written === 'NULL' || written === '\\N')
+      this.#see(written, row, at)
+    if (at === row.cells.length - 1 && written.endsWith('\r')) this.#see('CR', row, at)
+    if (!isText || written === '' || written === 'NULL' || written === '\\N') return
+    const bare = reader.hasEscapes ? written.replace(/\\./gs, '_') : written
+    if (bare.length === cell.length) this.#weighQuotes(bare, at)
+    else if (holdsRows(bare, row, at, reader.delimiter)) this.#see('rows', row, at)
+    else if (reader.hasEscapes || /^[^"\t\r\n]+$/.test(cell)) this.#see('lost quotes', row, at)
+    if (dialect === 'mysql' && /[^\0-\x7f]/.test(cell)) this.#see('not ASCII', row, at)
+    if (dialect !== undefined) return
+    if (/^ObjectId\(\w{24}\)$/.test(cell)) this.#see('ObjectId', row, at)
+    if (!cell.includes('\\')) return
+    this.#see('escapes', row, at)
+    this.#hasUnknownEscape ||= unknownEscapeIn(cell) !== undefined
   }
 
-  add(column: Column, cell: string, written: string): void {
-    const { dialect, isOfDatabase } = this.#layout
-    if (written === '') this.#empty.add(column)
-    else if (written === 'NULL') this.#nullWords.add(column)
-    else if (cell === this.#layout.nullText) this.#marksNulls = true
-    // A type leaves these out.
-    if (written !== 'NULL' && written !== '\\N' && (isOfDatabase || cell !== ''))
-      this.#likely[column.at]?.add(cell)
-    if (dialect === 'mysql' && /[^\0-\x7f]/.test(cell)) this.#notAscii.add(column)
+  #see(sign: Sign, { line }: Row, at: number): void {
+    if (!this.#signs.has(sign)) this.#signs.set(sign, [])
+    this.#signs.get(sign)![at] ??= line
+  }
+
+  /** A writer of CSV quotes all texts, or those with spaces, or only those that it must. Quotes that follow no such rule are text. */
+  #weighQuotes(text: string, at: number): void {
+    const { quoted, bare } = this.#needs
+    const hasQuote = text.includes('"')
+    const inner = hasQuote ? /^ *"([^"]*(?:""[^"]*)*)"$/.exec(text)?.[1] : undefined
+    if (inner === undefined) bare[at] = Math.max(bare[at] ?? 0, hasQuote ? 3 : text.includes(' ', 1) ? 2 : 1)
+    else quoted[at] = Math.max(quoted[at] ?? 0, /"|^$/.test(inner) ? 3 : /[^\w.-]/.test(inner) ? 2 : 1)
   }
 
   end(): void {
-    const { dialect, nullText, reader, header, hasBom } = this.#layout
-    const { name, notes } = this.#options
-    const tell = (columns: Iterable<Column>, text: (names: string) => string) => {
-      const names = [...columns].sort((a, b) => a.at - b.at).map((column) => JSON.stringify(column.name))
-      if (names.length > 0) notes.say(text(names.join(', ')))
-    }
-    const nullTexts = this.#marksNulls ? [] : [...this.#nulls].filter(({ type = 'text' }) => type === 'text')
-    const mayBeOfPostgres = reader.delimiter === ',' && !hasBom && !header.raw.includes('\r')
-    if (dialect === undefined && nullText === undefined && mayBeOfPostgres && !notes.has('empty'))
-      tell(
-        this.#empty,
-        (names) =>
-          `${names} had empty cells; if they stand for NULL, --dialect postgres-csv stores them as null`,
-      )
-    if (dialect === 'postgres-csv' && this.#options.null === undefined)
-      tell(
-        nullTexts,
-        (names) =>
-          `empty cells in ${names} are stored as null; psql --csv writes empty text alike, so if it wrote ${name}, use \\copy instead`,
-      )
-    if (dialect === 'mysql' && nullText === 'NULL')
-      tell(
-        nullTexts,
-        (names) =>
-          `NULL in ${names} is stored as null; mysql --batch writes the text NULL alike, so if there is such a text, ${ENCLOSED_ADVICE}`,
-      )
-    else if (dialect === 'mysql' && !this.#marksNulls)
-      tell(
-        this.#nullWords,
-        (names) => `NULL in ${names} is not stored as null; if mysql --batch wrote ${name}, give --null NULL`,
-      )
-    if (notes.has(WESTERN_TOPIC))
-      for (const column of this.#notAscii)
+    const { dialect, nullText, reader, header, rows } = this.#layout
+    const [{ name, notes }, signs, { quoted, bare }] = [this.#options, this.#signs, this.#needs]
+    const namesOf = (has: (at: number) => unknown) =>
+      this.#names.flatMap((one, at) => (has(at) ? JSON.stringify(one) : [])).join(', ')
+    const tell = (sign: Sign, what: string, advice: string) => {
+      const lines = signs.get(sign)
+      if (lines)
         notes.say(
-          `${quoted(column.name)} is read as Windows-1252; if it or another column is binary, dump that in hexadecimal, as HEX(${column.name})`,
+          `cells of ${namesOf((at) => lines[at])} ${what}, as in line ${lines.find(Boolean)}; ${advice}`,
         )
-    this.#tellTypes()
+    }
+    tell('CR', 'end in CR', `if it is no part of them, give all lines of ${name} the same line end`)
+    tell(
+      'rows',
+      'hold what looks like further rows',
+      'if a stray double quote has joined them, write it twice, and put its cell in quotes',
+    )
+    const inQuotes = namesOf((at) => (quoted[at] ?? 0) > (bare[at] ?? 0))
+    const asCsv = this.#options.dialect ? 'leave out --dialect' : 'give --dialect plain'
+    const unquote = reader.hasEscapes ? asCsv : 'remove them'
+    if (inQuotes)
+      notes.say(`cells of ${inQuotes} keep their double quotes; if these are no part of them, ${unquote}`)
+    if (reader.hasEscapes && (reader.delimiter === '\t' || hasBareText(rows)))
+      tell('lost quotes', LOST_QUOTES, `--dialect postgres-text keeps them, or ${ENCLOSED_ADVICE}`)
+    if (notes.has(WESTERN_TOPIC))
+      tell(
+        'not ASCII',
+        'are read as Windows-1252',
+        'if a column is binary, dump it in hexadecimal, as HEX(COLUMN)',
+      )
+    if (dialect === 'mysql' && nullText === undefined && !signs.has('\\N'))
+      tell('NULL', 'are the text NULL', `if mysql --batch wrote ${name}, give --null NULL`)
+    if (dialect !== undefined) return
+    const mayBeDump = !this.#hasUnknownEscape && !header.raw.includes('"')
+    if (mayBeDump && (reader.delimiter === '\t' || header.line === 0 || signs.has('\\N')))
+      tell('escapes', 'keep their backslashes', DUMP_ADVICE)
+    if (mayBeDump && reader.delimiter === '\t') tell('lost quotes', LOST_QUOTES, DUMP_ADVICE)
+    tell('ObjectId', 'have lost the types of MongoDB', 'run mongoexport without --type=csv')
+    if (nullText !== undefined) return
+    for (const word of ['NULL', '\\N'] as const)
+      tell(word, `are the text ${word}`, `if it stands for null, give --null '${word}'`)
+    if (signs.has('""'))
+      tell(
+        '',
+        'are empty without quotes, unlike others',
+        'to store them as null, give --dialect postgres-csv',
+      )
   }
+}
 
-  #tellTypes(): void {
-    const advised = this.#columns.flatMap(({ at, name }) => {
-      const advice = this.#likely[at]?.advice()
-      return advice ? { name, ...advice } : []
-    })
-    if (advised.length === 0) return
-    const seen = advised.map(
-      ({ name, example, doubt }) => `${JSON.stringify(name)} has ${quoted(example)}${doubt}`,
-    )
-    const flag = shellWord(advised.map(({ name, type }) => `${name}:${type}`).join())
-    this.#options.notes.say(
-      `columns without a type stay text: ${seen.join('; ')}. To convert them, give --types ${flag}; the type text keeps a column as it is`,
-    )
-  }
+/** True if a quoted cell has the shape that two stray quotes give it: whole rows, or the beginning of one up to its own column. */
+function holdsRows(written: string, { cells, raw }: Row, at: number, delimiter: string): boolean {
+  if (!/[\r\n]/.test(written) || !written.includes(delimiter)) return false
+  // Prose has commas too, but its lines do not begin as the row does.
+  const start = (line: string) =>
+    `${/\d/.test(line.split(delimiter, 1)[0]!)} ${line[line.indexOf(delimiter) + 1] === ' '}`
+  const lines = written.split(/\r\n?|\n/).slice(1)
+  return lines.some(
+    (line, nth) =>
+      line.split(delimiter).length === (nth < lines.length - 1 ? cells.length : at + 1) &&
+      (delimiter === '\t' || start(line) === start(raw)),
+  )
 }

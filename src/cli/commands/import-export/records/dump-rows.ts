@@ -112,7 +112,6 @@ function readerOf(sample: string, delimiter: string, hasQuotes: boolean, end: Li
   return {
     delimiter,
     hasEscapes: true,
-    hasCrLf,
     sampled: (count) => rowsIn(ended(sample), 1).rows.slice(0, count),
     async *batches(source, name) {
       const decoder = new StringDecoder()

@@ -69,7 +69,7 @@ class Cutter {
         yield { place: this.#place, parsed: this.#parsed(json), json: withoutSpaces(json) }
       else if (json.length > limits.valueBytesCeiling)
         throw new Fault(
-          `line ${this.#place.line} of ${this.#name} begins a record that is never closed, or larger than any value can be; if it holds the records, import the output of jq -c '.FIELD[]' FILE`,
+          `line ${this.#place.line} of ${this.#name} begins a record that is never closed, or larger than any value can be; if it holds the records, import the output of jq -c '.FIELD[]' FILE, or if its names are the keys, that of jq -c 'to_entries[]' FILE without --key-field`,
         )
       at = end ?? text.length
     }

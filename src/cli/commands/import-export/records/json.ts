@@ -5,7 +5,7 @@ import { Fault, UsageError } from '../../../../config/errors.js'
 import { isObject } from '../../../../protocol/documents/change.js'
 import { ExactNumber, parseExact } from '../../../../protocol/documents/exact-numbers.js'
 import { shellWord } from '../../../terminal.js'
-import { entryIn, InvalidEntry, lineOf, objectIn } from '../entry.js'
+import { entryIn, type Fields, InvalidEntry, lineOf, objectIn } from '../entry.js'
 import { withoutEscapes } from './dump-rows.js'
 import { lineRecords, streamedRecords, type ToRecord } from './json-texts.js'
 import { keyJoiner } from './keys.js'
@@ -29,7 +29,7 @@ export function jsonRecords(source: AsyncIterable<Buffer>, sample: string, optio
   if (dialect === undefined) checkOrigin(sample, options)
   const isLines = /^\s*\{(.*[^\s[,:])?[ \t\r]*\n\s*\{/.test(sample)
   const blocks = dialect === 'postgres-text' || dialect === 'mysql' ? withoutEscapes(source, name) : source
-  const objects = new Objects(options)
+  const objects = new Objects(options, !/^\s*\[|\}\s*\n\{/.test(sample))
   return {
     records: (isLines ? lineRecords : streamedRecords)(blocks, name, objects.toRecord),
     end: () => objects.end(),
@@ -70,7 +70,7 @@ function isExportLine(line: string): boolean {
   }
 }
 
-function objectOnLine(text: string): ReturnType<typeof objectIn> {
+function objectOnLine(text: string): Fields {
   try {
     return objectIn(text)
   } catch (error) {
@@ -89,11 +89,14 @@ class Objects {
   /** By the paths of `--types`. */
   readonly #converters = new Map<string, Step>()
   readonly #unmetTypes = new Set<string>()
+  readonly #mayBeKeyed: boolean
   #records = 0
 
-  constructor(options: RecordOptions) {
+  /** `mayBeKeyed`: the file is one object, whose names may be the keys. */
+  constructor(options: RecordOptions, mayBeKeyed: boolean) {
     const { dialect, keyField, types = [], decimal } = options
     this.#options = options
+    this.#mayBeKeyed = mayBeKeyed
     this.#keyFields = keyField.map((field) => (dialect === 'mongodb' ? field.replace(/\.\$oid$/, '') : field))
     this.#joinKey = keyJoiner(options)
     for (const [name, given] of types) {
@@ -125,13 +128,12 @@ class Objects {
         throw new InvalidEntry(`it has more than ${MAX_DEPTH} levels`)
       const json = this.#steps.reduce((json, step) => step(json), text)
       const object = json === text ? given : objectIn(json)
+      this.#options.notes.checkNames(Object.keys(object))
       this.#inspect(MAY_HAVE_LONG_NUMBER.test(json) ? parseExact(json) : object, '', 0)
-      return {
-        line: place.line,
-        nth: place.nth ?? 1,
-        json,
-        key: this.#joinKey(this.#keyFields.map((field) => keyPart(object, json, field))),
-      }
+      const key = this.#joinKey(
+        this.#keyFields.map((field) => keyPart(object, json, field, this.#mayBeKeyed)),
+      )
+      return { line: place.line, nth: place.nth ?? 1, json, key }
     } catch (error) {
       if (!(error instanceof InvalidEntry)) throw error
       return { ...place, reason: error.message, advice: error.advice }
@@ -163,16 +165,16 @@ class Objects {
   /** Notes the fields that queries would not find, or that would read otherwise. */
   #inspect(value: unknown, path: string, depth: number): void {
     const { notes, dialect } = this.#options
-    if (typeof value === 'string' && !this.#converters.has(path)) {
-      notes.checkText(path, value)
-      if (dialect === 'mongodb' && isBeyondJson(value)) notes.keptAsText(path, value, 'number')
+    if (typeof value !== 'object' && value !== '' && !this.#converters.has(path)) {
+      notes.checkText(path, `${value}`, 'time')
+      if (dialect === 'mongodb' && typeof value === 'string' && isBeyondJson(value))
+        notes.keptAsText(path, value, 'number')
     }
     if (value instanceof ExactNumber) return notes.checkNumber(path, value.text)
     if (typeof value !== 'object' || value === null || depth > limits.documentDepth) return
     if (Array.isArray(value)) for (const element of value) this.#inspect(element, path, depth + 1)
     else
       for (const name in value) {
-        if (depth === 0) notes.checkName(name)
         if (name[0] === '$' && MONGO_TYPES.has(name)) this.#noteWrappers('MongoDB')
         else this.#inspect(value[name as keyof object], path ? `${path}.${name}` : name, depth + 1)
       }
@@ -190,7 +192,7 @@ class Objects {
 }
 
 /** A name with dots is a path, unless a field has that very name. */
-function keyPart(object: Readonly<Record<string, unknown>>, json: string, field: string): string {
+function keyPart(object: Fields, json: string, field: string, mayBeKeyed: boolean): string {
   const path = Object.hasOwn(object, field) ? [field] : field.split('.')
   const value = path.reduce<unknown>(
     (at, name) => (isObject(at) && Object.hasOwn(at, name) ? at[name] : undefined),
@@ -200,13 +202,15 @@ function keyPart(object: Readonly<Record<string, unknown>>, json: string, field:
   if (typeof value === 'boolean' || Number.isSafeInteger(value)) return String(value)
   if (typeof value === 'number') return path.reduce(sourceOf, json)
   throw new InvalidEntry(
-    `it has no key: ${quoted(field)} ${whyNoKey(object, field, value)}`,
+    `it has no key: ${quoted(field)} ${whyNoKey(object, field, value, mayBeKeyed)}`,
     value === undefined ? undefined : KEY_ADVICE,
   )
 }
 
-function whyNoKey(object: Readonly<Record<string, unknown>>, field: string, value: unknown): string {
+function whyNoKey(object: Fields, field: string, value: unknown, mayBeKeyed: boolean): string {
   if (value === null || value === '') return 'is empty'
+  if (mayBeKeyed && isObject(value) && /^\d+$/.test(Object.keys(value)[0] ?? ''))
+    return `is a whole column; in pandas, write the file with to_json(orient='records')`
   if (isObject(value))
     return `is an object; name a field in it, such as ${quoted(`${field}.${Object.keys(value)[0] ?? 'id'}`)}`
   if (value !== undefined) return 'is neither a number nor valid text'
@@ -214,9 +218,17 @@ function whyNoKey(object: Readonly<Record<string, unknown>>, field: string, valu
   if (similar)
     return `is not among its fields, but ${quoted(similar)} is: give --key-field ${shellWord(similar)}`
   const [list] = Object.entries(object).find(([, one]) => Array.isArray(one) && isObject(one[0])) ?? []
-  const advice =
-    list && /^\w+$/.test(list)
-      ? `. If the records are in "${list}", import the output of jq -c '.${list}[]' FILE`
-      : ''
-  return `is not among its fields, ${namesText(Object.keys(object))}${advice}`
+  const missing = `is not among its fields, ${namesText(Object.keys(object))}`
+  if (list && /^\w+$/.test(list))
+    return `${missing}. If the records are in "${list}", import the output of jq -c '.${list}[]' FILE`
+  return mayBeKeyed ? `${missing}. ${keyedAdvice(object)}` : missing
+}
+
+/** `to_entries` makes the lines of an export. Exporters of Firestore wrap the documents in the name of their collection. */
+function keyedAdvice(object: Fields, path = ''): string {
+  const names = Object.keys(object)
+  const inner = names.length === 1 && path.length < 200 && object[names[0]!]
+  if (isObject(inner) && Object.values(inner).every(isObject))
+    return keyedAdvice(inner, `${path}.${JSON.stringify(names[0])} | `)
+  return `If names such as ${quoted(names[0] ?? '')} are the keys, run: jq -c ${shellWord(`${path}to_entries[]`)} FILE | rotunda import BUCKET -`
 }

@@ -1,6 +1,5 @@
 /** Joins the values of `--key-field` to a key. */
 import { UsageError } from '../../../../config/errors.js'
-import { shellWord } from '../../../terminal.js'
 import { InvalidEntry } from '../entry.js'
 import type { RecordOptions } from './options.js'
 import { quoted } from './record.js'
@@ -20,19 +19,14 @@ export function keyJoiner({
       throw new UsageError(`--pad names ${quoted(field)}, which is no --key-field`)
   const [twice] = pad.find(([field, width]) => widths.get(field) !== width) ?? []
   if (twice !== undefined) throw new UsageError(`--pad gives ${quoted(twice)} two widths: give one`)
-  /** The last value of each field; null once one was no number. */
-  const numbers: (string | null)[] = []
+  /** Of the key's last field so far. A leading zero marks a code, which padding could make equal to another. */
+  let [areNumbers, fewestDigits, mostDigits] = [true, Number.POSITIVE_INFINITY, 0]
 
-  function checkOrder(part: string, at: number): void {
-    const [before, field] = [numbers[at], keyField[at]!]
-    numbers[at] = before !== null && DIGITS.test(part) ? part : null
-    if (!before || !numbers[at] || before.length === part.length) return
-    const [first, second] = [before, part].sort()
-    if (Number(first) <= Number(second)) return
-    numbers[at] = null
-    notes.say(
-      `keys sort as text, so ${first} comes before ${second}; for the order of numbers, give --pad ${shellWord(`${field}:${first!.length < 9 ? 10 : 20}`)}`,
-    )
+  function checkOrder(part: string, field: string): void {
+    areNumbers &&= /^(0|[1-9]\d{0,19})$/.test(part)
+    fewestDigits = Math.min(fewestDigits, part.length)
+    mostDigits = Math.max(mostDigits, part.length)
+    notes.pad = areNumbers && fewestDigits < mostDigits ? `${field}:${mostDigits < 9 ? 10 : 20}` : undefined
   }
 
   function padded(part: string, at: number): string {
@@ -53,7 +47,7 @@ export function keyJoiner({
           () =>
             `${quoted(part)} in ${quoted(field)} has a slash, so a listing or a token for ${quoted(`${part.split('/')[0]}/`)} includes its keys`,
         )
-    } else if (dialect !== 'rotunda') checkOrder(part, at)
+    } else if (dialect !== 'rotunda') checkOrder(part, field)
     return part
   }
 

@@ -3,6 +3,7 @@
  * tells the delimiter, and which lines are a title.
  */
 import { Fault, UsageError } from '../../../../config/errors.js'
+import { shellWord } from '../../../terminal.js'
 import { type ExportedColumns, exportedColumns } from '../exported-table.js'
 import { csvReader, isTabRows } from './csv-rows.js'
 import { dumpReader, unknownEscapeIn } from './dump-rows.js'
@@ -19,7 +20,6 @@ export interface Layout {
   readonly dialect: RecordOptions['dialect']
   /** True if a database has written it, so that each space and each row counts. */
   readonly isOfDatabase: boolean
-  readonly hasBom: boolean
   /** A cell that is written like this is null. */
   readonly nullText: string | undefined
   /** Of an export that no other program has saved since. */
@@ -34,6 +34,8 @@ const QUOTED_TSV = /^"|\t"[^"\t]*(""|\n[^"\t]*"[\t\r\n])/
 
 export const isBlank = (cell: string): boolean => cell.trim() === ''
 export const nameIn = (cell: string): string => cell.trim().normalize()
+/** pandas leaves the column of its index without a name. */
+export const columnName = (cell: string, at: number): string => nameIn(cell) || `column ${at + 1}`
 export const folded = (cell: string): string => nameIn(cell).toLowerCase()
 
 /** Throws Fault if the file is no table with the key's columns. */
@@ -79,12 +81,10 @@ export function layoutOf(sample: string, hasBom: boolean, options: RecordOptions
   const isBatch = given === 'mysql' && header.line > 0 && !NULL_CELL.test(sample)
   const usualNull = isBatch ? 'NULL' : given === 'postgres-csv' ? '' : undefined
   const rows = all.filter(({ line }) => line > header.line)
-  if (reader.hasEscapes) noteGuesses(reader, header, rows, { ...options, dialect: given })
   return {
     reader,
     header,
     rows,
-    hasBom,
     isOfDatabase: reader.hasEscapes || given === 'postgres-csv',
     exported,
     dialect: exported ? 'rotunda' : given,
@@ -92,11 +92,18 @@ export function layoutOf(sample: string, hasBom: boolean, options: RecordOptions
   }
 }
 
-/** A shell drops the backslash of `--null \N`, and keeps both of `'\\N'`. */
+/** A shell drops the backslash of `--null \N`, and keeps both of `'\\N'`. People also add quotes, or give a list. */
 function refuseMistypedNull(sample: string, { null: text, name }: RecordOptions): void {
   if ((text === 'N' || text === '\\\\N') && NULL_CELL.test(sample))
     throw new UsageError(
       `--null is ${text}, but ${name} has \\N: give --null '\\N' with its quotes, or --dialect postgres-text or --dialect mysql`,
+    )
+  if (text === undefined || sample.includes(text)) return
+  const cells = new Set(sample.trim().split(/[\r\n]+|[\t,;|]/))
+  const meant = text.split(',').find((one) => cells.has(one.replace(/["']/g, '')))
+  if (meant !== undefined)
+    throw new UsageError(
+      `--null takes one text as it stands in ${name}: give --null=${shellWord(meant.replace(/["']/g, ''))}`,
     )
 }
 
@@ -119,28 +126,8 @@ function hasStrayQuote(sample: string, reader: RowReader, header: Row): boolean 
   )
 }
 
-/** What a text dump leaves open: whether quotes and a last CR belong to its cells. */
-function noteGuesses(reader: RowReader, header: Row, rows: readonly Row[], options: RecordOptions): void {
-  const { name, notes, dialect } = options
-  const lostQuotes = ({ written, cells }: Row, at: number) =>
-    written![at]?.[0] === '"' && cells[at]!.length + escapesIn(written![at]!) < written![at]!.length
-  const enclosed = header.cells.filter((_, at) => rows.some((row) => lostQuotes(row, at)))
-  if (enclosed.length > 0 && (reader.delimiter === '\t' || hasBareText(rows)))
-    notes.say(
-      `the double quotes around ${enclosed.map(quoted).join(', ')} in ${name} are removed; --dialect postgres-text keeps them, or ${ENCLOSED_ADVICE}`,
-    )
-  const last = header.cells.length - 1
-  const showsEnd = (row: Row) => row.written![last] === '\\N' || lostQuotes(row, last)
-  if (dialect === 'mysql' && reader.hasCrLf && header.line === 0 && !rows.some(showsEnd))
-    notes.say(
-      `the CR at each line end of ${name} is left out; if it belongs to ${quoted(header.cells[last]!)}, ${ENCLOSED_ADVICE}`,
-    )
-}
-
-const escapesIn = (written: string): number => written.match(/\\./gs)?.length ?? 0
-
 /** With `ENCLOSED BY`, MySQL leaves only numbers, bits and NULL without quotes. */
-function hasBareText(rows: readonly Row[]): boolean {
+export function hasBareText(rows: readonly Row[]): boolean {
   return rows.some(({ written }) =>
     written!.some((cell) => !/^("|\\?[^\p{L} ]$|\\N$|NULL$|[-\d.e+]+$)/u.test(cell)),
   )
@@ -232,14 +219,16 @@ function foundHeader(readers: readonly RowReader[], { keyField, name }: RecordOp
     row.cells.length > 1 &&
     row.cells.slice(1).every((cell) => cell.startsWith(' ')) &&
     !row.raw.includes(`${reader.delimiter}" `)
-  const withKey = (nameOf: (cell: string) => string) =>
+  const withKey = (nameOf: typeof columnName) =>
     all.filter(
-      (one) => keyField.every((field) => one.row.cells.map(nameOf).includes(nameOf(field))) && !isSpaced(one),
+      (one) =>
+        keyField.every((field) => one.row.cells.map(nameOf).includes(nameOf(field, 0))) && !isSpaced(one),
     )
   const exact = withKey(nameIn)
-  // `ID` is also Idaho, so it stands for `id` only in the first row of its width.
-  const inOtherCase = withKey(folded).filter(
+  // `ID` is also Idaho, so it stands for `id` only in the first row of its width. So does an empty cell for `column 1`.
+  const inOtherCase = withKey((cell, at) => folded(columnName(cell, at))).filter(
     ({ reader, row, width }) =>
+      width > 0 &&
       !exact.some((one) => one.width > width) &&
       !all.some((one) => one.reader === reader && one.row.line < row.line && one.width >= width),
   )
@@ -248,9 +237,10 @@ function foundHeader(readers: readonly RowReader[], { keyField, name }: RecordOp
     (a, b) => Math.min(b.width, 2) - Math.min(a.width, 2) || a.row.line - b.row.line || b.width - a.width,
   )
   if (header) return header
-  const [widest] = all.sort((a, b) => b.width - a.width || a.row.line - b.row.line)
+  const reach = ({ row }: Candidate) => row.cells.findLastIndex((cell) => !isBlank(cell))
+  const [widest] = all.sort((a, b) => reach(b) - reach(a) || a.row.line - b.row.line)
   const seen = widest
-    ? `line ${widest.row.line} has ${namesText(widest.row.cells)}`
+    ? `line ${widest.row.line} has ${namesText(widest.row.cells.map(columnName))}`
     : 'line 1 has a double quote that is never closed'
   throw new Fault(
     `${name} has no header with the --key-field ${namesText(keyField)}; ${seen}. If it has no header at all, name its columns with --columns NAME,…`,

@@ -1,51 +1,47 @@
 /** Finds the type that all cells of a column without one would fit. A table does not tell its types, so it is only advice. */
 import { isJson } from '../../../../common/json-scan.js'
-import type { FieldType } from '../../../../config/parsers.js'
+import { FIELD_TYPES, type FieldType } from '../../../../config/parsers.js'
 import { arrayIn, textsIn } from './arrays.js'
-import { isTimeText } from './notes.js'
 import { isRounded, NOT_FINITE, PLAIN_NUMBER } from './numbers.js'
 
-/** In the order of preference. A set of them is a bit for each. */
-const TYPES = ['number', 'boolean', 'json', 'number[]', 'boolean[]', 'time[]', 'json[]', 'text[]'] as const
-const bit = (type: (typeof TYPES)[number]): number => 1 << TYPES.indexOf(type)
-const [NUMBER, BOOLEAN, JSON_VALUE] = [bit('number'), bit('boolean'), bit('json')]
-const ALL = 2 ** TYPES.length - 1
+/** A set of types has a bit for each. */
+const bit = (type: FieldType): number => 1 << FIELD_TYPES.indexOf(type)
+const [NUMBER, BOOLEAN, TIME, JSON_VALUE] = [bit('number'), bit('boolean'), bit('time'), bit('json')]
+const ALL = 2 ** FIELD_TYPES.length - 1
+
+/** PostgreSQL's infinity and its years before 1 and after 9999, and MySQL's dates with zeros. */
+export const NO_DATE = /^([-+]?infinity$|\d{4}-(00-\d\d|\d\d-00)|\d{5,7}-\d\d-\d\d|\d{4}-\d\d-\d\d.* BC$)/i
+const TIME_TEXT = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d[\d:.,+\- ZUTC]*$/
+/** A day, or a time as a Date writes it. These need no type. */
+const SORTABLE_TIME = /^\d{4}-\d\d-\d\d(T\d\d:\d\d:\d\d\.\d{3}Z)?$/
+
+const isExactNumber = (text: string): boolean => PLAIN_NUMBER.test(text) && !isRounded(text)
 
 export class LikelyType {
-  #fitting = ALL
-  /** A cell that shows the type, and one with a number that JavaScript would round. */
-  #example: string | undefined
-  #rounded: string | undefined
-  #isZeroOrOne = true
+  #fitting: number
+  #wouldChange = false
+
+  constructor(among: 'all' | 'time') {
+    this.#fitting = among === 'all' ? ALL : TIME
+  }
 
   /** Costs nothing once a cell has fitted no type. */
   add(cell: string): void {
     if (this.#fitting === 0) return
-    this.#fitting &= this.#typesOf(cell)
-    this.#isZeroOrOne &&= cell === '0' || cell === '1'
-    if (this.#example === undefined || this.#example === '{}') this.#example = cell
+    const keeping =
+      (NOT_FINITE.test(cell) ? NUMBER : 0) | (NO_DATE.test(cell) || SORTABLE_TIME.test(cell) ? TIME : 0)
+    this.#fitting &= keeping || this.#typesOf(cell)
+    this.#wouldChange ||= keeping === 0
   }
 
-  /** Undefined for text. `doubt` goes after the example. */
-  advice(): { type: FieldType; example: string; doubt: string } | undefined {
-    const [type, example] = [TYPES.find((one) => this.#fitting & bit(one)), this.#example]
-    if (type === undefined || example === undefined) return undefined
-    if (this.#rounded !== undefined && type.startsWith('number'))
-      return {
-        type: type === 'number' ? 'text' : 'text[]',
-        example: this.#rounded,
-        doubt: ', which JavaScript would round as a number',
-      }
-    const other = this.#isZeroOrOne ? 'boolean' : example === '{}' && 'text[]'
-    return { type, example, doubt: other ? `, which may also be ${other}` : '' }
+  /** Undefined if text suits the column best. */
+  get type(): FieldType | undefined {
+    return this.#wouldChange ? FIELD_TYPES.find((one) => this.#fitting & bit(one)) : undefined
   }
 
   #typesOf(cell: string): number {
-    if (PLAIN_NUMBER.test(cell)) {
-      if (this.#rounded === undefined && isRounded(cell)) this.#rounded = cell
-      return NUMBER | JSON_VALUE
-    }
-    if (NOT_FINITE.test(cell)) return NUMBER
+    if (PLAIN_NUMBER.test(cell)) return isRounded(cell) ? 0 : NUMBER | JSON_VALUE
+    if (TIME_TEXT.test(cell)) return TIME
     const asJson = this.#fitting & (JSON_VALUE | bit('json[]')) && isJson(cell) ? JSON_VALUE : 0
     // MySQL writes a BIT(1) as a byte.
     if (/^(t|f|true|false)$/i.test(cell) || cell === '\0' || cell === '\x01') return BOOLEAN | asJson
@@ -56,14 +52,13 @@ export class LikelyType {
     const elements = arrayIn(cell)
     if (elements === undefined) return 0
     const texts = textsIn(elements)
-    this.#rounded ??= texts.find((text) => PLAIN_NUMBER.test(text) && isRounded(text))
-    const all = (type: (typeof TYPES)[number], fits: (text: string) => boolean) =>
+    const all = (type: FieldType, fits: (text: string) => boolean) =>
       this.#fitting & bit(type) && texts.every(fits) ? bit(type) : 0
     return (
-      all('number[]', (text) => PLAIN_NUMBER.test(text) || NOT_FINITE.test(text)) |
+      all('number[]', (text) => isExactNumber(text) || NOT_FINITE.test(text)) |
       all('boolean[]', (text) => text === 't' || text === 'f') |
-      all('time[]', isTimeText) |
-      all('json[]', isJson) |
+      all('time[]', (text) => TIME_TEXT.test(text)) |
+      all('json[]', (text) => isJson(text) && (isExactNumber(text) || !PLAIN_NUMBER.test(text))) |
       bit('text[]')
     )
   }

@@ -1,14 +1,12 @@
 /** Tells the user what an import has guessed, and what it stores as written although a flag would suit it better. */
 import { shellWord } from '../../../terminal.js'
+import { LikelyType } from './likely-types.js'
 import { isRounded } from './numbers.js'
 import { quoted } from './record.js'
 
 /** The names of JSON fields can be data, so there may be any number of them. */
 const MAX_FIELDS = 50
-const TIME = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d[\d:.,+\- ZUTC]*$/
-const TIME_OF_DATE = /T\d\d:\d\d:\d\d\.\d{3}Z$/
-
-export const isTimeText = (text: string): boolean => text[13] === ':' && TIME.test(text)
+const MAX_WATCHED_FIELDS = 1_000
 
 export function typesFlag(field: string, type: string): string {
   return `--types ${shellWord(`${field}:${type}`)}`
@@ -19,6 +17,11 @@ export class Notes {
   readonly #topics = new Set<string>()
   /** The fields that have been named, by topic. */
   readonly #fields = new Map<string, Set<string>>()
+  readonly #likely = new Map<string, LikelyType>()
+  /** Undefined until a name has a dot. */
+  #canNest: boolean | undefined
+  /** The value of `--pad` that would put the keys so far in the order of numbers. */
+  pad: string | undefined
 
   constructor(say: (text: string) => void) {
     this.say = say
@@ -45,15 +48,14 @@ export class Notes {
     }
   }
 
-  /** For a text in a field without a type. */
-  checkText(field: string, text: string): void {
-    if (this.#fields.get('times')?.has(field) || !isTimeText(text) || TIME_OF_DATE.test(text)) return
-    this.about(
-      field,
-      'times',
-      () =>
-        `has times such as ${quoted(text)}, which stay text; to query them by date, give ${typesFlag(field, 'time')}`,
-    )
+  /** For each value of a field without a type. */
+  checkText(field: string, text: string, among: 'all' | 'time'): void {
+    let likely = this.#likely.get(field)
+    if (likely === undefined && this.#likely.size < MAX_WATCHED_FIELDS) {
+      likely = new LikelyType(among)
+      this.#likely.set(field, likely)
+    }
+    likely?.add(text)
   }
 
   /** For a number that is stored. `textType` keeps it as text. */
@@ -78,14 +80,27 @@ export class Notes {
     return JSON.stringify(text)
   }
 
-  /** For a name that is stored as it is. */
-  checkName(name: string): void {
-    if (name.includes('.') && pathOf(name).length > 1)
-      this.once(
-        'dots',
-        () =>
-          `no index finds the field ${quoted(name)}, because its name has a dot; --nest stores such fields as nested objects`,
-      )
+  /** For the names of a record that are stored as they are. */
+  checkNames(names: readonly string[]): void {
+    for (const name of names) {
+      const path = name.includes('.') ? pathOf(name) : []
+      for (let steps = 1; steps < path.length; steps++)
+        this.#canNest = this.#canNest !== false && !names.includes(path.slice(0, steps).join('.'))
+    }
+  }
+
+  /** One line with the flags that suit all records. */
+  end(): void {
+    // The flag cannot name a field with a comma.
+    const types = [...this.#likely].flatMap(([name, { type }]) =>
+      type && !name.includes(',') ? `${name}:${type}` : [],
+    )
+    const flags = new Map<string, string>()
+    if (types.length > 0) flags.set('convert text', `--types ${shellWord(types.join())}`)
+    if (this.pad) flags.set('sort keys as numbers', `--pad ${shellWord(this.pad)}`)
+    if (this.#canNest) flags.set('let indexes find names with dots', '--nest')
+    if (flags.size > 0)
+      this.say(`to ${[...flags.keys()].join(' and ')}, give ${[...flags.values()].join(' ')}`)
   }
 }
 

@@ -15,10 +15,18 @@ export function isBeyondJson(text: string): boolean {
   return NOT_FINITE.test(text) || (PLAIN_NUMBER.test(text) && !Number.isFinite(Number(text)))
 }
 
-/** True if a reader in JavaScript gets another number. Some programs write a float with 17 digits, which it keeps. */
+/** True if a reader in JavaScript gets another number. Some programs write a float with 17 digits or more, which it keeps. */
 export function isRounded(number: string): boolean {
   if (!MAY_HAVE_LONG_NUMBER.test(number) || !(parseExact(number) instanceof ExactNumber)) return false
-  return !/[.eE]/.test(number) || !isFloat(number)
+  return !/[.eE]/.test(number) || !(isFloat(number) || isLongFloat(number))
+}
+
+/** SQLite writes the float 0.99 as 0.98999999999999999111. Its first 18 digits are reliable. */
+function isLongFloat(number: string): boolean {
+  const digitsOf = (text: string) => BigInt(text.replace(/^[-0.]+|e.*|\D/gi, '').padEnd(21, '0'))
+  const [given, exact] = [digitsOf(number), digitsOf(Number(number).toPrecision(21))]
+  const error = given > exact ? given - exact : exact - given
+  return error * 10n ** 18n < exact
 }
 
 /** Thousands may be grouped by the other mark, a space or an apostrophe. */

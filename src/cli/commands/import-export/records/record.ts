@@ -42,8 +42,6 @@ export interface Row {
 export interface RowReader {
   readonly delimiter: string
   readonly hasEscapes: boolean
-  /** True if a CR before the line feed is no part of a dump's last cell. */
-  readonly hasCrLf?: boolean
   /** The rows at the beginning of the file, or `count` of them. */
   sampled(count?: number): Row[]
   /** All rows. Throws Fault where the file cannot be read on. */

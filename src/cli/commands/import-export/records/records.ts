@@ -45,6 +45,7 @@ export async function* recordsOf(
       : record
   }
   end?.()
+  if (seen.size > 0) options.notes.end()
 }
 
 function refuseTwoTypes({ numbers = [], types = [] }: RecordOptions): void {

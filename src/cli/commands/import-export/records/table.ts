@@ -5,10 +5,9 @@ import type { FieldType } from '../../../../config/parsers.js'
 import { InvalidEntry } from '../entry.js'
 import { fieldIn, unguarded } from '../exported-table.js'
 import { ColumnNotes } from './column-notes.js'
-import { writtenCells } from './csv-rows.js'
-import { signChecker } from './dialect-signs.js'
+import { isTabRows, writtenCells } from './csv-rows.js'
 import { keyJoiner } from './keys.js'
-import { folded, isBlank, type Layout, layoutOf, nameIn } from './layout.js'
+import { columnName, folded, isBlank, type Layout, layoutOf, nameIn } from './layout.js'
 import { nested } from './nest.js'
 import { typesFlag } from './notes.js'
 import { markOf } from './numbers.js'
@@ -24,6 +23,8 @@ import {
 } from './record.js'
 import { type Converter, converterOf } from './types.js'
 
+const EXPORT_ADVICE =
+  'if "rotunda export" wrote this table, give --dialect rotunda, and otherwise --dialect plain'
 /** What a spreadsheet leaves of a number that it finds too long. */
 const ROUNDED = /^\d([.,]\d+)?E\+\d\d$/
 
@@ -64,7 +65,6 @@ class Table {
   readonly #keyColumns: readonly Column[]
   readonly #fields: readonly Column[]
   readonly #joinKey: (parts: string[]) => string
-  readonly #checkSigns: ((row: Row) => void) | undefined
   readonly #isExport: boolean
   readonly columnNotes: ColumnNotes | undefined
 
@@ -77,7 +77,7 @@ class Table {
     this.#header = exported
       ? cells
       : cells.slice(0, cells.findLastIndex((cell) => !isBlank(cell)) + 1).map(nameIn)
-    const names = exported ? cells : this.#header.map((name, at) => name || `column ${at + 1}`)
+    const names = exported ? cells : this.#header.map(columnName)
     const twice = names.find((name, at) => names.indexOf(name) < at)
     if (twice !== undefined) throw new Fault(`${this.#place} has two columns ${quoted(twice)}: rename one`)
     this.#columns = names.map((name, at) => ({
@@ -99,13 +99,10 @@ class Table {
       )
     this.#joinKey = keyJoiner({ ...options, dialect })
     this.#giveTypes()
-    if (dialect === undefined || layout.isOfDatabase)
-      this.columnNotes = new ColumnNotes(layout, this.#columns, this.#keyColumns, options)
-    if (!options.nest && !this.#isExport) for (const name of names) options.notes.checkName(name)
-    const texts = this.#columns.filter(({ type = 'text' }) => type === 'text').map(({ at }) => at)
-    this.#checkSigns = dialect === undefined ? signChecker(layout, texts, options) : undefined
+    if (!exported) this.columnNotes = new ColumnNotes(layout, names, options)
+    if (!options.nest && !this.#isExport) options.notes.checkNames(names)
     // Most files that need a flag are refused here, before anything is stored.
-    for (const row of layout.rows) if (this.isData(row)) this.#checkSigns?.(row)
+    for (const row of layout.rows) if (this.isData(row)) this.#checkIsPlain(row)
   }
 
   get #place(): string {
@@ -162,12 +159,11 @@ class Table {
 
   recordOf(row: Row): SourceRecord {
     const { line, cells } = row
-    const { nullText, reader, exported } = this.#layout
+    const { exported, nullText } = this.#layout
     try {
-      this.#checkSigns?.(row)
+      this.#checkIsPlain(row)
       this.#checkShape(row)
-      const written =
-        this.#isExport || reader.hasEscapes || nullText !== undefined ? writtenCells(row) : cells
+      const written = writtenCells(row)
       if (exported?.hasValues && written[this.#columns.length - 1] !== '')
         throw new InvalidEntry(
           'its value was no JSON object, and a table lacks its content type: export to a .ndjson file, or give --dialect plain to store the row as an object',
@@ -177,7 +173,9 @@ class Table {
       )
       let fields = ''
       for (const column of this.#fields) {
-        const value = this.#value(column, cells[column.at]!, written[column.at]!)
+        const { at, type = 'text' } = column
+        this.columnNotes?.add(row, at, written[at]!, type === 'text' && written[at] !== nullText)
+        const value = this.#value(column, cells[at]!, written[at]!)
         if (value !== undefined) fields += `${fields && ','}${column.label}${value}`
       }
       return { line, key, json: this.#options.nest ? nested(membersOf(`{${fields}}`)) : `{${fields}}` }
@@ -187,14 +185,42 @@ class Table {
     }
   }
 
+  /** Throws Fault if a table without `--dialect` clearly needs one. */
+  #checkIsPlain(row: Row): void {
+    const { dialect, reader, header, nullText } = this.#layout
+    const [hasTabs, mayBeExport] = [reader.delimiter === '\t', /^_*key$/.test(header.cells[0]!)]
+    if (dialect !== undefined || !(hasTabs || mayBeExport)) return
+    const refusal = (what: string) => new Fault(`line ${row.line} of ${this.#options.name} has ${what}`)
+    if (
+      hasTabs &&
+      row.raw.includes('"') &&
+      !header.raw.includes('"') &&
+      isTabRows(row.raw, header.cells.length)
+    )
+      throw refusal(
+        `a double quote that joins several whole rows; ${DUMP_ADVICE}; if they are one, --dialect plain`,
+      )
+    for (const { at, type = 'text' } of this.#columns) {
+      const cell = type === 'text' ? (row.cells[at] ?? '') : ''
+      if (mayBeExport && unguarded(cell) !== cell)
+        throw refusal(`${quoted(cell)} with an apostrophe in front; ${EXPORT_ADVICE}`)
+      if (hasTabs && cell === '\\N' && nullText === undefined && writtenCells(row)[at] === cell)
+        throw refusal(
+          `\\N: to store it as null, give --null '\\N'; ${DUMP_ADVICE}; to keep it, --dialect plain`,
+        )
+    }
+  }
+
   #checkShape(row: Row): void {
     const fault = this.#layout.reader.faultOf(row)
     if (fault !== undefined) throw new InvalidEntry(fault)
     const [{ cells }, { length }] = [row, this.#columns]
     if (cells.length >= length && cells.slice(length).every(isBlank)) return
     const { dialect } = this.#layout
-    const other =
-      dialect === 'mysql' ? `, or ${ENCLOSED_ADVICE}` : dialect ? ', or check --dialect' : `; ${DUMP_ADVICE}`
+    const ofPlain = row.raw.includes('\\') ? `; ${DUMP_ADVICE}` : ''
+    const other = dialect
+      ? `, or check --dialect${dialect === 'mysql' ? `, or ${ENCLOSED_ADVICE}` : ''}`
+      : ofPlain
     throw new InvalidEntry(
       `the header has ${length} columns, but this row has ${cells.length}`,
       `give them a cell for each column${other}`,
@@ -207,11 +233,7 @@ class Table {
 
   #value(column: Column, cell: string, written: string): string | undefined {
     const { at, name, convert, ofNull } = column
-    if (this.#isNull(written)) {
-      this.columnNotes?.addNull(column, written)
-      return ofNull
-    }
-    this.columnNotes?.add(column, cell, written)
+    if (this.#isNull(written)) return ofNull
     if (this.#isExport) {
       if (written === 'null' && at > 0) return ofNull
       return convert && written !== ''
@@ -220,7 +242,11 @@ class Table {
     }
     if (convert) return convert(cell)
     if (cell === '' && this.#header[at] === '') return undefined
-    this.#options.notes.checkText(name, cell)
+    const { isOfDatabase, dialect } = this.#layout
+    // The ids of a spreadsheet are best left as text, and a type leaves its missing values out.
+    const takesAny = isOfDatabase || (dialect === undefined && !this.#keyColumns.includes(column))
+    if (cell !== '' && (isOfDatabase || (written !== 'NULL' && written !== '\\N')))
+      this.#options.notes.checkText(name, cell, takesAny ? 'all' : 'time')
     return JSON.stringify(cell)
   }
 
@@ -236,11 +262,12 @@ class Table {
           : cell.trim()
     const part = /^(time|unix-.*)$/.test(type ?? '') ? convert!(text)?.slice(1, -1) : text
     if (!part) throw new InvalidEntry(`it has no key: ${quoted(name)} is empty`, KEY_ADVICE)
-    if (!this.#isExport && type !== 'text' && cell !== cell.trim())
-      this.#options.notes.about(name, 'spaces', () =>
-        keepsSpaces
-          ? `has values with spaces around them, such as ${quoted(cell)}; their keys have these spaces too`
-          : `has values with spaces around them, such as ${quoted(cell)}, which their keys lack; to keep them apart from ${quoted(text)}, give ${typesFlag(name, 'text')}`,
+    if (!this.#isExport && !keepsSpaces && cell !== text)
+      this.#options.notes.about(
+        name,
+        'spaces',
+        () =>
+          `has values with spaces around them, such as ${quoted(cell)}, which their keys lack; to keep them apart from ${quoted(text)}, give ${typesFlag(name, 'text')}`,
       )
     if (exported || isOfDatabase || type === 'text' || !ROUNDED.test(part)) return part
     throw new InvalidEntry(

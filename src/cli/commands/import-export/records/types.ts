@@ -5,6 +5,7 @@ import { Fault } from '../../../../config/errors.js'
 import type { FieldType } from '../../../../config/parsers.js'
 import { InvalidEntry } from '../entry.js'
 import { arrayIn, type Elements } from './arrays.js'
+import { NO_DATE } from './likely-types.js'
 import { type Notes, typesFlag } from './notes.js'
 import {
   type DecimalMark,
@@ -114,8 +115,12 @@ function toJson(refuse: Refuse, { name, textType }: Field, { notes }: RecordOpti
   }
 }
 
-/** From 1973 on, seconds since 1970 have 9 to 11 digits, and milliseconds more. */
-const LEAST_UNIX_MS = 1e11
+/** For a number that counts the seconds or milliseconds to a time from 1979 to 2036. A spreadsheet counts days. */
+function unixAdvice(name: string, text: string): string | undefined {
+  const type = Number(text) < 1e11 ? 'unix-seconds' : 'unix-ms'
+  const seconds = Number(text) / (type === 'unix-ms' ? 1_000 : 1)
+  return seconds > 3e8 && seconds < 2.1e9 ? `give ${typesFlag(name, type)}` : undefined
+}
 
 /** `places`: how many digits after the point are whole milliseconds. */
 function fromUnix(places: number, refuse: Refuse, { name }: Field, { notes }: RecordOptions): Converter {
@@ -123,14 +128,9 @@ function fromUnix(places: number, refuse: Refuse, { name }: Field, { notes }: Re
     if (!PLAIN_NUMBER.test(text)) refuse(text, 'is not a number')
     const [digits, exponent = 0] = text.split(/e/i)
     const exactMs = Number(`${digits}e${Number(exponent) + places}`)
-    if (Math.abs(exactMs) > LAST_TIME_MS)
-      refuse(text, 'is beyond the year 9999', places > 0 ? `give ${typesFlag(name, 'unix-ms')}` : undefined)
-    if (places === 0 && exactMs > LEAST_UNIX_MS / 1_000 && exactMs < LEAST_UNIX_MS / 10)
-      notes.about(
-        name,
-        'early times',
-        () => `has ${text}, a time in 1970; for seconds, give ${typesFlag(name, 'unix-seconds')}`,
-      )
+    if (Math.abs(exactMs) > LAST_TIME_MS) refuse(text, 'is beyond the year 9999', unixAdvice(name, text))
+    const advice = places === 0 && exactMs < 1e10 && unixAdvice(name, text)
+    if (advice) notes.about(name, 'early times', () => `has ${text}, a time in 1970; for seconds, ${advice}`)
     if (!Number.isInteger(exactMs)) noteCut(notes, name, text)
     return `"${new Date(Math.floor(exactMs)).toISOString()}"`
   }
@@ -147,8 +147,6 @@ function noteCut(notes: Notes, name: string, text: string): void {
 
 /** PostgreSQL writes these for times before a place had a standard zone. */
 const OFFSET_WITH_SECONDS = /[-+]\d\d:\d\d:\d\d$/
-/** PostgreSQL's infinity and its years before 1 and after 9999, and MySQL's dates with zeros. */
-const NO_DATE = /^([-+]?infinity$|\d{4}-(00-\d\d|\d\d-00)|\d{5,7}-\d\d-\d\d|\d{4}-\d\d-\d\d.* BC$)/i
 const BEYOND_MILLISECONDS = /[.,]\d{3}0*[1-9]/
 
 /** The text of `toISOString`, which sorts by time, and which the client stores for a Date. */
@@ -159,18 +157,13 @@ function toTime(refuse: Refuse, { name }: Field, { timeZone, notes }: RecordOpti
     const clock = text.replace(OFFSET_WITH_SECONDS, '')
     const clockMs =
       parseTime(`${clock}Z`) ??
-      refuse(
-        text,
-        'is not a time such as 2030-01-31 or 2030-01-31 08:30:00+01',
-        PLAIN_NUMBER.test(text)
-          ? `give ${typesFlag(name, 'unix-seconds')} or ${typesFlag(name, 'unix-ms')} for a count since 1970`
-          : undefined,
-      )
+      refuse(text, 'is not a time such as 2030-01-31 or 2030-01-31 08:30:00+01', unixAdvice(name, text))
     if (clock !== text) return clockMs - offsetIn(text)
     if (zone === undefined)
       throw new Fault(
         `${quoted(text)} in ${quoted(name)} has no time zone: give --time-zone UTC, or another such as Europe/Berlin`,
       )
+    if (zone.doubt) notes.once('zone', () => `--time-zone ${timeZone} ${zone.doubt}`)
     const [first, second] = zone.momentsOf(clockMs)
     if (second !== undefined)
       notes.about(
