@@ -8,7 +8,7 @@ export interface Verdict {
 }
 
 /** A result, with the indented report below it. Ava reports crashes and timeouts as failed results too. */
-const RESULT = /^(ok|not ok) \d+ - (.*?)( # (?:SKIP|TODO))?$((?:\n(?: .*)?$)*)/gm
+const RESULT = /^(ok|not ok) \d+ - (.*?)( # SKIP)?$((?:\n(?: .*)?$)*)/gm
 
 export function verdictOf(tap: string, listed: readonly string[]): Verdict {
   const [failed, skipped, problems]: [string[], string[], string[]] = [[], [], []]
