@@ -60,7 +60,9 @@ export class Round {
     // A file that is read in the wrong dialect may differ anywhere.
     const lacksDialect = /--dialect mongodb stores|quotes in \S+ are read as text/.test(said)
     for (const { path, isCut, text } of wrong) {
-      const notes = lines.filter((line) => line.includes(JSON.stringify(path)) && WAY_ON.test(line))
+      // The name may have kept its quotes.
+      const names = [path, `"${path}"`].map((name) => JSON.stringify(name))
+      const notes = lines.filter((line) => names.some((name) => line.includes(name)) && WAY_ON.test(line))
       const isNamed = isCut
         ? notes.some((note) => /milliseconds|last moment/.test(note))
         : notes.length > 0 || lacksDialect || advisedTypes(said).some(([name]) => name === path)

@@ -153,6 +153,18 @@ const CASES: [title: string, file: string, wanted: string | RegExp, flags?: Flag
     typed('a:text[]'),
   ],
   ['NULL of mysql --batch gets no note', 'id\ta\nx\tNULL\n', 'x {"id":"x","a":null}', { dialect: 'mysql' }],
+  [
+    'a header with LF swallows no row with CRLF',
+    'id\ta\nx\ty\nz\r\n',
+    /line 3: the header has 2/,
+    { dialect: 'mysql' },
+  ],
+  [
+    'a header that keeps its quotes is named',
+    'id,"a b"\nx,y\n',
+    /a b.* keep their double quotes/,
+    { dialect: 'mysql' },
+  ],
   ['an empty cell gets no note', 'id,a\n1,', '1 {"id":"1","a":""}'],
   ['NULL in CSV is advised no dialect', 'id,a\n1,NULL', /^cells of "a"[^-]*--null 'NULL'\|1 /],
   ['a float of sqlite3 is not called rounded', '[{"id":1,"a":0.98999999999999999111}]', /^1 /],

@@ -29,7 +29,7 @@ import { linesOf } from './lines.js'
 import { Notes } from './records/notes.js'
 import { RECORD_SETTINGS } from './records/options.js'
 import { placeText } from './records/record.js'
-import { isOfOlderExport, keepsOrder } from './siblings.js'
+import { isSortedAsText, keepsOrder } from './siblings.js'
 
 /** Per key. Long enough to outlast overload or a brief outage of a node. */
 const TIMEOUT_MS = 30_000
@@ -134,7 +134,8 @@ function* copyNotes(bucket: string, writer: Writer, properties: Properties, url:
     yield `${bucket} has resolve: newest, so ${count(writer.withSiblings, 'key')} kept only the last of their siblings; to keep all, ${without('resolve')}`
   if (ttlSeconds !== undefined && writer.withoutExpiry > 0)
     yield `${count(writer.withoutExpiry, 'key')} without expiresAt got the ttlSeconds of ${bucket}, ${duration(ttlSeconds)}; to keep them for ever, ${without('ttlSeconds')}`
-  if (writer.unordered > 0)
+  // Since 0.7.0, each version of an export has `expiresAt`.
+  if (writer.unordered > 0 && writer.withoutExpiry > 0)
     yield `the last sibling of a line becomes the newest, but exports before 0.7.0 have them in another order; if ${count(writer.unordered, 'key')} came from one, export again, or use rotunda restore --into`
 }
 
@@ -386,7 +387,7 @@ export class Writer {
   /** The first version replaces the stored value, and the others become its siblings. False if their times do not rise. */
   async #storeSiblings(key: Uint8Array, versions: readonly Version[]): Promise<boolean> {
     this.withSiblings++
-    if (isOfOlderExport(versions)) this.unordered++
+    if (isSortedAsText(versions)) this.unordered++
     for (const pauseMs of SIBLING_PAUSES_MS) {
       for (const [index, version] of versions.entries()) {
         if (index > 0) await sleep(pauseMs, undefined, { signal: this.#ended.signal })

@@ -37,11 +37,7 @@ export function keepsOrder(written: readonly Version[], shown: readonly Version[
   )
 }
 
-/** Exports before 0.7.0 sorted siblings as text, and had no `expiresAt` for those that never expire. */
-export function isOfOlderExport(versions: readonly Version[]): boolean {
-  const texts = versions.map(fieldsOf)
-  return (
-    versions.some(({ expiresAt }) => expiresAt === undefined) &&
-    texts.every((text, at) => at === 0 || texts[at - 1]! <= text)
-  )
+/** Exports before 0.7.0 had siblings in this order. */
+export function isSortedAsText(versions: readonly Version[]): boolean {
+  return versions.map(fieldsOf).every((text, at, all) => at === 0 || all[at - 1]! <= text)
 }

@@ -76,7 +76,9 @@ export class ColumnNotes {
       'hold what looks like further rows',
       'if a stray double quote has joined them, write it twice, and put its cell in quotes',
     )
-    const inQuotes = namesOf((at) => (quoted[at] ?? 0) > (bare[at] ?? 0))
+    const inQuotes = namesOf(
+      (at) => (quoted[at] ?? 0) > (bare[at] ?? 0) || (reader.hasEscapes && this.#names[at]![0] === '"'),
+    )
     const asCsv = this.#options.dialect ? 'leave out --dialect' : 'give --dialect plain'
     const unquote = reader.hasEscapes ? asCsv : 'remove them'
     if (inQuotes)

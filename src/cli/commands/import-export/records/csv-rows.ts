@@ -10,7 +10,7 @@ const CAUSES: Readonly<Record<string, string>> = {
   CSV_MAX_RECORD_SIZE: 'the row is larger than any value can be, or a double quote is never closed',
 }
 
-const inQuotes = (cell: string): string => `"${cell.replaceAll('"', '""')}"`
+const inQuotes = (cell: string): string => `"${cell.includes('"') ? cell.replaceAll('"', '""') : cell}"`
 
 class Rows {
   readonly rows: Row[] = []
@@ -95,7 +95,9 @@ export function writtenCells({ cells, raw, written }: Row): readonly string[] {
   let at = 0
   return cells.map((cell) => {
     while (raw[at] === ' ' && cell[0] !== ' ') at++
-    const text = raw[at] === '"' && raw.startsWith(inQuotes(cell), at) ? inQuotes(cell) : cell
+    const enclosed = raw[at] === '"' && raw.slice(at, at + inQuotes(cell).length)
+    // A cell that is quoted wrongly has kept its first quote.
+    const text = enclosed && (cell[0] !== '"' || enclosed === inQuotes(cell)) ? enclosed : cell
     at += text.length + 1
     return text
   })

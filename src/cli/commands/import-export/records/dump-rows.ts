@@ -55,6 +55,8 @@ export function dumpReader(sample: string, delimiter: string, hasQuotes: boolean
   const withCr = lines.filter(({ raw }) => raw.replace(/\\./gs, '').endsWith('\r'))
   // The last line may have no end.
   if (withCr.length > 0 && withCr.length >= lines.length - Number(!sample.endsWith('\n'))) return byCrLf
+  // A header has no line feed within a name.
+  if (width === undefined && lines[0] !== withCr[0]) return byLf
   // The sample may end within a row.
   const whole = rowsOf(byCrLf).slice(0, sample.endsWith('\r\n') ? undefined : -1)
   return withCr.length > 0 && misfitsIn(lines).length > 0 && misfitsIn(whole).length === 0 ? byCrLf : byLf

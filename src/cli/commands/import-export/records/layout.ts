@@ -8,7 +8,7 @@ import { type ExportedColumns, exportedColumns } from '../exported-table.js'
 import { csvReader, isTabRows } from './csv-rows.js'
 import { dumpReader, unknownEscapeIn } from './dump-rows.js'
 import type { RecordOptions } from './options.js'
-import { DUMP_ADVICE, ENCLOSED_ADVICE, namesText, quoted, type Row, type RowReader } from './record.js'
+import { DUMP_ADVICE, ENCLOSED_ADVICE, namesText, type Row, type RowReader } from './record.js'
 
 export interface Layout {
   readonly reader: RowReader
@@ -100,7 +100,7 @@ function refuseMistypedNull(sample: string, { null: text, name }: RecordOptions)
     )
   if (text === undefined || sample.includes(text)) return
   const cells = new Set(sample.trim().split(/[\r\n]+|[\t,;|]/))
-  const meant = text.split(',').find((one) => cells.has(one.replace(/["']/g, '')))
+  const meant = text.split(/,(?!\d)/).find((one) => cells.has(one.replace(/["']/g, '')))
   if (meant !== undefined)
     throw new UsageError(
       `--null takes one text as it stands in ${name}: give --null=${shellWord(meant.replace(/["']/g, ''))}`,
@@ -128,8 +128,9 @@ function hasStrayQuote(sample: string, reader: RowReader, header: Row): boolean 
 
 /** With `ENCLOSED BY`, MySQL leaves only numbers, bits and NULL without quotes. */
 export function hasBareText(rows: readonly Row[]): boolean {
-  return rows.some(({ written }) =>
-    written!.some((cell) => !/^("|\\?[^\p{L} ]$|\\N$|NULL$|[-\d.e+]+$)/u.test(cell)),
+  return rows.some(
+    ({ written, raw }) =>
+      !isBlank(raw) && written!.some((cell) => !/^("|\\?[^\p{L} ]$|\\N$|NULL$|[-\d.e+]+$)/u.test(cell)),
   )
 }
 
