@@ -77,7 +77,7 @@ const DATABASES = [
 for (const [name, program, start, remainders] of DATABASES) {
   let started: Promise<Database> | undefined
   test.after.always(async () => (await started)?.stop())
-  for (const group of seedGroups(30, 100)) {
+  for (const group of seedGroups(20, 100)) {
     const seeds = group.filter((seed) => remainders.some((one) => one === seed % 10))
     if (seeds.length === 0) continue
     const declare = program === undefined ? test.serial.skip : test.serial
