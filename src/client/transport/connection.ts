@@ -115,6 +115,7 @@ export class Connection implements Target {
   readonly #writes = new LatencyTracker()
   /** Set while a probe is unanswered. */
   #probeTimer: Timer | undefined
+  #probedMs = Number.NEGATIVE_INFINITY
 
   /** `address` is an HTTP URL, with an optional path prefix. `timeoutMs` is the client's call timeout. */
   constructor(platform: Platform, address: string, timeoutMs: number, events: ConnectionEvents) {
@@ -248,9 +249,12 @@ export class Connection implements Target {
     this.#platform.afterTurn(() => this.#flush())
   }
 
+  /** Only its own answer ends a probe. Any other frame may have waited in a buffer since before the link was lost. */
   probe(): void {
     if (this.#probeTimer !== undefined) return
-    this.ask({ op: 'ping' }, () => {})
+    const sentMs = this.#platform.monotonicMs()
+    this.#probedMs = sentMs
+    this.ask({ op: 'ping' }, () => sentMs === this.#probedMs && this.#clearSuspicion())
     this.#awaitProbeReply(PROBE_CHECKS)
   }
 
@@ -339,18 +343,21 @@ export class Connection implements Target {
     if (bytes > 0) this.#socket.send(this.#writer.take())
   }
 
+  /** Input gives a probe more time, since its answer may be behind it. What is read after a freeze proves nothing. */
   #heard(): void {
+    const [nowMs, wasSuspected] = [this.#platform.monotonicMs(), this.isSuspected]
+    const wasFrozen = this.isStale(nowMs) && nowMs - this.#probedMs >= KEEP_ALIVE_MS
+    this.lastHeardMs = nowMs
     this.#clearSuspicion()
-    this.lastHeardMs = this.#platform.monotonicMs()
+    if (wasFrozen && this.state === 'open') this.probe()
+    else if (wasSuspected) this.#awaitProbeReply(PROBE_CHECKS)
   }
 
-  /** Call when part of a long frame arrives. On a slow link, the answer to a probe waits behind that frame. */
+  /** Call when part of a long frame arrives. */
   #receiving(): void {
     if (this.state === 'closed') return
-    const wasSuspected = this.isSuspected
     this.#heard()
     this.#onlyRequest()?.arriving?.()
-    if (wasSuspected) this.#events.capacityChanged()
   }
 
   /** The request that a long frame must be the answer to, if there is just one. */

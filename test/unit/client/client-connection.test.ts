@@ -164,11 +164,28 @@ test('parts of a long answer count as signs of life, of the request too if it is
   const frame = frameOf({ id: 0, status: 'value' })
   socket.tell({ op: 'part', bytes: frame.subarray(0, 3), more: true })
   time.advance(1_000)
-  t.like(connection, { isUsable: true, isStalled: false })
+  t.like(connection, { state: 'open', isUsable: false })
   ask()
   socket.receiving()
   socket.tell({ op: 'part', bytes: frame.subarray(3) })
   t.deepEqual([pieces, replies], [1, [{ id: 0, status: 'value' }]])
+})
+
+test('after a freeze, only the answer to a new probe makes a connection usable', (t) => {
+  for (const probe of ['none', 'before the freeze', 'after the freeze'])
+    for (const isAlive of [true, false]) {
+      const { time, socket, connection } = opened()
+      if (probe === 'before the freeze') connection.probe()
+      time.run()
+      time.nowMs += 35_000
+      if (probe === 'after the freeze') connection.probe()
+      socket.tell(probe === 'before the freeze' ? { id: 0, status: 'pong' } : { op: 'ring' })
+      t.false(connection.isUsable, probe)
+      time.run()
+      if (isAlive) socket.answer('ping')
+      time.advance(1_100)
+      t.like(connection, { isUsable: isAlive, state: isAlive ? 'open' : 'closed' }, probe)
+    }
 })
 
 test('an idle connection is pinged 20 seconds after it was last heard', (t) => {
