@@ -5,7 +5,7 @@ import { markedIf, quorum, quorumOf, withinZone } from '../../protocol/coordinat
 import type { WritePlan, Written } from '../../protocol/coordinator/write-plan.js'
 import { ChangeMachine } from '../../protocol/documents/change-machine.js'
 import { hashOf } from '../../protocol/documents/document.js'
-import { DocumentWrite } from '../../protocol/documents/document-write.js'
+import { DocumentWrite, MAYBE_ELSEWHERE } from '../../protocol/documents/document-write.js'
 import { isDocument } from '../../protocol/documents/origins.js'
 import { showsConflict } from '../../protocol/documents/versions.js'
 import { type DurableBy, type Failure, holdersOf, type Placement } from '../../protocol/effects.js'
@@ -54,34 +54,42 @@ export class ChangeWriter extends ChangeQueue {
 
   /**
    * It reads a majority if it can: with `local` or a W of one, that of a zone. With a lower W it goes on without one, so
-   * that a node that is cut off can write.
+   * that a node that is cut off can write. If a zone lacks a document that must exist, it asks a majority of all owners.
    */
-  protected override begin(changes: readonly QueuedChange[], ended: Ended, readsMajority = true): void {
+  protected override begin(
+    changes: readonly QueuedChange[],
+    ended: Ended,
+    reads: 'near' | 'all zones' | 'fewer' = 'near',
+  ): void {
     const { conversations, membership, clock } = this.#deps
     const { replicaSelector, durableBy, disks, onAnswer } = this.#coordination
     const deadlineMs = Math.max(...changes.map(({ write }) => write.deadlineMs))
     const write = { ...changes[0]!.write, deadlineMs, returnObject: true }
     const placement = membership.ring.placementOf(write.rowKey)
     const needed = quorumOf(write.w, placement.owners.length)
-    const zone = write.zone ?? (needed === 1 ? zoneAmongSeveral(membership.self, placement) : undefined)
+    const near = write.zone ?? (needed === 1 ? zoneAmongSeveral(membership.self, placement) : undefined)
+    const zone = reads === 'all zones' ? undefined : near
     const read = withinZone(placement, zone)
     const majority = quorum(read.owners.length)
     const [id, nowMs] = [conversations.nextId(), clock.monotonicMs()]
-    const firstRead = readsMajority
-      ? ({
-          r: majority,
-          readChoice: 'quorum',
-          zone,
-          skipped: replicaSelector.of(id, read, majority, nowMs),
-          lateAfterMs: replicaSelector.lateAfterMs,
-        } as const)
-      : { r: needed }
+    const firstRead =
+      reads !== 'fewer'
+        ? ({
+            r: majority,
+            readChoice: 'quorum',
+            zone,
+            skipped: replicaSelector.of(id, read, majority, nowMs),
+            lateAfterMs: replicaSelector.lateAfterMs,
+          } as const)
+        : { r: needed }
     const document = this.#documentWrite(write.rowKey, placement, changes)
     const canRelay = write.zone === undefined ? undefined : this.#coordination.canRelay
     const plan = { id, self: membership.self, placement, needed, durableBy: durableBy(), disks, canRelay }
     const machine = new ChangeMachine(write, plan, firstRead, document)
     const answer = onAnswer((outcome) => {
       if (outcome.status === 'ok') return ended(writtenFor(outcome, document))
+      const isUnsure = changes.every(({ order }) => document.refusals.get(order) === MAYBE_ELSEWHERE)
+      if (isUnsure && reads === 'near' && zone !== undefined) return this.begin(changes, ended, 'all zones')
       if (document.staysUnknown) {
         const nothing = { status: 'ok', context: NOTHING, object: undefined, fastest: plan.self } as const
         return ended(
@@ -91,8 +99,8 @@ export class ChangeWriter extends ChangeQueue {
       }
       if (machine.hasRead) return ended(({ order }) => document.refusals.get(order) ?? outcome)
       const mayReadLess = write.zone === undefined && (needed < majority || zone !== undefined)
-      if (readsMajority && mayReadLess && outcome.code === 'QUORUM_UNMET')
-        return this.begin(changes, ended, false)
+      if (reads === 'near' && mayReadLess && outcome.code === 'QUORUM_UNMET')
+        return this.begin(changes, ended, 'fewer')
       ended(() => ({ ...outcome, message: NOT_READ, begun: false }))
     })
     conversations.begin(machine, nowMs, answer)

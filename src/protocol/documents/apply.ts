@@ -2,15 +2,9 @@
 import { arrayEdit } from '../../common/array-edit.js'
 import { RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
-import {
-  type Change,
-  fieldName,
-  isObject,
-  type Json,
-  type JsonObject,
-  type Mirror,
-  onlyRemoves,
-} from './change.js'
+import { onlyRemoves } from '../../common/removals.js'
+import { asBackfilled, withoutBackfill } from './backfills.js'
+import { type Change, fieldName, isObject, type Json, type JsonObject, type Mirror } from './change.js'
 import {
   type ChangeDot,
   type Cut,
@@ -204,17 +198,21 @@ class Edit {
   /** Undefined stands for a missing field. */
   #updated(field: Field, read: Json | undefined, made: Json | undefined, path: number): Field {
     const type = typeOf(field)
+    // An object or array that the update makes or removes keeps no defaults that were stored since. Without `seen`, `from` may omit it.
+    const isWhole = made === undefined || (read === undefined && this.#seen !== undefined)
+    const own = isWhole ? withoutBackfill(field, this.#seen) : field
     const [before, after] = [read ?? made, made === undefined ? read : made]
     if (isObject(after) && (type === 'object' || type === 'missing')) {
       const [from, to] = [isObject(read) ? read : {}, isObject(made) ? made : {}]
-      const object = this.update(this.#asObject(field, path, made === undefined), from, to, path)
+      const object = this.update(this.#asObject(own, path, made === undefined), from, to, path)
       return made === undefined && withoutLost(object, this.#lost).fields.isEmpty ? EMPTY_FIELD : object
     }
     if (Array.isArray(before) && Array.isArray(after) && (type === 'array' || type === 'missing')) {
-      const from = Array.isArray(read) ? read : undefined
+      if (!Array.isArray(read)) return this.#updatedArray(own, undefined, after, path)
+      const [from, to] = asBackfilled(read, after, field, this.#seen)
       return made === undefined
-        ? this.#withoutArray(field, before, path)
-        : this.#updatedArray(field, from, after, path)
+        ? this.#withoutArray(field, from, path)
+        : this.#updatedArray(field, from, to, path)
     }
     // Another write has given the field another type. The elements that were read must not come back.
     if (Array.isArray(read) && Array.isArray(made)) {

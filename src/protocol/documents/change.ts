@@ -67,21 +67,6 @@ export function hasReadDocument({ update }: Change): boolean {
   return Boolean(update.seen) || Object.keys(update.from).length > 0 || update.expiresAt !== undefined
 }
 
-/** True if the merge patch has fields, and sets none of them. */
-export function onlyRemoves(patch: JsonObject): boolean {
-  const values = Object.values(patch)
-  return (
-    values.length > 0 && values.every((value) => value === null || (isObject(value) && onlyRemoves(value)))
-  )
-}
-
-/** True if the change removes fields or members, and does nothing else. */
-export function isRemoval({ replaceAll, update, replace, set, increment, remove, add }: Change): boolean {
-  const hasFields = (argument: object = {}) => Object.keys(argument).length > 0
-  if ((replaceAll ?? update) !== undefined || [replace, increment, add].some(hasFields)) return false
-  return hasFields(set) ? onlyRemoves(set!) : hasFields(remove)
-}
-
 /** True if the change names a field or an element to remove, whatever else it does. */
 export function removesAnything({ update, set = {}, remove = {} }: Change): boolean {
   const hasLeaf = (json: Json, matches: (leaf: Json) => boolean): boolean =>

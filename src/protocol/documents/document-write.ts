@@ -6,6 +6,7 @@
 import { type Failure, RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import { md5Hex } from '../../common/md5.js'
+import { isRemoval } from '../../common/removals.js'
 import {
   CODES,
   clockOf,
@@ -18,7 +19,7 @@ import {
 } from '../../kernel/index.js'
 import type { DerivedWrite, Deriver } from '../effects.js'
 import { applyChange } from './apply.js'
-import { type Change, hasReadDocument, isRemoval, parseExpiry, removesAnything, tooLarge } from './change.js'
+import { type Change, hasReadDocument, parseExpiry, removesAnything, tooLarge } from './change.js'
 import { withCreatorsOfRead } from './deletes.js'
 import { type Document, EMPTY_DOCUMENT, hashOf, markOf, NEVER_MS } from './document.js'
 import { type Encoded, encodeDocument } from './format.js'
@@ -210,7 +211,7 @@ export class DocumentWrite implements Deriver {
       const name = operation.length === 0 ? undefined : nameOf(operation)
       if (name !== undefined && knowsName(document, name)) continue
       if (order.mustExist && !stored.exists && applied.length === 0) {
-        this.refusals.set(order, this.unread ?? NO_DOCUMENT)
+        this.refusals.set(order, this.unread ?? (stored.isInformed ? NO_DOCUMENT : MAYBE_ELSEWHERE))
         continue
       }
       if (order.purges && versionsToPurge([...stored.versions, ...stored.tombstones]).length === 0) continue
@@ -417,6 +418,14 @@ const NO_DOCUMENT: Failure = {
   status: 'error',
   code: 'NOT_FOUND',
   message: 'The document does not exist, and this change may not create it; nothing was written.',
+}
+
+export const MAYBE_ELSEWHERE: Failure = {
+  status: 'error',
+  code: 'QUORUM_UNMET',
+  message:
+    'Too few owners of the key answered to tell whether the document exists, and this change may not create it; nothing was written.',
+  begun: false,
 }
 
 const NO_JSON_OBJECT: Failure = {

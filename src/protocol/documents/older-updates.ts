@@ -3,7 +3,8 @@
  * read (lives.ts), so its end is inferred from dots, times and field names. That misses deletes beside a put. Add no cases.
  */
 import { limits } from '../../common/limits.js'
-import { type Change, hasReadDocument, isObject, isRemoval, type JsonObject } from './change.js'
+import { isRemoval } from '../../common/removals.js'
+import { type Change, hasReadDocument, isObject, type JsonObject } from './change.js'
 import { creatorsOf, hasMissedDelete } from './deletes.js'
 import type { Creator } from './document.js'
 import { isEmpty } from './fields.js'

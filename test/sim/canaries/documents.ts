@@ -34,8 +34,8 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     { ...APART, hintBytes: 0, exchangeEveryMs: 5_000 },
     {
       file: 'src/node/documents/change-writer.js',
-      find: 'readsMajority = true',
-      replace: 'readsMajority = false',
+      find: "reads = 'near'",
+      replace: "reads = 'fewer'",
     },
     { file: 'src/node/documents/change-writer.js', find: ': { r: needed };', replace: ': { r: 1 };' },
   ),
