@@ -163,6 +163,11 @@ export function checkFields(fields: Fields): void {
   }
 }
 
+/** The key as it is now. The caller may use its buffer again while the call waits. */
+export function ownKey(key: string | Uint8Array): string | Uint8Array {
+  return typeof key === 'object' && isBytes(key) ? Uint8Array.prototype.slice.call(key) : key
+}
+
 /** The time limit, the signal and these of a call's options, for a call that it makes in turn. */
 export function only<Options extends object>(options: Options, ...names: string[]): Options {
   const given = ['timeoutMs', 'signal', ...names].filter((name) => name in options)

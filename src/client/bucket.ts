@@ -8,6 +8,7 @@ import {
   checkOptions,
   checkWrite,
   only,
+  ownKey,
   refuseForeign,
   WATCH_OPTIONS,
 } from './arguments.js'
@@ -33,7 +34,7 @@ import {
   openIndex,
   type TermAt,
 } from './indexes.js'
-import type { KeyQueue } from './key-queue.js'
+import { KeyQueue } from './key-queue.js'
 import type { Base, DocumentChange, Draft, Get, SetValue, Update, Work } from './key-work.js'
 import {
   type CountOptions,
@@ -46,7 +47,6 @@ import {
 } from './listing.js'
 import type { Merge } from './merges.js'
 import { unmarkElements } from './schemas/elements.js'
-import type { Refusal } from './schemas/schema-write.js'
 import { overlaid } from './schemas/trees.js'
 import type { Writable } from './schemas/types.js'
 import { SKIP, type Skip, type Skipped, type Updater } from './skip.js'
@@ -62,7 +62,13 @@ import {
   type Written,
   writtenIn,
 } from './transport/target.js'
-import { type Edited, type NormalizeOptions, ValueCoder, type ValueOptions } from './value-coder.js'
+import {
+  type Edited,
+  type NormalizeOptions,
+  namedFields,
+  ValueCoder,
+  type ValueOptions,
+} from './value-coder.js'
 import { type Mirror, type MirrorOptions, openMirror } from './watch/mirror.js'
 import type { EndlessWatch, Watch, WatchEvent, WatchOptions } from './watch/watch.js'
 
@@ -169,7 +175,8 @@ export interface OfClient {
   readonly asDocuments?: () => unknown
 }
 
-interface UpdateSettings extends NormalizeOptions {
+interface UpdateSettings {
+  readonly normalize: readonly string[] | undefined
   /** The value cannot be normalized as a document. */
   readonly mustPut?: boolean
   readonly r: Quorum | undefined
@@ -319,7 +326,11 @@ export class PlainBucket<Value, Input = never> {
     const deadline = this.#caller.deadline(options)
     return this.#toRead(
       key,
-      await this.#versions(key, await this.#readInTurn(key, this.withQuorums(options).r, deadline), deadline),
+      await this.#versions(
+        key,
+        await this.#readInTurn(ownKey(key), this.withQuorums(options).r, deadline),
+        deadline,
+      ),
     )
   }
 
@@ -339,7 +350,7 @@ export class PlainBucket<Value, Input = never> {
   async versions(key: Key, options: ReadOptions = {}): Promise<Versions<Value>> {
     const deadline = this.#caller.deadline(options)
     this.checkPlace('versions', options)
-    const reply = await this.#readInTurn(key, this.withQuorums(options).r, deadline, false)
+    const reply = await this.#readInTurn(ownKey(key), this.withQuorums(options).r, deadline, false)
     const all = await this.#versions(key, reply, deadline)
     return reply.tombstones === undefined ? all : { ...all, tombstones: reply.tombstones as number }
   }
@@ -355,7 +366,7 @@ export class PlainBucket<Value, Input = never> {
     const deadline = this.#caller.deadline(options)
     const { w, ttlMs, operation } = this.withQuorums(options)
     const how = { w, operation, ...ttlField(ttlMs) }
-    return await this.#putInTurn('overwrite', key, value, how, deadline)
+    return await this.#putInTurn('overwrite', ownKey(key), value, how, deadline)
   }
 
   /** Replaces what `context` has seen, and nothing else. */
@@ -369,7 +380,7 @@ export class PlainBucket<Value, Input = never> {
     this.checkPlace('put', options)
     const how = { context: context ?? undefined, w, operation, ...ttlField(ttlMs) }
     const deadline = this.#caller.deadline(rest)
-    return await this.#putInTurn('put', key, value, how, deadline)
+    return await this.#putInTurn('put', ownKey(key), value, how, deadline)
   }
 
   /**
@@ -401,21 +412,25 @@ export class PlainBucket<Value, Input = never> {
     checkOption('rerun', reruns, this.holdsDocuments || !reruns, 'left out: it is for db.documents')
     this.checkPlace('update', options)
     const deadline = this.#caller.deadline(options)
-    const { r, w, ttlMs, normalize } = this.withQuorums(options)
-    const how = { r, w, ttl: ttlField(ttlMs), reruns, normalize }
-    return await this.#admitted(key, deadline, () => this.#update(key, change, how, deadline))
+    const { r, w, ttlMs } = this.withQuorums(options)
+    const how = { r, w, ttl: ttlField(ttlMs), reruns, normalize: namedFields(options) }
+    return await this.#admitted(key, deadline, () =>
+      this.#update(ownKey(key), change, how, deadline, this.#queueOf(key)),
+    )
   }
 
   /**
    * What `normalize` stores in a document depends on the read, so it is written as with `rerun`. Without that option the
    * function must still run once. If it has edited nothing, later runs do without it. Otherwise its edits are merged first.
-   * A plain value that the function has not edited is normalized as a document too.
+   * A plain value that the function has not edited is normalized as a document too. These second steps run within the
+   * turn of the first, so they have a queue of their own.
    */
   async #update(
     key: Key,
     given: Updater<Value, unknown>,
     how: UpdateSettings,
     deadline: Deadline,
+    queue = new KeyQueue(this.#caller.platform, () => {}),
   ): Promise<Updated<Value> | (Skipped<Value> & Marked)> {
     const { r, w, ttl, reruns, normalize } = how
     const tidiesDocument = !!normalize && this.holdsDocuments && this.#coder.schema !== undefined
@@ -449,7 +464,7 @@ export class PlainBucket<Value, Input = never> {
         const isPut = !this.holdsDocuments
         isLeftToDocuments =
           onlyNormalizes && isPut && !!encoded.isTidied && !how.mustPut && this.#coder.codec === CODECS.json
-        if (isLeftToDocuments || (onlyNormalizes && !encoded.isTidied && (isPut || given === unchanged))) {
+        if (onlyNormalizes && !encoded.isTidied && (isPut || given === unchanged)) {
           unwritten = { value: encoded.value, context: read.context! }
           return undefined
         }
@@ -459,34 +474,37 @@ export class PlainBucket<Value, Input = never> {
           expiry: ttl ?? before?.expiry ?? sameExpiry(read),
           namesExpiry: ttl !== undefined || before?.namesExpiry === true,
           defaults: overlaid(encoded.defaults, before?.defaults),
+          endsTurn: isLeftToDocuments,
         }
       },
       holdsDocuments: this.holdsDocuments,
-      write: (draft, builtOn, shared) => {
+      write: async (draft, builtOn, shared) => {
         const isExact = reruns || (tidiesDocument && encoded.isTidied === true)
-        return this.writeUpdate(key, draft, { reruns: isExact, ...builtOn }, w, shared)
+        const written = isLeftToDocuments
+          ? { context: builtOn.context! }
+          : await this.writeUpdate(key, draft, { reruns: isExact, ...builtOn }, w, shared)
+        const isUnfinished = isLeftToDocuments || (onlyUnedited && encoded.isEdited)
+        const tidied = isUnfinished && (await this.#normalize(key, how, deadline))
+        return tidied ? markedAs(written, tidied) : written
       },
     }
-    const written = await this.#queueOf(key).add(update, deadline)
-    const result = markedAs(base, unwritten ?? { value: encoded.value, ...written })
-    if (result.skipped || !(isLeftToDocuments || (onlyUnedited && encoded.isEdited))) return result
+    const written = await queue.add(update, deadline)
+    return markedAs(base, unwritten ?? { value: encoded.value, ...written })
+  }
+
+  /** The second step of `#update`. Undefined if the key was deleted since the first. */
+  async #normalize(key: Key, how: UpdateSettings, deadline: Deadline): Promise<Updated<Value> | undefined> {
     const documents = (this.#asDocuments?.() ?? this) as PlainBucket<Value>
-    try {
-      const tidied = await documents.#update(
-        key,
-        unchanged,
-        { ...how, ttl: undefined, reruns: true },
-        deadline,
-      )
-      return tidied.skipped ? result : markedAs(result, tidied)
-    } catch (error) {
-      const { code, isIndeterminate } = Object(error) as RotundaError
-      // The key was deleted after the function's part.
-      if (code === 'DOCUMENT_CHANGED') return result
-      if (!isLeftToDocuments) throw asIndeterminate(error)
-      if (isIndeterminate || !NO_DOCUMENT.includes(code)) throw error
-      return await this.#update(key, unchanged, { ...how, mustPut: true }, deadline)
-    }
+    const result = await documents
+      .#update(key, unchanged, { ...how, ttl: undefined, reruns: true }, deadline)
+      .catch((error) => {
+        if (error?.code === 'DOCUMENT_CHANGED') return undefined
+        // The function's edits are written.
+        if (this.holdsDocuments) throw asIndeterminate(error)
+        if (error?.isIndeterminate || !NO_DOCUMENT.includes(error?.code)) throw error
+        return this.#update(key, unchanged, { ...how, mustPut: true }, deadline)
+      })
+    return result?.skipped ? undefined : result
   }
 
   /**
@@ -495,7 +513,7 @@ export class PlainBucket<Value, Input = never> {
    */
   async touch(key: Key, options: TouchOptions): Promise<boolean> {
     const { ttlMs, w, ...rest } = this.withQuorums(options ?? {})
-    const fields = { op: 'touch', bucket: this.#name, key, ttl: ttlOf(ttlMs), w }
+    const fields = { op: 'touch', bucket: this.#name, key: ownKey(key), ttl: ttlOf(ttlMs), w }
     checkWrite('touch', options)
     this.checkPlace('touch', options)
     const deadline = this.#caller.deadline(rest)
@@ -512,7 +530,15 @@ export class PlainBucket<Value, Input = never> {
     this.checkPlace('delete', options)
     const deadline = this.#caller.deadline(options)
     const { context, w, operation = this.#caller.operation() } = this.withQuorums(options)
-    const fields = { op: 'delete', bucket: this.#name, key, context, operation, w, ordered: this.ordered }
+    const fields = {
+      op: 'delete',
+      bucket: this.#name,
+      key: ownKey(key),
+      context,
+      operation,
+      w,
+      ordered: this.ordered,
+    }
     checkFields(fields)
     // With a context it replaces nothing else, so it cannot stand for a `set` or another delete.
     const shared = context === undefined ? `${w}` : `${w} ${context}`
@@ -657,9 +683,8 @@ export class PlainBucket<Value, Input = never> {
     this.#caller.warnings.checkPlace(`${this.holdsDocuments ? 'documents' : 'bucket'}.${method}`, options)
   }
 
-  /** The error for a value that is not written. */
-  protected refused(key: Key, refusal: Refusal): Error {
-    return this.#coder.refused(key, refusal)
+  protected get coder(): ValueCoder<Value> {
+    return this.#coder
   }
 
   /** The options of a call with the bucket's `r` and `w`. Refuses other stores' ways to ask for consistency. */

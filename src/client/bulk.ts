@@ -1,5 +1,5 @@
 /** Calls for many keys, and the listing of buckets. Except in `getMany`, the timeout applies to each key or step. */
-import { badArgument, checkOption, checkOptions, OPTIONS } from './arguments.js'
+import { badArgument, checkOption, checkOptions, OPTIONS, ownKey } from './arguments.js'
 import type { Bucket, WriteOptions } from './bucket.js'
 import type { Caller, CallOptions } from './client.js'
 import type { Deadline } from './deadline.js'
@@ -44,7 +44,7 @@ const QUICK_SHARE = 0.1
 /** The values that a batch may read, judging by the batch before it. */
 const BATCH_BYTES = 16 * 1024 * 1024
 
-/** The results of each batch. After a failure no further batch begins, and no call is under way when it rejects. */
+/** The results of each batch. An item begins when it is yielded. After a failure no further batch begins, and no call is under way when it rejects. */
 export async function* inBatches<Item, Result>(
   caller: Caller,
   options: CallOptions,
@@ -52,21 +52,32 @@ export async function* inBatches<Item, Result>(
   work: (item: Item) => Promise<Result>,
   bytesRead = () => 0,
 ): AsyncGenerator<Result[]> {
-  const batch: Item[] = []
+  const batch: Promise<Result>[] = []
+  let bytesBefore = 0
   const maxSize = Math.min(AT_ONCE, Math.floor(caller.maxPending))
   let size = Math.min(FIRST_BATCH, maxSize)
   const run = async (): Promise<Result[]> => {
     const deadline = caller.deadline(options)
-    const bytesBefore = bytesRead()
-    const calls = batch.splice(0).map(work)
+    const calls = batch.splice(0)
     await Promise.allSettled(calls)
     const wasQuick = deadline.leftMs > deadline.timeoutMs * (1 - QUICK_SHARE)
     size = wasQuick ? Math.min(2 * size, maxSize) : Math.ceil(size / 2)
     size = Math.min(size, Math.ceil((BATCH_BYTES * calls.length) / (bytesRead() - bytesBefore)))
     return Promise.all(calls)
   }
-  for await (const item of items) if (batch.push(item) === size) yield run()
-  yield run()
+  const begin = (item: Item): boolean => {
+    if (batch.length === 0) bytesBefore = bytesRead()
+    const call = work(item)
+    // It may fail before its batch is awaited.
+    call.catch(() => {})
+    return batch.push(call) === size
+  }
+  try {
+    for await (const item of items) if (begin(item)) yield run()
+    yield run()
+  } finally {
+    await Promise.allSettled(batch)
+  }
 }
 
 export async function forMany<Item>(
@@ -122,17 +133,17 @@ export async function readMany<Read>(
   const deadline = caller.deadline(options)
   const { onError } = options
   checkOption('onError', onError, typeof onError === 'function', 'a function')
-  const all = [...keys]
+  const all = Array.from(keys, ownKey)
   const reads = new Array<Read>(all.length)
   let next = 0
   const readOn = async (): Promise<void> => {
     while (next < all.length) {
       const index = next++
       try {
-        reads[index] = await read(all[index], deadline)
+        reads[index] = await read(all[index]!, deadline)
       } catch (error) {
         if (!onError || !isOfEntry(error, options)) throw error
-        await deadline.awaits(onError(all[index], error as Error))
+        await deadline.awaits(onError(all[index]!, error as Error))
         reads[index] = { ...absent, error }
       }
     }

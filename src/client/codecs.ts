@@ -46,7 +46,8 @@ const text: Codec = {
 const bytes: Codec = {
   contentType: 'application/octet-stream',
   encode(value) {
-    if (isBytes(value)) return value
+    // A copy: the caller may use its buffer again before the request is sent.
+    if (isBytes(value)) return new Uint8Array(value)
     throw new TypeError('the value is not a Uint8Array')
   },
   decode: (value) => value,

@@ -42,11 +42,16 @@ export class Deadline {
   }
 
   /** The same deadline with another signal, for requests of an admitted call. */
-  withSignal(signal: AbortSignal): Deadline {
-    const deadline = new Deadline(this.#platform, this.timeoutMs, signal, this.endMs)
+  withSignal(signal: AbortSignal | undefined, endMs = this.endMs): Deadline {
+    const deadline = new Deadline(this.#platform, this.timeoutMs, signal, endMs)
     deadline.heldBytes = 1
     deadline.#context = this.#context
     return deadline
+  }
+
+  /** For a request of an admitted call that may take this share of the time left. */
+  share(share: number): Deadline {
+    return this.withSignal(this.signal, this.endMs - this.leftMs * (1 - share))
   }
 
   /** Awaits application code before a write. Throws TIMEOUT, with nothing written, if it ends after the deadline. */

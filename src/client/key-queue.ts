@@ -503,7 +503,7 @@ export class KeyQueue {
       else this.#resolve([job], undefined)
     }
     // After a write, what was read is outdated: the batch must end.
-    return writing ? Number.POSITIVE_INFINITY : (draft?.value.length ?? 0)
+    return writing || draft?.endsTurn ? Number.POSITIVE_INFINITY : (draft?.value.length ?? 0)
   }
 
   /** Writes the last draft, which holds the changes of all. Resolves with whether it did. `isBuiltOn`: a further update needs it. */
@@ -554,15 +554,25 @@ export class KeyQueue {
     const jobs = batch.slice(0, count)
     for (const job of jobs) this.#begin(job)
     try {
-      const reply = await work.send(text, this.#sharedDeadline(jobs), count > 1)
+      const reply = await work.send(
+        text,
+        this.#sharedDeadline(jobs),
+        jobs.map((job) => job.work),
+      )
       for (const job of jobs) job.work.reply = reply
       this.#resolve(jobs, undefined)
     } catch (error) {
-      const isRefused =
-        error instanceof RotundaError && REFUSALS.includes(error.code) && !error.isIndeterminate
-      if (!isRefused || jobs.length === 1) return this.#rejectAll(jobs, error)
+      const code = error instanceof RotundaError && !error.isIndeterminate && error.code
+      // The document stays missing up to the first change that may create it.
+      for (const job of code === 'NOT_FOUND' ? [...jobs] : []) {
+        const refusal = await job.work.ifMissing?.(job.deadline).catch((late) => late)
+        if (refusal === undefined) break
+        this.#reject(jobs.shift()!, refusal)
+      }
+      const isRefused = REFUSALS.includes(code) || (code === 'NOT_FOUND' && work.ifMissing)
+      if (!isRefused || count === 1) return this.#rejectAll(jobs, error)
       for (const job of jobs) {
-        job.maxShared = Math.ceil(jobs.length / 2)
+        job.maxShared = Math.ceil(count / 2)
         if (this.#jobs.has(job)) this.#wait(job)
       }
     }

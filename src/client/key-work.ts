@@ -66,6 +66,8 @@ export interface Draft {
   readonly namesExpiry: boolean
   /** Of a document: the schema's defaults in `value` that were not stored before, and what `normalize` stores. They must not undo a concurrent write. */
   readonly defaults?: unknown
+  /** Its write may store another value, so no update builds on it. */
+  readonly endsTurn?: boolean
 }
 
 /** What the first draft of a write was built on: the versions that were read, or the draft that was written since. */
@@ -99,8 +101,12 @@ export interface DocumentChange extends Shared {
   readonly kind: 'change'
   /** Its JSON. */
   readonly text: string
-  /** Sends this change, or a combination of it with later ones. */
-  send(text: string, deadline: Deadline, isCombined: boolean): Promise<Reply>
+  /** One request is checked by one schema. */
+  readonly schema: unknown
+  /** Its error if the document is missing, and the schema refuses the one that it would create. */
+  readonly ifMissing: ((deadline: Deadline) => Promise<Error | undefined>) | undefined
+  /** Sends this change, or its combination with the later `parts`. */
+  send(text: string, deadline: Deadline, parts: readonly DocumentChange[]): Promise<Reply>
   /** Set by the queue before the call resolves. */
   reply?: Reply
 }
@@ -119,6 +125,7 @@ export function mayShareTurn(first: Work, next: Work, isBacklog: boolean): boole
     case 'overwrite':
     case 'update':
     case 'change':
+      if (first.kind === 'change' && first.schema !== (next as DocumentChange).schema) return false
       return next.kind === first.kind && next.options === first.options && first.options !== undefined
     case 'alone':
       return false

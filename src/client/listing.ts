@@ -8,6 +8,7 @@ import { inBatches, isOfEntry } from './bulk.js'
 import type { Caller, CallOptions } from './client.js'
 import { type Deadline, onAbort } from './deadline.js'
 import { CodecError, RotundaError } from './errors.js'
+import { isFields } from './schemas/trees.js'
 import { traced } from './tracing.js'
 import { type Fields, type RawVersion, type Reply, valueBytesIn } from './transport/target.js'
 import type { ValueCoder } from './value-coder.js'
@@ -136,6 +137,11 @@ function check(call: string, options: Options, known: Set<string>): void {
   checkOption('reverse', reverse, typeof reverse === 'boolean', 'true or false')
 }
 
+/** The options as they are now, since a listing reads them for each request. */
+function ownOptions(options: Options): Options {
+  return isFields(options) ? { ...options } : options
+}
+
 /** An iteration gives each request its own timeout, and a `page` has one for all. */
 export class Listing<Value> {
   readonly #caller: Caller
@@ -148,7 +154,7 @@ export class Listing<Value> {
 
   keys(options: Options): AsyncGenerator<string, void, undefined> {
     check('keys', options, LIST_OPTIONS)
-    return this.#keys(options)
+    return this.#keys(ownOptions(options))
   }
 
   async *#keys(options: Options): AsyncGenerator<string, void, undefined> {
@@ -159,7 +165,11 @@ export class Listing<Value> {
         else await leaveOut(walk, part, key, notText(key))
   }
 
-  async *entries(options: Options): AsyncGenerator<[key: string, value: Value], void, undefined> {
+  entries(options: Options): AsyncGenerator<[key: string, value: Value], void, undefined> {
+    return this.#entries(ownOptions(options))
+  }
+
+  async *#entries(options: Options): AsyncGenerator<[key: string, value: Value], void, undefined> {
     check('entries', options, PAGE_OPTIONS)
     const walk = { options, unreadable: 0 }
     for await (const part of this.#parts(walk, true))
@@ -169,12 +179,14 @@ export class Listing<Value> {
   async count(options: Options): Promise<number> {
     check('count', options, COUNT_OPTIONS)
     let count = 0
-    for await (const { keys } of this.#parts({ options, unreadable: 0 }, false)) count += keys.length
+    for await (const { keys } of this.#parts({ options: ownOptions(options), unreadable: 0 }, false))
+      count += keys.length
     return count
   }
 
-  async page(options: Options): Promise<Page<Value>> {
-    check('page', options, PAGE_OPTIONS)
+  async page(given: Options): Promise<Page<Value>> {
+    check('page', given, PAGE_OPTIONS)
+    const options = ownOptions(given)
     const limit = options.limit ?? DEFAULT_PAGE_KEYS
     const deadline = this.#caller.deadline(options)
     const entries: Page<Value>['entries'] = []

@@ -22,9 +22,21 @@ export interface ValueOptions<Value, Input = unknown> {
 export interface NormalizeOptions {
   /**
    * Also stores the schema's defaults and computed fields that the function has left alone, so that indexes find them. It
-   * replaces no stored value with a fallback, and undoes no concurrent write.
+   * keeps a stored value that reads show as another, unless a list names its field: `['total', 'address.phone']`.
    */
-  readonly normalize?: boolean | undefined
+  readonly normalize?: boolean | readonly string[] | undefined
+}
+
+/** The fields that `normalize` may overwrite. Undefined without that option. */
+export function namedFields({ normalize }: NormalizeOptions): readonly string[] | undefined {
+  if (!Array.isArray(normalize)) return normalize ? [] : undefined
+  checkOption(
+    'normalize',
+    normalize,
+    normalize.every((field) => typeof field === 'string'),
+    'true or a list of field names',
+  )
+  return [...normalize]
 }
 
 export interface Edited<Value> extends Encoded<Value> {
@@ -36,7 +48,8 @@ export interface Edited<Value> extends Encoded<Value> {
   readonly isTidied?: boolean
 }
 
-interface EditOptions extends NormalizeOptions {
+interface EditOptions {
+  readonly normalize?: readonly string[] | undefined
   /** Does not normalize a value that `isEdited`. */
   readonly onlyUnedited?: boolean
 }
@@ -92,12 +105,12 @@ export class ValueCoder<Value> {
     const views: View[] = schema
       ? read.map(([raw, shown]) => ({ stored: this.decoded(key, raw), shown: snapshotOf(shown) }))
       : []
-    const marked = read.filter(([, shown], at) => schema && markElements({ ...views[at]!, shown }))
+    for (const [at, { stored }] of views.entries()) markElements({ stored, shown: read[at]![1] })
     return async (
       returned: unknown,
       { normalize, onlyUnedited }: EditOptions = {},
     ): Promise<Edited<Value>> => {
-      for (const [, shown] of marked) unmarkElements([returned, shown])
+      if (views.length > 0) unmarkElements([returned, read.map(([, shown]) => shown)])
       if (returned === undefined && codec === CODECS.json)
         throw this.refused(key, {
           reason: 'the function returned undefined; return a value, or SKIP to write nothing',
@@ -115,7 +128,8 @@ export class ValueCoder<Value> {
       const own = await this.#found(key, new SchemaWrite(schema, codec).edited(views, returned), deadline)
       const edited = codec.decode(new Uint8Array(own.bytes))
       const isEdited = !!normalize && (views.length !== 1 || !isSame(edited, views[0]!.stored))
-      const all = normalize && !(isEdited && onlyUnedited) ? await this.#normalized(key, own, deadline) : own
+      const all =
+        normalize && !(isEdited && onlyUnedited) ? await this.#normalized(key, own, normalize, deadline) : own
       const written = all === own ? edited : codec.decode(new Uint8Array(all.bytes))
       this.#noteRead(key, all.bytes, written, all.value)
       const defaults = isDocument
@@ -128,11 +142,16 @@ export class ValueCoder<Value> {
     }
   }
 
-  async #normalized(key: Key, edited: Encoded, deadline: Deadline): Promise<Encoded> {
-    const search = new SchemaWrite(this.schema!, this.codec).normalized(edited).then((normalized) => {
+  async #normalized(
+    key: Key,
+    edited: Encoded,
+    named: readonly string[],
+    deadline: Deadline,
+  ): Promise<Encoded> {
+    const search = new SchemaWrite(this.schema!, this.codec).normalized(edited, named).then((normalized) => {
       for (const path of normalized.kept)
         this.#caller.warnings.warn(
-          `normalize keeps stored values of ${path.slice(1) || 'keys'} in ${this.#bucket} that the schema reads as something else. Indexes find the stored ones`,
+          `normalize keeps stored values of ${path.slice(1) || 'keys'} in ${this.#bucket} that the schema reads as something else. Indexes find the stored ones. To overwrite them, pass normalize: ['${path.slice(1)}']`,
         )
       return normalized
     })

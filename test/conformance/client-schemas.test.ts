@@ -1,9 +1,14 @@
 /** Writes through Zod, Valibot and ArkType, for each kind of key, on one real node. */
+
+import { mock } from 'node:test'
 import { type } from 'arktype'
 import test from 'ava'
 import * as v from 'valibot'
 import { z } from 'zod'
+import { Client } from '../../src/client/client.js'
 import { type Bucket, newest, perField, type Schema, SKIP } from '../../src/client/node.js'
+import { nodePlatform } from '../../src/client/node-platform.js'
+import { LocalTargets } from '../../src/embedded/local-targets.js'
 import { rejection } from './client-world.js'
 import { db, HOUR_MS, hoursLeft, newBucket, overHttp } from './expiry-world.js'
 
@@ -78,12 +83,12 @@ const NORMALIZED: [z.ZodType, unknown, unknown?][] = [
   [z.coerce.string(), 7, '7'],
   [z.union([z.boolean(), z.stringbool()]), 'yes', true],
   [z.object({ n: z.number() }).transform(withTotal), { n: 2, total: 1 }, { n: 2, total: 4 }],
-  [z.looseObject({ n: z.number() }).transform(withTotal), { n: 2, total: null }, { n: 2, total: 4 }],
+  [z.looseObject({ n: z.number() }).transform(withTotal), { n: 2, total: null }],
   [
     z.array(z.strictObject({ n: z.number(), total: z.number().optional() }).transform(withTotal)),
     [{ n: 2, total: 1 }, { n: 3 }],
     [
-      { n: 2, total: 4 },
+      { n: 2, total: 1 },
       { n: 3, total: 6 },
     ],
   ],
@@ -245,7 +250,7 @@ for (const kind of KINDS) {
     })
   })
 
-  test(`${kind}: normalize replaces other spellings and stale computed fields, and no value with a fallback`, async (t) => {
+  test(`${kind}: normalize replaces other spellings and fields that the schema never reads, and no others`, async (t) => {
     for (const [field, first, wanted = first] of NORMALIZED) {
       const { typed, stored } = await opened(kind, z.object({ x: field, added: z.number().default(1) }), {
         x: first,
@@ -385,6 +390,146 @@ test('a change creates no document that the schema refuses', async (t) => {
   await articles.change('in parts', { set: { title: 'b' } })
   t.deepEqual((await articles.get('in parts')).value, { title: 'b', views: 1 })
 })
+
+test('parallel changes share requests, and each is refused as it would be alone', async (t) => {
+  let requests = 0
+  const counting = new Client(
+    nodePlatform,
+    new LocalTargets((fields, answer) => {
+      requests++
+      db.call(fields, true, db.deadline({})).then(answer, ({ code, message }) =>
+        answer({ status: 'error', code, message, written: 'no' }),
+      )
+    }),
+    { timeoutMs: 60_000 },
+  )
+  const articles = counting.documents(await newBucket(), {
+    schema: z.object({ title: z.string(), views: z.number().optional() }),
+  })
+  const views = (length: number) =>
+    Array.from({ length }, () => articles.change('k', { increment: { views: 1 } }))
+  const codesOf = (calls: Promise<unknown>[]) =>
+    Promise.all(
+      calls.map((call) =>
+        call.then(
+          () => 'ok',
+          ({ code }) => code,
+        ),
+      ),
+    )
+  t.deepEqual([new Set(await codesOf(views(300))), requests], [new Set(['CODEC']), 2])
+  const mixed = [
+    ...views(2),
+    articles.change('k', { set: { views: null } }),
+    ...views(1),
+    articles.change('k', { set: { title: 'a' } }),
+    ...views(2),
+  ]
+  t.deepEqual(await codesOf(mixed), ['CODEC', 'CODEC', 'ok', 'CODEC', 'ok', 'ok', 'ok'])
+  requests = 0
+  t.deepEqual([new Set(await codesOf(views(300))), requests], [new Set(['ok']), 2])
+  t.deepEqual((await articles.get('k')).value, { title: 'a', views: 302 })
+})
+
+test('parallel adds and removes of one element in its two forms keep their order', async (t) => {
+  const schema = z.object({ pieces: z.array(z.object({ id: z.number(), gift: z.boolean().default(false) })) })
+  const carts = db.documents(await newBucket(), { schema })
+  const changes = ['add', 'remove'].flatMap((name) =>
+    [{ id: 1 }, { id: 1, gift: false }].map((piece) => ({ [name]: { pieces: [piece] } })),
+  )
+  for (const first of changes)
+    for (const second of changes)
+      for (const last of changes) {
+        await carts.set('k', { pieces: [] })
+        await Promise.all([first, second, last].map((change) => carts.change('k', change)))
+        t.is(
+          (await carts.get('k')).value!.pieces.length,
+          Number('add' in last),
+          JSON.stringify([first, second, last]),
+        )
+      }
+})
+
+test('remove is refused if no stored element is certainly the one that was read', async (t) => {
+  const cases: [z.ZodType<unknown[]>, unknown][] = [
+    [z.array(z.string()).default(['new']), undefined],
+    [z.array(z.object({ id: z.string().default(() => crypto.randomUUID()) })), [{}]],
+    [z.array(z.string().toLowerCase()).transform((all) => all.toSorted()), ['B', 'A']],
+  ]
+  for (const [list, first] of cases) {
+    const { name, stored } = await opened('documents', z.any(), { list: first })
+    const lists = db.documents(name, { schema: z.object({ list }) })
+    const remove = { list: (await lists.get('k')).value!.list.slice(0, 1) }
+    t.regex((await rejection(lists.change('k', { remove }))).message, /unclear which stored element of list/)
+    t.deepEqual(await stored(), first ? { list: first } : {})
+  }
+})
+
+test('an update without the schema removes its element after a backfill of random ids and another removal', async (t) => {
+  const schema = z.object({
+    team: z.array(z.object({ name: z.string(), id: z.string().default(() => crypto.randomUUID()) })),
+  })
+  const team = ['ann', 'bob', 'cy'].map((name) => ({ name }))
+  const { name, raw, typed } = await opened('documents', schema, { team })
+  await raw.update('k', async () => {
+    await overHttp.documents(name).change('k', { remove: { team: [team[0]] } })
+    await overHttp.documents(name, { schema }).update('k', (old) => old!, { normalize: true })
+    return { team: [team[0], team[2]] }
+  })
+  t.deepEqual(
+    (await typed.get('k')).value!.team.map((one) => one.name),
+    ['cy'],
+  )
+})
+
+test('an update that empties a default undoes its backfill, and a required null does not', async (t) => {
+  const look = z.object({ to: z.string().nullable(), hue: z.number().default(1) })
+  const schema = z.object({ look, votes: z.record(z.string(), z.number()).default({ a: 1 }) })
+  const { name, typed, stored } = await opened('documents', schema, { look: { to: 'ann' } })
+  const rival = overHttp.documents(name, { schema })
+  await typed.update('k', (old) =>
+    rival.update('k', (same) => same!, { normalize: true }).then(() => ({ ...old, votes: {} })),
+  )
+  await rival.change('k', { set: { look: { to: null } } })
+  t.deepEqual(await stored(), { look: { to: null, hue: 1 }, votes: {} })
+})
+
+test('an update of an array keeps the elements that the schema filters out, and values behind fallbacks', async (t) => {
+  const tags = z.array(z.string()).transform((all) => all.filter((one) => one !== 'old'))
+  const schema = z.object({ tags, users: z.array(z.object({ plan: PLAN })), rows: z.array(z.array(PLAN)) })
+  const { typed, stored } = await opened('documents', schema, {
+    tags: ['a', 'old'],
+    users: [{ plan: 'free' }, { plan: 'team' }],
+    rows: [['pro', 'team']],
+  })
+  await typed.update('k', (old) => ({
+    tags: [...old!.tags, 'b'],
+    users: [{ ...old!.users[1] }],
+    rows: [old!.rows[0]!.slice(1)],
+  }))
+  t.deepEqual(await stored(), { tags: ['a', 'old', 'b'], users: [{ plan: 'team' }], rows: [['team']] })
+})
+
+test.serial(
+  'normalize warns once of a field that it keeps, and its advice overwrites only that field',
+  async (t) => {
+    const warn = mock.method(console, 'warn', () => {})
+    t.teardown(() => warn.mock.restore())
+    const first = { plan: 'team', owner: { plan: 'team', fax: 1, phone: 2 } }
+    const { typed, stored } = await opened(
+      'documents',
+      z.object({ plan: PLAN, owner: z.object({ plan: PLAN }) }),
+      first,
+    )
+    for (const normalize of [true, true, ['owner.plan', 'owner.fax']])
+      await typed.update('k', (old) => old!, { normalize })
+    t.deepEqual(warn.mock.calls.map((call) => call.arguments[0].split('pass ')[1]).sort(), [
+      "normalize: ['owner.plan']",
+      "normalize: ['plan']",
+    ])
+    t.deepEqual(await stored(), { plan: 'team', owner: { plan: 'free', phone: 2 } })
+  },
+)
 
 test('a default does not overwrite a concurrent change of a document', async (t) => {
   const look = z.object({ size: z.number().default(1), hue: z.number().default(1) }).prefault({})

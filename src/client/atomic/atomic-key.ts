@@ -2,7 +2,7 @@
 
 import { backoffMs } from '../../common/backoff.js'
 import { lacksParameter } from '../../common/older-answers.js'
-import { checkFields } from '../arguments.js'
+import { checkFields, ownKey } from '../arguments.js'
 import { boundOnce } from '../async-context.js'
 import { queueIdOf } from '../bucket.js'
 import type { Caller } from '../client.js'
@@ -43,7 +43,7 @@ export class AtomicKey {
   /** Throws BAD_KEY. */
   constructor(caller: Caller, bucket: string | Uint8Array, key: string | Uint8Array) {
     this.caller = caller
-    this.fields = { bucket, key }
+    this.fields = { bucket, key: ownKey(key) }
     checkFields(this.fields)
   }
 

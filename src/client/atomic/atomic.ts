@@ -45,7 +45,7 @@ import type { Writable } from '../schemas/types.js'
 import { SKIP, type Skip, type Skipped, type Updater } from '../skip.js'
 import { traceMethods } from '../tracing.js'
 import type { Fields } from '../transport/target.js'
-import { type NormalizeOptions, ValueCoder, type ValueOptions } from '../value-coder.js'
+import { type NormalizeOptions, namedFields, ValueCoder, type ValueOptions } from '../value-coder.js'
 import type { Watch, WatchError, WatchMark, WatchOptions } from '../watch/watch.js'
 import { AtomicKey, type AtomicReply, isWritten } from './atomic-key.js'
 import { acquireLock, type Lock, type LockHolder, type LockOptions } from './lock.js'
@@ -267,13 +267,16 @@ export class AtomicKeys<Value, Input = never> {
     checkWrite('atomic set', options)
     this.#checkPlace('set', options)
     return await this.#call(key, options, async (it, deadline) => {
-      const content = await this.#content(key, value, ttlField(options.ttlMs), deadline)
-      const reply = await this.#overwrite(
+      // The call takes its turn now, while a schema may still be checking the value.
+      const content = this.#content(key, value, ttlField(options.ttlMs), deadline)
+      const written = this.#overwrite(
         it,
         deadline,
-        ({ version }) => writeOnce(it, version, content, deadline),
-        () => it.unconditional('atomic.replace', content, deadline),
+        async ({ version }) => writeOnce(it, version, await content, deadline),
+        async () => it.unconditional('atomic.replace', await content, deadline),
+        () => content.then(() => readVersion(it, deadline)),
       )
+      const [, reply] = await Promise.all([content, written])
       return { written: true, ...versionIn(reply) }
     })
   }
@@ -302,6 +305,7 @@ export class AtomicKeys<Value, Input = never> {
     this.#checkPlace('update', options)
     return await this.#call(key, options, async (it, deadline) => {
       const ttl = ttlField(options.ttlMs)
+      const normalize = namedFields(options)
       let value!: Value
       let skipped: Skipped<Value> | undefined
       const attempt = async (state: AtomicReply): Promise<AtomicReply | undefined> => {
@@ -314,7 +318,7 @@ export class AtomicKeys<Value, Input = never> {
           skipped = { skipped: true, value: read.value }
           return undefined
         }
-        const encoded = await encode(returned, { normalize: options.normalize })
+        const encoded = await encode(returned, { normalize })
         value = encoded.value
         const expiry = ttl ?? { expiresAt: state.expiresAt ?? undefined }
         const { contentType } = this.#coder.codec
@@ -375,11 +379,11 @@ export class AtomicKeys<Value, Input = never> {
     checkWrite('lock', options, [], LOCK_OPTIONS)
     this.#checkPlace('lock', options)
     const isEndless = options.timeoutMs === Number.POSITIVE_INFINITY
-    const given = isEndless ? { ...options, timeoutMs: LONGEST_WAIT_MS } : options
+    const given = { ...options, ...(isEndless && { timeoutMs: LONGEST_WAIT_MS }) }
     for (;;) {
       const lock = await this.#call(key, given, (it, deadline) =>
         it
-          .inTurn('lock ', deadline, () => acquireLock(it, options, true, deadline))
+          .inTurn('lock ', deadline, () => acquireLock(it, given, true, deadline))
           .catch((error) =>
             isEndless && error?.isRetryable && !deadline.signal?.aborted ? undefined : Promise.reject(error),
           ),

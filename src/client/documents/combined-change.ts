@@ -13,6 +13,7 @@
  * A combination that the node refuses does no harm, since the queue then sends its parts. But it must never succeed
  * where one of its parts would have been refused.
  */
+import { isRemoval } from '../../common/removals.js'
 import { jsonText } from '../codecs.js'
 import { canonicalText } from '../merges.js'
 import { isObject, OPERATORS, type Operator } from './document-change.js'
@@ -53,7 +54,12 @@ export function combine(texts: readonly string[]): { text: string; count: number
   // A part of the change that did not fit is in `root`, so begin again without it.
   if (end >= 0) return combine(texts.slice(0, end || 1))
   const change = OPERATORS.map((operator) => [operator, argumentOf(root, operator)])
-  return { text: jsonText(Object.fromEntries(change)), count: texts.length }
+  const combined = Object.fromEntries(change)
+  // A value that a later change removes must still create a missing document.
+  const creator = isRemoval(combined) ? texts.findLastIndex((text) => !isRemoval(JSON.parse(text))) : -1
+  return creator < 0
+    ? { text: jsonText(combined), count: texts.length }
+    : combine(texts.slice(0, Math.min(creator + 1, texts.length - 1)))
 }
 
 /** `known`: see `mayBeRefused`. */

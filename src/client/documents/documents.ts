@@ -3,7 +3,8 @@
 import { md5Hex } from '../../common/md5.js'
 import { decoder, encoder } from '../../common/msgpack.js'
 import { changeUpgradeError, lacksParameter, lacksUpdateField } from '../../common/older-answers.js'
-import { checkOption, checkOptions, checkWrite } from '../arguments.js'
+import { isRemoval } from '../../common/removals.js'
+import { checkOption, checkOptions, checkWrite, ownKey } from '../arguments.js'
 import {
   type BucketOptions,
   type OfClient,
@@ -17,13 +18,12 @@ import {
   ttlField,
 } from '../bucket.js'
 import type { Caller } from '../client.js'
-import { concatBytes, issueText, jsonText, type Schema } from '../codecs.js'
+import { concatBytes, jsonText, type Schema } from '../codecs.js'
 import type { Deadline } from '../deadline.js'
 import { amended, asIndeterminate, CodecError, RotundaError, repeatableAs } from '../errors.js'
 import type { Base, DocumentChange, Draft } from '../key-work.js'
-import { createdBy } from '../schemas/first-change.js'
-import { onlyRemoves, withRequiredNulls } from '../schemas/required-nulls.js'
-import type { Refusal } from '../schemas/schema-write.js'
+import { ConvertedReads } from '../schemas/converted-reads.js'
+import { withRequiredNulls } from '../schemas/required-nulls.js'
 import { traceMethods } from '../tracing.js'
 import {
   type Fields,
@@ -36,6 +36,7 @@ import {
 } from '../transport/target.js'
 import { type Change, checkOperators } from './document-change.js'
 import { updateText, wholeUpdateText } from './document-update.js'
+import { refusalOfFirst, refusalOfOutput, withStoredMembers } from './schema-change.js'
 import { COMBINED } from './unsettled-changes.js'
 
 /** Documents are JSON, so there is no codec. `merge` is needed only where a `put` may meet other writes. */
@@ -56,6 +57,9 @@ export interface ChangeOptions extends SetOptions, RepeatOptions {
 
 /** As `limits.changeBytes`, which would add all limits to the browser bundle. A test compares the two. */
 export const MAX_CHANGE_BYTES = 1024 * 1024
+
+/** The read before a change waits for its quorum for this share of the time. */
+const READ_SHARE = 0.25
 
 /** The result of a change. It is also `void`, as which earlier programs pass it on. */
 // biome-ignore lint/suspicious/noConfusingVoidType: see above
@@ -96,7 +100,7 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
   }
 
   /**
-   * Applies the change whole or not at all, without a read before it. A first change creates the document, unless it
+   * Applies the change whole or not at all. Only `add` and `remove` with a schema need a read before it. A first change creates the document, unless it
    * only removes or has `create: false`. Concurrent changes all take effect, and make no siblings. After an error with `isIndeterminate`, it may
    * have been applied: repeat it with the error's `operation`.
    */
@@ -106,7 +110,12 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     options: ChangeOptions & { readonly return: true },
   ): Promise<Present<Document>>
   change(key: Key, change: Change<Document | Input>, options?: ChangeOptions): Promise<Changed>
-  async change(key: Key, change: Change<Document | Input>, options: ChangeOptions = {}): Promise<unknown> {
+  async change(
+    givenKey: Key,
+    change: Change<Document | Input>,
+    options: ChangeOptions = {},
+  ): Promise<unknown> {
+    const key = ownKey(givenKey)
     checkWrite('change', options, ['operation'])
     this.checkPlace('change', options)
     const { w, ttlMs, operation, create } = this.withQuorums(options)
@@ -123,22 +132,25 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     const checksFirst = this.#schema !== undefined && create === undefined
     const work: DocumentChange = {
       kind: 'change',
-      // Other changes in the key's queue may have another schema, or none.
       options:
-        operation || mayNeedNulls
-          ? undefined
-          : `${w} ${ttlMs} ${how.return} ${create} ${this.ordered} ${checksFirst}`,
+        operation || mayNeedNulls ? undefined : `${w} ${ttlMs} ${how.return} ${create} ${this.ordered}`,
       text: given,
-      send: (text, shared, isCombined) => {
+      schema: this.#schema,
+      ifMissing: checksFirst
+        ? (within) => deadline.inContext(() => this.#refusalOfFirst(key, given, within))
+        : undefined,
+      send: (text, shared, parts) => {
+        const isCombined = parts.length > 1
         const name = operation ?? this.#caller.operation() + (isCombined ? COMBINED : '')
-        const send = mayNeedNulls ? this.#sendWithNulls : this.#sendChecked
-        const fields = { operation: name, isCombined, checksFirst, ...how }
-        const sent = send.call(this, key, text, fields, shared)
+        const fields = { operation: name, isCombined, ...how }
+        const sent = this.#schema
+          ? shared.inContext(() => this.#sendChecked(key, text, fields, shared, parts))
+          : this.#sendChange(key, text, fields, shared)
         return sent.catch((error) => Promise.reject(repeatableAs(name, error)))
       },
     }
     await this.changeInTurn(key, work, deadline)
-    return options.return ? await this.readOf(key, work.reply!, deadline) : markedAs(work.reply, {})
+    return how.return ? await this.readOf(key, work.reply!, deadline) : markedAs(work.reply, {})
   }
 
   protected override async writeSet(
@@ -238,7 +250,17 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
       ordered: this.ordered,
     }
     try {
-      return await this.#caller.call({ operation, ...fields, ...how, ...(first && { age }) }, true, deadline)
+      return await this.#caller.call(
+        {
+          operation,
+          ...fields,
+          ...how,
+          ...(first && { age }),
+          ...(first?.combined && { create: first.create }),
+        },
+        true,
+        deadline,
+      )
     } catch (error) {
       // An abort does not say whether the change was sent.
       if ((error as RotundaError | undefined)?.isIndeterminate !== false)
@@ -253,67 +275,91 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
     }
   }
 
-  #remember(key: Key, text: string, { operation, isCombined }: Fields, sinceMs: number): void {
+  #remember(key: Key, text: string, { operation, isCombined, create }: Fields, sinceMs: number): void {
     if (typeof operation !== 'string') return
     const combined = isCombined ? text : undefined
-    this.#caller.unsettled.add(queueIdOf(this.#name, key), operation, { sinceMs, combined })
+    this.#caller.unsettled.add(queueIdOf(this.#name, key), operation, { sinceMs, combined, create })
   }
 
-  async #sendWithNulls(key: Key, text: string, how: Fields, deadline: Deadline): Promise<Reply> {
-    const given = JSON.parse(text)
-    const change = await deadline.awaits(withRequiredNulls(this.#schema!, given))
-    const isRemoval = how.create === undefined && onlyRemoves(given)
-    try {
-      if (change)
-        return await this.#sendChecked(
-          key,
-          jsonText(change),
-          isRemoval ? { ...how, create: false, checksFirst: false } : how,
-          deadline,
-        )
-    } catch (error) {
-      const isMissing = isRemoval && (error as RotundaError)?.code === 'NOT_FOUND'
-      if (!isMissing && !changeUpgradeError(error as Error)) throw error
-    }
-    return this.#sendChecked(key, text, how, deadline)
-  }
-
-  /** With `checksFirst`, a change creates no document that the schema refuses: every read and listing of it would fail. */
+  /** The node says whether the document is missing. The first of the `parts` that would then create it decides whether it may. */
   async #sendChecked(
-    key: Key,
-    text: string,
-    { checksFirst, ...how }: Fields,
-    deadline: Deadline,
-  ): Promise<Reply> {
-    const refusal =
-      checksFirst && (await deadline.inContext(() => this.#refusalOfFirst(key, text, how, deadline)))
-    try {
-      if (refusal) return await this.#sendChange(key, text, { ...how, create: false }, deadline)
-    } catch (error) {
-      const { code, isIndeterminate } = error as RotundaError
-      if (code === 'NOT_FOUND' && !isIndeterminate) throw this.refused(key, refusal as Refusal)
-      if (!changeUpgradeError(error as Error)) throw error
-    }
-    return this.#sendChange(key, text, how, deadline)
-  }
-
-  async #refusalOfFirst(
     key: Key,
     text: string,
     how: Fields,
     deadline: Deadline,
-  ): Promise<Refusal | undefined> {
-    const first = how.isCombined
-      ? undefined
-      : this.#caller.unsettled.find(queueIdOf(this.#name, key), how.operation as string)
-    const change = JSON.parse(first?.combined ?? text)
-    // It creates nothing anyway.
-    if (onlyRemoves(change) && Object.keys({ ...change.set, ...change.remove }).length > 0) return undefined
-    const validate = async () => await this.#schema!['~standard'].validate(createdBy(change))
-    const result = await deadline.awaits(validate().catch((cause) => ({ issues: [{ message: `${cause}` }] })))
-    if (result.issues === undefined) return undefined
-    const reason = `it is missing, and the schema refuses the document that this change would create: ${issueText(result)}`
-    return { reason, issues: result.issues }
+    parts: readonly DocumentChange[],
+  ): Promise<Reply> {
+    const given = JSON.parse(text)
+    const withNulls = await deadline.awaits(withRequiredNulls(this.#schema!, given))
+    const change = await this.#inStoredForm(key, withNulls ?? given, how, deadline)
+    const creator = parts.find((part) => !isRemoval(JSON.parse(part.text)))
+    // A removal creates nothing, even if it stores a null.
+    const storesNull = withNulls && !creator && how.create === undefined
+    const mustExist = storesNull || (await creator?.ifMissing?.(deadline))
+    try {
+      if (mustExist || withNulls)
+        return await this.#sendChange(
+          key,
+          jsonText(change),
+          mustExist ? { ...how, create: false } : how,
+          deadline,
+        )
+    } catch (error) {
+      const isMissing = storesNull && (error as RotundaError)?.code === 'NOT_FOUND'
+      if (!isMissing && !changeUpgradeError(error as Error)) throw error
+    }
+    return this.#sendChange(
+      key,
+      jsonText({ ...given, remove: change.remove, add: change.add }),
+      how,
+      deadline,
+    )
+  }
+
+  async #refusalOfFirst(key: Key, text: string, deadline: Deadline): Promise<Error | undefined> {
+    const [schema, given] = [this.#schema!, JSON.parse(text)]
+    if (isRemoval(given)) return undefined
+    const refusal = await deadline.awaits(
+      withRequiredNulls(schema, given).then((change) => refusalOfFirst(schema, change ?? given)),
+    )
+    return refusal && this.coder.refused(key, refusal)
+  }
+
+  /** Throws CODEC if the change has a part of a read, and would give it another meaning. */
+  async #inStoredForm(
+    key: Key,
+    given: Fields,
+    { w, isCombined }: Fields,
+    deadline: Deadline,
+  ): Promise<Fields> {
+    const schema = this.#schema!
+    let change = given
+    for (const { value } of (given.remove ?? given.add) ? await this.#storedVersions(key, w, deadline) : []) {
+      const found = await deadline.awaits(withStoredMembers(schema, jsonIn(value), change, !!isCombined))
+      if ('reason' in found) throw this.coder.refused(key, found)
+      change = found.change
+    }
+    if (!(given.replace ?? given.set ?? given.add)) return change
+    const earlier = ConvertedReads.of(schema).find(this.coder.nameOf(key), undefined)
+    const refusal = earlier && (await deadline.awaits(refusalOfOutput(schema, jsonIn(earlier.bytes), change)))
+    if (refusal) throw this.coder.refused(key, refusal)
+    return change
+  }
+
+  /** A missing document is an empty one. The read must not fail a change that could be written, so at last one node will do. */
+  async #storedVersions(key: Key, w: unknown, deadline: Deadline): Promise<readonly { value: Uint8Array }[]> {
+    const read = (r: unknown, within: Deadline) =>
+      this.#caller.call({ op: 'get', bucket: this.#name, key, r }, false, within)
+    try {
+      const reply = await read(w === 'local' ? w : undefined, deadline.share(READ_SHARE)).catch((error) =>
+        error?.isRetryable ? read(1, deadline) : Promise.reject(error),
+      )
+      return versionsOf(reply).length > 0 ? versionsOf(reply) : [{ value: encoder.encode('{}') }]
+    } catch (error) {
+      // A token that may only write has read no element either.
+      if ((error as RotundaError)?.code === 'FORBIDDEN') return []
+      throw error
+    }
   }
 
   async #sendChange(key: Key, text: string, how: Fields, deadline: Deadline): Promise<Reply> {
@@ -339,6 +385,15 @@ export class DocumentBucket<Document extends object, Input = never> extends Plai
       const tooOld = changeUpgradeError(error)
       throw tooOld === undefined ? error : new RotundaError({ ...error, ...tooOld })
     }
+  }
+}
+
+/** Undefined for a value that is no JSON, which the node refuses to change. */
+function jsonIn(bytes: Uint8Array): unknown {
+  try {
+    return JSON.parse(decoder.decode(bytes))
+  } catch {
+    return undefined
   }
 }
 

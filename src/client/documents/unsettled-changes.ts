@@ -12,6 +12,8 @@ export interface UnsettledChange {
   readonly sinceMs: number
   /** The JSON of a combination. */
   readonly combined: string | undefined
+  /** The field `create` of a combination's request. */
+  readonly create?: unknown
 }
 
 /** Ends the name of a combination, so that any client knows that one call's change does not stand for it. */

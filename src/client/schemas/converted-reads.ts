@@ -1,9 +1,11 @@
 /**
- * Remembers the reads in which a schema has turned a number into another, or a text into another. Such an output is also
- * a valid input, so a `set` of it would be converted a second time: 5 seconds, read as 5000, would become 5000 seconds.
+ * Remembers the reads in which a schema has converted a value. If its output is also a valid input,
+ * a write of it would be converted a second time: 5 seconds, read as 5000, would become 5000 seconds.
  */
+
+import { isDate } from '../../common/realms.js'
 import type { Schema } from '../codecs.js'
-import { isFields } from './trees.js'
+import { fieldOf, fingerprint, isFields, isSame } from './trees.js'
 
 /** For each schema. */
 const MAX_KEYS = 1_000
@@ -31,7 +33,7 @@ export class ConvertedReads {
 
   add(key: string, stored: Uint8Array, output: unknown): void {
     const bytes = new Uint8Array(stored)
-    if (typeof output === 'object') this.#byOutput.set(output!, bytes)
+    if (typeof output === 'object' && output) this.#byOutput.set(output, bytes)
     this.#forget(key)
     while (this.#byKey.size >= MAX_KEYS || this.#bytes > MAX_BYTES)
       this.#forget(this.#byKey.keys().next().value!)
@@ -51,16 +53,31 @@ export class ConvertedReads {
   }
 }
 
-/** The leaves that differ and have kept their type. Paths have no indexes, since elements move. */
+/** The refusal of a write that would convert what a read has already converted. */
+export function convertedTwice(
+  ofRead: readonly { path: string; output: unknown }[],
+  ofWrite: readonly { path: string; input: unknown }[],
+): { reason: string } | undefined {
+  const outputs = new Set(ofRead.map(({ path, output }) => `${path} ${fingerprint(output)}`))
+  const twice = ofWrite.find(({ path, input }) => outputs.has(`${path} ${fingerprint(input)}`))
+  return (
+    twice && {
+      reason: `${twice.path.slice(1) || 'the value'} is what a read of this key gave, and the schema would convert it a second time. Use update, or write the stored form through a bucket without the schema`,
+    }
+  )
+}
+
+/** The parts that differ, except dates, which no write mistakes. Paths have no indexes, since elements move. */
 export function conversions(
   input: unknown,
   output: unknown,
   path = '',
 ): { path: string; input: unknown; output: unknown }[] {
-  if (input === output || typeof input !== typeof output) return []
-  if (typeof output !== 'object') return [{ path, input, output }]
+  if (input === output || input === undefined || output === undefined || isDate(output)) return []
   if (Array.isArray(input) && Array.isArray(output))
     return output.flatMap((one, at) => conversions(input[at], one, path))
-  if (!isFields(input) || !isFields(output)) return []
-  return Object.keys(output).flatMap((name) => conversions(input[name], output[name], `${path}.${name}`))
+  if (!isFields(input) || !isFields(output)) return isSame(input, output) ? [] : [{ path, input, output }]
+  return Object.keys(output).flatMap((name) =>
+    conversions(fieldOf(input, name), output[name], `${path}.${name}`),
+  )
 }

@@ -23,7 +23,11 @@ export function viewsOfElements(views: readonly View[], returned: readonly unkno
       : [],
   )
   const known = all.filter(({ stored }) => stored !== undefined)
-  return sourcesOf(known, returned).map((view) => (view ? [view] : []))
+  const sources = sourcesOf(known, returned)
+  // An inner array that resembles no old one may still have elements of those that are gone.
+  const taken = new Set(sources)
+  const gone = known.filter((view) => !taken.has(view) && !isSame(view.stored, view.shown))
+  return sources.map((view, at) => (view ? [view] : Array.isArray(returned[at]) ? gone : []))
 }
 
 /** The view that showed this very value. One that stores it comes before one that got it as a default. */
@@ -32,7 +36,7 @@ export function untouched(views: readonly View[], returned: unknown): View | und
   return equal.find(({ stored }) => stored !== undefined) ?? equal[0]
 }
 
-/** The stored value with the edits. `isSparse`: of an object that is a default as a whole, only the edited fields are written. */
+/** The stored value with the edits. `isSparse`: a default object gets only its edited fields, and elements that the schema filters out stay. */
 export function withEdits(views: readonly View[], returned: unknown, isSparse = false): unknown {
   if (views.length === 0) return returned
   const objects = views.filter(({ stored, shown }) => isFields(stored) && isFields(shown))
@@ -44,9 +48,13 @@ export function withEdits(views: readonly View[], returned: unknown, isSparse = 
   const view = untouched(views, returned)
   // The returned instance of a class may differ in private state.
   if (view) return isSame(view.stored, returned) ? returned : view.stored
-  if (Array.isArray(returned))
-    return viewsOfElements(views, returned).map((of, at) => withEdits(of, returned[at], isSparse))
-  return isSparse && isFields(returned) ? byField(views) : returned
+  if (!Array.isArray(returned)) return isSparse && isFields(returned) ? byField(views) : returned
+  const elements = viewsOfElements(views, returned).map((of, at) => withEdits(of, returned[at], isSparse))
+  const { stored, shown } = views[0]!
+  if (isSparse && Array.isArray(stored) && Array.isArray(shown) && shown.length < stored.length)
+    for (const [at, one] of counterparts(shown, stored).entries())
+      if (one === undefined) elements.splice(at, 0, stored[at])
+  return elements
 }
 
 /** A place that the function has edited, and that a read would show differently. */

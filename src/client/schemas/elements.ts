@@ -1,10 +1,12 @@
 /**
  * Follows the objects of an array through the function of an `update`, so that each keeps the fields that the schema
- * hides. Values cannot tell: `[{ n: 1 }, { n: 2 }]` becomes `[{ n: 2 }, { n: 3 }]` by two edits, or by a shift and a push.
+ * hides, and the values behind its fallbacks.
+ * Values cannot tell: `[{ n: 1 }, { n: 2 }]` becomes `[{ n: 2 }, { n: 3 }]` by two edits, or by a shift and a push.
  *
  * So while the function runs, such an object has a symbol that leads to its stored form. `{ ...element }` copies the
  * symbol, as it would copy the hidden fields themselves.
  */
+import { keepsValue } from '../../common/same-value.js'
 import { counterparts, fieldOf, fingerprint, identifierOf, isFields, isSame, origins } from './trees.js'
 
 const STORED = Symbol('rotunda')
@@ -34,12 +36,15 @@ export function markElements({ stored, shown }: View): boolean {
   const views = counterparts(stored, shown).map((one, at) => ({ stored: one, shown: shown[at] }))
   const hiding = views.filter(markElements)
   for (const view of hiding) hidingForms.add(view.stored as object)
-  for (const view of hiding.length > 0 ? views : []) {
-    if (!isFields(view.shown) || identifierOf(view.shown)) continue
-    storedForms.set(view.shown, view.stored)
-    // A frozen object takes no symbol. A function keeps the hidden fields out of logs.
-    Reflect.set(view.shown, STORED, () => view.stored)
-  }
+  const needsMarks = hiding.length > 0 || !keepsValue(stored, shown)
+  // A fallback may be one object in several places.
+  const objects = views.filter((view) => isFields(view.shown) && !identifierOf(view.shown))
+  if (new Set(objects.map((view) => view.shown)).size === objects.length)
+    for (const view of objects) {
+      storedForms.set(view.shown, view.stored)
+      // A frozen object takes no symbol. A function keeps the hidden fields out of logs.
+      if (needsMarks) Reflect.set(view.shown, STORED, () => view.stored)
+    }
   return hiding.length > 0
 }
 
@@ -93,6 +98,7 @@ function certainty(before: readonly unknown[], after: readonly unknown[]) {
       counts.set(print, (counts.get(print) ?? 0) + 1)
   const isOnlyInBoth = (part: unknown) => counts.get(fingerprint(part)) === 2
   return (old: unknown, made: unknown, isInPlace: boolean): boolean =>
+    Object(made) !== made ||
     identifierOf(made) !== '' ||
     textsOf(made).some((field) => fieldOf(old, field[0]) === field[1] && isOnlyInBoth(field)) ||
     (isSame(old, made) && ((isInPlace && after.length >= before.length) || isOnlyInBoth(made)))

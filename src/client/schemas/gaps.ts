@@ -29,15 +29,18 @@ export function mapGaps(place: Place, settle: (gap: Place, path: string) => unkn
   if (isSame(stored, read)) return stored
   if (isFields(stored) && isFields(read))
     return mapFields([stored, read], (name) => mapGaps(placeOfField(place, name), settle, `${path}.${name}`))
-  if (!Array.isArray(stored) || !Array.isArray(read) || stored.length !== read.length || !read.some(isFields))
+  if (!Array.isArray(stored) || !Array.isArray(read) || stored.length !== read.length)
     return settle(place, path)
+  const reads = counterparts(read, stored)
+  // A list of plain values that the schema has sorted is one gap.
+  if (!read.some(isFields) && !isSame(reads, read)) return settle(place, path)
   // An array that was left alone has its stored order, and an edited one has the function's.
   const left = untouched(views, place.returned)?.shown
   const shown = Array.isArray(left) ? counterparts(left, stored) : undefined
   const returned = shown ?? (Array.isArray(place.returned) ? place.returned : [])
   const sources =
     shown?.map((one, at) => [{ stored: stored[at], shown: one }]) ?? viewsOfElements(views, returned)
-  return counterparts(read, stored).map((one, at) =>
+  return reads.map((one, at) =>
     mapGaps(
       { stored: stored[at], read: one, views: sources[at] ?? [], returned: returned[at] },
       settle,
@@ -57,6 +60,22 @@ export function withoutPath(value: unknown, removed: string, path = ''): unknown
   if (Array.isArray(value)) return value.map((element) => withoutPath(element, removed, path))
   if (!isFields(value)) return value
   return mapFields([value], (name) => withoutPath(value[name], removed, `${path}.${name}`))
+}
+
+/** A copy that notes the path of each field that is read. */
+export function watched(value: unknown, paths: Set<string>, path = ''): unknown {
+  if (Array.isArray(value)) return value.map((element) => watched(element, paths, path))
+  if (!isFields(value)) return value
+  const copy = {}
+  for (const name of Object.keys(value)) {
+    let field = watched(value[name], paths, `${path}.${name}`)
+    const get = () => paths.add(`${path}.${name}`) && field
+    const set = (other: unknown) => {
+      field = other
+    }
+    Object.defineProperty(copy, name, { get, set, enumerable: true, configurable: true })
+  }
+  return copy
 }
 
 /** True if the function has given this place no value, and yet has changed what is read or stored there. */

@@ -48,8 +48,3 @@ export async function withRequiredNulls(schema: Schema, change: Fields): Promise
     set: filtered(set, (leaf, path) => !isRequired(leaf, path)),
   }
 }
-
-/** True if the change has only removals, so that it must not create a document. */
-export function onlyRemoves({ set, remove, ...others }: Fields): boolean {
-  return !filtered(set, (leaf) => leaf !== null, true) && !filtered(others, () => true, true)
-}

@@ -3,13 +3,13 @@
  * Programs hold its output, and Standard Schema has no way back. So a few likely inputs are read back on trial, and
  * the first that gives the wanted value is written.
  */
-import { isDate, isSet } from '../../common/realms.js'
+import { isBytes, isDate, isMap, isSet } from '../../common/realms.js'
+import { keepsValue } from '../../common/same-value.js'
 import { type Codec, issueText, type Schema } from '../codecs.js'
-import { conversions, type EarlierRead } from './converted-reads.js'
+import { conversions, convertedTwice, type EarlierRead } from './converted-reads.js'
 import { type Deviation, mapDeviations, withEdits } from './edits.js'
 import { asCopyOf, type View } from './elements.js'
-import { followsEdit, gapPaths, mapGaps, type Place, withoutPath } from './gaps.js'
-import { isComputed, isRespelled } from './originals.js'
+import { followsEdit, gapPaths, mapGaps, type Place, watched, withoutPath } from './gaps.js'
 import { counterparts, fieldOf, isFields, isSame, jsonOf, mapFields, mapLeaves, restored } from './trees.js'
 
 /** Bytes to write, and what a read makes of them. */
@@ -25,18 +25,24 @@ export interface Refusal {
   readonly cause?: unknown
 }
 
-/** Leaves as they are; dates and the like as text; dates as milliseconds. */
+/** Dates and the like as text; dates as milliseconds. */
 const FORMS: readonly ((leaf: unknown) => unknown)[] = [
-  (leaf) => (isDate(leaf) ? new Date(leaf.getTime()) : leaf),
   (leaf) => (typeof leaf === 'bigint' ? `${leaf}` : isSet(leaf) ? [...leaf] : (jsonOf(leaf) ?? leaf)),
   (leaf) => (isDate(leaf) ? leaf.getTime() : leaf),
 ]
 
-const copyOf = (value: unknown): unknown => mapLeaves(value, FORMS[0]!)
+function copyOf(value: unknown): unknown {
+  return mapLeaves(value, (leaf) => {
+    if (isBytes(leaf)) return Uint8Array.prototype.slice.call(leaf)
+    if (isMap(leaf)) return new Map(copyOf([...leaf]) as [])
+    if (isSet(leaf)) return new Set(copyOf([...leaf]) as [])
+    return isDate(leaf) ? new Date(leaf.getTime()) : leaf
+  })
+}
 
 function* formsOf(value: unknown): Generator<unknown> {
   yield value
-  for (const form of FORMS.slice(1)) {
+  for (const form of FORMS) {
     const converted = mapLeaves(value, form)
     if (!isSame(converted, value)) yield converted
   }
@@ -54,7 +60,7 @@ function withDefaults(input: unknown, output: unknown, keepsAll = false): unknow
 
 /** False if it holds a Date or the like. */
 function isPlain(value: unknown): boolean {
-  return isSame(mapLeaves(value, FORMS[1]!), value)
+  return isSame(mapLeaves(value, FORMS[0]!), value)
 }
 
 /** True if the function has plainly returned the schema's input, such as a text for a Date. */
@@ -127,13 +133,7 @@ export class SchemaWrite {
     const stored = this.#codec.decode(new Uint8Array(bytes))
     const shown = (await this.#validated(copyOf(stored)))?.value
     if (isItself) return this.edited([{ stored, shown }], given)
-    const outputs = new Set(conversions(stored, shown).map(({ path, output }) => `${path} ${output}`))
-    const twice = conversions(given, wanted).find(({ path, input }) => outputs.has(`${path} ${input}`))
-    return (
-      twice && {
-        reason: `${twice.path.slice(1) || 'the value'} is what a read of this key gave, and the schema would convert it a second time. Use update, or write the stored form through a bucket without the schema`,
-      }
-    )
+    return convertedTwice(conversions(stored, shown), conversions(given, wanted))
   }
 
   #unreadable(): Refusal {
@@ -161,25 +161,37 @@ export class SchemaWrite {
     return this.#closed(found, top, (gap, path) => followsEdit(gap) && !stays(gap, path), unsteady)
   }
 
-  /** Also stores what reads show elsewhere. `kept` has the paths at which that would have destroyed a value (originals.ts). */
-  async normalized(found: Encoded): Promise<Encoded & { readonly kept: readonly string[] }> {
+  /**
+   * Also stores what reads show elsewhere, where that loses nothing or the field is `named`. Any other difference may be a
+   * fallback for a value that the schema does not understand. `kept` has its path.
+   */
+  async normalized(
+    found: Encoded,
+    named: readonly string[],
+  ): Promise<Encoded & { readonly kept: readonly string[] }> {
     const top = this.#placeOf(found)
-    const readOf = async (stored: unknown) => (await this.#validated(stored))?.value
-    const unsteady = differences(top.read, await readOf(copyOf(top.stored)))
-    const isHarmless = ({ stored, read }: Place) =>
-      stored === undefined ||
-      [...formsOf(read)].some((form) => isSame(form, stored)) ||
-      isRespelled(stored, read)
-    const doubted: string[] = []
-    for (const path of gapPaths(top, (gap) => gap.read !== undefined && !isHarmless(gap)))
-      if (doubted.length >= MAX_TRIALS || !(await isComputed(path, { ...top, unsteady, readOf })))
-        doubted.push(path)
-    const stays = (gap: Place, path: string) => doubted.includes(path) && !isHarmless(gap)
-    const closed = (side: boolean) =>
-      this.#closed(found, top, (gap, path) => gap.read !== undefined && stays(gap, path) === side, unsteady)
-    // A converted field, such as seconds that are read as milliseconds, could not be stored anyway.
-    const kept = differences(top.stored, this.#placeOf(await closed(true)).stored)
-    return { ...(await closed(false)), kept }
+    const inputs = new Set<string>()
+    const again = await this.#validated(watched(top.stored, inputs))
+    const unsteady = differences(top.read, again?.value)
+    // A schema that falls back for a whole object may not get to all of its fields. It reads them in the fallback.
+    await this.#validated(
+      watched(
+        mapGaps(top, (gap) => gap.read ?? gap.stored),
+        inputs,
+      ),
+    )
+    const isDue = ({ stored, read }: Place, path: string) =>
+      named.some((field) => `${path}.`.startsWith(field ? `.${field}.` : '.')) ||
+      (read !== undefined && (keepsValue(stored, read) || (!!again && path !== '' && !inputs.has(path))))
+    // A converted field, such as seconds that are read as milliseconds, could not be stored if it were named.
+    const others = await this.#closed(
+      found,
+      top,
+      (gap, path) => gap.read !== undefined && !isDue(gap, path),
+      unsteady,
+    )
+    const kept = differences(top.stored, this.#placeOf(others).stored)
+    return { ...(await this.#closed(found, top, isDue, unsteady)), kept }
   }
 
   #placeOf({ bytes, value }: Encoded, views: readonly View[] = [], returned?: unknown): Place {

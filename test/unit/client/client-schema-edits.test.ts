@@ -5,8 +5,8 @@ import { ConvertedReads, conversions } from '../../../src/client/schemas/convert
 import { mapDeviations, withEdits, withStoredDigits } from '../../../src/client/schemas/edits.js'
 import { markElements, unmarkElements } from '../../../src/client/schemas/elements.js'
 import { followsEdit, gapPaths, newDefaults, withoutPath } from '../../../src/client/schemas/gaps.js'
-import { onlyRemoves } from '../../../src/client/schemas/required-nulls.js'
 import { snapshotOf } from '../../../src/client/schemas/trees.js'
+import { isRemoval } from '../../../src/common/removals.js'
 
 type Element = Record<string, unknown>
 
@@ -148,17 +148,18 @@ test('newDefaults has the defaults that are stored for the first time, and array
   t.is(newDefaults({ views, stored: { old: 2 }, read: { old: 2 }, returned: { old: 2 } }), undefined)
 })
 
-test('onlyRemoves is true for nulls and removals of members, at any depth', (t) => {
-  t.true(onlyRemoves({ set: { a: null, b: { c: null } }, remove: { tags: ['x'] }, increment: {} }))
-  t.false(onlyRemoves({ set: { a: null, b: { c: 1 } } }))
-  t.false(onlyRemoves({ set: { a: null }, increment: { n: 1 } }))
+test('isRemoval is true for nulls and removals of members, at any depth', (t) => {
+  t.true(isRemoval({ set: { a: null, b: { c: null } }, remove: { tags: ['x'] }, increment: {} }))
+  t.false(isRemoval({ set: { a: null, b: { c: 1 } } }))
+  t.false(isRemoval({ set: { a: null }, increment: { n: 1 } }))
 })
 
-test('conversions finds the leaves that have changed within their type', (t) => {
+test('conversions finds the leaves that have changed, but no dates or defaults', (t) => {
   const input = { n: 5, typed: '5', same: 1, rows: [{ text: 'a' }], at: null }
   const output = { n: 5_000, typed: 5, same: 1, rows: [{ text: 'A' }], at: new Date(0), filled: 1 }
   t.deepEqual(conversions(input, output), [
     { path: '.n', input: 5, output: 5_000 },
+    { path: '.typed', input: '5', output: 5 },
     { path: '.rows.text', input: 'a', output: 'A' },
   ])
 })
