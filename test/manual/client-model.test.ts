@@ -1,0 +1,14 @@
+/** The client against a model of the manual (test/client-model). `PROPERTY_SEED=7` plays other seeds. */
+import test from 'ava'
+import { playSeeds } from '../client-model/run.js'
+import { IS_FULL } from '../full-run.js'
+
+const SEEDS = IS_FULL ? 600 : 16
+const FIRST = Number(process.env.PROPERTY_SEED ?? 0) * SEEDS
+
+test('the client does what the manual says, also with generated schemas', async (t) => {
+  t.timeout(IS_FULL ? 1_200_000 : 120_000)
+  const { differences, calls } = await playSeeds(Array.from({ length: SEEDS }, (_, at) => FIRST + at))
+  t.deepEqual(differences, [])
+  t.true(calls.size >= 20)
+})
