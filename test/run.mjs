@@ -30,7 +30,6 @@ const QUICK = [
   'conformance/http-values.',
   'conformance/client.',
   'cluster/causality.',
-  'cluster/expiry.',
 ]
 /** These run with the slow tests, since the README asks for neither openssl nor git. */
 const NEED_TOOLS = ['unit/io/certificate.', 'unit/check/']
@@ -100,8 +99,8 @@ function printTimes(timesFile) {
     console.log(`${seconds.toFixed(1).padStart(9)}${cpu.toFixed(1).padStart(9)}  ${file}`)
 }
 
-/** More would run for too long without a result, which ava takes for a hang. */
-const FILES_IN_A_PROCESS = 12
+/** Each process optimises the same code again. With still more files in one, the other core would be idle at the end. */
+const FILES_IN_A_PROCESS = 60
 
 /** Synchronous unit tests run one after the other, so none meets what another has changed for its duration. */
 function mayShareProcess(file) {
@@ -135,7 +134,10 @@ function runs() {
   if (!isSlow) {
     const single = files.filter((file) => !mayShareProcess(file))
     // Most of their time goes to scripted clusters, which gain from the simulator's flags.
-    return [[`--node-arguments=${YOUNG.join(' ')}`, ...joined(files.filter(mayShareProcess)), ...single]]
+    const flags = [`--node-arguments=${YOUNG.join(' ')}`]
+    // Synchronous tests report only when all of their process have ended, which ava would take for a hang.
+    flags.push(`--timeout=${process.env.TEST_DEADLINE_SECONDS}s`)
+    return [[...flags, ...joined(files.filter(mayShareProcess)), ...single]]
   }
   files.sort((a, b) => BEGUN_FIRST.test(b) - BEGUN_FIRST.test(a))
   const leftOut = isFull

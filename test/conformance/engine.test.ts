@@ -10,6 +10,7 @@ import { RocksdbEngine } from '../../src/io/engines/rocksdb/engine.js'
 import { flushDrive } from '../../src/io/files.js'
 import type { Completion, EngineError } from '../../src/ports/engine.js'
 import { MYSQLD, MysqlServer } from '../mysql-server.js'
+import { needing } from '../needing.js'
 import { engineSuite } from './engine-suite.js'
 
 engineSuite('memory', () => ({ engine: new MemoryEngine(64 * 1024 * 1024) }))
@@ -43,7 +44,7 @@ let tables = 0
 
 test.after.always(async () => (await server)?.remove())
 
-if (MYSQLD === undefined) test.skip('mysql: the engine suite (needs MySQL or MariaDB)', () => {})
+if (MYSQLD === undefined) needing('MySQL or MariaDB', false)('mysql: the engine suite', (t) => t.fail())
 else
   engineSuite('mysql', async () => {
     // The tests of other engines can hold up this process in the middle of a handshake.

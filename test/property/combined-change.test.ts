@@ -61,7 +61,7 @@ test('a combined change equals its parts applied in order, and hides no refusal 
     }),
     { numRuns: cases(10_000) },
   )
-  t.true(compared > 1_000, `${compared} were compared`)
+  t.true(compared > cases(1_000), `${compared} were compared`)
 })
 
 /** Each gives the changes of one round. */

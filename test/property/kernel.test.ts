@@ -120,7 +120,7 @@ test('changed objects: what the core accepts, TypeScript reads', (t) => {
     }),
     RUNS,
   )
-  t.true(accepted > 1_000, `${accepted} accepted`)
+  t.true(accepted > cases(1_000), `${accepted} accepted`)
 })
 
 test('objects that were written: every sibling is in the clock, live ones are counted', (t) => {

@@ -2,10 +2,9 @@ import test from 'ava'
 import fc from 'fast-check'
 import { ByteReader, ByteWriter, WireError } from '../../src/wire/bytes.js'
 import { decodeBatch, encodeMessage, type Message } from '../../src/wire/messages.js'
-import { cases } from '../full-run.js'
 import { bytes, message, NOTHING } from '../model/messages.js'
 
-const runs = { numRuns: cases(2000) }
+const runs = { numRuns: 2000 }
 
 function encode(messages: readonly Message[]): Buffer {
   const writer = new ByteWriter(16)

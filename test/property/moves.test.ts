@@ -22,7 +22,7 @@ import {
 } from '../../src/protocol/membership/state.js'
 import { decodeState, encodeState } from '../../src/protocol/membership/state-codec.js'
 import { ByteReader, ByteWriter, WireError } from '../../src/wire/bytes.js'
-import { cases } from '../full-run.js'
+import { cases, sized } from '../full-run.js'
 import { type Chance, MovingCluster } from '../model/moving-cluster.js'
 import { plainLists, plainMerge } from '../model/plain-moves.js'
 import { Prng } from '../sim/prng.js'
@@ -152,7 +152,7 @@ test('what is taken over from what was known before is what would be worked out 
       current += Math.max(0, left - ring.moving.size)
     }
   }
-  t.true(moved > HISTORIES && current > HISTORIES, JSON.stringify({ moved, current }))
+  t.true(moved > HISTORIES && current > sized(10, HISTORIES), JSON.stringify({ moved, current }))
 })
 
 test('bytes that name a list twice, or members out of order, mean what they mean and are not passed on', (t) => {

@@ -1,7 +1,6 @@
 import test from 'ava'
 import fc from 'fast-check'
 import { RangeCache, type TextRange } from '../../src/node/storage/range-cache.js'
-import { cases } from '../full-run.js'
 
 const key = fc.nat(15).map((at) => `i${at.toString(16)}`)
 const range = fc.record({
@@ -46,7 +45,7 @@ test('the range cache gives what a scan would, however commits and scans interle
       }
       return true
     }),
-    { seed: 1, numRuns: cases(400) },
+    { seed: 1, numRuns: 400 },
   )
   t.true(hits > 1_000, `${hits} hits`)
 })

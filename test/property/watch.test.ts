@@ -7,9 +7,8 @@ import { decodeProgress, encodeProgress } from '../../src/protocol/watch/cursor.
 import { nameOfRange, nameOfRow, RangeIndex } from '../../src/protocol/watch/ranges.js'
 import { ByteReader, ByteWriter } from '../../src/wire/bytes.js'
 import type { KeyRange, LogPosition } from '../../src/wire/messages.js'
-import { cases } from '../full-run.js'
 
-const RUNS = { numRuns: cases(300) }
+const RUNS = { numRuns: 300 }
 const text = (maxLength: number, minLength = 1) =>
   fc
     .string({ unit: fc.constantFrom('a', 'b', '\u00ff'), minLength, maxLength })

@@ -24,7 +24,8 @@ test('pieces that are not written yet never share memory, in whatever order and 
     waiting.push(made)
     for (let done = (i * 31) % 40; done > 0 && waiting.length > i % 20; done--) {
       const first = waiting.shift()!
-      if (!first.piece.every((byte) => byte === first.mark)) t.fail(`piece ${i} was written over`)
+      if (!Buffer.alloc(first.piece.length, first.mark).equals(first.piece))
+        t.fail(`piece ${i} was written over`)
       slabs.written(first.slab)
     }
   }

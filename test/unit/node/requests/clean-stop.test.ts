@@ -3,6 +3,7 @@ import test from 'ava'
 import { limits } from '../../../../src/common/limits.js'
 import { PING } from '../../../../src/node/peers/peers.js'
 import type { Failure, Written } from '../../../../src/node/requests.js'
+import { inFullRun } from '../../../full-run.js'
 import { partitionOfKey } from '../../../sim/check/final-check.js'
 import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../scripted-cluster.js'
 
@@ -41,7 +42,7 @@ function world(oneWayMs: number) {
 }
 
 test('a clean stop leaves no forwarded write in doubt, however far its sender is', (t) => {
-  for (const oneWayMs of [1, 80, 300])
+  for (const oneWayMs of [...inFullRun(1, 80), 300])
     for (const kind of ['put', 'change'] as const) {
       const { cluster, owner, send, stop, stopped } = world(oneWayMs)
       for (const isOffered of [false, true])

@@ -4,6 +4,7 @@ import { limits } from '../../../../src/common/limits.js'
 import type { RotundaNode } from '../../../../src/node/node.js'
 import type { Failure } from '../../../../src/node/requests.js'
 import { ANY, type AtomicOperation } from '../../../../src/wire/atomic-operation.js'
+import { inFullRun } from '../../../full-run.js'
 import type { SimHost } from '../../../sim/host.js'
 import { BUCKET, NO_ATTRIBUTES, ScriptedCluster } from '../scripted-cluster.js'
 
@@ -79,7 +80,7 @@ function formed(size: number, durability: 'fsync' | 'buffered' | 'memory'): Scri
 
 const lateAt = ({ node }: SimHost) => node!.measurements().get('members_late')
 
-for (const durability of ['fsync', 'buffered', 'memory'] as const)
+for (const durability of ['fsync', ...inFullRun('buffered', 'memory')] as const)
   for (const name of Object.keys(WORKLOADS))
     test(`${name} do not wait for one disk with slow syncs (${durability})`, (t) => {
       for (const size of durability === 'buffered' ? [3, 4] : [3]) {

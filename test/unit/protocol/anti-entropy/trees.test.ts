@@ -2,6 +2,7 @@
 import test from 'ava'
 import { makeRow, type StoredRow } from '../../../../bench/anti-entropy/replica.js'
 import { type ScannedPage, type TreePage, Trees } from '../../../../src/protocol/anti-entropy/trees.js'
+import { cases } from '../../../full-run.js'
 import { Prng } from '../../../sim/prng.js'
 
 const PARTITIONS = 8
@@ -117,7 +118,7 @@ function act(database: Database, prng: Prng): void {
 
 test('the trees match the rows, whatever is written during a scan', (t) => {
   let commitsBesidePages = 0
-  for (let seed = 1; seed <= 120; seed++) {
+  for (let seed = 1; seed <= cases(120); seed++) {
     const prng = new Prng(`trees ${seed}`)
     const database = new Database(prng.chance(0.3))
     for (let step = 0; step < 250; step++) act(database, prng)
@@ -127,12 +128,12 @@ test('the trees match the rows, whatever is written during a scan', (t) => {
     t.is(database.trees.faults, 0)
     t.is(database.trees.stale, 0)
   }
-  t.true(commitsBesidePages > 40, 'scans were under way')
+  t.true(commitsBesidePages > cases(40), 'scans were under way')
 })
 
 test('trees that are split at any moment match the rows of their parts, and count them', (t) => {
   let scansBeside = 0
-  for (let seed = 1; seed <= 120; seed++) {
+  for (let seed = 1; seed <= cases(120); seed++) {
     const prng = new Prng(`split ${seed}`)
     const database = new Database(prng.chance(0.3))
     const { trees } = database
@@ -148,7 +149,7 @@ test('trees that are split at any moment match the rows of their parts, and coun
     t.deepEqual(database.held(), database.heldByRows())
     t.is(trees.faults, 0)
   }
-  t.true(scansBeside > 40, 'scans were under way')
+  t.true(scansBeside > cases(40), 'scans were under way')
 })
 
 test('a tree is not ready and gives no hashes while it is stale or being built', (t) => {

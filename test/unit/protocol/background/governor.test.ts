@@ -2,6 +2,7 @@ import test from 'ava'
 import { XorShift } from '../../../../bench/load/xorshift.js'
 import type { Pace } from '../../../../src/common/cluster-json.js'
 import { type BackgroundTask, Governor, TASKS } from '../../../../src/protocol/background/governor.js'
+import { cases } from '../../../full-run.js'
 
 const TICK_MS = 25
 const OPTIONS = { least: 100, most: 20_000, windowMs: 500, longestMs: 5_000 }
@@ -149,7 +150,7 @@ test('work goes on if clients leave during a probe', (t) => {
 test('whatever clients do, work gets two thirds of the least in any half minute', (t) => {
   const random = new XorShift(11)
   const oneOf = <T>(values: readonly T[]): T => values[random.below(values.length)]!
-  for (let history = 0; history < 12; history++) {
+  for (let history = 0; history < cases(12); history++) {
     const world = new World()
     for (let phase = 0; phase < 12; phase++) {
       const [requests, baseMs, msOfUnits] = [

@@ -15,6 +15,7 @@ import { countSettings, freedUpTo } from '../../../../src/protocol/buckets/dropp
 import { storedRegisters } from '../../../../src/protocol/buckets/site-quorums.js'
 import type { ClusterState } from '../../../../src/protocol/membership/state.js'
 import { SPEAKS } from '../../../../src/wire/versions.js'
+import { IS_FULL } from '../../../full-run.js'
 import type { SimHost } from '../../../sim/host.js'
 import { ScriptedCluster } from '../../node/scripted-cluster.js'
 
@@ -114,26 +115,27 @@ test('nothing is freed while a member is down, and what it sets meanwhile stays'
   }
 })
 
-test('with a member of 0.2.0, dropped buckets count against the limit until it is upgraded', (t) => {
-  const cluster = ScriptedCluster.formed(1, { speaks: { ...SPEAKS, wire: { min: 2, max: 12 } } })
-  const host = cluster.hosts[0]!
-  for (let from = 0; from < limits.buckets; from += 256)
-    t.deepEqual(setAll(cluster, host, tenants(from, 256), { r: 1 }), [])
-  t.like(setAll(cluster, host, ['next'], { r: 1 }), [{ code: 'BAD_PARAM' }])
-  setAll(cluster, host, ['t7'])
-  cluster.wait(3_000)
-  const [refusal] = setAll(cluster, host, ['next'], { r: 1 })
-  t.regex(
-    `${refusal?.code} ${refusal?.message}`,
-    /^NOT_READY .* 1 of them were dropped.*upgraded \(n1 is not\)/,
-  )
-  cluster.kill([host])
-  cluster.options = {}
-  cluster.start([host])
-  cluster.until('freed', () => cluster.logged(FREED).length > 0)
-  t.deepEqual(setAll(cluster, host, ['next'], { r: 1 }), [])
-  t.deepEqual(
-    ['t6', 't7'].map((name) => viewOf(host, name)?.r),
-    [1, 'quorum'],
-  )
-})
+if (IS_FULL)
+  test('with a member of 0.2.0, dropped buckets count against the limit until it is upgraded', (t) => {
+    const cluster = ScriptedCluster.formed(1, { speaks: { ...SPEAKS, wire: { min: 2, max: 12 } } })
+    const host = cluster.hosts[0]!
+    for (let from = 0; from < limits.buckets; from += 256)
+      t.deepEqual(setAll(cluster, host, tenants(from, 256), { r: 1 }), [])
+    t.like(setAll(cluster, host, ['next'], { r: 1 }), [{ code: 'BAD_PARAM' }])
+    setAll(cluster, host, ['t7'])
+    cluster.wait(3_000)
+    const [refusal] = setAll(cluster, host, ['next'], { r: 1 })
+    t.regex(
+      `${refusal?.code} ${refusal?.message}`,
+      /^NOT_READY .* 1 of them were dropped.*upgraded \(n1 is not\)/,
+    )
+    cluster.kill([host])
+    cluster.options = {}
+    cluster.start([host])
+    cluster.until('freed', () => cluster.logged(FREED).length > 0)
+    t.deepEqual(setAll(cluster, host, ['next'], { r: 1 }), [])
+    t.deepEqual(
+      ['t6', 't7'].map((name) => viewOf(host, name)?.r),
+      [1, 'quorum'],
+    )
+  })
