@@ -1,6 +1,37 @@
 /** The client's API for one bucket: typed reads and writes, with codec, schema and merge. */
 import { decoder } from '../common/msgpack.js'
 import { isPromise } from '../common/realms.js'
+import type { Caller, CallOptions } from './client.js'
+import { CODECS } from './codecs.js'
+import type { Deadline } from './deadline.js'
+import { asIndeterminate, RotundaError, repeatableAs, SiblingsError, type Version } from './errors.js'
+import {
+  type ClearOptions,
+  clearKeys,
+  forMany,
+  type GetManyOptions,
+  type Many,
+  type MaybeUnreadable,
+  readMany,
+} from './many-keys/bulk.js'
+import {
+  type FieldPath,
+  type Index,
+  type Indexable,
+  type IndexOptions,
+  openIndex,
+  type TermAt,
+} from './many-keys/indexes.js'
+import {
+  type CountOptions,
+  keyText,
+  type Listable,
+  Listing,
+  type ListOptions,
+  type Page,
+  type PageOptions,
+} from './many-keys/listing.js'
+import type { Merge } from './merges.js'
 import {
   badArgument,
   checkFields,
@@ -11,41 +42,10 @@ import {
   ownKey,
   refuseForeign,
   WATCH_OPTIONS,
-} from './arguments.js'
-import {
-  type ClearOptions,
-  clearKeys,
-  forMany,
-  type GetManyOptions,
-  type Many,
-  type MaybeUnreadable,
-  readMany,
-} from './bulk.js'
-import type { Caller, CallOptions } from './client.js'
-import { CODECS } from './codecs.js'
-import type { Deadline } from './deadline.js'
-import { asIndeterminate, RotundaError, repeatableAs, SiblingsError, type Version } from './errors.js'
-import { FOREIGN_SCOPES, FOREIGN_TO_PLAIN, FOREIGN_TO_WATCHES } from './foreign-options.js'
-import {
-  type FieldPath,
-  type Index,
-  type Indexable,
-  type IndexOptions,
-  openIndex,
-  type TermAt,
-} from './indexes.js'
-import { KeyQueue } from './key-queue.js'
-import type { Base, DocumentChange, Draft, Get, SetValue, Update, Work } from './key-work.js'
-import {
-  type CountOptions,
-  keyText,
-  type Listable,
-  Listing,
-  type ListOptions,
-  type Page,
-  type PageOptions,
-} from './listing.js'
-import type { Merge } from './merges.js'
+} from './options/arguments.js'
+import { FOREIGN_SCOPES, FOREIGN_TO_PLAIN, FOREIGN_TO_WATCHES } from './options/foreign-options.js'
+import { KeyQueue } from './queue/key-queue.js'
+import type { Base, DocumentChange, Draft, Get, SetValue, Update, Work } from './queue/key-work.js'
 import { unmarkElements } from './schemas/elements.js'
 import { overlaid } from './schemas/trees.js'
 import type { Writable } from './schemas/types.js'

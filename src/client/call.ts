@@ -12,8 +12,8 @@ import type { ErrorCode, ErrorReason } from '../common/errors.js'
 import { sayingWritten } from '../common/written.js'
 import { afterInput, type Deadline, onAbort } from './deadline.js'
 import type { Attempt, ClientErrorCode, ErrorFacts } from './errors.js'
-import type { HedgeBudget } from './hedge-budget.js'
 import type { Platform, Timer } from './platform.js'
+import type { HedgeBudget } from './transport/hedge-budget.js'
 import {
   asUpgradeError,
   type Fields,

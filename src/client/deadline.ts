@@ -1,8 +1,8 @@
 /** Timeouts and abort signals. A Deadline covers a whole call: queueing, all attempts, and the application's callbacks. */
 
 import { isPromise } from '../common/realms.js'
-import { checkOption } from './arguments.js'
 import { RotundaError } from './errors.js'
+import { checkOption } from './options/arguments.js'
 import type { CapturedContext, Platform, Timer } from './platform.js'
 
 export const DEFAULT_TIMEOUT_MS = 5_000

@@ -35,7 +35,6 @@ export type {
   WriteOptions,
   Written,
 } from './bucket.js'
-export type { BucketsOptions, ClearOptions, GetManyOptions } from './bulk.js'
 export type {
   CallOptions,
   Client,
@@ -55,8 +54,16 @@ export {
   SiblingsError,
   type Version,
 } from './errors.js'
-export type { Condition, FieldPath, Index, IndexOptions, Term, TermAt } from './indexes.js'
-export type { CountOptions, ListError, ListOptions, Page, PageOptions, RangeOptions } from './listing.js'
+export type { BucketsOptions, ClearOptions, GetManyOptions } from './many-keys/bulk.js'
+export type { Condition, FieldPath, Index, IndexOptions, Term, TermAt } from './many-keys/indexes.js'
+export type {
+  CountOptions,
+  ListError,
+  ListOptions,
+  Page,
+  PageOptions,
+  RangeOptions,
+} from './many-keys/listing.js'
 export { type Merge, maximum, newest, perField, union } from './merges.js'
 export type { TracedCall } from './platform.js'
 export type { Writable } from './schemas/types.js'

@@ -1,9 +1,10 @@
 /** The codec and the schema of one bucket. Each failure is a CodecError that names the key. */
-import { checkOption } from './arguments.js'
+
 import type { Caller } from './client.js'
 import { CODECS, type Codec, type CodecName, issueText, type Schema } from './codecs.js'
 import type { Deadline } from './deadline.js'
 import { CodecError } from './errors.js'
+import { checkOption } from './options/arguments.js'
 import { ConvertedReads, conversions } from './schemas/converted-reads.js'
 import { withStoredDigits } from './schemas/edits.js'
 import { markElements, unmarkElements, type View } from './schemas/elements.js'

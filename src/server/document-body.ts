@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 import { RotundaError } from '../common/errors.js'
 import { type Change, checkChange, isObject } from '../protocol/documents/change.js'
-import { parseExact } from '../protocol/documents/exact-numbers.js'
+import { parseExact } from '../protocol/documents/encoding/exact-numbers.js'
 
 /** An object with the operators. */
 export const CHANGE_TYPE = 'application/json'

@@ -18,8 +18,8 @@ import {
 import type { ClusterView } from '../node/cluster-view.js'
 import type { WriteRequest } from '../node/requests.js'
 import { isAtomicBucket } from '../protocol/atomic/key-space.js'
+import { isTouch } from '../protocol/documents/deletes/tombstone.js'
 import { hasRemains } from '../protocol/documents/origins.js'
-import { isTouch } from '../protocol/documents/tombstone.js'
 import { type Shown, showDocuments } from '../protocol/documents/versions.js'
 import {
   WIRE_OF_ATOMIC_KEYS,

@@ -2,6 +2,7 @@
 import test from 'ava'
 import fc from 'fast-check'
 import { type Document, EMPTY_DOCUMENT, NEVER_MS } from '../../src/protocol/documents/document.js'
+import { decodeDocument, encodeDocument } from '../../src/protocol/documents/encoding/format.js'
 import {
   CELL,
   type Cell,
@@ -10,7 +11,6 @@ import {
   NO_FIELDS,
   newCell,
 } from '../../src/protocol/documents/fields.js'
-import { decodeDocument, encodeDocument } from '../../src/protocol/documents/format.js'
 import { NAME_BYTES } from '../../src/protocol/documents/names.js'
 import { cases } from '../full-run.js'
 

@@ -3,7 +3,7 @@ import test from 'ava'
 import fc from 'fast-check'
 import { decodeObject } from '../../src/kernel/index.js'
 import type { Change, JsonObject } from '../../src/protocol/documents/change.js'
-import { versionsToPurge } from '../../src/protocol/documents/hidden-values.js'
+import { versionsToPurge } from '../../src/protocol/documents/deletes/hidden-values.js'
 import { cases } from '../full-run.js'
 import { DocumentReplica, exchange } from '../model/document-replica.js'
 

@@ -8,7 +8,7 @@ import {
   joinCreators,
   withCreatorsOfRead,
   withDelete,
-} from '../../src/protocol/documents/deletes.js'
+} from '../../src/protocol/documents/deletes/deletes.js'
 import { type Document, EMPTY_DOCUMENT } from '../../src/protocol/documents/document.js'
 import { joinDocuments } from '../../src/protocol/documents/join.js'
 import { cases } from '../full-run.js'

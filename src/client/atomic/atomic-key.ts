@@ -2,12 +2,12 @@
 
 import { backoffMs } from '../../common/backoff.js'
 import { lacksParameter } from '../../common/older-answers.js'
-import { checkFields, ownKey } from '../arguments.js'
 import { boundOnce } from '../async-context.js'
 import { queueIdOf } from '../bucket.js'
 import type { Caller } from '../client.js'
 import type { Deadline } from '../deadline.js'
 import { RotundaError } from '../errors.js'
+import { checkFields, ownKey } from '../options/arguments.js'
 import type { Fields, Reply } from '../transport/target.js'
 
 /** A node's answer about an atomic key. A refusal shows the key as a read does; a missing key has no version. */

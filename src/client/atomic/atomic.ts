@@ -1,15 +1,10 @@
 /** The client's API for a bucket of atomic keys: linearizable reads and conditional writes. See docs/atomic.md. */
 import { lockIn } from '../../common/lock-value.js'
-import {
-  badArgument,
-  checkOption,
-  checkOptions,
-  checkWrite,
-  LOCK_OPTIONS,
-  only,
-  refuseForeign,
-} from '../arguments.js'
 import { asOneCall, ttlField, watchFields } from '../bucket.js'
+import type { Caller, CallOptions } from '../client.js'
+import { CODECS } from '../codecs.js'
+import type { Deadline } from '../deadline.js'
+import { RotundaError } from '../errors.js'
 import {
   type ClearOptions,
   checkClear,
@@ -17,12 +12,7 @@ import {
   type GetManyOptions,
   type MaybeUnreadable,
   readMany,
-} from '../bulk.js'
-import type { Caller, CallOptions } from '../client.js'
-import { CODECS } from '../codecs.js'
-import type { Deadline } from '../deadline.js'
-import { RotundaError } from '../errors.js'
-import { FOREIGN_SCOPES } from '../foreign-options.js'
+} from '../many-keys/bulk.js'
 import {
   type FieldPath,
   type Index,
@@ -30,7 +20,7 @@ import {
   type IndexOptions,
   openIndex,
   type TermAt,
-} from '../indexes.js'
+} from '../many-keys/indexes.js'
 import {
   type CountOptions,
   keyText,
@@ -39,7 +29,17 @@ import {
   type ListOptions,
   type Page,
   type PageOptions,
-} from '../listing.js'
+} from '../many-keys/listing.js'
+import {
+  badArgument,
+  checkOption,
+  checkOptions,
+  checkWrite,
+  LOCK_OPTIONS,
+  only,
+  refuseForeign,
+} from '../options/arguments.js'
+import { FOREIGN_SCOPES } from '../options/foreign-options.js'
 import { unmarkElements } from '../schemas/elements.js'
 import type { Writable } from '../schemas/types.js'
 import { SKIP, type Skip, type Skipped, type Updater } from '../skip.js'

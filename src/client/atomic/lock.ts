@@ -8,11 +8,11 @@
  */
 import { DEFAULT_LEASE_MS, isGrantedTo, lockIn, NO_ATTEMPT } from '../../common/lock-value.js'
 import { encoder } from '../../common/msgpack.js'
-import { checkOption } from '../arguments.js'
 import { asOneCall, ttlField } from '../bucket.js'
 import type { CallOptions } from '../client.js'
 import { type Deadline, onAbort } from '../deadline.js'
 import { amended, RotundaError } from '../errors.js'
+import { checkOption } from '../options/arguments.js'
 import type { Timer } from '../platform.js'
 import { isSignOut } from '../transport/token-source.js'
 import { type AtomicKey, isWritten, timedOut } from './atomic-key.js'

@@ -1,5 +1,5 @@
 /** A change of a document: its operators, and their types. */
-import { badArgument } from '../arguments.js'
+import { badArgument } from '../options/arguments.js'
 
 /** Where a document has no type, an operator may name any field. */
 interface AnyFields<Leaf> {

@@ -4,7 +4,6 @@ import { md5Hex } from '../../common/md5.js'
 import { decoder, encoder } from '../../common/msgpack.js'
 import { changeUpgradeError, lacksParameter, lacksUpdateField } from '../../common/older-answers.js'
 import { isRemoval } from '../../common/removals.js'
-import { checkOption, checkOptions, checkWrite, ownKey } from '../arguments.js'
 import {
   type BucketOptions,
   type OfClient,
@@ -21,7 +20,8 @@ import type { Caller } from '../client.js'
 import { concatBytes, jsonText, type Schema } from '../codecs.js'
 import type { Deadline } from '../deadline.js'
 import { amended, asIndeterminate, CodecError, RotundaError, repeatableAs } from '../errors.js'
-import type { Base, DocumentChange, Draft } from '../key-work.js'
+import { checkOption, checkOptions, checkWrite, ownKey } from '../options/arguments.js'
+import type { Base, DocumentChange, Draft } from '../queue/key-work.js'
 import { ConvertedReads } from '../schemas/converted-reads.js'
 import { withRequiredNulls } from '../schemas/required-nulls.js'
 import { traceMethods } from '../tracing.js'

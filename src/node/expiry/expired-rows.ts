@@ -13,7 +13,7 @@
 import { limits } from '../../common/limits.js'
 import { decodeObject, digestOf, earliestExpiryMs, liveCount, withoutExpired } from '../../kernel/index.js'
 import type { Governor } from '../../protocol/background/governor.js'
-import { needsDeleteRecord } from '../../protocol/documents/missed-deletes.js'
+import { needsDeleteRecord } from '../../protocol/documents/deletes/missed-deletes.js'
 import { removalOf } from '../../protocol/hints/expiry.js'
 import { type Membership, resolvesNewest } from '../../protocol/membership/membership.js'
 import { type Cadence, untilNextTurnMs } from '../../protocol/tombstone-gc/cadence.js'

@@ -7,7 +7,7 @@ import { decodeObject, earliestExpiryMs, joinObjects } from '../../kernel/index.
 import type { Clock } from '../../ports/clock.js'
 import type { Scheduler } from '../../ports/scheduler.js'
 import type { Governor } from '../../protocol/background/governor.js'
-import { versionsToPurge } from '../../protocol/documents/hidden-values.js'
+import { versionsToPurge } from '../../protocol/documents/deletes/hidden-values.js'
 import { shortfallOf } from '../../protocol/membership/majorities.js'
 import type { Membership } from '../../protocol/membership/membership.js'
 import { factsOf, presentMembers } from '../../protocol/membership/state.js'

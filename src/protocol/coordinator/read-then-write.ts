@@ -15,11 +15,11 @@ import {
   touchObject,
   withoutExpired,
 } from '../../kernel/index.js'
+import { TombstoneWrite } from '../documents/deletes/tombstone.js'
 import { hasLife, withNextLife } from '../documents/lives.js'
 import { hasRemains, isDocument } from '../documents/origins.js'
 import { withSharedExpiry } from '../documents/shared-expiry.js'
-import { CHANGED_SINCE_READ, hasUnseenChanges } from '../documents/stale-reads.js'
-import { TombstoneWrite } from '../documents/tombstone.js'
+import { CHANGED_SINCE_READ, hasUnseenChanges } from '../documents/updates/stale-reads.js'
 import { visibleVersions } from '../documents/versions.js'
 import type { Effect, Input, Placement, StateMachine, WriteFields } from '../effects.js'
 import { markedIf, type QuorumChoice } from './quorum.js'

@@ -3,7 +3,6 @@ import { arrayEdit } from '../../common/array-edit.js'
 import { RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import { onlyRemoves } from '../../common/removals.js'
-import { asBackfilled, withoutBackfill } from './backfills.js'
 import { type Change, fieldName, isObject, type Json, type JsonObject, type Mirror } from './change.js'
 import {
   type ChangeDot,
@@ -17,7 +16,17 @@ import {
   termOf,
   updated,
 } from './document.js'
-import { isFloat } from './exact-numbers.js'
+import { isFloat } from './encoding/exact-numbers.js'
+import {
+  arrayOf,
+  asMember,
+  elementsOf,
+  memberText,
+  nameText,
+  parsed,
+  surplusOf,
+  textOf,
+} from './encoding/json-text.js'
 import {
   byDot,
   CELL,
@@ -29,21 +38,12 @@ import {
   NO_FIELDS,
   newCell,
 } from './fields.js'
-import {
-  arrayOf,
-  asMember,
-  elementsOf,
-  memberText,
-  nameText,
-  parsed,
-  surplusOf,
-  textOf,
-} from './json-text.js'
 import { withName } from './names.js'
 import { isMadeBy, lostReplaces, withoutLost } from './replaces.js'
 import { type FieldType, latestValue, numberIn, showArray, typeOf } from './show.js'
 import { cutsOf, isCount } from './totals.js'
-import { type ArrayChanges, addedSince, arrayChanges, isPartlyRewritten, Seen } from './update.js'
+import { asBackfilled, withoutBackfill } from './updates/backfills.js'
+import { type ArrayChanges, addedSince, arrayChanges, isPartlyRewritten, Seen } from './updates/update.js'
 
 export interface Attempt {
   readonly change: Change

@@ -2,7 +2,7 @@
 import { RotundaError } from '../../common/errors.js'
 import { parseTime } from '../../common/iso-time.js'
 import { limits } from '../../common/limits.js'
-import { ExactNumber, isFloat, stringifyExact } from './exact-numbers.js'
+import { ExactNumber, isFloat, stringifyExact } from './encoding/exact-numbers.js'
 
 export type Json = null | boolean | number | bigint | ExactNumber | string | readonly Json[] | JsonObject
 

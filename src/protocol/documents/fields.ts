@@ -8,7 +8,7 @@
  */
 import { limits } from '../../common/limits.js'
 import { Reader } from '../../kernel/index.js'
-import { type Output, readAmount } from './output.js'
+import { type Output, readAmount } from './encoding/output.js'
 
 export const CELL = {
   /** The field is an object, even without fields. */

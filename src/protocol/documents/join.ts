@@ -6,7 +6,7 @@
  *
  * So it is commutative, associative and idempotent. An increment that went into a total is still held (totals.ts).
  */
-import { joinCreators } from './deletes.js'
+import { joinCreators } from './deletes/deletes.js'
 import {
   type Cut,
   type Document,

@@ -18,8 +18,8 @@ import {
   updated,
   writerOf,
 } from './document.js'
+import { arrayOf, elementsOf } from './encoding/json-text.js'
 import { CELL, type Cell, mapCells } from './fields.js'
-import { arrayOf, elementsOf } from './json-text.js'
 
 /** A new change is mistaken for one of 256 others once in 10^12 times. */
 export const NAME_BYTES = HASH_BYTES

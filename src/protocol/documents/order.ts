@@ -7,7 +7,7 @@ import { checkContext } from '../../kernel/index.js'
 import { ByteReader, ByteWriter, readRest, WireError } from '../../wire/bytes.js'
 import type { ForwardWrite } from '../../wire/messages.js'
 import { type Change, checkChange } from './change.js'
-import { parseExact, stringifyExact } from './exact-numbers.js'
+import { parseExact, stringifyExact } from './encoding/exact-numbers.js'
 
 export interface ChangeOrder {
   readonly change: Change

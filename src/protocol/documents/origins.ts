@@ -11,9 +11,9 @@
  */
 import { limits } from '../../common/limits.js'
 import { decodeAttributes, encodeAttributes, KernelError, type Sibling } from '../../kernel/index.js'
-import { afterDeletes, creatorsOf, hasMissedDelete, isConditionalPut } from './deletes.js'
+import { afterDeletes, creatorsOf, hasMissedDelete, isConditionalPut } from './deletes/deletes.js'
 import { type Document, EMPTY_DOCUMENT, markOf, NEVER_MS, type Put } from './document.js'
-import { decodeCarried, decodeDocument, originOf } from './format.js'
+import { decodeCarried, decodeDocument, originOf } from './encoding/format.js'
 import { joinDocuments } from './join.js'
 import { withoutRepeats } from './names.js'
 

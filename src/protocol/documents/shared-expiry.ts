@@ -18,10 +18,10 @@ import {
   touchObject,
   withSiblings,
 } from '../../kernel/index.js'
+import { missedDeletes } from './deletes/missed-deletes.js'
+import { isTouch } from './deletes/tombstone.js'
 import { markOf } from './document.js'
-import { missedDeletes } from './missed-deletes.js'
 import { documentIn, documentsAmong, isDocument } from './origins.js'
-import { isTouch } from './tombstone.js'
 
 /** Changes the row in the first `length` bytes in place, and returns its new length. */
 export function shareExpiry(buffer: Uint8Array, length: number): number {

@@ -3,8 +3,8 @@
  * stamp is shown. A number is that value plus all counts; beside any other type counts are hidden.
  */
 import type { Document } from './document.js'
+import { arrayOf, asMember, elementsOf, surplusOf } from './encoding/json-text.js'
 import { CELL, type Cell, type Field, type Fields } from './fields.js'
-import { arrayOf, asMember, elementsOf, surplusOf } from './json-text.js'
 import { withoutLost } from './replaces.js'
 import { isCount, sumOf } from './totals.js'
 

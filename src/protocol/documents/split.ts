@@ -5,9 +5,9 @@
 import { RotundaError } from '../../common/errors.js'
 import { limits } from '../../common/limits.js'
 import { type Document, EMPTY_DOCUMENT, hashOf } from './document.js'
+import { encodeDocument } from './encoding/format.js'
+import { arrayOf, asMember, elementsOf, fieldsOfPut, isJsonObject } from './encoding/json-text.js'
 import { CELL, type Cell, EMPTY_FIELD, type Field, fieldOf, NO_FIELDS, newCell } from './fields.js'
-import { encodeDocument } from './format.js'
-import { arrayOf, asMember, elementsOf, fieldsOfPut, isJsonObject } from './json-text.js'
 import { byShownOrder } from './show.js'
 
 /** More than the bookkeeping of a field or a member. */

@@ -18,8 +18,8 @@ import {
   visibleObject,
   withSiblings,
 } from '../../kernel/index.js'
+import { withExpiredAsRemains } from './deletes/missed-deletes.js'
 import { markOf } from './document.js'
-import { withExpiredAsRemains } from './missed-deletes.js'
 import {
   type Content,
   DOCUMENT_ATTRIBUTES,
@@ -31,7 +31,7 @@ import {
 } from './origins.js'
 import { withSharedExpiry } from './shared-expiry.js'
 import { showDocument } from './show.js'
-import { seenText } from './update.js'
+import { seenText } from './updates/update.js'
 
 export interface Shown extends Sibling {
   /** Of a document: for the operator `update`. */

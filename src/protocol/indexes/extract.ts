@@ -16,8 +16,8 @@ import {
   VISIBILITY,
 } from '../../kernel/index.js'
 import type { Document } from '../documents/document.js'
+import { nameText } from '../documents/encoding/json-text.js'
 import { CELL, isEmpty } from '../documents/fields.js'
-import { nameText } from '../documents/json-text.js'
 import { documentIn, documentsAmong, isDocument } from '../documents/origins.js'
 import { withoutLost } from '../documents/replaces.js'
 import { showField, typeOf } from '../documents/show.js'

@@ -6,7 +6,7 @@ import { limits } from '../../common/limits.js'
 import { MsgpackError, MsgpackReader, MsgpackWriter, type Texts } from '../../common/msgpack.js'
 import { isBytes } from '../../common/realms.js'
 import { isObject, OPERATORS } from '../../protocol/documents/change.js'
-import { parseExact } from '../../protocol/documents/exact-numbers.js'
+import { parseExact } from '../../protocol/documents/encoding/exact-numbers.js'
 import type { Answer } from './answers.js'
 import { type Fields, NOT_BASE64 } from './fields.js'
 

@@ -17,5 +17,12 @@ export type Difference = {
 
 /** By version. Only that of the previous release is needed. */
 export const DIFFERENCES: Readonly<Record<string, readonly Difference[]>> = {
-  '0.7.0': [],
+  '0.7.0': [
+    ...['bucket', 'documents', 'atomic'].map((kind) => ({
+      file: 'conformance/client-schemas',
+      title: `${kind}: normalize replaces other spellings and stale computed fields, and no value with a fallback`,
+      corrected:
+        'A computed field whose stored value the schema reads looks like a fallback, and the guess destroyed originals.',
+    })),
+  ],
 }

@@ -26,7 +26,7 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     'last-record-of-a-delete-stays',
     'Of two records of how far a delete had seen, a join takes the last instead of the furthest.',
     DELETES,
-    { file: at('deletes'), find: 'Math.max(deleted, next.deleted)', replace: 'next.deleted' },
+    { file: at('deletes/deletes'), find: 'Math.max(deleted, next.deleted)', replace: 'next.deleted' },
   ),
   canary(
     'change-without-read',
@@ -98,7 +98,7 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     'The tombstone of a document carries nothing, so a concurrent change brings all of it back.',
     DELETES,
     {
-      file: at('tombstone'),
+      file: at('deletes/tombstone'),
       find: 'remains: encodeRemains(remains)',
       replace: 'remains: encodeRemains(undefined)',
     },
@@ -107,13 +107,13 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     'update-outlasts-delete',
     'A delete removes only what it has seen, so a concurrent update leaves a fragment.',
     DELETES,
-    { file: at('deletes'), find: 'return !hasMissed', replace: 'return true' },
+    { file: at('deletes/deletes'), find: 'return !hasMissed', replace: 'return true' },
   ),
   canary(
     'old-delete-undoes-updates',
     'A delete also wins over the updates of the document that was created after it.',
     DELETES,
-    { file: at('deletes'), find: '?? 0) > creator.deleted', replace: '?? 0) > 0' },
+    { file: at('deletes/deletes'), find: '?? 0) > creator.deleted', replace: '?? 0) > 0' },
   ),
   canary(
     'delete-ends-no-life',
@@ -180,7 +180,7 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
     'An update takes the elements of a concurrent rewrite for appended ones.',
     APART,
     {
-      file: at('update'),
+      file: at('updates/update'),
       find: 'field.members.get(member).cells.some((cell) => !seen?.has(cell))',
       replace: 'true',
     },
@@ -207,7 +207,7 @@ export const DOCUMENT_CANARIES: readonly Canary[] = [
   {
     name: 'fallback-forgets-what-update-read',
     description: 'An update through a node that lacks the document outlasts a delete of that document.',
-    patches: [{ file: at('deletes'), find: 'news.length === 0', replace: 'true' }],
+    patches: [{ file: at('deletes/deletes'), find: 'news.length === 0', replace: 'true' }],
     test: {
       file: 'unit/protocol/documents/document-stale-reads',
       title: 'a delete wins over a concurrent update, also after a later change',

@@ -6,7 +6,7 @@
  *   only grows     the join has seen every change, and knows of every delete, that one of its parts does
  */
 import { decodeObject, type Sibling } from '../../../src/kernel/index.js'
-import { creatorsOf } from '../../../src/protocol/documents/deletes.js'
+import { creatorsOf } from '../../../src/protocol/documents/deletes/deletes.js'
 import { type Document, latestOf } from '../../../src/protocol/documents/document.js'
 import { documentIn, documentsAmong } from '../../../src/protocol/documents/origins.js'
 import { showDocument } from '../../../src/protocol/documents/show.js'

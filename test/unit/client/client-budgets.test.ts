@@ -2,7 +2,7 @@
 import test from 'ava'
 import { type Call, CallWindow } from '../../../src/client/call.js'
 import { UnsettledChanges } from '../../../src/client/documents/unsettled-changes.js'
-import { HedgeBudget } from '../../../src/client/hedge-budget.js'
+import { HedgeBudget } from '../../../src/client/transport/hedge-budget.js'
 import type { Target } from '../../../src/client/transport/target.js'
 
 const GET = { op: 'get' }

@@ -2,7 +2,7 @@
 import test from 'ava'
 import { Call, type Outcome } from '../../../src/client/call.js'
 import { Client } from '../../../src/client/client.js'
-import { HedgeBudget } from '../../../src/client/hedge-budget.js'
+import { HedgeBudget } from '../../../src/client/transport/hedge-budget.js'
 import type { Fields, Lost, Reply, Target } from '../../../src/client/transport/target.js'
 import { playedPlatform } from './played-sockets.js'
 

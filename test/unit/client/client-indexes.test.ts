@@ -1,7 +1,7 @@
 /** How long the creation of an index waits, by what the nodes say of its build. */
 import test from 'ava'
-import { openIndex } from '../../../src/client/indexes.js'
-import { Warnings } from '../../../src/client/option-places.js'
+import { openIndex } from '../../../src/client/many-keys/indexes.js'
+import { Warnings } from '../../../src/client/options/option-places.js'
 
 const BUILDING = { field: 'v', ready: false, queriesWork: false }
 

@@ -1,7 +1,7 @@
 /** The stored bytes of documents are frozen (docs/internals/storage-format.md#document). */
 import { readFileSync } from 'node:fs'
 import test from 'ava'
-import { decodeDocument, encodeDocument } from '../../../../src/protocol/documents/format.js'
+import { decodeDocument, encodeDocument } from '../../../../src/protocol/documents/encoding/format.js'
 import { joinDocuments } from '../../../../src/protocol/documents/join.js'
 import { withoutRepeats } from '../../../../src/protocol/documents/names.js'
 import { showDocument } from '../../../../src/protocol/documents/show.js'

@@ -9,7 +9,7 @@ import {
   type Json,
   type JsonObject,
 } from '../../../../src/protocol/documents/change.js'
-import { parseExact, stringifyExact } from '../../../../src/protocol/documents/exact-numbers.js'
+import { parseExact, stringifyExact } from '../../../../src/protocol/documents/encoding/exact-numbers.js'
 import { decodeOrder, encodeOrder } from '../../../../src/protocol/documents/order.js'
 import { cases } from '../../../full-run.js'
 import { DocumentReplica, exchange, START_MS } from '../../../model/document-replica.js'

@@ -4,7 +4,7 @@ import { limits } from '../../../../src/common/limits.js'
 import { readContext } from '../../../../src/kernel/index.js'
 import type { Failure, Written } from '../../../../src/node/requests.js'
 import type { Change, JsonObject } from '../../../../src/protocol/documents/change.js'
-import { decodeDocument } from '../../../../src/protocol/documents/format.js'
+import { decodeDocument } from '../../../../src/protocol/documents/encoding/format.js'
 import { DocumentReplica, exchange, START_MS } from '../../../model/document-replica.js'
 import { BUCKET, ScriptedCluster } from '../../node/scripted-cluster.js'
 

@@ -1,7 +1,7 @@
 /** The terms and names of a document, through restarts and joins of versions that are behind. */
 import test from 'ava'
 import { applyChange } from '../../../../src/protocol/documents/apply.js'
-import { isConditionalPut } from '../../../../src/protocol/documents/deletes.js'
+import { isConditionalPut } from '../../../../src/protocol/documents/deletes/deletes.js'
 import {
   type Document,
   EMPTY_DOCUMENT,

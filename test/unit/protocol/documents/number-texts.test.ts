@@ -1,7 +1,7 @@
 import test from 'ava'
 import { EMPTY_DOCUMENT } from '../../../../src/protocol/documents/document.js'
-import { parseExact, stringifyExact } from '../../../../src/protocol/documents/exact-numbers.js'
-import { seenText } from '../../../../src/protocol/documents/update.js'
+import { parseExact, stringifyExact } from '../../../../src/protocol/documents/encoding/exact-numbers.js'
+import { seenText } from '../../../../src/protocol/documents/updates/update.js'
 
 test('parseExact keeps a long number wherever JSON can have one', (t) => {
   for (const number of ['9007199254740993', '-0.12345678901234567891', '1e400', '-1.2345678901234E-400'])

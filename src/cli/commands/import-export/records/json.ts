@@ -3,7 +3,7 @@ import { endOfValue, membersOf, objectOf, partsOf, sourceOf } from '../../../../
 import { limits } from '../../../../common/limits.js'
 import { Fault, UsageError } from '../../../../config/errors.js'
 import { isObject } from '../../../../protocol/documents/change.js'
-import { ExactNumber, parseExact } from '../../../../protocol/documents/exact-numbers.js'
+import { ExactNumber, parseExact } from '../../../../protocol/documents/encoding/exact-numbers.js'
 import { shellWord } from '../../../terminal.js'
 import { entryIn, type Fields, InvalidEntry, lineOf, objectIn } from '../entry.js'
 import { withoutEscapes } from './dump-rows.js'

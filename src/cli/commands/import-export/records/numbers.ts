@@ -1,6 +1,6 @@
 /** The cells of `--numbers`, as spreadsheets write them. They become JSON digit by digit, so no long number is rounded. */
 
-import { ExactNumber, isFloat, parseExact } from '../../../../protocol/documents/exact-numbers.js'
+import { ExactNumber, isFloat, parseExact } from '../../../../protocol/documents/encoding/exact-numbers.js'
 
 export type DecimalMark = 'point' | 'comma'
 

@@ -1,6 +1,6 @@
 /** Writes the numbers and texts of the document format. The kernel's `Reader` reads them. */
-import { MAX_VARINT_BYTES, varintLength, writeVarint } from '../../common/varint.js'
-import type { Reader } from '../../kernel/index.js'
+import { MAX_VARINT_BYTES, varintLength, writeVarint } from '../../../common/varint.js'
+import type { Reader } from '../../../kernel/index.js'
 
 export class Output {
   #bytes: Buffer

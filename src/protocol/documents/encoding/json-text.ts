@@ -2,12 +2,12 @@
  * JSON as a document stores it: text with one character for each byte of UTF-8. What was put keeps its spelling, so a
  * change of one field does not round a number of 64 bits in another.
  */
-import { endOfString, endOfValue, withoutSpaces } from '../../common/json-scan.js'
-import { limits } from '../../common/limits.js'
-import { KernelError } from '../../kernel/index.js'
-import { isObject, type Json, tooDeep } from './change.js'
+import { endOfString, endOfValue, withoutSpaces } from '../../../common/json-scan.js'
+import { limits } from '../../../common/limits.js'
+import { KernelError } from '../../../kernel/index.js'
+import { isObject, type Json, tooDeep } from '../change.js'
+import { CELL, type Field, fieldOf, NO_FIELDS, newCell, ORIGIN } from '../fields.js'
 import { parseExact, stringifyExact } from './exact-numbers.js'
-import { CELL, type Field, fieldOf, NO_FIELDS, newCell, ORIGIN } from './fields.js'
 
 const NOT_ASCII = /[\u0080-\uffff]/
 const PLAIN_NAME = /^[\w-]*$/

@@ -12,10 +12,10 @@ import {
   liveCount,
   type Sibling,
   withTombstones,
-} from '../../kernel/index.js'
+} from '../../../kernel/index.js'
+import { type Creator, markOf, NEVER_MS } from '../document.js'
+import { documentIn, isDocument } from '../origins.js'
 import { creatorsOf, hasMissedDelete, isConditionalPut } from './deletes.js'
-import { type Creator, markOf, NEVER_MS } from './document.js'
-import { documentIn, isDocument } from './origins.js'
 import { carriedRemains } from './tombstone.js'
 
 interface MissedDelete {

@@ -1,15 +1,17 @@
 /** An index of a bucket: its creation, and queries, which are listings. */
 
-import type { IndexJson } from '../common/cluster-json.js'
-import { isDate } from '../common/realms.js'
-import { badArgument, checkOption, checkOptions, OPTIONS, refuseForeign } from './arguments.js'
-import type { ReadOptions } from './bucket.js'
-import type { Caller, CallOptions } from './client.js'
+import type { IndexJson } from '../../common/cluster-json.js'
+import { isDate } from '../../common/realms.js'
+import type { ReadOptions } from '../bucket.js'
+import type { Caller, CallOptions } from '../client.js'
+import type { Deadline } from '../deadline.js'
+import { isObject } from '../documents/document-change.js'
+import { RotundaError } from '../errors.js'
+import { badArgument, checkOption, checkOptions, OPTIONS, refuseForeign } from '../options/arguments.js'
+import { FOREIGN_TO_INDEXES, type ForeignOption } from '../options/foreign-options.js'
+import { traced } from '../tracing.js'
+import type { Fields, Reply } from '../transport/target.js'
 import { TimeField } from './date-terms.js'
-import type { Deadline } from './deadline.js'
-import { isObject } from './documents/document-change.js'
-import { RotundaError } from './errors.js'
-import { FOREIGN_TO_INDEXES, type ForeignOption } from './foreign-options.js'
 import {
   CONDITIONS,
   type CountOptions,
@@ -19,8 +21,6 @@ import {
   type Page,
   type PageOptions,
 } from './listing.js'
-import { traced } from './tracing.js'
-import type { Fields, Reply } from './transport/target.js'
 
 /** What an index sorts by. A Date stands for the stored form of its time; the query rejects with `CODEC` if it cannot. */
 export type Term = null | boolean | number | string | Date

@@ -4,15 +4,15 @@
  *
  * So the client first reads a few values of the field. It then asks in their form, or refuses the query.
  */
-import { decoder } from '../common/msgpack.js'
-import { isDate } from '../common/realms.js'
-import type { Caller } from './client.js'
-import { CODECS } from './codecs.js'
-import type { Deadline } from './deadline.js'
-import { CodecError } from './errors.js'
+import { decoder } from '../../common/msgpack.js'
+import { isDate } from '../../common/realms.js'
+import type { Caller } from '../client.js'
+import { CODECS } from '../codecs.js'
+import type { Deadline } from '../deadline.js'
+import { CodecError } from '../errors.js'
+import type { Fields, RawVersion } from '../transport/target.js'
+import { ValueCoder } from '../value-coder.js'
 import { type Listable, Listing, type PageOptions } from './listing.js'
-import type { Fields, RawVersion } from './transport/target.js'
-import { ValueCoder } from './value-coder.js'
 
 /** The text of `toISOString`, another ISO text in UTC, that with a space for the T, or a number with this unit in ms. */
 type Form = 'iso' | 'utc' | 'sql' | number

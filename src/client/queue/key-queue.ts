@@ -19,13 +19,15 @@
  *
  * Other reads and writes that alternate cost a round trip each. So in a backlog the writes share one, and the reads follow it.
  */
-import { backoffMs } from '../common/backoff.js'
-import { isPromise } from '../common/realms.js'
-import { boundInTurns, boundOnce } from './async-context.js'
-import { type Deadline, onAbort } from './deadline.js'
-import { combine } from './documents/combined-change.js'
-import { addUpToRewrite } from './documents/document-update.js'
-import { amended, RotundaError } from './errors.js'
+import { backoffMs } from '../../common/backoff.js'
+import { isPromise } from '../../common/realms.js'
+import { boundInTurns, boundOnce } from '../async-context.js'
+import { type Deadline, onAbort } from '../deadline.js'
+import { combine } from '../documents/combined-change.js'
+import { addUpToRewrite } from '../documents/document-update.js'
+import { amended, RotundaError } from '../errors.js'
+import type { Platform, Timer } from '../platform.js'
+import { markedAs, type Reply, versionsOf, type Written } from '../transport/target.js'
 import {
   type Base,
   type DocumentChange,
@@ -44,9 +46,7 @@ import {
   valueSetBy,
   type Work,
 } from './key-work.js'
-import type { Platform, Timer } from './platform.js'
 import { beginCallback, endCallback, isInCallback } from './running-callbacks.js'
-import { markedAs, type Reply, versionsOf, type Written } from './transport/target.js'
 
 /** One call in the queue. */
 interface Job<Own = Work> {

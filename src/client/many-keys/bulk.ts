@@ -1,11 +1,12 @@
 /** Calls for many keys, and the listing of buckets. Except in `getMany`, the timeout applies to each key or step. */
-import { badArgument, checkOption, checkOptions, OPTIONS, ownKey } from './arguments.js'
-import type { Bucket, WriteOptions } from './bucket.js'
-import type { Caller, CallOptions } from './client.js'
-import type { Deadline } from './deadline.js'
-import { asIndeterminate, CodecError, RotundaError, repeatableAs } from './errors.js'
-import { traced } from './tracing.js'
-import type { Reply } from './transport/target.js'
+
+import type { Bucket, WriteOptions } from '../bucket.js'
+import type { Caller, CallOptions } from '../client.js'
+import type { Deadline } from '../deadline.js'
+import { asIndeterminate, CodecError, RotundaError, repeatableAs } from '../errors.js'
+import { badArgument, checkOption, checkOptions, OPTIONS, ownKey } from '../options/arguments.js'
+import { traced } from '../tracing.js'
+import type { Reply } from '../transport/target.js'
 
 export interface ClearOptions extends WriteOptions {
   /** Only keys that begin with this. */

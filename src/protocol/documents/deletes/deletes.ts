@@ -12,9 +12,9 @@
  * A count of deletes would be smaller. But it starts again after a put or tombstone GC, and an old version with a higher
  * count would then undo the updates of a document that nobody has deleted.
  */
-import { type Creator, type Document, hasSeen, latestOf, type Put, writerOf } from './document.js'
-import { mapCells } from './fields.js'
-import { namesWhere } from './names.js'
+import { type Creator, type Document, hasSeen, latestOf, type Put, writerOf } from '../document.js'
+import { mapCells } from '../fields.js'
+import { namesWhere } from '../names.js'
 
 export function creatorsOf(document: Document): Creator[] {
   const puts = document.puts.map(({ id, isDeleted }) => ({ id, written: 1, deleted: Number(isDeleted) }))

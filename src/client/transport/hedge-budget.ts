@@ -2,7 +2,7 @@
  * Decides which late reads of a client go to a second node. A hedge helps if one node is slow. If all are, it only adds
  * to their load. So a read must be late for its kind, and hedges are a small share of all reads.
  */
-import type { Fields, Target } from './transport/target.js'
+import type { Fields, Target } from './target.js'
 
 /** A read is late after this multiple of the usual time of its kind. */
 const LATE_FACTOR = 2

@@ -1,6 +1,6 @@
 /** A document as the value of a version (docs/internals/storage-format.md#document). */
-import { limits } from '../../common/limits.js'
-import { Reader } from '../../kernel/index.js'
+import { limits } from '../../../common/limits.js'
+import { Reader } from '../../../kernel/index.js'
 import {
   type Creator,
   type Cut,
@@ -11,9 +11,9 @@ import {
   type Put,
   type Term,
   type Writer,
-} from './document.js'
-import { NO_FIELDS, ORIGIN, readExtension, readField, Target, writeExtension, writeField } from './fields.js'
-import { NAME_BYTES } from './names.js'
+} from '../document.js'
+import { NO_FIELDS, ORIGIN, readExtension, readField, Target, writeExtension, writeField } from '../fields.js'
+import { NAME_BYTES } from '../names.js'
 import { Output, readAmount } from './output.js'
 
 const VERSION = 1

@@ -2,8 +2,8 @@
  * Writes that build on a read which no longer holds. An update has only the fields that its client changed, so after a
  * delete it would leave a fragment. A context names versions and not fields, so after a change a delete would remove nothing.
  */
-import type { Failure } from '../../common/errors.js'
-import { limits } from '../../common/limits.js'
+import type { Failure } from '../../../common/errors.js'
+import { limits } from '../../../common/limits.js'
 import {
   coveredBy,
   coversContext,
@@ -12,14 +12,14 @@ import {
   liveCovered,
   objectClock,
   type Sibling,
-} from '../../kernel/index.js'
-import { type Change, parseExpiry } from './change.js'
-import { creatorsOf, hasMissedDelete } from './deletes.js'
-import { type Document, NEVER_MS } from './document.js'
-import { storedLife } from './lives.js'
-import { isDocument } from './origins.js'
+} from '../../../kernel/index.js'
+import { type Change, parseExpiry } from '../change.js'
+import { creatorsOf, hasMissedDelete } from '../deletes/deletes.js'
+import { type Document, NEVER_MS } from '../document.js'
+import { storedLife } from '../lives.js'
+import { isDocument } from '../origins.js'
+import { visibleVersions } from '../versions.js'
 import { Seen } from './update.js'
-import { visibleVersions } from './versions.js'
 
 export const GONE_SINCE_READ: Failure = {
   status: 'error',

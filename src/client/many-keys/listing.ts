@@ -1,17 +1,17 @@
 /** Listings of a range of keys, for plain and atomic buckets alike: `keys`, `entries`, `page` and `count`. */
 
-import { encoder } from '../common/msgpack.js'
-import { NO_RANGES } from '../common/needs-upgrade.js'
-import { lacksRanges } from '../common/older-answers.js'
-import { badArgument, checkOption, checkOptions, OPTIONS } from './arguments.js'
+import { encoder } from '../../common/msgpack.js'
+import { NO_RANGES } from '../../common/needs-upgrade.js'
+import { lacksRanges } from '../../common/older-answers.js'
+import type { Caller, CallOptions } from '../client.js'
+import { type Deadline, onAbort } from '../deadline.js'
+import { CodecError, RotundaError } from '../errors.js'
+import { badArgument, checkOption, checkOptions, OPTIONS } from '../options/arguments.js'
+import { isFields } from '../schemas/trees.js'
+import { traced } from '../tracing.js'
+import { type Fields, type RawVersion, type Reply, valueBytesIn } from '../transport/target.js'
+import type { ValueCoder } from '../value-coder.js'
 import { inBatches, isOfEntry } from './bulk.js'
-import type { Caller, CallOptions } from './client.js'
-import { type Deadline, onAbort } from './deadline.js'
-import { CodecError, RotundaError } from './errors.js'
-import { isFields } from './schemas/trees.js'
-import { traced } from './tracing.js'
-import { type Fields, type RawVersion, type Reply, valueBytesIn } from './transport/target.js'
-import type { ValueCoder } from './value-coder.js'
 
 /** Keys are compared by their UTF-8 bytes. All bounds that are given apply. */
 export interface RangeOptions extends CallOptions {

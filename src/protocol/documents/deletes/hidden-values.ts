@@ -3,13 +3,13 @@
  * have lost to a later one. They stay until the next write of the document or of their field. `rotunda compact` cannot
  * wait for that, so it sends a *purge*: a change that joins the versions and drops these values.
  */
-import { KernelError, type Sibling } from '../../kernel/index.js'
-import type { ChangeDot, Document } from './document.js'
-import { CELL, type Cell, EMPTY_FIELD, type Field, NO_FIELDS } from './fields.js'
-import { arrayOf, asMember, elementsOf } from './json-text.js'
-import { documentsAmong, hasRemains } from './origins.js'
-import { lostReplaces, withoutLost } from './replaces.js'
-import { latestValue, showArray, typeOf } from './show.js'
+import { KernelError, type Sibling } from '../../../kernel/index.js'
+import type { ChangeDot, Document } from '../document.js'
+import { arrayOf, asMember, elementsOf } from '../encoding/json-text.js'
+import { CELL, type Cell, EMPTY_FIELD, type Field, NO_FIELDS } from '../fields.js'
+import { documentsAmong, hasRemains } from '../origins.js'
+import { lostReplaces, withoutLost } from '../replaces.js'
+import { latestValue, showArray, typeOf } from '../show.js'
 
 /** The versions of documents that may hold such values. */
 export function versionsToPurge(siblings: readonly Sibling[]): Sibling[] {

@@ -13,7 +13,7 @@
  * tombstone that removes nothing and has the new expiry. The change has not seen it, and shared-expiry.ts applies it to the
  * change's version. Being no value, it makes no sibling and brings nothing back.
  */
-import { limits } from '../../common/limits.js'
+import { limits } from '../../../common/limits.js'
 import {
   decodeObject,
   highestCounter,
@@ -21,15 +21,15 @@ import {
   liveCount,
   type Sibling,
   siblingCount,
-} from '../../kernel/index.js'
-import type { DerivedWrite, Deriver } from '../effects.js'
+} from '../../../kernel/index.js'
+import type { DerivedWrite, Deriver } from '../../effects.js'
+import { type Document, markOf, NEVER_MS, ROOT_PATH } from '../document.js'
+import { decodeCarried, encodeCarried, encodeDocument, type Skip } from '../encoding/format.js'
+import { EMPTY_FIELD } from '../fields.js'
+import { withoutOldNames } from '../names.js'
+import { documentToRemove, hasRemains, isDocument, mayBeJsonObject } from '../origins.js'
+import { cutsOf } from '../totals.js'
 import { withDelete } from './deletes.js'
-import { type Document, markOf, NEVER_MS, ROOT_PATH } from './document.js'
-import { EMPTY_FIELD } from './fields.js'
-import { decodeCarried, encodeCarried, encodeDocument, type Skip } from './format.js'
-import { withoutOldNames } from './names.js'
-import { documentToRemove, hasRemains, isDocument, mayBeJsonObject } from './origins.js'
-import { cutsOf } from './totals.js'
 
 export function isTouch({ tombstone, expiryMs }: Sibling): boolean {
   return tombstone && expiryMs !== undefined

@@ -16,8 +16,8 @@
  *
  * A new kind needs a type here, a case in `mayShareTurn`, and one in `KeyQueue.#perform`. The compiler asks for both cases.
  */
-import type { Deadline } from './deadline.js'
-import type { Fields, Reply, Written } from './transport/target.js'
+import type { Deadline } from '../deadline.js'
+import type { Fields, Reply, Written } from '../transport/target.js'
 
 /** Work that is one request. */
 interface Request<Kind> {

@@ -1,8 +1,8 @@
 /** Argument checks. They run before a call takes any resource. */
-import { isBytes } from '../common/realms.js'
-import { RotundaError } from './errors.js'
+import { isBytes } from '../../common/realms.js'
+import { RotundaError } from '../errors.js'
+import type { Fields } from '../transport/target.js'
 import { FOREIGN_TO_WRITES, type ForeignOption } from './foreign-options.js'
-import type { Fields } from './transport/target.js'
 
 export function badArgument(message: string): TypeError {
   return Object.assign(new TypeError(message), { code: 'BAD_PARAM' })

@@ -2,15 +2,15 @@
  * Updates without the context of their read, as clients before 0.6.0 send them. They do not name the life that they have
  * read (lives.ts), so its end is inferred from dots, times and field names. That misses deletes beside a put. Add no cases.
  */
-import { limits } from '../../common/limits.js'
-import { isRemoval } from '../../common/removals.js'
-import { type Change, hasReadDocument, isObject, type JsonObject } from './change.js'
-import { creatorsOf, hasMissedDelete } from './deletes.js'
-import type { Creator } from './document.js'
-import { isEmpty } from './fields.js'
-import { memberText, nameText } from './json-text.js'
-import type { ChangeOrder } from './order.js'
-import { documentIn, hasRemains } from './origins.js'
+import { limits } from '../../../common/limits.js'
+import { isRemoval } from '../../../common/removals.js'
+import { type Change, hasReadDocument, isObject, type JsonObject } from '../change.js'
+import { creatorsOf, hasMissedDelete } from '../deletes/deletes.js'
+import type { Creator } from '../document.js'
+import { memberText, nameText } from '../encoding/json-text.js'
+import { isEmpty } from '../fields.js'
+import type { ChangeOrder } from '../order.js'
+import { documentIn, hasRemains } from '../origins.js'
 import { hasExpired, type Stored } from './stale-reads.js'
 import { Seen } from './update.js'
 

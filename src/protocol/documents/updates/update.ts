@@ -5,14 +5,14 @@
  * For a counter the values alone cannot tell which increments the client had seen. So a read also gives it the document's
  * dots, as the text `seen`, and the update removes only those increments.
  */
-import { arrayEdit } from '../../common/array-edit.js'
-import { limits } from '../../common/limits.js'
-import { creatorsOf, isConditionalPut } from './deletes.js'
-import { type ChangeDot, type Creator, type Document, HASH_BYTES, termOf } from './document.js'
-import { CELL, type Cell, type Field, ORIGIN } from './fields.js'
-import { asMember, elementsOf } from './json-text.js'
-import { latestValue, numberIn, showArray } from './show.js'
-import { isCount, sumOf } from './totals.js'
+import { arrayEdit } from '../../../common/array-edit.js'
+import { limits } from '../../../common/limits.js'
+import { creatorsOf, isConditionalPut } from '../deletes/deletes.js'
+import { type ChangeDot, type Creator, type Document, HASH_BYTES, termOf } from '../document.js'
+import { asMember, elementsOf } from '../encoding/json-text.js'
+import { CELL, type Cell, type Field, ORIGIN } from '../fields.js'
+import { latestValue, numberIn, showArray } from '../show.js'
+import { isCount, sumOf } from '../totals.js'
 
 /** What other changes have done to an array since an update read it. */
 export interface ArrayChanges {

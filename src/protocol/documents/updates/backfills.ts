@@ -7,12 +7,12 @@
  *
  * The cells of a backfill are those with the earliest stamp (`fill` in apply.ts).
  */
-import { arrayEdit } from '../../common/array-edit.js'
-import { RotundaError } from '../../common/errors.js'
-import { keepsValue } from '../../common/same-value.js'
-import type { Json } from './change.js'
-import { CELL, type Cell, EMPTY_FIELD, type Field, ORIGIN } from './fields.js'
-import { memberText, parsed } from './json-text.js'
+import { arrayEdit } from '../../../common/array-edit.js'
+import { RotundaError } from '../../../common/errors.js'
+import { keepsValue } from '../../../common/same-value.js'
+import type { Json } from '../change.js'
+import { memberText, parsed } from '../encoding/json-text.js'
+import { CELL, type Cell, EMPTY_FIELD, type Field, ORIGIN } from '../fields.js'
 import type { Seen } from './update.js'
 
 /** Bounds the search for elements that have moved. */

@@ -2,7 +2,7 @@
  * Tells whether a call was made by the function of an `update`. Such a call must not wait for that function, nor for
  * that of another key's update, which may be waiting for this one.
  */
-import type { Platform } from './platform.js'
+import type { Platform } from '../platform.js'
 
 /** One token for each function that has not returned or settled. Bounded by the clients' limits on pending calls. */
 const running = new Set<unknown>()
